@@ -14,13 +14,13 @@
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
-use zk_config::keys::is_server_list_key;
-use zk_core::Members;
-use zk_wire::properties::Document;
+use zk_config::keys::is_membership_key;
+use zk_core::EnsembleMembership;
+use zk_wire::properties::PropertiesDocument;
 
 use crate::disk::DiskError;
-use crate::disk::directory::identity::replace;
-use crate::disk::error::Context;
+use crate::disk::directory::identity::replace_file;
+use crate::disk::error::IoContext;
 use crate::settings::ensemble::pending_file;
 use crate::sys::file::is_full;
 
@@ -70,7 +70,11 @@ impl DynamicFiles {
     ///
     /// # Errors
     /// Fails if the file's directory is not writable.
-    pub fn new(file: &Path, my_id: i64, proposed: Option<&Members>) -> io::Result<DynamicFiles> {
+    pub fn new(
+        file: &Path,
+        my_id: i64,
+        proposed: Option<&EnsembleMembership>,
+    ) -> io::Result<DynamicFiles> {
         let file = std::path::absolute(file)?;
         let probe = with_suffix(&file, ".dynamic.tmp");
         match fs::write(&probe, b"").and_then(|()| fs::remove_file(&probe)) {
@@ -100,13 +104,13 @@ impl DynamicFiles {
 
     fn write_backup(&self) -> Result<(), DiskError> {
         let bytes = fs::read(&self.file).context("read", &self.file)?;
-        replace(&with_suffix(&self.file, ".bak"), &bytes)
+        replace_file(&with_suffix(&self.file, ".bak"), &bytes)
     }
 
     /// Saves a proposed membership in `zoo.cfg.dynamic.next`.
-    pub fn propose(&mut self, members: &Members) -> Result<(), DiskError> {
+    pub fn propose(&mut self, members: &EnsembleMembership) -> Result<(), DiskError> {
         let text = format_members(members, true);
-        replace(&pending_file(&self.file), text.as_bytes())?;
+        replace_file(&pending_file(&self.file), text.as_bytes())?;
         self.pending_version = Some(members.version);
         Ok(())
     }
@@ -116,19 +120,19 @@ impl DynamicFiles {
     /// # Errors
     /// Fails if a file cannot be read, written or removed. Until zoo.cfg has been replaced, a
     /// restart loads the previous membership.
-    pub fn activate(&mut self, members: &Members) -> Result<(), DynamicFileError> {
+    pub fn activate(&mut self, members: &EnsembleMembership) -> Result<(), DynamicFileError> {
         let dynamic = with_suffix(&self.file, &format!(".dynamic.{:x}", members.version));
         if self.needs_backup {
             self.write_backup()?;
             self.needs_backup = false;
         }
-        replace(&dynamic, format_members(members, false).as_bytes())?;
+        replace_file(&dynamic, format_members(members, false).as_bytes())?;
 
         let settings = self.read()?;
         let has_client_address = members.clients.contains_key(&self.my_id);
         // If the file is a symbolic link, replace its target.
         let file = fs::canonicalize(&self.file).unwrap_or_else(|_| self.file.clone());
-        replace(&file, &rewrite_config(settings, &dynamic, has_client_address))?;
+        replace_file(&file, &rewrite_config(settings, &dynamic, has_client_address))?;
 
         if self.pending_version.take_if(|version| *version <= members.version).is_some() {
             let path = pending_file(&self.file);
@@ -137,10 +141,10 @@ impl DynamicFiles {
         Ok(())
     }
 
-    fn read(&self) -> Result<Document, DynamicFileError> {
+    fn read(&self) -> Result<PropertiesDocument, DynamicFileError> {
         let bytes = fs::read(&self.file)
             .map_err(|error| DynamicFileError::Io { path: self.file.clone(), error })?;
-        Document::parse(&bytes).map_err(|error| DynamicFileError::Syntax {
+        PropertiesDocument::parse(&bytes).map_err(|error| DynamicFileError::Syntax {
             path: self.file.clone(),
             detail: error.to_string(),
         })
@@ -154,7 +158,7 @@ fn with_suffix(file: &Path, suffix: &str) -> PathBuf {
 }
 
 /// Formats a membership as sorted lines, the way ZooKeeper writes it.
-fn format_members(members: &Members, include_version: bool) -> String {
+fn format_members(members: &EnsembleMembership, include_version: bool) -> String {
     let mut lines: Vec<&str> = members
         .text
         .lines()
@@ -167,14 +171,18 @@ fn format_members(members: &Members, include_version: bool) -> String {
 /// Returns whether the dynamic file replaces `key`. It replaces the client port only if this
 /// server's line includes a client address.
 fn is_replaced_key(key: &str, has_client_address: bool) -> bool {
-    is_server_list_key(key)
+    is_membership_key(key)
         || matches!(key, "dynamicConfigFile" | "peerType")
         || (has_client_address && matches!(key, "clientPort" | "clientPortAddress"))
 }
 
 /// Returns the new contents of zoo.cfg, which point to the dynamic file and omit the keys that it
 /// replaces.
-fn rewrite_config(mut settings: Document, dynamic: &Path, has_client_address: bool) -> Vec<u8> {
+fn rewrite_config(
+    mut settings: PropertiesDocument,
+    dynamic: &Path,
+    has_client_address: bool,
+) -> Vec<u8> {
     settings.remove(|key| is_replaced_key(key, has_client_address));
     settings.set("dynamicConfigFile", &dynamic.to_string_lossy());
     settings.bytes()
@@ -183,7 +191,7 @@ fn rewrite_config(mut settings: Document, dynamic: &Path, has_client_address: bo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::{Settings, Source, load};
+    use crate::settings::{ServerSettings, SettingsSource, load};
 
     struct DynamicDir(tempfile::TempDir);
 
@@ -205,8 +213,8 @@ mod tests {
             fs::read_to_string(with_suffix(&self.file(), suffix)).ok()
         }
 
-        fn load(&self) -> Result<Settings, String> {
-            let source = Source { file: Some(self.file()), ..Source::default() };
+        fn load(&self) -> Result<ServerSettings, String> {
+            let source = SettingsSource { file: Some(self.file()), ..SettingsSource::default() };
             load(&source).map_err(|refusal| refusal.to_string())
         }
 
@@ -220,12 +228,12 @@ mod tests {
     const SETTINGS: &str = "# ours\nreconfigEnabled=true\nclientPort=2181\nserver.1=a:1:2\n\
                             server.2=\\\n  b:1:2\npeerType=observer\nsnapCount=7";
 
-    fn members(version: i64) -> Members {
+    fn members(version: i64) -> EnsembleMembership {
         let text = format!(
             "server.1=a:1:2:participant;0.0.0.0:2181\nserver.2=b:1:2:participant\n\
              server.10=c:1:2:observer\nversion={version:x}"
         );
-        Members::parse(&text).unwrap()
+        EnsembleMembership::parse(&text).unwrap()
     }
 
     /// Goal: after a restart at any step of a reconfig, the server knows the active membership, and
@@ -309,7 +317,7 @@ mod tests {
 
     #[test]
     fn a_client_port_that_no_line_names_stays() {
-        let text = Document::parse(b"a=\\\\\nclientPort=2181\ngroup.1=1").unwrap();
+        let text = PropertiesDocument::parse(b"a=\\\\\nclientPort=2181\ngroup.1=1").unwrap();
         let text = rewrite_config(text, Path::new("/x \u{fc}\\y"), false);
         let text = String::from_utf8(text).unwrap();
         assert_eq!(text, "a=\\\\\nclientPort=2181\ndynamicConfigFile=/x \\u00fc\\\\y\n");
@@ -318,7 +326,7 @@ mod tests {
     #[test]
     fn a_mark_of_windows_hides_no_line() {
         let text = b"\xef\xbb\xbfserver.1=a:1:2\nsnapCount=7\n";
-        let text = rewrite_config(Document::parse(text).unwrap(), Path::new("/x"), false);
+        let text = rewrite_config(PropertiesDocument::parse(text).unwrap(), Path::new("/x"), false);
         assert_eq!(String::from_utf8(text).unwrap(), "snapCount=7\ndynamicConfigFile=/x\n");
     }
 

@@ -7,7 +7,7 @@ use std::fmt::Write;
 #[derive(Clone, Debug, PartialEq)]
 pub enum Json {
     Null,
-    Flag(bool),
+    Bool(bool),
     Int(i64),
     /// A floating-point number. NaN and infinity are written as `null`.
     Decimal(f64),
@@ -35,7 +35,7 @@ macro_rules! convert {
 }
 
 convert!(
-    bool => Json::Flag,
+    bool => Json::Bool,
     i64 => Json::Int,
     f64 => Json::Decimal,
     String => Json::Text,
@@ -104,7 +104,7 @@ impl Json {
             }
         };
         match self {
-            Json::Flag(flag) => _ = write!(out, "{flag}"),
+            Json::Bool(flag) => _ = write!(out, "{flag}"),
             Json::Int(number) => _ = write!(out, "{number}"),
             Json::Decimal(number) if number.is_finite() => _ = write!(out, "{number:?}"),
             Json::Null | Json::Decimal(_) => out.push_str("null"),

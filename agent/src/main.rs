@@ -6,16 +6,16 @@ use std::io::{ErrorKind, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use zk_agent::commands::args::{self, Command};
+use zk_agent::commands::args::{self, AgentCommand};
 use zk_agent::commands::config_source::{default_config_file, load_offline, settings_source};
-use zk_agent::commands::offline::{self, Job};
+use zk_agent::commands::offline::{self, DirectoryJob};
 use zk_agent::commands::tools::json_lines::mark_incomplete;
-use zk_agent::commands::tools::run::{self, Arguments, Failure, Tool};
+use zk_agent::commands::tools::run::{self, FileTool, ToolArguments, ToolError};
 use zk_agent::commands::{check, container, history, reload};
 use zk_agent::disk::directory::aside::log_dir_of;
-use zk_agent::disk::directory::folders::is_same;
+use zk_agent::disk::directory::folders::is_same_dir;
 use zk_agent::service::logging;
-use zk_agent::settings::offline::Offline;
+use zk_agent::settings::offline::OfflineSettings;
 use zk_agent::start;
 
 // The simulator's planted bugs must never be compiled into a server.
@@ -27,8 +27,8 @@ fn main() -> ExitCode {
         Err(error) => return report_error(error.exit_code(), &error.to_string()),
     };
     let is_export = match &command {
-        Command::Tool(Tool::Snapshot, arguments) => arguments.export,
-        Command::History(options) => options.output == history::Output::Export,
+        AgentCommand::Tool(FileTool::Snapshot, arguments) => arguments.export,
+        AgentCommand::History(options) => options.output == history::HistoryOutput::Export,
         _ => false,
     };
     let code = dispatch(command);
@@ -38,43 +38,43 @@ fn main() -> ExitCode {
     code
 }
 
-fn dispatch(command: Command) -> ExitCode {
+fn dispatch(command: AgentCommand) -> ExitCode {
     match command {
-        Command::Help => print(&args::help()),
-        Command::Version => print(&args::version_line()),
-        Command::CheckConfig { file, scope, overrides } => {
+        AgentCommand::Help => print(&args::help()),
+        AgentCommand::Version => print(&args::version_line()),
+        AgentCommand::CheckConfig { file, scope, overrides } => {
             match check::run(&settings_source(Some(file), overrides), scope) {
                 Ok(text) => print(&text),
                 Err(message) => refuse(&message),
             }
         }
-        Command::Reload { file, pid } => match reload::run(file, pid) {
+        AgentCommand::Reload { file, pid } => match reload::run(file, pid) {
             Ok(text) => print(&text),
             Err(refusal) => refuse(&refusal),
         },
-        Command::Container => run_in_container(),
-        Command::ContainerHealth => {
+        AgentCommand::Container => run_in_container(),
+        AgentCommand::ContainerHealth => {
             let error = container::execute_health_check(&environment());
-            logging::say(&format!("cannot run zkctl: {error}"));
+            logging::print_message(&format!("cannot run zkctl: {error}"));
             ExitCode::FAILURE
         }
-        Command::AwaitList(leaving) => {
+        AgentCommand::AwaitList(leaving) => {
             let list = std::env::var("ZOO_SERVERS").unwrap_or_default();
-            match container::await_list(&list, leaving.as_deref(), logging::say) {
+            match container::await_membership(&list, leaving.as_deref(), logging::print_message) {
                 Ok(()) => ExitCode::SUCCESS,
                 Err(message) => refuse(&message),
             }
         }
-        Command::Run { config, overrides } => run(config, overrides),
-        Command::Tool(tool, arguments) => run_tool(tool, arguments),
-        Command::Offline(config, job) => run_job(config, &job),
-        Command::History(options) => run_history(&options),
+        AgentCommand::Run { config, overrides } => run(config, overrides),
+        AgentCommand::Tool(tool, arguments) => run_tool(tool, arguments),
+        AgentCommand::Offline(config, job) => run_job(config, &job),
+        AgentCommand::History(options) => run_history(&options),
     }
 }
 
-fn run_job(config: Option<PathBuf>, job: &Job) -> ExitCode {
-    match load_offline(config, matches!(job, Job::Backup { .. })) {
-        Ok(settings) => match offline::run(job, &settings, &mut logging::say) {
+fn run_job(config: Option<PathBuf>, job: &DirectoryJob) -> ExitCode {
+    match load_offline(config, matches!(job, DirectoryJob::Backup { .. })) {
+        Ok(settings) => match offline::run(job, &settings, &mut logging::print_message) {
             Ok(text) => print(&text),
             Err(failure) => fail(&failure),
         },
@@ -83,15 +83,17 @@ fn run_job(config: Option<PathBuf>, job: &Job) -> ExitCode {
 }
 
 fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
-    if let Some(Err(error)) = config.clone().map(container::follow_list) {
-        logging::say(&format!("cannot keep the membership in sync with $ZOO_SERVERS: {error}"));
+    if let Some(Err(error)) = config.clone().map(container::watch_membership_file) {
+        logging::print_message(&format!(
+            "cannot keep the membership in sync with $ZOO_SERVERS: {error}"
+        ));
         return ExitCode::FAILURE;
     }
     match start::run(&settings_source(config.clone(), overrides)) {
         Ok(()) => match config {
-            Some(config) if container::restarts() => {
+            Some(config) if container::is_restart_requested() => {
                 let error = container::execute_again(&config);
-                logging::say(&format!("cannot restart: {error}"));
+                logging::print_message(&format!("cannot restart: {error}"));
                 ExitCode::FAILURE
             }
             _ => ExitCode::SUCCESS,
@@ -103,7 +105,7 @@ fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
     }
 }
 
-fn environment() -> container::Variables {
+fn environment() -> container::EnvVariables {
     // Variables that are not UTF-8 are ignored.
     let to_utf8 = |(name, value): (OsString, OsString)| {
         Some((name.into_string().ok()?, value.into_string().ok()?))
@@ -113,13 +115,13 @@ fn environment() -> container::Variables {
 
 fn run_in_container() -> ExitCode {
     let variables = environment();
-    match container::prepare(&variables, &container::Host::here()) {
+    match container::prepare(&variables, &container::ContainerHost::current()) {
         Ok(prepared) => {
-            for remark in &prepared.remarks {
-                logging::say(remark);
+            for remark in &prepared.warnings {
+                logging::print_message(remark);
             }
             if let Some(error) = container::adjust_environment(&variables, &prepared) {
-                logging::say(&format!(
+                logging::print_message(&format!(
                     "cannot change the environment, so any passwords in it stay visible: {error}"
                 ));
             }
@@ -129,10 +131,10 @@ fn run_in_container() -> ExitCode {
     }
 }
 
-fn run_history(options: &history::Options) -> ExitCode {
+fn run_history(options: &history::HistoryOptions) -> ExitCode {
     let config = options.config.clone().or_else(default_config_file);
     let settings = match options.data_dir.clone() {
-        Some(dir) => Ok(Offline {
+        Some(dir) => Ok(OfflineSettings {
             data_dir: dir.clone(),
             log_dir: log_dir_of(&dir).unwrap_or(dir),
             core: Default::default(),
@@ -158,7 +160,7 @@ fn run_history(options: &history::Options) -> ExitCode {
 }
 
 /// Runs a file tool. If no path is given, the tool uses the configured data directories.
-fn run_tool(tool: Tool, mut arguments: Arguments) -> ExitCode {
+fn run_tool(tool: FileTool, mut arguments: ToolArguments) -> ExitCode {
     let mut config = arguments.config.take();
     if config.is_none() && arguments.path.is_none() && !arguments.help {
         config = default_config_file();
@@ -168,30 +170,38 @@ fn run_tool(tool: Tool, mut arguments: Arguments) -> ExitCode {
     let default_dir = match load_offline(config, false) {
         Ok(settings) => {
             let explicit_dir =
-                if tool == Tool::Export { &arguments.data_dir } else { &arguments.path };
+                if tool == FileTool::Export { &arguments.data_dir } else { &arguments.path };
             let is_configured_dir =
-                explicit_dir.as_ref().is_none_or(|dir| is_same(dir, &settings.data_dir));
+                explicit_dir.as_ref().is_none_or(|dir| is_same_dir(dir, &settings.data_dir));
             let has_separate_log = settings.log_dir != settings.data_dir;
-            if has_separate_log && is_configured_dir && matches!(tool, Tool::Export | Tool::Verify)
+            if has_separate_log
+                && is_configured_dir
+                && matches!(tool, FileTool::Export | FileTool::Verify)
             {
                 arguments.log_dir = Some(settings.log_dir.clone());
             }
-            Some(if tool == Tool::Log { settings.log_dir } else { settings.data_dir })
+            Some(if tool == FileTool::Log { settings.log_dir } else { settings.data_dir })
         }
         Err(refusal) if has_config => return refuse(&refusal.to_string()),
         Err(_) => None,
     };
-    exit_with(run::run(tool, arguments, default_dir, &mut std::io::stdout(), &mut logging::say))
+    exit_with(run::run(
+        tool,
+        arguments,
+        default_dir,
+        &mut std::io::stdout(),
+        &mut logging::print_message,
+    ))
 }
 
-fn exit_with(result: Result<(), Failure>) -> ExitCode {
+fn exit_with(result: Result<(), ToolError>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => fail(&failure),
     }
 }
 
-fn fail(failure: &Failure) -> ExitCode {
+fn fail(failure: &ToolError) -> ExitCode {
     report_error(failure.exit_code() as u8, &failure.to_string())
 }
 
@@ -206,6 +216,6 @@ fn refuse(message: &str) -> ExitCode {
 }
 
 fn report_error(code: u8, message: &str) -> ExitCode {
-    logging::say(message);
+    logging::print_message(message);
     ExitCode::from(code)
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::sys::socket::{self, AddressFamily, SockFlag, SockType, SockaddrIn, sockopt};
 
 /// The timeout for every wait in a test.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A host name with an empty label, which fails to resolve without sending a DNS query.
 pub const UNKNOWN_HOST: &str = "unknown..invalid";

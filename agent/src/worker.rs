@@ -18,10 +18,10 @@ const STACK_BYTES: usize = 512 << 10;
 const NO_PANIC: &str = "no thread panics while it holds this lock";
 
 /// A callback that wakes the event loop without blocking.
-pub type Wake = Arc<dyn Fn() + Send + Sync>;
+pub type WakeFn = Arc<dyn Fn() + Send + Sync>;
 
 /// The state and behavior of a worker thread.
-pub trait Task: Send + 'static {
+pub trait WorkerTask: Send + 'static {
     /// A request that is sent to the thread.
     type Order: Send;
     /// A result that the thread sends back.
@@ -43,12 +43,12 @@ pub trait Task: Send + 'static {
 
 /// A handle to a worker thread. Dropping the handle discards the queued orders and waits for the
 /// current order to finish.
-pub struct Worker<T: Task> {
+pub struct WorkerThread<T: WorkerTask> {
     shared: Arc<WorkerChannel<T>>,
     threads: Vec<JoinHandle<()>>,
 }
 
-struct WorkerChannel<T: Task> {
+struct WorkerChannel<T: WorkerTask> {
     queues: Mutex<WorkerQueues<T>>,
     order_queued: Condvar,
     report_queued: Condvar,
@@ -56,15 +56,15 @@ struct WorkerChannel<T: Task> {
     has_reports: AtomicBool,
 }
 
-struct WorkerQueues<T: Task> {
+struct WorkerQueues<T: WorkerTask> {
     orders: VecDeque<T::Order>,
     reports: VecDeque<T::Report>,
     stop: bool,
 }
 
-impl<T: Task> Worker<T> {
+impl<T: WorkerTask> WorkerThread<T> {
     /// Spawns a thread that runs `task`.
-    pub fn start(name: &str, task: T, wake: &Wake) -> io::Result<Worker<T>> {
+    pub fn start(name: &str, task: T, wake: &WakeFn) -> io::Result<WorkerThread<T>> {
         let queues =
             WorkerQueues { orders: VecDeque::new(), reports: VecDeque::new(), stop: false };
         let shared = WorkerChannel {
@@ -73,12 +73,12 @@ impl<T: Task> Worker<T> {
             report_queued: Condvar::new(),
             has_reports: AtomicBool::new(false),
         };
-        let mut worker = Worker { shared: Arc::new(shared), threads: Vec::new() };
+        let mut worker = WorkerThread { shared: Arc::new(shared), threads: Vec::new() };
         worker.add_thread(name, task, wake)?;
         Ok(worker)
     }
 
-    fn add_thread(&mut self, name: &str, task: T, wake: &Wake) -> io::Result<()> {
+    fn add_thread(&mut self, name: &str, task: T, wake: &WakeFn) -> io::Result<()> {
         let shared = Arc::clone(&self.shared);
         let wake = Arc::clone(wake);
         let builder = thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES);
@@ -87,7 +87,7 @@ impl<T: Task> Worker<T> {
     }
 
     /// Queues an order and wakes the thread.
-    pub fn order(&self, order: T::Order) {
+    pub fn submit(&self, order: T::Order) {
         self.shared.lock().orders.push_back(order);
         self.shared.order_queued.notify_one();
     }
@@ -115,7 +115,7 @@ impl<T: Task> Worker<T> {
     }
 }
 
-impl<T: Task> Drop for Worker<T> {
+impl<T: WorkerTask> Drop for WorkerThread<T> {
     fn drop(&mut self) {
         self.shared.lock().stop = true;
         self.shared.order_queued.notify_all();
@@ -129,7 +129,7 @@ impl<T: Task> Drop for Worker<T> {
     }
 }
 
-impl<T: Task> WorkerChannel<T> {
+impl<T: WorkerTask> WorkerChannel<T> {
     fn lock(&self) -> MutexGuard<'_, WorkerQueues<T>> {
         self.queues.lock().expect(NO_PANIC)
     }
@@ -171,17 +171,17 @@ impl<T: Task> WorkerChannel<T> {
 ///
 /// Dropping the pool does not wait for its threads, because a DNS lookup can block for many
 /// seconds.
-pub struct Pool<R: Send + 'static> {
+pub struct ThreadPool<R: Send + 'static> {
     name: &'static str,
     threads: usize,
-    wake: Wake,
-    worker: Option<Worker<ClosureTask<R>>>,
+    wake: WakeFn,
+    worker: Option<WorkerThread<ClosureTask<R>>>,
     pending: usize,
 }
 
 struct ClosureTask<R>(std::marker::PhantomData<R>);
 
-impl<R: Send + 'static> Task for ClosureTask<R> {
+impl<R: Send + 'static> WorkerTask for ClosureTask<R> {
     type Order = Box<dyn FnOnce() -> R + Send>;
     type Report = R;
 
@@ -190,10 +190,10 @@ impl<R: Send + 'static> Task for ClosureTask<R> {
     }
 }
 
-impl<R: Send + 'static> Pool<R> {
+impl<R: Send + 'static> ThreadPool<R> {
     /// Creates a pool. Its threads are spawned when the first closure is submitted.
-    pub fn new(name: &'static str, threads: usize, wake: &Wake) -> Pool<R> {
-        Pool { name, threads, wake: Arc::clone(wake), worker: None, pending: 0 }
+    pub fn new(name: &'static str, threads: usize, wake: &WakeFn) -> ThreadPool<R> {
+        ThreadPool { name, threads, wake: Arc::clone(wake), worker: None, pending: 0 }
     }
 
     /// Runs `work` on one of the threads.
@@ -205,7 +205,7 @@ impl<R: Send + 'static> Pool<R> {
             Some(worker) => worker,
             slot => {
                 let task = || ClosureTask(std::marker::PhantomData);
-                let mut worker = Worker::start(self.name, task(), &self.wake)?;
+                let mut worker = WorkerThread::start(self.name, task(), &self.wake)?;
                 for _ in 1..self.threads {
                     worker.add_thread(self.name, task(), &self.wake)?;
                 }
@@ -214,7 +214,7 @@ impl<R: Send + 'static> Pool<R> {
                 slot.insert(worker)
             }
         };
-        worker.order(Box::new(work));
+        worker.submit(Box::new(work));
         self.pending += 1;
         Ok(())
     }
@@ -233,14 +233,14 @@ impl<R: Send + 'static> Pool<R> {
     }
 }
 
-impl<R: Send + 'static> fmt::Debug for Pool<R> {
+impl<R: Send + 'static> fmt::Debug for ThreadPool<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Pool({}, {} pending)", self.name, self.pending)
     }
 }
 
 /// Wraps `waker` in a [`WakeFn`].
-pub fn wake_of(waker: mio::Waker) -> Wake {
+pub fn wake_fn(waker: mio::Waker) -> WakeFn {
     Arc::new(move || {
         // A failed wakeup delays the event loop by at most one second, its longest timeout.
         let _ = waker.wake();

@@ -15,7 +15,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 
 /// The requested contents of a certificate.
 #[derive(Clone, Debug, Default)]
-pub struct Wish {
+pub struct CertificateSpec {
     /// The common name. The organization is always `Example`.
     pub name: String,
     /// The subject alternative names, which can be host names, IP addresses or URIs.
@@ -30,21 +30,21 @@ pub struct Wish {
 }
 
 /// A certificate authority that writes the certificates it issues to a directory.
-pub struct Authority {
+pub struct TestAuthority {
     dir: PathBuf,
     name: String,
     issuer: Issuer<'static, KeyPair>,
 }
 
-impl Authority {
+impl TestAuthority {
     /// Creates a CA and writes its certificate to `NAME.pem` in `dir`.
-    pub fn new(dir: &Path, name: &str) -> Authority {
+    pub fn new(dir: &Path, name: &str) -> TestAuthority {
         let mut params = params(name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let key = key();
         let certificate = params.self_signed(&key).expect("cannot sign the CA certificate");
-        let authority = Authority {
+        let authority = TestAuthority {
             dir: dir.to_owned(),
             name: name.to_owned(),
             issuer: Issuer::new(params, key),
@@ -60,18 +60,22 @@ impl Authority {
     }
 
     /// Issues a server certificate for `localhost` and the loopback addresses.
-    pub fn server(&self, name: &str) -> PathBuf {
+    pub fn issue_server(&self, name: &str) -> PathBuf {
         let hosts = ["localhost", "127.0.0.1", "::1"].map(str::to_owned).to_vec();
-        self.issue(Wish { name: name.to_owned(), hosts, ..Wish::default() })
+        self.issue(CertificateSpec { name: name.to_owned(), hosts, ..CertificateSpec::default() })
     }
 
     /// Issues a client certificate with the subject `CN=NAME,O=Example`.
-    pub fn client(&self, name: &str) -> PathBuf {
-        self.issue(Wish { name: name.to_owned(), usage: (false, true), ..Wish::default() })
+    pub fn issue_client(&self, name: &str) -> PathBuf {
+        self.issue(CertificateSpec {
+            name: name.to_owned(),
+            usage: (false, true),
+            ..CertificateSpec::default()
+        })
     }
 
     /// Issues a certificate, writes it and its private key to `NAME.pem`, and returns the path.
-    pub fn issue(&self, spec: Wish) -> PathBuf {
+    pub fn issue(&self, spec: CertificateSpec) -> PathBuf {
         let mut params = params(&spec.name);
         let subject_alt_name = |host: &String| match host.parse::<IpAddr>() {
             Ok(address) => SanType::IpAddress(address),
@@ -108,7 +112,7 @@ impl Authority {
     /// Writes a CRL that revokes `certificate` to `revoked.pem`, and returns the path.
     pub fn revoke(&self, certificate: &Path) -> PathBuf {
         let bytes = std::fs::read(certificate).expect("cannot read the certificate file");
-        let identity = store::identity(&bytes, "").expect("invalid key store").value;
+        let identity = store::load_identity(&bytes, "").expect("invalid key store").value;
         let serial = certificate::read(&identity.chain[0]).expect("invalid certificate").serial;
         let digits = (0..serial.len()).step_by(2).map(|offset| &serial[offset..offset + 2]);
         let serial: Vec<u8> = digits

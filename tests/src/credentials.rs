@@ -3,31 +3,31 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use crate::certificates::Authority;
+use crate::certificates::TestAuthority;
 use crate::ports::free_address;
-use crate::scratch::Scratch;
-use crate::server::Options;
+use crate::scratch::ScratchDir;
+use crate::server::TestServerOptions;
 
 /// A CA, a server certificate and a client certificate, stored in a temporary directory.
-pub struct Files {
-    pub authority: Authority,
+pub struct TestCredentials {
+    pub authority: TestAuthority,
     /// The CA's certificate.
     pub ca: PathBuf,
     /// The server's certificate and key, for `localhost` and its addresses.
     pub server: PathBuf,
     /// The client's certificate and key.
     pub client: PathBuf,
-    home: Scratch,
+    home: ScratchDir,
 }
 
-impl Files {
-    pub fn new() -> Files {
-        let home = Scratch::new("certificates");
-        let authority = Authority::new(home.path(), "ca");
+impl TestCredentials {
+    pub fn new() -> TestCredentials {
+        let home = ScratchDir::new("certificates");
+        let authority = TestAuthority::new(home.path(), "ca");
         let ca = authority.path();
-        let server = authority.server("server");
-        let client = authority.client("alice");
-        Files { authority, ca, server, client, home }
+        let server = authority.issue_server("server");
+        let client = authority.issue_client("alice");
+        TestCredentials { authority, ca, server, client, home }
     }
 
     /// Returns the directory that contains the files.
@@ -36,7 +36,7 @@ impl Files {
     }
 
     /// Writes the client's certificate and key to separate files, and returns their paths.
-    pub fn apart(&self) -> (PathBuf, PathBuf) {
+    pub fn split_client_pem(&self) -> (PathBuf, PathBuf) {
         let pem =
             std::fs::read_to_string(&self.client).expect("cannot read the client certificate");
         let (certificate, key) =
@@ -53,7 +53,7 @@ impl Files {
 
     /// Adds a TLS port that requires client certificates. Returns the options and the port's
     /// address.
-    pub fn secure(&self, options: Options) -> (Options, SocketAddr) {
+    pub fn enable_tls(&self, options: TestServerOptions) -> (TestServerOptions, SocketAddr) {
         let address = free_address();
         let is_apache = options.kind.is_apache();
         let options = options
@@ -66,7 +66,7 @@ impl Files {
     }
 
     /// Enables SASL authentication for the user `bob` with the password `bobsecret`.
-    pub fn authenticate(&self, options: Options) -> Options {
+    pub fn enable_sasl(&self, options: TestServerOptions) -> TestServerOptions {
         let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
         let text = format!("Server {{\n  {module}\n  user_bob=\"bobsecret\";\n}};\n");
         let jaas = self.write("jaas.conf", &text).display().to_string();
@@ -78,8 +78,8 @@ impl Files {
     }
 }
 
-impl Default for Files {
-    fn default() -> Files {
-        Files::new()
+impl Default for TestCredentials {
+    fn default() -> TestCredentials {
+        TestCredentials::new()
     }
 }

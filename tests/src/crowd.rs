@@ -15,32 +15,32 @@ use std::time::{Duration, Instant};
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
-use zk_wire::frame::{self, Cut};
+use zk_wire::frame::{self, FrameStatus};
 use zk_wire::{Code, Op, Reader};
 
-use crate::fixture::stat_of;
-use crate::raw::{Reply, framed, new_session, request};
+use crate::fixture::decode_stat;
+use crate::raw::{RawReply, framed, new_session, request};
 use crate::{record, wait};
 
 const TIMEOUT_MS: i32 = 30_000;
 
 /// Statistics for the clients of one server.
 #[derive(Clone, Debug, Default)]
-pub struct Noticed {
+pub struct CrowdStats {
     /// The number of connections that were closed after a completed handshake.
     pub closed: usize,
     pub errors: Vec<String>,
     /// The number of periods in which a client received all of its replies.
     pub periods: usize,
     /// The longest time that a client waited for the replies of one period.
-    pub longest: Duration,
+    pub longest_wait: Duration,
     /// The number of clients that are currently connected.
     open: usize,
 }
 
 /// The next frame that a client expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Due {
+enum ExpectedFrame {
     Session,
     Created,
     Data,
@@ -49,18 +49,18 @@ enum Due {
 }
 
 #[derive(Default)]
-struct Client {
+struct CrowdClient {
     stream: Option<TcpStream>,
     session: Option<ConnectResponse>,
     input: Vec<u8>,
-    expected: VecDeque<Due>,
+    expected: VecDeque<ExpectedFrame>,
     /// The version of the client's znode, which is unknown after a disconnect.
     version: Option<i32>,
     sent_at: Option<Instant>,
 }
 
-impl Client {
-    fn send(&mut self, frames: &[Vec<u8>], expected: &[Due]) {
+impl CrowdClient {
+    fn send(&mut self, frames: &[Vec<u8>], expected: &[ExpectedFrame]) {
         let bytes: Vec<u8> = frames.iter().flat_map(|body| framed(body)).collect();
         if let Some(stream) = &mut self.stream {
             // If the connection is broken, the next read will detect it.
@@ -88,7 +88,7 @@ impl Client {
         ConnectRequest { session_id, password: Some(password), ..new_session(TIMEOUT_MS) }
             .encode(&mut handshake);
         let create = request(1, Op::CREATE, &record::create(&path(number), b"", 0));
-        self.send(&[handshake, create], &[Due::Session, Due::Created]);
+        self.send(&[handshake, create], &[ExpectedFrame::Session, ExpectedFrame::Created]);
     }
 
     fn send_requests(&mut self, number: usize) {
@@ -97,10 +97,13 @@ impl Client {
         let read = request(2, Op::GET_DATA, &record::path_watch(&path, true));
         let write = request(3, Op::SET_DATA, &record::set_data(&path, Some(&[7; 100]), version));
         self.sent_at = Some(Instant::now());
-        self.send(&[read, write], &[Due::Data, Due::Event, Due::Written]);
+        self.send(
+            &[read, write],
+            &[ExpectedFrame::Data, ExpectedFrame::Event, ExpectedFrame::Written],
+        );
     }
 
-    fn read(&mut self, buffer: &mut [u8], stats: &mut Noticed) {
+    fn read(&mut self, buffer: &mut [u8], stats: &mut CrowdStats) {
         while let Some(stream) = &mut self.stream {
             match stream.read(buffer) {
                 Ok(count @ 1..) => self.input.extend_from_slice(&buffer[..count]),
@@ -110,7 +113,7 @@ impl Client {
                     return;
                 }
             }
-            while let Cut::Frame { length } = frame::cut(&self.input, 1 << 20) {
+            while let FrameStatus::Complete { length } = frame::peek(&self.input, 1 << 20) {
                 let frame: Vec<u8> = self.input.drain(..4 + length).skip(4).collect();
                 if let Err(error) = self.on_frame(&frame, stats) {
                     stats.errors.push(error);
@@ -120,17 +123,17 @@ impl Client {
         }
     }
 
-    fn close(&mut self, stats: &mut Noticed) {
-        if self.expected.front() != Some(&Due::Session) {
+    fn close(&mut self, stats: &mut CrowdStats) {
+        if self.expected.front() != Some(&ExpectedFrame::Session) {
             stats.closed += 1;
             stats.open -= 1;
         }
-        *self = Client { session: self.session.take(), ..Client::default() };
+        *self = CrowdClient { session: self.session.take(), ..CrowdClient::default() };
     }
 
-    fn on_frame(&mut self, frame: &[u8], stats: &mut Noticed) -> Result<(), String> {
+    fn on_frame(&mut self, frame: &[u8], stats: &mut CrowdStats) -> Result<(), String> {
         let expected = self.expected.pop_front();
-        if expected == Some(Due::Session) {
+        if expected == Some(ExpectedFrame::Session) {
             let session =
                 ConnectResponse::decode(&mut Reader::new(frame)).expect("invalid connect response");
             stats.open += 1;
@@ -142,20 +145,20 @@ impl Client {
             return Ok(());
         }
 
-        let Reply { header, record } = Reply::parse(frame);
+        let RawReply { header, record } = RawReply::parse(frame);
         match (expected, header.xid, header.code) {
-            (Some(Due::Created), 1, Code::OK | Code::NODE_EXISTS)
-            | (Some(Due::Data), 2, Code::OK)
-            | (Some(Due::Event), -1, Code::OK) => {}
-            (Some(Due::Written), 3, Code::OK) => {
-                self.version = Some(stat_of(&record).version);
+            (Some(ExpectedFrame::Created), 1, Code::OK | Code::NODE_EXISTS)
+            | (Some(ExpectedFrame::Data), 2, Code::OK)
+            | (Some(ExpectedFrame::Event), -1, Code::OK) => {}
+            (Some(ExpectedFrame::Written), 3, Code::OK) => {
+                self.version = Some(decode_stat(&record).version);
                 let latency = self
                     .sent_at
                     .take()
                     .expect("received a reply without a pending request")
                     .elapsed();
                 stats.periods += 1;
-                stats.longest = stats.longest.max(latency);
+                stats.longest_wait = stats.longest_wait.max(latency);
             }
             _ => return Err(format!("expected {expected:?}, but received {header:?}")),
         }
@@ -168,26 +171,26 @@ fn path(number: usize) -> String {
 }
 
 /// A group of running clients, which stop when this value is dropped.
-pub struct Crowd {
+pub struct ClientCrowd {
     count: usize,
-    stats: Arc<Mutex<Vec<Noticed>>>,
+    stats: Arc<Mutex<Vec<CrowdStats>>>,
     stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Crowd {
+impl ClientCrowd {
     /// Starts `count` clients. They are distributed evenly across `addresses`, and their requests
     /// are spread over `period`.
-    pub fn start(addresses: &[SocketAddr], count: usize, period: Duration) -> Crowd {
+    pub fn start(addresses: &[SocketAddr], count: usize, period: Duration) -> ClientCrowd {
         zk_agent::sys::limits::raise_open_files();
-        let stats = Arc::new(Mutex::new(vec![Noticed::default(); addresses.len()]));
+        let stats = Arc::new(Mutex::new(vec![CrowdStats::default(); addresses.len()]));
         let stop = Arc::new(AtomicBool::new(false));
         let addresses = addresses.to_vec();
         let shared = stats.clone();
         let should_stop = stop.clone();
 
         let thread = std::thread::spawn(move || {
-            let mut clients = Vec::from_iter((0..count).map(|_| Client::default()));
+            let mut clients = Vec::from_iter((0..count).map(|_| CrowdClient::default()));
             let mut poll = Poll::new().expect("cannot create the poller");
             let mut events = Events::with_capacity(1024);
             let started = Instant::now();
@@ -216,16 +219,16 @@ impl Crowd {
                 }
             }
         });
-        Crowd { count, stats, stop, thread: Some(thread) }
+        ClientCrowd { count, stats, stop, thread: Some(thread) }
     }
 
     /// Returns the statistics for each address and resets them.
     ///
     /// This first waits until all clients are connected and the clients of each address have
     /// completed half a period's worth of requests.
-    pub fn take(&self) -> Vec<Noticed> {
+    pub fn take(&self) -> Vec<CrowdStats> {
         let lock_stats = || self.stats.lock().expect("mutex poisoned");
-        let all_connected = |servers: &[Noticed]| {
+        let all_connected = |servers: &[CrowdStats]| {
             servers.iter().map(|stats| stats.open).sum::<usize>() == self.count
         };
         wait::until("all clients are connected", || all_connected(&lock_stats()));
@@ -240,14 +243,14 @@ impl Crowd {
 
         let mut taken = Vec::new();
         for stats in lock_stats().iter_mut() {
-            let reset = Noticed { open: stats.open, ..Noticed::default() };
+            let reset = CrowdStats { open: stats.open, ..CrowdStats::default() };
             taken.push(std::mem::replace(stats, reset));
         }
         taken
     }
 }
 
-impl Drop for Crowd {
+impl Drop for ClientCrowd {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
@@ -257,25 +260,25 @@ impl Drop for Crowd {
     }
 }
 
-impl Noticed {
+impl CrowdStats {
     /// Combines the statistics of several servers or several intervals.
-    pub fn sum<'a>(all: impl IntoIterator<Item = &'a Noticed>) -> Noticed {
-        let mut sum = Noticed::default();
+    pub fn sum<'a>(all: impl IntoIterator<Item = &'a CrowdStats>) -> CrowdStats {
+        let mut sum = CrowdStats::default();
         for stats in all {
             sum.closed += stats.closed;
             sum.periods += stats.periods;
-            sum.longest = sum.longest.max(stats.longest);
+            sum.longest_wait = sum.longest_wait.max(stats.longest_wait);
             sum.errors.extend(stats.errors.iter().cloned());
         }
         sum
     }
 }
 
-impl std::fmt::Display for Noticed {
+impl std::fmt::Display for CrowdStats {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let closed = self.closed;
         let errors = self.errors.len();
-        let ms = self.longest.as_millis();
+        let ms = self.longest_wait.as_millis();
         write!(f, "closed={closed} errors={errors} longest_ms={ms} writes={}", self.periods)?;
         if let Some(first) = self.errors.first() {
             write!(f, " first_error={first:?}")?;

@@ -11,15 +11,15 @@ pub mod model;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
-use zk_core::{Config, ConnId, Effect, Effects, Event, Loader, Now, Recovered, Replica};
-use zk_wire::frame::{self, Cut};
+use zk_core::{Config, ConnId, Effect, Effects, Event, LoadedState, Now, Replica, StateLoader};
+use zk_wire::frame::{self, FrameStatus};
 use zk_wire::{Code, Op, Stat, Zxid};
 
-use crate::raw::{Reply, request};
+use crate::raw::{RawReply, request};
 
 /// An event that owns its bytes, so that it can be stored and passed to several replicas.
 #[derive(Clone, Debug)]
-pub enum Stimulus {
+pub enum DriverEvent {
     /// A client connects.
     Opened(u32),
     /// A client sends a complete frame.
@@ -33,7 +33,7 @@ pub enum Stimulus {
     /// The monotonic clock and the wall clock advance by these numbers of milliseconds.
     Tick(i64, i64),
     /// The disk reports whether it has space for the log.
-    Room(bool),
+    DiskSpace(bool),
     /// The shell requests a snapshot.
     SnapshotWanted,
     /// The shell requests the next piece of the snapshot, with this size limit in bytes.
@@ -46,7 +46,7 @@ pub enum Stimulus {
 
 /// A snapshot that was collected from the replica's effects.
 #[derive(Clone, Debug)]
-pub struct Snapshot {
+pub struct CollectedSnapshot {
     pub zxid: Zxid,
     pub pieces: Vec<Vec<u8>>,
     /// Whether the last piece has been received.
@@ -55,7 +55,7 @@ pub struct Snapshot {
 
 /// A replica, together with the state that the shell would normally keep for it.
 #[derive(Debug)]
-pub struct Driver {
+pub struct ReplicaDriver {
     pub replica: Replica,
     pub config: Config,
     pub now: Now,
@@ -71,22 +71,27 @@ pub struct Driver {
     /// The connections on which the replica has paused reading.
     pub paused: BTreeSet<u32>,
     /// The most recent snapshot, which may still be in progress.
-    pub snapshot: Option<Snapshot>,
+    pub snapshot: Option<CollectedSnapshot>,
     /// The effects of the last step.
     pub effects: Effects,
 }
 
-impl Driver {
+impl ReplicaDriver {
     /// Creates a driver with an empty database.
-    pub fn new(config: Config, now: Now) -> Driver {
-        let recovered = Loader::new(&config).finish();
-        Driver::on(config, now, recovered, Vec::new())
+    pub fn new(config: Config, now: Now) -> ReplicaDriver {
+        let recovered = StateLoader::new(&config).finish();
+        ReplicaDriver::from_recovered(config, now, recovered, Vec::new())
     }
 
     /// Creates a driver from recovered state and the log from which that state was loaded.
-    pub fn on(config: Config, now: Now, recovered: Recovered, log: Vec<(Zxid, Vec<u8>)>) -> Driver {
+    pub fn from_recovered(
+        config: Config,
+        now: Now,
+        recovered: LoadedState,
+        log: Vec<(Zxid, Vec<u8>)>,
+    ) -> ReplicaDriver {
         let durable = recovered.tree.last_zxid();
-        Driver {
+        ReplicaDriver {
             replica: Replica::new(config.clone(), recovered, now),
             config,
             now,
@@ -108,15 +113,15 @@ impl Driver {
 
     /// Passes one event to the replica and applies its effects, which remain available in
     /// `effects`.
-    pub fn step(&mut self, stimulus: &Stimulus) {
-        if let Stimulus::Tick(mono_ms, wall_ms) = stimulus {
+    pub fn step(&mut self, stimulus: &DriverEvent) {
+        if let DriverEvent::Tick(mono_ms, wall_ms) = stimulus {
             self.now.mono_ms += mono_ms;
             self.now.wall_ms += wall_ms;
         }
 
         self.effects.clear();
         let event = match stimulus {
-            Stimulus::Opened(conn) => {
+            DriverEvent::Opened(conn) => {
                 assert!(self.open.insert(*conn), "connection {conn} is already open");
                 Event::ClientOpened {
                     conn: ConnId(*conn),
@@ -124,24 +129,26 @@ impl Driver {
                     certificate: None,
                 }
             }
-            Stimulus::Frame(conn, frame) => Event::ClientRequest { conn: ConnId(*conn), frame },
-            Stimulus::Oversized(conn, head) => Event::ClientOversized { conn: ConnId(*conn), head },
-            Stimulus::Closed(conn) => {
+            DriverEvent::Frame(conn, frame) => Event::ClientRequest { conn: ConnId(*conn), frame },
+            DriverEvent::Oversized(conn, head) => {
+                Event::ClientOversized { conn: ConnId(*conn), head }
+            }
+            DriverEvent::Closed(conn) => {
                 assert!(self.open.remove(conn), "connection {conn} is not open");
                 self.closing.remove(conn);
                 self.paused.remove(conn);
                 Event::ClientClosed { conn: ConnId(*conn) }
             }
-            Stimulus::Durable(zxid) => {
+            DriverEvent::Durable(zxid) => {
                 self.durable = *zxid;
                 Event::Durable { zxid: *zxid }
             }
-            Stimulus::Tick(..) => Event::Tick,
-            Stimulus::Room(available) => Event::DiskSpace { available: *available },
-            Stimulus::SnapshotWanted => Event::SnapshotWanted,
-            Stimulus::SnapshotSlice(bytes_max) => Event::SnapshotSlice { bytes_max: *bytes_max },
-            Stimulus::SnapshotTaken(zxid) => Event::SnapshotTaken { zxid: *zxid },
-            Stimulus::SnapshotFailed => Event::SnapshotFailed,
+            DriverEvent::Tick(..) => Event::Tick,
+            DriverEvent::DiskSpace(available) => Event::DiskSpace { available: *available },
+            DriverEvent::SnapshotWanted => Event::SnapshotWanted,
+            DriverEvent::SnapshotSlice(bytes_max) => Event::SnapshotSlice { bytes_max: *bytes_max },
+            DriverEvent::SnapshotTaken(zxid) => Event::SnapshotTaken { zxid: *zxid },
+            DriverEvent::SnapshotFailed => Event::SnapshotFailed,
         };
 
         self.replica.step(self.now, event, &mut self.effects);
@@ -155,7 +162,7 @@ impl Driver {
                 Effect::Append { zxid, txn } => self.log.push((*zxid, bytes[txn.clone()].to_vec())),
                 Effect::Send { conn, frames } => {
                     let mut rest = &bytes[frames.clone()];
-                    while let Cut::Frame { length } = frame::cut(rest, usize::MAX) {
+                    while let FrameStatus::Complete { length } = frame::peek(rest, usize::MAX) {
                         self.sent.push((*conn, rest[4..4 + length].to_vec()));
                         rest = &rest[4 + length..];
                     }
@@ -172,7 +179,8 @@ impl Driver {
                 }
                 Effect::SnapshotBegin { zxid, .. } => {
                     let pieces = Vec::new();
-                    self.snapshot = Some(Snapshot { zxid: *zxid, pieces, complete: false });
+                    self.snapshot =
+                        Some(CollectedSnapshot { zxid: *zxid, pieces, complete: false });
                 }
                 Effect::SnapshotBytes { piece, last } => {
                     let snapshot = self.snapshot.as_mut().expect("no snapshot is in progress");
@@ -188,60 +196,60 @@ impl Driver {
 
     /// Sends a request on connection 0, and returns the code of its reply.
     pub fn call(&mut self, op: Op, record: &[u8]) -> Code {
-        self.step(&Stimulus::Frame(0, request(1, op, record)));
+        self.step(&DriverEvent::Frame(0, request(1, op, record)));
         self.settle();
         let (_, reply) = self.sent.drain(..).next_back().expect("the replica did not reply");
-        Reply::parse(&reply).header.code
+        RawReply::parse(&reply).header.code
     }
 
     /// Makes the entire log durable and removes the connections that the replica has closed.
     pub fn settle(&mut self) {
         // Committing a new session releases its queued requests, which may append to the log again.
         while self.logged() > self.durable {
-            self.step(&Stimulus::Durable(self.logged()));
+            self.step(&DriverEvent::Durable(self.logged()));
         }
         while let Some(conn) = self.closing.first().copied() {
-            self.step(&Stimulus::Closed(conn));
+            self.step(&DriverEvent::Closed(conn));
         }
     }
 
     /// Opens a connection and resumes `session_id` on it, or requests a new session if the ID is 0.
     pub fn connect(&mut self, conn: u32, session_id: i64) {
-        self.step(&Stimulus::Opened(conn));
+        self.step(&DriverEvent::Opened(conn));
         let mut request = crate::raw::new_session(30_000);
         let password = zk_wire::connect::session_password(session_id);
         request.session_id = session_id;
         request.password = Some(&password);
         let mut body = Vec::new();
         request.encode(&mut body);
-        self.step(&Stimulus::Frame(conn, body));
+        self.step(&DriverEvent::Frame(conn, body));
     }
 }
 
 /// Loads `snapshot`, if there is one, and replays the newer transactions from `log`.
 pub fn load(
     config: &Config,
-    snapshot: Option<&Snapshot>,
+    snapshot: Option<&CollectedSnapshot>,
     log: &[(Zxid, Vec<u8>)],
-) -> Result<Recovered, String> {
-    let mut loader = Loader::new(config);
+) -> Result<LoadedState, String> {
+    let mut loader = StateLoader::new(config);
     let mut snapshot_zxid = Zxid::ZERO;
     if let Some(snapshot) = snapshot {
         for piece in &snapshot.pieces {
-            loader.piece(piece)?;
+            loader.load_piece(piece)?;
         }
         loader.snapshot_end(snapshot.zxid)?;
         snapshot_zxid = snapshot.zxid;
     }
     for (zxid, txn) in log.iter().filter(|(zxid, _)| *zxid > snapshot_zxid) {
-        loader.txn(*zxid, txn)?;
+        loader.replay_txn(*zxid, txn)?;
     }
     Ok(loader.finish())
 }
 
 /// The state of a znode that must survive a restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Info {
+pub struct ZnodeState {
     /// The stat as reported to clients.
     pub stat: Stat,
     /// The stored `ephemeralOwner` value, which also marks container and TTL znodes.
@@ -254,9 +262,9 @@ pub struct Info {
 
 /// The state of a database that must survive a restart, in a form that is easy to compare.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Portrait {
+pub struct DatabaseState {
     /// All znodes by path. The root has the empty path.
-    pub znodes: BTreeMap<String, Info>,
+    pub znodes: BTreeMap<String, ZnodeState>,
     /// The session IDs. Timeouts are excluded, because resuming a session can change its timeout
     /// without a transaction.
     pub sessions: BTreeSet<i64>,
@@ -273,13 +281,13 @@ pub struct Portrait {
     pub content_bytes: u64,
 }
 
-impl Portrait {
+impl DatabaseState {
     /// Captures the state of `tree` and asserts that its indexes are consistent.
-    pub fn of(tree: &zk_core::tree::DataTree, sessions: BTreeSet<i64>) -> Portrait {
+    pub fn of(tree: &zk_core::tree::DataTree, sessions: BTreeSet<i64>) -> DatabaseState {
         let mut znodes = BTreeMap::new();
         tree.walk(|path, number| {
             let node = tree.node(number);
-            let info = Info {
+            let info = ZnodeState {
                 stat: tree.stat(number),
                 owner: node.stat.ephemeral_owner,
                 data: tree.data(number).map(<[u8]>::to_vec),
@@ -291,10 +299,10 @@ impl Portrait {
         });
         assert_eq!(znodes.len(), tree.len(), "some znodes are unreachable from the root");
 
-        let owned = tree.owners();
+        let owned = tree.ephemerals_by_session();
         let owned =
             owned.map(|(session, nodes)| (session, nodes.map(|node| tree.path(node)).collect()));
-        Portrait {
+        DatabaseState {
             znodes,
             sessions,
             ephemerals: owned.collect(),
@@ -307,22 +315,22 @@ impl Portrait {
     }
 
     /// Captures the state that a running replica has applied.
-    pub fn of_replica(replica: &Replica) -> Portrait {
-        Portrait::of(replica.tree(), replica.sessions().map(|(id, _)| id).collect())
+    pub fn of_replica(replica: &Replica) -> DatabaseState {
+        DatabaseState::of(replica.tree(), replica.sessions().map(|(id, _)| id).collect())
     }
 
     /// Captures the state that recovery has loaded.
-    pub fn of_recovered(recovered: &Recovered) -> Portrait {
-        Portrait::of(&recovered.tree, recovered.sessions.keys().copied().collect())
+    pub fn of_recovered(recovered: &LoadedState) -> DatabaseState {
+        DatabaseState::of(&recovered.tree, recovered.sessions.keys().copied().collect())
     }
 
     /// Asserts equality znode by znode, so that a failure does not print the entire database.
-    pub fn assert_same(&self, other: &Portrait, context: &str) {
+    pub fn assert_same(&self, other: &DatabaseState, context: &str) {
         for path in self.znodes.keys().chain(other.znodes.keys()) {
             assert_eq!(self.znodes.get(path), other.znodes.get(path), "{context}: {path:?}");
         }
         let without_znodes =
-            |state: &Portrait| Portrait { znodes: BTreeMap::new(), ..state.clone() };
+            |state: &DatabaseState| DatabaseState { znodes: BTreeMap::new(), ..state.clone() };
         assert_eq!(without_znodes(self), without_znodes(other), "{context}");
     }
 }

@@ -15,13 +15,13 @@ use std::time::{Duration, Instant};
 
 use zk_wire::{Code, Op};
 
-use committed_log::{Left, Witness};
-pub use member::Member;
+use committed_log::{LogArchive, MemberLog};
+pub use member::TestMember;
 
-use crate::fixture::Conn;
-use crate::history::{Entry, Promises, Summary};
-use crate::raw::Reply;
-use crate::server::{Kind, Options, Server};
+use crate::fixture::RawSession;
+use crate::history::{CheckSummary, CheckedGuarantees, HistoryEntry};
+use crate::raw::RawReply;
+use crate::server::{ServerKind, TestServer, TestServerOptions};
 use crate::{four_letter, record, wait};
 
 /// Returns whether a log line reports that the server's tree differs from the leader's.
@@ -36,33 +36,33 @@ fn is_mismatch(line: &str) -> bool {
 
 /// The servers of one ensemble. The server at index 0 has ID 1.
 #[derive(Debug)]
-pub struct Ensemble {
-    pub servers: Vec<Server>,
+pub struct TestEnsemble {
+    pub servers: Vec<TestServer>,
     /// The ID, role and addresses of each server.
-    pub members: Vec<Member>,
-    log_archive: Witness,
+    pub members: Vec<TestMember>,
+    log_archive: LogArchive,
 }
 
-impl Ensemble {
+impl TestEnsemble {
     /// Starts one server for each pair of kind and role, adding `lines` to its zoo.cfg.
-    pub fn start(kinds: &[(Kind, &'static str)], lines: &[&str]) -> Ensemble {
-        Ensemble::start_with(&Member::all(kinds), |_, options| options.lines(lines))
+    pub fn start(kinds: &[(ServerKind, &'static str)], lines: &[&str]) -> TestEnsemble {
+        TestEnsemble::start_with(&TestMember::all(kinds), |_, options| options.lines(lines))
     }
 
     /// Starts `members` without waiting for them. `configure` adjusts the options of the member at
     /// each index.
     pub fn start_with(
-        members: &[Member],
-        mut configure: impl FnMut(usize, Options) -> Options,
-    ) -> Ensemble {
+        members: &[TestMember],
+        mut configure: impl FnMut(usize, TestServerOptions) -> TestServerOptions,
+    ) -> TestEnsemble {
         let spawn =
             |index: usize| members[index].spawn(members, |options| configure(index, options));
         let servers = (0..members.len()).map(spawn).collect();
-        Ensemble { servers, members: members.to_vec(), log_archive: Witness::default() }
+        TestEnsemble { servers, members: members.to_vec(), log_archive: LogArchive::default() }
     }
 
     /// Returns a server's output, starting at the byte `offset`.
-    pub fn printed(&self, index: usize, offset: usize) -> String {
+    pub fn output_since(&self, index: usize, offset: usize) -> String {
         self.servers[index].output().get(offset..).unwrap_or_default().to_owned()
     }
 
@@ -81,24 +81,24 @@ impl Ensemble {
 
     /// Stops a server gracefully and restarts it with the configuration files that are on disk, as
     /// a service manager would. Does not wait for the server to become ready.
-    pub fn restart_as_left(&mut self, index: usize) {
+    pub fn restart_keeping_config(&mut self, index: usize) {
         self.servers[index].terminate();
         self.save_log(index);
-        self.servers[index].respawn_as_left();
+        self.servers[index].respawn_keeping_config();
     }
 
     fn save_log(&mut self, index: usize) {
-        self.log_archive.take(&Left::of(&self.data_dir(index)));
+        self.log_archive.add(&MemberLog::read(&self.data_dir(index)));
     }
 
     /// Records that `zxid` is the last committed transaction of its epoch.
-    pub fn set_end(&mut self, zxid: i64) {
-        self.log_archive.set_end(zxid);
+    pub fn set_epoch_end(&mut self, zxid: i64) {
+        self.log_archive.set_epoch_end(zxid);
     }
 
     /// Deletes all data of a stopped server except its `myid` file.
     pub fn wipe(&mut self, index: usize) {
-        assert!(!self.servers[index].runs(), "cannot wipe the disk of a running server");
+        assert!(!self.servers[index].is_running(), "cannot wipe the disk of a running server");
         self.save_log(index);
         for name in ["zk-agent", "version-2"] {
             let _ = std::fs::remove_dir_all(self.data_dir(index).join(name));
@@ -117,7 +117,7 @@ impl Ensemble {
 
     /// Returns the current epoch of a server, which must be serving clients.
     pub fn epoch(&self, index: usize) -> i64 {
-        let mut conn = Conn::open(self.address(index));
+        let mut conn = RawSession::open(self.address(index));
         conn.call(Op::CLOSE_SESSION, &[]).header.zxid.0 >> 32
     }
 
@@ -147,7 +147,7 @@ impl Ensemble {
     pub fn wait_until(
         &mut self,
         description: &str,
-        mut condition: impl FnMut(&mut Ensemble) -> bool,
+        mut condition: impl FnMut(&mut TestEnsemble) -> bool,
     ) {
         wait::until(description, || condition(self));
     }
@@ -168,13 +168,17 @@ impl Ensemble {
     /// # Panics
     /// Panics if the logs contradict each other or the clients, or if a server has logged a digest
     /// mismatch.
-    pub fn verify(mut self, entries: Vec<Entry>, promises: &Promises) -> Summary {
+    pub fn verify(
+        mut self,
+        entries: Vec<HistoryEntry>,
+        promises: &CheckedGuarantees,
+    ) -> CheckSummary {
         for server in &mut self.servers {
             server.kill();
         }
         self.assert_no_mismatch();
-        let final_logs: Vec<Left> =
-            (0..self.servers.len()).map(|index| Left::of(&self.data_dir(index))).collect();
+        let final_logs: Vec<MemberLog> =
+            (0..self.servers.len()).map(|index| MemberLog::read(&self.data_dir(index))).collect();
         load::verify(entries, &self.log_archive.finish(&final_logs), promises)
     }
 
@@ -182,7 +186,7 @@ impl Ensemble {
     /// index of the leader.
     pub fn wait_serving(&mut self, count: usize) -> usize {
         let mut leader = None;
-        let serving = |ensemble: &mut Ensemble| {
+        let serving = |ensemble: &mut TestEnsemble| {
             let all = 0..ensemble.servers.len();
             let serving = all.filter(|index| ensemble.mode(*index).is_some()).count();
             leader = if serving >= count { ensemble.leader() } else { None };
@@ -196,8 +200,8 @@ impl Ensemble {
 /// Creates a znode using a new session. Returns `None` if the server is not serving clients or
 /// closes the connection.
 pub fn try_create(address: SocketAddr, path: &str, data: &[u8]) -> Option<Code> {
-    let mut conn = Conn::try_open(address)?;
+    let mut conn = RawSession::try_open(address)?;
     conn.send(Op::CREATE, &record::create(path, data, 0));
-    let reply: Reply = conn.receive_or_end()?;
+    let reply: RawReply = conn.receive_or_end()?;
     Some(reply.header.code)
 }

@@ -11,7 +11,7 @@ use crate::rng::Rng;
 ///
 /// Each connection receives nothing, garbage, or a valid handshake followed by garbage. The bytes
 /// are sent in small chunks with occasional delays, and the connection is then closed.
-pub fn hostile(seed: u64) -> SocketAddr {
+pub fn start_hostile(seed: u64) -> SocketAddr {
     let listener = TcpListener::bind(free_address()).expect("cannot bind a loopback port");
     let address = listener.local_addr().unwrap();
     std::thread::spawn(move || {

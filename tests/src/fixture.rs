@@ -8,24 +8,24 @@ use zk_wire::connect::{ConnectRequest, ConnectResponse};
 use zk_wire::header::xid;
 use zk_wire::{Code, Op, Reader, Stat};
 
-use crate::raw::{Late, Raw, Reply, new_session};
-use crate::server::{Kind, Options, Server};
+use crate::raw::{RawConnection, RawReply, ReadTimeout, new_session};
+use crate::server::{ServerKind, TestServer, TestServerOptions};
 use crate::wait;
 use crate::wait::DEADLINE;
 
 /// Starts the server that `ZK_TEST_TARGET` selects, with default options.
-pub fn server() -> Server {
+pub fn server() -> TestServer {
     server_with(|options| options)
 }
 
 /// Like [`server`], but lets `configure` adjust the options.
-pub fn server_with(configure: impl FnOnce(Options) -> Options) -> Server {
-    Server::start(configure(Options::new(Kind::from_env())))
+pub fn server_with(configure: impl FnOnce(TestServerOptions) -> TestServerOptions) -> TestServer {
+    TestServer::start(configure(TestServerOptions::new(ServerKind::from_env())))
 }
 
 /// A watch event that a session has received.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Event {
+pub struct ReceivedEvent {
     /// The event type: 1 for created, 2 for deleted, 3 for data changed and 4 for children changed.
     pub kind: i32,
     pub path: String,
@@ -35,50 +35,55 @@ pub struct Event {
 
 /// A connection with an established session. Requests can be sent one at a time or pipelined.
 #[derive(Debug)]
-pub struct Conn {
-    pub raw: Raw,
+pub struct RawSession {
+    pub raw: RawConnection,
     /// The server's response to the handshake.
     pub session: ConnectResponse,
-    events: VecDeque<Event>,
+    events: VecDeque<ReceivedEvent>,
     next_xid: i32,
 }
 
-impl Conn {
+impl RawSession {
     /// Opens a new session with a timeout of 30 seconds.
-    pub fn open(address: SocketAddr) -> Conn {
-        Conn::with(address, &new_session(30_000)).expect("the server refused a new session")
+    pub fn open(address: SocketAddr) -> RawSession {
+        RawSession::with_handshake(address, &new_session(30_000))
+            .expect("the server refused a new session")
     }
 
     /// Opens a new session with a timeout of 10 seconds. Returns `None` if the server is not
     /// listening or not serving clients.
-    pub fn try_open(address: SocketAddr) -> Option<Conn> {
-        let mut raw = Raw::over(TcpStream::connect(address).ok()?);
+    pub fn try_open(address: SocketAddr) -> Option<RawSession> {
+        let mut raw = RawConnection::from_stream(TcpStream::connect(address).ok()?);
         let session = raw.handshake(&new_session(10_000))?;
-        Some(Conn::over(raw, session))
+        Some(RawSession::from_parts(raw, session))
     }
 
     /// Connects with a custom handshake. Returns `None` if the server closes the connection without
     /// responding.
-    pub fn with(address: SocketAddr, request: &ConnectRequest<'_>) -> Option<Conn> {
-        let mut raw = Raw::try_open(address)?;
+    pub fn with_handshake(address: SocketAddr, request: &ConnectRequest<'_>) -> Option<RawSession> {
+        let mut raw = RawConnection::try_open(address)?;
         let session = raw.handshake(request)?;
-        Some(Conn::over(raw, session))
+        Some(RawSession::from_parts(raw, session))
     }
 
     /// Wraps a connection whose handshake is already complete.
-    pub fn over(raw: Raw, session: ConnectResponse) -> Conn {
-        Conn { raw, session, events: VecDeque::new(), next_xid: 1 }
+    pub fn from_parts(raw: RawConnection, session: ConnectResponse) -> RawSession {
+        RawSession { raw, session, events: VecDeque::new(), next_xid: 1 }
     }
 
     /// Resumes a session on a new connection. If the server rejects the session, the `session_id`
     /// of the result is 0.
-    pub fn reattach(address: SocketAddr, old: &ConnectResponse, timeout_ms: i32) -> Option<Conn> {
+    pub fn reattach(
+        address: SocketAddr,
+        old: &ConnectResponse,
+        timeout_ms: i32,
+    ) -> Option<RawSession> {
         let request = ConnectRequest {
             session_id: old.session_id,
             password: Some(&old.password),
             ..new_session(timeout_ms)
         };
-        Conn::with(address, &request)
+        RawSession::with_handshake(address, &request)
     }
 
     /// Sends a request without waiting for the reply, and returns its xid.
@@ -97,36 +102,40 @@ impl Conn {
     }
 
     /// Returns the next reply, queuing any watch events that precede it.
-    pub fn receive(&mut self) -> Reply {
+    pub fn receive(&mut self) -> RawReply {
         self.receive_or_end().expect("the server closed the connection without replying")
     }
 
     /// Returns the next reply, or `None` if the server has closed the connection.
-    pub fn receive_or_end(&mut self) -> Option<Reply> {
-        self.answer_within(DEADLINE).expect("timed out waiting for a reply")
+    pub fn receive_or_end(&mut self) -> Option<RawReply> {
+        self.receive_within(DEADLINE).expect("timed out waiting for a reply")
     }
 
     /// Returns the next reply, or `None` if the server has closed the connection.
     ///
     /// # Errors
     /// Fails if the server is silent for longer than `limit`.
-    pub fn answer_within(&mut self, limit: Duration) -> Result<Option<Reply>, Late> {
+    pub fn receive_within(&mut self, limit: Duration) -> Result<Option<RawReply>, ReadTimeout> {
         loop {
             let Some(frame) = self.raw.frame_within(limit)? else { return Ok(None) };
-            let reply = Reply::parse(&frame);
+            let reply = RawReply::parse(&frame);
             match reply.event() {
                 None => return Ok(Some(reply)),
                 Some(event) => {
                     assert_eq!(event.state, 3, "watch events must have the state SyncConnected");
                     let zxid = reply.header.zxid.0;
-                    self.events.push_back(Event { kind: event.kind, path: event.path, zxid });
+                    self.events.push_back(ReceivedEvent {
+                        kind: event.kind,
+                        path: event.path,
+                        zxid,
+                    });
                 }
             }
         }
     }
 
     /// Sends a request, waits for the reply, and asserts that the xids match.
-    pub fn call(&mut self, op: Op, record: &[u8]) -> Reply {
+    pub fn call(&mut self, op: Op, record: &[u8]) -> RawReply {
         let xid = self.send(op, record);
         let reply = self.receive();
         assert_eq!(reply.header.xid, xid, "{op:?}");
@@ -177,24 +186,24 @@ impl Conn {
 
     /// Takes all watch events that the server has sent so far, using a ping to flush any that are
     /// still in flight.
-    pub fn events(&mut self) -> Vec<Event> {
+    pub fn events(&mut self) -> Vec<ReceivedEvent> {
         let pong = self.call(Op::PING, &[]);
         assert_eq!(pong.header.code, Code::OK);
         self.events.drain(..).collect()
     }
 
     /// Like [`Self::events`], but returns only the type and path of each event.
-    pub fn happened(&mut self) -> Vec<(i32, String)> {
+    pub fn event_kinds_and_paths(&mut self) -> Vec<(i32, String)> {
         self.events().into_iter().map(|event| (event.kind, event.path)).collect()
     }
 
     /// Takes the watch events that have already been received, without contacting the server.
-    pub fn kept(&mut self) -> Vec<Event> {
+    pub fn take_queued_events(&mut self) -> Vec<ReceivedEvent> {
         self.events.drain(..).collect()
     }
 
     /// Pings the server until a watch event arrives, and returns the event.
-    pub fn wait_event(&mut self) -> Event {
+    pub fn wait_event(&mut self) -> ReceivedEvent {
         wait::value("a watch event", || {
             if self.events.is_empty() {
                 self.call(Op::PING, &[]);
@@ -251,12 +260,12 @@ pub fn multi_results(record: &[u8]) -> Vec<(i32, i32)> {
 }
 
 /// Decodes a record that holds only a stat.
-pub fn stat_of(record: &[u8]) -> Stat {
+pub fn decode_stat(record: &[u8]) -> Stat {
     Stat::decode(&mut Reader::new(record)).expect("cannot decode the stat")
 }
 
 /// Decodes the path and stat from the reply to `create2` or one of its variants.
-pub fn created(record: &[u8]) -> (String, Stat) {
+pub fn decode_created(record: &[u8]) -> (String, Stat) {
     let mut reader = Reader::new(record);
     let path = reader.string("path").expect("cannot decode the path").into_owned();
     (path, Stat::decode(&mut reader).expect("cannot decode the stat"))

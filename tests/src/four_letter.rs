@@ -3,7 +3,7 @@
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use crate::raw::Raw;
+use crate::raw::RawConnection;
 use crate::wait::DEADLINE;
 
 /// Sends `word` and returns the complete response.
@@ -27,7 +27,7 @@ pub fn mode(address: SocketAddr) -> Option<String> {
 
 /// Like [`try_ask`], but with a custom timeout.
 pub fn ask_within(address: SocketAddr, word: &str, limit: Duration) -> Option<String> {
-    let mut raw = Raw::over(TcpStream::connect_timeout(&address, limit).ok()?);
+    let mut raw = RawConnection::from_stream(TcpStream::connect_timeout(&address, limit).ok()?);
     raw.send(word.as_bytes());
     Some(String::from_utf8(raw.rest_within(limit).ok()?).expect("the response is not valid UTF-8"))
 }

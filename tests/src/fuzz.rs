@@ -19,10 +19,10 @@ pub mod handover;
 use crate::rng::Rng;
 
 /// The name and function of a fuzz target. The name also identifies its corpus directory.
-pub type Target = (&'static str, fn(&[u8]));
+pub type FuzzTarget = (&'static str, fn(&[u8]));
 
 /// All fuzz targets.
-pub const TARGETS: &[Target] = &[
+pub const TARGETS: &[FuzzTarget] = &[
     ("frame_cut", wire::frame_cut),
     ("request", wire::request),
     ("connect", wire::connect),

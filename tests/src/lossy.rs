@@ -11,14 +11,14 @@ use std::sync::{Arc, Mutex};
 use zk_wire::connect::ConnectResponse;
 use zk_wire::{Op, Reader};
 
-use crate::fixture::Conn;
+use crate::fixture::RawSession;
 
 /// The number of test cases that run concurrently.
 const CONCURRENT_CASES: usize = 16;
 
 /// The fault to inject at a selected message.
 #[derive(Clone)]
-pub enum Mishap {
+pub enum ProxyFault {
     /// Drops the message and closes the connection.
     Loss,
     /// Like `Loss`, but also ends the session before the client reconnects.
@@ -27,10 +27,10 @@ pub enum Mishap {
     Call(Arc<dyn Fn() + Send + Sync>),
 }
 
-struct Shared {
+struct LossyProxyState {
     servers: Vec<SocketAddr>,
     fault_points: Vec<usize>,
-    fault: Mishap,
+    fault: ProxyFault,
     count: AtomicUsize,
     /// The client's session. The lock is held while the session is being closed, which prevents the
     /// client from reconnecting too early.
@@ -39,15 +39,15 @@ struct Shared {
 }
 
 /// A running proxy, which stops accepting connections when it is dropped.
-pub struct Proxy {
+pub struct LossyProxy {
     /// The address to which the client should connect.
     pub address: SocketAddr,
     /// A znode path that is unique to this proxy.
     pub path: String,
-    shared: Arc<Shared>,
+    shared: Arc<LossyProxyState>,
 }
 
-impl Shared {
+impl LossyProxyState {
     /// Counts a message and injects the fault if the message is selected. Returns whether to
     /// forward the message.
     fn on_message(&self) -> bool {
@@ -55,18 +55,18 @@ impl Shared {
             return true;
         }
         match &self.fault {
-            Mishap::Loss => {}
-            Mishap::Expiry => {
+            ProxyFault::Loss => {}
+            ProxyFault::Expiry => {
                 let locked = self.session.lock().unwrap();
                 let session = locked.as_ref().expect("the client has no session yet");
                 let mut conn =
-                    Conn::reattach(self.servers[0], session, session.timeout_ms).unwrap();
+                    RawSession::reattach(self.servers[0], session, session.timeout_ms).unwrap();
                 conn.send(Op::CLOSE_SESSION, &[]);
                 conn.receive_or_end();
             }
-            Mishap::Call(call) => call(),
+            ProxyFault::Call(call) => call(),
         }
-        matches!(self.fault, Mishap::Call(_))
+        matches!(self.fault, ProxyFault::Call(_))
     }
 
     fn forward(&self, mut from: TcpStream, mut to: TcpStream, is_from_server: bool) {
@@ -95,14 +95,14 @@ impl Shared {
     }
 }
 
-impl Proxy {
+impl LossyProxy {
     /// Starts a proxy that injects `fault` at the message numbers in `fault_points`.
-    pub fn start(servers: &[SocketAddr], fault_points: &[usize], fault: Mishap) -> Proxy {
+    pub fn start(servers: &[SocketAddr], fault_points: &[usize], fault: ProxyFault) -> LossyProxy {
         static RUNS: AtomicUsize = AtomicUsize::new(0);
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let run = RUNS.fetch_add(1, SeqCst);
         let path = format!("/{run}-at-{fault_points:?}");
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(LossyProxyState {
             servers: servers.to_vec(),
             fault_points: fault_points.to_vec(),
             fault,
@@ -110,7 +110,8 @@ impl Proxy {
             session: Mutex::new(None),
             is_stopped: AtomicBool::new(false),
         });
-        let proxy = Proxy { address: listener.local_addr().unwrap(), path, shared: shared.clone() };
+        let proxy =
+            LossyProxy { address: listener.local_addr().unwrap(), path, shared: shared.clone() };
 
         std::thread::spawn(move || {
             let accepted =
@@ -137,7 +138,7 @@ impl Proxy {
     }
 }
 
-impl Drop for Proxy {
+impl Drop for LossyProxy {
     fn drop(&mut self) {
         self.shared.is_stopped.store(true, SeqCst);
         // Wake up the thread that is blocked in `accept`.

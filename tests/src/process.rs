@@ -19,20 +19,20 @@ const NOT_INHERITED: [&str; 6] =
 
 /// A child process whose output is redirected to a file. Dropping this value kills the process.
 #[derive(Debug)]
-pub struct Process {
+pub struct TestProcess {
     child: Child,
     log: PathBuf,
 }
 
-impl Process {
+impl TestProcess {
     /// Starts `command` and appends its output to `log`.
-    pub fn spawn(command: &mut Command, log: &Path) -> Process {
+    pub fn spawn(command: &mut Command, log: &Path) -> TestProcess {
         let open = || {
             File::options().create(true).append(true).open(log).expect("cannot open the log file")
         };
         let child = command.stdout(open()).stderr(open()).spawn();
         let child = child.unwrap_or_else(|error| panic!("cannot start {command:?}: {error}"));
-        Process { child, log: log.to_owned() }
+        TestProcess { child, log: log.to_owned() }
     }
 
     pub fn pid(&self) -> u32 {
@@ -78,7 +78,7 @@ impl Process {
     }
 }
 
-impl Drop for Process {
+impl Drop for TestProcess {
     fn drop(&mut self) {
         self.kill();
         if std::thread::panicking()

@@ -26,7 +26,7 @@ pub fn profile_dir() -> PathBuf {
 }
 
 /// Returns the path of zk-agent, which is `$ZK_AGENT_BIN` or the binary built with the tests.
-pub fn our_binary() -> PathBuf {
+pub fn agent_binary() -> PathBuf {
     find_artifact("ZK_AGENT_BIN", "zk-agent", "cargo build")
 }
 

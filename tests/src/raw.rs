@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
-use zk_wire::frame::{self, Cut};
+use zk_wire::frame::{self, FrameStatus};
 use zk_wire::header::ReplyHeader;
 use zk_wire::watch::WatcherEvent;
 use zk_wire::{Op, Reader, Writer};
@@ -17,33 +17,33 @@ const FRAME_MAX: usize = 64 << 20;
 
 /// The error returned when the server does not respond in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Late;
+pub struct ReadTimeout;
 
 /// A TCP connection that handles framing but keeps no session state.
 #[derive(Debug)]
-pub struct Raw {
+pub struct RawConnection {
     stream: TcpStream,
     input: Vec<u8>,
 }
 
-impl Raw {
-    pub fn open(address: SocketAddr) -> Raw {
-        Raw::try_open(address).expect("the server reset the connection")
+impl RawConnection {
+    pub fn open(address: SocketAddr) -> RawConnection {
+        RawConnection::try_open(address).expect("the server reset the connection")
     }
 
     /// Connects to `address`. Returns `None` if the server immediately resets the connection.
-    pub fn try_open(address: SocketAddr) -> Option<Raw> {
+    pub fn try_open(address: SocketAddr) -> Option<RawConnection> {
         match TcpStream::connect_timeout(&address, DEADLINE) {
-            Ok(stream) => Some(Raw::over(stream)),
+            Ok(stream) => Some(RawConnection::from_stream(stream)),
             Err(error) if error.kind() == ErrorKind::ConnectionReset => None,
             Err(error) => panic!("cannot connect to {address}: {error}"),
         }
     }
 
     /// Wraps an established connection.
-    pub fn over(stream: TcpStream) -> Raw {
+    pub fn from_stream(stream: TcpStream) -> RawConnection {
         let _ = stream.set_nodelay(true);
-        Raw { stream, input: Vec::new() }
+        RawConnection { stream, input: Vec::new() }
     }
 
     /// Returns the peer's address, which may be unavailable after a disconnect.
@@ -72,19 +72,19 @@ impl Raw {
     }
 
     /// Like [`Self::frame`], but returns an error if `limit` elapses first.
-    pub fn frame_within(&mut self, limit: Duration) -> Result<Option<Vec<u8>>, Late> {
+    pub fn frame_within(&mut self, limit: Duration) -> Result<Option<Vec<u8>>, ReadTimeout> {
         let deadline = Instant::now() + limit;
         loop {
-            match frame::cut(&self.input, FRAME_MAX) {
-                Cut::Frame { length } => {
+            match frame::peek(&self.input, FRAME_MAX) {
+                FrameStatus::Complete { length } => {
                     let body = self.input[4..4 + length].to_vec();
                     self.input.drain(..4 + length);
                     return Ok(Some(body));
                 }
-                Cut::TooLong { length } => {
+                FrameStatus::TooLong { length } => {
                     panic!("the server sent an oversized frame of {length} bytes")
                 }
-                Cut::Wait { .. } => {}
+                FrameStatus::Incomplete { .. } => {}
             }
             if !self.fill(deadline)? {
                 return Ok(None);
@@ -93,10 +93,10 @@ impl Raw {
     }
 
     /// Reads more bytes into the input buffer. Returns false at the end of the stream.
-    fn fill(&mut self, deadline: Instant) -> Result<bool, Late> {
+    fn fill(&mut self, deadline: Instant) -> Result<bool, ReadTimeout> {
         let remaining = deadline.saturating_duration_since(Instant::now());
         if remaining.is_zero() {
-            return Err(Late);
+            return Err(ReadTimeout);
         }
         self.stream.set_read_timeout(Some(remaining)).expect("cannot set the read timeout");
         let mut chunk = [0u8; 64 << 10];
@@ -107,7 +107,7 @@ impl Raw {
                 Ok(true)
             }
             Err(error) => match error.kind() {
-                ErrorKind::WouldBlock | ErrorKind::TimedOut => Err(Late),
+                ErrorKind::WouldBlock | ErrorKind::TimedOut => Err(ReadTimeout),
                 ErrorKind::Interrupted => Ok(true),
                 _ => Ok(false),
             },
@@ -120,7 +120,7 @@ impl Raw {
     }
 
     /// Like [`Self::rest`], but returns an error if `limit` elapses first.
-    pub fn rest_within(&mut self, limit: Duration) -> Result<Vec<u8>, Late> {
+    pub fn rest_within(&mut self, limit: Duration) -> Result<Vec<u8>, ReadTimeout> {
         let deadline = Instant::now() + limit;
         while self.fill(deadline)? {}
         Ok(std::mem::take(&mut self.input))
@@ -179,17 +179,17 @@ pub fn new_session(timeout_ms: i32) -> ConnectRequest<'static> {
 
 /// A reply or watch event of which only the header has been decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reply {
+pub struct RawReply {
     pub header: ReplyHeader,
     pub record: Vec<u8>,
 }
 
-impl Reply {
+impl RawReply {
     /// Splits a frame body into its header and record.
-    pub fn parse(body: &[u8]) -> Reply {
+    pub fn parse(body: &[u8]) -> RawReply {
         let mut reader = Reader::new(body);
         let header = ReplyHeader::decode(&mut reader).expect("invalid reply header");
-        Reply { header, record: reader.rest().to_vec() }
+        RawReply { header, record: reader.rest().to_vec() }
     }
 
     /// Decodes the watch event, or returns `None` if this is an ordinary reply.

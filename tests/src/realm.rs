@@ -7,25 +7,25 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::ports::free_address;
-use crate::process::{self, Process};
-use crate::scratch::Scratch;
+use crate::process::{self, TestProcess};
+use crate::scratch::ScratchDir;
 use crate::tools::tool;
 use crate::wait;
 
 /// The environment variable that contains the path of the realm's directory.
-pub const FOLDER: &str = "ZK_KERBEROS_FOLDER";
+pub const DIR_VARIABLE: &str = "ZK_KERBEROS_FOLDER";
 
 /// A running KDC and its temporary directory, both of which are cleaned up on drop.
-pub struct Realm {
-    kdc: Option<Process>,
-    home: Scratch,
+pub struct KerberosRealm {
+    kdc: Option<TestProcess>,
+    home: ScratchDir,
 }
 
-impl Realm {
+impl KerberosRealm {
     /// Starts the realm `EXAMPLE.TEST` with the service principal `zookeeper/localhost` and several
     /// other principals. Each principal has its own keytab.
-    pub fn start() -> Realm {
-        let mut realm = Realm { kdc: None, home: Scratch::new("kerberos") };
+    pub fn start() -> KerberosRealm {
+        let mut realm = KerberosRealm { kdc: None, home: ScratchDir::new("kerberos") };
         let address = free_address();
         realm.configure(address.port());
         realm.run("kdb5_util", &["create", "-s", "-P", "master"]);
@@ -40,32 +40,32 @@ impl Realm {
             realm.add_keys(principal, keytab);
         }
 
-        let log = realm.folder().join("kdc.out");
-        realm.kdc = Some(Process::spawn(realm.command(tool("krb5kdc")).arg("-n"), &log));
+        let log = realm.dir().join("kdc.out");
+        realm.kdc = Some(TestProcess::spawn(realm.command(tool("krb5kdc")).arg("-n"), &log));
         wait::until("the KDC listens", || TcpStream::connect(address).is_ok());
         realm
     }
 
     /// Returns the directory that contains the realm's configuration and keytabs.
-    pub fn folder(&self) -> &Path {
+    pub fn dir(&self) -> &Path {
         self.home.path()
     }
 
     /// Generates new keys for a principal and writes them to a keytab.
     pub fn add_keys(&self, principal: &str, keytab: &str) {
-        let keytab = self.folder().join(format!("{keytab}.keytab"));
+        let keytab = self.dir().join(format!("{keytab}.keytab"));
         self.run("kadmin.local", &["-q", &format!("ktadd -k {} {principal}", keytab.display())]);
     }
 
     fn configure(&self, port: u16) {
-        let folder = self.folder().display();
+        let folder = self.dir().display();
         let text = format!(
             "[libdefaults]\n default_realm = EXAMPLE.TEST\n dns_lookup_kdc = false\n \
              dns_lookup_realm = false\n udp_preference_limit = 1\n\
              [domain_realm]\n .elsewhere.test = ELSEWHERE.TEST\n\
              [realms]\n EXAMPLE.TEST = {{\n  kdc = 127.0.0.1:{port}\n }}\n"
         );
-        fs::write(self.folder().join("krb5.conf"), text).unwrap();
+        fs::write(self.dir().join("krb5.conf"), text).unwrap();
 
         let text = format!(
             "[kdcdefaults]\n kdc_listen = 127.0.0.1:{port}\n kdc_tcp_listen = 127.0.0.1:{port}\n\
@@ -73,12 +73,12 @@ impl Realm {
              key_stash_file = {folder}/stash\n  acl_file = {folder}/acl\n }}\n\
              [logging]\n kdc = FILE:{folder}/kdc.log\n"
         );
-        fs::write(self.folder().join("kdc.conf"), text).unwrap();
+        fs::write(self.dir().join("kdc.conf"), text).unwrap();
     }
 
     /// Returns the environment variables that point the Kerberos library to this realm.
     pub fn environment(&self) -> [(&'static str, String); 5] {
-        let folder = self.folder().display();
+        let folder = self.dir().display();
         [
             ("KRB5_CONFIG", format!("{folder}/krb5.conf")),
             ("KRB5_KDC_PROFILE", format!("{folder}/kdc.conf")),
@@ -86,7 +86,7 @@ impl Realm {
             // Prevent the library from writing a replay cache, as a read-only root file system
             // would.
             ("KRB5RCACHEDIR", "/proc".to_owned()),
-            (FOLDER, folder.to_string()),
+            (DIR_VARIABLE, folder.to_string()),
         ]
     }
 

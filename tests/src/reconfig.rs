@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use zk_wire::{Code, Op, Reader};
 
-use crate::ensemble::Member;
-use crate::fixture::Conn;
+use crate::ensemble::TestMember;
+use crate::fixture::RawSession;
 use crate::ports::free_address;
-use crate::raw::Reply;
-use crate::server::{Kind, Server};
+use crate::raw::RawReply;
+use crate::server::{ServerKind, TestServer};
 use crate::{four_letter, record, wait};
 
 /// The zoo.cfg line that enables the superuser `super:test`, as in ZooKeeper's documentation.
@@ -22,21 +22,22 @@ pub const SUPER_DIGEST: &str =
 
 /// An ensemble with dynamic reconfiguration enabled. Servers are identified by their server ID.
 #[derive(Debug)]
-pub struct Changing {
-    pub servers: BTreeMap<i64, Server>,
+pub struct DynamicEnsemble {
+    pub servers: BTreeMap<i64, TestServer>,
     /// The addresses of servers 1 to 9, including servers that have not been started.
-    members: BTreeMap<i64, Member>,
+    members: BTreeMap<i64, TestMember>,
     lines: Vec<&'static str>,
 }
 
-impl Changing {
+impl DynamicEnsemble {
     /// Starts three voters with `reconfigEnabled` and a superuser, and waits until they are
     /// serving.
-    pub fn start(kinds: [Kind; 3], lines: &[&'static str]) -> Changing {
-        let member = |sid| (sid, Member::new(sid as usize, Kind::Ours).listing_client());
+    pub fn start(kinds: [ServerKind; 3], lines: &[&'static str]) -> DynamicEnsemble {
+        let member =
+            |sid| (sid, TestMember::new(sid as usize, ServerKind::Ours).with_client_address());
         let members = (1..=9).map(member).collect();
         let lines = [&["reconfigEnabled=true", SUPER_DIGEST], lines].concat();
-        let mut ensemble = Changing { servers: BTreeMap::new(), members, lines };
+        let mut ensemble = DynamicEnsemble { servers: BTreeMap::new(), members, lines };
         for (sid, kind) in (1..).zip(kinds) {
             ensemble.spawn(kind, sid, "participant");
         }
@@ -48,13 +49,13 @@ impl Changing {
 
     /// Returns the `server.N=...` line that describes server `sid` in the given role.
     pub fn line(&self, sid: i64, role: &'static str) -> String {
-        Member { role, ..self.members[&sid] }.line()
+        TestMember { role, ..self.members[&sid] }.line()
     }
 
     /// Starts a server whose initial membership consists of servers 1 to 3 and itself.
-    pub fn spawn(&mut self, kind: Kind, sid: i64, role: &'static str) {
-        let member = Member { kind, role, ..self.members[&sid] };
-        let mut membership: Vec<Member> = (1..=3).map(|sid| self.members[&sid]).collect();
+    pub fn spawn(&mut self, kind: ServerKind, sid: i64, role: &'static str) {
+        let member = TestMember { kind, role, ..self.members[&sid] };
+        let mut membership: Vec<TestMember> = (1..=3).map(|sid| self.members[&sid]).collect();
         if sid > 3 {
             membership.push(member);
         }
@@ -91,7 +92,7 @@ impl Changing {
 
     /// Reads `/zookeeper/config` from a server. Returns `None` if it is not serving clients.
     pub fn config(&self, sid: i64) -> Option<String> {
-        let mut conn = Conn::try_open(self.address(sid))?;
+        let mut conn = RawSession::try_open(self.address(sid))?;
         conn.send(Op::GET_DATA, &record::path_watch("/zookeeper/config", false));
         let body = conn.receive_or_end()?.record;
         let data = Reader::new(&body).buffer("data").ok()??.to_vec();
@@ -103,13 +104,13 @@ impl Changing {
     pub fn wait_until(
         &mut self,
         description: &str,
-        mut condition: impl FnMut(&mut Changing) -> bool,
+        mut condition: impl FnMut(&mut DynamicEnsemble) -> bool,
     ) {
         wait::until(description, || condition(self));
     }
 
     /// Sends a reconfig request to a server as the superuser.
-    pub fn ask(&self, sid: i64, record: &[u8]) -> Option<Reply> {
+    pub fn send_reconfig(&self, sid: i64, record: &[u8]) -> Option<RawReply> {
         let mut conn = open_as_super(self.address(sid))?;
         conn.send(Op::RECONFIG, record);
         conn.receive_or_end()
@@ -117,7 +118,7 @@ impl Changing {
 
     /// Retries a reconfig until the leader accepts it, and waits until the servers in `shown_by`
     /// report the new configuration. Returns the text of that configuration.
-    pub fn change(&mut self, joining: &[String], leaving: &str, shown_by: &[i64]) -> String {
+    pub fn reconfigure(&mut self, joining: &[String], leaving: &str, shown_by: &[i64]) -> String {
         let joining = (!joining.is_empty()).then(|| joining.join(","));
         let leaving = (!leaving.is_empty()).then_some(leaving);
         let request = record::reconfigure(joining.as_deref(), leaving, None, -1);
@@ -125,7 +126,7 @@ impl Changing {
         let mut text = String::new();
         self.wait_until("an accepted reconfig", |ensemble| {
             let Some(leader) = ensemble.leader() else { return false };
-            let Some(reply) = ensemble.ask(leader, &request) else { return false };
+            let Some(reply) = ensemble.send_reconfig(leader, &request) else { return false };
             let retryable = [Code::NEW_CONFIG_NO_QUORUM, Code::RECONFIG_IN_PROGRESS];
             if retryable.contains(&reply.header.code) {
                 return false;
@@ -149,23 +150,23 @@ impl Changing {
 
 /// Opens a session as the superuser from [`SUPER_DIGEST`]. Returns `None` if the server is not
 /// serving clients.
-pub fn open_as_super(address: SocketAddr) -> Option<Conn> {
-    let mut conn = Conn::try_open(address)?;
+pub fn open_as_super(address: SocketAddr) -> Option<RawSession> {
+    let mut conn = RawSession::try_open(address)?;
     conn.send(Op::AUTH, &record::auth("digest", b"super:test"));
     conn.receive_or_end().map(|_| conn)
 }
 
 /// A background thread that continuously writes to any available server.
 #[derive(Debug)]
-pub struct Load {
+pub struct BackgroundWriter {
     stop: Arc<AtomicBool>,
     addresses: Arc<Mutex<Vec<SocketAddr>>>,
     thread: JoinHandle<Vec<String>>,
 }
 
-impl Load {
+impl BackgroundWriter {
     /// Starts creating znodes under `/load`.
-    pub fn start(addresses: Vec<SocketAddr>) -> Load {
+    pub fn start(addresses: Vec<SocketAddr>) -> BackgroundWriter {
         let stop = Arc::new(AtomicBool::new(false));
         let addresses = Arc::new(Mutex::new(addresses));
         let should_stop = Arc::clone(&stop);
@@ -174,7 +175,7 @@ impl Load {
         let thread = std::thread::spawn(move || {
             let mut acknowledged = Vec::new();
             let mut number = 0usize;
-            let mut conn: Option<Conn> = None;
+            let mut conn: Option<RawSession> = None;
             while !should_stop.load(Ordering::Relaxed) {
                 number += 1;
                 let path = format!("/load/{number:06}");
@@ -188,7 +189,7 @@ impl Load {
                     None => {
                         let candidates = shared_addresses.lock().expect("mutex poisoned").clone();
                         let address = candidates[number % candidates.len()];
-                        conn = Conn::try_open(address);
+                        conn = RawSession::try_open(address);
                         if conn.is_none() {
                             std::thread::sleep(Duration::from_millis(2));
                         }
@@ -197,7 +198,7 @@ impl Load {
             }
             acknowledged
         });
-        Load { stop, addresses, thread }
+        BackgroundWriter { stop, addresses, thread }
     }
 
     /// Sets the servers to write to from now on.

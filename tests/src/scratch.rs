@@ -6,12 +6,12 @@ use tempfile::TempDir;
 
 /// A temporary directory. It is kept if the test fails, or if `ZK_TESTS_KEEP` is set.
 #[derive(Debug)]
-pub struct Scratch(TempDir);
+pub struct ScratchDir(TempDir);
 
-impl Scratch {
+impl ScratchDir {
     /// Creates a directory whose name includes `label`.
-    pub fn new(label: &str) -> Scratch {
-        Scratch(
+    pub fn new(label: &str) -> ScratchDir {
+        ScratchDir(
             TempDir::with_prefix(format!("zk-tests-{label}-"))
                 .expect("cannot create a temporary directory"),
         )
@@ -22,7 +22,7 @@ impl Scratch {
     }
 }
 
-impl Drop for Scratch {
+impl Drop for ScratchDir {
     fn drop(&mut self) {
         let keep = std::thread::panicking() || std::env::var_os("ZK_TESTS_KEEP").is_some();
         self.0.disable_cleanup(keep);

@@ -7,43 +7,43 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 
 use crate::ports::free_address;
-use crate::process::{self, Process};
-use crate::program::{earlier_binary, our_binary};
-use crate::scratch::Scratch;
-use crate::service_manager::{Kept, Manager};
-use crate::tools::{self, Release};
+use crate::process::{self, TestProcess};
+use crate::program::{agent_binary, earlier_binary};
+use crate::scratch::ScratchDir;
+use crate::service_manager::{FakeServiceManager, StoredHandover};
+use crate::tools::{self, ZooKeeperRelease};
 use crate::{four_letter, wait};
 
 /// The server implementation to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ServerKind {
     /// The current build of zk-agent.
     Ours,
     /// zk-agent at an earlier commit, as built by `.ci/run build-earlier-servers`.
     Earlier(&'static str),
-    Apache(Release),
+    Apache(ZooKeeperRelease),
 }
 
-impl Kind {
+impl ServerKind {
     /// Returns the implementation under test, which is zk-agent by default. Set `ZK_TEST_TARGET` to
     /// `apache` or `apache38` to validate the tests themselves against ZooKeeper.
-    pub fn from_env() -> Kind {
+    pub fn from_env() -> ServerKind {
         match std::env::var("ZK_TEST_TARGET").as_deref() {
-            Ok("apache") => Kind::Apache(Release::Apache39),
-            Ok("apache38") => Kind::Apache(Release::LATEST_38),
-            _ => Kind::Ours,
+            Ok("apache") => ServerKind::Apache(ZooKeeperRelease::Apache39),
+            Ok("apache38") => ServerKind::Apache(ZooKeeperRelease::LATEST_38),
+            _ => ServerKind::Ours,
         }
     }
 
     pub fn is_apache(self) -> bool {
-        matches!(self, Kind::Apache(_))
+        matches!(self, ServerKind::Apache(_))
     }
 }
 
 /// The configuration of a test server.
 #[derive(Clone, Debug)]
-pub struct Options {
-    pub kind: Kind,
+pub struct TestServerOptions {
+    pub kind: ServerKind,
     /// Additional zoo.cfg lines. Later lines override earlier ones.
     pub config: Vec<String>,
     /// The relative paths and contents of files to create in the data directory before startup.
@@ -60,10 +60,10 @@ pub struct Options {
     pub wrapper: Vec<String>,
 }
 
-impl Options {
+impl TestServerOptions {
     /// Returns the default options for `kind`.
-    pub fn new(kind: Kind) -> Options {
-        Options {
+    pub fn new(kind: ServerKind) -> TestServerOptions {
+        TestServerOptions {
             kind,
             config: Vec::new(),
             files: Vec::new(),
@@ -76,40 +76,40 @@ impl Options {
     }
 
     /// Runs the server under a fake service manager.
-    pub fn managed(self) -> Options {
-        Options { is_managed: true, ..self }
+    pub fn managed(self) -> TestServerOptions {
+        TestServerOptions { is_managed: true, ..self }
     }
 
     /// Appends a line to zoo.cfg.
-    pub fn line(mut self, line: &str) -> Options {
+    pub fn line(mut self, line: &str) -> TestServerOptions {
         self.config.push(line.to_owned());
         self
     }
 
     /// Appends several lines to zoo.cfg.
-    pub fn lines(self, lines: &[&str]) -> Options {
-        lines.iter().copied().fold(self, Options::line)
+    pub fn lines(self, lines: &[&str]) -> TestServerOptions {
+        lines.iter().copied().fold(self, TestServerOptions::line)
     }
 
     /// Adds JVM properties.
-    pub fn properties(self, properties: &[(&str, &str)]) -> Options {
+    pub fn properties(self, properties: &[(&str, &str)]) -> TestServerOptions {
         properties.iter().fold(self, |options, (name, value)| options.property(name, value))
     }
 
     /// Adds a JVM property.
-    pub fn property(mut self, name: &str, value: &str) -> Options {
+    pub fn property(mut self, name: &str, value: &str) -> TestServerOptions {
         self.properties.push((name.to_owned(), value.to_owned()));
         self
     }
 
     /// Adds a file to the initial contents of the data directory.
-    pub fn file(mut self, path: &str, bytes: Vec<u8>) -> Options {
+    pub fn file(mut self, path: &str, bytes: Vec<u8>) -> TestServerOptions {
         self.files.push((path.to_owned(), bytes));
         self
     }
 
     /// Initializes the data directory with a copy of another server's data.
-    pub fn data_of(mut self, other: &Server) -> Options {
+    pub fn data_of(mut self, other: &TestServer) -> TestServerOptions {
         let root = other.home().join("data");
         let mut pending_dirs = vec![root.clone()];
         while let Some(dir) = pending_dirs.pop() {
@@ -131,7 +131,7 @@ impl Options {
     }
 
     /// Allows SASL passwords. ZooKeeper refuses them in FIPS mode, which is its default.
-    pub fn allow_digest_md5(self) -> Options {
+    pub fn allow_digest_md5(self) -> TestServerOptions {
         if self.kind.is_apache() { self.property("zookeeper.fips-mode", "false") } else { self }
     }
 
@@ -145,7 +145,7 @@ impl Options {
             data.display()
         );
         // This variable makes it possible to run any test with I/O threads enabled.
-        if let (Kind::Ours, Ok(count)) = (self.kind, std::env::var("ZK_TEST_IO_THREADS")) {
+        if let (ServerKind::Ours, Ok(count)) = (self.kind, std::env::var("ZK_TEST_IO_THREADS")) {
             text.push_str(&format!("ioThreads={count}\n"));
         }
         for line in &self.config {
@@ -156,46 +156,51 @@ impl Options {
     }
 
     /// Starts the server with the existing zoo.cfg in `home`.
-    pub fn run_in(&self, home: &Path) -> Process {
-        self.run_under(home, None, Kept::default())
+    pub fn run_in(&self, home: &Path) -> TestProcess {
+        self.run_under(home, None, StoredHandover::default())
     }
 
-    fn run_under(&self, home: &Path, manager: Option<&Manager>, stored: Kept) -> Process {
+    fn run_under(
+        &self,
+        home: &Path,
+        manager: Option<&FakeServiceManager>,
+        stored: StoredHandover,
+    ) -> TestProcess {
         let mut command = command(self, &home.join("zoo.cfg"), manager, stored);
-        Process::spawn(command.current_dir(home), &home.join("output"))
+        TestProcess::spawn(command.current_dir(home), &home.join("output"))
     }
 }
 
 /// A running server, which is killed on drop.
 #[derive(Debug)]
-pub struct Server {
-    options: Options,
+pub struct TestServer {
+    options: TestServerOptions,
     address: SocketAddr,
     /// This field is declared before `home`, so that the process is killed before its directory is
     /// removed.
-    process: Process,
-    manager: Option<Manager>,
-    home: Scratch,
+    process: TestProcess,
+    manager: Option<FakeServiceManager>,
+    home: ScratchDir,
 }
 
-impl Server {
+impl TestServer {
     /// Starts a server and waits until it is serving clients.
-    pub fn start(options: Options) -> Server {
-        let mut server = Server::spawn(options, free_address());
+    pub fn start(options: TestServerOptions) -> TestServer {
+        let mut server = TestServer::spawn(options, free_address());
         assert_eq!(server.wait_started(), Ok(()), "the server did not start");
         server
     }
 
     /// Starts a server that is expected to fail at startup, and returns its exit status and output.
-    pub fn refusal(options: Options) -> String {
-        let mut server = Server::spawn(options, free_address());
+    pub fn expect_startup_failure(options: TestServerOptions) -> String {
+        let mut server = TestServer::spawn(options, free_address());
         let status = server.wait_started().expect_err("the server should not have started");
         format!("{status}\n{}", server.output())
     }
 
     /// Starts a server on `address` without waiting for it to become ready.
-    pub fn spawn(options: Options, address: SocketAddr) -> Server {
-        let home = Scratch::new(if options.kind.is_apache() { "apache" } else { "ours" });
+    pub fn spawn(options: TestServerOptions, address: SocketAddr) -> TestServer {
+        let home = ScratchDir::new(if options.kind.is_apache() { "apache" } else { "ours" });
         for (path, bytes) in &options.files {
             let path = home.path().join("data").join(path);
             std::fs::create_dir_all(
@@ -206,9 +211,9 @@ impl Server {
         }
 
         options.write_config(home.path(), address.port());
-        let manager = options.is_managed.then(|| Manager::new(home.path()));
-        let process = options.run_under(home.path(), manager.as_ref(), Kept::default());
-        Server { process, manager, options, address, home }
+        let manager = options.is_managed.then(|| FakeServiceManager::new(home.path()));
+        let process = options.run_under(home.path(), manager.as_ref(), StoredHandover::default());
+        TestServer { process, manager, options, address, home }
     }
 
     /// Appends a line to zoo.cfg. The line takes effect at the next restart.
@@ -217,7 +222,7 @@ impl Server {
     }
 
     /// Switches to another server implementation at the next restart.
-    pub fn install(&mut self, kind: Kind) {
+    pub fn install(&mut self, kind: ServerKind) {
         self.options.kind = kind;
     }
 
@@ -230,41 +235,42 @@ impl Server {
     /// become ready.
     pub fn respawn(&mut self) {
         self.kill();
-        self.respawn_with(self.take_kept());
+        self.respawn_with(self.take_handover());
     }
 
-    fn respawn_with(&mut self, stored: Kept) {
+    fn respawn_with(&mut self, stored: StoredHandover) {
         self.options.write_config(self.home(), self.address.port());
         self.process = self.options.run_under(self.home(), self.manager.as_ref(), stored);
     }
 
     /// Like [`Self::respawn`], but preserves the configuration files instead of regenerating them.
-    pub fn respawn_as_left(&mut self) {
+    pub fn respawn_keeping_config(&mut self) {
         self.kill();
-        self.process = self.options.run_under(self.home(), self.manager.as_ref(), self.take_kept());
+        self.process =
+            self.options.run_under(self.home(), self.manager.as_ref(), self.take_handover());
     }
 
     /// Takes the connections and state that the stopped server stored with its service manager.
-    pub fn take_kept(&self) -> Kept {
-        self.manager.as_ref().map(Manager::take).unwrap_or_default()
+    pub fn take_handover(&self) -> StoredHandover {
+        self.manager.as_ref().map(FakeServiceManager::take).unwrap_or_default()
     }
 
     /// Like [`Self::restart`], but has the service manager pass `stored` to the new process.
-    pub fn restart_with(&mut self, stored: Kept) {
+    pub fn restart_with(&mut self, stored: StoredHandover) {
         self.kill();
         self.respawn_with(stored);
         assert_eq!(self.wait_started(), Ok(()), "the server did not restart");
     }
 
     /// Returns whether the process is still running.
-    pub fn runs(&mut self) -> bool {
+    pub fn is_running(&mut self) -> bool {
         self.process.status().is_none()
     }
 
     /// Kills the server, restarts it with the same directory and port, and waits until it is ready.
     pub fn restart(&mut self) {
         self.kill();
-        self.restart_with(self.take_kept());
+        self.restart_with(self.take_handover());
     }
 
     /// Returns the client address.
@@ -281,7 +287,7 @@ impl Server {
         self.process.pid()
     }
 
-    pub fn kind(&self) -> Kind {
+    pub fn kind(&self) -> ServerKind {
         self.options.kind
     }
 
@@ -322,13 +328,18 @@ impl Server {
 }
 
 /// Builds the command that runs a server with the configuration file `config`.
-fn command(options: &Options, config: &Path, manager: Option<&Manager>, stored: Kept) -> Command {
+fn command(
+    options: &TestServerOptions,
+    config: &Path,
+    manager: Option<&FakeServiceManager>,
+    stored: StoredHandover,
+) -> Command {
     let mut command = match options.kind {
-        Kind::Ours | Kind::Earlier(_) => {
+        ServerKind::Ours | ServerKind::Earlier(_) => {
             let mut argv = Vec::from_iter(options.wrapper.iter().map(PathBuf::from));
             argv.push(match options.kind {
-                Kind::Earlier(commit) => earlier_binary(commit),
-                _ => our_binary(),
+                ServerKind::Earlier(commit) => earlier_binary(commit),
+                _ => agent_binary(),
             });
             let mut command = match manager {
                 Some(manager) => manager.command(&argv[0], stored),
@@ -343,7 +354,7 @@ fn command(options: &Options, config: &Path, manager: Option<&Manager>, stored: 
             command.env("JVMFLAGS", flags.join(" "));
             command
         }
-        Kind::Apache(release) => {
+        ServerKind::Apache(release) => {
             let class_path = tools::class_path(release);
             let mut command = process::command(tools::tool("java"));
             command.arg(format!("-Xmx{}m", options.heap_mb));

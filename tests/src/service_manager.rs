@@ -20,21 +20,21 @@ use crate::process;
 
 /// The connections and state that a stopped server has stored with the service manager.
 #[derive(Debug, Default)]
-pub struct Kept {
+pub struct StoredHandover {
     pub connection: Option<OwnedFd>,
     pub state: Option<Vec<u8>>,
 }
 
 /// A fake service manager that listens on the `notify` socket in a server's directory.
 #[derive(Debug)]
-pub struct Manager {
+pub struct FakeServiceManager {
     home: PathBuf,
-    stored: Arc<Mutex<Kept>>,
+    stored: Arc<Mutex<StoredHandover>>,
     /// Receives a message each time the listener thread has processed `SYNC`.
     synced: Mutex<Receiver<()>>,
 }
 
-fn listen(socket: &OwnedFd, stored: &Mutex<Kept>, synced: &mpsc::Sender<()>) {
+fn listen(socket: &OwnedFd, stored: &Mutex<StoredHandover>, synced: &mpsc::Sender<()>) {
     let mut bytes = [0; 4096];
     loop {
         let (count, mut fds) = match pass_fds::receive(socket, &mut bytes) {
@@ -62,16 +62,16 @@ fn listen(socket: &OwnedFd, stored: &Mutex<Kept>, synced: &mpsc::Sender<()>) {
     }
 }
 
-impl Manager {
-    pub fn new(home: &Path) -> Manager {
+impl FakeServiceManager {
+    pub fn new(home: &Path) -> FakeServiceManager {
         let socket = UnixDatagram::bind(home.join("notify"))
             .expect("cannot bind the notification socket")
             .into();
         let (sender, synced) = mpsc::channel();
-        let stored = Arc::<Mutex<Kept>>::default();
+        let stored = Arc::<Mutex<StoredHandover>>::default();
         let shared = stored.clone();
         std::thread::spawn(move || listen(&socket, &shared, &sender));
-        Manager { home: home.to_owned(), stored, synced: Mutex::new(synced) }
+        FakeServiceManager { home: home.to_owned(), stored, synced: Mutex::new(synced) }
     }
 
     fn send(&self, text: &str) -> std::io::Result<usize> {
@@ -79,7 +79,7 @@ impl Manager {
     }
 
     /// Waits until all notifications sent so far have been processed, and takes the stored data.
-    pub fn take(&self) -> Kept {
+    pub fn take(&self) -> StoredHandover {
         self.send("SYNC").expect("cannot send to the notification socket");
         self.synced.lock().expect("mutex poisoned").recv().expect("the listener thread has exited");
         std::mem::take(&mut self.stored.lock().expect("mutex poisoned"))
@@ -89,7 +89,7 @@ impl Manager {
     ///
     /// As with systemd, the data remains in the store until the server removes it. The command uses
     /// a shell because `LISTEN_PID` must be set to the ID of the new process.
-    pub fn command(&self, program: impl AsRef<OsStr>, stored: Kept) -> Command {
+    pub fn command(&self, program: impl AsRef<OsStr>, stored: StoredHandover) -> Command {
         let mut command = process::command("sh");
         let mut names = Vec::new();
         let mut script = String::new();
@@ -117,7 +117,7 @@ impl Manager {
     }
 }
 
-impl Drop for Manager {
+impl Drop for FakeServiceManager {
     fn drop(&mut self) {
         // The directory may already have been removed after a panic.
         let _ = self.send("END");

@@ -13,7 +13,7 @@ const DEBIAN_LOG_JAR: &str = "/usr/share/java/slf4j-simple.jar";
 
 /// A ZooKeeper release that tests can run against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Release {
+pub enum ZooKeeperRelease {
     /// ZooKeeper 3.8 from the Debian package.
     Debian38,
     /// ZooKeeper 3.9 from `$ZKPEER/zk39`.
@@ -22,9 +22,9 @@ pub enum Release {
     Older(&'static str),
 }
 
-impl Release {
+impl ZooKeeperRelease {
     /// The reference release for the 3.8 series. Debian only packages 3.8.0.
-    pub const LATEST_38: Release = Release::Older("3.8.6");
+    pub const LATEST_38: ZooKeeperRelease = ZooKeeperRelease::Older("3.8.6");
 }
 
 /// Returns the directory in which `tests/setup.sh` installs third-party software.
@@ -33,11 +33,15 @@ pub fn peer_root() -> PathBuf {
 }
 
 /// Returns the Java class path of a release.
-pub fn class_path(release: Release) -> String {
+pub fn class_path(release: ZooKeeperRelease) -> String {
     match release {
-        Release::Debian38 => format!("{}:{DEBIAN_LOG_JAR}", installed(DEBIAN_JAR).display()),
-        Release::Apache39 => format!("{}/*", installed(peer_root().join("zk39")).display()),
-        Release::Older(name) => {
+        ZooKeeperRelease::Debian38 => {
+            format!("{}:{DEBIAN_LOG_JAR}", installed(DEBIAN_JAR).display())
+        }
+        ZooKeeperRelease::Apache39 => {
+            format!("{}/*", installed(peer_root().join("zk39")).display())
+        }
+        ZooKeeperRelease::Older(name) => {
             let release_dir = installed(peer_root().join("zk-older").join(name));
             let jars = std::fs::read_dir(installed(peer_root().join("zk39")))
                 .expect("cannot list the directory")
@@ -53,9 +57,9 @@ pub fn class_path(release: Release) -> String {
 
 /// Returns the JVM option that speeds up startup with a class data sharing archive, if
 /// `tests/setup.sh` has created one for `release`.
-pub fn class_archive(release: Release) -> Option<String> {
+pub fn class_archive(release: ZooKeeperRelease) -> Option<String> {
     let archive = peer_root().join("zk39.jsa");
-    let is_available = release == Release::Apache39 && archive.exists();
+    let is_available = release == ZooKeeperRelease::Apache39 && archive.exists();
     is_available.then(|| format!("-XX:SharedArchiveFile={}", archive.display()))
 }
 

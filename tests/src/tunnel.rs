@@ -9,38 +9,38 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use zk_secure::store;
-use zk_secure::tls::{Client, Names, Settings, TlsStream};
+use zk_secure::tls::{HostnameVerification, TlsClient, TlsConfig, TlsStream};
 
 /// The polling interval for an idle connection.
 const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 /// A local port that forwards its connections to a TLS server.
 #[derive(Debug)]
-pub struct Tunnel {
+pub struct TlsTunnel {
     address: SocketAddr,
     errors: Arc<Mutex<Vec<String>>>,
 }
 
 /// Returns TLS client settings that trust the CA in `trusted` and optionally present a certificate.
-pub fn settings(trusted: &Path, key_store: Option<&Path>) -> Settings {
+pub fn settings(trusted: &Path, key_store: Option<&Path>) -> TlsConfig {
     let read = |path: &Path| std::fs::read(path).expect("cannot read the certificate file");
-    let mut settings = Settings {
-        trusted: store::trusted(&read(trusted), "").expect("invalid trust store").value,
-        names: Names::Checked,
-        ..Settings::default()
+    let mut settings = TlsConfig {
+        trusted: store::load_trusted(&read(trusted), "").expect("invalid trust store").value,
+        hostname_verification: HostnameVerification::Checked,
+        ..TlsConfig::default()
     };
     if let Some(key_store) = key_store {
-        let identity = store::identity(&read(key_store), "").expect("invalid key store").value;
+        let identity = store::load_identity(&read(key_store), "").expect("invalid key store").value;
         settings.chain = identity.chain;
         settings.key = Some(identity.key);
     }
     settings
 }
 
-impl Tunnel {
+impl TlsTunnel {
     /// Starts a tunnel to `server`.
-    pub fn new(server: SocketAddr, settings: &Settings) -> Tunnel {
-        let client = Client::new(settings).expect("invalid TLS settings");
+    pub fn new(server: SocketAddr, settings: &TlsConfig) -> TlsTunnel {
+        let client = TlsClient::new(settings).expect("invalid TLS settings");
         let listener = TcpListener::bind("127.0.0.1:0").expect("cannot bind a loopback port");
         let address = listener.local_addr().expect("cannot get the listener's address");
         let errors = Arc::new(Mutex::new(Vec::new()));
@@ -59,7 +59,7 @@ impl Tunnel {
                 });
             }
         });
-        Tunnel { address, errors }
+        TlsTunnel { address, errors }
     }
 
     /// Returns the address on which the tunnel accepts plaintext connections.

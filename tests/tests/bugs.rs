@@ -2,13 +2,13 @@
 //!
 //! Runs with `--features bugs` only. `zk-test sim --bugs 1 10000` shows what finds each first.
 
-use zk_core::bugs::{ALL, Bug, named, switch};
+use zk_core::bugs::{ALL, PlantedBug, named, switch};
 use zk_tests::drive::expansion;
-use zk_tests::drive::model::Change;
-use zk_tests::history::Request;
-use zk_tests::sim::plan::{Fault, Plan};
+use zk_tests::drive::model::TreeChange;
+use zk_tests::history::RecordedRequest;
+use zk_tests::sim::plan::{SimFault, SimPlan};
 use zk_tests::sim::scenarios::SCENARIOS;
-use zk_tests::sim::{CopyKind, World, trial};
+use zk_tests::sim::{CopyKind, SimWorld, trial};
 
 /// Each bug with the invariant that must catch it; `core` is an assertion of the replica itself.
 const FOUND: &[(&str, &str)] = &[
@@ -78,7 +78,7 @@ const FOUND: &[(&str, &str)] = &[
     ("standalone-unmarked", "i40_moved_clients_are_not_released"),
 ];
 
-/// The bugs that [`World::client_moves_unseen`] finds, with its argument and the invariant.
+/// The bugs that [`SimWorld::client_moves_unseen`] finds, with its argument and the invariant.
 const FOUND_BY_SCRIPT: &[(&str, bool, &str)] = &[
     ("closed-sent-again", false, "i26_client_promises"),
     ("epoch-unchecked", true, "i40_moved_clients_are_not_released"),
@@ -86,48 +86,61 @@ const FOUND_BY_SCRIPT: &[(&str, bool, &str)] = &[
 
 /// The plan of a seed. Bugs that take thousands of ordinary seeds get more of what they need: a fixed seed
 /// would be another run after each change of the core.
-fn plan_for(bug: &str, seed: u64) -> Plan {
-    let faulty = |faults: &[Fault]| Plan {
+fn plan_for(bug: &str, seed: u64) -> SimPlan {
+    let faulty = |faults: &[SimFault]| SimPlan {
         faults: faults.to_vec(),
         faults_ms: 20_000,
         fault_every_ms: 300,
-        ..Plan::quiet(3, 0)
+        ..SimPlan::quiet(3, 0)
     };
     match bug {
         "ephemerals-of-others" => {
-            Plan { clients: 5, pipeline: 8, think_ms: 5, ..faulty(&[Fault::SlowDisk]) }
+            SimPlan { clients: 5, pipeline: 8, think_ms: 5, ..faulty(&[SimFault::SlowDisk]) }
         }
         "sync-of-minority" => {
-            let faults = vec![Fault::Halves, Fault::Mend];
-            Plan { voters: 5, clients: 5, faults, fault_every_ms: 2000, ..Plan::deposed_leaders() }
+            let faults = vec![SimFault::Halves, SimFault::Mend];
+            SimPlan {
+                voters: 5,
+                clients: 5,
+                faults,
+                fault_every_ms: 2000,
+                ..SimPlan::deposed_leaders()
+            }
         }
         "empty-disk-votes" => {
-            let faults = [Fault::Wipe, Fault::Wipe, Fault::Cut, Fault::Mend, Fault::CrashLeader];
-            Plan { wipes: true, ..faulty(&faults) }
+            let faults = [
+                SimFault::Wipe,
+                SimFault::Wipe,
+                SimFault::Cut,
+                SimFault::Mend,
+                SimFault::CrashLeader,
+            ];
+            SimPlan { wipes: true, ..faulty(&faults) }
         }
         "epoch-below-version" => {
-            let needs = [Fault::Order, Fault::Restore];
-            let fits = |plan: &Plan| needs.iter().all(|fault| plan.faults.contains(fault));
-            (seed * 1_000..).map(Plan::of).find(fits).expect("some plans have both")
+            let needs = [SimFault::Order, SimFault::Restore];
+            let fits = |plan: &SimPlan| needs.iter().all(|fault| plan.faults.contains(fault));
+            (seed * 1_000..).map(SimPlan::from_seed).find(fits).expect("some plans have both")
         }
         "standalone-unmarked" => {
-            let fits = |plan: &Plan| plan.voters == 1 && plan.faults.contains(&Fault::Standalone);
-            (seed * 1_000..).map(Plan::of).find(fits).expect("some plans have one voter")
+            let fits =
+                |plan: &SimPlan| plan.voters == 1 && plan.faults.contains(&SimFault::Standalone);
+            (seed * 1_000..).map(SimPlan::from_seed).find(fits).expect("some plans have one voter")
         }
         "released-unsynced" | "released-unapplied" | "resume-unlogged" | "adopted-above" => {
-            Plan::held_clients(seed)
+            SimPlan::held_clients(seed)
         }
-        _ => Plan::of(seed),
+        _ => SimPlan::from_seed(seed),
     }
 }
 
-type Schedule = fn(u64) -> World;
+type Schedule = fn(u64) -> SimWorld;
 
 /// Bugs that lose a write while members join, with the schedule that finds each.
 const FOUND_WITH_JOINERS: &[(&str, Schedule, &str)] = &[
-    ("empty-joiner-counts", World::joiner_loses_its_disk, "i11_primary_integrity"),
-    ("new-list-truncated", World::joiner_loses_its_disk, "i12_durability"),
-    ("new-list-unstored", World::write_follows_a_reconfig, "i12_durability"),
+    ("empty-joiner-counts", SimWorld::joiner_loses_its_disk, "i11_primary_integrity"),
+    ("new-list-truncated", SimWorld::joiner_loses_its_disk, "i12_durability"),
+    ("new-list-unstored", SimWorld::write_follows_a_reconfig, "i12_durability"),
 ];
 
 /// Seeds within which each must be found.
@@ -158,7 +171,8 @@ fn each_known_bug_is_found() {
 fn the_write_of_a_client_that_has_moved_is_found() {
     for (name, is_unlogged, invariant) in FOUND_BY_SCRIPT {
         switch(named(name));
-        let run = std::panic::catch_unwind(|| World::client_moves_unseen(*is_unlogged).conclude());
+        let run =
+            std::panic::catch_unwind(|| SimWorld::client_moves_unseen(*is_unlogged).conclude());
         let text = run.expect_err(name).downcast::<String>().expect("a message");
         assert!(text.starts_with(invariant), "{name}: {text}");
     }
@@ -166,9 +180,10 @@ fn the_write_of_a_client_that_has_moved_is_found() {
 
 #[test]
 fn a_move_to_a_standalone_server_is_found() {
-    switch(Some(Bug::StandaloneUnmarked));
+    switch(Some(PlantedBug::StandaloneUnmarked));
     for writes in [0, 1] {
-        let run = std::panic::catch_unwind(|| drop(World::client_moves_to_standalone(writes, 0)));
+        let run =
+            std::panic::catch_unwind(|| drop(SimWorld::client_moves_to_standalone(writes, 0)));
         let text = run.expect_err("a release").downcast::<String>().expect("a message");
         assert!(text.starts_with("i40_"), "{writes}: {text}");
     }
@@ -186,10 +201,13 @@ fn a_write_that_only_the_new_list_has_is_found() {
 
 #[test]
 fn a_sync_that_another_connection_confirms_is_found() {
-    switch(Some(Bug::SyncOfAnother));
-    for write in [Request::Change(Change::Delete("/none".to_owned(), -1)), Request::Close] {
+    switch(Some(PlantedBug::SyncOfAnother));
+    for write in [
+        RecordedRequest::Change(TreeChange::Delete("/none".to_owned(), -1)),
+        RecordedRequest::Close,
+    ] {
         let run = std::panic::catch_unwind(|| {
-            World::late_write_meets_a_sync(&write, &write, false).conclude()
+            SimWorld::late_write_meets_a_sync(&write, &write, false).conclude()
         });
         let text = run.expect_err("a stale read").downcast::<String>().expect("a message");
         assert!(text.contains("Sync: GetData"), "{write:?}: {text}");
@@ -211,7 +229,7 @@ fn each_scenario_fails_without_its_rule() {
 
 #[test]
 fn each_rule_of_membership_is_needed() {
-    fn fails(bug: Bug, message: &str, schedule: impl FnOnce() + std::panic::UnwindSafe) {
+    fn fails(bug: PlantedBug, message: &str, schedule: impl FnOnce() + std::panic::UnwindSafe) {
         switch(Some(bug));
         let panic = std::panic::catch_unwind(schedule).expect_err(message);
         let text = panic.downcast_ref::<String>().map(String::as_str);
@@ -219,16 +237,24 @@ fn each_rule_of_membership_is_needed() {
         assert!(text.starts_with(message), "{bug:?}: {text}");
     }
     for kind in [CopyKind::Alone, CopyKind::SameLine, CopyKind::Recovered] {
-        fails(Bug::CopyTrusted, "i45_", || World::copy_runs_beside_the_ensemble(0, kind, true));
-    }
-    fails(Bug::FileAddressesIgnored, "it does not join", World::member_joins_from_behind_nat);
-    for variant in [false, true] {
-        fails(Bug::ReconfigUnchecked, "it leads without", || {
-            World::only_voter_lacks_the_reconfig(variant)
+        fails(PlantedBug::CopyTrusted, "i45_", || {
+            SimWorld::copy_runs_beside_the_ensemble(0, kind, true)
         });
-        fails(Bug::RecoveryIgnored, "the old members serve", || World::old_members_return(variant));
-        fails(Bug::ForeignListAdopted, "the old membership", || {
-            World::old_member_has_a_newer_membership(variant)
+    }
+    fails(
+        PlantedBug::FileAddressesIgnored,
+        "it does not join",
+        SimWorld::member_joins_from_behind_nat,
+    );
+    for variant in [false, true] {
+        fails(PlantedBug::ReconfigUnchecked, "it leads without", || {
+            SimWorld::only_voter_lacks_the_reconfig(variant)
+        });
+        fails(PlantedBug::RecoveryIgnored, "the old members serve", || {
+            SimWorld::old_members_return(variant)
+        });
+        fails(PlantedBug::ForeignListAdopted, "the old membership", || {
+            SimWorld::old_member_has_a_newer_membership(variant)
         });
     }
 }
@@ -236,7 +262,7 @@ fn each_rule_of_membership_is_needed() {
 /// The simulator's requests are small, so this bug has a search of its own.
 #[test]
 fn a_txn_above_the_limit_is_found() {
-    switch(Some(Bug::TxnUnbounded));
+    switch(Some(PlantedBug::TxnUnbounded));
     assert!((1..=20).any(|seed| expansion::run(seed).is_err()));
 }
 
@@ -249,7 +275,7 @@ fn every_switch_is_in_the_table() {
         .filter(|name| FOUND.iter().all(|(found, ..)| found != name))
         .filter(|name| FOUND_BY_SCRIPT.iter().all(|(found, ..)| found != name))
         .filter(|name| SCENARIOS.iter().all(|(_, bug, _)| named(name) != Some(*bug)))
-        .filter(|name| named(name) != Some(Bug::SyncOfAnother))
+        .filter(|name| named(name) != Some(PlantedBug::SyncOfAnother))
         .filter(|name| FOUND_WITH_JOINERS.iter().all(|(found, ..)| found != name))
         .collect();
     assert!(missing.is_empty(), "{missing:?}");

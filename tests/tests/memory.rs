@@ -5,7 +5,7 @@
 
 use zk_core::Config;
 use zk_core::conn::{WAITING_BYTES_MAX, WAITING_MAX};
-use zk_tests::drive::{Driver, Stimulus, chaos};
+use zk_tests::drive::{DriverEvent, ReplicaDriver, chaos};
 use zk_tests::raw::request;
 use zk_tests::record;
 use zk_wire::Op;
@@ -22,12 +22,12 @@ fn resident_bytes() -> Option<usize> {
     Some(kib * 1024)
 }
 
-fn frame(driver: &mut Driver, conn: u32, op: Op, record: &[u8]) {
-    driver.step(&Stimulus::Frame(conn, request(1, op, record)));
+fn frame(driver: &mut ReplicaDriver, conn: u32, op: Op, record: &[u8]) {
+    driver.step(&DriverEvent::Frame(conn, request(1, op, record)));
 }
 
 /// Sends writes, and forgets log and answers as a shell does.
-fn write(driver: &mut Driver, op: Op, record: &[u8]) {
+fn write(driver: &mut ReplicaDriver, op: Op, record: &[u8]) {
     frame(driver, 0, op, record);
     driver.settle();
     driver.log.clear();
@@ -36,7 +36,7 @@ fn write(driver: &mut Driver, op: Op, record: &[u8]) {
 
 /// Goal: a znode with 100 bytes of data costs at most 195 bytes more than nothing, and changing all
 /// of them to other sizes and back costs nothing that stays.
-fn znodes_are_small(driver: &mut Driver) {
+fn znodes_are_small(driver: &mut ReplicaDriver) {
     let before = resident_bytes().expect("asked before");
     for n in 0..ZNODES {
         if n % 1_000 == 0 {
@@ -60,7 +60,7 @@ fn znodes_are_small(driver: &mut Driver) {
 }
 
 /// Goal: a further watcher of a path costs at most 16 bytes.
-fn watches_are_small(driver: &mut Driver) {
+fn watches_are_small(driver: &mut ReplicaDriver) {
     for conn in 1..=WATCHERS as u32 {
         driver.connect(conn, 0);
         driver.settle();
@@ -90,7 +90,7 @@ fn floods() -> [(Vec<u8>, usize); 2] {
 }
 
 /// Sends a request until the replica pauses the connection; returns how often.
-fn flood(driver: &mut Driver, record: &[u8], most: usize) -> usize {
+fn flood(driver: &mut ReplicaDriver, record: &[u8], most: usize) -> usize {
     for sent in 0..most {
         if driver.paused.contains(&0) {
             return sent;
@@ -101,7 +101,7 @@ fn flood(driver: &mut Driver, record: &[u8], most: usize) -> usize {
     most
 }
 
-fn assert_answered(driver: &mut Driver, count: usize) {
+fn assert_answered(driver: &mut ReplicaDriver, count: usize) {
     assert!(driver.sent.is_empty(), "nothing overtakes what waits for the disk");
     driver.settle();
     assert!(driver.paused.is_empty(), "everything is answered and the client may go on");
@@ -114,7 +114,7 @@ fn assert_answered(driver: &mut Driver, count: usize) {
 /// and nothing was dropped.
 fn a_flood_is_stopped() {
     for (record, most) in floods() {
-        let mut driver = Driver::new(Config::default(), chaos::start());
+        let mut driver = ReplicaDriver::new(Config::default(), chaos::start_time());
         driver.connect(0, 0);
         let sent = flood(&mut driver, &record, most);
         assert_answered(&mut driver, 1 + sent);
@@ -122,7 +122,7 @@ fn a_flood_is_stopped() {
         let sent = flood(&mut driver, &record, most);
         assert_answered(&mut driver, 1 + sent);
     }
-    let mut driver = Driver::new(Config::default(), chaos::start());
+    let mut driver = ReplicaDriver::new(Config::default(), chaos::start_time());
     driver.connect(0, 0);
     driver.settle();
     driver.sent.clear();
@@ -138,7 +138,7 @@ fn a_flood_is_stopped() {
 #[test]
 fn memory_is_bounded() {
     a_flood_is_stopped();
-    let mut driver = Driver::new(Config::default(), chaos::start());
+    let mut driver = ReplicaDriver::new(Config::default(), chaos::start_time());
     driver.connect(0, 0);
     driver.settle();
     znodes_are_small(&mut driver);

@@ -18,17 +18,17 @@ use std::ffi::OsString;
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
-use base::failure::{Failure, Result};
-use cli::args::{Cli, Command, limit};
-use cli::parse::Parsed;
-use output::printer::{Output, Printer};
-use session::context::Context;
+use base::failure::{CommandFailure, Result};
+use cli::args::{Cli, CliCommand, limit};
+use cli::parse::ParseOutcome;
+use output::printer::{OutputFormat, OutputPrinter};
+use session::context::CommandContext;
 
 fn main() -> ExitCode {
     let Ok(words) =
         std::env::args_os().map(OsString::into_string).collect::<std::result::Result<Vec<_>, _>>()
     else {
-        output::printer::complain(
+        output::printer::print_error(
             "an argument is not UTF-8; pass binary data with --file or --base64",
         );
         return ExitCode::from(base::failure::exit::USAGE);
@@ -39,22 +39,29 @@ fn main() -> ExitCode {
     };
 
     let mut out = std::io::BufWriter::with_capacity(64 << 10, std::io::stdout());
-    let result = cli::parse::of_process(words).and_then(|parsed| match (parsed, zkcli_words) {
-        (Parsed::Text(text), _) => Ok(out.write_all(text.as_bytes())?),
-        (Parsed::Run(cli), None) => run_command(&cli, &mut out),
-        (Parsed::Run(mut cli), Some(cli::args::OfZkcli { words, by_name, configuration })) => {
-            if by_name {
-                cli.globals.secure.of_java = zkcli::security(configuration.as_deref())?;
+    let result =
+        cli::parse::parse_process_args(words).and_then(|parsed| match (parsed, zkcli_words) {
+            (ParseOutcome::Text(text), _) => Ok(out.write_all(text.as_bytes())?),
+            (ParseOutcome::Run(cli), None) => run_command(&cli, &mut out),
+            (
+                ParseOutcome::Run(mut cli),
+                Some(cli::args::ZkcliArgs { words, invoked_as_zkcli, configuration }),
+            ) => {
+                if invoked_as_zkcli {
+                    cli.globals.secure.java_settings = zkcli::security(configuration.as_deref())?;
+                }
+                zkcli::run(
+                    zkcli::ZkcliInvocation { target: cli.globals.target()?, words },
+                    &mut out,
+                )
             }
-            zkcli::run(zkcli::Call { target: cli.globals.target()?, words }, &mut out)
-        }
-    });
-    let result = result.and(out.flush().map_err(Failure::from));
+        });
+    let result = result.and(out.flush().map_err(CommandFailure::from));
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            output::printer::report(&failure);
-            ExitCode::from(failure.exit)
+            output::printer::print_failure(&failure);
+            ExitCode::from(failure.exit_code)
         }
     }
 }
@@ -64,36 +71,37 @@ fn run_command(cli: &Cli, out: &mut dyn Write) -> Result<()> {
         Some(command) => command.clone(),
         None => cli::dispatch::default_command()?,
     };
-    if let Some(on_second_interrupt) = cli::dispatch::listens(&command) {
-        base::interrupt::listen(on_second_interrupt)?;
+    if let Some(on_second_interrupt) = cli::dispatch::interrupt_policy(&command) {
+        base::interrupt::install_handlers(on_second_interrupt)?;
     }
 
     let default_output =
-        if std::io::stdout().is_terminal() { Output::Table } else { Output::Plain };
-    let mut printer = Printer::of_stdout(cli.globals.output.unwrap_or(default_output), out);
+        if std::io::stdout().is_terminal() { OutputFormat::Table } else { OutputFormat::Plain };
+    let mut printer = OutputPrinter::for_stdout(cli.globals.output.unwrap_or(default_output), out);
     let limit = limit(cli.globals.timeout)?;
     // These commands need no credentials, so the credential files do not have to exist.
     let target = match command {
-        Command::Context(_) | Command::Demo(_) | Command::User(_) | Command::Digest(_) => {
-            cli.globals.anonymous_target()
-        }
+        CliCommand::Context(_)
+        | CliCommand::Demo(_)
+        | CliCommand::User(_)
+        | CliCommand::Digest(_) => cli.globals.anonymous_target(),
         _ => cli
             .globals
             .target()
             .inspect_err(|_| cli::dispatch::on_failure(&command, &mut printer))?,
     };
-    let mut ctx = Context::new(target, limit, printer, base::interrupt::flag());
+    let mut ctx = CommandContext::new(target, limit, printer, base::interrupt::flag());
     ctx.admin = cli.globals.admin.clone();
-    ctx.usual_admin = cli.globals.usual_admin.clone();
+    ctx.default_admin = cli.globals.default_admin.clone();
 
     let result = match command {
-        Command::Shell => cli::shell::shell(&mut ctx, cli.globals.context.clone()),
+        CliCommand::Shell => cli::shell::shell(&mut ctx, cli.globals.context.clone()),
         command => cli::dispatch::run(&mut ctx, &command),
     };
-    if result.as_ref().is_err_and(|failure| failure.exit == base::failure::exit::NOT_REACHED)
-        && let Some(port) = ensemble::admin::Client::only_tls_port(&ctx)
+    if result.as_ref().is_err_and(|failure| failure.exit_code == base::failure::exit::UNREACHABLE)
+        && let Some(port) = ensemble::admin::AdminClient::only_tls_port(&ctx)
     {
-        output::printer::remark(&format!(
+        output::printer::print_notice(&format!(
             "this host's server accepts only TLS connections; use -s HOST:{port}, --ca and --cert"
         ));
     }

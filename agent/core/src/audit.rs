@@ -10,7 +10,7 @@ use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::request::{CreateRequest, PathVersionRequest, SetAclRequest, SetDataRequest, flags};
 use zk_wire::{Acl, Id, Op, Reader, perms};
 
-use crate::txn::Body;
+use crate::txn::TxnBody;
 
 /// Paths in audit entries are truncated to this length.
 pub const PATH_BYTES_MAX: usize = 2048;
@@ -21,7 +21,7 @@ pub const USERS_BYTES_MAX: usize = 512;
 
 /// The author of a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum By {
+pub enum AuditAuthor {
     /// A client, with its comma-separated user names (if any) and its address.
     Client(String, IpAddr),
     /// This server itself.
@@ -30,10 +30,10 @@ pub enum By {
 
 /// One line of the audit log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Audit {
+pub struct AuditEntry {
     /// The session that the change belongs to.
     pub session: i64,
-    pub by: By,
+    pub by: AuditAuthor,
     /// The name that ZooKeeper uses for the operation.
     pub operation: &'static str,
     /// The path of the affected znode, or the requested path if the change failed.
@@ -48,7 +48,7 @@ pub struct Audit {
 
 /// The audited fields of a request, which are kept until the request's result is known.
 #[derive(Clone, Debug)]
-pub struct Audited {
+pub struct AuditedRequest {
     users: String,
     address: IpAddr,
     op: Op,
@@ -59,11 +59,16 @@ pub struct Audited {
     kinds: BTreeMap<String, &'static str>,
 }
 
-impl Audited {
+impl AuditedRequest {
     /// Extracts the audited fields from a request. Returns `None` if the operation is not audited.
-    pub fn of(op: Op, record: Reader<'_>, ids: &[Id], address: IpAddr) -> Option<Box<Audited>> {
+    pub fn from_request(
+        op: Op,
+        record: Reader<'_>,
+        ids: &[Id],
+        address: IpAddr,
+    ) -> Option<Box<AuditedRequest>> {
         operation(op)?;
-        let mut request = Audited {
+        let mut request = AuditedRequest {
             users: users(ids),
             address,
             op,
@@ -125,10 +130,10 @@ impl Audited {
 
     /// Returns the audit entries for this request. `body` is the applied transaction, or `None` if
     /// the request was rejected before it became a transaction.
-    pub fn lines(&self, session: i64, body: Option<&Body<'_>>) -> Vec<Audit> {
-        let line = |operation: &'static str, path, kind, acl, success| Audit {
+    pub fn entries(&self, session: i64, body: Option<&TxnBody<'_>>) -> Vec<AuditEntry> {
+        let line = |operation: &'static str, path, kind, acl, success| AuditEntry {
             session,
-            by: By::Client(self.users.clone(), self.address),
+            by: AuditAuthor::Client(self.users.clone(), self.address),
             operation,
             path,
             kind,
@@ -140,14 +145,14 @@ impl Audited {
             line(operation, path, self.kind, self.acl.clone(), success)
         };
         match body {
-            None | Some(Body::Error(_)) => vec![request_line(self.path.clone(), false)],
+            None | Some(TxnBody::Error(_)) => vec![request_line(self.path.clone(), false)],
             Some(_) if self.op == Op::RESTORE_ZNODE => vec![request_line(self.path.clone(), true)],
-            Some(Body::Multi(list)) => {
-                if list.iter().any(|(_, body)| matches!(body, Body::Error(_))) {
+            Some(TxnBody::Multi(list)) => {
+                if list.iter().any(|(_, body)| matches!(body, TxnBody::Error(_))) {
                     return vec![request_line(None, false)];
                 }
                 let lines = list.iter().filter_map(|(op, body)| match body {
-                    Body::SetAcl(..) | Body::Check(_) => None,
+                    TxnBody::SetAcl(..) | TxnBody::Check(_) => None,
                     body => {
                         let path = changed_path(body).map(truncate_path);
                         let kind = match &path {
@@ -164,23 +169,31 @@ impl Audited {
     }
 }
 
-impl Audit {
+impl AuditEntry {
     /// Creates the entry for a reconfig requested through the configuration files or local socket.
-    pub fn reconfig() -> Audit {
-        Audit { operation: "reconfig", ..Audit::ephemeral(0, "/zookeeper/config") }
+    pub fn reconfig() -> AuditEntry {
+        AuditEntry { operation: "reconfig", ..AuditEntry::ephemeral(0, "/zookeeper/config") }
     }
 
     /// Creates the entry for an admin port request to end `session`. `ids` identifies the caller.
-    pub fn end_session(session: i64, ids: &[Id], address: IpAddr, success: bool) -> Audit {
-        let by = By::Client(users(ids), address);
-        Audit { session, by, operation: "endSession", path: None, kind: None, acl: None, success }
+    pub fn end_session(session: i64, ids: &[Id], address: IpAddr, success: bool) -> AuditEntry {
+        let by = AuditAuthor::Client(users(ids), address);
+        AuditEntry {
+            session,
+            by,
+            operation: "endSession",
+            path: None,
+            kind: None,
+            acl: None,
+            success,
+        }
     }
 
     /// Creates the entry for an ephemeral znode that is deleted because its session ended.
-    pub fn ephemeral(session: i64, path: &str) -> Audit {
-        Audit {
+    pub fn ephemeral(session: i64, path: &str) -> AuditEntry {
+        AuditEntry {
             session,
-            by: By::Server,
+            by: AuditAuthor::Server,
             operation: "ephemeralZNodeDeletionOnSessionCloseOrExpire",
             path: Some(truncate_path(path)),
             kind: None,
@@ -209,10 +222,12 @@ fn operation(op: Op) -> Option<&'static str> {
     }
 }
 
-fn changed_path<'a>(body: &'a Body<'_>) -> Option<&'a str> {
+fn changed_path<'a>(body: &'a TxnBody<'_>) -> Option<&'a str> {
     match body {
-        Body::Create(txn) => Some(&txn.path),
-        Body::Delete(path) | Body::SetData(path, ..) | Body::SetAcl(path, ..) => Some(path),
+        TxnBody::Create(txn) => Some(&txn.path),
+        TxnBody::Delete(path) | TxnBody::SetData(path, ..) | TxnBody::SetAcl(path, ..) => {
+            Some(path)
+        }
         _ => None,
     }
 }

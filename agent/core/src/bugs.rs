@@ -6,7 +6,7 @@
 
 /// A planted bug, as described in [`ALL`]. The numbers refer to ZooKeeper's issue tracker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bug {
+pub enum PlantedBug {
     Zk3911,
     Zk4643,
     Zk4646,
@@ -105,132 +105,236 @@ pub enum Bug {
 }
 
 /// The bugs that random simulation must find, each with its command-line name and description.
-pub const ALL: &[(Bug, &str, &str)] = &[
-    (Bug::Zk3911, "3911", "NEWLEADER is acknowledged before the history is on disk"),
-    (Bug::Zk4643, "4643", "the current epoch is stored before its transactions are on disk"),
-    (Bug::Zk4646, "4646", "transactions from a DIFF are not logged until clients are served"),
-    (Bug::Zk4785, "4785", "transactions from a DIFF are applied but never logged"),
-    (Bug::Zk4925, "4925", "transactions from a DIFF are missing from the transaction cache"),
-    (Bug::Zk2845, "2845", "a vote uses the last applied zxid instead of the last logged zxid"),
-    (Bug::Zk4837, "4837", "snapshots after a truncation point are not removed"),
-    (Bug::Zk4394, "4394", "a learner drops proposals that arrive during synchronization"),
-    (Bug::Zk3642, "3642", "a received database takes effect before it is on disk"),
-    (Bug::Zk4685, "4685", "proposals are acknowledged before NEWLEADER"),
-    (Bug::Zk2872, "2872", "NEWLEADER is acknowledged before the received database is on disk"),
-    (Bug::Zk3104, "3104", "transactions committed during a database transfer are not sent"),
-    (Bug::Zk3701, "3701", "the log is truncated in memory but not on disk"),
-    (Bug::Zk1208, "1208", "a session that is closing may still create ephemerals"),
-    (Bug::Zk2355, "2355", "a follower keeps the ephemerals of a session that ended"),
-    (Bug::Zk2846, "2846", "a DIFF omits a transaction"),
-    (Bug::Zk4882, "4882", "a snapshot contains transactions that are not logged yet"),
-    (Bug::Zk2959, "2959", "observers count toward quorums"),
-    (Bug::Zk1549, "1549", "a vote uses the accepted epoch instead of the current epoch"),
-    (Bug::Zk1412, "1412", "restored watches fire even though nothing changed"),
-    (Bug::AckBeforeSync, "ack-before-sync", "a transaction is acknowledged before the disk sync"),
-    (Bug::CommitAlone, "commit-alone", "a leader commits without waiting for a quorum"),
-    (Bug::HalfIsQuorum, "half-is-quorum", "exactly half of the voters count as a quorum"),
-    (Bug::PromiseInMemory, "promise-in-memory", "an epoch is acknowledged before it is stored"),
-    (Bug::EpochReused, "epoch-reused", "a new leader reuses the last accepted epoch"),
-    (Bug::ServesEarly, "serves-early", "a leader serves before a quorum has its history"),
-    (Bug::TailKept, "tail-kept", "a learner keeps transactions that its leader lacks"),
-    (Bug::SyncLocal, "sync-local", "a sync is answered without contacting the leader"),
-    (Bug::SyncUnconfirmed, "sync-unconfirmed", "a leader answers syncs without asking a quorum"),
-    (Bug::SyncOfMinority, "sync-of-minority", "a leader and any one learner confirm a sync"),
-    (Bug::CommitOutOfOrder, "commit-out-of-order", "commits are sent in the wrong order"),
-    (Bug::SessionReused, "session-reused", "session IDs are reused after a restart"),
-    (Bug::WatchLost, "watch-lost", "a client that moves does not get the events that it missed"),
-    (Bug::EventAfterReply, "event-behind-reply", "a reply overtakes the event of its change"),
-    (Bug::MultiInPart, "multi-in-part", "a failed multi is partially applied"),
-    (Bug::ReadOvertakes, "read-overtakes", "a read overtakes the writes of its session"),
-    (Bug::RequestDropped, "request-dropped", "forwarded writes are occasionally dropped"),
-    (Bug::CommittedCutOff, "committed-cut-off", "TRUNC uses the leader's last applied zxid"),
+pub const ALL: &[(PlantedBug, &str, &str)] = &[
+    (PlantedBug::Zk3911, "3911", "NEWLEADER is acknowledged before the history is on disk"),
+    (PlantedBug::Zk4643, "4643", "the current epoch is stored before its transactions are on disk"),
     (
-        Bug::EphemeralsOfOthers,
+        PlantedBug::Zk4646,
+        "4646",
+        "transactions from a DIFF are not logged until clients are served",
+    ),
+    (PlantedBug::Zk4785, "4785", "transactions from a DIFF are applied but never logged"),
+    (PlantedBug::Zk4925, "4925", "transactions from a DIFF are missing from the transaction cache"),
+    (
+        PlantedBug::Zk2845,
+        "2845",
+        "a vote uses the last applied zxid instead of the last logged zxid",
+    ),
+    (PlantedBug::Zk4837, "4837", "snapshots after a truncation point are not removed"),
+    (PlantedBug::Zk4394, "4394", "a learner drops proposals that arrive during synchronization"),
+    (PlantedBug::Zk3642, "3642", "a received database takes effect before it is on disk"),
+    (PlantedBug::Zk4685, "4685", "proposals are acknowledged before NEWLEADER"),
+    (
+        PlantedBug::Zk2872,
+        "2872",
+        "NEWLEADER is acknowledged before the received database is on disk",
+    ),
+    (PlantedBug::Zk3104, "3104", "transactions committed during a database transfer are not sent"),
+    (PlantedBug::Zk3701, "3701", "the log is truncated in memory but not on disk"),
+    (PlantedBug::Zk1208, "1208", "a session that is closing may still create ephemerals"),
+    (PlantedBug::Zk2355, "2355", "a follower keeps the ephemerals of a session that ended"),
+    (PlantedBug::Zk2846, "2846", "a DIFF omits a transaction"),
+    (PlantedBug::Zk4882, "4882", "a snapshot contains transactions that are not logged yet"),
+    (PlantedBug::Zk2959, "2959", "observers count toward quorums"),
+    (PlantedBug::Zk1549, "1549", "a vote uses the accepted epoch instead of the current epoch"),
+    (PlantedBug::Zk1412, "1412", "restored watches fire even though nothing changed"),
+    (
+        PlantedBug::AckBeforeSync,
+        "ack-before-sync",
+        "a transaction is acknowledged before the disk sync",
+    ),
+    (PlantedBug::CommitAlone, "commit-alone", "a leader commits without waiting for a quorum"),
+    (PlantedBug::HalfIsQuorum, "half-is-quorum", "exactly half of the voters count as a quorum"),
+    (
+        PlantedBug::PromiseInMemory,
+        "promise-in-memory",
+        "an epoch is acknowledged before it is stored",
+    ),
+    (PlantedBug::EpochReused, "epoch-reused", "a new leader reuses the last accepted epoch"),
+    (PlantedBug::ServesEarly, "serves-early", "a leader serves before a quorum has its history"),
+    (PlantedBug::TailKept, "tail-kept", "a learner keeps transactions that its leader lacks"),
+    (PlantedBug::SyncLocal, "sync-local", "a sync is answered without contacting the leader"),
+    (
+        PlantedBug::SyncUnconfirmed,
+        "sync-unconfirmed",
+        "a leader answers syncs without asking a quorum",
+    ),
+    (PlantedBug::SyncOfMinority, "sync-of-minority", "a leader and any one learner confirm a sync"),
+    (PlantedBug::CommitOutOfOrder, "commit-out-of-order", "commits are sent in the wrong order"),
+    (PlantedBug::SessionReused, "session-reused", "session IDs are reused after a restart"),
+    (
+        PlantedBug::WatchLost,
+        "watch-lost",
+        "a client that moves does not get the events that it missed",
+    ),
+    (
+        PlantedBug::EventAfterReply,
+        "event-behind-reply",
+        "a reply overtakes the event of its change",
+    ),
+    (PlantedBug::MultiInPart, "multi-in-part", "a failed multi is partially applied"),
+    (PlantedBug::ReadOvertakes, "read-overtakes", "a read overtakes the writes of its session"),
+    (PlantedBug::RequestDropped, "request-dropped", "forwarded writes are occasionally dropped"),
+    (PlantedBug::CommittedCutOff, "committed-cut-off", "TRUNC uses the leader's last applied zxid"),
+    (
+        PlantedBug::EphemeralsOfOthers,
         "ephemerals-of-others",
         "closing a session deletes another session's znodes",
     ),
-    (Bug::EmptyDiskVotes, "empty-disk-votes", "a server that lost its disk votes at once"),
-    (Bug::TxnTwice, "txn-twice", "the last transaction of a transferred database is sent again"),
-    (Bug::TtlIgnored, "ttl-ignored", "a znode with a TTL is deleted at the next scan"),
-    (Bug::ZxidsTrusted, "zxids-trusted", "equal zxids are assumed to mean equal transactions"),
-    (Bug::FloorIgnored, "floor-ignored", "a database transfer discards committed transactions"),
-    (Bug::FileTrusted, "file-trusted", "an edited membership takes effect without a reconfig"),
-    (Bug::MemberRunsAlone, "member-runs-alone", "a member's data is served by a standalone server"),
-    (Bug::ShortLogServed, "short-log-served", "a server starts although its log is gone"),
-    (Bug::EpochBelowVersion, "epoch-below-version", "after a restore a reconfig has no effect"),
-    (Bug::WrongTreeReady, "wrong-tree-ready", "a tree digest mismatch is only logged"),
-    (Bug::VoteInRepair, "vote-in-repair", "a server votes while it repairs itself"),
-    (Bug::FilesMovedFirst, "files-moved-first", "a repair begins by moving the damaged files away"),
-    (Bug::LeaderAlwaysRight, "leader-always-right", "the leader's digest alone triggers a repair"),
-    (Bug::ReplyOfAnother, "reply-of-another", "a learner resumes a session without waiting"),
-    (Bug::ReturnOvertakes, "return-overtakes", "a leader resumes a session without waiting"),
-    (Bug::DeposedAdmits, "deposed-admits", "a leader resumes a session without a quorum"),
+    (PlantedBug::EmptyDiskVotes, "empty-disk-votes", "a server that lost its disk votes at once"),
     (
-        Bug::EndingForgotten,
+        PlantedBug::TxnTwice,
+        "txn-twice",
+        "the last transaction of a transferred database is sent again",
+    ),
+    (PlantedBug::TtlIgnored, "ttl-ignored", "a znode with a TTL is deleted at the next scan"),
+    (
+        PlantedBug::ZxidsTrusted,
+        "zxids-trusted",
+        "equal zxids are assumed to mean equal transactions",
+    ),
+    (
+        PlantedBug::FloorIgnored,
+        "floor-ignored",
+        "a database transfer discards committed transactions",
+    ),
+    (
+        PlantedBug::FileTrusted,
+        "file-trusted",
+        "an edited membership takes effect without a reconfig",
+    ),
+    (
+        PlantedBug::MemberRunsAlone,
+        "member-runs-alone",
+        "a member's data is served by a standalone server",
+    ),
+    (PlantedBug::ShortLogServed, "short-log-served", "a server starts although its log is gone"),
+    (
+        PlantedBug::EpochBelowVersion,
+        "epoch-below-version",
+        "after a restore a reconfig has no effect",
+    ),
+    (PlantedBug::WrongTreeReady, "wrong-tree-ready", "a tree digest mismatch is only logged"),
+    (PlantedBug::VoteInRepair, "vote-in-repair", "a server votes while it repairs itself"),
+    (
+        PlantedBug::FilesMovedFirst,
+        "files-moved-first",
+        "a repair begins by moving the damaged files away",
+    ),
+    (
+        PlantedBug::LeaderAlwaysRight,
+        "leader-always-right",
+        "the leader's digest alone triggers a repair",
+    ),
+    (PlantedBug::ReplyOfAnother, "reply-of-another", "a learner resumes a session without waiting"),
+    (PlantedBug::ReturnOvertakes, "return-overtakes", "a leader resumes a session without waiting"),
+    (PlantedBug::DeposedAdmits, "deposed-admits", "a leader resumes a session without a quorum"),
+    (
+        PlantedBug::EndingForgotten,
         "ending-forgotten",
         "a new leader resumes a session that has begun to end",
     ),
-    (Bug::ReleasedUnsynced, "released-unsynced", "held writes are sent again without a sync"),
     (
-        Bug::ReleasedUnapplied,
+        PlantedBug::ReleasedUnsynced,
+        "released-unsynced",
+        "held writes are sent again without a sync",
+    ),
+    (
+        PlantedBug::ReleasedUnapplied,
         "released-unapplied",
         "held writes are sent again before commits are applied",
     ),
     (
-        Bug::ResumeUnlogged,
+        PlantedBug::ResumeUnlogged,
         "resume-unlogged",
         "a held connection does not learn that its client has moved",
     ),
-    (Bug::EpochUnchecked, "epoch-unchecked", "a hold continues even though an epoch was missed"),
-    (Bug::HeldAnswered, "held-answered", "held clients get replies and events"),
-    (Bug::HeldFromLoss, "held-from-loss", "a hold is counted from the loss of the leader"),
-    (Bug::HeldRenewed, "held-renewed", "the end of a hold renews silent sessions too"),
-    (Bug::AnswersWithoutLease, "answers-without-lease", "a partitioned server keeps answering"),
-    (Bug::AnswersUnreported, "answers-unreported", "a client is answered before it is renewed"),
-    (Bug::WaitCounted, "wait-counted", "a session expires while it waits for a stalled disk"),
-    (Bug::WaitsForOwnDisk, "waits-for-own-disk", "reads lag behind a slow local disk"),
-    (Bug::FloorAheadOfLog, "floor-ahead-of-log", "the saved commit floor is not in the log yet"),
-    (Bug::UnreachableWins, "unreachable-wins", "an unreachable server wins every election"),
     (
-        Bug::MinorityLeaderWaits,
+        PlantedBug::EpochUnchecked,
+        "epoch-unchecked",
+        "a hold continues even though an epoch was missed",
+    ),
+    (PlantedBug::HeldAnswered, "held-answered", "held clients get replies and events"),
+    (PlantedBug::HeldFromLoss, "held-from-loss", "a hold is counted from the loss of the leader"),
+    (PlantedBug::HeldRenewed, "held-renewed", "the end of a hold renews silent sessions too"),
+    (
+        PlantedBug::AnswersWithoutLease,
+        "answers-without-lease",
+        "a partitioned server keeps answering",
+    ),
+    (
+        PlantedBug::AnswersUnreported,
+        "answers-unreported",
+        "a client is answered before it is renewed",
+    ),
+    (
+        PlantedBug::WaitCounted,
+        "wait-counted",
+        "a session expires while it waits for a stalled disk",
+    ),
+    (PlantedBug::WaitsForOwnDisk, "waits-for-own-disk", "reads lag behind a slow local disk"),
+    (
+        PlantedBug::FloorAheadOfLog,
+        "floor-ahead-of-log",
+        "the saved commit floor is not in the log yet",
+    ),
+    (PlantedBug::UnreachableWins, "unreachable-wins", "an unreachable server wins every election"),
+    (
+        PlantedBug::MinorityLeaderWaits,
         "minority-leader-waits",
         "a leader without a quorum waits until initLimit expires",
     ),
-    (Bug::RepairEndsEarly, "repair-ends-early", "a repair loses an acknowledged transaction"),
-    (Bug::OutvotedFilesRemoved, "outvoted-files-removed", "a repair keeps no copy of the files"),
-    (Bug::ClosedSentAgain, "closed-sent-again", "the writes of a closed connection are sent again"),
     (
-        Bug::AdoptedAbove,
+        PlantedBug::RepairEndsEarly,
+        "repair-ends-early",
+        "a repair loses an acknowledged transaction",
+    ),
+    (
+        PlantedBug::OutvotedFilesRemoved,
+        "outvoted-files-removed",
+        "a repair keeps no copy of the files",
+    ),
+    (
+        PlantedBug::ClosedSentAgain,
+        "closed-sent-again",
+        "the writes of a closed connection are sent again",
+    ),
+    (
+        PlantedBug::AdoptedAbove,
         "adopted-above",
         "connections are adopted even though newer transactions were loaded",
     ),
-    (Bug::WatchNotKept, "watch-not-kept", "a restart keeps only one watch of a connection"),
+    (PlantedBug::WatchNotKept, "watch-not-kept", "a restart keeps only one watch of a connection"),
     (
-        Bug::ObserverKeepsLeader,
+        PlantedBug::ObserverKeepsLeader,
         "observer-keeps-leader",
         "a voter that connects as an observer keeps the leader from stepping down",
     ),
     (
-        Bug::SyncOfAnother,
+        PlantedBug::SyncOfAnother,
         "sync-of-another",
         "a late write of an earlier connection confirms a sync",
     ),
-    (Bug::StandaloneUnmarked, "standalone-unmarked", "a hold outlasts a standalone period"),
-    (Bug::NewListUnstored, "new-list-unstored", "a reconfig commits before its voters store it"),
+    (PlantedBug::StandaloneUnmarked, "standalone-unmarked", "a hold outlasts a standalone period"),
     (
-        Bug::EmptyJoinerCounts,
+        PlantedBug::NewListUnstored,
+        "new-list-unstored",
+        "a reconfig commits before its voters store it",
+    ),
+    (
+        PlantedBug::EmptyJoinerCounts,
         "empty-joiner-counts",
         "a server without data counts toward the quorum of a proposed membership",
     ),
     (
-        Bug::NewListTruncated,
+        PlantedBug::NewListTruncated,
         "new-list-truncated",
         "transactions from a newer membership are treated as uncommitted",
     ),
 ];
 
 /// Looks up a bug by its command-line name.
-pub fn named(name: &str) -> Option<Bug> {
+pub fn named(name: &str) -> Option<PlantedBug> {
     ALL.iter().find(|(_, known, _)| *known == name).map(|(bug, ..)| *bug)
 }
 
@@ -239,24 +343,24 @@ pub const COMPILED: bool = cfg!(feature = "bugs");
 
 #[cfg(feature = "bugs")]
 thread_local! {
-    static BUG: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
+    static BUG: std::cell::Cell<Option<PlantedBug>> = const { std::cell::Cell::new(None) };
 }
 
 /// Enables one bug on the current thread, or disables all bugs if `bug` is `None`.
 #[cfg(feature = "bugs")]
-pub fn switch(bug: Option<Bug>) {
+pub fn switch(bug: Option<PlantedBug>) {
     BUG.set(bug);
 }
 
 /// Returns whether `bug` is enabled on the current thread.
 #[cfg(feature = "bugs")]
-pub fn on(bug: Bug) -> bool {
+pub fn on(bug: PlantedBug) -> bool {
     BUG.get() == Some(bug)
 }
 
 /// Returns `false`, because this build has no planted bugs.
 #[cfg(not(feature = "bugs"))]
 #[inline(always)]
-pub const fn on(_: Bug) -> bool {
+pub const fn on(_: PlantedBug) -> bool {
     false
 }

@@ -1,8 +1,8 @@
 //! The core's configuration. The shell validates all values before passing them in.
 
-use crate::ids::Cluster;
-use crate::members::Members;
-use crate::provenance::{Provenance, StoredList};
+use crate::ids::EnsembleId;
+use crate::members::EnsembleMembership;
+use crate::provenance::{Provenance, StoredMembership};
 
 /// A pure function that hashes `user:password` into the base64 part of a `digest` identity. The
 /// shell supplies it, so that the core does not depend on a hash library.
@@ -90,15 +90,15 @@ pub struct Config {
     /// randomized as for `snapshot_txns`.
     pub snapshot_log_bytes: u64,
     /// The minimum number of recent transactions to cache for learners.
-    pub history_txns_min: usize,
+    pub cache_txns_min: usize,
     /// The normal size limit of the transaction cache.
-    pub history_bytes_max: usize,
+    pub cache_bytes_max: usize,
     /// The size limit that applies even if the cache has only the minimum number of transactions. A
     /// learner that needs evicted transactions receives them from the log on disk.
-    pub history_few_bytes_max: usize,
+    pub cache_few_bytes_max: usize,
     /// The cache's size limit while a synchronizing learner needs its contents. They are sent all
     /// at once, so a peer connection must be able to queue this many bytes.
-    pub history_pinned_bytes_max: usize,
+    pub cache_pinned_bytes_max: usize,
     /// The tree weight above which writes that would enlarge the tree are rejected.
     pub tree_bytes_max: u64,
     /// The total size of pending transactions above which the server stops reading from connections
@@ -120,7 +120,7 @@ pub struct Config {
     /// The ensemble settings, or `None` for a standalone server.
     pub ensemble: Option<EnsembleConfig>,
     /// How to treat a peer whose certificate does not match its host (`ssl.quorum.members`).
-    pub peer_names: PeerNames,
+    pub peer_names: PeerNamePolicy,
     /// Whether new sessions are local (`localSessionsEnabled`, `localSessionsUpgradingEnabled`).
     pub local_sessions: LocalSessions,
     /// How long to wait for a leader before entering read-only mode, or `None` if that mode is
@@ -179,10 +179,10 @@ impl Default for Config {
             snapshot_txns: 100_000,
             snapshot_log_bytes: 4 << 30,
             epoch_txns_max: 0xff00_0000,
-            history_txns_min: 500,
-            history_bytes_max: 8 << 20,
-            history_few_bytes_max: 64 << 20,
-            history_pinned_bytes_max: 128 << 20,
+            cache_txns_min: 500,
+            cache_bytes_max: 8 << 20,
+            cache_few_bytes_max: 64 << 20,
+            cache_pinned_bytes_max: 128 << 20,
             tree_bytes_max: u64::MAX,
             pending_bytes_max: usize::MAX,
             log_sync_permille: Some(330),
@@ -190,7 +190,7 @@ impl Default for Config {
             hold_ms: 3000,
             create2_in_multi: false,
             ensemble: None,
-            peer_names: PeerNames::Required,
+            peer_names: PeerNamePolicy::Required,
             local_sessions: LocalSessions::Off,
             read_only_after_ms: None,
             leader_serves: true,
@@ -209,14 +209,14 @@ pub struct SaslConfig {
     /// Whether a client stays connected after failing to authenticate (`allowSaslFailedClients`).
     pub admits_failed: bool,
     /// The users that have superuser access (`superUser`, `superUser.N`).
-    pub supers: Vec<String>,
+    pub superusers: Vec<String>,
     /// An ACL identity that matches every SASL user (`letAnySaslUserDoX`).
     pub anyone: Option<String>,
 }
 
 /// The policy for a peer whose certificate does not match its host in the membership.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum PeerNames {
+pub enum PeerNamePolicy {
     /// Close the connection.
     #[default]
     Required,
@@ -244,11 +244,11 @@ pub struct EnsembleConfig {
     /// This server's ID.
     pub me: i64,
     /// The configured membership, including this server.
-    pub members: Members,
+    pub members: EnsembleMembership,
     /// A newer membership that was proposed before startup ([`crate::Effect::MembersProposed`]).
-    pub proposed: Option<Members>,
+    pub proposed: Option<EnsembleMembership>,
     /// The membership that is stored with the data ([`crate::Effect::SaveList`]).
-    pub list: Option<StoredList>,
+    pub list: Option<StoredMembership>,
     /// The stored provenance of the data ([`crate::Effect::SaveProvenance`]).
     pub provenance: Provenance,
     /// The time limit for discovery and synchronization, in ticks (`initLimit`).
@@ -258,23 +258,23 @@ pub struct EnsembleConfig {
     /// How long to wait for a better vote once a quorum agrees. ZooKeeper waits 200 ms.
     pub settle_ms: i64,
     /// The ID of the ensemble that this server's data belongs to.
-    pub cluster: Cluster,
+    pub cluster: EnsembleId,
     /// A nonzero random number chosen at startup, from which ensemble and branch IDs are derived.
-    pub fresh_cluster: u128,
+    pub startup_nonce: u128,
     /// How this server votes while it has no data.
-    pub empty_disk: EmptyDisk,
+    pub empty_disk: EmptyDiskPolicy,
 }
 
 /// The voting policy for a server that has no stored epoch. Such a server cannot tell whether it is
 /// new or has lost data that it had acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum EmptyDisk {
+pub enum EmptyDiskPolicy {
     /// Vote normally. The operator has declared the ensemble new by creating the `initialize` file.
     Votes,
     /// Wait to hear from every other voter, then vote only for a candidate that is at least as up
     /// to date as the best of those votes.
     #[default]
-    Asks,
+    WaitsForAllVotes,
     /// Do not vote until this server has followed a leader (`db.autocreate=false`).
     Abstains,
 }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use zk_wire::header::RequestHeader;
 use zk_wire::{Code, Id, Op, Zxid};
 
-use crate::ids::Client;
+use crate::ids::ClientHandle;
 use crate::time::Now;
 
 /// The server stops reading from a connection that has more than this many waiting requests.
@@ -20,7 +20,7 @@ pub const ID_BYTES_MAX: usize = 256 << 10;
 
 /// The stage of a connection's life cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Phase {
+pub enum ConnPhase {
     /// The client has sent nothing yet.
     Fresh,
     /// The session is being created.
@@ -37,7 +37,7 @@ pub enum Phase {
 
 /// The progress of a connection's handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Handshake {
+pub enum HandshakeState {
     /// The session is not known to exist yet.
     Pending,
     /// The client has resumed its session, and the response waits for earlier writes.
@@ -88,7 +88,7 @@ pub enum SessionScope {
 
 /// A request in a connection's reply queue.
 #[derive(Debug)]
-pub enum Waiting {
+pub enum QueuedRequest {
     /// A write, which is answered when its transaction is applied.
     Write,
     /// The frame of a sync that the leader has not confirmed yet.
@@ -99,11 +99,11 @@ pub enum Waiting {
     Refused(RequestHeader, Code),
 }
 
-impl Waiting {
+impl QueuedRequest {
     /// Marks a sync as confirmed, so that it can be answered. Returns `false` for other requests.
     pub fn confirm(&mut self) -> bool {
-        let Waiting::Sync(frame) = self else { return false };
-        *self = Waiting::Frame(std::mem::take(frame), 0);
+        let QueuedRequest::Sync(frame) = self else { return false };
+        *self = QueuedRequest::Frame(std::mem::take(frame), 0);
         true
     }
 }
@@ -137,7 +137,14 @@ pub struct ConnStats {
 impl ConnStats {
     /// Records a reply and its latency.
     #[inline]
-    pub fn answered(&mut self, now: Now, arrived_ms: i64, op: &'static str, xid: i32, zxid: Zxid) {
+    pub fn record_reply(
+        &mut self,
+        now: Now,
+        arrived_ms: i64,
+        op: &'static str,
+        xid: i32,
+        zxid: Zxid,
+    ) {
         let latency_ms = now.mono_ms - arrived_ms;
         self.sent += 1;
         self.count += 1;
@@ -167,15 +174,15 @@ impl ConnStats {
 
 /// The protocol state of a client connection.
 #[derive(Debug)]
-pub struct Conn {
-    pub client: Client,
+pub struct ClientConn {
+    pub client: ClientHandle,
     /// The client's address.
     pub peer: IpAddr,
     /// The client's authenticated identities. An identity is never removed.
     pub ids: Vec<Id>,
-    pub phase: Phase,
+    pub phase: ConnPhase,
     /// The handshake state. During a stall, the response is sent while `phase` is still `Opening`.
-    pub handshake: Handshake,
+    pub handshake: HandshakeState,
     /// The period during which the leader is known not to expire the session.
     pub lease: SessionLease,
     /// The session ID, or 0 if there is no session yet.
@@ -186,9 +193,9 @@ pub struct Conn {
     /// The negotiated session timeout.
     pub timeout_ms: i32,
     /// Whether the client's handshake had the readOnly byte.
-    pub says_read_only: bool,
+    pub has_read_only_flag: bool,
     /// The unanswered requests, in reply order. If it is empty, reads are answered immediately.
-    pub waiting: VecDeque<Waiting>,
+    pub waiting: VecDeque<QueuedRequest>,
     /// The number of confirmations still expected for syncs that a later write already confirmed.
     pub syncs_passed: u32,
     /// The total size of the queued and throttled requests and their expected replies.
@@ -207,26 +214,26 @@ pub struct Conn {
     pub stats: ConnStats,
 }
 
-impl Conn {
-    pub fn new(client: Client, peer: IpAddr, wall_ms: i64) -> Conn {
+impl ClientConn {
+    pub fn new(client: ClientHandle, peer: IpAddr, wall_ms: i64) -> ClientConn {
         let stats = ConnStats {
             established_ms: wall_ms,
             last_cxid: -1,
             last_zxid: -1,
             ..ConnStats::default()
         };
-        Conn {
+        ClientConn {
             client,
             peer,
             ids: vec![Id::new("ip", &peer.to_string())],
-            phase: Phase::Fresh,
-            handshake: Handshake::Pending,
+            phase: ConnPhase::Fresh,
+            handshake: HandshakeState::Pending,
             lease: SessionLease::UNKNOWN,
             session: 0,
             scope: SessionScope::Global,
             slot: 0,
             timeout_ms: 0,
-            says_read_only: false,
+            has_read_only_flag: false,
             waiting: VecDeque::new(),
             syncs_passed: 0,
             waiting_bytes: 0,
@@ -256,7 +263,7 @@ impl Conn {
     /// Queues a frame after the waiting requests.
     pub fn park(&mut self, frame: &[u8], reply_bytes: usize) {
         self.waiting_bytes += frame.len() + reply_bytes;
-        self.waiting.push_back(Waiting::Frame(frame.into(), reply_bytes));
+        self.waiting.push_back(QueuedRequest::Frame(frame.into(), reply_bytes));
     }
 
     /// Records the size of a write that is about to be queued.
@@ -273,7 +280,7 @@ impl Conn {
 }
 
 /// Returns the abbreviation that the `cons` command uses for an operation.
-pub fn letters(op: Op) -> &'static str {
+pub fn op_abbreviation(op: Op) -> &'static str {
     match op {
         Op::PING => "PING",
         Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL | Op::RESTORE_ZNODE => {

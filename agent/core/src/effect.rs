@@ -5,11 +5,11 @@ use std::ops::Range;
 
 use zk_wire::Zxid;
 
-use crate::audit::Audit;
-use crate::ids::{Cluster, ConnId, Epochs, PeerId, Port};
-use crate::members::Members;
-use crate::provenance::{Provenance, StoredList};
-use crate::refusal::Cause;
+use crate::audit::AuditEntry;
+use crate::ids::{ConnId, EnsembleId, PeerId, PeerPort, StoredEpochs};
+use crate::members::EnsembleMembership;
+use crate::provenance::{Provenance, StoredMembership};
+use crate::refusal::RefusalCause;
 
 /// An action that the core requests from the shell. Byte ranges refer to [`Effects::bytes`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,7 +63,7 @@ pub enum Effect {
         peer: PeerId,
         /// The alternative hosts and ports of the peer.
         addresses: Vec<(String, u16)>,
-        port: Port,
+        port: PeerPort,
     },
     /// Send bytes to a peer, in order.
     SendPeer {
@@ -86,12 +86,12 @@ pub enum Effect {
     },
     /// Store the epochs durably, *after* all earlier appends. The shell responds with
     /// `Event::EpochsSaved`.
-    SaveEpochs { epochs: Epochs },
+    SaveEpochs { epochs: StoredEpochs },
     /// Store the ensemble ID durably, *before* any later effect. It becomes
     /// `EnsembleConfig::cluster` at the next startup.
     SaveCluster {
         /// The ID to store, which is never 0.
-        cluster: Cluster,
+        cluster: EnsembleId,
     },
     /// Store the provenance durably, *before* any later transaction, epoch or received database.
     SaveProvenance {
@@ -100,7 +100,7 @@ pub enum Effect {
         lazily: bool,
     },
     /// Store the membership durably, with the same ordering guarantee as `SaveProvenance`.
-    SaveList { list: Box<StoredList> },
+    SaveList { list: Box<StoredMembership> },
     /// When the next received database replaces the files, set them aside instead of deleting them.
     SetAside,
     /// Report that a repair has finished.
@@ -114,10 +114,10 @@ pub enum Effect {
     },
     /// Store a proposed membership durably, *before* any later effect. It becomes
     /// `EnsembleConfig::proposed` at the next startup, unless it has taken effect by then.
-    MembersProposed { members: Box<Members> },
+    MembersProposed { members: Box<EnsembleMembership> },
     /// Update this server's listening ports for a membership that has taken effect.
     MembersInForce {
-        members: Box<Members>,
+        members: Box<EnsembleMembership>,
         /// Whether to store the membership as `EnsembleConfig::members` for the next startup. A
         /// server that has never been a member restarts with its configured membership instead.
         kept: bool,
@@ -126,7 +126,7 @@ pub enum Effect {
     Serve { on: bool },
     /// Write a log message.
     Log {
-        level: Level,
+        level: LogLevel,
         /// The message, which must be a single line without client data.
         line: String,
     },
@@ -134,17 +134,17 @@ pub enum Effect {
     /// a rate limit.
     Refused {
         conn: ConnId,
-        cause: Cause,
+        cause: RefusalCause,
         /// A description of the problem and how to fix it.
         reason: Cow<'static, str>,
     },
     /// Write an audit log entry. This is emitted only if `Config::audit` is set.
-    Audit(Box<Audit>),
+    Audit(Box<AuditEntry>),
 }
 
 /// The severity of a log message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Level {
+pub enum LogLevel {
     /// An operation has failed.
     Error,
     /// A condition may lead to a failure.
@@ -201,11 +201,11 @@ impl Effects {
         self.list.push(Effect::SendPeer { peer, bytes: start..end });
     }
 
-    pub fn audit(&mut self, lines: Vec<Audit>) {
+    pub fn audit(&mut self, lines: Vec<AuditEntry>) {
         self.list.extend(lines.into_iter().map(|line| Effect::Audit(Box::new(line))));
     }
 
-    pub fn log(&mut self, level: Level, line: String) {
+    pub fn log(&mut self, level: LogLevel, line: String) {
         self.list.push(Effect::Log { level, line });
     }
 }

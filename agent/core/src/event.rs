@@ -4,10 +4,10 @@ use std::net::IpAddr;
 
 use zk_wire::Zxid;
 
-use crate::ids::{ConnId, Epochs, PeerId, Port};
-use crate::leader_command::Order;
-use crate::load::Recovered;
-use crate::members::Members;
+use crate::ids::{ConnId, PeerId, PeerPort, StoredEpochs};
+use crate::leader_command::LeaderCommand;
+use crate::load::LoadedState;
+use crate::members::EnsembleMembership;
 use crate::txn_cache::LogPiece;
 
 /// The result of one step of a client's SASL authentication.
@@ -100,7 +100,7 @@ pub enum Event<'a> {
     Order {
         /// An ID for the command that is unique within this process.
         number: i64,
-        order: &'a Order,
+        order: &'a LeaderCommand,
     },
     /// An operator has asked to end a session. The client cannot prevent this by reconnecting.
     EndSession {
@@ -108,7 +108,7 @@ pub enum Event<'a> {
         session: i64,
     },
     /// The membership has been reloaded from the configuration file.
-    FileRead { members: &'a Members },
+    FileRead { members: &'a EnsembleMembership },
     /// The server is about to stop and must not start new work. The shell keeps delivering events
     /// until [`Replica::is_idle`](crate::Replica::is_idle) returns true.
     Stopping,
@@ -128,7 +128,7 @@ pub enum Event<'a> {
         names: &'a [String],
     },
     /// A peer has connected to one of our ports.
-    PeerAccepted { peer: PeerId, port: Port },
+    PeerAccepted { peer: PeerId, port: PeerPort },
     /// The connection requested by [`Effect::Dial`](crate::Effect::Dial) has been established.
     PeerConnected { peer: PeerId },
     /// Bytes have arrived from a peer. They are in order, but may end in the middle of a packet.
@@ -146,10 +146,10 @@ pub enum Event<'a> {
         piece: Option<&'a LogPiece>,
     },
     /// The epochs are on disk.
-    EpochsSaved { epochs: Epochs },
+    EpochsSaved { epochs: StoredEpochs },
     /// The log has been durably truncated and the state has been reloaded.
     Reloaded {
         /// The loaded state. The core takes ownership of it and leaves `None`.
-        recovered: &'a mut Option<Box<Recovered>>,
+        recovered: &'a mut Option<Box<LoadedState>>,
     },
 }

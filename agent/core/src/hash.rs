@@ -40,17 +40,17 @@ fn finish(seed: u64, state: u64, bytes: &[u8]) -> u64 {
 
 /// Hashes successively longer prefixes of a byte string without rehashing the earlier bytes.
 #[derive(Debug)]
-pub struct Prefixes {
+pub struct PrefixHasher {
     seed: u64,
     /// The hash state after the first `words` 8-byte words.
     state: u64,
     words: usize,
 }
 
-impl Prefixes {
+impl PrefixHasher {
     #[inline]
-    pub fn new(seed: u64) -> Prefixes {
-        Prefixes { seed, state: seed ^ K0, words: 0 }
+    pub fn new(seed: u64) -> PrefixHasher {
+        PrefixHasher { seed, state: seed ^ K0, words: 0 }
     }
 
     /// Returns the same value as [`hash`]. `bytes` must start with the bytes of the previous call.
@@ -65,12 +65,12 @@ impl Prefixes {
 
 /// A deterministic xorshift generator, used for purposes such as randomizing snapshot timing.
 #[derive(Clone, Debug)]
-pub struct Rng(u64);
+pub struct SeededRng(u64);
 
-impl Rng {
+impl SeededRng {
     /// Creates a generator. Every seed is valid, including 0.
-    pub fn new(seed: u64) -> Rng {
-        Rng(hash(seed, b"rng") | 1)
+    pub fn new(seed: u64) -> SeededRng {
+        SeededRng(hash(seed, b"rng") | 1)
     }
 
     /// Returns a number in `0..bound`, or 0 if `bound` is 0.

@@ -87,7 +87,7 @@ impl Histogram {
     }
 
     /// Returns a copy of the current counts.
-    pub fn distribution(&self) -> Distribution {
+    pub fn distribution(&self) -> HistogramSnapshot {
         let used = bucket_of(self.min.min(VALUE_MAX))..=bucket_of(self.max.min(VALUE_MAX));
         let counts = self.counts.get(used.clone()).unwrap_or_default();
         let mut buckets = Vec::with_capacity(counts.len().min(self.count as usize));
@@ -97,7 +97,7 @@ impl Histogram {
         if let Ok(index) = buckets.binary_search_by_key(&repeated, |(bucket, _)| *bucket) {
             buckets[index].1 += self.repeats;
         }
-        Distribution {
+        HistogramSnapshot {
             buckets,
             count: self.count + self.repeats,
             sum: self.sum.wrapping_add(last.wrapping_mul(self.repeats)),
@@ -109,7 +109,7 @@ impl Histogram {
 
 /// A point-in-time copy of a [`Histogram`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Distribution {
+pub struct HistogramSnapshot {
     /// The index and count of each nonempty bucket, in ascending order.
     buckets: Vec<(usize, u64)>,
     /// The number of values.
@@ -120,12 +120,12 @@ pub struct Distribution {
     pub max: u64,
 }
 
-impl Distribution {
+impl HistogramSnapshot {
     /// Creates a snapshot that contains a single value.
-    pub fn of_one(value: i64) -> Distribution {
+    pub fn of_one(value: i64) -> HistogramSnapshot {
         let value = value.max(0) as u64;
         let buckets = vec![(bucket_of(value.min(VALUE_MAX)), 1)];
-        Distribution { buckets, count: 1, sum: value, min: value, max: value }
+        HistogramSnapshot { buckets, count: 1, sum: value, min: value, max: value }
     }
 
     /// Returns the quantile for a `share` between 0 and 1, or `None` if there are no values.
@@ -149,7 +149,7 @@ impl Distribution {
 
     /// Returns the values recorded since `before`, or all values if the histogram has been reset.
     /// The result's `min` and `max` still cover all values.
-    pub fn since(&self, before: &Distribution) -> Distribution {
+    pub fn since(&self, before: &HistogramSnapshot) -> HistogramSnapshot {
         let mut new = self.clone();
         for (bucket, old) in &before.buckets {
             match new.buckets.binary_search_by_key(bucket, |(bucket, _)| *bucket) {
@@ -164,20 +164,20 @@ impl Distribution {
     }
 
     /// Recomputes `min` and `max` from the buckets. This is useful for the result of `since`.
-    pub fn narrowed(self) -> Distribution {
+    pub fn narrowed(self) -> HistogramSnapshot {
         let [min, max] = [0.0, 1.0].map(|share| self.quantile(share).unwrap_or(0.0) as u64);
-        Distribution { min, max, ..self }
+        HistogramSnapshot { min, max, ..self }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hash::Rng;
+    use crate::hash::SeededRng;
 
     #[test]
     fn every_quantile_is_within_one_percent() {
-        let mut rng = Rng::new(7);
+        let mut rng = SeededRng::new(7);
         let mut values: Vec<u64> = (0..20_000).map(|n| rng.below(2 << (n % 30))).collect();
         let mut histogram = Histogram::default();
         for value in &values {

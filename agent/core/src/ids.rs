@@ -8,7 +8,7 @@ pub struct ConnId(pub u32);
 /// A unique reference to a client connection. It prevents a reply from reaching a later connection
 /// that has reused the same [`ConnId`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Client {
+pub struct ClientHandle {
     pub conn: ConnId,
     /// A counter that distinguishes connections with the same `conn`.
     pub serial: u64,
@@ -37,7 +37,7 @@ impl std::fmt::Display for PeerId {
 
 /// One of the two ports on which a server accepts connections from its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Port {
+pub enum PeerPort {
     /// The port for leader election.
     Election,
     /// The port for replication between the leader and its learners.
@@ -46,7 +46,7 @@ pub enum Port {
 
 /// The two epochs that a server stores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Epochs {
+pub struct StoredEpochs {
     /// The newest epoch that the server has promised to follow.
     pub accepted: i64,
     /// The epoch of the last leader that the server synchronized with.
@@ -55,23 +55,23 @@ pub struct Epochs {
 
 /// The identity of the ensemble that a server's data belongs to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Cluster {
+pub struct EnsembleId {
     /// The ensemble ID, or 0 if none has been assigned.
     pub id: u128,
     /// Whether every voter has stored the ID, which makes it final.
     pub agreed: bool,
 }
 
-impl Cluster {
+impl EnsembleId {
     /// Returns the ID for a recovered ensemble that replaces this one. The upper 64 bits are
     /// preserved, so that former members recognize it. They are 0 if this ID was not final.
     #[must_use]
-    pub fn after_recovery(self, random: u64) -> Cluster {
-        Cluster { id: self.origin() << 64 | u128::from(random.max(1)), agreed: true }
+    pub fn after_recovery(self, random: u64) -> EnsembleId {
+        EnsembleId { id: self.origin() << 64 | u128::from(random.max(1)), agreed: true }
     }
 
     /// Returns whether it is certain that neither ensemble was recovered from the other.
-    pub(crate) fn is_unrelated_to(self, other: Cluster) -> bool {
+    pub(crate) fn is_unrelated_to(self, other: EnsembleId) -> bool {
         self.origin() != 0 && other.origin() != 0 && self.origin() != other.origin()
     }
 
@@ -80,7 +80,7 @@ impl Cluster {
     }
 
     /// Returns whether both IDs are final and identify different ensembles.
-    pub fn clashes(self, other: Cluster) -> bool {
+    pub fn conflicts_with(self, other: EnsembleId) -> bool {
         self.agreed && other.agreed && self.id != other.id
     }
 
@@ -88,7 +88,7 @@ impl Cluster {
     ///
     /// Even a final ID can be replaced by the leader's final ID. In that case, the learner joined
     /// before the leader had an ID, and it now has the leader's data.
-    pub(crate) fn yields_to(self, leader: Cluster) -> bool {
+    pub(crate) fn yields_to(self, leader: EnsembleId) -> bool {
         leader.id != 0 && self != leader && (leader.agreed || !self.agreed)
     }
 }
@@ -99,11 +99,11 @@ mod tests {
 
     #[test]
     fn a_recovery_is_unrelated_only_if_it_replaced_another_ensemble() {
-        let [ours, other] = [1, 2].map(|origin| Cluster { id: origin << 64, agreed: true });
+        let [ours, other] = [1, 2].map(|origin| EnsembleId { id: origin << 64, agreed: true });
         let recovered_twice = ours.after_recovery(8).after_recovery(9);
-        assert!(recovered_twice.clashes(ours) && !recovered_twice.is_unrelated_to(ours));
+        assert!(recovered_twice.conflicts_with(ours) && !recovered_twice.is_unrelated_to(ours));
         assert!(other.after_recovery(8).is_unrelated_to(ours));
-        assert!(!Cluster::default().after_recovery(8).is_unrelated_to(ours));
+        assert!(!EnsembleId::default().after_recovery(8).is_unrelated_to(ours));
     }
 
     #[test]

@@ -2,26 +2,26 @@
 
 /// An IP address in network byte order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Address {
+pub enum IpBytes {
     V4([u8; 4]),
     V6([u8; 16]),
 }
 
-impl Address {
+impl IpBytes {
     fn bytes(&self) -> &[u8] {
         match self {
-            Address::V4(bytes) => bytes,
-            Address::V6(bytes) => bytes,
+            IpBytes::V4(bytes) => bytes,
+            IpBytes::V6(bytes) => bytes,
         }
     }
 }
 
 /// Parses an IPv4 or IPv6 address. IPv6 zones and embedded IPv4 addresses are not supported.
-pub fn parse_address(text: &str) -> Option<Address> {
+pub fn parse_address(text: &str) -> Option<IpBytes> {
     if text.contains(':') {
-        parse_v6(text).map(Address::V6)
+        parse_v6(text).map(IpBytes::V6)
     } else {
-        parse_v4(text).map(Address::V4)
+        parse_v4(text).map(IpBytes::V4)
     }
 }
 
@@ -70,7 +70,7 @@ fn parse_v6(text: &str) -> Option<[u8; 16]> {
     Some(bytes)
 }
 
-fn parse_rule(text: &str) -> Option<(Address, u32)> {
+fn parse_rule(text: &str) -> Option<(IpBytes, u32)> {
     let (address, bits) = match text.split_once('/') {
         None => (parse_address(text)?, None),
         Some((address, bits)) => (parse_address(address)?, Some(bits)),
@@ -92,21 +92,21 @@ pub fn is_valid(rule: &str) -> bool {
 
 /// The set of IPv4 or IPv6 addresses that share a prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Network {
+pub struct IpNetwork {
     address_bits: u8,
     /// The prefix length.
     pub bits: u8,
     prefix: [u8; 16],
 }
 
-impl Network {
-    fn of(address: &[u8], bits: u32) -> Network {
+impl IpNetwork {
+    fn of(address: &[u8], bits: u32) -> IpNetwork {
         let address_bits = address.len() as u32 * 8;
         let bits = bits.min(address_bits);
         let mut padded = [0; 16];
         padded[..address.len()].copy_from_slice(address);
         let prefix = u128::from_be_bytes(padded).checked_shr(128 - bits).unwrap_or(0).to_be_bytes();
-        Network { address_bits: address_bits as u8, bits: bits as u8, prefix }
+        IpNetwork { address_bits: address_bits as u8, bits: bits as u8, prefix }
     }
 }
 
@@ -114,24 +114,28 @@ impl Network {
 ///
 /// Like ZooKeeper, we compare an IPv4 client with the first four bytes of an IPv6 rule, so `::/0`
 /// matches every client.
-pub fn networks_of_rule(rule: &str) -> impl Iterator<Item = Network> + use<> {
+pub fn networks_of_rule(rule: &str) -> impl Iterator<Item = IpNetwork> + use<> {
     let rule = parse_rule(rule);
     [4, 16].into_iter().filter_map(move |length| {
         let (address, bits) = rule?;
-        Some(Network::of(address.bytes().get(..length)?, bits))
+        Some(IpNetwork::of(address.bytes().get(..length)?, bits))
     })
 }
 
 /// Returns the network that contains `peer` for each of the prefix lengths in `bits`.
-pub fn networks_of_peer<'b>(peer: &str, bits: &'b [u8]) -> impl Iterator<Item = Network> + use<'b> {
+pub fn networks_of_peer<'b>(
+    peer: &str,
+    bits: &'b [u8],
+) -> impl Iterator<Item = IpNetwork> + use<'b> {
     let peer = parse_address(peer);
-    bits.iter().filter_map(move |bits| Some(Network::of(peer?.bytes(), (*bits).into())))
+    bits.iter().filter_map(move |bits| Some(IpNetwork::of(peer?.bytes(), (*bits).into())))
 }
 
 /// Returns whether the address `peer` matches `rule`.
 pub fn matches(peer: &str, rule: &str) -> bool {
     let Some(peer) = parse_address(peer) else { return false };
-    networks_of_rule(rule).any(|network| network == Network::of(peer.bytes(), network.bits.into()))
+    networks_of_rule(rule)
+        .any(|network| network == IpNetwork::of(peer.bytes(), network.bits.into()))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use crate::members::Sid;
 
 /// An operator's command for the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Order {
+pub enum LeaderCommand {
     /// Report which servers are up to date, without changing anything.
     Status,
     /// Begin a reconfig.
@@ -20,4 +20,4 @@ pub enum Order {
 
 /// The leader's response to a command: the up-to-date servers on success, or otherwise a message
 /// that explains the problem and how to fix it.
-pub type Answer = Result<Vec<Sid>, String>;
+pub type LeaderCommandResult = Result<Vec<Sid>, String>;

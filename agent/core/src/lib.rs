@@ -36,12 +36,14 @@ pub mod zab;
 pub mod start;
 pub mod replica;
 
-pub use config::{Config, EmptyDisk, EnsembleConfig, LocalSessions, PeerNames, SaslConfig};
+pub use config::{
+    Config, EmptyDiskPolicy, EnsembleConfig, LocalSessions, PeerNamePolicy, SaslConfig,
+};
 pub use effect::{Effect, Effects};
 pub use event::{Event, SaslStep};
-pub use ids::{Cluster, ConnId, Epochs, PeerId, Port};
-pub use load::{Loader, Recovered};
-pub use members::{Member, Members, is_named};
+pub use ids::{ConnId, EnsembleId, PeerId, PeerPort, StoredEpochs};
+pub use load::{LoadedState, StateLoader};
+pub use members::{EnsembleMembership, MemberEntry, host_matches_name};
 pub use replica::Replica;
 pub use time::Now;
 pub use txn_cache::LogPiece;

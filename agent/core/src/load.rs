@@ -10,18 +10,18 @@ use zk_wire::request::AclList;
 use zk_wire::{Acl, StatPersisted, Zxid};
 
 use crate::config::Config;
-use crate::ids::Epochs;
-use crate::tree::assembly::Assembly;
-use crate::tree::preallocation::Stock;
+use crate::ids::StoredEpochs;
+use crate::tree::assembly::SnapshotAssembler;
+use crate::tree::preallocation::PreallocatedChunks;
 use crate::tree::{DataTree, acl_table};
-use crate::txn::{Body, Txn, TxnHeader};
-use crate::txn_cache::History;
+use crate::txn::{Txn, TxnBody, TxnHeader};
+use crate::txn_cache::TxnCache;
 
 /// Replays a transaction, ignoring errors about znodes that are missing or already exist.
-pub(crate) fn replay(tree: &mut DataTree, header: &TxnHeader, body: &Body<'_>) {
+pub(crate) fn replay(tree: &mut DataTree, header: &TxnHeader, body: &TxnBody<'_>) {
     let zxid = header.zxid;
     match body {
-        Body::CloseSession(paths) => {
+        TxnBody::CloseSession(paths) => {
             for path in paths.as_deref().unwrap_or(&[]) {
                 let _missing = tree.delete(path, zxid);
             }
@@ -29,26 +29,26 @@ pub(crate) fn replay(tree: &mut DataTree, header: &TxnHeader, body: &Body<'_>) {
                 let _missing = tree.delete(&path, zxid);
             }
         }
-        Body::Create(txn) => {
+        TxnBody::Create(txn) => {
             let _exists = tree.create(txn, header.session, zxid, header.time_ms);
         }
-        Body::Delete(path) => {
+        TxnBody::Delete(path) => {
             let _missing = tree.delete(path, zxid);
         }
-        Body::SetData(path, data, version) => {
+        TxnBody::SetData(path, data, version) => {
             let _missing = tree.set_data(path, *data, *version, zxid, header.time_ms);
         }
-        Body::SetAcl(path, acl, version) => {
+        TxnBody::SetAcl(path, acl, version) => {
             let _missing = tree.set_acl(path, acl.bytes(), *version);
         }
-        Body::Multi(list) => {
-            if !list.iter().any(|(_, body)| matches!(body, Body::Error(_))) {
+        TxnBody::Multi(list) => {
+            if !list.iter().any(|(_, body)| matches!(body, TxnBody::Error(_))) {
                 for (_, body) in list {
                     replay(tree, header, body);
                 }
             }
         }
-        Body::CreateSession(_) | Body::Error(_) | Body::Check(_) => {}
+        TxnBody::CreateSession(_) | TxnBody::Error(_) | TxnBody::Check(_) => {}
     }
 }
 
@@ -61,14 +61,14 @@ fn deny_all_acl() -> Vec<u8> {
 
 /// The loaded state from which a replica starts.
 #[derive(Debug)]
-pub struct Recovered {
+pub struct LoadedState {
     pub tree: DataTree,
     /// The timeout of each session in milliseconds, by session ID.
     pub sessions: BTreeMap<i64, i32>,
     /// The stored epochs, which only ensemble members use.
-    pub epochs: Epochs,
+    pub epochs: StoredEpochs,
     /// The most recently replayed transactions. This is empty on a standalone server.
-    pub history: History,
+    pub txn_cache: TxnCache,
     /// The number of transactions that were replayed on top of the snapshot.
     pub txns_replayed: u64,
     /// The zxid of the first tree digest mismatch during replay, and the number of mismatches.
@@ -77,12 +77,12 @@ pub struct Recovered {
 
 /// Builds a tree from a zk-agent or ZooKeeper snapshot, then replays transactions on it.
 #[derive(Debug)]
-pub struct Loader {
+pub struct StateLoader {
     seed: u64,
     emulate_353: bool,
     tree: DataTree,
     sessions: BTreeMap<i64, i32>,
-    assembly: Option<Assembly>,
+    assembly: Option<SnapshotAssembler>,
     acls: BTreeMap<i64, u32>,
     /// The paths of znodes that refer to an ACL which is missing from the snapshot.
     without_acl: BTreeSet<String>,
@@ -91,17 +91,17 @@ pub struct Loader {
     compare_from: Zxid,
     digest_enabled: bool,
     /// The most recently replayed transactions, which only ensemble members keep.
-    recent: History,
+    recent: TxnCache,
     in_ensemble: bool,
     mismatches: Option<(Zxid, u64)>,
 }
 
-impl Loader {
-    pub fn new(config: &Config) -> Loader {
-        Loader {
+impl StateLoader {
+    pub fn new(config: &Config) -> StateLoader {
+        StateLoader {
             seed: config.seed,
             emulate_353: config.emulate_353_ttl,
-            tree: DataTree::bare(config.seed, config.emulate_353_ttl),
+            tree: DataTree::empty(config.seed, config.emulate_353_ttl),
             sessions: BTreeMap::new(),
             assembly: None,
             acls: BTreeMap::new(),
@@ -111,7 +111,7 @@ impl Loader {
             compare_from: Zxid::ZERO,
             digest_enabled: config.digest_enabled,
             in_ensemble: config.ensemble.is_some(),
-            recent: History::new(config, Zxid::ZERO),
+            recent: TxnCache::new(config, Zxid::ZERO),
             mismatches: None,
         }
     }
@@ -123,37 +123,39 @@ impl Loader {
         config.digest_enabled = self.digest_enabled;
         let recent = self.recent.emptied(Zxid::ZERO);
         let in_ensemble = self.in_ensemble;
-        *self = Loader { recent, in_ensemble, ..Loader::new(&config) };
+        *self = StateLoader { recent, in_ensemble, ..StateLoader::new(&config) };
     }
 
     /// Loads the next piece of a zk-agent snapshot.
-    pub fn piece(&mut self, bytes: &[u8]) -> Result<(), String> {
+    pub fn load_piece(&mut self, bytes: &[u8]) -> Result<(), String> {
         self.begun = true;
         let assembly = self.assembly.get_or_insert_default();
-        assembly.piece(&mut self.tree, bytes).map_err(|error| error.to_string())
+        assembly.add_piece(&mut self.tree, bytes).map_err(|error| error.to_string())
     }
 
     /// Loads several pieces into preallocated memory. Fill `chunks` again before the next call.
-    pub fn pieces<'a>(
+    pub fn load_pieces<'a>(
         &mut self,
         mut pieces: impl Iterator<Item = &'a [u8]>,
-        chunks: &mut Stock,
+        chunks: &mut PreallocatedChunks,
     ) -> Result<(), String> {
         self.begun = true;
         let assembly = self.assembly.get_or_insert_default();
         self.tree
-            .with_stock(chunks, |tree| pieces.try_for_each(|bytes| assembly.piece(tree, bytes)))
+            .with_preallocated(chunks, |tree| {
+                pieces.try_for_each(|bytes| assembly.add_piece(tree, bytes))
+            })
             .map_err(|error| error.to_string())
     }
 
     /// Loads a session from a ZooKeeper snapshot.
-    pub fn session(&mut self, session: i64, timeout_ms: i32) {
+    pub fn load_session(&mut self, session: i64, timeout_ms: i32) {
         self.begun = true;
         self.sessions.insert(session, timeout_ms);
     }
 
     /// Loads a jute-encoded ACL from a ZooKeeper snapshot.
-    pub fn acl(&mut self, number: i64, list: &[u8]) -> Result<(), String> {
+    pub fn load_acl(&mut self, number: i64, list: &[u8]) -> Result<(), String> {
         self.begun = true;
         let list = AclList::scan(&mut Reader::new(list))
             .map_err(|error| format!("cannot decode ACL {number}: {error}"))?;
@@ -167,7 +169,7 @@ impl Loader {
     /// ZooKeeper writes its ACL table before the znodes and keeps accepting writes in between, so a
     /// znode can refer to an ACL that the table lacks. Such a znode denies all access until
     /// replaying the log supplies its ACL.
-    pub fn znode(
+    pub fn load_znode(
         &mut self,
         path: &str,
         data: Option<&[u8]>,
@@ -208,8 +210,8 @@ impl Loader {
         if self.tree.is_empty() {
             return Err("the snapshot has no root znode".to_owned());
         }
-        self.tree.claim(&self.sessions);
-        self.tree.applied(zxid);
+        self.tree.reclassify_ephemerals(&self.sessions);
+        self.tree.mark_applied(zxid);
         if self.in_ensemble {
             self.recent.reset(zxid);
         }
@@ -239,7 +241,7 @@ impl Loader {
     }
 
     /// Replays a transaction that follows the snapshot.
-    pub fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), String> {
+    pub fn replay_txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), String> {
         let txn = Txn::decode(bytes)
             .map_err(|error| format!("cannot decode transaction {zxid}: {error}"))?;
         if txn.header.zxid != zxid {
@@ -249,7 +251,7 @@ impl Loader {
         self.begin();
         self.tree.replaying = true;
         self.replay(&txn.header, &txn.body);
-        self.tree.applied(zxid);
+        self.tree.mark_applied(zxid);
         self.replayed += 1;
         if self.in_ensemble {
             self.recent.push_replayed(zxid, bytes);
@@ -274,12 +276,12 @@ impl Loader {
         self.tree.order_children();
     }
 
-    fn replay(&mut self, header: &TxnHeader, body: &Body<'_>) {
+    fn replay(&mut self, header: &TxnHeader, body: &TxnBody<'_>) {
         match body {
-            Body::CreateSession(timeout_ms) => {
+            TxnBody::CreateSession(timeout_ms) => {
                 self.sessions.insert(header.session, *timeout_ms);
             }
-            Body::CloseSession(_) => {
+            TxnBody::CloseSession(_) => {
                 self.sessions.remove(&header.session);
             }
             _ => {}
@@ -288,7 +290,7 @@ impl Loader {
     }
 
     /// Returns the loaded state, which is a new database if nothing was loaded.
-    pub fn finish(mut self) -> Recovered {
+    pub fn finish(mut self) -> LoadedState {
         self.begin();
         self.tree.replaying = false;
         for path in ["/zookeeper", "/zookeeper/quota", "/zookeeper/config"] {
@@ -298,16 +300,16 @@ impl Loader {
         }
         self.tree.restore_quotas();
         // This is repeated here because a database from the leader does not use `snapshot_end`.
-        self.tree.claim(&self.sessions);
+        self.tree.reclassify_ephemerals(&self.sessions);
 
         // For a received database the caller sets the zxid.
         let last = self.tree.last_zxid();
         let is_cache_current = self.in_ensemble && self.recent.last() == last;
-        Recovered {
-            history: if is_cache_current { self.recent } else { self.recent.emptied(last) },
+        LoadedState {
+            txn_cache: if is_cache_current { self.recent } else { self.recent.emptied(last) },
             tree: self.tree,
             sessions: self.sessions,
-            epochs: Epochs::default(),
+            epochs: StoredEpochs::default(),
             txns_replayed: self.replayed,
             mismatches: self.mismatches,
         }
@@ -354,12 +356,12 @@ mod tests {
     /// second, deletes the third and does not mention the fourth.
     #[test]
     fn an_acl_that_the_snapshot_lacks_comes_from_the_log_or_permits_nothing() {
-        let mut loader = Loader::new(&Config::default());
+        let mut loader = StateLoader::new(&Config::default());
         let stat = StatPersisted::default();
-        loader.acl(1, &list(31, "old")).unwrap();
+        loader.load_acl(1, &list(31, "old")).unwrap();
         let znodes = [("", -1), ("/old", 1), ("/made", 2), ("/set", 3), ("/gone", 4), ("/lost", 5)];
         for (path, acl) in znodes {
-            loader.znode(path, Some(b"x"), acl, &stat).unwrap();
+            loader.load_znode(path, Some(b"x"), acl, &stat).unwrap();
         }
         loader.snapshot_end(Zxid(5)).unwrap();
         assert_eq!(loader.without_acl(), ["/gone", "/lost", "/made", "/set"]);
@@ -375,7 +377,7 @@ mod tests {
             txn(8, Op::DELETE, |out| out.put_string("/gone")),
         ];
         for (zxid, bytes) in &txns {
-            loader.txn(*zxid, bytes).unwrap();
+            loader.replay_txn(*zxid, bytes).unwrap();
         }
         assert_eq!(loader.without_acl(), ["/lost"]);
         let tree = loader.finish().tree;
@@ -390,12 +392,17 @@ mod tests {
     /// TTL znodes are unaffected.
     #[test]
     fn an_owner_that_looks_like_a_ttl_may_be_a_session() {
-        let session = crate::tree::Kind::ttl_owner(0x1e_9c51_0000);
-        let mut loader = Loader::new(&Config::default());
-        loader.session(session, 1000);
+        let session = crate::tree::ZnodeKind::ttl_owner(0x1e_9c51_0000);
+        let mut loader = StateLoader::new(&Config::default());
+        loader.load_session(session, 1000);
         for (path, ephemeral_owner) in [("", 0), ("/saved", session), ("/ttl", session + 1)] {
             loader
-                .znode(path, None, -1, &StatPersisted { ephemeral_owner, ..Default::default() })
+                .load_znode(
+                    path,
+                    None,
+                    -1,
+                    &StatPersisted { ephemeral_owner, ..Default::default() },
+                )
                 .unwrap();
         }
         loader.snapshot_end(Zxid(1)).unwrap();
@@ -404,9 +411,9 @@ mod tests {
         let header = TxnHeader { session, cxid: 0, zxid: Zxid(2), time_ms: 0, op };
         header.encode(&mut txn);
         crate::txn::encode_create(&mut txn, op, "/logged", None, &deny_all_acl(), true, 1, 0);
-        loader.txn(Zxid(2), &txn).unwrap();
+        loader.replay_txn(Zxid(2), &txn).unwrap();
         assert_eq!(loader.tree.stat(loader.tree.find("/saved").unwrap()).ephemeral_owner, session);
-        loader.replay(&header, &Body::CloseSession(None));
+        loader.replay(&header, &TxnBody::CloseSession(None));
         let tree = &loader.tree;
         assert_eq!((tree.len(), tree.ephemeral_count(), tree.reapable().count()), (2, 0, 1));
     }

@@ -5,10 +5,12 @@ use std::fmt;
 use std::net::IpAddr;
 
 use zk_wire::Zxid;
-use zk_wire::ensemble::{ConfigError, Ensemble, HostPort, Rules, Server, is_wildcard};
+use zk_wire::ensemble::{
+    Ensemble, HostPort, MemberSpec, MembershipError, MembershipRules, is_wildcard,
+};
 
-use crate::bugs::{self, Bug};
-use crate::ids::Port;
+use crate::bugs::{self, PlantedBug};
+use crate::ids::PeerPort;
 
 /// A server's ID (`myid`).
 pub type Sid = i64;
@@ -18,7 +20,7 @@ const UNKNOWN_HOST: &str = "unknown.invalid";
 
 /// One server of the ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Member {
+pub struct MemberEntry {
     /// The hosts and ports for replication.
     pub quorum: Vec<(String, u16)>,
     /// The hosts and ports for leader election.
@@ -27,16 +29,16 @@ pub struct Member {
     pub observer: bool,
 }
 
-impl Member {
-    /// Returns whether [`Members::with_addresses_only_of`] removed this member's address.
+impl MemberEntry {
+    /// Returns whether [`EnsembleMembership::with_addresses_only_of`] removed this member's address.
     pub fn lacks_address(&self) -> bool {
         self.quorum.iter().any(|(host, _)| host == UNKNOWN_HOST)
     }
 
-    fn addresses(&self, port: Port) -> &[(String, u16)] {
+    fn addresses(&self, port: PeerPort) -> &[(String, u16)] {
         match port {
-            Port::Election => &self.election,
-            Port::Quorum => &self.quorum,
+            PeerPort::Election => &self.election,
+            PeerPort::Quorum => &self.quorum,
         }
     }
 
@@ -50,11 +52,11 @@ impl Member {
 ///
 /// The public fields are derived from the wrapped [`Ensemble`] and must not be modified.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Members {
+pub struct EnsembleMembership {
     ensemble: Ensemble,
     /// The zxid at which this membership was created, or 0 if it comes from a configuration file.
     pub version: i64,
-    pub servers: BTreeMap<Sid, Member>,
+    pub servers: BTreeMap<Sid, MemberEntry>,
     /// The client address of each server whose `server.N` line includes one.
     pub clients: BTreeMap<Sid, HostPort>,
     /// The membership in ZooKeeper's text format, as it is sent to other servers.
@@ -62,9 +64,9 @@ pub struct Members {
 }
 
 // A derived implementation would print every server twice.
-impl fmt::Debug for Members {
+impl fmt::Debug for EnsembleMembership {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Members")
+        f.debug_struct("EnsembleMembership")
             .field("version", &self.version)
             .field("servers", &self.servers)
             .field("groups", &self.ensemble.groups)
@@ -76,16 +78,16 @@ impl fmt::Debug for Members {
 }
 
 /// The parsing rules for memberships from other servers, whose settings may allow more than ours.
-pub const LENIENT: Rules =
-    Rules { standalone: false, several_addresses: true, secure_clients: true };
+pub const LENIENT_RULES: MembershipRules =
+    MembershipRules { standalone: false, several_addresses: true, secure_clients: true };
 
-impl Members {
+impl EnsembleMembership {
     /// Creates a membership from a copy of `ensemble`.
-    pub fn of(ensemble: &Ensemble) -> Members {
-        Members::new(ensemble.clone())
+    pub fn from_ensemble(ensemble: &Ensemble) -> EnsembleMembership {
+        EnsembleMembership::new(ensemble.clone())
     }
 
-    fn new(ensemble: Ensemble) -> Members {
+    fn new(ensemble: Ensemble) -> EnsembleMembership {
         let mut servers = BTreeMap::new();
         let mut clients = BTreeMap::new();
         for (sid, server) in &ensemble.servers {
@@ -95,12 +97,12 @@ impl Members {
                 quorum.push((address.host.clone(), address.quorum_port));
                 election.push((address.host.clone(), address.election_port));
             }
-            servers.insert(*sid, Member { quorum, election, observer: server.observer });
+            servers.insert(*sid, MemberEntry { quorum, election, observer: server.observer });
             if let Some(client) = &server.client {
                 clients.insert(*sid, client.clone());
             }
         }
-        Members {
+        EnsembleMembership {
             version: ensemble.version,
             servers,
             clients,
@@ -127,29 +129,29 @@ impl Members {
     ///
     /// # Errors
     /// Returns an error if `text` is not a valid membership.
-    pub fn parse(text: &str) -> Result<Members, ConfigError> {
-        Ensemble::parse(text, &LENIENT).map(Members::new)
+    pub fn parse(text: &str) -> Result<EnsembleMembership, MembershipError> {
+        Ensemble::parse(text, &LENIENT_RULES).map(EnsembleMembership::new)
     }
 
     /// Returns a copy with a different version.
-    pub fn with_version(&self, version: i64) -> Members {
-        Members::new(Ensemble { version, ..self.ensemble.clone() })
+    pub fn with_version(&self, version: i64) -> EnsembleMembership {
+        EnsembleMembership::new(Ensemble { version, ..self.ensemble.clone() })
     }
 
     /// Returns whether the servers, addresses, roles and weights are equal, ignoring the version.
-    pub fn same_servers(&self, other: &Members) -> bool {
+    pub fn same_servers(&self, other: &EnsembleMembership) -> bool {
         self.servers == other.servers && self.clients == other.clients && self.same_quorums(other)
     }
 
     /// Returns whether both memberships have the same voters, groups and weights.
-    pub fn same_quorums(&self, other: &Members) -> bool {
+    pub fn same_quorums(&self, other: &EnsembleMembership) -> bool {
         self.voters().eq(other.voters())
             && self.ensemble.groups == other.ensemble.groups
             && self.ensemble.weights == other.ensemble.weights
     }
 
     /// Returns whether both memberships have the same quorums and the same observers.
-    pub fn same_roles(&self, other: &Members) -> bool {
+    pub fn same_roles(&self, other: &EnsembleMembership) -> bool {
         self.same_quorums(other) && self.servers.keys().eq(other.servers.keys())
     }
 
@@ -160,20 +162,24 @@ impl Members {
     }
 
     /// Returns a copy in which the `chosen` servers use their addresses from `other`.
-    pub fn with_addresses(&self, other: &Members, chosen: impl Fn(Sid) -> bool) -> Members {
+    pub fn with_addresses(
+        &self,
+        other: &EnsembleMembership,
+        chosen: impl Fn(Sid) -> bool,
+    ) -> EnsembleMembership {
         let mut ensemble = self.to_ensemble();
         for (sid, source) in other.to_ensemble().servers {
             if chosen(sid)
                 && let Some(server) = ensemble.servers.get_mut(&sid)
             {
-                *server = Server { observer: server.observer, ..source };
+                *server = MemberSpec { observer: server.observer, ..source };
             }
         }
-        Members::new(ensemble)
+        EnsembleMembership::new(ensemble)
     }
 
     /// Returns a copy that uses only addresses from `file`. Other servers get a placeholder host.
-    pub fn with_addresses_only_of(&self, file: &Members) -> Members {
+    pub fn with_addresses_only_of(&self, file: &EnsembleMembership) -> EnsembleMembership {
         let mut ensemble = self.to_ensemble();
         for server in ensemble.servers.values_mut() {
             server.client = None;
@@ -182,11 +188,11 @@ impl Members {
                 address.host = UNKNOWN_HOST.to_owned();
             }
         }
-        Members::new(ensemble).with_addresses(file, |_| true)
+        EnsembleMembership::new(ensemble).with_addresses(file, |_| true)
     }
 
     /// Returns whether server `sid` has an election address that appears in both memberships.
-    pub fn shares_address(&self, other: &Members, sid: Sid) -> bool {
+    pub fn shares_address(&self, other: &EnsembleMembership, sid: Sid) -> bool {
         let both = self.servers.get(&sid).zip(other.servers.get(&sid));
         both.is_some_and(|(own, other)| {
             own.election.iter().any(|address| other.election.contains(address))
@@ -201,7 +207,7 @@ impl Members {
 
     /// Replaces the wildcard hosts of all servers except `me`. Each server gets the first
     /// non-wildcard host that `known` lists for it.
-    pub fn without_wildcards(self, me: Sid, known: &[&Members]) -> Members {
+    pub fn without_wildcards(self, me: Sid, known: &[&EnsembleMembership]) -> EnsembleMembership {
         if !self.servers.iter().any(|(sid, member)| *sid != me && member.has_wildcard()) {
             return self;
         }
@@ -220,11 +226,11 @@ impl Members {
                 }
             }
         }
-        Members::new(ensemble)
+        EnsembleMembership::new(ensemble)
     }
 
     /// Returns a server's quorum addresses, or `None` if it is not a voter.
-    pub fn voter_place(&self, sid: Sid) -> Option<&[(String, u16)]> {
+    pub fn voter_addresses(&self, sid: Sid) -> Option<&[(String, u16)]> {
         self.servers.get(&sid).filter(|member| !member.observer).map(|member| &member.quorum[..])
     }
 
@@ -233,7 +239,7 @@ impl Members {
     }
 
     /// Returns whether a server is an observer. For a non-member, the role comes from `file`.
-    pub fn makes_observer(&self, sid: Sid, file: Option<&Members>) -> bool {
+    pub fn is_observer(&self, sid: Sid, file: Option<&EnsembleMembership>) -> bool {
         self.servers
             .get(&sid)
             .or_else(|| file?.servers.get(&sid))
@@ -250,7 +256,7 @@ impl Members {
     }
 
     fn counts(&self, sid: Sid) -> bool {
-        self.is_voter(sid) || bugs::on(Bug::Zk2959)
+        self.is_voter(sid) || bugs::on(PlantedBug::Zk2959)
     }
 
     /// Returns whether the voters among `sids` form a quorum.
@@ -259,9 +265,11 @@ impl Members {
     }
 
     fn has_quorum(&self, agrees: impl Fn(Sid) -> bool) -> bool {
-        if (bugs::on(Bug::Zk2959) || bugs::on(Bug::HalfIsQuorum)) && !self.ensemble.hierarchical {
+        if (bugs::on(PlantedBug::Zk2959) || bugs::on(PlantedBug::HalfIsQuorum))
+            && !self.ensemble.hierarchical
+        {
             let votes = self.servers.keys().filter(|sid| self.counts(**sid) && agrees(**sid));
-            let tie_breaker = usize::from(bugs::on(Bug::HalfIsQuorum));
+            let tie_breaker = usize::from(bugs::on(PlantedBug::HalfIsQuorum));
             return votes.count() * 2 + tie_breaker > self.voters().count();
         }
         self.ensemble.has_quorum(agrees)
@@ -270,42 +278,43 @@ impl Members {
 
 /// All memberships that a server currently knows about.
 #[derive(Clone, Debug, Default)]
-pub struct Known {
+pub struct KnownMemberships {
     /// The active membership.
-    pub committed: Members,
+    pub committed: EnsembleMembership,
     /// A newer membership that has been proposed but not committed.
-    pub proposed: Option<Members>,
+    pub proposed: Option<EnsembleMembership>,
     /// An edited membership from the configuration file that has not taken effect. It does not
     /// affect quorums, but its servers may connect and are asked who the leader is.
-    pub edited: Option<Members>,
+    pub edited: Option<EnsembleMembership>,
     /// The servers in the configuration file. Behind NAT, these may be the only usable addresses.
-    pub configured: BTreeMap<Sid, Member>,
+    pub configured: BTreeMap<Sid, MemberEntry>,
 }
 
-impl Known {
+impl KnownMemberships {
     /// Returns the joint electorate of the active and proposed memberships.
     pub fn electorate(&self) -> Electorate<'_> {
         Electorate { committed: &self.committed, proposed: self.proposed.as_ref() }
     }
 
     /// Iterates over the active membership and then the proposed membership, if any.
-    pub fn both(&self) -> impl Iterator<Item = &Members> {
+    pub fn active_and_proposed(&self) -> impl Iterator<Item = &EnsembleMembership> {
         std::iter::once(&self.committed).chain(&self.proposed)
     }
 
     /// Returns the proposed membership if there is one, or else the active membership.
-    pub fn newest(&self) -> &Members {
+    pub fn newest(&self) -> &EnsembleMembership {
         self.proposed.as_ref().unwrap_or(&self.committed)
     }
 
     /// Returns the servers that vote in the active or the proposed membership.
     pub fn voters(&self) -> BTreeSet<Sid> {
-        self.both().flat_map(Members::voters).collect()
+        self.active_and_proposed().flat_map(EnsembleMembership::voters).collect()
     }
 
     /// Returns a server's hosts from every known membership, or all hosts if `sid` is `None`.
     pub fn hosts(&self, sid: Option<Sid>) -> BTreeSet<&str> {
-        let members = self.both().chain(&self.edited).flat_map(|members| &members.servers);
+        let members =
+            self.active_and_proposed().chain(&self.edited).flat_map(|members| &members.servers);
         let members = members.filter(|(member_sid, _)| sid.is_none_or(|sid| sid == **member_sid));
         let addresses =
             members.flat_map(|(_, member)| member.quorum.iter().chain(&member.election));
@@ -314,19 +323,19 @@ impl Known {
 
     /// Returns whether a server is in the active or the proposed membership.
     pub fn has_member(&self, sid: Sid) -> bool {
-        self.both().any(|members| members.servers.contains_key(&sid))
+        self.active_and_proposed().any(|members| members.servers.contains_key(&sid))
     }
 
     /// Returns a server's stored addresses, followed by its addresses in the configuration file.
-    pub fn addresses(&self, sid: Sid, port: Port) -> Vec<(String, u16)> {
-        let lists = || self.both().chain(&self.edited);
+    pub fn addresses(&self, sid: Sid, port: PeerPort) -> Vec<(String, u16)> {
+        let lists = || self.active_and_proposed().chain(&self.edited);
         let stored = lists().filter_map(|members| members.servers.get(&sid));
         // An outdated file may have an address that now belongs to another member.
         let is_usable = |address: &&(String, u16)| {
             let mut members = lists().flat_map(|members| members.servers.values());
             !members
                 .any(|member| member.election.contains(address) || member.quorum.contains(address))
-                && !bugs::on(Bug::FileAddressesIgnored)
+                && !bugs::on(PlantedBug::FileAddressesIgnored)
         };
         let configured =
             self.configured.get(&sid).into_iter().flat_map(|member| member.addresses(port));
@@ -346,9 +355,9 @@ impl Known {
 #[derive(Clone, Copy, Debug)]
 pub struct Electorate<'a> {
     /// The active membership.
-    pub committed: &'a Members,
+    pub committed: &'a EnsembleMembership,
     /// A membership that has been proposed but not committed.
-    pub proposed: Option<&'a Members>,
+    pub proposed: Option<&'a EnsembleMembership>,
 }
 
 impl Electorate<'_> {
@@ -364,7 +373,7 @@ impl Electorate<'_> {
 
     /// Iterates over the servers that vote in either membership, without duplicates.
     pub fn voters(&self) -> impl Iterator<Item = Sid> + '_ {
-        let next = self.proposed.into_iter().flat_map(Members::voters);
+        let next = self.proposed.into_iter().flat_map(EnsembleMembership::voters);
         let joining = next.filter(|sid| !self.committed.is_voter(*sid));
         self.committed.voters().chain(joining)
     }
@@ -387,7 +396,7 @@ impl Electorate<'_> {
 }
 
 /// Returns whether a `name` from a certificate matches `host`. A leading `*` matches one label.
-pub fn is_named(host: &str, name: &str) -> bool {
+pub fn host_matches_name(host: &str, name: &str) -> bool {
     if let Ok(address) = host.parse::<IpAddr>() {
         let named = name.parse::<IpAddr>();
         return named.is_ok_and(|named| named.to_canonical() == address.to_canonical());
@@ -409,7 +418,7 @@ mod tests {
 
     #[test]
     fn wildcards_of_others_give_way_to_known_hosts() {
-        let list = |text: &str| Members::parse(&text.replace(' ', "\n")).unwrap();
+        let list = |text: &str| EnsembleMembership::parse(&text.replace(' ', "\n")).unwrap();
         let known = list("server.1=a:1:2 server.2=b:1:2 server.3=0.0.0.0:1:2");
         let offered =
             list("server.1=[::]:3:4;5 server.2=0.0.0.0:1:2 server.3=0.0.0.0:6:7 version=8");
@@ -417,9 +426,9 @@ mod tests {
         assert_eq!(offered.without_wildcards(2, &[&known]), wanted);
     }
 
-    fn members(sids: &[Sid]) -> Members {
+    fn members(sids: &[Sid]) -> EnsembleMembership {
         let lines: Vec<_> = sids.iter().map(|sid| format!("server.{sid}=h{sid}:1:2")).collect();
-        Members::parse(&lines.join("\n")).unwrap()
+        EnsembleMembership::parse(&lines.join("\n")).unwrap()
     }
 
     fn set(sids: &[Sid]) -> BTreeSet<Sid> {
@@ -433,7 +442,7 @@ mod tests {
         assert!(!five.is_quorum(&set(&[1, 2, 9])));
         let mut ensemble = five.to_ensemble();
         ensemble.servers.get_mut(&3).unwrap().observer = true;
-        let five = Members::of(&ensemble);
+        let five = EnsembleMembership::from_ensemble(&ensemble);
         assert!(!five.is_quorum(&set(&[1, 3])));
         assert!(!five.is_quorum(&set(&[1, 3, 2])) || five.voters().count() < 4);
         assert!(five.is_quorum(&set(&[1, 2, 4])));
@@ -444,11 +453,11 @@ mod tests {
         let mut ensemble = members(&[1, 2, 3, 4, 5, 6, 7, 8, 9]).to_ensemble();
         ensemble.hierarchical = true;
         ensemble.groups = (1..=9).map(|sid| (sid, (sid - 1) / 3)).collect();
-        let nine = Members::of(&ensemble);
+        let nine = EnsembleMembership::from_ensemble(&ensemble);
         assert!(nine.is_quorum(&set(&[1, 2, 4, 5])));
         assert!(!nine.is_quorum(&set(&[1, 4, 7, 2, 3])));
         ensemble.weights = (7..=9).map(|sid| (sid, 0)).collect();
-        let nine = Members::of(&ensemble);
+        let nine = EnsembleMembership::from_ensemble(&ensemble);
         assert!(!nine.is_quorum(&set(&[1, 2])));
         assert!(nine.is_quorum(&set(&[1, 2, 5, 6])));
         assert!(!nine.is_quorum(&set(&[7, 8, 9, 1, 2])));
@@ -457,10 +466,10 @@ mod tests {
     /// Goal: while a reconfig is pending, a decision needs a separate quorum in each membership.
     #[test]
     fn two_configurations_want_two_quorums() {
-        let known = Known {
+        let known = KnownMemberships {
             committed: members(&[1, 2, 3]),
             proposed: Some(members(&[3, 4, 5])),
-            ..Known::default()
+            ..KnownMemberships::default()
         };
         let electorate = known.electorate();
         assert!(!electorate.is_quorum(&set(&[1, 2, 3])));
@@ -473,13 +482,13 @@ mod tests {
     #[test]
     fn a_text_is_read_and_gets_another_version() {
         let text = "server.1=a:1:2:participant;0.0.0.0:3\nserver.2=b:1:2:observer\nversion=0";
-        let members = Members::parse(text).unwrap();
+        let members = EnsembleMembership::parse(text).unwrap();
         assert_eq!((members.text.as_str(), members.version), (text, 0));
-        assert_eq!(members.voter_place(1), Some(&[("a".to_owned(), 1)][..]));
-        assert_eq!(members.voter_place(2), None);
+        assert_eq!(members.voter_addresses(1), Some(&[("a".to_owned(), 1)][..]));
+        assert_eq!(members.voter_addresses(2), None);
         assert_eq!(members.clients[&1].port, 3);
         let stamped = members.with_version(0x1_0000_0000);
-        assert_eq!(stamped, Members::parse(&stamped.text).unwrap());
+        assert_eq!(stamped, EnsembleMembership::parse(&stamped.text).unwrap());
         assert!(stamped.same_servers(&members) && stamped.text.ends_with("\nversion=100000000"));
     }
 
@@ -498,7 +507,7 @@ mod tests {
             ("::1", "0:0:0:0:0:0:0:1"),
             ("::ffff:10.0.0.1", "10.0.0.1"),
         ] {
-            assert!(is_named(host, name), "{name} {host}");
+            assert!(host_matches_name(host, name), "{name} {host}");
         }
         for (name, host) in [
             ("", ""),
@@ -511,7 +520,7 @@ mod tests {
             ("*.0.0.1", "10.0.0.1"),
             ("10.0.0.1", "10.0.0.10"),
         ] {
-            assert!(!is_named(host, name), "{name} {host}");
+            assert!(!host_matches_name(host, name), "{name} {host}");
         }
     }
 }

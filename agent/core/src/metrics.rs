@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use zk_wire::{Op, Zxid};
 
-use crate::hash::Rng;
+use crate::hash::SeededRng;
 use crate::histogram::Histogram;
 use crate::ids::ConnId;
 use crate::members::Sid;
@@ -21,7 +21,7 @@ const PATH_BYTES_MAX: usize = 512;
 
 /// Event counts since startup.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Counts {
+pub struct EventCounters {
     /// Writes from this server's clients.
     pub writes: u64,
     /// Connect requests from clients.
@@ -64,19 +64,19 @@ pub struct Counts {
 
 /// The latest, smallest and largest of a series of sizes. All are -1 until a size is recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sizes {
+pub struct SizeStats {
     pub last: i64,
     pub min: i64,
     pub max: i64,
 }
 
-impl Default for Sizes {
-    fn default() -> Sizes {
-        Sizes { last: -1, min: -1, max: -1 }
+impl Default for SizeStats {
+    fn default() -> SizeStats {
+        SizeStats { last: -1, min: -1, max: -1 }
     }
 }
 
-impl Sizes {
+impl SizeStats {
     #[inline]
     pub fn add(&mut self, bytes: usize) {
         if self.last != bytes as i64 {
@@ -100,13 +100,13 @@ pub struct SlowWrite {
 
 /// The proposals, commits and pings that are waiting to be sent to a learner.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Queued {
+pub struct QueuedPackets {
     packets: u64,
     /// The monotonic time at which the oldest packet was queued.
     since_ms: i64,
 }
 
-impl Queued {
+impl QueuedPackets {
     /// Records newly queued packets.
     #[inline]
     pub fn add(&mut self, packets: u64, now_ms: i64) {
@@ -119,7 +119,7 @@ impl Queued {
 
 /// The metrics for a learner's send queue, which are updated whenever the queue drains.
 #[derive(Debug, Default)]
-pub struct Queue {
+pub struct SendQueueMetrics {
     /// The number of packets that had been queued.
     pub packets: Histogram,
     /// How long the oldest packet waited.
@@ -128,27 +128,27 @@ pub struct Queue {
 
 /// Takes random samples of the successful writes from this server's clients.
 #[derive(Debug)]
-pub struct Written {
+pub struct WriteSampler {
     /// The mean number of transactions between samples, or 0 if sampling is disabled.
     interval: u64,
     /// The number of transactions until the next sample.
     countdown: u64,
-    rng: Rng,
+    rng: SeededRng,
     /// The path of each sample, its path and data size, and the number of writes it represents. If
     /// sampling is enabled, the shell must drain this after every turn.
     pub samples: Vec<(String, usize, u64)>,
 }
 
-impl Default for Written {
-    fn default() -> Written {
-        Written { interval: 0, countdown: 0, rng: Rng::new(1), samples: Vec::new() }
+impl Default for WriteSampler {
+    fn default() -> WriteSampler {
+        WriteSampler { interval: 0, countdown: 0, rng: SeededRng::new(1), samples: Vec::new() }
     }
 }
 
-impl Written {
+impl WriteSampler {
     /// Sets the mean number of transactions between samples, which must be at least 1.
     #[inline]
-    pub fn set_distance(&mut self, interval: u64) {
+    pub fn set_interval(&mut self, interval: u64) {
         if interval != self.interval {
             self.interval = interval;
             self.restart_countdown();
@@ -168,7 +168,7 @@ impl Written {
 
     /// Records one change from a sampled transaction.
     pub fn add(&mut self, path: &str, data_bytes: usize) {
-        self.samples.push((shortened(path).to_owned(), path.len() + data_bytes, self.interval));
+        self.samples.push((truncate_path(path).to_owned(), path.len() + data_bytes, self.interval));
     }
 
     /// Chooses the next sample randomly. With a fixed interval, a client that repeats a sequence of
@@ -180,10 +180,10 @@ impl Written {
 
 /// All metrics that the core collects.
 #[derive(Debug, Default)]
-pub struct Measures {
-    pub counts: Counts,
+pub struct CoreMetrics {
+    pub counts: EventCounters,
     /// The sizes of replies, excluding the length prefix.
-    pub replies: Sizes,
+    pub replies: SizeStats,
     /// The time from receiving a write to replying to it.
     pub write_ms: Histogram,
     /// The wall-clock time from creating a transaction to applying it on this server.
@@ -193,14 +193,14 @@ pub struct Measures {
     /// The time that each follower takes to acknowledge a proposal. Only one is timed at once.
     pub ack_ms: BTreeMap<Sid, Histogram>,
     /// The send queue metrics for each learner, if this server is the leader.
-    pub queues: BTreeMap<Sid, Queue>,
+    pub queues: BTreeMap<Sid, SendQueueMetrics>,
     /// The number of watchers per event, for created, deleted, data changed and children changed
     /// events, in that order. Events without watchers are not counted.
     pub watchers: [Histogram; 4],
     /// The number of writes rejected by a hard quota, by namespace.
     pub quota_refusals: BTreeMap<String, u64>,
     /// The samples that are used to estimate the bytes written to each namespace.
-    pub written: Written,
+    pub written: WriteSampler,
     pub slow_writes: u64,
     /// The slowest write since the shell last cleared this field.
     pub slowest: Option<SlowWrite>,
@@ -208,14 +208,14 @@ pub struct Measures {
     pub slowest_path: String,
 }
 
-impl Measures {
+impl CoreMetrics {
     /// Records how long a follower took to acknowledge a proposal.
     pub fn add_ack(&mut self, sid: Sid, took_ms: i64) {
         by_learner(&mut self.ack_ms, sid).add(took_ms);
     }
 
     /// Records that a learner's send queue has drained.
-    pub fn add_drained(&mut self, sid: Sid, queued: Queued, now_ms: i64) {
+    pub fn add_drained(&mut self, sid: Sid, queued: QueuedPackets, now_ms: i64) {
         if queued.packets > 0 {
             let queue = by_learner(&mut self.queues, sid);
             queue.packets.add(queued.packets as i64);
@@ -229,7 +229,7 @@ impl Measures {
         self.slow_writes += 1;
         if self.slowest.is_none_or(|slowest| write.arrived_ms < slowest.arrived_ms) {
             self.slowest = Some(write);
-            shortened(path).clone_into(&mut self.slowest_path);
+            truncate_path(path).clone_into(&mut self.slowest_path);
         }
     }
 }
@@ -242,7 +242,7 @@ fn by_learner<T: Default>(map: &mut BTreeMap<Sid, T>, sid: Sid) -> &mut T {
 }
 
 /// Truncates a path to at most `PATH_BYTES_MAX` bytes, at a character boundary.
-pub fn shortened(path: &str) -> &str {
+pub fn truncate_path(path: &str) -> &str {
     let end = (0..=path.len().min(PATH_BYTES_MAX)).rfind(|end| path.is_char_boundary(*end));
     &path[..end.unwrap_or(0)]
 }
@@ -252,7 +252,7 @@ pub fn by_namespace<'m, T: Default>(
     map: &'m mut BTreeMap<String, T>,
     path: &str,
 ) -> Option<&'m mut T> {
-    let name = shortened(path).split('/').nth(1).filter(|name| !name.is_empty())?;
+    let name = truncate_path(path).split('/').nth(1).filter(|name| !name.is_empty())?;
     let name = if map.len() < NAMESPACES_MAX || map.contains_key(name) { name } else { "other" };
     if !map.contains_key(name) {
         map.insert(name.to_owned(), T::default());
@@ -266,7 +266,7 @@ mod tests {
 
     #[test]
     fn sizes_are_measured_from_the_first_one_on() {
-        let mut sizes = Sizes::default();
+        let mut sizes = SizeStats::default();
         assert_eq!((sizes.last, sizes.min, sizes.max), (-1, -1, -1));
         for bytes in [50, 20, 70, 30] {
             sizes.add(bytes);
@@ -282,6 +282,6 @@ mod tests {
             *by_namespace(&mut map, &format!("/n{}/x", number % 150)).unwrap() += 1;
         }
         assert_eq!((map.len(), map["n0"], map["other"]), (NAMESPACES_MAX + 1, 2, 100));
-        assert_eq!(shortened(&format!("/{}", "é".repeat(400))).len(), 511);
+        assert_eq!(truncate_path(&format!("/{}", "é".repeat(400))).len(), 511);
     }
 }

@@ -6,10 +6,10 @@ use std::ops::Range;
 use zk_wire::header::RequestHeader;
 use zk_wire::{Code, Op, Reader, Zxid};
 
-use crate::audit::Audited;
-use crate::ids::Client;
+use crate::audit::AuditedRequest;
+use crate::ids::ClientHandle;
 use crate::time::Now;
-use crate::tree::Warmer;
+use crate::tree::ZnodePrefetcher;
 use crate::txn::TxnHeader;
 
 /// The capacity that the queue keeps when it becomes empty.
@@ -23,9 +23,9 @@ const SMALL_BYTES_MAX: usize = 1024;
 
 /// A write request whose transaction has not been applied yet.
 #[derive(Clone, Debug)]
-pub struct Request {
+pub struct PendingRequest {
     /// The client to answer, if it is connected to this server.
-    pub client: Option<Client>,
+    pub client: Option<ClientHandle>,
     /// The xid of the reply.
     pub xid: i32,
     /// The operation that was requested.
@@ -33,24 +33,24 @@ pub struct Request {
     /// The monotonic time at which the request arrived.
     pub arrived_ms: i64,
     /// The request's details for the audit log.
-    pub audited: Option<Box<Audited>>,
+    pub audited: Option<Box<AuditedRequest>>,
     /// The error code to return instead of the logged code if the transaction is an error.
     pub refused: Option<Code>,
 }
 
-impl Request {
-    pub fn new(client: Option<Client>, header: RequestHeader, now: Now) -> Request {
+impl PendingRequest {
+    pub fn new(client: Option<ClientHandle>, header: RequestHeader, now: Now) -> PendingRequest {
         let RequestHeader { xid, op } = header;
-        Request { client, xid, op, arrived_ms: now.mono_ms, audited: None, refused: None }
+        PendingRequest { client, xid, op, arrived_ms: now.mono_ms, audited: None, refused: None }
     }
 }
 
 /// A transaction that has not been applied yet.
 #[derive(Clone, Debug)]
-pub struct Pending {
+pub struct PendingTxn {
     pub zxid: Zxid,
     /// The request that produced the transaction.
-    pub request: Request,
+    pub request: PendingRequest,
     /// The transaction's location in the queue's byte buffer.
     pub bytes: Range<usize>,
 }
@@ -58,7 +58,7 @@ pub struct Pending {
 /// The pending transactions in zxid order.
 #[derive(Debug, Default)]
 pub struct PendingQueue {
-    entries: VecDeque<Pending>,
+    entries: VecDeque<PendingTxn>,
     /// The encoded transactions. The bytes before `head` belong to entries that have been removed.
     bytes: Vec<u8>,
     head: usize,
@@ -86,7 +86,7 @@ impl PendingQueue {
         self.entries.is_empty()
     }
 
-    pub fn push(&mut self, zxid: Zxid, request: Request, txn: &[u8]) {
+    pub fn push(&mut self, zxid: Zxid, request: PendingRequest, txn: &[u8]) {
         // Compact only when over half of the buffer is unused, so that the amortized cost is at
         // most one move per byte.
         if self.head > 64 << 10 && self.head * 2 > self.bytes.len() {
@@ -109,7 +109,7 @@ impl PendingQueue {
 
         let start = self.bytes.len();
         self.bytes.extend_from_slice(txn);
-        self.entries.push_back(Pending { zxid, request, bytes: start..self.bytes.len() });
+        self.entries.push_back(PendingTxn { zxid, request, bytes: start..self.bytes.len() });
     }
 
     #[cold]
@@ -146,7 +146,7 @@ impl PendingQueue {
     }
 
     /// Iterates over the entries after `zxid`, oldest first.
-    pub fn entries_after(&self, zxid: Zxid) -> impl Iterator<Item = &Pending> + Clone {
+    pub fn entries_after(&self, zxid: Zxid) -> impl Iterator<Item = &PendingTxn> + Clone {
         self.entries.range(self.entries.partition_point(|entry| entry.zxid <= zxid)..)
     }
 
@@ -168,7 +168,7 @@ impl PendingQueue {
     }
 
     #[inline]
-    fn remove_from_session_index(&mut self, entry: &Pending) {
+    fn remove_from_session_index(&mut self, entry: &PendingTxn) {
         if is_session_op(entry.request.op) {
             let session = self.session_of.remove(&entry.zxid).expect("push indexed the entry");
             self.session_ops.remove(&(session, entry.zxid));
@@ -192,7 +192,7 @@ impl PendingQueue {
     }
 
     /// Removes and returns the oldest transaction, unless it is newer than `zxid`.
-    pub fn pop_through(&mut self, zxid: Zxid) -> Option<Pending> {
+    pub fn pop_through(&mut self, zxid: Zxid) -> Option<PendingTxn> {
         if self.entries.front()?.zxid > zxid {
             return None;
         }
@@ -204,8 +204,13 @@ impl PendingQueue {
 
     /// Prefetches the znodes for the next batch of transactions up to `zxid`, and returns the
     /// number of transactions in the batch. `bytes` must come from [`PendingQueue::take_bytes`].
-    pub fn warm(&self, zxid: Zxid, bytes: &[u8], prefetcher: &mut Warmer<'_>) -> usize {
-        let is_next = |entry: &&Pending| {
+    pub fn prefetch(
+        &self,
+        zxid: Zxid,
+        bytes: &[u8],
+        prefetcher: &mut ZnodePrefetcher<'_>,
+    ) -> usize {
+        let is_next = |entry: &&PendingTxn| {
             entry.zxid <= zxid && entry.bytes.start <= self.head + PREFETCH_BYTES
         };
         let mut count = 0;
@@ -250,13 +255,13 @@ fn is_session_op(op: Op) -> bool {
 
 /// Prefetches the znode whose path starts `body`. An error transaction has no path, but looking up
 /// arbitrary bytes is harmless.
-fn prefetch_path(body: &[u8], prefetcher: &mut Warmer<'_>) {
+fn prefetch_path(body: &[u8], prefetcher: &mut ZnodePrefetcher<'_>) {
     if let Ok(Some(path)) = Reader::new(body).buffer("path") {
         prefetcher.add(path);
     }
 }
 
-fn prefetch_multi(body: &[u8], prefetcher: &mut Warmer<'_>) {
+fn prefetch_multi(body: &[u8], prefetcher: &mut ZnodePrefetcher<'_>) {
     let mut reader = Reader::new(body);
     let Ok(count) = reader.int("MultiTxn.count") else { return };
     for _ in 0..count {
@@ -276,7 +281,7 @@ mod tests {
     fn queue(txns: impl IntoIterator<Item = (i64, Op)>) -> PendingQueue {
         let mut queue = PendingQueue::default();
         for (zxid, (session, op)) in (1..).zip(txns) {
-            let request = Request::new(None, RequestHeader { xid: 0, op }, Now::default());
+            let request = PendingRequest::new(None, RequestHeader { xid: 0, op }, Now::default());
             queue.push(Zxid(zxid), request, &session.to_be_bytes());
         }
         queue

@@ -2,7 +2,7 @@
 
 /// The reason why the core or the shell refused a client or a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Cause {
+pub enum RefusalCause {
     /// A limit on connections, handshakes or new sessions was reached.
     Connections,
     /// The TLS handshake failed, or the client's certificate was rejected.
@@ -27,35 +27,35 @@ pub enum Cause {
     Unavailable,
 }
 
-impl Cause {
-    pub const ALL: [Cause; 11] = [
-        Cause::Connections,
-        Cause::Tls,
-        Cause::Sasl,
-        Cause::Auth,
-        Cause::LoginRequired,
-        Cause::TooLarge,
-        Cause::Malformed,
-        Cause::Late,
-        Cause::Overflow,
-        Cause::Ahead,
-        Cause::Unavailable,
+impl RefusalCause {
+    pub const ALL: [RefusalCause; 11] = [
+        RefusalCause::Connections,
+        RefusalCause::Tls,
+        RefusalCause::Sasl,
+        RefusalCause::Auth,
+        RefusalCause::LoginRequired,
+        RefusalCause::TooLarge,
+        RefusalCause::Malformed,
+        RefusalCause::Late,
+        RefusalCause::Overflow,
+        RefusalCause::Ahead,
+        RefusalCause::Unavailable,
     ];
 
     /// Returns the label that is used in log messages and metrics.
     pub fn name(self) -> &'static str {
         match self {
-            Cause::Connections => "connections",
-            Cause::Tls => "tls",
-            Cause::Sasl => "sasl",
-            Cause::Auth => "auth",
-            Cause::LoginRequired => "login_required",
-            Cause::TooLarge => "too_large",
-            Cause::Malformed => "malformed",
-            Cause::Late => "late",
-            Cause::Overflow => "overflow",
-            Cause::Ahead => "ahead",
-            Cause::Unavailable => "unavailable",
+            RefusalCause::Connections => "connections",
+            RefusalCause::Tls => "tls",
+            RefusalCause::Sasl => "sasl",
+            RefusalCause::Auth => "auth",
+            RefusalCause::LoginRequired => "login_required",
+            RefusalCause::TooLarge => "too_large",
+            RefusalCause::Malformed => "malformed",
+            RefusalCause::Late => "late",
+            RefusalCause::Overflow => "overflow",
+            RefusalCause::Ahead => "ahead",
+            RefusalCause::Unavailable => "unavailable",
         }
     }
 }

@@ -12,7 +12,7 @@ const CAPACITY_MIN: usize = 256;
 
 /// A table of values that are identified by slot number. Indexing a free slot panics.
 #[derive(Debug)]
-pub struct Slots<T> {
+pub struct SlotTable<T> {
     /// The values. The last slot is always occupied.
     slots: Vec<Option<T>>,
     /// All free slot numbers. This may include stale numbers past the end of `slots`.
@@ -20,13 +20,13 @@ pub struct Slots<T> {
     used: usize,
 }
 
-impl<T> Default for Slots<T> {
-    fn default() -> Slots<T> {
-        Slots { slots: Vec::new(), free: BinaryHeap::new(), used: 0 }
+impl<T> Default for SlotTable<T> {
+    fn default() -> SlotTable<T> {
+        SlotTable { slots: Vec::new(), free: BinaryHeap::new(), used: 0 }
     }
 }
 
-impl<T> Slots<T> {
+impl<T> SlotTable<T> {
     /// Returns the number of values.
     pub fn used(&self) -> usize {
         self.used
@@ -87,7 +87,7 @@ impl<T> Slots<T> {
     }
 }
 
-impl<T> Index<u32> for Slots<T> {
+impl<T> Index<u32> for SlotTable<T> {
     type Output = T;
 
     #[inline]
@@ -96,7 +96,7 @@ impl<T> Index<u32> for Slots<T> {
     }
 }
 
-impl<T> IndexMut<u32> for Slots<T> {
+impl<T> IndexMut<u32> for SlotTable<T> {
     #[inline]
     fn index_mut(&mut self, number: u32) -> &mut T {
         self.get_mut(number).expect("the slot is occupied")
@@ -106,14 +106,14 @@ impl<T> IndexMut<u32> for Slots<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hash::Rng;
+    use crate::hash::SeededRng;
     use std::collections::BTreeSet;
 
     #[test]
     fn a_value_gets_the_lowest_free_number() {
-        let mut slots = Slots::default();
+        let mut slots = SlotTable::default();
         let mut model = BTreeSet::new();
-        let mut rng = Rng::new(1);
+        let mut rng = SeededRng::new(1);
         for _ in 0..20_000 {
             let number = rng.below(40) as u32;
             if model.remove(&number) {
@@ -130,7 +130,7 @@ mod tests {
     #[test]
     fn memory_returns_in_whichever_order_many_leave() {
         for stride in [1, 7919, 49_999] {
-            let mut slots = Slots::default();
+            let mut slots = SlotTable::default();
             for value in 0..=50_000 {
                 assert_eq!(slots.insert(value), value);
             }

@@ -3,12 +3,12 @@
 
 use zk_wire::Zxid;
 
-use crate::bugs::{self, Bug};
+use crate::bugs::{self, PlantedBug};
 use crate::config::{Config, EnsembleConfig};
-use crate::ids::Epochs;
-use crate::load::Recovered;
+use crate::ids::StoredEpochs;
+use crate::load::LoadedState;
 use crate::members::Sid;
-use crate::provenance::{Branch, Provenance, Repair, StoredList};
+use crate::provenance::{LineageBranch, Provenance, RepairPhase, StoredMembership};
 use crate::tree::DataTree;
 use crate::tree::znode::ROOT;
 use crate::zab::epoch::first_zxid;
@@ -18,17 +18,17 @@ const RESERVED_ZNODES: usize = 4;
 
 /// The provenance and membership that are stored in a data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Stored {
+pub struct StoredMetadata {
     /// The provenance, or `None` if the directory is new or comes from ZooKeeper or an earlier
     /// release.
     pub provenance: Option<Provenance>,
     /// The membership, or `None` if the server has never been a leader or a learner.
-    pub list: Option<StoredList>,
+    pub list: Option<StoredMembership>,
 }
 
 /// The decision on how to continue starting the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Start {
+pub enum StartupDecision {
     /// Start with the loaded state.
     Loaded,
     /// Set the files aside and start empty. They come from a standalone server with no client data.
@@ -39,13 +39,13 @@ pub enum Start {
     Refused(String),
 }
 
-impl Stored {
+impl StoredMetadata {
     /// Starts the lineage of a directory that `zk-agent recover` created. `id` must be random.
     pub fn on_recovered(&mut self, epoch: i64, id: u64) {
         self.provenance.get_or_insert_with(|| {
             let mut provenance = Provenance::default();
             let first = first_zxid(epoch);
-            provenance.lineage.push(Branch {
+            provenance.lineage.push(LineageBranch {
                 first,
                 after: Zxid::ZERO,
                 parent_epoch: -1,
@@ -57,7 +57,7 @@ impl Stored {
 
     /// Infers the provenance of a directory that has none. Data that has never been part of an
     /// ensemble is assumed to come from a standalone server.
-    pub fn assumed(&self, epochs: Epochs) -> Provenance {
+    pub fn infer_provenance(&self, epochs: StoredEpochs) -> Provenance {
         let is_standalone = epochs.current == 0 && self.list.is_none();
         Provenance {
             standalone_after: is_standalone.then_some(Zxid::ZERO),
@@ -66,17 +66,24 @@ impl Stored {
     }
 
     /// Checks a successfully loaded state. `owner` is the server ID recorded in the directory.
-    pub fn on_loaded(&mut self, config: &Config, owner: Sid, state: &Recovered) -> Start {
+    pub fn on_loaded(
+        &mut self,
+        config: &Config,
+        owner: Sid,
+        state: &LoadedState,
+    ) -> StartupDecision {
         let last = state.tree.last_zxid();
         let epochs = state.epochs;
-        let assumed = self.assumed(epochs);
+        let assumed = self.infer_provenance(epochs);
         let provenance = self.provenance.get_or_insert(assumed);
-        if last < provenance.floor && !bugs::on(Bug::ShortLogServed) {
+        if last < provenance.floor && !bugs::on(PlantedBug::ShortLogServed) {
             let floor = provenance.floor;
-            return Start::Damaged(format!("the data ends at {last}, but {floor} was committed"));
+            return StartupDecision::Damaged(format!(
+                "the data ends at {last}, but {floor} was committed"
+            ));
         }
 
-        if provenance.repair == Some(Repair::Waiting) {
+        if provenance.repair == Some(RepairPhase::Waiting) {
             provenance.repair = None;
             provenance.repaired_ms = None;
         }
@@ -84,13 +91,15 @@ impl Stored {
 
         let Some(member) = &config.ensemble else {
             provenance.standalone_after.get_or_insert(last);
-            if self.list.as_ref().is_some_and(|list| list.is_outrun(provenance, epochs.current)) {
-                return Start::Loaded;
+            if self.list.as_ref().is_some_and(|list| list.is_outdated(provenance, epochs.current)) {
+                return StartupDecision::Loaded;
             }
             return self.check_standalone(owner);
         };
 
-        let Some(after) = provenance.standalone_after.take() else { return Start::Loaded };
+        let Some(after) = provenance.standalone_after.take() else {
+            return StartupDecision::Loaded;
+        };
         if let Some(list) = &mut self.list {
             // While the server was standalone, its configuration file listed no other voters.
             // Restoring the old membership in the file must therefore count as an edit.
@@ -100,33 +109,35 @@ impl Stored {
         // If the epoch has advanced, an earlier release has run as a member with this data.
         if last > after && last.epoch() == after.epoch() {
             let has_others = member.members.voters().any(|sid| sid != member.me);
-            let is_unused = self.list.is_none() && clients_znodes(&state.tree) == 0;
+            let is_unused = self.list.is_none() && count_client_znodes(&state.tree) == 0;
             if last.epoch() == 0 && has_others && is_unused {
-                return Start::Empty;
+                return StartupDecision::Empty;
             }
             // Copies of the same directory get the same ID, so that they can form an ensemble.
             let id = (state.tree.digest() ^ (last.0 as u64).rotate_left(40)).max(1);
             let first = Zxid(after.0 + 1);
             let parent_epoch = last.epoch().max(epochs.current);
-            provenance.lineage.push(Branch { first, after, parent_epoch, id });
+            provenance.lineage.push(LineageBranch { first, after, parent_epoch, id });
             provenance.floor = last;
         }
-        if self.list.is_some() && !bugs::on(Bug::StandaloneUnmarked) {
+        if self.list.is_some() && !bugs::on(PlantedBug::StandaloneUnmarked) {
             provenance.lineage.skip_epoch(epochs, last);
         }
-        Start::Loaded
+        StartupDecision::Loaded
     }
 
-    fn check_standalone(&self, owner: Sid) -> Start {
+    fn check_standalone(&self, owner: Sid) -> StartupDecision {
         let lists = self.list.iter().flat_map(|list| list.proposed.iter().chain([&list.committed]));
         match lists.flat_map(|members| members.voters()).find(|sid| *sid != owner) {
-            Some(other) if !bugs::on(Bug::MemberRunsAlone) => Start::Refused(format!(
-                "the settings make this server standalone, but its data belongs to an ensemble in \
+            Some(other) if !bugs::on(PlantedBug::MemberRunsAlone) => {
+                StartupDecision::Refused(format!(
+                    "the settings make this server standalone, but its data belongs to an ensemble in \
                  which server {other} votes; restore the server lines and remove the other members \
                  with `zkctl cluster remove`, or, if they are permanently down, run \
                  `zkctl cluster recover` (`zk-agent recover` without systemd)"
-            )),
-            _ => Start::Loaded,
+                ))
+            }
+            _ => StartupDecision::Loaded,
         }
     }
 
@@ -137,12 +148,12 @@ impl Stored {
     pub fn on_damage(
         &mut self,
         config: &Config,
-        epochs: Epochs,
+        epochs: StoredEpochs,
         wall_ms: i64,
     ) -> Result<(), &'static str> {
         let member = config.ensemble.as_ref().ok_or("it is standalone")?;
         let has_other_quorum = self.has_quorum_without(member);
-        let assumed = self.assumed(epochs);
+        let assumed = self.infer_provenance(epochs);
         let provenance = self.provenance.get_or_insert(assumed);
 
         if !config.repair {
@@ -154,13 +165,13 @@ impl Stored {
         if provenance.standalone_after.is_some() {
             return Err("its data comes from a standalone server");
         }
-        if provenance.repair.is_none() && provenance.was_repaired_lately(wall_ms) {
+        if provenance.repair.is_none() && provenance.was_repaired_recently(wall_ms) {
             return Err("it has already done so in the last 24 hours");
         }
 
         let phase = match provenance.repair {
-            None | Some(Repair::Waiting) => Repair::Waiting,
-            Some(Repair::Fetching | Repair::CatchingUp) => Repair::Fetching,
+            None | Some(RepairPhase::Waiting) => RepairPhase::Waiting,
+            Some(RepairPhase::Fetching | RepairPhase::CatchingUp) => RepairPhase::Fetching,
         };
         provenance.begin_repair(phase, wall_ms);
         Ok(())
@@ -179,8 +190,8 @@ impl Stored {
             return None;
         }
         let provenance = self.provenance.get_or_insert_default();
-        if provenance.repair != Some(Repair::Fetching) {
-            provenance.repair = Some(Repair::CatchingUp);
+        if provenance.repair != Some(RepairPhase::Fetching) {
+            provenance.repair = Some(RepairPhase::CatchingUp);
         }
         Some(provenance)
     }
@@ -201,7 +212,7 @@ impl Stored {
 
 /// Drops the branches after the commit floor if the server has entered a newer epoch. An earlier
 /// release may have followed other leaders without updating the provenance.
-fn drop_outdated_branches(provenance: &mut Provenance, epochs: Epochs) {
+fn drop_outdated_branches(provenance: &mut Provenance, epochs: StoredEpochs) {
     let newest = provenance.lineage.branches().last();
     if newest.is_some_and(|branch| branch.first.epoch() < epochs.current) {
         let mut lineage = provenance.lineage.clone();
@@ -212,7 +223,7 @@ fn drop_outdated_branches(provenance: &mut Provenance, epochs: Epochs) {
 
 /// Counts the znodes that clients have created, including ephemeral and quota znodes. The root
 /// counts if it was modified. A standalone server with a count of 0 joins an ensemble as empty.
-pub fn clients_znodes(tree: &DataTree) -> usize {
+pub fn count_client_znodes(tree: &DataTree) -> usize {
     let root = &tree.node(ROOT).stat;
     let is_root_modified = root.version != 0 || root.aversion != 0;
     tree.len().saturating_sub(RESERVED_ZNODES) + usize::from(is_root_modified)

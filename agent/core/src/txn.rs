@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! header: clientId i64, cxid i32, zxid i64, time i64, type i32     32 bytes
-//! body:   by type, see `Body`
+//! body:   by type, see `TxnBody`
 //! digest: version i32 (2), treeDigest i64                          12 bytes, may be missing
 //! author: "zkby", length u16, UTF-8                                zk-agent only, after a digest
 //! ```
@@ -101,7 +101,7 @@ pub struct CreateTxn<'a> {
 
 /// The change that a transaction makes. All versions are the values after the change.
 #[derive(Clone, Debug)]
-pub enum Body<'a> {
+pub enum TxnBody<'a> {
     /// Creates a session with this timeout in milliseconds.
     CreateSession(i32),
     /// Closes a session, optionally listing the paths of its ephemeral znodes.
@@ -119,14 +119,14 @@ pub enum Body<'a> {
     /// Records a version check. This occurs only inside a multi.
     Check(Cow<'a, str>),
     /// Applies several operations atomically. Failed operations appear as `Error`.
-    Multi(Vec<(Op, Body<'a>)>),
+    Multi(Vec<(Op, TxnBody<'a>)>),
 }
 
 /// A decoded transaction that borrows from its encoding.
 #[derive(Clone, Debug)]
 pub struct Txn<'a> {
     pub header: TxnHeader,
-    pub body: Body<'a>,
+    pub body: TxnBody<'a>,
     /// The tree digest after this transaction, if it is present and has a supported version.
     pub digest: Option<u64>,
     /// The bytes after the digest.
@@ -136,7 +136,7 @@ pub struct Txn<'a> {
 impl<'a> Txn<'a> {
     /// Returns whether this transaction only records that a client resumed its session.
     pub fn is_resume(&self) -> bool {
-        self.header.cxid == RESUME_XID && matches!(self.body, Body::Error(Code::SESSION_MOVED))
+        self.header.cxid == RESUME_XID && matches!(self.body, TxnBody::Error(Code::SESSION_MOVED))
     }
 
     /// Returns the user names and address of the requesting client, if the leader recorded them.
@@ -158,23 +158,23 @@ impl<'a> Txn<'a> {
     }
 }
 
-fn decode_body<'a>(op: Op, reader: &mut Reader<'a>, is_top_level: bool) -> Result<Body<'a>> {
+fn decode_body<'a>(op: Op, reader: &mut Reader<'a>, is_top_level: bool) -> Result<TxnBody<'a>> {
     Ok(match op {
         Op::CREATE_SESSION if is_top_level => {
-            Body::CreateSession(reader.int("CreateSessionTxn.timeOut")?)
+            TxnBody::CreateSession(reader.int("CreateSessionTxn.timeOut")?)
         }
-        Op::CLOSE_SESSION if is_top_level => Body::CloseSession(decode_close(reader)),
-        Op::ERROR => Body::Error(Code(reader.int("ErrorTxn.err")?)),
+        Op::CLOSE_SESSION if is_top_level => TxnBody::CloseSession(decode_close(reader)),
+        Op::ERROR => TxnBody::Error(Code(reader.int("ErrorTxn.err")?)),
         Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL => {
-            Body::Create(decode_create(op, reader)?)
+            TxnBody::Create(decode_create(op, reader)?)
         }
-        Op::DELETE | Op::DELETE_CONTAINER => Body::Delete(reader.string("DeleteTxn.path")?),
-        Op::SET_DATA | Op::RECONFIG => Body::SetData(
+        Op::DELETE | Op::DELETE_CONTAINER => TxnBody::Delete(reader.string("DeleteTxn.path")?),
+        Op::SET_DATA | Op::RECONFIG => TxnBody::SetData(
             reader.string("SetDataTxn.path")?,
             reader.buffer("SetDataTxn.data")?,
             reader.int("SetDataTxn.version")?,
         ),
-        Op::SET_ACL => Body::SetAcl(
+        Op::SET_ACL => TxnBody::SetAcl(
             reader.string("SetACLTxn.path")?,
             AclList::scan(reader)?,
             reader.int("SetACLTxn.version")?,
@@ -182,7 +182,7 @@ fn decode_body<'a>(op: Op, reader: &mut Reader<'a>, is_top_level: bool) -> Resul
         Op::CHECK if !is_top_level => {
             let path = reader.string("CheckVersionTxn.path")?;
             reader.int("CheckVersionTxn.version")?;
-            Body::Check(path)
+            TxnBody::Check(path)
         }
         Op::MULTI if is_top_level => {
             let count = reader.count("MultiTxn.txns")?.unwrap_or(0);
@@ -193,13 +193,13 @@ fn decode_body<'a>(op: Op, reader: &mut Reader<'a>, is_top_level: bool) -> Resul
                 let data = reader.buffer(field)?.ok_or(DecodeError::Null { field })?;
                 let mut part = Reader::new(data);
                 list.push(match decode_body(op, &mut part, false)? {
-                    Body::Create(txn) if op == Op::CREATE && part.rest() == WAS_CREATE2 => {
-                        (Op::CREATE2, Body::Create(CreateTxn { op: Op::CREATE2, ..txn }))
+                    TxnBody::Create(txn) if op == Op::CREATE && part.rest() == WAS_CREATE2 => {
+                        (Op::CREATE2, TxnBody::Create(CreateTxn { op: Op::CREATE2, ..txn }))
                     }
                     body => (op, body),
                 });
             }
-            Body::Multi(list)
+            TxnBody::Multi(list)
         }
         _ => return Err(DecodeError::Value { field: "TxnHeader.type", value: op.0.into() }),
     })

@@ -14,7 +14,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 
 /// The location of a cached transaction.
 #[derive(Debug)]
-struct Entry {
+struct CachedTxn {
     zxid: Zxid,
     /// The chunk's sequence number since the cache was created, modulo 2^32.
     chunk: u32,
@@ -24,7 +24,7 @@ struct Entry {
 /// A cache of the most recently applied transactions, with no gaps within an epoch. The bytes are
 /// stored in chunks, so that the cache can grow and evict entries without copying them.
 #[derive(Debug)]
-pub struct History {
+pub struct TxnCache {
     /// The minimum number of transactions to keep, as long as they fit in `few_bytes_max`.
     txns_min: usize,
     few_bytes_max: usize,
@@ -32,7 +32,7 @@ pub struct History {
     bytes_max: usize,
     /// The size limit while a learner still needs the oldest transaction.
     pinned_bytes_max: usize,
-    entries: VecDeque<Entry>,
+    entries: VecDeque<CachedTxn>,
     /// The encoded transactions. Every chunk contains at least one that is still cached.
     chunks: VecDeque<Vec<u8>>,
     /// The sequence number of the oldest chunk.
@@ -45,19 +45,19 @@ pub struct History {
     pinned: Option<Zxid>,
 }
 
-impl History {
+impl TxnCache {
     /// Returns the memory allocated for the encoded transactions.
     pub fn memory_bytes(&self) -> usize {
         self.chunks.iter().map(Vec::capacity).sum()
     }
 
     /// Creates an empty cache for the transactions that follow `before`.
-    pub fn new(config: &Config, before: Zxid) -> History {
-        History {
-            txns_min: config.history_txns_min,
-            few_bytes_max: config.history_few_bytes_max,
-            bytes_max: config.history_bytes_max,
-            pinned_bytes_max: config.history_pinned_bytes_max,
+    pub fn new(config: &Config, before: Zxid) -> TxnCache {
+        TxnCache {
+            txns_min: config.cache_txns_min,
+            few_bytes_max: config.cache_few_bytes_max,
+            bytes_max: config.cache_bytes_max,
+            pinned_bytes_max: config.cache_pinned_bytes_max,
             entries: VecDeque::new(),
             chunks: VecDeque::new(),
             first_chunk: 0,
@@ -68,10 +68,10 @@ impl History {
     }
 
     /// Returns an empty cache with the same limits, for the transactions that follow `before`.
-    pub fn emptied(&self, before: Zxid) -> History {
+    pub fn emptied(&self, before: Zxid) -> TxnCache {
         let entries = VecDeque::new();
         let chunks = VecDeque::new();
-        History { entries, chunks, bytes: 0, before, pinned: None, ..*self }
+        TxnCache { entries, chunks, bytes: 0, before, pinned: None, ..*self }
     }
 
     /// Protects the transactions after `zxid` from eviction, up to `pinned_bytes_max`.
@@ -135,7 +135,7 @@ impl History {
         let last = self.chunks.back_mut().expect("a chunk was added if none existed");
         let start = last.len() as u32;
         last.extend_from_slice(txn);
-        self.entries.push_back(Entry { zxid, chunk, bytes: start..last.len() as u32 });
+        self.entries.push_back(CachedTxn { zxid, chunk, bytes: start..last.len() as u32 });
         self.bytes += txn.len();
 
         while self.entries.len() > 1 && self.is_too_long() {
@@ -165,7 +165,7 @@ impl History {
     /// Iterates over the transactions after `zxid`, oldest first.
     pub fn after(&self, zxid: Zxid) -> impl Iterator<Item = (Zxid, &[u8])> {
         let from = self.entries.partition_point(|entry| entry.zxid <= zxid);
-        self.entries.range(from..).map(|Entry { zxid, chunk, bytes }| {
+        self.entries.range(from..).map(|CachedTxn { zxid, chunk, bytes }| {
             let chunk = &self.chunks[chunk.wrapping_sub(self.first_chunk) as usize];
             (*zxid, &chunk[bytes.start as usize..bytes.end as usize])
         })
@@ -221,8 +221,8 @@ mod tests {
     const TXNS_MIN: usize = 500;
     const BYTES_MAX: usize = 32 << 20;
 
-    fn cache_after(zxid: Zxid) -> History {
-        History::new(&Config::default(), zxid)
+    fn cache_after(zxid: Zxid) -> TxnCache {
+        TxnCache::new(&Config::default(), zxid)
     }
 
     #[test]
@@ -258,7 +258,7 @@ mod tests {
         assert!(cache.entries.len() * 400_000 <= cache.pinned_bytes_max);
         cache.pin(None);
         cache.push(Zxid::new(1, 1000), &txn);
-        assert_eq!(cache.entries.len(), Config::default().history_few_bytes_max / 400_000);
+        assert_eq!(cache.entries.len(), Config::default().cache_few_bytes_max / 400_000);
     }
 
     /// Goal: the size limit applies even to a few large transactions, and their memory is freed.
@@ -271,11 +271,11 @@ mod tests {
             cache.push(Zxid::new(1, counter), &large);
             let kept: usize = cache.after(cache.before()).map(|(_, txn)| txn.len()).sum();
             assert!(
-                kept <= Config::default().history_few_bytes_max
-                    && cache.memory_bytes() <= Config::default().history_few_bytes_max
+                kept <= Config::default().cache_few_bytes_max
+                    && cache.memory_bytes() <= Config::default().cache_few_bytes_max
             );
         }
-        assert_eq!(cache.entries.len(), Config::default().history_few_bytes_max / 1_000_000);
+        assert_eq!(cache.entries.len(), Config::default().cache_few_bytes_max / 1_000_000);
         for counter in 400..400 + 2 * TXNS_MIN as u32 {
             cache.push(Zxid::new(1, counter), &small);
         }
@@ -283,16 +283,15 @@ mod tests {
         assert!(cache.entries.len() >= TXNS_MIN);
         // A transaction that exceeds the limit by itself is kept until the next one arrives.
         let next = Zxid(cache.last().0 + 1);
-        cache.push(next, &vec![7u8; Config::default().history_few_bytes_max + 1]);
+        cache.push(next, &vec![7u8; Config::default().cache_few_bytes_max + 1]);
         assert_eq!(cache.zxids().collect::<Vec<_>>(), [next]);
     }
 
     /// Goal: transactions of all sizes are returned intact, and memory usage stays near the limit.
     #[test]
     fn txns_of_all_sizes_come_back_and_waste_little() {
-        let config =
-            Config { history_bytes_max: 4 << 20, history_txns_min: 1, ..Config::default() };
-        let mut cache = History::new(&config, Zxid::ZERO);
+        let config = Config { cache_bytes_max: 4 << 20, cache_txns_min: 1, ..Config::default() };
+        let mut cache = TxnCache::new(&config, Zxid::ZERO);
         cache.first_chunk = u32::MAX - 300;
         let sizes = [100, 33_000, 33_000, 1, CHUNK_BYTES, 44, CHUNK_BYTES + 1];
         let txn = |zxid: Zxid| vec![zxid.0 as u8; sizes[zxid.0 as usize % sizes.len()]];

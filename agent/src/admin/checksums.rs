@@ -9,18 +9,18 @@ use std::collections::BTreeSet;
 use sha2::{Digest, Sha256};
 use zk_wire::status::AccessChecksums;
 
-use crate::admin::view::View;
-use crate::settings::sasl::Verifier;
+use crate::admin::view::ServerView;
+use crate::settings::sasl::SaslVerifier;
 
 /// Returns the checksums of the users and trust stores that the server is using now.
-pub fn of_view(view: &View<'_>) -> AccessChecksums {
+pub fn from_view(view: &ServerView<'_>) -> AccessChecksums {
     let users = match view.sasl.map(|sasl| &sasl.verifier) {
-        Some(Verifier::DigestMd5(users)) => users.iter().map(|(name, _)| name).collect(),
+        Some(SaslVerifier::DigestMd5(users)) => users.iter().map(|(name, _)| name).collect(),
         _ => BTreeSet::new(),
     };
-    let superusers = view.core.config().sasl.iter().flat_map(|sasl| &sasl.supers);
+    let superusers = view.core.config().sasl.iter().flat_map(|sasl| &sasl.superusers);
     let checksum = users_checksum(users, superusers.map(String::as_str).collect());
-    let [client_cas, quorum_cas] = view.info.secured.trust_checksums();
+    let [client_cas, quorum_cas] = view.info.tls_metrics.trust_checksums();
     AccessChecksums { users: Some(checksum.into()), client_cas, quorum_cas }
 }
 

@@ -7,19 +7,19 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use zk_core::Replica;
-use zk_core::histogram::{Distribution, Histogram};
-use zk_core::metrics::{Queue, Sizes, by_namespace};
+use zk_core::histogram::{Histogram, HistogramSnapshot};
+use zk_core::metrics::{SendQueueMetrics, SizeStats, by_namespace};
 use zk_core::replica::ServerRole;
-use zk_core::tree::quota::Track;
+use zk_core::tree::quota::QuotaValues;
 use zk_wire::Op;
 
-use crate::admin::info::Info;
-use crate::admin::queries::{QueryHandle, Unanswered};
-use crate::admin::view::View;
+use crate::admin::info::ServerInfo;
+use crate::admin::queries::{QueryError, QueryHandle};
+use crate::admin::view::ServerView;
 use crate::admin::{ensemble, format, health};
-use crate::metrics::readings::{Baseline, Metrics, Value, mean};
+use crate::metrics::readings::{MetricReadings, MetricValue, MetricsBaseline, mean};
 use crate::metrics::table::Metric;
-use crate::net::Clients;
+use crate::net::ClientTable;
 use crate::sys::limits;
 
 /// The number of quotas that one query copies.
@@ -53,28 +53,32 @@ const OPS: [(&str, &[Op]); 22] = [
     ("who_am_i", &[Op::WHO_AM_I]),
 ];
 
-type MetricValues = Vec<(Metric, Value)>;
+type MetricValues = Vec<(Metric, MetricValue)>;
 
 /// Collects all metrics by querying the event loop.
 ///
 /// # Errors
 /// Fails if the event loop does not respond.
-pub fn all(queries: &QueryHandle) -> Result<Metrics, Unanswered> {
+pub fn all(queries: &QueryHandle) -> Result<MetricReadings, QueryError> {
     let mut metrics = queries.ask(scalar_metrics)?;
     let values = &mut metrics.values;
     values.extend(queries.ask(summaries)?);
     values.extend(queries.ask(write_summaries)?);
     values.extend(PER_NAMESPACE.into_iter().zip(namespaces(queries)?));
     values.extend(quota_gauges(&quotas(queries)?));
-    values.insert(Metric::open_file_descriptor_count, Value::Int(limits::open_files() as i64));
-    values.insert(Metric::max_file_descriptor_count, Value::Int(limits::open_files_max() as i64));
+    values
+        .insert(Metric::open_file_descriptor_count, MetricValue::Int(limits::open_files() as i64));
+    values.insert(
+        Metric::max_file_descriptor_count,
+        MetricValue::Int(limits::open_files_max() as i64),
+    );
     Ok(metrics)
 }
 
 /// Collects all metrics except the file descriptor counts in a single step.
 ///
 /// This is for the four-letter word `mntr`, which the event loop answers itself.
-pub fn of_view(view: &mut View<'_>) -> Metrics {
+pub fn from_view(view: &mut ServerView<'_>) -> MetricReadings {
     let mut metrics = scalar_metrics(view);
     metrics.values.extend(all_summaries(view));
     metrics.values.extend(quota_gauges(&quotas_after(view, "", usize::MAX)));
@@ -82,11 +86,11 @@ pub fn of_view(view: &mut View<'_>) -> Metrics {
 }
 
 /// Collects the counters, gauges and health checks.
-fn scalar_metrics(view: &mut View<'_>) -> Metrics {
-    let mut metrics = of_gauges(view.core, view.clients, view.info, view.now.mono_ms);
+fn scalar_metrics(view: &mut ServerView<'_>) -> MetricReadings {
+    let mut metrics = gauges_only(view.core, view.clients, view.info, view.now.mono_ms);
     metrics.values.extend(counters(view));
     metrics.values.extend(agent_values(view));
-    metrics.checks = health::of_view(view)
+    metrics.checks = health::run_checks(view)
         .into_iter()
         .map(|check| (check.name, check.failure.is_none()))
         .collect();
@@ -94,8 +98,13 @@ fn scalar_metrics(view: &mut View<'_>) -> Metrics {
 }
 
 /// Collects only the ZooKeeper-compatible gauges, without running the health checks.
-pub fn of_gauges(core: &mut Replica, clients: &Clients, info: &Info, now_ms: i64) -> Metrics {
-    Metrics {
+pub fn gauges_only(
+    core: &mut Replica,
+    clients: &ClientTable,
+    info: &ServerInfo,
+    now_ms: i64,
+) -> MetricReadings {
+    MetricReadings {
         values: gauges(core, clients, info, now_ms).into_iter().collect(),
         role: core.role(),
         checks: Vec::new(),
@@ -109,47 +118,52 @@ pub fn of_gauges(core: &mut Replica, clients: &Clients, info: &Info, now_ms: i64
 /// Resets the counters and summaries that `mntr` and `monitor` report, for the `srst` command.
 ///
 /// As in ZooKeeper, they keep their values if the Prometheus metrics provider is configured.
-pub fn reset(view: &mut View<'_>) {
-    view.core.measures().replies = Sizes::default();
+pub fn reset(view: &mut ServerView<'_>) {
+    view.core.measures().replies = SizeStats::default();
     if view.info.has_metrics_port {
         return;
     }
 
-    let mut baseline = Baseline::default();
+    let mut baseline = MetricsBaseline::default();
     for (name, value) in counters(view).into_iter().chain(all_summaries(view)) {
         match value {
-            Value::Int(number) => {
+            MetricValue::Int(number) => {
                 baseline.counts.insert((name, String::new()), number);
             }
-            Value::Keyed(counts) => {
+            MetricValue::Keyed(counts) => {
                 for (key, count) in counts {
                     baseline.counts.insert((name, key), count);
                 }
             }
-            Value::Summary(distributions, _) => {
+            MetricValue::Summary(distributions, _) => {
                 for (key, distribution) in distributions {
                     baseline.distributions.insert((name, key), distribution);
                 }
             }
-            Value::Decimal(_) => {}
+            MetricValue::Decimal(_) => {}
         }
     }
     view.info.baseline = Arc::new(baseline);
 }
 
-fn all_summaries(view: &mut View<'_>) -> MetricValues {
+fn all_summaries(view: &mut ServerView<'_>) -> MetricValues {
     let mut values = summaries(view);
     values.extend(write_summaries(view));
     let namespaces = [&view.meters.traffic.read_bytes, &view.meters.traffic.write_bytes];
-    values.extend(PER_NAMESPACE.into_iter().zip(namespaces.map(Value::by_key)));
+    values.extend(PER_NAMESPACE.into_iter().zip(namespaces.map(MetricValue::by_key)));
     values
 }
 
 fn int_values<const COUNT: usize>(values: [(Metric, i64); COUNT]) -> MetricValues {
-    values.into_iter().map(|(name, number)| (name, Value::Int(number))).collect()
+    values.into_iter().map(|(name, number)| (name, MetricValue::Int(number))).collect()
 }
 
-fn gauges(core: &mut Replica, clients: &Clients, info: &Info, now_ms: i64) -> MetricValues {
+fn gauges(
+    core: &mut Replica,
+    clients: &ClientTable,
+    info: &ServerInfo,
+    now_ms: i64,
+) -> MetricValues {
     let status = core.status();
     let role = core.role();
     let replies = core.measures().replies;
@@ -179,28 +193,31 @@ fn gauges(core: &mut Replica, clients: &Clients, info: &Info, now_ms: i64) -> Me
     ]);
     values.push((
         Metric::avg_latency,
-        Value::Decimal(mean(stats.total_latency_ms as f64, stats.count)),
+        MetricValue::Decimal(mean(stats.total_latency_ms as f64, stats.count)),
     ));
-    values.push((Metric::connection_drop_probability, Value::Decimal(clients.drop_probability)));
+    values.push((
+        Metric::connection_drop_probability,
+        MetricValue::Decimal(clients.drop_probability),
+    ));
 
     if let Some(info) = &info.ensemble
         && role != ServerRole::ReadOnly
     {
         let metrics = ensemble::metrics(&role, info, now_ms);
-        values.extend(metrics.into_iter().map(|(name, number)| (name, Value::Int(number))));
+        values.extend(metrics.into_iter().map(|(name, number)| (name, MetricValue::Int(number))));
     }
     if role == ServerRole::Following {
         // A follower never has observers, because they always connect to the leader.
-        values.push((Metric::synced_observers, Value::Int(0)));
+        values.push((Metric::synced_observers, MetricValue::Int(0)));
     }
     if role == ServerRole::Observing {
         let leader = core.overview().and_then(|overview| overview.leader);
-        values.push((Metric::observer_master_id, Value::Int(leader.unwrap_or(-1))));
+        values.push((Metric::observer_master_id, MetricValue::Int(leader.unwrap_or(-1))));
     }
     values
 }
 
-fn counters(view: &mut View<'_>) -> MetricValues {
+fn counters(view: &mut ServerView<'_>) -> MetricValues {
     let expired = view.core.status().stats.sessions_expired;
     let measures = view.core.measures();
     let meters = &*view.meters;
@@ -211,7 +228,7 @@ fn counters(view: &mut View<'_>) -> MetricValues {
     let unlabeled = [
         (Metric::bytes_received_count, net.bytes_received),
         (Metric::cnxn_closed_without_zk_server_running, counts.connects_unserved),
-        (Metric::commit_count, commits.led.committed),
+        (Metric::commit_count, commits.as_leader.committed),
         (Metric::connection_drop_count, net.dropped),
         (Metric::connection_rejected, net.rejected),
         (Metric::connection_request_count, counts.connects),
@@ -221,10 +238,10 @@ fn counters(view: &mut View<'_>) -> MetricValues {
         (Metric::ensemble_auth_fail, counts.ensemble_wrong),
         (Metric::ensemble_auth_success, counts.ensemble_right),
         (Metric::large_requests_rejected, net.large_rejected),
-        (Metric::learner_commit_received_count, commits.learned.committed),
-        (Metric::learner_proposal_received_count, commits.learned.logged),
+        (Metric::learner_commit_received_count, commits.as_learner.committed),
+        (Metric::learner_proposal_received_count, commits.as_learner.logged),
         (Metric::looking_count, meters.phases.elections),
-        (Metric::proposal_count, commits.led.logged),
+        (Metric::proposal_count, commits.as_leader.logged),
         (Metric::request_throttle_wait_count, counts.throttled),
         (Metric::response_bytes, net.bytes_sent),
         (Metric::revalidate_count, counts.revalidations),
@@ -237,26 +254,28 @@ fn counters(view: &mut View<'_>) -> MetricValues {
         (Metric::tls_handshake_exceeded, net.handshakes_exceeded),
         (Metric::ttl_node_created_count, counts.ttl_created),
         (Metric::ttl_node_deleted_count, counts.ttl_deleted),
-        (Metric::unsuccessful_handshake, view.info.secured.failed_handshakes()),
+        (Metric::unsuccessful_handshake, view.info.tls_metrics.failed_handshakes()),
         (Metric::watch_bytes, counts.watch_bytes),
     ];
     let mut values = int_values(unlabeled.map(|(name, count)| (name, count as i64)));
     let refusals = measures.quota_refusals.iter().map(|(key, count)| (key.clone(), *count as i64));
-    values.push((Metric::quota_exceeded_error_per_namespace, Value::Keyed(refusals.collect())));
+    values
+        .push((Metric::quota_exceeded_error_per_namespace, MetricValue::Keyed(refusals.collect())));
 
-    let requests_for = |ops: &[Op]| ops.iter().map(|op| meters.traffic.of(*op)).sum::<u64>();
+    let requests_for =
+        |ops: &[Op]| ops.iter().map(|op| meters.traffic.request_count(*op)).sum::<u64>();
     let sessions = ("create_session", counts.connects - counts.resumes - counts.connects_unserved);
     let ops = OPS.iter().map(|(name, ops)| (*name, requests_for(ops))).chain([sessions]);
     values.push((
         Metric::zk_agent_requests_total,
-        Value::Keyed(ops.map(|(op, count)| (op.to_owned(), count as i64)).collect()),
+        MetricValue::Keyed(ops.map(|(op, count)| (op.to_owned(), count as i64)).collect()),
     ));
     values
 }
 
-fn agent_values(view: &mut View<'_>) -> MetricValues {
+fn agent_values(view: &mut ServerView<'_>) -> MetricValues {
     let [znodes, data, index] = view.core.tree().memory_bytes();
-    let history = view.core.history_bytes();
+    let history = view.core.txn_cache_bytes();
     let (input, output) = view.clients.buffered_bytes();
     let log_queue = view.disk.queued_bytes();
     let kinds = ["znodes", "data", "index", "history", "input", "output", "log_queue"];
@@ -265,7 +284,7 @@ fn agent_values(view: &mut View<'_>) -> MetricValues {
 
     let info = view.info.ensemble.as_ref();
     let mut values = int_values([
-        (Metric::zk_agent_server_id, info.map_or(0, |info| info.me)),
+        (Metric::zk_agent_server_id, info.map_or(0, |info| info.my_id)),
         (Metric::zk_agent_epoch, info.map_or(0, |info| info.epoch)),
         (Metric::zk_agent_log_queue_bytes, log_queue as i64),
         (
@@ -282,77 +301,82 @@ fn agent_values(view: &mut View<'_>) -> MetricValues {
 
     let refusals =
         view.clients.refusals.counts().map(|(cause, count)| (cause.to_owned(), count as i64));
-    values.push((Metric::zk_agent_client_refusals_total, Value::Keyed(refusals.collect())));
+    values.push((Metric::zk_agent_client_refusals_total, MetricValue::Keyed(refusals.collect())));
 
     let counts = view.core.measures().counts;
     let held = [("released", counts.held_released), ("closed", counts.held_closed)];
     let held = held.map(|(result, count)| (result.to_owned(), count as i64));
-    values.push((Metric::zk_agent_held_connections_total, Value::Keyed(held.into())));
-    values.push((Metric::zk_agent_memory_bytes, Value::Keyed(memory.collect())));
+    values.push((Metric::zk_agent_held_connections_total, MetricValue::Keyed(held.into())));
+    values.push((Metric::zk_agent_memory_bytes, MetricValue::Keyed(memory.collect())));
     values
 }
 
-fn summaries(view: &mut View<'_>) -> MetricValues {
+fn summaries(view: &mut ServerView<'_>) -> MetricValues {
     let measures = view.core.measures();
     let meters = &*view.meters;
     let phases = &meters.phases;
-    let started = &meters.started;
-    let [created, deleted, changed, children] = measures.watchers.each_ref().map(Value::of);
-    let single_sample =
-        |value: i64| Value::Summary(vec![(String::new(), Distribution::of_one(value))], 1.0);
+    let started = &meters.startup;
+    let [created, deleted, changed, children] =
+        measures.watchers.each_ref().map(MetricValue::summary);
+    let single_sample = |value: i64| {
+        MetricValue::Summary(vec![(String::new(), HistogramSnapshot::of_one(value))], 1.0)
+    };
 
     vec![
         (Metric::dbinittime, single_sample(started.took_ms)),
-        (Metric::election_time, Value::of(&phases.election_ms)),
-        (Metric::follower_sync_time, Value::of(&phases.follower_sync_ms)),
-        (Metric::fsynctime, Value::of_us(&meters.sync_us)),
-        (Metric::jvm_pause_time_ms, Value::of(&meters.stall_ms)),
-        (Metric::leader_unavailable_time, Value::of(&phases.leader_unavailable_ms)),
+        (Metric::election_time, MetricValue::summary(&phases.election_ms)),
+        (Metric::follower_sync_time, MetricValue::summary(&phases.follower_sync_ms)),
+        (Metric::fsynctime, MetricValue::summary_from_us(&meters.sync_us)),
+        (Metric::jvm_pause_time_ms, MetricValue::summary(&meters.stall_ms)),
+        (Metric::leader_unavailable_time, MetricValue::summary(&phases.leader_unavailable_ms)),
         (Metric::node_changed_watch_count, changed),
         (Metric::node_children_watch_count, children),
         (Metric::node_created_watch_count, created),
         (Metric::node_deleted_watch_count, deleted),
-        (Metric::observer_sync_time, Value::of(&phases.observer_sync_ms)),
-        (Metric::readlatency, Value::of_us(&meters.read_us)),
-        (Metric::snapshottime, Value::of(&meters.snapshots.took_ms)),
+        (Metric::observer_sync_time, MetricValue::summary(&phases.observer_sync_ms)),
+        (Metric::readlatency, MetricValue::summary_from_us(&meters.read_us)),
+        (Metric::snapshottime, MetricValue::summary(&meters.snapshots.took_ms)),
         (Metric::startup_snap_load_time, single_sample(started.snapshot_ms)),
         (Metric::startup_txns_load_time, single_sample(started.took_ms - started.snapshot_ms)),
         (Metric::startup_txns_loaded, single_sample(started.txns as i64)),
-        (Metric::unavailable_time, Value::of(&phases.unavailable_ms)),
-        (Metric::zk_agent_loop_turn_seconds, Value::of_us(&meters.turn_us)),
-        (Metric::zk_agent_hold_seconds, Value::of_us(&measures.hold_us)),
-        (Metric::zk_agent_admin_loop_seconds, Value::of_us(&meters.admin_us)),
+        (Metric::unavailable_time, MetricValue::summary(&phases.unavailable_ms)),
+        (Metric::zk_agent_loop_turn_seconds, MetricValue::summary_from_us(&meters.turn_us)),
+        (Metric::zk_agent_hold_seconds, MetricValue::summary_from_us(&measures.hold_us)),
+        (Metric::zk_agent_admin_loop_seconds, MetricValue::summary_from_us(&meters.admin_us)),
     ]
 }
 
 /// Collects the summaries for the write path.
 ///
 /// These are kept apart from the other summaries so that no query copies too many histograms.
-fn write_summaries(view: &mut View<'_>) -> MetricValues {
+fn write_summaries(view: &mut ServerView<'_>) -> MetricValues {
     let measures = view.core.measures();
     let commits = &view.meters.commits;
-    let per_learner = |select: fn(&Queue) -> &Histogram| {
-        Value::by_key(measures.queues.iter().map(|(sid, queue)| (sid, select(queue))))
+    let per_learner = |select: fn(&SendQueueMetrics) -> &Histogram| {
+        MetricValue::by_key(measures.queues.iter().map(|(sid, queue)| (sid, select(queue))))
     };
     vec![
-        (Metric::ack_latency, Value::by_key(&measures.ack_ms)),
+        (Metric::ack_latency, MetricValue::by_key(&measures.ack_ms)),
         (Metric::learner_handler_qp_size, per_learner(|queue| &queue.packets)),
         (Metric::learner_handler_qp_time_ms, per_learner(|queue| &queue.wait_ms)),
-        (Metric::propagation_latency, Value::of(&measures.propagation_ms)),
-        (Metric::quorum_ack_latency, Value::of_us(&commits.led_us)),
-        (Metric::sync_processor_batch_size, Value::of(&commits.batch_txns)),
-        (Metric::sync_processor_queue_and_flush_time_ms, Value::of_us(&commits.log_us)),
-        (Metric::updatelatency, Value::of(&measures.write_ms)),
+        (Metric::propagation_latency, MetricValue::summary(&measures.propagation_ms)),
+        (Metric::quorum_ack_latency, MetricValue::summary_from_us(&commits.leader_total_us)),
+        (Metric::sync_processor_batch_size, MetricValue::summary(&commits.batch_txns)),
+        (
+            Metric::sync_processor_queue_and_flush_time_ms,
+            MetricValue::summary_from_us(&commits.log_us),
+        ),
+        (Metric::updatelatency, MetricValue::summary(&measures.write_ms)),
         (
             Metric::zk_agent_commit_seconds,
-            Value::by_key([("quorum", &commits.quorum_us), ("total", &commits.total_us)]),
+            MetricValue::by_key([("quorum", &commits.quorum_us), ("total", &commits.total_us)]),
         ),
     ]
 }
 
 /// Collects the read sizes and the write sizes of each namespace, in that order.
-fn namespaces(queries: &QueryHandle) -> Result<[Value; 2], Unanswered> {
-    let next_batch = |after: [String; 2], view: &mut View<'_>| {
+fn namespaces(queries: &QueryHandle) -> Result<[MetricValue; 2], QueryError> {
+    let next_batch = |after: [String; 2], view: &mut ServerView<'_>| {
         let traffic = &view.meters.traffic;
         let reads = namespaces_after(&traffic.read_bytes, &after[0]);
         let writes = namespaces_after(&traffic.write_bytes, &after[1]);
@@ -370,17 +394,17 @@ fn namespaces(queries: &QueryHandle) -> Result<[Value; 2], Unanswered> {
 
     let mut reads = Vec::new();
     let mut writes = Vec::new();
-    queries.in_pieces(Default::default(), next_batch, |[read_batch, write_batch]| {
+    queries.ask_in_batches(Default::default(), next_batch, |[read_batch, write_batch]| {
         reads.extend(read_batch);
         writes.extend(write_batch);
     })?;
-    Ok([Value::Summary(reads, 1.0), Value::Summary(writes, 1.0)])
+    Ok([MetricValue::Summary(reads, 1.0), MetricValue::Summary(writes, 1.0)])
 }
 
 fn namespaces_after(
     histograms: &BTreeMap<String, Histogram>,
     after: &str,
-) -> Vec<(String, Distribution)> {
+) -> Vec<(String, HistogramSnapshot)> {
     histograms
         .range::<str, _>((Bound::Excluded(after), Bound::Unbounded))
         .take(NAMESPACES_PER_BATCH)
@@ -389,42 +413,43 @@ fn namespaces_after(
 }
 
 /// The path, limits and current usage of a subtree that has a quota.
-pub type Quota = (String, Track, Track);
+pub type QuotaStatus = (String, QuotaValues, QuotaValues);
 
 /// Returns all quotas, sorted by path.
 ///
 /// # Errors
 /// Fails if the event loop does not respond.
-pub fn quotas(queries: &QueryHandle) -> Result<Vec<Quota>, Unanswered> {
-    let next_batch = |after: String, view: &mut View<'_>| {
+pub fn quotas(queries: &QueryHandle) -> Result<Vec<QuotaStatus>, QueryError> {
+    let next_batch = |after: String, view: &mut ServerView<'_>| {
         let batch = quotas_after(view, &after, QUOTAS_PER_BATCH);
         let next = batch.get(QUOTAS_PER_BATCH - 1).map(|last| last.0.clone());
         (batch, next)
     };
     let mut quotas = Vec::new();
-    queries.in_pieces(String::new(), next_batch, |batch| quotas.extend(batch))?;
+    queries.ask_in_batches(String::new(), next_batch, |batch| quotas.extend(batch))?;
     Ok(quotas)
 }
 
-fn quotas_after(view: &View<'_>, after: &str, count: usize) -> Vec<Quota> {
+fn quotas_after(view: &ServerView<'_>, after: &str, count: usize) -> Vec<QuotaStatus> {
     let remaining = view.core.tree().quotas_after(after).take(count);
     remaining.map(|(path, limits, usage)| (path.to_owned(), limits, usage)).collect()
 }
 
 /// Sums the quota limits and usage per namespace. A hard limit takes precedence over a soft limit.
-fn quota_gauges(quotas: &[Quota]) -> MetricValues {
-    let sum = |value: &dyn Fn(&Quota) -> i64| {
+fn quota_gauges(quotas: &[QuotaStatus]) -> MetricValues {
+    let sum = |value: &dyn Fn(&QuotaStatus) -> i64| {
         let mut sums: BTreeMap<String, i64> = BTreeMap::new();
         for quota in quotas.iter().filter(|quota| value(quota) >= 0) {
             if let Some(sum) = by_namespace(&mut sums, &quota.0) {
                 *sum = sum.saturating_add(value(quota));
             }
         }
-        Value::Keyed(sums.into_iter().collect())
+        MetricValue::Keyed(sums.into_iter().collect())
     };
 
-    let limit =
-        |limits: &Track, hard, soft| limits.get(if limits.get(hard) < 0 { soft } else { hard });
+    let limit = |limits: &QuotaValues, hard, soft| {
+        limits.get(if limits.get(hard) < 0 { soft } else { hard })
+    };
     vec![
         (
             Metric::quota_count_limit_per_namespace,

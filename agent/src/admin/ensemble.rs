@@ -2,12 +2,12 @@
 
 use std::fmt::Write;
 
-use zk_core::metrics::Sizes;
+use zk_core::metrics::SizeStats;
 use zk_core::replica::{Replica, ServerRole};
-use zk_core::{Config, Members};
+use zk_core::{Config, EnsembleMembership};
 
 use crate::metrics::table::Metric;
-use crate::net::Peers;
+use crate::net::PeerConnections;
 use crate::net::resolver::HostPort;
 use crate::settings::PeerSettings;
 
@@ -20,7 +20,7 @@ const MEMBERSHIP: &str = "membership: \n";
 #[derive(Clone, Debug)]
 pub struct EnsembleInfo {
     /// This server's ID.
-    pub me: i64,
+    pub my_id: i64,
     /// The current epoch as stored on disk, or 0 before the first election.
     pub epoch: i64,
     /// The number of voters in the ensemble.
@@ -31,7 +31,7 @@ pub struct EnsembleInfo {
     limits: String,
     conf: String,
     /// Size statistics for the proposals since the server started serving.
-    pub proposals: Sizes,
+    pub proposals: SizeStats,
     /// The monotonic time at which the server last started or stopped serving.
     pub since_ms: i64,
     /// The number of repairs that this process has completed.
@@ -55,13 +55,13 @@ impl EnsembleInfo {
         limits.push_str("electionAlg=3\n");
 
         let mut info = EnsembleInfo {
-            me: ensemble.me,
+            my_id: ensemble.me,
             epoch,
             voters: 0,
             other_voters: Vec::new(),
             limits,
             conf: String::new(),
-            proposals: Sizes::default(),
+            proposals: SizeStats::default(),
             since_ms: now_ms,
             repairs: 0,
         };
@@ -70,21 +70,26 @@ impl EnsembleInfo {
     }
 
     /// Updates the details after a membership change.
-    pub fn set_members(&mut self, members: &Members) {
-        match members.servers.get(&self.me) {
+    pub fn set_members(&mut self, members: &EnsembleMembership) {
+        match members.servers.get(&self.my_id) {
             Some(own) => self.update_membership(members, &own.election, &own.quorum),
             None => self.update_membership(members, &[], &[]),
         }
     }
 
-    fn update_membership(&mut self, members: &Members, election: &[HostPort], quorum: &[HostPort]) {
+    fn update_membership(
+        &mut self,
+        members: &EnsembleMembership,
+        election: &[HostPort],
+        quorum: &[HostPort],
+    ) {
         let ports = |addresses: &[HostPort]| {
             let ports: Vec<String> = addresses.iter().map(|(_, port)| port.to_string()).collect();
             ports.join("|")
         };
 
         self.voters = members.voters().count();
-        let others = members.servers.iter().filter(|(id, _)| **id != self.me);
+        let others = members.servers.iter().filter(|(id, _)| **id != self.my_id);
         let others = others.filter(|(id, _)| members.is_voter(**id));
         self.other_voters = others.map(|(id, server)| (*id, server.election.clone())).collect();
 
@@ -92,20 +97,21 @@ impl EnsembleInfo {
         conf.clone_from(&self.limits);
         let _ = writeln!(conf, "electionPort={}", ports(election));
         let _ = writeln!(conf, "quorumPort={}", ports(quorum));
-        let is_observer = !members.is_voter(self.me);
+        let is_observer = !members.is_voter(self.my_id);
         let _ = writeln!(conf, "peerType={}", i32::from(is_observer));
         conf.push_str(MEMBERSHIP);
         conf.push_str(&members.text);
     }
 
     /// Returns a message that lists the unreachable voters and the cause for each.
-    pub fn unreachable(&self, core: &Replica, peers: &Peers) -> String {
+    pub fn describe_unreachable(&self, core: &Replica, peers: &PeerConnections) -> String {
         // A peer that has connected to this server is not dialed again, so its last recorded
         // failure may be stale.
         let linked = core.overview().map(|overview| overview.linked).unwrap_or_default();
         let mut failures = Vec::new();
         for (id, addresses) in self.other_voters.iter().filter(|(id, _)| !linked.contains(id)) {
-            if let Some(cause) = addresses.iter().find_map(|address| peers.why_unreachable(address))
+            if let Some(cause) =
+                addresses.iter().find_map(|address| peers.last_dial_failure(address))
             {
                 failures.push(format!("server {id} ({cause})"));
             }
@@ -185,13 +191,13 @@ mod tests {
     #[test]
     fn a_leader_tells_more_than_a_follower() {
         let info = EnsembleInfo {
-            me: 2,
+            my_id: 2,
             epoch: 7,
             voters: 3,
             other_voters: Vec::new(),
             limits: String::new(),
             conf: String::new(),
-            proposals: Sizes::default(),
+            proposals: SizeStats::default(),
             since_ms: 1000,
             repairs: 0,
         };

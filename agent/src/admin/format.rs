@@ -7,9 +7,9 @@ use zk_core::replica::ConnStatus;
 use zk_core::{ConnId, Now, Replica};
 use zk_secure::certificate;
 
-use crate::net::Clients;
-use crate::net::clients::conn::Conn;
-use crate::sys::date::Date;
+use crate::net::ClientTable;
+use crate::net::clients::conn::ClientConnection;
+use crate::sys::date::UtcDateTime;
 
 /// The memory needed per byte of response text. The text is copied once and then written to a
 /// buffer that grows by doubling.
@@ -19,7 +19,7 @@ const VALUE_OVERHEAD_BYTES: usize = 96;
 
 /// Estimates the memory needed to build a response with the given number of values and total text
 /// size.
-pub fn building_bytes(values: usize, text_bytes: usize) -> usize {
+pub fn estimate_memory_bytes(values: usize, text_bytes: usize) -> usize {
     values * VALUE_OVERHEAD_BYTES + text_bytes * TEXT_MEMORY_FACTOR
 }
 
@@ -39,7 +39,7 @@ pub fn average(total_ms: i64, count: u64) -> String {
 }
 
 /// Returns the connection's Java NIO interest set, in which 1 means read and 4 means write.
-pub fn interest(conn: &Conn) -> u8 {
+pub fn interest_ops(conn: &ClientConnection) -> u8 {
     u8::from(conn.is_served()) | if conn.has_unsent() { 4 } else { 0 }
 }
 
@@ -61,21 +61,26 @@ pub fn peer(address: SocketAddr) -> String {
 }
 
 /// Writes one line per connection. If `full` is set, the lines include session and TLS details.
-pub fn connections(out: &mut String, core: &Replica, clients: &Clients, full: bool) {
+pub fn connections(out: &mut String, core: &Replica, clients: &ClientTable, full: bool) {
     for (slot, conn) in clients.iter() {
         connection(out, conn, core.conn_status(ConnId(slot)), full);
     }
     out.push('\n');
 }
 
-fn connection(out: &mut String, conn: &Conn, status: Option<ConnStatus<'_>>, full: bool) {
+fn connection(
+    out: &mut String,
+    conn: &ClientConnection,
+    status: Option<ConnStatus<'_>>,
+    full: bool,
+) {
     let _ = write!(
         out,
         " {}[{:x}](queued={},recved={},sent={}",
         peer(conn.peer),
-        interest(conn),
+        interest_ops(conn),
         status.as_ref().map_or(0, |status| status.outstanding),
-        conn.received,
+        conn.frames_received,
         status.as_ref().map_or(0, |status| status.stats.sent)
     );
 
@@ -110,11 +115,11 @@ fn connection(out: &mut String, conn: &Conn, status: Option<ConnStatus<'_>>, ful
     // The TLS details follow the closing parenthesis so that patterns written for ZooKeeper's
     // output still match.
     if full
-        && let Some(protocol) = conn.place.tls()
+        && let Some(protocol) = conn.owner.tls_version()
         && !protocol.is_empty()
     {
         let _ = write!(out, " tls={protocol}");
-        if let Some(Ok(subject)) = conn.place.certificate().map(certificate::subject) {
+        if let Some(Ok(subject)) = conn.owner.certificate().map(certificate::subject) {
             let _ = write!(out, " subject={}", certificate::printable(&subject));
         }
     }
@@ -129,7 +134,12 @@ pub fn expiry_sets(out: &mut String, name: &str, now: Now, sets: &[(i64, Vec<Str
     let _ = writeln!(out, "{name} ({})/({members}):", sets.len());
     for (expiry_ms, members) in sets {
         let wall_ms = now.wall_ms + (expiry_ms - now.mono_ms);
-        let _ = writeln!(out, "{} expire at {}:", members.len(), Date::from_ms(wall_ms).java());
+        let _ = writeln!(
+            out,
+            "{} expire at {}:",
+            members.len(),
+            UtcDateTime::from_ms(wall_ms).format_java()
+        );
         for member in members {
             let _ = writeln!(out, "\t{member}");
         }

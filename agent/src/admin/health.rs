@@ -3,10 +3,10 @@
 //! The liveness probe fails only if a restart could help. The readiness probe passes when clients
 //! can read and write through this server.
 
-use zk_core::replica::{ServerRole, Trouble};
+use zk_core::replica::{DataProblem, ServerRole};
 
-use crate::admin::queries::{QueryHandle, Unanswered};
-use crate::admin::view::View;
+use crate::admin::queries::{QueryError, QueryHandle};
+use crate::admin::view::ServerView;
 
 /// How long a transaction log write may take before the server is considered hung.
 ///
@@ -18,21 +18,21 @@ pub const STUCK_MS: i64 = 180_000;
 
 /// The result of a health check.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Check {
+pub struct HealthCheck {
     pub name: &'static str,
     /// Whether a failure affects liveness as well as readiness.
-    pub is_vital: bool,
+    pub affects_liveness: bool,
     /// The reason for the failure, or `None` if the check passed.
     pub failure: Option<String>,
 }
 
 /// Runs all health checks from within the event loop.
-pub fn of_view(view: &View<'_>) -> Vec<Check> {
-    let check = |name, is_vital, failure| Check { name, is_vital, failure };
+pub fn run_checks(view: &ServerView<'_>) -> Vec<HealthCheck> {
+    let check = |name, affects_liveness, failure| HealthCheck { name, affects_liveness, failure };
     let busy_ms = view.disk.busy_ms();
     let log =
         (busy_ms > STUCK_MS).then(|| format!("a log write has been blocked for {busy_ms} ms"));
-    let remedy = view.disk.snapshots.kept().obstacles.as_deref().unwrap_or("free some space");
+    let remedy = view.disk.snapshots.last_purge().obstacles.as_deref().unwrap_or("free some space");
     let disk_full = format!("the transaction log disk is full, so writes are refused; {remedy}");
     let trouble =
         |kind| view.core.trouble().filter(|(actual, _)| *actual == kind).map(|(_, reason)| reason);
@@ -41,23 +41,23 @@ pub fn of_view(view: &View<'_>) -> Vec<Check> {
         check("loop", true, None),
         check("log", true, log),
         check("started", false, None),
-        check("history", false, trouble(Trouble::Diverged)),
-        check("repair", false, trouble(Trouble::Repairing)),
-        check("tree", false, trouble(Trouble::WrongTree)),
+        check("history", false, trouble(DataProblem::Diverged)),
+        check("repair", false, trouble(DataProblem::Repairing)),
+        check("tree", false, trouble(DataProblem::WrongTree)),
         check("quorum", false, quorum_failure(view)),
-        check("disk", false, (!view.core.status().disk_has_room).then_some(disk_full)),
+        check("disk", false, (!view.core.status().has_disk_space).then_some(disk_full)),
         check("running", false, view.is_stopping.then(|| "the server is stopping".to_owned())),
     ]
 }
 
-fn quorum_failure(view: &View<'_>) -> Option<String> {
+fn quorum_failure(view: &ServerView<'_>) -> Option<String> {
     if !matches!(view.core.role(), ServerRole::Looking | ServerRole::ReadOnly) {
         return None;
     }
 
     let ensemble = view.info.ensemble.as_ref()?;
     let elapsed_s = (view.now.mono_ms - ensemble.since_ms) / 1000;
-    let unreachable = ensemble.unreachable(view.core, view.peers?);
+    let unreachable = ensemble.describe_unreachable(view.core, view.peers?);
     let mut message = format!("no quorum for {elapsed_s} s: {unreachable}");
     for warning in view.core.warnings(view.now) {
         message.push_str("; ");
@@ -67,15 +67,15 @@ fn quorum_failure(view: &View<'_>) -> Option<String> {
 }
 
 /// Runs all health checks. If the event loop does not respond, returns a single failed check.
-pub fn checks(queries: &QueryHandle) -> Vec<Check> {
-    queries.ask_at_once(|view| of_view(view)).unwrap_or_else(|error| {
-        let (name, is_vital) = match error {
-            Unanswered::Starting => ("started", false),
+pub fn checks(queries: &QueryHandle) -> Vec<HealthCheck> {
+    queries.ask_unpaced(|view| run_checks(view)).unwrap_or_else(|error| {
+        let (name, affects_liveness) = match error {
+            QueryError::Starting => ("started", false),
             // The event loop reloads the state after truncating the log, which can take a long
             // time.
-            Unanswered::Stalled(stalled_ms) => ("loop", stalled_ms > STUCK_MS),
-            Unanswered::Ended => ("running", false),
+            QueryError::Stalled(stalled_ms) => ("loop", stalled_ms > STUCK_MS),
+            QueryError::Stopped => ("running", false),
         };
-        vec![Check { name, is_vital, failure: Some(error.to_string()) }]
+        vec![HealthCheck { name, affects_liveness, failure: Some(error.to_string()) }]
     })
 }

@@ -7,14 +7,14 @@ use zk_core::Now;
 
 use crate::admin::directory_id::DirectoryId;
 use crate::admin::ensemble::EnsembleInfo;
-use crate::disk::directory::folders::Folders;
-use crate::metrics::readings::Baseline;
-use crate::metrics::tls::Secured;
-use crate::settings::Settings;
+use crate::disk::directory::folders::DataPaths;
+use crate::metrics::readings::MetricsBaseline;
+use crate::metrics::tls::TlsMetrics;
+use crate::settings::ServerSettings;
 
 /// The settings and runtime state that the admin commands need in addition to the core's.
 #[derive(Clone, Debug)]
-pub struct Info {
+pub struct ServerInfo {
     /// The address of the client port.
     pub address: SocketAddr,
     /// The address of the TLS-only client port.
@@ -26,7 +26,7 @@ pub struct Info {
     /// The `tickTime` setting.
     pub tick_ms: i32,
     /// The minimum and maximum session timeouts.
-    pub timeouts_ms: (i32, i32),
+    pub session_timeouts_ms: (i32, i32),
     /// The configured listen backlog, or -1 if it is not set.
     pub backlog: i32,
     /// The monotonic time at which the server started.
@@ -35,11 +35,11 @@ pub struct Info {
     pub trace_mask: i64,
     /// The ensemble details, or `None` for a standalone server.
     pub ensemble: Option<EnsembleInfo>,
-    pub secured: Secured,
+    pub tls_metrics: TlsMetrics,
     /// Whether the Prometheus metrics provider is configured.
     pub has_metrics_port: bool,
     /// The metric values at the time of the last reset.
-    pub baseline: Arc<Baseline>,
+    pub baseline: Arc<MetricsBaseline>,
     /// The `sslQuorum` setting.
     pub quorum_tls: bool,
     /// The `quorum.auth.serverRequireSasl` setting.
@@ -50,40 +50,40 @@ pub struct Info {
     pub last_backup_ms: Option<i64>,
 }
 
-impl Info {
+impl ServerInfo {
     /// ZooKeeper's default trace mask.
-    pub const TRACE_MASK: i64 = 306;
+    pub const DEFAULT_TRACE_MASK: i64 = 306;
 
     /// Builds the server details from the settings and the address that the client port is bound
     /// to.
-    pub fn new(settings: &Settings, address: SocketAddr, epoch: i64, now: Now) -> Info {
+    pub fn new(settings: &ServerSettings, address: SocketAddr, epoch: i64, now: Now) -> ServerInfo {
         let reported_path = |dir: &std::path::Path| {
             let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
             dir.join("version-2").display().to_string()
         };
         let peers = settings.peers.as_ref();
-        Info {
+        ServerInfo {
             address,
             secure_address: None,
             data_dir: reported_path(&settings.data_dir),
             log_dir: reported_path(&settings.log_dir),
             tick_ms: settings.core.tick_ms,
-            timeouts_ms: (
+            session_timeouts_ms: (
                 settings.core.session_timeout_min_ms,
                 settings.core.session_timeout_max_ms,
             ),
             backlog: settings.backlog.unwrap_or(-1),
             started_ms: now.mono_ms,
-            trace_mask: Info::TRACE_MASK,
+            trace_mask: ServerInfo::DEFAULT_TRACE_MASK,
             ensemble: EnsembleInfo::new(&settings.core, peers, epoch, now.mono_ms),
-            secured: Secured::new(settings),
+            tls_metrics: TlsMetrics::new(settings),
             has_metrics_port: settings.admin.metrics_port.is_some(),
             baseline: Arc::default(),
             quorum_tls: peers.and_then(|peers| peers.tls.as_ref()).is_some_and(|tls| tls.dials),
             quorum_sasl: peers
                 .and_then(|peers| peers.sasl.as_ref())
-                .is_some_and(|sasl| sasl.insists),
-            directory: DirectoryId::read(&Folders::new(&settings.data_dir, None)),
+                .is_some_and(|sasl| sasl.requires_incoming),
+            directory: DirectoryId::read(&DataPaths::new(&settings.data_dir, None)),
             last_backup_ms: None,
         }
     }

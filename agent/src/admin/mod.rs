@@ -17,5 +17,5 @@ pub mod collect;
 pub mod http;
 pub mod port;
 
-pub use four_letter::{Asked, answer};
-pub use info::Info;
+pub use four_letter::{FourLetterRequest, answer};
+pub use info::ServerInfo;

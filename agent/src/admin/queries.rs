@@ -9,9 +9,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::admin::view::View;
+use crate::admin::view::ServerView;
 use crate::sys::clock;
-use crate::worker::Wake;
+use crate::worker::WakeFn;
 
 /// The capacity of the query queue, which exceeds the maximum number of admin connections.
 const QUERIES_MAX: usize = 128;
@@ -25,27 +25,27 @@ const PAUSE_FACTOR: u32 = 100;
 const BURST_MAX: Duration = Duration::from_millis(500);
 
 /// A closure that runs on the event loop and sends its result back to the calling thread.
-pub type Query = Box<dyn FnOnce(&mut View<'_>) + Send>;
+pub type AdminQuery = Box<dyn FnOnce(&mut ServerView<'_>) + Send>;
 
 /// The reason why the event loop did not answer a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unanswered {
+pub enum QueryError {
     /// The server is loading its data.
     Starting,
     /// The event loop has been unresponsive for this many milliseconds.
     Stalled(i64),
     /// The server has shut down.
-    Ended,
+    Stopped,
 }
 
-impl std::fmt::Display for Unanswered {
+impl std::fmt::Display for QueryError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Unanswered::Starting => f.write_str("the server is loading its data; try again soon"),
-            Unanswered::Stalled(ms) => {
+            QueryError::Starting => f.write_str("the server is loading its data; try again soon"),
+            QueryError::Stalled(ms) => {
                 write!(f, "the event loop has been busy for {ms} ms; see the server's log")
             }
-            Unanswered::Ended => f.write_str("the server has stopped"),
+            QueryError::Stopped => f.write_str("the server has stopped"),
         }
     }
 }
@@ -57,19 +57,19 @@ pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// A rate limiter that schedules work from several threads in order of arrival.
 #[derive(Debug)]
-pub struct Pace {
+pub struct WorkPacer {
     /// The time at which the last reservation ends.
     free_at: Mutex<Instant>,
 }
 
-impl Default for Pace {
-    fn default() -> Pace {
+impl Default for WorkPacer {
+    fn default() -> WorkPacer {
         let now = Instant::now();
-        Pace { free_at: Mutex::new(now.checked_sub(BURST_MAX).unwrap_or(now)) }
+        WorkPacer { free_at: Mutex::new(now.checked_sub(BURST_MAX).unwrap_or(now)) }
     }
 }
 
-impl Pace {
+impl WorkPacer {
     /// Reserves a time slot of length `cost` and sleeps until it starts.
     pub fn wait(&self, cost: Duration) {
         std::thread::sleep(self.reserve(cost).saturating_duration_since(Instant::now()));
@@ -90,7 +90,7 @@ impl Pace {
 /// The receiving end of the query channel, owned by the event loop.
 #[derive(Debug)]
 pub struct QueryQueue {
-    queries: Receiver<Query>,
+    queries: Receiver<AdminQuery>,
     /// The monotonic time of the event loop's latest turn, or 0 before the first turn.
     last_turn_ms: Arc<AtomicI64>,
     /// Whether the last turn received a query, in which case another one may be waiting.
@@ -99,21 +99,21 @@ pub struct QueryQueue {
 
 /// The sending end of the query channel, shared by the admin port's threads.
 pub struct QueryHandle {
-    queries: SyncSender<Query>,
+    queries: SyncSender<AdminQuery>,
     last_turn_ms: Arc<AtomicI64>,
-    wake: Wake,
-    pace: Pace,
+    wake: WakeFn,
+    pacer: WorkPacer,
 }
 
 /// Creates a query channel that calls `wake` whenever a query is sent.
-pub fn open(wake: &Wake) -> (QueryQueue, QueryHandle) {
+pub fn open(wake: &WakeFn) -> (QueryQueue, QueryHandle) {
     let (sender, queries) = sync_channel(QUERIES_MAX);
     let last_turn_ms = Arc::default();
     let handle = QueryHandle {
         queries: sender,
         last_turn_ms: Arc::clone(&last_turn_ms),
         wake: Arc::clone(wake),
-        pace: Pace::default(),
+        pacer: WorkPacer::default(),
     };
     (QueryQueue { queries, last_turn_ms, may_have_more: false }, handle)
 }
@@ -121,7 +121,7 @@ pub fn open(wake: &Wake) -> (QueryQueue, QueryHandle) {
 impl QueryQueue {
     /// Records that the event loop is responsive, and returns the next query if there is one.
     #[inline]
-    pub fn next(&mut self, now_ms: i64) -> Option<Query> {
+    pub fn next(&mut self, now_ms: i64) -> Option<AdminQuery> {
         self.last_turn_ms.store(now_ms.max(1), Relaxed);
         let query = self.queries.try_recv().ok();
         self.may_have_more = query.is_some();
@@ -136,14 +136,14 @@ impl QueryHandle {
     /// Fails if the event loop is stalled or not running. The query may still run later.
     pub fn ask<T: Send + 'static>(
         &self,
-        query: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
-    ) -> Result<T, Unanswered> {
-        self.pace.wait(Duration::ZERO);
-        let (answer, elapsed) = self.ask_at_once(|view| {
+        query: impl FnOnce(&mut ServerView<'_>) -> T + Send + 'static,
+    ) -> Result<T, QueryError> {
+        self.pacer.wait(Duration::ZERO);
+        let (answer, elapsed) = self.ask_unpaced(|view| {
             let started = Instant::now();
             (query(view), started.elapsed())
         })?;
-        self.pace.reserve(elapsed * PAUSE_FACTOR);
+        self.pacer.reserve(elapsed * PAUSE_FACTOR);
         Ok(answer)
     }
 
@@ -154,12 +154,12 @@ impl QueryHandle {
     ///
     /// # Errors
     /// Fails if the event loop is stalled or not running.
-    pub fn in_pieces<C: Send + 'static, T: Send + 'static>(
+    pub fn ask_in_batches<C: Send + 'static, T: Send + 'static>(
         &self,
         first: C,
-        next_batch: impl Fn(C, &mut View<'_>) -> (T, Option<C>) + Clone + Send + 'static,
+        next_batch: impl Fn(C, &mut ServerView<'_>) -> (T, Option<C>) + Clone + Send + 'static,
         mut on_batch: impl FnMut(T),
-    ) -> Result<(), Unanswered> {
+    ) -> Result<(), QueryError> {
         let mut next = Some(first);
         while let Some(cursor) = next {
             let next_batch = next_batch.clone();
@@ -174,17 +174,17 @@ impl QueryHandle {
     ///
     /// # Errors
     /// Fails if the event loop is stalled or not running. The query may still run later.
-    pub fn ask_at_once<T: Send + 'static>(
+    pub fn ask_unpaced<T: Send + 'static>(
         &self,
-        query: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
-    ) -> Result<T, Unanswered> {
+        query: impl FnOnce(&mut ServerView<'_>) -> T + Send + 'static,
+    ) -> Result<T, QueryError> {
         self.check_loop()?;
         let answer = self.submit(query);
         loop {
             match answer.recv_timeout(Duration::from_millis(100)) {
                 Ok(answer) => return Ok(answer),
                 Err(RecvTimeoutError::Timeout) => self.check_loop()?,
-                Err(RecvTimeoutError::Disconnected) => return Err(Unanswered::Ended),
+                Err(RecvTimeoutError::Disconnected) => return Err(QueryError::Stopped),
             }
         }
     }
@@ -195,16 +195,16 @@ impl QueryHandle {
     ///
     /// # Errors
     /// Fails if the server shuts down first.
-    pub fn insist<T: Send + 'static>(
+    pub fn ask_without_timeout<T: Send + 'static>(
         &self,
-        query: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
-    ) -> Result<T, Unanswered> {
-        self.submit(query).recv().map_err(|_| Unanswered::Ended)
+        query: impl FnOnce(&mut ServerView<'_>) -> T + Send + 'static,
+    ) -> Result<T, QueryError> {
+        self.submit(query).recv().map_err(|_| QueryError::Stopped)
     }
 
     fn submit<T: Send + 'static>(
         &self,
-        query: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
+        query: impl FnOnce(&mut ServerView<'_>) -> T + Send + 'static,
     ) -> Receiver<T> {
         let (reply, answer) = sync_channel(1);
         // If the event loop has shut down, the caller finds out through the returned receiver.
@@ -215,15 +215,15 @@ impl QueryHandle {
         answer
     }
 
-    fn check_loop(&self) -> Result<(), Unanswered> {
+    fn check_loop(&self) -> Result<(), QueryError> {
         let last_turn_ms = self.last_turn_ms.load(Relaxed);
         if last_turn_ms == 0 {
-            return Err(Unanswered::Starting);
+            return Err(QueryError::Starting);
         }
 
         let elapsed_ms = clock::mono_us() / 1000 - last_turn_ms;
         if elapsed_ms >= STALLED_MS {
-            return Err(Unanswered::Stalled(elapsed_ms));
+            return Err(QueryError::Stalled(elapsed_ms));
         }
         Ok(())
     }
@@ -235,18 +235,18 @@ mod tests {
 
     #[test]
     fn a_loop_that_does_not_turn_is_reported_and_gets_no_query() {
-        let (mut queue, queries) = open(&(Arc::new(|| ()) as Wake));
-        assert_eq!(queries.ask(|_| ()), Err(Unanswered::Starting));
+        let (mut queue, queries) = open(&(Arc::new(|| ()) as WakeFn));
+        assert_eq!(queries.ask(|_| ()), Err(QueryError::Starting));
         assert!(queue.next(1).is_none());
-        assert!(matches!(queries.ask(|_| ()), Err(Unanswered::Stalled(STALLED_MS..))));
+        assert!(matches!(queries.ask(|_| ()), Err(QueryError::Stalled(STALLED_MS..))));
         assert!(queue.next(clock::now().mono_ms).is_none());
         drop(queue);
-        assert_eq!(queries.insist(|_| ()), Err(Unanswered::Ended));
+        assert_eq!(queries.ask_without_timeout(|_| ()), Err(QueryError::Stopped));
     }
 
     #[test]
     fn a_pace_gives_each_caller_a_later_time_and_saves_little() {
-        let pace = Pace::default();
+        let pace = WorkPacer::default();
         let cost = Duration::from_millis(400);
         let started = Instant::now();
         let times: Vec<Instant> = (0..1000).map(|_| pace.reserve(cost)).collect();

@@ -10,14 +10,14 @@ use std::path::PathBuf;
 use lexopt::{Arg, Error, Parser, ValueExt};
 use zk_wire::Zxid;
 
-use super::history::{self, Output};
-use super::offline::Job;
+use super::history::{self, HistoryOutput};
+use super::offline::DirectoryJob;
 use super::recover;
-use super::tools::run::{Arguments, Tool};
+use super::tools::run::{FileTool, ToolArguments};
 use crate::admin::four_letter::version;
-use crate::history::Moment;
-use crate::settings::keys::distance;
-use crate::settings::values::Scope;
+use crate::history::HistoryMoment;
+use crate::settings::keys::edit_distance;
+use crate::settings::values::ErrorScope;
 use crate::sys::clock;
 
 /// An entry in the table of subcommands.
@@ -29,7 +29,7 @@ struct Subcommand {
     about: &'static [&'static str],
     style: UsageStyle,
     /// The parser for the arguments that follow the name.
-    parse: fn(&mut Parser) -> Result<Command, Error>,
+    parse: fn(&mut Parser) -> Result<AgentCommand, Error>,
 }
 
 /// The way in which a subcommand handles `--help` and invalid arguments.
@@ -100,49 +100,57 @@ const SUBCOMMANDS: &[Subcommand] = &[
         usage: &["--config FILE [--from BACKUP|-] [--epoch N] [--if-empty] [--dry-run]\n[--json]"],
         about: &["Start a new transaction history from a backup or a stopped server's data."],
         style: UsageStyle::Standard,
-        parse: |parser| job_command("recover", Job::Recover(recover::Options::default()), parser),
+        parse: |parser| {
+            job_command(
+                "recover",
+                DirectoryJob::Recover(recover::RecoverOptions::default()),
+                parser,
+            )
+        },
     },
     Subcommand {
         name: "set-aside",
         usage: &["--config FILE"],
         about: &["Move a stopped server's data aside, so that the server starts empty."],
         style: UsageStyle::Standard,
-        parse: |parser| job_command("set-aside", Job::SetAside, parser),
+        parse: |parser| job_command("set-aside", DirectoryJob::SetAside, parser),
     },
     Subcommand {
         name: "move-data",
         usage: &["--config FILE [--from OLD_DATADIR] [--from-log OLD_DATALOGDIR]"],
         about: &["Move a stopped server's files to the dataDir and dataLogDir set in FILE."],
         style: UsageStyle::Standard,
-        parse: |parser| job_command("move-data", Job::Move { from: None, from_log: None }, parser),
+        parse: |parser| {
+            job_command("move-data", DirectoryJob::MoveData { from: None, from_log: None }, parser)
+        },
     },
     Subcommand {
         name: "export",
         usage: &["DIR"],
         about: &["Write the data to DIR in ZooKeeper's format, to roll back a migration."],
         style: UsageStyle::OwnHelp,
-        parse: |parser| tool_command(Tool::Export, parser),
+        parse: |parser| tool_command(FileTool::Export, parser),
     },
     Subcommand {
         name: "log",
         usage: &["[ARGUMENTS]"],
         about: &["Print the transaction log."],
         style: UsageStyle::OwnHelp,
-        parse: |parser| tool_command(Tool::Log, parser),
+        parse: |parser| tool_command(FileTool::Log, parser),
     },
     Subcommand {
         name: "snapshot",
         usage: &["[ARGUMENTS]"],
         about: &["Print a snapshot."],
         style: UsageStyle::OwnHelp,
-        parse: |parser| tool_command(Tool::Snapshot, parser),
+        parse: |parser| tool_command(FileTool::Snapshot, parser),
     },
     Subcommand {
         name: "verify",
         usage: &["[ARGUMENTS]"],
         about: &["Check all files in a data directory or a backup."],
         style: UsageStyle::OwnHelp,
-        parse: |parser| tool_command(Tool::Verify, parser),
+        parse: |parser| tool_command(FileTool::Verify, parser),
     },
 ];
 
@@ -184,7 +192,7 @@ exit codes:
 
 /// A parsed command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Command {
+pub enum AgentCommand {
     /// Run the server.
     Run {
         config: Option<PathBuf>,
@@ -193,7 +201,7 @@ pub enum Command {
     },
     CheckConfig {
         file: PathBuf,
-        scope: Option<Scope>,
+        scope: Option<ErrorScope>,
         overrides: Vec<(String, String)>,
     },
     Reload {
@@ -208,10 +216,10 @@ pub enum Command {
     /// removed.
     AwaitList(Option<String>),
     /// Run a tool that accepts the path of any data file or directory.
-    Tool(Tool, Arguments),
+    Tool(FileTool, ToolArguments),
     /// Run a job on the directories that the given configuration file specifies.
-    Offline(Option<PathBuf>, Job),
-    History(history::Options),
+    Offline(Option<PathBuf>, DirectoryJob),
+    History(history::HistoryOptions),
     Help,
     Version,
 }
@@ -279,12 +287,12 @@ fn push_labeled_lines(text: &mut String, label: &str, lines: &str) {
 }
 
 /// Parses the arguments that follow the program name.
-pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Command, UsageError> {
+pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<AgentCommand, UsageError> {
     let arguments: Vec<OsString> = arguments.into_iter().collect();
     let subcommand = arguments.first().and_then(|name| find_subcommand(name.to_str()?));
     let has_own_help = subcommand.is_some_and(|command| command.style == UsageStyle::OwnHelp);
     if !has_own_help && arguments.iter().any(|word| word == "--help" || word == "-h") {
-        return Ok(Command::Help);
+        return Ok(AgentCommand::Help);
     }
     parse_top_level(&mut Parser::from_args(arguments))
 }
@@ -296,14 +304,16 @@ fn find_subcommand(name: &str) -> Option<&'static Subcommand> {
 /// Returns a known name that is close to `word`. A three-letter name may differ by one edit, and a
 /// longer name by two.
 fn nearest(word: &str, known: impl IntoIterator<Item = &'static str>) -> Option<&'static str> {
-    known.into_iter().find(|known| (1..=(known.len() / 2).min(2)).contains(&distance(word, known)))
+    known
+        .into_iter()
+        .find(|known| (1..=(known.len() / 2).min(2)).contains(&edit_distance(word, known)))
 }
 
 fn nearest_command(word: &str) -> Option<&'static str> {
     nearest(word, SUBCOMMANDS.iter().map(|command| command.name))
 }
 
-fn parse_top_level(parser: &mut Parser) -> Result<Command, UsageError> {
+fn parse_top_level(parser: &mut Parser) -> Result<AgentCommand, UsageError> {
     let mut config = None;
     let mut overrides = Vec::new();
     while let Some(argument) = parser.next()? {
@@ -311,7 +321,7 @@ fn parse_top_level(parser: &mut Parser) -> Result<Command, UsageError> {
             Arg::Long("config") | Arg::Short('c') => config = Some(parser.value()?.into()),
             Arg::Short('D') => overrides.push(parse_override(parser)?),
             Arg::Long("port") => overrides.push(("clientPort".into(), parser.value()?.string()?)),
-            Arg::Long("version") | Arg::Short('V') => return Ok(Command::Version),
+            Arg::Long("version") | Arg::Short('V') => return Ok(AgentCommand::Version),
             Arg::Value(name) if config.is_none() && overrides.is_empty() => {
                 let command = parse_subcommand(&name.to_string_lossy(), parser)?;
                 if let Some(extra) = parser.next()? {
@@ -322,7 +332,7 @@ fn parse_top_level(parser: &mut Parser) -> Result<Command, UsageError> {
             other => return Err(other.unexpected().into()),
         }
     }
-    Ok(Command::Run { config, overrides })
+    Ok(AgentCommand::Run { config, overrides })
 }
 
 /// Parses the `name=value` argument of `-D`.
@@ -334,7 +344,7 @@ fn parse_override(parser: &mut Parser) -> Result<(String, String), Error> {
     Ok((name.trim().to_owned(), value.to_owned()))
 }
 
-fn container_command(parser: &mut Parser) -> Result<Command, Error> {
+fn container_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
     let mut next_word = || -> Result<Option<String>, Error> {
         match parser.next()? {
             None => Ok(None),
@@ -342,23 +352,23 @@ fn container_command(parser: &mut Parser) -> Result<Command, Error> {
             Some(other) => Err(other.unexpected()),
         }
     };
-    let Some(program) = next_word()? else { return Ok(Command::Container) };
+    let Some(program) = next_word()? else { return Ok(AgentCommand::Container) };
     let remedy = "the image starts the server by itself; remove the container's command";
     match program.rsplit('/').next().unwrap_or_default() {
-        "await-list" => Ok(Command::AwaitList(next_word()?)),
-        "health" => Ok(Command::ContainerHealth),
+        "await-list" => Ok(AgentCommand::AwaitList(next_word()?)),
+        "health" => Ok(AgentCommand::ContainerHealth),
         "zkctl" => Err("the image starts the server; to run zkctl, use --entrypoint zkctl".into()),
         "zkServer.sh" => match (next_word()?.as_deref(), next_word()?) {
-            (Some("start-foreground"), None) => Ok(Command::Container),
+            (Some("start-foreground"), None) => Ok(AgentCommand::Container),
             _ => Err(remedy.into()),
         },
         _ => Err(format!("unexpected argument {program:?}: {remedy}").into()),
     }
 }
 
-fn parse_subcommand(name: &str, parser: &mut Parser) -> Result<Command, UsageError> {
+fn parse_subcommand(name: &str, parser: &mut Parser) -> Result<AgentCommand, UsageError> {
     if name == "help" {
-        return Ok(Command::Help);
+        return Ok(AgentCommand::Help);
     }
     let Some(command) = find_subcommand(name) else {
         let message = match nearest_command(name) {
@@ -370,23 +380,27 @@ fn parse_subcommand(name: &str, parser: &mut Parser) -> Result<Command, UsageErr
     (command.parse)(parser).map_err(|cause| UsageError { cause, style: command.style })
 }
 
-fn check_command(parser: &mut Parser) -> Result<Command, Error> {
+fn check_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
     let mut file = None;
     let mut scope = None;
     let mut overrides = Vec::new();
     while let Some(argument) = parser.next()? {
         match argument {
             Arg::Short('D') => overrides.push(parse_override(parser)?),
-            Arg::Long("here") => scope = Some(Scope::Process),
-            Arg::Long("elsewhere") => scope = Some(Scope::Anywhere),
+            Arg::Long("here") => scope = Some(ErrorScope::Process),
+            Arg::Long("elsewhere") => scope = Some(ErrorScope::Anywhere),
             Arg::Value(path) if file.is_none() => file = Some(path.into()),
             other => return Err(other.unexpected()),
         }
     }
-    Ok(Command::CheckConfig { file: file.ok_or("check-config needs a file")?, scope, overrides })
+    Ok(AgentCommand::CheckConfig {
+        file: file.ok_or("check-config needs a file")?,
+        scope,
+        overrides,
+    })
 }
 
-fn reload_command(parser: &mut Parser) -> Result<Command, Error> {
+fn reload_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
     let mut file = None;
     let mut pid = None;
     while let Some(argument) = parser.next()? {
@@ -397,12 +411,12 @@ fn reload_command(parser: &mut Parser) -> Result<Command, Error> {
         }
     }
     match (file, pid) {
-        (Some(file), Some(pid)) if pid > 0 => Ok(Command::Reload { file, pid }),
+        (Some(file), Some(pid)) if pid > 0 => Ok(AgentCommand::Reload { file, pid }),
         _ => Err("reload needs --config FILE and the server's process ID".into()),
     }
 }
 
-fn backup_command(parser: &mut Parser) -> Result<Command, Error> {
+fn backup_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
     let mut config = None;
     let mut to = None;
     let mut keep = None;
@@ -425,12 +439,12 @@ fn backup_command(parser: &mut Parser) -> Result<Command, Error> {
     if keep.is_some() && before.is_some() {
         return Err("--keep does not apply to backups made with --before; omit --keep".into());
     }
-    Ok(Command::Offline(config, Job::Backup { to, keep, before }))
+    Ok(AgentCommand::Offline(config, DirectoryJob::Backup { to, keep, before }))
 }
 
-fn history_command(parser: &mut Parser) -> Result<Command, Error> {
-    let mut options = history::Options::default();
-    let history::Options { config, data_dir, query, output } = &mut options;
+fn history_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
+    let mut options = history::HistoryOptions::default();
+    let history::HistoryOptions { config, data_dir, query, output } = &mut options;
     query.limit = 50;
     while let Some(argument) = parser.next()? {
         match argument {
@@ -443,10 +457,12 @@ fn history_command(parser: &mut Parser) -> Result<Command, Error> {
                 query.session = Some(parser.value()?.parse_with(parse_session_id)?)
             }
             Arg::Long("limit") | Arg::Short('n') => query.limit = parser.value()?.parse()?,
-            Arg::Long("json") if *output == Output::Table => *output = Output::Json,
-            Arg::Long("data") if *output == Output::Table => *output = Output::Data,
-            Arg::Long("export") if *output == Output::Table => *output = Output::Export,
-            Arg::Long("for-undelete") => *output = Output::Undelete,
+            Arg::Long("json") if *output == HistoryOutput::Table => *output = HistoryOutput::Json,
+            Arg::Long("data") if *output == HistoryOutput::Table => *output = HistoryOutput::Data,
+            Arg::Long("export") if *output == HistoryOutput::Table => {
+                *output = HistoryOutput::Export
+            }
+            Arg::Long("for-undelete") => *output = HistoryOutput::Undelete,
             Arg::Value(path) if query.path.is_empty() => {
                 query.path = path.parse_with(parse_znode_path)?
             }
@@ -455,8 +471,8 @@ fn history_command(parser: &mut Parser) -> Result<Command, Error> {
     }
 
     let is_reversed = match query.since.zip(query.before) {
-        Some((Moment::Zxid(since), Moment::Zxid(before))) => since > before,
-        Some((Moment::Time(since), Moment::Time(before))) => since > before,
+        Some((HistoryMoment::Zxid(since), HistoryMoment::Zxid(before))) => since > before,
+        Some((HistoryMoment::Time(since), HistoryMoment::Time(before))) => since > before,
         _ => false,
     };
     if is_reversed {
@@ -468,15 +484,15 @@ fn history_command(parser: &mut Parser) -> Result<Command, Error> {
     if query.limit == 0 {
         return Err("-n 0: the limit must be 1 or more".into());
     }
-    if matches!(*output, Output::Data | Output::Export) && query.before.is_none() {
+    if matches!(*output, HistoryOutput::Data | HistoryOutput::Export) && query.before.is_none() {
         return Err("--data and --export need --before MOMENT".into());
     }
-    Ok(Command::History(options))
+    Ok(AgentCommand::History(options))
 }
 
-fn parse_moment(option: &str, parser: &mut Parser) -> Result<Moment, Error> {
+fn parse_moment(option: &str, parser: &mut Parser) -> Result<HistoryMoment, Error> {
     let text = parser.value()?.string()?;
-    Moment::parse(&text, clock::now().wall_ms)
+    HistoryMoment::parse(&text, clock::now().wall_ms)
         .map_err(|remedy| format!("{option} {text:?}: {remedy}").into())
 }
 
@@ -493,49 +509,54 @@ fn parse_session_id(text: &str) -> Result<i64, &'static str> {
 
 /// Parses a command that modifies the data directories. These commands require an explicit
 /// `--config`.
-fn job_command(name: &str, mut job: Job, parser: &mut Parser) -> Result<Command, Error> {
+fn job_command(
+    name: &str,
+    mut job: DirectoryJob,
+    parser: &mut Parser,
+) -> Result<AgentCommand, Error> {
     let mut config = None;
     while let Some(argument) = parser.next()? {
         match (argument, &mut job) {
             (Arg::Long("config"), _) => config = Some(parser.value()?.into()),
             (
                 Arg::Long("from"),
-                Job::Recover(recover::Options { from, .. }) | Job::Move { from, .. },
+                DirectoryJob::Recover(recover::RecoverOptions { from, .. })
+                | DirectoryJob::MoveData { from, .. },
             ) => *from = Some(parser.value()?.into()),
-            (Arg::Long("from-log"), Job::Move { from_log, .. }) => {
+            (Arg::Long("from-log"), DirectoryJob::MoveData { from_log, .. }) => {
                 *from_log = Some(parser.value()?.into());
             }
-            (Arg::Long("epoch"), Job::Recover(options)) => {
+            (Arg::Long("epoch"), DirectoryJob::Recover(options)) => {
                 options.epoch = Some(parser.value()?.parse()?)
             }
-            (Arg::Long("if-empty"), Job::Recover(options)) => options.if_empty = true,
-            (Arg::Long("dry-run"), Job::Recover(options)) => options.dry_run = true,
-            (Arg::Long("json"), Job::Recover(options)) => options.json = true,
+            (Arg::Long("if-empty"), DirectoryJob::Recover(options)) => options.if_empty = true,
+            (Arg::Long("dry-run"), DirectoryJob::Recover(options)) => options.dry_run = true,
+            (Arg::Long("json"), DirectoryJob::Recover(options)) => options.json = true,
             (other, _) => return Err(other.unexpected()),
         }
     }
-    Ok(Command::Offline(Some(config.ok_or(format!("{name} needs --config FILE"))?), job))
+    Ok(AgentCommand::Offline(Some(config.ok_or(format!("{name} needs --config FILE"))?), job))
 }
 
-fn tool_command(tool: Tool, parser: &mut Parser) -> Result<Command, Error> {
-    let mut options = Arguments::default();
+fn tool_command(tool: FileTool, parser: &mut Parser) -> Result<AgentCommand, Error> {
+    let mut options = ToolArguments::default();
     while let Some(argument) = parser.next()? {
         match argument {
             Arg::Long("config") => options.config = Some(parser.value()?.into()),
             Arg::Long("json") => options.json = true,
             Arg::Long("tree") => options.tree = true,
-            Arg::Long("export") if tool == Tool::Snapshot => options.export = true,
+            Arg::Long("export") if tool == FileTool::Snapshot => options.export = true,
             Arg::Long("path") => {
                 options.filter.path = Some(parser.value()?.parse_with(parse_znode_path)?)
             }
-            Arg::Long("since") if tool == Tool::Log => {
+            Arg::Long("since") if tool == FileTool::Log => {
                 options.filter.since = Some(parse_moment("--since", parser)?)
             }
-            Arg::Long("before") if tool == Tool::Log => {
+            Arg::Long("before") if tool == FileTool::Log => {
                 options.filter.before = Some(parse_moment("--before", parser)?)
             }
             Arg::Long("data") => options.data = true,
-            Arg::Long("strict") if tool == Tool::Verify => options.strict = true,
+            Arg::Long("strict") if tool == FileTool::Verify => options.strict = true,
             Arg::Long("extended-types") => options.extended_types = true,
             Arg::Long("help") | Arg::Short('h') => options.help = true,
             Arg::Long("from") => options.from = Some(parser.value()?.parse_with(parse_zxid)?),
@@ -547,10 +568,10 @@ fn tool_command(tool: Tool, parser: &mut Parser) -> Result<Command, Error> {
             other => return Err(other.unexpected()),
         }
     }
-    if options.filter.path.is_some() && tool != Tool::Log && !options.export {
+    if options.filter.path.is_some() && tool != FileTool::Log && !options.export {
         return Err("--path applies only to log and snapshot --export".into());
     }
-    Ok(Command::Tool(tool, options))
+    Ok(AgentCommand::Tool(tool, options))
 }
 
 /// Parses a hexadecimal zxid, with or without the `0x` prefix.
@@ -568,7 +589,7 @@ pub fn version_line() -> String {
 mod tests {
     use super::*;
 
-    fn parsed(line: &str) -> Result<Command, String> {
+    fn parsed(line: &str) -> Result<AgentCommand, String> {
         parse(line.split_whitespace().map(OsString::from)).map_err(|error| error.to_string())
     }
 
@@ -602,7 +623,7 @@ mod tests {
 
     #[test]
     fn commands_are_read() {
-        let run = |config: Option<&str>, overrides: &[(&str, &str)]| Command::Run {
+        let run = |config: Option<&str>, overrides: &[(&str, &str)]| AgentCommand::Run {
             config: config.map(PathBuf::from),
             overrides: overrides.iter().map(|&(k, v)| (k.into(), v.into())).collect(),
         };
@@ -611,31 +632,41 @@ mod tests {
         assert_eq!(parsed("--config=a -Dx=1 -Dy=2=3"), {
             Ok(run(Some("a"), &[("x", "1"), ("y", "2=3")]))
         });
-        let check = |overrides| Command::CheckConfig { file: "a".into(), scope: None, overrides };
+        let check =
+            |overrides| AgentCommand::CheckConfig { file: "a".into(), scope: None, overrides };
         assert_eq!(parsed("check-config a"), Ok(check(vec![])));
         assert_eq!(parsed("check-config a -Db=c"), Ok(check(vec![("b".into(), "c".into())])));
-        let backup =
-            Command::Offline(None, Job::Backup { to: "/b".into(), keep: Some(3), before: None });
+        let backup = AgentCommand::Offline(
+            None,
+            DirectoryJob::Backup { to: "/b".into(), keep: Some(3), before: None },
+        );
         assert_eq!(parsed("backup --keep 3 --to /b"), Ok(backup));
-        let rest = Arguments { json: true, path: Some("dir".into()), ..Arguments::default() };
-        assert_eq!(parsed("log --json dir"), Ok(Command::Tool(Tool::Log, rest)));
-        assert_eq!(parsed("container"), Ok(Command::Container));
-        assert_eq!(parsed("container bin/zkServer.sh start-foreground"), Ok(Command::Container));
-        assert_eq!(parsed("container health"), Ok(Command::ContainerHealth));
+        let rest =
+            ToolArguments { json: true, path: Some("dir".into()), ..ToolArguments::default() };
+        assert_eq!(parsed("log --json dir"), Ok(AgentCommand::Tool(FileTool::Log, rest)));
+        assert_eq!(parsed("container"), Ok(AgentCommand::Container));
+        assert_eq!(
+            parsed("container bin/zkServer.sh start-foreground"),
+            Ok(AgentCommand::Container)
+        );
+        assert_eq!(parsed("container health"), Ok(AgentCommand::ContainerHealth));
         assert!(parsed("container sh -c x").unwrap_err().contains("remove"));
-        assert_eq!(parsed("reload --config a 1"), Ok(Command::Reload { file: "a".into(), pid: 1 }));
+        assert_eq!(
+            parsed("reload --config a 1"),
+            Ok(AgentCommand::Reload { file: "a".into(), pid: 1 })
+        );
         assert_eq!(parsed("--port 2182"), Ok(run(None, &[("clientPort", "2182")])));
         for line in ["--help", "help", "container --help", "check-config -h", "backup --help"] {
-            assert_eq!(parsed(line), Ok(Command::Help), "{line}");
+            assert_eq!(parsed(line), Ok(AgentCommand::Help), "{line}");
         }
-        assert_eq!(parsed("-V"), Ok(Command::Version));
+        assert_eq!(parsed("-V"), Ok(AgentCommand::Version));
     }
 
     #[test]
     fn mistakes_are_told() {
         assert_eq!(
             parsed("reload --config a 12"),
-            Ok(Command::Reload { file: "a".into(), pid: 12 })
+            Ok(AgentCommand::Reload { file: "a".into(), pid: 12 })
         );
         for line in [
             "reload 12",

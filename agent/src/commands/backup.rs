@@ -9,14 +9,16 @@ use nix::sys::stat::{Mode, umask};
 use nix::unistd::{fsync, getegid};
 
 use crate::commands::history::state_before;
-use crate::commands::server_query::{committed, report_backup};
-use crate::commands::tools::backup_writer::{Backup, Wanted, backup, stream};
-use crate::commands::tools::run::Failure;
-use crate::disk::directory::folders::Folders;
+use crate::commands::server_query::{committed_zxid, report_backup};
+use crate::commands::tools::backup_writer::{
+    BackupOptions, BackupSummary, stream_backup, write_backup,
+};
+use crate::commands::tools::run::ToolError;
+use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::layout::list_segments;
-use crate::disk::error::Context;
-use crate::history::Moment;
-use crate::settings::offline::Offline;
+use crate::disk::error::IoContext;
+use crate::history::HistoryMoment;
+use crate::settings::offline::OfflineSettings;
 use crate::sys::clock;
 
 /// Writes a backup into the directory `to`, or to standard output if `to` is `-`, and returns the
@@ -24,15 +26,15 @@ use crate::sys::clock;
 ///
 /// The backup contains the latest state, unless `before` selects an earlier state.
 pub fn run(
-    settings: &Offline,
+    settings: &OfflineSettings,
     to: &Path,
     keep: Option<usize>,
-    before: Option<Moment>,
+    before: Option<HistoryMoment>,
     print_notice: &mut dyn FnMut(&str),
-) -> Result<String, Failure> {
+) -> Result<String, ToolError> {
     let to_stdout = to == Path::new("-");
     if to_stdout && (keep.is_some() || stdout().is_terminal()) {
-        return Err(Failure::Usage(
+        return Err(ToolError::Usage(
             "--to - needs a file or a pipe as standard output, and cannot be used with --keep"
                 .into(),
         ));
@@ -47,8 +49,8 @@ pub fn run(
 
     let past_state = before.map(|moment| state_before(settings, moment)).transpose()?;
     let is_newest = past_state.is_none();
-    let through = committed(settings);
-    let options = Wanted {
+    let through = committed_zxid(settings);
+    let options = BackupOptions {
         data_dir: &settings.data_dir,
         log_dir: &settings.log_dir,
         through,
@@ -56,12 +58,12 @@ pub fn run(
         keep,
         now_ms: clock::now().wall_ms,
     };
-    let Backup { path, zxid, znodes, removed, member } = if to_stdout {
-        let written = stream(&options, past_state, &settings.core, &mut stdout().lock())?;
+    let BackupSummary { path, zxid, znodes, removed, member_id: member } = if to_stdout {
+        let written = stream_backup(&options, past_state, &settings.core, &mut stdout().lock())?;
         sync_stdout().context("sync", Path::new("standard output"))?;
         written
     } else {
-        backup(&options, past_state, &settings.core)?
+        write_backup(&options, past_state, &settings.core)?
     };
 
     if is_newest && through.is_some() {
@@ -97,7 +99,7 @@ fn sync_stdout() -> std::io::Result<()> {
 }
 
 /// Returns whether the group that will own a backup in `to` can already read the transaction log.
-fn group_can_read_log(settings: &Offline, to: &Path) -> bool {
+fn group_can_read_log(settings: &OfflineSettings, to: &Path) -> bool {
     let to = Path::new(".").join(to);
     let Some(existing) = to.ancestors().find_map(|dir| dir.canonicalize().ok()) else {
         return false;
@@ -107,7 +109,7 @@ fn group_can_read_log(settings: &Offline, to: &Path) -> bool {
         _ => getegid().as_raw(),
     };
 
-    let logs = Folders::new(&settings.data_dir, Some(&settings.log_dir)).logs;
+    let logs = DataPaths::new(&settings.data_dir, Some(&settings.log_dir)).logs;
     let newest = list_segments(&logs).unwrap_or_default().pop();
     let Some(segment) = newest.and_then(|(_, path)| path.canonicalize().ok()) else { return false };
     let can_enter = |dir: &Path| {

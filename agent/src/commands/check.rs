@@ -12,8 +12,8 @@ use std::path::Path;
 use zk_wire::tool_output::CONFIG_WARNING;
 
 use crate::settings::ensemble::UNKNOWN_ID;
-use crate::settings::values::Scope;
-use crate::settings::{self, PortKind, Settings, Source, own_id};
+use crate::settings::values::ErrorScope;
+use crate::settings::{self, PortKind, ServerSettings, SettingsSource, own_id};
 
 /// Validates the configuration, and returns its settings followed by any warnings.
 ///
@@ -22,21 +22,22 @@ use crate::settings::{self, PortKind, Settings, Source, own_id};
 ///
 /// # Errors
 /// Returns the reason why the server would fail to start.
-pub fn run(source: &Source, scope: Option<Scope>) -> Result<String, String> {
+pub fn run(source: &SettingsSource, scope: Option<ErrorScope>) -> Result<String, String> {
     let load = |scope| {
-        let checked = settings::load(&Source { only_checks: Some(scope), ..source.clone() });
+        let checked =
+            settings::load(&SettingsSource { check_scope: Some(scope), ..source.clone() });
         checked.map(|settings| (settings, scope)).map_err(|refusal| refusal.to_string())
     };
-    let (mut settings, mut checked_scope) = load(scope.unwrap_or(Scope::Anywhere))?;
+    let (mut settings, mut checked_scope) = load(scope.unwrap_or(ErrorScope::Anywhere))?;
     let is_member =
         settings.core.ensemble.as_ref().is_none_or(|ensemble| ensemble.me != UNKNOWN_ID);
     if scope.is_none() && is_member && settings.data_dir.exists() {
-        (settings, checked_scope) = load(Scope::Host)?;
+        (settings, checked_scope) = load(ErrorScope::Host)?;
     }
 
     let ports = required_ports(&settings);
     check_distinct(&ports)?;
-    if checked_scope >= Scope::Host {
+    if checked_scope >= ErrorScope::Host {
         for (key, address) in &ports {
             check_local_address(key, *address)?;
         }
@@ -49,7 +50,7 @@ pub fn run(source: &Source, scope: Option<Scope>) -> Result<String, String> {
 }
 
 /// Returns the key and address of each client or HTTP port that the server must bind at startup.
-fn required_ports(settings: &Settings) -> Vec<(&'static str, SocketAddr)> {
+fn required_ports(settings: &ServerSettings) -> Vec<(&'static str, SocketAddr)> {
     const SECURE: &str = "secureClientPort";
     let main = if settings.client_kind == PortKind::Secure { SECURE } else { "clientPort" };
     let secure = settings.secure.as_ref().and_then(|secure| secure.address);
@@ -99,7 +100,7 @@ fn check_local_address(key: &str, mut address: SocketAddr) -> Result<(), String>
     ))
 }
 
-fn check_directory(key: &str, dir: &Path, settings: &Settings) -> Result<(), String> {
+fn check_directory(key: &str, dir: &Path, settings: &ServerSettings) -> Result<(), String> {
     let problem = match dir.ancestors().find(|path| path.exists()) {
         Some(path) if !path.is_dir() => format!("{} is a file, not a directory", path.display()),
         _ if !settings.disk.create_directories && dir.try_exists().is_ok_and(|exists| !exists) => {

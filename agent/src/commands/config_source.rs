@@ -2,35 +2,41 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::settings::offline::{self, Offline};
-use crate::settings::{Refusal, Source, keys, own_id};
+use crate::settings::offline::{self, OfflineSettings};
+use crate::settings::{SettingError, SettingsSource, keys, own_id};
 
 /// The configuration file of the packaged service.
 const PACKAGED_CONFIG: &str = "/etc/zk-agent/zoo.cfg";
 
 /// Combines all sources of settings: the configuration file, the `-D` options from the command
 /// line, and the Java flags in the environment.
-pub fn settings_source(config: Option<PathBuf>, command_line: Vec<(String, String)>) -> Source {
+pub fn settings_source(
+    config: Option<PathBuf>,
+    command_line: Vec<(String, String)>,
+) -> SettingsSource {
     let variable = |name: &str| std::env::var(name).unwrap_or_default();
     let mut shared_options = keys::shared_options(variable);
     shared_options.retain(|option| !command_line.contains(option));
     let mut overrides = keys::options(variable);
     overrides.extend(command_line);
 
-    Source {
+    SettingsSource {
         file: config,
         overrides,
         shared_options,
         state_dir: state_dir(),
         credentials: std::env::var_os("CREDENTIALS_DIRECTORY").map(PathBuf::from),
         own_addresses: Some(own_id::own_addresses as fn() -> _),
-        only_checks: None,
+        check_scope: None,
     }
 }
 
 /// Loads the settings that a command needs to work on a server's files. The client port is resolved
 /// only if `needs_port` is set, because that can require DNS lookups.
-pub fn load_offline(config: Option<PathBuf>, needs_port: bool) -> Result<Offline, Refusal> {
+pub fn load_offline(
+    config: Option<PathBuf>,
+    needs_port: bool,
+) -> Result<OfflineSettings, SettingError> {
     offline::load(&settings_source(config, Vec::new()), needs_port)
 }
 

@@ -9,21 +9,21 @@ use std::time::{Duration, Instant};
 
 use zk_core::tree::DataTree;
 use zk_wire::Zxid;
-use zk_wire::wording::{harmless, printable};
+use zk_wire::wording::{printable, printable_multiline};
 
-use super::server_query::committed;
+use super::server_query::committed_zxid;
 use super::tools::json_lines::{write_subtree, write_znode};
-use super::tools::run::Failure;
-use super::tools::stored_state::Stored;
-use crate::disk::directory::folders::{Folders, LOCK};
-use crate::disk::directory::identity::Identity;
-use crate::disk::error::Context;
-use crate::history::deletions::{Run, newest_run};
-use crate::history::list::{List, Query};
-use crate::history::{History, HistoryError, Moment, Search, state};
+use super::tools::run::ToolError;
+use super::tools::stored_state::StoredState;
+use crate::disk::directory::folders::{DataPaths, LOCK};
+use crate::disk::directory::identity::DirectoryIdentity;
+use crate::disk::error::IoContext;
+use crate::history::deletions::{DeletionRun, newest_run};
+use crate::history::list::{ChangeList, HistoryQuery};
+use crate::history::{HistoryError, HistoryMoment, HistoryReader, HistorySearch, state};
 use crate::json::{Json, object};
-use crate::service::logging::say;
-use crate::settings::offline::Offline;
+use crate::service::logging::print_message;
+use crate::settings::offline::OfflineSettings;
 use crate::sys::clock;
 use crate::sys::file::{is_locked, lower_thread_priority};
 
@@ -33,16 +33,16 @@ const NICE: i32 = 10;
 const LAG_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Options {
+pub struct HistoryOptions {
     pub config: Option<PathBuf>,
     /// The data directory to read instead of the configured directories.
     pub data_dir: Option<PathBuf>,
-    pub query: Query,
-    pub output: Output,
+    pub query: HistoryQuery,
+    pub output: HistoryOutput,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Output {
+pub enum HistoryOutput {
     #[default]
     Table,
     Json,
@@ -57,7 +57,7 @@ pub enum Output {
 }
 
 /// Prints the changes or the earlier state that `options` selects.
-pub fn run(options: &Options, settings: &Offline) -> Result<(), Failure> {
+pub fn run(options: &HistoryOptions, settings: &OfflineSettings) -> Result<(), ToolError> {
     let query = &options.query;
     for moment in [query.since, query.before].into_iter().flatten() {
         warn_if_in_future(moment);
@@ -65,34 +65,40 @@ pub fn run(options: &Options, settings: &Offline) -> Result<(), Failure> {
 
     let out = &mut BufWriter::new(stdout().lock());
     match options.output {
-        Output::Table | Output::Json => print_changes(options, settings, out),
-        Output::Data | Output::Export | Output::Undelete => print_state(options, settings, out),
+        HistoryOutput::Table | HistoryOutput::Json => print_changes(options, settings, out),
+        HistoryOutput::Data | HistoryOutput::Export | HistoryOutput::Undelete => {
+            print_state(options, settings, out)
+        }
     }
 }
 
 fn print_changes(
-    options: &Options,
-    settings: &Offline,
+    options: &HistoryOptions,
+    settings: &OfflineSettings,
     out: &mut dyn Write,
-) -> Result<(), Failure> {
-    let list = search(settings, |search| List::of(search, &options.query))?;
+) -> Result<(), ToolError> {
+    let list = search(settings, |search| ChangeList::search(search, &options.query))?;
     let written = match options.output {
-        Output::Json => writeln!(out, "{}", printable(&list.json().compact())),
+        HistoryOutput::Json => writeln!(out, "{}", printable(&list.to_json().compact())),
         _ => write_table(&list, out),
     };
     flush_output(written, out)?;
 
     warn(&list.warnings);
     if let Some(error) = list.error {
-        say("the list is not complete");
+        print_message("the list is not complete");
         return Err(error.into());
     }
     Ok(())
 }
 
-fn print_state(options: &Options, settings: &Offline, out: &mut dyn Write) -> Result<(), Failure> {
+fn print_state(
+    options: &HistoryOptions,
+    settings: &OfflineSettings,
+    out: &mut dyn Write,
+) -> Result<(), ToolError> {
     let query = &options.query;
-    if let (Output::Undelete, Some(session)) = (options.output, query.session) {
+    if let (HistoryOutput::Undelete, Some(session)) = (options.output, query.session) {
         wait_for_txn(settings, session)?;
     }
 
@@ -100,18 +106,18 @@ fn print_state(options: &Options, settings: &Offline, out: &mut dyn Write) -> Re
     let (header, tree) =
         search(settings, |search| search.run(|history| load_past_tree(history, query, settings)))??;
     let root = tree.find(path).ok_or_else(|| {
-        Failure::NoZnode(format!(
+        ToolError::NoZnode(format!(
             "{path} did not exist at that moment; its history shows when it did"
         ))
     })?;
 
     let data = tree.data(root).unwrap_or_default();
     let written = match options.output {
-        Output::Data if stdout().is_terminal() => {
-            writeln!(out, "{}", harmless(&String::from_utf8_lossy(data)))
+        HistoryOutput::Data if stdout().is_terminal() => {
+            writeln!(out, "{}", printable_multiline(&String::from_utf8_lossy(data)))
         }
-        Output::Data => out.write_all(data),
-        Output::Undelete => {
+        HistoryOutput::Data => out.write_all(data),
+        HistoryOutput::Undelete => {
             let mut ancestors =
                 path.match_indices('/').skip(1).filter_map(|(end, _)| tree.find(&path[..end]));
             writeln!(out, "{}", printable(&header.compact()))
@@ -124,49 +130,55 @@ fn print_state(options: &Options, settings: &Offline, out: &mut dyn Write) -> Re
 }
 
 /// Loads the entire state as it was before `moment`, for use in a backup.
-pub fn state_before(settings: &Offline, moment: Moment) -> Result<Stored, HistoryError> {
+pub fn state_before(
+    settings: &OfflineSettings,
+    moment: HistoryMoment,
+) -> Result<StoredState, HistoryError> {
     warn_if_in_future(moment);
-    let read = |history: &History<'_>| {
-        state::before(history, find_state(history, moment)?, &settings.core)
+    let read = |history: &HistoryReader<'_>| {
+        state::load_before(history, find_state(history, moment)?, &settings.core)
     };
-    let (recovered, txn) = search(settings, |search| search.run(read))?;
-    Ok(Stored { recovered, txn, lack: None })
+    let (recovered, last_txn) = search(settings, |search| search.run(read))?;
+    Ok(StoredState { recovered, last_txn, startup_error: None })
 }
 
 fn warn(warnings: &[String]) {
     for warning in warnings {
-        say(&format!("warning: {warning}"));
+        print_message(&format!("warning: {warning}"));
     }
 }
 
-fn find_state(history: &History<'_>, moment: Moment) -> Result<Zxid, HistoryError> {
+fn find_state(history: &HistoryReader<'_>, moment: HistoryMoment) -> Result<Zxid, HistoryError> {
     let zxid = history.find_state(moment)?;
     warn(&history.warnings(&(zxid..zxid)));
     Ok(zxid)
 }
 
 /// Warns about a time in the future, which usually means that the time zone is wrong.
-fn warn_if_in_future(moment: Moment) {
+fn warn_if_in_future(moment: HistoryMoment) {
     let now_ms = clock::now().wall_ms;
-    if matches!(moment, Moment::Time(ms) if ms > now_ms) {
-        say(&format!("warning: {moment} is in the future; it is {} now", Moment::Time(now_ms)));
+    if matches!(moment, HistoryMoment::Time(ms) if ms > now_ms) {
+        print_message(&format!(
+            "warning: {moment} is in the future; it is {} now",
+            HistoryMoment::Time(now_ms)
+        ));
     }
 }
 
-fn folders(settings: &Offline) -> Folders {
-    Folders::named(&settings.data_dir, Some(&settings.log_dir))
+fn folders(settings: &OfflineSettings) -> DataPaths {
+    DataPaths::for_reading(&settings.data_dir, Some(&settings.log_dir))
 }
 
 /// Waits until the server has applied a transaction from `session`. This proves that its files
 /// belong to the same ensemble as the session, and contain all earlier transactions.
-fn wait_for_txn(settings: &Offline, session: i64) -> Result<(), HistoryError> {
+fn wait_for_txn(settings: &OfflineSettings, session: i64) -> Result<(), HistoryError> {
     let folders = &folders(settings);
     let started = Instant::now();
     loop {
         let is_last_attempt = started.elapsed() > LAG_MAX;
         let is_running = is_locked(&folders.data.join(LOCK));
-        let through = if is_running { committed(settings) } else { None };
-        let search = Search { folders, through, go_on: &|_| true };
+        let through = if is_running { committed_zxid(settings) } else { None };
+        let search = HistorySearch { folders, through, should_continue: &|_| true };
         if search.run(|history| history.has_recent_txn_of(session))? {
             return Ok(());
         }
@@ -180,20 +192,22 @@ fn wait_for_txn(settings: &Offline, session: i64) -> Result<(), HistoryError> {
 /// Runs a search up to the server's last applied transaction, and shows its progress if standard
 /// error is a terminal.
 fn search<T>(
-    settings: &Offline,
-    work: impl FnOnce(Search<'_>) -> Result<T, HistoryError>,
+    settings: &OfflineSettings,
+    work: impl FnOnce(HistorySearch<'_>) -> Result<T, HistoryError>,
 ) -> Result<T, HistoryError> {
     lower_thread_priority(NICE);
     let folders = &folders(settings);
     let dir = settings.data_dir.display();
     let is_running = is_locked(&folders.data.join(LOCK));
-    let through = if is_running { committed(settings) } else { None };
-    match Identity::load(&folders.identity_path())? {
-        Some(identity) if through.is_none() && identity.ensemble.is_some() => say(&format!(
-            "warning: the member that uses {dir} is not serving or cannot be reached, so it may be \
+    let through = if is_running { committed_zxid(settings) } else { None };
+    match DirectoryIdentity::load(&folders.identity_path())? {
+        Some(identity) if through.is_none() && identity.ensemble.is_some() => {
+            print_message(&format!(
+                "warning: the member that uses {dir} is not serving or cannot be reached, so it may be \
              missing transactions, and its latest transactions may not be committed"
-        )),
-        Some(_) if !is_running => say(&format!("warning: no server is running on {dir}")),
+            ))
+        }
+        Some(_) if !is_running => print_message(&format!("warning: no server is running on {dir}")),
         _ => {}
     }
 
@@ -211,7 +225,7 @@ fn search<T>(
         true
     };
 
-    let result = work(Search { folders, through, go_on: &on_segment });
+    let result = work(HistorySearch { folders, through, should_continue: &on_segment });
     show_progress("");
     result
 }
@@ -219,10 +233,10 @@ fn search<T>(
 /// Loads the tree as it was before `query.before`, or by default before the latest run of
 /// deletions. Also returns a JSON header that describes that point in time.
 fn load_past_tree(
-    history: &History<'_>,
-    query: &Query,
-    settings: &Offline,
-) -> Result<Result<(Json, DataTree), Failure>, HistoryError> {
+    history: &HistoryReader<'_>,
+    query: &HistoryQuery,
+    settings: &OfflineSettings,
+) -> Result<Result<(Json, DataTree), ToolError>, HistoryError> {
     if query.before.is_none() {
         // A gap may hide other deletions.
         warn(&history.warnings(&history.txns));
@@ -234,8 +248,8 @@ fn load_past_tree(
             Some(run) => (run.first.zxid, Some(run)),
             None => {
                 let path = &query.path;
-                let begins = Moment::Time(history.begins_ms);
-                return Ok(Err(Failure::NoZnode(format!(
+                let begins = HistoryMoment::Time(history.begins_ms);
+                return Ok(Err(ToolError::NoZnode(format!(
                     "no client has deleted a persistent znode at or below {path} since {begins}, \
                      when the history begins; use --before to choose a point in time"
                 ))));
@@ -243,13 +257,13 @@ fn load_past_tree(
         },
     };
 
-    let describe = |run: Run| {
+    let describe = |run: DeletionRun| {
         object! {
-            "first": Moment::Time(run.first.time_ms).to_string(),
-            "last": Moment::Time(run.last_ms).to_string(),
-            "may_be_older": run.may_be_older(history),
+            "first": HistoryMoment::Time(run.first.time_ms).to_string(),
+            "last": HistoryMoment::Time(run.last_ms).to_string(),
+            "may_be_older": run.may_predate(history),
             "writes_between": run.writes_between,
-            "earlier_time": run.earlier.map(|txn| Moment::Time(txn.time_ms).to_string()),
+            "earlier_time": run.earlier.map(|txn| HistoryMoment::Time(txn.time_ms).to_string()),
             "earlier_zxid": run.earlier.map(|txn| Json::hex(txn.zxid.0)),
             "by": run.author,
         }
@@ -258,10 +272,10 @@ fn load_past_tree(
         "before": Json::hex(zxid.0),
         "deletions": run.map(describe),
     };
-    Ok(Ok((header, state::before(history, zxid, &settings.core)?.0.tree)))
+    Ok(Ok((header, state::load_before(history, zxid, &settings.core)?.0.tree)))
 }
 
-fn write_table(list: &List, out: &mut dyn Write) -> io::Result<()> {
+fn write_table(list: &ChangeList, out: &mut dyn Write) -> io::Result<()> {
     let mut row = |[time, zxid, change, version, bytes, by, path]: [&str; 7]| {
         let by = printable(by);
         let path = printable(path);
@@ -269,7 +283,7 @@ fn write_table(list: &List, out: &mut dyn Write) -> io::Result<()> {
     };
     row(["TIME", "ZXID", "CHANGE", "VERSION", "BYTES", "BY", "PATH"])?;
     for (entry, path, change) in list.changes() {
-        let time = Moment::Time(entry.header.time_ms).to_string();
+        let time = HistoryMoment::Time(entry.header.time_ms).to_string();
         let zxid = entry.header.zxid.to_string();
         let data = change.data.map(|(version, bytes)| [version.to_string(), bytes.to_string()]);
         let [version, bytes] = data.unwrap_or(["-".into(), "-".into()]);
@@ -286,12 +300,12 @@ fn write_table(list: &List, out: &mut dyn Write) -> io::Result<()> {
             list.unlisted_sessions
         )?;
     }
-    writeln!(out, "history begins {}", Moment::Time(list.begins_ms))
+    writeln!(out, "history begins {}", HistoryMoment::Time(list.begins_ms))
 }
 
 /// Flushes the output and reports any write error. A broken pipe is ignored, because it only means
 /// that the reader has exited.
-fn flush_output(written: io::Result<()>, out: &mut dyn Write) -> Result<(), Failure> {
+fn flush_output(written: io::Result<()>, out: &mut dyn Write) -> Result<(), ToolError> {
     match written.and_then(|()| out.flush()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         other => Ok(other

@@ -4,27 +4,27 @@ use std::path::PathBuf;
 
 use zk_wire::tool_output::ASIDE_DIRECTORY;
 
-use super::tools::run::Failure;
+use super::tools::run::ToolError;
 use super::{backup, recover};
 use crate::disk::directory::aside::set_aside;
-use crate::disk::directory::folders::Folders;
+use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::moving::move_data;
-use crate::history::Moment;
-use crate::settings::offline::Offline;
+use crate::history::HistoryMoment;
+use crate::settings::offline::OfflineSettings;
 use crate::sys::clock;
 
 /// A command that operates on the configured data directories, with its options.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Job {
+pub enum DirectoryJob {
     Backup {
         to: PathBuf,
         keep: Option<usize>,
-        before: Option<Moment>,
+        before: Option<HistoryMoment>,
     },
     SetAside,
-    Recover(recover::Options),
+    Recover(recover::RecoverOptions),
     /// The `move-data` command, with the previous `dataDir` and `dataLogDir`.
-    Move {
+    MoveData {
         from: Option<PathBuf>,
         from_log: Option<PathBuf>,
     },
@@ -32,24 +32,24 @@ pub enum Job {
 
 /// Runs `job` and returns the text to print. Warnings are passed to `print_notice`.
 pub fn run(
-    job: &Job,
-    settings: &Offline,
+    job: &DirectoryJob,
+    settings: &OfflineSettings,
     print_notice: &mut dyn FnMut(&str),
-) -> Result<String, Failure> {
-    let Offline { data_dir, log_dir, core, .. } = settings;
-    let folders = Folders::new(data_dir, Some(log_dir));
+) -> Result<String, ToolError> {
+    let OfflineSettings { data_dir, log_dir, core, .. } = settings;
+    let folders = DataPaths::new(data_dir, Some(log_dir));
     let data = data_dir.display();
     let log = log_dir.display();
     Ok(match job {
-        Job::Backup { to, keep, before } => {
+        DirectoryJob::Backup { to, keep, before } => {
             backup::run(settings, to, *keep, *before, print_notice)?
         }
-        Job::Recover(options) => recover::run(&folders, core, options, print_notice)?,
-        Job::SetAside => match set_aside(data_dir, Some(log_dir), clock::now().wall_ms)? {
+        DirectoryJob::Recover(options) => recover::run(&folders, core, options, print_notice)?,
+        DirectoryJob::SetAside => match set_aside(data_dir, Some(log_dir), clock::now().wall_ms)? {
             Some(aside) => format!("{ASIDE_DIRECTORY}{}\n", aside.display()),
             None => format!("{data} holds no data\n"),
         },
-        Job::Move { from, from_log } => {
+        DirectoryJob::MoveData { from, from_log } => {
             match move_data(&folders, from.as_deref(), from_log.as_deref())? {
                 Some(old) => format!(
                     "moved from={} from_log={} dataDir={data} dataLogDir={log}\n",

@@ -7,23 +7,23 @@
 
 use std::path::{Path, PathBuf};
 
-use zk_core::start::clients_znodes;
+use zk_core::start::count_client_znodes;
 use zk_core::txn::TxnHeader;
-use zk_core::{Cluster, Config, Epochs, Recovered};
+use zk_core::{Config, EnsembleId, LoadedState, StoredEpochs};
 use zk_wire::tool_output::ASIDE_DIRECTORY;
 use zk_wire::{Reader, Zxid};
 
-use super::tools::stored_state::{self, Stored};
-use super::tools::txn_format::utc;
+use super::tools::stored_state::{self, StoredState};
+use super::tools::txn_format::format_utc;
 use crate::disk::apache::file_names::ApacheFiles;
 use crate::disk::apache::import::read_epoch;
-use crate::disk::apache::log::{LogReader, Next};
-use crate::disk::directory::extent::Extent;
-use crate::disk::directory::folders::{EPOCHS, Folders, IDENTITY};
-use crate::disk::directory::identity::{EPOCH_MAX, Identity, load_epochs, save_epochs};
+use crate::disk::apache::log::{ApacheLogReader, NextRecord};
+use crate::disk::directory::extent::LogExtent;
+use crate::disk::directory::folders::{DataPaths, EPOCHS, IDENTITY};
+use crate::disk::directory::identity::{DirectoryIdentity, EPOCH_MAX, load_epochs, save_epochs};
 use crate::disk::directory::layout::{list_snapshots, snapshot_path};
 use crate::disk::directory::{aside, completeness, provenance};
-use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::files;
 use crate::disk::log::segment_set::SegmentSet;
 use crate::disk::recovery::restore;
@@ -70,7 +70,7 @@ impl RecoverReport {
 
 /// The command-line options of `zk-agent recover`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Options {
+pub struct RecoverOptions {
     pub from: Option<PathBuf>,
     pub epoch: Option<i64>,
     pub if_empty: bool,
@@ -84,9 +84,9 @@ pub struct Options {
 /// Fails if a server is using the directory, the source cannot be loaded, or the requested epoch is
 /// out of range.
 pub fn run(
-    folders: &Folders,
+    folders: &DataPaths,
     config: &Config,
-    options: &Options,
+    options: &RecoverOptions,
     print_notice: &mut dyn FnMut(&str),
 ) -> Result<String> {
     // The data is unreadable while a directory swap is unfinished, so even a dry run completes the
@@ -96,7 +96,8 @@ pub fn run(
         _locks = folders.lock()?;
         aside::finish(folders)?;
     }
-    if options.if_empty && (has_data(folders)? || completeness::check_folders(folders).is_err()) {
+    if options.if_empty && (has_data(folders)? || completeness::check_directories(folders).is_err())
+    {
         if options.json {
             return Ok(RecoverReport::default().into_json_line());
         }
@@ -106,16 +107,16 @@ pub fn run(
         ));
     }
 
-    let Stored { mut recovered, txn, lack } = load(folders, config, options)?;
-    let warning = lack.map(|lack| lack.cause());
+    let StoredState { mut recovered, last_txn, startup_error } = load(folders, config, options)?;
+    let warning = startup_error.map(|lack| lack.cause());
     if let Some(cause) = &warning {
         print_notice(&format!("warning: {cause}"));
     }
     let (members, old_cluster) = membership(folders);
     let all_znodes = recovered.tree.len();
-    let found_znodes = clients_znodes(&recovered.tree);
+    let found_znodes = count_client_znodes(&recovered.tree);
     let zxid = recovered.tree.last_zxid();
-    let time_ms = newest_time_ms(&recovered, txn.as_deref());
+    let time_ms = newest_time_ms(&recovered, last_txn.as_deref());
 
     let epoch = highest_epoch(folders).max(recovered.epochs.accepted).max(zxid.epoch());
     let new_epoch = options.epoch.unwrap_or(epoch + EPOCH_INCREMENT);
@@ -129,7 +130,7 @@ pub fn run(
     let aside = if options.dry_run {
         None
     } else {
-        aside::exchange(folders, now_ms, |dir| {
+        aside::swap_data(folders, now_ms, |dir| {
             write_data_dir(&mut recovered, old_cluster, dir, now_ms)
         })?
     };
@@ -155,12 +156,12 @@ pub fn run(
          client_znodes={znodes}\n\
          later writes, all sessions and their ephemerals are not in the new history\n{}",
         if options.dry_run { "would recover" } else { "recovered" },
-        utc(time_ms),
+        format_utc(time_ms),
         aside.map_or(String::new(), |aside| format!("{ASIDE_DIRECTORY}{aside}\n"))
     ))
 }
 
-fn check_epoch(folders: &Folders, epoch: i64, new_epoch: i64) -> Result<()> {
+fn check_epoch(folders: &DataPaths, epoch: i64, new_epoch: i64) -> Result<()> {
     let minimum = if is_unused(folders, epoch) { epoch } else { epoch + 1 };
     if (minimum..EPOCH_MAX).contains(&new_epoch) {
         return Ok(());
@@ -174,30 +175,30 @@ fn check_epoch(folders: &Folders, epoch: i64, new_epoch: i64) -> Result<()> {
 }
 
 /// Returns the stored membership and ensemble ID. Missing or unreadable files yield default values.
-fn membership(folders: &Folders) -> (Option<String>, Cluster) {
+fn membership(folders: &DataPaths) -> (Option<String>, EnsembleId) {
     let list = provenance::load(&folders.data).ok().and_then(|stored| stored.list);
-    let identity = Identity::load(&folders.identity_path()).ok().flatten();
+    let identity = DirectoryIdentity::load(&folders.identity_path()).ok().flatten();
     let (id, agreed) = identity.and_then(|identity| identity.ensemble).unwrap_or_default();
-    (list.map(|list| list.committed.text), Cluster { id, agreed })
+    (list.map(|list| list.committed.text), EnsembleId { id, agreed })
 }
 
-fn load(configured: &Folders, config: &Config, options: &Options) -> Result<Stored> {
+fn load(configured: &DataPaths, config: &Config, options: &RecoverOptions) -> Result<StoredState> {
     let no_data_error = |dir: &Path| DiskError::Refused {
         detail: format!("{} holds no data", dir.display()),
         remedy: "specify a backup with --from, or start empty after `zk-agent set-aside`".into(),
     };
     let Some(from) = options.from.as_deref().map(stored_state::newest_backup) else {
-        completeness::check_folders(configured)?;
+        completeness::check_directories(configured)?;
         if !options.dry_run && !has_data(configured)? {
             return Err(no_data_error(&configured.data_dir));
         }
-        return stored_state::of_folders(configured, None, config)?.whole();
+        return stored_state::load_directories(configured, None, config)?.require_complete();
     };
     if !from.is_dir() {
-        return Ok(Stored {
-            recovered: stored_state::of_file(&from, config)?,
-            txn: None,
-            lack: None,
+        return Ok(StoredState {
+            recovered: stored_state::load_file(&from, config)?,
+            last_txn: None,
+            startup_error: None,
         });
     }
 
@@ -208,31 +209,32 @@ fn load(configured: &Folders, config: &Config, options: &Options) -> Result<Stor
         configured.data_dir.canonicalize().ok().and_then(|dir| from.strip_prefix(dir).ok());
     let log_dir =
         relative.map(|relative| configured.log_dir.join(relative)).filter(|dir| dir.is_dir());
-    let source = Folders::named(&from, log_dir.as_deref());
+    let source = DataPaths::for_reading(&from, log_dir.as_deref());
     if !has_data(&source)? {
         return Err(no_data_error(&from));
     }
-    let mut stored = stored_state::last_complete(&source, config)?;
-    stored.txn = stored.txn.or_else(|| txn_of_backup(&source, stored.recovered.tree.last_zxid()));
+    let mut stored = stored_state::load_last_complete(&source, config)?;
+    stored.last_txn =
+        stored.last_txn.or_else(|| txn_of_backup(&source, stored.recovered.tree.last_zxid()));
     Ok(stored)
 }
 
 /// Reads the single transaction in a backup's log. The transaction is not replayed, and is used
 /// only for its timestamp.
-fn txn_of_backup(backup: &Folders, zxid: Zxid) -> Option<Vec<u8>> {
-    let (_, path) = ApacheFiles::list(&backup.apache_logs).ok()?.logs.pop()?;
+fn txn_of_backup(backup: &DataPaths, zxid: Zxid) -> Option<Vec<u8>> {
+    let (_, path) = ApacheFiles::list(&backup.zookeeper_logs).ok()?.logs.pop()?;
     let file = MappedFile::open(&path).ok()?;
-    match LogReader::new(&file).ok()?.ok()?.next_record().ok()? {
-        Next::Record(record) if record.zxid == zxid => Some(record.txn.to_vec()),
+    match ApacheLogReader::new(&file).ok()?.ok()?.next_record().ok()? {
+        NextRecord::Record(record) if record.zxid == zxid => Some(record.txn.to_vec()),
         _ => None,
     }
 }
 
 /// Returns whether the directories have ever stored a transaction or a snapshot.
-fn has_data(folders: &Folders) -> Result<bool> {
+fn has_data(folders: &DataPaths) -> Result<bool> {
     let mut found = !list_snapshots(&folders.data)?.is_empty()
         || completeness::stored_zxid(folders)? != Zxid::ZERO;
-    for dir in [&folders.apache_data, &folders.apache_logs] {
+    for dir in [&folders.zookeeper_data, &folders.zookeeper_logs] {
         found |= !ApacheFiles::list(dir).context("list", dir)?.is_empty();
     }
     let SegmentSet { segments, unfinished } = SegmentSet::list(&folders.logs)?;
@@ -241,16 +243,16 @@ fn has_data(folders: &Folders) -> Result<bool> {
 }
 
 /// Returns the highest epoch in any readable file, including files that were set aside.
-fn highest_epoch(folders: &Folders) -> i64 {
+fn highest_epoch(folders: &DataPaths) -> i64 {
     let aside = std::fs::read_dir(&folders.data).into_iter().flatten().flatten();
     let dirs = aside
         .map(|entry| entry.path())
         .filter(|path| path.is_dir() && !path.ends_with(aside::PREPARED));
     let stored_epoch = |dir: PathBuf| {
         let accepted = load_epochs(&dir.join(EPOCHS)).ok().flatten().map(|epochs| epochs.accepted);
-        accepted.max(Extent::load(&dir).ok().flatten().map(|extent| extent.zxid.epoch()))
+        accepted.max(LogExtent::load(&dir).ok().flatten().map(|extent| extent.zxid.epoch()))
     };
-    let zookeeper_epoch = read_epoch(&folders.apache_data.join("acceptedEpoch")).ok().flatten();
+    let zookeeper_epoch = read_epoch(&folders.zookeeper_data.join("acceptedEpoch")).ok().flatten();
     dirs.chain([folders.data.clone()])
         .filter_map(stored_epoch)
         .chain(zookeeper_epoch)
@@ -260,15 +262,15 @@ fn highest_epoch(folders: &Folders) -> i64 {
 
 /// Returns whether an earlier recovery created the directory with `epoch` and no server has used it
 /// since. In that case, it is safe to repeat the command with the same epoch.
-fn is_unused(folders: &Folders, epoch: i64) -> bool {
-    let identity = Identity::load(&folders.identity_path()).ok().flatten();
+fn is_unused(folders: &DataPaths, epoch: i64) -> bool {
+    let identity = DirectoryIdentity::load(&folders.identity_path()).ok().flatten();
     identity.is_some_and(|identity| identity.recovered_epoch == Some(epoch))
-        && matches!(Extent::load(&folders.data), Ok(Some(Extent { has_log: false, .. })))
+        && matches!(LogExtent::load(&folders.data), Ok(Some(LogExtent { has_log: false, .. })))
 }
 
 /// Returns the time of the last transaction. If only a snapshot is available, falls back to the
 /// latest modification time of any znode.
-fn newest_time_ms(state: &Recovered, txn: Option<&[u8]>) -> i64 {
+fn newest_time_ms(state: &LoadedState, txn: Option<&[u8]>) -> i64 {
     let header = txn.and_then(|txn| TxnHeader::decode(&mut Reader::new(txn)).ok());
     let times = state.tree.in_slots(0, u32::MAX).0.map(|number| state.tree.stat(number).mtime_ms);
     header.map(|header| header.time_ms).or_else(|| times.max()).unwrap_or(0)
@@ -276,10 +278,10 @@ fn newest_time_ms(state: &Recovered, txn: Option<&[u8]>) -> i64 {
 
 /// Advances the state to `epoch`, and clears its sessions and membership. The sessions must end
 /// because their locks may have passed to other clients since the data was saved.
-fn begin_epoch(state: &mut Recovered, epoch: i64) {
+fn begin_epoch(state: &mut LoadedState, epoch: i64) {
     let tree = &mut state.tree;
     let zxid = Zxid(epoch << 32);
-    let owners: Vec<i64> = tree.owners().map(|(session, _)| session).collect();
+    let owners: Vec<i64> = tree.ephemerals_by_session().map(|(session, _)| session).collect();
     for session in owners {
         for path in tree.ephemerals_of(session) {
             let _missing = tree.delete(&path, zxid);
@@ -288,29 +290,32 @@ fn begin_epoch(state: &mut Recovered, epoch: i64) {
 
     let cleared = tree.set_data("/zookeeper/config", Some(b""), 0, Zxid::ZERO, 0);
     cleared.expect("the loader always creates the reserved znodes");
-    tree.applied(zxid);
+    tree.mark_applied(zxid);
     state.sessions.clear();
 }
 
 /// Writes the recovered state to `dir`. The files get server ID 0, so that any server can adopt
 /// them.
 fn write_data_dir(
-    state: &mut Recovered,
-    old_cluster: Cluster,
+    state: &mut LoadedState,
+    old_cluster: EnsembleId,
     dir: &Path,
     now_ms: i64,
 ) -> Result<()> {
-    let new_identity = || Identity::draw(0, now_ms).context("generate an ID for", dir);
+    let new_identity = || DirectoryIdentity::generate(0, now_ms).context("generate an ID for", dir);
     let zxid = state.tree.last_zxid();
-    let Cluster { id, agreed } = old_cluster.after_recovery(new_identity()?.cluster as u64);
+    let EnsembleId { id, agreed } = old_cluster.after_recovery(new_identity()?.cluster as u64);
     let epoch = zxid.epoch();
-    let identity =
-        Identity { ensemble: Some((id, agreed)), recovered_epoch: Some(epoch), ..new_identity()? };
+    let identity = DirectoryIdentity {
+        ensemble: Some((id, agreed)),
+        recovered_epoch: Some(epoch),
+        ..new_identity()?
+    };
 
     let path = snapshot_path(dir, zxid);
     restore::write_snapshot(state, path.clone(), identity.cluster).context("write", &path)?;
-    files::own_like(&path, dir)?;
-    save_epochs(&dir.join(EPOCHS), Epochs { accepted: epoch, current: epoch })?;
-    Extent { zxid, ..Extent::default() }.save(dir)?;
+    files::copy_owner(&path, dir)?;
+    save_epochs(&dir.join(EPOCHS), StoredEpochs { accepted: epoch, current: epoch })?;
+    LogExtent { zxid, ..LogExtent::default() }.save(dir)?;
     identity.save(&dir.join(IDENTITY))
 }

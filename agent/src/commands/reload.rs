@@ -52,7 +52,9 @@ fn signal_and_wait(pid: i32) -> Result<String, String> {
     let deadline = Instant::now() + RELOAD_TIMEOUT;
     loop {
         match read(pid) {
-            Some(result) if result.count > previous_count && result.done => return Ok(result.text),
+            Some(result) if result.count > previous_count && result.succeeded => {
+                return Ok(result.text);
+            }
             Some(result) if result.count > previous_count => {
                 return Err(result.text.trim_end().to_owned());
             }

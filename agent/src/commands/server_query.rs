@@ -7,15 +7,15 @@ use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, TcpStream};
 use std::time::Duration;
 
-use zk_secure::tls::Client;
+use zk_secure::tls::TlsClient;
 use zk_wire::Zxid;
 use zk_wire::status::{MemberStatus, ServerStatus};
 
 use crate::admin::directory_id::DirectoryId;
 use crate::disk::directory::extent::wait_until_logged;
-use crate::disk::directory::folders::{Folders, LOCK};
-use crate::settings::SecureSettings;
-use crate::settings::offline::Offline;
+use crate::disk::directory::folders::{DataPaths, LOCK};
+use crate::settings::ClientTlsSettings;
+use crate::settings::offline::OfflineSettings;
 use crate::sys::file::is_locked;
 
 /// The timeout for connecting to the server, and for each read.
@@ -27,8 +27,8 @@ const RESPONSE_BYTES_MAX: u64 = 64 << 10;
 /// committed, and waits for that transaction to reach the log.
 ///
 /// Returns `None` if the data directory's server is not serving on the configured port.
-pub fn committed(settings: &Offline) -> Option<Zxid> {
-    let folders = Folders::new(&settings.data_dir, Some(&settings.log_dir));
+pub fn committed_zxid(settings: &OfflineSettings) -> Option<Zxid> {
+    let folders = DataPaths::new(&settings.data_dir, Some(&settings.log_dir));
     if !is_served_on_port(settings, &folders) {
         return None;
     }
@@ -39,14 +39,14 @@ pub fn committed(settings: &Offline) -> Option<Zxid> {
 
 /// Notifies the server of a successful backup, so that it can update its backup metric. Call this
 /// only after [`committed_zxid`] has confirmed the server's identity.
-pub fn report_backup(settings: &Offline) {
-    if let Some(directory) = DirectoryId::read(&Folders::new(&settings.data_dir, None)) {
+pub fn report_backup(settings: &OfflineSettings) {
+    if let Some(directory) = DirectoryId::read(&DataPaths::new(&settings.data_dir, None)) {
         // A lost report only makes the latest backup appear older.
         query(settings, &[&b"self"[..], &directory.backup_token.to_be_bytes()].concat());
     }
 }
 
-fn is_served_on_port(settings: &Offline, folders: &Folders) -> bool {
+fn is_served_on_port(settings: &OfflineSettings, folders: &DataPaths) -> bool {
     if !is_locked(&folders.data.join(LOCK)) {
         return false;
     }
@@ -62,7 +62,7 @@ fn is_served_on_port(settings: &Offline, folders: &Folders) -> bool {
     }
 }
 
-fn query(settings: &Offline, request: &[u8]) -> Option<String> {
+fn query(settings: &OfflineSettings, request: &[u8]) -> Option<String> {
     let &(mut address, ref secure) = settings.port.as_ref()?;
     if address.ip().is_unspecified() {
         address.set_ip(IpAddr::V4(Ipv4Addr::LOCALHOST));
@@ -81,7 +81,7 @@ fn query(settings: &Offline, request: &[u8]) -> Option<String> {
 /// Queries a server that accepts only TLS, presenting the server's own certificate as the client
 /// certificate.
 fn query_over_tls(
-    secure: &SecureSettings,
+    secure: &ClientTlsSettings,
     mut socket: TcpStream,
     request: &[u8],
 ) -> Option<String> {
@@ -89,7 +89,7 @@ fn query_over_tls(
     // The trust store is meant for verifying clients, so the issuer of the server's certificate may
     // only be in the key store.
     tls.trusted.extend(tls.chain.iter().cloned());
-    let mut connection = Client::new(&tls).ok()?.open("localhost").ok()?;
+    let mut connection = TlsClient::new(&tls).ok()?.open("localhost").ok()?;
     let is_complete = connection.shake_hands(&mut socket).ok()?;
     if !is_complete {
         return None;

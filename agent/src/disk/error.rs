@@ -32,7 +32,7 @@ pub enum DiskError {
         path: PathBuf,
     },
     /// The directory belongs to another server or version, or one of its metadata files is invalid.
-    Identity {
+    InvalidMetadata {
         path: PathBuf,
         /// A description of the problem, including the suggested fix.
         detail: String,
@@ -47,7 +47,7 @@ pub enum DiskError {
         detail: String,
     },
     /// Files are missing or contradict each other.
-    History {
+    Inconsistent {
         detail: String,
         /// The suggested fix.
         remedy: String,
@@ -119,13 +119,13 @@ impl DiskError {
                     path.display()
                 )
             }
-            DiskError::Identity { path, detail } => format!("{}: {detail}", path.display()),
+            DiskError::InvalidMetadata { path, detail } => format!("{}: {detail}", path.display()),
             DiskError::Corrupt { path, offset, last_good, detail } => format!(
                 "{} is damaged at offset {offset}: {detail}; everything up to zxid {last_good} is \
                  intact",
                 path.display()
             ),
-            DiskError::History { detail, .. }
+            DiskError::Inconsistent { detail, .. }
             | DiskError::Refused { detail, .. }
             | DiskError::Damaged { detail, .. } => detail.clone(),
             DiskError::Replay { path, detail } => {
@@ -152,12 +152,14 @@ impl std::fmt::Display for DiskError {
                 path.display()
             ),
             DiskError::Corrupt { .. } => f.write_str("; restore the file from a copy"),
-            DiskError::History { remedy, .. }
+            DiskError::Inconsistent { remedy, .. }
             | DiskError::Refused { remedy, .. }
             | DiskError::Damaged { remedy, .. } => {
                 write!(f, "; {remedy}")
             }
-            DiskError::Io { .. } | DiskError::Identity { .. } | DiskError::Replay { .. } => Ok(()),
+            DiskError::Io { .. } | DiskError::InvalidMetadata { .. } | DiskError::Replay { .. } => {
+                Ok(())
+            }
         }
     }
 }
@@ -167,12 +169,12 @@ impl std::error::Error for DiskError {}
 pub type Result<T> = std::result::Result<T, DiskError>;
 
 /// Adds the failed action and the file path to an I/O error.
-pub(crate) trait Context<T> {
+pub(crate) trait IoContext<T> {
     /// Wraps the error so that its message reads "cannot {what} PATH".
     fn context(self, what: &'static str, path: &Path) -> Result<T>;
 }
 
-impl<T> Context<T> for io::Result<T> {
+impl<T> IoContext<T> for io::Result<T> {
     fn context(self, what: &'static str, path: &Path) -> Result<T> {
         self.map_err(|error| DiskError::Io { what, path: path.to_owned(), error })
     }

@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, lchown};
 use std::path::{Path, PathBuf};
 
-use super::error::{Context, DiskError, Result};
+use super::error::{DiskError, IoContext, Result};
 use crate::sys::file::sync_dir;
 
 /// The file name prefix of files that are still being written.
@@ -35,7 +35,7 @@ pub(crate) fn exists(path: &Path) -> Result<bool> {
 
 /// Returns the sorted names of the files in `dir`, excluding subdirectories. A missing directory is
 /// treated as empty.
-pub(crate) fn names(dir: &Path) -> Result<Vec<String>> {
+pub(crate) fn file_names(dir: &Path) -> Result<Vec<String>> {
     let entries = match fs::read_dir(dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         other => other.context("list", dir)?,
@@ -62,7 +62,7 @@ fn other_owner(path: &Path) -> Result<Option<(u32, u32)>> {
 }
 
 /// Gives `path` the same owner as `model`. Does nothing unless the process runs as root.
-pub(crate) fn own_like(path: &Path, model: &Path) -> Result<()> {
+pub(crate) fn copy_owner(path: &Path, model: &Path) -> Result<()> {
     let Some((user, group)) = other_owner(model)? else { return Ok(()) };
     match lchown(path, Some(user), Some(group)) {
         // In a container or on NFS, root may not be allowed to change ownership.
@@ -85,7 +85,7 @@ pub(crate) fn make_dir(dir: &Path) -> Result<()> {
         return Ok(());
     }
     create_dirs(dir).context("create", dir)?;
-    own_like(dir, parent(dir))?;
+    copy_owner(dir, parent(dir))?;
     sync_parent(dir)
 }
 
@@ -110,7 +110,7 @@ pub(crate) fn write_with_mode(
     }
 
     let mut file = options.open(&temporary).context("create", &temporary)?;
-    let written = own_like(&temporary, parent(path))
+    let written = copy_owner(&temporary, parent(path))
         .and_then(|()| fill(&mut file).context("write", &temporary))
         .and_then(|()| publish(&file, path));
     if written.is_err() && !temporary.is_symlink() {
@@ -151,7 +151,7 @@ pub(crate) fn remove(path: &Path) -> Result<()> {
 /// Moves the matching files into the directory `to`, which is created if necessary and may be on
 /// another filesystem.
 pub(crate) fn move_all(from: &Path, to: &Path, should_move: impl Fn(&str) -> bool) -> Result<()> {
-    for name in names(from)?.iter().filter(|name| should_move(name)) {
+    for name in file_names(from)?.iter().filter(|name| should_move(name)) {
         make_dir(to)?;
         let old = from.join(name);
         let new = to.join(name);
@@ -190,7 +190,7 @@ mod tests {
         let path = dir.path().join("file");
         fs::write(&path, "old").unwrap();
         write(&path, |_| Err(ErrorKind::StorageFull.into())).unwrap_err();
-        assert_eq!(names(dir.path()).unwrap(), ["file"]);
+        assert_eq!(file_names(dir.path()).unwrap(), ["file"]);
         assert_eq!(fs::read(path).unwrap(), b"old");
     }
 }

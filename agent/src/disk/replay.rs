@@ -2,25 +2,25 @@
 
 use std::ops::Range;
 
-use zk_core::tree::preallocation::Stock;
+use zk_core::tree::preallocation::PreallocatedChunks;
 use zk_wire::{StatPersisted, Zxid};
 
 /// Consecutive pieces of a zk-agent snapshot.
 #[derive(Debug, Default)]
-pub struct Batch {
+pub struct SnapshotBatch {
     /// The concatenated pieces.
     pub bytes: Vec<u8>,
     /// The range of each piece within `bytes`.
     pub pieces: Vec<Range<usize>>,
     /// Preallocated memory for the znodes in these pieces.
-    pub stock: Stock,
+    pub stock: PreallocatedChunks,
 }
 
 /// Receives the state that is read from disk. The default methods ignore their input. Errors are
 /// one-line descriptions of invalid input.
-pub trait Replay {
+pub trait ReplayTarget {
     /// Receives the next pieces of a zk-agent snapshot.
-    fn pieces(&mut self, _batch: &mut Batch) -> Result<(), String> {
+    fn pieces(&mut self, _batch: &mut SnapshotBatch) -> Result<(), String> {
         Ok(())
     }
 

@@ -10,8 +10,8 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use crate::sys::file::{never_read_ahead, will_read};
-use crate::sys::map::Map;
+use crate::sys::file::{advise_will_need, disable_readahead};
+use crate::sys::map::FileMapping;
 
 /// The default size of each read.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -21,7 +21,7 @@ const UNMAPPED_BYTES_MAX: usize = 4096;
 const AHEAD_BYTES: u64 = 4 << 20;
 
 /// A sequence of bytes that can be read at any offset.
-pub trait Source: Send + Sync {
+pub trait ByteSource: Send + Sync {
     /// Returns the total size in bytes.
     fn size(&self) -> io::Result<u64>;
 
@@ -36,7 +36,7 @@ pub trait Source: Send + Sync {
 pub struct MappedFile {
     pub path: PathBuf,
     pub file: File,
-    map: OnceLock<Option<Map>>,
+    map: OnceLock<Option<FileMapping>>,
     reads_ahead: bool,
 }
 
@@ -52,11 +52,11 @@ impl MappedFile {
     /// Disables read-ahead, so that the kernel fetches only the requested bytes.
     pub fn limit_read_ahead(&mut self) {
         self.reads_ahead = false;
-        never_read_ahead(&self.file);
+        disable_readahead(&self.file);
     }
 }
 
-impl Source for MappedFile {
+impl ByteSource for MappedFile {
     fn size(&self) -> io::Result<u64> {
         self.file.size()
     }
@@ -69,23 +69,24 @@ impl Source for MappedFile {
         let is_first = self.map.get().is_none();
         if !self.reads_ahead {
             // Accessing pages that were requested explicitly does not trigger read-ahead.
-            will_read(&self.file, offset, into.len() as u64);
+            advise_will_need(&self.file, offset, into.len() as u64);
         } else if into.len() >= CHUNK_BYTES / 2 && (is_first || offset / half != end / half) {
-            will_read(&self.file, end, AHEAD_BYTES);
+            advise_will_need(&self.file, end, AHEAD_BYTES);
         }
 
         if into.len() > UNMAPPED_BYTES_MAX
-            && let Some(map) = self.map.get_or_init(|| Map::new(&self.file, &self.path).ok())
+            && let Some(map) =
+                self.map.get_or_init(|| FileMapping::new(&self.file, &self.path).ok())
             && map.read_at(offset, into).is_ok()
         {
             return Ok(());
         }
         // If the mapped read failed, `pread` either succeeds or returns the exact error.
-        Source::read_at(&self.file, offset, into)
+        ByteSource::read_at(&self.file, offset, into)
     }
 }
 
-impl Source for File {
+impl ByteSource for File {
     fn size(&self) -> io::Result<u64> {
         Ok(self.metadata()?.len())
     }
@@ -98,7 +99,7 @@ impl Source for File {
     }
 }
 
-impl<S: Source + ?Sized> Source for &S {
+impl<S: ByteSource + ?Sized> ByteSource for &S {
     fn size(&self) -> io::Result<u64> {
         (**self).size()
     }
@@ -108,7 +109,7 @@ impl<S: Source + ?Sized> Source for &S {
     }
 }
 
-impl Source for Vec<u8> {
+impl ByteSource for Vec<u8> {
     fn size(&self) -> io::Result<u64> {
         Ok(self.len() as u64)
     }
@@ -122,24 +123,27 @@ impl Source for Vec<u8> {
 }
 
 /// A sliding buffer over a [`ByteSource`], optimized for reading forward.
-pub struct Window<'a> {
-    source: Box<dyn Source + 'a>,
+pub struct ReadWindow<'a> {
+    source: Box<dyn ByteSource + 'a>,
     size: u64,
     chunk_bytes: usize,
     start: u64,
     buffer: Vec<u8>,
 }
 
-impl<'a> Window<'a> {
-    pub fn new(source: impl Source + 'a) -> io::Result<Window<'a>> {
-        Window::with_chunks(source, CHUNK_BYTES)
+impl<'a> ReadWindow<'a> {
+    pub fn new(source: impl ByteSource + 'a) -> io::Result<ReadWindow<'a>> {
+        ReadWindow::with_chunks(source, CHUNK_BYTES)
     }
 
     /// Like [`Self::new`], but with a custom read size. A small size is faster for reading a single
     /// record.
-    pub fn with_chunks(source: impl Source + 'a, chunk_bytes: usize) -> io::Result<Window<'a>> {
+    pub fn with_chunks(
+        source: impl ByteSource + 'a,
+        chunk_bytes: usize,
+    ) -> io::Result<ReadWindow<'a>> {
         let size = source.size()?;
-        Ok(Window { source: Box::new(source), size, chunk_bytes, start: 0, buffer: Vec::new() })
+        Ok(ReadWindow { source: Box::new(source), size, chunk_bytes, start: 0, buffer: Vec::new() })
     }
 
     /// Returns the size of the source in bytes.
@@ -178,7 +182,7 @@ mod tests {
     #[test]
     fn a_window_reads_across_its_buffer_and_stops_at_the_end() {
         let bytes: Vec<u8> = (0..CHUNK_BYTES * 2 + 100).map(|i| (i % 251) as u8).collect();
-        let mut window = Window::new(&bytes).unwrap();
+        let mut window = ReadWindow::new(&bytes).unwrap();
         for (offset, count) in [(0, 32), (CHUNK_BYTES - 16, 64), (5, CHUNK_BYTES + 7), (3, 1)] {
             let view = window.view(offset as u64, count).unwrap().unwrap();
             assert_eq!(view, &bytes[offset..offset + count]);

@@ -6,19 +6,19 @@ use std::time::Instant;
 
 use zk_wire::{StatPersisted, Zxid};
 
-use super::recovery::recover::{Recovery, recover};
-use super::replay::{Batch, Replay};
-use super::{DataDir, DiskError, LogPosition, LogWriter, Report};
-use crate::testing::PATIENCE;
+use super::recovery::recover::{RecoveryOutcome, recover};
+use super::replay::{ReplayTarget, SnapshotBatch};
+use super::{DataDir, DiskError, LogPosition, LogReport, LogWriter};
+use crate::testing::TEST_TIMEOUT;
 
 /// Returns a wake callback that does nothing.
-pub fn no_wake() -> crate::worker::Wake {
+pub fn no_wake() -> crate::worker::WakeFn {
     std::sync::Arc::new(|| ())
 }
 
 /// A replay target that records everything it receives.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Collect {
+pub struct CollectedState {
     pub pieces: Vec<Vec<u8>>,
     pub sessions: Vec<(i64, i32)>,
     pub acls: Vec<(i64, Vec<u8>)>,
@@ -28,8 +28,8 @@ pub struct Collect {
     pub txns: Vec<(Zxid, Vec<u8>)>,
 }
 
-impl Replay for Collect {
-    fn pieces(&mut self, batch: &mut Batch) -> Result<(), String> {
+impl ReplayTarget for CollectedState {
+    fn pieces(&mut self, batch: &mut SnapshotBatch) -> Result<(), String> {
         self.pieces.extend(batch.pieces.iter().map(|piece| batch.bytes[piece.clone()].to_vec()));
         Ok(())
     }
@@ -64,7 +64,7 @@ impl Replay for Collect {
     }
 
     fn reset(&mut self) {
-        *self = Collect::default();
+        *self = CollectedState::default();
     }
 
     fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), String> {
@@ -74,33 +74,33 @@ impl Replay for Collect {
 }
 
 /// Opens and recovers a data directory, and collects its contents.
-pub fn recover_all(path: &Path) -> Result<(DataDir, Recovery, Collect), DiskError> {
+pub fn recover_all(path: &Path) -> Result<(DataDir, RecoveryOutcome, CollectedState), DiskError> {
     let mut dir = DataDir::open(path, None, 1, 0)?;
-    let mut state = Collect::default();
+    let mut state = CollectedState::default();
     let recovery = recover(&mut dir, &mut state)?;
     Ok((dir, recovery, state))
 }
 
 /// A log writer with methods that block until a report arrives.
-pub struct Log {
+pub struct TestLog {
     pub writer: LogWriter,
     wakes: Receiver<()>,
 }
 
-impl Log {
-    pub fn start(recovery: Recovery) -> Log {
-        Log::start_at(recovery.log)
+impl TestLog {
+    pub fn start(recovery: RecoveryOutcome) -> TestLog {
+        TestLog::start_at(recovery.log)
     }
 
-    pub fn start_at(position: LogPosition) -> Log {
+    pub fn start_at(position: LogPosition) -> TestLog {
         let (sender, wakes) = channel();
         let wake = std::sync::Arc::new(move || sender.send(()).unwrap_or(()));
-        Log { writer: LogWriter::start(position, true, wake).unwrap(), wakes }
+        TestLog { writer: LogWriter::start(position, true, wake).unwrap(), wakes }
     }
 
     /// Waits for a report that matches `predicate`.
-    pub fn wait(&mut self, predicate: impl Fn(&Report) -> bool) -> Report {
-        let deadline = Instant::now() + PATIENCE;
+    pub fn wait(&mut self, predicate: impl Fn(&LogReport) -> bool) -> LogReport {
+        let deadline = Instant::now() + TEST_TIMEOUT;
         let mut reports = Vec::new();
         loop {
             self.writer.take_reports(&mut reports);
@@ -113,9 +113,10 @@ impl Log {
     }
 
     /// Waits until the transaction `last` is durable, and collects all reports along the way.
-    pub fn wait_durable_into(&mut self, last: i64, reports: &mut Vec<Report>) {
-        let deadline = Instant::now() + PATIENCE;
-        let done = |report: &Report| matches!(report, Report::Durable(zxid) if zxid.0 >= last);
+    pub fn wait_durable_into(&mut self, last: i64, reports: &mut Vec<LogReport>) {
+        let deadline = Instant::now() + TEST_TIMEOUT;
+        let done =
+            |report: &LogReport| matches!(report, LogReport::Durable(zxid) if zxid.0 >= last);
         loop {
             self.writer.take_reports(reports);
             if reports.iter().any(done) {
@@ -138,7 +139,7 @@ impl Log {
 
     /// Waits until the transaction `last` is durable.
     pub fn wait_durable(&mut self, last: i64) {
-        self.wait(|report| matches!(report, Report::Durable(zxid) if zxid.0 >= last));
+        self.wait(|report| matches!(report, LogReport::Durable(zxid) if zxid.0 >= last));
     }
 }
 
@@ -154,7 +155,7 @@ pub fn txn(zxid: i64, bytes: usize) -> Vec<u8> {
 }
 
 /// Asserts that `state` contains exactly the transactions in `zxids`.
-pub fn assert_txns(state: &Collect, zxids: std::ops::RangeInclusive<i64>, txn_bytes: usize) {
+pub fn assert_txns(state: &CollectedState, zxids: std::ops::RangeInclusive<i64>, txn_bytes: usize) {
     let expected: Vec<(Zxid, Vec<u8>)> = zxids.map(|z| (Zxid(z), txn(z, txn_bytes))).collect();
     assert!(state.txns == expected, "{} txns instead of {}", state.txns.len(), expected.len());
 }

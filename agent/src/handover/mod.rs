@@ -21,10 +21,10 @@ use std::time::Duration;
 
 use crate::log_events::NOT_ADOPTED;
 use crate::net::socket_activation::{CONNECTION, STATE};
-use crate::service::systemd::Systemd;
-use crate::settings::admission::Admission;
+use crate::service::systemd::SystemdNotifier;
+use crate::settings::admission::AdmissionFingerprint;
 use crate::sys::{clock, pass_fds};
-use state::{HandoverDecodeError, KeptConn, State};
+use state::{HandoverDecodeError, HandoverState, KeptConn};
 
 /// The maximum size of the handover state. Connections that do not fit are closed.
 pub const STATE_BYTES_MAX: usize = 256 << 20;
@@ -33,24 +33,28 @@ pub const STATE_BYTES_MAX: usize = 256 << 20;
 ///
 /// # Errors
 /// Fails if the kernel cannot allocate a file descriptor or memory.
-pub fn store(systemd: &Systemd, state: &State, sockets: &[OwnedFd]) -> io::Result<()> {
+pub fn store(
+    systemd: &SystemdNotifier,
+    state: &HandoverState,
+    sockets: &[OwnedFd],
+) -> io::Result<()> {
     let pair_ends = pass_fds::park(&Vec::from_iter(sockets.iter().map(AsRawFd::as_raw_fd)))?;
     let file = pass_fds::sealed_file("zk-agent-state", &state.encode())?;
-    systemd.keep(CONNECTION, &Vec::from_iter(pair_ends.iter().map(AsFd::as_fd)))?;
-    systemd.keep(STATE, &[file.as_fd()])
+    systemd.store_fds(CONNECTION, &Vec::from_iter(pair_ends.iter().map(AsFd::as_fd)))?;
+    systemd.store_fds(STATE, &[file.as_fd()])
 }
 
 /// The connections inherited from the previous process, which wait while the server loads its data.
-pub struct Arrived {
+pub struct InheritedConnections {
     /// The handover state, without the connections. The expiry thread owns those.
-    state: State,
+    state: HandoverState,
     loaded: mpsc::Sender<()>,
     expiry_thread: JoinHandle<Vec<(KeptConn, OwnedFd)>>,
     count: usize,
 }
 
 /// The header of the core's state and the connections that the new server takes over.
-pub type Adopted = (Vec<u8>, Vec<(KeptConn, OwnedFd)>);
+pub type AdoptedConnections = (Vec<u8>, Vec<(KeptConn, OwnedFd)>);
 
 /// The reason why the inherited connections cannot be used.
 #[derive(Debug)]
@@ -95,20 +99,20 @@ impl fmt::Display for AdoptError {
 }
 
 /// Logs the reason for closing connections that were inherited from the previous process.
-pub fn warn(connections: usize, reason: &str) {
+pub fn log_not_adopted(connections: usize, reason: &str) {
     log::warn!("{NOT_ADOPTED} connections={connections} reason={reason:?}");
 }
 
-impl Arrived {
+impl InheritedConnections {
     /// Receives the connections from the descriptors named `connection` and `state`. If they cannot
     /// be used, this logs the reason and closes them.
     ///
     /// `descriptors` is the number of file descriptors available for clients.
     pub fn take(
         passed: Vec<(String, OwnedFd)>,
-        admission: &Admission,
+        admission: &AdmissionFingerprint,
         descriptors: u64,
-    ) -> Option<Arrived> {
+    ) -> Option<InheritedConnections> {
         if passed.is_empty() {
             return None;
         }
@@ -120,7 +124,10 @@ impl Arrived {
         // If a message exceeded the open file limit, the kernel would install only some of its
         // descriptors, and there would be no way to close them.
         if expected as u64 > descriptors {
-            warn(expected, &format!("the open file limit allows only {descriptors} connections"));
+            log_not_adopted(
+                expected,
+                &format!("the open file limit allows only {descriptors} connections"),
+            );
             return None;
         }
 
@@ -132,14 +139,18 @@ impl Arrived {
             if state.conns.len() != count {
                 return Err(AdoptError::SocketCountMismatch { expected: state.conns.len() });
             }
-            Arrived::keep(state, sockets).map_err(AdoptError::SpawnThread)
+            InheritedConnections::start_expiry_thread(state, sockets)
+                .map_err(AdoptError::SpawnThread)
         });
-        inherited.inspect_err(|error| warn(count, &error.to_string())).ok()
+        inherited.inspect_err(|error| log_not_adopted(count, &error.to_string())).ok()
     }
 
     /// Starts a thread that closes each connection whose hold expires while the data is being
     /// loaded.
-    fn keep(mut state: State, sockets: Vec<OwnedFd>) -> io::Result<Arrived> {
+    fn start_expiry_thread(
+        mut state: HandoverState,
+        sockets: Vec<OwnedFd>,
+    ) -> io::Result<InheritedConnections> {
         let mut conns: Vec<_> = std::mem::take(&mut state.conns).into_iter().zip(sockets).collect();
         conns.sort_by_key(|(conn, _)| std::cmp::Reverse(conn.due_ms));
         let count = conns.len();
@@ -158,36 +169,39 @@ impl Arrived {
                 }
                 conns
             })?;
-        Ok(Arrived { state, loaded, expiry_thread, count })
+        Ok(InheritedConnections { state, loaded, expiry_thread, count })
     }
 
     /// Closes all connections and logs the reason.
     pub fn discard(self, reason: &str) {
         drop(self.loaded);
         drop(self.expiry_thread.join().expect("a panic aborts the process"));
-        warn(self.count, reason);
+        log_not_adopted(self.count, reason);
     }
 
     /// Returns the connections that can still be adopted once the data has been loaded. `directory`
     /// is the ID of the data directory.
-    pub fn on_loaded(self, directory: u128) -> Option<Adopted> {
+    pub fn on_loaded(self, directory: u128) -> Option<AdoptedConnections> {
         drop(self.loaded);
         let mut conns = self.expiry_thread.join().expect("a panic aborts the process");
         let now_ms = clock::now().mono_ms;
         conns.retain(|(conn, _)| conn.due_ms > now_ms);
 
         if self.state.directory != directory {
-            warn(self.count, "the state belongs to another data directory");
+            log_not_adopted(self.count, "the state belongs to another data directory");
             return None;
         }
         if conns.len() < self.count {
-            warn(self.count - conns.len(), "startup took longer than the connections may be held");
+            log_not_adopted(
+                self.count - conns.len(),
+                "startup took longer than the connections may be held",
+            );
         }
         if conns.is_empty() { None } else { Some((self.state.head, conns)) }
     }
 }
 
-fn read_state(mut files: Vec<(String, OwnedFd)>) -> Result<State, AdoptError> {
+fn read_state(mut files: Vec<(String, OwnedFd)>) -> Result<HandoverState, AdoptError> {
     if files.len() != 1 {
         return Err(AdoptError::NoUniqueState);
     }
@@ -200,5 +214,5 @@ fn read_state(mut files: Vec<(String, OwnedFd)>) -> Result<State, AdoptError> {
     }
     let mut bytes = vec![0; length as usize];
     file.read_exact_at(&mut bytes, 0).map_err(AdoptError::ReadState)?;
-    State::decode(&bytes).map_err(AdoptError::Decode)
+    HandoverState::decode(&bytes).map_err(AdoptError::Decode)
 }

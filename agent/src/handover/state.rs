@@ -18,15 +18,15 @@ use std::net::SocketAddr;
 use zk_wire::Writer;
 use zk_wire::jute::{DecodeError, Reader};
 
-use crate::settings::admission::Admission;
+use crate::settings::admission::AdmissionFingerprint;
 
 const MAGIC: &[u8; 8] = b"zkag.ho1";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct State {
+pub struct HandoverState {
     /// The ID of the data directory, which also determines the server ID.
     pub directory: u128,
-    pub admission: Admission,
+    pub admission: AdmissionFingerprint,
     /// The header of the core's state, as returned by `Replica::hand_over`.
     pub head: Vec<u8>,
     /// The connections, in the same order as their sockets.
@@ -74,7 +74,7 @@ fn read_bytes(reader: &mut Reader<'_>, field: &'static str) -> Result<Vec<u8>, D
     Ok(reader.buffer(field)?.unwrap_or_default().to_vec())
 }
 
-impl State {
+impl HandoverState {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         out.put_long((self.directory >> 64) as i64);
@@ -101,25 +101,25 @@ impl State {
             out.put_buffer(Some(&conn.output));
             out.put_buffer(Some(&conn.core));
         }
-        seal(&out)
+        add_header(&out)
     }
 
     /// Verifies the format and checksum, and decodes the state.
-    pub fn decode(bytes: &[u8]) -> Result<State, HandoverDecodeError> {
+    pub fn decode(bytes: &[u8]) -> Result<HandoverState, HandoverDecodeError> {
         let rest = bytes.strip_prefix(MAGIC).ok_or(HandoverDecodeError::UnknownFormat)?;
         let (crc, body) = rest.split_first_chunk().ok_or(HandoverDecodeError::Truncated)?;
         if u32::from_be_bytes(*crc) != crc32c::crc32c(body) {
             return Err(HandoverDecodeError::ChecksumMismatch);
         }
-        State::read(&mut Reader::new(body)).map_err(HandoverDecodeError::InvalidField)
+        HandoverState::read(&mut Reader::new(body)).map_err(HandoverDecodeError::InvalidField)
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<State, DecodeError> {
+    fn read(reader: &mut Reader<'_>) -> Result<HandoverState, DecodeError> {
         let high = reader.long("State.directory")?;
         let low = reader.long("State.directory")?;
         let directory = u128::from(high as u64) << 64 | u128::from(low as u64);
 
-        let mut admission = Admission::default();
+        let mut admission = AdmissionFingerprint::default();
         for _ in 0..reader.count("State.settings")?.unwrap_or(0) {
             let name = reader.string("Setting.name")?.into_owned();
             admission.settings.insert(name, reader.long("Setting.hash")? as u64);
@@ -131,7 +131,7 @@ impl State {
         let head = read_bytes(reader, "State.head")?;
         let count = reader.count("State.conns")?.unwrap_or(0);
         let conns = (0..count).map(|_| KeptConn::read(reader)).collect::<Result<_, _>>()?;
-        Ok(State { directory, admission, head, conns })
+        Ok(HandoverState { directory, admission, head, conns })
     }
 }
 
@@ -151,6 +151,6 @@ impl KeptConn {
 }
 
 /// Prepends the format marker and the checksum to the encoded fields.
-pub fn seal(body: &[u8]) -> Vec<u8> {
+pub fn add_header(body: &[u8]) -> Vec<u8> {
     [MAGIC, &crc32c::crc32c(body).to_be_bytes()[..], body].concat()
 }

@@ -1,9 +1,9 @@
 //! Extracts the znode changes from a transaction.
 
-use zk_core::txn::{Body, Txn};
+use zk_core::txn::{Txn, TxnBody};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ChangeKind {
     Create {
         is_ephemeral: bool,
     },
@@ -16,49 +16,53 @@ pub enum Kind {
     Expired,
 }
 
-impl Kind {
+impl ChangeKind {
     pub fn name(self) -> &'static str {
         match self {
-            Kind::Create { .. } => "create",
-            Kind::Set => "set",
-            Kind::Acl => "acl",
-            Kind::Delete => "delete",
-            Kind::Closed => "closed",
-            Kind::Expired => "expired",
+            ChangeKind::Create { .. } => "create",
+            ChangeKind::Set => "set",
+            ChangeKind::Acl => "acl",
+            ChangeKind::Delete => "delete",
+            ChangeKind::Closed => "closed",
+            ChangeKind::Expired => "expired",
         }
     }
 }
 
 /// A change to a single znode.
 #[derive(Clone, Copy, Debug)]
-pub struct Change {
-    pub kind: Kind,
+pub struct RecordedChange {
+    pub kind: ChangeKind,
     /// The version and length of the new data, if the change wrote any.
     pub data: Option<(i32, usize)>,
 }
 
 /// Calls `visit` for each change in `txn`, in order. A failed transaction has no changes.
-pub fn each<'t>(txn: &'t Txn<'_>, mut visit: impl FnMut(&'t str, Change)) {
+pub fn for_each_change<'t>(txn: &'t Txn<'_>, mut visit: impl FnMut(&'t str, RecordedChange)) {
     // Transactions that a server generates have xid 0. A few clients also start counting at 0, so
     // check the author as well.
     let by_server = || txn.header.cxid == 0 && txn.author().is_none();
     match &txn.body {
-        Body::Multi(list) if list.iter().any(|(_, body)| matches!(body, Body::Error(_))) => {}
-        Body::Multi(list) => {
+        TxnBody::Multi(list) if list.iter().any(|(_, body)| matches!(body, TxnBody::Error(_))) => {}
+        TxnBody::Multi(list) => {
             // When a session with many ephemeral znodes expires, the server deletes them in multis.
             let is_expiry =
-                by_server() && list.iter().all(|(_, body)| matches!(body, Body::Delete(_)));
+                by_server() && list.iter().all(|(_, body)| matches!(body, TxnBody::Delete(_)));
             for (path, change) in list.iter().filter_map(|(_, body)| single_change(body)) {
                 visit(
                     path,
-                    if is_expiry { Change { kind: Kind::Expired, ..change } } else { change },
+                    if is_expiry {
+                        RecordedChange { kind: ChangeKind::Expired, ..change }
+                    } else {
+                        change
+                    },
                 );
             }
         }
-        Body::CloseSession(paths) => {
-            let kind = if by_server() { Kind::Expired } else { Kind::Closed };
+        TxnBody::CloseSession(paths) => {
+            let kind = if by_server() { ChangeKind::Expired } else { ChangeKind::Closed };
             for path in paths.iter().flatten() {
-                visit(path, Change { kind, data: None });
+                visit(path, RecordedChange { kind, data: None });
             }
         }
         body => {
@@ -69,20 +73,22 @@ pub fn each<'t>(txn: &'t Txn<'_>, mut visit: impl FnMut(&'t str, Change)) {
     }
 }
 
-fn single_change<'t>(body: &'t Body<'_>) -> Option<(&'t str, Change)> {
+fn single_change<'t>(body: &'t TxnBody<'_>) -> Option<(&'t str, RecordedChange)> {
     let length = |data: Option<&[u8]>| data.map_or(0, <[u8]>::len);
     let (path, kind, data) = match body {
-        Body::Create(create) => (
+        TxnBody::Create(create) => (
             &create.path,
-            Kind::Create { is_ephemeral: create.ephemeral },
+            ChangeKind::Create { is_ephemeral: create.ephemeral },
             Some((0, length(create.data))),
         ),
-        Body::SetData(path, data, version) => (path, Kind::Set, Some((*version, length(*data)))),
-        Body::SetAcl(path, ..) => (path, Kind::Acl, None),
-        Body::Delete(path) => (path, Kind::Delete, None),
+        TxnBody::SetData(path, data, version) => {
+            (path, ChangeKind::Set, Some((*version, length(*data))))
+        }
+        TxnBody::SetAcl(path, ..) => (path, ChangeKind::Acl, None),
+        TxnBody::Delete(path) => (path, ChangeKind::Delete, None),
         _ => return None,
     };
-    Some((path, Change { kind, data }))
+    Some((path, RecordedChange { kind, data }))
 }
 
 /// Returns a readable description of who made a transaction: the client's identities and address if

@@ -8,19 +8,19 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::BuildHasher;
 
-use zk_core::txn::{Body, Txn, TxnHeader};
+use zk_core::txn::{Txn, TxnBody, TxnHeader};
 use zk_wire::Zxid;
 use zk_wire::path::is_inside;
 
-use super::changes::{self, Kind};
+use super::changes::{self, ChangeKind};
 use super::error::Result;
-use super::reader::History;
+use super::reader::HistoryReader;
 
 /// The longest pause between two deletions in the same run.
 const PAUSE_MS_MAX: u64 = 10_000;
 
 #[derive(Clone, Debug)]
-pub struct Run {
+pub struct DeletionRun {
     pub first: TxnHeader,
     pub last_ms: i64,
     pub author: String,
@@ -37,7 +37,7 @@ struct DeletionFinder {
     /// The timestamp of the first transaction that was read.
     first_ms: Option<i64>,
     /// The latest run of each open session, and of `newest_session` even if it has closed.
-    runs: HashMap<i64, Run>,
+    runs: HashMap<i64, DeletionRun>,
     newest_session: i64,
     is_newest_closed: bool,
     /// The existing ephemeral znodes in the subtree whose creation is recorded in the history.
@@ -73,11 +73,11 @@ impl MissingZnodes {
 }
 
 /// Returns the latest run of deletions at or below `root`, or `None` if the history has none.
-pub fn newest_run(history: &History<'_>, root: &str) -> Result<Option<Run>> {
+pub fn newest_run(history: &HistoryReader<'_>, root: &str) -> Result<Option<DeletionRun>> {
     let mut finder = DeletionFinder::default();
     let mut damage = history.check_beginning().err();
-    for part in history.parts() {
-        match history.each(part, |txn| finder.on_txn(root, txn)) {
+    for part in history.segment_ranges() {
+        match history.for_each_txn(part, |txn| finder.on_txn(root, txn)) {
             Err(error) if error.is_damage() => {
                 finder = DeletionFinder::default();
                 damage = Some(error);
@@ -98,9 +98,9 @@ pub fn newest_run(history: &History<'_>, root: &str) -> Result<Option<Run>> {
     }
 }
 
-impl Run {
+impl DeletionRun {
     /// Returns whether the run may have started before the beginning of the history.
-    pub fn may_be_older(&self, history: &History<'_>) -> bool {
+    pub fn may_predate(&self, history: &HistoryReader<'_>) -> bool {
         !history.is_from_first_txn() && self.may_precede(history.begins_ms)
     }
 
@@ -110,10 +110,10 @@ impl Run {
 }
 
 impl DeletionFinder {
-    fn take_newest(&mut self) -> Option<Run> {
+    fn take_newest(&mut self) -> Option<DeletionRun> {
         let run = self.runs.remove(&self.newest_session)?;
         let earlier = self.missing.runs.range(..run.first.zxid).next_back();
-        Some(Run { earlier: earlier.map(|(_, (first, _))| *first), ..run })
+        Some(DeletionRun { earlier: earlier.map(|(_, (first, _))| *first), ..run })
     }
 
     fn on_txn(&mut self, root: &str, txn: &Txn<'_>) {
@@ -121,22 +121,24 @@ impl DeletionFinder {
         let session = txn.header.session;
         let writes_before = self.writes;
         let mut created = None;
-        changes::each(txn, |path, change| match change.kind {
+        changes::for_each_change(txn, |path, change| match change.kind {
             _ if !is_inside(root, path) => {}
-            Kind::Create { is_ephemeral: true } => {
+            ChangeKind::Create { is_ephemeral: true } => {
                 self.ephemerals.insert(path.to_owned());
             }
-            Kind::Create { .. } => {
+            ChangeKind::Create { .. } => {
                 self.ephemerals.remove(path);
                 self.missing.remove(path);
                 self.writes += 1;
                 created = Some(path);
             }
-            Kind::Set | Kind::Acl => self.writes += u64::from(!self.ephemerals.contains(path)),
-            Kind::Closed | Kind::Expired => {
+            ChangeKind::Set | ChangeKind::Acl => {
+                self.writes += u64::from(!self.ephemerals.contains(path))
+            }
+            ChangeKind::Closed | ChangeKind::Expired => {
                 self.ephemerals.remove(path);
             }
-            Kind::Delete => {
+            ChangeKind::Delete => {
                 if !self.ephemerals.remove(path) && session != 0 && created != Some(path) {
                     self.on_deletion(txn, path, writes_before);
                 }
@@ -144,8 +146,10 @@ impl DeletionFinder {
         });
 
         match txn.body {
-            Body::CloseSession(_) if session == self.newest_session => self.is_newest_closed = true,
-            Body::CloseSession(_) => {
+            TxnBody::CloseSession(_) if session == self.newest_session => {
+                self.is_newest_closed = true
+            }
+            TxnBody::CloseSession(_) => {
                 self.runs.remove(&session);
             }
             _ => {}
@@ -158,7 +162,7 @@ impl DeletionFinder {
             self.runs.remove(&self.newest_session);
         }
 
-        let new_run = || Run {
+        let new_run = || DeletionRun {
             first: txn.header,
             last_ms: time_ms,
             author: changes::author(txn),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use zk_wire::Zxid;
 
-use super::moment::Moment;
+use super::moment::HistoryMoment;
 use super::segments::HistoryGap;
 use crate::disk::DiskError;
 
@@ -13,7 +13,7 @@ use crate::disk::DiskError;
 pub enum HistoryError {
     /// The requested moment predates the history, which begins after zxid `base`.
     TooEarly {
-        moment: Moment,
+        moment: HistoryMoment,
         base: Zxid,
         begins_ms: i64,
     },
@@ -61,7 +61,7 @@ impl std::fmt::Display for HistoryError {
                 f,
                 "{moment} is earlier than the history, which begins {}, after zxid {base}; \
                  agent.historyHours and agent.historyMaxMb control how much is kept",
-                Moment::Time(*begins_ms)
+                HistoryMoment::Time(*begins_ms)
             ),
             HistoryError::TooLate { zxid, last } => {
                 write!(

@@ -6,14 +6,14 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use zk_core::txn::{Body, Txn, TxnHeader};
+use zk_core::txn::{Txn, TxnBody, TxnHeader};
 use zk_wire::Zxid;
 use zk_wire::path::is_inside;
 
-use super::changes::{self, Change};
+use super::changes::{self, RecordedChange};
 use super::error::{HistoryError, Result};
-use super::moment::Moment;
-use super::reader::{History, Search};
+use super::moment::HistoryMoment;
+use super::reader::{HistoryReader, HistorySearch};
 use crate::json::{Json, object};
 
 /// The size limit for the paths and author names in a list. The transaction that exceeds the limit
@@ -21,12 +21,12 @@ use crate::json::{Json, object};
 const TEXT_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Query {
+pub struct HistoryQuery {
     pub path: String,
     /// Whether to include the descendants of `path`.
     pub is_recursive: bool,
-    pub since: Option<Moment>,
-    pub before: Option<Moment>,
+    pub since: Option<HistoryMoment>,
+    pub before: Option<HistoryMoment>,
     pub session: Option<i64>,
     /// The number of changes to list, at least 1. The list can be longer, because transactions are
     /// never split.
@@ -35,16 +35,16 @@ pub struct Query {
 
 /// A transaction and its changes that match the query.
 #[derive(Debug)]
-pub struct Entry {
+pub struct HistoryEntry {
     pub header: TxnHeader,
     pub author: String,
-    pub changes: Vec<(String, Change)>,
+    pub changes: Vec<(String, RecordedChange)>,
 }
 
 #[derive(Debug, Default)]
-pub struct List {
+pub struct ChangeList {
     /// The matching transactions, oldest first.
-    pub entries: VecDeque<Entry>,
+    pub entries: VecDeque<HistoryEntry>,
     /// The zxid at which the search stopped, if there may be older changes.
     pub more_before: Option<Zxid>,
     /// The Unix time at which the history begins.
@@ -60,8 +60,8 @@ pub struct List {
     pub size: (usize, usize),
 }
 
-impl Query {
-    fn range(&self, history: &History<'_>) -> Result<Range<Zxid>> {
+impl HistoryQuery {
+    fn range(&self, history: &HistoryReader<'_>) -> Result<Range<Zxid>> {
         let start = match self.since.map(|since| history.find(since)) {
             None => Zxid::ZERO,
             Some(Err(HistoryError::TooEarly { .. })) if history.is_from_first_txn() => Zxid(1),
@@ -74,9 +74,9 @@ impl Query {
         Ok(start..end)
     }
 
-    fn entry(&self, txn: &Txn<'_>) -> Option<Entry> {
+    fn entry(&self, txn: &Txn<'_>) -> Option<HistoryEntry> {
         let mut changes = Vec::new();
-        changes::each(txn, |path, change| {
+        changes::for_each_change(txn, |path, change| {
             if path == self.path || self.is_recursive && is_inside(&self.path, path) {
                 changes.push((path.to_owned(), change));
             }
@@ -84,21 +84,21 @@ impl Query {
         if changes.is_empty() {
             return None;
         }
-        Some(Entry { header: txn.header, author: changes::author(txn), changes })
+        Some(HistoryEntry { header: txn.header, author: changes::author(txn), changes })
     }
 }
 
-impl Entry {
+impl HistoryEntry {
     fn text_bytes(&self) -> usize {
         self.changes.iter().map(|(path, _)| path.len() + self.author.len()).sum()
     }
 }
 
-impl List {
+impl ChangeList {
     /// Lists the changes that match `query`. If an error occurs after the query's range has been
     /// resolved, returns a partial list that includes the error.
-    pub fn of(search: Search<'_>, query: &Query) -> Result<List> {
-        let mut list = List::default();
+    pub fn search(search: HistorySearch<'_>, query: &HistoryQuery) -> Result<ChangeList> {
+        let mut list = ChangeList::default();
         let mut unread: Option<Range<Zxid>> = None;
         let searched = search.run(|history| {
             list.begins_ms = history.begins_ms;
@@ -127,11 +127,13 @@ impl List {
 
     fn extend(
         &mut self,
-        history: &History<'_>,
-        query: &Query,
+        history: &HistoryReader<'_>,
+        query: &HistoryQuery,
         unread: &mut Range<Zxid>,
     ) -> Result<()> {
-        for start in history.parts().into_iter().rev().map(|part| part.start.max(unread.start)) {
+        for start in
+            history.segment_ranges().into_iter().rev().map(|part| part.start.max(unread.start))
+        {
             if start < unread.end && self.more_before.is_none() {
                 self.prepend(history, query, start..unread.end)?;
                 unread.end = start;
@@ -150,16 +152,21 @@ impl List {
 
     /// Prepends as many of the newest transactions in `range` as fit. On error, the list is
     /// unchanged.
-    fn prepend(&mut self, history: &History<'_>, query: &Query, range: Range<Zxid>) -> Result<()> {
+    fn prepend(
+        &mut self,
+        history: &HistoryReader<'_>,
+        query: &HistoryQuery,
+        range: Range<Zxid>,
+    ) -> Result<()> {
         let mut matching = VecDeque::new();
         let (mut count, mut bytes) = self.size;
         let mut is_full = false;
         let mut unlisted = 0;
-        history.each(range, |txn| {
+        history.for_each_txn(range, |txn| {
             if query.session.is_some_and(|session| session != txn.header.session) {
                 return;
             }
-            unlisted += u64::from(matches!(txn.body, Body::CloseSession(None)));
+            unlisted += u64::from(matches!(txn.body, TxnBody::CloseSession(None)));
             let Some(entry) = query.entry(txn) else { return };
             count += entry.changes.len();
             bytes += entry.text_bytes();
@@ -188,17 +195,17 @@ impl List {
     }
 
     /// Iterates over the changes, oldest first, each with its transaction and path.
-    pub fn changes(&self) -> impl Iterator<Item = (&Entry, &str, Change)> {
+    pub fn changes(&self) -> impl Iterator<Item = (&HistoryEntry, &str, RecordedChange)> {
         let entries = self.entries.iter();
         entries.flat_map(|entry| {
             entry.changes.iter().map(move |(path, change)| (entry, &**path, *change))
         })
     }
 
-    pub fn json(&self) -> Json {
-        let changes = self.changes().map(|(Entry { header, author, .. }, path, change)| {
+    pub fn to_json(&self) -> Json {
+        let changes = self.changes().map(|(HistoryEntry { header, author, .. }, path, change)| {
             object! {
-                "time": Moment::Time(header.time_ms).to_string(),
+                "time": HistoryMoment::Time(header.time_ms).to_string(),
                 "time_ms": header.time_ms,
                 "zxid": Json::hex(header.zxid.0),
                 "change": change.kind.name(),
@@ -212,7 +219,7 @@ impl List {
         object! {
             "changes": Json::list(changes),
             "more_before": self.more_before.map(|zxid| Json::hex(zxid.0)),
-            "begins": Moment::Time(self.begins_ms).to_string(),
+            "begins": HistoryMoment::Time(self.begins_ms).to_string(),
             "begins_ms": self.begins_ms,
             "unlisted_sessions": self.unlisted_sessions,
             "warnings": Json::list(self.warnings.iter().cloned()),

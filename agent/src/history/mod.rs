@@ -14,5 +14,5 @@ pub mod deletions;
 pub mod state;
 
 pub use error::HistoryError;
-pub use moment::Moment;
-pub use reader::{History, Search};
+pub use moment::HistoryMoment;
+pub use reader::{HistoryReader, HistorySearch};

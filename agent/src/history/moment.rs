@@ -1,9 +1,9 @@
 //! Parses a point in the history, which an operator specifies as a zxid, an age or a time.
 
 use zk_wire::Zxid;
-use zk_wire::duration::with_units;
+use zk_wire::duration::parse_millis;
 
-use crate::sys::date::{Date, parse_rfc3339};
+use crate::sys::date::{UtcDateTime, parse_rfc3339};
 
 const MONTHS: [&str; 12] =
     ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
@@ -13,26 +13,26 @@ const DAY_MS: i64 = 86_400_000;
 const UNIX_TIME_MS_MIN: i64 = 1_000_000_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Moment {
+pub enum HistoryMoment {
     Zxid(Zxid),
     /// A Unix time in milliseconds. Because clocks can jump, it refers to the first transaction
     /// with this timestamp or a later one.
     Time(i64),
 }
 
-impl Moment {
+impl HistoryMoment {
     /// Parses a zxid, an age relative to `now_ms`, or a time. The error tells the user how to
     /// correct the input.
-    pub fn parse(text: &str, now_ms: i64) -> Result<Moment, &'static str> {
+    pub fn parse(text: &str, now_ms: i64) -> Result<HistoryMoment, &'static str> {
         let text = text.trim();
         let moment = match text.strip_prefix("0x") {
             Some(digits) if digits.starts_with(['+', '-']) => None,
-            Some(digits) => i64::from_str_radix(digits, 16).ok().map(Zxid).map(Moment::Zxid),
+            Some(digits) => i64::from_str_radix(digits, 16).ok().map(Zxid).map(HistoryMoment::Zxid),
             None => parse_age(text)
                 .map(|age_ms| now_ms.saturating_sub(age_ms as i64))
                 .or_else(|| parse_unix_time(text, now_ms))
                 .or_else(|| parse_time(text))
-                .map(Moment::Time),
+                .map(HistoryMoment::Time),
         };
         moment.ok_or_else(|| match parse_time(&format!("{text} Z")) {
             Some(_) => "the time has no time zone; add Z for UTC, or an offset such as +01:00",
@@ -43,8 +43,8 @@ impl Moment {
     /// Returns whether a transaction with this zxid and timestamp is at or after the moment.
     pub fn is_reached(self, zxid: Zxid, time_ms: i64) -> bool {
         match self {
-            Moment::Zxid(first) => zxid >= first,
-            Moment::Time(first_ms) => time_ms >= first_ms,
+            HistoryMoment::Zxid(first) => zxid >= first,
+            HistoryMoment::Time(first_ms) => time_ms >= first_ms,
         }
     }
 }
@@ -68,7 +68,7 @@ fn parse_age(text: &str) -> Option<f64> {
             "w" | "week" | "weeks" => ("d", 7.0),
             short => (short, 1.0),
         };
-        *age_ms.get_or_insert(0.0) += with_units(&format!("{number}{unit}"))? * factor;
+        *age_ms.get_or_insert(0.0) += parse_millis(&format!("{number}{unit}"))? * factor;
         rest = tail;
     }
     age_ms
@@ -138,11 +138,11 @@ fn with_colons(text: &str) -> Option<String> {
     Some(pairs?.join(":"))
 }
 
-impl std::fmt::Display for Moment {
+impl std::fmt::Display for HistoryMoment {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Moment::Zxid(zxid) => zxid.fmt(f),
-            Moment::Time(ms) => f.write_str(&Date::from_ms(*ms).seconds()),
+            HistoryMoment::Zxid(zxid) => zxid.fmt(f),
+            HistoryMoment::Time(ms) => f.write_str(&UtcDateTime::from_ms(*ms).format_rfc3339()),
         }
     }
 }
@@ -153,17 +153,21 @@ mod tests {
 
     #[test]
     fn zxids_ages_and_times_are_understood() {
-        assert_eq!(Moment::parse(" 0x1F", 0), Ok(Moment::Zxid(Zxid(31))));
+        assert_eq!(HistoryMoment::parse(" 0x1F", 0), Ok(HistoryMoment::Zxid(Zxid(31))));
         for (text, ms) in [
             ("1h30m", 600_000),
             ("2001-09-09T01:46:40Z", 1_000_000_000_000),
             ("2001-09-09 03:46:40.5+02:00", 1_000_000_000_500),
             ("2001-09-08t22:16:40.123456-03:30", 1_000_000_000_123),
         ] {
-            assert_eq!(Moment::parse(text, 6_000_000), Ok(Moment::Time(ms)), "{text}");
+            assert_eq!(
+                HistoryMoment::parse(text, 6_000_000),
+                Ok(HistoryMoment::Time(ms)),
+                "{text}"
+            );
         }
-        for moment in (0..60_000).map(|step| Moment::Time(step * 86_399_000)) {
-            assert_eq!(Moment::parse(&moment.to_string(), 0), Ok(moment));
+        for moment in (0..60_000).map(|step| HistoryMoment::Time(step * 86_399_000)) {
+            assert_eq!(HistoryMoment::parse(&moment.to_string(), 0), Ok(moment));
         }
     }
 
@@ -175,15 +179,15 @@ mod tests {
         let others = ["", "10", "-5m", "0x", "0x-1", "0x8000000000000000"].map(str::to_owned);
         for text in times.map(|suffix| format!("2026-{suffix}")).iter().chain(&zones).chain(&others)
         {
-            assert!(Moment::parse(text, 0).unwrap_err().starts_with("specify"), "{text}");
+            assert!(HistoryMoment::parse(text, 0).unwrap_err().starts_with("specify"), "{text}");
         }
-        assert!(Moment::parse("2026-03-02T09:14:07", 0).unwrap_err().contains("zone"));
+        assert!(HistoryMoment::parse("2026-03-02T09:14:07", 0).unwrap_err().contains("zone"));
     }
 
     #[test]
     fn every_unambiguous_spelling_is_accepted() {
         let time_ms = 1_772_442_840_000;
-        let parse = |text| Moment::parse(text, time_ms + 7 * DAY_MS);
+        let parse = |text| HistoryMoment::parse(text, time_ms + 7 * DAY_MS);
         for text in [
             "2026-03-02T09:14Z",
             "2026-03-02T10:14:00+0100",
@@ -200,7 +204,7 @@ mod tests {
             "1 week ago",
             "6 days 23 hours 60 minutes ago",
         ] {
-            assert_eq!(parse(text), Ok(Moment::Time(time_ms)), "{text}");
+            assert_eq!(parse(text), Ok(HistoryMoment::Time(time_ms)), "{text}");
         }
         for text in [
             "2026-03-02 09:14 CST",

@@ -8,14 +8,14 @@ use zk_core::txn::{Txn, TxnHeader};
 use zk_wire::{Reader, Zxid};
 
 use super::error::{HistoryError, Result};
-use super::moment::Moment;
-use super::segments::{HistoryFiles, HistoryGap, Segment, Visit};
+use super::moment::HistoryMoment;
+use super::segments::{HistoryFiles, HistoryGap, HistorySegment, HistoryVisitor};
 use crate::disk::directory::completeness;
-use crate::disk::directory::folders::Folders;
-use crate::disk::directory::identity::Identity;
-use crate::disk::error::{Context, DiskError};
+use crate::disk::directory::folders::DataPaths;
+use crate::disk::directory::identity::DirectoryIdentity;
+use crate::disk::error::{DiskError, IoContext};
 use crate::disk::files::exists;
-use crate::disk::log::writer::IDLE;
+use crate::disk::log::writer::IDLE_MARK_DELAY;
 use crate::sys::file::modified_ms;
 
 /// How many times to try a search while the server keeps changing the files.
@@ -23,23 +23,23 @@ const ATTEMPTS_MAX: u32 = 10;
 
 /// The location and limits of a history search.
 #[derive(Clone, Copy)]
-pub struct Search<'a> {
-    pub folders: &'a Folders,
+pub struct HistorySearch<'a> {
+    pub folders: &'a DataPaths,
     /// The last transaction to include, or `None` to read to the end of the log.
     pub through: Option<Zxid>,
     /// A callback that receives the size of each segment before it is read, and returns `false` to
     /// cancel the search.
-    pub go_on: &'a dyn Fn(u64) -> bool,
+    pub should_continue: &'a dyn Fn(u64) -> bool,
 }
 
 /// A reader for the history files that existed when it was opened.
-pub struct History<'a> {
-    pub(super) search: Search<'a>,
+pub struct HistoryReader<'a> {
+    pub(super) search: HistorySearch<'a>,
     pub(super) cluster: u128,
     /// The snapshots from which the log can be replayed, oldest first. An entry without a file
     /// stands for the empty tree.
     pub(super) bases: Vec<(Zxid, Option<PathBuf>)>,
-    segments: Vec<Segment>,
+    segments: Vec<HistorySegment>,
     pub(super) gaps: Vec<HistoryGap>,
     /// The first zxid at which a search by time saw the timestamps jump back across the requested
     /// time.
@@ -60,11 +60,11 @@ fn refusal(detail: String, remedy: &str) -> HistoryError {
     DiskError::Refused { detail, remedy: remedy.to_owned() }.into()
 }
 
-impl Search<'_> {
+impl HistorySearch<'_> {
     /// Runs `work`, and retries after a disk error in case the server changed the files during the
     /// search. An error that occurs twice in a row is considered permanent.
-    pub fn run<T>(self, mut work: impl FnMut(&History<'_>) -> Result<T>) -> Result<T> {
-        let mut attempt = || work(&History::open(self)?);
+    pub fn run<T>(self, mut work: impl FnMut(&HistoryReader<'_>) -> Result<T>) -> Result<T> {
+        let mut attempt = || work(&HistoryReader::open(self)?);
         let mut last_cause = String::new();
         for _ in 1..ATTEMPTS_MAX {
             match attempt() {
@@ -73,21 +73,21 @@ impl Search<'_> {
                 }
                 result => return result,
             }
-            std::thread::sleep(IDLE);
+            std::thread::sleep(IDLE_MARK_DELAY);
         }
         attempt()
     }
 }
 
-impl<'a> History<'a> {
-    fn open(search: Search<'a>) -> Result<History<'a>> {
+impl<'a> HistoryReader<'a> {
+    fn open(search: HistorySearch<'a>) -> Result<HistoryReader<'a>> {
         let folders = search.folders;
         let dir = folders.data_dir.display();
-        let Some(identity) = Identity::load(&folders.identity_path())? else {
+        let Some(identity) = DirectoryIdentity::load(&folders.identity_path())? else {
             let remedy = "specify the server's configuration file with --config";
             return Err(refusal(format!("{dir} contains no zk-agent data"), remedy));
         };
-        completeness::check_folders(folders)?;
+        completeness::check_directories(folders)?;
         if exists(&folders.data.join("rewrite"))? {
             let detail = format!("the data in {dir} is being truncated or replaced");
             return Err(refusal(detail, "try again when the server is serving clients"));
@@ -95,7 +95,7 @@ impl<'a> History<'a> {
 
         let files = HistoryFiles::list(folders, identity.cluster)?;
         let newest = files.newest_snapshot();
-        let began = files.began();
+        let began = files.base_zxid();
         let HistoryFiles { snapshots, segments, gaps, damage } = files;
         let current = segments.last().filter(|segment| segment.end.is_none());
         let mut bases = vec![(Zxid::ZERO, None)];
@@ -105,7 +105,7 @@ impl<'a> History<'a> {
         let last = match search.through {
             Some(through) => through,
             None => {
-                let logged = current.map_or(Ok(newest), Segment::last)?;
+                let logged = current.map_or(Ok(newest), HistorySegment::last)?;
                 logged.max(completeness::stored_zxid(folders)?)
             }
         };
@@ -123,7 +123,7 @@ impl<'a> History<'a> {
         };
         let cluster = identity.cluster;
         let txns = next_zxid(base)..next_zxid(last.max(base));
-        let mut history = History {
+        let mut history = HistoryReader {
             search,
             cluster,
             bases,
@@ -146,20 +146,20 @@ impl<'a> History<'a> {
 
     /// Returns the zxid of the first transaction at or after `moment`, or the end of the readable
     /// range if there is none.
-    pub fn find(&self, moment: Moment) -> Result<Zxid> {
+    pub fn find(&self, moment: HistoryMoment) -> Result<Zxid> {
         let Range { start, end } = self.txns;
         match moment {
-            Moment::Zxid(zxid) if zxid > end => {
+            HistoryMoment::Zxid(zxid) if zxid > end => {
                 Err(HistoryError::TooLate { zxid, last: Zxid(end.0 - 1) })
             }
-            Moment::Zxid(zxid) if zxid >= start => Ok(zxid),
+            HistoryMoment::Zxid(zxid) if zxid >= start => Ok(zxid),
             // The start of the history is printed in whole seconds, so compare at that precision.
-            Moment::Time(ms) if ms / 1000 >= self.begins_ms / 1000 => self.find_time(ms),
+            HistoryMoment::Time(ms) if ms / 1000 >= self.begins_ms / 1000 => self.find_time(ms),
             _ => Err(self.too_early(moment)),
         }
     }
 
-    pub(super) fn too_early(&self, moment: Moment) -> HistoryError {
+    pub(super) fn too_early(&self, moment: HistoryMoment) -> HistoryError {
         let base = Zxid(self.txns.start.0 - 1);
         match self.check_beginning() {
             Ok(()) => HistoryError::TooEarly { moment, base, begins_ms: self.begins_ms },
@@ -177,9 +177,9 @@ impl<'a> History<'a> {
 
     /// Returns whether the two newest segments contain a transaction from `session`.
     pub fn has_recent_txn_of(&self, session: i64) -> Result<bool> {
-        for part in self.parts().into_iter().rev().take(2) {
+        for part in self.segment_ranges().into_iter().rev().take(2) {
             let mut is_found = false;
-            self.each(part, |txn| is_found |= txn.header.session == session)?;
+            self.for_each_txn(part, |txn| is_found |= txn.header.session == session)?;
             if is_found {
                 return Ok(true);
             }
@@ -192,7 +192,7 @@ impl<'a> History<'a> {
         self.txns.start == Zxid(1)
     }
 
-    fn each_header(
+    fn for_each_header(
         &self,
         range: Range<Zxid>,
         mut visit: impl FnMut(TxnHeader) -> ControlFlow<()>,
@@ -214,8 +214,8 @@ impl<'a> History<'a> {
         let mut candidate = None;
         let mut lead = 0u64;
         let mut damage = None;
-        for part in self.parts() {
-            let read = self.each_header(part, |header| {
+        for part in self.segment_ranges() {
+            let read = self.for_each_header(part, |header| {
                 if header.time_ms >= time_ms {
                     candidate.get_or_insert(header.zxid);
                     lead += 1;
@@ -245,9 +245,9 @@ impl<'a> History<'a> {
 
     /// Resolves `moment` like [`Self::find`], but fails if it is a time within a gap in this
     /// server's history.
-    pub fn find_state(&self, moment: Moment) -> Result<Zxid> {
+    pub fn find_state(&self, moment: HistoryMoment) -> Result<Zxid> {
         let zxid = self.find(moment)?;
-        let Moment::Time(time_ms) = moment else { return Ok(zxid) };
+        let HistoryMoment::Time(time_ms) = moment else { return Ok(zxid) };
         for gap in self.gaps.iter().filter(|gap| gap.through < zxid) {
             let next = self.first_header(next_zxid(gap.through)..zxid)?;
             let base = self.bases.iter().find(|(base, _)| *base == gap.through);
@@ -261,7 +261,7 @@ impl<'a> History<'a> {
 
     fn first_header(&self, range: Range<Zxid>) -> Result<Option<TxnHeader>> {
         let mut first = None;
-        self.each_header(range, |header| {
+        self.for_each_header(range, |header| {
             first = Some(header);
             ControlFlow::Break(())
         })?;
@@ -281,7 +281,7 @@ impl<'a> History<'a> {
     }
 
     /// Splits the readable range at the segment boundaries, and returns the parts oldest first.
-    pub(super) fn parts(&self) -> Vec<Range<Zxid>> {
+    pub(super) fn segment_ranges(&self) -> Vec<Range<Zxid>> {
         let Range { start, end } = self.txns;
         let mut bounds = vec![start];
         for segment in &self.segments {
@@ -295,7 +295,11 @@ impl<'a> History<'a> {
     }
 
     /// Calls `visit` with each decoded transaction in `range`, oldest first.
-    pub(super) fn each(&self, range: Range<Zxid>, mut visit: impl FnMut(&Txn<'_>)) -> Result<()> {
+    pub(super) fn for_each_txn(
+        &self,
+        range: Range<Zxid>,
+        mut visit: impl FnMut(&Txn<'_>),
+    ) -> Result<()> {
         self.read(range, &mut |_, bytes| {
             visit(&Txn::decode(bytes).map_err(|error| error.to_string())?);
             Ok(ControlFlow::Continue(()))
@@ -303,14 +307,14 @@ impl<'a> History<'a> {
     }
 
     /// Calls `visit` with the bytes of each transaction in `range`, oldest first.
-    pub(super) fn read(&self, range: Range<Zxid>, visit: &mut Visit<'_>) -> Result<()> {
+    pub(super) fn read(&self, range: Range<Zxid>, visit: &mut HistoryVisitor<'_>) -> Result<()> {
         for segment in &self.segments {
             let end = segment.end.map_or(self.txns.end, next_zxid);
             let overlap = range.start.max(next_zxid(segment.after))..range.end.min(end);
             if overlap.is_empty() {
                 continue;
             }
-            if !(self.search.go_on)(segment.file.size) {
+            if !(self.search.should_continue)(segment.file.size) {
                 return Err(HistoryError::Stopped);
             }
             if segment.read(overlap, visit)?.is_break() {

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use zk_wire::Zxid;
 
-use crate::disk::directory::folders::Folders;
+use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::layout::list_snapshots;
 use crate::disk::directory::past::list_past;
 use crate::disk::error::{DiskError, Result};
@@ -17,10 +17,11 @@ use crate::disk::log::segment_set::{ListedSegment, LogItem, SegmentSet};
 
 /// A callback that receives a transaction's zxid and bytes, and returns an error if the transaction
 /// is invalid.
-pub type Visit<'v> = dyn FnMut(Zxid, &[u8]) -> std::result::Result<ControlFlow<()>, String> + 'v;
+pub type HistoryVisitor<'v> =
+    dyn FnMut(Zxid, &[u8]) -> std::result::Result<ControlFlow<()>, String> + 'v;
 
 /// A log segment that contains at least one transaction.
-pub struct Segment {
+pub struct HistorySegment {
     pub file: ListedSegment,
     /// The zxid of the state that precedes the segment's first transaction.
     pub after: Zxid,
@@ -57,7 +58,7 @@ impl std::fmt::Display for HistoryGap {
 #[derive(Default)]
 pub struct HistoryFiles {
     pub snapshots: Vec<(Zxid, PathBuf)>,
-    pub segments: Vec<Segment>,
+    pub segments: Vec<HistorySegment>,
     pub gaps: Vec<HistoryGap>,
     /// The reason why older segments cannot be read, if they are damaged.
     pub damage: Option<String>,
@@ -65,13 +66,13 @@ pub struct HistoryFiles {
 
 impl HistoryFiles {
     /// Lists the history files, going back in time until a file cannot be read.
-    pub fn list(folders: &Folders, cluster: u128) -> Result<HistoryFiles> {
+    pub fn list(folders: &DataPaths, cluster: u128) -> Result<HistoryFiles> {
         let mut files = HistoryFiles::default();
         let current = SegmentSet::list(&folders.logs)?;
         files.snapshots = list_snapshots(&folders.data)?;
         files.prepend(current, None, cluster)?;
         for past in list_past(folders)?.into_iter().rev() {
-            let gap = HistoryGap { after: past.through, through: files.began() };
+            let gap = HistoryGap { after: past.through, through: files.base_zxid() };
             if files.damage.is_some() || past.segments.is_empty() || gap.after > gap.through {
                 break;
             }
@@ -79,7 +80,7 @@ impl HistoryFiles {
                 files.gaps.insert(0, gap);
             }
             files.snapshots.splice(..0, past.snapshots);
-            files.prepend(SegmentSet::of_files(&past.segments)?, Some(past.through), cluster)?;
+            files.prepend(SegmentSet::from_files(&past.segments)?, Some(past.through), cluster)?;
         }
         Ok(files)
     }
@@ -89,7 +90,7 @@ impl HistoryFiles {
     }
 
     /// Returns the zxid of the state that precedes the oldest segment.
-    pub fn began(&self) -> Zxid {
+    pub fn base_zxid(&self) -> Zxid {
         self.segments.first().map_or(self.newest_snapshot(), |segment| segment.after)
     }
 
@@ -98,7 +99,7 @@ impl HistoryFiles {
         let mut damage = set.take_through_last_gap().map(|(_, gap)| DiskError::from(gap));
         for (age, file) in set.segments.into_iter().rev().enumerate() {
             if let Some(after) = file.after() {
-                self.segments.insert(0, Segment { file, after, end: end.replace(after) });
+                self.segments.insert(0, HistorySegment { file, after, end: end.replace(after) });
             } else if age > 0
                 && let Err(error) = last_zxid_in(&file)
             {
@@ -130,7 +131,7 @@ fn last_zxid_in(file: &ListedSegment) -> Result<Option<Zxid>> {
     read.map(|_| last)
 }
 
-impl Segment {
+impl HistorySegment {
     /// Returns the zxid of the segment's last transaction, or of its first damaged transaction.
     pub fn last(&self) -> Result<Zxid> {
         match last_zxid_in(&self.file) {
@@ -141,7 +142,11 @@ impl Segment {
 
     /// Calls `visit` for each transaction in `txns`, all of which must be in this segment. Damage
     /// outside that range is ignored.
-    pub fn read(&self, txns: Range<Zxid>, visit: &mut Visit<'_>) -> Result<ControlFlow<()>> {
+    pub fn read(
+        &self,
+        txns: Range<Zxid>,
+        visit: &mut HistoryVisitor<'_>,
+    ) -> Result<ControlFlow<()>> {
         let wanted_last = Zxid(txns.end.0 - 1);
         let mut last = Zxid(txns.start.0 - 1);
         let mut flow = ControlFlow::Continue(());

@@ -5,25 +5,26 @@ use std::ops::ControlFlow;
 
 use zk_core::tree::DataTree;
 use zk_core::txn::Txn;
-use zk_core::{Config, Recovered};
+use zk_core::{Config, LoadedState};
 use zk_wire::Zxid;
 
 use super::error::{HistoryError, Result};
-use super::moment::Moment;
-use super::reader::History;
+use super::moment::HistoryMoment;
+use super::reader::HistoryReader;
 use crate::disk::directory::identity::load_epochs;
-use crate::disk::recovery::loader_adapter::Loading;
-use crate::disk::recovery::recover::load_one;
-use crate::disk::{DiskError, Replay};
+use crate::disk::recovery::loader_adapter::LoaderAdapter;
+use crate::disk::recovery::recover::load_snapshot;
+use crate::disk::{DiskError, ReplayTarget};
 
 /// Returns the state before `zxid`, and the last transaction that was replayed to build it, if any.
 /// The state has the server's current epochs.
-pub fn before(
-    history: &History<'_>,
+pub fn load_before(
+    history: &HistoryReader<'_>,
     zxid: Zxid,
     config: &Config,
-) -> Result<(Recovered, Option<Vec<u8>>)> {
-    let mut load = Loading { newest_txn: Some(Vec::new()), ..Loading::new(config, None) };
+) -> Result<(LoadedState, Option<Vec<u8>>)> {
+    let mut load =
+        LoaderAdapter { newest_txn: Some(Vec::new()), ..LoaderAdapter::new(config, None) };
     let base = load_base(history, zxid, &mut load)?;
     if let Some(gap) = history.gaps.iter().find(|gap| gap.overlaps(&(Zxid(base.0 + 1)..zxid))) {
         return Err(HistoryError::InGap(*gap));
@@ -33,7 +34,7 @@ pub fn before(
     history.read(Zxid(base.0 + 1)..zxid, &mut replay)?;
     let txn = load.newest_txn.filter(|txn| !txn.is_empty());
     let epochs = load_epochs(&history.search.folders.epochs_path())?.unwrap_or_default();
-    let state = Recovered { epochs, ..load.loader.finish() };
+    let state = LoadedState { epochs, ..load.loader.finish() };
 
     // A snapshot from a ZooKeeper leader is fuzzy, so it may include the effects of later
     // transactions.
@@ -45,11 +46,17 @@ pub fn before(
 }
 
 /// Loads the newest readable snapshot before `zxid`, and returns the snapshot's zxid.
-fn load_base(history: &History<'_>, zxid: Zxid, load: &mut Loading<'_>) -> Result<Zxid> {
-    let mut failure = history.too_early(Moment::Zxid(zxid));
+fn load_base(
+    history: &HistoryReader<'_>,
+    zxid: Zxid,
+    load: &mut LoaderAdapter<'_>,
+) -> Result<Zxid> {
+    let mut failure = history.too_early(HistoryMoment::Zxid(zxid));
     for (base, path) in history.bases.iter().rev().filter(|(base, _)| *base < zxid) {
         let Some(path) = path else { return Ok(*base) };
-        let Err(error) = load_one(path, *base, history.cluster, load) else { return Ok(*base) };
+        let Err(error) = load_snapshot(path, *base, history.cluster, load) else {
+            return Ok(*base);
+        };
         failure = DiskError::Replay { path: path.clone(), detail: error.to_string() }.into();
         load.reset();
     }

@@ -6,35 +6,37 @@
 
 use std::collections::BTreeSet;
 
-use zk_core::histogram::Distribution;
+use zk_core::histogram::HistogramSnapshot;
 
-use super::exposition::Exposition;
-use super::readings::{Metrics, Value, mean};
+use super::exposition::PrometheusWriter;
+use super::readings::{MetricReadings, MetricValue, mean};
 use super::table::{ApacheType, Metric, MetricKind, ZOOKEEPER_METRICS};
-use super::window::Window;
+use super::window::QuantileWindow;
 use crate::json::Json;
-use crate::settings::admin::Naming;
+use crate::settings::admin::MetricNaming;
 
 /// Returns each ZooKeeper 3.9 metric with its value. Unmeasured counters and summaries are zero.
 fn compatible_metrics(
-    metrics: &Metrics,
+    metrics: &MetricReadings,
     with_pauses: bool,
-) -> impl Iterator<Item = (Metric, ApacheType, Value)> {
+) -> impl Iterator<Item = (Metric, ApacheType, MetricValue)> {
     ZOOKEEPER_METRICS.iter().filter_map(move |&(metric, kind, has_key)| {
         let zero = match (kind, has_key) {
             (ApacheType::CounterOf3_10, _) => return None,
             (ApacheType::Pauses, _) if !with_pauses => return None,
             (ApacheType::Gauge, _) => None,
-            (ApacheType::Counter, false) => Some(Value::Int(0)),
-            (_, true) => Some(Value::Keyed(Vec::new())),
-            _ => Some(Value::Summary(vec![(String::new(), Distribution::default())], 1.0)),
+            (ApacheType::Counter, false) => Some(MetricValue::Int(0)),
+            (_, true) => Some(MetricValue::Keyed(Vec::new())),
+            _ => {
+                Some(MetricValue::Summary(vec![(String::new(), HistogramSnapshot::default())], 1.0))
+            }
         };
         Some((metric, kind, metrics.values.get(&metric).cloned().or(zero)?))
     })
 }
 
 /// Returns the metric fields for the `monitor` command.
-pub fn monitor(metrics: &Metrics) -> Json {
+pub fn monitor(metrics: &MetricReadings) -> Json {
     let mut fields: Vec<(String, Json)> = Vec::new();
     let keyed = |key: &str, name: &str| {
         if key.is_empty() { name.to_owned() } else { format!("{key}_{name}") }
@@ -42,11 +44,11 @@ pub fn monitor(metrics: &Metrics) -> Json {
     for (metric, kind, value) in compatible_metrics(metrics, true) {
         let name = metric.family().name;
         match value {
-            Value::Int(number) => fields.push((name.to_owned(), number.into())),
-            Value::Decimal(number) => fields.push((name.to_owned(), number.into())),
-            Value::Keyed(series) => fields
+            MetricValue::Int(number) => fields.push((name.to_owned(), number.into())),
+            MetricValue::Decimal(number) => fields.push((name.to_owned(), number.into())),
+            MetricValue::Keyed(series) => fields
                 .extend(series.iter().map(|(key, number)| (keyed(key, name), (*number).into()))),
-            Value::Summary(series, units) => {
+            MetricValue::Summary(series, units) => {
                 for (key, values) in series {
                     let name = keyed(&key, name);
                     let parts = summary_fields(&values, units, kind != ApacheType::Median);
@@ -61,7 +63,7 @@ pub fn monitor(metrics: &Metrics) -> Json {
 }
 
 /// Appends the `monitor` fields that are not yet present in an `mntr` response.
-pub fn complete_mntr(text: &mut String, metrics: &Metrics) {
+pub fn complete_mntr(text: &mut String, metrics: &MetricReadings) {
     let Json::Object(fields) = monitor(metrics) else { return };
     let existing: BTreeSet<&str> =
         text.lines().filter_map(|line| line.strip_prefix("zk_")?.split('\t').next()).collect();
@@ -80,7 +82,7 @@ pub fn complete_mntr(text: &mut String, metrics: &Metrics) {
 }
 
 fn summary_fields(
-    values: &Distribution,
+    values: &HistogramSnapshot,
     units: f64,
     has_quantiles: bool,
 ) -> Vec<(&'static str, Json)> {
@@ -103,25 +105,25 @@ fn summary_fields(
 
 /// Writes the ZooKeeper-compatible metrics in Prometheus format, with quantiles over `window`.
 pub fn write(
-    out: &mut Exposition,
-    metrics: &Metrics,
-    window: &Window<Metric>,
-    naming: Naming,
+    out: &mut PrometheusWriter,
+    metrics: &MetricReadings,
+    window: &QuantileWindow<Metric>,
+    naming: MetricNaming,
     with_pauses: bool,
 ) {
     let ranks: &[f64] = match naming {
-        Naming::Old => &[0.5, 0.9, 0.99],
-        Naming::New => &[0.5, 0.95, 0.99],
-        Naming::Both => &[0.5, 0.9, 0.95, 0.99],
+        MetricNaming::ZooKeeper39 => &[0.5, 0.9, 0.99],
+        MetricNaming::ZooKeeper310 => &[0.5, 0.95, 0.99],
+        MetricNaming::Both => &[0.5, 0.9, 0.95, 0.99],
     };
     for (metric, kind, value) in compatible_metrics(metrics, with_pauses) {
         match kind {
             ApacheType::Gauge => write_numbers(out.begin(metric), &value),
             ApacheType::Counter | ApacheType::CounterOf3_10 => {
-                if naming != Naming::New {
+                if naming != MetricNaming::ZooKeeper310 {
                     write_numbers(out.begin(metric), &value);
                 }
-                if naming != Naming::Old {
+                if naming != MetricNaming::ZooKeeper39 {
                     write_total_counter(out, metric.family().name, &value);
                 }
             }
@@ -133,55 +135,59 @@ pub fn write(
     }
 
     let requests = metrics.values.get(&Metric::zk_agent_requests_total);
-    if naming != Naming::Old
-        && let Some(Value::Keyed(ops)) = requests
+    if naming != MetricNaming::ZooKeeper39
+        && let Some(MetricValue::Keyed(ops)) = requests
     {
-        write_total_counter(out, "op_count", &Value::Int(ops.iter().map(|(_, count)| count).sum()));
+        write_total_counter(
+            out,
+            "op_count",
+            &MetricValue::Int(ops.iter().map(|(_, count)| count).sum()),
+        );
         for (op, count) in ops {
-            write_total_counter(out, &format!("op_count_{op}"), &Value::Int(*count));
+            write_total_counter(out, &format!("op_count_{op}"), &MetricValue::Int(*count));
         }
         for (metric, ..) in
             ZOOKEEPER_METRICS.iter().filter(|(_, kind, _)| *kind == ApacheType::CounterOf3_10)
         {
-            write_total_counter(out, metric.family().name, &Value::Int(metrics.int(*metric)));
+            write_total_counter(out, metric.family().name, &MetricValue::Int(metrics.int(*metric)));
         }
     }
 }
 
 /// Writes a counter under its ZooKeeper 3.10 name, which ends in `_total`.
-fn write_total_counter(out: &mut Exposition, name: &str, value: &Value) {
+fn write_total_counter(out: &mut PrometheusWriter, name: &str, value: &MetricValue) {
     write_numbers(
         out.family(&format!("{name}_total"), MetricKind::Counter, &format!("{name} counter")),
         value,
     );
 }
 
-fn write_numbers(out: &mut Exposition, value: &Value) {
+fn write_numbers(out: &mut PrometheusWriter, value: &MetricValue) {
     match value {
-        Value::Int(number) => {
+        MetricValue::Int(number) => {
             out.sample(&[], *number as f64);
         }
-        Value::Decimal(number) => {
+        MetricValue::Decimal(number) => {
             out.sample(&[], *number);
         }
-        Value::Keyed(series) => {
+        MetricValue::Keyed(series) => {
             for (key, number) in series {
                 out.sample(&[("key", key)], *number as f64);
             }
         }
-        Value::Summary(..) => {}
+        MetricValue::Summary(..) => {}
     }
 }
 
 fn write_summaries(
-    out: &mut Exposition,
+    out: &mut PrometheusWriter,
     metric: Metric,
-    value: &Value,
-    window: &Window<Metric>,
+    value: &MetricValue,
+    window: &QuantileWindow<Metric>,
     ranks: &[f64],
 ) {
     out.begin(metric);
-    let Value::Summary(series, units) = value else { return };
+    let MetricValue::Summary(series, units) = value else { return };
     for (key, values) in series {
         let recent = window.recent(metric, key, values);
         let quantile = |rank: &f64| Some((*rank, recent.quantile(*rank)? / units));

@@ -5,11 +5,11 @@ use std::fmt::Write;
 use super::table::{Metric, MetricFamily, MetricKind};
 
 /// The labels of a sample, as names and values.
-pub type Labels<'a> = &'a [(&'a str, &'a str)];
+pub type SampleLabels<'a> = &'a [(&'a str, &'a str)];
 
 /// A builder for a scrape response. Each sample belongs to the most recently started metric family.
 #[derive(Debug, Default)]
-pub struct Exposition {
+pub struct PrometheusWriter {
     text: String,
     family: String,
     /// The names of the families to write. An empty list selects all families.
@@ -19,21 +19,21 @@ pub struct Exposition {
     labels: Option<&'static [&'static str]>,
 }
 
-impl Exposition {
+impl PrometheusWriter {
     /// Creates a writer for the `requested` families, or for all families if the list is empty.
-    pub fn of(requested: Vec<String>) -> Exposition {
-        Exposition { requested, ..Exposition::default() }
+    pub fn new(requested: Vec<String>) -> PrometheusWriter {
+        PrometheusWriter { requested, ..PrometheusWriter::default() }
     }
 
     /// Starts a metric family. The samples that follow must have the labels that it declares.
-    pub fn begin(&mut self, metric: Metric) -> &mut Exposition {
+    pub fn begin(&mut self, metric: Metric) -> &mut PrometheusWriter {
         let MetricFamily { name, kind, labels, help } = metric.family();
         self.family(name, kind, help).labels = Some(labels);
         self
     }
 
     /// Starts a family that is not declared in the metric table, such as a `_total` alias.
-    pub fn family(&mut self, name: &str, kind: MetricKind, help: &str) -> &mut Exposition {
+    pub fn family(&mut self, name: &str, kind: MetricKind, help: &str) -> &mut PrometheusWriter {
         let is_named = |requested: &String| {
             matches!(requested.strip_prefix(name), Some("" | "_count" | "_sum" | "_bucket"))
         };
@@ -53,13 +53,19 @@ impl Exposition {
     }
 
     /// Adds a counter or gauge sample to the current family.
-    pub fn sample(&mut self, labels: Labels<'_>, value: f64) -> &mut Exposition {
+    pub fn sample(&mut self, labels: SampleLabels<'_>, value: f64) -> &mut PrometheusWriter {
         self.write_line("", labels, None, value);
         self
     }
 
     /// Adds the samples of a summary. `quantiles` holds each quantile and its value.
-    pub fn summary(&mut self, labels: Labels<'_>, quantiles: &[(f64, f64)], count: u64, sum: f64) {
+    pub fn summary(
+        &mut self,
+        labels: SampleLabels<'_>,
+        quantiles: &[(f64, f64)],
+        count: u64,
+        sum: f64,
+    ) {
         for (quantile, value) in quantiles {
             self.write_line("", labels, Some(("quantile", &quantile.to_string())), *value);
         }
@@ -67,7 +73,13 @@ impl Exposition {
     }
 
     /// Adds the samples of a histogram. `buckets` holds each upper bound and its cumulative count.
-    pub fn histogram(&mut self, labels: Labels<'_>, buckets: &[(f64, u64)], count: u64, sum: f64) {
+    pub fn histogram(
+        &mut self,
+        labels: SampleLabels<'_>,
+        buckets: &[(f64, u64)],
+        count: u64,
+        sum: f64,
+    ) {
         for (bound, cumulative) in buckets {
             self.write_line(
                 "_bucket",
@@ -84,7 +96,7 @@ impl Exposition {
         self.text
     }
 
-    fn write_totals(&mut self, labels: Labels<'_>, count: u64, sum: f64) {
+    fn write_totals(&mut self, labels: SampleLabels<'_>, count: u64, sum: f64) {
         self.write_line("_count", labels, None, count as f64);
         self.write_line("_sum", labels, None, sum);
     }
@@ -92,7 +104,7 @@ impl Exposition {
     fn write_line(
         &mut self,
         suffix: &str,
-        labels: Labels<'_>,
+        labels: SampleLabels<'_>,
         extra_label: Option<(&str, &str)>,
         value: f64,
     ) {
@@ -135,7 +147,7 @@ mod tests {
 
     #[test]
     fn label_values_stay_text_and_families_can_be_chosen() {
-        let mut out = Exposition::of(vec!["a".to_owned(), "c_sum".to_owned()]);
+        let mut out = PrometheusWriter::new(vec!["a".to_owned(), "c_sum".to_owned()]);
         out.family("a", MetricKind::Counter, "A.").sample(&[("key", "x\"\\\ny")], 2.0);
         out.family("ab", MetricKind::Gauge, "B.").sample(&[], 1.0);
         out.family("c", MetricKind::Summary, "C.").summary(&[], &[(0.5, 1.5)], 2, 3.0);

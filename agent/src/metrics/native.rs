@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-use zk_core::histogram::Distribution;
-use zk_core::replica::{Overview, ServerRole};
+use zk_core::histogram::HistogramSnapshot;
+use zk_core::replica::{EnsembleOverview, ServerRole};
 
-use super::exposition::{Exposition, Labels};
-use super::readings::{Metrics, Value, lag_ms, lag_txns, mode};
+use super::exposition::{PrometheusWriter, SampleLabels};
+use super::readings::{MetricReadings, MetricValue, lag_ms, lag_txns, mode_name};
 use super::table::Metric;
 use crate::service::memory;
-use crate::settings::admin::Naming;
+use crate::settings::admin::MetricNaming;
 use crate::sys::{clock, file, process};
 
 /// The upper bucket bounds for the latency histograms.
@@ -20,12 +20,12 @@ const BUCKET_BOUNDS_US: [u64; 18] = [
 const ROLES: [&str; 6] = ["standalone", "leader", "follower", "observer", "looking", "read-only"];
 
 /// Writes the `zk_agent_*` metrics that were collected from the event loop.
-pub fn write(out: &mut Exposition, metrics: &Metrics) {
+pub fn write(out: &mut PrometheusWriter, metrics: &MetricReadings) {
     let version = [("version", env!("CARGO_PKG_VERSION")), ("revision", env!("ZK_AGENT_COMMIT"))];
     out.begin(Metric::zk_agent_build_info).sample(&version, 1.0);
     out.begin(Metric::zk_agent_role);
     for role in ROLES {
-        out.sample(&[("role", role)], f64::from(role == mode(&metrics.role)));
+        out.sample(&[("role", role)], f64::from(role == mode_name(&metrics.role)));
     }
 
     let is_ready = metrics.checks.iter().all(|(_, passes)| *passes);
@@ -53,7 +53,7 @@ pub fn write(out: &mut Exposition, metrics: &Metrics) {
         Metric::zk_agent_held_connections_total,
     ] {
         out.begin(metric);
-        if let Some(Value::Keyed(series)) = metrics.values.get(&metric) {
+        if let Some(MetricValue::Keyed(series)) = metrics.values.get(&metric) {
             let label = metric.family().labels[0];
             for (key, number) in series {
                 out.sample(&[(label, key)], *number as f64);
@@ -67,9 +67,9 @@ pub fn write(out: &mut Exposition, metrics: &Metrics) {
     }
 }
 
-fn distribution(metrics: &Metrics, metric: Metric, key: &str) -> Distribution {
-    let Some(Value::Summary(series, _)) = metrics.values.get(&metric) else {
-        return Distribution::default();
+fn distribution(metrics: &MetricReadings, metric: Metric, key: &str) -> HistogramSnapshot {
+    let Some(MetricValue::Summary(series, _)) = metrics.values.get(&metric) else {
+        return HistogramSnapshot::default();
     };
     series
         .iter()
@@ -78,16 +78,17 @@ fn distribution(metrics: &Metrics, metric: Metric, key: &str) -> Distribution {
         .unwrap_or_default()
 }
 
-fn write_latencies(out: &mut Exposition, metrics: &Metrics) {
+fn write_latencies(out: &mut PrometheusWriter, metrics: &MetricReadings) {
     let stalls = distribution(metrics, Metric::jvm_pause_time_ms, "");
     out.begin(Metric::zk_agent_loop_stalls_total).sample(&[], stalls.count as f64);
     out.begin(Metric::zk_agent_loop_stall_seconds_total).sample(&[], stalls.sum as f64 / 1e3);
 
-    let histogram = |out: &mut Exposition, labels: Labels<'_>, source: Metric, key: &str| {
-        let times = distribution(metrics, source, key);
-        let buckets = BUCKET_BOUNDS_US.map(|us| (us as f64 / 1e6, times.count_through(us)));
-        out.histogram(labels, &buckets, times.count, times.sum as f64 / 1e6);
-    };
+    let histogram =
+        |out: &mut PrometheusWriter, labels: SampleLabels<'_>, source: Metric, key: &str| {
+            let times = distribution(metrics, source, key);
+            let buckets = BUCKET_BOUNDS_US.map(|us| (us as f64 / 1e6, times.count_through(us)));
+            out.histogram(labels, &buckets, times.count, times.sum as f64 / 1e6);
+        };
     for (metric, source) in [
         (Metric::zk_agent_loop_turn_seconds, None),
         (Metric::zk_agent_read_seconds, Some(Metric::readlatency)),
@@ -104,7 +105,11 @@ fn write_latencies(out: &mut Exposition, metrics: &Metrics) {
     }
 }
 
-fn write_members(out: &mut Exposition, overview: &Overview, metrics: &Metrics) {
+fn write_members(
+    out: &mut PrometheusWriter,
+    overview: &EnsembleOverview,
+    metrics: &MetricReadings,
+) {
     out.begin(Metric::zk_agent_member_up);
     for sid in overview.members.servers.keys().filter(|sid| **sid != overview.me) {
         let is_up = overview.learners.iter().any(|learner| learner.sid == *sid && learner.serves);
@@ -118,7 +123,7 @@ fn write_members(out: &mut Exposition, overview: &Overview, metrics: &Metrics) {
     for follower in followers() {
         out.sample(
             &[("sid", &follower.sid.to_string())],
-            lag_txns(metrics.logged, follower.has) as f64,
+            lag_txns(metrics.logged, follower.last_zxid) as f64,
         );
     }
     out.begin(Metric::zk_agent_member_lag_seconds);
@@ -131,7 +136,12 @@ fn write_members(out: &mut Exposition, overview: &Overview, metrics: &Metrics) {
 }
 
 /// Writes the disk space of the data and log directories, and the time of the newest snapshot.
-pub fn write_disk(out: &mut Exposition, data_dir: &Path, log_dir: &Path, snapshot_s: Option<i64>) {
+pub fn write_disk(
+    out: &mut PrometheusWriter,
+    data_dir: &Path,
+    log_dir: &Path,
+    snapshot_s: Option<i64>,
+) {
     let spaces = [("data", file::space(data_dir).ok()), ("log", file::space(log_dir).ok())];
     let spaces = || spaces.iter().filter_map(|(dir, space)| Some((*dir, (*space)?)));
     out.begin(Metric::zk_agent_disk_free_bytes);
@@ -150,7 +160,11 @@ pub fn write_disk(out: &mut Exposition, data_dir: &Path, log_dir: &Path, snapsho
 /// Writes the standard Prometheus process metrics.
 ///
 /// If `jvm` is set, memory use is also reported under the names of the JVM heap metrics.
-pub fn write_process(out: &mut Exposition, metrics: &Metrics, jvm: Option<Naming>) {
+pub fn write_process(
+    out: &mut PrometheusWriter,
+    metrics: &MetricReadings,
+    jvm: Option<MetricNaming>,
+) {
     let usage = process::usage();
     let limit = memory::limit().map(|limit| limit.bytes as f64);
     if let Some(bytes) = limit {
@@ -169,8 +183,8 @@ pub fn write_process(out: &mut Exposition, metrics: &Metrics, jvm: Option<Naming
     }
 
     for (used, max, excluded) in [
-        (Metric::jvm_memory_bytes_used, Metric::jvm_memory_bytes_max, Naming::New),
-        (Metric::jvm_memory_used_bytes, Metric::jvm_memory_max_bytes, Naming::Old),
+        (Metric::jvm_memory_bytes_used, Metric::jvm_memory_bytes_max, MetricNaming::ZooKeeper310),
+        (Metric::jvm_memory_used_bytes, Metric::jvm_memory_max_bytes, MetricNaming::ZooKeeper39),
     ] {
         if jvm.is_some_and(|naming| naming != excluded) {
             out.begin(used).sample(&[("area", "heap")], usage.resident_bytes as f64);

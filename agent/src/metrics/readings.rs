@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use zk_core::histogram::{Distribution, Histogram};
-use zk_core::replica::{LearnerStatus, Overview, ServerRole};
+use zk_core::histogram::{Histogram, HistogramSnapshot};
+use zk_core::replica::{EnsembleOverview, LearnerStatus, ServerRole};
 use zk_wire::Zxid;
 use zk_wire::status::ServerMode;
 
@@ -12,7 +12,7 @@ use super::table::Metric;
 
 /// The value of a metric.
 #[derive(Clone, Debug)]
-pub enum Value {
+pub enum MetricValue {
     /// An integer counter or gauge.
     Int(i64),
     /// A floating-point gauge.
@@ -23,28 +23,28 @@ pub enum Value {
     ///
     /// The key is empty for an unlabeled metric. The divisor is 1000 if samples are recorded in
     /// microseconds and reported in milliseconds.
-    Summary(Vec<(String, Distribution)>, f64),
+    Summary(Vec<(String, HistogramSnapshot)>, f64),
 }
 
-impl Value {
+impl MetricValue {
     /// Creates a summary from a histogram that already uses the metric's unit.
-    pub fn of(histogram: &Histogram) -> Value {
-        Value::Summary(vec![(String::new(), histogram.distribution())], 1.0)
+    pub fn summary(histogram: &Histogram) -> MetricValue {
+        MetricValue::Summary(vec![(String::new(), histogram.distribution())], 1.0)
     }
 
     /// Creates a summary in milliseconds from a histogram in microseconds.
-    pub fn of_us(histogram: &Histogram) -> Value {
-        Value::Summary(vec![(String::new(), histogram.distribution())], 1000.0)
+    pub fn summary_from_us(histogram: &Histogram) -> MetricValue {
+        MetricValue::Summary(vec![(String::new(), histogram.distribution())], 1000.0)
     }
 
     /// Creates a summary with one distribution per key.
     pub fn by_key<'h, K: ToString>(
         histograms: impl IntoIterator<Item = (K, &'h Histogram)>,
-    ) -> Value {
+    ) -> MetricValue {
         let series = histograms
             .into_iter()
             .map(|(key, histogram)| (key.to_string(), histogram.distribution()));
-        Value::Summary(series.collect(), 1.0)
+        MetricValue::Summary(series.collect(), 1.0)
     }
 }
 
@@ -53,49 +53,49 @@ impl Value {
 /// Prometheus needs monotonic counters, so the event loop never resets its own values. Instead,
 /// `mntr` and `monitor` subtract this baseline. The key is empty for an unlabeled metric.
 #[derive(Debug, Default)]
-pub struct Baseline {
+pub struct MetricsBaseline {
     pub counts: BTreeMap<(Metric, String), i64>,
-    pub distributions: BTreeMap<(Metric, String), Distribution>,
+    pub distributions: BTreeMap<(Metric, String), HistogramSnapshot>,
 }
 
 /// The values of all metrics, collected at approximately the same time.
 #[derive(Debug)]
-pub struct Metrics {
-    pub values: BTreeMap<Metric, Value>,
+pub struct MetricReadings {
+    pub values: BTreeMap<Metric, MetricValue>,
     pub role: ServerRole,
     /// The name of each health check, and whether it passed.
     pub checks: Vec<(&'static str, bool)>,
     /// The ensemble state, or `None` for a standalone server.
-    pub overview: Option<Overview>,
+    pub overview: Option<EnsembleOverview>,
     /// The zxid of the latest transaction in this server's log.
     pub logged: Zxid,
     /// The monotonic time at which the values were collected.
     pub now_ms: i64,
-    pub baseline: Arc<Baseline>,
+    pub baseline: Arc<MetricsBaseline>,
 }
 
-impl Metrics {
+impl MetricReadings {
     /// Returns the values relative to the last `srst`. Summary keys without new samples are
     /// omitted.
-    pub fn since_reset(mut self) -> Metrics {
-        let Baseline { counts, distributions } = &*self.baseline;
+    pub fn since_reset(mut self) -> MetricReadings {
+        let MetricsBaseline { counts, distributions } = &*self.baseline;
         for (name, value) in &mut self.values {
             let count = |key: &str| counts.get(&(*name, key.to_owned())).unwrap_or(&0);
             match value {
-                Value::Int(number) => *number -= count(""),
-                Value::Keyed(series) => {
+                MetricValue::Int(number) => *number -= count(""),
+                MetricValue::Keyed(series) => {
                     for (key, number) in series {
                         *number -= count(key);
                     }
                 }
-                Value::Summary(series, _) => series.retain_mut(|(key, current)| {
+                MetricValue::Summary(series, _) => series.retain_mut(|(key, current)| {
                     let Some(before) = distributions.get(&(*name, key.clone())) else {
                         return true;
                     };
                     *current = current.since(before).narrowed();
                     key.is_empty() || current.count > 0
                 }),
-                Value::Decimal(_) => {}
+                MetricValue::Decimal(_) => {}
             }
         }
         self
@@ -103,12 +103,12 @@ impl Metrics {
 
     /// Returns the value of a counter or a gauge, or 0 if the metric is missing.
     pub fn int(&self, name: Metric) -> i64 {
-        if let Some(Value::Int(number)) = self.values.get(&name) { *number } else { 0 }
+        if let Some(MetricValue::Int(number)) = self.values.get(&name) { *number } else { 0 }
     }
 }
 
 /// Returns the name that `srvr` reports for this role.
-pub fn mode(role: &ServerRole) -> &'static str {
+pub fn mode_name(role: &ServerRole) -> &'static str {
     server_mode(role).name()
 }
 
@@ -138,7 +138,7 @@ pub fn lag_txns(last: Zxid, acknowledged: Zxid) -> i64 {
 
 /// Returns how long the leader has been waiting for a follower's acknowledgment.
 pub fn lag_ms(learner: &LearnerStatus, now_ms: i64) -> i64 {
-    learner.owes_since_ms.map_or(0, |since_ms| now_ms - since_ms)
+    learner.unacked_since_ms.map_or(0, |since_ms| now_ms - since_ms)
 }
 
 #[cfg(test)]

@@ -4,18 +4,18 @@
 
 use std::collections::BTreeMap;
 
-use zk_core::histogram::Distribution;
+use zk_core::histogram::HistogramSnapshot;
 
-use super::readings::Value;
+use super::readings::MetricValue;
 
-type SavedDistributions<K> = BTreeMap<K, Vec<(String, Distribution)>>;
+type SavedDistributions<K> = BTreeMap<K, Vec<(String, HistogramSnapshot)>>;
 
 /// A sliding time window over cumulative distributions.
 ///
 /// If the window is read regularly, it covers one to two periods. After a gap, it extends back to
 /// the previous reading.
 #[derive(Debug)]
-pub struct Window<K> {
+pub struct QuantileWindow<K> {
     period_ms: i64,
     older: SavedDistributions<K>,
     newer: SavedDistributions<K>,
@@ -25,10 +25,10 @@ pub struct Window<K> {
     was_late: bool,
 }
 
-impl<K: Copy + Ord> Window<K> {
+impl<K: Copy + Ord> QuantileWindow<K> {
     /// Creates a window that initially covers all samples since startup.
-    pub fn new(period_ms: i64) -> Window<K> {
-        Window {
+    pub fn new(period_ms: i64) -> QuantileWindow<K> {
+        QuantileWindow {
             period_ms,
             older: SavedDistributions::new(),
             newer: SavedDistributions::new(),
@@ -38,14 +38,14 @@ impl<K: Copy + Ord> Window<K> {
     }
 
     /// Advances the window if that is due. Call this before each reading.
-    pub fn advance(&mut self, values: &BTreeMap<K, Value>, now_ms: i64) {
+    pub fn advance(&mut self, values: &BTreeMap<K, MetricValue>, now_ms: i64) {
         let age_ms = self.newer_ms.map_or(i64::MAX, |newer_ms| now_ms - newer_ms);
         if age_ms < self.period_ms && !self.was_late {
             return;
         }
 
         let copies = values.iter().filter_map(|(name, value)| match value {
-            Value::Summary(series, _) => Some((*name, series.clone())),
+            MetricValue::Summary(series, _) => Some((*name, series.clone())),
             _ => None,
         });
         self.older = std::mem::replace(&mut self.newer, copies.collect());
@@ -54,7 +54,7 @@ impl<K: Copy + Ord> Window<K> {
     }
 
     /// Returns the part of a cumulative distribution that falls within the window.
-    pub fn recent(&self, name: K, key: &str, cumulative: &Distribution) -> Distribution {
+    pub fn recent(&self, name: K, key: &str, cumulative: &HistogramSnapshot) -> HistogramSnapshot {
         let before = self
             .older
             .get(&name)
@@ -73,11 +73,11 @@ mod tests {
 
     #[test]
     fn the_window_follows_its_readers() {
-        let mut window = Window::new(60);
+        let mut window = QuantileWindow::new(60);
         let mut histogram = Histogram::default();
         let counts = [0, 30, 60, 90, 120, 150, 1000, 1010].map(|now_ms| {
             histogram.add(1);
-            window.advance(&BTreeMap::from([("a", Value::of(&histogram))]), now_ms);
+            window.advance(&BTreeMap::from([("a", MetricValue::summary(&histogram))]), now_ms);
             window.recent("a", "", &histogram.distribution()).count
         });
         assert_eq!(counts, [1, 1, 2, 2, 3, 2, 1, 1]);

@@ -7,14 +7,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use zk_secure::certificate::{self, Info, printable};
-use zk_secure::tls::{Client, Server, Stats};
+use zk_secure::certificate::{self, CertificateInfo, printable};
+use zk_secure::tls::{TlsClient, TlsServer, TlsStats};
 
 use crate::settings::admin::HttpPort;
-use crate::settings::stores::{Fault, Stamp, Stores};
-use crate::settings::{QuorumTls, SecureSettings, client_tls, quorum_tls};
+use crate::settings::stores::{FileStamp, TlsStoreError, TlsStores};
+use crate::settings::{ClientTlsSettings, QuorumTls, client_tls, quorum_tls};
 use crate::sys::clock;
-use crate::worker::{Pool, Wake};
+use crate::worker::{ThreadPool, WakeFn};
 
 /// The interval between checks of the certificate files.
 const CHECK_INTERVAL_MS: i64 = 10_000;
@@ -26,15 +26,15 @@ const PEERS_MAX: usize = 256;
 
 /// The expiry time of a certificate or revocation list, and the last warning logged about it.
 #[derive(Debug)]
-struct Expiry {
+struct ExpiryWarning {
     at_s: i64,
     /// The smallest of the [`WARNING_DAYS`] logged so far, or -1 once the expiry has been logged.
     warned_days: i64,
 }
 
-impl Expiry {
-    fn new(at_s: i64) -> Expiry {
-        Expiry { at_s, warned_days: i64::MAX }
+impl ExpiryWarning {
+    fn new(at_s: i64) -> ExpiryWarning {
+        ExpiryWarning { at_s, warned_days: i64::MAX }
     }
 
     /// Returns the expiry date and the number of days left, if another warning is due.
@@ -49,51 +49,51 @@ impl Expiry {
             return None;
         }
         self.warned_days = threshold;
-        Some((certificate::day(self.at_s), remaining_days))
+        Some((certificate::format_date(self.at_s), remaining_days))
     }
 }
 
 /// The TLS configuration built from a key store and a trust store.
 #[derive(Clone, Debug)]
-pub struct InUse {
+pub struct LoadedCertificates {
     /// The stores that the certificates were loaded from.
-    pub stores: Stores,
+    pub stores: TlsStores,
     /// The TLS configuration for accepted connections.
-    pub server: Server,
+    pub server: TlsServer,
     /// The TLS configuration for connecting to other servers, or `None` for the client port.
-    pub client: Option<Client>,
+    pub client: Option<TlsClient>,
     /// The expiry time of this server's certificate, as a Unix timestamp.
     pub expires_s: Option<i64>,
 }
 
 /// The result of checking the certificate files for changes.
 #[derive(Debug)]
-enum Look {
-    Same,
-    New(Vec<Stamp>, Box<InUse>),
-    Refused(Vec<Stamp>, Fault),
+enum CertificateReload {
+    Unchanged,
+    New(Vec<FileStamp>, Box<LoadedCertificates>),
+    Refused(Vec<FileStamp>, TlsStoreError),
 }
 
 /// Watches one set of certificate files, and reloads them when they change.
 #[derive(Debug)]
-pub struct Certificates {
-    in_use: InUse,
-    stamps: Vec<Stamp>,
-    helper: Pool<Look>,
+pub struct CertificateWatcher {
+    in_use: LoadedCertificates,
+    stamps: Vec<FileStamp>,
+    worker: ThreadPool<CertificateReload>,
     due_ms: i64,
-    own: Option<Expiry>,
+    own: Option<ExpiryWarning>,
     /// The expiry of the certificate revocation lists.
-    revoked: Option<Expiry>,
+    revoked: Option<ExpiryWarning>,
     /// The expiry of each peer certificate, keyed by its subject and hosts.
-    others: BTreeMap<String, Expiry>,
+    peers: BTreeMap<String, ExpiryWarning>,
 }
 
-impl InUse {
+impl LoadedCertificates {
     /// Loads the certificates from `stores`.
     ///
     /// # Errors
     /// Fails if a file is unreadable or invalid.
-    pub fn open(stores: &Stores) -> Result<InUse, Fault> {
+    pub fn open(stores: &TlsStores) -> Result<LoadedCertificates, TlsStoreError> {
         let (server, client, opened) = if stores.family == quorum_tls::FAMILY {
             let (configs, opened) = quorum_tls::open(stores)?;
             (configs.server, Some(configs.client), opened)
@@ -101,30 +101,30 @@ impl InUse {
             let (server, opened) = client_tls::open(stores)?;
             (server, None, opened)
         };
-        let expires_s = opened.own.map(|own| own.not_after);
+        let expires_s = opened.certificate.map(|own| own.not_after);
         for (_, text) in opened.warnings {
             log::warn!("certificates: {text}");
         }
-        Ok(InUse { stores: stores.clone(), server, client, expires_s })
+        Ok(LoadedCertificates { stores: stores.clone(), server, client, expires_s })
     }
 
     /// Returns the client port's certificates, if they were loaded with the settings.
-    pub fn for_clients(secure: &SecureSettings) -> Option<InUse> {
+    pub fn for_clients(secure: &ClientTlsSettings) -> Option<LoadedCertificates> {
         let (server, expires_s) = secure.opened.clone()?;
-        Some(InUse { stores: secure.stores.clone(), server, client: None, expires_s })
+        Some(LoadedCertificates { stores: secure.stores.clone(), server, client: None, expires_s })
     }
 
     /// Returns an HTTPS port's certificates, if they were loaded with the settings.
-    pub fn for_http(port: &HttpPort) -> Option<InUse> {
+    pub fn for_http(port: &HttpPort) -> Option<LoadedCertificates> {
         let stores = port.stores.clone()?;
         let (server, expires_s) = port.opened.clone()?;
-        Some(InUse { stores, server, client: None, expires_s })
+        Some(LoadedCertificates { stores, server, client: None, expires_s })
     }
 
     /// Returns the certificates for quorum TLS, if they were loaded with the settings.
-    pub fn between_servers(tls: &QuorumTls) -> Option<InUse> {
+    pub fn for_peers(tls: &QuorumTls) -> Option<LoadedCertificates> {
         let (configs, expires_s) = tls.opened.clone()?;
-        Some(InUse {
+        Some(LoadedCertificates {
             stores: tls.stores.clone(),
             server: configs.server,
             client: Some(configs.client),
@@ -133,14 +133,14 @@ impl InUse {
     }
 
     /// Records handshakes and expiry times in `stats`.
-    fn count_by(&mut self, stats: &Arc<Stats>) {
+    fn attach_stats(&mut self, stats: &Arc<TlsStats>) {
         stats.set_expires_s(self.expires_s);
         stats.set_revoked_until_s(self.server.stats().revoked_until_s());
         stats.set_authorities_expire_s(self.server.stats().authorities_expire_s());
         stats.set_trust_checksum(self.server.stats().trust_checksum());
-        self.server.count_by(stats);
+        self.server.set_stats(stats);
         if let Some(client) = &mut self.client {
-            client.count_by(stats);
+            client.set_stats(stats);
         }
     }
 }
@@ -151,29 +151,29 @@ pub fn days_left(expires_s: i64, now_s: i64) -> i64 {
     (expires_s - now_s).div_euclid(DAY_S)
 }
 
-impl Certificates {
+impl CertificateWatcher {
     /// Starts watching the files of the given certificates. Incoming and outgoing handshakes share
     /// the same statistics.
-    pub fn new(mut in_use: InUse, wake: &Wake) -> Certificates {
+    pub fn new(mut in_use: LoadedCertificates, wake: &WakeFn) -> CertificateWatcher {
         let stats = Arc::clone(in_use.server.stats());
-        in_use.count_by(&stats);
+        in_use.attach_stats(&stats);
         let stamps = in_use.stores.stamps();
-        let helper = Pool::new("certificates", 1, wake);
-        let mut watcher = Certificates {
+        let worker = ThreadPool::new("certificates", 1, wake);
+        let mut watcher = CertificateWatcher {
             in_use,
             stamps,
-            helper,
+            worker,
             due_ms: 0,
             own: None,
             revoked: None,
-            others: BTreeMap::new(),
+            peers: BTreeMap::new(),
         };
         watcher.watch_own();
         watcher
     }
 
     /// Returns the certificates to use for new connections.
-    pub fn in_use(&self) -> &InUse {
+    pub fn in_use(&self) -> &LoadedCertificates {
         &self.in_use
     }
 
@@ -187,21 +187,21 @@ impl Certificates {
     /// # Errors
     /// Fails if the certificate has changed and the new one has already expired. The current
     /// certificates then stay in use.
-    pub fn replace(&mut self, mut in_use: InUse) -> Result<(), String> {
+    pub fn replace(&mut self, mut in_use: LoadedCertificates) -> Result<(), String> {
         let has_changed = in_use.expires_s != self.in_use.expires_s;
         if let Some(at_s) = in_use.expires_s
             && has_changed
             && at_s < now_s()
         {
-            let file = in_use.stores.shown();
-            let day = certificate::day(at_s);
+            let file = in_use.stores.key_store_path();
+            let day = certificate::format_date(at_s);
             let reason =
                 format!("{file} was not loaded: it expired on {day}; issue a new certificate");
             self.refuse(&reason);
             return Err(reason);
         }
 
-        in_use.count_by(self.in_use.server.stats());
+        in_use.attach_stats(self.in_use.server.stats());
         in_use.server.stats().count_reload(true);
         let stamps = in_use.stores.stamps();
         if let Some((file, _)) = stamps.iter().find(|stamp| !self.stamps.contains(stamp)) {
@@ -221,49 +221,49 @@ impl Certificates {
     }
 
     fn watch_own(&mut self) {
-        self.own = self.in_use.expires_s.map(Expiry::new);
-        self.revoked = self.in_use.server.stats().revoked_until_s().map(Expiry::new);
+        self.own = self.in_use.expires_s.map(ExpiryWarning::new);
+        self.revoked = self.in_use.server.stats().revoked_until_s().map(ExpiryWarning::new);
         self.log_expiry();
     }
 
     /// Starts monitoring another server's certificate for expiry.
-    pub fn watch_other(&mut self, info: &Info) {
-        let hosts = certificate::hosts_named(info);
+    pub fn watch_peer(&mut self, info: &CertificateInfo) {
+        let hosts = certificate::host_names(info);
         let name = printable(&format!("{} for {}", info.subject, hosts.join(", ")));
-        self.in_use.server.stats().note_peer(hosts, info.not_after);
-        let is_new = match self.others.get(&name) {
+        self.in_use.server.stats().record_peer(hosts, info.not_after);
+        let is_new = match self.peers.get(&name) {
             Some(known) => known.at_s != info.not_after,
-            None => self.others.len() < PEERS_MAX,
+            None => self.peers.len() < PEERS_MAX,
         };
         if is_new {
-            self.others.insert(name, Expiry::new(info.not_after));
+            self.peers.insert(name, ExpiryWarning::new(info.not_after));
             self.log_expiry();
         }
     }
 
     /// Starts a file check if one is due. Returns the new certificates if a check has loaded any.
-    pub fn look(&mut self, now_ms: i64) -> Option<&InUse> {
+    pub fn check_files(&mut self, now_ms: i64) -> Option<&LoadedCertificates> {
         if now_ms >= self.due_ms {
             self.due_ms = now_ms + CHECK_INTERVAL_MS;
             self.log_expiry();
             let stores = self.in_use.stores.clone();
             let previous_stamps = self.stamps.clone();
             if let Err(error) =
-                self.helper.run(move || reload_if_changed(&stores, &previous_stamps))
+                self.worker.run(move || reload_if_changed(&stores, &previous_stamps))
             {
                 log::error!("certificates: not_looked_at error=\"{error}\"");
             }
         }
 
-        match self.helper.next_result()? {
-            Look::Same => None,
-            Look::New(stamps, in_use) => {
+        match self.worker.next_result()? {
+            CertificateReload::Unchanged => None,
+            CertificateReload::New(stamps, in_use) => {
                 let is_replaced = self.replace(*in_use).is_ok();
                 self.stamps = stamps;
                 is_replaced.then_some(&self.in_use)
             }
-            Look::Refused(stamps, fault) => {
-                if !fault.may_pass {
+            CertificateReload::Refused(stamps, fault) => {
+                if !fault.is_transient {
                     self.stamps = stamps;
                 }
                 self.refuse(&fault.text);
@@ -274,8 +274,8 @@ impl Certificates {
 
     /// Logs the certificates that expire soon or have expired.
     fn log_expiry(&mut self) {
-        if let Some((day, remaining_days)) = self.own.as_mut().and_then(Expiry::take_due) {
-            let file = self.in_use.stores.shown();
+        if let Some((day, remaining_days)) = self.own.as_mut().and_then(ExpiryWarning::take_due) {
+            let file = self.in_use.stores.key_store_path();
             match remaining_days {
                 ..0 => log::error!(
                     "certificates: expired on={day} file={file} (clients and other servers will \
@@ -284,14 +284,14 @@ impl Certificates {
                 _ => log::warn!("certificates: expires on={day} days={remaining_days} file={file}"),
             }
         }
-        if let Some((day, ..0)) = self.revoked.as_mut().and_then(Expiry::take_due) {
+        if let Some((day, ..0)) = self.revoked.as_mut().and_then(ExpiryWarning::take_due) {
             let family = self.in_use.stores.family;
             log::warn!(
                 "certificates: crl_expired on={day} key={family}crlFile (it is still used; get a \
                  new list from the CA)"
             );
         }
-        for (name, expiry) in &mut self.others {
+        for (name, expiry) in &mut self.peers {
             if let Some((day, remaining_days)) = expiry.take_due() {
                 log::warn!(
                     "certificates: peer_expires on={day} days={remaining_days} \
@@ -302,14 +302,14 @@ impl Certificates {
     }
 }
 
-fn reload_if_changed(stores: &Stores, previous_stamps: &[Stamp]) -> Look {
+fn reload_if_changed(stores: &TlsStores, previous_stamps: &[FileStamp]) -> CertificateReload {
     let stamps = stores.stamps();
     if stamps == previous_stamps {
-        return Look::Same;
+        return CertificateReload::Unchanged;
     }
-    match InUse::open(stores) {
-        Ok(in_use) => Look::New(stamps, Box::new(in_use)),
-        Err(fault) => Look::Refused(stamps, fault),
+    match LoadedCertificates::open(stores) {
+        Ok(in_use) => CertificateReload::New(stamps, Box::new(in_use)),
+        Err(fault) => CertificateReload::Refused(stamps, fault),
     }
 }
 

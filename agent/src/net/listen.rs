@@ -29,7 +29,7 @@ pub enum Ipv4Wildcard {
 
 /// A nonblocking listening socket that backs off after errors.
 #[derive(Debug)]
-pub struct Listener {
+pub struct PortListener {
     /// The socket, or `None` after it has been closed.
     socket: Option<TcpListener>,
     address: SocketAddr,
@@ -43,10 +43,10 @@ pub struct Listener {
     own: bool,
 }
 
-impl Listener {
+impl PortListener {
     /// Calls [`PortListener::open`] with [`Ipv4Wildcard::Ipv4Only`].
-    pub fn bind(address: SocketAddr, backlog: Option<i32>) -> io::Result<Listener> {
-        Listener::open(address, Ipv4Wildcard::Ipv4Only, backlog)
+    pub fn bind(address: SocketAddr, backlog: Option<i32>) -> io::Result<PortListener> {
+        PortListener::open(address, Ipv4Wildcard::Ipv4Only, backlog)
     }
 
     /// Listens on a TCP address. A wildcard address falls back to IPv4 if the kernel does not
@@ -55,7 +55,7 @@ impl Listener {
         mut address: SocketAddr,
         wildcard: Ipv4Wildcard,
         backlog: Option<i32>,
-    ) -> io::Result<Listener> {
+    ) -> io::Result<PortListener> {
         address.set_ip(address.ip().to_canonical());
         let all_ipv4 = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), address.port());
         let adds_ipv6 = address == all_ipv4 && wildcard == Ipv4Wildcard::AlsoIpv6;
@@ -78,7 +78,7 @@ impl Listener {
 
         let socket = TcpListener::from_std(std::net::TcpListener::from(fd));
         let address = socket.local_addr()?;
-        Ok(Listener {
+        Ok(PortListener {
             socket: Some(socket),
             address,
             ready: false,
@@ -96,14 +96,14 @@ impl Listener {
     ///
     /// # Errors
     /// Fails if the socket cannot be configured.
-    pub fn passed(fd: OwnedFd, backlog: Option<Option<i32>>) -> io::Result<Listener> {
+    pub fn from_inherited(fd: OwnedFd, backlog: Option<Option<i32>>) -> io::Result<PortListener> {
         if let Some(backlog) = backlog {
             listen(&fd, accept_backlog(backlog))?;
         }
         let socket = std::net::TcpListener::from(fd);
         socket.set_nonblocking(true)?;
         let address = socket.local_addr()?;
-        Ok(Listener {
+        Ok(PortListener {
             socket: Some(TcpListener::from_std(socket)),
             address,
             // Connections may be waiting already.
@@ -145,20 +145,20 @@ impl Listener {
         backlog: Option<i32>,
         poll: &Registry,
     ) -> io::Result<()> {
-        let moved = match Listener::bind(address, backlog) {
+        let moved = match PortListener::bind(address, backlog) {
             Err(error) if error.kind() == ErrorKind::AddrInUse && self.socket.is_some() => {
-                self.leave(poll);
-                Listener::bind(address, backlog)
+                self.deregister_and_close(poll);
+                PortListener::bind(address, backlog)
             }
             other => other,
         };
-        self.leave(poll);
+        self.deregister_and_close(poll);
         *self = moved?;
         Ok(())
     }
 
     /// Returns whether the socket was opened by a socket unit.
-    pub fn is_passed(&self) -> bool {
+    pub fn is_from_socket_unit(&self) -> bool {
         !self.own
     }
 
@@ -168,7 +168,7 @@ impl Listener {
 
     /// Deregisters and closes the socket. Without deregistration, the poll would keep reporting
     /// events for a socket that another process also has open.
-    pub fn leave(&mut self, poll: &Registry) {
+    pub fn deregister_and_close(&mut self, poll: &Registry) {
         if let Some(socket) = &mut self.socket {
             // The socket may never have been registered.
             let _ = poll.deregister(socket);
@@ -264,7 +264,7 @@ mod tests {
 
     #[test]
     fn everywhere_means_both_families() {
-        let mut listener = Listener::bind("[::]:0".parse().unwrap(), None).unwrap();
+        let mut listener = PortListener::bind("[::]:0".parse().unwrap(), None).unwrap();
         let port = listener.address().port();
         assert_ne!(port, 0);
         let _client = std::net::TcpStream::connect(("127.0.0.1", port)).unwrap();
@@ -277,7 +277,7 @@ mod tests {
     #[test]
     fn a_closed_listener_refuses() {
         let (_reserved, address) = reserve_port();
-        let mut listener = Listener::bind(address, None).unwrap();
+        let mut listener = PortListener::bind(address, None).unwrap();
         let _waiting = std::net::TcpStream::connect(listener.address()).unwrap();
         listener.on_ready();
         listener.close();
@@ -290,7 +290,7 @@ mod tests {
     #[test]
     fn a_listener_moves_and_keeps_who_is_there() {
         let (_reserved, old) = reserve_port();
-        let mut listener = Listener::bind(old, None).unwrap();
+        let mut listener = PortListener::bind(old, None).unwrap();
         let _early = std::net::TcpStream::connect(old).unwrap();
         let (_accepted, _) = listener.accept(0).unwrap().unwrap();
         // The old socket conflicts with the wildcard address on the same port until it is closed.
@@ -300,22 +300,22 @@ mod tests {
         assert_eq!(listener.address(), all_interfaces);
         let _late = std::net::TcpStream::connect(old).unwrap();
         assert!(listener.accept(0).unwrap().is_some());
-        let taken = Listener::bind("127.0.0.1:0".parse().unwrap(), None).unwrap();
+        let taken = PortListener::bind("127.0.0.1:0".parse().unwrap(), None).unwrap();
         assert!(listener.move_to(taken.address(), None, poll.registry()).is_err());
         assert!(listener.is_closed());
     }
 
     #[test]
     fn a_queue_may_be_longer_than_the_kernel_allows() {
-        let listener = Listener::bind("127.0.0.1:0".parse().unwrap(), Some(1 << 20)).unwrap();
+        let listener = PortListener::bind("127.0.0.1:0".parse().unwrap(), Some(1 << 20)).unwrap();
         let _client = std::net::TcpStream::connect(listener.address()).unwrap();
         assert_eq!(accept_backlog(Some(50)), Backlog::new(50).unwrap());
     }
 
     #[test]
     fn a_taken_port_is_an_error() {
-        let first = Listener::bind("127.0.0.1:0".parse().unwrap(), Some(5)).unwrap();
-        let second = Listener::bind(first.address(), Some(5));
+        let first = PortListener::bind("127.0.0.1:0".parse().unwrap(), Some(5)).unwrap();
+        let second = PortListener::bind(first.address(), Some(5));
         assert_eq!(second.unwrap_err().kind(), ErrorKind::AddrInUse);
     }
 }

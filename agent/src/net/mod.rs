@@ -39,9 +39,9 @@ pub mod resolver;
 pub mod clients;
 pub mod peers;
 
-pub use clients::Clients;
-pub use clients::framing::{Framing, Item};
-pub use listen::Listener;
-pub use peers::{PeerEvent, Peers};
-pub use ports::Ports;
+pub use clients::ClientTable;
+pub use clients::framing::{ClientInput, FrameDecoder};
+pub use listen::PortListener;
+pub use peers::{PeerConnections, PeerEvent};
+pub use ports::ClientListeners;
 pub use socket_activation::PassedSockets;

@@ -7,23 +7,23 @@ use std::os::fd::BorrowedFd;
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 
-use crate::net::listen::Listener;
+use crate::net::listen::PortListener;
 use crate::settings::PortKind;
 
 /// A newly accepted socket, the client's address, and the kind of port that it connected to.
-pub type Arrival = (TcpStream, SocketAddr, PortKind);
+pub type AcceptedClient = (TcpStream, SocketAddr, PortKind);
 
 #[derive(Debug)]
-pub struct Ports {
+pub struct ClientListeners {
     /// The plaintext port if there is one, and otherwise the TLS port.
-    pub main: Listener,
+    pub main: PortListener,
     /// The protocols that the main port accepts.
     pub kind: PortKind,
     /// An additional port that accepts only TLS.
-    pub secure: Option<Listener>,
+    pub secure: Option<PortListener>,
 }
 
-impl Ports {
+impl ClientListeners {
     /// Returns the address of the port that accepts only TLS, if there is one.
     pub fn secure_address(&self) -> Option<SocketAddr> {
         match (&self.secure, self.kind) {
@@ -57,7 +57,7 @@ impl Ports {
 
     /// Returns the earliest time at which a paused listener resumes accepting.
     pub fn deadline_ms(&self) -> Option<i64> {
-        let secure = self.secure.as_ref().and_then(Listener::deadline_ms);
+        let secure = self.secure.as_ref().and_then(PortListener::deadline_ms);
         [self.main.deadline_ms(), secure].into_iter().flatten().min()
     }
 
@@ -65,7 +65,7 @@ impl Ports {
     ///
     /// # Errors
     /// See [`PortListener::accept`].
-    pub fn accept(&mut self, now_ms: i64) -> io::Result<Option<Arrival>> {
+    pub fn accept(&mut self, now_ms: i64) -> io::Result<Option<AcceptedClient>> {
         if self.main.has_work(now_ms)
             && let Some((socket, peer)) = self.main.accept(now_ms)?
         {
@@ -79,16 +79,16 @@ impl Ports {
     }
 
     /// Deregisters and closes the listeners.
-    pub fn leave(&mut self, poll: &Registry) {
-        self.main.leave(poll);
+    pub fn deregister_and_close(&mut self, poll: &Registry) {
+        self.main.deregister_and_close(poll);
         if let Some(secure) = &mut self.secure {
-            secure.leave(poll);
+            secure.deregister_and_close(poll);
         }
     }
 
     /// Returns the descriptors for the service manager to keep. See [`PortListener::own_fd`].
     pub fn own_fds(&self) -> Vec<BorrowedFd<'_>> {
-        let secure = self.secure.as_ref().and_then(Listener::own_fd);
+        let secure = self.secure.as_ref().and_then(PortListener::own_fd);
         [self.main.own_fd(), secure].into_iter().flatten().collect()
     }
 }

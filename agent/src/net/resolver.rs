@@ -6,7 +6,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use crate::settings::hosts;
-use crate::worker::{Pool, Wake};
+use crate::worker::{ThreadPool, WakeFn};
 
 /// There are several threads so that one slow lookup does not delay the others.
 const THREADS: usize = 3;
@@ -18,10 +18,10 @@ type LookupResult<K> = (K, Vec<SocketAddr>);
 
 /// An asynchronous name resolver. A key of type `K` identifies each lookup.
 #[derive(Debug)]
-pub struct Resolver<K: Send + 'static>(Pool<LookupResult<K>>);
+pub struct NameResolver<K: Send + 'static>(ThreadPool<LookupResult<K>>);
 
 /// Parses the hosts as IP addresses. Returns `None` if any of them is a host name.
-pub fn literals(names: &[(String, u16)]) -> Option<Vec<SocketAddr>> {
+pub fn parse_literals(names: &[(String, u16)]) -> Option<Vec<SocketAddr>> {
     let literal = |(host, port): &(String, u16)| {
         let ip: IpAddr = host.trim_start_matches('[').trim_end_matches(']').parse().ok()?;
         Some(SocketAddr::new(ip, *port))
@@ -43,23 +43,23 @@ pub fn look_up(names: &[(String, u16)]) -> Vec<SocketAddr> {
     addresses
 }
 
-impl<K: Send + 'static> Resolver<K> {
+impl<K: Send + 'static> NameResolver<K> {
     /// Creates a resolver that calls `wake` whenever a lookup finishes.
-    pub fn new(wake: &Wake) -> Resolver<K> {
-        Resolver(Pool::new("resolver", THREADS, wake))
+    pub fn new(wake: &WakeFn) -> NameResolver<K> {
+        NameResolver(ThreadPool::new("resolver", THREADS, wake))
     }
 
     /// Starts a lookup.
     ///
     /// # Errors
     /// Fails if a worker thread cannot be started.
-    pub fn ask(&mut self, key: K, name: HostPort) -> io::Result<()> {
+    pub fn start_lookup(&mut self, key: K, name: HostPort) -> io::Result<()> {
         self.0.run(move || (key, look_up(&[name])))
     }
 
     /// Takes the next finished lookup. Its address list is empty if the name could not be resolved.
     #[inline]
-    pub fn next_found(&mut self) -> Option<LookupResult<K>> {
+    pub fn next_result(&mut self) -> Option<LookupResult<K>> {
         self.0.next_result()
     }
 }
@@ -72,9 +72,10 @@ mod tests {
     #[test]
     fn literals_need_no_resolver() {
         let names = [("127.0.0.1".to_owned(), 1), ("[::1]".to_owned(), 2), ("::1".to_owned(), 3)];
-        let text: Vec<String> = literals(&names).unwrap().iter().map(ToString::to_string).collect();
+        let text: Vec<String> =
+            parse_literals(&names).unwrap().iter().map(ToString::to_string).collect();
         assert_eq!(text, ["127.0.0.1:1", "[::1]:2", "[::1]:3"]);
-        assert!(literals(&[("localhost".to_owned(), 1)]).is_none());
+        assert!(parse_literals(&[("localhost".to_owned(), 1)]).is_none());
     }
 
     #[test]

@@ -15,10 +15,10 @@ use std::net::SocketAddr;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 
 use nix::sys::socket::{Shutdown, getsockopt, shutdown, sockopt};
-use zk_core::Port;
+use zk_core::PeerPort;
 
 use crate::log_events::SOCKET_DIFFERS;
-use crate::net::listen::{Listener, has_ipv6};
+use crate::net::listen::{PortListener, has_ipv6};
 use crate::sys;
 
 /// The name under which a socket unit passes the client port.
@@ -33,10 +33,10 @@ pub const CONNECTION: &str = "connection";
 pub const STATE: &str = "state";
 
 /// Returns the name of a peer port, as used in socket units and log messages.
-pub fn name_of(port: Port) -> &'static str {
+pub fn port_name(port: PeerPort) -> &'static str {
     match port {
-        Port::Election => "election",
-        Port::Quorum => "quorum",
+        PeerPort::Election => "election",
+        PeerPort::Quorum => "quorum",
     }
 }
 
@@ -111,14 +111,14 @@ impl PassedSockets {
     ///
     /// # Errors
     /// Fails if the socket cannot be bound or configured.
-    pub fn client(
+    pub fn open_client_port(
         &mut self,
         wanted: SocketAddr,
         backlog: Option<i32>,
-    ) -> std::io::Result<Listener> {
+    ) -> std::io::Result<PortListener> {
         match self.from_unit(CLIENT, wanted)? {
             Some(listener) => Ok(listener),
-            None => self.own(CLIENT, wanted, backlog),
+            None => self.reuse_or_bind(CLIENT, wanted, backlog),
         }
     }
 
@@ -127,14 +127,14 @@ impl PassedSockets {
     ///
     /// # Errors
     /// Fails if the socket cannot be bound or configured.
-    pub fn secure(
+    pub fn open_secure_port(
         &mut self,
         wanted: SocketAddr,
         backlog: Option<i32>,
-    ) -> std::io::Result<Listener> {
+    ) -> std::io::Result<PortListener> {
         match self.from_unit(SECURE, wanted)? {
             Some(listener) => Ok(listener),
-            None => self.own(CLIENT, wanted, backlog),
+            None => self.reuse_or_bind(CLIENT, wanted, backlog),
         }
     }
 
@@ -147,7 +147,7 @@ impl PassedSockets {
         &mut self,
         name: &str,
         wanted: SocketAddr,
-    ) -> std::io::Result<Option<Listener>> {
+    ) -> std::io::Result<Option<PortListener>> {
         let mut candidates = Vec::new();
         for (index, (other_name, _)) in self.sockets.iter().enumerate() {
             if other_name == name {
@@ -163,7 +163,7 @@ impl PassedSockets {
         let Some(index) = candidates.iter().find(is_match).or(candidates.first()) else {
             return Ok(None);
         };
-        let listener = Listener::passed(self.sockets.remove(*index).1, None)?;
+        let listener = PortListener::from_inherited(self.sockets.remove(*index).1, None)?;
         let address = listener.address();
         if wanted.port() != 0 && !is_same_address(address, wanted) {
             log::warn!(
@@ -179,18 +179,18 @@ impl PassedSockets {
     ///
     /// # Errors
     /// Fails if the socket cannot be bound or configured.
-    pub fn own(
+    pub fn reuse_or_bind(
         &mut self,
         name: &str,
         wanted: SocketAddr,
         backlog: Option<i32>,
-    ) -> std::io::Result<Listener> {
+    ) -> std::io::Result<PortListener> {
         let is_match = |(other_name, fd): &(String, OwnedFd)| {
             other_name.strip_prefix(KEPT) == Some(name)
                 && address_of(fd).is_some_and(|address| can_reuse(address, wanted))
         };
         if let Some(index) = self.sockets.iter().position(is_match) {
-            return Listener::passed(self.sockets.remove(index).1, Some(backlog));
+            return PortListener::from_inherited(self.sockets.remove(index).1, Some(backlog));
         }
 
         // A kept socket that is no longer needed could prevent binding the new address.
@@ -203,7 +203,7 @@ impl PassedSockets {
             }
             !conflicts
         });
-        Listener::bind(wanted, backlog)
+        PortListener::bind(wanted, backlog)
     }
 
     /// Closes all kept listeners so that their ports can be bound again. Returns how many were
@@ -282,7 +282,7 @@ mod tests {
     fn the_socket_of_a_unit_wins_over_the_settings() {
         let (name, fd, address) = listening("client");
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
-        let listener = passed.client("127.0.0.1:2181".parse().unwrap(), None).unwrap();
+        let listener = passed.open_client_port("127.0.0.1:2181".parse().unwrap(), None).unwrap();
         assert_eq!(listener.address(), address);
         assert_eq!(passed.unused().count(), 0);
     }
@@ -296,7 +296,7 @@ mod tests {
         let held = fd.try_clone().unwrap();
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
         let wildcard = SocketAddr::new("0.0.0.0".parse().unwrap(), address.port());
-        let mut listener = passed.client(wildcard, None).unwrap();
+        let mut listener = passed.open_client_port(wildcard, None).unwrap();
         assert_eq!(listener.address(), wildcard);
         let _client = std::net::TcpStream::connect(address).unwrap();
         assert!(listener.accept(0).unwrap().is_some(), "the new listener should get the client");
@@ -317,10 +317,10 @@ mod tests {
         for addresses in [["0.0.0.0", "::"], ["::", "0.0.0.0"]] {
             let (_reserved, free) = reserve_port();
             let [old, new] = addresses.map(|ip| SocketAddr::new(ip.parse().unwrap(), free.port()));
-            let held = Listener::bind(old, None).unwrap();
+            let held = PortListener::bind(old, None).unwrap();
             let fd = held.own_fd().unwrap().try_clone_to_owned().unwrap();
             let mut passed = PassedSockets::new(vec![("kept-client".to_owned(), fd)]).unwrap();
-            let listener = passed.client(new, None).unwrap();
+            let listener = passed.open_client_port(new, None).unwrap();
             assert_eq!(listener.address().is_ipv6(), new.is_ipv6() && has_ipv6(), "{old} to {new}");
         }
     }
@@ -331,13 +331,13 @@ mod tests {
         let (name, fd) = kept_at(address);
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
         // Binding a new socket would fail here, because the kept socket is still open.
-        let listener = passed.client(address, Some(7)).unwrap();
+        let listener = passed.open_client_port(address, Some(7)).unwrap();
         assert_eq!(listener.address(), address);
         drop(listener);
         let (_reserved, old) = reserve_port();
         let (name, fd) = kept_at(old);
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
-        let elsewhere = passed.client("127.0.0.1:0".parse().unwrap(), None).unwrap();
+        let elsewhere = passed.open_client_port("127.0.0.1:0".parse().unwrap(), None).unwrap();
         assert_ne!(elsewhere.address(), old);
         assert_eq!(passed.kept(), ["kept-client"], "the unused socket must still be listed");
         std::net::TcpListener::bind(old).expect("the old address should be free");
@@ -352,11 +352,11 @@ mod tests {
         let (_, _other_program, taken) = listening("");
         let start = || PassedSockets::new(vec![(name.clone(), held.try_clone().unwrap())]).unwrap();
         for _ in 0..2 {
-            let error = start().client(taken, None).unwrap_err();
+            let error = start().open_client_port(taken, None).unwrap_err();
             assert_eq!(error.kind(), std::io::ErrorKind::AddrInUse);
         }
         let mut passed = start();
-        assert_eq!(passed.client(old, None).unwrap().address(), old);
+        assert_eq!(passed.open_client_port(old, None).unwrap().address(), old);
         assert_eq!(passed.kept(), ["kept-client"]);
     }
 

@@ -18,18 +18,18 @@ pub const TLS_FIRST_BYTE: u8 = 0x16;
 const LAST_READS_MAX: usize = 16;
 
 /// The TLS state after a handshake step, and whether the handshake is complete.
-pub type Shaken = (Box<TlsStream>, Result<bool, Error>);
+pub type HandshakeStepResult = (Box<TlsStream>, Result<bool, Error>);
 
 /// A TCP socket with an optional TLS layer.
 #[derive(Debug)]
-pub struct Stream {
+pub struct SocketStream {
     socket: TcpStream,
     tls: Option<Box<TlsStream>>,
 }
 
 /// A socket's readiness as reported by the edge-triggered poll, and the work queues that it is in.
 #[derive(Debug, Default)]
-pub struct Readiness {
+pub struct SocketReadiness {
     /// Whether the socket may have data to read.
     pub readable: bool,
     /// Whether the remote end has closed its side. The socket must then be read to the end.
@@ -42,7 +42,7 @@ pub struct Readiness {
     pub in_dirty: bool,
 }
 
-impl Readiness {
+impl SocketReadiness {
     /// Records an event, and returns whether the socket should be read.
     #[inline]
     pub fn on_event(&mut self, event: &Event) -> bool {
@@ -67,14 +67,14 @@ impl Readiness {
     }
 }
 
-impl Stream {
+impl SocketStream {
     /// Wraps a socket, initially without TLS. Errors from setting socket options are ignored.
-    pub fn new(socket: TcpStream, keepalive: bool) -> Stream {
+    pub fn new(socket: TcpStream, keepalive: bool) -> SocketStream {
         let _ = socket.set_nodelay(true);
         if keepalive {
             let _ = setsockopt(&socket, sockopt::KeepAlive, &true);
         }
-        Stream { socket, tls: None }
+        SocketStream { socket, tls: None }
     }
 
     /// Peeks at the first byte to detect TLS. Returns `None` if no data has arrived yet.
@@ -106,12 +106,12 @@ impl Stream {
     }
 
     /// Attaches a TLS layer to the connection.
-    pub fn seal(&mut self, tls: Box<TlsStream>) {
+    pub fn set_tls(&mut self, tls: Box<TlsStream>) {
         self.tls = Some(tls);
     }
 
     /// Moves the TLS state into a closure that runs the next handshake step on a worker thread.
-    pub fn take_handshake_step(&mut self) -> Option<impl FnOnce() -> Shaken + use<>> {
+    pub fn take_handshake_step(&mut self) -> Option<impl FnOnce() -> HandshakeStepResult + use<>> {
         let mut tls = self.tls.take()?;
         Some(move || {
             let result = tls.shake();
@@ -121,7 +121,7 @@ impl Stream {
 
     /// Returns the remote end's leaf certificate, if it presented one.
     pub fn certificate(&self) -> Option<&[u8]> {
-        Some(self.sealed()?.certificates()?.first()?)
+        Some(self.tls()?.certificates()?.first()?)
     }
 
     /// Borrows the socket and the TLS state at the same time.
@@ -130,7 +130,7 @@ impl Stream {
     }
 
     /// Returns the TLS state, if the connection has one.
-    pub fn sealed(&self) -> Option<&TlsStream> {
+    pub fn tls(&self) -> Option<&TlsStream> {
         self.tls.as_deref()
     }
 
@@ -140,7 +140,11 @@ impl Stream {
     /// # Errors
     /// Fails if the connection is broken.
     #[inline]
-    pub fn read(&mut self, buffer: &mut [u8], ready: &mut Readiness) -> io::Result<Option<usize>> {
+    pub fn read(
+        &mut self,
+        buffer: &mut [u8],
+        ready: &mut SocketReadiness,
+    ) -> io::Result<Option<usize>> {
         loop {
             let read = match &mut self.tls {
                 None => self.socket.read(buffer).map(|count| (count, count == buffer.len())),
@@ -188,13 +192,18 @@ impl Stream {
 
     /// Returns whether the TLS layer has buffered output that needs to be flushed.
     #[inline]
-    pub fn owes(&self) -> bool {
+    pub fn has_tls_output(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.owed() > 0)
     }
 
     /// Prepares a client's socket to be closed. Set `is_orderly` if the last reply must be
     /// delivered.
-    pub fn leave(&mut self, is_orderly: bool, buffer: &mut [u8], ready: &mut Readiness) {
+    pub fn prepare_close(
+        &mut self,
+        is_orderly: bool,
+        buffer: &mut [u8],
+        ready: &mut SocketReadiness,
+    ) {
         // Closing a socket with unread input sends a reset, which would discard the last reply.
         for _ in 0..LAST_READS_MAX {
             let may_read = is_orderly && ready.readable && !buffer.is_empty();
@@ -203,12 +212,12 @@ impl Stream {
             }
         }
         if is_orderly || !ready.hung_up {
-            self.end();
+            self.send_close_notify();
         }
     }
 
     /// Sends the TLS `close_notify` alert. Call this before closing the socket.
-    pub fn end(&mut self) {
+    pub fn send_close_notify(&mut self) {
         if let Some(tls) = &mut self.tls {
             tls.end();
             // The alert is skipped if the send buffer is full.
@@ -224,7 +233,7 @@ pub fn reset_on_close(socket: &impl AsFd) {
 }
 
 /// `WouldBlock` means that the send buffer is full. Any other error is fatal to the connection.
-impl Write for Stream {
+impl Write for SocketStream {
     #[inline]
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         loop {

@@ -5,36 +5,36 @@ use zk_wire::Reader;
 use zk_wire::header::RequestHeader;
 
 use super::{AT_ONCE, NEVER};
-use crate::admin::port::Listening;
-use crate::admin::queries::Query;
-use crate::admin::view::View;
-use crate::admin::{self, Asked, Info, collect};
+use crate::admin::port::AdminListener;
+use crate::admin::queries::AdminQuery;
+use crate::admin::view::ServerView;
+use crate::admin::{self, FourLetterRequest, ServerInfo, collect};
 use crate::metrics::apache::complete_mntr;
-use crate::metrics::meters::Meters;
+use crate::metrics::meters::LoopMeters;
 use crate::metrics::meters::slow_requests::{SlowRequest, client_of};
-use crate::metrics::meters::traffic::path_of;
-use crate::net::Clients;
-use crate::settings::{Settings, Whitelist, Word};
+use crate::metrics::meters::traffic::read_request_path;
+use crate::net::ClientTable;
+use crate::settings::{CommandWhitelist, ServerSettings, Word};
 use crate::sys::clock;
 
 /// The monitoring state and the interfaces through which operators query it.
-pub struct Operators {
-    pub(super) info: Info,
-    pub(super) meters: Meters,
-    pub(super) whitelist: Whitelist,
+pub struct AdminFrontend {
+    pub(super) info: ServerInfo,
+    pub(super) meters: LoopMeters,
+    pub(super) whitelist: CommandWhitelist,
     /// `None` if no HTTP endpoint is enabled.
-    port: Option<Listening>,
+    port: Option<AdminListener>,
 }
 
-impl Operators {
+impl AdminFrontend {
     /// Creates the frontend. Only the four-letter words in `whitelist` are enabled.
     pub fn new(
-        info: Info,
-        meters: Meters,
-        whitelist: Whitelist,
-        port: Option<Listening>,
-    ) -> Operators {
-        Operators { info, meters, whitelist, port }
+        info: ServerInfo,
+        meters: LoopMeters,
+        whitelist: CommandWhitelist,
+        port: Option<AdminListener>,
+    ) -> AdminFrontend {
+        AdminFrontend { info, meters, whitelist, port }
     }
 
     pub(super) fn deadline_ms(&self) -> i64 {
@@ -46,13 +46,13 @@ impl Operators {
     }
 
     #[inline]
-    pub(super) fn next_query(&mut self, now_ms: i64) -> Option<Query> {
+    pub(super) fn next_query(&mut self, now_ms: i64) -> Option<AdminQuery> {
         self.port.as_mut()?.queue.next(now_ms)
     }
 
     /// Applies the reloadable admin settings, and appends any messages for the operator to
     /// `changes`.
-    pub(super) fn reload(&mut self, new: &Settings, changes: &mut Vec<String>) {
+    pub(super) fn reload(&mut self, new: &ServerSettings, changes: &mut Vec<String>) {
         self.whitelist = new.whitelist;
         if let Some(port) = &self.port {
             changes.extend(port.reload(new));
@@ -67,21 +67,21 @@ impl Operators {
         conn: ConnId,
         frame: &[u8],
         core: &Replica,
-        clients: &Clients,
+        clients: &ClientTable,
         now: Now,
     ) {
         let meters = &mut self.meters;
         meters.traffic.sample(frame, client_of(conn, core, clients), core.tree());
-        meters.long_lists.look(frame, core.tree(), now.mono_ms);
+        meters.long_lists.check_request(frame, core.tree(), now.mono_ms);
 
-        let took_us = clock::mono_us() - meters.began_us;
+        let took_us = clock::mono_us() - meters.turn_started_us;
         let mut body = Reader::new(frame);
         if core.config().slow_request_ms.is_some_and(|ms| took_us / 1000 >= ms)
             && let Ok(RequestHeader { op, .. }) = RequestHeader::decode(&mut body)
             && !zk_core::replica::is_write(op)
         {
-            let request = SlowRequest::of(conn, op, core, clients, now);
-            let path = path_of(op, &mut body);
+            let request = SlowRequest::new(conn, op, core, clients, now);
+            let path = read_request_path(op, &mut body);
             meters.slow.reads += 1;
             meters.slow.add(request, path.unwrap_or(""), &[("loop", took_us)], now.mono_ms);
         }
@@ -90,35 +90,44 @@ impl Operators {
 
 /// Returns the response to a four-letter word.
 pub(super) fn answer_word(
-    view: &mut View<'_>,
-    whitelist: &Whitelist,
+    view: &mut ServerView<'_>,
+    whitelist: &CommandWhitelist,
     word: Word,
     mask: Option<i64>,
 ) -> String {
     let disk = view.disk;
     let now = view.now;
-    let stepped_ms = view.stepped_ms;
-    let obstacles = disk.snapshots.kept().obstacles.as_deref();
+    let last_step_ms = view.last_step_ms;
+    let space_warning = disk.snapshots.last_purge().obstacles.as_deref();
     let failures = match &view.peers {
         Some(peers) if word == Word::Itself => peers.reachability.failures(view.core),
         _ => Vec::new(),
     };
     let unreachable = failures.into_iter().map(|(id, cause)| (id, cause.to_owned())).collect();
-    let sizes = &|| disk.sizes();
+    let directory_sizes = &|| disk.sizes();
     let checksums =
-        if word == Word::Itself { admin::checksums::of_view(view) } else { Default::default() };
+        if word == Word::Itself { admin::checksums::from_view(view) } else { Default::default() };
 
-    let request =
-        Asked { word, mask, whitelist, now, stepped_ms, sizes, obstacles, unreachable, checksums };
+    let request = FourLetterRequest {
+        word,
+        mask,
+        whitelist,
+        now,
+        last_step_ms,
+        directory_sizes,
+        space_warning,
+        unreachable,
+        checksums,
+    };
     let mut text = admin::answer(request, view.core, view.clients, view.info);
     if !whitelist.allows(word) {
         return text;
     }
 
     match word {
-        Word::Srst if view.serves() => collect::reset(view),
-        Word::Mntr if view.serves() => {
-            complete_mntr(&mut text, &collect::of_view(view).since_reset())
+        Word::Srst if view.is_serving() => collect::reset(view),
+        Word::Mntr if view.is_serving() => {
+            complete_mntr(&mut text, &collect::from_view(view).since_reset())
         }
         _ => {}
     }

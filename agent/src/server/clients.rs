@@ -3,19 +3,19 @@
 use mio::event::Event;
 use mio::{Registry, Token};
 use zk_core::Now;
-use zk_core::refusal::Cause;
+use zk_core::refusal::RefusalCause;
 
-use super::sasl::Sasl;
-use super::{AT_ONCE, CLIENTS, LISTENER, NEVER, SECURE};
-use crate::net::certificates::{Certificates, InUse};
-use crate::net::clients::batch::Batch;
+use super::sasl::SaslAuthenticator;
+use super::{AT_ONCE, FIRST_CLIENT_TOKEN, LISTENER_TOKEN, NEVER, SECURE_LISTENER_TOKEN};
+use crate::net::certificates::{CertificateWatcher, LoadedCertificates};
+use crate::net::clients::batch::ReadBatch;
 use crate::net::clients::framing;
-use crate::net::clients::throttle::Throttle;
-use crate::net::ports::Arrival;
-use crate::net::{Clients, Ports};
-use crate::settings::Settings;
+use crate::net::clients::throttle::ConnectionThrottle;
+use crate::net::ports::AcceptedClient;
+use crate::net::{ClientListeners, ClientTable};
+use crate::settings::ServerSettings;
 use crate::sys::clock;
-use crate::worker::Wake;
+use crate::worker::WakeFn;
 
 /// The maximum number of clients served in one turn, so that peers and the disk are not starved.
 pub const CLIENTS_PER_TURN_MAX: usize = 128;
@@ -28,36 +28,36 @@ const ACCEPTS_PER_TURN_MAX: usize = 16;
 const ACCEPTS_WHEN_BUSY_MAX: usize = 8;
 
 /// The components that sit between the clients and the core.
-pub struct ClientSide {
-    pub(super) ports: Ports,
-    pub(super) table: Clients,
-    pub(super) sasl: Sasl,
+pub struct ClientFrontend {
+    pub(super) ports: ClientListeners,
+    pub(super) table: ClientTable,
+    pub(super) sasl: SaslAuthenticator,
     /// `None` if no client port accepts TLS.
-    certificates: Option<Certificates>,
-    throttle: Throttle,
+    certificates: Option<CertificateWatcher>,
+    throttle: ConnectionThrottle,
     /// The state of the random number generator that chooses which handshakes the throttle drops.
-    chance: u64,
+    rng_state: u64,
     /// A scratch buffer that is empty between turns and is kept to avoid reallocation.
-    pub(super) batches: Vec<(u32, Batch)>,
+    pub(super) batches: Vec<(u32, ReadBatch)>,
 }
 
-impl ClientSide {
+impl ClientFrontend {
     /// Creates the frontend. `table` must not contain any connections yet.
     pub fn new(
-        settings: &Settings,
-        ports: Ports,
-        table: Clients,
-        certificates: Option<Certificates>,
-        wake: &Wake,
-    ) -> ClientSide {
+        settings: &ServerSettings,
+        ports: ClientListeners,
+        table: ClientTable,
+        certificates: Option<CertificateWatcher>,
+        wake: &WakeFn,
+    ) -> ClientFrontend {
         let now = clock::now();
-        ClientSide {
+        ClientFrontend {
             ports,
             table,
-            sasl: Sasl::new(settings.sasl.clone(), wake),
+            sasl: SaslAuthenticator::new(settings.sasl.clone(), wake),
             certificates,
-            throttle: Throttle::new(settings.throttle.clone(), now.mono_ms),
-            chance: now.wall_ms as u64 | 1,
+            throttle: ConnectionThrottle::new(settings.throttle.clone(), now.mono_ms),
+            rng_state: now.wall_ms as u64 | 1,
             batches: Vec::new(),
         }
     }
@@ -65,7 +65,7 @@ impl ClientSide {
     pub(super) fn deadline_ms(&self, now_ms: i64, may_read: bool) -> i64 {
         let table = &self.table;
         let has_work = (may_read && table.ready_count() > 0)
-            || table.has_gone()
+            || table.has_closed()
             || table.dirty_count() > 0
             || table.has_handshakes()
             || self.sasl.has_verified()
@@ -73,7 +73,8 @@ impl ClientSide {
         if has_work {
             return AT_ONCE;
         }
-        let certificates_ms = self.certificates.as_ref().map_or(NEVER, Certificates::deadline_ms);
+        let certificates_ms =
+            self.certificates.as_ref().map_or(NEVER, CertificateWatcher::deadline_ms);
         certificates_ms
             .min(table.deadline_ms().unwrap_or(NEVER))
             .min(self.ports.deadline_ms().unwrap_or(NEVER))
@@ -92,14 +93,14 @@ impl ClientSide {
     #[inline]
     pub(super) fn on_event(&mut self, event: &Event) {
         match event.token() {
-            LISTENER => self.ports.main.on_ready(),
-            SECURE => self.ports.on_secure_ready(),
-            Token(token) => self.table.on_event((token - CLIENTS) as u32, event),
+            LISTENER_TOKEN => self.ports.main.on_ready(),
+            SECURE_LISTENER_TOKEN => self.ports.on_secure_ready(),
+            Token(token) => self.table.on_event((token - FIRST_CLIENT_TOKEN) as u32, event),
         }
     }
 
     /// Returns whether the network threads are still reading data that arrived during a stall.
-    pub(super) fn threads_catch_up(&self, now_ms: i64) -> bool {
+    pub(super) fn threads_are_catching_up(&self, now_ms: i64) -> bool {
         self.table.threads.as_ref().is_some_and(|threads| threads.are_catching_up(now_ms))
     }
 
@@ -114,31 +115,36 @@ impl ClientSide {
 
     /// Adds a new connection and returns its slot. Returns `None` if the connection was rejected or
     /// has to complete a TLS handshake first.
-    pub(super) fn admit(&mut self, arrival: Arrival, registry: &Registry, now: Now) -> Option<u32> {
-        self.table.admit(arrival, registry, now, CLIENTS)
+    pub(super) fn admit(
+        &mut self,
+        arrival: AcceptedClient,
+        registry: &Registry,
+        now: Now,
+    ) -> Option<u32> {
+        self.table.admit(arrival, registry, now, FIRST_CLIENT_TOKEN)
     }
 
     /// Advances the pending TLS handshakes, after reloading the certificates if they have changed.
-    pub(super) fn shake_hands(&mut self, now_ms: i64) {
-        if let Some(new) = self.certificates.as_mut().and_then(|files| files.look(now_ms)) {
-            self.table.show_certificates(new);
+    pub(super) fn advance_handshakes(&mut self, now_ms: i64) {
+        if let Some(new) = self.certificates.as_mut().and_then(|files| files.check_files(now_ms)) {
+            self.table.set_certificates(new);
         }
-        self.table.shake_hands(now_ms);
+        self.table.advance_handshakes(now_ms);
     }
 
     pub(super) fn admits_handshake(&mut self, slot: u32, frame: &[u8], now_ms: i64) -> bool {
         // Xorshift is sufficient, because an attacker gains nothing by predicting the drops.
-        self.chance ^= self.chance << 13;
-        self.chance ^= self.chance >> 7;
-        self.chance ^= self.chance << 17;
-        let chance = (self.chance >> 11) as f64 / (1u64 << 53) as f64;
+        self.rng_state ^= self.rng_state << 13;
+        self.rng_state ^= self.rng_state >> 7;
+        self.rng_state ^= self.rng_state << 17;
+        let chance = (self.rng_state >> 11) as f64 / (1u64 << 53) as f64;
 
-        let renewal = framing::renews(frame);
+        let renewal = framing::resumes_session(frame);
         let admitted = self.throttle.admits(renewal, now_ms, chance);
         if !admitted {
             self.table.counters.rejected += 1;
             let reason = "too many clients are requesting sessions; see connection_throttle_tokens";
-            self.table.note_refusal(slot, Cause::Connections, reason);
+            self.table.note_refusal(slot, RefusalCause::Connections, reason);
         }
         self.table.drop_probability = self.throttle.drop_probability();
         admitted
@@ -149,28 +155,28 @@ impl ClientSide {
             "its request has {length} bytes, and jute.maxbuffer is {limit}; send smaller \
              requests, or raise that limit on all servers and clients"
         );
-        self.table.note_refusal(slot, Cause::TooLarge, reason);
-        self.table.slow_down(slot);
+        self.table.note_refusal(slot, RefusalCause::TooLarge, reason);
+        self.table.on_oversized_request(slot);
     }
 
     /// Applies the reloadable client settings, and appends any messages for the operator to
     /// `changes`.
-    pub(super) fn reload(&mut self, new: &Settings, changes: &mut Vec<String>) {
+    pub(super) fn reload(&mut self, new: &ServerSettings, changes: &mut Vec<String>) {
         changes.extend(self.sasl.replace(new.sasl.clone()));
         let limits = self.table.limits_mut();
         limits.connections_per_ip_max = new.limits.connections_per_ip_max;
         limits.connections_max = new.limits.connections_max;
-        let in_use = new.secure.as_ref().and_then(InUse::for_clients);
+        let in_use = new.secure.as_ref().and_then(LoadedCertificates::for_clients);
         if let Some((certificates, new)) = self.certificates.as_mut().zip(in_use) {
             changes.extend(certificates.replace(new).err());
-            self.table.show_certificates(certificates.in_use());
+            self.table.set_certificates(certificates.in_use());
         }
     }
 
     /// Stops accepting connections, so that new clients can try another server immediately. If the
     /// service manager owns the listening socket, they wait for the next process instead.
     pub(super) fn on_stopping(&mut self, registry: &Registry) {
-        self.ports.leave(registry);
+        self.ports.deregister_and_close(registry);
         if let Some(threads) = &mut self.table.threads {
             threads.on_stopping();
         }

@@ -1,68 +1,68 @@
 //! Handles signals, reloads, status updates, memory limits and admin requests in the event loop.
 
-use zk_core::{ConnId, Event, Recovered};
+use zk_core::{ConnId, Event, LoadedState};
 
 use super::admin_frontend::answer_word;
-use super::lifecycle::{keep_sockets, status_line};
-use super::{End, Server};
+use super::lifecycle::{status_line, store_listeners};
+use super::{LoopExit, RunningServer};
 use crate::admin::health::STUCK_MS;
-use crate::admin::view::{Order, View};
+use crate::admin::view::{AdminAction, ServerView};
 use crate::log_events::SERVER_STOPPING;
-use crate::service::reload_result::Outcome;
-use crate::settings::{PortKind, Settings, Word};
-use crate::sys::signal::Request;
+use crate::service::reload_result::ReloadOutcome;
+use crate::settings::{PortKind, ServerSettings, Word};
+use crate::sys::signal::SignalRequest;
 use crate::sys::{clock, heap};
 
 /// The maximum time for which shutdown is postponed to prepare the next startup. The limit is low
 /// because `safe-to-stop` on other hosts still counts this server as running.
 const PREPARE_MS: i64 = 2000;
 
-impl Server {
+impl RunningServer {
     /// Notifies the service manager that the server is ready.
-    pub fn announce(&mut self) {
-        self.on_list_read();
+    pub fn announce_ready(&mut self) {
+        self.on_membership_read();
         self.keep_sockets();
-        self.manager.on_ready();
+        self.lifecycle.on_ready();
         self.notify_status();
     }
 
     /// Returns a view of the server's state for admin requests and status reports.
-    pub fn view(&mut self) -> View<'_> {
-        View {
-            stepped_ms: self.core.stepped_ms(),
+    pub fn view(&mut self) -> ServerView<'_> {
+        ServerView {
+            last_step_ms: self.core.stepped_ms(),
             core: &mut self.core.replica,
             clients: &mut self.clients.table,
-            info: &mut self.operators.info,
-            meters: &mut self.operators.meters,
+            info: &mut self.admin.info,
+            meters: &mut self.admin.meters,
             disk: &self.disk,
             peers: self.peers.as_ref().map(|peers| &*peers.links),
             settings: self.reloader.settings(),
             sasl: self.clients.sasl.settings(),
             now: self.now,
-            is_stopping: self.manager.is_told_to_stop(),
-            order: None,
+            is_stopping: self.lifecycle.is_stop_requested(),
+            action: None,
         }
     }
 
     pub(super) fn take_signals(&mut self) {
-        while let Some(request) = self.manager.next_request() {
+        while let Some(request) = self.lifecycle.next_request() {
             match request {
-                Request::Reload => self.reload(),
-                Request::Stop if self.manager.is_told_to_stop() => {
-                    self.end = Some(End::StoppedAtOnce);
+                SignalRequest::Reload => self.reload(),
+                SignalRequest::Stop if self.lifecycle.is_stop_requested() => {
+                    self.exit_reason = Some(LoopExit::StoppedImmediately);
                 }
-                Request::Stop if self.can_hand_over() => {
+                SignalRequest::Stop if self.can_hand_over() => {
                     self.prepare_next_start();
-                    self.manager.put_off_stop(self.now.mono_ms + PREPARE_MS);
+                    self.lifecycle.postpone_stop(self.now.mono_ms + PREPARE_MS);
                 }
-                Request::Stop => self.begin_stop(),
+                SignalRequest::Stop => self.begin_stop(),
             }
         }
     }
 
     /// Begins a postponed shutdown once the preparation for the next startup finishes or times out.
     pub(super) fn stop_if_due(&mut self) {
-        if let Some(at_ms) = self.manager.stop_at_ms()
+        if let Some(at_ms) = self.lifecycle.stop_at_ms()
             && (at_ms <= self.now.mono_ms || !self.is_preparing())
         {
             self.begin_stop();
@@ -72,12 +72,12 @@ impl Server {
     fn begin_stop(&mut self) {
         log::info!("{SERVER_STOPPING} clients={}", self.clients.table.count());
         self.clients.on_stopping(self.poll.registry());
-        self.manager.on_stopping(self.now.mono_ms, self.can_hand_over());
+        self.lifecycle.on_stopping(self.now.mono_ms, self.can_hand_over());
         self.step(Event::Stopping);
     }
 
     fn reload(&mut self) {
-        if let Err(error) = self.reloader.begin(&self.manager.systemd) {
+        if let Err(error) = self.reloader.begin(&self.lifecycle.systemd) {
             self.end_reload(&Err(error));
         }
     }
@@ -85,17 +85,17 @@ impl Server {
     #[inline]
     pub(super) fn take_reloaded(&mut self) {
         if let Some(reloaded) = self.reloader.next(&mut self.clients.sasl, self.now.mono_ms) {
-            let outcome = reloaded.map(|new| self.apply(*new));
+            let outcome = reloaded.map(|new| self.apply_settings(*new));
             self.end_reload(&outcome);
         }
     }
 
     /// Applies the reloadable settings, and returns a description of each change.
-    fn apply(&mut self, new: Settings) -> Vec<String> {
+    fn apply_settings(&mut self, new: ServerSettings) -> Vec<String> {
         let mut changes = self.reloader.adopt(&new);
         if let Some(ensemble) = &new.core.ensemble {
             self.step(Event::FileRead { members: &ensemble.members });
-            self.on_list_read();
+            self.on_membership_read();
         }
         self.step(Event::SettingsRead {
             hold_ms: new.core.hold_ms,
@@ -103,7 +103,7 @@ impl Server {
         });
         self.disk.limit_history(new.disk.history);
         self.memory.tree_percent = new.tree_memory_percent;
-        self.operators.reload(&new, &mut changes);
+        self.admin.reload(&new, &mut changes);
         self.clients.reload(&new, &mut changes);
         if let Some(peers) = &mut self.peers {
             peers.reload(new.peers, &mut changes);
@@ -111,57 +111,59 @@ impl Server {
         changes
     }
 
-    fn end_reload(&mut self, outcome: &Outcome) {
-        self.fit_memory();
-        if self.reloader.finish(outcome, &mut self.manager.systemd, self.now.mono_ms) {
+    fn end_reload(&mut self, outcome: &ReloadOutcome) {
+        self.update_memory_limits();
+        if self.reloader.finish(outcome, &mut self.lifecycle.systemd, self.now.mono_ms) {
             self.reload();
         }
     }
 
-    fn on_list_read(&mut self) {
+    fn on_membership_read(&mut self) {
         if let Some(peers) = &mut self.peers {
-            peers.on_list_read(&self.core.replica, &mut self.operators.info, self.now);
+            peers.on_membership_read(&self.core.replica, &mut self.admin.info, self.now);
         }
     }
 
     /// Performs the periodic work at the end of a turn: checking memory, pinging the watchdog and
     /// updating the status line.
-    pub(super) fn notify_manager(&mut self) {
+    pub(super) fn run_periodic_tasks(&mut self) {
         let now_ms = self.now.mono_ms;
         if self.peers.as_mut().is_some_and(|peers| peers.take_moved()) {
             self.keep_sockets();
         }
 
         if self.memory.is_due(now_ms) {
-            self.fit_memory();
+            self.update_memory_limits();
         }
-        self.memory.look_at_tree(&self.core.replica, now_ms);
-        self.memory.look(now_ms);
-        if self.memory.peak.has_left(self.clients.table.count(), now_ms) {
+        self.memory.check_tree_size(&self.core.replica, now_ms);
+        self.memory.check_usage(now_ms);
+        if self.memory.peak.should_release_memory(self.clients.table.count(), now_ms) {
             self.clients.table.shrink();
             self.core.shrink();
             heap::trim();
         }
 
         let stuck_ms = || Some(self.disk.busy_ms()).filter(|busy_ms| *busy_ms > STUCK_MS);
-        self.manager.systemd.after_turn(now_ms, stuck_ms);
+        self.lifecycle.systemd.after_turn(now_ms, stuck_ms);
         self.notify_status();
     }
 
     fn keep_sockets(&self) {
         let links = self.peers.as_ref().map(|peers| &*peers.links);
-        keep_sockets(&self.manager.systemd, &self.clients.ports, links);
+        store_listeners(&self.lifecycle.systemd, &self.clients.ports, links);
     }
 
     /// Rereads the memory limit, and updates the limits that are derived from it.
-    fn fit_memory(&mut self) {
-        let bounds = self.memory.read();
+    fn update_memory_limits(&mut self) {
+        let bounds = self.memory.refresh_limit();
         let config = self.core.replica.config();
-        self.clients.table.bound(bounds.output_bytes, bounds.input_bytes);
+        self.clients.table.set_buffer_limits(bounds.output_bytes, bounds.input_bytes);
         self.clients.table.bound_sockets(self.memory.socket_bounds());
         if let Some(peers) = &mut self.peers {
             // A learner receives all cached transactions at once, followed by the pending ones.
-            peers.links.bound(2 * (config.history_pinned_bytes_max + config.request_bytes_max));
+            peers
+                .links
+                .set_output_limit(2 * (config.cache_pinned_bytes_max + config.request_bytes_max));
         }
         let bytes_max = self.memory.tree_bytes();
         if bytes_max != config.tree_bytes_max {
@@ -170,20 +172,20 @@ impl Server {
     }
 
     fn notify_status(&mut self) {
-        if self.manager.is_stopping() || !self.manager.systemd.wants_status(self.now.mono_ms) {
+        if self.lifecycle.is_stopping() || !self.lifecycle.systemd.wants_status(self.now.mono_ms) {
             return;
         }
         let memory_percent = self.memory.scarce();
         let (line, lacks_quorum) = status_line(&self.view(), memory_percent);
-        self.manager.systemd.status(&line);
+        self.lifecycle.systemd.status(&line);
         if lacks_quorum {
-            self.manager.systemd.status_is_bad(self.now.mono_ms);
+            self.lifecycle.systemd.refresh_status_soon(self.now.mono_ms);
         }
     }
 
     pub(super) fn serve_word(&mut self, slot: u32, word: Word, mask: Option<i64>) {
         self.clients.table.count_word(slot);
-        let whitelist = self.operators.whitelist;
+        let whitelist = self.admin.whitelist;
         let text = answer_word(&mut self.view(), &whitelist, word, mask);
         self.clients.table.send(slot, text.as_bytes());
         self.clients.table.close(slot, self.now.mono_ms);
@@ -192,32 +194,32 @@ impl Server {
     /// Answers one pending query from the admin port, if there is one.
     #[inline]
     pub(super) fn answer_query(&mut self) {
-        if self.end.is_some() {
+        if self.exit_reason.is_some() {
             return;
         }
-        let Some(query) = self.operators.next_query(self.now.mono_ms) else { return };
+        let Some(query) = self.admin.next_query(self.now.mono_ms) else { return };
         let began_us = clock::mono_us();
         let mut view = self.view();
         query(&mut view);
-        let order = view.order;
-        self.operators.meters.admin_us.add(clock::mono_us() - began_us);
+        let order = view.action;
+        self.admin.meters.admin_us.add(clock::mono_us() - began_us);
 
         match order {
             None => {}
-            Some(Order::Snapshot) => self.step(Event::SnapshotWanted),
-            Some(Order::Leader(number, order)) => {
+            Some(AdminAction::Snapshot) => self.step(Event::SnapshotWanted),
+            Some(AdminAction::ForwardToLeader(number, order)) => {
                 self.step(Event::Order { number, order: &order });
                 // The disk and the peers were already flushed in this turn, so flush them again.
                 self.disk.submit();
                 self.flush_peers();
             }
-            Some(Order::EndSession(session)) => {
+            Some(AdminAction::EndSession(session)) => {
                 self.step(Event::EndSession { session });
                 self.disk.submit();
                 self.flush_peers();
             }
-            Some(Order::Restore(state)) => self.restore(*state),
-            Some(Order::Admit(socket, caller)) => {
+            Some(AdminAction::Restore(state)) => self.restore(*state),
+            Some(AdminAction::AdmitClient(socket, caller)) => {
                 let arrival = (socket, caller.address, PortKind::Plain);
                 let Some(slot) = self.clients.admit(arrival, self.poll.registry(), self.now) else {
                     return;
@@ -238,7 +240,7 @@ impl Server {
     }
 
     /// Disconnects all clients of a standalone server and replaces its data with `state`.
-    fn restore(&mut self, state: Recovered) {
+    fn restore(&mut self, state: LoadedState) {
         self.open_clients();
         for slot in 0..self.clients.table.slots() {
             self.clients.table.drop_now(slot);
@@ -251,7 +253,7 @@ impl Server {
 
         self.now = clock::now();
         self.core.replace(state, self.now);
-        self.operators.meters.snapshots.newest = None;
-        self.operators.meters.commits.set_role(self.core.replica.role(), true);
+        self.admin.meters.snapshots.newest = None;
+        self.admin.meters.commits.set_role(self.core.replica.role(), true);
     }
 }

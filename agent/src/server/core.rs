@@ -1,6 +1,6 @@
 //! Drives the core from the event loop by buffering its effects and scheduling its ticks.
 
-use zk_core::{ConnId, Effect, Effects, Event, Now, Recovered, Replica};
+use zk_core::{ConnId, Effect, Effects, Event, LoadedState, Now, Replica};
 
 use super::AT_ONCE;
 use crate::sys::clock;
@@ -11,7 +11,7 @@ const STALL_TURNS_MAX: u32 = 256;
 const EFFECT_BYTES_KEPT_MAX: usize = 4 << 20;
 
 /// The timer work that is due in a turn.
-pub enum Due {
+pub enum TimerWork {
     Nothing,
     Tick,
     /// The first tick, followed by a snapshot that speeds up the next startup.
@@ -19,23 +19,23 @@ pub enum Due {
 }
 
 /// The replica and the effects that the event loop has not carried out yet.
-pub struct Core {
+pub struct CoreDriver {
     pub(super) replica: Replica,
     pub(super) effects: Effects,
     /// The time of the last step; session deadlines are relative to it.
-    stepped: Now,
+    last_step: Now,
     wants_snapshot: bool,
     /// The number of turns for which ticks remain suspended after a stall.
     stall_turns: u32,
 }
 
-impl Core {
+impl CoreDriver {
     /// Wraps `replica`. If `wants_snapshot` is true, a snapshot is requested after the first tick.
-    pub fn new(replica: Replica, wants_snapshot: bool) -> Core {
-        Core {
+    pub fn new(replica: Replica, wants_snapshot: bool) -> CoreDriver {
+        CoreDriver {
             replica,
             effects: Effects::new(),
-            stepped: clock::now(),
+            last_step: clock::now(),
             wants_snapshot,
             stall_turns: 0,
         }
@@ -45,18 +45,18 @@ impl Core {
         if self.is_after_stall() || self.wants_snapshot {
             AT_ONCE
         } else {
-            self.replica.deadline(self.stepped)
+            self.replica.deadline(self.last_step)
         }
     }
 
     #[inline]
     pub(super) fn step(&mut self, now: Now, event: Event<'_>) {
-        self.stepped = now;
+        self.last_step = now;
         self.replica.step(now, event, &mut self.effects);
     }
 
     pub(super) fn stepped_ms(&self) -> i64 {
-        self.stepped.mono_ms
+        self.last_step.mono_ms
     }
 
     /// Suspends ticks until pending client input has been read. Otherwise a session could expire
@@ -77,18 +77,22 @@ impl Core {
     ///
     /// Turns in which the network threads are still catching up do not count toward
     /// `STALL_TURNS_MAX`.
-    pub(super) fn take_due(&mut self, now_ms: i64, threads_catch_up: impl FnOnce() -> bool) -> Due {
+    pub(super) fn take_due(
+        &mut self,
+        now_ms: i64,
+        threads_catch_up: impl FnOnce() -> bool,
+    ) -> TimerWork {
         if self.is_after_stall() {
             if !threads_catch_up() {
                 self.stall_turns -= 1;
             }
-            Due::Nothing
+            TimerWork::Nothing
         } else if std::mem::take(&mut self.wants_snapshot) {
-            Due::Snapshot
-        } else if now_ms >= self.replica.deadline(self.stepped) {
-            Due::Tick
+            TimerWork::Snapshot
+        } else if now_ms >= self.replica.deadline(self.last_step) {
+            TimerWork::Tick
         } else {
-            Due::Nothing
+            TimerWork::Nothing
         }
     }
 
@@ -106,7 +110,7 @@ impl Core {
 
     /// Clears the effect buffer, and frees it if a large reply has made it grow too much.
     #[inline]
-    pub(super) fn forget_bytes(&mut self) {
+    pub(super) fn clear_effect_buffer(&mut self) {
         let bytes = &mut self.effects.bytes;
         bytes.clear();
         if bytes.capacity() > EFFECT_BYTES_KEPT_MAX {
@@ -122,10 +126,10 @@ impl Core {
     }
 
     /// Replaces the replica's state while keeping its configuration and metrics.
-    pub(super) fn replace(&mut self, state: Recovered, now: Now) {
+    pub(super) fn replace(&mut self, state: LoadedState, now: Now) {
         let measures = std::mem::take(self.replica.measures());
         self.replica = Replica::new(self.replica.config().clone(), state, now);
         *self.replica.measures() = measures;
-        self.stepped = now;
+        self.last_step = now;
     }
 }

@@ -1,26 +1,26 @@
 //! Carries out the core's effects.
 
-use zk_core::effect::Level;
-use zk_core::metrics::Sizes;
+use zk_core::effect::LogLevel;
+use zk_core::metrics::SizeStats;
 use zk_core::{Effect, Effects};
 
-use super::{ClientSide, End, Operators, Server};
-use crate::admin::Info;
-use crate::disk::Disk;
+use super::{AdminFrontend, ClientFrontend, LoopExit, RunningServer};
+use crate::admin::ServerInfo;
+use crate::disk::DiskService;
 use crate::log_events::REPAIR_DONE;
 
-impl Server {
+impl RunningServer {
     /// Carries out the core's effects in order. After a disk failure, all further effects are
     /// discarded because they may depend on the failed operation.
     pub(super) fn carry_out(&mut self) {
         if self.has_failed() {
             self.core.effects.list.clear();
         }
-        self.send_lone_reply();
+        self.send_single_reply();
 
-        let Server { disk, peers, manager, .. } = self;
-        let ClientSide { table: clients, sasl, .. } = &mut self.clients;
-        let Operators { info, meters, .. } = &mut self.operators;
+        let RunningServer { disk, peers, lifecycle, .. } = self;
+        let ClientFrontend { table: clients, sasl, .. } = &mut self.clients;
+        let AdminFrontend { info, meters, .. } = &mut self.admin;
         let Effects { list, bytes } = &mut self.core.effects;
         for effect in list.drain(..) {
             match effect {
@@ -29,7 +29,7 @@ impl Server {
                         ensemble.proposals.add(txn.len());
                     }
                     disk.append(zxid, &bytes[txn]);
-                    meters.commits.on_logged(zxid, meters.began_us);
+                    meters.commits.on_logged(zxid, meters.turn_started_us);
                     self.appended = true;
                 }
                 Effect::Send { conn, frames } => clients.send(conn.0, &bytes[frames]),
@@ -49,7 +49,7 @@ impl Server {
                 Effect::SaveProvenance { provenance, lazily } => {
                     disk.save_provenance(&provenance, lazily)
                 }
-                Effect::SaveList { list } => disk.save_list(&list),
+                Effect::SaveList { list } => disk.save_membership(&list),
                 Effect::SetAside => disk.sets_aside = true,
                 Effect::Repaired => on_repaired(info, disk),
                 Effect::Reload { cut } => disk.reload(cut),
@@ -57,9 +57,9 @@ impl Server {
                     disk.read_log(peer, after, through, bytes_max);
                 }
                 Effect::Serve { on } => {
-                    clients.set_served(on);
+                    clients.set_serving(on);
                     on_serving(on, info, self.now.mono_ms);
-                    manager.systemd.status_is_due();
+                    lifecycle.systemd.invalidate_status();
                 }
                 Effect::Log { level, line } => match peers {
                     Some(peers) => log_line(level, &peers.with_address(line)),
@@ -68,25 +68,25 @@ impl Server {
                 Effect::Refused { conn, cause, reason } => {
                     clients.note_refusal(conn.0, cause, reason)
                 }
-                Effect::Audit(line) => manager.audit.change(&line),
+                Effect::Audit(line) => lifecycle.audit.change(&line),
                 other => {
                     let peers = peers.as_mut().expect("only ensemble members emit peer effects");
                     if let Err(error) = peers.carry_out(other, bytes, disk, info, self.now.mono_ms)
                     {
-                        self.end = Some(End::DiskFailed(error));
+                        self.exit_reason = Some(LoopExit::DiskFailed(error));
                         break;
                     }
                 }
             }
         }
-        self.core.forget_bytes();
+        self.core.clear_effect_buffer();
     }
 
     /// Sends replies without copying them if they are the only effect, which is typical for a batch
     /// of reads. This is skipped while transactions are waiting to be submitted, because the slower
     /// disk write should start first.
     #[inline]
-    fn send_lone_reply(&mut self) {
+    fn send_single_reply(&mut self) {
         let Effects { list, bytes } = &mut self.core.effects;
         if !self.appended
             && let [Effect::Send { conn, frames }] = &list[..]
@@ -97,15 +97,15 @@ impl Server {
     }
 }
 
-fn on_serving(is_serving: bool, info: &mut Info, now_ms: i64) {
+fn on_serving(is_serving: bool, info: &mut ServerInfo, now_ms: i64) {
     log::info!("server: serves={is_serving}");
     if let Some(ensemble) = &mut info.ensemble {
         ensemble.since_ms = now_ms;
-        ensemble.proposals = Sizes::default();
+        ensemble.proposals = SizeStats::default();
     }
 }
 
-fn on_repaired(info: &mut Info, disk: &Disk) {
+fn on_repaired(info: &mut ServerInfo, disk: &DiskService) {
     if let Some(ensemble) = &mut info.ensemble {
         ensemble.repairs += 1;
     }
@@ -114,12 +114,12 @@ fn on_repaired(info: &mut Info, disk: &Disk) {
     log::warn!("{REPAIR_DONE} folder={}", directory.display());
 }
 
-fn log_line(level: Level, line: &str) {
+fn log_line(level: LogLevel, line: &str) {
     let level = match level {
-        Level::Error => log::Level::Error,
-        Level::Warn => log::Level::Warn,
-        Level::Info => log::Level::Info,
-        Level::Debug => log::Level::Debug,
+        LogLevel::Error => log::Level::Error,
+        LogLevel::Warn => log::Level::Warn,
+        LogLevel::Info => log::Level::Info,
+        LogLevel::Debug => log::Level::Debug,
     };
     log::log!(target: "core", level, "core: {line}");
 }

@@ -1,20 +1,20 @@
 //! Passes disk, peer, client and timer events to the core.
 
 use zk_core::event::SaslStep;
-use zk_core::refusal::Cause;
+use zk_core::refusal::RefusalCause;
 use zk_core::replica::ConnStatus;
 use zk_core::{ConnId, Event};
-use zk_secure::sasl::Step;
+use zk_secure::sasl::ServerStep;
 
 use super::clients::{CLIENTS_PER_TURN_MAX, HANDED_OFF_PER_CLIENT};
-use super::core::Due;
-use super::{End, Server};
-use crate::disk::log::reader::Answer;
-use crate::disk::{DiskReport, Report};
+use super::core::TimerWork;
+use super::{LoopExit, RunningServer};
+use crate::disk::log::reader::LogReadResult;
+use crate::disk::{DiskReport, LogReport};
 use crate::log_events::SNAPSHOT_FAILED;
-use crate::net::clients::batch::Batch;
+use crate::net::clients::batch::ReadBatch;
 use crate::net::clients::{BATCHES_MAX, REQUESTS_PER_TURN_MAX};
-use crate::net::{Item, PeerEvent};
+use crate::net::{ClientInput, PeerEvent};
 
 /// When the effect buffer exceeds this size, it is drained in the middle of a client's batch.
 const EFFECT_BYTES_MAX: usize = 256 << 10;
@@ -24,19 +24,19 @@ const PREFETCH_BYTES: usize = 2 << 10;
 /// The maximum number of times per turn that the core may refill a drained peer connection.
 const REFILLS_PER_TURN: usize = 8;
 
-impl Server {
+impl RunningServer {
     /// Handles all pending disk reports, stopping early if the disk has failed.
     pub(super) fn take_disk_reports(&mut self) {
         while !self.has_failed()
             && let Some(report) = self.disk.next_report()
         {
             match report {
-                DiskReport::Log(Report::Durable(zxid)) => {
-                    self.operators.meters.on_durable(zxid, self.disk.log_stats());
+                DiskReport::Log(LogReport::Durable(zxid)) => {
+                    self.admin.meters.on_durable(zxid, self.disk.log_stats());
                     self.step(Event::Durable { zxid });
                 }
                 DiskReport::EpochsSaved(epochs) => {
-                    if let Some(info) = &mut self.operators.info.ensemble {
+                    if let Some(info) = &mut self.admin.info.ensemble {
                         info.epoch = epochs.current;
                     }
                     self.step(Event::EpochsSaved { epochs });
@@ -44,17 +44,17 @@ impl Server {
                 DiskReport::Reloaded(recovered) => {
                     self.step(Event::Reloaded { recovered: &mut Some(recovered) });
                 }
-                DiskReport::LogRead(Answer { peer, after, piece }) => {
+                DiskReport::LogRead(LogReadResult { peer, after, piece }) => {
                     self.step(Event::LogRead { peer, after, piece: piece.as_deref() });
                 }
-                DiskReport::Log(Report::Space(available)) => {
+                DiskReport::Log(LogReport::Space(available)) => {
                     self.step(Event::DiskSpace { available })
                 }
-                DiskReport::Log(Report::Failed { error }) => {
-                    self.end = Some(End::DiskFailed(error))
+                DiskReport::Log(LogReport::Failed { error }) => {
+                    self.exit_reason = Some(LoopExit::DiskFailed(error))
                 }
                 DiskReport::SnapshotTaken(zxid) => {
-                    let snapshots = &mut self.operators.meters.snapshots;
+                    let snapshots = &mut self.admin.meters.snapshots;
                     snapshots.took_ms.add(self.now.mono_ms - snapshots.began_ms);
                     snapshots.newest = Some(zxid);
                     self.disk.schedule.on_ended(true, self.now.mono_ms);
@@ -62,7 +62,7 @@ impl Server {
                 }
                 DiskReport::SnapshotFailed(error) => {
                     log::error!("{SNAPSHOT_FAILED} error={error:?}");
-                    self.operators.meters.snapshots.failures += 1;
+                    self.admin.meters.snapshots.failures += 1;
                     self.disk.schedule.on_ended(false, self.now.mono_ms);
                     self.step(Event::SnapshotFailed);
                 }
@@ -76,10 +76,10 @@ impl Server {
         let Some(peers) = &mut self.peers else { return };
         peers.links.reachability.advance(&self.core.replica, self.now.mono_ms);
         if let Err(error) = peers.begin_turn(&mut self.disk, self.now.mono_ms) {
-            self.end = Some(End::DiskFailed(error));
+            self.exit_reason = Some(LoopExit::DiskFailed(error));
         }
 
-        let paused = self.peers_are_held();
+        let paused = self.peers_are_paused();
         while let Some(peer_event) = self.peers.as_mut().and_then(|peers| peers.links.next(paused))
         {
             let event = match &peer_event {
@@ -117,11 +117,11 @@ impl Server {
 
     pub(super) fn accept_clients(&mut self) {
         let now = self.now;
-        let is_open = !self.manager.is_stopping();
+        let is_open = !self.lifecycle.is_stopping();
         if is_open && let Some(peers) = &mut self.peers {
             peers.move_client_port(
                 &mut self.clients.ports,
-                &mut self.operators.info,
+                &mut self.admin.info,
                 self.poll.registry(),
                 now.mono_ms,
             );
@@ -148,13 +148,13 @@ impl Server {
         }
 
         self.open_clients();
-        self.clients.table.ready_parting(count);
+        self.clients.table.schedule_hangups(count);
         self.clients.table.expire(now.mono_ms);
     }
 
     /// Notifies the core of the clients that have completed their TLS handshake.
     pub(super) fn open_clients(&mut self) {
-        self.clients.shake_hands(self.now.mono_ms);
+        self.clients.advance_handshakes(self.now.mono_ms);
         while let Some(opened) = self.clients.table.next_opened() {
             let conn = ConnId(opened.slot);
             let certificate = opened.certificate.as_deref();
@@ -194,7 +194,7 @@ impl Server {
     }
 
     /// Handles a client's requests, up to its per-turn limit.
-    fn serve_client(&mut self, slot: u32, mut batch: Batch) {
+    fn serve_client(&mut self, slot: u32, mut batch: ReadBatch) {
         let conn = ConnId(slot);
         let length_max = self.clients.table.limits().request_bytes_max;
         let mut effects_seen = 0;
@@ -202,7 +202,7 @@ impl Server {
             let is_first = batch.is_first();
             let mut request = None;
             let event = match batch.next(length_max) {
-                Item::Frame(frame) => {
+                ClientInput::Frame(frame) => {
                     let refused = if is_first {
                         !self.clients.admits_handshake(slot, frame, self.now.mono_ms)
                     } else {
@@ -217,7 +217,7 @@ impl Server {
                     }
                     Event::ClientRequest { conn, frame }
                 }
-                Item::Oversized(head, length) => {
+                ClientInput::Oversized(head, length) => {
                     self.clients.refuse_oversized(
                         slot,
                         length,
@@ -225,12 +225,12 @@ impl Server {
                     );
                     Event::ClientOversized { conn, head }
                 }
-                Item::Wait(_) => break,
-                Item::Word(word, mask) => {
+                ClientInput::Incomplete(_) => break,
+                ClientInput::Word(word, mask) => {
                     self.serve_word(slot, word, mask);
                     break;
                 }
-                Item::Refused(reason) => {
+                ClientInput::Refused(reason) => {
                     self.clients.table.refuse_stream(slot, reason, is_first);
                     batch.ended = true;
                     break;
@@ -240,15 +240,9 @@ impl Server {
 
             let is_large = self.core.effects.bytes.len() > EFFECT_BYTES_MAX;
             if let Some(frame) = request
-                && self.operators.meters.traffic.count(frame) | is_large
+                && self.admin.meters.traffic.count(frame) | is_large
             {
-                self.operators.observe(
-                    conn,
-                    frame,
-                    &self.core.replica,
-                    &self.clients.table,
-                    self.now,
-                );
+                self.admin.observe(conn, frame, &self.core.replica, &self.clients.table, self.now);
             }
             if is_large {
                 self.carry_out();
@@ -260,13 +254,13 @@ impl Server {
         }
 
         self.carry_out();
-        self.operators.meters.frames += batch.frames() as u64;
+        self.admin.meters.frames += batch.frames() as u64;
         self.clients.table.finish(slot, batch);
     }
 
     /// Reports closed connections to the core, and then frees their slots.
     pub(super) fn release_closed_clients(&mut self) {
-        while let Some((slot, lost)) = self.clients.table.pop_gone() {
+        while let Some((slot, lost)) = self.clients.table.pop_closed() {
             // If the session expires later, only this message links it to a client address.
             let status = self.core.replica.conn_status(ConnId(slot));
             if let Some(peer) = lost
@@ -285,7 +279,7 @@ impl Server {
 
     pub(super) fn report_unread_clients(&mut self) {
         let is_reading = self.may_serve();
-        for slot in self.clients.table.take_unread(self.now.mono_ms, is_reading) {
+        for slot in self.clients.table.check_liveness(self.now.mono_ms, is_reading) {
             self.step(Event::ClientUnread { conn: ConnId(slot) });
         }
     }
@@ -296,14 +290,14 @@ impl Server {
         while let Some((slot, step)) = self.clients.sasl.next_verified() {
             let id;
             let step = match &step {
-                Step::Continue(token) => SaslStep::Continue(token),
-                Step::Done { token, id: user } => {
-                    id = self.clients.sasl.id(user);
+                ServerStep::Continue(token) => SaslStep::Continue(token),
+                ServerStep::Done { token, id: user } => {
+                    id = self.clients.sasl.acl_id(user);
                     log::debug!("sasl: authenticated conn={slot} id={id:?}");
                     SaslStep::Done(token.as_deref(), &id)
                 }
-                Step::Refused(reason) => {
-                    self.clients.table.note_refusal(slot, Cause::Sasl, reason);
+                ServerStep::Refused(reason) => {
+                    self.clients.table.note_refusal(slot, RefusalCause::Sasl, reason);
                     SaslStep::Refused
                 }
             };
@@ -311,12 +305,12 @@ impl Server {
         }
     }
 
-    pub(super) fn pass_time(&mut self) {
+    pub(super) fn run_timers(&mut self) {
         let now_ms = self.now.mono_ms;
-        match self.core.take_due(now_ms, || self.clients.threads_catch_up(now_ms)) {
-            Due::Nothing => {}
-            Due::Tick => self.step(Event::Tick),
-            Due::Snapshot => {
+        match self.core.take_due(now_ms, || self.clients.threads_are_catching_up(now_ms)) {
+            TimerWork::Nothing => {}
+            TimerWork::Tick => self.step(Event::Tick),
+            TimerWork::Snapshot => {
                 self.step(Event::Tick);
                 self.step(Event::SnapshotWanted);
             }

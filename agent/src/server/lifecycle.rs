@@ -6,29 +6,29 @@ use std::os::fd::AsRawFd;
 
 use mio::unix::SourceFd;
 use mio::{Interest, Registry};
-use zk_core::Port;
-use zk_core::replica::{ServerRole, Trouble};
+use zk_core::PeerPort;
+use zk_core::replica::{DataProblem, ServerRole};
 
-use super::SIGNALS;
+use super::SIGNAL_TOKEN;
 use crate::admin::ensemble::role_line;
-use crate::admin::view::View;
+use crate::admin::view::ServerView;
 use crate::net::socket_activation::{self, KEPT};
-use crate::net::{Peers, Ports};
+use crate::net::{ClientListeners, PeerConnections};
 use crate::service::audit::AuditLog;
 use crate::service::memory::tree_warning;
-use crate::service::systemd::Systemd;
-use crate::sys::signal::{Request, Signals};
+use crate::service::systemd::SystemdNotifier;
+use crate::sys::signal::{SignalReceiver, SignalRequest};
 
 /// The server's lifecycle state and its interface to the service manager.
-pub struct Manager {
-    pub(super) systemd: Systemd,
+pub struct ServiceLifecycle {
+    pub(super) systemd: SystemdNotifier,
     pub(super) audit: AuditLog,
-    signals: Signals,
-    phase: Phase,
+    signals: SignalReceiver,
+    phase: LifecyclePhase,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
+enum LifecyclePhase {
     Serving,
     /// A stop signal has arrived, but the server keeps serving until this time at the latest.
     StopsAt(i64),
@@ -38,21 +38,29 @@ enum Phase {
     },
 }
 
-impl Manager {
+impl ServiceLifecycle {
     /// Creates the lifecycle state. `signals` must have been opened before any thread was spawned.
-    pub fn new(systemd: Systemd, audit: AuditLog, signals: Signals) -> Manager {
-        Manager { systemd, audit, signals, phase: Phase::Serving }
+    pub fn new(
+        systemd: SystemdNotifier,
+        audit: AuditLog,
+        signals: SignalReceiver,
+    ) -> ServiceLifecycle {
+        ServiceLifecycle { systemd, audit, signals, phase: LifecyclePhase::Serving }
     }
 
     pub(super) fn register(&self, registry: &Registry) -> io::Result<()> {
-        registry.register(&mut SourceFd(&self.signals.as_raw_fd()), SIGNALS, Interest::READABLE)
+        registry.register(
+            &mut SourceFd(&self.signals.as_raw_fd()),
+            SIGNAL_TOKEN,
+            Interest::READABLE,
+        )
     }
 
     pub(super) fn deadline_ms(&self) -> i64 {
         self.systemd.deadline_ms().min(self.stop_at_ms().unwrap_or(i64::MAX))
     }
 
-    pub(super) fn next_request(&mut self) -> Option<Request> {
+    pub(super) fn next_request(&mut self) -> Option<SignalRequest> {
         self.signals.next_request()
     }
 
@@ -66,41 +74,45 @@ impl Manager {
         self.audit.started();
     }
 
-    pub(super) fn put_off_stop(&mut self, until_ms: i64) {
-        self.phase = Phase::StopsAt(until_ms);
+    pub(super) fn postpone_stop(&mut self, until_ms: i64) {
+        self.phase = LifecyclePhase::StopsAt(until_ms);
     }
 
     /// Returns the deadline of a postponed shutdown.
     pub(super) fn stop_at_ms(&self) -> Option<i64> {
-        if let Phase::StopsAt(at_ms) = self.phase { Some(at_ms) } else { None }
+        if let LifecyclePhase::StopsAt(at_ms) = self.phase { Some(at_ms) } else { None }
     }
 
-    pub(super) fn is_told_to_stop(&self) -> bool {
-        self.phase != Phase::Serving
+    pub(super) fn is_stop_requested(&self) -> bool {
+        self.phase != LifecyclePhase::Serving
     }
 
     pub(super) fn on_stopping(&mut self, since_ms: i64, hands_over: bool) {
         self.systemd.stopping();
         self.audit.stopping();
-        self.phase = Phase::Stopping { since_ms, hands_over };
+        self.phase = LifecyclePhase::Stopping { since_ms, hands_over };
     }
 
     pub(super) fn is_stopping(&self) -> bool {
-        self.stopping_ms().is_some()
+        self.stopping_since_ms().is_some()
     }
 
     /// Returns whether the server is stopping and will hand its connections to the next process.
     pub(super) fn hands_over(&self) -> bool {
-        matches!(self.phase, Phase::Stopping { hands_over: true, .. })
+        matches!(self.phase, LifecyclePhase::Stopping { hands_over: true, .. })
     }
 
     /// Returns the time when shutdown began.
-    pub(super) fn stopping_ms(&self) -> Option<i64> {
-        if let Phase::Stopping { since_ms, .. } = self.phase { Some(since_ms) } else { None }
+    pub(super) fn stopping_since_ms(&self) -> Option<i64> {
+        if let LifecyclePhase::Stopping { since_ms, .. } = self.phase {
+            Some(since_ms)
+        } else {
+            None
+        }
     }
 
     /// Unblocks the signals, so that another SIGTERM kills the process even if the disk hangs.
-    pub(super) fn release_signals(self) -> Systemd {
+    pub(super) fn release_signals(self) -> SystemdNotifier {
         self.signals.release();
         self.systemd
     }
@@ -109,17 +121,21 @@ impl Manager {
 /// Stores the current listening sockets with the service manager, replacing those stored earlier.
 ///
 /// Sockets that belong to a socket unit are skipped. Does nothing without a service manager.
-pub fn keep_sockets(systemd: &Systemd, ports: &Ports, peers: Option<&Peers>) {
+pub fn store_listeners(
+    systemd: &SystemdNotifier,
+    ports: &ClientListeners,
+    peers: Option<&PeerConnections>,
+) {
     let keep = |name: &str, fds: &[_]| {
         let name = format!("{KEPT}{name}");
-        systemd.forget(&name);
+        systemd.remove_fds(&name);
         // If this fails, the next process binds the ports again.
-        let _ = systemd.keep(&name, fds);
+        let _ = systemd.store_fds(&name, fds);
     };
     keep(socket_activation::CLIENT, &ports.own_fds());
     if let Some(peers) = peers {
-        for port in [Port::Quorum, Port::Election] {
-            keep(socket_activation::name_of(port), &peers.own_fds(port).collect::<Vec<_>>());
+        for port in [PeerPort::Quorum, PeerPort::Election] {
+            keep(socket_activation::port_name(port), &peers.own_fds(port).collect::<Vec<_>>());
         }
     }
 }
@@ -127,8 +143,8 @@ pub fn keep_sockets(systemd: &Systemd, ports: &Ports, peers: Option<&Peers>) {
 /// Returns the line for `systemctl status`, and whether the server lacks a quorum.
 ///
 /// `memory_percent` is the percentage of the memory limit in use, if memory is running low.
-pub(super) fn status_line(view: &View<'_>, memory_percent: Option<u64>) -> (String, bool) {
-    let View { core, clients, info, peers, now, .. } = view;
+pub(super) fn status_line(view: &ServerView<'_>, memory_percent: Option<u64>) -> (String, bool) {
+    let ServerView { core, clients, info, peers, now, .. } = view;
     let status = core.status();
     let role = core.role();
     let lacks_quorum = matches!(role, ServerRole::Looking | ServerRole::ReadOnly);
@@ -136,14 +152,14 @@ pub(super) fn status_line(view: &View<'_>, memory_percent: Option<u64>) -> (Stri
         None => "Standalone".to_owned(),
         Some(info) => {
             let role = role_line(&role, info, now.mono_ms);
-            format!("Server {} {role}", info.me)
+            format!("Server {} {role}", info.my_id)
         }
     };
 
     let zxid = status.zxid;
     let line = if lacks_quorum {
         let unreachable = match (&info.ensemble, *peers) {
-            (Some(ensemble), Some(peers)) => ensemble.unreachable(core, peers),
+            (Some(ensemble), Some(peers)) => ensemble.describe_unreachable(core, peers),
             _ => String::new(),
         };
         format!("{role}: {unreachable}; zxid {zxid}")
@@ -162,9 +178,9 @@ pub(super) fn status_line(view: &View<'_>, memory_percent: Option<u64>) -> (Stri
         None => tree_warning(core),
     };
     let trouble = core.trouble().map(|(kind, reason)| match kind {
-        Trouble::Repairing => format!("REPAIRING: {reason}"),
-        Trouble::Diverged | Trouble::WrongTree => format!("DIVERGED: {reason}"),
+        DataProblem::Repairing => format!("REPAIRING: {reason}"),
+        DataProblem::Diverged | DataProblem::WrongTree => format!("DIVERGED: {reason}"),
     });
-    let warnings = [trouble, memory_warning, info.secured.warning(*now)].into_iter().flatten();
+    let warnings = [trouble, memory_warning, info.tls_metrics.warning(*now)].into_iter().flatten();
     (warnings.map(|warning| warning + ". ").collect::<String>() + &line, lacks_quorum)
 }

@@ -8,21 +8,21 @@
 use std::net::SocketAddr;
 
 use mio::{Interest, Registry};
-use zk_core::Members;
+use zk_core::EnsembleMembership;
 
-use crate::admin::Info;
+use crate::admin::ServerInfo;
 use crate::dynamic::DynamicFiles;
 use crate::log_events::{CLIENT_PORT_REFUSED, SOCKET_DIFFERS};
-use crate::net::resolver::{self, Resolver};
-use crate::net::{Listener, Peers};
-use crate::server::LISTENER;
+use crate::net::resolver::{self, NameResolver};
+use crate::net::{PeerConnections, PortListener};
+use crate::server::LISTENER_TOKEN;
 
 /// The interval between attempts to bind the client port or write a file.
 const RETRY_INTERVAL_MS: i64 = 1000;
 
 /// Keeps this server's configuration files and client port consistent with the membership.
 #[derive(Debug)]
-pub struct Membership {
+pub struct MembershipUpdater {
     me: i64,
     /// `None` if there is no configuration file or `reconfigEnabled` is off.
     files: Option<DynamicFiles>,
@@ -30,37 +30,37 @@ pub struct Membership {
     pub moves_ports: bool,
     backlog: Option<i32>,
     /// The client address that has not been bound yet, and the time of the next attempt.
-    client: Option<(SocketAddr, i64)>,
+    pending_bind: Option<(SocketAddr, i64)>,
     /// The resolver for the client address. Lookups are keyed by membership version.
-    resolver: Resolver<i64>,
+    resolver: NameResolver<i64>,
     /// The latest membership version for which a client address was requested.
-    asked: i64,
+    requested_version: i64,
     /// A proposed membership that could not be saved because the disk is full.
-    unproposed: Option<Members>,
+    unsaved_proposal: Option<EnsembleMembership>,
     /// The active membership, if it could not be saved.
-    unwritten: Option<Members>,
+    unsaved_active: Option<EnsembleMembership>,
     /// The time of the next attempt to save either membership.
     write_at_ms: i64,
 }
 
-impl Membership {
+impl MembershipUpdater {
     /// Creates the updater for the server whose ID is `me`.
     pub fn new(
         me: i64,
         files: Option<DynamicFiles>,
         backlog: Option<i32>,
-        resolver: Resolver<i64>,
-    ) -> Membership {
-        Membership {
+        resolver: NameResolver<i64>,
+    ) -> MembershipUpdater {
+        MembershipUpdater {
             me,
             files,
             moves_ports: true,
             backlog,
-            client: None,
+            pending_bind: None,
             resolver,
-            asked: i64::MIN,
-            unproposed: None,
-            unwritten: None,
+            requested_version: i64::MIN,
+            unsaved_proposal: None,
+            unsaved_active: None,
             write_at_ms: i64::MIN,
         }
     }
@@ -71,9 +71,9 @@ impl Membership {
     /// # Errors
     /// Fails on any other write error. The server must then stop, because it would not know the
     /// voters after a restart.
-    pub fn propose(&mut self, members: &Members, now_ms: i64) -> Result<bool, String> {
+    pub fn propose(&mut self, members: &EnsembleMembership, now_ms: i64) -> Result<bool, String> {
         let Some(files) = &mut self.files else { return Ok(true) };
-        let waited = self.unproposed.take().is_some();
+        let waited = self.unsaved_proposal.take().is_some();
         match files.propose(members) {
             Ok(()) => {
                 if waited {
@@ -90,7 +90,7 @@ impl Membership {
                         members.version
                     );
                 }
-                self.unproposed = Some(members.clone());
+                self.unsaved_proposal = Some(members.clone());
                 self.write_at_ms = now_ms + RETRY_INTERVAL_MS;
                 Ok(false)
             }
@@ -102,16 +102,16 @@ impl Membership {
     ///
     /// # Errors
     /// Fails under the same conditions as [`Self::propose`].
-    pub fn write_again(&mut self, now_ms: i64) -> Result<bool, String> {
+    pub fn retry_writes(&mut self, now_ms: i64) -> Result<bool, String> {
         if now_ms < self.write_at_ms {
             return Ok(false);
         }
         // Save the active membership first, because doing so removes the proposal's file unless the
         // proposal is newer.
-        if let Some(members) = self.unwritten.take() {
+        if let Some(members) = self.unsaved_active.take() {
             self.write(&members, now_ms, true);
         }
-        match self.unproposed.clone() {
+        match self.unsaved_proposal.clone() {
             Some(members) => self.propose(&members, now_ms),
             None => Ok(false),
         }
@@ -119,13 +119,13 @@ impl Membership {
 
     /// Makes a final attempt to save the active membership before the server exits.
     pub fn close(&mut self) {
-        if let Some(members) = self.unwritten.take() {
+        if let Some(members) = self.unsaved_active.take() {
             self.write(&members, 0, true);
         }
     }
 
     /// Saves the active membership. A failure is logged only if this is not a retry.
-    fn write(&mut self, members: &Members, now_ms: i64, is_retry: bool) {
+    fn write(&mut self, members: &EnsembleMembership, now_ms: i64, is_retry: bool) {
         let Some(files) = &mut self.files else { return };
         let version = members.version;
         match files.activate(members) {
@@ -138,7 +138,7 @@ impl Membership {
                          every second)"
                     );
                 }
-                self.unwritten = Some(members.clone());
+                self.unsaved_active = Some(members.clone());
                 self.write_at_ms = now_ms + RETRY_INTERVAL_MS;
             }
         }
@@ -148,20 +148,20 @@ impl Membership {
     /// also saved if `should_save` is true.
     pub fn activate(
         &mut self,
-        members: &Members,
+        members: &EnsembleMembership,
         should_save: bool,
-        info: &mut Info,
-        peers: &mut Peers,
+        info: &mut ServerInfo,
+        peers: &mut PeerConnections,
     ) {
         if should_save {
-            self.unwritten = None;
+            self.unsaved_active = None;
             // Passing time 0 makes the first retry due immediately.
             self.write(members, 0, false);
         }
         if let Some(info) = &mut info.ensemble {
             info.set_members(members);
         }
-        peers.know_members(members, true);
+        peers.update_members(members, true);
 
         if !self.moves_ports {
             return;
@@ -171,22 +171,22 @@ impl Membership {
 
         let Some(client) = members.clients.get(&self.me) else { return };
         let endpoint = (client.host.clone(), client.port);
-        self.asked = members.version;
-        if let Some(addresses) = resolver::literals(std::slice::from_ref(&endpoint)) {
-            self.client = addresses.first().map(|address| (*address, i64::MIN));
-        } else if let Err(error) = self.resolver.ask(members.version, endpoint) {
+        self.requested_version = members.version;
+        if let Some(addresses) = resolver::parse_literals(std::slice::from_ref(&endpoint)) {
+            self.pending_bind = addresses.first().map(|address| (*address, i64::MIN));
+        } else if let Err(error) = self.resolver.start_lookup(members.version, endpoint) {
             log::error!("{CLIENT_PORT_REFUSED} error=\"{error}\"");
         }
     }
 
     /// Collects finished lookups, ignoring those for an outdated membership.
-    fn take_found(&mut self) {
-        while let Some((version, addresses)) = self.resolver.next_found() {
-            if version != self.asked {
+    fn collect_lookups(&mut self) {
+        while let Some((version, addresses)) = self.resolver.next_result() {
+            if version != self.requested_version {
                 continue;
             }
             match addresses.first() {
-                Some(address) => self.client = Some((*address, i64::MIN)),
+                Some(address) => self.pending_bind = Some((*address, i64::MIN)),
                 None => {
                     log::error!("{CLIENT_PORT_REFUSED} version={version:x} error=\"no such host\"")
                 }
@@ -196,23 +196,23 @@ impl Membership {
 
     /// Returns the time of the next attempt to bind the client port or write a file, if any.
     pub fn deadline_ms(&self) -> Option<i64> {
-        let has_unsaved = self.unproposed.is_some() || self.unwritten.is_some();
+        let has_unsaved = self.unsaved_proposal.is_some() || self.unsaved_active.is_some();
         let write_ms = has_unsaved.then_some(self.write_at_ms);
-        let bind_ms = self.client.map(|(_, due_ms)| due_ms);
+        let bind_ms = self.pending_bind.map(|(_, due_ms)| due_ms);
         [bind_ms, write_ms].into_iter().flatten().min()
     }
 
     /// Moves the client port to the address in this server's membership entry. Returns whether the
     /// listener has changed.
-    pub fn listen(
+    pub fn move_client_listener(
         &mut self,
         now_ms: i64,
-        listener: &mut Listener,
-        info: &mut Info,
+        listener: &mut PortListener,
+        info: &mut ServerInfo,
         registry: &Registry,
     ) -> bool {
-        self.take_found();
-        let Some((target, _)) = self.client.filter(|(_, due_ms)| *due_ms <= now_ms) else {
+        self.collect_lookups();
+        let Some((target, _)) = self.pending_bind.filter(|(_, due_ms)| *due_ms <= now_ms) else {
             return false;
         };
         // Treat 0.0.0.0 and [::] as the same address.
@@ -221,7 +221,7 @@ impl Membership {
         } else {
             target
         };
-        self.client = None;
+        self.pending_bind = None;
 
         let current = listener.address();
         let both_wildcards = current.ip().is_unspecified() && target.ip().is_unspecified();
@@ -230,14 +230,14 @@ impl Membership {
         {
             return false;
         }
-        if listener.is_passed() {
+        if listener.is_from_socket_unit() {
             log::warn!("{SOCKET_DIFFERS} name=client address={current} settings={target}");
             return false;
         }
 
-        let moved = listener
-            .move_to(target, self.backlog, registry)
-            .and_then(|()| registry.register(listener.source(), LISTENER, Interest::READABLE));
+        let moved = listener.move_to(target, self.backlog, registry).and_then(|()| {
+            registry.register(listener.source(), LISTENER_TOKEN, Interest::READABLE)
+        });
         match moved {
             Ok(()) => {
                 info.address = listener.address();
@@ -245,7 +245,7 @@ impl Membership {
             }
             Err(error) => {
                 log::error!("{CLIENT_PORT_REFUSED} address={target} error=\"{error}\"");
-                self.client = Some((target, now_ms + RETRY_INTERVAL_MS));
+                self.pending_bind = Some((target, now_ms + RETRY_INTERVAL_MS));
             }
         }
         true
@@ -261,12 +261,12 @@ mod tests {
 
     const NEXT: &str = "server.1=a:1:2:participant\nserver.2=b:1:2:participant\nversion=100000005";
 
-    fn membership(dir: &Path) -> Membership {
+    fn membership(dir: &Path) -> MembershipUpdater {
         let file = dir.join("zoo.cfg");
         std::fs::write(&file, "clientPort=2181\n").unwrap();
         let files = DynamicFiles::new(&file, 1, None).unwrap();
-        let wake: crate::worker::Wake = Arc::new(|| ());
-        Membership::new(1, Some(files), None, Resolver::new(&wake))
+        let wake: crate::worker::WakeFn = Arc::new(|| ());
+        MembershipUpdater::new(1, Some(files), None, NameResolver::new(&wake))
     }
 
     /// Runs `test` while writes to the file `name` fail with ENOSPC. This works by linking its
@@ -283,18 +283,18 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
         let mut updater = membership(dir);
-        let next = Members::parse(NEXT).unwrap();
+        let next = EnsembleMembership::parse(NEXT).unwrap();
         with_full_disk(dir, "zoo.cfg.dynamic.next", || {
             assert_eq!(updater.propose(&next, 0), Ok(false));
             assert_eq!(updater.deadline_ms(), Some(RETRY_INTERVAL_MS));
-            assert_eq!(updater.write_again(RETRY_INTERVAL_MS), Ok(false));
+            assert_eq!(updater.retry_writes(RETRY_INTERVAL_MS), Ok(false));
         });
         assert_eq!(
-            updater.write_again(RETRY_INTERVAL_MS),
+            updater.retry_writes(RETRY_INTERVAL_MS),
             Ok(false),
             "the next retry is not due yet"
         );
-        assert_eq!(updater.write_again(2 * RETRY_INTERVAL_MS), Ok(true));
+        assert_eq!(updater.retry_writes(2 * RETRY_INTERVAL_MS), Ok(true));
         assert_eq!(updater.deadline_ms(), None);
         let text = std::fs::read_to_string(dir.join("zoo.cfg.dynamic.next")).unwrap();
         assert!(text.ends_with("version=100000005"), "{text}");
@@ -305,12 +305,12 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
         let mut updater = membership(dir);
-        let next = Members::parse(NEXT).unwrap();
+        let next = EnsembleMembership::parse(NEXT).unwrap();
         with_full_disk(dir, "zoo.cfg.dynamic.100000005", || updater.write(&next, 0, false));
         assert!(!dir.join("zoo.cfg.dynamic.100000005").exists());
         let settings = || std::fs::read_to_string(dir.join("zoo.cfg")).unwrap();
         assert!(!settings().contains("dynamic"));
-        assert_eq!(updater.write_again(RETRY_INTERVAL_MS), Ok(false));
+        assert_eq!(updater.retry_writes(RETRY_INTERVAL_MS), Ok(false));
         assert_eq!(updater.deadline_ms(), None);
         assert!(settings().contains("zoo.cfg.dynamic.100000005"), "{}", settings());
     }

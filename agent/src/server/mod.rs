@@ -29,26 +29,26 @@ use std::time::Duration;
 use mio::{Events, Poll, Registry, Token};
 use zk_core::{Event, Now};
 
-use crate::disk::Disk;
+use crate::disk::DiskService;
 use crate::log_events::SERVER_STALLED;
-use crate::net::peers::TOKENS;
+use crate::net::peers::FIRST_PEER_TOKEN;
 use crate::service::memory;
 use crate::sys::clock;
 
-pub use self::core::Core;
-pub use admin_frontend::Operators;
-pub use clients::ClientSide;
-pub use lifecycle::{Manager, keep_sockets};
-pub use membership::Membership;
-pub use peers::PeerSide;
-pub use reload::Reloader;
+pub use self::core::CoreDriver;
+pub use admin_frontend::AdminFrontend;
+pub use clients::ClientFrontend;
+pub use lifecycle::{ServiceLifecycle, store_listeners};
+pub use membership::MembershipUpdater;
+pub use peers::PeerFrontend;
+pub use reload::SettingsReloader;
 
-const LISTENER: Token = Token(0);
-const SIGNALS: Token = Token(1);
+const LISTENER_TOKEN: Token = Token(0);
+const SIGNAL_TOKEN: Token = Token(1);
 /// The token of the waker that other threads use.
-pub const DISK: Token = Token(2);
-const SECURE: Token = Token(3);
-const CLIENTS: usize = 4;
+pub const WAKER_TOKEN: Token = Token(2);
+const SECURE_LISTENER_TOKEN: Token = Token(3);
+const FIRST_CLIENT_TOKEN: usize = 4;
 
 /// The deadline of a component that has work to do immediately.
 const AT_ONCE: i64 = i64::MIN;
@@ -73,64 +73,64 @@ const PEERS_QUEUED_FACTOR: usize = 4;
 
 /// The reason why the event loop exited.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum End {
+pub enum LoopExit {
     /// A signal stopped the server.
     Stopped,
     /// A second signal stopped the server without waiting for a clean shutdown.
-    StoppedAtOnce,
+    StoppedImmediately,
     DiskFailed(String),
 }
 
 /// The event loop and all the components of a running server.
-pub struct Server {
+pub struct RunningServer {
     poll: Poll,
-    core: Core,
-    disk: Disk,
-    clients: ClientSide,
+    core: CoreDriver,
+    disk: DiskService,
+    clients: ClientFrontend,
     /// `None` for a standalone server.
-    peers: Option<PeerSide>,
-    memory: memory::Watch,
-    manager: Manager,
-    reloader: Reloader,
-    operators: Operators,
+    peers: Option<PeerFrontend>,
+    memory: memory::MemoryMonitor,
+    lifecycle: ServiceLifecycle,
+    reloader: SettingsReloader,
+    admin: AdminFrontend,
     now: Now,
     /// Whether any transaction was appended to the log in this turn.
     appended: bool,
-    end: Option<End>,
+    exit_reason: Option<LoopExit>,
 }
 
-impl Server {
+impl RunningServer {
     /// Registers the components with `poll`, which must be the poll that the disk's waker uses.
     pub fn new(
         poll: Poll,
-        (core, disk, memory): (Core, Disk, memory::Watch),
-        (mut clients, peers): (ClientSide, Option<PeerSide>),
-        (manager, reloader, operators): (Manager, Reloader, Operators),
-    ) -> io::Result<Server> {
-        clients.ports.register(poll.registry(), LISTENER, SECURE)?;
-        manager.register(poll.registry())?;
-        Ok(Server {
+        (core, disk, memory): (CoreDriver, DiskService, memory::MemoryMonitor),
+        (mut clients, peers): (ClientFrontend, Option<PeerFrontend>),
+        (lifecycle, reloader, admin): (ServiceLifecycle, SettingsReloader, AdminFrontend),
+    ) -> io::Result<RunningServer> {
+        clients.ports.register(poll.registry(), LISTENER_TOKEN, SECURE_LISTENER_TOKEN)?;
+        lifecycle.register(poll.registry())?;
+        Ok(RunningServer {
             poll,
             core,
             disk,
             clients,
             peers,
             memory,
-            manager,
+            lifecycle,
             reloader,
-            operators,
+            admin,
             now: clock::now(),
             appended: false,
-            end: None,
+            exit_reason: None,
         })
     }
 
     /// Runs turns until the server is stopped or the disk fails.
-    pub fn run(&mut self) -> io::Result<End> {
+    pub fn run(&mut self) -> io::Result<LoopExit> {
         let mut events = Events::with_capacity(1024);
         loop {
             self.turn(&mut events)?;
-            if let Some(end) = self.end.take() {
+            if let Some(end) = self.exit_reason.take() {
                 return Ok(end);
             }
         }
@@ -151,7 +151,7 @@ impl Server {
         self.release_closed_clients();
         self.report_unread_clients();
 
-        self.pass_time();
+        self.run_timers();
         self.stop_if_due();
         self.begin_snapshot_if_due();
         self.slice_snapshot();
@@ -168,22 +168,22 @@ impl Server {
         self.clients.table.flush_dirty();
         self.clients.table.check_budget(self.now.mono_ms);
 
-        self.notify_manager();
-        self.operators.meters.end_turn(&mut self.core.replica, &self.clients.table, self.now);
+        self.run_periodic_tasks();
+        self.admin.meters.end_turn(&mut self.core.replica, &self.clients.table, self.now);
         self.answer_query();
-        self.end_if_stopped();
+        self.finish_shutdown_if_ready();
         Ok(())
     }
 
     /// Gives tests access to the poll registry and the disk.
-    pub fn registry_and_disk(&mut self) -> (&Registry, &mut Disk) {
+    pub fn registry_and_disk(&mut self) -> (&Registry, &mut DiskService) {
         (self.poll.registry(), &mut self.disk)
     }
 
     /// Shuts down the HTTP ports, the network threads and the transaction log, in that order.
     pub fn close(self) {
-        let systemd = self.manager.release_signals();
-        drop(self.operators);
+        let systemd = self.lifecycle.release_signals();
+        drop(self.admin);
         drop(self.clients.table.threads);
         systemd.closing();
         drop(self.disk);
@@ -205,20 +205,20 @@ impl Server {
             polled?;
         }
 
-        (self.now, self.operators.meters.began_us) = clock::now_and_us();
+        (self.now, self.admin.meters.turn_started_us) = clock::now_and_us();
         let late_ms = self.now.mono_ms - due_ms;
         self.clients.on_woken(late_ms > STALL_MS, self.now.mono_ms);
         if late_ms > STALL_MS {
             log::warn!("{SERVER_STALLED} late_ms={late_ms}");
-            self.operators.meters.stall_ms.add(late_ms);
+            self.admin.meters.stall_ms.add(late_ms);
             self.core.on_stall();
         }
 
         for event in events.iter() {
             match event.token() {
-                SIGNALS => self.take_signals(),
-                DISK => {}
-                Token(token) if token >= TOKENS => {
+                SIGNAL_TOKEN => self.take_signals(),
+                WAKER_TOKEN => {}
+                Token(token) if token >= FIRST_PEER_TOKEN => {
                     if let Some(peers) = &mut self.peers {
                         peers.links.on_event(token, event);
                     }
@@ -227,7 +227,7 @@ impl Server {
             }
         }
 
-        if self.manager.signals_failed() {
+        if self.lifecycle.signals_failed() {
             self.take_signals();
         }
         if self.core.is_after_stall() && events.is_empty() && !interrupted && self.has_read_all() {
@@ -244,16 +244,16 @@ impl Server {
             return 0;
         }
 
-        let paused = self.peers_are_held();
+        let paused = self.peers_are_paused();
         let due_ms = clients_ms
             .min(self.core.deadline_ms())
             .min(self.peers.as_ref().map_or(NEVER, |peers| peers.deadline_ms(now_ms, paused)))
-            .min(self.manager.deadline_ms())
-            .min(self.manager.stopping_ms().map_or(NEVER, |since_ms| {
+            .min(self.lifecycle.deadline_ms())
+            .min(self.lifecycle.stopping_since_ms().map_or(NEVER, |since_ms| {
                 let deadlines = [FLUSH_MS, SETTLE_MS, STOP_MS].map(|ms| since_ms + ms);
                 deadlines.into_iter().find(|at_ms| *at_ms > now_ms).unwrap_or(AT_ONCE)
             }))
-            .min(self.operators.deadline_ms());
+            .min(self.admin.deadline_ms());
         due_ms.clamp(now_ms, now_ms + POLL_MS_MAX) - now_ms
     }
 
@@ -262,14 +262,14 @@ impl Server {
     fn may_sleep(&self) -> bool {
         let Some(threads) = &self.clients.table.threads else { return true };
         // A stopping server should exit as soon as the threads have sent the last reply.
-        threads.may_sleep(self.may_serve()) && !(self.manager.is_stopping() && self.is_finished())
+        threads.may_sleep(self.may_serve()) && !(self.lifecycle.is_stopping() && self.is_finished())
     }
 
     fn has_read_all(&self) -> bool {
         let now_ms = self.now.mono_ms;
-        let paused = self.peers_are_held();
+        let paused = self.peers_are_paused();
         self.clients.table.ready_count() == 0
-            && !self.clients.threads_catch_up(now_ms)
+            && !self.clients.threads_are_catching_up(now_ms)
             && !self.peers.as_ref().is_some_and(|peers| peers.links.has_work(now_ms, paused))
     }
 
@@ -282,10 +282,10 @@ impl Server {
         self.disk.queued_bytes() < self.log_queued_bytes_max()
             && self.peers.as_ref().is_none_or(|peers| peers.links.bytes_for_leader() < bytes_max)
             && !self.clients.table.is_budget_exhausted()
-            && !self.manager.is_stopping()
+            && !self.lifecycle.is_stopping()
     }
 
-    fn peers_are_held(&self) -> bool {
+    fn peers_are_paused(&self) -> bool {
         self.disk.queued_bytes() > PEERS_QUEUED_FACTOR * self.log_queued_bytes_max()
     }
 
@@ -294,7 +294,7 @@ impl Server {
     }
 
     fn has_failed(&self) -> bool {
-        matches!(self.end, Some(End::DiskFailed(_)))
+        matches!(self.exit_reason, Some(LoopExit::DiskFailed(_)))
     }
 
     fn step(&mut self, event: Event<'_>) {
@@ -308,9 +308,9 @@ impl Server {
     /// leader, or when the shutdown timeout expires.
     fn is_finished(&self) -> bool {
         let elapsed_ms =
-            self.manager.stopping_ms().map_or(0, |since_ms| self.now.mono_ms - since_ms);
+            self.lifecycle.stopping_since_ms().map_or(0, |since_ms| self.now.mono_ms - since_ms);
         let replica = &self.core.replica;
-        let hands_over = self.manager.hands_over();
+        let hands_over = self.lifecycle.hands_over();
         let is_sent = !self.clients.table.has_output() || (hands_over && elapsed_ms >= FLUSH_MS);
         let is_settled = !hands_over || replica.is_settled() || elapsed_ms >= SETTLE_MS;
         (self.disk.queued_bytes() == 0 && is_sent && is_settled && replica.is_idle())
@@ -318,16 +318,16 @@ impl Server {
     }
 
     /// Completes a shutdown once the pending work has finished or timed out.
-    fn end_if_stopped(&mut self) {
-        let Some(stopping_ms) = self.manager.stopping_ms() else { return };
+    fn finish_shutdown_if_ready(&mut self) {
+        let Some(stopping_ms) = self.lifecycle.stopping_since_ms() else { return };
         if self.disk.queued_bytes() == 0 {
             // The final disk report may have arrived since the beginning of this turn.
             self.take_disk_reports();
             self.clients.table.flush_dirty();
         }
 
-        if self.end.is_none() && self.is_finished() {
-            let hands_over = self.manager.hands_over();
+        if self.exit_reason.is_none() && self.is_finished() {
+            let hands_over = self.lifecycle.hands_over();
             self.step(if hands_over { Event::HandingOver } else { Event::Stopped });
             self.flush_peers();
             self.clients.table.flush_all();
@@ -338,7 +338,7 @@ impl Server {
                 self.hand_over(stopping_ms);
                 self.clients.table.flush_all();
             }
-            self.end = Some(End::Stopped);
+            self.exit_reason = Some(LoopExit::Stopped);
         }
     }
 }

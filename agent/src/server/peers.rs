@@ -3,26 +3,26 @@
 use mio::Registry;
 use zk_core::{Effect, Now, Replica};
 
-use super::membership::Membership;
+use super::membership::MembershipUpdater;
 use super::{AT_ONCE, NEVER};
-use crate::admin::Info;
-use crate::disk::Disk;
-use crate::net::certificates::InUse;
-use crate::net::{Peers, Ports};
+use crate::admin::ServerInfo;
+use crate::disk::DiskService;
+use crate::net::certificates::LoadedCertificates;
+use crate::net::{ClientListeners, PeerConnections};
 use crate::settings::{PeerSettings, PortKind};
 
 /// The components that only an ensemble member needs.
-pub struct PeerSide {
-    pub(super) links: Box<Peers>,
-    members: Membership,
+pub struct PeerFrontend {
+    pub(super) links: Box<PeerConnections>,
+    members: MembershipUpdater,
     /// Whether the client port has moved since this flag was last read.
     has_moved: bool,
 }
 
-impl PeerSide {
+impl PeerFrontend {
     /// Creates the frontend. `links` must already be listening.
-    pub fn new(links: Box<Peers>, members: Membership) -> PeerSide {
-        PeerSide { links, members, has_moved: false }
+    pub fn new(links: Box<PeerConnections>, members: MembershipUpdater) -> PeerFrontend {
+        PeerFrontend { links, members, has_moved: false }
     }
 
     /// Returns the time when there is work to do. `paused` means that peers are not being read.
@@ -38,10 +38,10 @@ impl PeerSide {
     ///
     /// # Errors
     /// Fails if a proposed membership cannot be saved for a reason other than a full disk.
-    pub(super) fn begin_turn(&mut self, disk: &mut Disk, now_ms: i64) -> Result<(), String> {
+    pub(super) fn begin_turn(&mut self, disk: &mut DiskService, now_ms: i64) -> Result<(), String> {
         self.links.begin_turn(now_ms);
-        if self.members.write_again(now_ms)? {
-            disk.hold(false);
+        if self.members.retry_writes(now_ms)? {
+            disk.defer_writes(false);
         }
         Ok(())
     }
@@ -55,8 +55,8 @@ impl PeerSide {
         &mut self,
         effect: Effect,
         bytes: &[u8],
-        disk: &mut Disk,
-        info: &mut Info,
+        disk: &mut DiskService,
+        info: &mut ServerInfo,
         now_ms: i64,
     ) -> Result<(), String> {
         match effect {
@@ -66,9 +66,9 @@ impl PeerSide {
             }
             Effect::ClosePeer { peer } => self.links.close(peer, now_ms),
             Effect::MembersProposed { members } => {
-                self.links.know_members(&members, false);
+                self.links.update_members(&members, false);
                 // If the disk is full, pause the log until the membership has been saved.
-                disk.hold(!self.members.propose(&members, now_ms)?);
+                disk.defer_writes(!self.members.propose(&members, now_ms)?);
             }
             Effect::MembersInForce { members, kept } => {
                 self.members.activate(&members, kept, info, &mut self.links);
@@ -79,12 +79,12 @@ impl PeerSide {
     }
 
     /// Adopts the membership that the core has activated after it read the configured servers.
-    pub(super) fn on_list_read(&mut self, core: &Replica, info: &mut Info, now: Now) {
+    pub(super) fn on_membership_read(&mut self, core: &Replica, info: &mut ServerInfo, now: Now) {
         let Some((overview, info)) = core.overview().zip(info.ensemble.as_mut()) else { return };
         info.set_members(&overview.members);
-        self.links.know_members(&overview.members, true);
+        self.links.update_members(&overview.members, true);
         if let Some(next) = overview.proposed.or(overview.edited) {
-            self.links.know_members(&next, false);
+            self.links.update_members(&next, false);
         }
         for warning in core.warnings(now) {
             log::warn!("ensemble: note {warning}");
@@ -94,13 +94,14 @@ impl PeerSide {
     /// Moves the plaintext client port to the address in this server's membership entry.
     pub(super) fn move_client_port(
         &mut self,
-        ports: &mut Ports,
-        info: &mut Info,
+        ports: &mut ClientListeners,
+        info: &mut ServerInfo,
         registry: &Registry,
         now_ms: i64,
     ) {
         if ports.kind != PortKind::Secure {
-            self.has_moved |= self.members.listen(now_ms, &mut ports.main, info, registry);
+            self.has_moved |=
+                self.members.move_client_listener(now_ms, &mut ports.main, info, registry);
         }
     }
 
@@ -113,9 +114,9 @@ impl PeerSide {
     /// `changes`.
     pub(super) fn reload(&mut self, new: Option<PeerSettings>, changes: &mut Vec<String>) {
         let (sasl, tls) = new.map_or((None, None), |new| (new.sasl, new.tls));
-        changes.extend(self.links.take_logins(sasl));
-        if let Some(new) = tls.as_ref().and_then(InUse::between_servers) {
-            changes.extend(self.links.show_certificates(new).err());
+        changes.extend(self.links.reload_logins(sasl));
+        if let Some(new) = tls.as_ref().and_then(LoadedCertificates::for_peers) {
+            changes.extend(self.links.set_certificates(new).err());
         }
     }
 

@@ -5,16 +5,16 @@ use std::os::fd::OwnedFd;
 
 use zk_core::{ConnId, Event};
 
-use super::Server;
-use crate::handover::state::{KeptConn, State};
-use crate::handover::{self, Adopted, STATE_BYTES_MAX};
+use super::RunningServer;
+use crate::handover::state::{HandoverState, KeptConn};
+use crate::handover::{self, AdoptedConnections, STATE_BYTES_MAX};
 use crate::log_events::{HANDED_OVER, NOT_HANDED_OVER, SNAPSHOT_BEFORE_STOP};
 use crate::settings::PortKind;
 
-impl Server {
+impl RunningServer {
     /// Returns whether stopping now would hand any connections over to the service manager.
     pub(super) fn can_hand_over(&self) -> bool {
-        self.manager.systemd.may_keep()
+        self.lifecycle.systemd.can_store_fds()
             && self.core.replica.can_hand_over(self.now)
             && self.clients.table.has_plain_clients()
     }
@@ -26,20 +26,20 @@ impl Server {
         if self.core.replica.has_long_log() {
             self.step(Event::SnapshotWanted);
         }
-        if self.core.replica.writes_snapshot() {
+        if self.core.replica.is_writing_snapshot() {
             log::info!("{SNAPSHOT_BEFORE_STOP} (to speed up the next startup)");
         }
         self.disk.preload();
     }
 
     pub(super) fn is_preparing(&mut self) -> bool {
-        self.disk.is_preloading() || self.core.replica.writes_snapshot()
+        self.disk.is_preloading() || self.core.replica.is_writing_snapshot()
     }
 
     /// Stores the client connections for the next process, and closes those that cannot be kept.
     /// Call this after [`Event::HandingOver`].
     pub(super) fn hand_over(&mut self, stopped_ms: i64) {
-        self.clients.table.end_threads();
+        self.clients.table.stop_threads();
         let slots: Vec<u32> = self.clients.table.iter().map(|(slot, _)| slot).collect();
         let head = self.core.replica.hand_over(stopped_ms);
 
@@ -72,8 +72,8 @@ impl Server {
             let mut admission = self.reloader.admission().clone();
             admission.users.extend(self.clients.sasl.users_ever());
             let directory = self.disk.dir().identity().cluster;
-            let state = State { directory, admission, head, conns };
-            if let Err(error) = handover::store(&self.manager.systemd, &state, &sockets) {
+            let state = HandoverState { directory, admission, head, conns };
+            if let Err(error) = handover::store(&self.lifecycle.systemd, &state, &sockets) {
                 let count = sockets.len();
                 let reason = error.to_string();
                 log::warn!("{NOT_HANDED_OVER} connections={count} reason={reason:?}");
@@ -87,7 +87,7 @@ impl Server {
         let table = &mut self.clients.table;
         let mut core = Vec::new();
         let due_ms = self.core.replica.hand_over_conn(self.now, ConnId(slot), &mut core)?;
-        if let Some(obstacle) = table.obstacle(slot) {
+        if let Some(obstacle) = table.handover_obstacle(slot) {
             return Err(obstacle);
         }
         if self.clients.sasl.is_in_exchange(slot) {
@@ -97,27 +97,32 @@ impl Server {
         let conn = table.get(slot).expect("the caller passes an occupied slot");
         let peer = conn.peer;
         let accepted_wall_ms = conn.accepted_wall_ms;
-        let received = conn.received;
+        let received = conn.frames_received;
         let (socket, input, output) =
-            table.take_out(slot).expect("the connection was checked for obstacles above");
+            table.take_for_handover(slot).expect("the connection was checked for obstacles above");
         Ok((KeptConn { due_ms, peer, accepted_wall_ms, received, input, output, core }, socket))
     }
 
     /// Adopts the previous process's connections, subject to the usual connection limits. Call this
     /// before the first turn.
-    pub fn adopt(&mut self, (head, kept): Adopted) {
+    pub fn adopt(&mut self, (head, kept): AdoptedConnections) {
         let count = kept.len();
         let mut states = Vec::new();
         for (conn, socket) in kept {
             let KeptConn { peer, accepted_wall_ms, received, input, output, core, .. } = conn;
             let arrival = (mio::net::TcpStream::from_std(socket.into()), peer, PortKind::Plain);
             if let Some(slot) = self.clients.admit(arrival, self.poll.registry(), self.now) {
-                self.clients.table.continue_at(slot, input, &output, (accepted_wall_ms, received));
+                self.clients.table.restore_connection(
+                    slot,
+                    input,
+                    &output,
+                    (accepted_wall_ms, received),
+                );
                 states.push((ConnId(slot), core));
             }
         }
         if states.len() < count {
-            handover::warn(count - states.len(), "they exceed a connection limit");
+            handover::log_not_adopted(count - states.len(), "they exceed a connection limit");
         }
 
         let conns: Vec<_> = states.iter().map(|(conn, core)| (*conn, &core[..])).collect();

@@ -8,16 +8,16 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use zk_secure::sasl::digest::{self, Users};
-use zk_secure::sasl::{Step, gssapi};
+use zk_secure::sasl::digest::{self, DigestUsers};
+use zk_secure::sasl::{ServerStep, gssapi};
 
 use crate::log_events::SETTINGS_RELOADED;
 use crate::metrics::tls::count_sasl;
 use crate::settings::SaslSettings;
-use crate::settings::admission::users_of;
-use crate::settings::sasl::Verifier;
+use crate::settings::admission::user_hashes;
+use crate::settings::sasl::SaslVerifier;
 use crate::sys::file::random_bytes;
-use crate::worker::{Pool, Wake};
+use crate::worker::{ThreadPool, WakeFn};
 
 /// The number of worker threads for Kerberos.
 const THREADS: usize = 2;
@@ -28,61 +28,61 @@ const WAITING_BYTES_MAX: usize = 64 << 20;
 
 /// The SASL authentication state of all clients.
 #[derive(Debug)]
-pub struct Sasl {
+pub struct SaslAuthenticator {
     settings: Option<SaslSettings>,
     /// The exchanges, keyed by connection slot.
-    exchanges: HashMap<u32, Exchange>,
+    exchanges: HashMap<u32, ClientSaslExchange>,
     /// The number of exchanges begun so far. It provides unique IDs, since slots are reused.
-    begun: u64,
-    helpers: Pool<(usize, Verified)>,
+    exchange_count: u64,
+    workers: ThreadPool<(usize, TokenVerification)>,
     /// The total size of the tokens that the workers have not finished verifying.
     waiting_bytes: usize,
-    verified: Vec<Verified>,
+    verified: Vec<TokenVerification>,
     /// The hashes of all users that any reload has loaded.
     users_ever: BTreeSet<u64>,
 }
 
 #[derive(Debug)]
-struct Exchange {
+struct ClientSaslExchange {
     number: u64,
-    side: Side,
+    state: MechanismState,
 }
 
 /// The server's side of an exchange.
-enum Side {
-    DigestMd5(digest::Server, Arc<Users>),
-    Gssapi(Box<gssapi::Server>),
+enum MechanismState {
+    DigestMd5(digest::DigestServer, Arc<DigestUsers>),
+    Gssapi(Box<gssapi::GssapiServer>),
     /// The exchange has ended, or a worker thread currently owns its state.
     None,
 }
 
-impl std::fmt::Debug for Side {
+impl std::fmt::Debug for MechanismState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Side::DigestMd5(..) => "DigestMd5",
-            Side::Gssapi(_) => "Gssapi",
-            Side::None => "None",
+            MechanismState::DigestMd5(..) => "DigestMd5",
+            MechanismState::Gssapi(_) => "Gssapi",
+            MechanismState::None => "None",
         })
     }
 }
 
 /// The result of verifying one token.
 #[derive(Debug)]
-struct Verified {
+struct TokenVerification {
     slot: u32,
     number: u64,
-    side: Side,
-    step: Step,
+    state: MechanismState,
+    step: ServerStep,
 }
 
-impl Sasl {
+impl SaslAuthenticator {
     /// Creates the authenticator. `wake` is called whenever a worker has verified a token.
-    pub fn new(settings: Option<SaslSettings>, wake: &Wake) -> Sasl {
-        Sasl {
+    pub fn new(settings: Option<SaslSettings>, wake: &WakeFn) -> SaslAuthenticator {
+        SaslAuthenticator {
             settings,
             exchanges: HashMap::new(),
-            begun: 0,
-            helpers: Pool::new("sasl", THREADS, wake),
+            exchange_count: 0,
+            workers: ThreadPool::new("sasl", THREADS, wake),
             waiting_bytes: 0,
             verified: Vec::new(),
             users_ever: BTreeSet::new(),
@@ -100,10 +100,10 @@ impl Sasl {
         // SASL cannot be enabled or disabled here, because the core reads that only at startup.
         let (Some(settings), Some(new)) = (&mut self.settings, new) else { return None };
         let changed = match (&settings.verifier, &new.verifier) {
-            (Verifier::DigestMd5(old), Verifier::DigestMd5(new)) => old != new,
+            (SaslVerifier::DigestMd5(old), SaslVerifier::DigestMd5(new)) => old != new,
             _ => false,
         };
-        self.users_ever.extend(users_of(Some(&new)));
+        self.users_ever.extend(user_hashes(Some(&new)));
         *settings = new;
         if changed {
             log::info!("{SETTINGS_RELOADED} users of SASL");
@@ -117,21 +117,28 @@ impl Sasl {
 
     /// Returns whether the server is waiting for the client's next token.
     pub fn is_in_exchange(&self, slot: u32) -> bool {
-        self.exchanges.get(&slot).is_some_and(|exchange| !matches!(exchange.side, Side::None))
+        self.exchanges
+            .get(&slot)
+            .is_some_and(|exchange| !matches!(exchange.state, MechanismState::None))
     }
 
     /// Starts verifying a client's token. [`Self::next_verified`] returns the result once it is
     /// ready.
     pub fn verify(&mut self, slot: u32, token: &[u8]) {
         let (number, side) = match self.exchanges.get_mut(&slot) {
-            Some(exchange) => (exchange.number, std::mem::replace(&mut exchange.side, Side::None)),
+            Some(exchange) => {
+                (exchange.number, std::mem::replace(&mut exchange.state, MechanismState::None))
+            }
             None => {
-                self.begun += 1;
-                self.exchanges.insert(slot, Exchange { number: self.begun, side: Side::None });
+                self.exchange_count += 1;
+                self.exchanges.insert(
+                    slot,
+                    ClientSaslExchange { number: self.exchange_count, state: MechanismState::None },
+                );
                 match self.begin() {
-                    Ok(side) => (self.begun, side),
+                    Ok(side) => (self.exchange_count, side),
                     Err(reason) => {
-                        self.refuse(slot, self.begun, reason);
+                        self.refuse(slot, self.exchange_count, reason);
                         return;
                     }
                 }
@@ -144,13 +151,15 @@ impl Sasl {
         }
 
         match side {
-            Side::DigestMd5(mut server, users) => {
+            MechanismState::DigestMd5(mut server, users) => {
                 let step = server.step(&users, token);
-                let side = Side::DigestMd5(server, users);
-                self.verified.push(Verified { slot, number, side, step });
+                let state = MechanismState::DigestMd5(server, users);
+                self.verified.push(TokenVerification { slot, number, state, step });
             }
-            Side::Gssapi(server) => self.ask_helper(slot, number, server, token.to_vec()),
-            Side::None => {
+            MechanismState::Gssapi(server) => {
+                self.verify_on_worker(slot, number, server, token.to_vec())
+            }
+            MechanismState::None => {
                 let reason =
                     "the client tried to authenticate a second time; it must reconnect first";
                 self.refuse(slot, number, reason.to_owned());
@@ -158,11 +167,11 @@ impl Sasl {
         }
     }
 
-    fn ask_helper(
+    fn verify_on_worker(
         &mut self,
         slot: u32,
         number: u64,
-        mut server: Box<gssapi::Server>,
+        mut server: Box<gssapi::GssapiServer>,
         token: Vec<u8>,
     ) {
         let bytes = token.len();
@@ -174,9 +183,9 @@ impl Sasl {
 
         let work = move || {
             let step = server.step(&token);
-            (bytes, Verified { slot, number, side: Side::Gssapi(server), step })
+            (bytes, TokenVerification { slot, number, state: MechanismState::Gssapi(server), step })
         };
-        match self.helpers.run(work) {
+        match self.workers.run(work) {
             Ok(()) => self.waiting_bytes += bytes,
             Err(error) => {
                 self.refuse(slot, number, format!("cannot start a Kerberos thread: {error}"))
@@ -184,46 +193,48 @@ impl Sasl {
         }
     }
 
-    fn next_helped(&mut self) -> Option<Verified> {
-        let (bytes, verified) = self.helpers.next_result()?;
+    fn next_worker_result(&mut self) -> Option<TokenVerification> {
+        let (bytes, verified) = self.workers.next_result()?;
         self.waiting_bytes -= bytes;
         Some(verified)
     }
 
     fn refuse(&mut self, slot: u32, number: u64, reason: String) {
-        self.verified.push(Verified {
+        self.verified.push(TokenVerification {
             slot,
             number,
-            side: Side::None,
-            step: Step::Refused(reason),
+            state: MechanismState::None,
+            step: ServerStep::Refused(reason),
         });
     }
 
-    fn begin(&self) -> Result<Side, String> {
+    fn begin(&self) -> Result<MechanismState, String> {
         match self.settings.as_ref().map(|settings| &settings.verifier) {
-            Some(Verifier::DigestMd5(users)) => {
+            Some(SaslVerifier::DigestMd5(users)) => {
                 let nonce =
                     random_bytes().map_err(|error| format!("cannot generate a nonce: {error}"))?;
-                Ok(Side::DigestMd5(digest::Server::new(nonce), Arc::clone(users)))
+                Ok(MechanismState::DigestMd5(digest::DigestServer::new(nonce), Arc::clone(users)))
             }
-            Some(Verifier::Gssapi(acceptor)) => Ok(Side::Gssapi(Box::new(acceptor.open()))),
+            Some(SaslVerifier::Gssapi(acceptor)) => {
+                Ok(MechanismState::Gssapi(Box::new(acceptor.open())))
+            }
             _ => Err("no users are set up for SASL".to_owned()),
         }
     }
 
     /// Returns the next result and its client's slot. Results for closed connections are dropped.
     #[inline]
-    pub fn next_verified(&mut self) -> Option<(u32, Step)> {
+    pub fn next_verified(&mut self) -> Option<(u32, ServerStep)> {
         loop {
-            let verified = self.verified.pop().or_else(|| self.next_helped())?;
-            let Verified { slot, number, side, step } = verified;
+            let verified = self.verified.pop().or_else(|| self.next_worker_result())?;
+            let TokenVerification { slot, number, state, step } = verified;
             let exchange = self.exchanges.get_mut(&slot);
             if let Some(exchange) = exchange.filter(|exchange| exchange.number == number) {
-                if let Step::Continue(_) = step {
-                    exchange.side = side;
+                if let ServerStep::Continue(_) = step {
+                    exchange.state = state;
                 } else {
                     let verifier = self.settings.as_ref().map(|settings| &settings.verifier);
-                    count_sasl(verifier, matches!(step, Step::Done { .. }));
+                    count_sasl(verifier, matches!(step, ServerStep::Done { .. }));
                 }
                 return Some((slot, step));
             }
@@ -245,7 +256,7 @@ impl Sasl {
     }
 
     /// Returns the ID that represents `user` in ACLs.
-    pub fn id(&self, user: &str) -> String {
+    pub fn acl_id(&self, user: &str) -> String {
         self.settings.as_ref().map_or(String::new(), |settings| settings.naming.id(user))
     }
 }

@@ -3,20 +3,20 @@
 use zk_core::Event;
 use zk_core::replica::ServerRole;
 
-use super::Server;
+use super::RunningServer;
 use crate::disk::running::schedule::SnapshotReason;
 
 /// The maximum amount of snapshot data to serialize in one turn.
 const SNAPSHOT_SLICE_BYTES: usize = 32 << 10;
 
-impl Server {
+impl RunningServer {
     #[inline]
     pub(super) fn begin_snapshot_if_due(&mut self) {
         let now_ms = self.now.mono_ms;
         let disk = &mut self.disk;
         let is_coming = if disk.snapshots.running().is_some() {
             true
-        } else if let Some(reason) = disk.schedule.due(disk.snapshots.kept(), now_ms) {
+        } else if let Some(reason) = disk.schedule.due(disk.snapshots.last_purge(), now_ms) {
             self.request_snapshot(reason)
         } else {
             disk.schedule.awaits_retry(now_ms)
@@ -33,14 +33,14 @@ impl Server {
         }
         self.step(Event::SnapshotWanted);
         // While a leader sends its database to a learner, it cannot write a snapshot.
-        let is_postponed = self.has_lagging_learner() && !self.core.replica.writes_snapshot();
+        let is_postponed = self.has_lagging_learner() && !self.core.replica.is_writing_snapshot();
         self.disk.snapshots.running().is_some() || is_postponed
     }
 
     pub(super) fn slice_snapshot(&mut self) {
         let bytes_max = self.disk.snapshots.wanted_bytes().min(SNAPSHOT_SLICE_BYTES);
         if bytes_max > 0 {
-            let is_awaited = self.has_lagging_learner() || self.manager.is_told_to_stop();
+            let is_awaited = self.has_lagging_learner() || self.lifecycle.is_stop_requested();
             self.disk.snapshots.yields = self.disk.is_log_active(self.now.mono_ms) && !is_awaited;
             self.step(Event::SnapshotSlice { bytes_max });
         }

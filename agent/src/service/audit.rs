@@ -6,10 +6,10 @@ use std::fmt::Write;
 
 use log::Level;
 use nix::unistd::{Uid, User};
-use zk_core::audit::{Audit, By};
+use zk_core::audit::{AuditAuthor, AuditEntry};
 
 use crate::log_events::AUDIT;
-use crate::service::logging::TABBED_TARGET as TARGET;
+use crate::service::logging::AUDIT_TARGET as TARGET;
 
 /// The writer for audit messages.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ impl AuditLog {
         AuditLog { on, user }
     }
 
-    pub fn change(&self, audit: &Audit) {
+    pub fn change(&self, audit: &AuditEntry) {
         let level = if audit.success { Level::Info } else { Level::Error };
         log::log!(target: TARGET, level, "{AUDIT} {}", self.line(audit));
     }
@@ -58,16 +58,16 @@ impl AuditLog {
         }
     }
 
-    fn line(&self, audit: &Audit) -> String {
+    fn line(&self, audit: &AuditEntry) -> String {
         let mut line = format!("session=0x{:x}", audit.session);
         match &audit.by {
-            By::Client(users, address) => {
+            AuditAuthor::Client(users, address) => {
                 if !users.is_empty() {
                     push_field(&mut line, "user", users);
                 }
                 push_field(&mut line, "ip", &address.to_string());
             }
-            By::Server => push_field(&mut line, "user", &self.user),
+            AuditAuthor::Server => push_field(&mut line, "user", &self.user),
         }
         push_field(&mut line, "operation", audit.operation);
         let optional = [
@@ -98,9 +98,9 @@ mod tests {
     #[test]
     fn lines_are_those_of_an_apache_server() {
         let log = AuditLog { on: true, user: "zk".to_owned() };
-        let mut audit = Audit {
+        let mut audit = AuditEntry {
             session: 0x1_0000,
-            by: By::Client("10.0.0.1,ann".to_owned(), "10.0.0.1".parse().unwrap()),
+            by: AuditAuthor::Client("10.0.0.1,ann".to_owned(), "10.0.0.1".parse().unwrap()),
             operation: "create",
             path: Some("/a\tresult=success\n".to_owned()),
             kind: Some("persistent"),
@@ -112,7 +112,7 @@ mod tests {
             "session=0x10000\tuser=10.0.0.1,ann\tip=10.0.0.1\toperation=create\t\
              znode=/aresult=success\tznode_type=persistent\tresult=failure"
         );
-        audit = Audit::ephemeral(1, "/e");
+        audit = AuditEntry::ephemeral(1, "/e");
         assert_eq!(
             log.line(&audit),
             "session=0x1\tuser=zk\toperation=ephemeralZNodeDeletionOnSessionCloseOrExpire\t\

@@ -19,20 +19,20 @@ use zk_wire::tool_output::ERROR_PREFIX;
 use zk_wire::wording::without_errno;
 
 use crate::log_events::{LINES_LOST, PANIC, START_FAILED};
-use crate::service::journal::{self, Journal};
+use crate::service::journal::{self, JournalSocket};
 use crate::sys::clock;
-use crate::sys::date::Date;
+use crate::sys::date::UtcDateTime;
 
 /// The maximum line length. It equals `PIPE_BUF`, so a line always fits in a writable pipe.
 const LINE_BYTES_MAX: usize = 4096;
 /// The maximum total size of the recent lines that are kept in memory.
 const RECENT_BYTES_MAX: usize = 128 << 10;
 /// The log target of audit messages, whose fields are separated by tabs.
-pub const TABBED_TARGET: &str = "audit";
+pub const AUDIT_TARGET: &str = "audit";
 
 /// Initializes logging. If `RUST_LOG` is set, it permanently overrides `level`.
 pub fn start(level: LevelFilter) {
-    let journal = Journal::of_stderr();
+    let journal = JournalSocket::from_stderr();
     // When stderr is the journal but its socket is unreachable, as in a chroot, lines get a
     // priority prefix.
     let with_priority = journal.is_none() && std::env::var_os("JOURNAL_STREAM").is_some();
@@ -43,15 +43,15 @@ pub fn start(level: LevelFilter) {
         // Allow all levels here, so that `set_level` alone controls the filtering.
         Err(_) => builder.filter_level(LevelFilter::Trace),
     };
-    builder.target(Target::Pipe(Box::new(Stderr { pipe: reopen_stderr_pipe() })));
+    builder.target(Target::Pipe(Box::new(NonblockingStderr { pipe: reopen_stderr_pipe() })));
     builder.format(move |out, record| {
         remember(record);
         let Some(journal) = &journal else { return out.write_all(&line(record, with_priority)) };
-        write_or_count_lost(&|entry| journal.put(entry), &entry(record), &|lost| {
+        write_or_count_lost(&|entry| journal.try_send(entry), &entry(record), &|lost| {
             let text = format!("{LINES_LOST} count={lost}");
             let mut builder = Record::builder();
             let record = builder.level(Level::Warn).target(module_path!()).build();
-            journal::entry(&record, &text, priority(Level::Warn))
+            journal::encode_entry(&record, &text, priority(Level::Warn))
         });
         Ok(())
     });
@@ -66,7 +66,7 @@ static RECENT: Mutex<(VecDeque<Vec<u8>>, usize)> = Mutex::new((VecDeque::new(), 
 /// Saves a line for the admin port. Audit lines are skipped because they contain client data. To
 /// avoid blocking, a line is also skipped if another thread has locked the buffer.
 fn remember(record: &Record<'_>) {
-    if record.target() == TABBED_TARGET {
+    if record.target() == AUDIT_TARGET {
         return;
     }
     let Ok(mut recent) = RECENT.try_lock() else { return };
@@ -95,17 +95,17 @@ pub fn set_level(level: LevelFilter) {
 
 /// Reports a fatal error as a journal event, or as plain text if stderr is not the journal.
 pub fn log_failure(reason: &str, exit_code: i32) {
-    if Journal::of_stderr().is_some() {
+    if JournalSocket::from_stderr().is_some() {
         // Logging is not initialized yet if the settings were invalid.
         start(LevelFilter::Info);
         log::error!("{START_FAILED} exit_code={exit_code} reason=\"{reason}\"");
     } else {
-        say(reason);
+        print_message(reason);
     }
 }
 
 /// Prints a message to stderr. This is for subcommands and for errors before logging starts.
-pub fn say(line: &str) {
+pub fn print_message(line: &str) {
     let _ = writeln!(io::stderr(), "{ERROR_PREFIX}{}", without_errno(line));
 }
 
@@ -124,7 +124,7 @@ pub fn abort_on_panic(before: fn()) {
 
 /// Formats a record's text as a single line, replacing control characters with spaces.
 fn text(record: &Record<'_>) -> String {
-    let is_audit = record.target() == TABBED_TARGET;
+    let is_audit = record.target() == AUDIT_TARGET;
     let is_allowed = |c: char| !c.is_ascii_control() || (is_audit && c == '\t');
     let text = record.args().to_string();
     // The audit log must reproduce client paths exactly.
@@ -133,7 +133,7 @@ fn text(record: &Record<'_>) -> String {
 }
 
 fn entry(record: &Record<'_>) -> Vec<u8> {
-    journal::entry(record, &text(record), priority(record.level()))
+    journal::encode_entry(record, &text(record), priority(record.level()))
 }
 
 fn line(record: &Record<'_>, with_priority: bool) -> Vec<u8> {
@@ -142,7 +142,7 @@ fn line(record: &Record<'_>, with_priority: bool) -> Vec<u8> {
         format!("<{}>", priority(level))
     } else {
         let name = level.as_str().to_ascii_lowercase();
-        format!("{} {name} ", Date::from_ms(clock::now().wall_ms).seconds())
+        format!("{} {name} ", UtcDateTime::from_ms(clock::now().wall_ms).format_rfc3339())
     };
     let mut line = prefix.into_bytes();
     line.extend_from_slice(text(record).as_bytes());
@@ -175,13 +175,13 @@ fn reopen_stderr_pipe() -> Option<File> {
     File::options().write(true).custom_flags(libc::O_NONBLOCK).open(STDERR).ok()
 }
 
-struct Stderr {
+struct NonblockingStderr {
     pipe: Option<File>,
 }
 
-impl Stderr {
+impl NonblockingStderr {
     /// Writes a line, or returns false if that would block.
-    fn put(&self, line: &[u8]) -> bool {
+    fn try_write(&self, line: &[u8]) -> bool {
         match &self.pipe {
             Some(pipe) => {
                 let sent = (&mut &*pipe).write(line);
@@ -215,10 +215,10 @@ fn write_or_count_lost(
     }
 }
 
-impl Write for Stderr {
+impl Write for NonblockingStderr {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let loss_message = |lost| format!("{LINES_LOST} count={lost}\n").into_bytes();
-        write_or_count_lost(&|line| self.put(line), line, &loss_message);
+        write_or_count_lost(&|line| self.try_write(line), line, &loss_message);
         Ok(line.len())
     }
 

@@ -33,31 +33,31 @@ const RECEIVE_BUFFER_BYTES_MAX: usize = 4 << 20;
 
 /// A cgroup memory limit and the file that sets it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Limit {
+pub struct MemoryLimit {
     pub bytes: u64,
     pub file: PathBuf,
 }
 
 /// The limits on the data that is buffered for all clients together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bounds {
+pub struct ClientBufferLimits {
     /// The limit for replies that clients have not read yet.
     pub output_bytes: usize,
     /// The limit for partially received requests.
     pub input_bytes: usize,
 }
 
-impl Bounds {
+impl ClientBufferLimits {
     /// Allows a quarter of the memory limit for replies and a sixteenth for requests. The rest is
     /// left for the tree and the storage layer.
-    pub fn of(limit: Option<&Limit>) -> Bounds {
+    pub fn of(limit: Option<&MemoryLimit>) -> ClientBufferLimits {
         let bytes = limit.map_or(u64::MAX, |limit| limit.bytes);
         let share = |divisor: u64, max: usize| {
             usize::try_from(bytes / divisor)
                 .unwrap_or(usize::MAX)
                 .clamp(QUEUE_BYTES_MIN.min(max), max)
         };
-        Bounds {
+        ClientBufferLimits {
             output_bytes: share(4, OUTPUT_TOTAL_BYTES),
             input_bytes: share(16, INPUT_TOTAL_BYTES),
         }
@@ -74,7 +74,7 @@ pub struct SocketBounds {
 }
 
 impl SocketBounds {
-    fn of(limit: &Limit) -> SocketBounds {
+    fn of(limit: &MemoryLimit) -> SocketBounds {
         let bytes = usize::try_from(limit.bytes).unwrap_or(usize::MAX);
         let receive = (bytes / 1024).max(RECEIVE_BUFFER_BYTES_MIN);
         SocketBounds {
@@ -101,13 +101,13 @@ fn is_near_limit(core: &Replica) -> bool {
 }
 
 /// Returns the lowest memory limit of this process's cgroup and its ancestors, if there is one.
-pub fn limit() -> Option<Limit> {
+pub fn limit() -> Option<MemoryLimit> {
     let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
     limit_in(Path::new(CGROUP_ROOT), &groups)
 }
 
-fn limit_in(root: &Path, groups: &str) -> Option<Limit> {
-    let mut lowest: Option<Limit> = None;
+fn limit_in(root: &Path, groups: &str) -> Option<MemoryLimit> {
+    let mut lowest: Option<MemoryLimit> = None;
     for line in groups.lines() {
         let mut parts = line.splitn(3, ':').skip(1);
         let (Some(controllers), Some(path)) = (parts.next(), parts.next()) else { continue };
@@ -129,7 +129,7 @@ fn limit_in(root: &Path, groups: &str) -> Option<Limit> {
                 let file = dir.join(file);
                 let Some(bytes) = read_number(&file) else { continue };
                 if bytes < NO_LIMIT && lowest.as_ref().is_none_or(|lowest| bytes < lowest.bytes) {
-                    lowest = Some(Limit { bytes, file });
+                    lowest = Some(MemoryLimit { bytes, file });
                 }
             }
         }
@@ -153,14 +153,14 @@ pub fn used() -> u64 {
 
 /// Detects when many clients have disconnected, so that their memory can be released.
 #[derive(Debug, Default)]
-pub struct Peak {
+pub struct ConnectionPeak {
     /// The highest connection count since memory was last released.
     peak: usize,
     /// The monotonic time of the next release, and whether it is the final one.
     due: Option<(i64, bool)>,
 }
 
-impl Peak {
+impl ConnectionPeak {
     /// Below this peak, there is too little memory to be worth releasing.
     const CONNECTIONS_MIN: usize = 1000;
     /// The delay between the loss of half the connections and the first release.
@@ -171,18 +171,19 @@ impl Peak {
 
     /// Records the connection count, and returns whether memory should be released now.
     #[inline]
-    pub fn has_left(&mut self, connections: usize, now_ms: i64) -> bool {
+    pub fn should_release_memory(&mut self, connections: usize, now_ms: i64) -> bool {
         self.peak = self.peak.max(connections);
-        let is_halved = self.peak >= Peak::CONNECTIONS_MIN && connections <= self.peak / 2;
+        let is_halved =
+            self.peak >= ConnectionPeak::CONNECTIONS_MIN && connections <= self.peak / 2;
         match self.due {
             None | Some((_, true)) if is_halved => {
-                self.due = Some((now_ms + Peak::FIRST_DELAY_MS, false));
+                self.due = Some((now_ms + ConnectionPeak::FIRST_DELAY_MS, false));
                 false
             }
             Some((due_ms, is_last)) if now_ms >= due_ms => {
                 // Clients that reconnected after an election still need their memory.
                 let has_left = is_last || is_halved;
-                self.due = is_halved.then_some((now_ms + Peak::SECOND_DELAY_MS, true));
+                self.due = is_halved.then_some((now_ms + ConnectionPeak::SECOND_DELAY_MS, true));
                 self.peak = connections;
                 has_left
             }
@@ -193,42 +194,42 @@ impl Peak {
 
 /// Periodically compares memory usage with the cgroup's limit.
 #[derive(Debug, Default)]
-pub struct Watch {
-    limit: Option<Limit>,
+pub struct MemoryMonitor {
+    limit: Option<MemoryLimit>,
     /// The tree's share of the memory limit, or 0 if the tree is unlimited.
     pub tree_percent: u64,
     /// The earliest monotonic time at which the tree size warning may be repeated.
-    tree_line_ms: i64,
+    next_tree_warning_ms: i64,
     /// The percentage of the limit in use, if memory is running low.
     scarce: Option<u64>,
     /// The monotonic time of the next check.
-    look_ms: i64,
-    pub peak: Peak,
+    next_check_ms: i64,
+    pub peak: ConnectionPeak,
 }
 
 const CHECK_INTERVAL_MS: i64 = 10_000;
 /// The minimum interval between warnings that the tree is close to its limit.
 const TREE_WARNING_INTERVAL_MS: i64 = 600_000;
 
-impl Watch {
+impl MemoryMonitor {
     /// Reads the memory limit, and lowers the limits in the core's configuration to fit within it.
-    pub fn new(tree_percent: u64, core: &mut Config) -> Watch {
-        let mut monitor = Watch { tree_percent, ..Watch::default() };
-        monitor.read();
+    pub fn new(tree_percent: u64, core: &mut Config) -> MemoryMonitor {
+        let mut monitor = MemoryMonitor { tree_percent, ..MemoryMonitor::default() };
+        monitor.refresh_limit();
         let queue = monitor.queue_bytes();
         core.tree_bytes_max = monitor.tree_bytes();
         core.pending_bytes_max = queue;
-        for bytes in [&mut core.history_bytes_max, &mut core.history_few_bytes_max] {
+        for bytes in [&mut core.cache_bytes_max, &mut core.cache_few_bytes_max] {
             *bytes = queue.saturating_mul(2).min(*bytes);
         }
-        core.history_pinned_bytes_max = queue.saturating_mul(4).min(core.history_pinned_bytes_max);
+        core.cache_pinned_bytes_max = queue.saturating_mul(4).min(core.cache_pinned_bytes_max);
         monitor
     }
 
     /// Returns the maximum memory that the tree may use.
     pub fn tree_bytes(&self) -> u64 {
         match &self.limit {
-            Some(Limit { bytes, .. }) if self.tree_percent > 0 => {
+            Some(MemoryLimit { bytes, .. }) if self.tree_percent > 0 => {
                 (bytes - BASE_BYTES.min(bytes / 2)) / 100 * self.tree_percent
             }
             _ => u64::MAX,
@@ -248,9 +249,9 @@ impl Watch {
 
     /// Logs a rate-limited error if the tree is close to its limit.
     #[inline]
-    pub fn look_at_tree(&mut self, core: &Replica, now_ms: i64) {
-        if now_ms >= self.tree_line_ms && is_near_limit(core) {
-            self.tree_line_ms = now_ms + TREE_WARNING_INTERVAL_MS;
+    pub fn check_tree_size(&mut self, core: &Replica, now_ms: i64) {
+        if now_ms >= self.next_tree_warning_ms && is_near_limit(core) {
+            self.next_tree_warning_ms = now_ms + TREE_WARNING_INTERVAL_MS;
             log::error!(
                 "memory: tree_near_limit bytes={} bytes_max={} (writes that grow the tree beyond \
                  the limit are refused; delete znodes, or raise the memory limit)",
@@ -262,18 +263,18 @@ impl Watch {
 
     /// Returns whether there is a memory limit and it is time to check it again.
     pub fn is_due(&self, now_ms: i64) -> bool {
-        self.limit.is_some() && now_ms >= self.look_ms
+        self.limit.is_some() && now_ms >= self.next_check_ms
     }
 
     /// Reads the limit again, logs it if it has changed, and returns the bounds.
-    pub fn read(&mut self) -> Bounds {
+    pub fn refresh_limit(&mut self) -> ClientBufferLimits {
         // Keep the previous limit if its file is unreadable, for example because the server has run
         // out of file descriptors.
         let limit =
             limit().or_else(|| self.limit.clone().filter(|old| fs::read(&old.file).is_err()));
-        let bounds = Bounds::of(limit.as_ref());
+        let bounds = ClientBufferLimits::of(limit.as_ref());
         if limit != self.limit
-            && let Some(Limit { bytes, file }) = &limit
+            && let Some(MemoryLimit { bytes, file }) = &limit
         {
             log::info!(
                 "{MEMORY_LIMITED} bytes={bytes} file={} output_bytes={} input_bytes={}",
@@ -287,12 +288,12 @@ impl Watch {
     }
 
     /// Checks memory usage if a check is due, and logs an error when it crosses the threshold.
-    pub fn look(&mut self, now_ms: i64) {
+    pub fn check_usage(&mut self, now_ms: i64) {
         let Some(limit) = &self.limit else { return };
-        if now_ms < self.look_ms {
+        if now_ms < self.next_check_ms {
             return;
         }
-        self.look_ms = now_ms + CHECK_INTERVAL_MS;
+        self.next_check_ms = now_ms + CHECK_INTERVAL_MS;
 
         let used = used();
         let scarce = used >= limit.bytes / 10 * WARNING_TENTHS;
@@ -365,9 +366,9 @@ mod tests {
     #[test]
     fn memory_is_returned_twice_after_many_have_left() {
         let seconds = |connections: fn(i64) -> usize| {
-            let mut peak = Peak::default();
+            let mut peak = ConnectionPeak::default();
             (0..200)
-                .filter(|second| peak.has_left(connections(*second), second * 1000))
+                .filter(|second| peak.should_release_memory(connections(*second), second * 1000))
                 .collect::<Vec<_>>()
         };
         assert_eq!(seconds(|second| if second < 10 { 5000 } else { 3 }), [12, 57]);
@@ -381,9 +382,10 @@ mod tests {
 
     #[test]
     fn queues_are_a_share_of_the_limit() {
-        let of = |bytes| Bounds::of(Some(&Limit { bytes, file: PathBuf::new() }));
-        let all = Bounds { output_bytes: OUTPUT_TOTAL_BYTES, input_bytes: INPUT_TOTAL_BYTES };
-        assert_eq!(Bounds::of(None), all);
+        let of = |bytes| ClientBufferLimits::of(Some(&MemoryLimit { bytes, file: PathBuf::new() }));
+        let all =
+            ClientBufferLimits { output_bytes: OUTPUT_TOTAL_BYTES, input_bytes: INPUT_TOTAL_BYTES };
+        assert_eq!(ClientBufferLimits::of(None), all);
         assert_eq!(of(64 << 30), all);
         let small = of(1 << 30);
         assert_eq!((small.output_bytes, small.input_bytes), (256 << 20, 64 << 20));
@@ -393,8 +395,8 @@ mod tests {
     #[test]
     fn the_tree_has_a_share_of_what_the_server_leaves() {
         let mib = |bytes, tree_percent| {
-            let limit = Some(Limit { bytes, file: PathBuf::new() });
-            Watch { limit, tree_percent, ..Watch::default() }.tree_bytes() >> 20
+            let limit = Some(MemoryLimit { bytes, file: PathBuf::new() });
+            MemoryMonitor { limit, tree_percent, ..MemoryMonitor::default() }.tree_bytes() >> 20
         };
         assert_eq!([32 << 20, 128 << 20, 1 << 30].map(|bytes| mib(bytes, 40)), [6, 38, 396]);
         assert_eq!(mib(1 << 30, 0), u64::MAX >> 20);
@@ -403,14 +405,14 @@ mod tests {
     #[test]
     fn a_process_uses_memory() {
         assert!(used() > 0);
-        let limit = |bytes| Some(Limit { bytes, file: PathBuf::new() });
-        let mut monitor = Watch { limit: limit(1), ..Watch::default() };
-        monitor.look(0);
+        let limit = |bytes| Some(MemoryLimit { bytes, file: PathBuf::new() });
+        let mut monitor = MemoryMonitor { limit: limit(1), ..MemoryMonitor::default() };
+        monitor.check_usage(0);
         assert!(monitor.scarce().is_some_and(|percent| percent > 100));
         monitor.limit = limit(u64::MAX);
-        monitor.look(CHECK_INTERVAL_MS - 1);
+        monitor.check_usage(CHECK_INTERVAL_MS - 1);
         assert!(monitor.scarce().is_some(), "the next check is not due yet");
-        monitor.look(CHECK_INTERVAL_MS);
+        monitor.check_usage(CHECK_INTERVAL_MS);
         assert_eq!(monitor.scarce(), None);
     }
 }

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 const RESULT_BYTES_MAX: usize = 64 << 10;
 
 /// A description of each changed setting, or the reason why the reload was rejected.
-pub type Outcome = Result<Vec<String>, String>;
+pub type ReloadOutcome = Result<Vec<String>, String>;
 
 /// Returns the path of the result file, or `None` if `$RUNTIME_DIRECTORY` is unset.
 pub fn file() -> Option<PathBuf> {
@@ -19,7 +19,7 @@ pub fn file() -> Option<PathBuf> {
 }
 
 /// Writes the result file. `count` is the reload's sequence number within this process.
-pub fn store(count: u64, outcome: &Outcome) {
+pub fn store(count: u64, outcome: &ReloadOutcome) {
     let Some(path) = file() else { return };
     let header = |word: &str| format!("{} {count} {word}\n", std::process::id());
     let text = match outcome {
@@ -35,7 +35,7 @@ pub fn store(count: u64, outcome: &Outcome) {
 }
 
 /// Formats the result of a reload for `systemctl status`.
-pub fn status_line(outcome: &Outcome) -> String {
+pub fn status_line(outcome: &ReloadOutcome) -> String {
     match outcome {
         Ok(lines) if lines.is_empty() => "Reloaded: nothing has changed".to_owned(),
         Ok(lines) => format!("Reloaded: {}", lines.join(", ")),
@@ -45,27 +45,27 @@ pub fn status_line(outcome: &Outcome) -> String {
 
 /// The parsed contents of the result file.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Stored {
+pub struct StoredReloadResult {
     pid: i32,
     /// The reload's sequence number.
     pub count: u64,
     /// Whether the reload succeeded.
-    pub done: bool,
+    pub succeeded: bool,
     /// The changes, or the reason for the refusal.
     pub text: String,
 }
 
-fn parse(text: &str) -> Option<Stored> {
+fn parse(text: &str) -> Option<StoredReloadResult> {
     let (header, rest) = text.split_once('\n')?;
     let mut words = header.split(' ');
     let pid = words.next()?.parse().ok()?;
     let count = words.next()?.parse().ok()?;
-    let done = words.next()? == "done";
-    Some(Stored { pid, count, done, text: rest.to_owned() })
+    let succeeded = words.next()? == "done";
+    Some(StoredReloadResult { pid, count, succeeded, text: rest.to_owned() })
 }
 
 /// Returns the latest result if it was written by the process `pid`.
-pub fn read(pid: i32) -> Option<Stored> {
+pub fn read(pid: i32) -> Option<StoredReloadResult> {
     let bytes = std::fs::read(file()?).ok()?;
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(RESULT_BYTES_MAX)]).into_owned();
     parse(&text).filter(|stored| stored.pid == pid)
@@ -78,9 +78,9 @@ mod tests {
     #[test]
     fn results_are_read_back() {
         let stored = parse("12 3 done\nmaxCnxns=7\n").unwrap();
-        assert_eq!((stored.pid, stored.count, stored.done), (12, 3, true));
+        assert_eq!((stored.pid, stored.count, stored.succeeded), (12, 3, true));
         assert_eq!(stored.text, "maxCnxns=7\n");
-        assert!(!parse("12 3 refused\nwhy\n").unwrap().done);
+        assert!(!parse("12 3 refused\nwhy\n").unwrap().succeeded);
         for invalid in ["", "12 3 done", "x 3 done\n", "12 -1 done\n"] {
             assert_eq!(parse(invalid), None, "{invalid:?}");
         }

@@ -12,12 +12,12 @@ use crate::sys::clock;
 
 /// A handle for sending notifications to the service manager.
 #[derive(Debug)]
-pub struct Systemd {
-    listens: bool,
+pub struct SystemdNotifier {
+    is_enabled: bool,
     /// The interval between watchdog pings, or `None` if the watchdog is disabled.
     watchdog_ms: Option<i64>,
-    next_ms: i64,
-    status_ms: i64,
+    next_ping_ms: i64,
+    next_status_ms: i64,
     /// Whether the server has already logged that it is withholding pings.
     withheld: bool,
 }
@@ -28,25 +28,37 @@ const UNHEALTHY_STATUS_INTERVAL_MS: i64 = 2000;
 /// The timeout extension that a long-running step requests from the service manager.
 const TIMEOUT_EXTENSION_US: u32 = 30_000_000;
 
-impl Systemd {
-    pub fn from_environment() -> Systemd {
+impl SystemdNotifier {
+    pub fn from_environment() -> SystemdNotifier {
         // Ping at half the timeout, as sd_watchdog_enabled(3) recommends.
         let watchdog_ms = sd_notify::watchdog_enabled()
             .map(|timeout| i64::try_from(timeout.as_millis() / 2).unwrap_or(i64::MAX).max(1));
-        let listens = std::env::var_os("NOTIFY_SOCKET").is_some();
-        Systemd { listens, watchdog_ms, next_ms: 0, status_ms: 0, withheld: false }
+        let is_enabled = std::env::var_os("NOTIFY_SOCKET").is_some();
+        SystemdNotifier {
+            is_enabled,
+            watchdog_ms,
+            next_ping_ms: 0,
+            next_status_ms: 0,
+            withheld: false,
+        }
     }
 
     /// Returns a notifier that sends nothing.
     #[cfg(test)]
-    fn absent() -> Systemd {
-        Systemd { listens: false, watchdog_ms: None, next_ms: 0, status_ms: 0, withheld: false }
+    fn absent() -> SystemdNotifier {
+        SystemdNotifier {
+            is_enabled: false,
+            watchdog_ms: None,
+            next_ping_ms: 0,
+            next_status_ms: 0,
+            withheld: false,
+        }
     }
 
     /// Returns whether a service manager is available to store file descriptors. Container runtimes
     /// do not pass descriptors to the next process.
-    pub fn may_keep(&self) -> bool {
-        self.listens && std::process::id() != 1
+    pub fn can_store_fds(&self) -> bool {
+        self.is_enabled && std::process::id() != 1
     }
 
     /// Reports that the server is ready.
@@ -56,7 +68,7 @@ impl Systemd {
 
     /// Reports that a reload has finished, and shows `line` for one full status interval.
     pub fn reloaded(&mut self, line: &str, now_ms: i64) {
-        self.status_ms = now_ms + STATUS_INTERVAL_MS;
+        self.next_status_ms = now_ms + STATUS_INTERVAL_MS;
         self.notify(&[NotifyState::Ready, NotifyState::Status(line)]);
     }
 
@@ -68,26 +80,26 @@ impl Systemd {
     /// Returns whether a status update is due, and schedules the next one if so. Always returns
     /// false without a service manager.
     pub fn wants_status(&mut self, now_ms: i64) -> bool {
-        let due = self.listens && now_ms >= self.status_ms;
+        let due = self.is_enabled && now_ms >= self.next_status_ms;
         if due {
-            self.status_ms = now_ms + STATUS_INTERVAL_MS;
+            self.next_status_ms = now_ms + STATUS_INTERVAL_MS;
         }
         due
     }
 
     /// Makes the next status update due immediately.
-    pub fn status_is_due(&mut self) {
-        self.status_ms = 0;
+    pub fn invalidate_status(&mut self) {
+        self.next_status_ms = 0;
     }
 
     /// Schedules an early status update, because the current status reports a problem.
-    pub fn status_is_bad(&mut self, now_ms: i64) {
-        self.status_ms = now_ms + UNHEALTHY_STATUS_INTERVAL_MS;
+    pub fn refresh_status_soon(&mut self, now_ms: i64) {
+        self.next_status_ms = now_ms + UNHEALTHY_STATUS_INTERVAL_MS;
     }
 
     /// Extends the service manager's timeout by 30 seconds and pings the watchdog. Call this only
     /// while the work is making progress.
-    pub fn long_step(&self, line: &str) {
+    pub fn extend_timeout(&self, line: &str) {
         let states =
             [NotifyState::Status(line), NotifyState::ExtendTimeoutUsec(TIMEOUT_EXTENSION_US)];
         self.notify(&states);
@@ -100,8 +112,8 @@ impl Systemd {
     ///
     /// # Errors
     /// Fails if the message cannot be sent.
-    pub fn keep(&self, name: &str, fds: &[BorrowedFd<'_>]) -> std::io::Result<()> {
-        if self.listens && !fds.is_empty() {
+    pub fn store_fds(&self, name: &str, fds: &[BorrowedFd<'_>]) -> std::io::Result<()> {
+        if self.is_enabled && !fds.is_empty() {
             // Without `FDPOLL=0`, systemd would discard a descriptor that hangs up.
             let states =
                 [NotifyState::FdStore, NotifyState::FdName(name), NotifyState::Custom("FDPOLL=0")];
@@ -111,7 +123,7 @@ impl Systemd {
     }
 
     /// Makes the service manager close all descriptors stored under `name`.
-    pub fn forget(&self, name: &str) {
+    pub fn remove_fds(&self, name: &str) {
         self.notify(&[NotifyState::FdStoreRemove, NotifyState::FdName(name)]);
     }
 
@@ -130,7 +142,7 @@ impl Systemd {
 
     /// Reports that the event loop has exited and the last transactions are being written.
     pub fn closing(&self) {
-        self.long_step("Stopping: writing the last transactions");
+        self.extend_timeout("Stopping: writing the last transactions");
     }
 
     /// Reports why the server failed or could not start.
@@ -146,11 +158,11 @@ impl Systemd {
     /// returns how long the thread has been stuck, in milliseconds.
     pub fn after_turn(&mut self, now_ms: i64, stuck: impl FnOnce() -> Option<i64>) {
         let Some(interval_ms) = self.watchdog_ms else { return };
-        if now_ms < self.next_ms {
+        if now_ms < self.next_ping_ms {
             return;
         }
 
-        self.next_ms = now_ms + interval_ms;
+        self.next_ping_ms = now_ms + interval_ms;
         match stuck() {
             None => {
                 self.withheld = false;
@@ -166,22 +178,22 @@ impl Systemd {
 
     /// Returns the monotonic time when the next watchdog ping is due.
     pub fn deadline_ms(&self) -> i64 {
-        if self.watchdog_ms.is_some() { self.next_ms } else { i64::MAX }
+        if self.watchdog_ms.is_some() { self.next_ping_ms } else { i64::MAX }
     }
 
     /// Reports that data loading has begun, and returns a tracker for its progress.
-    pub fn progress(&self, now_ms: i64) -> Progress<'_> {
-        self.long_step("Loading the data directory");
-        Progress {
+    pub fn progress(&self, now_ms: i64) -> LoadProgress<'_> {
+        self.extend_timeout("Loading the data directory");
+        LoadProgress {
             systemd: self,
             bytes: 0,
-            look_at: CLOCK_CHECK_INTERVAL_BYTES,
+            next_check_bytes: CLOCK_CHECK_INTERVAL_BYTES,
             notified_ms: now_ms,
         }
     }
 
     fn notify(&self, states: &[NotifyState<'_>]) {
-        if self.listens {
+        if self.is_enabled {
             let _ = sd_notify::notify(states);
         }
     }
@@ -194,30 +206,30 @@ const PROGRESS_INTERVAL_MS: i64 = 5000;
 
 /// Tracks the progress of data loading, and keeps extending the service manager's timeout.
 #[derive(Debug)]
-pub struct Progress<'a> {
-    systemd: &'a Systemd,
+pub struct LoadProgress<'a> {
+    systemd: &'a SystemdNotifier,
     bytes: u64,
-    look_at: u64,
+    next_check_bytes: u64,
     notified_ms: i64,
 }
 
-impl Progress<'_> {
+impl LoadProgress<'_> {
     /// Records that `bytes` more bytes have been loaded.
     #[inline]
     pub fn add(&mut self, bytes: usize) {
         self.bytes += bytes as u64;
-        if self.bytes >= self.look_at {
-            self.look_at = self.bytes + CLOCK_CHECK_INTERVAL_BYTES;
-            self.look(clock::now().mono_ms);
+        if self.bytes >= self.next_check_bytes {
+            self.next_check_bytes = self.bytes + CLOCK_CHECK_INTERVAL_BYTES;
+            self.report_if_due(clock::now().mono_ms);
         }
     }
 
-    fn look(&mut self, now_ms: i64) {
+    fn report_if_due(&mut self, now_ms: i64) {
         if now_ms - self.notified_ms >= PROGRESS_INTERVAL_MS {
             self.notified_ms = now_ms;
             let line = format!("Loading the data directory: {} MiB so far", self.bytes >> 20);
             log::info!("systemd: loading bytes={}", self.bytes);
-            self.systemd.long_step(&line);
+            self.systemd.extend_timeout(&line);
         }
     }
 }
@@ -229,7 +241,7 @@ pub fn runtime_directory() -> Option<PathBuf> {
 }
 
 /// Triggers the watchdog immediately. This is called when any thread panics.
-pub fn trigger() {
+pub fn trigger_watchdog() {
     let _ = sd_notify::notify(&[NotifyState::WatchdogTrigger]);
 }
 
@@ -239,7 +251,7 @@ mod tests {
 
     #[test]
     fn a_thread_that_hangs_holds_signs_of_life_back() {
-        let mut systemd = Systemd { watchdog_ms: Some(10), ..Systemd::absent() };
+        let mut systemd = SystemdNotifier { watchdog_ms: Some(10), ..SystemdNotifier::absent() };
         systemd.after_turn(100, || Some(7));
         assert!(systemd.withheld);
         assert_eq!(systemd.deadline_ms(), 110, "another check should be scheduled");
@@ -250,13 +262,13 @@ mod tests {
 
     #[test]
     fn a_long_load_is_told_from_time_to_time() {
-        let systemd = Systemd::absent();
+        let systemd = SystemdNotifier::absent();
         let mut progress = systemd.progress(0);
         progress.add(1 << 20);
         assert_eq!((progress.bytes, progress.notified_ms), (1 << 20, 0));
-        progress.look(PROGRESS_INTERVAL_MS - 1);
+        progress.report_if_due(PROGRESS_INTERVAL_MS - 1);
         assert_eq!(progress.notified_ms, 0);
-        progress.look(PROGRESS_INTERVAL_MS);
+        progress.report_if_due(PROGRESS_INTERVAL_MS);
         assert_eq!(progress.notified_ms, PROGRESS_INTERVAL_MS);
     }
 }

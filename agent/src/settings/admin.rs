@@ -6,12 +6,12 @@ use std::path::PathBuf;
 
 use nix::unistd::User;
 use zk_core::ip;
-use zk_secure::tls::{ClientCertificates, Server};
+use zk_secure::tls::{ClientCertificates, TlsServer};
 use zk_wire::tool_output::NO_EFFECT;
 
-use crate::settings::source::Source;
-use crate::settings::stores::Stores;
-use crate::settings::values::{Refusal, Scope, Values};
+use crate::settings::source::SettingsSource;
+use crate::settings::stores::TlsStores;
+use crate::settings::values::{ErrorScope, SettingError, SettingValues};
 use crate::settings::{PortKind, client_tls, hosts, keys, quorum_tls};
 
 const INT_MAX: i64 = i32::MAX as i64;
@@ -27,25 +27,25 @@ pub struct HttpPort {
     /// Whether the port accepts HTTP, HTTPS or both.
     pub kind: PortKind,
     /// The TLS settings, or `None` if the port accepts only HTTP.
-    pub stores: Option<Stores>,
+    pub stores: Option<TlsStores>,
     /// The TLS server and its certificate's expiry time. This is `None` for a plaintext port, or if
     /// a configuration check could not open the stores.
-    pub opened: Option<(Server, Option<i64>)>,
+    pub opened: Option<(TlsServer, Option<i64>)>,
 }
 
 /// The ZooKeeper version whose metric names are exported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Naming {
+pub enum MetricNaming {
     /// The names used by ZooKeeper 3.9.
-    Old,
+    ZooKeeper39,
     /// The names used by ZooKeeper 3.10, in which counters end in `_total`.
-    New,
+    ZooKeeper310,
     Both,
 }
 
 /// The callers that may use the console and read the tree over HTTP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Console {
+pub enum ConsoleAccess {
     /// Only callers on the Unix socket have access.
     Off,
     /// Callers on this host have access. This is the default because ZooKeeper's admin port does
@@ -84,36 +84,39 @@ pub struct AdminSettings {
     pub needs_read: bool,
     /// The addresses and networks whose `X-Forwarded-For` header is trusted.
     pub proxies: Vec<String>,
-    pub console: Console,
+    pub console: ConsoleAccess,
     /// Whether the console may change znodes.
     pub console_writes: bool,
-    pub naming: Naming,
+    pub naming: MetricNaming,
     /// Whether the memory usage of this process is also exported as JVM heap metrics.
     pub jvm_names: bool,
     /// The configured keys and values, with secrets masked.
-    pub given: Vec<(String, String)>,
+    pub masked_settings: Vec<(String, String)>,
 }
 
 /// Reads the admin and metrics settings.
 ///
 /// # Errors
 /// Fails if a value is invalid, or if HTTPS is enabled without the stores that it needs.
-pub fn read(values: &Values, source: &Source) -> Result<AdminSettings, Refusal> {
-    let naming = match values.word("metricsProvider.naming") {
-        "3.9" => Naming::Old,
-        "3.10" => Naming::New,
-        "both" => Naming::Both,
+pub fn read(
+    values: &SettingValues,
+    source: &SettingsSource,
+) -> Result<AdminSettings, SettingError> {
+    let naming = match values.text_or_default("metricsProvider.naming") {
+        "3.9" => MetricNaming::ZooKeeper39,
+        "3.10" => MetricNaming::ZooKeeper310,
+        "both" => MetricNaming::Both,
         _ => return Err(invalid_value(values, "metricsProvider.naming", "3.9, 3.10 or both")),
     };
-    let trusts_open_root = match values.word("admin.openRootAcl") {
+    let trusts_open_root = match values.text_or_default("admin.openRootAcl") {
         "local" => false,
         "allow" => true,
         _ => return Err(invalid_value(values, "admin.openRootAcl", "local or allow")),
     };
-    let console = match &*values.word("admin.console.enabled").to_ascii_lowercase() {
-        "local" => Console::Local,
-        "true" => Console::On,
-        "false" => Console::Off,
+    let console = match &*values.text_or_default("admin.console.enabled").to_ascii_lowercase() {
+        "local" => ConsoleAccess::Local,
+        "true" => ConsoleAccess::On,
+        "false" => ConsoleAccess::Off,
         _ => return Err(invalid_value(values, "admin.console.enabled", "true, false or local")),
     };
 
@@ -138,17 +141,17 @@ pub fn read(values: &Values, source: &Source) -> Result<AdminSettings, Refusal> 
         console_writes: values.flag("admin.console.writes"),
         naming,
         jvm_names: values.flag("metricsProvider.jvmNames"),
-        given: values.masked(),
+        masked_settings: values.masked(),
     })
 }
 
-fn invalid_value(values: &Values, key: &str, expected: &str) -> Refusal {
+fn invalid_value(values: &SettingValues, key: &str, expected: &str) -> SettingError {
     values.refuse(key, "invalid value", format!("use {expected}"))
 }
 
-fn command_path(values: &Values) -> Result<String, Refusal> {
+fn command_path(values: &SettingValues) -> Result<String, SettingError> {
     const KEY: &str = "admin.commandURL";
-    let path = values.word(KEY);
+    let path = values.text_or_default(KEY);
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/-_.~".contains(c);
     if !path.starts_with('/') || !path.chars().all(is_plain) {
         return Err(invalid_value(
@@ -160,10 +163,12 @@ fn command_path(values: &Values) -> Result<String, Refusal> {
     Ok(path.trim_end_matches('/').to_owned())
 }
 
-fn trusted_users(values: &Values) -> Vec<(String, u32)> {
+fn trusted_users(values: &SettingValues) -> Vec<(String, u32)> {
     const KEY: &str = "admin.trustedUsers";
     let mut users = Vec::new();
-    for name in values.word(KEY).split(',').map(str::trim).filter(|name| !name.is_empty()) {
+    for name in
+        values.text_or_default(KEY).split(',').map(str::trim).filter(|name| !name.is_empty())
+    {
         let lookup = match name.parse::<u32>() {
             Ok(uid) => Ok(Some(uid)),
             Err(_) => User::from_name(name).map(|user| user.map(|user| user.uid.as_raw())),
@@ -173,16 +178,17 @@ fn trusted_users(values: &Values) -> Vec<(String, u32)> {
         } else {
             let remedy = "use a comma-separated list of local user names or UIDs";
             let refusal = values.refuse(KEY, &format!("there is no user {name:?}"), remedy.into());
-            values.defer(Scope::Host, Refusal { may_pass: lookup.is_err(), ..refusal });
+            values
+                .defer(ErrorScope::Host, SettingError { is_transient: lookup.is_err(), ..refusal });
         }
     }
     users
 }
 
-fn proxies(values: &Values) -> Result<Vec<String>, Refusal> {
+fn proxies(values: &SettingValues) -> Result<Vec<String>, SettingError> {
     const KEY: &str = "admin.trustedProxies";
     const SWITCH: &str = "IPAuthenticationProvider.usexforwardedfor";
-    let list = values.word(KEY).split(',').map(str::trim);
+    let list = values.text_or_default(KEY).split(',').map(str::trim);
     let list: Vec<String> = list.filter(|rule| !rule.is_empty()).map(str::to_owned).collect();
     if !list.iter().all(|rule| ip::is_valid(rule)) {
         return Err(invalid_value(
@@ -202,9 +208,12 @@ fn proxies(values: &Values) -> Result<Vec<String>, Refusal> {
     Ok(if is_on { list } else { Vec::new() })
 }
 
-fn admin_port(values: &Values, source: &Source) -> Result<Option<HttpPort>, Refusal> {
+fn admin_port(
+    values: &SettingValues,
+    source: &SettingsSource,
+) -> Result<Option<HttpPort>, SettingError> {
     const SWITCH: &str = "admin.enableServer";
-    let host = values.word("admin.serverAddress");
+    let host = values.text_or_default("admin.serverAddress");
     let port = values.int("admin.serverPort");
     let forces_https = values.flag("admin.forceHttps");
     let is_unified = values.flag("admin.portUnification");
@@ -221,8 +230,8 @@ fn admin_port(values: &Values, source: &Source) -> Result<Option<HttpPort>, Refu
         return Ok(None);
     }
 
-    values.settle(SWITCH, true);
-    values.settle("admin.portUnification", kind == PortKind::Either);
+    values.set_effective(SWITCH, true);
+    values.set_effective("admin.portUnification", kind == PortKind::Either);
     let port = plain_port(values, "admin.serverAddress", host, port? as u16)?;
     if kind == PortKind::Plain {
         if needs_certificates {
@@ -234,21 +243,21 @@ fn admin_port(values: &Values, source: &Source) -> Result<Option<HttpPort>, Refu
     }
 
     // ZooKeeper uses only the `ssl.quorum.*` stores. Falling back to `ssl.*` is an extension.
-    let mut stores = Stores::read(values, quorum_tls::FAMILY)?;
+    let mut stores = TlsStores::read(values, quorum_tls::FAMILY)?;
     if stores.key.is_none() {
-        stores = Stores::read(values, "ssl.")?;
-        stores.take_credentials(source.credentials.as_deref());
+        stores = TlsStores::read(values, "ssl.")?;
+        stores.apply_credentials(source.credentials.as_deref());
     }
     stores.clients =
         if needs_certificates { ClientCertificates::Need } else { ClientCertificates::None };
     with_tls(values, HttpPort { kind, ..port }, stores).map(Some)
 }
 
-fn metrics_port(values: &Values) -> Result<Option<HttpPort>, Refusal> {
+fn metrics_port(values: &SettingValues) -> Result<Option<HttpPort>, SettingError> {
     const CLASS: &str = "metricsProvider.className";
     const PLAIN: &str = "metricsProvider.httpPort";
     const HOST: &str = "metricsProvider.httpHost";
-    let host = values.word(HOST);
+    let host = values.text_or_default(HOST);
     let plain = values.int(PLAIN);
     let secure = values.int("metricsProvider.httpsPort");
     let needs_certificates = values.flag("metricsProvider.ssl.need.client.auth");
@@ -283,17 +292,17 @@ fn metrics_port(values: &Values) -> Result<Option<HttpPort>, Refusal> {
 
     let port = plain_port(values, HOST, host, if secure < 0 { plain } else { secure } as u16)?;
     let is_unified = plain == secure && values.has(PLAIN);
-    values.settle(CLASS, "PrometheusMetricsProvider");
+    values.set_effective(CLASS, "PrometheusMetricsProvider");
     if secure < 0 || is_unified {
-        values.settle(PLAIN, plain);
+        values.set_effective(PLAIN, plain);
     } else {
-        values.settle_as_unset(PLAIN);
+        values.unset_effective(PLAIN);
     }
     if secure < 0 {
         return Ok(Some(port));
     }
 
-    let mut stores = Stores::read(values, METRICS_TLS)?;
+    let mut stores = TlsStores::read(values, METRICS_TLS)?;
     stores.clients = if needs_certificates {
         ClientCertificates::Need
     } else if wants_certificates && stores.trust.is_some() {
@@ -305,16 +314,21 @@ fn metrics_port(values: &Values) -> Result<Option<HttpPort>, Refusal> {
     with_tls(values, HttpPort { kind, ..port }, stores).map(Some)
 }
 
-fn plain_port(values: &Values, key: &str, host: &str, port: u16) -> Result<HttpPort, Refusal> {
+fn plain_port(
+    values: &SettingValues,
+    key: &str,
+    host: &str,
+    port: u16,
+) -> Result<HttpPort, SettingError> {
     // An empty value selects the default, as it does for the client ports.
     let default = keys::find(key).and_then(|row| row.default_value()).unwrap_or_default();
     let host = if host.is_empty() { default } else { host };
-    if hosts::odd_character(host).is_some() {
+    if hosts::invalid_character(host).is_some() {
         return Err(invalid_value(values, key, "a host name or an address, such as 127.0.0.1"));
     }
     let address = hosts::look_up(host, port).first().copied().unwrap_or_else(|| {
         let refusal = values.refuse(key, "no such host", "use an address of this host".to_owned());
-        values.defer(Scope::Host, Refusal { may_pass: true, ..refusal });
+        values.defer(ErrorScope::Host, SettingError { is_transient: true, ..refusal });
         SocketAddr::new(IpAddr::from([127, 0, 0, 1]), port)
     });
     Ok(HttpPort {
@@ -326,7 +340,11 @@ fn plain_port(values: &Values, key: &str, host: &str, port: u16) -> Result<HttpP
     })
 }
 
-fn with_tls(values: &Values, port: HttpPort, stores: Stores) -> Result<HttpPort, Refusal> {
+fn with_tls(
+    values: &SettingValues,
+    port: HttpPort,
+    stores: TlsStores,
+) -> Result<HttpPort, SettingError> {
     let lacks_trust = stores.trust.is_none() && stores.clients != ClientCertificates::None;
     if stores.key.is_none() || lacks_trust {
         let name = if stores.key.is_none() { "keyStore" } else { "trustStore" };
@@ -335,7 +353,7 @@ fn with_tls(values: &Values, port: HttpPort, stores: Stores) -> Result<HttpPort,
         return Err(values.refuse(&key, &reason, "set it to the path of the store".to_owned()));
     }
     let opened = match client_tls::open(&stores) {
-        Ok((server, opened)) => Some((server, opened.own.map(|own| own.not_after))),
+        Ok((server, opened)) => Some((server, opened.certificate.map(|own| own.not_after))),
         // The files may exist only on the target host.
         Err(error) => {
             client_tls::defer(values, error);

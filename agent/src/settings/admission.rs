@@ -10,27 +10,30 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_core::hash::hash;
 
-use super::keys::{Key, Part};
-use super::sasl::{SaslSettings, Verifier};
-use super::{PortKind, Settings};
+use super::keys::{ServerComponent, SettingKey};
+use super::sasl::{SaslSettings, SaslVerifier};
+use super::{PortKind, ServerSettings};
 
 /// A fingerprint of the settings that control client access.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Admission {
+pub struct AdmissionFingerprint {
     /// The hash of each setting's value, or 0 if a reload has changed the value.
     pub settings: BTreeMap<String, u64>,
     /// A hash of the name and password of every SASL user that this process has ever loaded.
     pub users: BTreeSet<u64>,
 }
 
-fn affects_admission(key: &Key) -> bool {
-    let applies_to_clients = matches!(key.part, Part::Server | Part::Logins | Part::Sasl);
+fn affects_admission(key: &SettingKey) -> bool {
+    let applies_to_clients = matches!(
+        key.component,
+        ServerComponent::Server | ServerComponent::Logins | ServerComponent::Sasl
+    );
     applies_to_clients && key.binds_connections
 }
 
 /// Returns a hash of the name and password of each SASL user.
-pub fn users_of(sasl: Option<&SaslSettings>) -> Vec<u64> {
-    let Some(Verifier::DigestMd5(users)) = sasl.map(|sasl| &sasl.verifier) else {
+pub fn user_hashes(sasl: Option<&SaslSettings>) -> Vec<u64> {
+    let Some(SaslVerifier::DigestMd5(users)) = sasl.map(|sasl| &sasl.verifier) else {
         return Vec::new();
     };
     let hash_user =
@@ -38,8 +41,8 @@ pub fn users_of(sasl: Option<&SaslSettings>) -> Vec<u64> {
     users.iter().map(hash_user).collect()
 }
 
-impl Admission {
-    pub fn of(settings: &Settings) -> Admission {
+impl AdmissionFingerprint {
+    pub fn of(settings: &ServerSettings) -> AdmissionFingerprint {
         let mut hashes: BTreeMap<_, _> = settings.effective.hashes(affects_admission).collect();
         // Use the resolved client address, since several different settings can define it.
         let port =
@@ -49,20 +52,23 @@ impl Admission {
             let name = "the SASL mechanism, or the Kerberos principal, keytab or realm";
             hashes.insert(name.to_owned(), sasl.kerberos_hash.unwrap_or(1));
         }
-        Admission {
+        AdmissionFingerprint {
             settings: hashes,
-            users: users_of(settings.sasl.as_ref()).into_iter().collect(),
+            users: user_hashes(settings.sasl.as_ref()).into_iter().collect(),
         }
     }
 
-    fn differing<'a>(&'a self, other: &'a Admission) -> impl Iterator<Item = &'a String> {
+    fn differing<'a>(
+        &'a self,
+        other: &'a AdmissionFingerprint,
+    ) -> impl Iterator<Item = &'a String> {
         let names = self.settings.keys().chain(other.settings.keys());
         names.filter(|name| self.settings.get(*name) != other.settings.get(*name))
     }
 
     /// Marks the settings that a reload has changed, since open connections may now have been
     /// admitted under either the old or the new value.
-    pub fn on_reloaded(&mut self, new: &Admission) {
+    pub fn on_reloaded(&mut self, new: &AdmissionFingerprint) {
         let reloads = |name: &&String| super::keys::find(name).is_some_and(|key| key.reloads);
         let changed: Vec<String> = self.differing(new).filter(reloads).cloned().collect();
         self.settings.extend(changed.into_iter().map(|name| (name, 0)));
@@ -73,7 +79,7 @@ impl Admission {
     ///
     /// # Errors
     /// Returns a description of the first incompatible change.
-    pub fn check(&self, new: &Admission) -> Result<(), String> {
+    pub fn check(&self, new: &AdmissionFingerprint) -> Result<(), String> {
         if let Some(name) = self.differing(new).next() {
             return Err(format!("{name} has changed"));
         }

@@ -1,10 +1,10 @@
 //! Reads the `ssl.x509.clientCertId*` settings, which select whether a client is identified by its
 //! certificate's subject or by a subject alternative name.
 
-use zk_secure::identity::{Alternative, ClientId, Kind};
-use zk_secure::pattern::Pattern;
+use zk_secure::identity::{AltNameRule, AltNameType, ClientIdSource};
+use zk_secure::pattern::JavaRegex;
 
-use crate::settings::values::{Refusal, Values};
+use crate::settings::values::{SettingError, SettingValues};
 
 const TYPE: &str = "ssl.x509.clientCertIdType";
 const MATCH_TYPE: &str = "ssl.x509.clientCertIdSanMatchType";
@@ -16,8 +16,8 @@ const GROUP: &str = "ssl.x509.clientCertIdSanExtractMatcherGroupIndex";
 ///
 /// # Errors
 /// Fails if the rule is invalid, because ignoring it would give clients the wrong identities.
-pub fn read(values: &Values) -> Result<ClientId, Refusal> {
-    let uses_san = match values.word(TYPE) {
+pub fn read(values: &SettingValues) -> Result<ClientIdSource, SettingError> {
+    let uses_san = match values.text_or_default(TYPE) {
         "" => false,
         text if text.eq_ignore_ascii_case("subject") => false,
         text if text.eq_ignore_ascii_case("san") => true,
@@ -38,10 +38,10 @@ pub fn read(values: &Values) -> Result<ClientId, Refusal> {
                 remedy,
             ));
         }
-        return Ok(ClientId::Subject);
+        return Ok(ClientIdSource::Subject);
     }
 
-    let Some(kind) = Kind::of(values.int_or(MATCH_TYPE, 0)?) else {
+    let Some(kind) = AltNameType::from_tag(values.int_or(MATCH_TYPE, 0)?) else {
         let remedy = "use 1 for email, 2 for DNS, 6 for URI or 7 for IP address";
         return Err(values.refuse(
             MATCH_TYPE,
@@ -50,40 +50,40 @@ pub fn read(values: &Values) -> Result<ClientId, Refusal> {
         ));
     };
     let pattern = |key| {
-        Pattern::parse(values.word(key)).map_err(|reason| {
+        JavaRegex::parse(values.text_or_default(key)).map_err(|reason| {
             let remedy = "see Patterns in docs/AUTHENTICATION.md for the syntax".to_owned();
             values.refuse(key, &reason, remedy)
         })
     };
     let group = values.int(GROUP)? as usize;
-    let rule = Alternative::new(kind, pattern(MATCH_REGEX)?, pattern(EXTRACT_REGEX)?, group);
+    let rule = AltNameRule::new(kind, pattern(MATCH_REGEX)?, pattern(EXTRACT_REGEX)?, group);
     let rule = rule.map_err(|reason| {
         let remedy = format!("use the number of a capture group in {EXTRACT_REGEX}");
         values.refuse(GROUP, &reason, remedy)
     })?;
-    Ok(ClientId::Alternative(Box::new(rule)))
+    Ok(ClientIdSource::AltName(Box::new(rule)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::values::Origin;
+    use crate::settings::values::SettingOrigin;
 
-    fn parse_rule(text: &str) -> Result<ClientId, String> {
-        let mut values = Values::of(None);
+    fn parse_rule(text: &str) -> Result<ClientIdSource, String> {
+        let mut values = SettingValues::new(None);
         for (key, value) in text.split_whitespace().filter_map(|pair| pair.split_once('=')) {
-            values.set(&format!("ssl.x509.clientCertId{key}"), value, Origin::CommandLine);
+            values.set(&format!("ssl.x509.clientCertId{key}"), value, SettingOrigin::CommandLine);
         }
         read(&values).map_err(|refusal| refusal.to_string())
     }
 
     #[test]
     fn a_rule_is_understood_or_refused() {
-        assert!(matches!(parse_rule(""), Ok(ClientId::Subject)));
-        assert!(matches!(parse_rule("Type=Subject"), Ok(ClientId::Subject)));
+        assert!(matches!(parse_rule(""), Ok(ClientIdSource::Subject)));
+        assert!(matches!(parse_rule("Type=Subject"), Ok(ClientIdSource::Subject)));
         let complete = "Type=san SanMatchType=6 SanMatchRegex=^spiffe: \
                      SanExtractRegex=/ns/(.*)/sa SanExtractMatcherGroupIndex=1";
-        assert!(matches!(parse_rule(complete), Ok(ClientId::Alternative(_))));
+        assert!(matches!(parse_rule(complete), Ok(ClientIdSource::AltName(_))));
         for (text, expected) in [
             ("Type=cn", "unknown identity type"),
             ("SanMatchType=6", "set ssl.x509.clientCertIdType=SAN"),

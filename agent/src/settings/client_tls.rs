@@ -2,25 +2,25 @@
 
 use std::net::SocketAddr;
 
-use zk_secure::identity::ClientId;
-use zk_secure::tls::{ClientCertificates, Server};
+use zk_secure::identity::ClientIdSource;
+use zk_secure::tls::{ClientCertificates, TlsServer};
 
 use crate::settings::certificate_identity;
-use crate::settings::source::Source;
-use crate::settings::stores::{Fault, Opened, Stores};
-use crate::settings::values::{Refusal, Scope, Values};
+use crate::settings::source::SettingsSource;
+use crate::settings::stores::{OpenedStores, TlsStoreError, TlsStores};
+use crate::settings::values::{ErrorScope, SettingError, SettingValues};
 
 /// The TLS settings for client connections.
 #[derive(Clone, Debug)]
-pub struct SecureSettings {
+pub struct ClientTlsSettings {
     /// The address of the TLS-only port, if there is one in addition to the main client port.
     pub address: Option<SocketAddr>,
-    pub stores: Stores,
+    pub stores: TlsStores,
     /// The TLS server and its certificate's expiry time in seconds since the Unix epoch. This is
     /// `None` if a configuration check could not open the stores.
-    pub opened: Option<(Server, Option<i64>)>,
+    pub opened: Option<(TlsServer, Option<i64>)>,
     /// The part of a certificate that identifies the client.
-    pub ids: ClientId,
+    pub ids: ClientIdSource,
     /// The maximum number of concurrent handshakes, if there is a limit.
     pub handshakes_max: Option<usize>,
     /// Whether to close new connections before the handshake while the server is not serving
@@ -33,20 +33,20 @@ pub struct SecureSettings {
 /// # Errors
 /// Fails if a value is invalid, or if a required store is not configured.
 pub fn read(
-    values: &Values,
+    values: &SettingValues,
     address: Option<SocketAddr>,
-    source: &Source,
-) -> Result<SecureSettings, Refusal> {
+    source: &SettingsSource,
+) -> Result<ClientTlsSettings, SettingError> {
     const PROVIDER: &str = "ssl.authProvider";
-    let provider = values.word(PROVIDER);
+    let provider = values.text_or_default(PROVIDER);
     if !["x509", ""].contains(&provider) {
         let remedy = "remove this setting to use the x509 scheme".to_owned();
         return Err(values.refuse(PROVIDER, "unsupported scheme for client certificates", remedy));
     }
 
-    let mut stores = Stores::read(values, "ssl.")?;
-    stores.take_credentials(source.credentials.as_deref());
-    stores.settle(values);
+    let mut stores = TlsStores::read(values, "ssl.")?;
+    stores.apply_credentials(source.credentials.as_deref());
+    stores.record_effective(values);
     if stores.key.is_none() {
         let remedy = "set it to the file that contains the server's certificate and key".to_owned();
         return Err(values.refuse("ssl.keyStore.location", "not set, but TLS requires it", remedy));
@@ -59,7 +59,7 @@ pub fn read(
     }
 
     let handshakes = values.int("netty.server.outstandingHandshake.limit")?;
-    let mut settings = SecureSettings {
+    let mut settings = ClientTlsSettings {
         address,
         stores,
         opened: None,
@@ -72,7 +72,7 @@ pub fn read(
             for (key, text) in opened.warnings {
                 values.warn_at(values.origin(&key), &key, text);
             }
-            settings.opened = Some((server, opened.own.map(|own| own.not_after)));
+            settings.opened = Some((server, opened.certificate.map(|own| own.not_after)));
         }
         // This may be a configuration check for another host, where the files do exist.
         Err(error) => defer(values, error),
@@ -84,19 +84,19 @@ pub fn read(
 ///
 /// # Errors
 /// Fails if a store cannot be read, or if its contents are unusable.
-pub fn open(stores: &Stores) -> Result<(Server, Opened), Fault> {
+pub fn open(stores: &TlsStores) -> Result<(TlsServer, OpenedStores), TlsStoreError> {
     let opened = stores.open()?;
-    let server = Server::new(&opened.tls).map_err(|refusal| Fault {
+    let server = TlsServer::new(&opened.tls).map_err(|refusal| TlsStoreError {
         key: stores.key_of(&refusal),
         text: refusal.to_string(),
-        may_pass: false,
-        scope: Scope::Anywhere,
+        is_transient: false,
+        scope: ErrorScope::Anywhere,
     })?;
     Ok((server, opened))
 }
 
 /// Records a failure to open the stores as a deferred configuration error.
-pub fn defer(values: &Values, error: Fault) {
+pub fn defer(values: &SettingValues, error: TlsStoreError) {
     let refusal = values.refuse(&error.key, &error.text, String::new());
-    values.defer(error.scope, Refusal { may_pass: error.may_pass, ..refusal });
+    values.defer(error.scope, SettingError { is_transient: error.is_transient, ..refusal });
 }

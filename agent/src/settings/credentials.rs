@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use zk_config::password::{PasswordExtent, PasswordFile};
 
-use crate::settings::files::may_pass;
-use crate::settings::values::{Origin, Refusal};
+use crate::settings::files::is_transient;
+use crate::settings::values::{SettingError, SettingOrigin};
 
 /// Reads the credential `name` from systemd's `$CREDENTIALS_DIRECTORY`, without the final line
 /// break. Returns `None` if it does not exist.
@@ -17,18 +17,18 @@ use crate::settings::values::{Origin, Refusal};
 /// # Errors
 /// Fails if the file is unreadable, empty or not valid UTF-8. The error never includes its
 /// contents.
-pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, Refusal> {
+pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, SettingError> {
     let Some(path) = directory.map(|dir| dir.join(name)) else { return Ok(None) };
-    let refuse = |reason: String| Refusal {
-        origin: Origin::WholeFile(path.clone()),
-        given: format!("credential {name}"),
+    let refuse = |reason: String| SettingError {
+        origin: SettingOrigin::WholeFile(path.clone()),
+        setting: format!("credential {name}"),
         reason,
         remedy: "correct the unit's LoadCredential= setting or the file that it names".to_owned(),
-        may_pass: false,
+        is_transient: false,
     };
     let read_error = |error: Error| {
-        let may_pass = may_pass(&error);
-        Refusal { may_pass, ..refuse(error.to_string()) }
+        let is_transient = is_transient(&error);
+        SettingError { is_transient, ..refuse(error.to_string()) }
     };
     match PasswordFile::read(&path).and_then(|file| file.text(PasswordExtent::AllLines)) {
         Ok(text) if text.is_empty() => Err(refuse("it is empty".to_owned())),

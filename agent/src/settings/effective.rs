@@ -8,22 +8,22 @@ use std::fmt;
 
 use zk_wire::properties::is_secret;
 
-use crate::settings::keys::{self, Key, Part, Support};
+use crate::settings::keys::{self, ServerComponent, SettingKey, SupportLevel};
 use crate::settings::paths::as_utf8;
-use crate::settings::values::Values;
+use crate::settings::values::SettingValues;
 
 /// The values that the server actually uses, after defaults and limits have been applied.
 #[derive(Clone, Debug, Default)]
-pub struct Effective {
+pub struct EffectiveSettings {
     /// The settings, in the same order as in the settings table.
     lines: Vec<EffectiveEntry>,
-    parts: Vec<Part>,
+    parts: Vec<ServerComponent>,
 }
 
 #[derive(Clone, Debug)]
 struct EffectiveEntry {
     name: String,
-    key: Key,
+    key: SettingKey,
     value: EffectiveValue,
     is_set: bool,
     is_printed: bool,
@@ -38,22 +38,22 @@ enum EffectiveValue {
 
 /// A setting that differs between the running server and its configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
+pub struct SettingChange {
     /// The new setting as `key=value`, or just the key if it was removed or is a secret.
     pub text: String,
     /// Whether the reload applies the change. If not, the change requires a restart.
     pub is_applied: bool,
 }
 
-impl Effective {
+impl EffectiveSettings {
     /// Captures the effective values once all settings have been read. `parts` lists the enabled
     /// components.
-    pub fn of(values: &Values, parts: Vec<Part>) -> Effective {
+    pub fn of(values: &SettingValues, parts: Vec<ServerComponent>) -> EffectiveSettings {
         let mut lines = Vec::new();
-        for key in keys::all().filter(|key| key.support == Support::Honoured) {
+        for key in keys::all().filter(|key| key.support == SupportLevel::Supported) {
             let names = match key.prefix() {
                 // The membership is printed separately, in its parsed form.
-                Some(prefix) if keys::is_server_list_key(prefix) => Vec::new(),
+                Some(prefix) if keys::is_membership_key(prefix) => Vec::new(),
                 Some(prefix) => values.with_prefix(prefix).iter().map(|(name, _)| *name).collect(),
                 None => vec![key.name],
             };
@@ -66,19 +66,20 @@ impl Effective {
                     }
                     Some(text) => EffectiveValue::Text(escaped(&text)),
                 };
-                let is_printed = is_set || (key.is_usual && parts.contains(&key.part));
+                let is_printed =
+                    is_set || (key.is_always_printed && parts.contains(&key.component));
                 lines.push(EffectiveEntry { name: escaped(name), key, value, is_set, is_printed });
             }
         }
-        Effective { lines, parts }
+        EffectiveSettings { lines, parts }
     }
 
-    pub fn has(&self, part: Part) -> bool {
+    pub fn has(&self, part: ServerComponent) -> bool {
         self.parts.contains(&part)
     }
 
     /// Returns the name and value hash of each configured setting that `include` selects.
-    pub fn hashes(&self, include: fn(&Key) -> bool) -> impl Iterator<Item = (String, u64)> {
+    pub fn hashes(&self, include: fn(&SettingKey) -> bool) -> impl Iterator<Item = (String, u64)> {
         let lines = self.lines.iter().filter(move |line| line.is_set && include(&line.key));
         lines.filter_map(|EffectiveEntry { name, value, .. }| match value {
             EffectiveValue::Unset => None,
@@ -90,12 +91,12 @@ impl Effective {
     }
 
     /// Returns whether the reloadable settings of the given components are the same in `other`.
-    pub fn agrees_with(&self, other: &Effective, parts: &[Part]) -> bool {
-        let reloadable_values = |settings: &Effective| -> Vec<(String, EffectiveValue)> {
+    pub fn agrees_with(&self, other: &EffectiveSettings, parts: &[ServerComponent]) -> bool {
+        let reloadable_values = |settings: &EffectiveSettings| -> Vec<(String, EffectiveValue)> {
             let lines = settings
                 .lines
                 .iter()
-                .filter(|line| line.key.reloads && parts.contains(&line.key.part));
+                .filter(|line| line.key.reloads && parts.contains(&line.key.component));
             lines.map(|line| (line.name.clone(), line.value.clone())).collect()
         };
         reloadable_values(self) == reloadable_values(other)
@@ -105,7 +106,7 @@ impl Effective {
     ///
     /// A setting that requires a restart keeps its old value, so every later reload reports it
     /// again.
-    pub fn reload(&mut self, new: &Effective, ignored_keys: &[&str]) -> Vec<Change> {
+    pub fn reload(&mut self, new: &EffectiveSettings, ignored_keys: &[&str]) -> Vec<SettingChange> {
         for line in &new.lines {
             if self.line(&line.name).is_none() {
                 self.lines.push(EffectiveEntry { value: EffectiveValue::Unset, ..line.clone() });
@@ -122,12 +123,12 @@ impl Effective {
                 EffectiveValue::Text(text) => format!("{}={text}", line.name),
                 _ => line.name.clone(),
             };
-            let part = line.key.part;
+            let part = line.key.component;
             let is_applied = line.key.reloads && self.parts.contains(&part) && new.has(part);
             if is_applied {
                 line.value = value.clone();
             }
-            changes.push(Change { text, is_applied });
+            changes.push(SettingChange { text, is_applied });
         }
         changes
     }
@@ -147,7 +148,7 @@ fn escaped(text: &str) -> String {
     as_utf8(text).as_deref().unwrap_or(text).chars().map(escape).collect()
 }
 
-impl fmt::Display for Effective {
+impl fmt::Display for EffectiveSettings {
     /// Writes the settings in `zoo.cfg` syntax.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for EffectiveEntry { name, key, value, .. } in
@@ -156,7 +157,7 @@ impl fmt::Display for Effective {
             match value {
                 EffectiveValue::Secret(_) => writeln!(f, "# {name} is set")?,
                 EffectiveValue::Text(text) => writeln!(f, "{name}={text}")?,
-                EffectiveValue::Unset if key.is_usual => writeln!(f, "{name}=")?,
+                EffectiveValue::Unset if key.is_always_printed => writeln!(f, "{name}=")?,
                 EffectiveValue::Unset => {}
             }
         }

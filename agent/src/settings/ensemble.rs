@@ -4,13 +4,13 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use zk_config::membership::{check_lone_line, check_places, is_ensemble, my_id};
-use zk_core::{EmptyDisk, EnsembleConfig, Members};
+use zk_config::membership::{check_standalone_line, check_unique_addresses, is_ensemble, my_id};
+use zk_core::{EmptyDiskPolicy, EnsembleConfig, EnsembleMembership};
 use zk_wire::tool_output::NO_EFFECT;
 
-use crate::settings::files::{self, without_mark};
+use crate::settings::files::{self, strip_byte_order_mark};
 use crate::settings::servers::{ServerLine, ServerList};
-use crate::settings::values::{Origin, Refusal, Values};
+use crate::settings::values::{SettingError, SettingOrigin, SettingValues};
 use crate::settings::{EnsembleSettings, PeerSettings, hosts};
 
 const INT_MAX: i64 = i32::MAX as i64;
@@ -29,15 +29,15 @@ struct EnsembleOptions {
     bind_attempts: i64,
     listen_on_all: bool,
     tcp_keepalive: bool,
-    empty_disk: EmptyDisk,
+    empty_disk: EmptyDiskPolicy,
 }
 
-fn read_options(values: &Values) -> Result<EnsembleOptions, Refusal> {
+fn read_options(values: &SettingValues) -> Result<EnsembleOptions, SettingError> {
     if values.int("electionAlg")? != 3 {
         let remedy = "remove it".into();
         return Err(values.refuse("electionAlg", "only algorithm 3 is supported", remedy));
     }
-    let peer_type = values.word("peerType").to_ascii_lowercase();
+    let peer_type = values.text_or_default("peerType").to_ascii_lowercase();
     if peer_type != "participant" && peer_type != "observer" {
         let remedy = "use participant or observer".into();
         return Err(values.refuse("peerType", "no such role", remedy));
@@ -66,9 +66,9 @@ fn read_options(values: &Values) -> Result<EnsembleOptions, Refusal> {
         listen_on_all: values.flag("quorumListenOnAllIPs"),
         tcp_keepalive: values.flag("tcpKeepAlive"),
         empty_disk: if values.flag("db.autocreate") {
-            EmptyDisk::Asks
+            EmptyDiskPolicy::WaitsForAllVotes
         } else {
-            EmptyDisk::Abstains
+            EmptyDiskPolicy::Abstains
         },
     })
 }
@@ -77,7 +77,10 @@ fn read_options(values: &Values) -> Result<EnsembleOptions, Refusal> {
 ///
 /// A saved proposal applies only with a dynamic configuration file. Listing the members in the main
 /// configuration file discards it.
-fn proposed(values: &Values, file: Option<&Path>) -> Result<Option<Members>, Refusal> {
+fn proposed(
+    values: &SettingValues,
+    file: Option<&Path>,
+) -> Result<Option<EnsembleMembership>, SettingError> {
     let Some(file) = file else { return Ok(None) };
     if !values.has("dynamicConfigFile") || !values.flag("reconfigEnabled") {
         return Ok(None);
@@ -88,16 +91,17 @@ fn proposed(values: &Values, file: Option<&Path>) -> Result<Option<Members>, Ref
     if contents.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
         return Ok(None);
     }
-    let may_pass = contents.as_ref().is_err_and(files::may_pass);
+    let is_transient = contents.as_ref().is_err_and(files::is_transient);
     let text = contents.map_err(|error| error.to_string()).and_then(|bytes| {
-        let text = without_mark(&bytes).map_err(str::to_owned)?;
+        let text = strip_byte_order_mark(&bytes).map_err(str::to_owned)?;
         String::from_utf8(text.to_owned()).map_err(|error| error.to_string())
     });
-    let members = text.and_then(|text| Members::parse(&text).map_err(|error| error.to_string()));
-    members.map(Some).map_err(|reason| Refusal {
-        may_pass,
-        origin: Origin::WholeFile(path),
-        given: "the proposed configuration".to_owned(),
+    let members =
+        text.and_then(|text| EnsembleMembership::parse(&text).map_err(|error| error.to_string()));
+    members.map(Some).map_err(|reason| SettingError {
+        is_transient,
+        origin: SettingOrigin::WholeFile(path),
+        setting: "the proposed configuration".to_owned(),
         reason,
         remedy: "copy the file from another member, or remove it if no other member has one"
             .to_owned(),
@@ -112,7 +116,7 @@ pub fn pending_file(file: &Path) -> PathBuf {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Locations<'a> {
+pub struct ConfigLocations<'a> {
     /// The configuration file, if there is one.
     pub file: Option<&'a Path>,
     pub data_dir: &'a Path,
@@ -122,15 +126,15 @@ pub struct Locations<'a> {
 ///
 /// `own_addresses` lists this host's addresses. It is `None` if host names must not be resolved.
 pub fn ensemble(
-    values: &Values,
-    locations: Locations<'_>,
+    values: &SettingValues,
+    locations: ConfigLocations<'_>,
     list: &mut ServerList,
     own_addresses: Option<fn() -> Vec<IpAddr>>,
-) -> Result<Option<EnsembleSettings>, Refusal> {
+) -> Result<Option<EnsembleSettings>, SettingError> {
     let options = read_options(values)?;
     let has_oracle = values.text("oraclePath").is_some();
     if !is_ensemble(values, list)? {
-        check_lone_line(values, list, locations.data_dir)?;
+        check_standalone_line(values, list, locations.data_dir)?;
         return Ok(None);
     }
 
@@ -151,7 +155,7 @@ pub fn ensemble(
         }
     }
 
-    check_places(list)?;
+    check_unique_addresses(list)?;
     list.complete()?;
     let me = my_id(values, list, locations.data_dir, own_addresses)?;
     add_warnings(values, list, me);
@@ -160,7 +164,7 @@ pub fn ensemble(
     let first = list.servers.first_key_value().expect("an ensemble has servers").0;
     let id = me.unwrap_or(*first);
     let line = &list.servers[&id];
-    let members = Members::of(&list.ensemble);
+    let members = EnsembleMembership::from_ensemble(&list.ensemble);
     let member = members.servers[&id].clone();
     // Keep listening on all addresses even if a reconfig later replaces the wildcard with this
     // server's public name.
@@ -181,7 +185,7 @@ pub fn ensemble(
             list: None,
             provenance: Default::default(),
             cluster: Default::default(),
-            fresh_cluster: 0,
+            startup_nonce: 0,
             empty_disk: options.empty_disk,
         },
         peers: PeerSettings {
@@ -200,7 +204,7 @@ pub fn ensemble(
 
 /// Warns if this server's host name resolves to a loopback address. The other members could not
 /// reach it there, and would appear to be down.
-fn warn_of_loopback(values: &Values, list: &ServerList, line: &ServerLine) {
+fn warn_of_loopback(values: &SettingValues, list: &ServerList, line: &ServerLine) {
     let own: Vec<&str> = line.peer_hosts().collect();
     let addresses: Vec<IpAddr> = own.iter().flat_map(|host| hosts::addresses(host)).collect();
     let Some(ip) = addresses.first() else { return };
@@ -216,7 +220,7 @@ fn warn_of_loopback(values: &Values, list: &ServerList, line: &ServerLine) {
     };
     let mut others = list.servers.values().filter(|other| *other != line);
     if others.any(|other| other.peer_hosts().any(is_remote)) {
-        let key = line.given.split('=').next().unwrap_or("server");
+        let key = line.text.split('=').next().unwrap_or("server");
         let text = format!(
             "{} is {ip} on this host (see /etc/hosts), which is a loopback address, so the other \
              members cannot reach this server and appear to be down; correct /etc/hosts, or set \
@@ -230,9 +234,9 @@ fn warn_of_loopback(values: &Values, list: &ServerList, line: &ServerLine) {
 /// The largest request that ZooKeeper accepts unless `-Djute.maxbuffer` raises the limit.
 const ZOOKEEPER_REQUEST_BYTES_MAX: i64 = 0xf_ffff;
 
-fn add_warnings(values: &Values, list: &ServerList, me: Option<i64>) {
+fn add_warnings(values: &SettingValues, list: &ServerList, me: Option<i64>) {
     const REQUEST: &str = "jute.maxbuffer";
-    if matches!(values.origin(REQUEST), Origin::File(..))
+    if matches!(values.origin(REQUEST), SettingOrigin::File(..))
         && values.number(REQUEST).is_some_and(|bytes| bytes > ZOOKEEPER_REQUEST_BYTES_MAX)
     {
         let text = "members that run ZooKeeper ignore this setting in zoo.cfg, so a write larger \
@@ -250,7 +254,7 @@ fn add_warnings(values: &Values, list: &ServerList, me: Option<i64>) {
             "{voters} voters survive no more failures than {fewer}; add a voter, or make one of \
              them an observer"
         );
-        let key = last.given.split('=').next().unwrap_or("server");
+        let key = last.text.split('=').next().unwrap_or("server");
         values.warn_at(last.origin.clone(), key, text);
     }
 
@@ -273,10 +277,10 @@ fn add_warnings(values: &Values, list: &ServerList, me: Option<i64>) {
 /// Checks that `clientPort` differs from the quorum and election ports, and that it matches any
 /// client address in this server's `server.N` line.
 pub fn check_client_address(
-    values: &Values,
+    values: &SettingValues,
     ensemble: &EnsembleSettings,
     client_address: SocketAddr,
-) -> Result<(), Refusal> {
+) -> Result<(), SettingError> {
     if !values.has("clientPort") {
         return Ok(());
     }

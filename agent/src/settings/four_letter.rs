@@ -69,15 +69,15 @@ impl fmt::Display for Word {
 
 /// The set of enabled four-letter words.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Whitelist {
+pub struct CommandWhitelist {
     bits: u32,
 }
 
-impl Whitelist {
+impl CommandWhitelist {
     /// Parses a comma-separated list; `*` means all, and `srvr` is always included. Also returns
     /// the unknown names.
-    pub fn parse(list: &str) -> (Whitelist, Vec<&str>) {
-        let mut whitelist = Whitelist::default();
+    pub fn parse(list: &str) -> (CommandWhitelist, Vec<&str>) {
+        let mut whitelist = CommandWhitelist::default();
         let mut unknown = Vec::new();
         for name in list.split(',').map(str::trim).filter(|name| !name.is_empty()) {
             match (name, four_letter(name.as_bytes())) {
@@ -106,13 +106,13 @@ impl Whitelist {
     }
 }
 
-impl Default for Whitelist {
-    fn default() -> Whitelist {
-        Whitelist { bits: 1 << Word::Srvr as u32 }
+impl Default for CommandWhitelist {
+    fn default() -> CommandWhitelist {
+        CommandWhitelist { bits: 1 << Word::Srvr as u32 }
     }
 }
 
-impl fmt::Display for Whitelist {
+impl fmt::Display for CommandWhitelist {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names = Word::ALL.iter().filter(|&&word| self.allows(word)).map(|word| word.text());
         f.write_str(&names.collect::<Vec<_>>().join(","))
@@ -137,14 +137,14 @@ mod tests {
 
     #[test]
     fn the_list_opens_words() {
-        assert!(Whitelist::default().allows(Word::Srvr));
-        assert!(!Whitelist::default().allows(Word::Ruok));
-        let (list, unknown) = Whitelist::parse(" ruok, mntr ,,nope");
+        assert!(CommandWhitelist::default().allows(Word::Srvr));
+        assert!(!CommandWhitelist::default().allows(Word::Ruok));
+        let (list, unknown) = CommandWhitelist::parse(" ruok, mntr ,,nope");
         assert!(list.allows(Word::Ruok) && list.allows(Word::Mntr) && list.allows(Word::Srvr));
         assert!(!list.allows(Word::Dump));
         assert_eq!(unknown, ["nope"]);
         assert_eq!(list.to_string(), "mntr,ruok,srvr");
-        let (all, unknown) = Whitelist::parse("*");
+        let (all, unknown) = CommandWhitelist::parse("*");
         assert!(Word::ALL.iter().all(|&word| all.allows(word)));
         assert!(!all.allows(Word::Telnet));
         assert!(unknown.is_empty());

@@ -1,6 +1,6 @@
 //! Reads the `ioThreads` setting, which sets how many threads handle client sockets.
 
-use crate::settings::values::{Refusal, Values};
+use crate::settings::values::{SettingError, SettingValues};
 
 const KEY: &str = "ioThreads";
 /// The largest thread count that can be configured.
@@ -20,8 +20,8 @@ impl IoThreads {
     ///
     /// # Errors
     /// Fails if the value is neither `auto` nor a number in the allowed range.
-    pub fn read(values: &Values) -> Result<IoThreads, Refusal> {
-        if values.word(KEY).eq_ignore_ascii_case("auto") {
+    pub fn read(values: &SettingValues) -> Result<IoThreads, SettingError> {
+        if values.text_or_default(KEY).eq_ignore_ascii_case("auto") {
             // This respects the process's CPU affinity and its cgroup's CPU quota.
             let cpus = std::thread::available_parallelism().map_or(1, usize::from);
             return Ok(IoThreads::auto(cpus));

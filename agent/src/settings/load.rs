@@ -6,17 +6,18 @@ use zk_config::ServerConfig;
 use zk_config::membership::DynamicSearch;
 use zk_config::shared_options::skip_unusable;
 use zk_core::{Config, LocalSessions};
-use zk_secure::identity::ClientId;
+use zk_secure::identity::ClientIdSource;
 use zk_wire::tool_output::{FAILS_ON_HOST, NO_EFFECT, UNKNOWN_CLASS};
 
-use crate::settings::effective::Effective;
-use crate::settings::ensemble::{Locations, check_client_address, ensemble};
+use crate::settings::effective::EffectiveSettings;
+use crate::settings::ensemble::{ConfigLocations, check_client_address, ensemble};
 use crate::settings::io_threads::IoThreads;
-use crate::settings::source::Source;
-use crate::settings::values::{Origin, Refusal, Values};
+use crate::settings::source::SettingsSource;
+use crate::settings::values::{SettingError, SettingOrigin, SettingValues};
 use crate::settings::{
-    ClientLimits, DiskSettings, EnsembleSettings, PortKind, Settings, ThrottleSettings, Whitelist,
-    Word, admin, client, client_tls, credentials, digest, quorum_sasl, quorum_tls, sasl,
+    ClientLimits, CommandWhitelist, DiskSettings, EnsembleSettings, PortKind, ServerSettings,
+    ThrottleSettings, Word, admin, client, client_tls, credentials, digest, quorum_sasl,
+    quorum_tls, sasl,
 };
 
 const INT_MAX: i64 = i32::MAX as i64;
@@ -24,41 +25,42 @@ const INT_MAX: i64 = i32::MAX as i64;
 const READ_ONLY_AFTER_MS: i64 = 2000;
 
 /// Loads and validates all settings.
-pub fn load(source: &Source) -> Result<Settings, Refusal> {
+pub fn load(source: &SettingsSource) -> Result<ServerSettings, SettingError> {
     let (mut settings, skipped) = skip_unusable(source, &|reduced| {
         let mut skipped_options = source.shared_options.clone();
         skipped_options.retain(|option| !reduced.overrides.contains(option));
-        Ok(Settings { skipped_options, ..assemble(&read(reduced)?)? })
+        Ok(ServerSettings { skipped_options, ..assemble(&read(reduced)?)? })
     })?;
     settings.warnings.extend(skipped);
     Ok(settings)
 }
 
 /// Loads the settings from `bytes` as if they were the contents of `file`.
-pub fn load_bytes(file: &Path, bytes: &[u8]) -> Result<Settings, Refusal> {
-    let source = Source { file: Some(file.to_owned()), ..Source::default() };
+pub fn load_bytes(file: &Path, bytes: &[u8]) -> Result<ServerSettings, SettingError> {
+    let source = SettingsSource { file: Some(file.to_owned()), ..SettingsSource::default() };
     assemble(&with_checked_names(ServerConfig::parse(&source, bytes)?)?)
 }
 
-pub(super) fn read(source: &Source) -> Result<ServerConfig, Refusal> {
+pub(super) fn read(source: &SettingsSource) -> Result<ServerConfig, SettingError> {
     with_checked_names(ServerConfig::read(source)?)
 }
 
-fn with_checked_names(config: ServerConfig) -> Result<ServerConfig, Refusal> {
+fn with_checked_names(config: ServerConfig) -> Result<ServerConfig, SettingError> {
     config.values().check_names()?;
     Ok(config)
 }
 
-fn assemble(config: &ServerConfig) -> Result<Settings, Refusal> {
+fn assemble(config: &ServerConfig) -> Result<ServerSettings, SettingError> {
     let source = config.source();
     let values = config.values();
     let mut list = config.members(DynamicSearch::Server)?;
     let (data_dir, log_dir) = config.directories()?;
-    let locations = Locations { file: source.file.as_deref(), data_dir: &data_dir };
+    let locations = ConfigLocations { file: source.file.as_deref(), data_dir: &data_dir };
     let mut ensemble = ensemble(values, locations, &mut list, source.own_addresses)?;
 
     let peer_sasl = quorum_sasl::read(values, source, ensemble.as_ref())?;
-    let requires_peer_sasl = peer_sasl.as_ref().is_some_and(|peer_sasl| peer_sasl.insists);
+    let requires_peer_sasl =
+        peer_sasl.as_ref().is_some_and(|peer_sasl| peer_sasl.requires_incoming);
     let tls = quorum_tls::read(values, ensemble.as_ref(), requires_peer_sasl)?;
     if let Some(ensemble) = &mut ensemble {
         ensemble.peers.tls = tls;
@@ -80,20 +82,20 @@ fn assemble(config: &ServerConfig) -> Result<Settings, Refusal> {
     let core = Config {
         // As in ZooKeeper, the `x509` scheme is available only if a client port accepts TLS.
         x509: secure.is_some(),
-        x509_any: secure.as_ref().is_some_and(|tls| matches!(tls.ids, ClientId::Alternative(_))),
+        x509_any: secure.as_ref().is_some_and(|tls| matches!(tls.ids, ClientIdSource::AltName(_))),
         x509_super: x509_super(values),
         ..core(values, source, ensemble.as_ref())?
     };
     let (core, sasl) = sasl::read(values, source, core, client.kind)?;
 
-    let settings = Settings {
+    let settings = ServerSettings {
         file: source.file.clone(),
         lists_servers: ensemble.is_some() && !values.has("dynamicConfigFile"),
         data_dir,
         log_dir,
         client_address: client.address,
         client_kind: client.kind,
-        lone_line: standalone_line.map(|line| line.given.clone()),
+        standalone_line: standalone_line.map(|line| line.text.clone()),
         backlog: backlog(values)?,
         tree_memory_percent: values.int("agent.treeMemoryPercent")? as u64,
         limits: client_limits(values, source)?,
@@ -106,44 +108,47 @@ fn assemble(config: &ServerConfig) -> Result<Settings, Refusal> {
         secure,
         sasl,
         peers: ensemble.map(|ensemble| ensemble.peers),
-        effective: Effective::default(),
+        effective: EffectiveSettings::default(),
         skipped_options: Vec::new(),
         warnings: Vec::new(),
     };
 
     report_deferred(source, values)?;
-    let effective = Effective::of(values, settings.parts());
-    Ok(Settings { effective, warnings: values.take_warnings(), ..settings })
+    let effective = EffectiveSettings::of(values, settings.components());
+    Ok(ServerSettings { effective, warnings: values.take_warnings(), ..settings })
 }
 
 /// Returns the first deferred error that is fatal.
 ///
 /// During a configuration check, an error becomes a warning if it is transient or may not affect
 /// the actual server.
-fn report_deferred(source: &Source, values: &Values) -> Result<(), Refusal> {
+fn report_deferred(source: &SettingsSource, values: &SettingValues) -> Result<(), SettingError> {
     for (refusal, scope) in values.take_deferred() {
         if source
-            .only_checks
-            .is_none_or(|checked_scope| scope <= checked_scope && !refusal.may_pass)
+            .check_scope
+            .is_none_or(|checked_scope| scope <= checked_scope && !refusal.is_transient)
         {
             return Err(refusal);
         }
-        let Refusal { origin, given, reason, remedy, .. } = refusal;
-        let key = given.split('=').next().unwrap_or_default();
+        let SettingError { origin, setting, reason, remedy, .. } = refusal;
+        let key = setting.split('=').next().unwrap_or_default();
         values.warn_at(origin, key, format!("{reason}{FAILS_ON_HOST}{remedy}"));
     }
     Ok(())
 }
 
-fn backlog(values: &Values) -> Result<Option<i32>, Refusal> {
+fn backlog(values: &SettingValues) -> Result<Option<i32>, SettingError> {
     let length = values.int("clientPortListenBacklog")?;
     Ok((length > 0).then_some(length as i32))
 }
 
-fn client_limits(values: &Values, source: &Source) -> Result<ClientLimits, Refusal> {
+fn client_limits(
+    values: &SettingValues,
+    source: &SettingsSource,
+) -> Result<ClientLimits, SettingError> {
     // ZooKeeper has no per-address limit when it is started without a configuration file.
     let per_ip = values.int_or("maxClientCnxns", if source.file.is_some() { 60 } else { 0 })?;
-    values.settle("maxClientCnxns", per_ip);
+    values.set_effective("maxClientCnxns", per_ip);
     let threshold = values.int("largeRequestThreshold")?;
     Ok(ClientLimits {
         connections_per_ip_max: per_ip as u32,
@@ -161,12 +166,12 @@ fn client_limits(values: &Values, source: &Source) -> Result<ClientLimits, Refus
 ///
 /// Operators often use `Integer.MAX_VALUE` to mean unlimited, so the value is capped to leave space
 /// for a header.
-fn request_bytes_max(values: &Values) -> Result<usize, Refusal> {
+fn request_bytes_max(values: &SettingValues) -> Result<usize, SettingError> {
     let bytes = values.int("jute.maxbuffer")?;
     Ok(bytes.min(INT_MAX - 1024) as usize)
 }
 
-fn disk(values: &Values) -> Result<DiskSettings, Refusal> {
+fn disk(values: &SettingValues) -> Result<DiskSettings, SettingError> {
     let kept = values.int("autopurge.snapRetainCount")?;
     if values.number("autopurge.snapRetainCount").is_some_and(|given| given < kept) {
         values.warn("autopurge.snapRetainCount", "is raised to 3, the minimum");
@@ -195,13 +200,13 @@ fn disk(values: &Values) -> Result<DiskSettings, Refusal> {
 ///
 /// ZooKeeper keeps all files by default, which eventually fills the disk. The length of the
 /// interval is ignored, because purging runs after each snapshot.
-fn is_purge_enabled(values: &Values) -> Result<bool, Refusal> {
+fn is_purge_enabled(values: &SettingValues) -> Result<bool, SettingError> {
     const KEY: &str = "autopurge.purgeInterval";
     let Some(text) = values.text(KEY) else { return Ok(true) };
     let digits = ["ms", "s", "m", "h", "d"].iter().find_map(|unit| text.strip_suffix(unit));
     match digits.unwrap_or(text).trim().parse::<i64>() {
         Ok(..=0) => {
-            values.settle(KEY, 0);
+            values.set_effective(KEY, 0);
             Ok(false)
         }
         Ok(_) => Ok(true),
@@ -213,7 +218,10 @@ fn is_purge_enabled(values: &Values) -> Result<bool, Refusal> {
     }
 }
 
-fn throttle(values: &Values, locals: LocalSessions) -> Result<ThrottleSettings, Refusal> {
+fn throttle(
+    values: &SettingValues,
+    locals: LocalSessions,
+) -> Result<ThrottleSettings, SettingError> {
     let key = |name: &str| format!("connection_throttle_{name}");
     let weight = |name: &str| values.int_from(&key(name), 1);
     let local = weight("local_session_weight")?;
@@ -238,28 +246,28 @@ fn throttle(values: &Values, locals: LocalSessions) -> Result<ThrottleSettings, 
     })
 }
 
-fn whitelist(values: &Values) -> Whitelist {
+fn whitelist(values: &SettingValues) -> CommandWhitelist {
     const KEY: &str = "4lw.commands.whitelist";
-    let (mut whitelist, unknown) = Whitelist::parse(values.word(KEY));
+    let (mut whitelist, unknown) = CommandWhitelist::parse(values.text_or_default(KEY));
     if !unknown.is_empty() {
         values.warn(KEY, format!("unknown four-letter words: {}", unknown.join(", ")));
     }
     if values.flag("readonlymode.enabled") {
         whitelist.enable(Word::Isro);
     }
-    values.settle(KEY, whitelist);
+    values.set_effective(KEY, whitelist);
     whitelist
 }
 
-fn log_level(values: &Values) -> Result<log::LevelFilter, Refusal> {
+fn log_level(values: &SettingValues) -> Result<log::LevelFilter, SettingError> {
     const KEY: &str = "agent.logLevel";
     let remedy = "use off, error, warn, info, debug or trace".to_owned();
-    values.word(KEY).parse().map_err(|_| values.refuse(KEY, "unknown log level", remedy))
+    values.text_or_default(KEY).parse().map_err(|_| values.refuse(KEY, "unknown log level", remedy))
 }
 
 /// Returns whether requests are dropped after waiting too long in the throttle queue. Requests from
 /// closed connections are dropped regardless.
-fn drops_stale_requests(values: &Values) -> bool {
+fn drops_stale_requests(values: &SettingValues) -> bool {
     const DROP: &str = "request_throttle_drop_stale";
     let drops_stale = values.flag(DROP);
     for (key, on) in [
@@ -274,7 +282,7 @@ fn drops_stale_requests(values: &Values) -> bool {
 }
 
 /// Returns the local session mode. Local sessions are available only in an ensemble.
-fn local_sessions(values: &Values, ensemble: Option<&EnsembleSettings>) -> LocalSessions {
+fn local_sessions(values: &SettingValues, ensemble: Option<&EnsembleSettings>) -> LocalSessions {
     let is_enabled = values.flag("localSessionsEnabled") && ensemble.is_some();
     let allows_upgrade = values.flag("localSessionsUpgradingEnabled");
     if !is_enabled {
@@ -287,10 +295,10 @@ fn local_sessions(values: &Values, ensemble: Option<&EnsembleSettings>) -> Local
 }
 
 fn core(
-    values: &Values,
-    source: &Source,
+    values: &SettingValues,
+    source: &SettingsSource,
     ensemble: Option<&EnsembleSettings>,
-) -> Result<Config, Refusal> {
+) -> Result<Config, SettingError> {
     let tick = values.int("tickTime")?;
     let (min_ms, max_ms) = session_timeouts(values, tick)?;
     let audit = values.flag("audit.enable");
@@ -357,11 +365,11 @@ fn core(
 }
 
 /// Returns the minimum and maximum session timeouts, in milliseconds.
-fn session_timeouts(values: &Values, tick: i64) -> Result<(i64, i64), Refusal> {
-    let timeout = |key: &str, ticks: i64| -> Result<i64, Refusal> {
+fn session_timeouts(values: &SettingValues, tick: i64) -> Result<(i64, i64), SettingError> {
+    let timeout = |key: &str, ticks: i64| -> Result<i64, SettingError> {
         let given = values.int_or(key, -1)?;
         let ms = if given == -1 { tick * ticks } else { given.max(0) };
-        values.settle(key, ms);
+        values.set_effective(key, ms);
         Ok(ms)
     };
     let min_ms = timeout("minSessionTimeout", 2)?;
@@ -376,14 +384,14 @@ fn session_timeouts(values: &Values, tick: i64) -> Result<(i64, i64), Refusal> {
 }
 
 /// Returns the threshold for slow requests, or `None` if they are not tracked.
-fn slow_request_ms(values: &Values) -> Result<Option<i64>, Refusal> {
+fn slow_request_ms(values: &SettingValues) -> Result<Option<i64>, SettingError> {
     let ms = values.int("agent.slowRequestMs")?;
     Ok((ms > 0).then_some(ms))
 }
 
 /// Returns how much of the log the leader may send instead of a snapshot, in thousandths of the
 /// database size. Returns `None` if catching up from the log is disabled.
-fn log_sync_permille(values: &Values) -> Result<Option<u32>, Refusal> {
+fn log_sync_permille(values: &SettingValues) -> Result<Option<u32>, SettingError> {
     const KEY: &str = "snapshotSizeFactor";
     const DEFAULT: f64 = 0.33;
     let given = values.decimal(KEY)?;
@@ -400,7 +408,7 @@ fn log_sync_permille(values: &Values) -> Result<Option<u32>, Refusal> {
 }
 
 /// Returns a core configuration in which only the access control settings are filled in.
-fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal> {
+fn access(values: &SettingValues, credentials: Option<&Path>) -> Result<Config, SettingError> {
     const DIGEST: &str = "DigestAuthenticationProvider";
     let skip_acl = values.text("skipACL") == Some("yes");
     if skip_acl {
@@ -408,7 +416,7 @@ fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal
     }
 
     let algorithm = format!("{DIGEST}.digestAlg");
-    let digest = digest::by_name(values.word(&algorithm));
+    let digest = digest::by_name(values.text_or_default(&algorithm));
     let digest = digest.ok_or_else(|| {
         let remedy = "use SHA1, MD5, SHA-256, SHA-384, SHA-512 or SHA3-256".into();
         values.refuse(&algorithm, "no such algorithm", remedy)
@@ -427,7 +435,11 @@ fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal
     if let Some(path) = credentials::file(credentials, "superdigest")
         && credential.as_ref().is_some_and(|id| id.contains(['\n', '\r']))
     {
-        values.warn_at(Origin::WholeFile(path), &key, "matches no login; remove the extra line");
+        values.warn_at(
+            SettingOrigin::WholeFile(path),
+            &key,
+            "matches no login; remove the extra line",
+        );
     }
     if credential.is_some() && super_digest.is_some() {
         values.warn(&key, format!("{NO_EFFECT}: the superdigest credential takes precedence"));
@@ -442,7 +454,7 @@ fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal
     })
 }
 
-fn x509_super(values: &Values) -> Option<String> {
+fn x509_super(values: &SettingValues) -> Option<String> {
     const KEY: &str = "X509AuthenticationProvider.superUser";
     let subject = values.text(KEY).filter(|subject| !subject.is_empty())?;
     if subject.replace("\\,", "").contains(", ") {
@@ -467,7 +479,7 @@ fn provider_warning(class: &str) -> Option<String> {
     }
 }
 
-fn ensemble_names(values: &Values) -> Option<Vec<String>> {
+fn ensemble_names(values: &SettingValues) -> Option<Vec<String>> {
     let mut configured = false;
     for (key, class) in values.with_prefix("authProvider.") {
         if class.ends_with("EnsembleAuthenticationProvider") {
@@ -476,7 +488,7 @@ fn ensemble_names(values: &Values) -> Option<Vec<String>> {
             values.warn(key, warning);
         }
     }
-    let names = values.word("ensembleAuthName").split(',').map(str::trim);
+    let names = values.text_or_default("ensembleAuthName").split(',').map(str::trim);
     let names = names.filter(|name| !name.is_empty()).map(str::to_owned).collect();
     configured.then_some(names)
 }
@@ -486,7 +498,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::settings::keys::{self, Support};
+    use crate::settings::keys::{self, SupportLevel};
 
     /// Goal: loading a configuration file never panics, whatever it contains.
     ///
@@ -545,16 +557,18 @@ mod tests {
         let pairs = text.split_whitespace().filter_map(|pair| pair.split_once('='));
         let overrides = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
         let state_dir = Some("/x".into());
-        let only_checks = Some(crate::settings::values::Scope::Anywhere);
-        let source = Source { overrides, state_dir, only_checks, ..Source::default() };
+        let check_scope = Some(crate::settings::values::ErrorScope::Anywhere);
+        let source =
+            SettingsSource { overrides, state_dir, check_scope, ..SettingsSource::default() };
         let config = read(&source).unwrap();
         assemble(&config).unwrap();
         // The store type settings are never read, because the format is detected from the file.
-        let is_read = |key: &keys::Key| {
+        let is_read = |key: &keys::SettingKey| {
             let needs_kerberos = key.name == "java.security.krb5.conf";
             key.prefix().is_none() && !key.name.ends_with("Store.type") && !needs_kerberos
         };
-        let honoured = keys::all().filter(|key| key.support == Support::Honoured && is_read(key));
+        let honoured =
+            keys::all().filter(|key| key.support == SupportLevel::Supported && is_read(key));
         let honoured: BTreeSet<String> = honoured.map(|key| key.name.to_owned()).collect();
         let asked = config.values().asked();
         assert_eq!(asked.symmetric_difference(&honoured).collect::<Vec<_>>(), [""; 0]);

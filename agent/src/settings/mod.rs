@@ -35,22 +35,22 @@ pub use zk_config::{
 };
 use zk_core::{Config, EnsembleConfig};
 
-pub use client_tls::SecureSettings;
-use effective::Effective;
-pub use four_letter::{Whitelist, Word};
+pub use client_tls::ClientTlsSettings;
+use effective::EffectiveSettings;
+pub use four_letter::{CommandWhitelist, Word};
 pub use io_threads::IoThreads;
-use keys::Part;
+use keys::ServerComponent;
 pub use load::load;
 pub use quorum_sasl::QuorumSasl;
 pub use quorum_tls::QuorumTls;
 pub use sasl::SaslSettings;
 use servers::ServerLine;
-pub use source::Source;
-pub use values::{Refusal, Warning};
+pub use source::SettingsSource;
+pub use values::{SettingError, SettingWarning};
 
 /// The complete settings of a server, with defaults filled in.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct ServerSettings {
     /// The configuration file that the settings were read from, if any.
     pub file: Option<PathBuf>,
     /// Whether the ensemble's servers are listed in `file` and not in a dynamic file.
@@ -64,11 +64,11 @@ pub struct Settings {
     /// Whether the main client port accepts plaintext, TLS or both.
     pub client_kind: PortKind,
     /// The client TLS settings, or `None` if no client port accepts TLS.
-    pub secure: Option<SecureSettings>,
+    pub secure: Option<ClientTlsSettings>,
     /// The client SASL settings, or `None` if SASL is not configured.
     pub sasl: Option<SaslSettings>,
     /// The `server.N` line of a standalone server, if it has one.
-    pub lone_line: Option<String>,
+    pub standalone_line: Option<String>,
     /// The length of the accept queue, or `None` to use the default.
     pub backlog: Option<i32>,
     /// The percentage of the memory limit that the tree may use, or 0 for no limit.
@@ -77,7 +77,7 @@ pub struct Settings {
     pub disk: DiskSettings,
     pub throttle: ThrottleSettings,
     /// The enabled four-letter words.
-    pub whitelist: Whitelist,
+    pub whitelist: CommandWhitelist,
     pub log_level: log::LevelFilter,
     pub admin: admin::AdminSettings,
     /// The settings for connections between members, or `None` for a standalone server.
@@ -85,10 +85,10 @@ pub struct Settings {
     /// The core's configuration. Its `seed` is not configurable, and is still 0 after loading.
     pub core: Config,
     /// The effective value of each key, for printing and for comparison during reloads.
-    pub effective: Effective,
+    pub effective: EffectiveSettings,
     /// The shared Java options that were skipped because they are unusable.
     pub skipped_options: Vec<(String, String)>,
-    pub warnings: Vec<Warning>,
+    pub warnings: Vec<SettingWarning>,
 }
 
 /// The settings that apply only to ensemble members.
@@ -191,47 +191,56 @@ pub struct ThrottleSettings {
     pub renew_weight: i64,
 }
 
-impl Settings {
+impl ServerSettings {
     /// Returns the source for reloads, which may skip only the options that startup skipped.
-    pub fn source_for_reloads(&self, mut source: Source) -> Source {
+    pub fn source_for_reloads(&self, mut source: SettingsSource) -> SettingsSource {
         // Essential options stay marked as shared. They are never skipped anyway, and a shared
         // `dataDir` must still be ignored if the data is elsewhere.
         source.shared_options.retain(|option| {
             self.skipped_options.contains(option)
-                || keys::is_essential(keys::key_in(&option.0), &option.1)
+                || keys::is_essential(keys::key_from_option(&option.0), &option.1)
         });
         source
     }
 
     /// Returns the components that these settings enable.
-    fn parts(&self) -> Vec<Part> {
+    fn components(&self) -> Vec<ServerComponent> {
         let has_stores = |port: &Option<admin::HttpPort>, family| {
             port.iter().flat_map(|port| &port.stores).any(|stores| stores.family == family)
         };
         let peer_tls = self.peers.as_ref().is_some_and(|peers| peers.tls.is_some());
         let peer_sasl = self.peers.as_ref().is_some_and(|peers| peers.sasl.is_some());
         let parts = [
-            (Part::Server, true),
-            (Part::Ensemble, self.peers.is_some()),
-            (Part::ClientTls, self.secure.is_some()),
-            (Part::PeerTls, peer_tls),
-            (Part::ClientStores, self.secure.is_some() || has_stores(&self.admin.port, "ssl.")),
-            (Part::PeerStores, peer_tls || has_stores(&self.admin.port, quorum_tls::FAMILY)),
-            (Part::Logins, self.sasl.is_some() || peer_sasl),
-            (Part::Sasl, self.sasl.is_some()),
-            (Part::PeerSasl, peer_sasl),
-            (Part::Admin, self.admin.port.is_some()),
-            (Part::Metrics, self.admin.metrics_port.is_some()),
-            (Part::MetricsStores, has_stores(&self.admin.metrics_port, admin::METRICS_TLS)),
+            (ServerComponent::Server, true),
+            (ServerComponent::Ensemble, self.peers.is_some()),
+            (ServerComponent::ClientTls, self.secure.is_some()),
+            (ServerComponent::PeerTls, peer_tls),
+            (
+                ServerComponent::ClientStores,
+                self.secure.is_some() || has_stores(&self.admin.port, "ssl."),
+            ),
+            (
+                ServerComponent::PeerStores,
+                peer_tls || has_stores(&self.admin.port, quorum_tls::FAMILY),
+            ),
+            (ServerComponent::Logins, self.sasl.is_some() || peer_sasl),
+            (ServerComponent::Sasl, self.sasl.is_some()),
+            (ServerComponent::PeerSasl, peer_sasl),
+            (ServerComponent::Admin, self.admin.port.is_some()),
+            (ServerComponent::Metrics, self.admin.metrics_port.is_some()),
+            (
+                ServerComponent::MetricsStores,
+                has_stores(&self.admin.metrics_port, admin::METRICS_TLS),
+            ),
         ];
         parts.into_iter().filter(|(_, has)| *has).map(|(part, _)| part).collect()
     }
 
     /// Returns the membership as `zoo.cfg` lines, preceded by a comment with this server's ID and
     /// role.
-    pub fn list(&self) -> Vec<String> {
+    pub fn membership_lines(&self) -> Vec<String> {
         let Some(EnsembleConfig { members, me, .. }) = &self.core.ensemble else {
-            return match &self.lone_line {
+            return match &self.standalone_line {
                 Some(line) => vec!["# this server, which is standalone".to_owned(), line.clone()],
                 None => Vec::new(),
             };
@@ -251,11 +260,11 @@ impl Settings {
     }
 }
 
-impl fmt::Display for Settings {
+impl fmt::Display for ServerSettings {
     /// Writes the effective settings and the membership in `zoo.cfg` syntax.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.effective.fmt(f)?;
-        for line in self.list() {
+        for line in self.membership_lines() {
             writeln!(f, "{line}")?;
         }
         Ok(())

@@ -10,34 +10,36 @@ use zk_config::membership::DynamicSearch;
 use zk_config::shared_options::skip_unusable;
 use zk_core::Config;
 
-use crate::settings::ensemble::{Locations, ensemble};
+use crate::settings::ensemble::{ConfigLocations, ensemble};
 use crate::settings::load::read;
-use crate::settings::{PortKind, Refusal, SecureSettings, Source, client, client_tls};
+use crate::settings::{
+    ClientTlsSettings, PortKind, SettingError, SettingsSource, client, client_tls,
+};
 
 /// The location of a server's data, and the information needed to connect to the server.
-pub struct Offline {
+pub struct OfflineSettings {
     pub data_dir: PathBuf,
     pub log_dir: PathBuf,
     /// The core configuration. Only the settings that affect loading the tree are filled in.
     pub core: Config,
     /// The client address, with the TLS settings if the port requires TLS. This is `None` if the
     /// port was not requested or this process cannot use it.
-    pub port: Option<(SocketAddr, Option<SecureSettings>)>,
+    pub port: Option<(SocketAddr, Option<ClientTlsSettings>)>,
 }
 
 /// Loads the offline settings. If `needs_port` is true, also determines the client port, which may
 /// require DNS lookups.
-pub fn load(source: &Source, needs_port: bool) -> Result<Offline, Refusal> {
+pub fn load(source: &SettingsSource, needs_port: bool) -> Result<OfflineSettings, SettingError> {
     skip_unusable(source, &|source| assemble(source, needs_port)).map(|(offline, _)| offline)
 }
 
-fn assemble(source: &Source, needs_port: bool) -> Result<Offline, Refusal> {
+fn assemble(source: &SettingsSource, needs_port: bool) -> Result<OfflineSettings, SettingError> {
     let config = read(source)?;
     let values = config.values();
     let (data_dir, log_dir) = config.directories()?;
     let port = if needs_port {
         let mut list = config.members(DynamicSearch::Server)?;
-        let locations = Locations { file: source.file.as_deref(), data_dir: &data_dir };
+        let locations = ConfigLocations { file: source.file.as_deref(), data_dir: &data_dir };
         let member = ensemble(values, locations, &mut list, source.own_addresses)?;
         let client =
             client::ports(values, source, &list, member.as_ref().map(|member| &member.line))?;
@@ -55,5 +57,5 @@ fn assemble(source: &Source, needs_port: bool) -> Result<Offline, Refusal> {
         emulate_353_ttl: values.flag("emulate353TTLNodes"),
         ..Config::default()
     };
-    Ok(Offline { data_dir, log_dir, core, port })
+    Ok(OfflineSettings { data_dir, log_dir, core, port })
 }

@@ -9,15 +9,15 @@
 use std::fmt;
 use std::sync::Arc;
 
-use zk_core::Members;
-use zk_secure::sasl::digest::Users;
-use zk_secure::sasl::gssapi::{Acceptor, Initiator, Library};
-use zk_secure::sasl::jaas::{File, Mechanism, Section};
+use zk_core::EnsembleMembership;
+use zk_secure::sasl::digest::DigestUsers;
+use zk_secure::sasl::gssapi::{GssapiAcceptor, GssapiInitiator, KerberosLibrary};
+use zk_secure::sasl::jaas::{JaasFile, JaasSection, SaslMechanism};
 use zk_wire::tool_output::NO_EFFECT;
 
 use crate::settings::sasl::{self, BETWEEN_SERVERS as ENABLED, FIPS, JAAS};
-use crate::settings::source::Source;
-use crate::settings::values::{Refusal, Values};
+use crate::settings::source::SettingsSource;
+use crate::settings::values::{SettingError, SettingValues};
 use crate::settings::{EnsembleSettings, keys};
 
 const LEARNER_REQUIRES_SASL: &str = "quorum.auth.learnerRequireSasl";
@@ -33,36 +33,36 @@ const DIGEST: &str = "org.apache.zookeeper.server.auth.DigestLoginModule require
 #[derive(Clone, Debug)]
 pub struct QuorumSasl {
     /// Whether this server authenticates on outgoing connections.
-    pub dials: bool,
+    pub authenticates_outgoing: bool,
     /// Whether other servers must authenticate on incoming connections.
-    pub insists: bool,
+    pub requires_incoming: bool,
     /// The credentials, or `None` if a configuration check could not load them on this host.
-    pub logins: Option<Logins>,
+    pub logins: Option<QuorumCredentials>,
     /// The active membership at startup, and the proposed membership if there is one.
-    pub members: (Members, Option<Members>),
+    pub members: (EnsembleMembership, Option<EnsembleMembership>),
 }
 
 /// The credentials for outgoing and incoming connections.
 #[derive(Clone, Debug)]
-pub struct Logins {
+pub struct QuorumCredentials {
     /// The credentials that this server presents to other members.
-    pub own: Own,
+    pub outgoing: OutgoingCredentials,
     /// The credentials against which other members are verified.
-    pub others: Others,
+    pub incoming: QuorumSaslVerifier,
 }
 
 /// The credentials that this server logs in with. The `Debug` output omits the password.
 #[derive(Clone)]
-pub enum Own {
+pub enum OutgoingCredentials {
     /// A user name and a password.
     DigestMd5(String, String),
-    Gssapi(Tickets),
+    Gssapi(KerberosCredentials),
 }
 
 /// The information needed to obtain Kerberos tickets for other members.
 #[derive(Clone)]
-pub struct Tickets {
-    library: Library,
+pub struct KerberosCredentials {
+    library: KerberosLibrary,
     keytab: Option<String>,
     principal: Option<String>,
     service: String,
@@ -70,51 +70,59 @@ pub struct Tickets {
 
 /// The mechanism that verifies the credentials of other members.
 #[derive(Clone)]
-pub enum Others {
+pub enum QuorumSaslVerifier {
     /// Verifies passwords against a list of users.
-    DigestMd5(Arc<Users>),
+    DigestMd5(Arc<DigestUsers>),
     /// Verifies Kerberos tickets.
-    Gssapi(Acceptor),
+    Gssapi(GssapiAcceptor),
 }
 
-impl fmt::Debug for Own {
+impl fmt::Debug for OutgoingCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Own::DigestMd5(user, _) => write!(f, "DigestMd5({user:?})"),
-            Own::Gssapi(tickets) => write!(f, "Gssapi({:?})", tickets.service),
+            OutgoingCredentials::DigestMd5(user, _) => write!(f, "DigestMd5({user:?})"),
+            OutgoingCredentials::Gssapi(tickets) => write!(f, "Gssapi({:?})", tickets.service),
         }
     }
 }
 
-impl fmt::Debug for Others {
+impl fmt::Debug for QuorumSaslVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Others::DigestMd5(users) => write!(f, "DigestMd5({users:?})"),
-            Others::Gssapi(_) => f.write_str("Gssapi"),
+            QuorumSaslVerifier::DigestMd5(users) => write!(f, "DigestMd5({users:?})"),
+            QuorumSaslVerifier::Gssapi(_) => f.write_str("Gssapi"),
         }
     }
 }
 
-impl Tickets {
+impl KerberosCredentials {
     /// Returns a Kerberos initiator for `host`, which must be spelled as in its `server.N` line.
-    pub fn to(&self, host: &str) -> Initiator {
+    pub fn initiator_for(&self, host: &str) -> GssapiInitiator {
         let service = service_on(&self.service, host);
-        Initiator::new(self.library, &service, self.keytab.as_deref(), self.principal.as_deref())
+        GssapiInitiator::new(
+            self.library,
+            &service,
+            self.keytab.as_deref(),
+            self.principal.as_deref(),
+        )
     }
 }
 
-impl Logins {
+impl QuorumCredentials {
     /// Returns whether `other` has the same users and passwords. Keytabs need no comparison,
     /// because they are read again for each connection.
-    pub fn has_same_passwords(&self, other: &Logins) -> bool {
-        let is_same_login = match (&self.own, &other.own) {
-            (Own::DigestMd5(user, password), Own::DigestMd5(other_user, other_password)) => {
-                user == other_user && password == other_password
-            }
+    pub fn has_same_passwords(&self, other: &QuorumCredentials) -> bool {
+        let is_same_login = match (&self.outgoing, &other.outgoing) {
+            (
+                OutgoingCredentials::DigestMd5(user, password),
+                OutgoingCredentials::DigestMd5(other_user, other_password),
+            ) => user == other_user && password == other_password,
             _ => true,
         };
-        let are_same_users = match (&self.others, &other.others) {
-            (Others::DigestMd5(users), Others::DigestMd5(other_users)) => users == other_users,
+        let are_same_users = match (&self.incoming, &other.incoming) {
+            (QuorumSaslVerifier::DigestMd5(users), QuorumSaslVerifier::DigestMd5(other_users)) => {
+                users == other_users
+            }
             _ => true,
         };
         is_same_login && are_same_users
@@ -135,21 +143,23 @@ fn service_on(service: &str, host: &str) -> String {
 /// Fails if the values are invalid or contradictory, or if a setting that protects the ensemble
 /// cannot be applied.
 pub fn read(
-    values: &Values,
-    source: &Source,
+    values: &SettingValues,
+    source: &SettingsSource,
     ensemble: Option<&EnsembleSettings>,
-) -> Result<Option<QuorumSasl>, Refusal> {
+) -> Result<Option<QuorumSasl>, SettingError> {
     let enabled = values.flag(ENABLED);
-    let dials = values.flag(LEARNER_REQUIRES_SASL);
-    let insists = values.flag(SERVER_REQUIRES_SASL);
+    let authenticates_outgoing = values.flag(LEARNER_REQUIRES_SASL);
+    let requires_incoming = values.flag(SERVER_REQUIRES_SASL);
     let [learner, server, service] = [LEARNER, SERVER, SERVICE].map(|key| {
         let default = || keys::find(key)?.default_value().map(str::to_owned);
         sasl::text(values, key).or_else(default).unwrap_or_default()
     });
     let Some(ensemble) = ensemble else {
-        for (key, on) in
-            [(ENABLED, enabled), (LEARNER_REQUIRES_SASL, dials), (SERVER_REQUIRES_SASL, insists)]
-        {
+        for (key, on) in [
+            (ENABLED, enabled),
+            (LEARNER_REQUIRES_SASL, authenticates_outgoing),
+            (SERVER_REQUIRES_SASL, requires_incoming),
+        ] {
             if on {
                 values.warn(key, format!("{NO_EFFECT}: this server is standalone"));
             }
@@ -158,9 +168,9 @@ pub fn read(
     };
 
     for (key, on, prerequisite, has_prerequisite) in [
-        (LEARNER_REQUIRES_SASL, dials, ENABLED, enabled),
-        (SERVER_REQUIRES_SASL, insists, ENABLED, enabled),
-        (SERVER_REQUIRES_SASL, insists, LEARNER_REQUIRES_SASL, dials),
+        (LEARNER_REQUIRES_SASL, authenticates_outgoing, ENABLED, enabled),
+        (SERVER_REQUIRES_SASL, requires_incoming, ENABLED, enabled),
+        (SERVER_REQUIRES_SASL, requires_incoming, LEARNER_REQUIRES_SASL, authenticates_outgoing),
     ] {
         if on && !has_prerequisite {
             let reason = format!("{prerequisite} is not true");
@@ -178,16 +188,16 @@ pub fn read(
         None => None,
     };
     let members = (ensemble.core.members.clone(), ensemble.core.proposed.clone());
-    Ok(Some(QuorumSasl { dials, insists, logins, members }))
+    Ok(Some(QuorumSasl { authenticates_outgoing, requires_incoming, logins, members }))
 }
 
 /// Returns the learner and server sections of the JAAS file. If the file cannot be read, defers the
 /// error and returns `None`.
 fn sections(
-    values: &Values,
-    source: &Source,
+    values: &SettingValues,
+    source: &SettingsSource,
     names: [&str; 2],
-) -> Result<Option<[Section; 2]>, Refusal> {
+) -> Result<Option<[JaasSection; 2]>, SettingError> {
     let Some(path) = sasl::jaas_file(values) else {
         let [learner, server] = names;
         let remedy = format!("set {JAAS} to a file with the sections {learner} and {server}");
@@ -202,7 +212,12 @@ fn sections(
     ]))
 }
 
-fn find_section(values: &Values, file: &File, key: &str, name: &str) -> Result<Section, Refusal> {
+fn find_section(
+    values: &SettingValues,
+    file: &JaasFile,
+    key: &str,
+    name: &str,
+) -> Result<JaasSection, SettingError> {
     if let Some(section) = file.section(name) {
         return Ok(section.clone());
     }
@@ -216,15 +231,15 @@ fn find_section(values: &Values, file: &File, key: &str, name: &str) -> Result<S
 }
 
 fn logins(
-    values: &Values,
-    own: &Section,
-    others: &Section,
+    values: &SettingValues,
+    own: &JaasSection,
+    others: &JaasSection,
     service: &str,
-) -> Result<Option<Logins>, Refusal> {
+) -> Result<Option<QuorumCredentials>, SettingError> {
     let jaas_error = |reason: String, remedy: String| Err(values.refuse(JAAS, &reason, remedy));
     match (own.mechanism(), others.mechanism()) {
-        (Some(Mechanism::DigestMd5), Some(Mechanism::DigestMd5)) => {}
-        (Some(Mechanism::Gssapi), Some(Mechanism::Gssapi)) => {
+        (Some(SaslMechanism::DigestMd5), Some(SaslMechanism::DigestMd5)) => {}
+        (Some(SaslMechanism::Gssapi), Some(SaslMechanism::Gssapi)) => {
             return kerberos(values, own, others, service);
         }
         (Some(_), Some(_)) => {
@@ -249,24 +264,27 @@ fn logins(
         let reason = format!("the section {} lacks username or password", own.name);
         return jaas_error(reason, format!("write {DIGEST} username=\"zk\" password=\"...\";"));
     };
-    let users = Users::from_section(others);
+    let users = DigestUsers::from_section(others);
     if users.is_empty() {
         let reason =
             format!("the section {} has no users, so no server can authenticate", others.name);
         return jaas_error(reason, format!("write {DIGEST} user_{user}=\"...\";"));
     }
-    let own = Own::DigestMd5(user.to_owned(), password.to_owned());
-    Ok(Some(Logins { own, others: Others::DigestMd5(Arc::new(users)) }))
+    let outgoing = OutgoingCredentials::DigestMd5(user.to_owned(), password.to_owned());
+    Ok(Some(QuorumCredentials {
+        outgoing,
+        incoming: QuorumSaslVerifier::DigestMd5(Arc::new(users)),
+    }))
 }
 
 /// Loads the Kerberos credentials and tests the keytabs, so that problems are reported before the
 /// first connection to another member.
 fn kerberos(
-    values: &Values,
-    own: &Section,
-    others: &Section,
+    values: &SettingValues,
+    own: &JaasSection,
+    others: &JaasSection,
     service: &str,
-) -> Result<Option<Logins>, Refusal> {
+) -> Result<Option<QuorumCredentials>, SettingError> {
     if service.split_once('/').is_none_or(|(name, host)| name.is_empty() || host.is_empty()) {
         let remedy = "write zkquorum/_HOST, where _HOST stands for the server being contacted";
         return Err(values.refuse(
@@ -285,18 +303,18 @@ fn kerberos(
     let own_principal = own.option("principal");
     let keytabs = [keytab, own_keytab.unwrap_or(keytab)];
     Ok(sasl::with_kerberos(values, &keytabs, |library| {
-        let acceptor = Acceptor::quorum(library, keytab, principal);
+        let acceptor = GssapiAcceptor::quorum(library, keytab, principal);
         acceptor.check()?;
         if let (Some(keytab), Some(principal)) = (own_keytab, own_principal) {
-            Acceptor::quorum(library, keytab, principal).check()?;
+            GssapiAcceptor::quorum(library, keytab, principal).check()?;
         }
-        let own = Own::Gssapi(Tickets {
+        let outgoing = OutgoingCredentials::Gssapi(KerberosCredentials {
             library,
             keytab: own_keytab.map(str::to_owned),
             principal: own_principal.map(str::to_owned),
             service: service.to_owned(),
         });
-        Ok(Logins { own, others: Others::Gssapi(acceptor) })
+        Ok(QuorumCredentials { outgoing, incoming: QuorumSaslVerifier::Gssapi(acceptor) })
     }))
 }
 
@@ -307,14 +325,19 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::settings::{Settings, load};
+    use crate::settings::{ServerSettings, load};
 
     const SWITCHES: [&str; 3] = ["enableSasl", "learnerRequireSasl", "serverRequireSasl"];
     const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 
     /// Loads an ensemble configuration with the `quorum.auth.*` flags in `on` enabled, and with
     /// `jaas` as the contents of the JAAS file.
-    fn load_in(dir: &TempDir, on: &[&str], jaas: &str, more: &str) -> Result<Settings, String> {
+    fn load_in(
+        dir: &TempDir,
+        on: &[&str],
+        jaas: &str,
+        more: &str,
+    ) -> Result<ServerSettings, String> {
         let here = dir.path().display();
         fs::write(dir.path().join("myid"), "1").unwrap();
         fs::write(dir.path().join("login.conf"), jaas).unwrap();
@@ -325,7 +348,7 @@ mod tests {
         );
         let file = dir.path().join("zoo.cfg");
         fs::write(&file, text).unwrap();
-        load(&Source { file: Some(file), ..Source::default() })
+        load(&SettingsSource { file: Some(file), ..SettingsSource::default() })
             .map_err(|refusal| refusal.to_string().replace(&here.to_string(), "HERE"))
     }
 
@@ -343,7 +366,7 @@ mod tests {
         for count in 0..=SWITCHES.len() {
             let settings = load_in(&dir, &SWITCHES[..count], &jaas, "").unwrap();
             let sasl = settings.peers.as_ref().unwrap().sasl.as_ref();
-            let is_on = sasl.map(|sasl| (sasl.dials, sasl.insists));
+            let is_on = sasl.map(|sasl| (sasl.authenticates_outgoing, sasl.requires_incoming));
             assert_eq!(is_on, (count > 0).then_some((count > 1, count > 2)));
             let shown = format!("{settings}{settings:?}{:?}", settings.warnings);
             assert!(!shown.contains("hidden"), "{shown}");

@@ -5,13 +5,13 @@
 
 use zk_config::names::QUORUM_MEMBERS;
 use zk_config::stores::{MemberNameCheck, member_name_check};
-use zk_core::{PeerNames, is_named};
-use zk_secure::certificate::{hosts_named, printable};
-use zk_secure::tls::{Client, ClientCertificates, Server, trial};
+use zk_core::{PeerNamePolicy, host_matches_name};
+use zk_secure::certificate::{host_names, printable};
+use zk_secure::tls::{ClientCertificates, TlsClient, TlsServer, trial};
 use zk_wire::tool_output::{CERTIFICATE_REFUSED, NO_EFFECT};
 
-use crate::settings::stores::{Fault, Opened, Stores, serve_admin};
-use crate::settings::values::{Refusal, Scope, Values};
+use crate::settings::stores::{OpenedStores, TlsStoreError, TlsStores, admin_uses_tls};
+use crate::settings::values::{ErrorScope, SettingError, SettingValues};
 use crate::settings::{EnsembleSettings, PortKind, client_tls, ensemble};
 
 /// The prefix of the quorum TLS settings.
@@ -26,21 +26,21 @@ pub struct QuorumTls {
     pub dials: bool,
     /// Whether incoming connections must use TLS or may also use plaintext.
     pub accepts: PortKind,
-    pub stores: Stores,
+    pub stores: TlsStores,
     /// The TLS endpoints and the expiry time of this server's certificate. This is `None` if a
     /// configuration check could not open the stores.
-    pub opened: Option<(Ends, Option<i64>)>,
+    pub opened: Option<(QuorumTlsEndpoints, Option<i64>)>,
     /// How to treat a server whose certificate does not name its host.
-    pub members: PeerNames,
+    pub members: PeerNamePolicy,
 }
 
 /// The server-side and client-side TLS configurations for connections between members.
 #[derive(Clone, Debug)]
-pub struct Ends {
+pub struct QuorumTlsEndpoints {
     /// The configuration for incoming connections.
-    pub server: Server,
+    pub server: TlsServer,
     /// The configuration for outgoing connections.
-    pub client: Client,
+    pub client: TlsClient,
 }
 
 /// Reads the quorum TLS settings, or returns `None` if members do not use TLS. `requires_sasl` is
@@ -49,16 +49,16 @@ pub struct Ends {
 /// # Errors
 /// Fails if a value is invalid, or if a setting that protects the ensemble cannot be applied.
 pub fn read(
-    values: &Values,
+    values: &SettingValues,
     ensemble: Option<&EnsembleSettings>,
     requires_sasl: bool,
-) -> Result<Option<QuorumTls>, Refusal> {
+) -> Result<Option<QuorumTls>, SettingError> {
     let dials = values.flag(SSL_QUORUM);
     let is_unified = values.flag(PORT_UNIFICATION);
     let members = members(values)?;
     let warn_if_configured = |reason: &str| {
         if let Some((key, _)) = values.with_prefix(FAMILY).first()
-            && !serve_admin(values)
+            && !admin_uses_tls(values)
         {
             values.warn(key, format!("{NO_EFFECT}: {reason}"));
         }
@@ -74,17 +74,17 @@ pub fn read(
         return Ok(None);
     }
 
-    let stores = Stores::read(values, FAMILY)?;
+    let stores = TlsStores::read(values, FAMILY)?;
     if !dials && stores.key.is_none() && stores.trust.is_none() {
         let text = "no server can connect with TLS yet; set ssl.quorum.keyStore.location and \
                     ssl.quorum.trustStore.location before you set sslQuorum=true on another member";
         values.warn(PORT_UNIFICATION, text);
         return Ok(None);
     }
-    check_stores(values, &stores, members != PeerNames::Ignored && !requires_sasl)?;
+    check_stores(values, &stores, members != PeerNamePolicy::Ignored && !requires_sasl)?;
 
-    stores.settle(values);
-    values.settle(QUORUM_MEMBERS, setting_value(members));
+    stores.record_effective(values);
+    values.set_effective(QUORUM_MEMBERS, setting_value(members));
     let accepts = if is_unified { PortKind::Either } else { PortKind::Secure };
     let mut tls = QuorumTls { dials, accepts, stores, opened: None, members };
     let (ends, opened) = match open(&tls.stores) {
@@ -104,7 +104,7 @@ pub fn read(
     for (key, text) in opened.warnings {
         values.warn(&key, text);
     }
-    tls.opened = Some((ends, opened.own.map(|own| own.not_after)));
+    tls.opened = Some((ends, opened.certificate.map(|own| own.not_after)));
     Ok(Some(tls))
 }
 
@@ -112,41 +112,41 @@ pub fn read(
 ///
 /// # Errors
 /// Fails if a store cannot be read, or if its contents are unusable.
-pub fn open(stores: &Stores) -> Result<(Ends, Opened), Fault> {
+pub fn open(stores: &TlsStores) -> Result<(QuorumTlsEndpoints, OpenedStores), TlsStoreError> {
     let (server, opened) = client_tls::open(stores)?;
-    let client = Client::new(&opened.tls).map_err(|refusal| Fault {
+    let client = TlsClient::new(&opened.tls).map_err(|refusal| TlsStoreError {
         key: format!("{FAMILY}trustStore.location"),
         text: refusal.to_string(),
-        may_pass: false,
-        scope: Scope::Anywhere,
+        is_transient: false,
+        scope: ErrorScope::Anywhere,
     })?;
-    Ok((Ends { server, client }, opened))
+    Ok((QuorumTlsEndpoints { server, client }, opened))
 }
 
 /// Returns the value of `ssl.quorum.members` that selects the given policy.
-fn setting_value(members: PeerNames) -> &'static str {
+fn setting_value(members: PeerNamePolicy) -> &'static str {
     match members {
-        PeerNames::Required => "true",
-        PeerNames::Warned => "warn",
-        PeerNames::Ignored => "false",
+        PeerNamePolicy::Required => "true",
+        PeerNamePolicy::Warned => "warn",
+        PeerNamePolicy::Ignored => "false",
     }
 }
 
-fn members(values: &Values) -> Result<PeerNames, Refusal> {
+fn members(values: &SettingValues) -> Result<PeerNamePolicy, SettingError> {
     Ok(match member_name_check(values)? {
-        MemberNameCheck::Required => PeerNames::Required,
-        MemberNameCheck::Warned => PeerNames::Warned,
-        MemberNameCheck::Ignored => PeerNames::Ignored,
+        MemberNameCheck::Required => PeerNamePolicy::Required,
+        MemberNameCheck::Warned => PeerNamePolicy::Warned,
+        MemberNameCheck::Ignored => PeerNamePolicy::Ignored,
     })
 }
 
 /// Checks that both stores are configured. If `relies_on_certificates` is true, certificates are
 /// the only proof of membership, so client authentication must also be required.
 fn check_stores(
-    values: &Values,
-    stores: &Stores,
+    values: &SettingValues,
+    stores: &TlsStores,
     relies_on_certificates: bool,
-) -> Result<(), Refusal> {
+) -> Result<(), SettingError> {
     for (name, file, contents) in [
         ("keyStore", &stores.key, "this server's certificate and key"),
         ("trustStore", &stores.trust, "the CA certificates"),
@@ -173,18 +173,18 @@ fn check_stores(
 
 /// Warns if this server's certificate does not name the host that the other members expect.
 fn check_own_certificate(
-    values: &Values,
-    opened: &Opened,
-    members: PeerNames,
+    values: &SettingValues,
+    opened: &OpenedStores,
+    members: PeerNamePolicy,
     ensemble: &EnsembleSettings,
 ) {
     const KEY: &str = "ssl.quorum.keyStore.location";
-    let Some(own) = &opened.own else { return };
-    if members == PeerNames::Ignored {
+    let Some(own) = &opened.certificate else { return };
+    if members == PeerNamePolicy::Ignored {
         return;
     }
 
-    let names = hosts_named(own);
+    let names = host_names(own);
     let is_me = |sid: &i64| ensemble.core.me == ensemble::UNKNOWN_ID || ensemble.core.me == *sid;
     let servers = ensemble.core.members.servers.iter().filter(|(sid, _)| is_me(sid));
     // If its own line uses the wildcard address, a server cannot tell which host name the other
@@ -197,7 +197,7 @@ fn check_own_certificate(
     let mut hosts: Vec<&str> = endpoints.map(|(host, _)| host.as_str()).collect();
     hosts.dedup();
     let listed = printable(&names.join(", "));
-    if !hosts.iter().any(|host| names.iter().any(|name| is_named(host, name))) {
+    if !hosts.iter().any(|host| names.iter().any(|name| host_matches_name(host, name))) {
         let names = if names.is_empty() { "no host" } else { &listed };
         let text = format!(
             "{CERTIFICATE_REFUSED}: it names {names}, but the membership lists {}; issue a \

@@ -12,17 +12,17 @@ use std::sync::Arc;
 use nix::unistd::{User, geteuid};
 use zk_config::names;
 use zk_core::{Config, SaslConfig};
-use zk_secure::sasl::digest::Users;
-use zk_secure::sasl::gssapi::{Acceptor, Library};
-use zk_secure::sasl::jaas::{self, Mechanism, Section};
-use zk_secure::sasl::principal::{Naming, Rules};
+use zk_secure::sasl::digest::DigestUsers;
+use zk_secure::sasl::gssapi::{GssapiAcceptor, KerberosLibrary};
+use zk_secure::sasl::jaas::{self, JaasSection, SaslMechanism};
+use zk_secure::sasl::principal::{AuthToLocalRules, PrincipalMapper};
 use zk_wire::tool_output::NO_EFFECT;
 
 use crate::settings::PortKind;
-use crate::settings::files::{SAVE_AS_UTF8, may_pass, scope, without_mark};
+use crate::settings::files::{SAVE_AS_UTF8, error_scope, is_transient, strip_byte_order_mark};
 use crate::settings::paths::as_utf8;
-use crate::settings::source::Source;
-use crate::settings::values::{Origin, Refusal, Scope, Values};
+use crate::settings::source::SettingsSource;
+use crate::settings::values::{ErrorScope, SettingError, SettingOrigin, SettingValues};
 use crate::sys::process::set_variable;
 
 /// The key that names the JAAS file.
@@ -59,9 +59,9 @@ const NO_USERS_REMEDY: &str =
 /// part of the core's configuration.
 #[derive(Clone, Debug)]
 pub struct SaslSettings {
-    pub verifier: Verifier,
+    pub verifier: SaslVerifier,
     /// The rules that map user names and Kerberos principals to ACL identities.
-    pub naming: Naming,
+    pub naming: PrincipalMapper,
     /// The file named by `sasl.users`.
     pub users_file: Option<PathBuf>,
     /// A hash of the server's principal, keytab and default realm at the time they were loaded.
@@ -70,25 +70,25 @@ pub struct SaslSettings {
 
 /// The mechanism that verifies the SASL tokens of clients.
 #[derive(Clone)]
-pub enum Verifier {
+pub enum SaslVerifier {
     /// No users are configured. ACLs may use the `sasl` scheme, but no client can authenticate.
     NoUsers,
     /// The credentials could not be loaded, for example while checking another host's
     /// configuration.
     Elsewhere,
     /// Verifies passwords against a list of users.
-    DigestMd5(Arc<Users>),
+    DigestMd5(Arc<DigestUsers>),
     /// Verifies Kerberos tickets.
-    Gssapi(Acceptor),
+    Gssapi(GssapiAcceptor),
 }
 
-impl fmt::Debug for Verifier {
+impl fmt::Debug for SaslVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Verifier::NoUsers => "NoUsers",
-            Verifier::Elsewhere => "Elsewhere",
-            Verifier::DigestMd5(_) => "DigestMd5",
-            Verifier::Gssapi(_) => "Gssapi",
+            SaslVerifier::NoUsers => "NoUsers",
+            SaslVerifier::Elsewhere => "Elsewhere",
+            SaslVerifier::DigestMd5(_) => "DigestMd5",
+            SaslVerifier::Gssapi(_) => "Gssapi",
         })
     }
 }
@@ -99,19 +99,19 @@ impl fmt::Debug for Verifier {
 /// # Errors
 /// Fails if a value is invalid, or would admit clients that the operator intends to reject.
 pub fn read(
-    values: &Values,
-    source: &Source,
+    values: &SettingValues,
+    source: &SettingsSource,
     core: Config,
     clients: PortKind,
-) -> Result<(Config, Option<SaslSettings>), Refusal> {
+) -> Result<(Config, Option<SaslSettings>), SettingError> {
     let rules = rules(values);
     let fips_mode = values.flag(FIPS);
     let verifier = verifier(values, source)?;
-    if let Verifier::DigestMd5(_) = verifier {
+    if let SaslVerifier::DigestMd5(_) = verifier {
         check_digest(values, clients, fips_mode)?;
     }
     let naming = naming(values, &verifier)?;
-    let authenticates = !matches!(verifier, Verifier::NoUsers);
+    let authenticates = !matches!(verifier, SaslVerifier::NoUsers);
     let enforced_schemes = enforced_schemes(values, &core, authenticates)?;
 
     let providers = values.with_prefix("authProvider.");
@@ -142,9 +142,9 @@ pub fn read(
     Ok((core, Some(SaslSettings { verifier, naming, users_file, kerberos_hash })))
 }
 
-fn kerberos_hash(verifier: &Verifier, naming: &Naming) -> Option<u64> {
-    let Verifier::Gssapi(acceptor) = verifier else { return None };
-    let (keytab, principal) = acceptor.names();
+fn kerberos_hash(verifier: &SaslVerifier, naming: &PrincipalMapper) -> Option<u64> {
+    let SaslVerifier::Gssapi(acceptor) = verifier else { return None };
+    let (keytab, principal) = acceptor.keytab_and_principal();
     let keys = std::fs::read(keytab).unwrap_or_default();
     let parts = [principal.as_bytes(), naming.rules.default_realm().as_bytes(), &keys];
     Some(parts.into_iter().fold(0, zk_core::hash::hash))
@@ -152,21 +152,25 @@ fn kerberos_hash(verifier: &Verifier, naming: &Naming) -> Option<u64> {
 
 /// Returns the value of `key`, or `None` if it is missing or empty. The file is read as ISO-8859-1,
 /// so the value is reinterpreted as UTF-8 where possible.
-pub fn text(values: &Values, key: &str) -> Option<String> {
+pub fn text(values: &SettingValues, key: &str) -> Option<String> {
     let text = values.text(key).filter(|text| !text.is_empty())?;
     Some(as_utf8(text).unwrap_or_else(|| text.to_owned()))
 }
 
 /// Reads the SASL authorization rules that the core enforces.
-fn rules(values: &Values) -> SaslConfig {
-    let mut supers = Vec::from_iter(text(values, SUPER_USER));
+fn rules(values: &SettingValues) -> SaslConfig {
+    let mut superusers = Vec::from_iter(text(values, SUPER_USER));
     for (key, _) in values.with_prefix("superUser.") {
-        supers.extend(text(values, key));
+        superusers.extend(text(values, key));
     }
-    SaslConfig { admits_failed: values.flag(ADMITS_FAILED), supers, anyone: text(values, ANYONE) }
+    SaslConfig {
+        admits_failed: values.flag(ADMITS_FAILED),
+        superusers,
+        anyone: text(values, ANYONE),
+    }
 }
 
-fn verifier(values: &Values, source: &Source) -> Result<Verifier, Refusal> {
+fn verifier(values: &SettingValues, source: &SettingsSource) -> Result<SaslVerifier, SettingError> {
     let jaas = jaas_file(values);
     let users_file = text(values, USERS).map(PathBuf::from);
     let section_name = text(values, SECTION);
@@ -179,19 +183,21 @@ fn verifier(values: &Values, source: &Source) -> Result<Verifier, Refusal> {
         None => None,
         Some(path) => match read_file(values, JAAS, path)? {
             Some(text) => find_section(values, source, path, &text, section_name.as_deref())?,
-            None => return Ok(Verifier::Elsewhere),
+            None => return Ok(SaslVerifier::Elsewhere),
         },
     };
 
     if let Some(section) = &section {
         match section.mechanism() {
-            Some(Mechanism::Gssapi) if users_file.is_none() => return kerberos(values, section),
-            Some(Mechanism::Gssapi) => {
+            Some(SaslMechanism::Gssapi) if users_file.is_none() => {
+                return kerberos(values, section);
+            }
+            Some(SaslMechanism::Gssapi) => {
                 let reason = "the JAAS file already configures Kerberos for clients";
                 let remedy = "remove either this setting or the Kerberos section".to_owned();
                 return Err(values.refuse(USERS, reason, remedy));
             }
-            Some(Mechanism::DigestMd5) => {}
+            Some(SaslMechanism::DigestMd5) => {}
             None => {
                 let reason = format!("the section {} has no supported login module", section.name);
                 let remedy = "use DigestLoginModule or Krb5LoginModule".to_owned();
@@ -199,12 +205,14 @@ fn verifier(values: &Values, source: &Source) -> Result<Verifier, Refusal> {
             }
         }
     } else if users_file.is_none() {
-        return Ok(Verifier::NoUsers);
+        return Ok(SaslVerifier::NoUsers);
     }
 
-    let mut users = section.as_ref().map(Users::from_section).unwrap_or_default();
+    let mut users = section.as_ref().map(DigestUsers::from_section).unwrap_or_default();
     if let Some(path) = &users_file {
-        let Some(text) = read_file(values, USERS, path)? else { return Ok(Verifier::Elsewhere) };
+        let Some(text) = read_file(values, USERS, path)? else {
+            return Ok(SaslVerifier::Elsewhere);
+        };
         users.add_lines(&text).map_err(|reason| content_error(path, None, USERS, &reason))?;
     }
     if let Some(password) = super_password {
@@ -218,11 +226,11 @@ fn verifier(values: &Values, source: &Source) -> Result<Verifier, Refusal> {
             "has no users, so every login fails; add a name:password line for each user",
         );
     }
-    Ok(Verifier::DigestMd5(Arc::new(users)))
+    Ok(SaslVerifier::DigestMd5(Arc::new(users)))
 }
 
 /// Returns the path of the JAAS file, if one is configured.
-pub fn jaas_file(values: &Values) -> Option<PathBuf> {
+pub fn jaas_file(values: &SettingValues) -> Option<PathBuf> {
     text(values, JAAS).map(|text| jaas::config_path(&text).into())
 }
 
@@ -230,7 +238,11 @@ pub fn jaas_file(values: &Values) -> Option<PathBuf> {
 ///
 /// If the file cannot be read, defers the error and returns `None`, because the configuration may
 /// be meant for another host.
-pub fn read_file(values: &Values, key: &str, path: &Path) -> Result<Option<String>, Refusal> {
+pub fn read_file(
+    values: &SettingValues,
+    key: &str,
+    path: &Path,
+) -> Result<Option<String>, SettingError> {
     let read = || -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
         File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
@@ -244,7 +256,10 @@ pub fn read_file(values: &Values, key: &str, path: &Path) -> Result<Option<Strin
                 &error.to_string(),
                 "make sure that the file exists and is readable".to_owned(),
             );
-            values.defer(scope(path, &error), Refusal { may_pass: may_pass(&error), ..refusal });
+            values.defer(
+                error_scope(path, &error),
+                SettingError { is_transient: is_transient(&error), ..refusal },
+            );
             return Ok(None);
         }
     };
@@ -253,7 +268,7 @@ pub fn read_file(values: &Values, key: &str, path: &Path) -> Result<Option<Strin
         let reason = format!("the file has more than {FILE_BYTES_MAX} bytes");
         return Err(values.refuse(key, &reason, "check that the path is correct".to_owned()));
     }
-    let bytes = without_mark(&bytes)
+    let bytes = strip_byte_order_mark(&bytes)
         .map_err(|reason| values.refuse(key, &format!("the file {reason}"), SAVE_AS_UTF8.into()))?;
     Ok(Some(match std::str::from_utf8(bytes) {
         Ok(text) => text.to_owned(),
@@ -262,18 +277,18 @@ pub fn read_file(values: &Values, key: &str, path: &Path) -> Result<Option<Strin
 }
 
 /// Builds an error about the contents of a file. `reason` should include any suggested fix.
-fn content_error(path: &Path, line: Option<usize>, given: &str, reason: &str) -> Refusal {
+fn content_error(path: &Path, line: Option<usize>, given: &str, reason: &str) -> SettingError {
     let path = path.to_owned();
     let origin = match line {
-        Some(line) => Origin::File(path, line),
-        None => Origin::WholeFile(path),
+        Some(line) => SettingOrigin::File(path, line),
+        None => SettingOrigin::WholeFile(path),
     };
-    Refusal {
+    SettingError {
         origin,
-        given: given.to_owned(),
+        setting: given.to_owned(),
         reason: reason.to_owned(),
         remedy: String::new(),
-        may_pass: false,
+        is_transient: false,
     }
 }
 
@@ -281,7 +296,11 @@ fn content_error(path: &Path, line: Option<usize>, given: &str, reason: &str) ->
 ///
 /// # Errors
 /// Fails on a syntax error, and reports its line and column.
-pub fn parse(source: &Source, path: &Path, text: &str) -> Result<jaas::File, Refusal> {
+pub fn parse(
+    source: &SettingsSource,
+    path: &Path,
+    text: &str,
+) -> Result<jaas::JaasFile, SettingError> {
     let property = |name: &str| {
         let given = source.overrides.iter().rfind(|(key, _)| key == name);
         match given {
@@ -292,21 +311,21 @@ pub fn parse(source: &Source, path: &Path, text: &str) -> Result<jaas::File, Ref
     };
     jaas::parse(text, &property).map_err(|error| {
         let column = format!("column {}", error.column);
-        content_error(path, Some(error.line), &column, &error.what)
+        content_error(path, Some(error.line), &column, &error.message)
     })
 }
 
 /// Returns the JAAS section used to authenticate clients, or `None` if the file does not have one.
 fn find_section(
-    values: &Values,
-    source: &Source,
+    values: &SettingValues,
+    source: &SettingsSource,
     path: &Path,
     text: &str,
     section_name: Option<&str>,
-) -> Result<Option<Section>, Refusal> {
+) -> Result<Option<JaasSection>, SettingError> {
     let mut file = parse(source, path, text)?;
     for warning in &file.warnings {
-        values.warn_at(Origin::WholeFile(path.to_owned()), JAAS, warning);
+        values.warn_at(SettingOrigin::WholeFile(path.to_owned()), JAAS, warning);
     }
 
     let name = section_name.unwrap_or("Server");
@@ -332,17 +351,17 @@ fn find_section(
 
 /// Builds a Kerberos verifier and tests its keytab, so that problems are reported before the first
 /// client connects.
-fn kerberos(values: &Values, section: &Section) -> Result<Verifier, Refusal> {
+fn kerberos(values: &SettingValues, section: &JaasSection) -> Result<SaslVerifier, SettingError> {
     let (Some(keytab), Some(principal)) = (section.keytab(), section.option("principal")) else {
         let reason = format!("the section {} lacks keyTab or principal", section.name);
         let remedy = "add keyTab=\"/path\" and principal=\"zookeeper/host@REALM\"".to_owned();
         return Err(values.refuse(JAAS, &reason, remedy));
     };
     let acceptor = with_kerberos(values, &[keytab], |library| {
-        let acceptor = Acceptor::new(library, keytab, principal);
+        let acceptor = GssapiAcceptor::new(library, keytab, principal);
         acceptor.check().map(|()| acceptor)
     });
-    Ok(acceptor.map_or(Verifier::Elsewhere, Verifier::Gssapi))
+    Ok(acceptor.map_or(SaslVerifier::Elsewhere, SaslVerifier::Gssapi))
 }
 
 /// Loads the GSSAPI library and passes it to `attempt`.
@@ -350,17 +369,17 @@ fn kerberos(values: &Values, section: &Section) -> Result<Verifier, Refusal> {
 /// On failure, defers the error and returns `None`. The error's scope depends on whether `keytabs`
 /// are readable.
 pub fn with_kerberos<T>(
-    values: &Values,
+    values: &SettingValues,
     keytabs: &[&str],
-    attempt: impl FnOnce(Library) -> Result<T, String>,
+    attempt: impl FnOnce(KerberosLibrary) -> Result<T, String>,
 ) -> Option<T> {
     let result = use_krb5_conf(values).and_then(|()| {
-        Library::load().and_then(attempt).map_err(|reason| {
+        KerberosLibrary::load().and_then(attempt).map_err(|reason| {
             let scope_if_unreadable =
-                |path: &&str| Some(scope(Path::new(path), &File::open(path).err()?));
+                |path: &&str| Some(error_scope(Path::new(path), &File::open(path).err()?));
             let remedy = "correct keyTab and principal in the JAAS section, or fix the keytab file"
                 .to_owned();
-            let scope = keytabs.iter().find_map(scope_if_unreadable).unwrap_or(Scope::Host);
+            let scope = keytabs.iter().find_map(scope_if_unreadable).unwrap_or(ErrorScope::Host);
             (scope, values.refuse(JAAS, &reason, remedy))
         })
     });
@@ -377,17 +396,17 @@ pub fn with_kerberos<T>(
 ///
 /// The library accepts the path only through an environment variable. It silently skips a missing
 /// file, so the file is checked first.
-fn use_krb5_conf(values: &Values) -> Result<(), (Scope, Refusal)> {
+fn use_krb5_conf(values: &SettingValues) -> Result<(), (ErrorScope, SettingError)> {
     const VARIABLE: &str = "KRB5_CONFIG";
     let Some(path) = text(values, KRB5_CONF) else { return Ok(()) };
     if let Err(error) = File::open(&path) {
-        if may_pass(&error) {
+        if is_transient(&error) {
             let refusal = values.refuse(
                 KRB5_CONF,
                 &error.to_string(),
                 "make sure that the file exists and is readable".into(),
             );
-            return Err((Scope::Host, Refusal { may_pass: true, ..refusal }));
+            return Err((ErrorScope::Host, SettingError { is_transient: true, ..refusal }));
         }
         values.warn(KRB5_CONF, format!("{error}; ${VARIABLE} or /etc/krb5.conf is used instead"));
         return Ok(());
@@ -398,11 +417,15 @@ fn use_krb5_conf(values: &Values) -> Result<(), (Scope, Refusal)> {
         return Ok(());
     }
     let remedy = format!("restart the server; if it does not start, set ${VARIABLE} to this path");
-    Err((Scope::Host, values.refuse(KRB5_CONF, "changing it requires a restart", remedy)))
+    Err((ErrorScope::Host, values.refuse(KRB5_CONF, "changing it requires a restart", remedy)))
 }
 
 /// Rejects DIGEST-MD5 in FIPS mode, and warns if clients can use it without TLS.
-fn check_digest(values: &Values, clients: PortKind, fips_mode: bool) -> Result<(), Refusal> {
+fn check_digest(
+    values: &SettingValues,
+    clients: PortKind,
+    fips_mode: bool,
+) -> Result<(), SettingError> {
     if fips_mode {
         let reason = "clients authenticate with DIGEST-MD5, which FIPS mode forbids";
         let remedy = "use Kerberos (Krb5LoginModule), or remove this setting".to_owned();
@@ -421,14 +444,19 @@ fn check_digest(values: &Values, clients: PortKind, fips_mode: bool) -> Result<(
     Ok(())
 }
 
-fn naming(values: &Values, verifier: &Verifier) -> Result<Naming, Refusal> {
+fn naming(
+    values: &SettingValues,
+    verifier: &SaslVerifier,
+) -> Result<PrincipalMapper, SettingError> {
     let realm = text(values, "java.security.krb5.realm").or_else(|| match verifier {
-        Verifier::Gssapi(_) => Library::load().and_then(Library::default_realm).ok(),
+        SaslVerifier::Gssapi(_) => {
+            KerberosLibrary::load().and_then(KerberosLibrary::default_realm).ok()
+        }
         _ => None,
     });
     let rules = text(values, RULES);
-    let rules = Rules::parse(rules.as_deref().unwrap_or("DEFAULT"), realm.as_deref());
-    Ok(Naming {
+    let rules = AuthToLocalRules::parse(rules.as_deref().unwrap_or("DEFAULT"), realm.as_deref());
+    Ok(PrincipalMapper {
         rules: rules
             .map_err(|reason| values.refuse(RULES, &reason, "correct the rule".to_owned()))?,
         remove_host: values.flag(REMOVE_HOST),
@@ -438,10 +466,14 @@ fn naming(values: &Values, verifier: &Verifier) -> Result<Naming, Refusal> {
 
 /// Returns the authentication schemes that are enforced for clients. An unavailable scheme is an
 /// error, because no client could authenticate with it.
-fn enforced_schemes(values: &Values, core: &Config, sasl: bool) -> Result<Vec<String>, Refusal> {
+fn enforced_schemes(
+    values: &SettingValues,
+    core: &Config,
+    sasl: bool,
+) -> Result<Vec<String>, SettingError> {
     let required = values.flag(REQUIRED);
     let enforced = values.flag(ENFORCED);
-    let schemes = values.word(SCHEMES).split(',').map(str::trim);
+    let schemes = values.text_or_default(SCHEMES).split(',').map(str::trim);
     let schemes: Vec<String> =
         schemes.filter(|scheme| !scheme.is_empty()).map(str::to_owned).collect();
     if required {
@@ -488,25 +520,29 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::settings::{Settings, load};
+    use crate::settings::{ServerSettings, load};
 
     const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 
     /// Writes `text` to a JAAS file and loads the configuration in `lines`. The word `jaas` in
     /// `lines` expands to the setting that names the file.
-    fn load_in(dir: &TempDir, text: impl AsRef<[u8]>, lines: &str) -> Result<Settings, String> {
+    fn load_in(
+        dir: &TempDir,
+        text: impl AsRef<[u8]>,
+        lines: &str,
+    ) -> Result<ServerSettings, String> {
         fs::write(dir.path().join("login.conf"), text).unwrap();
         let jaas = format!("{JAAS}={}/login.conf", dir.path().display());
         let lines = lines.replace("HERE", &dir.path().to_string_lossy()).replace("jaas", &jaas);
         let file = dir.path().join("zoo.cfg");
         fs::write(&file, format!("dataDir=/d\nclientPort=1\n{lines}\n")).unwrap();
-        load(&Source { file: Some(file), ..Source::default() })
+        load(&SettingsSource { file: Some(file), ..SettingsSource::default() })
             .map_err(|refusal| refusal.to_string().replace(&*dir.path().to_string_lossy(), "HERE"))
     }
 
-    fn users(settings: &Settings) -> String {
+    fn users(settings: &ServerSettings) -> String {
         match settings.sasl.as_ref().map(|sasl| &sasl.verifier) {
-            Some(Verifier::DigestMd5(users)) => format!("{users:?}"),
+            Some(SaslVerifier::DigestMd5(users)) => format!("{users:?}"),
             other => panic!("{other:?}"),
         }
     }
@@ -526,7 +562,7 @@ mod tests {
         assert_eq!(users(&settings), r#"{"ann", "bob", "super"}"#);
         let sasl = SaslConfig {
             admits_failed: true,
-            supers: vec!["ann".to_owned(), "bob".to_owned()],
+            superusers: vec!["ann".to_owned(), "bob".to_owned()],
             anyone: Some("all".to_owned()),
         };
         assert_eq!(settings.core.sasl, Some(sasl));
@@ -612,8 +648,8 @@ mod tests {
     fn a_missing_krb5_conf_is_skipped_with_a_warning() {
         let dir = tempfile::tempdir().unwrap();
         let missing = dir.path().join("krb5.conf");
-        let mut values = Values::default();
-        values.set(KRB5_CONF, missing.to_str().unwrap(), Origin::CommandLine);
+        let mut values = SettingValues::default();
+        values.set(KRB5_CONF, missing.to_str().unwrap(), SettingOrigin::CommandLine);
 
         assert!(use_krb5_conf(&values).is_ok());
         assert_ne!(std::env::var_os("KRB5_CONFIG"), Some(missing.into_os_string()));

@@ -10,13 +10,15 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use zk_config::password::PasswordFile;
-use zk_config::stores::{Password, StoreFile, store};
-pub(super) use zk_config::stores::{is_off, serve_admin};
-use zk_secure::certificate::{self, Info};
-use zk_secure::store::{self, Loaded, StoreError};
-use zk_secure::tls::{Ciphers, ClientCertificates, Names, Protocols, Settings as Tls};
+use zk_config::stores::{StoreFile, StorePassword, store};
+pub(super) use zk_config::stores::{admin_uses_tls, is_off};
+use zk_secure::certificate::{self, CertificateInfo};
+use zk_secure::store::{self, LoadedStore, StoreError};
+use zk_secure::tls::{
+    CipherSuites, ClientCertificates, HostnameVerification, TlsConfig as Tls, TlsVersions,
+};
 
-use crate::settings::values::{Refusal, Scope, Values};
+use crate::settings::values::{ErrorScope, SettingError, SettingValues};
 use crate::settings::{credentials, files, paths};
 
 /// A directory that exists only on hosts that were booted with systemd.
@@ -24,7 +26,7 @@ const SYSTEMD: &str = "/run/systemd/system";
 
 /// The TLS settings that share one key prefix.
 #[derive(Clone, Debug)]
-pub struct Stores {
+pub struct TlsStores {
     /// The key prefix, such as `ssl.` or `ssl.quorum.`.
     pub family: &'static str,
     /// The key store, which contains this server's certificate and private key.
@@ -33,8 +35,8 @@ pub struct Stores {
     pub trust: Option<StoreFile>,
     /// The file that contains the certificate revocation lists.
     pub revoked: Option<PathBuf>,
-    pub protocols: Protocols,
-    pub ciphers: Ciphers,
+    pub protocols: TlsVersions,
+    pub ciphers: CipherSuites,
     /// Whether the connecting side must present a certificate.
     pub clients: ClientCertificates,
     /// Whether a client's certificate must name the host that the client connects from.
@@ -43,36 +45,36 @@ pub struct Stores {
 
 /// An error from loading a key store, trust store or revocation list.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
+pub struct TlsStoreError {
     /// The setting that names the file.
     pub key: String,
     /// The message for the operator, including the file, the cause and a suggested fix.
     pub text: String,
     /// Whether the error may go away without a configuration change.
-    pub may_pass: bool,
-    pub scope: Scope,
+    pub is_transient: bool,
+    pub scope: ErrorScope,
 }
 
 /// The keys and certificates loaded from the stores.
 #[derive(Debug)]
-pub struct Opened {
+pub struct OpenedStores {
     /// The configuration from which a TLS server or client is built.
     pub tls: Tls,
     /// This server's certificate.
-    pub own: Option<Info>,
+    pub certificate: Option<CertificateInfo>,
     /// The warnings from loading the stores, as pairs of a setting name and a message.
     pub warnings: Vec<(String, String)>,
 }
 
 /// A file's path and the metadata used to detect changes: device, inode, size and ctime.
-pub type Stamp = (PathBuf, Option<(u64, u64, u64, i64, i64)>);
+pub type FileStamp = (PathBuf, Option<(u64, u64, u64, i64, i64)>);
 
-impl Stores {
+impl TlsStores {
     /// Reads the settings with the prefix `family`, without opening the stores.
     ///
     /// # Errors
     /// Fails if a value is invalid or asks for an unsupported feature.
-    pub fn read(values: &Values, family: &'static str) -> Result<Stores, Refusal> {
+    pub fn read(values: &SettingValues, family: &'static str) -> Result<TlsStores, SettingError> {
         let key = |name: &str| format!("{family}{name}");
         reject_unsupported(values, family)?;
         let add_warnings = |name: &str, warnings: Vec<String>| {
@@ -83,26 +85,26 @@ impl Stores {
         let invalid_value =
             |name: &str, reason: String| values.refuse(&key(name), &reason, String::new());
 
-        let mut protocols = Protocols::default();
+        let mut protocols = TlsVersions::default();
         let has_list = values.text(&key("enabledProtocols")).is_some();
         let name = if has_list { "enabledProtocols" } else { "protocol" };
         if let Some(text) = values.text(&key(name)) {
             let both = !has_list && means_both_versions(family, text);
-            let (given, warnings) = Protocols::parse(if both { "TLSv1.3,TLSv1.2" } else { text })
+            let (given, warnings) = TlsVersions::parse(if both { "TLSv1.3,TLSv1.2" } else { text })
                 .map_err(|reason| invalid_value(name, reason))?;
             add_warnings(name, warnings);
             protocols = given;
         }
 
-        let mut ciphers = Ciphers::default();
+        let mut ciphers = CipherSuites::default();
         if let Some(text) = values.text(&key("ciphersuites")) {
-            let (given, warnings) =
-                Ciphers::parse(text).map_err(|reason| invalid_value("ciphersuites", reason))?;
+            let (given, warnings) = CipherSuites::parse(text)
+                .map_err(|reason| invalid_value("ciphersuites", reason))?;
             add_warnings("ciphersuites", warnings);
             ciphers = given;
         }
 
-        let clients = match &*values.word(&key("clientAuth")).to_ascii_lowercase() {
+        let clients = match &*values.text_or_default(&key("clientAuth")).to_ascii_lowercase() {
             "need" | "" => ClientCertificates::Need,
             "want" => ClientCertificates::Want,
             "none" => ClientCertificates::None,
@@ -112,7 +114,7 @@ impl Stores {
             }
         };
 
-        Ok(Stores {
+        Ok(TlsStores {
             family,
             key: store(values, family, "keyStore"),
             trust: store(values, family, "trustStore"),
@@ -128,34 +130,35 @@ impl Stores {
 
     /// Falls back to the service manager's credentials `tls-keystore`, `tls-keystore-password` and
     /// `tls-truststore` for any store or password that is not configured.
-    pub fn take_credentials(&mut self, directory: Option<&Path>) {
+    pub fn apply_credentials(&mut self, directory: Option<&Path>) {
         let store = |name| {
             let path = credentials::file(directory, name)?;
-            Some(StoreFile { path, password: Password::Text(String::new()) })
+            Some(StoreFile { path, password: StorePassword::Text(String::new()) })
         };
         self.key = self.key.take().or_else(|| store("tls-keystore"));
         self.trust = self.trust.take().or_else(|| store("tls-truststore"));
         if let Some(key) = &mut self.key
-            && matches!(&key.password, Password::Text(text) if text.is_empty())
+            && matches!(&key.password, StorePassword::Text(text) if text.is_empty())
             && let Some(path) = credentials::file(directory, "tls-keystore-password")
         {
-            key.password = Password::File(path);
+            key.password = StorePassword::File(path);
         }
     }
 
     /// Records the effective values, including store paths that came from credentials.
-    pub fn settle(&self, values: &Values) {
+    pub fn record_effective(&self, values: &SettingValues) {
         for (name, file) in [("keyStore", &self.key), ("trustStore", &self.trust)] {
             if let Some(file) = file {
-                values.settle(&format!("{}{name}.location", self.family), file.path.display());
+                values
+                    .set_effective(&format!("{}{name}.location", self.family), file.path.display());
             }
         }
         let client_auth = format!("{:?}", self.clients).to_ascii_lowercase();
-        values.settle(&format!("{}clientAuth", self.family), client_auth);
+        values.set_effective(&format!("{}clientAuth", self.family), client_auth);
     }
 
     /// Returns the path of the key store, for use in log messages.
-    pub fn shown(&self) -> String {
+    pub fn key_store_path(&self) -> String {
         self.key.as_ref().map_or(String::new(), |file| file.path.display().to_string())
     }
 
@@ -163,57 +166,59 @@ impl Stores {
     ///
     /// # Errors
     /// Fails if a store cannot be read, or if its contents are unusable.
-    pub fn open(&self) -> Result<Opened, Fault> {
+    pub fn open(&self) -> Result<OpenedStores, TlsStoreError> {
         let mut tls = Tls {
             protocols: self.protocols,
             ciphers: self.ciphers.clone(),
-            clients: self.clients,
+            client_certificates: self.clients,
             clients_are_hosts: self.checks_hosts || self.family == "ssl.quorum.",
-            names: Names::Unchecked,
+            hostname_verification: HostnameVerification::Unchecked,
             ..Tls::default()
         };
         let mut warnings = Vec::new();
         let mut own = None;
         if let Some(file) = &self.key {
-            let identity = self.take("keyStore", file, &mut warnings, store::identity)?;
+            let identity =
+                self.load_store("keyStore", file, &mut warnings, store::load_identity)?;
             own = identity.chain.first().and_then(|leaf| certificate::read(leaf).ok());
             tls.chain = identity.chain;
             tls.key = Some(identity.key);
         }
         if let Some(file) = &self.trust {
-            tls.trusted = self.take("trustStore", file, &mut warnings, store::trusted)?;
+            tls.trusted =
+                self.load_store("trustStore", file, &mut warnings, store::load_trusted)?;
         }
         if let Some(path) = &self.revoked {
             let fault = |text: String| self.fault("crlFile", path, text);
             let bytes = read(path, store::BYTES_MAX as u64);
-            let bytes = bytes.map_err(|error| Fault {
-                may_pass: files::may_pass(&error),
-                scope: files::scope(path, &error),
-                ..fault(files::unread(&error))
+            let bytes = bytes.map_err(|error| TlsStoreError {
+                is_transient: files::is_transient(&error),
+                scope: files::error_scope(path, &error),
+                ..fault(files::describe_read_error(&error))
             })?;
-            tls.revoked = store::revoked(&bytes).map_err(|error| fault(error.to_string()))?;
+            tls.revoked = store::load_crls(&bytes).map_err(|error| fault(error.to_string()))?;
         }
-        Ok(Opened { tls, own, warnings })
+        Ok(OpenedStores { tls, certificate: own, warnings })
     }
 
-    fn take<T>(
+    fn load_store<T>(
         &self,
         name: &str,
         file: &StoreFile,
         warnings: &mut Vec<(String, String)>,
-        open: impl Fn(&[u8], &str) -> Result<Loaded<T>, StoreError>,
-    ) -> Result<T, Fault> {
+        open: impl Fn(&[u8], &str) -> Result<LoadedStore<T>, StoreError>,
+    ) -> Result<T, TlsStoreError> {
         let key = |suffix: &str| format!("{}{name}.{suffix}", self.family);
-        let read_error = |path: &Path, error: io::Error| Fault {
-            may_pass: files::may_pass(&error),
-            scope: files::scope(path, &error),
-            ..self.fault(&format!("{name}.location"), path, files::unread(&error))
+        let read_error = |path: &Path, error: io::Error| TlsStoreError {
+            is_transient: files::is_transient(&error),
+            scope: files::error_scope(path, &error),
+            ..self.fault(&format!("{name}.location"), path, files::describe_read_error(&error))
         };
 
         let bytes = read(&file.path, store::BYTES_MAX as u64);
         let password = match &file.password {
-            Password::Text(text) => text.clone(),
-            Password::File(path) => {
+            StorePassword::Text(text) => text.clone(),
+            StorePassword::File(path) => {
                 let contents = PasswordFile::read(path).map_err(|error| read_error(path, error))?;
                 if std::fs::metadata(path).is_ok_and(|meta| meta.mode() & 0o004 != 0) {
                     let text = "every user can read this password; run chmod o-r on it";
@@ -237,8 +242,9 @@ impl Stores {
                 return self.fault(&location, &file.path, error.to_string());
             }
             let text = format!("the store needs a password; set {}{name}.password", self.family);
-            let scope = if Path::new(SYSTEMD).exists() { Scope::Process } else { Scope::Host };
-            Fault { scope, ..self.fault(&location, &file.path, text) }
+            let scope =
+                if Path::new(SYSTEMD).exists() { ErrorScope::Process } else { ErrorScope::Host };
+            TlsStoreError { scope, ..self.fault(&location, &file.path, text) }
         };
         let loaded = open(&bytes, &password).map_err(fault)?;
         for text in loaded.warnings {
@@ -247,19 +253,19 @@ impl Stores {
         Ok(loaded.value)
     }
 
-    fn fault(&self, name: &str, path: &Path, text: String) -> Fault {
+    fn fault(&self, name: &str, path: &Path, text: String) -> TlsStoreError {
         let text = format!("{}: {text}", path.display());
-        Fault {
+        TlsStoreError {
             key: format!("{}{name}", self.family),
             text,
-            may_pass: false,
-            scope: Scope::Anywhere,
+            is_transient: false,
+            scope: ErrorScope::Anywhere,
         }
     }
 
     /// Returns the setting that names the file responsible for a TLS configuration error.
-    pub fn key_of(&self, refusal: &zk_secure::tls::Refusal) -> String {
-        use zk_secure::tls::Refusal::{NothingTrusted, Revoked, Trusted};
+    pub fn key_of(&self, refusal: &zk_secure::tls::TlsConfigError) -> String {
+        use zk_secure::tls::TlsConfigError::{NothingTrusted, Revoked, Trusted};
         let name = match refusal {
             Revoked { .. } => "crlFile",
             NothingTrusted | Trusted { .. } => "trustStore.location",
@@ -270,11 +276,11 @@ impl Stores {
 
     /// Returns stamps that differ when a file has changed. Follows symbolic links, which Kubernetes
     /// replaces instead of the files.
-    pub fn stamps(&self) -> Vec<Stamp> {
+    pub fn stamps(&self) -> Vec<FileStamp> {
         let mut paths: Vec<&Path> = self.revoked.iter().map(PathBuf::as_path).collect();
         for file in self.key.iter().chain(&self.trust) {
             paths.push(&file.path);
-            if let Password::File(path) = &file.password {
+            if let StorePassword::File(path) = &file.password {
                 paths.push(path);
             }
         }
@@ -283,7 +289,7 @@ impl Stores {
 }
 
 /// Returns the current stamp of a file. The ctime changes on every write, `chmod` or `chown`.
-pub fn stamp(path: &Path) -> Stamp {
+pub fn stamp(path: &Path) -> FileStamp {
     let meta = std::fs::metadata(path).ok();
     (
         path.to_owned(),
@@ -309,7 +315,7 @@ fn means_both_versions(family: &str, protocol: &str) -> bool {
 
 /// Returns the path of the CRL file. Only local files are supported, because a network lookup for
 /// each client would make the server depend on other services.
-fn revoked(values: &Values, family: &str) -> Result<Option<PathBuf>, Refusal> {
+fn revoked(values: &SettingValues, family: &str) -> Result<Option<PathBuf>, SettingError> {
     let key = format!("{family}crl");
     let file = format!("{family}crlFile");
     let given = paths::file(values, &file);
@@ -325,7 +331,7 @@ fn revoked(values: &Values, family: &str) -> Result<Option<PathBuf>, Refusal> {
 }
 
 /// Rejects unsupported settings that affect access control, since ignoring them would be unsafe.
-fn reject_unsupported(values: &Values, family: &str) -> Result<(), Refusal> {
+fn reject_unsupported(values: &SettingValues, family: &str) -> Result<(), SettingError> {
     let key = |name: &str| format!("{family}{name}");
     let ocsp = key("ocsp");
     if values.flag(&ocsp) {
@@ -345,18 +351,18 @@ fn reject_unsupported(values: &Values, family: &str) -> Result<(), Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::values::Origin;
+    use crate::settings::values::SettingOrigin;
 
     #[test]
     fn members_and_verified_clients_are_treated_as_hosts() {
-        let are_hosts = |values: &Values, family| {
-            Stores::read(values, family).unwrap().open().unwrap().tls.clients_are_hosts
+        let are_hosts = |values: &SettingValues, family| {
+            TlsStores::read(values, family).unwrap().open().unwrap().tls.clients_are_hosts
         };
-        let mut values = Values::default();
-        values.set("ssl.quorum.clientHostnameVerification", "false", Origin::CommandLine);
+        let mut values = SettingValues::default();
+        values.set("ssl.quorum.clientHostnameVerification", "false", SettingOrigin::CommandLine);
         assert!(are_hosts(&values, "ssl.quorum."));
         assert!(!are_hosts(&values, "ssl."));
-        values.set("ssl.clientHostnameVerification", "true", Origin::CommandLine);
+        values.set("ssl.clientHostnameVerification", "true", SettingOrigin::CommandLine);
         assert!(are_hosts(&values, "ssl."));
     }
 
@@ -368,15 +374,15 @@ mod tests {
             std::fs::write(dir.join(name), "x").unwrap();
         }
         let read = |given: &[(&str, &str)]| {
-            let mut values = Values::default();
+            let mut values = SettingValues::default();
             for (key, value) in given {
-                values.set(key, value, Origin::CommandLine);
+                values.set(key, value, SettingOrigin::CommandLine);
             }
-            let mut stores = Stores::read(&values, "ssl.").unwrap();
-            stores.take_credentials(Some(dir));
+            let mut stores = TlsStores::read(&values, "ssl.").unwrap();
+            stores.apply_credentials(Some(dir));
             let key = stores.key.unwrap();
             let is_credential =
-                matches!(key.password, Password::File(path) if path.starts_with(dir));
+                matches!(key.password, StorePassword::File(path) if path.starts_with(dir));
             (key.path, is_credential, stores.trust.unwrap().path)
         };
         let key = dir.join("tls-keystore");

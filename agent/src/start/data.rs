@@ -3,36 +3,39 @@
 use std::path::Path;
 
 use zk_core::provenance::Provenance;
-use zk_core::start::{Start, Stored};
-use zk_core::{Cluster, Config, EmptyDisk, Epochs, Recovered, Replica};
+use zk_core::start::{StartupDecision, StoredMetadata};
+use zk_core::{Config, EmptyDiskPolicy, EnsembleId, LoadedState, Replica, StoredEpochs};
 use zk_wire::Zxid;
 
-use super::{Failure, chance, system};
+use super::{ServerError, random_seed, system_error};
 use crate::disk::directory::completeness::has_new_log_disk;
-use crate::disk::directory::folders::Folders;
-use crate::disk::directory::identity::{Identity, load_epochs};
+use crate::disk::directory::folders::DataPaths;
+use crate::disk::directory::identity::{DirectoryIdentity, load_epochs};
 use crate::disk::directory::layout::LOCK_PAUSE;
 use crate::disk::directory::{aside, provenance};
-use crate::disk::recovery::load::{Loaded, load, without_data};
+use crate::disk::recovery::load::{LoadSummary, load, without_data};
 use crate::disk::recovery::lost_files;
-use crate::disk::{DataDir, Disk, DiskError, EXIT_REFUSED, LogPosition};
+use crate::disk::{DataDir, DiskError, DiskService, EXIT_REFUSED, LogPosition};
 use crate::log_events::REPAIR_BEGUN;
-use crate::settings::Settings;
+use crate::settings::ServerSettings;
 use crate::sys::clock;
-use crate::worker::Wake;
+use crate::worker::WakeFn;
 
-impl From<DiskError> for Failure {
-    fn from(error: DiskError) -> Failure {
-        Failure::Data(error.exit_code(), error.to_string())
+impl From<DiskError> for ServerError {
+    fn from(error: DiskError) -> ServerError {
+        ServerError::Data(error.exit_code(), error.to_string())
     }
 }
 
 /// The state that a server starts with. The log position is `None` during a repair.
-type InitialState = (Recovered, Option<LogPosition>, Loaded);
+type InitialState = (LoadedState, Option<LogPosition>, LoadSummary);
 
 /// Loads the data, and returns the core, the disk service, a load summary and the current epoch.
-pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loaded, i64), Failure> {
-    let mut config = Config { seed: chance(), ..settings.core.clone() };
+pub fn recover(
+    settings: &ServerSettings,
+    wake: &WakeFn,
+) -> Result<(Replica, DiskService, LoadSummary, i64), ServerError> {
+    let mut config = Config { seed: random_seed(), ..settings.core.clone() };
     if !settings.disk.has_snap_count {
         // The snapshot schedule applies the default count instead, and also considers the log size.
         config.snapshot_txns = u32::MAX;
@@ -43,12 +46,12 @@ pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loade
     let server_id = config.ensemble.as_ref().map_or(0, |ensemble| ensemble.me);
     let wall_ms = clock::now().wall_ms;
     let pause = || std::thread::sleep(LOCK_PAUSE);
-    let folders = Folders::new(&settings.data_dir, log_dir);
-    let prepare = |folders: &Folders| lost_files::replace(folders, &config);
+    let folders = DataPaths::new(&settings.data_dir, log_dir);
+    let prepare = |folders: &DataPaths| lost_files::recreate(folders, &config);
     let opened =
         DataDir::open_waiting(&settings.data_dir, log_dir, server_id, wall_ms, prepare, pause);
     let mut dir = match opened {
-        Err(DiskError::History { .. }) if may_repair_log(&folders, &config, wall_ms)? => {
+        Err(DiskError::Inconsistent { .. }) if may_repair_log(&folders, &config, wall_ms)? => {
             DataDir::open_for_repair(folders, server_id, wall_ms)?
         }
         opened => opened?,
@@ -67,27 +70,30 @@ pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loade
         return recover(settings, wake);
     };
 
-    let Recovered { tree, epochs, .. } = &recovered;
+    let LoadedState { tree, epochs, .. } = &recovered;
     stored.configure(&mut config);
     if let Some(ensemble) = &mut config.ensemble {
-        let is_empty = tree.last_zxid() == Zxid::ZERO && *epochs == Epochs::default();
+        let is_empty = tree.last_zxid() == Zxid::ZERO && *epochs == StoredEpochs::default();
         if is_empty && take_initialize(&settings.log_dir)? {
-            ensemble.empty_disk = EmptyDisk::Votes;
+            ensemble.empty_disk = EmptyDiskPolicy::Votes;
         }
         let (id, agreed) = dir.identity().ensemble.unwrap_or_default();
-        ensemble.cluster = Cluster { id, agreed };
-        let fresh = Identity::draw(server_id, wall_ms).map_err(system("generate a cluster ID"))?;
-        ensemble.fresh_cluster = fresh.cluster;
+        ensemble.cluster = EnsembleId { id, agreed };
+        let fresh = DirectoryIdentity::generate(server_id, wall_ms)
+            .map_err(system_error("generate a cluster ID"))?;
+        ensemble.startup_nonce = fresh.cluster;
     }
 
     let epoch = epochs.current;
-    let mut disk = Disk::start(dir, position, settings, config.clone(), wake)?;
+    let mut disk = DiskService::start(dir, position, settings, config.clone(), wake)?;
     disk.schedule.on_logged(loaded.txns, 0);
 
     // Skip the write if the next startup would assume the same provenance anyway.
     let is_assumed = |provenance: &Provenance| match &previous {
         Some(previous) => provenance == previous,
-        None => *provenance == Provenance::default() || *provenance == stored.assumed(*epochs),
+        None => {
+            *provenance == Provenance::default() || *provenance == stored.infer_provenance(*epochs)
+        }
     };
     if let Some(provenance) = &stored.provenance
         && !is_assumed(provenance)
@@ -107,7 +113,7 @@ pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loade
 }
 
 /// Returns whether this member has a new log disk and may fetch its data from the other members.
-fn may_repair_log(folders: &Folders, config: &Config, wall_ms: i64) -> Result<bool, DiskError> {
+fn may_repair_log(folders: &DataPaths, config: &Config, wall_ms: i64) -> Result<bool, DiskError> {
     if !has_new_log_disk(folders)? {
         return Ok(false);
     }
@@ -117,12 +123,12 @@ fn may_repair_log(folders: &Folders, config: &Config, wall_ms: i64) -> Result<bo
 
 /// Loads and verifies the data. Returns `None` if the existing files must be set aside.
 fn verify(
-    settings: &Settings,
+    settings: &ServerSettings,
     config: &Config,
     dir: &mut DataDir,
-    stored: &mut Stored,
-) -> Result<Option<InitialState>, Failure> {
-    let Identity { server_id, ensemble, recovered_epoch, .. } = *dir.identity();
+    stored: &mut StoredMetadata,
+) -> Result<Option<InitialState>, ServerError> {
+    let DirectoryIdentity { server_id, ensemble, recovered_epoch, .. } = *dir.identity();
     if let Some((epoch, (id, _))) = recovered_epoch.zip(ensemble) {
         stored.on_recovered(epoch, id as u64);
     }
@@ -142,7 +148,7 @@ fn verify(
                  server",
                 settings.data_dir.display()
             );
-            return Err(Failure::Data(EXIT_REFUSED, message));
+            return Err(ServerError::Data(EXIT_REFUSED, message));
         }
         Err(error) => return Err(error.into()),
         Ok((state, position, loaded)) => {
@@ -154,10 +160,12 @@ fn verify(
                 provenance.floor = provenance.floor.min(state.tree.last_zxid());
             }
             match stored.on_loaded(config, server_id, &state) {
-                Start::Loaded => return Ok(Some((state, Some(position), loaded))),
-                Start::Empty => return Ok(None),
-                Start::Damaged(cause) => format!("{}: {cause}", dir.data().display()),
-                Start::Refused(reason) => return Err(Failure::Data(EXIT_REFUSED, reason)),
+                StartupDecision::Loaded => return Ok(Some((state, Some(position), loaded))),
+                StartupDecision::Empty => return Ok(None),
+                StartupDecision::Damaged(cause) => format!("{}: {cause}", dir.data().display()),
+                StartupDecision::Refused(reason) => {
+                    return Err(ServerError::Data(EXIT_REFUSED, reason));
+                }
             }
         }
     };
@@ -171,7 +179,7 @@ fn verify(
              last complete state here",
             settings.data_dir.display()
         );
-        Failure::Data(EXIT_REFUSED, message)
+        ServerError::Data(EXIT_REFUSED, message)
     })?;
     log::error!("{REPAIR_BEGUN} cause={cause:?}");
     log::info!(
@@ -180,12 +188,12 @@ fn verify(
          data)",
         settings.data_dir.display()
     );
-    Ok(Some((state, None, Loaded::default())))
+    Ok(Some((state, None, LoadSummary::default())))
 }
 
 /// Removes the `initialize` file and returns whether it existed. An operator creates this file to
 /// mark an empty directory as part of a new ensemble.
-fn take_initialize(log_dir: &Path) -> Result<bool, Failure> {
+fn take_initialize(log_dir: &Path) -> Result<bool, ServerError> {
     let path = log_dir.join("initialize");
     match std::fs::remove_file(&path) {
         Ok(()) => {
@@ -193,6 +201,6 @@ fn take_initialize(log_dir: &Path) -> Result<bool, Failure> {
             Ok(true)
         }
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(Failure::System(format!("remove {}", path.display()), error)),
+        Err(error) => Err(ServerError::System(format!("remove {}", path.display()), error)),
     }
 }

@@ -6,16 +6,16 @@ use std::path::Path;
 
 use nix::unistd::{AccessFlags, Uid, User, eaccess, geteuid};
 
-use super::Failure;
-use crate::disk::directory::extent::Extent;
-use crate::disk::directory::folders::{APACHES, OURS};
-use crate::settings::Settings;
+use super::ServerError;
+use crate::disk::directory::extent::LogExtent;
+use crate::disk::directory::folders::{AGENT_DIR, ZOOKEEPER_DIR};
+use crate::settings::ServerSettings;
 
 /// ZooKeeper's exit code for an inaccessible data directory.
 const EXIT_NOT_ACCESSIBLE: i32 = 3;
 
 /// Creates the data directories unless `datadir.autocreate` is false, and checks their permissions.
-pub(super) fn check(settings: &Settings) -> Result<(), Failure> {
+pub(super) fn check(settings: &ServerSettings) -> Result<(), ServerError> {
     for (key, dir) in [("dataDir", &settings.data_dir), ("dataLogDir", &settings.log_dir)] {
         let created =
             if settings.disk.create_directories { std::fs::create_dir_all(dir) } else { Ok(()) };
@@ -29,7 +29,7 @@ pub(super) fn check(settings: &Settings) -> Result<(), Failure> {
         });
         usable.map_err(|(dir, error)| {
             let reason = explain(key, dir, &error);
-            Failure::Data(
+            ServerError::Data(
                 EXIT_NOT_ACCESSIBLE,
                 format!("data directory {}: {reason}", dir.display()),
             )
@@ -40,11 +40,12 @@ pub(super) fn check(settings: &Settings) -> Result<(), Failure> {
 
 /// Warns if `dataDir` is new while the default directory contains transactions. This is not an
 /// error, because the package starts a server there before the operator has chosen a directory.
-pub(super) fn warn_of_data_left_behind(settings: &Settings, default: Option<&Path>) {
-    let is_new = [OURS, APACHES].iter().all(|name| !settings.data_dir.join(name).exists());
+pub(super) fn warn_of_data_left_behind(settings: &ServerSettings, default: Option<&Path>) {
+    let is_new =
+        [AGENT_DIR, ZOOKEEPER_DIR].iter().all(|name| !settings.data_dir.join(name).exists());
     if is_new
         && let Some(old) = default
-        && let Ok(Some(Extent { zxid, .. })) = Extent::load(&old.join(OURS))
+        && let Ok(Some(LogExtent { zxid, .. })) = LogExtent::load(&old.join(AGENT_DIR))
         && zxid.0 > 0
     {
         log::warn!(

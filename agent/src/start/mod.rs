@@ -16,36 +16,36 @@ use std::time::{Duration, Instant};
 use log::LevelFilter;
 use mio::{Poll, Waker};
 
-use crate::admin::{self, Info};
+use crate::admin::{self, ServerInfo};
 use crate::dynamic::DynamicFiles;
-use crate::handover::Arrived;
+use crate::handover::InheritedConnections;
 use crate::log_events::{SERVING, STOPPED};
-use crate::metrics::meters::Meters;
-use crate::net::clients::Threads;
-use crate::net::resolver::Resolver;
-use crate::net::{Clients, PassedSockets};
+use crate::metrics::meters::LoopMeters;
+use crate::net::clients::NetworkThreads;
+use crate::net::resolver::NameResolver;
+use crate::net::{ClientTable, PassedSockets};
 use crate::server::{
-    ClientSide, Core, DISK, End, Manager, Membership, Operators, PeerSide, Reloader, Server,
-    keep_sockets,
+    AdminFrontend, ClientFrontend, CoreDriver, LoopExit, MembershipUpdater, PeerFrontend,
+    RunningServer, ServiceLifecycle, SettingsReloader, WAKER_TOKEN, store_listeners,
 };
 use crate::service::audit::AuditLog;
-use crate::service::systemd::{self, Systemd};
+use crate::service::systemd::{self, SystemdNotifier};
 use crate::service::{journal, logging, memory};
-use crate::settings::admission::Admission;
-use crate::settings::{self, Refusal, Settings, Source};
-use crate::sys::signal::{Request, Signals};
+use crate::settings::admission::AdmissionFingerprint;
+use crate::settings::{self, ServerSettings, SettingError, SettingsSource};
+use crate::sys::signal::{SignalReceiver, SignalRequest};
 use crate::sys::{clock, limits};
-use crate::worker::{Wake, wake_of};
-use ports::{enable_tls, give_back, listen_to_peers, open_admin, open_ports};
+use crate::worker::{WakeFn, wake_fn};
+use ports::{enable_tls, listen_to_peers, open_admin, open_ports, release_unused_sockets};
 
 /// The number of file descriptors reserved for data files, signals and polling.
 const DESCRIPTORS_RESERVED: u64 = 64;
 
 /// An error that prevents the server from starting or forces it to exit.
 #[derive(Debug)]
-pub enum Failure {
+pub enum ServerError {
     /// The settings are invalid.
-    Settings(Refusal),
+    Settings(SettingError),
     /// The data directory is unusable. Contains the exit code and the message.
     Data(i32, String),
     /// The disk failed while the server was running.
@@ -62,53 +62,57 @@ pub enum Failure {
     System(String, io::Error),
 }
 
-impl Failure {
+impl ServerError {
     /// Returns the process exit code. The codes for peer and admin ports match ZooKeeper's.
     pub fn exit_code(&self) -> i32 {
         match self {
-            Failure::Settings(_) | Failure::Sockets(_) => 78,
-            Failure::Data(code, _) => *code,
-            Failure::Disk(_) => 74,
-            Failure::Peers(_) => 14,
-            Failure::Admin(_) => 4,
-            Failure::Port(..) | Failure::System(..) => 1,
+            ServerError::Settings(_) | ServerError::Sockets(_) => 78,
+            ServerError::Data(code, _) => *code,
+            ServerError::Disk(_) => 74,
+            ServerError::Peers(_) => 14,
+            ServerError::Admin(_) => 4,
+            ServerError::Port(..) | ServerError::System(..) => 1,
         }
     }
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for ServerError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Failure::Settings(refusal) => refusal.fmt(f),
-            Failure::Data(_, message)
-            | Failure::Sockets(message)
-            | Failure::Peers(message)
-            | Failure::Admin(message) => f.write_str(message),
-            Failure::Disk(message) => write!(f, "the disk failed: {message}"),
-            Failure::Port(key, address, error) => {
-                write!(f, "cannot listen on {address}: {}", ports::explain(key, *address, error))
+            ServerError::Settings(refusal) => refusal.fmt(f),
+            ServerError::Data(_, message)
+            | ServerError::Sockets(message)
+            | ServerError::Peers(message)
+            | ServerError::Admin(message) => f.write_str(message),
+            ServerError::Disk(message) => write!(f, "the disk failed: {message}"),
+            ServerError::Port(key, address, error) => {
+                write!(
+                    f,
+                    "cannot listen on {address}: {}",
+                    ports::explain_bind_error(key, *address, error)
+                )
             }
-            Failure::System(action, error) => write!(f, "cannot {action}: {error}"),
+            ServerError::System(action, error) => write!(f, "cannot {action}: {error}"),
         }
     }
 }
 
 /// Runs a server until it is stopped. A failure is also reported to the service manager.
-pub fn run(source: &Source) -> Result<(), Failure> {
+pub fn run(source: &SettingsSource) -> Result<(), ServerError> {
     let result = start_and_serve(source);
     if let Err(failure) = &result {
         let errno = match failure {
-            Failure::Port(.., error) | Failure::System(_, error) => error.raw_os_error(),
+            ServerError::Port(.., error) | ServerError::System(_, error) => error.raw_os_error(),
             _ => None,
         };
-        Systemd::from_environment().failed(&failure.to_string(), errno);
+        SystemdNotifier::from_environment().failed(&failure.to_string(), errno);
     }
     result
 }
 
-fn start_and_serve(source: &Source) -> Result<(), Failure> {
+fn start_and_serve(source: &SettingsSource) -> Result<(), ServerError> {
     // Block the signals before spawning any threads, so that all threads inherit the mask.
-    let mut signals = Signals::open().map_err(system("receive signals"))?;
+    let mut signals = SignalReceiver::open().map_err(system_error("receive signals"))?;
     let Some(settings) = load_settings_with_retry(source, &mut signals)? else { return Ok(()) };
 
     logging::start(settings.log_level);
@@ -117,7 +121,7 @@ fn start_and_serve(source: &Source) -> Result<(), Failure> {
     if let Some(ensemble) = &settings.core.ensemble {
         journal::set_server_id(ensemble.me);
     }
-    logging::abort_on_panic(systemd::trigger);
+    logging::abort_on_panic(systemd::trigger_watchdog);
     for warning in &settings.warnings {
         log::warn!("settings: {warning}");
     }
@@ -129,19 +133,19 @@ fn start_and_serve(source: &Source) -> Result<(), Failure> {
     }
     let mut server = assembled?;
 
-    let end = server.run().map_err(system("poll"))?;
-    if end == End::StoppedAtOnce {
+    let end = server.run().map_err(system_error("poll"))?;
+    if end == LoopExit::StoppedImmediately {
         // All acknowledged transactions are on disk, so the log does not need to be closed.
         log::warn!("start: stopped_at_once");
         std::process::exit(1);
     }
     server.close();
     match end {
-        End::Stopped | End::StoppedAtOnce => {
+        LoopExit::Stopped | LoopExit::StoppedImmediately => {
             log::info!("{STOPPED}");
             Ok(())
         }
-        End::DiskFailed(message) => Err(Failure::Disk(message)),
+        LoopExit::DiskFailed(message) => Err(ServerError::Disk(message)),
     }
 }
 
@@ -155,15 +159,15 @@ const LOG_INTERVAL_MAX: Duration = Duration::from_secs(300);
 /// Loads the settings, retrying while a host name does not resolve. After a reboot, DNS often
 /// becomes available later than this server. Returns `None` if a stop signal arrives first.
 fn load_settings_with_retry(
-    source: &Source,
-    signals: &mut Signals,
-) -> Result<Option<Settings>, Failure> {
+    source: &SettingsSource,
+    signals: &mut SignalReceiver,
+) -> Result<Option<ServerSettings>, ServerError> {
     let mut next_log_at = Instant::now();
     let mut log_interval = RETRY_INTERVAL;
     loop {
         let refusal = match settings::load(source) {
-            Err(refusal) if refusal.may_pass => refusal,
-            result => return result.map(Some).map_err(Failure::Settings),
+            Err(refusal) if refusal.is_transient => refusal,
+            result => return result.map(Some).map_err(ServerError::Settings),
         };
 
         logging::start(LevelFilter::Info);
@@ -172,11 +176,11 @@ fn load_settings_with_retry(
             next_log_at = Instant::now() + log_interval;
             log_interval = (log_interval * 2).min(LOG_INTERVAL_MAX);
         }
-        Systemd::from_environment().long_step(&format!("Waiting: {refusal}"));
+        SystemdNotifier::from_environment().extend_timeout(&format!("Waiting: {refusal}"));
 
         let retry_at = Instant::now() + RETRY_INTERVAL;
         while Instant::now() < retry_at {
-            if signals.next_request() == Some(Request::Stop) {
+            if signals.next_request() == Some(SignalRequest::Stop) {
                 log::info!("{STOPPED}");
                 return Ok(None);
             }
@@ -190,20 +194,22 @@ fn load_settings_with_retry(
 /// # Errors
 /// Returns the error of the first step that fails.
 pub fn assemble(
-    source: &Source,
-    mut settings: Settings,
-    signals: Signals,
-) -> Result<Server, Failure> {
+    source: &SettingsSource,
+    mut settings: ServerSettings,
+    signals: SignalReceiver,
+) -> Result<RunningServer, ServerError> {
     let started = clock::now();
-    let systemd = Systemd::from_environment();
+    let systemd = SystemdNotifier::from_environment();
     let descriptors = descriptors_for_clients(&settings);
     limits::grow_descriptor_table(std::io::stderr());
-    let poll = Poll::new().map_err(system("poll"))?;
-    let wake = &wake_of(Waker::new(poll.registry(), DISK).map_err(system("create a waker"))?);
+    let poll = Poll::new().map_err(system_error("poll"))?;
+    let wake =
+        &wake_fn(Waker::new(poll.registry(), WAKER_TOKEN).map_err(system_error("create a waker"))?);
 
-    let mut passed = PassedSockets::take().map_err(Failure::Sockets)?;
+    let mut passed = PassedSockets::take().map_err(ServerError::Sockets)?;
     let handed_over = std::mem::take(&mut passed.handed_over);
-    let mut arrived = Arrived::take(handed_over, &Admission::of(&settings), descriptors);
+    let mut arrived =
+        InheritedConnections::take(handed_over, &AdmissionFingerprint::of(&settings), descriptors);
     ports::apply_restrictions(&mut passed, &mut arrived);
 
     // Bind the ports before the potentially slow recovery, so that conflicts are reported early.
@@ -214,12 +220,12 @@ pub fn assemble(
         Some(peers) => Some(listen_to_peers(peers, &mut passed, &poll, wake)?),
         None => None,
     };
-    give_back(&passed, &systemd);
+    release_unused_sockets(&passed, &systemd);
     drop(passed);
-    keep_sockets(&systemd, &ports, peers.as_deref());
+    store_listeners(&systemd, &ports, peers.as_deref());
     let admin = open_admin(&settings, wake)?;
 
-    let memory = memory::Watch::new(settings.tree_memory_percent, &mut settings.core);
+    let memory = memory::MemoryMonitor::new(settings.tree_memory_percent, &mut settings.core);
     directories::check(&settings)?;
     directories::warn_of_data_left_behind(&settings, source.state_dir.as_deref());
     let members = membership(&settings, wake)?;
@@ -227,21 +233,28 @@ pub fn assemble(
     let adopted = arrived.and_then(|arrived| arrived.on_loaded(disk.dir().identity().cluster));
     warn_of_ttls(&core);
 
-    let mut clients = Clients::new(settings.limits.clone(), descriptors as usize);
-    clients.start_threads(poll.registry(), wake).map_err(system("start the network threads"))?;
+    let mut clients = ClientTable::new(settings.limits.clone(), descriptors as usize);
+    clients
+        .start_threads(poll.registry(), wake)
+        .map_err(system_error("start the network threads"))?;
     let certificates = enable_tls(&settings, &mut clients, wake);
-    let clients = ClientSide::new(&settings, ports, clients, certificates, wake);
-    let peers = peers
-        .map(|links| PeerSide::new(links, members.expect("a server with peers has a membership")));
-    let core = Core::new(core, loaded.wants_snapshot);
-    let manager = Manager::new(systemd, AuditLog::new(settings.core.audit), signals);
-    let reloader = Reloader::new(source.clone(), &settings, wake);
-    let info = Info { secure_address, ..Info::new(&settings, address, epoch, started) };
-    let id = info.ensemble.as_ref().map_or(0, |ensemble| ensemble.me);
-    let operators = Operators::new(info, Meters::new(loaded), settings.whitelist, admin);
-    let mut server =
-        Server::new(poll, (core, disk, memory), (clients, peers), (manager, reloader, operators))
-            .map_err(system("register with the poll"))?;
+    let clients = ClientFrontend::new(&settings, ports, clients, certificates, wake);
+    let peers = peers.map(|links| {
+        PeerFrontend::new(links, members.expect("a server with peers has a membership"))
+    });
+    let core = CoreDriver::new(core, loaded.wants_snapshot);
+    let manager = ServiceLifecycle::new(systemd, AuditLog::new(settings.core.audit), signals);
+    let reloader = SettingsReloader::new(source.clone(), &settings, wake);
+    let info = ServerInfo { secure_address, ..ServerInfo::new(&settings, address, epoch, started) };
+    let id = info.ensemble.as_ref().map_or(0, |ensemble| ensemble.my_id);
+    let operators = AdminFrontend::new(info, LoopMeters::new(loaded), settings.whitelist, admin);
+    let mut server = RunningServer::new(
+        poll,
+        (core, disk, memory),
+        (clients, peers),
+        (manager, reloader, operators),
+    )
+    .map_err(system_error("register with the poll"))?;
 
     log::info!(
         "{SERVING} address={address} data={} log={} took_ms={} version={} id={id}",
@@ -253,7 +266,7 @@ pub fn assemble(
     if let Some(adopted) = adopted {
         server.adopt(adopted);
     }
-    server.announce();
+    server.announce_ready();
     Ok(server)
 }
 
@@ -267,16 +280,19 @@ fn warn_of_ttls(core: &zk_core::Replica) {
 }
 
 /// Raises the open file limit, and returns the number of descriptors available for clients.
-fn descriptors_for_clients(settings: &Settings) -> u64 {
+fn descriptors_for_clients(settings: &ServerSettings) -> u64 {
     let has_http = settings.admin.port.is_some() || settings.admin.metrics_port.is_some();
     let reserved = DESCRIPTORS_RESERVED + if has_http { admin::port::DESCRIPTORS_MAX } else { 0 };
-    let threads = Threads::descriptors(settings.limits.io_threads);
+    let threads = NetworkThreads::descriptors(settings.limits.io_threads);
     limits::raise_open_files().saturating_sub(reserved + threads).max(1)
 }
 
 /// Creates the membership updater for an ensemble member. With `reconfigEnabled`, it saves each
 /// membership next to the configuration file.
-fn membership(settings: &Settings, wake: &Wake) -> Result<Option<Membership>, Failure> {
+fn membership(
+    settings: &ServerSettings,
+    wake: &WakeFn,
+) -> Result<Option<MembershipUpdater>, ServerError> {
     let Some(ensemble) = &settings.core.ensemble else { return Ok(None) };
     let mut files = None;
     if settings.core.reconfig_enabled
@@ -289,25 +305,26 @@ fn membership(settings: &Settings, wake: &Wake) -> Result<Option<Membership>, Fa
         );
         let proposed = ensemble.proposed.as_ref();
         let mut dynamic_files =
-            DynamicFiles::new(file, ensemble.me, proposed).map_err(system(&action))?;
+            DynamicFiles::new(file, ensemble.me, proposed).map_err(system_error(&action))?;
         if settings.lists_servers {
             dynamic_files
                 .back_up()
-                .map_err(|error| Failure::System(action, io::Error::other(error)))?;
+                .map_err(|error| ServerError::System(action, io::Error::other(error)))?;
         }
         files = Some(dynamic_files);
     }
-    let mut members = Membership::new(ensemble.me, files, settings.backlog, Resolver::new(wake));
+    let mut members =
+        MembershipUpdater::new(ensemble.me, files, settings.backlog, NameResolver::new(wake));
     members.moves_ports = settings.core.reconfig_enabled;
     Ok(Some(members))
 }
 
-fn system(action: &str) -> impl FnOnce(io::Error) -> Failure + use<> {
+fn system_error(action: &str) -> impl FnOnce(io::Error) -> ServerError + use<> {
     let action = action.to_owned();
-    move |error| Failure::System(action, error)
+    move |error| ServerError::System(action, error)
 }
 
 /// Returns a random seed that differs on every startup.
-fn chance() -> u64 {
+fn random_seed() -> u64 {
     RandomState::new().hash_one(0)
 }

@@ -5,21 +5,24 @@ use std::net::SocketAddr;
 
 use mio::Poll;
 
-use super::{Failure, system};
-use crate::admin::port::{self, Listening};
-use crate::handover::Arrived;
+use super::{ServerError, system_error};
+use crate::admin::port::{self, AdminListener};
+use crate::handover::InheritedConnections;
 use crate::log_events::SOCKET_UNUSED;
-use crate::net::certificates::{Certificates, InUse};
-use crate::net::clients::Handshakes;
-use crate::net::{Clients, PassedSockets, Peers, Ports, peers};
+use crate::net::certificates::{CertificateWatcher, LoadedCertificates};
+use crate::net::clients::ClientHandshakes;
+use crate::net::{ClientListeners, ClientTable, PassedSockets, PeerConnections, peers};
 use crate::service::network_restrictions::NetworkRestrictions;
-use crate::service::systemd::Systemd;
+use crate::service::systemd::SystemdNotifier;
 use crate::settings::own_id::own_addresses;
-use crate::settings::{PeerSettings, PortKind, Settings};
-use crate::worker::Wake;
+use crate::settings::{PeerSettings, PortKind, ServerSettings};
+use crate::worker::WakeFn;
 
 /// Closes the previous process's sockets if the unit's network restrictions have changed.
-pub(super) fn apply_restrictions(passed: &mut PassedSockets, arrived: &mut Option<Arrived>) {
+pub(super) fn apply_restrictions(
+    passed: &mut PassedSockets,
+    arrived: &mut Option<InheritedConnections>,
+) {
     let Some(restrictions) = NetworkRestrictions::from_environment() else { return };
     if !restrictions.have_changed() {
         return;
@@ -37,25 +40,25 @@ pub(super) fn apply_restrictions(passed: &mut PassedSockets, arrived: &mut Optio
 
 /// Opens the plaintext and TLS client ports that are configured.
 pub(super) fn open_ports(
-    settings: &Settings,
+    settings: &ServerSettings,
     passed: &mut PassedSockets,
-) -> Result<Ports, Failure> {
+) -> Result<ClientListeners, ServerError> {
     let address = settings.client_address;
     let is_secure = settings.client_kind == PortKind::Secure;
     let key = if is_secure { "secureClientPort" } else { "clientPort" };
-    let main = passed.client(address, settings.backlog);
-    let main = main.map_err(|error| Failure::Port(key, address, error))?;
-    let mut ports = Ports { main, kind: settings.client_kind, secure: None };
+    let main = passed.open_client_port(address, settings.backlog);
+    let main = main.map_err(|error| ServerError::Port(key, address, error))?;
+    let mut ports = ClientListeners { main, kind: settings.client_kind, secure: None };
     if let Some(address) = settings.secure.as_ref().and_then(|secure| secure.address) {
-        let secure = passed.secure(address, settings.backlog);
+        let secure = passed.open_secure_port(address, settings.backlog);
         ports.secure =
-            Some(secure.map_err(|error| Failure::Port("secureClientPort", address, error))?);
+            Some(secure.map_err(|error| ServerError::Port("secureClientPort", address, error))?);
     }
     Ok(ports)
 }
 
 /// Describes why the port configured by `key` cannot be bound, and how to fix it.
-pub(super) fn explain(key: &str, address: SocketAddr, error: &Error) -> String {
+pub(super) fn explain_bind_error(key: &str, address: SocketAddr, error: &Error) -> String {
     match error.kind() {
         ErrorKind::AddrInUse => format!(
             "the port is in use (ss -ltnp shows which program is using it); stop that program, or \
@@ -73,29 +76,32 @@ pub(super) fn explain(key: &str, address: SocketAddr, error: &Error) -> String {
 }
 
 /// Opens the admin port. This happens before data loading, so that probes are answered during it.
-pub(super) fn open_admin(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, Failure> {
+pub(super) fn open_admin(
+    settings: &ServerSettings,
+    wake: &WakeFn,
+) -> Result<Option<AdminListener>, ServerError> {
     port::start(settings, wake).map_err(|(key, address, error)| {
-        let reason = explain(key, address, &error);
-        Failure::Admin(format!("cannot listen on {address} for HTTP: {reason}"))
+        let reason = explain_bind_error(key, address, &error);
+        ServerError::Admin(format!("cannot listen on {address} for HTTP: {reason}"))
     })
 }
 
 /// Enables TLS handshakes, if a port accepts TLS.
 pub(super) fn enable_tls(
-    settings: &Settings,
-    clients: &mut Clients,
-    wake: &Wake,
-) -> Option<Certificates> {
+    settings: &ServerSettings,
+    clients: &mut ClientTable,
+    wake: &WakeFn,
+) -> Option<CertificateWatcher> {
     let secure = settings.secure.as_ref()?;
-    let in_use = InUse::for_clients(secure)?;
-    clients.enable_tls(Handshakes::new(secure, in_use.server.clone(), wake));
+    let in_use = LoadedCertificates::for_clients(secure)?;
+    clients.enable_tls(ClientHandshakes::new(secure, in_use.server.clone(), wake));
     // A member of an ensemble serves only after the core's `Effect::Serve`.
-    clients.set_served(settings.peers.is_none());
-    Some(Certificates::new(in_use, wake))
+    clients.set_serving(settings.peers.is_none());
+    Some(CertificateWatcher::new(in_use, wake))
 }
 
 /// Closes stored sockets that are no longer needed, and warns about unused socket units.
-pub(super) fn give_back(passed: &PassedSockets, systemd: &Systemd) {
+pub(super) fn release_unused_sockets(passed: &PassedSockets, systemd: &SystemdNotifier) {
     for (name, address) in passed.unused() {
         let address = address.map_or(String::new(), |address| address.to_string());
         log::warn!(
@@ -104,7 +110,7 @@ pub(super) fn give_back(passed: &PassedSockets, systemd: &Systemd) {
         );
     }
     for name in passed.kept() {
-        systemd.forget(name);
+        systemd.remove_fds(name);
     }
 }
 
@@ -112,12 +118,12 @@ pub(super) fn listen_to_peers(
     settings: &PeerSettings,
     passed: &mut PassedSockets,
     poll: &Poll,
-    wake: &Wake,
-) -> Result<Box<Peers>, Failure> {
+    wake: &WakeFn,
+) -> Result<Box<PeerConnections>, ServerError> {
     let mut bound = settings.clone();
-    let listeners = peers::bind(&mut bound, passed).map_err(Failure::Peers)?;
-    let peers = Peers::new(&bound, listeners, poll.registry(), wake);
-    let mut peers = peers.map_err(system("register with the poll"))?;
+    let listeners = peers::bind(&mut bound, passed).map_err(ServerError::Peers)?;
+    let peers = PeerConnections::new(&bound, listeners, poll.registry(), wake);
+    let mut peers = peers.map_err(system_error("register with the poll"))?;
     // Addresses that are not available yet are retried while the server runs.
     peers.listen_at(&settings.election, &settings.quorum);
     for (port, address) in peers.addresses() {

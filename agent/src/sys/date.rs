@@ -4,7 +4,7 @@ use zk_secure::calendar::{days_since_1970, year_month_day};
 
 /// A calendar date and time of day in UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Date {
+pub struct UtcDateTime {
     year: i64,
     month: usize,
     day: i64,
@@ -16,13 +16,13 @@ const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 const WEEKDAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
 
-impl Date {
+impl UtcDateTime {
     /// Converts a Unix timestamp in milliseconds.
-    pub fn from_ms(wall_ms: i64) -> Date {
+    pub fn from_ms(wall_ms: i64) -> UtcDateTime {
         let seconds = wall_ms.div_euclid(1000);
         let days = seconds.div_euclid(86_400);
         let (year, month, day) = year_month_day(days);
-        Date {
+        UtcDateTime {
             year,
             month: month as usize - 1,
             day,
@@ -32,40 +32,40 @@ impl Date {
     }
 
     /// Formats the date like `java.util.Date`, as in `Mon Jul 06 10:00:00 UTC 2026`.
-    pub fn java(&self) -> String {
-        let (hour, minute, second) = self.clock();
-        let Date { year, day, .. } = self;
+    pub fn format_java(&self) -> String {
+        let (hour, minute, second) = self.time_of_day();
+        let UtcDateTime { year, day, .. } = self;
         let weekday = WEEKDAYS[self.weekday];
         let month = MONTHS[self.month];
         format!("{weekday} {month} {day:02} {hour:02}:{minute:02}:{second:02} UTC {year}")
     }
 
     /// Formats the date for an HTTP header, as in `Mon, 06 Jul 2026 10:00:00 GMT`.
-    pub fn http(&self) -> String {
-        let (hour, minute, second) = self.clock();
-        let Date { year, day, .. } = self;
+    pub fn format_http(&self) -> String {
+        let (hour, minute, second) = self.time_of_day();
+        let UtcDateTime { year, day, .. } = self;
         let weekday = WEEKDAYS[self.weekday];
         let month = MONTHS[self.month];
         format!("{weekday}, {day:02} {month} {year} {hour:02}:{minute:02}:{second:02} GMT")
     }
 
     /// Formats the date to the minute, as in `2026-07-06 10:00 UTC`.
-    pub fn minutes(&self) -> String {
-        let (hour, minute, _) = self.clock();
-        let Date { year, day, .. } = self;
+    pub fn format_minutes(&self) -> String {
+        let (hour, minute, _) = self.time_of_day();
+        let UtcDateTime { year, day, .. } = self;
         let month = self.month + 1;
         format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02} UTC")
     }
 
     /// Formats the date according to RFC 3339, as in `2026-07-06T10:00:00Z`.
-    pub fn seconds(&self) -> String {
-        let (hour, minute, second) = self.clock();
-        let Date { year, day, .. } = self;
+    pub fn format_rfc3339(&self) -> String {
+        let (hour, minute, second) = self.time_of_day();
+        let UtcDateTime { year, day, .. } = self;
         let month = self.month + 1;
         format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
     }
 
-    fn clock(&self) -> (i64, i64, i64) {
+    fn time_of_day(&self) -> (i64, i64, i64) {
         (self.second_of_day / 3600, self.second_of_day / 60 % 60, self.second_of_day % 60)
     }
 }
@@ -86,7 +86,7 @@ pub fn parse_rfc3339(text: &str) -> Option<i64> {
     let days = days_since_1970(number(local, 0, 4)?, month?, day?);
     let local_ms = (((days * 24 + hour?) * 60 + minute?) * 60 + second?) * 1000;
     // Formatting the result again validates the separators, the date and the time.
-    if !Date::from_ms(local_ms).seconds().starts_with(local) {
+    if !UtcDateTime::from_ms(local_ms).format_rfc3339().starts_with(local) {
         return None;
     }
 
@@ -123,9 +123,15 @@ mod tests {
             (4_107_542_399_999, "Sun Feb 28 23:59:59 UTC 2100"),
             (-1, "Wed Dec 31 23:59:59 UTC 1969"),
         ] {
-            assert_eq!(Date::from_ms(ms).java(), text);
+            assert_eq!(UtcDateTime::from_ms(ms).format_java(), text);
         }
-        assert_eq!(Date::from_ms(1_783_332_060_000).minutes(), "2026-07-06 10:01 UTC");
-        assert_eq!(Date::from_ms(1_783_332_061_000).seconds(), "2026-07-06T10:01:01Z");
+        assert_eq!(
+            UtcDateTime::from_ms(1_783_332_060_000).format_minutes(),
+            "2026-07-06 10:01 UTC"
+        );
+        assert_eq!(
+            UtcDateTime::from_ms(1_783_332_061_000).format_rfc3339(),
+            "2026-07-06T10:01:01Z"
+        );
     }
 }

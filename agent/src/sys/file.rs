@@ -77,7 +77,7 @@ pub fn first_hole(file: &File) -> io::Result<u64> {
 
 /// Disables copy-on-write for an empty file on btrfs, so that overwriting allocated blocks needs no
 /// free space. Errors are ignored, because other file systems may reject the flag.
-pub fn write_in_place(file: &File) {
+pub fn disable_copy_on_write(file: &File) {
     const FS_NOCOW_FL: libc::c_int = 0x0080_0000;
     // The kernel expects an int, but some file systems use a long, as the ioctl number declares.
     let mut flags = [0 as libc::c_int; 2];
@@ -107,7 +107,7 @@ pub fn flags(file: &File) -> io::Result<libc::c_int> {
 ///
 /// # Errors
 /// Returns any error from `fcntl`.
-pub fn leave_direct(file: &File) -> io::Result<()> {
+pub fn disable_direct_io(file: &File) -> io::Result<()> {
     let flags = OFlag::from_bits_retain(flags(file)?) - OFlag::O_DIRECT;
     fcntl(file, FcntlArg::F_SETFL(flags))?;
     Ok(())
@@ -181,17 +181,17 @@ pub fn drop_cache(file: &File, offset: u64, bytes: u64) {
 }
 
 /// Advises the kernel that the file will be read sequentially.
-pub fn will_read_on(file: &File) {
+pub fn advise_sequential(file: &File) {
     advise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_SEQUENTIAL);
 }
 
 /// Advises the kernel to disable readahead for this descriptor.
-pub fn never_read_ahead(file: &File) {
+pub fn disable_readahead(file: &File) {
     advise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
 }
 
 /// Advises the kernel that a range will be read soon.
-pub fn will_read(file: &File, offset: u64, bytes: u64) {
+pub fn advise_will_need(file: &File, offset: u64, bytes: u64) {
     advise(file, offset, bytes, PosixFadviseAdvice::POSIX_FADV_WILLNEED);
 }
 

@@ -41,19 +41,19 @@ static SLOTS: [MappingSlot; MAPS_MAX] = [const {
 }; MAPS_MAX];
 
 /// A read-only memory mapping of an entire file.
-pub struct Map {
+pub struct FileMapping {
     raw: MmapRaw,
     slot: &'static MappingSlot,
     /// The error message, which must stay alive while the slot points to it.
     _line: String,
 }
 
-impl Map {
+impl FileMapping {
     /// Maps the file at its current length. `path` is used only in the SIGBUS error message.
     ///
     /// # Errors
     /// Fails if the file cannot be mapped or there are too many mappings.
-    pub fn new(file: &File, path: &Path) -> io::Result<Map> {
+    pub fn new(file: &File, path: &Path) -> io::Result<FileMapping> {
         install_handler()?;
         let raw = MmapOptions::new().map_raw_read_only(file)?;
         // This is only a readahead hint, so errors are ignored.
@@ -70,7 +70,7 @@ impl Map {
         slot.line[0].store(line.as_ptr() as usize, SeqCst);
         slot.line[1].store(line.len(), SeqCst);
         slot.end.store(start + raw.len(), SeqCst);
-        Ok(Map { raw, slot, _line: line })
+        Ok(FileMapping { raw, slot, _line: line })
     }
 
     /// Fills `buffer` with the bytes starting at `offset`.
@@ -111,7 +111,7 @@ impl Map {
     }
 }
 
-impl Drop for Map {
+impl Drop for FileMapping {
     fn drop(&mut self) {
         self.slot.end.store(0, SeqCst);
         self.slot.start.store(0, SeqCst);
@@ -170,7 +170,7 @@ mod tests {
         if let Some(path) = std::env::var_os("ZK_TEST_MAP") {
             nix::sys::resource::setrlimit(nix::sys::resource::Resource::RLIMIT_CORE, 0, 0).unwrap();
             let file = File::options().read(true).write(true).open(&path).unwrap();
-            let map = Map::new(&file, path.as_ref()).unwrap();
+            let map = FileMapping::new(&file, path.as_ref()).unwrap();
             file.set_len(0).unwrap();
             if std::env::var("ZK_TEST_MAP_KNOWN").unwrap() == "false" {
                 map.slot.end.store(0, SeqCst);
@@ -197,7 +197,7 @@ mod tests {
         let path = dir.path().join("mapped");
         let bytes: Vec<u8> = (0..251).collect::<Vec<u8>>().repeat(30_000);
         std::fs::write(&path, &bytes).unwrap();
-        let map = Map::new(&File::open(&path).unwrap(), &path).unwrap();
+        let map = FileMapping::new(&File::open(&path).unwrap(), &path).unwrap();
         let mut copy = vec![0; bytes.len() - 77];
         map.read_at(77, &mut copy).unwrap();
         assert!(copy == bytes[77..] && map.read_at(78, &mut copy).is_err());

@@ -6,7 +6,7 @@ use nix::unistd::{SysconfVar, sysconf};
 
 /// The resource usage reported by `/proc`. Values that cannot be read are zero.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Usage {
+pub struct ProcessUsage {
     /// The CPU time of all threads, in seconds.
     pub cpu_s: f64,
     pub resident_bytes: u64,
@@ -37,7 +37,7 @@ pub fn set_variable(name: &str, value: &str) -> bool {
 }
 
 /// Returns the current resource usage of this process.
-pub fn usage() -> Usage {
+pub fn usage() -> ProcessUsage {
     let text = fs::read_to_string("/proc/self/stat").unwrap_or_default();
     // Skip past field 2, the program name, which may contain spaces. Field numbers follow proc(5).
     let fields: Vec<&str> = text.rsplit(") ").next().unwrap_or("").split(' ').collect();
@@ -46,7 +46,7 @@ pub fn usage() -> Usage {
     let ticks = sysconf_value(SysconfVar::CLK_TCK).unwrap_or(100);
     let system = fs::read_to_string("/proc/stat").unwrap_or_default();
     let boot_s = system.lines().find_map(|line| line.strip_prefix("btime ")?.parse::<i64>().ok());
-    Usage {
+    ProcessUsage {
         cpu_s: (field(14) + field(15)) as f64 / ticks as f64,
         resident_bytes: field(24) * page_bytes(),
         virtual_bytes: field(23),

@@ -8,7 +8,7 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 
 /// The action that a signal requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Request {
+pub enum SignalRequest {
     /// Shut down cleanly (SIGTERM or SIGINT). A second signal stops the server immediately.
     Stop,
     /// Reload the settings (SIGHUP).
@@ -16,23 +16,23 @@ pub enum Request {
 }
 
 /// A signalfd that receives SIGTERM, SIGINT and SIGHUP.
-pub struct Signals {
+pub struct SignalReceiver {
     fd: SignalFd,
     set: SigSet,
     failed: bool,
 }
 
-impl Signals {
+impl SignalReceiver {
     /// Blocks the signals and opens the descriptor. Call this before spawning any threads, so that
     /// they inherit the signal mask.
-    pub fn open() -> io::Result<Signals> {
+    pub fn open() -> io::Result<SignalReceiver> {
         let mut set = SigSet::empty();
         for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP] {
             set.add(signal);
         }
         set.thread_block()?;
         let fd = SignalFd::with_flags(&set, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)?;
-        Ok(Signals { fd, set, failed: false })
+        Ok(SignalReceiver { fd, set, failed: false })
     }
 
     /// Unblocks the signals in this thread, which restores their default behavior.
@@ -41,13 +41,13 @@ impl Signals {
     }
 
     /// Returns the request for the next pending signal, if any.
-    pub fn next_request(&mut self) -> Option<Request> {
+    pub fn next_request(&mut self) -> Option<SignalRequest> {
         let read = self.fd.read_signal();
         self.failed = read.is_err();
         let info = read.ok().flatten()?;
         Some(match Signal::try_from(info.ssi_signo as i32) {
-            Ok(Signal::SIGHUP) => Request::Reload,
-            _ => Request::Stop,
+            Ok(Signal::SIGHUP) => SignalRequest::Reload,
+            _ => SignalRequest::Stop,
         })
     }
 
@@ -58,7 +58,7 @@ impl Signals {
     }
 }
 
-impl AsRawFd for Signals {
+impl AsRawFd for SignalReceiver {
     fn as_raw_fd(&self) -> RawFd {
         self.fd.as_raw_fd()
     }
@@ -72,7 +72,7 @@ mod tests {
     /// Method: replace the signalfd with a write-only descriptor.
     #[test]
     fn a_look_that_fails_is_noticed() {
-        let mut signals = Signals::open().unwrap();
+        let mut signals = SignalReceiver::open().unwrap();
         assert_eq!((signals.next_request(), signals.failed()), (None, false));
         let unreadable = std::fs::File::options().write(true).open("/dev/null").unwrap();
         // SAFETY: both descriptors are open, and no pointers are passed.
@@ -83,12 +83,12 @@ mod tests {
 
     #[test]
     fn signals_arrive_as_words() {
-        let mut signals = Signals::open().unwrap();
+        let mut signals = SignalReceiver::open().unwrap();
         assert_eq!(signals.next_request(), None);
         raise(Signal::SIGHUP).unwrap();
-        assert_eq!(signals.next_request(), Some(Request::Reload));
+        assert_eq!(signals.next_request(), Some(SignalRequest::Reload));
         raise(Signal::SIGTERM).unwrap();
-        assert_eq!(signals.next_request(), Some(Request::Stop));
+        assert_eq!(signals.next_request(), Some(SignalRequest::Stop));
         assert_eq!(signals.next_request(), None);
     }
 }

@@ -1,6 +1,6 @@
 //! Settings files of ensembles: their meaning, and their refusals.
 
-use zk_agent::settings::{Settings, Source, load};
+use zk_agent::settings::{ServerSettings, SettingsSource, load};
 use zk_core::LocalSessions;
 
 use crate::support::ConfigDir;
@@ -43,7 +43,7 @@ fn what_is_printed_can_be_read() {
     assert!(text.contains("group.3=3\nweight.1=2\nweight.2=1\nweight.3=1\n"), "{text}");
     let again = place.load(&text).unwrap();
     assert_eq!(again.to_string(), text);
-    let members = |settings: Settings| settings.core.ensemble.unwrap().members.text;
+    let members = |settings: ServerSettings| settings.core.ensemble.unwrap().members.text;
     assert_eq!(members(again), members(settings));
 }
 
@@ -212,7 +212,7 @@ fn without_myid_the_address_says_who_this_is() {
     let list = "server.1=10.9.0.1:2888:3888\nserver.2=10.9.0.2:2888:3888\n\
                 server.3=10.9.0.3:2888:3888\n";
     let load = |place: &ConfigDir, lines: &str| {
-        let source = Source { own_addresses: Some(host), ..place.source(lines) };
+        let source = SettingsSource { own_addresses: Some(host), ..place.source(lines) };
         load(&source).map_err(|refusal| refusal.to_string())
     };
     let place = ConfigDir::new();

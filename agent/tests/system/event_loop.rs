@@ -8,12 +8,12 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use mio::{Events, Interest};
-use zk_agent::admin::{Asked, answer};
-use zk_agent::net::clients::conn::Place;
-use zk_agent::server::{DISK, Server};
-use zk_agent::settings::{self, Source, Whitelist, Word};
+use zk_agent::admin::{FourLetterRequest, answer};
+use zk_agent::net::clients::conn::SocketOwner;
+use zk_agent::server::{RunningServer, WAKER_TOKEN};
+use zk_agent::settings::{self, CommandWhitelist, SettingsSource, Word};
 use zk_agent::start::assemble;
-use zk_agent::sys::signal::Signals;
+use zk_agent::sys::signal::SignalReceiver;
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
 use zk_wire::request::{encode_create, encode_path_int, encode_path_watch, encode_set_data};
 use zk_wire::wording::is_refusal;
@@ -22,7 +22,7 @@ use zk_wire::{Acl, Op, Reader, Writer};
 use crate::support::{PATIENCE, wait_until};
 
 /// Runs between two turns of the loop; `None` ends the loop.
-type Visit = Option<Box<dyn FnOnce(&mut Server) + Send>>;
+type Visit = Option<Box<dyn FnOnce(&mut RunningServer) + Send>>;
 
 struct Running {
     _dir: tempfile::TempDir,
@@ -42,14 +42,14 @@ fn run(overrides: &[(&str, &str)]) -> Running {
     ];
     // The last value of a key counts.
     let overrides = all.iter().chain(overrides).map(|&(k, v)| (k.into(), v.into())).collect();
-    let source = Source { overrides, ..Source::default() };
+    let source = SettingsSource { overrides, ..SettingsSource::default() };
     let (visits, visitors) = channel::<Visit>();
     let (bell, rung) = UnixStream::pair().unwrap();
     let thread = std::thread::spawn(move || {
         let settings = settings::load(&source).unwrap();
-        let mut server = assemble(&source, settings, Signals::open().unwrap()).unwrap();
+        let mut server = assemble(&source, settings, SignalReceiver::open().unwrap()).unwrap();
         let mut rung = mio::net::UnixStream::from_std(rung);
-        server.registry_and_disk().0.register(&mut rung, DISK, Interest::READABLE).unwrap();
+        server.registry_and_disk().0.register(&mut rung, WAKER_TOKEN, Interest::READABLE).unwrap();
         let mut events = Events::with_capacity(64);
         loop {
             server.turn(&mut events).unwrap();
@@ -77,14 +77,17 @@ impl Drop for Running {
 }
 
 impl Running {
-    fn visit<T: Send + 'static>(&self, look: impl FnOnce(&mut Server) -> T + Send + 'static) -> T {
+    fn visit<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&mut RunningServer) -> T + Send + 'static,
+    ) -> T {
         let (to, result) = channel();
         self.visits.send(Some(Box::new(move |server| to.send(look(server)).unwrap()))).unwrap();
         (&self.bell).write_all(&[0]).unwrap();
         result.recv_timeout(PATIENCE).unwrap()
     }
 
-    fn wait_until(&self, what: &str, holds: fn(&mut Server) -> bool) {
+    fn wait_until(&self, what: &str, holds: fn(&mut RunningServer) -> bool) {
         wait_until(what, || self.visit(holds));
     }
 
@@ -199,18 +202,19 @@ fn requests_are_answered_in_order_however_they_are_cut() {
 fn a_write_is_answered_when_durable_and_its_paused_client_delays_no_other() {
     for running in both(&[]) {
         let (mut paused, mut other) = (running.client(), running.client());
-        running.visit(|server| server.registry_and_disk().1.hold(true));
+        running.visit(|server| server.registry_and_disk().1.defer_writes(true));
         let reads = (2..=6000).flat_map(|xid| get(xid, "/", false));
         let bytes: Vec<u8> = create("/a", b"").into_iter().chain(reads).collect();
         let mut writer = paused.try_clone().unwrap();
         std::thread::spawn(move || writer.write_all(&bytes));
         running.wait_until("the pause", |server| !server.view().clients.is_served(0));
         assert!(is_served(&mut other));
-        let conn = running.visit(|server| server.view().clients.get(0).map(|conn| conn.received));
+        let conn =
+            running.visit(|server| server.view().clients.get(0).map(|conn| conn.frames_received));
         assert!(conn.is_some_and(|received| received < 6000), "{conn:?}");
         let sent = running.visit(|server| server.view().core.status().stats.sent);
         assert_eq!(sent, 3, "two handshakes and the read of the other client");
-        running.visit(|server| server.registry_and_disk().1.hold(false));
+        running.visit(|server| server.registry_and_disk().1.defer_writes(false));
         for xid in 1..=6000i32 {
             assert_eq!(receive(&mut paused)[..4], xid.to_be_bytes());
         }
@@ -382,7 +386,10 @@ fn sockets_are_handed_off_after_the_first_frame_and_only_to_several_threads() {
         running.wait_until("both clients", |server| server.view().clients.count() == 2);
         let handed_off = running.visit(|server| {
             [0, 1].map(|slot| {
-                matches!(server.view().clients.get(slot).unwrap().place, Place::Thread(_))
+                matches!(
+                    server.view().clients.get(slot).unwrap().owner,
+                    SocketOwner::NetworkThread(_)
+                )
             })
         });
         assert_eq!(handed_off, [has_threads, false]);
@@ -394,7 +401,7 @@ fn sockets_are_handed_off_after_the_first_frame_and_only_to_several_threads() {
 fn little_is_read_ahead_of_a_paused_client() {
     for running in both(&[]) {
         let (mut paused, mut other) = (running.client(), running.client());
-        running.visit(|server| server.registry_and_disk().1.hold(true));
+        running.visit(|server| server.registry_and_disk().1.defer_writes(true));
         paused.write_all(&create("/a", b"")).unwrap();
         paused.set_write_timeout(Some(Duration::from_millis(300))).unwrap();
         let reads = get(2, "/", false).repeat(10_000);
@@ -402,7 +409,7 @@ fn little_is_read_ahead_of_a_paused_client() {
         assert!(is_served(&mut other));
         let (input_bytes, _) = running.visit(|server| server.view().clients.buffered_bytes());
         assert!(input_bytes <= 128 << 10, "{input_bytes}");
-        running.visit(|server| server.registry_and_disk().1.hold(false));
+        running.visit(|server| server.registry_and_disk().1.defer_writes(false));
     }
 }
 
@@ -457,18 +464,18 @@ fn threads_go_on_after_the_loop_has_stood_still() {
 fn answer_within(running: &Running, word: Word, output_bytes: usize) -> String {
     running.visit(move |server| {
         let view = server.view();
-        view.clients.bound(output_bytes, 32 << 20);
-        let (whitelist, _) = Whitelist::parse("*");
-        let asked = Asked {
+        view.clients.set_buffer_limits(output_bytes, 32 << 20);
+        let (whitelist, _) = CommandWhitelist::parse("*");
+        let asked = FourLetterRequest {
             word,
             mask: None,
             checksums: Default::default(),
             unreachable: Default::default(),
             whitelist: &whitelist,
             now: view.now,
-            stepped_ms: view.stepped_ms,
-            sizes: &|| (0, 0),
-            obstacles: None,
+            last_step_ms: view.last_step_ms,
+            directory_sizes: &|| (0, 0),
+            space_warning: None,
         };
         answer(asked, view.core, view.clients, view.info)
     })

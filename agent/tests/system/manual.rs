@@ -4,7 +4,9 @@
 
 use zk_agent::commands::args::help;
 use zk_agent::metrics::table::{MetricFamily, NATIVE_METRICS};
-use zk_agent::settings::keys::{self, Key, Part, Preset, SECTIONS, Support, ValueType};
+use zk_agent::settings::keys::{
+    self, DefaultValue, SECTIONS, ServerComponent, SettingKey, SupportLevel, ValueType,
+};
 
 const HEAD: &str = "| Setting | Default | Description |\n|---|---|---|\n";
 
@@ -30,10 +32,10 @@ const USUAL: &str = "dataDir dataLogDir clientPort clientPortAddress secureClien
     maxClientCnxns maxSessionTimeout jute.maxbuffer 4lw.commands.whitelist autopurge.snapRetainCount \
     admin.enableServer agent.logLevel";
 
-fn row(key: &Key, name: &str, about: &str) -> String {
+fn row(key: &SettingKey, name: &str, about: &str) -> String {
     let default = match key.preset {
-        Preset::None => "none",
-        Preset::Value(text) | Preset::Derived(text) => text,
+        DefaultValue::None => "none",
+        DefaultValue::Value(text) | DefaultValue::Derived(text) => text,
     };
     let range = match key.value_type {
         ValueType::Int { min, max, .. } if min > i64::MIN => {
@@ -45,8 +47,10 @@ fn row(key: &Key, name: &str, about: &str) -> String {
         }
         _ => String::new(),
     };
-    let marks =
-        [key.reloads.then_some(" *(reloadable)*"), key.is_ours.then_some(" *(zk-agent only)*")];
+    let marks = [
+        key.reloads.then_some(" *(reloadable)*"),
+        key.is_extension.then_some(" *(zk-agent only)*"),
+    ];
     let marks: String = marks.into_iter().flatten().collect();
     let default = if default == ".*" { "`.*`" } else { default };
     format!("| `{name}`{marks} | {default} | {about}.{range} |\n")
@@ -60,19 +64,22 @@ fn other_keys() -> String {
             text += &format!("\n### {heading}\n\n{HEAD}");
         }
         let rows = rows.iter().map(|key| keys::find(key.name).unwrap());
-        let is_other = |key: &Key| !USUAL.split(' ').any(|name| name == key.name);
-        for key in rows.filter(|key| key.support == Support::Honoured && is_other(key)) {
-            if matches!(part, Part::PeerStores | Part::MetricsStores) {
+        let is_other = |key: &SettingKey| !USUAL.split(' ').any(|name| name == key.name);
+        for key in rows.filter(|key| key.support == SupportLevel::Supported && is_other(key)) {
+            if matches!(part, ServerComponent::PeerStores | ServerComponent::MetricsStores) {
                 let family = key.name.replace("keyStore.location", "*");
                 text += &row(&key, &family, STORE_FAMILY);
                 break;
             }
-            text += &row(&key, key.name, key.about);
+            text += &row(&key, key.name, key.description);
         }
     }
     let mut unused: Vec<(&str, Vec<&str>)> = Vec::new();
-    for key in keys::all().filter(|key| key.part != Part::MetricsStores) {
-        let (Support::NoEffect(reason) | Support::Later(reason)) = key.support else { continue };
+    for key in keys::all().filter(|key| key.component != ServerComponent::MetricsStores) {
+        let (SupportLevel::NoEffect(reason) | SupportLevel::NotImplemented(reason)) = key.support
+        else {
+            continue;
+        };
         match unused.iter_mut().find(|(known, _)| *known == reason) {
             Some((_, names)) => names.push(key.name),
             None => unused.push((reason, vec![key.name])),
@@ -112,7 +119,7 @@ fn generate(page: &str, name: &str, text: &str) {
 #[test]
 fn the_manual_follows_the_tables() {
     let usual = USUAL.split(' ').map(|name| keys::find(name).expect("a known key"));
-    let usual: String = usual.map(|key| row(&key, key.name, key.about)).collect();
+    let usual: String = usual.map(|key| row(&key, key.name, key.description)).collect();
     generate("SETTINGS", "usual keys", &format!("{HEAD}{usual}"));
     generate("SETTINGS", "other keys", &other_keys());
     let help = help();

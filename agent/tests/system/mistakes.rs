@@ -7,11 +7,11 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
-use zk_agent::settings::{Settings, Source, load};
+use zk_agent::settings::{ServerSettings, SettingsSource, load};
 
 use crate::support::{ConfigDir, PATIENCE, wait_until};
 
-fn warnings(settings: &Settings) -> String {
+fn warnings(settings: &ServerSettings) -> String {
     settings.warnings.iter().map(|warning| format!("{warning}\n")).collect()
 }
 
@@ -142,7 +142,7 @@ fn a_path_in_utf8_is_found() {
     fs::remove_dir_all(&java).unwrap();
     assert_eq!(place.load(text).unwrap().data_dir, utf8);
     let latin1 = place.file(b"dataDir=@/donn\xe9es\nclientPort=1\n");
-    let source = Source { file: Some(latin1), ..Source::default() };
+    let source = SettingsSource { file: Some(latin1), ..SettingsSource::default() };
     assert_eq!(load(&source).unwrap().data_dir, utf8);
 }
 
@@ -225,7 +225,7 @@ fn an_own_name_on_loopback_is_told() {
     let place = ConfigDir::with_myid("1");
     let said = |lines: &str| {
         let source = place.source(&format!("{MEMBER}{lines}\n"));
-        warnings(&load(&Source { own_addresses: Some(Vec::new), ..source }).unwrap())
+        warnings(&load(&SettingsSource { own_addresses: Some(Vec::new), ..source }).unwrap())
     };
     let others = "server.2=127.0.0.1:3:4\nserver.3=127.0.0.1:5:6";
     let own = said(&format!("server.1=127.0.1.1:1:2\n{others}"));

@@ -2,18 +2,18 @@
 
 use std::path::PathBuf;
 
-use zk_agent::settings::{Settings, Source, Word, load};
+use zk_agent::settings::{ServerSettings, SettingsSource, Word, load};
 
 use crate::support::ConfigDir;
 
 const BASE: &str = "dataDir=/data\nclientPort=2181\n";
 
-fn of(more: &str) -> Result<Settings, String> {
+fn of(more: &str) -> Result<ServerSettings, String> {
     ConfigDir::new().load(&format!("{BASE}{more}"))
 }
 
-fn warnings(settings: &Settings) -> Vec<String> {
-    let text = |w: &zk_agent::settings::Warning| format!("{}: {}", w.key, w.text);
+fn warnings(settings: &ServerSettings) -> Vec<String> {
+    let text = |w: &zk_agent::settings::SettingWarning| format!("{}: {}", w.key, w.text);
     settings.warnings.iter().map(text).collect()
 }
 
@@ -39,7 +39,7 @@ fn defaults_are_apaches() {
 
 #[test]
 fn without_a_file_it_is_a_server_on_loopback() {
-    let source = Source { state_dir: Some("/state".into()), ..Source::default() };
+    let source = SettingsSource { state_dir: Some("/state".into()), ..SettingsSource::default() };
     let settings = load(&source).unwrap();
     assert_eq!(settings.client_address.to_string(), "127.0.0.1:2181");
     assert_eq!(settings.data_dir, PathBuf::from("/state"));
@@ -141,7 +141,8 @@ fn each_refusal_names_line_value_and_remedy() {
 
 #[test]
 fn a_missing_or_empty_file_is_refused() {
-    let source = Source { file: Some("/no/such/zoo.cfg".into()), ..Source::default() };
+    let source =
+        SettingsSource { file: Some("/no/such/zoo.cfg".into()), ..SettingsSource::default() };
     let refusal = load(&source).unwrap_err().to_string();
     assert!(refusal.starts_with("/no/such/zoo.cfg: config file: there is no such"), "{refusal}");
     let dir = ConfigDir::new();
@@ -151,7 +152,7 @@ fn a_missing_or_empty_file_is_refused() {
     let dir = ConfigDir::new();
     let source = dir.source("clientPort=2181");
     let refusal = load(&source).unwrap_err();
-    assert_eq!(refusal.given, "dataDir");
+    assert_eq!(refusal.setting, "dataDir");
 }
 
 #[test]
@@ -243,7 +244,7 @@ fn a_credential_wins_over_the_file() {
     std::fs::create_dir_all(&secrets).unwrap();
     let load = || {
         let (path, credentials) = (Some(file.clone()), Some(secrets.clone()));
-        load(&Source { file: path, credentials, ..Source::default() }).unwrap()
+        load(&SettingsSource { file: path, credentials, ..SettingsSource::default() }).unwrap()
     };
     assert_eq!(load().core.super_digest.as_deref(), Some("super:file"));
     std::fs::write(secrets.join("superdigest"), "super:credential\n").unwrap();
@@ -269,7 +270,7 @@ fn protection_that_cannot_work_is_named() {
     let dir = ConfigDir::new();
     let file = Some(dir.file(format!("{BASE}enforce.auth.enabled=false\n").as_bytes()));
     let overrides = vec![("zookeeper.enforce.auth.enabled".to_owned(), "true".to_owned())];
-    let settings = load(&Source { file, overrides, ..Source::default() }).unwrap();
+    let settings = load(&SettingsSource { file, overrides, ..SettingsSource::default() }).unwrap();
     assert!(warnings(&settings).concat().contains("overrides a -D option"));
 }
 
@@ -279,16 +280,17 @@ fn the_file_wins_over_the_last_of_the_command_line() {
     let file = dir.file(format!("{BASE}snapCount=10\n").as_bytes());
     let overrides =
         [("zookeeper.snapCount", "20"), ("jute.maxbuffer", "99"), ("jute.maxbuffer", "4096")];
-    let source = Source {
+    let source = SettingsSource {
         file: Some(file.clone()),
         overrides: overrides.iter().map(|&(k, v)| (k.to_owned(), v.to_owned())).collect(),
-        ..Source::default()
+        ..SettingsSource::default()
     };
     let settings = load(&source).unwrap();
     assert_eq!(settings.core.snapshot_txns, 10);
     assert_eq!(settings.limits.request_bytes_max, 4096);
     let overrides = vec![("tickTime".to_owned(), "x".to_owned())];
-    let source = Source { overrides, state_dir: Some("/x".into()), ..Source::default() };
+    let source =
+        SettingsSource { overrides, state_dir: Some("/x".into()), ..SettingsSource::default() };
     let refusal = load(&source).unwrap_err().to_string();
     assert_eq!(refusal, "command line: tickTime=x: not a whole number; use digits only");
 }
@@ -335,11 +337,11 @@ fn shared_java_options_neither_stop_the_server_nor_hide_its_data() {
     let source = |variable: &str, option: &str| {
         let environment =
             |name: &str| if name == variable { option.to_owned() } else { String::new() };
-        Source {
+        SettingsSource {
             overrides: keys::options(environment),
             shared_options: keys::shared_options(environment),
             state_dir: Some(state.path().to_owned()),
-            ..Source::default()
+            ..SettingsSource::default()
         }
     };
     for option in [
@@ -380,11 +382,11 @@ fn a_reload_skips_only_the_options_that_startup_skipped() {
     let state = tempfile::tempdir().unwrap();
     let jaas = state.path().join("jaas");
     let options = vec![("java.security.auth.login.config".to_owned(), jaas.display().to_string())];
-    let source = Source {
+    let source = SettingsSource {
         overrides: options.clone(),
         shared_options: options,
         state_dir: Some(state.path().to_owned()),
-        ..Source::default()
+        ..SettingsSource::default()
     };
     let start = || load(&source).unwrap().source_for_reloads(source.clone());
     load(&start()).unwrap();

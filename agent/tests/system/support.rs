@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
-use zk_agent::settings::{Settings, Source, load};
+use zk_agent::settings::{ServerSettings, SettingsSource, load};
 
 /// How long a test waits for anything.
 pub const PATIENCE: Duration = Duration::from_secs(60);
@@ -46,12 +46,12 @@ impl ConfigDir {
         file
     }
 
-    pub fn source(&self, text: &str) -> Source {
-        Source { file: Some(self.file(text.as_bytes())), ..Source::default() }
+    pub fn source(&self, text: &str) -> SettingsSource {
+        SettingsSource { file: Some(self.file(text.as_bytes())), ..SettingsSource::default() }
     }
 
     /// Writes zoo.cfg and loads it.
-    pub fn load(&self, text: &str) -> Result<Settings, String> {
+    pub fn load(&self, text: &str) -> Result<ServerSettings, String> {
         load(&self.source(text)).map_err(|refusal| self.clean(&refusal.to_string()))
     }
 

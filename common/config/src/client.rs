@@ -11,8 +11,8 @@ use zk_wire::ensemble::HostPort;
 use zk_wire::tool_output::NO_EFFECT;
 
 use crate::servers::{ServerLine, ServerList};
-use crate::source::Source;
-use crate::values::{Refusal, Scope, Values};
+use crate::source::SettingsSource;
+use crate::values::{ErrorScope, SettingError, SettingValues};
 use crate::{hosts, names, stores};
 
 /// The client port of a server that is started without a configuration file.
@@ -75,11 +75,11 @@ impl ClientEndpoints {
 /// Combines the port settings with `own_line`, which is this server's `server.N` line if it belongs
 /// to an ensemble.
 pub(crate) fn endpoints(
-    values: &Values,
-    source: &Source,
+    values: &SettingValues,
+    source: &SettingsSource,
     list: &ServerList,
     own_line: Option<&ServerLine>,
-) -> Result<ClientEndpoints, Refusal> {
+) -> Result<ClientEndpoints, SettingError> {
     let has_file = source.file.is_some();
     let endpoint = |keys: PortKeys, listed_host: Option<&str>, default_port: Option<u16>| {
         if !values.has(keys.port) && default_port.is_none() {
@@ -88,7 +88,7 @@ pub(crate) fn endpoints(
         let port = values.int_or(keys.port, default_port.unwrap_or(0).into())? as u16;
         let host = values.text(keys.address).or(listed_host).filter(|host| !host.is_empty());
         let host = host.unwrap_or(if has_file { "::" } else { "127.0.0.1" });
-        Ok::<_, Refusal>(Some(HostPort { host: hosts::bare(host).to_owned(), port }))
+        Ok::<_, SettingError>(Some(HostPort { host: hosts::strip_brackets(host).to_owned(), port }))
     };
 
     let listed = own_line.and_then(|line| line.member.secure_client.as_ref());
@@ -120,19 +120,19 @@ fn plain_line<'a>(
 /// # Errors
 /// Fails if no port is configured, or if a host name is invalid.
 pub fn ports(
-    values: &Values,
-    source: &Source,
+    values: &SettingValues,
+    source: &SettingsSource,
     list: &ServerList,
     own_line: Option<&ServerLine>,
-) -> Result<ClientPorts, Refusal> {
+) -> Result<ClientPorts, SettingError> {
     let ClientEndpoints { plain, secure } = endpoints(values, source, list, own_line)?;
     let unified = values.flag(names::CLIENT_PORT_UNIFICATION);
     let Some(plain) = plain else {
         let secure = secure.ok_or_else(|| missing_port_error(values, list))?;
         let (address, host) = look_up(values, SECURE, own_line, &secure)?;
         // Scripts find the main port's address under this key.
-        values.settle(PLAIN.address, host);
-        values.settle_as_unset(PLAIN.port);
+        values.set_effective(PLAIN.address, host);
+        values.unset_effective(PLAIN.port);
         return Ok(ClientPorts { address, kind: PortKind::Secure, secure: None });
     };
 
@@ -153,8 +153,8 @@ pub fn ports(
     Ok(ports)
 }
 
-fn missing_port_error(values: &Values, list: &ServerList) -> Refusal {
-    list.empty_file_refusal().unwrap_or_else(|| {
+fn missing_port_error(values: &SettingValues, list: &ServerList) -> SettingError {
+    list.empty_file_error().unwrap_or_else(|| {
         let remedy = "add clientPort=2181, or secureClientPort=2281 for TLS".to_owned();
         values.refuse(PLAIN.port, "missing, and no other client port is configured", remedy)
     })
@@ -163,9 +163,9 @@ fn missing_port_error(values: &Values, list: &ServerList) -> Refusal {
 /// Warns that the `ssl.*` settings have no effect because there is no TLS port.
 ///
 /// With `clientPort=0` this is an error, since the operator must have intended a TLS-only server.
-fn check_stores(values: &Values, plain_port: u16) -> Result<(), Refusal> {
+fn check_stores(values: &SettingValues, plain_port: u16) -> Result<(), SettingError> {
     for (key, _) in values.with_prefix("ssl.") {
-        if key.starts_with("ssl.quorum.") || (plain_port != 0 && stores::serve_admin(values)) {
+        if key.starts_with("ssl.quorum.") || (plain_port != 0 && stores::admin_uses_tls(values)) {
             continue;
         }
         if plain_port == 0 {
@@ -182,13 +182,13 @@ fn check_stores(values: &Values, plain_port: u16) -> Result<(), Refusal> {
 
 /// Resolves an endpoint, and returns its address together with the host to show in the output.
 fn look_up(
-    values: &Values,
+    values: &SettingValues,
     keys: PortKeys,
     line: Option<&ServerLine>,
     HostPort { host, port }: &HostPort,
-) -> Result<(SocketAddr, String), Refusal> {
+) -> Result<(SocketAddr, String), SettingError> {
     let remedy = "use an address of this host, or omit the address to listen on all interfaces";
-    if let Some(character) = hosts::odd_character(host) {
+    if let Some(character) = hosts::invalid_character(host) {
         let reason = format!("not a host name or address: it contains {character:?}");
         return Err(values.refuse(keys.address, &reason, remedy.to_owned()));
     }
@@ -200,11 +200,11 @@ fn look_up(
             Some(line) if !values.has(keys.address) => line.refuse(&reason, remedy),
             _ => values.refuse(keys.address, &reason, remedy.to_owned()),
         };
-        values.defer(Scope::Host, Refusal { may_pass: true, ..refusal });
+        values.defer(ErrorScope::Host, SettingError { is_transient: true, ..refusal });
     }
 
     let printed = address.map_or_else(|| host.clone(), |address| address.ip().to_string());
-    values.settle(keys.address, &printed);
-    values.settle(keys.port, port);
+    values.set_effective(keys.address, &printed);
+    values.set_effective(keys.port, port);
     Ok((address.unwrap_or((Ipv6Addr::UNSPECIFIED, *port).into()), printed))
 }

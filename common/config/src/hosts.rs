@@ -5,24 +5,24 @@
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
 /// Removes the brackets around an IPv6 address.
-pub fn bare(host: &str) -> &str {
+pub fn strip_brackets(host: &str) -> &str {
     host.trim_start_matches('[').trim_end_matches(']')
 }
 
 /// Returns whether `host` is `0.0.0.0` or `::`, with or without brackets.
 pub fn is_wildcard(host: &str) -> bool {
-    zk_wire::ensemble::is_wildcard(bare(host))
+    zk_wire::ensemble::is_wildcard(strip_brackets(host))
 }
 
 /// Returns the first character that is not allowed in a host name or IP address.
-pub fn odd_character(host: &str) -> Option<char> {
+pub fn invalid_character(host: &str) -> Option<char> {
     // Many container names contain `_`, and `%` introduces the zone of an IPv6 address.
     host.chars().find(|c| !(c.is_alphanumeric() || "-_.:%[]".contains(*c)))
 }
 
 /// Resolves a host name. The result is empty if the name is unknown or the resolver fails.
 pub fn look_up(host: &str, port: u16) -> Vec<SocketAddr> {
-    match (bare(host), port).to_socket_addrs() {
+    match (strip_brackets(host), port).to_socket_addrs() {
         Ok(addresses) => ipv4_first(addresses.collect()),
         Err(_) => Vec::new(),
     }
@@ -57,11 +57,11 @@ mod tests {
         for host in
             ["zk-1.example.net", "my_zk", "::1", "[fe80::1%eth0]", "10.0.0.1", "bücher.example"]
         {
-            assert_eq!(odd_character(host), None, "{host}");
+            assert_eq!(invalid_character(host), None, "{host}");
         }
         for (host, odd) in [("${ZK1}", '$'), ("127.0.0.1 # here", ' '), ("\"a\"", '"'), ("a;", ';')]
         {
-            assert_eq!(odd_character(host), Some(odd), "{host}");
+            assert_eq!(invalid_character(host), Some(odd), "{host}");
         }
         assert_eq!(addresses("unknown..invalid"), [] as [IpAddr; 0]);
         assert_eq!(addresses("[::ffff:127.0.0.1]"), ["127.0.0.1".parse::<IpAddr>().unwrap()]);

@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::files::{self, read_entries, without_mark};
+use crate::files::{self, read_entries, strip_byte_order_mark};
 use crate::names::{DYNAMIC_CONFIG_FILE, STANDALONE_ENABLED};
 use crate::servers::{HostPort, ServerList};
-use crate::values::{Origin, Refusal, Scope, Values};
+use crate::values::{ErrorScope, SettingError, SettingOrigin, SettingValues};
 use crate::{keys, own_id, paths};
 
 /// The number of bytes at the start of `myid` that are parsed. The rest of the file is ignored.
@@ -57,10 +57,10 @@ fn directory_of(config: Option<&Path>) -> &Path {
 
 /// Reads the membership from the configuration file, or from the dynamic file if one is set.
 pub(crate) fn server_list(
-    values: &Values,
+    values: &SettingValues,
     file: Option<&Path>,
     search: DynamicSearch,
-) -> Result<ServerList, Refusal> {
+) -> Result<ServerList, SettingError> {
     let is_server = search == DynamicSearch::Server;
     // Tools are more lenient, because they may be about to fix a file that the server rejects.
     let Some(value) =
@@ -74,24 +74,28 @@ pub(crate) fn server_list(
     }
 
     // The file name changes with every reconfig, so the output shows the membership instead.
-    values.settle_as_unset(DYNAMIC_CONFIG_FILE);
+    values.unset_effective(DYNAMIC_CONFIG_FILE);
     let path = search.find(value, file).unwrap_or_else(|| directory_of(file).join(value));
     let mut list = ServerList::default();
     dynamic_list(values, &path, &mut list)?;
     list.ensemble.version = version_of(&path);
     list.dynamic_file = Some(path);
-    if let Some(Refusal { origin, given, reason, remedy, .. }) = list.empty_file_refusal() {
-        values.warn_at(origin, &given, format!("{reason}, so the server is standalone; {remedy}"));
+    if let Some(SettingError { origin, setting, reason, remedy, .. }) = list.empty_file_error() {
+        values.warn_at(
+            origin,
+            &setting,
+            format!("{reason}, so the server is standalone; {remedy}"),
+        );
     }
     Ok(list)
 }
 
-fn static_entries(values: &Values) -> impl Iterator<Item = (&str, &str)> {
-    keys::LIST_PREFIXES.iter().flat_map(|prefix| values.with_prefix(prefix))
+fn static_entries(values: &SettingValues) -> impl Iterator<Item = (&str, &str)> {
+    keys::MEMBERSHIP_PREFIXES.iter().flat_map(|prefix| values.with_prefix(prefix))
 }
 
 /// Reads the membership from `values` alone, ignoring any dynamic configuration file.
-pub fn static_list(values: &Values) -> Result<ServerList, Refusal> {
+pub fn static_list(values: &SettingValues) -> Result<ServerList, SettingError> {
     let mut list = ServerList::default();
     for (key, value) in static_entries(values) {
         list.add(key, value, values.origin(key))?;
@@ -99,18 +103,22 @@ pub fn static_list(values: &Values) -> Result<ServerList, Refusal> {
     Ok(list)
 }
 
-fn dynamic_list(values: &Values, path: &Path, list: &mut ServerList) -> Result<(), Refusal> {
+fn dynamic_list(
+    values: &SettingValues,
+    path: &Path,
+    list: &mut ServerList,
+) -> Result<(), SettingError> {
     let mut earlier_entries: BTreeMap<String, (String, usize)> = BTreeMap::new();
     for entry in read_entries(path, DYNAMIC_CONFIG_FILE)? {
-        let origin = Origin::File(path.to_owned(), entry.line);
-        let refuse = |reason: &str, remedy: &str| Refusal {
+        let origin = SettingOrigin::File(path.to_owned(), entry.line);
+        let refuse = |reason: &str, remedy: &str| SettingError {
             origin: origin.clone(),
-            given: format!("{}={}", entry.key, entry.value),
+            setting: format!("{}={}", entry.key, entry.value),
             reason: reason.to_owned(),
             remedy: remedy.to_owned(),
-            may_pass: false,
+            is_transient: false,
         };
-        let known = keys::is_server_list_key(&entry.key);
+        let known = keys::is_membership_key(&entry.key);
         if entry.key == "version" {
             let remedy =
                 "remove the line, because the version is taken from the file name's suffix";
@@ -144,18 +152,22 @@ fn version_of(path: &Path) -> i64 {
 
 /// Checks the `server.N` line of a standalone server, if it has one, because the other members may
 /// have been left out by mistake.
-pub fn check_lone_line(values: &Values, list: &ServerList, data_dir: &Path) -> Result<(), Refusal> {
+pub fn check_standalone_line(
+    values: &SettingValues,
+    list: &ServerList,
+    data_dir: &Path,
+) -> Result<(), SettingError> {
     let Some((id, line)) = list.servers.first_key_value() else { return Ok(()) };
     let path = data_dir.join("myid");
     if let Some(myid) = stored_id(data_dir)
         && myid != *id
     {
-        return Err(Refusal {
-            origin: Origin::WholeFile(path),
-            given: format!("myid={myid}"),
+        return Err(SettingError {
+            origin: SettingOrigin::WholeFile(path),
+            setting: format!("myid={myid}"),
             reason: format!("the membership contains only server {id}"),
             remedy: "add server.N lines for the other members, or correct the ID".to_owned(),
-            may_pass: false,
+            is_transient: false,
         });
     }
     if !values.has(STANDALONE_ENABLED) {
@@ -168,7 +180,7 @@ pub fn check_lone_line(values: &Values, list: &ServerList, data_dir: &Path) -> R
 
 /// Returns whether the membership forms an ensemble. A single voter runs standalone unless
 /// `standaloneEnabled` is false.
-pub fn is_ensemble(values: &Values, list: &ServerList) -> Result<bool, Refusal> {
+pub fn is_ensemble(values: &SettingValues, list: &ServerList) -> Result<bool, SettingError> {
     let standalone_enabled = values.flag(STANDALONE_ENABLED);
     let (voters, observers) = list.counts();
     let last = list.servers.values().next_back();
@@ -181,7 +193,7 @@ pub fn is_ensemble(values: &Values, list: &ServerList) -> Result<bool, Refusal> 
     if voters == 0 && !standalone_enabled {
         let remedy = "add server.N lines, or remove this setting".into();
         let refusal = values.refuse(STANDALONE_ENABLED, "there are no server lines", remedy);
-        return Err(list.empty_file_refusal().unwrap_or(refusal));
+        return Err(list.empty_file_error().unwrap_or(refusal));
     }
     if voters == 1 && observers > 0 && standalone_enabled {
         let observer = list.servers.values().find(|line| line.member.observer);
@@ -193,7 +205,7 @@ pub fn is_ensemble(values: &Values, list: &ServerList) -> Result<bool, Refusal> 
 }
 
 /// Checks that no address is used twice, whether by two servers or by two ports of one server.
-pub fn check_places(list: &ServerList) -> Result<(), Refusal> {
+pub fn check_unique_addresses(list: &ServerList) -> Result<(), SettingError> {
     let mut owners: BTreeMap<HostPort, i64> = BTreeMap::new();
     for (id, line) in &list.servers {
         let mut endpoints: BTreeSet<HostPort> = line.peer_endpoints().collect();
@@ -222,7 +234,7 @@ pub fn stored_id(data_dir: &Path) -> Option<i64> {
 
 /// Returns the first non-blank line of a `myid` file.
 fn first_line(text: &[u8]) -> Result<String, &'static str> {
-    let text = without_mark(&text[..text.len().min(MYID_BYTES_MAX)])?;
+    let text = strip_byte_order_mark(&text[..text.len().min(MYID_BYTES_MAX)])?;
     Ok(String::from_utf8_lossy(text).trim_start().lines().next().unwrap_or("").trim().to_owned())
 }
 
@@ -231,18 +243,18 @@ fn first_line(text: &[u8]) -> Result<String, &'static str> {
 /// If the file is missing, the server is identified by this host's addresses. If the file is
 /// unreadable or the addresses are inconclusive, the error is deferred and the result is `None`.
 pub fn my_id(
-    values: &Values,
+    values: &SettingValues,
     list: &ServerList,
     data_dir: &Path,
     own_addresses: Option<fn() -> Vec<IpAddr>>,
-) -> Result<Option<i64>, Refusal> {
+) -> Result<Option<i64>, SettingError> {
     let path = data_dir.join("myid");
-    let refuse = |given: &str, reason: String, remedy: &str| Refusal {
-        origin: Origin::WholeFile(path.clone()),
-        given: given.to_owned(),
+    let refuse = |given: &str, reason: String, remedy: &str| SettingError {
+        origin: SettingOrigin::WholeFile(path.clone()),
+        setting: given.to_owned(),
         reason,
         remedy: remedy.to_owned(),
-        may_pass: false,
+        is_transient: false,
     };
     const REMEDY: &str = "write this server's ID (the N in its server.N line) to this file";
 
@@ -252,19 +264,23 @@ pub fn my_id(
                 Ok((id, ip)) => {
                     let text =
                         format!("is missing: this is server {id}, based on its address {ip}");
-                    values.warn_at(Origin::WholeFile(path.clone()), "myid", text);
+                    values.warn_at(SettingOrigin::WholeFile(path.clone()), "myid", text);
                     id
                 }
-                Err(own_id::NotFound { why, may_pass }) => {
-                    values.defer(Scope::Host, Refusal { may_pass, ..refuse("myid", why, REMEDY) });
+                Err(own_id::IdInferenceError { reason: why, is_transient }) => {
+                    values.defer(
+                        ErrorScope::Host,
+                        SettingError { is_transient, ..refuse("myid", why, REMEDY) },
+                    );
                     return Ok(None);
                 }
             }
         }
         (Err(error), _) => {
-            let may_pass = files::may_pass(&error);
-            let refusal = Refusal { may_pass, ..refuse("myid", error.to_string(), REMEDY) };
-            values.defer(files::scope(&path, &error), refusal);
+            let is_transient = files::is_transient(&error);
+            let refusal =
+                SettingError { is_transient, ..refuse("myid", error.to_string(), REMEDY) };
+            values.defer(files::error_scope(&path, &error), refusal);
             return Ok(None);
         }
         (Ok(text), _) => {

@@ -11,11 +11,11 @@ use crate::servers::ServerList;
 
 /// The error returned when the host's addresses do not identify exactly one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NotFound {
+pub struct IdInferenceError {
     /// A one-line explanation that lists the addresses that were compared.
-    pub why: String,
+    pub reason: String,
     /// Whether a retry may succeed, because a name did not resolve or the network is not up yet.
-    pub may_pass: bool,
+    pub is_transient: bool,
 }
 
 /// Returns the addresses of this host's network interfaces.
@@ -36,7 +36,7 @@ pub fn own_addresses() -> Vec<IpAddr> {
 ///
 /// # Errors
 /// Fails unless exactly one member has an address of this host.
-pub fn find(list: &ServerList, own: &[IpAddr]) -> Result<(i64, IpAddr), NotFound> {
+pub fn find(list: &ServerList, own: &[IpAddr]) -> Result<(i64, IpAddr), IdInferenceError> {
     let mut local_members: Vec<(i64, IpAddr)> = Vec::new();
     let mut unresolved = false;
     let mut descriptions = Vec::new();
@@ -53,21 +53,21 @@ pub fn find(list: &ServerList, own: &[IpAddr]) -> Result<(i64, IpAddr), NotFound
 
     match local_members[..] {
         [matching] => Ok(matching),
-        [] => Err(NotFound {
-            why: format!(
+        [] => Err(IdInferenceError {
+            reason: format!(
                 "the file is missing, and no server.N line matches an address of this host \
                  ({}): {}",
                 comma_separated(own.iter().filter(|ip| !ip.is_loopback())),
                 descriptions.join(", ")
             ),
-            may_pass: unresolved || own.iter().all(IpAddr::is_loopback),
+            is_transient: unresolved || own.iter().all(IpAddr::is_loopback),
         }),
-        _ => Err(NotFound {
-            why: format!(
+        _ => Err(IdInferenceError {
+            reason: format!(
                 "the file is missing, and more than one server.N line matches this host: {}",
                 comma_separated(local_members.iter().map(|(id, ip)| format!("server.{id} {ip}")))
             ),
-            may_pass: false,
+            is_transient: false,
         }),
     }
 }
@@ -87,12 +87,12 @@ fn is_own(ip: IpAddr, own: &[IpAddr]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::values::Origin;
+    use crate::values::SettingOrigin;
 
     fn list(lines: &[(i64, &str)]) -> ServerList {
         let mut list = ServerList::default();
         for (id, value) in lines {
-            list.add(&format!("server.{id}"), value, Origin::CommandLine).unwrap();
+            list.add(&format!("server.{id}"), value, SettingOrigin::CommandLine).unwrap();
         }
         list
     }
@@ -112,25 +112,26 @@ mod tests {
         };
         assert_eq!(find(&["127.0.0.1", "10.9.0.1"]), Ok((1, ip("10.9.0.1"))));
         assert_eq!(find(&["fd00::3", "10.9.0.77"]), Ok((3, ip("fd00::3"))));
-        let NotFound { why: none, may_pass } = find(&["127.0.0.1", "10.9.0.77"]).unwrap_err();
-        assert!(!may_pass, "the addresses are there, and are others");
-        assert!(find(&["127.0.0.1", "::1"]).unwrap_err().may_pass, "the network comes later");
+        let IdInferenceError { reason: none, is_transient } =
+            find(&["127.0.0.1", "10.9.0.77"]).unwrap_err();
+        assert!(!is_transient, "the addresses are there, and are others");
+        assert!(find(&["127.0.0.1", "::1"]).unwrap_err().is_transient, "the network comes later");
         assert!(none.contains("(10.9.0.77)") && none.contains("server.3 fd00:"), "{none}");
-        let two = find(&["10.9.0.1", "10.8.0.2"]).unwrap_err().why;
+        let two = find(&["10.9.0.1", "10.8.0.2"]).unwrap_err().reason;
         assert!(two.contains("server.1 10.9.0.1, server.2 10.8.0.2"), "{two}");
     }
 
     #[test]
     fn an_ensemble_on_loopback_is_ambiguous() {
         let all = [(1, "127.0.0.1:1:2"), (2, "localhost:3:4"), (3, "127.0.0.1:5:6")];
-        let refusal = find(&list(&all), &[]).unwrap_err().why;
+        let refusal = find(&list(&all), &[]).unwrap_err().reason;
         assert!(refusal.contains("more than one"), "{refusal}");
     }
 
     #[test]
     fn a_name_without_an_answer_may_get_one() {
         let all = [(1, "zk1..invalid:1:2"), (2, "10.9.0.2:1:2")];
-        assert!(find(&list(&all), &[ip("10.9.0.1")]).unwrap_err().may_pass);
+        assert!(find(&list(&all), &[ip("10.9.0.1")]).unwrap_err().is_transient);
         assert_eq!(find(&list(&all), &[ip("10.9.0.2")]), Ok((2, ip("10.9.0.2"))));
     }
 

@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::stored_data::{AGENT_SUBDIRECTORY, ZOOKEEPER_SUBDIRECTORY};
-use crate::values::{Refusal, Values};
+use crate::values::{SettingError, SettingValues};
 
 /// The subdirectories in which ZooKeeper and zk-agent store their data.
 const DATABASES: [&str; 2] = [ZOOKEEPER_SUBDIRECTORY, AGENT_SUBDIRECTORY];
@@ -17,7 +17,7 @@ const DATABASES: [&str; 2] = [ZOOKEEPER_SUBDIRECTORY, AGENT_SUBDIRECTORY];
 /// # Errors
 /// Fails if the path has an obvious mistake, or if decoding it as UTF-8 and as ISO-8859-1 gives two
 /// directories that both hold data.
-pub fn directory(values: &Values, key: &str) -> Result<Option<PathBuf>, Refusal> {
+pub fn directory(values: &SettingValues, key: &str) -> Result<Option<PathBuf>, SettingError> {
     let Some(text) = values.text(key).filter(|text| !text.is_empty()) else { return Ok(None) };
     let text = match as_utf8(text) {
         None => text.to_owned(),
@@ -40,7 +40,7 @@ pub fn directory(values: &Values, key: &str) -> Result<Option<PathBuf>, Refusal>
             (_, false) => utf8,
         },
     };
-    if let Some((mistake, remedy)) = slip(&text) {
+    if let Some((mistake, remedy)) = find_mistake(&text) {
         // A `myid` in the directory shows that the path is intended.
         if !has_data(&text) && !Path::new(&text).join("myid").exists() {
             let reason = format!("the directory would be {text:?}: {mistake}");
@@ -59,7 +59,7 @@ pub fn directory(values: &Values, key: &str) -> Result<Option<PathBuf>, Refusal>
 
 /// Returns the file that a key names. The name is decoded as UTF-8, unless a file exists under the
 /// name that Java would read.
-pub fn file(values: &Values, key: &str) -> Option<PathBuf> {
+pub fn file(values: &SettingValues, key: &str) -> Option<PathBuf> {
     let text = values.text(key).filter(|text| !text.is_empty())?;
     match as_utf8(text) {
         Some(utf8) if !Path::new(text).exists() => Some(utf8.into()),
@@ -82,7 +82,7 @@ fn has_data(path: &str) -> bool {
 }
 
 /// Looks for an obvious mistake in `path`, and returns a description and a suggested fix.
-pub fn slip(path: &str) -> Option<(&'static str, &'static str)> {
+pub fn find_mistake(path: &str) -> Option<(&'static str, &'static str)> {
     const COMMENTS: [&str; 3] = [" #", " //", " ;"];
     const QUOTES: [char; 6] = ['"', '\'', '`', '\u{201c}', '\u{201d}', '\u{201e}'];
     let is_invisible = |c: char| {
@@ -144,12 +144,12 @@ mod tests {
             "file:///var/lib/zk",
             "=/var/lib/zk",
         ] {
-            assert!(slip(path).is_some(), "{path:?}");
+            assert!(find_mistake(path).is_some(), "{path:?}");
         }
         for path in
             ["/srv/my data", "/srv/zk#1", "/srv/données", "/srv/100%", "zk", "/srv/a-b_c.d+e"]
         {
-            assert_eq!(slip(path), None, "{path:?}");
+            assert_eq!(find_mistake(path), None, "{path:?}");
         }
     }
 

@@ -6,14 +6,14 @@
 
 use std::path::{Path, PathBuf};
 
-use zk_wire::properties::{Document, Entry, parse_bytes};
+use zk_wire::properties::{PropertiesDocument, PropertyEntry, parse_bytes};
 
 use crate::client::{self, ClientEndpoints};
 use crate::membership::{self, DynamicSearch};
 use crate::servers::ServerList;
-use crate::source::Source;
+use crate::source::SettingsSource;
 use crate::stored_data::DirectoryRole;
-use crate::values::{Origin, Refusal, Values};
+use crate::values::{SettingError, SettingOrigin, SettingValues};
 use crate::{files, keys, names, paths, shared_options};
 
 /// The name that error messages use for the configuration file.
@@ -21,8 +21,8 @@ const FILE_LABEL: &str = "config file";
 
 /// The configuration of one server.
 pub struct ServerConfig {
-    source: Source,
-    values: Values,
+    source: SettingsSource,
+    values: SettingValues,
 }
 
 impl ServerConfig {
@@ -30,7 +30,7 @@ impl ServerConfig {
     ///
     /// # Errors
     /// Fails if the file cannot be read or has a syntax error.
-    pub fn read(source: &Source) -> Result<ServerConfig, Refusal> {
+    pub fn read(source: &SettingsSource) -> Result<ServerConfig, SettingError> {
         let entries = match &source.file {
             Some(file) => files::read_entries(file, FILE_LABEL)?,
             None => Vec::new(),
@@ -42,34 +42,41 @@ impl ServerConfig {
     ///
     /// # Errors
     /// Fails if the contents have a syntax error.
-    pub fn parse(source: &Source, bytes: &[u8]) -> Result<ServerConfig, Refusal> {
+    pub fn parse(source: &SettingsSource, bytes: &[u8]) -> Result<ServerConfig, SettingError> {
         let file = source.file.clone().unwrap_or_default();
         Ok(ServerConfig::merge(source.clone(), files::parse(&file, FILE_LABEL, bytes)?))
     }
 
     /// Uses a document as the contents of `file`, without any options.
-    pub fn of_document(file: &Path, document: &Document) -> ServerConfig {
+    pub fn of_document(file: &Path, document: &PropertiesDocument) -> ServerConfig {
         let entries = parse_bytes(&document.bytes()).expect("a document has valid syntax");
-        ServerConfig::merge(Source { file: Some(file.to_owned()), ..Source::default() }, entries)
+        ServerConfig::merge(
+            SettingsSource { file: Some(file.to_owned()), ..SettingsSource::default() },
+            entries,
+        )
     }
 
-    fn merge(source: Source, entries: Vec<Entry>) -> ServerConfig {
-        let mut values = Values::of(source.file.clone());
-        for Entry { key, value, line } in entries {
+    fn merge(source: SettingsSource, entries: Vec<PropertyEntry>) -> ServerConfig {
+        let mut values = SettingValues::new(source.file.clone());
+        for PropertyEntry { key, value, line } in entries {
             let file = source.file.clone().unwrap_or_default();
-            values.set(&key, &value, Origin::File(file, line));
+            values.set(&key, &value, SettingOrigin::File(file, line));
         }
         for (name, value) in source.overrides.iter().rev() {
-            values.set_default(keys::key_in(name), value.trim(), Origin::CommandLine);
+            values.set_default(
+                keys::key_from_option(name),
+                value.trim(),
+                SettingOrigin::CommandLine,
+            );
         }
         ServerConfig { source, values }
     }
 
-    pub fn source(&self) -> &Source {
+    pub fn source(&self) -> &SettingsSource {
         &self.source
     }
 
-    pub fn values(&self) -> &Values {
+    pub fn values(&self) -> &SettingValues {
         &self.values
     }
 
@@ -77,7 +84,7 @@ impl ServerConfig {
     ///
     /// # Errors
     /// See [`paths::directory`].
-    pub fn data_dir(&self) -> Result<Option<PathBuf>, Refusal> {
+    pub fn data_dir(&self) -> Result<Option<PathBuf>, SettingError> {
         let default = if self.source.file.is_none() { self.source.state_dir.clone() } else { None };
         self.directory(DirectoryRole::Data, default)
     }
@@ -86,7 +93,7 @@ impl ServerConfig {
         &self,
         role: DirectoryRole,
         default: Option<PathBuf>,
-    ) -> Result<Option<PathBuf>, Refusal> {
+    ) -> Result<Option<PathBuf>, SettingError> {
         Ok(match (paths::directory(&self.values, role.key())?, default) {
             (Some(named), Some(default))
                 if shared_options::hides_data(
@@ -107,7 +114,7 @@ impl ServerConfig {
     ///
     /// # Errors
     /// Fails if no data directory is configured, or if a path is invalid.
-    pub fn directories(&self) -> Result<(PathBuf, PathBuf), Refusal> {
+    pub fn directories(&self) -> Result<(PathBuf, PathBuf), SettingError> {
         let values = &self.values;
         let Some(data) = self.data_dir()? else {
             let remedy = "set it to the directory for snapshots and transaction logs".into();
@@ -115,8 +122,8 @@ impl ServerConfig {
         };
         let log =
             self.directory(DirectoryRole::Log, Some(data.clone()))?.unwrap_or_else(|| data.clone());
-        values.settle(names::DATA_DIR, data.display());
-        values.settle(names::DATA_LOG_DIR, log.display());
+        values.set_effective(names::DATA_DIR, data.display());
+        values.set_effective(names::DATA_LOG_DIR, log.display());
         Ok((data, log))
     }
 
@@ -124,7 +131,7 @@ impl ServerConfig {
     ///
     /// # Errors
     /// Fails if a line is invalid, or if the dynamic file cannot be read.
-    pub fn members(&self, search: DynamicSearch) -> Result<ServerList, Refusal> {
+    pub fn members(&self, search: DynamicSearch) -> Result<ServerList, SettingError> {
         membership::server_list(&self.values, self.source.file.as_deref(), search)
     }
 
@@ -137,7 +144,7 @@ impl ServerConfig {
         &self,
         members: &ServerList,
         id: Option<i64>,
-    ) -> Result<ClientEndpoints, Refusal> {
+    ) -> Result<ClientEndpoints, SettingError> {
         let endpoints =
             |members: &ServerList, own| client::endpoints(&self.values, &self.source, members, own);
         if membership::is_ensemble(&self.values, members) == Ok(false) {

@@ -5,40 +5,41 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use zk_wire::ensemble::{Ensemble, Fault, Rules, Server};
+use zk_wire::ensemble::{Ensemble, MemberSpec, MembershipErrorKind, MembershipRules};
 
 use crate::hosts;
 use crate::names::DYNAMIC_CONFIG_FILE;
-use crate::values::{Origin, Refusal};
+use crate::values::{SettingError, SettingOrigin};
 
 /// A host and a port. An empty host stands for the wildcard address.
 pub type HostPort = (String, u16);
 
 /// The parsing rules for configuration files, in which a server may always have multiple addresses
 /// and a TLS client port.
-pub const RULES: Rules = Rules { standalone: false, several_addresses: true, secure_clients: true };
+pub const RULES: MembershipRules =
+    MembershipRules { standalone: false, several_addresses: true, secure_clients: true };
 
 /// A parsed `server.N` line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerLine {
     /// The server's addresses and role.
-    pub member: Server,
+    pub member: MemberSpec,
     /// The plaintext client address, if the line has one.
     pub client: Option<HostPort>,
     /// The line in its original `key=value` form.
-    pub given: String,
-    pub origin: Origin,
+    pub text: String,
+    pub origin: SettingOrigin,
 }
 
 impl ServerLine {
     /// Builds an error that points to this line.
-    pub fn refuse(&self, reason: &str, remedy: &str) -> Refusal {
-        Refusal {
+    pub fn refuse(&self, reason: &str, remedy: &str) -> SettingError {
+        SettingError {
             origin: self.origin.clone(),
-            given: self.given.clone(),
+            setting: self.text.clone(),
             reason: reason.to_owned(),
             remedy: remedy.to_owned(),
-            may_pass: false,
+            is_transient: false,
         }
     }
 
@@ -76,14 +77,19 @@ impl ServerList {
     ///
     /// # Errors
     /// Fails if the line is invalid or repeats a server ID.
-    pub fn add(&mut self, key: &str, value: &str, origin: Origin) -> Result<(), Refusal> {
+    pub fn add(
+        &mut self,
+        key: &str,
+        value: &str,
+        origin: SettingOrigin,
+    ) -> Result<(), SettingError> {
         let given = format!("{key}={value}");
-        let refuse = |reason: String, remedy: &str| Refusal {
+        let refuse = |reason: String, remedy: &str| SettingError {
             origin: origin.clone(),
-            given: given.clone(),
+            setting: given.clone(),
             reason,
             remedy: remedy.to_owned(),
-            may_pass: false,
+            is_transient: false,
         };
         let remedy = if key.starts_with("server.") {
             "correct the line, as in server.1=zk1:2888:3888"
@@ -92,13 +98,13 @@ impl ServerList {
         };
         self.ensemble
             .add(key, value, &RULES)
-            .map_err(|error: Fault| refuse(error.to_string(), remedy))?;
+            .map_err(|error: MembershipErrorKind| refuse(error.to_string(), remedy))?;
 
         let Some(id) = key.strip_prefix("server.").and_then(|id| id.parse().ok()) else {
             return Ok(());
         };
         if let Some(line) = self.servers.get(&id) {
-            let reason = format!("{} already uses this ID ({})", line.given, line.origin);
+            let reason = format!("{} already uses this ID ({})", line.text, line.origin);
             return Err(refuse(reason, "give each server a unique ID"));
         }
 
@@ -107,8 +113,8 @@ impl ServerList {
             let host = if hosts::is_wildcard(&endpoint.host) { "" } else { &endpoint.host };
             (host.to_owned(), endpoint.port)
         });
-        let line = ServerLine { member, client, given: given.clone(), origin: origin.clone() };
-        let invalid = line.hosts().find_map(|host| Some((host, hosts::odd_character(host)?)));
+        let line = ServerLine { member, client, text: given.clone(), origin: origin.clone() };
+        let invalid = line.hosts().find_map(|host| Some((host, hosts::invalid_character(host)?)));
         if let Some((host, invalid)) = invalid {
             let reason = format!("{host:?} is not a host name: it contains {invalid:?}");
             return Err(refuse(reason, "use a host name or an IP address"));
@@ -119,14 +125,14 @@ impl ServerList {
 
     /// Returns an error if the dynamic file lists no servers. Callers report this root cause in
     /// place of a consequence, such as a missing client port.
-    pub fn empty_file_refusal(&self) -> Option<Refusal> {
+    pub fn empty_file_error(&self) -> Option<SettingError> {
         let path = self.dynamic_file.as_ref()?;
-        self.servers.is_empty().then(|| Refusal {
-            origin: Origin::WholeFile(path.clone()),
-            given: DYNAMIC_CONFIG_FILE.to_owned(),
+        self.servers.is_empty().then(|| SettingError {
+            origin: SettingOrigin::WholeFile(path.clone()),
+            setting: DYNAMIC_CONFIG_FILE.to_owned(),
             reason: "the file is empty or has no server lines".to_owned(),
             remedy: "copy the server lines from another member".to_owned(),
-            may_pass: false,
+            is_transient: false,
         })
     }
 
@@ -137,7 +143,7 @@ impl ServerList {
     }
 
     /// Validates the membership as a whole, after all lines have been added.
-    pub fn complete(&mut self) -> Result<(), Refusal> {
+    pub fn complete(&mut self) -> Result<(), SettingError> {
         let Err(error) = self.ensemble.complete(&RULES) else { return Ok(()) };
         let server_id = error.key.strip_prefix("server.").and_then(|id| id.parse().ok());
         let remedy = "correct the groups, or remove all groups and weights";
@@ -146,7 +152,7 @@ impl ServerList {
         let line = line.expect("an ensemble has at least one server");
         let server_key = format!("server.{}", server_id.unwrap_or(-1));
         let reason =
-            if error.key == server_key { error.fault.to_string() } else { error.to_string() };
+            if error.key == server_key { error.kind.to_string() } else { error.to_string() };
         Err(line.refuse(&reason, remedy))
     }
 }
@@ -166,7 +172,7 @@ mod tests {
             ("group.1", "1:2:4"),
             ("weight.1", "0"),
         ] {
-            assert_eq!(list.add(key, value, Origin::CommandLine), Ok(()), "{key}={value}");
+            assert_eq!(list.add(key, value, SettingOrigin::CommandLine), Ok(()), "{key}={value}");
         }
         assert_eq!(list.counts(), (3, 1));
         assert_eq!(list.servers[&2].client, Some((String::new(), 2181)));
@@ -183,10 +189,10 @@ mod tests {
     fn a_list_that_does_not_fit_together_is_refused() {
         let mut list = ServerList::default();
         for (key, value) in [("server.1", "a:1:2"), ("server.2", "b:1:2"), ("group.1", "1")] {
-            list.add(key, value, Origin::CommandLine).unwrap();
+            list.add(key, value, SettingOrigin::CommandLine).unwrap();
         }
         let refusal = list.complete().unwrap_err();
-        assert_eq!(refusal.given, "server.2=b:1:2");
+        assert_eq!(refusal.setting, "server.2=b:1:2");
         assert_eq!(refusal.reason, "is a voter but does not belong to a group");
     }
 
@@ -211,7 +217,7 @@ mod tests {
             ("weight.1", "-1"),
             ("weight", "1"),
         ] {
-            let refused = ServerList::default().add(key, value, Origin::CommandLine);
+            let refused = ServerList::default().add(key, value, SettingOrigin::CommandLine);
             assert!(refused.is_err(), "{key}={value}");
         }
     }

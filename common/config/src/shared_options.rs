@@ -9,26 +9,26 @@ use std::path::Path;
 use zk_wire::tool_output::NO_EFFECT;
 
 use crate::keys;
-use crate::source::Source;
+use crate::source::SettingsSource;
 use crate::stored_data::{DirectoryRole, StoredData};
-use crate::values::{Origin, Refusal, Values, Warning};
+use crate::values::{SettingError, SettingOrigin, SettingValues, SettingWarning};
 
 /// Calls `load`, and retries without each shared option that it refuses. Returns one warning for
 /// each skipped option.
 pub fn skip_unusable<T>(
-    source: &Source,
-    load: &impl Fn(&Source) -> Result<T, Refusal>,
-) -> Result<(T, Vec<Warning>), Refusal> {
+    source: &SettingsSource,
+    load: &impl Fn(&SettingsSource) -> Result<T, SettingError>,
+) -> Result<(T, Vec<SettingWarning>), SettingError> {
     let refusal = match load(source) {
         Ok(loaded) => return Ok((loaded, Vec::new())),
-        Err(refusal) if refusal.may_pass || refusal.origin != Origin::CommandLine => {
+        Err(refusal) if refusal.is_transient || refusal.origin != SettingOrigin::CommandLine => {
             return Err(refusal);
         }
         Err(refusal) => refusal,
     };
     let key = refusal.key().to_owned();
     let meant = if keys::find(&key).is_some() { None } else { keys::nearest(&key) };
-    let applied = source.overrides.iter().rfind(|(name, _)| keys::key_in(name) == key);
+    let applied = source.overrides.iter().rfind(|(name, _)| keys::key_from_option(name) == key);
     let Some(option) = applied.filter(|option| {
         source.shared_options.contains(option)
             && !keys::is_essential(meant.as_ref().unwrap_or(&key), &option.1)
@@ -43,7 +43,7 @@ pub fn skip_unusable<T>(
                 "{NO_EFFECT}: this Java option from the environment is unusable: {}",
                 refusal.reason
             );
-            warnings.push(Warning { origin: refusal.origin, key, text });
+            warnings.push(SettingWarning { origin: refusal.origin, key, text });
             Ok((loaded, warnings))
         }
         // Skipping the option may have caused this error, for example if it named the JAAS file and
@@ -51,7 +51,7 @@ pub fn skip_unusable<T>(
         Err(next) => {
             let reason =
                 format!("{} (the Java option {key} is unusable: {})", next.reason, refusal.reason);
-            Err(Refusal { reason, ..next })
+            Err(SettingError { reason, ..next })
         }
     }
 }
@@ -59,15 +59,15 @@ pub fn skip_unusable<T>(
 /// Returns whether a shared option for `role` points to `named`, although the data is in `default`.
 /// If so, adds a warning.
 pub fn hides_data(
-    values: &Values,
-    source: &Source,
+    values: &SettingValues,
+    source: &SettingsSource,
     role: DirectoryRole,
     named: &Path,
     default: &Path,
 ) -> bool {
     let key = role.key();
-    let applied = source.overrides.iter().rfind(|(name, _)| keys::key_in(name) == key);
-    let hides = values.origin(key) == Origin::CommandLine
+    let applied = source.overrides.iter().rfind(|(name, _)| keys::key_from_option(name) == key);
+    let hides = values.origin(key) == SettingOrigin::CommandLine
         && applied.is_some_and(|option| source.shared_options.contains(option))
         && StoredData::of(role, default) > StoredData::of(role, named);
     if hides {

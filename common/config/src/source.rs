@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use crate::values::Scope;
+use crate::values::ErrorScope;
 
 /// The configuration file, options and environment that determine a server's settings.
 #[derive(Clone, Debug, Default)]
-pub struct Source {
+pub struct SettingsSource {
     /// The configuration file. Without one, the server defaults to running standalone on loopback.
     pub file: Option<PathBuf>,
     /// The names and values of the `-Dname=value` options. As in ZooKeeper, the last option with a
@@ -24,5 +24,5 @@ pub struct Source {
     pub own_addresses: Option<fn() -> Vec<IpAddr>>,
     /// The scope to validate, if the settings are being checked without starting a server. Errors
     /// with a narrower scope become warnings.
-    pub only_checks: Option<Scope>,
+    pub check_scope: Option<ErrorScope>,
 }

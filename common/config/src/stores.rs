@@ -7,17 +7,17 @@ use zk_wire::tool_output::NO_EFFECT;
 
 use crate::names::QUORUM_MEMBERS;
 use crate::paths;
-use crate::values::{Refusal, Values};
+use crate::values::{SettingError, SettingValues};
 
 /// The location and password of a key store or trust store.
 #[derive(Clone, PartialEq, Eq)]
 pub struct StoreFile {
     pub path: PathBuf,
-    pub password: Password,
+    pub password: StorePassword,
 }
 
 #[derive(Clone, PartialEq, Eq)]
-pub enum Password {
+pub enum StorePassword {
     Text(String),
     /// A file that contains the password, as read by
     /// [`crate::password::PasswordFile::store_password`].
@@ -33,23 +33,23 @@ impl fmt::Debug for StoreFile {
 
 /// Reads the settings of one store. `family` is a key prefix such as `ssl.`, and `name` is
 /// `keyStore` or `trustStore`.
-pub fn store(values: &Values, family: &str, name: &str) -> Option<StoreFile> {
+pub fn store(values: &SettingValues, family: &str, name: &str) -> Option<StoreFile> {
     let key = |suffix: &str| format!("{family}{name}.{suffix}");
     let path = paths::file(values, &key("location"))?;
     let password = match paths::file(values, &key("passwordPath")) {
-        Some(file) => Password::File(file),
-        None => Password::Text(values.word(&key("password")).to_owned()),
+        Some(file) => StorePassword::File(file),
+        None => StorePassword::Text(values.text_or_default(&key("password")).to_owned()),
     };
     Some(StoreFile { path, password })
 }
 
 /// Returns whether the admin port accepts HTTPS, and therefore needs a key store.
-pub fn serve_admin(values: &Values) -> bool {
+pub fn admin_uses_tls(values: &SettingValues) -> bool {
     values.flag("admin.forceHttps") || values.flag("admin.portUnification")
 }
 
 /// Returns whether `key` is explicitly set to `false`.
-pub fn is_off(values: &Values, key: &str) -> bool {
+pub fn is_off(values: &SettingValues, key: &str) -> bool {
     values.text(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("false"))
 }
 
@@ -65,7 +65,7 @@ pub enum MemberNameCheck {
 ///
 /// # Errors
 /// Fails if the value is not `true`, `warn` or `false`.
-pub fn member_name_check(values: &Values) -> Result<MemberNameCheck, Refusal> {
+pub fn member_name_check(values: &SettingValues) -> Result<MemberNameCheck, SettingError> {
     const VERIFICATION_KEY: &str = "ssl.quorum.hostnameVerification";
     const UNCHECKED_WARNING: &str =
         "every certificate from a trusted CA is accepted as a member, even a client certificate";

@@ -3,9 +3,9 @@
 //!
 //! Ordinary typos in known keys are detected by [`keys::nearest`].
 
-use zk_wire::ensemble::{Rules, Server};
+use zk_wire::ensemble::{MemberSpec, MembershipRules};
 
-use crate::keys::{self, distance};
+use crate::keys::{self, edit_distance};
 
 /// The words that a membership key can start with.
 const MEMBERSHIP_WORDS: [&str; 3] = ["server", "group", "weight"];
@@ -17,7 +17,7 @@ const SERVER_LINE_REMEDY: &str =
 const PORT_DIGITS_MIN: usize = 4;
 
 /// Returns the reason and a suggested fix if an unknown key must be rejected.
-pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
+pub fn rejection_reason(name: &str, value: &str) -> Option<(String, String)> {
     if let Some(rest) = name.strip_prefix("zookeeper.")
         && keys::find(rest).is_some_and(|key| key.is_strict)
     {
@@ -42,8 +42,8 @@ pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
     // rules out values such as the time `12:30`.
     let has_ports = value.split(':').take(2).all(|port| port.len() >= PORT_DIGITS_MIN);
     let line = if has_ports { format!("{name}:{value}") } else { String::new() };
-    let lists_servers = value.split([' ', '\t', ',', ';', '"']).any(names_a_server);
-    if lists_servers || names_a_server(&line) || name.to_ascii_lowercase().ends_with("servers") {
+    let lists_servers = value.split([' ', '\t', ',', ';', '"']).any(is_member_address);
+    if lists_servers || is_member_address(&line) || name.to_ascii_lowercase().ends_with("servers") {
         let reason = "no such key, but it appears to list ensemble members";
         return Some((reason.to_owned(), SERVER_LINE_REMEDY.to_owned()));
     }
@@ -51,10 +51,11 @@ pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
 }
 
 /// Returns whether `word` is a member address such as `zk1:2888:3888`, ignoring any `key=` prefix.
-pub fn names_a_server(word: &str) -> bool {
-    const RULES: Rules = Rules { standalone: true, several_addresses: true, secure_clients: true };
+pub fn is_member_address(word: &str) -> bool {
+    const RULES: MembershipRules =
+        MembershipRules { standalone: true, several_addresses: true, secure_clients: true };
     let word = word.split_once('=').map_or(word, |(_, address)| address);
-    Server::parse(word, &RULES).is_ok()
+    MemberSpec::parse(word, &RULES).is_ok()
 }
 
 /// Returns the intended word for a malformed membership key such as `sever.1`, `Server.1` or
@@ -64,7 +65,7 @@ fn nearest_membership_word(name: &str) -> Option<&'static str> {
     let (word, rest) = name.split_at(letters);
     let word = word.to_ascii_lowercase();
     let numbered = rest.chars().all(|c| c.is_ascii_digit() || c.is_ascii_punctuation());
-    MEMBERSHIP_WORDS.into_iter().find(|known| numbered && distance(&word, known) <= 1)
+    MEMBERSHIP_WORDS.into_iter().find(|known| numbered && edit_distance(&word, known) <= 1)
 }
 
 #[cfg(test)]
@@ -89,7 +90,7 @@ mod tests {
             ("zk1", "2888:3888"),
             ("zk1", "2888:3888:observer;2181"),
         ] {
-            assert!(decisive(name, value).is_some(), "{name}={value}");
+            assert!(rejection_reason(name, value).is_some(), "{name}={value}");
         }
     }
 
@@ -104,7 +105,7 @@ mod tests {
             ("zk1", "zk2"),
             ("time", "12:30"),
         ] {
-            assert_eq!(decisive(name, value), None, "{name}={value}");
+            assert_eq!(rejection_reason(name, value), None, "{name}={value}");
         }
     }
 }

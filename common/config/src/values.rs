@@ -10,12 +10,12 @@ use zk_wire::properties::is_secret;
 use zk_wire::tool_output::{NO_EFFECT, NO_EFFECT_YET, UNKNOWN_KEY};
 use zk_wire::wording::printable;
 
-use crate::keys::{self, Decides, Key, Part, Support, ValueType};
+use crate::keys::{self, CriticalArea, ServerComponent, SettingKey, SupportLevel, ValueType};
 use crate::unknown_keys;
 
 /// The place where a setting was defined.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Origin {
+pub enum SettingOrigin {
     /// A file and a line number.
     File(PathBuf, usize),
     /// A file as a whole, for example when a required setting is missing from it.
@@ -26,42 +26,42 @@ pub enum Origin {
     Environment(String),
 }
 
-impl fmt::Display for Origin {
+impl fmt::Display for SettingOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Origin::File(path, line) => write!(f, "{}:{line}", path.display()),
-            Origin::WholeFile(path) => write!(f, "{}", path.display()),
-            Origin::CommandLine => f.write_str("command line"),
-            Origin::Environment(name) => write!(f, "${name}"),
+            SettingOrigin::File(path, line) => write!(f, "{}:{line}", path.display()),
+            SettingOrigin::WholeFile(path) => write!(f, "{}", path.display()),
+            SettingOrigin::CommandLine => f.write_str("command line"),
+            SettingOrigin::Environment(name) => write!(f, "${name}"),
         }
     }
 }
 
 /// An invalid or missing setting, with an explanation and a suggested fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
-    pub origin: Origin,
+pub struct SettingError {
+    pub origin: SettingOrigin,
     /// The setting as `key=value`, or just the key if the setting is missing.
-    pub given: String,
+    pub setting: String,
     pub reason: String,
     /// The suggested fix. It is empty if `reason` comes from another component and already includes
     /// advice.
     pub remedy: String,
     /// Whether the error may go away without a configuration change, as when a host name does not
     /// resolve yet.
-    pub may_pass: bool,
+    pub is_transient: bool,
 }
 
-impl Refusal {
+impl SettingError {
     /// Returns the key that was refused.
     pub fn key(&self) -> &str {
-        self.given.split_once('=').map_or(&self.given, |(key, _)| key)
+        self.setting.split_once('=').map_or(&self.setting, |(key, _)| key)
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for SettingError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut line = format!("{}: {}: {}", self.origin, self.given, self.reason);
+        let mut line = format!("{}: {}: {}", self.origin, self.setting, self.reason);
         if !self.remedy.is_empty() {
             line = format!("{line}; {}", self.remedy);
         }
@@ -69,11 +69,11 @@ impl fmt::Display for Refusal {
     }
 }
 
-impl std::error::Error for Refusal {}
+impl std::error::Error for SettingError {}
 
 /// How widely a configuration error applies. The variants are ordered from widest to narrowest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Scope {
+pub enum ErrorScope {
     /// The error would occur on every host.
     Anywhere,
     /// The error may be specific to this host, as with a missing file.
@@ -85,13 +85,13 @@ pub enum Scope {
 
 /// A problem with a setting that does not prevent the server from starting.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Warning {
-    pub origin: Origin,
+pub struct SettingWarning {
+    pub origin: SettingOrigin,
     pub key: String,
     pub text: String,
 }
 
-impl fmt::Display for Warning {
+impl fmt::Display for SettingWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&printable(&format!("{}: {}: {}", self.origin, self.key, self.text)))
     }
@@ -100,12 +100,12 @@ impl fmt::Display for Warning {
 #[derive(Clone, Debug)]
 struct ConfiguredValue {
     value: String,
-    origin: Origin,
+    origin: SettingOrigin,
 }
 
 /// The configured settings, together with the warnings and errors collected while reading them.
 #[derive(Debug, Default)]
-pub struct Values {
+pub struct SettingValues {
     /// The main configuration file.
     file: Option<PathBuf>,
     given: BTreeMap<String, ConfiguredValue>,
@@ -113,23 +113,23 @@ pub struct Values {
     replaced: Vec<(String, ConfiguredValue)>,
     /// Errors that may not affect the actual server, which can run on another host or as another
     /// user.
-    deferred: RefCell<Vec<(Refusal, Scope)>>,
-    warnings: RefCell<Vec<Warning>>,
+    deferred: RefCell<Vec<(SettingError, ErrorScope)>>,
+    warnings: RefCell<Vec<SettingWarning>>,
     /// Effective values that were computed rather than read directly. `None` marks a setting that
     /// does not apply.
-    settled: RefCell<BTreeMap<String, Option<String>>>,
+    effective_values: RefCell<BTreeMap<String, Option<String>>>,
     /// The keys that have been read, which a test compares with the settings table.
     asked: RefCell<BTreeSet<String>>,
 }
 
-impl Values {
+impl SettingValues {
     /// Creates an empty set of values for the configuration file `file`.
-    pub fn of(file: Option<PathBuf>) -> Values {
-        Values { file, ..Values::default() }
+    pub fn new(file: Option<PathBuf>) -> SettingValues {
+        SettingValues { file, ..SettingValues::default() }
     }
 
     /// Sets a value, replacing any earlier one. [`Self::check_names`] reports duplicate keys.
-    pub fn set(&mut self, key: &str, value: &str, origin: Origin) {
+    pub fn set(&mut self, key: &str, value: &str, origin: SettingOrigin) {
         let given = ConfiguredValue { value: value.to_owned(), origin };
         if let Some(previous) = self.given.insert(key.to_owned(), given) {
             self.replaced.push((key.to_owned(), previous));
@@ -137,7 +137,7 @@ impl Values {
     }
 
     /// Sets a value unless the key is already set.
-    pub fn set_default(&mut self, key: &str, value: &str, origin: Origin) {
+    pub fn set_default(&mut self, key: &str, value: &str, origin: SettingOrigin) {
         let Some(given) = self.given.get(key) else { return self.set(key, value, origin) };
         let decides = keys::find(key).is_some_and(|key| key.decides.is_some());
         if decides && given.origin != origin && given.value != value {
@@ -151,24 +151,24 @@ impl Values {
 
     /// Returns where `key` was set. A missing key is attributed to the configuration file as a
     /// whole.
-    pub fn origin(&self, key: &str) -> Origin {
+    pub fn origin(&self, key: &str) -> SettingOrigin {
         match self.given.get(key) {
             Some(given) => given.origin.clone(),
-            None => self.file.clone().map_or(Origin::CommandLine, Origin::WholeFile),
+            None => self.file.clone().map_or(SettingOrigin::CommandLine, SettingOrigin::WholeFile),
         }
     }
 
     /// Returns the table entry for `key` and records that the key was read. Panics if the table
     /// does not list the key as supported.
-    fn row(&self, key: &str) -> Key {
-        let row = keys::find(key).filter(|row| row.support == Support::Honoured);
+    fn definition(&self, key: &str) -> SettingKey {
+        let row = keys::find(key).filter(|row| row.support == SupportLevel::Supported);
         self.asked.borrow_mut().insert(key.to_owned());
         row.unwrap_or_else(|| panic!("{key} was read, but the settings table does not support it"))
     }
 
     /// Returns the configured value of `key`, which may be empty, or `None` if the key is not set.
     pub fn text(&self, key: &str) -> Option<&str> {
-        self.row(key);
+        self.definition(key);
         self.given(key)
     }
 
@@ -178,8 +178,8 @@ impl Values {
     }
 
     /// Returns the value of `key`, falling back to its default and then to the empty string.
-    pub fn word(&self, key: &str) -> &str {
-        self.text(key).or(self.row(key).default_value()).unwrap_or("")
+    pub fn text_or_default(&self, key: &str) -> &str {
+        self.text(key).or(self.definition(key).default_value()).unwrap_or("")
     }
 
     /// Parses the configured value of `key` as an integer, without consulting the table.
@@ -200,9 +200,9 @@ impl Values {
     pub fn masked(&self) -> Vec<(String, String)> {
         let mut known: Vec<_> =
             self.given.iter().filter(|(key, _)| keys::find(key).is_some()).collect();
-        known.sort_by_key(
-            |(_, given)| if let Origin::File(_, line) = given.origin { line } else { usize::MAX },
-        );
+        known.sort_by_key(|(_, given)| {
+            if let SettingOrigin::File(_, line) = given.origin { line } else { usize::MAX }
+        });
         let mask = |(key, given): (&String, &ConfiguredValue)| {
             let is_hidden = is_secret(key) || key.to_ascii_lowercase().contains("secret");
             (key.clone(), if is_hidden { "***".to_owned() } else { given.value.clone() })
@@ -212,20 +212,20 @@ impl Values {
 
     /// Records the effective value of `key`, for cases where it may differ from the configured
     /// value.
-    pub fn settle(&self, key: &str, value: impl fmt::Display) {
-        self.row(key);
-        self.settled.borrow_mut().insert(key.to_owned(), Some(value.to_string()));
+    pub fn set_effective(&self, key: &str, value: impl fmt::Display) {
+        self.definition(key);
+        self.effective_values.borrow_mut().insert(key.to_owned(), Some(value.to_string()));
     }
 
     /// Records that `key` does not apply in this configuration.
-    pub fn settle_as_unset(&self, key: &str) {
-        self.settled.borrow_mut().insert(key.to_owned(), None);
+    pub fn unset_effective(&self, key: &str) {
+        self.effective_values.borrow_mut().insert(key.to_owned(), None);
     }
 
     /// Returns the effective value of a setting, and a flag that is false if the value is simply
     /// the default from the table.
-    pub fn effective(&self, name: &str, key: &Key) -> (Option<String>, bool) {
-        if let Some(settled) = self.settled.borrow().get(name) {
+    pub fn effective(&self, name: &str, key: &SettingKey) -> (Option<String>, bool) {
+        if let Some(settled) = self.effective_values.borrow().get(name) {
             return (settled.clone(), true);
         }
         let Some(ConfiguredValue { value, .. }) = self.given.get(name) else {
@@ -242,23 +242,23 @@ impl Values {
     }
 
     /// Returns an integer setting or its default, after checking the range declared in the table.
-    pub fn int(&self, key: &str) -> Result<i64, Refusal> {
+    pub fn int(&self, key: &str) -> Result<i64, SettingError> {
         self.int_or(key, self.default_int(key))
     }
 
     /// Returns an integer setting. As in ZooKeeper, a value below `min` selects the default.
-    pub fn int_from(&self, key: &str, min: i64) -> Result<i64, Refusal> {
+    pub fn int_from(&self, key: &str, min: i64) -> Result<i64, SettingError> {
         let number = self.int(key)?;
         if number >= min {
             return Ok(number);
         }
-        self.settle(key, self.default_int(key));
+        self.set_effective(key, self.default_int(key));
         Ok(self.default_int(key))
     }
 
     /// Returns a range-checked integer setting, or `default` if the key is not set.
-    pub fn int_or(&self, key: &str, default: i64) -> Result<i64, Refusal> {
-        let ValueType::Int { min, max, floor } = self.row(key).value_type else {
+    pub fn int_or(&self, key: &str, default: i64) -> Result<i64, SettingError> {
+        let ValueType::Int { min, max, floor } = self.definition(key).value_type else {
             panic!("{key} is not declared as an integer")
         };
         let Some(text) = self.text(key) else { return Ok(default) };
@@ -275,14 +275,15 @@ impl Values {
     }
 
     fn default_int(&self, key: &str) -> i64 {
-        let default = self.row(key).default_value().and_then(parse_integer);
+        let default = self.definition(key).default_value().and_then(parse_integer);
         default.unwrap_or_else(|| panic!("{key} has no integer default"))
     }
 
     /// Returns a floating-point setting. A fraction must be between 0 and 1.
-    pub fn decimal(&self, key: &str) -> Result<f64, Refusal> {
-        let number = self.word(key).parse().unwrap_or(f64::NAN);
-        if self.row(key).value_type == ValueType::Fraction && !(0.0..=1.0).contains(&number) {
+    pub fn decimal(&self, key: &str) -> Result<f64, SettingError> {
+        let number = self.text_or_default(key).parse().unwrap_or(f64::NAN);
+        if self.definition(key).value_type == ValueType::Fraction && !(0.0..=1.0).contains(&number)
+        {
             return Err(self.refuse(key, "not a fraction", "use a number from 0 to 1".into()));
         }
         if !number.is_finite() {
@@ -293,27 +294,27 @@ impl Values {
 
     /// Returns whether the value of `key`, or its default, is `true`.
     pub fn flag(&self, key: &str) -> bool {
-        self.word(key).eq_ignore_ascii_case("true")
+        self.text_or_default(key).eq_ignore_ascii_case("true")
     }
 
     /// Builds an error for `key`. The error includes the configured value unless it is a secret.
-    pub fn refuse(&self, key: &str, reason: &str, remedy: String) -> Refusal {
-        let (given, origin) = match self.given.get(key) {
+    pub fn refuse(&self, key: &str, reason: &str, remedy: String) -> SettingError {
+        let (setting, origin) = match self.given.get(key) {
             Some(given) if is_secret(key) => (format!("{key}=..."), given.origin.clone()),
             Some(given) => (format!("{key}={}", given.value), given.origin.clone()),
             None => (key.to_owned(), self.origin(key)),
         };
-        Refusal { origin, given, reason: reason.to_owned(), remedy, may_pass: false }
+        SettingError { origin, setting, reason: reason.to_owned(), remedy, is_transient: false }
     }
 
     /// Records an error and lets loading continue. The error may turn out not to matter, if the
     /// configuration is meant for another host or the caller does not use the setting.
-    pub fn defer(&self, scope: Scope, refusal: Refusal) {
+    pub fn defer(&self, scope: ErrorScope, refusal: SettingError) {
         self.deferred.borrow_mut().push((refusal, scope));
     }
 
     /// Removes and returns the deferred errors.
-    pub fn take_deferred(&self) -> Vec<(Refusal, Scope)> {
+    pub fn take_deferred(&self) -> Vec<(SettingError, ErrorScope)> {
         self.deferred.take()
     }
 
@@ -325,13 +326,13 @@ impl Values {
     }
 
     /// Adds a warning with an explicit origin, which may be in another file.
-    pub fn warn_at(&self, origin: Origin, key: &str, text: impl Into<String>) {
+    pub fn warn_at(&self, origin: SettingOrigin, key: &str, text: impl Into<String>) {
         let key = key.to_owned();
-        self.warnings.borrow_mut().push(Warning { origin, key, text: text.into() });
+        self.warnings.borrow_mut().push(SettingWarning { origin, key, text: text.into() });
     }
 
     /// Removes and returns all warnings.
-    pub fn take_warnings(&self) -> Vec<Warning> {
+    pub fn take_warnings(&self) -> Vec<SettingWarning> {
         self.warnings.take()
     }
 
@@ -341,7 +342,7 @@ impl Values {
     }
 
     /// Checks that every key is known, has a value of the right type and has an effect.
-    pub fn check_names(&self) -> Result<(), Refusal> {
+    pub fn check_names(&self) -> Result<(), SettingError> {
         self.check_repeated()?;
         for (name, given) in &self.given {
             match (keys::find(name), in_correct_case(name)) {
@@ -364,14 +365,16 @@ impl Values {
     /// Warns about duplicate keys. As in ZooKeeper, the last value wins.
     ///
     /// Conflicting membership lines are an error, because dropping one would change the ensemble.
-    fn check_repeated(&self) -> Result<(), Refusal> {
+    fn check_repeated(&self) -> Result<(), SettingError> {
         for (key, previous) in &self.replaced {
             let current = &self.given[key];
             let location = match (&previous.origin, &current.origin) {
-                (Origin::File(a, line), Origin::File(b, _)) if a == b => format!("line {line}"),
+                (SettingOrigin::File(a, line), SettingOrigin::File(b, _)) if a == b => {
+                    format!("line {line}")
+                }
                 (other, _) => other.to_string(),
             };
-            if keys::is_server_list_key(key) && previous.value != current.value {
+            if keys::is_membership_key(key) && previous.value != current.value {
                 let reason = format!("{key} is already set to {} on {location}", previous.value);
                 let remedy = "give each server, group and weight its own number".to_owned();
                 return Err(self.refuse(key, &reason, remedy));
@@ -381,13 +384,13 @@ impl Values {
         Ok(())
     }
 
-    fn check_known(&self, name: &str, value: &str, key: Key) -> Result<(), Refusal> {
+    fn check_known(&self, name: &str, value: &str, key: SettingKey) -> Result<(), SettingError> {
         let is_true = value.eq_ignore_ascii_case("true");
         let is_false = value.eq_ignore_ascii_case("false");
         match key.value_type {
             // The metrics ports are validated later, and only if the metrics provider is enabled.
             ValueType::Int { .. }
-                if parse_integer(value).is_none() && key.part != Part::Metrics =>
+                if parse_integer(value).is_none() && key.component != ServerComponent::Metrics =>
             {
                 return Err(self.refuse(name, "not a whole number", "use digits only".into()));
             }
@@ -410,8 +413,12 @@ impl Values {
 
         let off = key.is_boolean() && !is_true;
         match key.support {
-            Support::Later(reason) if !off => self.warn(name, format!("{NO_EFFECT_YET}: {reason}")),
-            Support::NoEffect(reason) if !off => self.warn(name, format!("{NO_EFFECT}: {reason}")),
+            SupportLevel::NotImplemented(reason) if !off => {
+                self.warn(name, format!("{NO_EFFECT_YET}: {reason}"))
+            }
+            SupportLevel::NoEffect(reason) if !off => {
+                self.warn(name, format!("{NO_EFFECT}: {reason}"))
+            }
             _ => {}
         }
         Ok(())
@@ -425,15 +432,15 @@ impl Values {
         value: &str,
         intended: &str,
         remedy: String,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), SettingError> {
         let reason = format!("{NO_EFFECT} as written");
         // No release has ever applied such a line, so the directory that it names holds no data.
         let is_directory =
-            keys::find(intended).is_some_and(|key| key.decides == Some(Decides::Data));
+            keys::find(intended).is_some_and(|key| key.decides == Some(CriticalArea::Data));
         let is_already_set = self
             .given
             .get(intended)
-            .is_some_and(|given| given.value == value || !keys::is_server_list_key(intended));
+            .is_some_and(|given| given.value == value || !keys::is_membership_key(intended));
         let is_feature_off = keys::tunes_disabled_feature(intended, |key| self.given(key));
         if keys::is_essential(intended, value)
             && !is_feature_off
@@ -446,12 +453,12 @@ impl Values {
         Ok(())
     }
 
-    fn check_unknown(&self, name: &str, value: &str) -> Result<(), Refusal> {
+    fn check_unknown(&self, name: &str, value: &str) -> Result<(), SettingError> {
         if let Some(intended) = without_stray_prefix(name) {
             let remedy = format!("begin the line with {intended}, without -D or a byte order mark");
             return self.check_ignored(name, value, intended, remedy);
         }
-        if let Some((reason, remedy)) = unknown_keys::decisive(name, value) {
+        if let Some((reason, remedy)) = unknown_keys::rejection_reason(name, value) {
             return Err(self.refuse(name, &reason, remedy));
         }
         if let Some(rest) = name.strip_prefix("zookeeper.")
@@ -472,7 +479,7 @@ impl Values {
                      sessionRequireClientSASLAuth=true to require authentication"
                 )
             }
-            (_, Origin::CommandLine) => {
+            (_, SettingOrigin::CommandLine) => {
                 format!("{NO_EFFECT}, unless a JAAS file refers to it: {UNKNOWN_KEY}")
             }
             _ => format!("{NO_EFFECT}: {UNKNOWN_KEY}"),
@@ -487,7 +494,7 @@ impl Values {
 /// Such lines appear when Java options are pasted into a file, or when files are concatenated.
 fn without_stray_prefix(name: &str) -> Option<&str> {
     let bare = name.trim_start_matches(|c: char| !c.is_ascii());
-    let bare = bare.strip_prefix("-D").map_or(bare, keys::key_in);
+    let bare = bare.strip_prefix("-D").map_or(bare, keys::key_from_option);
     (bare != name && keys::find(bare).is_some()).then_some(bare)
 }
 
@@ -539,9 +546,9 @@ mod tests {
 
     #[test]
     fn secrets_are_not_shown() {
-        let mut values = Values::default();
+        let mut values = SettingValues::default();
         let key = "DigestAuthenticationProvider.superDigest";
-        values.set(key, "super:abc", Origin::CommandLine);
+        values.set(key, "super:abc", SettingOrigin::CommandLine);
         let refusal = values.refuse(key, "bad", "fix it".into());
         assert!(!refusal.to_string().contains("abc"));
     }

@@ -30,7 +30,7 @@ fn source_of(name: &str) -> ZooKeeperSource {
 }
 
 /// Returns whether ZooKeeper ignores `key` in `zoo.cfg` although zk-agent applies it.
-pub fn apache_passes_over(key: &str) -> bool {
+pub fn is_ignored_in_file(key: &str) -> bool {
     source_of(key) == ZooKeeperSource::OptionOnly || ZK_AGENT_ONLY.contains(&key)
 }
 
@@ -38,7 +38,7 @@ pub fn apache_passes_over(key: &str) -> bool {
 pub fn key_of_option(name: &str) -> Option<&str> {
     match name.strip_prefix("zookeeper.") {
         Some(key) => {
-            (!apache_passes_over(key) && source_of(key) != ZooKeeperSource::FileOnly).then_some(key)
+            (!is_ignored_in_file(key) && source_of(key) != ZooKeeperSource::FileOnly).then_some(key)
         }
         None => (source_of(name) == ZooKeeperSource::OptionOnly).then_some(name),
     }

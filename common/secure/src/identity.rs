@@ -5,24 +5,24 @@
 //! that does not match the rule yields no ID. There is no fallback to the subject.
 
 use crate::certificate::{self, printable};
-use crate::pattern::{Pattern, is_one_line};
+use crate::pattern::{JavaRegex, is_one_line};
 
 /// The maximum length of an alternative name that is used as an ID. This bounds the matching time.
 const NAME_BYTES_MAX: usize = 1024;
 
 /// The type of a subject alternative name. The discriminant is its X.509 tag number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum AltNameType {
     Email = 1,
     Dns = 2,
     Uri = 6,
     Address = 7,
 }
 
-impl Kind {
+impl AltNameType {
     /// Returns the type with the given tag number, if it is supported.
-    pub fn of(number: i64) -> Option<Kind> {
-        [Kind::Email, Kind::Dns, Kind::Uri, Kind::Address]
+    pub fn from_tag(number: i64) -> Option<AltNameType> {
+        [AltNameType::Email, AltNameType::Dns, AltNameType::Uri, AltNameType::Address]
             .into_iter()
             .find(|kind| *kind as i64 == number)
     }
@@ -30,42 +30,44 @@ impl Kind {
 
 /// A rule that extracts the client's ID from a subject alternative name.
 #[derive(Clone, Debug)]
-pub struct Alternative {
-    kind: Kind,
+pub struct AltNameRule {
+    kind: AltNameType,
     /// The pattern that selects the name. It must match exactly one name of the given type.
-    selector: Pattern,
+    selector: JavaRegex,
     /// The pattern that extracts the ID from the selected name, as a group of its first match.
-    extract: Pattern,
+    extract: JavaRegex,
     group: usize,
 }
 
-impl Alternative {
+impl AltNameRule {
     /// Creates a rule. A `group` of 0 selects the entire match.
     ///
     /// # Errors
     ///
     /// Fails if `extract` has no such group, or if the group is nested in a repeated group.
     pub fn new(
-        kind: Kind,
-        selector: Pattern,
-        extract: Pattern,
+        kind: AltNameType,
+        selector: JavaRegex,
+        extract: JavaRegex,
         group: usize,
-    ) -> Result<Alternative, String> {
+    ) -> Result<AltNameRule, String> {
         let groups = extract.groups();
         if group > groups {
             return Err(format!("the pattern has {groups} groups"));
         }
         extract.check_group(group)?;
-        Ok(Alternative { kind, selector, extract, group })
+        Ok(AltNameRule { kind, selector, extract, group })
     }
 
-    fn of(&self, leaf: &[u8]) -> Result<String, String> {
+    fn extract_id(&self, leaf: &[u8]) -> Result<String, String> {
         let info = certificate::read(leaf).map_err(|error| error.to_string())?;
         let names = match self.kind {
-            Kind::Email => info.emails,
-            Kind::Dns => info.dns_names,
-            Kind::Uri => info.uris,
-            Kind::Address => info.addresses.iter().map(|address| address.to_string()).collect(),
+            AltNameType::Email => info.emails,
+            AltNameType::Dns => info.dns_names,
+            AltNameType::Uri => info.uris,
+            AltNameType::Address => {
+                info.addresses.iter().map(|address| address.to_string()).collect()
+            }
         };
 
         let usable = names.iter().filter(|name| name.len() <= NAME_BYTES_MAX && is_one_line(name));
@@ -93,22 +95,24 @@ impl Alternative {
 
 /// The part of a client's certificate that provides its `x509` ID.
 #[derive(Clone, Debug, Default)]
-pub enum ClientId {
+pub enum ClientIdSource {
     #[default]
     Subject,
-    Alternative(Box<Alternative>),
+    AltName(Box<AltNameRule>),
 }
 
-impl ClientId {
+impl ClientIdSource {
     /// Returns the ID of the client that presented this DER-encoded certificate.
     ///
     /// # Errors
     ///
     /// Returns a message for the log if the certificate yields no ID.
-    pub fn of(&self, leaf: &[u8]) -> Result<String, String> {
+    pub fn extract_id(&self, leaf: &[u8]) -> Result<String, String> {
         match self {
-            ClientId::Subject => certificate::subject(leaf).map_err(|error| error.to_string()),
-            ClientId::Alternative(rule) => rule.of(leaf),
+            ClientIdSource::Subject => {
+                certificate::subject(leaf).map_err(|error| error.to_string())
+            }
+            ClientIdSource::AltName(rule) => rule.extract_id(leaf),
         }
     }
 }
@@ -126,19 +130,19 @@ mod tests {
         params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()
     }
 
-    fn rule(kind: i64, selector: &str, extract: &str, group: usize) -> ClientId {
-        let [selector, extract] = [selector, extract].map(|text| Pattern::parse(text).unwrap());
-        let rule = Alternative::new(Kind::of(kind).unwrap(), selector, extract, group);
-        ClientId::Alternative(Box::new(rule.unwrap()))
+    fn rule(kind: i64, selector: &str, extract: &str, group: usize) -> ClientIdSource {
+        let [selector, extract] = [selector, extract].map(|text| JavaRegex::parse(text).unwrap());
+        let rule = AltNameRule::new(AltNameType::from_tag(kind).unwrap(), selector, extract, group);
+        ClientIdSource::AltName(Box::new(rule.unwrap()))
     }
 
     #[test]
     fn a_name_that_fits_is_the_id_and_nothing_else_is() {
         let web = "spiffe://example.org/ns/prod/web";
         let leaf = certificate(&["https://example.org", web]);
-        assert_eq!(rule(6, "^spiffe:", ".*", 0).of(&leaf).unwrap(), web);
-        assert_eq!(rule(6, "^spiffe:", "/ns/(.*)/(.*)", 2).of(&leaf).unwrap(), "web");
-        assert_eq!(rule(2, ".*", ".*", 0).of(&leaf).unwrap(), "web.example");
+        assert_eq!(rule(6, "^spiffe:", ".*", 0).extract_id(&leaf).unwrap(), web);
+        assert_eq!(rule(6, "^spiffe:", "/ns/(.*)/(.*)", 2).extract_id(&leaf).unwrap(), "web");
+        assert_eq!(rule(2, ".*", ".*", 0).extract_id(&leaf).unwrap(), "web.example");
         // The rules fail because two names match, no name matches, no name has the required type,
         // and the ID would be empty, respectively.
         for id in [
@@ -147,18 +151,18 @@ mod tests {
             rule(1, ".*", ".*", 0),
             rule(6, "^spiffe:", "x*", 0),
         ] {
-            let reason = id.of(&leaf).unwrap_err();
+            let reason = id.extract_id(&leaf).unwrap_err();
             assert!(reason.contains("certificate of CN="), "{reason}");
         }
         let long = certificate(&[&format!("spiffe://{}", "a".repeat(NAME_BYTES_MAX))]);
-        assert!(rule(6, "^spiffe:", ".*", 0).of(&long).is_err());
-        assert!(rule(6, "^spiffe:", ".*", 0).of(&certificate(&["spiffe://a\rb"])).is_err());
-        assert!(rule(6, "", ".*", 0).of(b"no certificate").is_err());
+        assert!(rule(6, "^spiffe:", ".*", 0).extract_id(&long).is_err());
+        assert!(rule(6, "^spiffe:", ".*", 0).extract_id(&certificate(&["spiffe://a\rb"])).is_err());
+        assert!(rule(6, "", ".*", 0).extract_id(b"no certificate").is_err());
     }
 
     #[test]
     fn a_group_has_to_be_there() {
-        let [any, one_group] = [".*", "a(b)"].map(|text| Pattern::parse(text).unwrap());
-        assert!(Alternative::new(Kind::Uri, any, one_group, 2).is_err());
+        let [any, one_group] = [".*", "a(b)"].map(|text| JavaRegex::parse(text).unwrap());
+        assert!(AltNameRule::new(AltNameType::Uri, any, one_group, 2).is_err());
     }
 }

@@ -86,14 +86,14 @@ impl fmt::Display for SyntaxError {
 
 /// A compiled Java regular expression.
 #[derive(Clone, Debug)]
-pub struct Pattern {
+pub struct JavaRegex {
     anywhere: Regex,
     whole: Regex,
-    groups: Groups,
+    groups: CaptureGroups,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Groups {
+struct CaptureGroups {
     /// The group names, starting with group 1. An unnamed group has an empty string.
     names: Vec<String>,
     /// The numbers of the groups that are nested in a repeated group. Java may report text that
@@ -109,11 +109,15 @@ pub fn is_one_line(text: &str) -> bool {
     !text.contains(['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'])
 }
 
-impl Pattern {
+impl JavaRegex {
     /// Compiles a pattern. The error describes the invalid or unsupported syntax.
-    pub fn parse(text: &str) -> Result<Pattern, String> {
+    pub fn parse(text: &str) -> Result<JavaRegex, String> {
         let plain = expand_quotes(text);
-        let mut reader = Reader { rest: &plain, groups: Groups::default(), ignores_case: false };
+        let mut reader = PatternTranslator {
+            rest: &plain,
+            groups: CaptureGroups::default(),
+            ignores_case: false,
+        };
         let translated = reader.alternatives(0).map_err(|error| error.to_string())?.text;
         if !reader.rest.is_empty() {
             return Err(SyntaxError::UnopenedGroup.to_string());
@@ -125,7 +129,7 @@ impl Pattern {
         };
         let anywhere = build(&translated)?;
         let whole = build(&format!("^(?:{translated})$"))?;
-        Ok(Pattern { anywhere, whole, groups: reader.groups })
+        Ok(JavaRegex { anywhere, whole, groups: reader.groups })
     }
 
     /// Returns the number of capture groups.
@@ -190,7 +194,7 @@ fn expand_quotes(mut rest: &str) -> String {
 
 /// The conditions under which a subexpression matches the empty string.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Empty {
+enum EmptyMatch {
     Never,
     /// The empty match depends on the position, or is tried before a longer match.
     Sometimes,
@@ -199,27 +203,27 @@ enum Empty {
 }
 
 /// A subexpression in regex-lite syntax.
-struct Part {
+struct TranslatedExpr {
     text: String,
-    empty: Empty,
+    empty: EmptyMatch,
 }
 
 /// A single character or escape sequence in a pattern.
-enum Member {
+enum ClassMember {
     Char(char),
     /// A character class, in the syntax that regex-lite expects inside `[…]`.
     Class(String),
 }
 
-struct Reader<'a> {
+struct PatternTranslator<'a> {
     rest: &'a str,
-    groups: Groups,
+    groups: CaptureGroups,
     /// Whether `(?i)` is active. Case folding is done during translation, because regex-lite's own
     /// flag misses letters in some ranges.
     ignores_case: bool,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> PatternTranslator<'a> {
     fn take(&mut self) -> Option<char> {
         let mut chars = self.rest.chars();
         let first = chars.next()?;
@@ -242,7 +246,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Translates an alternation, stopping at the end of the pattern or before a `)`.
-    fn alternatives(&mut self, depth: usize) -> Result<Part, SyntaxError> {
+    fn alternatives(&mut self, depth: usize) -> Result<TranslatedExpr, SyntaxError> {
         if depth > DEPTH_MAX {
             return Err(SyntaxError::TooDeep);
         }
@@ -250,14 +254,17 @@ impl<'a> Reader<'a> {
         while self.skip("|") {
             let next = self.sequence(depth)?;
             combined.text.extend(["|", &next.text]);
-            combined.empty =
-                if combined.empty == Empty::Never { next.empty } else { Empty::Sometimes };
+            combined.empty = if combined.empty == EmptyMatch::Never {
+                next.empty
+            } else {
+                EmptyMatch::Sometimes
+            };
         }
         Ok(combined)
     }
 
-    fn sequence(&mut self, depth: usize) -> Result<Part, SyntaxError> {
-        let mut combined = Part { text: String::new(), empty: Empty::Last };
+    fn sequence(&mut self, depth: usize) -> Result<TranslatedExpr, SyntaxError> {
+        let mut combined = TranslatedExpr { text: String::new(), empty: EmptyMatch::Last };
         while !self.rest.is_empty() && !self.rest.starts_with(['|', ')']) {
             if let Some(flag) = ["(?i)", "(?-i)", "(?s)"].into_iter().find(|flag| self.skip(flag)) {
                 self.set_flag(flag);
@@ -271,11 +278,11 @@ impl<'a> Reader<'a> {
     }
 
     /// Translates a character, class, anchor or group, together with its quantifier.
-    fn repeated(&mut self, depth: usize) -> Result<Part, SyntaxError> {
+    fn repeated(&mut self, depth: usize) -> Result<TranslatedExpr, SyntaxError> {
         let outer_ignores_case = self.ignores_case;
-        let opening = self.opening()?;
+        let opening = self.group_opening()?;
         let groups_before = self.groups.names.len();
-        let inner = if opening.is_empty() { self.single()? } else { self.alternatives(depth + 1)? };
+        let inner = if opening.is_empty() { self.atom()? } else { self.alternatives(depth + 1)? };
         if !opening.is_empty() && !self.skip(")") {
             return Err(SyntaxError::Unclosed(')'));
         }
@@ -283,7 +290,9 @@ impl<'a> Reader<'a> {
         let opening = if opening.is_empty() { "(?:" } else { opening };
         let text = format!("{opening}{})", inner.text);
 
-        let Some((min, max)) = self.count()? else { return Ok(Part { text, ..inner }) };
+        let Some((min, max)) = self.quantifier()? else {
+            return Ok(TranslatedExpr { text, ..inner });
+        };
         let lazy = if self.skip("?") { "?" } else { "" };
         if self.rest.starts_with('+') {
             return Err(SyntaxError::PossessiveQuantifier);
@@ -293,25 +302,25 @@ impl<'a> Reader<'a> {
             None => format!("{{{min},}}{lazy}"),
         };
         let empty = match inner.empty {
-            Empty::Never if min > 0 => Empty::Never,
-            Empty::Never | Empty::Last if lazy.is_empty() => Empty::Last,
-            _ => Empty::Sometimes,
+            EmptyMatch::Never if min > 0 => EmptyMatch::Never,
+            EmptyMatch::Never | EmptyMatch::Last if lazy.is_empty() => EmptyMatch::Last,
+            _ => EmptyMatch::Sometimes,
         };
         if (min, max) == (0, Some(1)) {
-            return Ok(Part { text: text + &count, empty });
+            return Ok(TranslatedExpr { text: text + &count, empty });
         }
 
         let nested = groups_before + 1..=self.groups.names.len();
         self.groups.nested.extend(nested.clone());
-        if inner.empty == Empty::Never {
-            return Ok(Part { text: text + &count, empty });
+        if inner.empty == EmptyMatch::Never {
+            return Ok(TranslatedExpr { text: text + &count, empty });
         }
-        if empty != Empty::Last || max.is_some() || min > 1 || !nested.is_empty() {
+        if empty != EmptyMatch::Last || max.is_some() || min > 1 || !nested.is_empty() {
             return Err(SyntaxError::EmptyRepetition);
         }
         // Java ends such a repetition with an empty iteration, so the group captures an empty
         // string.
-        Ok(Part { text: format!("(?:{})*{opening})", inner.text), empty })
+        Ok(TranslatedExpr { text: format!("(?:{})*{opening})", inner.text), empty })
     }
 
     /// Applies an inline flag. The `s` flag is ignored, because it only affects line terminators.
@@ -334,7 +343,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Translates the opening of a group. Returns an empty string if no group starts here.
-    fn opening(&mut self) -> Result<&'static str, SyntaxError> {
+    fn group_opening(&mut self) -> Result<&'static str, SyntaxError> {
         if let Some(prefix) = ["(?:", "(?i:", "(?-i:"].into_iter().find(|prefix| self.skip(prefix))
         {
             self.set_flag(prefix);
@@ -360,7 +369,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Parses a quantifier, if one follows, and returns its minimum and maximum counts.
-    fn count(&mut self) -> Result<Option<(u32, Option<u32>)>, SyntaxError> {
+    fn quantifier(&mut self) -> Result<Option<(u32, Option<u32>)>, SyntaxError> {
         let quantifiers = [("*", (0, None)), ("+", (1, None)), ("?", (0, Some(1)))];
         if !self.skip("{") {
             let quantifier = quantifiers.into_iter().find(|(symbol, _)| self.skip(symbol));
@@ -377,10 +386,10 @@ impl<'a> Reader<'a> {
         Ok(Some((parse(min)?, max)))
     }
 
-    fn single(&mut self) -> Result<Part, SyntaxError> {
+    fn atom(&mut self) -> Result<TranslatedExpr, SyntaxError> {
         let anchors = [("^", "^"), ("\\A", "^"), ("$", "$"), ("\\z", "$"), ("\\Z", "$")];
         if let Some((_, anchor)) = anchors.into_iter().find(|(java, _)| self.skip(java)) {
-            return Ok(Part { text: anchor.to_string(), empty: Empty::Sometimes });
+            return Ok(TranslatedExpr { text: anchor.to_string(), empty: EmptyMatch::Sometimes });
         }
         if let Some(symbol @ ('*' | '+' | '?' | '{')) = self.rest.chars().next() {
             return Err(SyntaxError::NothingToRepeat(symbol));
@@ -389,31 +398,31 @@ impl<'a> Reader<'a> {
         let text = if self.skip(".") {
             ".".to_string()
         } else if self.skip("[") {
-            self.set()?
+            self.character_class()?
         } else {
             match self.member()? {
-                Member::Char(char) => format!("[{}]", self.range(char, char)),
-                Member::Class(class) => format!("[{class}]"),
+                ClassMember::Char(char) => format!("[{}]", self.range(char, char)),
+                ClassMember::Class(class) => format!("[{class}]"),
             }
         };
-        Ok(Part { text, empty: Empty::Never })
+        Ok(TranslatedExpr { text, empty: EmptyMatch::Never })
     }
 
     /// Translates a character class whose `[` has been consumed. A leading `]` is a literal.
-    fn set(&mut self) -> Result<String, SyntaxError> {
+    fn character_class(&mut self) -> Result<String, SyntaxError> {
         let mut text = if self.skip("^") { "[^" } else { "[" }.to_string();
         loop {
             if self.rest.starts_with('[') || self.rest.starts_with("&&") {
                 return Err(SyntaxError::NestedClass);
             }
             match self.member()? {
-                Member::Class(class) => text += &class,
-                Member::Char(first) => {
+                ClassMember::Class(class) => text += &class,
+                ClassMember::Char(first) => {
                     let is_range = !self.rest.starts_with("-]")
                         && !self.rest.starts_with("-[")
                         && self.skip("-");
-                    let last = if is_range { self.member()? } else { Member::Char(first) };
-                    let Member::Char(last) = last else {
+                    let last = if is_range { self.member()? } else { ClassMember::Char(first) };
+                    let ClassMember::Char(last) = last else {
                         return Err(SyntaxError::ClassInRange);
                     };
                     text += &self.range(first, last);
@@ -425,14 +434,14 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn member(&mut self) -> Result<Member, SyntaxError> {
+    fn member(&mut self) -> Result<ClassMember, SyntaxError> {
         if !self.skip("\\") {
-            return self.take().map(Member::Char).ok_or(SyntaxError::Unclosed(']'));
+            return self.take().map(ClassMember::Char).ok_or(SyntaxError::Unclosed(']'));
         }
 
         let char = match self.take().ok_or(SyntaxError::TrailingBackslash)? {
             class @ ('d' | 'D' | 'w' | 'W' | 's' | 'S') => {
-                return Ok(Member::Class(format!("\\{class}")));
+                return Ok(ClassMember::Class(format!("\\{class}")));
             }
             'p' if self.skip("{") => {
                 let name = self.until('}')?;
@@ -441,7 +450,7 @@ impl<'a> Reader<'a> {
                 }
                 let is_folded = self.ignores_case && matches!(name, "Lower" | "Upper");
                 let name = if is_folded { "Alpha" } else { name };
-                return Ok(Member::Class(format!("[:{}:]", name.to_lowercase())));
+                return Ok(ClassMember::Class(format!("[:{}:]", name.to_lowercase())));
             }
             'x' if self.skip("{") => parse_code_point(self.until('}')?)?,
             'x' => self.fixed_width_code_point(2)?,
@@ -457,7 +466,7 @@ impl<'a> Reader<'a> {
             }
             char => char,
         };
-        Ok(Member::Char(char))
+        Ok(ClassMember::Char(char))
     }
 
     fn fixed_width_code_point(&mut self, digits: usize) -> Result<char, SyntaxError> {
@@ -482,7 +491,7 @@ mod tests {
     /// Returns the entire match and its groups, separated by `|`. An unmatched group is `null`, as
     /// in Java.
     fn captured_groups(pattern: &str, text: &str) -> String {
-        let Some(captures) = Pattern::parse(pattern).unwrap().find(text, 0) else {
+        let Some(captures) = JavaRegex::parse(pattern).unwrap().find(text, 0) else {
             return "none".to_string();
         };
         let groups = captures.iter().map(|group| group.map_or("null", |group| group.as_str()));
@@ -533,7 +542,7 @@ mod tests {
 
     #[test]
     fn a_whole_match_tries_every_way() {
-        let matches = |pattern, text| Pattern::parse(pattern).unwrap().matches(text);
+        let matches = |pattern, text| JavaRegex::parse(pattern).unwrap().matches(text);
         assert!(matches("a|ab", "ab"));
         assert!(matches("", ""));
         assert!(!matches("a|ab", "abc"));
@@ -562,7 +571,7 @@ mod tests {
             ("(a{1000}){1000}", "size limit"),
             (&"(".repeat(100_000), "nested groups"),
         ] {
-            let refusal = Pattern::parse(pattern).unwrap_err();
+            let refusal = JavaRegex::parse(pattern).unwrap_err();
             assert!(refusal.contains(reason), "{pattern}: {refusal}");
         }
     }
@@ -573,7 +582,7 @@ mod tests {
     fn work_is_bounded_by_pattern_and_text() {
         let text = "a".repeat(200);
         for pattern in ["(a*)*b", "(a|a)*b", "(a+)+b", "(?:(?:a*)*)*$b"] {
-            assert!(Pattern::parse(pattern).unwrap().find(&text, 0).is_none());
+            assert!(JavaRegex::parse(pattern).unwrap().find(&text, 0).is_none());
         }
     }
 }

@@ -14,7 +14,8 @@ use rcgen::{
 };
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use zk_secure::tls::{
-    Client, ClientCertificates, Error, Names, Protocols, Refusal, Server, Settings, TlsStream,
+    ClientCertificates, Error, HostnameVerification, TlsClient, TlsConfig, TlsConfigError,
+    TlsServer, TlsStream, TlsVersions,
 };
 
 /// How a line hands over its bytes.
@@ -86,7 +87,7 @@ struct Talk {
 }
 
 impl Talk {
-    fn new(client: &Client, server: &Server, cut: Cut, seed: u64) -> Talk {
+    fn new(client: &TlsClient, server: &TlsServer, cut: Cut, seed: u64) -> Talk {
         let client = client.open("zk1.example").unwrap();
         let up = Line::new(cut, seed);
         let down = Line::new(cut, seed + 1000);
@@ -205,11 +206,17 @@ impl Issuing {
     }
 }
 
-fn settings(identity: Option<Identity>, trusted: &[&CertificateDer<'static>]) -> Settings {
+fn settings(identity: Option<Identity>, trusted: &[&CertificateDer<'static>]) -> TlsConfig {
     let (chain, key) = identity.into_iter().unzip::<_, _, _, Vec<_>>();
     let key = key.into_iter().next();
     let trusted = trusted.iter().copied().cloned().collect();
-    Settings { chain, key, trusted, clients: ClientCertificates::None, ..Settings::default() }
+    TlsConfig {
+        chain,
+        key,
+        trusted,
+        client_certificates: ClientCertificates::None,
+        ..TlsConfig::default()
+    }
 }
 
 fn bytes(length: usize) -> Vec<u8> {
@@ -231,7 +238,8 @@ fn data_passes_both_ways_over_any_line() {
         let mut settings = server_settings(&ca, ClientCertificates::Need, protocol);
         let above_a_record = named("a", &["a.long.name.example"; 999]).self_signed(&key_pair());
         settings.chain.push(above_a_record.unwrap().into());
-        let (client, server) = (Client::new(&settings).unwrap(), Server::new(&settings).unwrap());
+        let (client, server) =
+            (TlsClient::new(&settings).unwrap(), TlsServer::new(&settings).unwrap());
         for (cut, seeds, length) in
             [(Cut::Whole, 1, 1_000_000), (Cut::Single, 1, 40_000), (Cut::Random, 20, 200_000)]
         {
@@ -252,17 +260,20 @@ fn data_passes_both_ways_over_any_line() {
 }
 
 /// The server's settings for one protocol.
-fn server_settings(ca: &Issuing, clients: ClientCertificates, protocol: &str) -> Settings {
+fn server_settings(ca: &Issuing, clients: ClientCertificates, protocol: &str) -> TlsConfig {
     let mut settings = settings(Some(ca.server()), &[&ca.certificate]);
-    settings.clients = clients;
-    settings.protocols = Protocols::parse(protocol).unwrap().0;
+    settings.client_certificates = clients;
+    settings.protocols = TlsVersions::parse(protocol).unwrap().0;
     settings
 }
 
 /// A connection over a whole line, as far as it comes by itself, and what each end read.
-fn meet(client: &Settings, server: &Settings) -> (Talk, io::Result<Vec<u8>>, io::Result<Vec<u8>>) {
-    let client = Client::new(client).unwrap();
-    let server = Server::new(server).unwrap();
+fn meet(
+    client: &TlsConfig,
+    server: &TlsConfig,
+) -> (Talk, io::Result<Vec<u8>>, io::Result<Vec<u8>>) {
+    let client = TlsClient::new(client).unwrap();
+    let server = TlsServer::new(server).unwrap();
     let mut talk = Talk::new(&client, &server, Cut::Whole, 1);
     let (from_server, from_client) = talk.settle();
     (talk, from_server, from_client)
@@ -321,8 +332,9 @@ fn sessions_are_resumed_until_the_settings_change() {
     let alice = settings(Some(alice), &[&ca.certificate]);
     for protocol in ["TLSv1.3", "TLSv1.2"] {
         let settings = server_settings(&ca, ClientCertificates::Need, protocol);
-        let (client, server) = (Client::new(&alice).unwrap(), Server::new(&settings).unwrap());
-        let renewed = Server::new(&settings).unwrap();
+        let (client, server) =
+            (TlsClient::new(&alice).unwrap(), TlsServer::new(&settings).unwrap());
+        let renewed = TlsServer::new(&settings).unwrap();
         for (server, is_resumed) in [(&server, false), (&server, true), (&renewed, false)] {
             let mut talk = Talk::new(&client, server, Cut::Whole, 1);
             talk.settle().1.unwrap();
@@ -340,9 +352,9 @@ fn an_expired_certificate_ends_resumption() {
     let mut params = named("alice", &[]);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     params.not_after = date_time_ymd(1970, 1, 1) + now + Duration::from_secs(2);
-    let client = Client::new(&settings(Some(ca.issue(&params)), &[&ca.certificate])).unwrap();
+    let client = TlsClient::new(&settings(Some(ca.issue(&params)), &[&ca.certificate])).unwrap();
     let server = server_settings(&ca, ClientCertificates::Need, "TLSv1.3");
-    let server = Server::new(&server).unwrap();
+    let server = TlsServer::new(&server).unwrap();
     let begun = Instant::now();
     let error = loop {
         let mut talk = Talk::new(&client, &server, Cut::Whole, 1);
@@ -441,20 +453,20 @@ fn the_name_that_was_dialled_must_fit() {
     let server = server_settings(&ca, ClientCertificates::None, "TLSv1.3,TLSv1.2");
     let mut client = settings(None, &[&ca.certificate]);
     for (names, dialled, fault) in [
-        (Names::Checked, "zk1.example", ""),
-        (Names::Checked, "127.0.0.1", ""),
+        (HostnameVerification::Checked, "zk1.example", ""),
+        (HostnameVerification::Checked, "127.0.0.1", ""),
         (
-            Names::Checked,
+            HostnameVerification::Checked,
             "zk2.example",
             "does not match \"zk2.example\": it is for zk1.example, 127.0.0.1;",
         ),
-        (Names::Checked, "127.0.0.2", "does not match \"127.0.0.2\""),
-        (Names::Unchecked, "zk2.example", ""),
-        (Names::Unchecked, "no name!", ""),
+        (HostnameVerification::Checked, "127.0.0.2", "does not match \"127.0.0.2\""),
+        (HostnameVerification::Unchecked, "zk2.example", ""),
+        (HostnameVerification::Unchecked, "no name!", ""),
     ] {
-        client.names = names;
-        let client = Client::new(&client).unwrap();
-        let mut talk = Talk::new(&client, &Server::new(&server).unwrap(), Cut::Whole, 1);
+        client.hostname_verification = names;
+        let client = TlsClient::new(&client).unwrap();
+        let mut talk = Talk::new(&client, &TlsServer::new(&server).unwrap(), Cut::Whole, 1);
         talk.client = client.open(dialled).unwrap();
         let (from_server, _) = talk.settle();
         if fault.is_empty() {
@@ -464,14 +476,14 @@ fn the_name_that_was_dialled_must_fit() {
             assert!(cause.contains(fault), "{cause}");
         }
     }
-    client.names = Names::Checked;
-    let refusal = Client::new(&client).unwrap().open("no name!").unwrap_err();
-    assert_eq!(refusal, Refusal::Name("no name!".to_owned()));
+    client.hostname_verification = HostnameVerification::Checked;
+    let refusal = TlsClient::new(&client).unwrap().open("no name!").unwrap_err();
+    assert_eq!(refusal, TlsConfigError::Name("no name!".to_owned()));
 }
 
 /// What a server answers to raw bytes, and its error.
-fn answer(settings: &Settings, greeting: &[u8]) -> (Vec<u8>, io::Error) {
-    let mut server = Server::new(settings).unwrap().open();
+fn answer(settings: &TlsConfig, greeting: &[u8]) -> (Vec<u8>, io::Error) {
+    let mut server = TlsServer::new(settings).unwrap().open();
     let mut up = Line::new(Cut::Whole, 1);
     let mut down = Line::new(Cut::Whole, 1);
     up.write_all(greeting).unwrap();
@@ -518,8 +530,8 @@ fn greetings_that_do_not_fit_are_refused() {
 fn a_handshake_runs_on_another_thread() {
     let ca = Issuing::new("Test CA");
     let server = server_settings(&ca, ClientCertificates::None, "TLSv1.3");
-    let client = Client::new(&settings(None, &[&ca.certificate])).unwrap();
-    let mut talk = Talk::new(&client, &Server::new(&server).unwrap(), Cut::Whole, 1);
+    let client = TlsClient::new(&settings(None, &[&ca.certificate])).unwrap();
+    let mut talk = Talk::new(&client, &TlsServer::new(&server).unwrap(), Cut::Whole, 1);
     for is_last in [false, true] {
         talk.client.flush(&mut talk.up).unwrap();
         if is_last {
@@ -580,9 +592,9 @@ fn a_connection_ends_in_order() {
 #[test]
 fn a_damaged_byte_is_an_error_at_most() {
     let (ca, mut failed) = (Issuing::new("Test CA"), 0);
-    let client = Client::new(&settings(None, &[&ca.certificate])).unwrap();
+    let client = TlsClient::new(&settings(None, &[&ca.certificate])).unwrap();
     let servers = ["TLSv1.3", "TLSv1.2"]
-        .map(|name| Server::new(&server_settings(&ca, ClientCertificates::Want, name)).unwrap());
+        .map(|name| TlsServer::new(&server_settings(&ca, ClientCertificates::Want, name)).unwrap());
     for seed in 0..3000 {
         let mut talk = Talk::new(&client, &servers[seed % 2], Cut::Whole, 1);
         for step in 0..8 {

@@ -10,7 +10,7 @@ const UNITS: [(&[&str], f64); 5] = [
 ];
 
 /// Parses a duration such as `1h30m` into milliseconds. Every number must be followed by a unit.
-pub fn with_units(mut text: &str) -> Option<f64> {
+pub fn parse_millis(mut text: &str) -> Option<f64> {
     let is_number = |c: char| c.is_ascii_digit() || c == '.';
     let mut sum = None;
     while !text.is_empty() {

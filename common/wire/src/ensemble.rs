@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 
 use crate::properties;
 
-pub use error::{ConfigError, Fault};
+pub use error::{MembershipError, MembershipErrorKind};
 pub use host::{HostPort, is_wildcard};
 
 /// The maximum size of a membership in text form, which must fit in an election notification.
@@ -30,7 +30,7 @@ pub const TEXT_BYTES_MAX: usize = 512 << 10;
 
 /// The settings that determine whether a membership is valid. They are the same on all servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Rules {
+pub struct MembershipRules {
     /// The value of `standaloneEnabled`.
     pub standalone: bool,
     /// The value of `multiAddress.enabled`.
@@ -42,7 +42,7 @@ pub struct Rules {
 
 /// An address at which a server accepts connections from other members.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Address {
+pub struct MemberAddress {
     /// The host name or IP address, without IPv6 brackets.
     pub host: String,
     /// The port used for replication.
@@ -53,9 +53,9 @@ pub struct Address {
 
 /// The addresses and role of one member, as defined by a `server.N` line.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Server {
+pub struct MemberSpec {
     /// The addresses that other members connect to, sorted by host. There is always at least one.
-    pub addresses: Vec<Address>,
+    pub addresses: Vec<MemberAddress>,
     /// Whether the server is an observer, and therefore does not vote.
     pub observer: bool,
     /// The plaintext client address, if the line has one.
@@ -70,7 +70,7 @@ pub struct Ensemble {
     /// The zxid of the reconfig that created this membership, or 0 if it comes from a static file.
     pub version: i64,
     /// The members, indexed by server ID. IDs are in the range `0..i64::MAX`.
-    pub servers: BTreeMap<i64, Server>,
+    pub servers: BTreeMap<i64, MemberSpec>,
     /// Whether quorums are hierarchical.
     pub hierarchical: bool,
     /// Maps the ID of each server that belongs to a group to the ID of that group.
@@ -89,19 +89,19 @@ fn split(text: &str, separator: char) -> Vec<&str> {
     parts
 }
 
-impl Server {
+impl MemberSpec {
     /// Parses the value of `server.N=`, or of `N=` in a reconfig.
-    pub fn parse(line: &str, rules: &Rules) -> Result<Server, Fault> {
+    pub fn parse(line: &str, rules: &MembershipRules) -> Result<MemberSpec, MembershipErrorKind> {
         let parts = split(line, ';');
         let parts_max = if rules.secure_clients { 3 } else { 2 };
         if parts.len() > parts_max {
-            return Err(Fault::Form);
+            return Err(MembershipErrorKind::Form);
         }
 
         // Validate in the same order as ZooKeeper, so that both report the same error for a line
         // with several mistakes.
         let parse_client = |index: usize| match parts.get(index).filter(|text| !text.is_empty()) {
-            Some(text) => HostPort::of_client(text).map(Some),
+            Some(text) => HostPort::parse_client(text).map(Some),
             None => Ok(None),
         };
         let client = parse_client(1)?;
@@ -109,48 +109,48 @@ impl Server {
 
         let texts = split(parts[0], '|');
         if texts.len() > 1 && !rules.several_addresses {
-            return Err(Fault::SeveralAddresses);
+            return Err(MembershipErrorKind::SeveralAddresses);
         }
-        let mut addresses: Vec<Address> = Vec::new();
+        let mut addresses: Vec<MemberAddress> = Vec::new();
         let mut role = None;
         for text in texts {
             let fields = host::fields(text)?;
             let [host, quorum, election, rest @ ..] = &fields[..] else {
-                return Err(Fault::Form);
+                return Err(MembershipErrorKind::Form);
             };
-            let host = host::normal(host)?;
+            let host = host::normalize(host)?;
             let quorum_port = host::port(quorum)?;
             let election_port = host::port(election)?;
             if quorum_port == election_port {
-                return Err(Fault::SamePorts);
+                return Err(MembershipErrorKind::SamePorts);
             }
-            let overlaps = |other: &Address| {
+            let overlaps = |other: &MemberAddress| {
                 let ports = [other.quorum_port, other.election_port];
                 other.host == host
                     && [quorum_port, election_port].iter().any(|port| ports.contains(port))
             };
             if addresses.iter().any(overlaps) {
-                return Err(Fault::SameHost);
+                return Err(MembershipErrorKind::SameHost);
             }
-            addresses.push(Address { host, quorum_port, election_port });
+            addresses.push(MemberAddress { host, quorum_port, election_port });
 
             let observer = match rest {
                 [] => continue,
                 [text] if text.trim().eq_ignore_ascii_case("participant") => false,
                 [text] if text.trim().eq_ignore_ascii_case("observer") => true,
-                [_] => return Err(Fault::Role),
-                _ => return Err(Fault::Form),
+                [_] => return Err(MembershipErrorKind::Role),
+                _ => return Err(MembershipErrorKind::Form),
             };
             if *role.get_or_insert(observer) != observer {
-                return Err(Fault::RolesDiffer);
+                return Err(MembershipErrorKind::RolesDiffer);
             }
         }
         addresses.sort();
-        Ok(Server { addresses, observer: role.unwrap_or(false), client, secure_client })
+        Ok(MemberSpec { addresses, observer: role.unwrap_or(false), client, secure_client })
     }
 }
 
-impl std::fmt::Display for Server {
+impl std::fmt::Display for MemberSpec {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         for (index, address) in self.addresses.iter().enumerate() {
             let separator = if index == 0 { "" } else { "|" };
@@ -167,12 +167,12 @@ impl std::fmt::Display for Server {
     }
 }
 
-fn number(text: &str, fault: Fault) -> Result<i64, Fault> {
+fn number(text: &str, fault: MembershipErrorKind) -> Result<i64, MembershipErrorKind> {
     text.parse().map_err(|_| fault)
 }
 
 /// Parses the number after the first dot in a key such as `server.3`.
-fn key_number(key: &str, fault: Fault) -> Result<i64, Fault> {
+fn key_number(key: &str, fault: MembershipErrorKind) -> Result<i64, MembershipErrorKind> {
     number(key.split_once('.').map_or(key, |(_, rest)| rest), fault)
 }
 
@@ -182,11 +182,12 @@ impl Ensemble {
     /// # Errors
     /// Returns the first problem found, together with the offending key. The error's kind also
     /// indicates whether the same text would stop a ZooKeeper server's elections.
-    pub fn parse(text: &str, rules: &Rules) -> Result<Ensemble, ConfigError> {
+    pub fn parse(text: &str, rules: &MembershipRules) -> Result<Ensemble, MembershipError> {
         if text.len() > TEXT_BYTES_MAX {
-            return Err(Fault::Length.at("the membership"));
+            return Err(MembershipErrorKind::Length.at("the membership"));
         }
-        let entries = properties::parse(text).map_err(|_| Fault::Escape.at("the membership"))?;
+        let entries = properties::parse(text)
+            .map_err(|_| MembershipErrorKind::Escape.at("the membership"))?;
         // If a key appears more than once, the last value wins.
         let entries = entries.into_iter().map(|entry| (entry.key, entry.value));
         let entries: BTreeMap<String, String> = entries.collect();
@@ -202,36 +203,42 @@ impl Ensemble {
     ///
     /// # Errors
     /// Fails if the key is unknown or the value is invalid.
-    pub fn add(&mut self, key: &str, value: &str, rules: &Rules) -> Result<(), Fault> {
+    pub fn add(
+        &mut self,
+        key: &str,
+        value: &str,
+        rules: &MembershipRules,
+    ) -> Result<(), MembershipErrorKind> {
         if key.starts_with("server.") {
-            let sid = key_number(key, Fault::Sid)?;
+            let sid = key_number(key, MembershipErrorKind::Sid)?;
             if !(0..i64::MAX).contains(&sid) {
-                return Err(Fault::Sid);
+                return Err(MembershipErrorKind::Sid);
             }
-            self.servers.insert(sid, Server::parse(value, rules)?);
+            self.servers.insert(sid, MemberSpec::parse(value, rules)?);
         } else if key.starts_with("group") {
             self.hierarchical = true;
-            let group = key_number(key, Fault::Group)?;
+            let group = key_number(key, MembershipErrorKind::Group)?;
             for sid in split(value, ':') {
-                if self.groups.insert(number(sid, Fault::Group)?, group).is_some() {
-                    return Err(Fault::TwoGroups);
+                if self.groups.insert(number(sid, MembershipErrorKind::Group)?, group).is_some() {
+                    return Err(MembershipErrorKind::TwoGroups);
                 }
             }
         } else if key.starts_with("weight") {
             self.hierarchical = true;
-            let weight = number(value, Fault::Weight)?;
+            let weight = number(value, MembershipErrorKind::Weight)?;
             // This limit keeps sums of weights from overflowing an `i64`.
             if !(0..1 << 32).contains(&weight) {
-                return Err(Fault::Weight);
+                return Err(MembershipErrorKind::Weight);
             }
-            self.weights.insert(key_number(key, Fault::Weight)?, weight);
+            self.weights.insert(key_number(key, MembershipErrorKind::Weight)?, weight);
         } else if key == "version" {
-            self.version = i64::from_str_radix(value, 16).map_err(|_| Fault::Version)?;
+            self.version =
+                i64::from_str_radix(value, 16).map_err(|_| MembershipErrorKind::Version)?;
             if self.version < 0 {
-                return Err(Fault::Version);
+                return Err(MembershipErrorKind::Version);
             }
         } else {
-            return Err(Fault::Key);
+            return Err(MembershipErrorKind::Key);
         }
         Ok(())
     }
@@ -241,19 +248,18 @@ impl Ensemble {
     ///
     /// # Errors
     /// Fails if the groups do not match the voters, or if there are too few voters.
-    pub fn complete(&mut self, rules: &Rules) -> Result<(), ConfigError> {
+    pub fn complete(&mut self, rules: &MembershipRules) -> Result<(), MembershipError> {
         let voters: Vec<i64> = self.voters().collect();
         if self.hierarchical {
             for sid in &voters {
                 if !self.groups.contains_key(sid) {
-                    return Err(Fault::NoGroup.at(&format!("server.{sid}")));
+                    return Err(MembershipErrorKind::NoGroup.at(&format!("server.{sid}")));
                 }
                 self.weights.entry(*sid).or_insert(1);
             }
             if let Some(sid) = self.groups.keys().find(|sid| !self.weights.contains_key(sid)) {
-                return Err(
-                    Fault::NoVoter.at(&format!("server {sid} of group {}", self.groups[sid]))
-                );
+                return Err(MembershipErrorKind::NoVoter
+                    .at(&format!("server {sid} of group {}", self.groups[sid])));
             }
         }
 
@@ -263,7 +269,11 @@ impl Ensemble {
             1 => rules.standalone && observers > 0,
             _ => false,
         };
-        if has_too_few_voters { Err(Fault::Voters.at("the membership")) } else { Ok(()) }
+        if has_too_few_voters {
+            Err(MembershipErrorKind::Voters.at("the membership"))
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns the IDs of the voting members.
@@ -274,7 +284,7 @@ impl Ensemble {
     /// Returns whether this membership is safe to send to ZooKeeper 3.5 or later, regardless of
     /// that server's settings. An unsafe one can terminate a thread that ZooKeeper needs for
     /// elections.
-    pub fn is_harmless(&self) -> bool {
+    pub fn is_safe_for_zookeeper(&self) -> bool {
         let voters = self.voters().count();
         voters > 1 || (voters == 1 && self.servers.len() == 1)
     }

@@ -2,32 +2,32 @@
 
 /// The result of looking for a frame at the start of a buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cut {
+pub enum FrameStatus {
     /// The frame is incomplete; at least `missing` more bytes are needed.
-    Wait { missing: usize },
+    Incomplete { missing: usize },
     /// The frame is complete, and its body is `bytes[4..4 + length]`.
-    Frame { length: usize },
+    Complete { length: usize },
     /// The frame's length is negative or exceeds the limit.
     TooLong { length: i32 },
 }
 
 /// Checks whether `bytes` starts with a complete frame whose body is at most `length_max` bytes.
 #[inline]
-pub fn cut(bytes: &[u8], length_max: usize) -> Cut {
+pub fn peek(bytes: &[u8], length_max: usize) -> FrameStatus {
     let Some(prefix) = bytes.first_chunk::<4>() else {
-        return Cut::Wait { missing: 4 - bytes.len() };
+        return FrameStatus::Incomplete { missing: 4 - bytes.len() };
     };
     let length = i32::from_be_bytes(*prefix);
     match usize::try_from(length) {
         Ok(count) if count <= length_max => {
             let available = bytes.len() - 4;
             if available < count {
-                Cut::Wait { missing: count - available }
+                FrameStatus::Incomplete { missing: count - available }
             } else {
-                Cut::Frame { length: count }
+                FrameStatus::Complete { length: count }
             }
         }
-        _ => Cut::TooLong { length },
+        _ => FrameStatus::TooLong { length },
     }
 }
 
@@ -52,11 +52,11 @@ mod tests {
 
     #[test]
     fn lengths_are_verified_before_the_body_is_there() {
-        assert_eq!(cut(&[0, 0], 10), Cut::Wait { missing: 2 });
-        assert_eq!(cut(&[0, 0, 0, 2, 7], 10), Cut::Wait { missing: 1 });
-        assert_eq!(cut(&[0, 0, 0, 0], 10), Cut::Frame { length: 0 });
-        assert_eq!(cut(&[0, 0, 0, 11], 10), Cut::TooLong { length: 11 });
-        assert_eq!(cut(&[0xff, 0xff, 0xff, 0xff], 10), Cut::TooLong { length: -1 });
+        assert_eq!(peek(&[0, 0], 10), FrameStatus::Incomplete { missing: 2 });
+        assert_eq!(peek(&[0, 0, 0, 2, 7], 10), FrameStatus::Incomplete { missing: 1 });
+        assert_eq!(peek(&[0, 0, 0, 0], 10), FrameStatus::Complete { length: 0 });
+        assert_eq!(peek(&[0, 0, 0, 11], 10), FrameStatus::TooLong { length: 11 });
+        assert_eq!(peek(&[0xff, 0xff, 0xff, 0xff], 10), FrameStatus::TooLong { length: -1 });
     }
 
     #[test]

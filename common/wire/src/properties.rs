@@ -8,11 +8,11 @@ mod document;
 
 use std::fmt;
 
-pub use document::Document;
+pub use document::PropertiesDocument;
 
 /// A `key=value` entry in a properties file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct PropertyEntry {
     pub key: String,
     /// The value, including any trailing whitespace.
     pub value: String,
@@ -46,7 +46,7 @@ pub fn is_secret(key: &str) -> bool {
 /// # Errors
 /// Fails if the file is UTF-16, which is also common on Windows. None of its keys would be
 /// recognized if it were read byte by byte.
-pub fn without_mark(bytes: &[u8]) -> Result<&[u8], &'static str> {
+pub fn strip_byte_order_mark(bytes: &[u8]) -> Result<&[u8], &'static str> {
     match bytes {
         [0xef, 0xbb, 0xbf, text @ ..] => Ok(text),
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=255, ..] | [1..=255, 0, ..] => {
@@ -58,7 +58,7 @@ pub fn without_mark(bytes: &[u8]) -> Result<&[u8], &'static str> {
 
 /// Parses `text` and returns its entries in order. Duplicates are kept, and by convention the last
 /// one wins.
-pub fn parse(text: &str) -> Result<Vec<Entry>, BadEscape> {
+pub fn parse(text: &str) -> Result<Vec<PropertyEntry>, BadEscape> {
     let mut entries = Vec::new();
     let mut lines = NaturalLines { rest: text, line: 0 };
     while !lines.rest.is_empty() {
@@ -68,7 +68,7 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, BadEscape> {
 }
 
 /// Parses a file as ISO-8859-1, as the server does, and trims the keys and values.
-pub fn parse_bytes(bytes: &[u8]) -> Result<Vec<Entry>, BadEscape> {
+pub fn parse_bytes(bytes: &[u8]) -> Result<Vec<PropertyEntry>, BadEscape> {
     Ok(parse(&latin_1(bytes))?.into_iter().map(trimmed).collect())
 }
 
@@ -77,9 +77,9 @@ fn latin_1(bytes: &[u8]) -> String {
 }
 
 /// Trims the key and value like Java's `String.trim`, which removes all characters up to U+0020.
-fn trimmed(entry: Entry) -> Entry {
+fn trimmed(entry: PropertyEntry) -> PropertyEntry {
     let trim = |text: &str| text.trim_matches(|c| c <= ' ').to_owned();
-    Entry { key: trim(&entry.key), value: trim(&entry.value), ..entry }
+    PropertyEntry { key: trim(&entry.key), value: trim(&entry.value), ..entry }
 }
 
 /// A cursor over the physical lines of a file, which Java's specification calls natural lines.
@@ -90,7 +90,7 @@ struct NaturalLines<'a> {
 
 impl<'a> NaturalLines<'a> {
     /// Parses the next line and its continuation lines. Returns `None` for a comment or blank line.
-    fn entry(&mut self) -> Result<Option<Entry>, BadEscape> {
+    fn entry(&mut self) -> Result<Option<PropertyEntry>, BadEscape> {
         let first = self.next().unwrap_or_default().trim_start_matches(is_blank);
         let line = self.line;
         if first.is_empty() || first.starts_with(['#', '!']) {
@@ -109,7 +109,7 @@ impl<'a> NaturalLines<'a> {
         let (key, value) = split(&logical);
         let key = unescape(key).ok_or(BadEscape { line })?;
         let value = unescape(value).ok_or(BadEscape { line })?;
-        Ok(Some(Entry { key, value, line }))
+        Ok(Some(PropertyEntry { key, value, line }))
     }
 
     fn next(&mut self) -> Option<&'a str> {

@@ -43,7 +43,7 @@ pub fn printable(text: &str) -> String {
 }
 
 /// Escapes text like [`printable`], but preserves tabs and line breaks.
-pub fn harmless(text: &str) -> String {
+pub fn printable_multiline(text: &str) -> String {
     let line = |line: &str| line.split('\t').map(printable).collect::<Vec<_>>().join("\t");
     text.replace("\r\n", "\n").split('\n').map(line).collect::<Vec<_>>().join("\n")
 }

@@ -232,7 +232,7 @@ impl Client {
     /// Fails with `NO_WATCHER` if the watcher is not registered. The [common errors](Client#errors)
     /// also apply.
     pub fn unwatch(&self, path: &str, mode: AddWatchMode, watcher: &Watcher) -> Result<()> {
-        let server_path = self.full(path, false)?;
+        let server_path = self.server_path(path, false)?;
         let wait = Arc::new(Wait::default());
         // Both steps run under one lock, so another thread cannot add a watch between them.
         let ticket = self.handle().change(|now_ms, session| {
@@ -240,7 +240,7 @@ impl Client {
                 None => Err(Error::Server(Code::NO_WATCHER)),
                 Some(false) => Ok(None),
                 Some(true) => {
-                    self.may_block()?;
+                    self.check_may_block()?;
                     let done = Done::Wait(Arc::clone(&wait));
                     remove_server_watch(session, now_ms, &server_path, mode, done).map(Some)
                 }
@@ -253,7 +253,9 @@ impl Client {
 
     /// Removes a watcher like `unwatch`, but informs the server in the background.
     pub(crate) fn unwatch_later(&self, path: &str, mode: AddWatchMode, watcher: &Watcher) {
-        let (Ok(()), Ok(path)) = (self.same_process(), self.full(path, false)) else { return };
+        let (Ok(()), Ok(path)) = (self.check_same_process(), self.server_path(path, false)) else {
+            return;
+        };
         // Both steps run under one lock, so another thread cannot add a watch between them.
         self.handle().change(|now_ms, session| {
             if remove_local_watcher(session, &path, mode, watcher) == Some(true) {
@@ -277,7 +279,7 @@ impl Client {
 
     /// Removes all local watchers of the given type from a path, without informing the server.
     pub(crate) fn forget_watches(&self, path: &str, kind: WatcherType) -> Result<()> {
-        let server_path = self.full(path, false)?.into_owned();
+        let server_path = self.server_path(path, false)?.into_owned();
         self.handle().change(|_, session| {
             for table in kind.tables() {
                 session.watches_mut().forget(*table, &server_path, None);
@@ -352,7 +354,7 @@ fn remove_local_watcher(
 
     // If an `addWatch` is still in flight, a removal would also delete that new watch.
     let is_in_use = session.watches().holds(kind, server_path, None)
-        || session.awaits_watch(mode.wish(), server_path);
+        || session.awaits_watch(mode.watch_kind(), server_path);
     Some(!is_in_use)
 }
 

@@ -26,9 +26,9 @@ pub struct Call<'a, R, E> {
     pub(crate) absolute: bool,
     pub(crate) encode: E,
     pub(crate) decode: fn(&[u8], &str) -> Result<R>,
-    pub(crate) wish: Option<WatchWish>,
+    pub(crate) watch_kind: Option<WatchWish>,
     /// Whether the request asks for a watch.
-    pub(crate) watches: bool,
+    pub(crate) sets_watch: bool,
 }
 
 /// Converts a client path to a server path by prepending the chroot.

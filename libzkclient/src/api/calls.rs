@@ -29,8 +29,8 @@ fn path_call<'a, R, E: Encode>(
         absolute: false,
         encode,
         decode,
-        wish: None,
-        watches: false,
+        watch_kind: None,
+        sets_watch: false,
     }
 }
 
@@ -117,7 +117,7 @@ pub enum AddWatchMode {
 }
 
 impl AddWatchMode {
-    pub(super) fn wish(self) -> WatchWish {
+    pub(super) fn watch_kind(self) -> WatchWish {
         match self {
             AddWatchMode::Persistent => WatchWish::Persistent,
             AddWatchMode::PersistentRecursive => WatchWish::Recursive,
@@ -160,8 +160,8 @@ fn with_watch<'a, R, E: Encode>(
     wish: WatchWish,
     watch: bool,
 ) -> Call<'a, R, E> {
-    call.wish = Some(wish);
-    call.watches = watch;
+    call.watch_kind = Some(wish);
+    call.sets_watch = watch;
     call
 }
 
@@ -315,7 +315,7 @@ pub fn add_watch(path: &str, mode: AddWatchMode) -> Call<'_, (), impl Encode> {
     let wire_value = mode as i32;
     let encode =
         move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_int(out, path, wire_value);
-    with_watch(path_call(Op::ADD_WATCH, path, encode, decode_empty), mode.wish(), true)
+    with_watch(path_call(Op::ADD_WATCH, path, encode, decode_empty), mode.watch_kind(), true)
 }
 
 /// Builds a `removeWatches` call, which removes watches on the server only.

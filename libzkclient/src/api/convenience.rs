@@ -25,7 +25,7 @@ const BATCH_BYTES_MAX: usize = 64 << 10;
 const ROUNDS_MAX: u8 = 10;
 
 /// Converts a `NO_NODE` error into `None`.
-pub(crate) fn found<T>(result: Result<T>) -> Result<Option<T>> {
+pub(crate) fn none_if_missing<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(Error::Server(Code::NO_NODE)) => Ok(None),
         result => result.map(Some),
@@ -76,7 +76,7 @@ impl Client {
     ///
     /// Fails with one of the [common errors](Client#errors).
     pub fn stat(&self, path: &str) -> Result<Option<Stat>> {
-        found(self.exists(path, NO_WATCH))
+        none_if_missing(self.exists(path, NO_WATCH))
     }
 
     /// Returns the sorted names of a znode's children.
@@ -105,7 +105,7 @@ impl Client {
     ///
     /// Returns the errors of [`Client::create`], except that an existing znode is not an error.
     pub fn create_all(&self, path: &str) -> Result<()> {
-        self.full(path, false)?;
+        self.server_path(path, false)?;
         let ends = path.match_indices('/').map(|(index, _)| index).skip(1).chain([path.len()]);
         for prefix in ends.map(|end| &path[..end]) {
             match self.create(prefix, b"", Mode::Persistent) {
@@ -144,7 +144,7 @@ impl Client {
         }
         let mut remaining = vec![(path.to_owned(), 0)];
         while let Some((path, rounds)) = remaining.pop() {
-            match found(self.remove(&path)) {
+            match none_if_missing(self.remove(&path)) {
                 Err(Error::Server(Code::NOT_EMPTY)) if rounds < ROUNDS_MAX => {}
                 result => {
                     result?;
@@ -152,7 +152,7 @@ impl Client {
                 }
             }
 
-            let names = found(self.children(&path, NO_WATCH))?.unwrap_or_default();
+            let names = none_if_missing(self.children(&path, NO_WATCH))?.unwrap_or_default();
             let children: Vec<String> = names.iter().map(|name| format!("{path}/{name}")).collect();
             remaining.push((path, rounds + 1));
 

@@ -47,7 +47,7 @@ impl Driver {
     /// cannot be created.
     pub fn open(settings: Settings) -> Result<Driver> {
         let reactor = Reactor::new().map_err(|error| Error::io("creating the reactor", &error))?;
-        let client = Client::on(settings, reactor.shared(), None, None)?;
+        let client = Client::open_on_reactor(settings, reactor.shared(), None, None)?;
         Ok(Driver { reactor, client })
     }
 

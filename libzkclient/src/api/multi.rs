@@ -124,8 +124,8 @@ fn batch_call<'a, E: Encode>(op: Op, encode: E) -> Call<'a, Vec<Outcome>, E> {
             }
             Ok(results)
         },
-        wish: None,
-        watches: false,
+        watch_kind: None,
+        sets_watch: false,
     }
 }
 
@@ -163,7 +163,7 @@ pub fn multi_read<'a>(reads: &'a [Read<'a>]) -> Call<'a, Vec<Outcome>, impl Enco
 pub fn check_writes(client: &Client, writes: &[Write<'_>]) -> Result<()> {
     for write in writes {
         let (path, sequential) = write.path();
-        client.full(path, sequential)?;
+        client.server_path(path, sequential)?;
     }
     Ok(())
 }
@@ -175,7 +175,7 @@ pub fn check_writes(client: &Client, writes: &[Write<'_>]) -> Result<()> {
 /// Fails with [`Error::BadArgument`] if a path is invalid.
 pub fn check_reads(client: &Client, reads: &[Read<'_>]) -> Result<()> {
     for read in reads {
-        client.full(read.path(), false)?;
+        client.server_path(read.path(), false)?;
     }
     Ok(())
 }

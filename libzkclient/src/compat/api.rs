@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::abi::*;
-use super::completion::{Call, Completion, Done, Shape};
+use super::completion::{CompletionActions, CompletionCallback, CompletionFn, ReplyRecipient};
 use super::open::{IN_ORDER, Settings};
 use super::secure::{self, Callback, Parameters, PasswordSource};
 use super::zoo::{self, Zoo};
@@ -41,14 +41,14 @@ export! {
     ) -> *const Zoo [std::ptr::null()] {
         let opened = Zoo::open(&Settings {
             threaded: threaded != 0,
-            host: memory::text(host),
+            host: memory::c_str(host),
             watcher,
             timeout_ms,
             id: memory::get(id),
             context,
             flags,
             log,
-            tls: memory::text(tls),
+            tls: memory::c_str(tls),
             sasl: memory::get(sasl),
         });
         match opened {
@@ -142,7 +142,7 @@ export! {
 
     /// Replaces the server list with a comma-separated list of `host:port` pairs.
     fn zoo_set_servers(zh: *const Zoo, hosts: *const c_char) -> c_int [rc::SYSTEM_ERROR] {
-        code(alive(zh).map(|zoo| match memory::text(hosts) {
+        code(alive(zh).map(|zoo| match memory::c_str(hosts) {
             Some(hosts) => zoo.set_servers(hosts),
             None => rc::BAD_ARGUMENTS,
         }))
@@ -198,10 +198,10 @@ export! {
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let Ok(zoo) = alive(zh) else { return rc::BAD_ARGUMENTS };
-        let Some(scheme) = memory::text(scheme) else { return rc::BAD_ARGUMENTS };
+        let Some(scheme) = memory::c_str(scheme) else { return rc::BAD_ARGUMENTS };
         let auth = memory::bytes(cert, length).unwrap_or(b"");
-        let done = completion.map(|completion| Done {
-            completion: Completion::Call(Call { shape: Shape::Void(completion), data }),
+        let done = completion.map(|completion| CompletionActions {
+            completion: ReplyRecipient::Callback(CompletionCallback { function: CompletionFn::Void(completion), data }),
             unwatch: None,
         });
         let scheme = String::from_utf8_lossy(scheme);
@@ -292,8 +292,8 @@ export! {
         text: *const c_char,
     ) -> () [()] {
         log::set_threaded(threaded != 0);
-        let function = memory::text(function).unwrap_or(b"");
-        let text = memory::text(text).unwrap_or(b"");
+        let function = memory::c_str(function).unwrap_or(b"");
+        let text = memory::c_str(text).unwrap_or(b"");
         log::write(callback, level, line, function, text);
     }
 }

@@ -9,8 +9,8 @@ use zk_wire::Op;
 
 use super::abi::*;
 use super::api::{alive, code};
-use super::completion::Shape;
-use super::request::{self, Create, Made, Removal, default_watcher, watcher};
+use super::completion::CompletionFn;
+use super::request::{self, CreateArgs, EncodeResult, RemoveWatchesArgs, default_watcher, watcher};
 use super::zoo::Zoo;
 use crate::session::WatchWish;
 
@@ -19,12 +19,12 @@ fn call<F>(
     zh: *const Zoo,
     completion: Option<F>,
     data: *const c_void,
-    shape: impl FnOnce(F) -> Shape,
-    build_request: impl FnOnce(&Zoo) -> Made,
+    shape: impl FnOnce(F) -> CompletionFn,
+    build_request: impl FnOnce(&Zoo) -> EncodeResult,
 ) -> c_int {
     code(alive(zh).and_then(|zoo| {
         let completion = completion.ok_or(rc::BAD_ARGUMENTS)?;
-        Ok(build_request(&zoo)?.call(&zoo, shape(completion), data))
+        Ok(build_request(&zoo)?.send_async(&zoo, shape(completion), data))
     }))
 }
 
@@ -41,8 +41,8 @@ export! {
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let value = (value, length);
-        let create = Create { path, value, acl, mode, ttl: -1, stat: false };
-        call(zh, completion, data, Shape::String, |zoo| request::create(zoo, &create))
+        let create = CreateArgs { path, value, acl, mode, ttl: -1, wants_stat: false };
+        call(zh, completion, data, CompletionFn::String, |zoo| request::create(zoo, &create))
     }
 
     /// Creates a znode with a time to live, and passes its path to the completion.
@@ -58,8 +58,8 @@ export! {
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let value = (value, length);
-        let create = Create { path, value, acl, mode, ttl, stat: false };
-        call(zh, completion, data, Shape::String, |zoo| request::create(zoo, &create))
+        let create = CreateArgs { path, value, acl, mode, ttl, wants_stat: false };
+        call(zh, completion, data, CompletionFn::String, |zoo| request::create(zoo, &create))
     }
 
     /// Creates a znode, and passes its path and stat to the completion.
@@ -74,8 +74,8 @@ export! {
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let value = (value, length);
-        let create = Create { path, value, acl, mode, ttl: -1, stat: true };
-        call(zh, completion, data, Shape::StringStat, |zoo| request::create(zoo, &create))
+        let create = CreateArgs { path, value, acl, mode, ttl: -1, wants_stat: true };
+        call(zh, completion, data, CompletionFn::StringStat, |zoo| request::create(zoo, &create))
     }
 
     /// Creates a znode with a time to live, and passes its path and stat to the completion.
@@ -91,8 +91,8 @@ export! {
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let value = (value, length);
-        let create = Create { path, value, acl, mode, ttl, stat: true };
-        call(zh, completion, data, Shape::StringStat, |zoo| request::create(zoo, &create))
+        let create = CreateArgs { path, value, acl, mode, ttl, wants_stat: true };
+        call(zh, completion, data, CompletionFn::StringStat, |zoo| request::create(zoo, &create))
     }
 
     /// Deletes a znode.
@@ -103,8 +103,8 @@ export! {
         completion: Option<VoidFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::Void, |zoo| {
-            request::of_path_int(zoo, Op::DELETE, path, version)
+        call(zh, completion, data, CompletionFn::Void, |zoo| {
+            request::with_path_and_int(zoo, Op::DELETE, path, version)
         })
     }
 
@@ -116,7 +116,7 @@ export! {
         completion: Option<StatFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::Stat, |zoo| {
+        call(zh, completion, data, CompletionFn::Stat, |zoo| {
             let watcher = default_watcher(zoo, watch);
             request::read(zoo, Op::EXISTS, WatchWish::DataOrExist, path, watcher)
         })
@@ -131,7 +131,7 @@ export! {
         completion: Option<StatFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::Stat, |zoo| {
+        call(zh, completion, data, CompletionFn::Stat, |zoo| {
             let watcher = watcher(function, context);
             request::read(zoo, Op::EXISTS, WatchWish::DataOrExist, path, watcher)
         })
@@ -145,7 +145,7 @@ export! {
         completion: Option<DataFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::Data, |zoo| {
+        call(zh, completion, data, CompletionFn::Data, |zoo| {
             let watcher = default_watcher(zoo, watch);
             request::read(zoo, Op::GET_DATA, WatchWish::Data, path, watcher)
         })
@@ -160,7 +160,7 @@ export! {
         completion: Option<DataFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::Data, |zoo| {
+        call(zh, completion, data, CompletionFn::Data, |zoo| {
             let watcher = watcher(function, context);
             request::read(zoo, Op::GET_DATA, WatchWish::Data, path, watcher)
         })
@@ -174,7 +174,7 @@ export! {
         completion: Option<StringsFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::Strings, |zoo| {
+        call(zh, completion, data, CompletionFn::Strings, |zoo| {
             let watcher = default_watcher(zoo, watch);
             request::read(zoo, Op::GET_CHILDREN, WatchWish::Children, path, watcher)
         })
@@ -189,7 +189,7 @@ export! {
         completion: Option<StringsFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::Strings, |zoo| {
+        call(zh, completion, data, CompletionFn::Strings, |zoo| {
             let watcher = watcher(function, context);
             request::read(zoo, Op::GET_CHILDREN, WatchWish::Children, path, watcher)
         })
@@ -203,7 +203,7 @@ export! {
         completion: Option<StringsStatFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::StringsStat, |zoo| {
+        call(zh, completion, data, CompletionFn::StringsStat, |zoo| {
             let watcher = default_watcher(zoo, watch);
             request::read(zoo, Op::GET_CHILDREN2, WatchWish::Children, path, watcher)
         })
@@ -218,7 +218,7 @@ export! {
         completion: Option<StringsStatFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::StringsStat, |zoo| {
+        call(zh, completion, data, CompletionFn::StringsStat, |zoo| {
             let watcher = watcher(function, context);
             request::read(zoo, Op::GET_CHILDREN2, WatchWish::Children, path, watcher)
         })
@@ -231,7 +231,7 @@ export! {
         completion: Option<DataFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::Data, |zoo| request::config(default_watcher(zoo, watch)))
+        call(zh, completion, data, CompletionFn::Data, |zoo| request::get_config(default_watcher(zoo, watch)))
     }
 
     /// Reads the ensemble's configuration, and sets a watch with a custom watcher.
@@ -242,7 +242,7 @@ export! {
         completion: Option<DataFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::Data, |_| request::config(watcher(function, context)))
+        call(zh, completion, data, CompletionFn::Data, |_| request::get_config(watcher(function, context)))
     }
 
     /// Changes the ensemble's membership.
@@ -255,7 +255,7 @@ export! {
         completion: Option<DataFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::Data, |_| {
+        call(zh, completion, data, CompletionFn::Data, |_| {
             request::reconfig(joining, leaving, members, version)
         })
     }
@@ -270,8 +270,8 @@ export! {
         completion: Option<StatFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::Stat, |zoo| {
-            request::set(zoo, path, (value, length), version)
+        call(zh, completion, data, CompletionFn::Stat, |zoo| {
+            request::set_data(zoo, path, (value, length), version)
         })
     }
 
@@ -282,7 +282,7 @@ export! {
         completion: Option<StringFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::String, |zoo| request::of_path(zoo, Op::SYNC, path))
+        call(zh, completion, data, CompletionFn::String, |zoo| request::with_path(zoo, Op::SYNC, path))
     }
 
     /// Reads a znode's ACL and stat.
@@ -292,7 +292,7 @@ export! {
         completion: Option<AclFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::Acl, |zoo| request::of_path(zoo, Op::GET_ACL, path))
+        call(zh, completion, data, CompletionFn::Acl, |zoo| request::with_path(zoo, Op::GET_ACL, path))
     }
 
     /// Replaces a znode's ACL.
@@ -304,7 +304,7 @@ export! {
         completion: Option<VoidFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, Shape::Void, |zoo| {
+        call(zh, completion, data, CompletionFn::Void, |zoo| {
             request::set_acl(zoo, path, version, acl)
         })
     }
@@ -321,7 +321,7 @@ export! {
         code(alive(zh).and_then(|zoo| {
             let completion = completion.ok_or(rc::BAD_ARGUMENTS)?;
             let (request, multi) = request::multi(&zoo, count, ops, results)?;
-            Ok(request.call(&zoo, Shape::Multi(completion, multi), data))
+            Ok(request.send_async(&zoo, CompletionFn::Multi(completion, multi), data))
         }))
     }
 
@@ -340,7 +340,7 @@ export! {
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let watcher = watcher(function, context);
-        let removal = Removal { path, kind, watcher, all: false, local: local != 0 };
+        let removal = RemoveWatchesArgs { path, kind, watcher, all: false, local: local != 0 };
         remove(zh, &removal, completion, data)
     }
 
@@ -357,23 +357,23 @@ export! {
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let watcher = None;
-        let removal = Removal { path, kind, watcher, all: true, local: local != 0 };
+        let removal = RemoveWatchesArgs { path, kind, watcher, all: true, local: local != 0 };
         remove(zh, &removal, completion, data)
     }
 }
 
 fn remove(
     zh: *const Zoo,
-    removal: &Removal,
+    removal: &RemoveWatchesArgs,
     completion: Option<VoidFn>,
     data: *const c_void,
 ) -> c_int {
     code(alive(zh).and_then(|zoo| {
         let completion = completion.ok_or(rc::BAD_ARGUMENTS)?;
-        match request::remove(&zoo, removal)? {
-            Some(request) => Ok(request.call(&zoo, Shape::Void(completion), data)),
+        match request::remove_watches(&zoo, removal)? {
+            Some(request) => Ok(request.send_async(&zoo, CompletionFn::Void(completion), data)),
             None => {
-                zoo.call_later(Shape::Void(completion), data);
+                zoo.call_later(CompletionFn::Void(completion), data);
                 Ok(rc::OK)
             }
         }

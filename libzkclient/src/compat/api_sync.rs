@@ -8,8 +8,8 @@ use zk_wire::{Op, Reader};
 
 use super::abi::*;
 use super::api::{alive, code};
-use super::completion::{self, parsed};
-use super::request::{self, Create, Made, Removal, default_watcher, watcher};
+use super::completion::{self, decode_reply};
+use super::request::{self, CreateArgs, EncodeResult, RemoveWatchesArgs, default_watcher, watcher};
 use super::zoo::Zoo;
 use super::{memory, multi, paths};
 use crate::session::WatchWish;
@@ -17,12 +17,12 @@ use crate::session::WatchWish;
 /// Builds and sends a request, waits for the reply, and passes its body to `read_reply`.
 fn wait(
     zh: *const Zoo,
-    build_request: impl FnOnce(&Zoo) -> Made,
+    build_request: impl FnOnce(&Zoo) -> EncodeResult,
     read_reply: impl FnOnce(&Zoo, &mut Reader<'_>) -> Option<()>,
 ) -> c_int {
     code(alive(zh).and_then(|zoo| {
-        let (rc, body) = build_request(&zoo)?.wait(&zoo);
-        parsed(rc, || read_reply(&zoo, &mut Reader::new(&body))).map(|()| rc::OK)
+        let (rc, body) = build_request(&zoo)?.send_and_wait(&zoo);
+        decode_reply(rc, || read_reply(&zoo, &mut Reader::new(&body))).map(|()| rc::OK)
     }))
 }
 
@@ -30,14 +30,19 @@ fn ignore_reply(_: &Zoo, _: &mut Reader<'_>) -> Option<()> {
     Some(())
 }
 
-fn create(zh: *const Zoo, create: &Create, buffer: (*mut c_char, c_int), stat: *mut Stat) -> c_int {
+fn create(
+    zh: *const Zoo,
+    create: &CreateArgs,
+    buffer: (*mut c_char, c_int),
+    stat: *mut Stat,
+) -> c_int {
     wait(
         zh,
         |zoo| request::create(zoo, create),
         |zoo, reader| {
             let path = paths::decode(zoo.chroot(), reader)?;
-            if create.stat {
-                memory::put(stat, memory::stat(reader)?);
+            if create.wants_stat {
+                memory::put(stat, memory::decode_stat(reader)?);
             }
             memory::put_text(buffer.0, buffer.1, path.as_bytes());
             Some(())
@@ -52,7 +57,7 @@ fn copy_data(
     length: *mut c_int,
     stat: *mut Stat,
 ) -> Option<()> {
-    let (value, value_stat) = completion::data_stat(reader)?;
+    let (value, value_stat) = completion::decode_data_and_stat(reader)?;
     let capacity = memory::get(length).unwrap_or(0);
     let count = value.map_or(-1, |value| memory::put_bytes(buffer, capacity, value) as c_int);
     memory::put(length, count);
@@ -65,7 +70,7 @@ fn get(
     buffer: *mut c_char,
     length: *mut c_int,
     stat: *mut Stat,
-    build_request: impl FnOnce(&Zoo) -> Made,
+    build_request: impl FnOnce(&Zoo) -> EncodeResult,
 ) -> c_int {
     if length.is_null() {
         return rc::BAD_ARGUMENTS;
@@ -77,12 +82,12 @@ fn children(
     zh: *const Zoo,
     strings: *mut StringVector,
     stat: Option<*mut Stat>,
-    build_request: impl FnOnce(&Zoo) -> Made,
+    build_request: impl FnOnce(&Zoo) -> EncodeResult,
 ) -> c_int {
     wait(zh, build_request, |_, reader| {
-        let mut names = memory::string_vector(reader)?;
+        let mut names = memory::decode_string_vector(reader)?;
         if let Some(stat_out) = stat {
-            let Some(stat) = memory::stat(reader) else {
+            let Some(stat) = memory::decode_stat(reader) else {
                 memory::free_strings(&mut names);
                 return None;
             };
@@ -97,9 +102,9 @@ fn children(
     })
 }
 
-fn remove(zh: *const Zoo, removal: &Removal) -> c_int {
-    code(alive(zh).and_then(|zoo| match request::remove(&zoo, removal)? {
-        Some(request) => Ok(request.wait(&zoo).0),
+fn remove(zh: *const Zoo, removal: &RemoveWatchesArgs) -> c_int {
+    code(alive(zh).and_then(|zoo| match request::remove_watches(&zoo, removal)? {
+        Some(request) => Ok(request.send_and_wait(&zoo).0),
         None => Ok(rc::OK),
     }))
 }
@@ -117,7 +122,7 @@ export! {
         size: c_int,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let value = (value, length);
-        let args = Create { path, value, acl, mode, ttl: -1, stat: false };
+        let args = CreateArgs { path, value, acl, mode, ttl: -1, wants_stat: false };
         create(zh, &args, (buffer, size), std::ptr::null_mut())
     }
 
@@ -134,7 +139,7 @@ export! {
         size: c_int,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let value = (value, length);
-        let args = Create { path, value, acl, mode, ttl, stat: false };
+        let args = CreateArgs { path, value, acl, mode, ttl, wants_stat: false };
         create(zh, &args, (buffer, size), std::ptr::null_mut())
     }
 
@@ -151,7 +156,7 @@ export! {
         stat: *mut Stat,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let value = (value, length);
-        let args = Create { path, value, acl, mode, ttl: -1, stat: true };
+        let args = CreateArgs { path, value, acl, mode, ttl: -1, wants_stat: true };
         create(zh, &args, (buffer, size), stat)
     }
 
@@ -169,7 +174,7 @@ export! {
         stat: *mut Stat,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let value = (value, length);
-        let args = Create { path, value, acl, mode, ttl, stat: true };
+        let args = CreateArgs { path, value, acl, mode, ttl, wants_stat: true };
         create(zh, &args, (buffer, size), stat)
     }
 
@@ -179,7 +184,7 @@ export! {
         path: *const c_char,
         version: c_int,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        wait(zh, |zoo| request::of_path_int(zoo, Op::DELETE, path, version), ignore_reply)
+        wait(zh, |zoo| request::with_path_and_int(zoo, Op::DELETE, path, version), ignore_reply)
     }
 
     /// Checks whether a znode exists.
@@ -196,7 +201,7 @@ export! {
                 request::read(zoo, Op::EXISTS, WatchWish::DataOrExist, path, watcher)
             },
             |_, reader| {
-                memory::put(stat, memory::stat(reader)?);
+                memory::put(stat, memory::decode_stat(reader)?);
                 Some(())
             },
         )
@@ -225,7 +230,7 @@ export! {
         length: *mut c_int,
         stat: *mut Stat,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        get(zh, buffer, length, stat, |zoo| request::config(default_watcher(zoo, watch)))
+        get(zh, buffer, length, stat, |zoo| request::get_config(default_watcher(zoo, watch)))
     }
 
     /// Lists a znode's children.
@@ -270,7 +275,7 @@ export! {
                 request::read(zoo, Op::EXISTS, WatchWish::DataOrExist, path, watcher)
             },
             |_, reader| {
-                memory::put(stat, memory::stat(reader)?);
+                memory::put(stat, memory::decode_stat(reader)?);
                 Some(())
             },
         )
@@ -301,7 +306,7 @@ export! {
         length: *mut c_int,
         stat: *mut Stat,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        get(zh, buffer, length, stat, |_| request::config(watcher(function, context)))
+        get(zh, buffer, length, stat, |_| request::get_config(watcher(function, context)))
     }
 
     /// Lists a znode's children, and sets a watch with a custom watcher.
@@ -357,7 +362,7 @@ export! {
         length: c_int,
         version: c_int,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        wait(zh, |zoo| request::set(zoo, path, (value, length), version), ignore_reply)
+        wait(zh, |zoo| request::set_data(zoo, path, (value, length), version), ignore_reply)
     }
 
     /// Sets a znode's data, and retrieves its new stat.
@@ -371,9 +376,9 @@ export! {
     ) -> c_int [rc::SYSTEM_ERROR] {
         wait(
             zh,
-            |zoo| request::set(zoo, path, (value, length), version),
+            |zoo| request::set_data(zoo, path, (value, length), version),
             |_, reader| {
-                memory::put(stat, memory::stat(reader)?);
+                memory::put(stat, memory::decode_stat(reader)?);
                 Some(())
             },
         )
@@ -388,10 +393,10 @@ export! {
     ) -> c_int [rc::SYSTEM_ERROR] {
         wait(
             zh,
-            |zoo| request::of_path(zoo, Op::GET_ACL, path),
+            |zoo| request::with_path(zoo, Op::GET_ACL, path),
             |_, reader| {
-                let mut entries = memory::acl_vector(reader)?;
-                let Some(node_stat) = memory::stat(reader) else {
+                let mut entries = memory::decode_acl_vector(reader)?;
+                let Some(node_stat) = memory::decode_stat(reader) else {
                     memory::free_acl(&mut entries);
                     return None;
                 };
@@ -425,7 +430,7 @@ export! {
     ) -> c_int [rc::SYSTEM_ERROR] {
         code(alive(zh).and_then(|zoo| {
             let (request, targets) = request::multi(&zoo, count, ops, results)?;
-            let (rc, body) = request.wait(&zoo);
+            let (rc, body) = request.send_and_wait(&zoo);
             Ok(multi::finish(&targets, zoo.chroot(), rc, &body))
         }))
     }
@@ -440,7 +445,7 @@ export! {
         local: c_int,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let watcher = watcher(function, context);
-        remove(zh, &Removal { path, kind, watcher, all: false, local: local != 0 })
+        remove(zh, &RemoveWatchesArgs { path, kind, watcher, all: false, local: local != 0 })
     }
 
     /// Removes all watchers from a path.
@@ -450,6 +455,6 @@ export! {
         kind: c_int,
         local: c_int,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        remove(zh, &Removal { path, kind, watcher: None, all: true, local: local != 0 })
+        remove(zh, &RemoveWatchesArgs { path, kind, watcher: None, all: true, local: local != 0 })
     }
 }

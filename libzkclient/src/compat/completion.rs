@@ -13,18 +13,18 @@ use zk_wire::Reader;
 
 use super::abi::*;
 use super::memory;
-use super::multi::{self, Multi};
+use super::multi::{self, MultiOutputs};
 use super::paths;
 use crate::runtime::sync::{Condvar, Mutex};
 
 /// A slot through which the I/O thread passes a reply to a blocked caller.
 #[derive(Debug, Default)]
-pub struct Slot {
+pub struct ReplyCell {
     reply: Mutex<Option<(c_int, Vec<u8>)>>,
     ready: Condvar,
 }
 
-impl Slot {
+impl ReplyCell {
     /// Stores a reply's result code and body, and wakes the caller.
     pub fn set(&self, rc: c_int, body: &[u8]) {
         let mut reply = self.reply.lock().unwrap_or_else(PoisonError::into_inner);
@@ -46,7 +46,7 @@ impl Slot {
 
 /// A completion callback, tagged with its C signature.
 #[derive(Debug)]
-pub enum Shape {
+pub enum CompletionFn {
     Void(VoidFn),
     Stat(StatFn),
     Data(DataFn),
@@ -56,66 +56,66 @@ pub enum Shape {
     StringStat(StringStatFn),
     Acl(AclFn),
     /// The callback of a multi, along with the buffers that receive the individual results.
-    Multi(VoidFn, Multi),
+    Multi(VoidFn, MultiOutputs),
 }
 
 /// A completion callback and the user data to pass to it.
 #[derive(Debug)]
-pub struct Call {
-    pub shape: Shape,
+pub struct CompletionCallback {
+    pub function: CompletionFn,
     pub data: *const c_void,
 }
 
 // SAFETY: the application owns the pointer. The library only passes it back, on the callback
 // thread.
-unsafe impl Send for Call {}
+unsafe impl Send for CompletionCallback {}
 
 /// The way in which a result reaches the caller, which either blocks or provides a callback.
 #[derive(Debug)]
-pub enum Completion {
-    Sync(Arc<Slot>),
-    Call(Call),
+pub enum ReplyRecipient {
+    Blocking(Arc<ReplyCell>),
+    Callback(CompletionCallback),
 }
 
 /// A selection of watches to remove from the client.
 #[derive(Debug)]
-pub struct Unwatch {
+pub struct WatchSelector {
     /// The kind of watch, as a `ZooWatcherType` value.
     pub kind: c_int,
     /// The watched path, including the chroot.
     pub path: String,
     /// The watcher to remove, or `None` to remove all watchers.
-    pub watcher: Option<Watcher>,
+    pub watcher: Option<WatcherCallback>,
 }
 
 /// The actions to take when a request completes.
 #[derive(Debug)]
-pub struct Done {
-    pub completion: Completion,
+pub struct CompletionActions {
+    pub completion: ReplyRecipient,
     /// The watches to remove on success.
-    pub unwatch: Option<Box<Unwatch>>,
+    pub unwatch: Option<Box<WatchSelector>>,
 }
 
 /// A watcher callback and its context. Two watchers are equal if both pointers are equal.
 #[derive(Clone, Copy, Debug)]
-pub struct Watcher {
+pub struct WatcherCallback {
     pub function: WatcherFn,
     pub context: *mut c_void,
 }
 
 // SAFETY: the application owns the context. The library only passes it back, on the callback
 // thread.
-unsafe impl Send for Watcher {}
+unsafe impl Send for WatcherCallback {}
 
-impl PartialEq for Watcher {
-    fn eq(&self, other: &Watcher) -> bool {
+impl PartialEq for WatcherCallback {
+    fn eq(&self, other: &WatcherCallback) -> bool {
         std::ptr::fn_addr_eq(self.function, other.function) && self.context == other.context
     }
 }
 
-impl Eq for Watcher {}
+impl Eq for WatcherCallback {}
 
-impl Hash for Watcher {
+impl Hash for WatcherCallback {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (self.function as usize).hash(state);
         self.context.hash(state);
@@ -124,10 +124,10 @@ impl Hash for Watcher {
 
 /// A callback invocation that is waiting to run.
 #[derive(Debug)]
-pub enum Job {
+pub enum CallbackJob {
     /// The result of a request, to be passed to its completion.
-    Done {
-        call: Call,
+    Completion {
+        call: CompletionCallback,
         rc: c_int,
         /// The reply body. It is empty if the request failed, unless the request was a multi.
         body: Vec<u8>,
@@ -141,85 +141,97 @@ pub enum Job {
         /// The path relative to the chroot, or an empty string for a session event.
         path: CString,
         /// The watchers to call, in this order.
-        watchers: Vec<Watcher>,
+        watchers: Vec<WatcherCallback>,
     },
 }
 
 /// Invokes the application's callbacks for `job`.
-pub fn deliver(handle: *const ZHandle, chroot: &[u8], job: Job) {
+pub fn deliver(handle: *const ZHandle, chroot: &[u8], job: CallbackJob) {
     match job {
-        Job::Event { kind, state, path, watchers } => {
+        CallbackJob::Event { kind, state, path, watchers } => {
             for watcher in watchers {
                 (watcher.function)(handle, kind, state, path.as_ptr(), watcher.context);
             }
         }
-        Job::Done { call, rc, body } => {
+        CallbackJob::Completion { call, rc, body } => {
             complete(chroot, call, rc, &body);
         }
     }
 }
 
-fn complete(chroot: &[u8], call: Call, rc: c_int, body: &[u8]) {
+fn complete(chroot: &[u8], call: CompletionCallback, rc: c_int, body: &[u8]) {
     let data = call.data;
     let mut reader = Reader::new(body);
-    match call.shape {
-        Shape::Void(function) => function(rc, data),
-        Shape::Multi(function, multi) => function(multi::finish(&multi, chroot, rc, body), data),
-        Shape::Stat(function) => match parsed(rc, || memory::stat(&mut reader)) {
+    match call.function {
+        CompletionFn::Void(function) => function(rc, data),
+        CompletionFn::Multi(function, multi) => {
+            function(multi::finish(&multi, chroot, rc, body), data)
+        }
+        CompletionFn::Stat(function) => match decode_reply(rc, || memory::decode_stat(&mut reader))
+        {
             Ok(stat) => function(rc, &stat, data),
             Err(rc) => function(rc, null(), data),
         },
-        Shape::Data(function) => match parsed(rc, || data_stat(&mut reader)) {
-            Ok((Some(value), stat)) => {
-                let pointer = value.as_ptr().cast::<c_char>();
-                function(rc, pointer, value.len() as c_int, &stat, data);
+        CompletionFn::Data(function) => {
+            match decode_reply(rc, || decode_data_and_stat(&mut reader)) {
+                Ok((Some(value), stat)) => {
+                    let pointer = value.as_ptr().cast::<c_char>();
+                    function(rc, pointer, value.len() as c_int, &stat, data);
+                }
+                Ok((None, stat)) => function(rc, null(), -1, &stat, data),
+                Err(rc) => function(rc, null(), 0, null(), data),
             }
-            Ok((None, stat)) => function(rc, null(), -1, &stat, data),
-            Err(rc) => function(rc, null(), 0, null(), data),
-        },
-        Shape::String(function) => match parsed(rc, || paths::decode(chroot, &mut reader)) {
-            Ok(path) => function(rc, path.as_ptr(), data),
-            Err(rc) => function(rc, null(), data),
-        },
-        Shape::StringStat(function) => {
-            let decoded = parsed(rc, || {
-                Some((paths::decode(chroot, &mut reader)?, memory::stat(&mut reader)?))
+        }
+        CompletionFn::String(function) => {
+            match decode_reply(rc, || paths::decode(chroot, &mut reader)) {
+                Ok(path) => function(rc, path.as_ptr(), data),
+                Err(rc) => function(rc, null(), data),
+            }
+        }
+        CompletionFn::StringStat(function) => {
+            let decoded = decode_reply(rc, || {
+                Some((paths::decode(chroot, &mut reader)?, memory::decode_stat(&mut reader)?))
             });
             match decoded {
                 Ok((path, stat)) => function(rc, path.as_ptr(), &stat, data),
                 Err(rc) => function(rc, null(), null(), data),
             }
         }
-        Shape::Strings(_) | Shape::StringsStat(_) | Shape::Acl(_) => {
+        CompletionFn::Strings(_) | CompletionFn::StringsStat(_) | CompletionFn::Acl(_) => {
             complete_vector(call, rc, &mut reader);
         }
     }
 }
 
 /// Invokes a completion that takes a string vector or an ACL vector, and then frees the vector.
-fn complete_vector(call: Call, rc: c_int, reader: &mut Reader<'_>) {
+fn complete_vector(call: CompletionCallback, rc: c_int, reader: &mut Reader<'_>) {
     let data = call.data;
-    match call.shape {
-        Shape::Strings(function) => match parsed(rc, || memory::string_vector(reader)) {
-            Ok(mut strings) => {
-                function(rc, &strings, data);
-                memory::free_strings(&mut strings);
-            }
-            Err(rc) => function(rc, null(), data),
-        },
-        Shape::StringsStat(function) => match parsed(rc, || memory::string_vector(reader)) {
-            Ok(mut strings) => {
-                match memory::stat(reader) {
-                    Some(stat) => function(rc, &strings, &stat, data),
-                    None => function(rc::MARSHALLING_ERROR, null(), null(), data),
+    match call.function {
+        CompletionFn::Strings(function) => {
+            match decode_reply(rc, || memory::decode_string_vector(reader)) {
+                Ok(mut strings) => {
+                    function(rc, &strings, data);
+                    memory::free_strings(&mut strings);
                 }
-                memory::free_strings(&mut strings);
+                Err(rc) => function(rc, null(), data),
             }
-            Err(rc) => function(rc, null(), null(), data),
-        },
-        Shape::Acl(function) => match parsed(rc, || memory::acl_vector(reader)) {
+        }
+        CompletionFn::StringsStat(function) => {
+            match decode_reply(rc, || memory::decode_string_vector(reader)) {
+                Ok(mut strings) => {
+                    match memory::decode_stat(reader) {
+                        Some(stat) => function(rc, &strings, &stat, data),
+                        None => function(rc::MARSHALLING_ERROR, null(), null(), data),
+                    }
+                    memory::free_strings(&mut strings);
+                }
+                Err(rc) => function(rc, null(), null(), data),
+            }
+        }
+        CompletionFn::Acl(function) => match decode_reply(rc, || memory::decode_acl_vector(reader))
+        {
             Ok(mut acl) => {
-                match memory::stat(reader) {
+                match memory::decode_stat(reader) {
                     Some(mut stat) => function(rc, &mut acl, &mut stat, data),
                     None => function(rc::MARSHALLING_ERROR, null_mut(), null_mut(), data),
                 }
@@ -233,7 +245,7 @@ fn complete_vector(call: Call, rc: c_int, reader: &mut Reader<'_>) {
 
 /// Decodes a successful reply with `read`. Fails with `rc` if the request failed, and with
 /// `ZMARSHALLINGERROR` if the reply is malformed.
-pub fn parsed<T>(rc: c_int, read: impl FnOnce() -> Option<T>) -> Result<T, c_int> {
+pub fn decode_reply<T>(rc: c_int, read: impl FnOnce() -> Option<T>) -> Result<T, c_int> {
     match rc {
         rc::OK => read().ok_or(rc::MARSHALLING_ERROR),
         rc => Err(rc),
@@ -241,6 +253,6 @@ pub fn parsed<T>(rc: c_int, read: impl FnOnce() -> Option<T>) -> Result<T, c_int
 }
 
 /// Decodes the body of a `getData` reply.
-pub fn data_stat<'a>(reader: &mut Reader<'a>) -> Option<(Option<&'a [u8]>, Stat)> {
-    Some((reader.buffer("data").ok()?, memory::stat(reader)?))
+pub fn decode_data_and_stat<'a>(reader: &mut Reader<'a>) -> Option<(Option<&'a [u8]>, Stat)> {
+    Some((reader.buffer("data").ok()?, memory::decode_stat(reader)?))
 }

@@ -203,7 +203,7 @@ fn uname_fields() -> Vec<String> {
 
     let fields = [&names.sysname, &names.nodename, &names.release, &names.version];
     let text = |field: &[c_char]| {
-        let text = memory::text(field.as_ptr()).unwrap_or(b"");
+        let text = memory::c_str(field.as_ptr()).unwrap_or(b"");
         String::from_utf8_lossy(text).into_owned()
     };
     fields.iter().map(|field| text(field.as_slice())).collect()

@@ -10,7 +10,7 @@ use zk_wire::{Reader, Writer, jute};
 use super::abi::{Acl, AclVector, Id, Stat, StringVector};
 
 /// Borrows a C string, or returns `None` for NULL. The slice must not outlive the current C call.
-pub fn text<'a>(pointer: *const c_char) -> Option<&'a [u8]> {
+pub fn c_str<'a>(pointer: *const c_char) -> Option<&'a [u8]> {
     if pointer.is_null() {
         return None;
     }
@@ -100,7 +100,7 @@ fn alloc_zeroed<T>(count: usize) -> *mut T {
 
 /// Decodes a string vector into memory that C can free. Returns `None` if the input is malformed or
 /// memory runs out.
-pub fn string_vector(reader: &mut Reader<'_>) -> Option<StringVector> {
+pub fn decode_string_vector(reader: &mut Reader<'_>) -> Option<StringVector> {
     let count = reader.count("strings").ok()?.unwrap_or(0);
     if count > reader.rest().len() / 4 {
         return None;
@@ -133,7 +133,7 @@ pub fn free_strings(vector: &mut StringVector) {
 
 /// Decodes an ACL into memory that C can free. Returns `None` if the input is malformed or memory
 /// runs out.
-pub fn acl_vector(reader: &mut Reader<'_>) -> Option<AclVector> {
+pub fn decode_acl_vector(reader: &mut Reader<'_>) -> Option<AclVector> {
     let count = reader.count("acl").ok()?.unwrap_or(0);
     if count > reader.rest().len() / 12 {
         return None;
@@ -180,12 +180,12 @@ pub fn encode_acl(acl: *const AclVector, out: &mut Vec<u8>) {
     out.put_int(entries.len() as i32);
     for entry in entries {
         out.put_int(entry.perms);
-        out.put_buffer(text(entry.id.scheme));
-        out.put_buffer(text(entry.id.id));
+        out.put_buffer(c_str(entry.id.scheme));
+        out.put_buffer(c_str(entry.id.id));
     }
 }
 
-pub fn stat(reader: &mut Reader<'_>) -> Option<Stat> {
+pub fn decode_stat(reader: &mut Reader<'_>) -> Option<Stat> {
     zk_wire::Stat::decode(reader).ok().map(Stat::from)
 }
 

@@ -29,7 +29,7 @@ enum OpOutput {
 
 /// The application's output buffers for all operations in a multi.
 #[derive(Debug)]
-pub struct Multi {
+pub struct MultiOutputs {
     targets: Vec<OpOutput>,
     results: *mut ZooOpResult,
 }
@@ -40,7 +40,7 @@ pub fn encode(
     ops: &[ZooOp],
     results: *mut ZooOpResult,
     out: &mut Vec<u8>,
-) -> Result<Multi, c_int> {
+) -> Result<MultiOutputs, c_int> {
     if !ops.is_empty() && results.is_null() {
         return Err(rc::BAD_ARGUMENTS);
     }
@@ -56,7 +56,7 @@ pub fn encode(
     out.put_int(-1);
     out.put_boolean(true);
     out.put_int(-1);
-    Ok(Multi { targets, results })
+    Ok(MultiOutputs { targets, results })
 }
 
 fn encode_operation(chroot: &[u8], op: &ZooOp, out: &mut Vec<u8>) -> Result<OpOutput, c_int> {
@@ -64,7 +64,7 @@ fn encode_operation(chroot: &[u8], op: &ZooOp, out: &mut Vec<u8>) -> Result<OpOu
         CREATE | CREATE_CONTAINER => {
             // SAFETY: `op.kind` selects this union member, and every bit pattern is valid for it.
             let op = unsafe { op.branch.create };
-            let path = paths::full(chroot, memory::text(op.path), is_sequential(op.flags))?;
+            let path = paths::server_path(chroot, memory::c_str(op.path), is_sequential(op.flags))?;
             out.put_buffer(Some(&path));
             out.put_buffer(memory::bytes(op.data, op.datalen));
             memory::encode_acl(op.acl, out);
@@ -74,14 +74,14 @@ fn encode_operation(chroot: &[u8], op: &ZooOp, out: &mut Vec<u8>) -> Result<OpOu
         DELETE | CHECK => {
             // SAFETY: `op.kind` selects this union member, and every bit pattern is valid for it.
             let op = unsafe { op.branch.version };
-            out.put_buffer(Some(&paths::full(chroot, memory::text(op.path), false)?));
+            out.put_buffer(Some(&paths::server_path(chroot, memory::c_str(op.path), false)?));
             out.put_int(op.version);
             Ok(OpOutput::Nothing)
         }
         SET_DATA => {
             // SAFETY: `op.kind` selects this union member, and every bit pattern is valid for it.
             let op = unsafe { op.branch.set };
-            out.put_buffer(Some(&paths::full(chroot, memory::text(op.path), false)?));
+            out.put_buffer(Some(&paths::server_path(chroot, memory::c_str(op.path), false)?));
             out.put_buffer(memory::bytes(op.data, op.datalen));
             out.put_int(op.version);
             Ok(OpOutput::Stat(op.stat))
@@ -97,7 +97,7 @@ pub fn is_sequential(mode: c_int) -> bool {
 
 /// Writes each operation's result to the application's buffers, and returns the overall result
 /// code.
-pub fn finish(multi: &Multi, chroot: &[u8], rc: c_int, body: &[u8]) -> c_int {
+pub fn finish(multi: &MultiOutputs, chroot: &[u8], rc: c_int, body: &[u8]) -> c_int {
     let code = match rc {
         rc::OK => write_results(multi, chroot, body).unwrap_or(rc::MARSHALLING_ERROR),
         rc => rc,
@@ -111,14 +111,14 @@ pub fn finish(multi: &Multi, chroot: &[u8], rc: c_int, body: &[u8]) -> c_int {
     code
 }
 
-fn write_error(multi: &Multi, index: usize, err: c_int) {
+fn write_error(multi: &MultiOutputs, index: usize, err: c_int) {
     let result = ZooOpResult { err, value: null_mut(), valuelen: 0, stat: null_mut() };
     memory::put(multi.results.wrapping_add(index), result);
 }
 
 /// Decodes the reply into the application's buffers. Returns the code of the first failed
 /// operation, `ZOK` if none failed, or `None` if the reply is malformed.
-fn write_results(multi: &Multi, chroot: &[u8], body: &[u8]) -> Option<c_int> {
+fn write_results(multi: &MultiOutputs, chroot: &[u8], body: &[u8]) -> Option<c_int> {
     let mut reader = Reader::new(body);
     let mut first_error = rc::OK;
     for (index, target) in multi.targets.iter().enumerate() {
@@ -146,13 +146,13 @@ fn write_results(multi: &Multi, chroot: &[u8], body: &[u8]) -> Option<c_int> {
             // Servers reply to `createContainer` with a `create2` result.
             (CREATE2, OpOutput::Path(buffer, size)) => {
                 let path = paths::decode(chroot, &mut reader)?;
-                memory::stat(&mut reader)?;
+                memory::decode_stat(&mut reader)?;
                 memory::put_text(*buffer, *size, path.as_bytes());
                 result.value = *buffer;
                 result.valuelen = *size;
             }
             (SET_DATA, OpOutput::Stat(stat)) => {
-                memory::put(*stat, memory::stat(&mut reader)?);
+                memory::put(*stat, memory::decode_stat(&mut reader)?);
                 result.stat = *stat;
             }
             (DELETE | CHECK, OpOutput::Nothing) => {}

@@ -10,7 +10,7 @@ use zk_wire::Reader;
 use super::abi::rc;
 
 /// Prepends the chroot to a path and validates the result. A sequential path may end with `/`.
-pub fn full(chroot: &[u8], path: Option<&[u8]>, sequential: bool) -> Result<Vec<u8>, i32> {
+pub fn server_path(chroot: &[u8], path: Option<&[u8]>, sequential: bool) -> Result<Vec<u8>, i32> {
     let path = path.ok_or(rc::BAD_ARGUMENTS)?;
     let mut full = Vec::with_capacity(chroot.len() + path.len() + 1);
     full.extend_from_slice(chroot);
@@ -41,7 +41,7 @@ pub fn is_valid(path: &[u8]) -> bool {
 }
 
 /// Removes the chroot prefix from a path that the server sent.
-pub fn strip<'a>(chroot: &[u8], path: &'a [u8]) -> &'a [u8] {
+pub fn strip_chroot<'a>(chroot: &[u8], path: &'a [u8]) -> &'a [u8] {
     match path.strip_prefix(chroot) {
         _ if chroot.is_empty() => path,
         Some(b"") => b"/",
@@ -53,15 +53,15 @@ pub fn strip<'a>(chroot: &[u8], path: &'a [u8]) -> &'a [u8] {
 /// Reads a path from a reply and strips the chroot.
 pub fn decode(chroot: &[u8], reader: &mut Reader<'_>) -> Option<CString> {
     let path = reader.buffer("path").ok()?.unwrap_or(b"");
-    CString::new(strip(chroot, path)).ok()
+    CString::new(strip_chroot(chroot, path)).ok()
 }
 
 /// A parsed connection string, consisting of each server's host and port, and the chroot.
-pub type Servers = (Vec<(String, u16)>, Vec<u8>);
+pub type ServersAndChroot = (Vec<(String, u16)>, Vec<u8>);
 
 /// Parses `host:port[,host:port...][/chroot]`. The port follows the last colon and is required;
 /// empty elements are ignored.
-pub fn servers(text: &[u8]) -> Option<Servers> {
+pub fn parse_servers(text: &[u8]) -> Option<ServersAndChroot> {
     if text.is_empty() {
         return None;
     }
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn connection_strings_are_taken_apart_as_by_apache() {
-        let hosts = |text: &str| servers(text.as_bytes()).map(|(hosts, _)| hosts);
+        let hosts = |text: &str| parse_servers(text.as_bytes()).map(|(hosts, _)| hosts);
         let server = |host: &str, port| (host.to_owned(), port);
         assert_eq!(hosts("a:1,b:2"), Some(vec![server("a", 1), server("b", 2)]));
         assert_eq!(hosts(" a:1,, b:2,"), Some(vec![server("a", 1), server("b", 2)]));
@@ -115,9 +115,9 @@ mod tests {
         for bad in ["", "a", "a:", "a:0", "a:x", "a:1x", "a :1", "a:1 ", "a:1/a/", "a:1//a"] {
             assert_eq!(hosts(bad), None, "{bad:?}");
         }
-        assert_eq!(servers(b"a:1/x/y").unwrap().1, b"/x/y");
-        assert_eq!(servers(b"a:1/").unwrap().1, b"");
-        assert_eq!(servers(b"a:1/a/../b"), None);
+        assert_eq!(parse_servers(b"a:1/x/y").unwrap().1, b"/x/y");
+        assert_eq!(parse_servers(b"a:1/").unwrap().1, b"");
+        assert_eq!(parse_servers(b"a:1/a/../b"), None);
     }
 
     #[test]
@@ -128,19 +128,19 @@ mod tests {
         for bad in ["", "a", "//", "/a/", "/a//b", "/.", "/a/../b", "/\x01", "/a\x1e"] {
             assert!(!is_valid(bad.as_bytes()), "{bad:?}");
         }
-        assert_eq!(full(b"", Some(b"/a/"), true), Ok(b"/a/".to_vec()));
-        assert_eq!(full(b"", Some(b"/a/"), false), Err(rc::BAD_ARGUMENTS));
-        assert_eq!(full(b"", None, false), Err(rc::BAD_ARGUMENTS));
+        assert_eq!(server_path(b"", Some(b"/a/"), true), Ok(b"/a/".to_vec()));
+        assert_eq!(server_path(b"", Some(b"/a/"), false), Err(rc::BAD_ARGUMENTS));
+        assert_eq!(server_path(b"", None, false), Err(rc::BAD_ARGUMENTS));
     }
 
     #[test]
     fn a_chroot_goes_in_front_and_comes_off() {
-        assert_eq!(full(b"/c", Some(b"/"), false), Ok(b"/c".to_vec()));
-        assert_eq!(full(b"/c", Some(b"/a"), false), Ok(b"/c/a".to_vec()));
-        assert_eq!(full(b"/c", Some(b"a"), false), Err(rc::BAD_ARGUMENTS));
-        assert_eq!(strip(b"/c", b"/c"), b"/");
-        assert_eq!(strip(b"/c", b"/c/a"), b"/a");
-        assert_eq!(strip(b"/c", b"/cd"), b"/cd");
-        assert_eq!(strip(b"", b"/a"), b"/a");
+        assert_eq!(server_path(b"/c", Some(b"/"), false), Ok(b"/c".to_vec()));
+        assert_eq!(server_path(b"/c", Some(b"/a"), false), Ok(b"/c/a".to_vec()));
+        assert_eq!(server_path(b"/c", Some(b"a"), false), Err(rc::BAD_ARGUMENTS));
+        assert_eq!(strip_chroot(b"/c", b"/c"), b"/");
+        assert_eq!(strip_chroot(b"/c", b"/c/a"), b"/a");
+        assert_eq!(strip_chroot(b"/c", b"/cd"), b"/cd");
+        assert_eq!(strip_chroot(b"", b"/a"), b"/a");
     }
 }

@@ -8,10 +8,13 @@ use std::sync::Arc;
 use zk_wire::{Op, Writer};
 
 use super::abi::{AclVector, WatcherFn, ZooOp, ZooOpResult, rc};
-use super::completion::{Call, Completion, Done, Shape, Slot, Unwatch, Watcher};
+use super::completion::{
+    CompletionActions, CompletionCallback, CompletionFn, ReplyCell, ReplyRecipient, WatchSelector,
+    WatcherCallback,
+};
 use super::log;
 use super::memory;
-use super::multi::{self, Multi, is_sequential};
+use super::multi::{self, MultiOutputs, is_sequential};
 use super::paths;
 use super::zoo::Zoo;
 use crate::error::Error;
@@ -24,44 +27,44 @@ const TTL_MS_MAX: i64 = 0xff_ffff_ffff;
 const CONFIG_PATH: &[u8] = b"/zookeeper/config";
 
 /// An encoded request that is ready to be sent.
-pub struct Request {
+pub struct EncodedRequest {
     op: Op,
     body: Vec<u8>,
-    watch: Option<Box<(WatchWish, String, Watcher)>>,
-    unwatch: Option<Box<Unwatch>>,
+    watch: Option<Box<(WatchWish, String, WatcherCallback)>>,
+    unwatch: Option<Box<WatchSelector>>,
 }
 
 /// An encoded request, or the error code to return to the C caller.
-pub type Made = Result<Request, c_int>;
+pub type EncodeResult = Result<EncodedRequest, c_int>;
 
-impl Request {
-    fn new(op: Op, body: Vec<u8>) -> Request {
-        Request { op, body, watch: None, unwatch: None }
+impl EncodedRequest {
+    fn new(op: Op, body: Vec<u8>) -> EncodedRequest {
+        EncodedRequest { op, body, watch: None, unwatch: None }
     }
 
-    fn of_path(op: Op, path: &[u8]) -> Request {
+    fn of_path(op: Op, path: &[u8]) -> EncodedRequest {
         let mut body = Vec::with_capacity(path.len() + 16);
         body.put_buffer(Some(path));
-        Request::new(op, body)
+        EncodedRequest::new(op, body)
     }
 
     /// Sends the request without waiting. The completion callback receives the reply.
-    pub fn call(self, zoo: &Zoo, shape: Shape, data: *const c_void) -> c_int {
-        match self.send(zoo, Completion::Call(Call { shape, data })) {
+    pub fn send_async(self, zoo: &Zoo, function: CompletionFn, data: *const c_void) -> c_int {
+        match self.send(zoo, ReplyRecipient::Callback(CompletionCallback { function, data })) {
             Ok(()) => rc::OK,
             Err(code) => code,
         }
     }
 
     /// Sends the request and blocks until the reply arrives. Returns its result code and body.
-    pub fn wait(self, zoo: &Zoo) -> (c_int, Vec<u8>) {
+    pub fn send_and_wait(self, zoo: &Zoo) -> (c_int, Vec<u8>) {
         thread_local! {
-            static SLOT: Arc<Slot> = Arc::default();
+            static SLOT: Arc<ReplyCell> = Arc::default();
         }
         // A thread waits for only one reply at a time, so it can reuse its slot. If the thread is
         // exiting, the slot may already have been destroyed.
         let slot = SLOT.try_with(Arc::clone).unwrap_or_default();
-        if let Err(rc) = self.send(zoo, Completion::Sync(slot.clone())) {
+        if let Err(rc) = self.send(zoo, ReplyRecipient::Blocking(slot.clone())) {
             return (rc, Vec::new());
         }
         if zoo.in_callback() {
@@ -72,12 +75,12 @@ impl Request {
         slot.wait()
     }
 
-    fn send(self, zoo: &Zoo, completion: Completion) -> Result<(), c_int> {
+    fn send(self, zoo: &Zoo, completion: ReplyRecipient) -> Result<(), c_int> {
         if zoo.is_foreign() {
             return Err(rc::INVALID_STATE);
         }
 
-        let done = Done { completion, unwatch: self.unwatch };
+        let done = CompletionActions { completion, unwatch: self.unwatch };
         let extra = Extra { watch: self.watch, ..Extra::default() };
         let body = self.body;
         if log::enabled(log::DEBUG) {
@@ -116,17 +119,17 @@ fn c_function_name(op: Op) -> &'static str {
 }
 
 /// Pairs a watcher callback with its context, or returns `None` if the callback is NULL.
-pub fn watcher(function: Option<WatcherFn>, context: *mut c_void) -> Option<Watcher> {
-    function.map(|function| Watcher { function, context })
+pub fn watcher(function: Option<WatcherFn>, context: *mut c_void) -> Option<WatcherCallback> {
+    function.map(|function| WatcherCallback { function, context })
 }
 
 /// Returns the handle's default watcher if the call's `watch` flag is set.
-pub fn default_watcher(zoo: &Zoo, watch: c_int) -> Option<Watcher> {
+pub fn default_watcher(zoo: &Zoo, watch: c_int) -> Option<WatcherCallback> {
     if watch == 0 { None } else { Some(zoo.default_watcher()) }
 }
 
 /// The arguments that all variants of `zoo_create` share.
-pub struct Create {
+pub struct CreateArgs {
     pub path: *const c_char,
     /// The data and its size in bytes. A size of -1 means null data.
     pub value: (*const c_char, c_int),
@@ -136,12 +139,12 @@ pub struct Create {
     /// The time to live in milliseconds, or -1 if the mode has no TTL.
     pub ttl: i64,
     /// Whether the caller also wants the new znode's stat.
-    pub stat: bool,
+    pub wants_stat: bool,
 }
 
 /// Builds a `create`, `create2`, `createContainer` or `createTTL` request, depending on the
 /// arguments.
-pub fn create(zoo: &Zoo, create: &Create) -> Made {
+pub fn create(zoo: &Zoo, create: &CreateArgs) -> EncodeResult {
     let has_ttl = matches!(create.mode, 5 | 6);
     let is_ttl_valid =
         if has_ttl { (1..=TTL_MS_MAX).contains(&create.ttl) } else { create.ttl == -1 };
@@ -149,16 +152,16 @@ pub fn create(zoo: &Zoo, create: &Create) -> Made {
         return Err(rc::BAD_ARGUMENTS);
     }
 
-    let path = memory::text(create.path);
-    let path = paths::full(zoo.chroot(), path, is_sequential(create.mode))?;
+    let path = memory::c_str(create.path);
+    let path = paths::server_path(zoo.chroot(), path, is_sequential(create.mode))?;
     let op = match create.mode {
         4 => Op::CREATE_CONTAINER,
         5 | 6 => Op::CREATE_TTL,
-        _ if create.stat => Op::CREATE2,
+        _ if create.wants_stat => Op::CREATE2,
         _ => Op::CREATE,
     };
 
-    let mut request = Request::of_path(op, &path);
+    let mut request = EncodedRequest::of_path(op, &path);
     request.body.put_buffer(memory::bytes(create.value.0, create.value.1));
     memory::encode_acl(create.acl, &mut request.body);
     request.body.put_int(create.mode);
@@ -169,13 +172,13 @@ pub fn create(zoo: &Zoo, create: &Create) -> Made {
 }
 
 /// Builds a request whose body is a path.
-pub fn of_path(zoo: &Zoo, op: Op, path: *const c_char) -> Made {
-    Ok(Request::of_path(op, &paths::full(zoo.chroot(), memory::text(path), false)?))
+pub fn with_path(zoo: &Zoo, op: Op, path: *const c_char) -> EncodeResult {
+    Ok(EncodedRequest::of_path(op, &paths::server_path(zoo.chroot(), memory::c_str(path), false)?))
 }
 
 /// Builds a request whose body is a path followed by an integer.
-pub fn of_path_int(zoo: &Zoo, op: Op, path: *const c_char, number: c_int) -> Made {
-    let mut request = of_path(zoo, op, path)?;
+pub fn with_path_and_int(zoo: &Zoo, op: Op, path: *const c_char, number: c_int) -> EncodeResult {
+    let mut request = with_path(zoo, op, path)?;
     request.body.put_int(number);
     Ok(request)
 }
@@ -186,34 +189,49 @@ pub fn read(
     op: Op,
     watch_kind: WatchWish,
     path: *const c_char,
-    watcher: Option<Watcher>,
-) -> Made {
-    let path = paths::full(zoo.chroot(), memory::text(path), false)?;
+    watcher: Option<WatcherCallback>,
+) -> EncodeResult {
+    let path = paths::server_path(zoo.chroot(), memory::c_str(path), false)?;
     Ok(read_request(op, watch_kind, &path, watcher))
 }
 
 /// Builds a `getData` request for the ensemble's configuration.
-pub fn config(watcher: Option<Watcher>) -> Made {
+pub fn get_config(watcher: Option<WatcherCallback>) -> EncodeResult {
     Ok(read_request(Op::GET_DATA, WatchWish::Data, CONFIG_PATH, watcher))
 }
 
-fn read_request(op: Op, watch_kind: WatchWish, path: &[u8], watcher: Option<Watcher>) -> Request {
-    let mut request = Request::of_path(op, path);
+fn read_request(
+    op: Op,
+    watch_kind: WatchWish,
+    path: &[u8],
+    watcher: Option<WatcherCallback>,
+) -> EncodedRequest {
+    let mut request = EncodedRequest::of_path(op, path);
     request.body.put_boolean(watcher.is_some());
     let text = || String::from_utf8_lossy(path).into_owned();
     request.watch = watcher.map(|watcher| Box::new((watch_kind, text(), watcher)));
     request
 }
 
-pub fn set(zoo: &Zoo, path: *const c_char, value: (*const c_char, c_int), version: c_int) -> Made {
-    let mut request = of_path(zoo, Op::SET_DATA, path)?;
+pub fn set_data(
+    zoo: &Zoo,
+    path: *const c_char,
+    value: (*const c_char, c_int),
+    version: c_int,
+) -> EncodeResult {
+    let mut request = with_path(zoo, Op::SET_DATA, path)?;
     request.body.put_buffer(memory::bytes(value.0, value.1));
     request.body.put_int(version);
     Ok(request)
 }
 
-pub fn set_acl(zoo: &Zoo, path: *const c_char, version: c_int, acl: *const AclVector) -> Made {
-    let mut request = of_path(zoo, Op::SET_ACL, path)?;
+pub fn set_acl(
+    zoo: &Zoo,
+    path: *const c_char,
+    version: c_int,
+    acl: *const AclVector,
+) -> EncodeResult {
+    let mut request = with_path(zoo, Op::SET_ACL, path)?;
     memory::encode_acl(acl, &mut request.body);
     request.body.put_int(version);
     Ok(request)
@@ -224,13 +242,13 @@ pub fn reconfig(
     leaving: *const c_char,
     members: *const c_char,
     version: i64,
-) -> Made {
+) -> EncodeResult {
     let mut body = Vec::new();
     for text in [joining, leaving, members] {
-        body.put_buffer(memory::text(text));
+        body.put_buffer(memory::c_str(text));
     }
     body.put_long(version);
-    Ok(Request::new(Op::RECONFIG, body))
+    Ok(EncodedRequest::new(Op::RECONFIG, body))
 }
 
 /// Builds a `multi` request, and returns it with the buffers that will receive its results.
@@ -239,19 +257,19 @@ pub fn multi(
     count: c_int,
     ops: *const ZooOp,
     results: *mut ZooOpResult,
-) -> Result<(Request, Multi), c_int> {
+) -> Result<(EncodedRequest, MultiOutputs), c_int> {
     let ops = memory::array(ops, count).ok_or(rc::BAD_ARGUMENTS)?;
     let mut body = Vec::new();
     let multi = multi::encode(zoo.chroot(), ops, results, &mut body)?;
-    Ok((Request::new(Op::MULTI, body), multi))
+    Ok((EncodedRequest::new(Op::MULTI, body), multi))
 }
 
 /// The arguments that all variants of `zoo_remove_watches` share.
-pub struct Removal {
+pub struct RemoveWatchesArgs {
     pub path: *const c_char,
     /// The kind of watch, as a `ZooWatcherType` value.
     pub kind: c_int,
-    pub watcher: Option<Watcher>,
+    pub watcher: Option<WatcherCallback>,
     /// Whether to remove every watcher on the path instead of only `watcher`.
     pub all: bool,
     /// Whether to remove the watches from the client only, without contacting the server.
@@ -260,7 +278,10 @@ pub struct Removal {
 
 /// Builds a `checkWatches` or `removeWatches` request. A local removal takes effect immediately and
 /// returns `None`.
-pub fn remove(zoo: &Zoo, removal: &Removal) -> Result<Option<Request>, c_int> {
+pub fn remove_watches(
+    zoo: &Zoo,
+    removal: &RemoveWatchesArgs,
+) -> Result<Option<EncodedRequest>, c_int> {
     if !(1..=3).contains(&removal.kind) {
         return Err(rc::BAD_ARGUMENTS);
     }
@@ -268,10 +289,10 @@ pub fn remove(zoo: &Zoo, removal: &Removal) -> Result<Option<Request>, c_int> {
         return Err(rc::INVALID_STATE);
     }
 
-    let path = paths::full(zoo.chroot(), memory::text(removal.path), false)?;
+    let path = paths::server_path(zoo.chroot(), memory::c_str(removal.path), false)?;
     let text = String::from_utf8_lossy(&path).into_owned();
     let watcher = if removal.all { None } else { removal.watcher };
-    let unwatch = Unwatch { kind: removal.kind, path: text, watcher };
+    let unwatch = WatchSelector { kind: removal.kind, path: text, watcher };
     // Without a watcher, only the server knows whether there is a watch.
     if watcher.is_some() && !zoo.has_watch(&unwatch) {
         return Err(rc::NO_WATCHER);
@@ -282,7 +303,7 @@ pub fn remove(zoo: &Zoo, removal: &Removal) -> Result<Option<Request>, c_int> {
     }
 
     let op = if removal.all { Op::REMOVE_WATCHES } else { Op::CHECK_WATCHES };
-    let mut request = Request::of_path(op, &path);
+    let mut request = EncodedRequest::of_path(op, &path);
     request.body.put_int(removal.kind);
     request.unwatch = Some(Box::new(unwatch));
     Ok(Some(request))

@@ -104,7 +104,7 @@ pub fn tls(text: &[u8]) -> Result<Tls, String> {
 /// Converts the parameters of `zookeeper_init_sasl`, using the first supported mechanism.
 pub fn sasl(parameters: &Parameters) -> Result<Sasl, String> {
     let text =
-        |pointer| memory::text(pointer).map(|text| String::from_utf8_lossy(text).into_owned());
+        |pointer| memory::c_str(pointer).map(|text| String::from_utf8_lossy(text).into_owned());
     let mechanisms = text(parameters.mechanisms).unwrap_or_default().to_ascii_uppercase();
     let supported = ["DIGEST-MD5", "GSSAPI"];
     let mut requested = mechanisms.split([' ', ',']).filter(|name| supported.contains(name));
@@ -156,7 +156,7 @@ fn query_text(callbacks: *const Callback, id: c_ulong) -> Option<String> {
     if function(callback.context, id as c_int, &mut text, &mut length) != SASL_OK {
         return None;
     }
-    memory::text(text).map(|text| String::from_utf8_lossy(text).into_owned())
+    memory::c_str(text).map(|text| String::from_utf8_lossy(text).into_owned())
 }
 
 fn query_password(callbacks: *const Callback) -> Option<String> {
@@ -202,7 +202,7 @@ pub fn make_callbacks(
     realm: *const c_char,
     password: PasswordSource,
 ) -> *const Callback {
-    let texts = [user, realm, password.file].map(memory::text);
+    let texts = [user, realm, password.file].map(memory::c_str);
     let sizes = texts.map(|text| text.map_or(0, |text| text.len() + 1));
     let size = size_of::<CallbackAllocation>() + sizes.iter().sum::<usize>();
     // SAFETY: `calloc` has no preconditions.
@@ -261,7 +261,7 @@ extern "C" fn get_user(
 ) -> c_int {
     let text = context.cast::<c_char>().cast_const();
     memory::put(result, text);
-    memory::put(length, memory::text(text).map_or(0, <[u8]>::len) as c_uint);
+    memory::put(length, memory::c_str(text).map_or(0, <[u8]>::len) as c_uint);
     if result.is_null() { SASL_BADPARAM } else { SASL_OK }
 }
 
@@ -285,7 +285,7 @@ extern "C" fn get_secret(
 
 /// Reads the password from its file, or prompts on the terminal if there is no file.
 fn read_password(source: &PasswordSource) -> Option<Vec<u8>> {
-    let Some(file) = memory::text(source.file) else {
+    let Some(file) = memory::c_str(source.file) else {
         // A decryption callback needs a file to decrypt.
         return if source.decrypt.is_some() { None } else { prompt_for_password() };
     };
@@ -332,5 +332,5 @@ fn prompt_for_password() -> Option<Vec<u8>> {
     // SAFETY: the prompt is a valid C string, and the result is copied before `getpass` is called
     // again.
     let answer = unsafe { getpass(c"Password: ".as_ptr()) };
-    memory::text(answer).map(<[u8]>::to_vec)
+    memory::c_str(answer).map(<[u8]>::to_vec)
 }

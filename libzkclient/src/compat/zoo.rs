@@ -11,7 +11,10 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicPtr, AtomicU8, AtomicU32, O
 use std::sync::{Arc, Once, OnceLock, PoisonError, Weak};
 
 use super::abi::{self, ClientId, LogFn, WatcherFn, ZHandle, rc};
-use super::completion::{self, Call, Completion, Done, Job, Shape, Slot, Unwatch, Watcher};
+use super::completion::{
+    self, CallbackJob, CompletionActions, CompletionCallback, CompletionFn, ReplyCell,
+    ReplyRecipient, WatchSelector, WatcherCallback,
+};
 use super::log::{self, Line};
 use super::open::{self, Settings};
 use super::paths;
@@ -55,7 +58,7 @@ enum IoEngine {
 /// The state of a handle that the application's event loop drives.
 struct ExternalLoop {
     reactor: Mutex<Reactor>,
-    jobs: Mutex<VecDeque<Job>>,
+    jobs: Mutex<VecDeque<CallbackJob>>,
     /// Whether a callback is currently running, which prevents nested calls from running others.
     running: Arc<AtomicBool>,
     /// Whether the latest turn of the reactor queued any callbacks.
@@ -81,10 +84,14 @@ pub struct Port {
 }
 
 impl Kind for Port {
-    type Done = Done;
-    type Watcher = Watcher;
+    type Done = CompletionActions;
+    type Watcher = WatcherCallback;
 
-    fn deliver(&self, bytes: &[u8], outcomes: &mut Vec<Outcome<Done, Watcher>>) {
+    fn deliver(
+        &self,
+        bytes: &[u8],
+        outcomes: &mut Vec<Outcome<CompletionActions, WatcherCallback>>,
+    ) {
         if let Some(zoo) = self.zoo.upgrade() {
             zoo.deliver(bytes, outcomes);
         }
@@ -117,7 +124,7 @@ pub struct Zoo {
     log: Mutex<Option<LogFn>>,
     closing: AtomicBool,
     /// The slot on which `zookeeper_close` waits for the session to end.
-    close_waiter: Mutex<Option<Arc<Slot>>>,
+    close_waiter: Mutex<Option<Arc<ReplyCell>>>,
     /// The value of [`FORK_COUNT`] when the handle was created.
     fork_count: u32,
 }
@@ -135,7 +142,7 @@ impl Zoo {
         log::set_threaded(settings.threaded);
         let host = settings.host.unwrap_or(b"");
         open::say_hello(settings, host);
-        let (servers, chroot) = paths::servers(host).ok_or(libc::EINVAL)?;
+        let (servers, chroot) = paths::parse_servers(host).ok_or(libc::EINVAL)?;
         let security = open::security(settings)?;
         let servers = open::look_up(servers)?;
 
@@ -213,8 +220,8 @@ impl Zoo {
     }
 
     /// Returns the default watcher, paired with the current context.
-    pub fn default_watcher(&self) -> Watcher {
-        Watcher { function: *locked(&self.watcher), context: self.context() }
+    pub fn default_watcher(&self) -> WatcherCallback {
+        WatcherCallback { function: *locked(&self.watcher), context: self.context() }
     }
 
     /// Replaces the default watcher and returns the previous one.
@@ -271,7 +278,7 @@ impl Zoo {
         if text.contains(&b'/') {
             return rc::BAD_ARGUMENTS;
         }
-        let Some((servers, _)) = paths::servers(text) else { return rc::BAD_ARGUMENTS };
+        let Some((servers, _)) = paths::parse_servers(text) else { return rc::BAD_ARGUMENTS };
         if servers.is_empty() {
             return rc::BAD_ARGUMENTS;
         }
@@ -287,7 +294,7 @@ impl Zoo {
     }
 
     /// Removes the selected watches from the client, without contacting the server.
-    pub fn forget(&self, unwatch: &Unwatch) {
+    pub fn forget(&self, unwatch: &WatchSelector) {
         self.core().change(|_, session| {
             for kind in watch_kinds(unwatch.kind) {
                 session.watches_mut().forget(kind, &unwatch.path, unwatch.watcher.as_ref());
@@ -296,7 +303,7 @@ impl Zoo {
     }
 
     /// Returns whether the client has any of the selected watches.
-    pub fn has_watch(&self, unwatch: &Unwatch) -> bool {
+    pub fn has_watch(&self, unwatch: &WatchSelector) -> bool {
         self.core().with(|session| {
             let watcher = unwatch.watcher.as_ref();
             watch_kinds(unwatch.kind)
@@ -311,7 +318,11 @@ impl Zoo {
 
     /// Delivers replies and events. Blocked callers are woken immediately, and callbacks are
     /// queued.
-    fn deliver(self: &Arc<Zoo>, bytes: &[u8], outcomes: &mut Vec<Outcome<Done, Watcher>>) {
+    fn deliver(
+        self: &Arc<Zoo>,
+        bytes: &[u8],
+        outcomes: &mut Vec<Outcome<CompletionActions, WatcherCallback>>,
+    ) {
         let mut jobs = Vec::new();
         let mut closed = false;
         for outcome in outcomes.drain(..) {
@@ -323,9 +334,9 @@ impl Zoo {
                     jobs.extend(self.complete_request(done, error.code().0, &[]));
                 }
                 Outcome::Event { watchers, kind, state, path, .. } => {
-                    let path = paths::strip(&self.chroot, path.as_bytes());
+                    let path = paths::strip_chroot(&self.chroot, path.as_bytes());
                     let path = CString::new(path).unwrap_or_default();
-                    jobs.push(Job::Event { kind, state, path, watchers });
+                    jobs.push(CallbackJob::Event { kind, state, path, watchers });
                 }
                 Outcome::State { state, watchers } => {
                     jobs.extend(self.session_event(state, watchers));
@@ -353,22 +364,33 @@ impl Zoo {
         }
     }
 
-    fn complete_request(&self, done: Done, rc: c_int, body: &[u8]) -> Option<Job> {
+    fn complete_request(
+        &self,
+        done: CompletionActions,
+        rc: c_int,
+        body: &[u8],
+    ) -> Option<CallbackJob> {
         if rc == rc::OK
             && let Some(unwatch) = done.unwatch
         {
             self.forget(&unwatch);
         }
         match done.completion {
-            Completion::Sync(slot) => {
+            ReplyRecipient::Blocking(slot) => {
                 slot.set(rc, body);
                 None
             }
-            Completion::Call(call) => Some(Job::Done { call, rc, body: body.to_vec() }),
+            ReplyRecipient::Callback(call) => {
+                Some(CallbackJob::Completion { call, rc, body: body.to_vec() })
+            }
         }
     }
 
-    fn session_event(&self, state: State, mut watchers: Vec<Watcher>) -> Option<Job> {
+    fn session_event(
+        &self,
+        state: State,
+        mut watchers: Vec<WatcherCallback>,
+    ) -> Option<CallbackJob> {
         if state == State::Closed {
             return None;
         }
@@ -380,7 +402,7 @@ impl Zoo {
         let default = self.default_watcher();
         watchers.retain(|watcher| *watcher != default);
         watchers.push(default);
-        Some(Job::Event {
+        Some(CallbackJob::Event {
             kind: abi::SESSION_EVENT,
             state: state as c_int,
             path: CString::default(),
@@ -410,8 +432,12 @@ impl Zoo {
     }
 
     /// Queues a completion that needs no reply from the server.
-    pub fn call_later(self: &Arc<Zoo>, shape: Shape, data: *const c_void) {
-        let job = Job::Done { call: Call { shape, data }, rc: rc::OK, body: Vec::new() };
+    pub fn call_later(self: &Arc<Zoo>, function: CompletionFn, data: *const c_void) {
+        let job = CallbackJob::Completion {
+            call: CompletionCallback { function, data },
+            rc: rc::OK,
+            body: Vec::new(),
+        };
         match &self.engine {
             IoEngine::Threads { lane, .. } => {
                 let zoo = self.clone();
@@ -426,7 +452,7 @@ impl Zoo {
     }
 
     /// Runs the application's callbacks, and then sends any requests that they made.
-    fn run_jobs(&self, jobs: Vec<Job>) {
+    fn run_jobs(&self, jobs: Vec<CallbackJob>) {
         for job in jobs {
             completion::deliver(std::ptr::from_ref(self).cast(), &self.chroot, job);
         }
@@ -465,7 +491,7 @@ impl Zoo {
         match &zoo.engine {
             IoEngine::Threads { .. } if zoo.in_callback() => zoo.end_session(),
             IoEngine::Threads { .. } => {
-                let slot = Arc::new(Slot::default());
+                let slot = Arc::new(ReplyCell::default());
                 *locked(&zoo.close_waiter) = Some(slot.clone());
                 zoo.end_session();
                 drop(zoo);

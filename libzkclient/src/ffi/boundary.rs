@@ -4,20 +4,20 @@ use std::ffi::{CStr, c_char, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::codes::ZKC_SYSTEM_ERROR;
-use super::failure::recorded;
+use super::failure::with_last_error;
 use crate::error::{Error, Result};
 
 /// Runs the body of a C function that returns a result code. Catches panics, and records any
 /// failure for `zkc_last_error`.
-pub(super) fn border(body: impl FnOnce() -> i32) -> i32 {
-    recorded(|| caught(body))
+pub(super) fn ffi_guard(body: impl FnOnce() -> i32) -> i32 {
+    with_last_error(|| catch_panic(body))
 }
 
 /// Runs `body` without letting a panic unwind into C.
 ///
 /// A panic is a bug in the library. It is logged and reported as `ZKC_SYSTEM_ERROR`, so that the
 /// application can continue.
-pub(super) fn caught(body: impl FnOnce() -> i32) -> i32 {
+pub(super) fn catch_panic(body: impl FnOnce() -> i32) -> i32 {
     catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|_| {
         log::error!("c api: a call panicked; this is a bug in libzkclient");
         ZKC_SYSTEM_ERROR
@@ -28,9 +28,9 @@ pub(super) fn caught(body: impl FnOnce() -> i32) -> i32 {
 ///
 /// # Safety
 /// `text` must be NULL, or a NUL-terminated string that is valid for `'a`.
-pub(super) unsafe fn text<'a>(name: &'static str, text: *const c_char) -> Result<&'a str> {
+pub(super) unsafe fn str_arg<'a>(name: &'static str, text: *const c_char) -> Result<&'a str> {
     // SAFETY: `optional_str` has the same requirements as this function.
-    match unsafe { text_or_none(name, text) }? {
+    match unsafe { optional_str(name, text) }? {
         Some(text) => Ok(text),
         None => Err(Error::argument(name, "NULL is not allowed")),
     }
@@ -40,7 +40,7 @@ pub(super) unsafe fn text<'a>(name: &'static str, text: *const c_char) -> Result
 ///
 /// # Safety
 /// `text` must be NULL, or a NUL-terminated string that is valid for `'a`.
-pub(super) unsafe fn text_or_none<'a>(
+pub(super) unsafe fn optional_str<'a>(
     name: &'static str,
     text: *const c_char,
 ) -> Result<Option<&'a str>> {
@@ -57,7 +57,7 @@ pub(super) unsafe fn text_or_none<'a>(
 ///
 /// # Safety
 /// `data` must be NULL, or point to `length` bytes that are valid for `'a`.
-pub(super) unsafe fn bytes<'a>(
+pub(super) unsafe fn bytes_arg<'a>(
     name: &'static str,
     data: *const c_void,
     length: usize,
@@ -86,7 +86,7 @@ pub(super) unsafe fn bytes<'a>(
 ///
 /// # Safety
 /// `list` must be NULL, or point to `count` initialized elements that are valid for `'a`.
-pub(super) unsafe fn list<'a, T>(
+pub(super) unsafe fn array_arg<'a, T>(
     name: &'static str,
     list: *const T,
     count: usize,
@@ -112,7 +112,11 @@ pub(super) unsafe fn list<'a, T>(
 ///
 /// # Safety
 /// `source` must be NULL, or point to as many readable bytes as its size field specifies.
-pub(super) unsafe fn sized<T: Copy>(name: &'static str, source: *const T, default: T) -> Result<T> {
+pub(super) unsafe fn read_sized<T: Copy>(
+    name: &'static str,
+    source: *const T,
+    default: T,
+) -> Result<T> {
     if source.is_null() {
         return Ok(default);
     }

@@ -2,9 +2,9 @@
 
 use std::ffi::{CString, c_void};
 
-use super::boundary::{UserData, border, sized};
-use super::failure::{fail, fail_of};
-use super::registry::{self, Entry, zkc_client_t};
+use super::boundary::{UserData, ffi_guard, read_sized};
+use super::failure::{record_client_error, record_error};
+use super::registry::{self, ClientEntry, zkc_client_t};
 use super::result::zkc_result_t;
 use super::types::{ZKC_EVENT_SESSION, zkc_drop_fn, zkc_event_t, zkc_watcher_fn};
 use crate::api::call::{Call, Encode};
@@ -49,7 +49,7 @@ pub struct zkc_call_t {
 }
 
 impl zkc_call_t {
-    pub(super) fn blank() -> zkc_call_t {
+    pub(super) fn defaults() -> zkc_call_t {
         zkc_call_t {
             size: size_of::<zkc_call_t>(),
             timeout_ms: 0,
@@ -71,7 +71,7 @@ impl zkc_call_t {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_call_init(call: *mut zkc_call_t, size: usize) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    border(|| unsafe { fill(call, size, zkc_call_t::blank()) })
+    ffi_guard(|| unsafe { init_sized(call, size, zkc_call_t::defaults()) })
 }
 
 /// Initializes a struct whose first field is its own size, writing exactly `size` bytes.
@@ -80,7 +80,7 @@ pub unsafe extern "C" fn zkc_call_init(call: *mut zkc_call_t, size: usize) -> i3
 ///
 /// # Safety
 /// `target` must be NULL or point to `size` writable bytes.
-pub(super) unsafe fn fill<T: Copy>(target: *mut T, size: usize, value: T) -> i32 {
+pub(super) unsafe fn init_sized<T: Copy>(target: *mut T, size: usize, value: T) -> i32 {
     if target.is_null() || size < size_of::<usize>() || size > 4096 {
         return super::codes::ZKC_BAD_ARGUMENTS;
     }
@@ -100,7 +100,7 @@ pub(super) unsafe fn fill<T: Copy>(target: *mut T, size: usize, value: T) -> i32
 }
 
 /// Wraps a C callback in a [`Watcher`]. `state` supplies the session state for znode events.
-pub(super) fn watcher(
+pub(super) fn wrap_watcher(
     callback: unsafe extern "C" fn(*const zkc_event_t, *mut c_void),
     data: UserData,
     state: impl Fn() -> State + Send + Sync + 'static,
@@ -131,25 +131,25 @@ pub(super) fn watcher(
 ///
 /// # Safety
 /// `options`, the pointers inside it, and `out` must each be valid or NULL.
-pub(super) unsafe fn make<'a, R: 'static, E: Encode>(
+pub(super) unsafe fn run_request<'a, R: 'static, E: Encode>(
     handle: *mut zkc_client_t,
     options: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
-    build_call: impl FnOnce(&Entry, bool) -> Result<Call<'a, R, E>>,
+    build_call: impl FnOnce(&ClientEntry, bool) -> Result<Call<'a, R, E>>,
     build_result: impl FnOnce(R) -> zkc_result_t + Send + 'static,
 ) -> i32 {
-    border(|| {
+    ffi_guard(|| {
         if !out.is_null() {
             // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
             unsafe { out.write(std::ptr::null_mut()) };
         }
 
         // SAFETY: the caller guarantees that each pointer is valid or NULL.
-        let options = unsafe { sized("call", options, zkc_call_t::blank()) };
+        let options = unsafe { read_sized("call", options, zkc_call_t::defaults()) };
         let outcome = options.and_then(|options| {
             // Take ownership before anything can fail, so that the user data is also freed on
             // errors.
-            let owned = Owned::of(&options);
+            let owned = CallUserData::new(&options);
             let entry = registry::get(handle)?;
             let call = build_call(&entry, options.watcher.is_some())?;
             // SAFETY: the caller guarantees that each pointer is valid or NULL.
@@ -159,37 +159,40 @@ pub(super) unsafe fn make<'a, R: 'static, E: Encode>(
         match outcome {
             Ok(None) => super::codes::ZKC_OK,
             // SAFETY: the caller guarantees that `out` is writable or NULL.
-            Ok(Some(result)) => unsafe { result.hand_out(out) },
+            Ok(Some(result)) => unsafe { result.return_to_c(out) },
             // SAFETY: the caller guarantees that `out` is writable or NULL.
-            Err(error) => unsafe { zkc_result_t::failed(&error).hand_out(out) },
+            Err(error) => unsafe { zkc_result_t::from_error(&error).return_to_c(out) },
         }
     })
 }
 
 /// Runs a blocking operation that produces only a result code.
-pub(super) fn plain(client: *mut zkc_client_t, call: impl FnOnce(&Client) -> Result<i32>) -> i32 {
-    border(|| on(client, call).unwrap_or_else(|code| code))
+pub(super) fn run_blocking(
+    client: *mut zkc_client_t,
+    call: impl FnOnce(&Client) -> Result<i32>,
+) -> i32 {
+    ffi_guard(|| with_client(client, call).unwrap_or_else(|code| code))
 }
 
 /// Looks up a handle and passes its client to `call`. On failure, records the error for
 /// `zkc_last_error` and returns its code.
-pub(super) fn on<T>(
+pub(super) fn with_client<T>(
     client: *mut zkc_client_t,
     call: impl FnOnce(&Client) -> Result<T>,
 ) -> std::result::Result<T, i32> {
-    let entry = registry::get(client).map_err(|error| fail(&error))?;
-    call(&entry.client).map_err(|error| fail_of(&entry.client, &error))
+    let entry = registry::get(client).map_err(|error| record_error(&error))?;
+    call(&entry.client).map_err(|error| record_client_error(&entry.client, &error))
 }
 
 /// The user data that a call takes ownership of.
-pub(super) struct Owned {
+pub(super) struct CallUserData {
     pub(super) completion: UserData,
     watcher: UserData,
 }
 
-impl Owned {
-    pub(super) fn of(options: &zkc_call_t) -> Owned {
-        Owned {
+impl CallUserData {
+    pub(super) fn new(options: &zkc_call_t) -> CallUserData {
+        CallUserData {
             completion: UserData::new(options.user_data, options.drop),
             watcher: UserData::new(options.watcher_data, options.watcher_drop),
         }
@@ -201,9 +204,9 @@ impl Owned {
 /// # Safety
 /// The pointers in `options` must be valid or NULL.
 unsafe fn start_or_run<R: 'static, E: Encode>(
-    entry: &Entry,
+    entry: &ClientEntry,
     options: &zkc_call_t,
-    owned: Owned,
+    owned: CallUserData,
     call: Call<'_, R, E>,
     build_result: impl FnOnce(R) -> zkc_result_t + Send + 'static,
 ) -> Result<Option<zkc_result_t>> {
@@ -211,12 +214,12 @@ unsafe fn start_or_run<R: 'static, E: Encode>(
     let session = client.clone().downgrade();
     let watcher = match options.watcher {
         None => None,
-        Some(_) if call.wish.is_none() => {
+        Some(_) if call.watch_kind.is_none() => {
             return Err(Error::argument("call.watcher", "this call cannot set a watch"));
         }
         Some(callback) => {
             let session = session.clone();
-            Some(watcher(callback, owned.watcher, move || session.state()))
+            Some(wrap_watcher(callback, owned.watcher, move || session.state()))
         }
     };
     let timeout_ms = match options.timeout_ms {
@@ -228,15 +231,15 @@ unsafe fn start_or_run<R: 'static, E: Encode>(
         let subject = call.op.name().zip(call.path);
         return Ok(Some(match (client.run_with(call, watcher, timeout_ms), subject) {
             (Err(error @ Error::Server(_)), Some((op, path))) => {
-                zkc_result_t::described(&error, format!("{op} {path}: {error}"))
+                zkc_result_t::with_error_message(&error, format!("{op} {path}: {error}"))
             }
-            (reply, _) => zkc_result_t::of(&session, reply, build_result),
+            (reply, _) => zkc_result_t::from_reply(&session, reply, build_result),
         }));
     };
 
     let data = owned.completion;
     let Ticket(number) = client.start_with(call, watcher, timeout_ms, move |reply| {
-        let result = zkc_result_t::of(&session, reply, build_result);
+        let result = zkc_result_t::from_reply(&session, reply, build_result);
         // SAFETY: the application provided the callback, and `data` keeps its user data alive.
         unsafe { completion(&result, data.get()) };
     })?;
@@ -251,9 +254,11 @@ unsafe fn start_or_run<R: 'static, E: Encode>(
 /// `ZKC_NOTHING` if the reply has already arrived.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cancel(client: *mut zkc_client_t, ticket: u64) -> i32 {
-    border(|| match registry::get(client).and_then(|entry| entry.client.cancel(Ticket(ticket))) {
-        Ok(true) => super::codes::ZKC_OK,
-        Ok(false) => super::codes::ZKC_NOTHING,
-        Err(error) => fail(&error),
+    ffi_guard(|| {
+        match registry::get(client).and_then(|entry| entry.client.cancel(Ticket(ticket))) {
+            Ok(true) => super::codes::ZKC_OK,
+            Ok(false) => super::codes::ZKC_NOTHING,
+            Err(error) => record_error(&error),
+        }
     })
 }

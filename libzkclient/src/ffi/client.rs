@@ -6,11 +6,11 @@ use std::sync::Arc;
 use zk_wire::Zxid;
 use zk_wire::connect::PASSWORD_BYTES;
 
-use super::boundary::{UserData, border, caught, sized, text, text_or_none};
-use super::call::{fill, watcher};
+use super::boundary::{UserData, catch_panic, ffi_guard, optional_str, read_sized, str_arg};
+use super::call::{init_sized, wrap_watcher};
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_INVALID_STATE, ZKC_OK};
-use super::failure::{cut, fail};
-use super::registry::{self, Entry, zkc_client_t};
+use super::failure::{record_error, truncate};
+use super::registry::{self, ClientEntry, zkc_client_t};
 use super::types::{zkc_drop_fn, zkc_watcher_fn};
 use crate::api::client::{Client, Settings, Watcher, WeakClient};
 use crate::api::driver::Driver;
@@ -96,7 +96,7 @@ pub struct zkc_options_t {
 }
 
 impl zkc_options_t {
-    fn blank() -> zkc_options_t {
+    fn defaults() -> zkc_options_t {
         let defaults = Settings::default();
         zkc_options_t {
             size: size_of::<zkc_options_t>(),
@@ -129,7 +129,7 @@ impl zkc_options_t {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_options_init(options: *mut zkc_options_t, size: usize) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    border(|| unsafe { fill(options, size, zkc_options_t::blank()) })
+    ffi_guard(|| unsafe { init_sized(options, size, zkc_options_t::defaults()) })
 }
 
 /// Converts the C options, except for the watcher, to client settings.
@@ -153,7 +153,7 @@ unsafe fn read_settings(options: &zkc_options_t) -> Result<Settings> {
         value => usize::try_from(value).unwrap_or(usize::MAX),
     };
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let servers = unsafe { text_or_none("options.servers", options.servers) }?;
+    let servers = unsafe { optional_str("options.servers", options.servers) }?;
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let tls = unsafe { read_tls(options) }?;
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
@@ -185,7 +185,7 @@ unsafe fn read_settings(options: &zkc_options_t) -> Result<Settings> {
 /// The pointers in `options` must be valid or NULL.
 unsafe fn read_tls(options: &zkc_options_t) -> Result<Option<Tls>> {
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let read = |name, text: *const c_char| unsafe { text_or_none(name, text) };
+    let read = |name, text: *const c_char| unsafe { optional_str(name, text) };
     let source = |name, text| read(name, text).map(|text| text.map(Source::of));
     let Some(ca) = source("options.tls_ca", options.tls_ca)? else {
         if !options.tls_certificate.is_null() || !options.tls_key.is_null() {
@@ -214,7 +214,7 @@ unsafe fn read_tls(options: &zkc_options_t) -> Result<Option<Tls>> {
 /// The pointers in `options` must be valid or NULL.
 unsafe fn read_sasl(options: &zkc_options_t) -> Result<Option<Sasl>> {
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let read = |name, text: *const c_char| unsafe { text_or_none(name, text) };
+    let read = |name, text: *const c_char| unsafe { optional_str(name, text) };
     let user = read("options.sasl_user", options.sasl_user)?;
     let service = read("options.kerberos_service", options.kerberos_service)?;
 
@@ -257,7 +257,7 @@ unsafe fn open(
     }
 
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let options = unsafe { sized("options", options, zkc_options_t::blank()) }?;
+    let options = unsafe { read_sized("options", options, zkc_options_t::defaults()) }?;
     // Take ownership before anything else can fail, so that the user data is also freed on errors.
     let data = UserData::new(options.user_data, options.drop);
     if out.is_null() {
@@ -276,14 +276,14 @@ unsafe fn open(
     };
     // Even without a callback, the user data must live as long as the handle.
     settings.watcher = Some(match options.watcher {
-        Some(callback) => watcher(callback, data, state),
+        Some(callback) => wrap_watcher(callback, data, state),
         None => Watcher::new(move |_| {
             let _kept = &data;
         }),
     });
 
     let entry = if options.flags & ZKC_OPEN_LOOP == 0 {
-        Entry { client: Client::open(settings)?, driver: None }
+        ClientEntry { client: Client::open(settings)?, driver: None }
     } else if wait {
         return Err(Error::argument(
             "options.flags",
@@ -291,13 +291,13 @@ unsafe fn open(
         ));
     } else {
         let driver = Driver::open(settings)?;
-        Entry { client: driver.client().clone(), driver: Some(Mutex::new(driver)) }
+        ClientEntry { client: driver.client().clone(), driver: Some(Mutex::new(driver)) }
     };
     *session.lock().expect("no code panics while holding this lock") =
         Some(entry.client.clone().downgrade());
 
     if wait && let Err(error) = entry.client.wait_connected(options.call_timeout_ms) {
-        let error = entry.client.with_reason(error);
+        let error = entry.client.with_timeout_reason(error);
         // Closing fails if the client is already closed, which is harmless.
         let _ = entry.client.close();
         return Err(error);
@@ -314,7 +314,7 @@ fn result_code(result: Result<()>) -> i32 {
         Ok(()) => ZKC_OK,
         Err(error) => {
             log::debug!("c api: {error}");
-            fail(&error)
+            record_error(&error)
         }
     }
 }
@@ -330,7 +330,7 @@ pub unsafe extern "C" fn zkc_open(
     out: *mut *mut zkc_client_t,
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    border(|| result_code(unsafe { open(options, out, false) }))
+    ffi_guard(|| result_code(unsafe { open(options, out, false) }))
 }
 
 /// Opens a handle like `zkc_open`, and waits up to `call_timeout_ms` for the session to be
@@ -345,7 +345,7 @@ pub unsafe extern "C" fn zkc_connect(
     out: *mut *mut zkc_client_t,
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    border(|| result_code(unsafe { open(options, out, true) }))
+    ffi_guard(|| result_code(unsafe { open(options, out, true) }))
 }
 
 /// Closes the handle and ends its session, which removes its ephemeral znodes and watches.
@@ -358,13 +358,13 @@ pub unsafe extern "C" fn zkc_connect(
 /// `ZKC_API_ERROR` and leaves the parent's session open.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_close(client: *mut zkc_client_t) -> i32 {
-    border(|| match registry::remove(client) {
-        Err(error) => fail(&error),
+    ffi_guard(|| match registry::remove(client) {
+        Err(error) => record_error(&error),
         Ok(entry) => result_code(close(&entry)),
     })
 }
 
-fn close(entry: &Entry) -> Result<()> {
+fn close(entry: &ClientEntry) -> Result<()> {
     let Some(driver) = &entry.driver else { return entry.client.close() };
     entry.client.start_close(|| ())?;
     // Inside a callback the driver is already running, and finishes the close itself.
@@ -375,10 +375,10 @@ fn close(entry: &Entry) -> Result<()> {
     Ok(())
 }
 
-fn with_entry(client: *const zkc_client_t, action: impl FnOnce(&Entry) -> i32) -> i32 {
-    border(|| match registry::get(client) {
+fn with_entry(client: *const zkc_client_t, action: impl FnOnce(&ClientEntry) -> i32) -> i32 {
+    ffi_guard(|| match registry::get(client) {
         Ok(entry) => action(&entry),
-        Err(error) => fail(&error),
+        Err(error) => record_error(&error),
     })
 }
 
@@ -386,7 +386,7 @@ fn with_entry(client: *const zkc_client_t, action: impl FnOnce(&Entry) -> i32) -
 /// `ZKC_STATE_CLOSED`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_state(client: *const zkc_client_t) -> i32 {
-    caught(|| match registry::get(client) {
+    catch_panic(|| match registry::get(client) {
         Ok(entry) => entry.client.state() as i32,
         Err(_) => State::Closed as i32,
     })
@@ -396,8 +396,10 @@ pub unsafe extern "C" fn zkc_state(client: *const zkc_client_t) -> i32 {
 /// Returns `ZKC_OPERATION_TIMEOUT` on timeout, after which the handle keeps trying to connect.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_wait_connected(client: *mut zkc_client_t, wait_ms: u64) -> i32 {
-    with_entry(client, |Entry { client, .. }| {
-        result_code(client.wait_connected(wait_ms).map_err(|error| client.with_reason(error)))
+    with_entry(client, |ClientEntry { client, .. }| {
+        result_code(
+            client.wait_connected(wait_ms).map_err(|error| client.with_timeout_reason(error)),
+        )
     })
 }
 
@@ -414,7 +416,7 @@ pub unsafe extern "C" fn zkc_why_not_connected(
     with_entry(client, |entry| {
         let text = entry.client.why_not_connected().unwrap_or_default();
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        unsafe { write_text(cut(&text, size.saturating_sub(1)), buffer, size) }
+        unsafe { write_text(truncate(&text, size.saturating_sub(1)), buffer, size) }
     })
 }
 
@@ -485,7 +487,7 @@ pub unsafe extern "C" fn zkc_server(
 pub unsafe extern "C" fn zkc_set_servers(client: *mut zkc_client_t, servers: *const c_char) -> i32 {
     with_entry(client, |entry| {
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        let servers = unsafe { text("servers", servers) };
+        let servers = unsafe { str_arg("servers", servers) };
         result_code(servers.and_then(|servers| entry.client.set_servers(servers)))
     })
 }

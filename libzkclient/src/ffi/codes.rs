@@ -80,7 +80,7 @@ pub const ZKC_QUOTA_EXCEEDED: i32 = -125;
 /// Either the server or this handle has too many outstanding requests. See `pending_max`.
 pub const ZKC_THROTTLED: i32 = -127;
 
-pub(super) fn text(code: i32) -> &'static CStr {
+pub(super) fn description(code: i32) -> &'static CStr {
     match code {
         ZKC_OK => c"ok",
         ZKC_SYSTEM_ERROR => c"system error",
@@ -123,7 +123,7 @@ pub(super) fn text(code: i32) -> &'static CStr {
 /// Returns a static string that describes a result code. Accepts any value, and never returns NULL.
 #[unsafe(no_mangle)]
 pub extern "C" fn zkc_strerror(code: i32) -> *const c_char {
-    text(code).as_ptr()
+    description(code).as_ptr()
 }
 
 /// Returns the version of the loaded library as a static `major.minor.patch` string.

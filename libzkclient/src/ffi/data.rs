@@ -11,20 +11,20 @@ use std::ffi::{c_char, c_void};
 
 use zk_wire::request::ReconfigRequest;
 
-use super::boundary::{border, bytes, sized, text, text_or_none};
-use super::call::{Owned, make, plain, zkc_call_t};
+use super::boundary::{bytes_arg, ffi_guard, optional_str, read_sized, str_arg};
+use super::call::{CallUserData, run_blocking, run_request, zkc_call_t};
 use super::codes::ZKC_OK;
 use super::registry::{self, zkc_client_t};
 use super::result::zkc_result_t;
 use super::types::{
     ZKC_CONTAINER, ZKC_EPHEMERAL, ZKC_EPHEMERAL_SEQUENTIAL, ZKC_PERSISTENT,
-    ZKC_PERSISTENT_SEQUENTIAL, ZKC_TTL, ZKC_TTL_SEQUENTIAL, acl_of, zkc_acl_t,
+    ZKC_PERSISTENT_SEQUENTIAL, ZKC_TTL, ZKC_TTL_SEQUENTIAL, parse_acl, zkc_acl_t,
 };
 use crate::api::calls::{self, Mode};
 use crate::error::{Error, Result};
 
 /// Converts a C create mode. `ttl_ms` must be positive for the two TTL modes, and 0 otherwise.
-pub(super) fn mode_of(mode: i32, ttl_ms: i64) -> Result<Mode> {
+pub(super) fn parse_mode(mode: i32, ttl_ms: i64) -> Result<Mode> {
     let has_ttl = matches!(mode, ZKC_TTL | ZKC_TTL_SEQUENTIAL);
     if has_ttl != (ttl_ms > 0) || ttl_ms < 0 {
         let reason = format!(
@@ -68,14 +68,19 @@ pub unsafe extern "C" fn zkc_create(
     // before this function returns, so no borrow outlives the call.
     unsafe {
         let entries: &mut Vec<_> = &mut entries;
-        make(
+        run_request(
             client,
             call,
             out,
             |_, _| {
-                *entries = acl_of(acl, acl_count)?;
-                let mode = mode_of(mode, ttl_ms)?;
-                Ok(calls::create(text("path", path)?, bytes("data", data, length)?, entries, mode))
+                *entries = parse_acl(acl, acl_count)?;
+                let mode = parse_mode(mode, ttl_ms)?;
+                Ok(calls::create(
+                    str_arg("path", path)?,
+                    bytes_arg("data", data, length)?,
+                    entries,
+                    mode,
+                ))
             },
             zkc_result_t::with_path,
         )
@@ -93,12 +98,12 @@ pub unsafe extern "C" fn zkc_delete(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        make(
+        run_request(
             client,
             call,
             out,
-            |_, _| Ok(calls::delete(text("path", path)?, version)),
-            zkc_result_t::nothing,
+            |_, _| Ok(calls::delete(str_arg("path", path)?, version)),
+            zkc_result_t::empty,
         )
     }
 }
@@ -107,9 +112,9 @@ pub unsafe extern "C" fn zkc_delete(
 /// persistent and empty, and have the open ACL. This call always blocks.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_create_all(client: *mut zkc_client_t, path: *const c_char) -> i32 {
-    plain(client, |client| {
+    run_blocking(client, |client| {
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        let path = unsafe { text("path", path) }?;
+        let path = unsafe { str_arg("path", path) }?;
         client.create_all(path).map(|()| ZKC_OK)
     })
 }
@@ -120,9 +125,9 @@ pub unsafe extern "C" fn zkc_create_all(client: *mut zkc_client_t, path: *const 
 /// creating children.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_delete_all(client: *mut zkc_client_t, path: *const c_char) -> i32 {
-    plain(client, |client| {
+    run_blocking(client, |client| {
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        let path = unsafe { text("path", path) }?;
+        let path = unsafe { str_arg("path", path) }?;
         client.remove_all(path).map(|()| ZKC_OK)
     })
 }
@@ -138,11 +143,11 @@ pub unsafe extern "C" fn zkc_exists(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        make(
+        run_request(
             client,
             call,
             out,
-            |_, watch| Ok(calls::exists(text("path", path)?, watch)),
+            |_, watch| Ok(calls::exists(str_arg("path", path)?, watch)),
             zkc_result_t::with_stat,
         )
     }
@@ -158,11 +163,11 @@ pub unsafe extern "C" fn zkc_get(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        make(
+        run_request(
             client,
             call,
             out,
-            |_, watch| Ok(calls::get(text("path", path)?, watch)),
+            |_, watch| Ok(calls::get(str_arg("path", path)?, watch)),
             zkc_result_t::with_data,
         )
     }
@@ -181,11 +186,13 @@ pub unsafe extern "C" fn zkc_set(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        make(
+        run_request(
             client,
             call,
             out,
-            |_, _| Ok(calls::set(text("path", path)?, bytes("data", data, length)?, version)),
+            |_, _| {
+                Ok(calls::set(str_arg("path", path)?, bytes_arg("data", data, length)?, version))
+            },
             zkc_result_t::with_stat,
         )
     }
@@ -202,11 +209,11 @@ pub unsafe extern "C" fn zkc_children(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        make(
+        run_request(
             client,
             call,
             out,
-            |_, watch| Ok(calls::children2(text("path", path)?, watch)),
+            |_, watch| Ok(calls::children2(str_arg("path", path)?, watch)),
             zkc_result_t::with_children,
         )
     }
@@ -222,11 +229,11 @@ pub unsafe extern "C" fn zkc_get_acl(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        make(
+        run_request(
             client,
             call,
             out,
-            |_, _| Ok(calls::get_acl(text("path", path)?)),
+            |_, _| Ok(calls::get_acl(str_arg("path", path)?)),
             zkc_result_t::with_acl,
         )
     }
@@ -249,13 +256,13 @@ pub unsafe extern "C" fn zkc_set_acl(
     // before this function returns, so no borrow outlives the call.
     unsafe {
         let entries: &mut Vec<_> = &mut entries;
-        make(
+        run_request(
             client,
             call,
             out,
             |_, _| {
-                *entries = acl_of(acl, acl_count)?;
-                Ok(calls::set_acl(text("path", path)?, entries, version))
+                *entries = parse_acl(acl, acl_count)?;
+                Ok(calls::set_acl(str_arg("path", path)?, entries, version))
             },
             zkc_result_t::with_stat,
         )
@@ -273,7 +280,13 @@ pub unsafe extern "C" fn zkc_sync(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        make(client, call, out, |_, _| Ok(calls::sync(text("path", path)?)), zkc_result_t::nothing)
+        run_request(
+            client,
+            call,
+            out,
+            |_, _| Ok(calls::sync(str_arg("path", path)?)),
+            zkc_result_t::empty,
+        )
     }
 }
 
@@ -287,11 +300,11 @@ pub unsafe extern "C" fn zkc_ephemerals(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        make(
+        run_request(
             client,
             call,
             out,
-            |_, _| Ok(calls::ephemerals(text("prefix", prefix)?)),
+            |_, _| Ok(calls::ephemerals(str_arg("prefix", prefix)?)),
             zkc_result_t::with_strings,
         )
     }
@@ -307,11 +320,11 @@ pub unsafe extern "C" fn zkc_all_children_number(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        make(
+        run_request(
             client,
             call,
             out,
-            |_, _| Ok(calls::all_children_number(text("path", path)?)),
+            |_, _| Ok(calls::all_children_number(str_arg("path", path)?)),
             |number| zkc_result_t::with_number(i64::from(number)),
         )
     }
@@ -325,7 +338,7 @@ pub unsafe extern "C" fn zkc_who_am_i(
     out: *mut *mut zkc_result_t,
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe { make(client, call, out, |_, _| Ok(calls::who_am_i()), zkc_result_t::with_ids) }
+    unsafe { run_request(client, call, out, |_, _| Ok(calls::who_am_i()), zkc_result_t::with_ids) }
 }
 
 /// Reads the ensemble's membership from `/zookeeper/config`, regardless of the chroot. Use
@@ -338,7 +351,13 @@ pub unsafe extern "C" fn zkc_get_config(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        make(client, call, out, |_, watch| Ok(calls::get_config(watch)), zkc_result_t::with_data)
+        run_request(
+            client,
+            call,
+            out,
+            |_, watch| Ok(calls::get_config(watch)),
+            zkc_result_t::with_data,
+        )
     }
 }
 
@@ -362,15 +381,15 @@ pub unsafe extern "C" fn zkc_reconfig(
     // before this function returns, so no borrow outlives the call.
     unsafe {
         let request: &mut Option<ReconfigRequest<'_>> = &mut request;
-        make(
+        run_request(
             client,
             call,
             out,
             |_, _| {
                 let request = request.insert(ReconfigRequest {
-                    joining: text_or_none("joining", joining)?.map(Into::into),
-                    leaving: text_or_none("leaving", leaving)?.map(Into::into),
-                    members: text_or_none("members", members)?.map(Into::into),
+                    joining: optional_str("joining", joining)?.map(Into::into),
+                    leaving: optional_str("leaving", leaving)?.map(Into::into),
+                    members: optional_str("members", members)?.map(Into::into),
                     config_id: version,
                 });
                 Ok(calls::reconfig(request))
@@ -393,7 +412,7 @@ pub unsafe extern "C" fn zkc_add_auth(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    border(|| {
+    ffi_guard(|| {
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
         let outcome = unsafe {
             if !out.is_null() {
@@ -404,9 +423,9 @@ pub unsafe extern "C" fn zkc_add_auth(
         match outcome {
             Ok(None) => ZKC_OK,
             // SAFETY: the C API requires every pointer argument to be valid or NULL.
-            Ok(Some(result)) => unsafe { result.hand_out(out) },
+            Ok(Some(result)) => unsafe { result.return_to_c(out) },
             // SAFETY: the C API requires every pointer argument to be valid or NULL.
-            Err(error) => unsafe { zkc_result_t::failed(&error).hand_out(out) },
+            Err(error) => unsafe { zkc_result_t::from_error(&error).return_to_c(out) },
         }
     })
 }
@@ -423,13 +442,13 @@ unsafe fn add_auth(
     options: *const zkc_call_t,
 ) -> Result<Option<zkc_result_t>> {
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let options = unsafe { sized("call", options, zkc_call_t::blank()) }?;
-    let owned = Owned::of(&options);
+    let options = unsafe { read_sized("call", options, zkc_call_t::defaults()) }?;
+    let owned = CallUserData::new(&options);
 
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let scheme = unsafe { text("scheme", scheme) }?;
+    let scheme = unsafe { str_arg("scheme", scheme) }?;
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let auth = unsafe { bytes("auth", auth, length) }?.unwrap_or_default();
+    let auth = unsafe { bytes_arg("auth", auth, length) }?.unwrap_or_default();
     if options.watcher.is_some() {
         return Err(Error::argument("call.watcher", "this call cannot set a watch"));
     }
@@ -438,12 +457,12 @@ unsafe fn add_auth(
     let session = entry.client.clone().downgrade();
     let Some(completion) = options.completion else {
         let reply = entry.client.auth(scheme, auth);
-        return Ok(Some(zkc_result_t::of(&session, reply, zkc_result_t::nothing)));
+        return Ok(Some(zkc_result_t::from_reply(&session, reply, zkc_result_t::empty)));
     };
 
     let data = owned.completion;
     entry.client.start_auth(scheme, auth, move |reply| {
-        let result = zkc_result_t::of(&session, reply, zkc_result_t::nothing);
+        let result = zkc_result_t::from_reply(&session, reply, zkc_result_t::empty);
         // SAFETY: the application provided the callback, and `data` keeps its user data alive.
         unsafe { completion(&result, data.get()) };
     })?;

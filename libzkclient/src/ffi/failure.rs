@@ -19,8 +19,8 @@ thread_local! {
 }
 
 /// Stores `text` as this thread's last error message, and returns `code`.
-pub(super) fn record(code: i32, text: &str) -> i32 {
-    let text = cut(text, TEXT_BYTES_MAX - 1).as_bytes();
+pub(super) fn record_message(code: i32, text: &str) -> i32 {
+    let text = truncate(text, TEXT_BYTES_MAX - 1).as_bytes();
     MESSAGE.with_borrow_mut(|buffer| {
         buffer[..text.len()].copy_from_slice(text);
         buffer[text.len()] = 0;
@@ -30,32 +30,32 @@ pub(super) fn record(code: i32, text: &str) -> i32 {
 }
 
 /// Records an error, and returns its code.
-pub(super) fn fail(error: &Error) -> i32 {
-    record(error.code().0, &error.to_string())
+pub(super) fn record_error(error: &Error) -> i32 {
+    record_message(error.code().0, &error.to_string())
 }
 
 /// Records an error together with the client's diagnosis of its cause, and returns its code.
-pub(super) fn fail_of(client: &Client, error: &Error) -> i32 {
-    record(error.code().0, &client.explain(error))
+pub(super) fn record_client_error(client: &Client, error: &Error) -> i32 {
+    record_message(error.code().0, &client.explain(error))
 }
 
 /// Runs `call`, and makes sure that a failure leaves an error message.
 ///
 /// If the call fails without recording a message, the generic description of its code is recorded,
 /// so that `zkc_last_error` never describes an earlier call. Calls can be nested through callbacks.
-pub(super) fn recorded(call: impl FnOnce() -> i32) -> i32 {
+pub(super) fn with_last_error(call: impl FnOnce() -> i32) -> i32 {
     let outer_code = RECORDED_CODE.replace(0);
     let code = call();
     if code >= 0 {
         RECORDED_CODE.set(outer_code);
     } else if RECORDED_CODE.get() != code {
-        record(code, &codes::text(code).to_string_lossy());
+        record_message(code, &codes::description(code).to_string_lossy());
     }
     code
 }
 
 /// Truncates `text` to at most `bytes_max` bytes without splitting a character.
-pub(super) fn cut(text: &str, bytes_max: usize) -> &str {
+pub(super) fn truncate(text: &str, bytes_max: usize) -> &str {
     let end = (0..=bytes_max.min(text.len())).rfind(|end| text.is_char_boundary(*end));
     &text[..end.unwrap_or(0)]
 }

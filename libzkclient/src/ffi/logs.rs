@@ -2,7 +2,7 @@
 
 use std::ffi::{CString, c_char, c_void};
 
-use super::boundary::{UserData, border};
+use super::boundary::{UserData, ffi_guard};
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_INVALID_STATE, ZKC_OK};
 use super::types::zkc_drop_fn;
 use crate::runtime::sync::RwLock;
@@ -74,7 +74,7 @@ pub unsafe extern "C" fn zkc_set_log(
     user_data: *mut c_void,
     drop: zkc_drop_fn,
 ) -> i32 {
-    border(|| {
+    ffi_guard(|| {
         let data = UserData::new(user_data, drop);
         let filter = match level {
             ZKC_LOG_OFF => log::LevelFilter::Off,

@@ -4,12 +4,12 @@ use std::ffi::{c_char, c_void};
 
 use zk_wire::{Acl, Op};
 
-use super::boundary::{bytes, list, text};
-use super::call::{make, zkc_call_t};
-use super::data::mode_of;
+use super::boundary::{array_arg, bytes_arg, str_arg};
+use super::call::{run_request, zkc_call_t};
+use super::data::parse_mode;
 use super::registry::zkc_client_t;
 use super::result::zkc_result_t;
-use super::types::{acl_of, zkc_acl_t};
+use super::types::{parse_acl, zkc_acl_t};
 use crate::api::multi::{Outcome, Read, Write, check_reads, check_writes, multi, multi_read};
 use crate::error::{Error, Result};
 
@@ -59,12 +59,12 @@ pub struct zkc_op_t {
 /// The pointers in `op` must be valid or NULL.
 unsafe fn parse_write<'a>(op: &zkc_op_t, acl: &'a [Acl]) -> Result<Write<'a>> {
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let path = unsafe { text("op.path", op.path) }?;
+    let path = unsafe { str_arg("op.path", op.path) }?;
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let data = || unsafe { bytes("op.data", op.data, op.length) };
+    let data = || unsafe { bytes_arg("op.data", op.data, op.length) };
     Ok(match op.op {
         ZKC_OP_CREATE => {
-            Write::Create { path, data: data()?, acl, mode: mode_of(op.mode, op.ttl_ms)? }
+            Write::Create { path, data: data()?, acl, mode: parse_mode(op.mode, op.ttl_ms)? }
         }
         ZKC_OP_DELETE => Write::Delete(path, op.version),
         ZKC_OP_SET => Write::Set(path, data()?, op.version),
@@ -92,10 +92,10 @@ unsafe fn result_builder(
 ) -> impl FnOnce(Vec<Outcome>) -> zkc_result_t + Send + 'static {
     let mut operations = Vec::new();
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let ops = unsafe { list("ops", ops, count) }.unwrap_or_default();
+    let ops = unsafe { array_arg("ops", ops, count) }.unwrap_or_default();
     for op in ops {
         // SAFETY: the caller guarantees that each pointer is valid or NULL.
-        let Ok(path) = (unsafe { text("op.path", op.path) }) else { break };
+        let Ok(path) = (unsafe { str_arg("op.path", op.path) }) else { break };
         // The `ZKC_OP_*` constants are the protocol's opcodes.
         operations.push((Op(op.op), path.to_owned()));
     }
@@ -120,15 +120,19 @@ pub unsafe extern "C" fn zkc_multi(
     // SAFETY: the C API requires every pointer argument to be valid or NULL. The request is encoded
     // before this function returns, so no borrow outlives the call.
     unsafe {
-        make(
+        run_request(
             client,
             call,
             out,
             |entry, _| {
-                let ops = list("ops", ops, count)?;
+                let ops = array_arg("ops", ops, count)?;
                 for op in ops {
                     let is_create = op.op == ZKC_OP_CREATE;
-                    acls.push(if is_create { acl_of(op.acl, op.acl_count)? } else { Vec::new() });
+                    acls.push(if is_create {
+                        parse_acl(op.acl, op.acl_count)?
+                    } else {
+                        Vec::new()
+                    });
                 }
                 for (op, acl) in ops.iter().zip(acls.iter()) {
                     writes.push(parse_write(op, acl)?);
@@ -155,13 +159,13 @@ pub unsafe extern "C" fn zkc_multi_read(
     // SAFETY: the C API requires every pointer argument to be valid or NULL. The request is encoded
     // before this function returns, so no borrow outlives the call.
     unsafe {
-        make(
+        run_request(
             client,
             call,
             out,
             |entry, _| {
-                for op in list("ops", ops, count)? {
-                    let path = text("op.path", op.path)?;
+                for op in array_arg("ops", ops, count)? {
+                    let path = str_arg("op.path", op.path)?;
                     reads.push(match op.op {
                         ZKC_OP_GET => Read::Get(path),
                         ZKC_OP_CHILDREN => Read::Children(path),

@@ -6,10 +6,10 @@
 use std::ffi::{c_char, c_void};
 use std::time::Duration;
 
-use super::boundary::{UserData, border, bytes, text};
-use super::call::{on, plain};
+use super::boundary::{UserData, bytes_arg, ffi_guard, str_arg};
+use super::call::{run_blocking, with_client};
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_NOTHING, ZKC_OK};
-use super::failure::fail;
+use super::failure::record_error;
 use super::registry::zkc_client_t;
 use super::result::zkc_result_t;
 use super::types::{ZKC_EVENT_CHANGED, ZKC_EVENT_DELETED, ZKC_EVENT_SESSION, zkc_drop_fn};
@@ -75,13 +75,13 @@ unsafe fn return_object<T>(
     out: *mut *mut T,
     call: impl FnOnce(&Client) -> Result<Option<T>>,
 ) -> i32 {
-    border(|| {
+    ffi_guard(|| {
         if out.is_null() {
             return ZKC_BAD_ARGUMENTS;
         }
         // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
         unsafe { out.write(std::ptr::null_mut()) };
-        match on(client, call) {
+        match with_client(client, call) {
             Ok(Some(value)) => {
                 // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
                 unsafe { out.write(Box::into_raw(Box::new(value))) };
@@ -96,7 +96,7 @@ unsafe fn return_object<T>(
 fn result_code(result: Result<()>) -> i32 {
     match result {
         Ok(()) => ZKC_OK,
-        Err(error) => fail(&error),
+        Err(error) => record_error(&error),
     }
 }
 
@@ -120,7 +120,7 @@ pub unsafe extern "C" fn zkc_lock(
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
-            Lock::new(client, text("path", path)?).acquire(parse_wait(wait_ms)?).map(wrap_lock)
+            Lock::new(client, str_arg("path", path)?).acquire(parse_wait(wait_ms)?).map(wrap_lock)
         })
     }
 }
@@ -137,7 +137,7 @@ pub unsafe extern "C" fn zkc_read_lock(
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
-            RwLock::new(client, text("path", path)?).read(parse_wait(wait_ms)?).map(wrap_lock)
+            RwLock::new(client, str_arg("path", path)?).read(parse_wait(wait_ms)?).map(wrap_lock)
         })
     }
 }
@@ -154,7 +154,7 @@ pub unsafe extern "C" fn zkc_write_lock(
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
-            RwLock::new(client, text("path", path)?).write(parse_wait(wait_ms)?).map(wrap_lock)
+            RwLock::new(client, str_arg("path", path)?).write(parse_wait(wait_ms)?).map(wrap_lock)
         })
     }
 }
@@ -172,7 +172,7 @@ pub unsafe extern "C" fn zkc_semaphore(
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
-            let semaphore = Semaphore::new(client, text("path", path)?, permits as usize)?;
+            let semaphore = Semaphore::new(client, str_arg("path", path)?, permits as usize)?;
             semaphore.acquire(parse_wait(wait_ms)?).map(wrap_lock)
         })
     }
@@ -192,8 +192,8 @@ pub unsafe extern "C" fn zkc_elect(
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
-            let name = bytes("name", name, length)?.unwrap_or_default();
-            let election = Election::new(client, text("path", path)?);
+            let name = bytes_arg("name", name, length)?.unwrap_or_default();
+            let election = Election::new(client, str_arg("path", path)?);
             let leader = election.campaign(name, parse_wait(wait_ms)?)?;
             Ok(leader.map(|leader| zkc_held_t(HeldResource::Leader(leader))))
         })
@@ -211,7 +211,7 @@ pub unsafe extern "C" fn zkc_leader(
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
-            let leader = Election::new(client, text("path", path)?).leader()?;
+            let leader = Election::new(client, str_arg("path", path)?).leader()?;
             Ok(leader.map(|(name, term)| zkc_result_t::with_bytes(name).and_number(term)))
         })
     }
@@ -231,7 +231,7 @@ pub unsafe extern "C" fn zkc_held_token(held: *const zkc_held_t) -> i64 {
 /// Returns `ZKC_HELD`, `ZKC_SUSPECT` or `ZKC_LOST`. A NULL pointer is reported as `ZKC_LOST`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_held_state(held: *const zkc_held_t) -> i32 {
-    border(|| {
+    ffi_guard(|| {
         // SAFETY: the C API requires `held` to be NULL or a lock that has not been released.
         let holding = match unsafe { held.as_ref() } {
             None => Holding::Lost,
@@ -267,7 +267,7 @@ pub unsafe extern "C" fn zkc_held_on_change(
     user_data: *mut c_void,
     drop: zkc_drop_fn,
 ) -> i32 {
-    border(|| {
+    ffi_guard(|| {
         let data = UserData::new(user_data, drop);
         let listener = move |holding: Holding| {
             let Some(callback) = callback else { return };
@@ -288,7 +288,7 @@ pub unsafe extern "C" fn zkc_held_on_change(
 /// until the session ends. Returns `ZKC_BAD_ARGUMENTS` if `held` is NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_release(held: *mut zkc_held_t) -> i32 {
-    border(|| {
+    ffi_guard(|| {
         if held.is_null() {
             return ZKC_BAD_ARGUMENTS;
         }
@@ -310,11 +310,11 @@ pub unsafe extern "C" fn zkc_queue_put(
     length: usize,
     priority: u32,
 ) -> i32 {
-    plain(client, |client| {
+    run_blocking(client, |client| {
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        let path = unsafe { text("path", path) }?;
+        let path = unsafe { str_arg("path", path) }?;
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        let data = unsafe { bytes("data", data, length) }?;
+        let data = unsafe { bytes_arg("data", data, length) }?;
         let priority = u16::try_from(priority).unwrap_or(u16::MAX);
         Queue::new(client, path).put_with(data.unwrap_or_default(), priority).map(|()| ZKC_OK)
     })
@@ -332,7 +332,7 @@ pub unsafe extern "C" fn zkc_queue_take(
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
-            let item = Queue::new(client, text("path", path)?).take(parse_wait(wait_ms)?)?;
+            let item = Queue::new(client, str_arg("path", path)?).take(parse_wait(wait_ms)?)?;
             Ok(item.map(zkc_result_t::with_bytes))
         })
     }
@@ -351,7 +351,7 @@ pub unsafe extern "C" fn zkc_queue_claim(
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
-            let claimed = Queue::new(client, text("path", path)?).claim(parse_wait(wait_ms)?)?;
+            let claimed = Queue::new(client, str_arg("path", path)?).claim(parse_wait(wait_ms)?)?;
             Ok(claimed.map(zkc_claim_t))
         })
     }
@@ -384,7 +384,7 @@ pub unsafe extern "C" fn zkc_claim_token(claim: *const zkc_claim_t) -> i64 {
 /// the claim was lost, usually because the session ended, and the item goes to another consumer.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_claim_done(claim: *mut zkc_claim_t) -> i32 {
-    border(|| {
+    ffi_guard(|| {
         if claim.is_null() {
             return ZKC_BAD_ARGUMENTS;
         }
@@ -396,7 +396,7 @@ pub unsafe extern "C" fn zkc_claim_done(claim: *mut zkc_claim_t) -> i32 {
 /// Puts the item back in the queue and frees the claim. Does nothing if `claim` is NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_claim_drop(claim: *mut zkc_claim_t) {
-    border(|| {
+    ffi_guard(|| {
         if !claim.is_null() {
             // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
             drop(unsafe { Box::from_raw(claim) });
@@ -414,9 +414,9 @@ pub unsafe extern "C" fn zkc_counter_add(
     difference: i64,
     value: *mut i64,
 ) -> i32 {
-    plain(client, |client| {
+    run_blocking(client, |client| {
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        let path = unsafe { text("path", path) }?;
+        let path = unsafe { str_arg("path", path) }?;
         let counter = Counter::new(client, path);
         let sum = if difference == 0 { counter.get()? } else { counter.add(difference)? };
         if !value.is_null() {
@@ -430,18 +430,18 @@ pub unsafe extern "C" fn zkc_counter_add(
 /// Sets a barrier, so that `zkc_barrier_wait` blocks.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_barrier_set(client: *mut zkc_client_t, path: *const c_char) -> i32 {
-    plain(client, |client| {
+    run_blocking(client, |client| {
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        Barrier::new(client, unsafe { text("path", path) }?).set().map(|()| ZKC_OK)
+        Barrier::new(client, unsafe { str_arg("path", path) }?).set().map(|()| ZKC_OK)
     })
 }
 
 /// Removes a barrier, which releases all waiting clients.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_barrier_remove(client: *mut zkc_client_t, path: *const c_char) -> i32 {
-    plain(client, |client| {
+    run_blocking(client, |client| {
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        Barrier::new(client, unsafe { text("path", path) }?).remove().map(|()| ZKC_OK)
+        Barrier::new(client, unsafe { str_arg("path", path) }?).remove().map(|()| ZKC_OK)
     })
 }
 
@@ -453,9 +453,9 @@ pub unsafe extern "C" fn zkc_barrier_wait(
     path: *const c_char,
     wait_ms: i64,
 ) -> i32 {
-    plain(client, |client| {
+    run_blocking(client, |client| {
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        let path = unsafe { text("path", path) }?;
+        let path = unsafe { str_arg("path", path) }?;
         Barrier::new(client, path).wait(parse_wait(wait_ms)?).map(wait_result_code)
     })
 }
@@ -474,7 +474,7 @@ pub unsafe extern "C" fn zkc_double_barrier_enter(
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
-            let barrier = DoubleBarrier::new(client, text("path", path)?, count as usize)?;
+            let barrier = DoubleBarrier::new(client, str_arg("path", path)?, count as usize)?;
             let entered = barrier.enter(parse_wait(wait_ms)?)?;
             Ok(entered.then_some(zkc_double_barrier_t(barrier)))
         })
@@ -488,12 +488,12 @@ pub unsafe extern "C" fn zkc_double_barrier_leave(
     barrier: *mut zkc_double_barrier_t,
     wait_ms: i64,
 ) -> i32 {
-    border(|| {
+    ffi_guard(|| {
         // SAFETY: the C API requires the pointer to be NULL or to refer to a live object.
         let Some(barrier) = (unsafe { barrier.as_ref() }) else { return ZKC_BAD_ARGUMENTS };
         match parse_wait(wait_ms).and_then(|wait| barrier.0.leave(wait)) {
             Ok(done) => wait_result_code(done),
-            Err(error) => fail(&error),
+            Err(error) => record_error(&error),
         }
     })
 }
@@ -523,7 +523,7 @@ pub unsafe extern "C" fn zkc_cache_open(
     unsafe {
         let data = UserData::new(user_data, drop);
         return_object(client, out, |client| {
-            let path = text("path", path)?;
+            let path = str_arg("path", path)?;
             let opened = Cache::with_listener(client, path, move |event| {
                 let Some(callback) = told else { return };
                 let (kind, path) = match event {
@@ -541,10 +541,10 @@ pub unsafe extern "C" fn zkc_cache_open(
 }
 
 fn with_cache(cache: *const zkc_cache_t, call: impl FnOnce(&Cache) -> Result<i32>) -> i32 {
-    border(|| {
+    ffi_guard(|| {
         // SAFETY: the C API requires the pointer to be NULL or to refer to a live object.
         let Some(cache) = (unsafe { cache.as_ref() }) else { return ZKC_BAD_ARGUMENTS };
-        call(&cache.0).unwrap_or_else(|error| fail(&error))
+        call(&cache.0).unwrap_or_else(|error| record_error(&error))
     })
 }
 
@@ -568,19 +568,19 @@ pub unsafe extern "C" fn zkc_cache_get(
 ) -> i32 {
     with_cache(cache, |cache| {
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        let path = unsafe { text("path", path) }?;
+        let path = unsafe { str_arg("path", path) }?;
         let node = cache.get(path).ok_or(Error::Server(zk_wire::Code::NO_NODE))?;
         let data = node.data.map(|data| data.to_vec());
         let result = zkc_result_t::with_data((data, node.stat));
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        Ok(unsafe { result.and_strings(cache.children(path)).hand_out(out) })
+        Ok(unsafe { result.and_strings(cache.children(path)).return_to_c(out) })
     })
 }
 
 /// Frees a cache and removes its watch. Does nothing if `cache` is NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cache_free(cache: *mut zkc_cache_t) {
-    border(|| {
+    ffi_guard(|| {
         if !cache.is_null() {
             // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
             drop(unsafe { Box::from_raw(cache) });

@@ -20,7 +20,7 @@ pub struct zkc_client_t(());
 const SLOT_BITS: u32 = 20;
 
 /// The client that a handle refers to.
-pub(super) struct Entry {
+pub(super) struct ClientEntry {
     pub(super) client: Client,
     /// The I/O driver, if the handle was opened with `ZKC_OPEN_LOOP`.
     pub(super) driver: Option<Mutex<Driver>>,
@@ -29,7 +29,7 @@ pub(super) struct Entry {
 #[derive(Default)]
 struct HandleSlot {
     generation: usize,
-    entry: Option<Arc<Entry>>,
+    entry: Option<Arc<ClientEntry>>,
 }
 
 struct HandleRegistry {
@@ -74,7 +74,7 @@ fn current_or_create() -> &'static HandleRegistry {
 const NOT_POISONED: &str = "no code panics while holding the registry lock";
 
 /// Registers a client and returns its new handle.
-pub(super) fn add(entry: Entry) -> Result<*mut zkc_client_t> {
+pub(super) fn add(entry: ClientEntry) -> Result<*mut zkc_client_t> {
     let mut slots = current_or_create().slots.write().expect(NOT_POISONED);
     let index = match slots.iter().position(|slot| slot.entry.is_none()) {
         Some(index) => index,
@@ -111,7 +111,7 @@ fn locate(handle: *const zkc_client_t) -> Result<(&'static HandleRegistry, usize
 }
 
 /// Looks up a handle. Fails if it is NULL, is closed, or belongs to another process.
-pub(super) fn get(handle: *const zkc_client_t) -> Result<Arc<Entry>> {
+pub(super) fn get(handle: *const zkc_client_t) -> Result<Arc<ClientEntry>> {
     let (registry, index, generation) = locate(handle)?;
     let slots = registry.slots.read().expect(NOT_POISONED);
     let slot = slots.get(index).filter(|slot| slot.generation == generation);
@@ -119,7 +119,7 @@ pub(super) fn get(handle: *const zkc_client_t) -> Result<Arc<Entry>> {
 }
 
 /// Removes a handle and returns its entry.
-pub(super) fn remove(handle: *const zkc_client_t) -> Result<Arc<Entry>> {
+pub(super) fn remove(handle: *const zkc_client_t) -> Result<Arc<ClientEntry>> {
     let (registry, index, generation) = locate(handle)?;
     let mut slots = registry.slots.write().expect(NOT_POISONED);
     let slot = slots.get_mut(index).filter(|slot| slot.generation == generation);

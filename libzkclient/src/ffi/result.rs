@@ -5,7 +5,7 @@ use std::ffi::{CString, c_char, c_void};
 use zk_wire::{Acl, Op, Stat};
 
 use super::codes::{self, ZKC_OK, ZKC_RUNTIME_INCONSISTENCY, zkc_strerror};
-use super::failure::record;
+use super::failure::record_message;
 use super::types::zkc_stat_t;
 use crate::api::calls::Data;
 use crate::api::client::WeakClient;
@@ -42,22 +42,22 @@ fn c_string(text: impl Into<Vec<u8>>) -> CString {
 }
 
 impl zkc_result_t {
-    pub(super) fn of<R>(
+    pub(super) fn from_reply<R>(
         client: &WeakClient,
         result: Result<R>,
         convert: impl FnOnce(R) -> Self,
     ) -> Self {
         match result {
             Ok(value) => convert(value),
-            Err(error) => zkc_result_t::described(&error, client.explain(&error)),
+            Err(error) => zkc_result_t::with_error_message(&error, client.explain(&error)),
         }
     }
 
-    pub(super) fn failed(error: &Error) -> zkc_result_t {
-        zkc_result_t::described(error, error.to_string())
+    pub(super) fn from_error(error: &Error) -> zkc_result_t {
+        zkc_result_t::with_error_message(error, error.to_string())
     }
 
-    pub(super) fn described(error: &Error, message: String) -> zkc_result_t {
+    pub(super) fn with_error_message(error: &Error, message: String) -> zkc_result_t {
         zkc_result_t {
             code: error.code().0,
             message: Some(c_string(message)),
@@ -66,7 +66,7 @@ impl zkc_result_t {
         }
     }
 
-    pub(super) fn nothing(_: ()) -> zkc_result_t {
+    pub(super) fn empty(_: ()) -> zkc_result_t {
         zkc_result_t::default()
     }
 
@@ -129,7 +129,7 @@ impl zkc_result_t {
         for (index, outcome) in outcomes.into_iter().enumerate() {
             let mut item = zkc_result_t::with_outcome(outcome);
             if item.code != ZKC_OK && item.code != ZKC_RUNTIME_INCONSISTENCY {
-                let mut reason = codes::text(item.code).to_string_lossy().into_owned();
+                let mut reason = codes::description(item.code).to_string_lossy().into_owned();
                 // A faulty server may send more results than there were operations.
                 if let Some((op, path)) = operations.get(index) {
                     reason = format!("{} {path}: {reason}", op.name().unwrap_or_default());
@@ -166,10 +166,10 @@ impl zkc_result_t {
     ///
     /// # Safety
     /// `out` must be writable or NULL.
-    pub(super) unsafe fn hand_out(self, out: *mut *mut zkc_result_t) -> i32 {
+    pub(super) unsafe fn return_to_c(self, out: *mut *mut zkc_result_t) -> i32 {
         let code = self.code;
         if let Some(message) = &self.message {
-            record(code, &message.to_string_lossy());
+            record_message(code, &message.to_string_lossy());
         }
         if !out.is_null() {
             // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.

@@ -160,13 +160,13 @@ pub type zkc_drop_fn = Option<unsafe extern "C" fn(user_data: *mut c_void)>;
 ///
 /// # Safety
 /// `acl` must be NULL, or point to `count` entries whose strings are NUL-terminated.
-pub(super) unsafe fn acl_of(acl: *const zkc_acl_t, count: usize) -> Result<Vec<Acl>> {
+pub(super) unsafe fn parse_acl(acl: *const zkc_acl_t, count: usize) -> Result<Vec<Acl>> {
     if acl.is_null() && count == 0 {
         return Ok(Acl::open());
     }
 
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let entries = unsafe { boundary::list("acl", acl, count) }?;
+    let entries = unsafe { boundary::array_arg("acl", acl, count) }?;
     if entries.is_empty() {
         return Err(Error::argument("acl", "must not be empty; pass NULL to use the open ACL"));
     }
@@ -175,9 +175,9 @@ pub(super) unsafe fn acl_of(acl: *const zkc_acl_t, count: usize) -> Result<Vec<A
         .iter()
         .map(|entry| {
             // SAFETY: the caller guarantees that each pointer is valid or NULL.
-            let scheme = unsafe { boundary::text("acl.scheme", entry.scheme) }?;
+            let scheme = unsafe { boundary::str_arg("acl.scheme", entry.scheme) }?;
             // SAFETY: the caller guarantees that each pointer is valid or NULL.
-            let id = unsafe { boundary::text("acl.id", entry.id) }?;
+            let id = unsafe { boundary::str_arg("acl.id", entry.id) }?;
             Ok(Acl::new(entry.perms, scheme, id))
         })
         .collect()

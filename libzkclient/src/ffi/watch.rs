@@ -2,8 +2,8 @@
 
 use std::ffi::c_char;
 
-use super::boundary::text;
-use super::call::{make, zkc_call_t};
+use super::boundary::str_arg;
+use super::call::{run_request, zkc_call_t};
 use super::registry::zkc_client_t;
 use super::result::zkc_result_t;
 use crate::api::calls::{self, AddWatchMode, WatcherType};
@@ -37,7 +37,7 @@ pub unsafe extern "C" fn zkc_add_watch(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        make(
+        run_request(
             client,
             call,
             out,
@@ -53,9 +53,9 @@ pub unsafe extern "C" fn zkc_add_watch(
                     ZKC_WATCH_RECURSIVE => AddWatchMode::PersistentRecursive,
                     other => return Err(Error::argument("mode", format!("unknown value {other}"))),
                 };
-                Ok(calls::add_watch(text("path", path)?, mode))
+                Ok(calls::add_watch(str_arg("path", path)?, mode))
             },
-            zkc_result_t::nothing,
+            zkc_result_t::empty,
         )
     }
 }
@@ -84,19 +84,19 @@ pub unsafe extern "C" fn zkc_remove_watches(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        make(
+        run_request(
             client,
             call,
             out,
             |entry, _| {
-                let path = text("path", path)?;
+                let path = str_arg("path", path)?;
                 let kind = parse_watcher_type(kind)?;
                 // Remove the watches locally first, so that no event is delivered while the request
                 // is in flight.
                 entry.client.forget_watches(path, kind)?;
                 Ok(calls::remove_watches(path, kind))
             },
-            zkc_result_t::nothing,
+            zkc_result_t::empty,
         )
     }
 }
@@ -113,12 +113,12 @@ pub unsafe extern "C" fn zkc_check_watches(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        make(
+        run_request(
             client,
             call,
             out,
-            |_, _| Ok(calls::check_watches(text("path", path)?, parse_watcher_type(kind)?)),
-            zkc_result_t::nothing,
+            |_, _| Ok(calls::check_watches(str_arg("path", path)?, parse_watcher_type(kind)?)),
+            zkc_result_t::empty,
         )
     }
 }

@@ -72,7 +72,7 @@ struct DispatchState {
 
 impl DispatchState {
     /// Returns whether a lane is stalled because callbacks are blocking all threads.
-    fn wants_relief(&self, now_ms: u64) -> bool {
+    fn needs_extra_thread(&self, now_ms: u64) -> bool {
         let Some((_, since_ms)) = self.ready.front() else { return false };
         let is_overdue = now_ms >= self.started_ms.max(*since_ms) + STALL_MS;
         is_overdue && self.idle == 0 && !self.starting && self.running < THREADS_MAX
@@ -124,7 +124,7 @@ impl Dispatch {
     /// the dispatcher is busy.
     pub fn relieve(self: &Arc<Dispatch>) {
         let mut state = locked(&self.state);
-        if state.wants_relief(now_ms()) {
+        if state.needs_extra_thread(now_ms()) {
             self.start(&mut state);
         }
     }
@@ -321,14 +321,14 @@ mod tests {
         let ready = VecDeque::from([(lane, 0)]);
         let mut state =
             DispatchState { ready, running: 2, starting: true, ..DispatchState::default() };
-        assert!(!state.wants_relief(STALL_MS * 100));
+        assert!(!state.needs_extra_thread(STALL_MS * 100));
         // The new thread is now running, and is blocked too.
         state.starting = false;
         state.started_ms = STALL_MS * 100;
-        assert!(!state.wants_relief(STALL_MS * 101 - 1));
-        assert!(state.wants_relief(STALL_MS * 101));
+        assert!(!state.needs_extra_thread(STALL_MS * 101 - 1));
+        assert!(state.needs_extra_thread(STALL_MS * 101));
         state.idle = 1;
-        assert!(!state.wants_relief(STALL_MS * 101));
+        assert!(!state.needs_extra_thread(STALL_MS * 101));
     }
 
     /// One handle's callback waits for another handle's callback. ZooKeeper's C client allows this,

@@ -96,7 +96,7 @@ struct ReactorInbox {
     answers: Vec<(usize, Arc<dyn Task>, Why)>,
     stop: bool,
     /// Whether the reactor was dropped, so that the inbox is no longer read.
-    is_over: bool,
+    is_closed: bool,
 }
 
 /// The part of a reactor that other threads use to send it work.
@@ -141,7 +141,7 @@ impl Shared {
     /// this inbox, so storing it would create a cycle.
     pub fn answer(&self, slot: usize, task: Arc<dyn Task>, result: Why) {
         let mut inbox = self.inbox();
-        if !inbox.is_over {
+        if !inbox.is_closed {
             inbox.answers.push((slot, task, result));
             drop(inbox);
             self.wake();
@@ -173,7 +173,7 @@ pub struct Reactor {
 
 impl Drop for Reactor {
     fn drop(&mut self) {
-        let closed = ReactorInbox { is_over: true, ..ReactorInbox::default() };
+        let closed = ReactorInbox { is_closed: true, ..ReactorInbox::default() };
         let unread = std::mem::replace(&mut *self.shared.inbox(), closed);
         // Dropping a task may lock the inbox, so this comes after the lock is released.
         drop(unread);
@@ -247,7 +247,7 @@ impl Reactor {
             let is_probe = (event.token().0 - 1) % 2 == 1;
             let closed = event.is_read_closed() || event.is_error();
             let ready = Why::Ready { readable: event.is_readable() || closed, closed };
-            self.give_turn(slot, if is_probe { Why::Probe } else { ready });
+            self.run_task(slot, if is_probe { Why::Probe } else { ready });
         }
         self.events = events;
 
@@ -257,13 +257,13 @@ impl Reactor {
         let now = now_ms();
         while self.deadline_ms() <= now {
             let Some(Reverse((_, slot))) = self.timers.pop() else { break };
-            self.give_turn(slot, Why::Timer);
+            self.run_task(slot, Why::Timer);
         }
         Ok(keep_running)
     }
 
     fn read_inbox(&mut self) -> bool {
-        if !self.shared.woken.swap(false, Ordering::AcqRel) && !self.has_mail() {
+        if !self.shared.woken.swap(false, Ordering::AcqRel) && !self.has_deferred_work() {
             return true;
         }
 
@@ -275,32 +275,32 @@ impl Reactor {
             }
             task.placed(slot);
             self.slots[slot] = Some(TaskSlot { task, due_ms: u64::MAX });
-            self.give_turn(slot, Why::Start);
+            self.run_task(slot, Why::Start);
         }
 
         for (slot, task, result) in inbox.answers {
             // The handle may be gone, and its slot reused.
-            if self.at(slot).is_some_and(|current| Arc::ptr_eq(&current, &task)) {
-                self.give_turn(slot, result);
+            if self.task_at(slot).is_some_and(|current| Arc::ptr_eq(&current, &task)) {
+                self.run_task(slot, result);
             }
         }
         for slot in inbox.dirty {
-            self.give_turn(slot, Why::Dirty);
+            self.run_task(slot, Why::Dirty);
         }
         !inbox.stop
     }
 
     /// Returns whether work was queued without waking the reactor.
-    fn has_mail(&self) -> bool {
+    fn has_deferred_work(&self) -> bool {
         !self.shared.inbox().dirty.is_empty()
     }
 
-    fn at(&self, slot: usize) -> Option<Arc<dyn Task>> {
+    fn task_at(&self, slot: usize) -> Option<Arc<dyn Task>> {
         self.slots.get(slot)?.as_ref().map(|entry| entry.task.clone())
     }
 
-    fn give_turn(&mut self, slot: usize, why: Why) {
-        let Some(task) = self.at(slot) else { return };
+    fn run_task(&mut self, slot: usize, why: Why) {
+        let Some(task) = self.task_at(slot) else { return };
         let mut turn = Turn {
             registry: self.poll.registry(),
             token: Token(1 + slot * 2),

@@ -9,8 +9,8 @@ use std::path::PathBuf;
 
 pub use zk_secure::sasl::ClientStep;
 use zk_secure::sasl::{digest, gssapi};
-use zk_secure::store::{self, KeyError, Loaded, StoreError};
-use zk_secure::tls::{self, Names, Settings};
+use zk_secure::store::{self, KeyError, LoadedStore, StoreError};
+use zk_secure::tls::{self, HostnameVerification, TlsConfig};
 pub use zk_secure::tls::{TlsStream, TlsStream as Sealed};
 
 use crate::error::{Error, Result};
@@ -87,12 +87,12 @@ impl Tls {
         }
     }
 
-    fn open(&self) -> std::result::Result<tls::Client, SecurityError> {
+    fn open(&self) -> std::result::Result<tls::TlsClient, SecurityError> {
         let trusted =
-            load("tls.ca", &[&self.ca], |bytes| store::trusted(bytes, &self.ca_password))?;
-        let mut settings = Settings { trusted, ..Settings::default() };
+            load("tls.ca", &[&self.ca], |bytes| store::load_trusted(bytes, &self.ca_password))?;
+        let mut settings = TlsConfig { trusted, ..TlsConfig::default() };
         if !self.checks_names {
-            settings.names = Names::Unchecked;
+            settings.hostname_verification = HostnameVerification::Unchecked;
         }
 
         if self.key.is_some() && self.certificate.is_none() {
@@ -101,12 +101,12 @@ impl Tls {
         }
         if let Some(certificate) = &self.certificate {
             let sources: Vec<&Source> = self.key.iter().chain([certificate]).collect();
-            let read = |bytes: &[u8]| store::identity(bytes, &self.password);
+            let read = |bytes: &[u8]| store::load_identity(bytes, &self.password);
             let identity = load("tls.certificate", &sources, read)?;
             settings.chain = identity.chain;
             settings.key = Some(identity.key);
         }
-        tls::Client::new(&settings).map_err(|error| Error::argument("tls", error).into())
+        tls::TlsClient::new(&settings).map_err(|error| Error::argument("tls", error).into())
     }
 }
 
@@ -127,7 +127,7 @@ impl fmt::Debug for Tls {
 fn load<T>(
     name: &'static str,
     sources: &[&Source],
-    read: impl FnOnce(&[u8]) -> std::result::Result<Loaded<T>, StoreError>,
+    read: impl FnOnce(&[u8]) -> std::result::Result<LoadedStore<T>, StoreError>,
 ) -> std::result::Result<T, SecurityError> {
     let mut bytes = Vec::new();
     for source in sources {
@@ -155,7 +155,7 @@ fn load<T>(
         let error = Error::argument(name, format!("{location}: {cause}"));
         match cause {
             StoreError::WrongPassword
-            | StoreError::Key(KeyError::NoPassword | KeyError::PasswordOfItsOwn) => {
+            | StoreError::Key(KeyError::NoPassword | KeyError::DifferentPassword) => {
                 SecurityError::StoreLocked(error)
             }
             _ => SecurityError::Other(error),
@@ -213,7 +213,7 @@ enum SaslMechanism {
         password: String,
     },
     Kerberos {
-        library: gssapi::Library,
+        library: gssapi::KerberosLibrary,
         service: String,
         keytab: Option<String>,
         principal: Option<String>,
@@ -247,7 +247,7 @@ impl From<Error> for SecurityError {
 /// The loaded TLS and SASL configuration of a handle. By default, both are disabled.
 #[derive(Clone, Default)]
 pub struct Security {
-    tls: Option<tls::Client>,
+    tls: Option<tls::TlsClient>,
     sasl: Option<SaslMechanism>,
 }
 
@@ -341,7 +341,7 @@ impl SaslMechanism {
                     ));
                 }
                 Ok(SaslMechanism::Kerberos {
-                    library: gssapi::Library::load()
+                    library: gssapi::KerberosLibrary::load()
                         .map_err(|reason| Error::argument("sasl", reason))?,
                     service: service.clone(),
                     keytab: keytab.flatten(),
@@ -359,7 +359,7 @@ impl SaslMechanism {
                     chunk.copy_from_slice(&clock::seed().to_ne_bytes());
                 }
                 let cnonce = std::array::from_fn(|index| random[index]);
-                let client = digest::Client::new(user, password, cnonce, digest::CLIENTS);
+                let client = digest::DigestClient::new(user, password, cnonce, digest::CLIENTS);
                 Exchange::Digest(Box::new(client))
             }
             SaslMechanism::Kerberos { library, service, keytab, principal } => {
@@ -370,7 +370,7 @@ impl SaslMechanism {
                 };
                 let keytab = keytab.as_deref();
                 let principal = principal.as_deref();
-                let initiator = gssapi::Initiator::new(*library, &service, keytab, principal);
+                let initiator = gssapi::GssapiInitiator::new(*library, &service, keytab, principal);
                 Exchange::Kerberos(Box::new(initiator.open()))
             }
         }
@@ -380,10 +380,10 @@ impl SaslMechanism {
 /// The state of the SASL exchange on one connection.
 pub enum Exchange {
     /// A DIGEST-MD5 exchange, whose steps only compute a few hashes.
-    Digest(Box<digest::Client>),
+    Digest(Box<digest::DigestClient>),
     /// A Kerberos exchange. Its steps may read files and contact a KDC, so they should run on a
     /// separate thread.
-    Kerberos(Box<gssapi::Client>),
+    Kerberos(Box<gssapi::GssapiClient>),
 }
 
 impl Exchange {

@@ -80,7 +80,7 @@ impl Transport {
                 self.stream.set_nodelay(true)?;
                 match &mut self.sealed {
                     None => Ok(true),
-                    Some(tls) => shake_hands(tls, &mut self.stream),
+                    Some(tls) => advance_handshake(tls, &mut self.stream),
                 }
             }
             Err(error) if error.kind() == io::ErrorKind::NotConnected => Ok(false),
@@ -158,7 +158,7 @@ const NO_HANDSHAKE: &str = "the server closed the connection during the TLS hand
                             to its TLS port (secureClientPort), or disable TLS";
 
 /// Advances the TLS handshake, and explains the failure if the server does not use TLS.
-fn shake_hands(tls: &mut TlsStream, socket: &mut (impl Read + Write)) -> io::Result<bool> {
+fn advance_handshake(tls: &mut TlsStream, socket: &mut (impl Read + Write)) -> io::Result<bool> {
     tls.shake_hands(socket).map_err(|error| match error.kind() {
         io::ErrorKind::UnexpectedEof => io::Error::new(error.kind(), NO_HANDSHAKE),
         _ => error,
@@ -184,7 +184,7 @@ impl Stream {
     pub fn new(mut socket: std::net::TcpStream, tls: Option<TlsStream>) -> io::Result<Stream> {
         let mut tls = tls.map(Box::new);
         if let Some(tls) = &mut tls
-            && !shake_hands(tls, &mut socket)?
+            && !advance_handshake(tls, &mut socket)?
         {
             let reason = "the TLS handshake timed out; is this the server's TLS port?";
             return Err(io::Error::other(reason));

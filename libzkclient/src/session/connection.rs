@@ -50,13 +50,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
         let must_switch = !addresses.is_empty() && self.hosts.set(addresses, self.address);
         match self.state {
-            State::NotConnected | State::Disconnected if self.planned.is_none() => {
-                self.dial(now_ms);
+            State::NotConnected | State::Disconnected if self.retry_address.is_none() => {
+                self.connect_to_next(now_ms);
             }
             State::Connecting | State::Associating | State::Connected | State::ReadOnly
                 if must_switch =>
             {
-                self.leave(now_ms, None);
+                self.switch_server(now_ms, None);
             }
             _ => {}
         }
@@ -71,35 +71,35 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Moves the session to another server without notifying the watchers. Requests that are in
     /// flight fail.
-    fn leave(&mut self, now_ms: u64, target: Option<SocketAddr>) {
-        self.failures.on_left();
+    fn switch_server(&mut self, now_ms: u64, target: Option<SocketAddr>) {
+        self.failures.on_server_switch();
         self.asks.push_back(Ask::HangUp);
         self.fail_sent(|maybe_executed| Error::ConnectionLoss { maybe_executed });
         self.clear_connection();
         self.state = State::Disconnected;
         match target {
-            Some(address) => self.go(now_ms, address),
-            None => self.dial(now_ms),
+            Some(address) => self.connect_to(now_ms, address),
+            None => self.connect_to_next(now_ms),
         }
     }
 
     pub(super) fn clear_connection(&mut self) {
         self.address = None;
         self.out = Vec::new();
-        self.out_at = 0;
+        self.out_offset = 0;
         self.stream_bytes = 0;
         self.pending.clear();
         self.auth_pending.clear();
         self.probe_ms = u64::MAX;
     }
 
-    fn dial(&mut self, now_ms: u64) {
+    fn connect_to_next(&mut self, now_ms: u64) {
         match self.hosts.take_next() {
-            Some((address, false)) => self.go(now_ms, address),
+            Some((address, false)) => self.connect_to(now_ms, address),
             other => {
                 // All addresses have been tried, or there are none. Wait, then resolve the names
                 // again.
-                self.planned = other.map(|(address, _)| address);
+                self.retry_address = other.map(|(address, _)| address);
                 self.state = State::Disconnected;
                 self.retry_ms = now_ms + self.retry_wait_ms();
             }
@@ -112,13 +112,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         base + self.hosts.chance().below(base as usize / 4 + 1) as u64
     }
 
-    fn go(&mut self, now_ms: u64, address: SocketAddr) {
-        self.planned = None;
+    fn connect_to(&mut self, now_ms: u64, address: SocketAddr) {
+        self.retry_address = None;
         self.retry_ms = u64::MAX;
         self.state = State::Connecting;
         self.address = Some(address);
-        self.attempt_ms = now_ms;
-        self.failures.foreign = false;
+        self.attempt_started_ms = now_ms;
+        self.failures.saw_other_protocol = false;
         self.counters.dials += 1;
         self.asks.push_back(Ask::Dial(address));
     }
@@ -134,8 +134,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             return;
         }
         self.state = State::Associating;
-        self.heard_ms = now_ms;
-        self.sent_ms = now_ms;
+        self.last_received_ms = now_ms;
+        self.last_sent_ms = now_ms;
         self.authenticating = None;
         let session_id = if self.has_global_id { self.identity.id } else { 0 };
         let frame_start = frame::begin(&mut self.out);
@@ -154,7 +154,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Marks the session as established. Then sends the credentials, the watches and the queued
     /// requests, in that order.
-    pub(super) fn established(&mut self, now_ms: u64, read_only: bool) {
+    pub(super) fn on_established(&mut self, now_ms: u64, read_only: bool) {
         let address = self.address.expect("a connection has an address");
         self.hosts.connected(address);
         self.counters.connects += 1;
@@ -186,7 +186,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Handles a connection that was closed or could not be established.
     pub fn on_disconnected(&mut self, now_ms: u64) {
-        self.record(ConnectFailure::Closed);
+        self.record_failure(ConnectFailure::Closed);
         self.drop_connection(now_ms);
     }
 
@@ -194,16 +194,18 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     pub fn on_failed(&mut self, now_ms: u64, kind: ErrorKind) {
         match kind {
             ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
-                self.record(ConnectFailure::Closed)
+                self.record_failure(ConnectFailure::Closed)
             }
-            kind => self.record(ConnectFailure::Failed(kind)),
+            kind => self.record_failure(ConnectFailure::Failed(kind)),
         }
         self.drop_connection(now_ms);
     }
 
     fn drop_connection(&mut self, now_ms: u64) {
         if self.address.take().is_some() {
-            self.lost(now_ms, |maybe_executed| Error::ConnectionLoss { maybe_executed });
+            self.on_connection_lost(now_ms, |maybe_executed| Error::ConnectionLoss {
+                maybe_executed,
+            });
         }
     }
 
@@ -211,10 +213,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     pub(super) fn hang_up(&mut self, now_ms: u64, error: impl Fn(bool) -> Error) {
         self.address = None;
         self.asks.push_back(Ask::HangUp);
-        self.lost(now_ms, error);
+        self.on_connection_lost(now_ms, error);
     }
 
-    fn lost(&mut self, now_ms: u64, error: impl Fn(bool) -> Error) {
+    fn on_connection_lost(&mut self, now_ms: u64, error: impl Fn(bool) -> Error) {
         if self.closing.is_some() {
             // The server disconnected after `closeSession` was sent. Treat that as confirmation.
             self.finish_close();
@@ -228,11 +230,11 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.clear_connection();
         // The cause of the disconnection may also have changed the DNS records.
         self.ask_resolve();
-        self.dial(now_ms);
+        self.connect_to_next(now_ms);
     }
 
     /// Handles the server's report that the session has expired.
-    pub(super) fn expired(&mut self, now_ms: u64) {
+    pub(super) fn on_expired(&mut self, now_ms: u64) {
         if let Some(address) = self.address.take() {
             // The server did respond, so the next round of attempts starts with the following
             // server.
@@ -246,12 +248,12 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             self.has_global_id = false;
             self.timeout_ms = self.config.timeout_ms.max(1);
             self.state = State::Disconnected;
-            self.dial(now_ms);
+            self.connect_to_next(now_ms);
         }
     }
 
     /// Ends the session because authentication failed.
-    pub(super) fn auth_failed(&mut self) {
+    pub(super) fn on_auth_failed(&mut self) {
         self.fail_auths(&|_| Error::AuthFailed);
         self.end(State::AuthFailed, &Error::AuthFailed);
     }
@@ -273,39 +275,41 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Handles the result of a probe for a writable server.
     pub fn on_probed(&mut self, now_ms: u64, address: SocketAddr, is_writable: bool) {
         if self.state == State::ReadOnly && is_writable {
-            self.leave(now_ms, Some(address));
+            self.switch_server(now_ms, Some(address));
         }
     }
 
     fn connect_timeout_ms(&self) -> u64 {
         match self.config.connect_timeout_ms {
-            0 => self.silence_ms(),
+            0 => self.read_timeout_ms(),
             ms => ms,
         }
     }
 
     /// Returns how long a server may stay silent before the client disconnects. This is two thirds
     /// of the session timeout, which leaves one third to find another server.
-    fn silence_ms(&self) -> u64 {
+    fn read_timeout_ms(&self) -> u64 {
         (self.timeout_ms as u64 * 2 / 3).max(1)
     }
 
-    fn ping_ms(&self) -> u64 {
+    fn ping_interval_ms(&self) -> u64 {
         (self.timeout_ms as u64 / 3).max(1)
     }
 
     /// Returns the time by which `on_timer` must be called.
     pub fn deadline_ms(&self) -> u64 {
         let connection_deadline_ms = match self.state {
-            State::Connecting | State::Associating => self.attempt_ms + self.connect_timeout_ms(),
-            State::Connected | State::ReadOnly => (self.sent_ms + self.ping_ms())
-                .min(self.heard_ms + self.silence_ms())
+            State::Connecting | State::Associating => {
+                self.attempt_started_ms + self.connect_timeout_ms()
+            }
+            State::Connected | State::ReadOnly => (self.last_sent_ms + self.ping_interval_ms())
+                .min(self.last_received_ms + self.read_timeout_ms())
                 .min(self.probe_ms),
             State::NotConnected | State::Disconnected => self.retry_ms,
             State::Expired | State::AuthFailed | State::Closed => u64::MAX,
         };
         let request_deadline_ms = self.deadlines.first().map_or(u64::MAX, |(due_ms, _)| *due_ms);
-        connection_deadline_ms.min(request_deadline_ms).min(self.close_ms)
+        connection_deadline_ms.min(request_deadline_ms).min(self.close_deadline_ms)
     }
 
     /// Handles all timers that are due.
@@ -315,13 +319,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                 break;
             }
             self.deadlines.pop_first();
-            self.give_up(seq, |maybe_executed, submitted_ms| {
+            self.abort_request(seq, |maybe_executed, submitted_ms| {
                 let waited_ms = now_ms.saturating_sub(submitted_ms);
                 Error::Timeout { waited_ms, maybe_executed }
             });
         }
 
-        if now_ms >= self.close_ms {
+        if now_ms >= self.close_deadline_ms {
             self.finish_close();
             return;
         }
@@ -330,16 +334,16 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             State::NotConnected | State::Disconnected if now_ms >= self.retry_ms => {
                 self.retry_ms = u64::MAX;
                 self.ask_resolve();
-                match self.planned.take() {
-                    Some(address) => self.go(now_ms, address),
+                match self.retry_address.take() {
+                    Some(address) => self.connect_to(now_ms, address),
                     // `on_addresses` will either connect or schedule another retry.
                     None => self.state = State::Disconnected,
                 }
             }
             State::Connecting | State::Associating
-                if now_ms >= self.attempt_ms + self.connect_timeout_ms() =>
+                if now_ms >= self.attempt_started_ms + self.connect_timeout_ms() =>
             {
-                self.record(self.waits_for());
+                self.record_failure(self.stall_reason());
                 self.hang_up(now_ms, |maybe_executed| Error::ConnectionLoss { maybe_executed });
             }
             State::Connected | State::ReadOnly => self.on_connected_timer(now_ms),
@@ -348,8 +352,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     }
 
     fn on_connected_timer(&mut self, now_ms: u64) {
-        let silence_ms = self.silence_ms();
-        if now_ms >= self.heard_ms + silence_ms {
+        let silence_ms = self.read_timeout_ms();
+        if now_ms >= self.last_received_ms + silence_ms {
             self.hang_up(now_ms, |maybe_executed| {
                 if maybe_executed {
                     Error::Timeout { waited_ms: silence_ms, maybe_executed }
@@ -359,7 +363,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             });
             return;
         }
-        if now_ms >= self.sent_ms + self.ping_ms() {
+        if now_ms >= self.last_sent_ms + self.ping_interval_ms() {
             self.send_internal(now_ms, xid::PING, Op::PING, |_| ());
         }
         if now_ms >= self.probe_ms {
@@ -368,9 +372,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             let addresses = self.hosts.addresses();
             let others: Vec<_> =
                 addresses.iter().filter(|other| Some(**other) != self.address).collect();
-            if let Some(address) = others.get(self.probed % others.len().max(1)) {
+            if let Some(address) = others.get(self.probe_count % others.len().max(1)) {
                 self.asks.push_back(Ask::Probe(**address));
-                self.probed += 1;
+                self.probe_count += 1;
             }
         }
     }

@@ -69,7 +69,7 @@ pub(super) struct ConnectFailures {
     /// The last failure of each address, oldest first. Empty while the session is connected.
     by_address: Vec<(SocketAddr, ConnectFailure)>,
     /// Whether the current attempt has received data in a different protocol.
-    pub(super) foreign: bool,
+    pub(super) saw_other_protocol: bool,
     /// The size of the largest unanswered request when the last established connection ended.
     lost_bytes: u32,
     /// Whether the server ended the session because the client had not authenticated.
@@ -82,14 +82,14 @@ impl ConnectFailures {
     }
 
     /// Records that the client closed the connection itself, so no request caused the disconnect.
-    pub(super) fn on_left(&mut self) {
+    pub(super) fn on_server_switch(&mut self) {
         self.lost_bytes = 0;
     }
 }
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Records the end of the current connection. Call it while `address` and `pending` are intact.
-    pub(super) fn record(&mut self, failure: ConnectFailure) {
+    pub(super) fn record_failure(&mut self, failure: ConnectFailure) {
         let Some(address) = self.address else { return };
         if self.state.is_connected() {
             // The limit does not include the frame's four-byte length prefix.
@@ -98,7 +98,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             return;
         }
 
-        let failure = if self.failures.foreign { ConnectFailure::Foreign } else { failure };
+        let failure =
+            if self.failures.saw_other_protocol { ConnectFailure::Foreign } else { failure };
         let failures = &mut self.failures.by_address;
         failures.retain(|(other, _)| *other != address);
         if failures.len() >= FAILED_ADDRESSES_MAX {
@@ -108,10 +109,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     }
 
     /// Returns the reason why the current connection attempt has not completed.
-    pub(super) fn waits_for(&self) -> ConnectFailure {
+    pub(super) fn stall_reason(&self) -> ConnectFailure {
         match self.state {
             State::Connecting => ConnectFailure::Unanswered,
-            _ if self.failures.foreign => ConnectFailure::Foreign,
+            _ if self.failures.saw_other_protocol => ConnectFailure::Foreign,
             _ => ConnectFailure::Silent,
         }
     }
@@ -130,7 +131,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             return Some(*failure);
         }
         let is_connecting = self.address == Some(address) && !self.state.is_connected();
-        is_connecting.then(|| self.waits_for())
+        is_connecting.then(|| self.stall_reason())
     }
 
     /// Returns whether the session ended because a login was missing, rather than rejected.

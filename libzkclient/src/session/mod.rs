@@ -32,7 +32,7 @@ use crate::session::watches::{WatchKind, Watches};
 use crate::state::State;
 use failure::ConnectFailures;
 pub use failure::{ConnectFailure, ConnectFailure as Setback, REQUEST_BYTES_DEFAULT};
-use queue::Pending;
+use queue::PendingRequest;
 pub(crate) use queue::QueueLimits;
 pub use receive::KEEPER_REFUSES;
 pub use sasl::Proof;
@@ -254,23 +254,23 @@ pub struct Session<T, W> {
     /// The server that the session is connected or connecting to.
     address: Option<SocketAddr>,
     /// The server to try when the retry timer fires.
-    planned: Option<SocketAddr>,
+    retry_address: Option<SocketAddr>,
     retry_ms: u64,
     resolving: bool,
-    attempt_ms: u64,
-    heard_ms: u64,
-    sent_ms: u64,
+    attempt_started_ms: u64,
+    last_received_ms: u64,
+    last_sent_ms: u64,
     probe_ms: u64,
     probe_wait_ms: u64,
-    probed: usize,
+    probe_count: usize,
     out: Vec<u8>,
-    out_at: usize,
+    out_offset: usize,
     /// The total number of bytes added to `out` on this connection.
     stream_bytes: u64,
     /// The unanswered requests on the current connection, oldest first.
-    pending: VecDeque<Pending<T, W>>,
+    pending: VecDeque<PendingRequest<T, W>>,
     /// The requests that are waiting for a connection.
-    waiting: VecDeque<Pending<T, W>>,
+    waiting: VecDeque<PendingRequest<T, W>>,
     /// The concatenated frames of the requests in `waiting`.
     queued: Vec<u8>,
     /// The number of requests in `waiting` that were canceled or timed out, and will not be sent.
@@ -292,7 +292,7 @@ pub struct Session<T, W> {
     next_seq: u64,
     /// Set while a close is in progress. It contains the optional completion for the close.
     closing: Option<Option<T>>,
-    close_ms: u64,
+    close_deadline_ms: u64,
     asks: VecDeque<Ask>,
     outcomes: Vec<Outcome<T, W>>,
     counters: Counters,
@@ -310,17 +310,17 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             timeout_ms: config.timeout_ms.max(1),
             hosts: HostList::new(config.seed, config.shuffle),
             address: None,
-            planned: None,
+            retry_address: None,
             retry_ms: u64::MAX,
             resolving: false,
-            attempt_ms: 0,
-            heard_ms: 0,
-            sent_ms: 0,
+            attempt_started_ms: 0,
+            last_received_ms: 0,
+            last_sent_ms: 0,
             probe_ms: u64::MAX,
             probe_wait_ms: 0,
-            probed: 0,
+            probe_count: 0,
             out: Vec::new(),
-            out_at: 0,
+            out_offset: 0,
             stream_bytes: 0,
             pending: VecDeque::new(),
             waiting: VecDeque::new(),
@@ -336,7 +336,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             next_xid: config.first_xid.max(1),
             next_seq: 1,
             closing: None,
-            close_ms: u64::MAX,
+            close_deadline_ms: u64::MAX,
             asks: VecDeque::new(),
             outcomes: Vec::new(),
             counters: Counters::default(),
@@ -406,16 +406,16 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Returns the bytes that are ready to be sent.
     pub fn output(&self) -> &[u8] {
-        &self.out[self.out_at..]
+        &self.out[self.out_offset..]
     }
 
     /// Marks `count` bytes of the output as sent.
     pub fn sent(&mut self, count: usize) {
-        self.out_at += count;
-        assert!(self.out_at <= self.out.len(), "sent more bytes than the output contains");
-        if self.out_at == self.out.len() {
+        self.out_offset += count;
+        assert!(self.out_offset <= self.out.len(), "sent more bytes than the output contains");
+        if self.out_offset == self.out.len() {
             self.out.clear();
-            self.out_at = 0;
+            self.out_offset = 0;
             // Release any memory that was allocated for a burst of requests.
             self.out.shrink_to(OUT_BYTES_KEPT);
         }
@@ -463,11 +463,12 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     fn send_auth(&mut self, now_ms: u64, index: usize) {
         let AuthEntry { scheme, auth, .. } = &self.auths[index];
-        let bytes = queue::append(&mut self.out, zk_wire::header::xid::AUTH, Op::AUTH, |out| {
-            zk_wire::request::encode_auth(out, scheme, auth)
-        });
+        let bytes =
+            queue::append_frame(&mut self.out, zk_wire::header::xid::AUTH, Op::AUTH, |out| {
+                zk_wire::request::encode_auth(out, scheme, auth)
+            });
         self.stream_bytes += bytes as u64;
-        self.sent_ms = now_ms;
+        self.last_sent_ms = now_ms;
         self.auth_pending.push_back(index);
     }
 
@@ -489,7 +490,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             self.finish_close();
             return Ok(());
         }
-        self.close_ms = now_ms.saturating_add(wait_ms);
+        self.close_deadline_ms = now_ms.saturating_add(wait_ms);
         let xid = self.take_xid();
         self.send_internal(now_ms, xid, Op::CLOSE_SESSION, |_| ());
         Ok(())
@@ -508,13 +509,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.clear_connection();
         self.state = State::Closed;
         self.retry_ms = u64::MAX;
-        self.close_ms = u64::MAX;
+        self.close_deadline_ms = u64::MAX;
         self.watches.clear();
         let done = self.closing.take().flatten();
         self.outcomes.push(Outcome::Closed { done });
     }
 
-    fn kind_of(wish: WatchWish, code: Code) -> Option<WatchKind> {
+    fn watch_kind_for(wish: WatchWish, code: Code) -> Option<WatchKind> {
         match (wish, code) {
             (WatchWish::DataOrExist, Code::NO_NODE) => Some(WatchKind::Exist),
             (_, code) if code != Code::OK => None,

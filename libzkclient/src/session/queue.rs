@@ -21,14 +21,14 @@ pub(crate) enum QueueLimits {
 }
 
 /// A request that has not been answered yet.
-pub(super) struct Pending<T, W> {
+pub(super) struct PendingRequest<T, W> {
     pub(super) xid: i32,
     pub(super) op: Op,
     /// The ticket number, or 0 for the session's internal requests.
     pub(super) seq: u64,
     /// The offset of the frame in the connection's output stream. It is not meaningful while the
     /// request is waiting for a connection.
-    pub(super) at: u64,
+    pub(super) stream_offset: u64,
     /// The length of the frame, including its length prefix.
     pub(super) bytes: u32,
     pub(super) submitted_ms: u64,
@@ -40,19 +40,22 @@ pub(super) struct Pending<T, W> {
 }
 
 /// Removes the deadline of a finished request.
-pub(super) fn forget_deadline<T, W>(deadlines: &mut BTreeSet<(u64, u64)>, pending: &Pending<T, W>) {
+pub(super) fn forget_deadline<T, W>(
+    deadlines: &mut BTreeSet<(u64, u64)>,
+    pending: &PendingRequest<T, W>,
+) {
     if pending.deadline_ms != u64::MAX {
         deadlines.remove(&(pending.deadline_ms, pending.seq));
     }
 }
 
 /// Returns whether the request is `closeSession`, which is always the last request.
-fn is_close<T, W>(pending: &Pending<T, W>) -> bool {
+fn is_close<T, W>(pending: &PendingRequest<T, W>) -> bool {
     pending.op == Op::CLOSE_SESSION
 }
 
 /// Appends a frame and returns its length.
-pub(super) fn append(
+pub(super) fn append_frame(
     out: &mut Vec<u8>,
     xid: i32,
     op: Op,
@@ -107,15 +110,15 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let connected = self.state.is_connected();
         let xid = self.take_xid();
         let buffer = if connected { &mut self.out } else { &mut self.queued };
-        let bytes = append(buffer, xid, op, body);
+        let bytes = append_frame(buffer, xid, op, body);
         let seq = self.next_seq;
         self.next_seq += 1;
         self.counters.requests += 1;
-        let pending = Pending {
+        let pending = PendingRequest {
             xid,
             op,
             seq,
-            at: self.stream_bytes,
+            stream_offset: self.stream_bytes,
             bytes: u32::try_from(bytes).expect("a frame is smaller than 2 GiB"),
             submitted_ms: now_ms,
             deadline_ms: extra.deadline_ms,
@@ -128,7 +131,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
         if connected {
             self.stream_bytes += bytes as u64;
-            self.sent_ms = now_ms;
+            self.last_sent_ms = now_ms;
             self.pending.push_back(pending);
         } else {
             self.waiting.push_back(pending);
@@ -147,7 +150,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if self.outstanding() >= self.config.pending_max {
             return Err(Error::Busy { limit: "pending_max", max: self.config.pending_max });
         }
-        let bytes = self.out.len() - self.out_at + self.queued.len() - self.canceled_bytes;
+        let bytes = self.out.len() - self.out_offset + self.queued.len() - self.canceled_bytes;
         if bytes >= self.config.queued_bytes_max {
             let max = self.config.queued_bytes_max;
             return Err(Error::Busy { limit: "queued_bytes_max", max });
@@ -169,18 +172,18 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         op: Op,
         body: impl FnOnce(&mut Vec<u8>),
     ) {
-        let at = self.stream_bytes;
-        let bytes = append(&mut self.out, xid, op, body);
+        let stream_offset = self.stream_bytes;
+        let bytes = append_frame(&mut self.out, xid, op, body);
         self.stream_bytes += bytes as u64;
-        self.sent_ms = now_ms;
+        self.last_sent_ms = now_ms;
         // Pings are not tracked, because their replies are recognized by a reserved xid.
         if xid != xid::PING {
             let bytes = u32::try_from(bytes).expect("a frame is smaller than 2 GiB");
-            self.pending.push_back(Pending {
+            self.pending.push_back(PendingRequest {
                 xid,
                 op,
                 seq: 0,
-                at,
+                stream_offset,
                 bytes,
                 submitted_ms: now_ms,
                 deadline_ms: u64::MAX,
@@ -191,7 +194,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     }
 
     /// Removes canceled requests from `waiting`, and compacts the remaining frames.
-    fn drop_given_up(&mut self) {
+    fn remove_canceled(&mut self) {
         let mut read_offset = 0;
         let mut write_offset = 0;
         self.waiting.retain(|pending| {
@@ -210,33 +213,33 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Sends the requests that were waiting for a connection.
     pub(super) fn send_waiting(&mut self, now_ms: u64) {
-        self.drop_given_up();
+        self.remove_canceled();
         if self.waiting.is_empty() {
             return;
         }
         self.out.extend_from_slice(&self.queued);
         self.queued = Vec::new();
         for mut pending in std::mem::take(&mut self.waiting) {
-            pending.at = self.stream_bytes;
+            pending.stream_offset = self.stream_bytes;
             self.stream_bytes += u64::from(pending.bytes);
             self.pending.push_back(pending);
         }
-        self.sent_ms = now_ms;
+        self.last_sent_ms = now_ms;
     }
 
     /// Fails the requests that were sent on a lost connection. Unsent requests are requeued, unless
     /// `fail_unsent` is set.
     pub(super) fn fail_sent(&mut self, error: impl Fn(bool) -> Error) {
-        let unwritten = (self.out.len() - self.out_at) as u64;
+        let unwritten = (self.out.len() - self.out_offset) as u64;
         let written = self.stream_bytes - unwritten;
         let mut unsent = Vec::new();
         let mut bytes = Vec::new();
         for mut pending in std::mem::take(&mut self.pending) {
-            let sent = pending.at < written;
+            let sent = pending.stream_offset < written;
             // Internal requests are created again on the next connection.
             let keep = !sent && !self.config.fail_unsent && pending.seq != 0;
             if keep && pending.done.is_some() {
-                let start = self.out_at + (pending.at - written) as usize;
+                let start = self.out_offset + (pending.stream_offset - written) as usize;
                 bytes.extend_from_slice(&self.out[start..start + pending.bytes as usize]);
                 unsent.push(pending);
             } else if let Some(done) = pending.done.take() {
@@ -285,11 +288,11 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Fails all requests. Entries for sent requests are kept, so that late replies can still be
     /// matched.
     pub(super) fn fail_all(&mut self, error: impl Fn(bool) -> Error) {
-        let written = self.stream_bytes - (self.out.len() - self.out_at) as u64;
+        let written = self.stream_bytes - (self.out.len() - self.out_offset) as u64;
         for pending in &mut self.pending {
             if let Some(done) = pending.done.take() {
                 forget_deadline(&mut self.deadlines, pending);
-                let error = error(pending.at < written);
+                let error = error(pending.stream_offset < written);
                 self.outcomes.push(Outcome::Failed { done, error });
             }
         }
@@ -306,10 +309,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// A request that is waiting for a connection is never sent. Returns false if the request has
     /// already completed.
     pub fn cancel(&mut self, ticket: Ticket) -> bool {
-        self.give_up(ticket.0, |maybe_executed, _| Error::Cancelled { maybe_executed })
+        self.abort_request(ticket.0, |maybe_executed, _| Error::Cancelled { maybe_executed })
     }
 
-    pub(super) fn give_up(&mut self, seq: u64, error: impl Fn(bool, u64) -> Error) -> bool {
+    pub(super) fn abort_request(&mut self, seq: u64, error: impl Fn(bool, u64) -> Error) -> bool {
         if let Ok(index) = self.waiting.binary_search_by_key(&seq, |pending| pending.seq) {
             let pending = &mut self.waiting[index];
             let Some(done) = pending.done.take() else { return false };
@@ -321,7 +324,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             self.outcomes.push(Outcome::Failed { done, error });
             // Compact only when more than half of the buffer is canceled, to amortize the copying.
             if 2 * self.canceled_bytes > self.queued.len() {
-                self.drop_given_up();
+                self.remove_canceled();
             }
             return true;
         }

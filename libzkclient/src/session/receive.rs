@@ -3,7 +3,7 @@
 use std::hash::Hash;
 
 use zk_wire::connect::ConnectResponse;
-use zk_wire::frame::{self, Cut};
+use zk_wire::frame::{self, FrameStatus};
 use zk_wire::header::{ReplyHeader, xid};
 use zk_wire::watch::WatcherEvent;
 use zk_wire::{Code, Op, Reader};
@@ -29,21 +29,22 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         assert!(self.outcomes.is_empty(), "outcomes must be taken before passing more input");
         let mut consumed = 0;
         if !bytes.is_empty() {
-            self.heard_ms = now_ms;
+            self.last_received_ms = now_ms;
         }
         if self.state == State::Associating && self.authenticating.is_none() {
-            let is_oversized = matches!(frame::cut(bytes, RESPONSE_BYTES_MAX), Cut::TooLong { .. });
-            self.failures.foreign |= is_oversized;
+            let is_oversized =
+                matches!(frame::peek(bytes, RESPONSE_BYTES_MAX), FrameStatus::TooLong { .. });
+            self.failures.saw_other_protocol |= is_oversized;
         }
 
         // Stop if a frame closes the connection, because the session immediately tries another
         // server.
         while self.state == State::Associating || self.state.is_connected() {
-            let length = match frame::cut(&bytes[consumed..], self.config.reply_bytes_max) {
-                Cut::Wait { .. } => return consumed,
-                Cut::Frame { length } => length,
-                Cut::TooLong { length } => {
-                    self.distrust(
+            let length = match frame::peek(&bytes[consumed..], self.config.reply_bytes_max) {
+                FrameStatus::Incomplete { .. } => return consumed,
+                FrameStatus::Complete { length } => length,
+                FrameStatus::TooLong { length } => {
+                    self.on_protocol_error(
                         now_ms,
                         Error::Protocol(format!("invalid frame length of {length} bytes")),
                     );
@@ -57,26 +58,30 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             } else if self.authenticating.is_some() {
                 self.on_token(&bytes[begin..end])
             } else {
-                self.on_response(now_ms, &bytes[begin..end])
+                self.on_connect_response(now_ms, &bytes[begin..end])
             };
             consumed = end;
             if let Err(error) = result {
-                self.distrust(now_ms, error);
+                self.on_protocol_error(now_ms, error);
             }
         }
         // The connection is closed, so discard the remaining bytes.
         bytes.len()
     }
 
-    fn distrust(&mut self, now_ms: u64, error: Error) {
+    fn on_protocol_error(&mut self, now_ms: u64, error: Error) {
         let is_garbled = matches!(error, Error::Decode(_));
-        self.record(if is_garbled { ConnectFailure::Foreign } else { ConnectFailure::Closed });
+        self.record_failure(if is_garbled {
+            ConnectFailure::Foreign
+        } else {
+            ConnectFailure::Closed
+        });
         self.hang_up(now_ms, |maybe_executed| {
             if maybe_executed { error.clone() } else { Error::ConnectionLoss { maybe_executed } }
         });
     }
 
-    fn on_response(&mut self, now_ms: u64, body: &[u8]) -> Result<()> {
+    fn on_connect_response(&mut self, now_ms: u64, body: &[u8]) -> Result<()> {
         let response = ConnectResponse::decode(&mut Reader::new(body))?;
         if response.protocol_version == KEEPER_REFUSES {
             return Err(Error::Protocol(
@@ -85,7 +90,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
         let is_other_session = self.has_global_id && response.session_id != self.identity.id;
         if response.timeout_ms <= 0 || response.session_id == 0 || is_other_session {
-            self.expired(now_ms);
+            self.on_expired(now_ms);
             return Ok(());
         }
         let read_only = response.read_only.unwrap_or(false);
@@ -102,7 +107,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if self.config.sasl {
             self.authenticate(read_only);
         } else {
-            self.established(now_ms, read_only);
+            self.on_established(now_ms, read_only);
         }
         Ok(())
     }
@@ -117,7 +122,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let requires_login = header.code == Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
         if requires_login && !self.config.fail_unsent && self.state.is_connected() {
             self.failures.lacks_login = true;
-            self.auth_failed();
+            self.on_auth_failed();
             return Ok(());
         }
         result
@@ -160,7 +165,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
         if let Some(watch) = pending.watch {
             let (wish, path, watcher) = *watch;
-            if let Some(kind) = Self::kind_of(wish, header.code) {
+            if let Some(kind) = Self::watch_kind_for(wish, header.code) {
                 self.watches.add(kind, &path, watcher);
             }
         }
@@ -193,7 +198,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         };
         if header.code != Code::OK {
             self.auth_pending.push_front(index);
-            self.auth_failed();
+            self.on_auth_failed();
             return Ok(());
         }
         if let Some(done) = self.auths[index].done.take() {

@@ -48,14 +48,14 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             Proof::Done => {
                 self.authenticating = None;
                 self.was_authenticated = true;
-                self.established(now_ms, read_only);
+                self.on_established(now_ms, read_only);
             }
             // SASL has worked before, so the failure is probably temporary, such as an unreachable
             // KDC.
             Proof::Failed if self.was_authenticated => {
                 self.hang_up(now_ms, |maybe_executed| Error::ConnectionLoss { maybe_executed });
             }
-            Proof::Failed => self.auth_failed(),
+            Proof::Failed => self.on_auth_failed(),
         }
     }
 
@@ -81,7 +81,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             }
             // The server does not support SASL.
             Code::UNIMPLEMENTED => self.asks.push_back(Ask::Token(None)),
-            Code::AUTH_FAILED | Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => self.auth_failed(),
+            Code::AUTH_FAILED | Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => self.on_auth_failed(),
             code => return Err(Error::Server(code)),
         }
         Ok(())

@@ -3,11 +3,11 @@
 
 use std::process::Command;
 
-use crate::builder::Builder;
+use crate::builder::WorkspaceBuilder;
 use crate::host;
 
 /// Runs the benchmark. The options are validated first, because the build takes minutes.
-pub fn run(arguments: &[String], builder: &Builder) -> Result<(), String> {
+pub fn run(arguments: &[String], builder: &WorkspaceBuilder) -> Result<(), String> {
     let driver = builder.root.join("tests/bench/run.sh");
     host::run(Command::new(&driver).arg("--check").args(arguments))?;
     if arguments.iter().any(|word| word == "--help" || word == "-h") {

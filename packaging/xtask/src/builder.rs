@@ -10,7 +10,7 @@ use std::process::Command;
 use crate::architecture::Architecture;
 use crate::host;
 use crate::toolchain::Toolchain;
-use crate::tools::{self, Tool};
+use crate::tools::{self, RequiredTool};
 
 /// The source path that debuggers see.
 const SOURCES: &str = "/usr/src/zk-agent";
@@ -38,11 +38,11 @@ pub struct BuildOptions {
 
 impl BuildOptions {
     /// Returns a builder for each selected architecture, or one builder for this machine.
-    pub fn builders(&self, root: &Path, target: &Path) -> Result<Vec<Builder>, String> {
-        let builder = |toolchain| Builder {
+    pub fn builders(&self, root: &Path, target: &Path) -> Result<Vec<WorkspaceBuilder>, String> {
+        let builder = |toolchain| WorkspaceBuilder {
             toolchain,
             no_build: self.no_build,
-            ..Builder::host(root, target)
+            ..WorkspaceBuilder::host(root, target)
         };
         if self.arch.is_empty() {
             return Ok(vec![builder(Toolchain::Host)]);
@@ -58,8 +58,8 @@ impl BuildOptions {
         &self,
         root: &Path,
         target: &Path,
-        needed: &[&[Tool]],
-    ) -> Result<Vec<Builder>, String> {
+        needed: &[&[RequiredTool]],
+    ) -> Result<Vec<WorkspaceBuilder>, String> {
         let builders = self.builders(root, target)?;
         let mut needed = needed.to_vec();
         needed.extend(builders.iter().map(|builder| builder.toolchain.packaging_tools()));
@@ -68,15 +68,15 @@ impl BuildOptions {
     }
 
     /// Returns the builder of a task whose output can hold only one architecture.
-    pub fn single(&self, root: &Path, target: &Path) -> Result<Builder, String> {
-        let [builder] = <[Builder; 1]>::try_from(self.builders(root, target)?)
+    pub fn single(&self, root: &Path, target: &Path) -> Result<WorkspaceBuilder, String> {
+        let [builder] = <[WorkspaceBuilder; 1]>::try_from(self.builders(root, target)?)
             .map_err(|_| "--arch: this task builds for one architecture at a time")?;
         Ok(builder)
     }
 }
 
 /// Compiles the workspace with one toolchain.
-pub struct Builder {
+pub struct WorkspaceBuilder {
     /// The root of the workspace.
     pub root: PathBuf,
     /// Cargo's target directory.
@@ -85,10 +85,10 @@ pub struct Builder {
     no_build: bool,
 }
 
-impl Builder {
+impl WorkspaceBuilder {
     /// Returns the builder for this machine.
-    pub fn host(root: &Path, target: &Path) -> Builder {
-        Builder {
+    pub fn host(root: &Path, target: &Path) -> WorkspaceBuilder {
+        WorkspaceBuilder {
             root: root.to_owned(),
             target: target.to_owned(),
             toolchain: Toolchain::Host,

@@ -65,13 +65,13 @@ pub fn add_to_image(image: &Path, root: &Path, system: &DebianPackages) -> Resul
         host::set_mode(&script, 0o755)?;
     }
     for applet in APPLETS.split_whitespace() {
-        host::alias(&image.join("usr/bin"), "busybox", applet)?;
+        host::symlink(&image.join("usr/bin"), "busybox", applet)?;
     }
     for (link, target) in LINKS {
         create_parent(&image.join(link))?;
-        host::alias(image, target, link)?;
+        host::symlink(image, target, link)?;
     }
-    host::folder(&image.join("tmp"))?;
+    host::create_dir_all(&image.join("tmp"))?;
     host::set_mode(&image.join("tmp"), 0o1777)
 }
 
@@ -91,5 +91,5 @@ fn install(source: &Path, destination: &Path) -> Result<(), String> {
 }
 
 fn create_parent(path: &Path) -> Result<(), String> {
-    host::folder(path.parent().expect("the path is inside the image"))
+    host::create_dir_all(path.parent().expect("the path is inside the image"))
 }

@@ -7,9 +7,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::builder::{BuildOptions, Builder, C_API, DIST};
+use crate::builder::{BuildOptions, C_API, DIST, WorkspaceBuilder};
 use crate::host::{self, WorkDir};
-use crate::library::{self, Library};
+use crate::library::{self, LibrarySpec};
 
 /// The number in the SONAME. It changes when linked programs must be relinked.
 const ABI: &str = "1";
@@ -153,14 +153,14 @@ pub fn run(options: CapiOptions, root: &Path, target: &Path) -> Result<(), Strin
 }
 
 /// Builds and links the library, and writes its files.
-pub fn make(build: &CapiBuild, builder: &Builder) -> Result<(), String> {
-    let Builder { root, target, toolchain, .. } = builder;
+pub fn make(build: &CapiBuild, builder: &WorkspaceBuilder) -> Result<(), String> {
+    let WorkspaceBuilder { root, target, toolchain, .. } = builder;
     let lib = build.out.join(&build.libdir);
     let include = build.out.join("include");
     let work_dir = WorkDir::new(target, "capi")?;
     let work = work_dir.path();
     for folder in [&include.join("zkclient"), &lib.join("pkgconfig"), &lib.join("cmake/zkclient")] {
-        host::folder(folder)?;
+        host::create_dir_all(folder)?;
     }
     let built = builder.build(&build.profile, &[C_API])?;
     for header in HEADERS {
@@ -168,13 +168,13 @@ pub fn make(build: &CapiBuild, builder: &Builder) -> Result<(), String> {
     }
     let folder = root.join("libzkclient/capi");
     let symbols = host::read(&folder.join("symbols.txt"))?;
-    let library = Library {
+    let library = LibrarySpec {
         toolchain,
         name: "zkclient",
         abi: ABI,
         version: env!("CARGO_PKG_VERSION"),
-        node: Some("ZKCLIENT_1"),
-        names: &library::names(&symbols),
+        symbol_version: Some("ZKCLIENT_1"),
+        names: &library::parse_symbols(&symbols),
         archive: &built.join("libzkcapi.a"),
         objects: &[],
         debug: build.debug,

@@ -46,7 +46,7 @@ impl Changelog {
     }
 
     /// Converts the entries to the format of the `%changelog` section in an RPM spec file.
-    pub fn of_a_spec(&self) -> Result<String, String> {
+    pub fn to_rpm_format(&self) -> Result<String, String> {
         let mut spec = String::new();
         let mut bullets = String::new();
         let mut version = "";

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::builder::{Builder, C_API, DROP_IN, PROGRAMS};
+use crate::builder::{C_API, DROP_IN, PROGRAMS, WorkspaceBuilder};
 use crate::host;
 
 /// Returns each package with the crate that it contains. `development` names the header package.
@@ -37,7 +37,9 @@ pub struct LinkedCrate {
 pub type LinkedCrates = BTreeMap<String, LinkedCrate>;
 
 /// Returns the crates that at least one of the builders links.
-pub fn linked<'a>(builders: impl IntoIterator<Item = &'a Builder>) -> Result<LinkedCrates, String> {
+pub fn linked<'a>(
+    builders: impl IntoIterator<Item = &'a WorkspaceBuilder>,
+) -> Result<LinkedCrates, String> {
     let mut crates = LinkedCrates::new();
     for builder in builders {
         let lock_file = host::read(&builder.root.join("Cargo.lock"))?;

@@ -5,9 +5,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::builder::Builder;
+use crate::builder::WorkspaceBuilder;
 use crate::changelog::Changelog;
-use crate::stage::{self, Layout, PackageOptions};
+use crate::stage::{self, InstallLayout, PackageOptions};
 use crate::{crates, elf, host, licences, tools};
 
 const DEVELOPMENT_PACKAGE: &str = "libzkclient-dev";
@@ -20,7 +20,7 @@ pub fn run(options: PackageOptions, root: &Path, target: &Path) -> Result<(), St
 
 /// Builds the packages of all builders into `out`.
 pub fn make(
-    builders: &[Builder],
+    builders: &[WorkspaceBuilder],
     changelog: &Changelog,
     out: &Path,
     target: &Path,
@@ -37,10 +37,10 @@ pub fn make(
 }
 
 /// Creates the source directory for debhelper, with `debian/` and the staged files.
-fn prepare(builder: &Builder, changelog: &Changelog, source: &Path) -> Result<(), String> {
+fn prepare(builder: &WorkspaceBuilder, changelog: &Changelog, source: &Path) -> Result<(), String> {
     let root = &builder.root;
     let debian = source.join("debian");
-    host::folder(&debian.join("source"))?;
+    host::create_dir_all(&debian.join("source"))?;
     for file in stage::files(&root.join("packaging/deb"))? {
         let to = debian.join(file.file_name().unwrap_or_default());
         host::copy(&file, &to)?;
@@ -48,12 +48,12 @@ fn prepare(builder: &Builder, changelog: &Changelog, source: &Path) -> Result<()
     host::copy(&root.join("packaging/deb/source/format"), &debian.join("source/format"))?;
     host::write(&debian.join("changelog"), &changelog.text)?;
     let preinst = debian.join("zk-agent.preinst");
-    let text = host::read(&preinst)?.replace("@FORMAT@", &stage::format(root)?);
+    let text = host::read(&preinst)?.replace("@FORMAT@", &stage::data_format_version(root)?);
     host::write(&preinst, &text)?;
     let copyright = host::read(&debian.join("copyright"))?;
     let linked = crates::linked([builder])?;
     for (package, name) in crates::by_package(DEVELOPMENT_PACKAGE) {
-        let third_party_notice = licences::third_parties(&linked, name, true)?;
+        let third_party_notice = licences::third_party_notice(&linked, name, true)?;
         host::write(
             &debian.join(format!("{package}.copyright")),
             &format!("{copyright}\n{third_party_notice}"),
@@ -63,7 +63,7 @@ fn prepare(builder: &Builder, changelog: &Changelog, source: &Path) -> Result<()
         Some(architecture) => architecture.multiarch(),
         None => host::output(Command::new("dpkg-architecture").arg("-qDEB_HOST_MULTIARCH"))?,
     };
-    let layout = Layout {
+    let layout = InstallLayout {
         prefix: "/usr",
         libdir: format!("lib/{}", multiarch.trim()),
         units: Some("lib/systemd/system"),
@@ -75,7 +75,7 @@ fn prepare(builder: &Builder, changelog: &Changelog, source: &Path) -> Result<()
     stage::make(&layout, &source.join("staged"), builder)
 }
 
-fn pack(builder: &Builder, source: &Path, seconds: &str) -> Result<(), String> {
+fn pack(builder: &WorkspaceBuilder, source: &Path, seconds: &str) -> Result<(), String> {
     let mut pack = Command::new("dpkg-buildpackage");
     // `-d` skips the build dependency check, because cargo may not come from a Debian package.
     pack.args(["-b", "-us", "-uc", "-d", "-nc"]).current_dir(source);

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use crate::architecture::Architecture;
 use crate::host;
-use crate::tools::{self, Tool};
+use crate::tools::{self, RequiredTool};
 
-const TOOLS: &[Tool] = &[("apt-get", "apt"), ("dpkg-deb", "dpkg")];
+const TOOLS: &[RequiredTool] = &[("apt-get", "apt"), ("dpkg-deb", "dpkg")];
 const KEYRING: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
 const INDEX_AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -56,7 +56,7 @@ impl DebianPackages {
     /// Downloads the source package from which the current version of a package was built.
     pub fn download_source(&self, package: &str, directory: &Path) -> Result<(), String> {
         let selection = format!("{package}={}", self.version(package)?);
-        host::folder(directory)?;
+        host::create_dir_all(directory)?;
         let mut download = self.apt("apt-get");
         download.args(["source", "--download-only", &selection]).current_dir(directory);
         host::output(&mut download).map(drop)
@@ -72,7 +72,7 @@ impl DebianPackages {
         if !Path::new(KEYRING).is_file() {
             return Err(format!("not installed: {KEYRING}; apt install debian-archive-keyring"));
         }
-        host::folder(&self.cache.join("lists/partial"))?;
+        host::create_dir_all(&self.cache.join("lists/partial"))?;
         let mut sources = String::new();
         for suite in ["debian bookworm", "debian-security bookworm-security"] {
             for kind in ["deb", "deb-src"] {

@@ -8,9 +8,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::builder::{BuildOptions, Builder, DIST, DROP_IN};
+use crate::builder::{BuildOptions, DIST, DROP_IN, WorkspaceBuilder};
 use crate::host::{self, WorkDir};
-use crate::library::{self, Library};
+use crate::library::{self, LibrarySpec};
 
 #[derive(clap::Args)]
 pub struct DropInOptions {
@@ -33,22 +33,27 @@ pub fn run(options: DropInOptions, root: &Path, target: &Path) -> Result<(), Str
 
 /// Links both libraries into `out`. If `debug` is set, the shared objects keep their debug
 /// information.
-pub fn make(out: &Path, profile: &str, debug: bool, builder: &Builder) -> Result<(), String> {
-    let Builder { root, target, toolchain, .. } = builder;
+pub fn make(
+    out: &Path,
+    profile: &str,
+    debug: bool,
+    builder: &WorkspaceBuilder,
+) -> Result<(), String> {
+    let WorkspaceBuilder { root, target, toolchain, .. } = builder;
     let work_dir = WorkDir::new(target, "dropin")?;
     let work = work_dir.path();
-    host::folder(out)?;
+    host::create_dir_all(out)?;
     let archive = builder.build(profile, &[DROP_IN])?;
     let archive = archive.join("libzkdropin.a");
     let symbols = host::read(&root.join("libzkclient/dropin/symbols.txt"))?;
     for threads in [true, false] {
         let name = if threads { "zookeeper_mt" } else { "zookeeper_st" };
-        let library = Library {
+        let library = LibrarySpec {
             toolchain,
             name,
             abi: "2",
             version: "0.0",
-            node: None,
+            symbol_version: None,
             names: &exported(&symbols, threads),
             archive: &archive,
             objects: &compile(builder, work, name, threads)?,
@@ -62,7 +67,7 @@ pub fn make(out: &Path, profile: &str, debug: bool, builder: &Builder) -> Result
 
 /// Compiles the C sources.
 fn compile(
-    builder: &Builder,
+    builder: &WorkspaceBuilder,
     work: &Path,
     name: &str,
     threads: bool,
@@ -91,7 +96,7 @@ fn compile(
 
 /// Returns the symbols to export. The single-threaded library has no blocking calls.
 fn exported(symbols: &str, threads: bool) -> Vec<&str> {
-    let lines = library::names(symbols).into_iter();
+    let lines = library::parse_symbols(symbols).into_iter();
     lines
         .filter_map(|line| match line.strip_prefix("mt ") {
             Some(name) => threads.then_some(name),

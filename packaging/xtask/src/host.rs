@@ -22,7 +22,7 @@ pub fn output(command: &mut Command) -> Result<String, String> {
 }
 
 /// Creates a directory and any missing parents.
-pub fn folder(path: &Path) -> Result<(), String> {
+pub fn create_dir_all(path: &Path) -> Result<(), String> {
     std::fs::create_dir_all(path).map_err(|error| format!("{}: {error}", path.display()))
 }
 
@@ -40,7 +40,7 @@ pub fn copy(from: &Path, to: &Path) -> Result<(), String> {
 }
 
 /// Creates or replaces a symbolic link.
-pub fn alias(folder: &Path, to: &str, name: &str) -> Result<(), String> {
+pub fn symlink(folder: &Path, to: &str, name: &str) -> Result<(), String> {
     let link = folder.join(name);
     // The link may not exist yet.
     let _ = std::fs::remove_file(&link);
@@ -93,7 +93,7 @@ impl WorkDir {
 
     /// Creates a work directory at the given path, which no other process may use.
     pub fn at(folder: PathBuf) -> Result<WorkDir, String> {
-        self::folder(&folder)?;
+        self::create_dir_all(&folder)?;
         Ok(WorkDir(folder))
     }
 

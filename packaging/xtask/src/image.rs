@@ -11,7 +11,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::architecture::Architecture;
-use crate::builder::{Builder, PROGRAMS};
+use crate::builder::{PROGRAMS, WorkspaceBuilder};
 use crate::debian::DebianPackages;
 use crate::elf::{self, LinkRequirements};
 use crate::host::WorkDir;
@@ -89,12 +89,12 @@ pub struct ContainerImage {
 impl ContainerImage {
     /// Builds the image, from the programs in `binaries` if that is given.
     pub fn build(
-        builder: &Builder,
+        builder: &WorkspaceBuilder,
         variant: ImageVariant,
         binaries: Option<&Path>,
         commit: &SourceCommit,
     ) -> Result<ContainerImage, String> {
-        let Builder { root, target, toolchain, .. } = builder;
+        let WorkspaceBuilder { root, target, toolchain, .. } = builder;
         let binaries = binaries.map_or_else(|| builder.programs(), host::absolute)?;
         let architecture =
             toolchain.architecture().map_or(toolchain.machine(), Architecture::debian_name);
@@ -199,23 +199,23 @@ fn runtime_config(commit: &SourceCommit) -> Value {
 }
 
 /// Creates the tree of the minimal image, without its libraries.
-fn lay_out(tree: &Path, binaries: &Path, builder: &Builder) -> Result<(), String> {
+fn lay_out(tree: &Path, binaries: &Path, builder: &WorkspaceBuilder) -> Result<(), String> {
     for name in [&["etc", "usr/bin"], SERVER_DIRECTORIES, GROUP_WRITABLE_DIRECTORIES].concat() {
-        host::folder(&tree.join(name))?;
+        host::create_dir_all(&tree.join(name))?;
     }
     for name in PROGRAMS {
         let program = binaries.join(name);
         builder.toolchain.check_output(&program)?;
         builder.toolchain.strip(&install(&program, tree, &format!("usr/bin/{name}"))?)?;
     }
-    host::alias(&tree.join("usr/bin"), "zkctl", "zkCli.sh")?;
+    host::symlink(&tree.join("usr/bin"), "zkctl", "zkCli.sh")?;
     FILES.iter().try_for_each(|(name, text)| host::write(&tree.join(name), text))
 }
 
 /// Copies a program or library to a path inside the tree, and returns the copy.
 fn install(file: &Path, tree: &Path, path: &str) -> Result<PathBuf, String> {
     let copy = tree.join(path.trim_start_matches('/'));
-    host::folder(copy.parent().unwrap_or(tree))?;
+    host::create_dir_all(copy.parent().unwrap_or(tree))?;
     host::copy(file, &copy)?;
     host::set_mode(&copy, 0o755)?;
     Ok(copy)
@@ -261,7 +261,7 @@ fn add_debian_libraries(tree: &Path, packages: &DebianPackages) -> Result<(), St
         }
     }
     let notice = Path::new("usr/share/doc/libc6");
-    host::folder(&tree.join(notice))?;
+    host::create_dir_all(&tree.join(notice))?;
     host::copy(&package.join(notice).join("copyright"), &tree.join(notice).join("copyright"))
 }
 

@@ -8,7 +8,7 @@ use crate::host;
 use crate::toolchain::Toolchain;
 
 /// A library to be linked from a Rust archive.
-pub struct Library<'a> {
+pub struct LibrarySpec<'a> {
     pub toolchain: &'a Toolchain,
     /// The base name, such as `zkclient` for `libzkclient.so`.
     pub name: &'a str,
@@ -17,7 +17,7 @@ pub struct Library<'a> {
     /// The rest of the file name after the SONAME.
     pub version: &'a str,
     /// The symbol version; `None` for unversioned symbols.
-    pub node: Option<&'a str>,
+    pub symbol_version: Option<&'a str>,
     /// The symbols to export. All other symbols are hidden.
     pub names: &'a [&'a str],
     /// The static library that cargo built.
@@ -28,7 +28,7 @@ pub struct Library<'a> {
     pub debug: bool,
 }
 
-impl Library<'_> {
+impl LibrarySpec<'_> {
     /// Links the shared object into `out` and creates its two symbolic links. Intermediate files
     /// are written to `work`.
     pub fn link_shared(&self, out: &Path, work: &Path) -> Result<(), String> {
@@ -48,8 +48,8 @@ impl Library<'_> {
         cc.arg(format!("-Wl,-soname,{soname}"));
         host::run(cc.args(["-Wl,--as-needed", "-lgcc_s", "-lpthread", "-ldl", "-lm"]))?;
         self.toolchain.check_output(&out.join(&file))?;
-        host::alias(out, &file, &soname)?;
-        host::alias(out, &soname, &format!("lib{}.so", self.name))
+        host::symlink(out, &file, &soname)?;
+        host::symlink(out, &soname, &format!("lib{}.so", self.name))
     }
 
     /// Links the static library as one object in which only the exported names are global, so that
@@ -82,7 +82,7 @@ impl Library<'_> {
 
     /// Returns the linker version script that limits the exported symbols.
     fn version_script(&self) -> String {
-        let node = self.node.map(|node| format!("{node} ")).unwrap_or_default();
+        let node = self.symbol_version.map(|node| format!("{node} ")).unwrap_or_default();
         let mut script = format!("{node}{{\n  global:\n");
         for name in self.names {
             let _ = writeln!(script, "    {name};");
@@ -93,7 +93,7 @@ impl Library<'_> {
 }
 
 /// Parses a symbol list, skipping blank lines and comments.
-pub fn names(text: &str) -> Vec<&str> {
+pub fn parse_symbols(text: &str) -> Vec<&str> {
     let lines = text.lines().map(str::trim);
     lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect()
 }

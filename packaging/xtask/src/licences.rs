@@ -12,7 +12,7 @@ use crate::{builder, host};
 /// Returns the third-party notice for the crate `name`, which lists every linked crate and each
 /// distinct license text. Set `omit_apache` for systems that ship a shared copy of the Apache
 /// license.
-pub fn third_parties(
+pub fn third_party_notice(
     crates: &LinkedCrates,
     name: &str,
     omit_apache: bool,

@@ -38,13 +38,13 @@ use std::process::{Command, ExitCode};
 use clap::Parser;
 use clap::error::ErrorKind;
 
-use builder::{BuildOptions, Builder};
+use builder::{BuildOptions, WorkspaceBuilder};
 use host::run;
 
 /// Builds releases, packages and the C libraries, and runs benchmarks and long tests.
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask", args_override_self = true)]
-enum Task {
+enum DeveloperTask {
     /// Simulate ensembles under faults, on two threads
     Sim {
         /// The number of seeds
@@ -108,7 +108,7 @@ fn target(root: &Path) -> PathBuf {
     root.join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
 }
 
-fn sim(count: u64, first: u64, builder: &Builder) -> Result<(), String> {
+fn sim(count: u64, first: u64, builder: &WorkspaceBuilder) -> Result<(), String> {
     run(builder
         .toolchain
         .cargo("run")
@@ -117,7 +117,7 @@ fn sim(count: u64, first: u64, builder: &Builder) -> Result<(), String> {
         .current_dir(&builder.root))
 }
 
-fn faults(arguments: &[String], builder: &Builder) -> Result<(), String> {
+fn faults(arguments: &[String], builder: &WorkspaceBuilder) -> Result<(), String> {
     let built = builder.programs()?;
     run(Command::new("python3")
         .arg(builder.root.join("tests/faults/sweep.py"))
@@ -129,7 +129,7 @@ fn faults(arguments: &[String], builder: &Builder) -> Result<(), String> {
 /// The znode limit for the ensemble's soak test, in which three servers share one machine.
 const ENSEMBLE_ZNODES_MAX: u64 = 100_000;
 
-fn soak(seconds: u64, znodes: u64, builder: &Builder) -> Result<(), String> {
+fn soak(seconds: u64, znodes: u64, builder: &WorkspaceBuilder) -> Result<(), String> {
     let built = builder.programs()?;
     run(builder
         .toolchain
@@ -146,34 +146,34 @@ fn soak(seconds: u64, znodes: u64, builder: &Builder) -> Result<(), String> {
     Ok(())
 }
 
-fn run_task(task: Task) -> Result<(), String> {
+fn run_task(task: DeveloperTask) -> Result<(), String> {
     let root = root();
     let target = target(&root);
-    let host_builder = Builder::host(&root, &target);
+    let host_builder = WorkspaceBuilder::host(&root, &target);
     match task {
-        Task::Sim { count, first } => sim(count, first, &host_builder),
-        Task::Faults { calls } => faults(&calls, &host_builder),
-        Task::Soak { seconds, znodes } => soak(seconds, znodes, &host_builder),
-        Task::Bench { options } => bench::run(&options, &host_builder),
-        Task::Header { check } => capi::header(check, &root),
-        Task::Release(options) => {
+        DeveloperTask::Sim { count, first } => sim(count, first, &host_builder),
+        DeveloperTask::Faults { calls } => faults(&calls, &host_builder),
+        DeveloperTask::Soak { seconds, znodes } => soak(seconds, znodes, &host_builder),
+        DeveloperTask::Bench { options } => bench::run(&options, &host_builder),
+        DeveloperTask::Header { check } => capi::header(check, &root),
+        DeveloperTask::Release(options) => {
             for builder in options.builders(&root, &target)? {
                 builder.programs()?;
             }
             Ok(())
         }
-        Task::Capi(options) => capi::run(options, &root, &target),
-        Task::Dropin(options) => dropin::run(options, &root, &target),
-        Task::Deb(options) => deb::run(options, &root, &target),
-        Task::Rpm(options) => rpm::run(options, &root, &target),
-        Task::Tarball(options) => tarball::run(options, &root, &target),
-        Task::Oci(options) => oci::run(options, &root, &target),
-        Task::Publish(options) => publish::run(options, &root, &target),
+        DeveloperTask::Capi(options) => capi::run(options, &root, &target),
+        DeveloperTask::Dropin(options) => dropin::run(options, &root, &target),
+        DeveloperTask::Deb(options) => deb::run(options, &root, &target),
+        DeveloperTask::Rpm(options) => rpm::run(options, &root, &target),
+        DeveloperTask::Tarball(options) => tarball::run(options, &root, &target),
+        DeveloperTask::Oci(options) => oci::run(options, &root, &target),
+        DeveloperTask::Publish(options) => publish::run(options, &root, &target),
     }
 }
 
 fn main() -> ExitCode {
-    let result = match Task::try_parse() {
+    let result = match DeveloperTask::try_parse() {
         Ok(task) => run_task(task),
         Err(message) => match message.kind() {
             ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {

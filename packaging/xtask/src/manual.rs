@@ -1,11 +1,11 @@
 //! Fills in the manual page templates, and renders the settings table as roff.
 
-use zk_config::keys::{self, Key, Preset, Support};
+use zk_config::keys::{self, DefaultValue, SettingKey, SupportLevel};
 
 /// Replaces the placeholders for version, date and settings in a page.
-pub fn filled(page: &str, date: &str) -> String {
-    let (used, unused): (Vec<Key>, Vec<Key>) =
-        keys::all().partition(|key| key.support == Support::Honoured);
+pub fn fill_template(page: &str, date: &str) -> String {
+    let (used, unused): (Vec<SettingKey>, Vec<SettingKey>) =
+        keys::all().partition(|key| key.support == SupportLevel::Supported);
     let unused: Vec<String> = unused.iter().map(|key| to_roff(key.name)).collect();
     page.replace("@VERSION@", env!("CARGO_PKG_VERSION"))
         .replace("@DATE@", date)
@@ -13,16 +13,16 @@ pub fn filled(page: &str, date: &str) -> String {
         .replace("@UNUSED@", &unused.join(",\n"))
 }
 
-fn paragraph(key: &Key) -> String {
+fn paragraph(key: &SettingKey) -> String {
     let default = match key.preset {
-        Preset::None => "none",
-        Preset::Value(text) | Preset::Derived(text) => text,
+        DefaultValue::None => "none",
+        DefaultValue::Value(text) | DefaultValue::Derived(text) => text,
     };
     let mark = if key.reloads { " (reload)" } else { "" };
     format!(
         ".TP\n.B {}{mark}\n{}. Default: {}.\n",
         to_roff(key.name),
-        to_roff(key.about),
+        to_roff(key.description),
         to_roff(default)
     )
 }
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn keys_stand_where_they_belong() {
-        let page = filled("@KEYS@\n.SH UNUSED\n@UNUSED@", "2026");
+        let page = fill_template("@KEYS@\n.SH UNUSED\n@UNUSED@", "2026");
         let (used, unused) = page.split_once(".SH UNUSED").unwrap();
         assert!(used.contains(".B tickTime\n") && used.contains("Default: 3000.\n"), "{used}");
         assert!(used.contains(".B agent.historyHours (reload)\n"), "{used}");

@@ -65,7 +65,7 @@ pub fn write_archive(
 ) -> Result<(), String> {
     let work = WorkDir::at(out.with_extension(format!("partial-{}", std::process::id())))?;
     let layout = work.path();
-    host::folder(&layout.join("blobs/sha256"))?;
+    host::create_dir_all(&layout.join("blobs/sha256"))?;
     let mut manifests = Vec::new();
     let mut docker_entries = Vec::new();
     for image in images {

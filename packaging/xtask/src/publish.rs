@@ -10,20 +10,20 @@ use std::process::Command;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
 
-use crate::builder::{BuildOptions, Builder};
+use crate::builder::{BuildOptions, WorkspaceBuilder};
 use crate::changelog::Changelog;
 use crate::debian::DebianPackages;
 use crate::host::WorkDir;
 use crate::image::{ContainerImage, ImageVariant, SourceCommit};
-use crate::repository::{self, Repositories};
-use crate::signer::{self, Signer};
-use crate::tools::{self, Tool};
+use crate::repository::{self, PackageRepositories};
+use crate::signer::{self, ReleaseSigner};
+use crate::tools::{self, RequiredTool};
 use crate::{deb, host, oci, rpm, sbom, stage, static_zkctl, tarball};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The programs required for the images and checksums.
-const TOOLS: &[Tool] = &[("git", "git"), ("ldd", "libc-bin"), ("sha256sum", "coreutils")];
+const TOOLS: &[RequiredTool] = &[("git", "git"), ("ldd", "libc-bin"), ("sha256sum", "coreutils")];
 
 #[derive(clap::Args)]
 pub struct PublishOptions {
@@ -59,8 +59,8 @@ fn absolute_path() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().try_map(std::path::absolute)
 }
 
-fn required_tools(options: &PublishOptions) -> [&'static [Tool]; 7] {
-    let needed = |needed: bool, list: &'static [Tool]| if needed { list } else { &[] };
+fn required_tools(options: &PublishOptions) -> [&'static [RequiredTool]; 7] {
+    let needed = |needed: bool, list: &'static [RequiredTool]| if needed { list } else { &[] };
     [
         TOOLS,
         tools::BUILD,
@@ -110,7 +110,7 @@ pub fn run(options: PublishOptions, root: &Path, target: &Path) -> Result<(), St
     let builders = options.build.for_packaging(root, target, &required_tools(&options))?;
     check(&options)?;
     let glibc_versions = glibc_versions(&builders)?;
-    let signer = options.key.as_deref().map(Signer::new).transpose()?;
+    let signer = options.key.as_deref().map(ReleaseSigner::new).transpose()?;
     let out = options.out.clone().unwrap_or_else(|| target.join("publish"));
     let name = out.file_name().ok_or("--out must end in a directory name")?;
     let partial = format!("{}.partial-{}", name.display(), std::process::id());
@@ -140,11 +140,11 @@ pub fn run(options: PublishOptions, root: &Path, target: &Path) -> Result<(), St
 }
 
 /// Returns the upstream versions of the C library in the static zkctl and in the images.
-fn glibc_versions(builders: &[Builder]) -> Result<BTreeSet<String>, String> {
+fn glibc_versions(builders: &[WorkspaceBuilder]) -> Result<BTreeSet<String>, String> {
     let mut versions = BTreeSet::new();
     for builder in builders {
         if builder.toolchain.is_native() {
-            versions.insert(static_zkctl::glibc()?);
+            versions.insert(static_zkctl::glibc_version()?);
         }
         if let Some(architecture) = builder.toolchain.release_architecture() {
             let version = DebianPackages::new(architecture, &builder.target).version("libc6")?;
@@ -155,7 +155,11 @@ fn glibc_versions(builders: &[Builder]) -> Result<BTreeSet<String>, String> {
 }
 
 /// Adds the static zkctl and, with `--arch`, the tarballs.
-fn add_archives(options: &PublishOptions, builders: &[Builder], out: &Path) -> Result<(), String> {
+fn add_archives(
+    options: &PublishOptions,
+    builders: &[WorkspaceBuilder],
+    out: &Path,
+) -> Result<(), String> {
     for builder in builders {
         if builder.toolchain.is_native() {
             let binaries = options.binaries.clone().map_or_else(|| builder.programs(), Ok)?;
@@ -171,7 +175,7 @@ fn add_archives(options: &PublishOptions, builders: &[Builder], out: &Path) -> R
 /// Adds an image for each architecture, and one that combines them.
 fn add_images(
     options: &PublishOptions,
-    builders: &[Builder],
+    builders: &[WorkspaceBuilder],
     out: &Path,
     root: &Path,
 ) -> Result<(), String> {
@@ -203,8 +207,8 @@ fn add_images(
 /// Adds the packages and their repositories.
 fn add_packages(
     options: &PublishOptions,
-    builders: &[Builder],
-    signer: Option<&Signer>,
+    builders: &[WorkspaceBuilder],
+    signer: Option<&ReleaseSigner>,
     out: &Path,
     root: &Path,
     target: &Path,
@@ -220,7 +224,7 @@ fn add_packages(
     let rpms = packages(options.rpms.as_deref().unwrap_or(&target.join("rpm")), "rpm")?;
     let url = options.url.as_deref().map(|url| url.trim_end_matches('/'));
     let previous = options.previous.as_deref();
-    let repositories = Repositories { out, url, previous, signer };
+    let repositories = PackageRepositories { out, url, previous, signer };
     repositories.make_apt(&debs)?;
     repositories.make_dnf(&rpms)?;
     // Copy the direct downloads from the repositories, where the packages may have been signed.
@@ -233,14 +237,14 @@ fn add_packages(
 }
 
 /// Adds the checksums of all downloads, their signature, and the public key.
-fn add_checksums(signer: Option<&Signer>, out: &Path) -> Result<(), String> {
+fn add_checksums(signer: Option<&ReleaseSigner>, out: &Path) -> Result<(), String> {
     let files = stage::files(out)?;
     let names = files.iter().filter_map(|file| file.file_name());
     let sums = out.join("SHA256SUMS");
     host::write(&sums, &host::output(Command::new("sha256sum").args(names).current_dir(out))?)?;
     let Some(signer) = signer else { return Ok(()) };
     signer.sign_detached(&sums, &sums.with_extension("asc"))?;
-    host::write(&out.join(repository::KEY), &signer.public)
+    host::write(&out.join(repository::KEY), &signer.public_key)
 }
 
 /// Returns the packages with the extension `kind` in a directory. Fails if there are none, or if

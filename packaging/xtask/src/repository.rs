@@ -7,12 +7,12 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::signer::Signer;
-use crate::tools::Tool;
+use crate::signer::ReleaseSigner;
+use crate::tools::RequiredTool;
 use crate::{host, stage};
 
 /// The programs that generate the repository indexes.
-pub const TOOLS: &[Tool] =
+pub const TOOLS: &[RequiredTool] =
     &[("apt-ftparchive", "apt-utils"), ("gzip", "gzip"), ("createrepo_c", "createrepo-c")];
 
 /// The directories that contain the Debian and RPM packages.
@@ -23,17 +23,17 @@ pub const PACKAGES: &str = "dnf/Packages";
 pub const KEY: &str = "zk-agent.asc";
 
 /// The two repositories of a release.
-pub struct Repositories<'a> {
+pub struct PackageRepositories<'a> {
     /// The directory that contains `apt` and `dnf`.
     pub out: &'a Path,
     /// The URL at which `out` will be served, without a trailing slash.
     pub url: Option<&'a str>,
     /// The output directory of an earlier release, whose packages must remain installable.
     pub previous: Option<&'a Path>,
-    pub signer: Option<&'a Signer>,
+    pub signer: Option<&'a ReleaseSigner>,
 }
 
-impl Repositories<'_> {
+impl PackageRepositories<'_> {
     /// Creates the apt repository, with the suite `stable` and the component `main`.
     pub fn make_apt(&self, packages: &[PathBuf]) -> Result<(), String> {
         let published = self.copy_packages(POOL, packages)?;
@@ -47,7 +47,7 @@ impl Repositories<'_> {
         let suite = top.join("dists/stable");
         for architecture in &architectures {
             let index = suite.join(format!("main/binary-{architecture}"));
-            host::folder(&index)?;
+            host::create_dir_all(&index)?;
             let mut list = Command::new("apt-ftparchive");
             list.args(["--arch", architecture, "packages", "pool"]).current_dir(&top);
             host::write(&index.join("Packages"), &host::output(&mut list)?)?;
@@ -99,7 +99,7 @@ impl Repositories<'_> {
         let mut text = format!("Types: deb\nURIs: {url}/apt\nSuites: stable\nComponents: main\n");
         let Some(signer) = self.signer else { return text + "Trusted: yes\n" };
         text.push_str("Signed-By:\n");
-        for line in signer.public.lines() {
+        for line in signer.public_key.lines() {
             let _ = writeln!(text, " {}", if line.is_empty() { "." } else { line });
         }
         text
@@ -110,7 +110,7 @@ impl Repositories<'_> {
         let earlier = self.previous.map(|previous| stage::files(&previous.join(folder)));
         let earlier = earlier.transpose()?.unwrap_or_default();
         let folder = self.out.join(folder);
-        host::folder(&folder)?;
+        host::create_dir_all(&folder)?;
         for file in earlier.iter().chain(new) {
             let name = file.file_name().unwrap_or_default();
             if folder.join(name).exists() {

@@ -5,9 +5,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::builder::Builder;
+use crate::builder::WorkspaceBuilder;
 use crate::changelog::Changelog;
-use crate::stage::{self, Layout, PackageOptions};
+use crate::stage::{self, InstallLayout, PackageOptions};
 use crate::{host, tools};
 
 pub fn run(options: PackageOptions, root: &Path, target: &Path) -> Result<(), String> {
@@ -18,7 +18,7 @@ pub fn run(options: PackageOptions, root: &Path, target: &Path) -> Result<(), St
 
 /// Builds the packages of all builders into `out`.
 pub fn make(
-    builders: &[Builder],
+    builders: &[WorkspaceBuilder],
     changelog: &Changelog,
     out: &Path,
     target: &Path,
@@ -34,10 +34,10 @@ pub fn make(
     stage::collect(&work.join("packages"), "rpm", out)
 }
 
-fn prepare(builder: &Builder, changelog: &Changelog, staged: &Path) -> Result<(), String> {
-    let libdir = evaluated(builder, "%{_libdir}")?;
+fn prepare(builder: &WorkspaceBuilder, changelog: &Changelog, staged: &Path) -> Result<(), String> {
+    let libdir = expand_macro(builder, "%{_libdir}")?;
     let libdir = libdir.strip_prefix("/usr/").ok_or_else(|| format!("_libdir is {libdir}"))?;
-    let layout = Layout {
+    let layout = InstallLayout {
         prefix: "/usr",
         libdir: libdir.to_owned(),
         units: Some("usr/lib/systemd/system"),
@@ -51,7 +51,7 @@ fn prepare(builder: &Builder, changelog: &Changelog, staged: &Path) -> Result<()
 }
 
 /// Returns a command for `rpm` or `rpmbuild` that uses the macros of the builder's architecture.
-fn rpm_command(builder: &Builder, program: &str) -> Command {
+fn rpm_command(builder: &WorkspaceBuilder, program: &str) -> Command {
     let mut command = Command::new(program);
     if let Some(architecture) = builder.toolchain.release_architecture() {
         command.arg("--target").arg(format!("{}-linux", architecture.machine()));
@@ -60,13 +60,13 @@ fn rpm_command(builder: &Builder, program: &str) -> Command {
 }
 
 /// Expands an rpm macro.
-fn evaluated(builder: &Builder, text: &str) -> Result<String, String> {
+fn expand_macro(builder: &WorkspaceBuilder, text: &str) -> Result<String, String> {
     let output = host::output(rpm_command(builder, "rpm").args(["--eval", text]))?;
     Ok(output.trim().to_owned())
 }
 
 fn pack(
-    builder: &Builder,
+    builder: &WorkspaceBuilder,
     work: &Path,
     staged: &Path,
     changelog: &Changelog,
@@ -77,13 +77,13 @@ fn pack(
     let spec = spec.replace("@STAGED@", &staged.to_string_lossy());
     let spec = spec.replace("@VERSION@", &changelog.version);
     let spec = spec.replace("@RELEASE@", &changelog.release);
-    let spec = spec.replace("@FORMAT@", &stage::format(root)?);
-    let spec = spec.replace("@CHANGELOG@", &changelog.of_a_spec()?);
+    let spec = spec.replace("@FORMAT@", &stage::data_format_version(root)?);
+    let spec = spec.replace("@CHANGELOG@", &changelog.to_rpm_format()?);
     let file = work.join("zk-agent.spec");
     host::write(&file, &spec)?;
     let mut pack = rpm_command(builder, "rpmbuild");
     pack.arg("-bb");
-    if evaluated(builder, "%{?systemd_post:there}")?.is_empty() {
+    if expand_macro(builder, "%{?systemd_post:there}")?.is_empty() {
         pack.arg("--load").arg(folder.join("macros.systemd"));
     }
     for (name, value) in [

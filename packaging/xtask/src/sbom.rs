@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use crate::builder::{Builder, PROGRAMS};
+use crate::builder::{PROGRAMS, WorkspaceBuilder};
 use crate::crates::{self, LinkedCrate};
 
 /// The `bom-ref` that identifies the release as a whole.
@@ -15,7 +15,7 @@ const RELEASE: &str = "release";
 
 /// Returns the document. `glibc_versions` are the versions in the images and the static zkctl.
 pub fn cyclonedx(
-    builders: &[Builder],
+    builders: &[WorkspaceBuilder],
     glibc_versions: &BTreeSet<String>,
 ) -> Result<String, String> {
     let mut runtimes = BTreeMap::new();

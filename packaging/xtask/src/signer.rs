@@ -3,23 +3,23 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::tools::{self, Tool};
+use crate::tools::{self, RequiredTool};
 use crate::{host, stage};
 
 /// The programs required for signing.
-pub const TOOLS: &[Tool] = &[("gpg", "gnupg"), ("rpmsign", "rpm")];
+pub const TOOLS: &[RequiredTool] = &[("gpg", "gnupg"), ("rpmsign", "rpm")];
 
 /// A GnuPG key that has been verified to be usable for signing.
-pub struct Signer {
+pub struct ReleaseSigner {
     fingerprint: String,
     /// The ASCII-armored public key.
-    pub public: String,
+    pub public_key: String,
 }
 
-impl Signer {
+impl ReleaseSigner {
     /// Looks up the secret key that matches `name`, which must be unique. A test signature ensures
     /// that an unusable key is reported before the build starts.
-    pub fn new(name: &str) -> Result<Signer, String> {
+    pub fn new(name: &str) -> Result<ReleaseSigner, String> {
         let unknown = |_| format!("--key {name}: gpg has no such secret key; gpg -K lists them");
         let listing = host::output(gpg().args(["--with-colons", "--list-secret-keys", "--", name]));
         let listing = listing.map_err(unknown)?;
@@ -28,8 +28,8 @@ impl Signer {
         }
         let fingerprint = listing.lines().find_map(|line| line.strip_prefix("fpr:"));
         let fingerprint = fingerprint.ok_or("gpg lists no fingerprint")?.replace(':', "");
-        let public = host::output(gpg().args(["--armor", "--export", &fingerprint]))?;
-        let signer = Signer { fingerprint, public };
+        let public_key = host::output(gpg().args(["--armor", "--export", &fingerprint]))?;
+        let signer = ReleaseSigner { fingerprint, public_key };
         let test_signature =
             host::output(signer.sign_command("--detach-sign").stdin(Stdio::null()));
         test_signature.map_err(|error| format!("--key {name}: this key cannot sign: {error}"))?;

@@ -6,11 +6,11 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::builder::{BuildOptions, Builder, DIST, PROGRAMS};
+use crate::builder::{BuildOptions, DIST, PROGRAMS, WorkspaceBuilder};
 use crate::{capi, crates, documentation, dropin, host, library, licences};
 
 /// The paths and names that differ between distributions.
-pub struct Layout {
+pub struct InstallLayout {
     /// The prefix in the pkg-config file.
     pub prefix: &'static str,
     /// The library directory, relative to `/usr`.
@@ -52,7 +52,7 @@ pub fn run_packer(command: &mut Command, package: &str) -> Result<(), String> {
 }
 
 /// Builds everything into `out`, which must be empty or missing.
-pub fn make(layout: &Layout, out: &Path, builder: &Builder) -> Result<(), String> {
+pub fn make(layout: &InstallLayout, out: &Path, builder: &WorkspaceBuilder) -> Result<(), String> {
     let root = &builder.root;
     let bin = builder.programs()?;
     let c_library = capi::CapiBuild {
@@ -63,7 +63,7 @@ pub fn make(layout: &Layout, out: &Path, builder: &Builder) -> Result<(), String
         debug: true,
     };
     capi::make(&c_library, builder)?;
-    let stage = Stage { layout, out, root };
+    let stage = StagingTree { layout, out, root };
     stage.drop_in(builder)?;
     for name in PROGRAMS {
         stage.install(&bin.join(name), "usr/bin")?;
@@ -83,20 +83,24 @@ pub fn make(layout: &Layout, out: &Path, builder: &Builder) -> Result<(), String
 }
 
 /// Adds the license texts of each package in `usr/share/licenses`.
-pub fn add_licenses(layout: &Layout, out: &Path, builder: &Builder) -> Result<(), String> {
-    let stage = Stage { layout, out, root: &builder.root };
+pub fn add_licenses(
+    layout: &InstallLayout,
+    out: &Path,
+    builder: &WorkspaceBuilder,
+) -> Result<(), String> {
+    let stage = StagingTree { layout, out, root: &builder.root };
     let linked = crates::linked([builder])?;
     for (package, name) in crates::by_package(layout.development) {
         let directory = format!("usr/share/licenses/{package}");
         stage.install(&builder.root.join("LICENSE"), &directory)?;
-        let notice = licences::third_parties(&linked, name, false)?;
+        let notice = licences::third_party_notice(&linked, name, false)?;
         stage.write(&notice, &format!("{directory}/THIRD-PARTIES"))?;
     }
     Ok(())
 }
 
 /// Returns the data format version, which the package scripts check before a downgrade.
-pub fn format(root: &Path) -> Result<String, String> {
+pub fn data_format_version(root: &Path) -> Result<String, String> {
     let file = root.join("agent/src/disk/directory/identity.rs");
     let text = host::read(&file)?;
     let line = text.lines().find_map(|line| line.strip_prefix("pub const FORMAT: u32 = "));
@@ -104,28 +108,28 @@ pub fn format(root: &Path) -> Result<String, String> {
     number.map(str::to_owned).ok_or_else(|| format!("{} does not define FORMAT", file.display()))
 }
 
-struct Stage<'a> {
-    layout: &'a Layout,
+struct StagingTree<'a> {
+    layout: &'a InstallLayout,
     out: &'a Path,
     root: &'a Path,
 }
 
-impl Stage<'_> {
+impl StagingTree<'_> {
     /// Copies a file into a directory of the staging tree, preserving its mode.
     fn install(&self, from: &Path, folder: &str) -> Result<(), String> {
         let folder = self.out.join(folder);
-        host::folder(&folder)?;
+        host::create_dir_all(&folder)?;
         let name = from.file_name().ok_or_else(|| format!("{} is not a file", from.display()))?;
         host::copy(from, &folder.join(name))
     }
 
     fn write(&self, contents: &(impl AsRef<[u8]> + ?Sized), file: &str) -> Result<(), String> {
         let file = self.out.join(file);
-        host::folder(file.parent().unwrap_or(self.out))?;
+        host::create_dir_all(file.parent().unwrap_or(self.out))?;
         host::write(&file, contents)
     }
 
-    fn drop_in(&self, builder: &Builder) -> Result<(), String> {
+    fn drop_in(&self, builder: &WorkspaceBuilder) -> Result<(), String> {
         let work = host::WorkDir::new(&builder.target, "packaged-dropin")?;
         let linked = work.path();
         dropin::make(linked, DIST, true, builder)?;
@@ -133,7 +137,7 @@ impl Stage<'_> {
         for name in ["libzookeeper_mt.so.2", "libzookeeper_st.so.2"] {
             let file = format!("{name}.0.0");
             self.install(&linked.join(&file), &folder)?;
-            host::alias(&self.out.join(&folder), &file, name)?;
+            host::symlink(&self.out.join(&folder), &file, name)?;
         }
         Ok(())
     }
@@ -152,7 +156,7 @@ impl Stage<'_> {
                 "conf" => self.install(&file, "usr/lib/zk-agent")?,
                 "generator" => {
                     let folder = self.out.join("usr/lib/systemd/system-generators");
-                    host::folder(&folder)?;
+                    host::create_dir_all(&folder)?;
                     host::copy(&file, &folder.join("zk-agent-generator"))?;
                 }
                 kind if units.contains(&kind) => self.install(&file, unit_directory)?,
@@ -162,7 +166,7 @@ impl Stage<'_> {
         Ok(())
     }
 
-    fn completions(&self, builder: &Builder, zkctl: &Path) -> Result<(), String> {
+    fn completions(&self, builder: &WorkspaceBuilder, zkctl: &Path) -> Result<(), String> {
         for (shell, folder, source, name) in [
             ("bash", "usr/share/bash-completion/completions", "zk-agent.bash", "NAME"),
             ("zsh", self.layout.zsh, "_zk-agent", "_NAME"),
@@ -178,7 +182,7 @@ impl Stage<'_> {
         Ok(())
     }
 
-    fn manuals(&self, builder: &Builder, zkctl: &Path) -> Result<(), String> {
+    fn manuals(&self, builder: &WorkspaceBuilder, zkctl: &Path) -> Result<(), String> {
         let source = |name: &str| host::read(&self.root.join("packaging/man").join(name));
         for (file, text) in [
             ("man1/zkctl.1", host::output(builder.toolchain.runner(zkctl)?.arg("man"))?),
@@ -186,13 +190,13 @@ impl Stage<'_> {
             ("man5/zk-agent.cfg.5", source("zk-agent.cfg.5.in")?),
             ("man8/zk-agent.8", source("zk-agent.8")?),
         ] {
-            let text = crate::manual::filled(&text, &self.layout.date);
+            let text = crate::manual::fill_template(&text, &self.layout.date);
             self.write(&text, &format!("usr/share/man/{file}"))?;
         }
         let functions = host::read(&self.root.join("libzkclient/capi/symbols.txt"))?;
         let section = self.out.join("usr/share/man/man3");
-        for name in library::names(&functions).into_iter().chain(["zkclient"]) {
-            host::alias(&section, "libzkclient.3", &format!("{name}.3"))?;
+        for name in library::parse_symbols(&functions).into_iter().chain(["zkclient"]) {
+            host::symlink(&section, "libzkclient.3", &format!("{name}.3"))?;
         }
         Ok(())
     }
@@ -225,7 +229,7 @@ pub fn files(folder: &Path) -> Result<Vec<PathBuf>, String> {
 
 /// Copies the packages with the extension `kind` to `out`, after removing any old ones there.
 pub fn collect(from: &Path, kind: &str, out: &Path) -> Result<(), String> {
-    host::folder(out)?;
+    host::create_dir_all(out)?;
     let packages = |folder: &Path| -> Result<Vec<PathBuf>, String> {
         let mut found = files(folder)?;
         found.retain(|file| file.extension().is_some_and(|extension| extension == kind));

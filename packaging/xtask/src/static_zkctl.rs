@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::builder::Builder;
+use crate::builder::WorkspaceBuilder;
 use crate::host::WorkDir;
 use crate::{crates, host, licences, stage, tarball};
 
@@ -12,7 +12,7 @@ use crate::{crates, host, licences, stage, tarball};
 const LGPL: &str = "/usr/share/common-licenses/LGPL-2.1";
 
 /// Returns the version of this machine's C library, if a static program can be shipped with it.
-pub fn glibc() -> Result<String, String> {
+pub fn glibc_version() -> Result<String, String> {
     let archive = host::output(Command::new("cc").arg("-print-file-name=libc.a"))?;
     for (file, package) in [(archive.trim(), "libc6-dev"), (LGPL, "base-files")] {
         if !Path::new(file).is_file() {
@@ -24,22 +24,22 @@ pub fn glibc() -> Result<String, String> {
 }
 
 /// Writes an archive of the program and its licenses to the directory `out`.
-pub fn pack(binaries: &Path, out: &Path, builder: &Builder) -> Result<(), String> {
-    let Builder { root, target, .. } = builder;
+pub fn pack(binaries: &Path, out: &Path, builder: &WorkspaceBuilder) -> Result<(), String> {
+    let WorkspaceBuilder { root, target, .. } = builder;
     let version = env!("CARGO_PKG_VERSION");
     let name = format!("zkctl-{version}-{}-linux-static", std::env::consts::ARCH);
     let work = WorkDir::new(target, "static")?;
     let folder = work.path().join(&name);
-    host::folder(&folder)?;
+    host::create_dir_all(&folder)?;
     let mut strip = Command::new("strip");
     strip.args(["--remove-section=.comment", "-o"]).arg(folder.join("zkctl"));
     host::run(strip.arg(static_binary(binaries)?))?;
     let readme = host::read(&root.join("packaging/config/static.README"))?;
-    let readme = readme.replace("@VERSION@", version).replace("@GLIBC@", &glibc()?);
+    let readme = readme.replace("@VERSION@", version).replace("@GLIBC@", &glibc_version()?);
     host::write(&folder.join("README"), &readme)?;
     host::copy(&root.join("LICENSE"), &folder.join("LICENSE"))?;
     host::copy(Path::new(LGPL), &folder.join("LGPL-2.1"))?;
-    let notice = licences::third_parties(&crates::linked([builder])?, "zkctl", false)?;
+    let notice = licences::third_party_notice(&crates::linked([builder])?, "zkctl", false)?;
     host::write(&folder.join("THIRD-PARTIES"), &notice)?;
     tarball::compress(work.path(), &name, out, root).map(drop)
 }

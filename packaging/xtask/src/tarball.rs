@@ -5,15 +5,15 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::builder::{BuildOptions, Builder};
+use crate::builder::{BuildOptions, WorkspaceBuilder};
 use crate::changelog::Changelog;
 use crate::host::WorkDir;
-use crate::stage::{self, Layout};
-use crate::tools::{self, Tool};
+use crate::stage::{self, InstallLayout};
+use crate::tools::{self, RequiredTool};
 use crate::{elf, host};
 
 /// The programs required to create an archive.
-pub const TOOLS: &[Tool] = &[("strip", "binutils"), ("tar", "tar"), ("gzip", "gzip")];
+pub const TOOLS: &[RequiredTool] = &[("strip", "binutils"), ("tar", "tar"), ("gzip", "gzip")];
 
 #[derive(clap::Args)]
 pub struct TarballOptions {
@@ -33,9 +33,9 @@ pub fn run(options: TarballOptions, root: &Path, target: &Path) -> Result<(), St
 }
 
 /// Writes the archive into the directory `out`, and returns its path.
-pub fn make(builder: &Builder, out: &Path) -> Result<PathBuf, String> {
+pub fn make(builder: &WorkspaceBuilder, out: &Path) -> Result<PathBuf, String> {
     let work = WorkDir::new(&builder.target, "tarball")?;
-    let layout = Layout {
+    let layout = InstallLayout {
         prefix: "${pcfiledir}/../..",
         libdir: "lib".to_owned(),
         units: None,
@@ -58,7 +58,7 @@ pub fn make(builder: &Builder, out: &Path) -> Result<PathBuf, String> {
 
 /// Packs the directory `parent/name` reproducibly into `out/name.tar.gz`, and returns that path.
 pub fn compress(parent: &Path, name: &str, out: &Path, root: &Path) -> Result<PathBuf, String> {
-    host::folder(out)?;
+    host::create_dir_all(out)?;
     let archive = out.join(format!("{name}.tar.gz"));
     let mut tar = Command::new("tar");
     tar.args(["--create", "--gzip", "--sort=name", "--mode=u=rwX,go=rX"]);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::architecture::Architecture;
-use crate::tools::{self, Tool};
+use crate::tools::{self, RequiredTool};
 use crate::{elf, host};
 
 pub enum Toolchain {
@@ -60,7 +60,7 @@ impl Toolchain {
     }
 
     /// Returns the additional programs that are needed to package the output.
-    pub fn packaging_tools(&self) -> &'static [Tool] {
+    pub fn packaging_tools(&self) -> &'static [RequiredTool] {
         if self.is_native() { &[] } else { tools::ARM64 }
     }
 

@@ -5,22 +5,22 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 /// A program and the Debian package that provides it.
-pub type Tool = (&'static str, &'static str);
+pub type RequiredTool = (&'static str, &'static str);
 
 /// The tools required to build the programs and the C libraries.
-pub const BUILD: &[Tool] = &[("cc", "gcc"), ("ar", "binutils"), ("objcopy", "binutils")];
+pub const BUILD: &[RequiredTool] = &[("cc", "gcc"), ("ar", "binutils"), ("objcopy", "binutils")];
 
 /// The tools that `cargo xtask deb` requires in addition to [`BUILD`].
-pub const DEB: &[Tool] =
+pub const DEB: &[RequiredTool] =
     &[("dh", "debhelper"), ("dpkg-buildpackage", "dpkg-dev"), ("make", "make")];
 
 /// The tools that `cargo xtask rpm` requires in addition to [`BUILD`].
-pub const RPM: &[Tool] =
+pub const RPM: &[RequiredTool] =
     &[("rpmbuild", "rpm"), ("debugedit", "debugedit"), ("eu-strip", "elfutils")];
 
 /// The tools required to package arm64 files on x86-64. The emulator runs zkctl, which generates
 /// its own manual page.
-pub const ARM64: &[Tool] =
+pub const ARM64: &[RequiredTool] =
     &[("qemu-aarch64", "qemu-user"), ("aarch64-linux-gnu-strip", "binutils-aarch64-linux-gnu")];
 
 /// Searches `PATH` for an executable.
@@ -32,7 +32,7 @@ pub fn find(program: &str) -> Option<PathBuf> {
 }
 
 /// Fails with the names of all missing programs, and the command that installs them.
-pub fn check(lists: &[&[Tool]]) -> Result<(), String> {
+pub fn check(lists: &[&[RequiredTool]]) -> Result<(), String> {
     let mut missing = lists.concat();
     missing.retain(|(program, _)| find(program).is_none());
     if missing.is_empty() {

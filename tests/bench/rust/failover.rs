@@ -11,15 +11,15 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use crate::ensemble::Ensemble;
-use crate::fixture::Conn;
+use crate::ensemble::TestEnsemble;
+use crate::fixture::RawSession;
 use crate::record;
-use crate::server::Kind;
+use crate::server::ServerKind;
 use zk_wire::{Code, Op};
 
 /// The way in which the leader is made to fail.
 #[derive(Clone, Copy, Debug)]
-enum End {
+enum LeaderFailure {
     Kill,
     Stop,
     Terminate,
@@ -27,7 +27,7 @@ enum End {
 
 /// The state of a follower's data when it restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Disk {
+enum FollowerDiskState {
     Intact,
     Wiped,
     Damaged,
@@ -35,7 +35,7 @@ enum Disk {
 }
 
 /// Fails the leader and returns the milliseconds until the first acknowledged write.
-fn measure_failover(ensemble: &mut Ensemble, failure: End, number: usize) -> f64 {
+fn measure_failover(ensemble: &mut TestEnsemble, failure: LeaderFailure, number: usize) -> f64 {
     // Let the ensemble settle: no server is catching up, pings are answered, and the stopped leader
     // knows that it no longer leads.
     let mut leader = ensemble.wait_serving(3);
@@ -49,16 +49,16 @@ fn measure_failover(ensemble: &mut Ensemble, failure: End, number: usize) -> f64
     }
 
     match failure {
-        End::Kill => ensemble.servers[leader].signal("KILL"),
-        End::Stop => ensemble.servers[leader].signal("STOP"),
-        End::Terminate => ensemble.servers[leader].signal("TERM"),
+        LeaderFailure::Kill => ensemble.servers[leader].signal("KILL"),
+        LeaderFailure::Stop => ensemble.servers[leader].signal("STOP"),
+        LeaderFailure::Terminate => ensemble.servers[leader].signal("TERM"),
     }
     let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
     let took = ensemble.first_write(&others, &format!("/{failure:?}-{number}"));
 
     match failure {
-        End::Stop => ensemble.servers[leader].signal("CONT"),
-        End::Kill | End::Terminate => {
+        LeaderFailure::Stop => ensemble.servers[leader].signal("CONT"),
+        LeaderFailure::Kill | LeaderFailure::Terminate => {
             ensemble.servers[leader].kill();
             ensemble.servers[leader].respawn();
         }
@@ -67,9 +67,9 @@ fn measure_failover(ensemble: &mut Ensemble, failure: End, number: usize) -> f64
 }
 
 /// Creates the znodes in groups of 1,000 per parent.
-pub(super) fn load(ensemble: &mut Ensemble, znodes: usize) {
+pub(super) fn create_znodes(ensemble: &mut TestEnsemble, znodes: usize) {
     let leader = ensemble.wait_serving(3);
-    let mut conn = Conn::open(ensemble.address(leader));
+    let mut conn = RawSession::open(ensemble.address(leader));
     for parent in 0..znodes.div_ceil(1000) {
         conn.send(Op::CREATE, &record::create(&format!("/{parent}"), b"", 0));
         for child in 0..1000 {
@@ -83,31 +83,32 @@ pub(super) fn load(ensemble: &mut Ensemble, znodes: usize) {
 
 /// Restarts a follower. Prints how long it takes to serve the correct tree, and the leader's write
 /// latency during that time.
-fn measure_recovery(ensemble: &mut Ensemble, disk: Disk, number: usize) {
+fn measure_recovery(ensemble: &mut TestEnsemble, disk: FollowerDiskState, number: usize) {
     let leader = ensemble.wait_serving(3);
     let follower = (leader + 1) % 3;
     let path = format!("/{disk:?}-{number}");
     ensemble.first_write(&[follower], &path);
     match disk {
-        Disk::Intact | Disk::Wiped => ensemble.servers[follower].kill(),
+        FollowerDiskState::Intact | FollowerDiskState::Wiped => ensemble.servers[follower].kill(),
         // Without a clean shutdown, the damaged transaction could be mistaken for a torn write.
-        Disk::Damaged | Disk::WrongTree => {
+        FollowerDiskState::Damaged | FollowerDiskState::WrongTree => {
             let _ = ensemble.servers[follower].terminate();
         }
     }
     match disk {
-        Disk::Intact => {}
-        Disk::Wiped => ensemble.wipe(follower),
-        Disk::Damaged | Disk::WrongTree => {
-            let _ = ensemble.falsify(follower, &path, disk != Disk::Damaged);
+        FollowerDiskState::Intact => {}
+        FollowerDiskState::Wiped => ensemble.wipe(follower),
+        FollowerDiskState::Damaged | FollowerDiskState::WrongTree => {
+            let _ = ensemble.falsify(follower, &path, disk != FollowerDiskState::Damaged);
         }
     }
 
-    let repairs =
-        |ensemble: &Ensemble| ensemble.servers[follower].output().matches("repair: done").count();
-    let expected_repairs =
-        repairs(ensemble) + usize::from(matches!(disk, Disk::Damaged | Disk::WrongTree));
-    let mut conn = Conn::open(ensemble.address(leader));
+    let repairs = |ensemble: &TestEnsemble| {
+        ensemble.servers[follower].output().matches("repair: done").count()
+    };
+    let expected_repairs = repairs(ensemble)
+        + usize::from(matches!(disk, FollowerDiskState::Damaged | FollowerDiskState::WrongTree));
+    let mut conn = RawSession::open(ensemble.address(leader));
     conn.call(Op::CREATE, &record::create("/back", b"", 0));
     let mut latencies_ms = Vec::new();
     let started = Instant::now();
@@ -133,10 +134,10 @@ fn measure_recovery(ensemble: &mut Ensemble, disk: Disk, number: usize) {
 }
 
 pub fn main(rounds: usize, znodes: usize) -> ExitCode {
-    let voter = (Kind::Ours, "participant");
-    let mut ensemble = Ensemble::start(&[voter, voter, voter], &[]);
-    load(&mut ensemble, znodes);
-    for failure in [End::Kill, End::Terminate, End::Stop] {
+    let voter = (ServerKind::Ours, "participant");
+    let mut ensemble = TestEnsemble::start(&[voter, voter, voter], &[]);
+    create_znodes(&mut ensemble, znodes);
+    for failure in [LeaderFailure::Kill, LeaderFailure::Terminate, LeaderFailure::Stop] {
         let mut took: Vec<f64> =
             (0..rounds).map(|number| measure_failover(&mut ensemble, failure, number)).collect();
         took.sort_by(f64::total_cmp);
@@ -151,7 +152,13 @@ pub fn main(rounds: usize, znodes: usize) -> ExitCode {
 
     for number in 0..rounds.min(3) {
         // A server repairs itself at most once a day. Wiping its disk resets that limit.
-        for disk in [Disk::Intact, Disk::Wiped, Disk::Damaged, Disk::Wiped, Disk::WrongTree] {
+        for disk in [
+            FollowerDiskState::Intact,
+            FollowerDiskState::Wiped,
+            FollowerDiskState::Damaged,
+            FollowerDiskState::Wiped,
+            FollowerDiskState::WrongTree,
+        ] {
             measure_recovery(&mut ensemble, disk, number);
         }
     }

@@ -12,19 +12,19 @@ use std::net::SocketAddr;
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::Duration;
 
-use super::failover::load;
-use crate::crowd::{Crowd, Noticed};
-use crate::ensemble::{Ensemble, Member};
+use super::failover::create_znodes;
+use crate::crowd::{ClientCrowd, CrowdStats};
+use crate::ensemble::{TestEnsemble, TestMember};
 use crate::program::root;
-use crate::server::Kind;
+use crate::server::ServerKind;
 use crate::tools::peer_root;
 
 /// The period in which each client reads once, writes once and receives one watch event.
 const PERIOD: Duration = Duration::from_secs(2);
 
-fn report_rounds(scenario: &str, rounds: &[Noticed]) -> bool {
-    let sum = Noticed::sum(rounds);
-    let mut pauses: Vec<_> = rounds.iter().map(|round| round.longest).collect();
+fn report_rounds(scenario: &str, rounds: &[CrowdStats]) -> bool {
+    let sum = CrowdStats::sum(rounds);
+    let mut pauses: Vec<_> = rounds.iter().map(|round| round.longest_wait).collect();
     pauses.sort();
     let ms = |percent: usize| pauses[(pauses.len() - 1) * percent / 100].as_millis();
     println!("{scenario}: {sum}; longest of a round: p50 {} ms, p90 {} ms", ms(50), ms(90));
@@ -32,19 +32,19 @@ fn report_rounds(scenario: &str, rounds: &[Noticed]) -> bool {
 }
 
 /// The process that runs `tests/clients/held.py`. It exits when its standard input is closed.
-struct Libraries(Child);
+struct ThirdPartyClients(Child);
 
-impl Libraries {
-    fn start(addresses: &[SocketAddr]) -> Libraries {
+impl ThirdPartyClients {
+    fn start(addresses: &[SocketAddr]) -> ThirdPartyClients {
         let mut command = Command::new(peer_root().join("kazoo-venv/bin/python"));
         command.arg(root().join("tests/clients/held.py"));
         command.args(addresses.iter().map(SocketAddr::to_string));
         let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        Libraries(child.expect("tests/setup.sh has installed kazoo"))
+        ThirdPartyClients(child.expect("tests/setup.sh has installed kazoo"))
     }
 
     /// Adds an error for each address whose clients have noticed a disruption since the last call.
-    fn add_to(&mut self, noticed: &mut [Noticed]) {
+    fn add_to(&mut self, noticed: &mut [CrowdStats]) {
         writeln!(self.0.stdin.as_ref().expect("the stream is piped")).expect("held.py runs");
         let mut lines =
             BufReader::new(self.0.stdout.as_mut().expect("the stream is piped")).lines();
@@ -57,21 +57,21 @@ impl Libraries {
     }
 }
 
-impl Drop for Libraries {
+impl Drop for ThirdPartyClients {
     fn drop(&mut self) {
         let _ = self.0.wait();
     }
 }
 
 pub fn main(clients: usize, rounds: usize, znodes: usize) -> ExitCode {
-    let members = Member::all(&[(Kind::Ours, "participant"); 3]);
-    let mut ensemble = Ensemble::start_with(&members, |_, options| options.managed());
-    load(&mut ensemble, znodes);
+    let members = TestMember::all(&[(ServerKind::Ours, "participant"); 3]);
+    let mut ensemble = TestEnsemble::start_with(&members, |_, options| options.managed());
+    create_znodes(&mut ensemble, znodes);
     ensemble.wait_serving(3);
     let addresses = [0, 1, 2].map(|index| ensemble.address(index));
-    let mut libraries = Libraries::start(&addresses);
+    let mut libraries = ThirdPartyClients::start(&addresses);
     libraries.add_to(&mut []);
-    let crowd = Crowd::start(&addresses, clients, PERIOD);
+    let crowd = ClientCrowd::start(&addresses, clients, PERIOD);
     let mut take = || {
         let mut noticed = crowd.take();
         libraries.add_to(&mut noticed);
@@ -79,7 +79,7 @@ pub fn main(clients: usize, rounds: usize, znodes: usize) -> ExitCode {
     };
 
     take();
-    let mut is_unnoticed = report_rounds("without a fault", &[Noticed::sum(&take())]);
+    let mut is_unnoticed = report_rounds("without a fault", &[CrowdStats::sum(&take())]);
     for (scenario, is_kill, after_leader) in [
         ("leader killed", true, 0),
         ("leader restarted", false, 0),
@@ -92,11 +92,11 @@ pub fn main(clients: usize, rounds: usize, znodes: usize) -> ExitCode {
             if !is_kill {
                 ensemble.servers[index].terminate();
             }
-            ensemble.servers[index].respawn_as_left();
+            ensemble.servers[index].respawn_keeping_config();
             ensemble.wait_serving(3);
             let mut noticed = take();
             own.push(noticed.remove(index));
-            others.push(Noticed::sum(&noticed));
+            others.push(CrowdStats::sum(&noticed));
         }
         is_unnoticed &= report_rounds(&format!("{scenario}, clients of the others"), &others);
         if !is_kill {
@@ -122,9 +122,9 @@ pub fn crowd(count: usize, addresses: &[SocketAddr]) -> ExitCode {
         eprintln!("zk-test crowd: there must be at least one client for each address");
         return ExitCode::from(2);
     }
-    let crowd = Crowd::start(addresses, count, PERIOD);
+    let crowd = ClientCrowd::start(addresses, count, PERIOD);
     for _ in std::io::stdin().lines() {
-        println!("{}", Noticed::sum(&crowd.take()));
+        println!("{}", CrowdStats::sum(&crowd.take()));
     }
     ExitCode::SUCCESS
 }

@@ -11,14 +11,14 @@ use std::time::{Duration, Instant};
 
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
-use zk_secure::tls::{Client, Names, Settings, TlsStream};
+use zk_secure::tls::{HostnameVerification, TlsClient, TlsConfig, TlsStream};
 use zk_wire::Reader;
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
 
-use crate::credentials::Files;
-use crate::fixture::Conn;
+use crate::credentials::TestCredentials;
+use crate::fixture::RawSession;
 use crate::raw::{framed, new_session};
-use crate::server::{Kind, Options, Server};
+use crate::server::{ServerKind, TestServer, TestServerOptions};
 use crate::tunnel::settings;
 
 /// The number of clients that open their initial connections concurrently.
@@ -31,7 +31,7 @@ const LIMIT: Duration = Duration::from_secs(180);
 
 /// The measured cost of a burst of reconnects.
 #[derive(Debug)]
-pub struct Report {
+pub struct ReconnectReport {
     /// The server's resident memory before the clients connected.
     pub empty_bytes: usize,
     /// The server's resident memory with all clients connected and idle.
@@ -49,7 +49,7 @@ pub struct Report {
 }
 
 /// One client's connection.
-struct Link {
+struct TlsClientConnection {
     socket: TcpStream,
     stream: TlsStream,
     /// The connect request, until it is sent.
@@ -57,7 +57,7 @@ struct Link {
     session: Option<ConnectResponse>,
 }
 
-impl Link {
+impl TlsClientConnection {
     fn advance(&mut self) -> io::Result<()> {
         if !self.stream.shake_hands(&mut self.socket)? {
             return Ok(());
@@ -76,14 +76,19 @@ impl Link {
 }
 
 /// A factory for TLS connections to one server.
-struct Clients {
+struct TlsDialer {
     address: SocketAddr,
-    tls: Client,
+    tls: TlsClient,
     dialed: usize,
 }
 
-impl Clients {
-    fn dial(&mut self, request: &ConnectRequest<'_>, poll: &Poll, index: usize) -> Link {
+impl TlsDialer {
+    fn dial(
+        &mut self,
+        request: &ConnectRequest<'_>,
+        poll: &Poll,
+        index: usize,
+    ) -> TlsClientConnection {
         // Use a new server name each time to prevent TLS session resumption.
         self.dialed += 1;
         let mut stream =
@@ -100,15 +105,15 @@ impl Clients {
 
         let mut body = Vec::new();
         request.encode(&mut body);
-        Link { socket, stream, request: framed(&body), session: None }
+        TlsClientConnection { socket, stream, request: framed(&body), session: None }
     }
 
     /// Connects one client per request, all at once, and waits for the replies.
-    fn connect(&mut self, requests: &[ConnectRequest<'_>]) -> Vec<Link> {
+    fn connect(&mut self, requests: &[ConnectRequest<'_>]) -> Vec<TlsClientConnection> {
         let mut poll = Poll::new().expect("polling is available");
         let mut events = Events::with_capacity(256);
         let dial = |(index, request)| self.dial(request, &poll, index);
-        let mut links: Vec<Link> = requests.iter().enumerate().map(dial).collect();
+        let mut links: Vec<TlsClientConnection> = requests.iter().enumerate().map(dial).collect();
 
         let started = Instant::now();
         let mut missing = links.len();
@@ -134,24 +139,30 @@ impl Clients {
 }
 
 /// Starts a server, opens `clients` sessions with `timeout_ms`, and reconnects all of them at once.
-pub fn run(clients: usize, timeout_ms: i32) -> Report {
+pub fn run(clients: usize, timeout_ms: i32) -> ReconnectReport {
     zk_agent::sys::limits::raise_open_files();
-    let files = Files::new();
-    let (options, address) = files.secure(Options::new(Kind::Ours));
-    let server = Server::start(options.line(&format!("maxSessionTimeout={timeout_ms}")));
-    let tls = Settings { names: Names::Unchecked, ..settings(&files.ca, Some(&files.client)) };
-    let mut load =
-        Clients { address, tls: Client::new(&tls).expect("the TLS settings are valid"), dialed: 0 };
+    let files = TestCredentials::new();
+    let (options, address) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
+    let server = TestServer::start(options.line(&format!("maxSessionTimeout={timeout_ms}")));
+    let tls = TlsConfig {
+        hostname_verification: HostnameVerification::Unchecked,
+        ..settings(&files.ca, Some(&files.client))
+    };
+    let mut load = TlsDialer {
+        address,
+        tls: TlsClient::new(&tls).expect("the TLS settings are valid"),
+        dialed: 0,
+    };
 
     // The first handshakes bring the server's code and threads into memory.
     let requests: Vec<_> = (0..clients).map(|_| new_session(timeout_ms)).collect();
     load.connect(&requests[..clients.min(INITIAL_BATCH)]);
     let empty_bytes = resident_bytes(&server);
-    let links: Vec<Link> =
+    let links: Vec<TlsClientConnection> =
         requests.chunks(INITIAL_BATCH).flat_map(|batch| load.connect(batch)).collect();
     let idle_bytes = resident_bytes(&server);
 
-    let reader = Conn::open(server.address());
+    let reader = RawSession::open(server.address());
     let (stop, stopped) = mpsc::channel();
     let reading = std::thread::spawn(move || read_until(reader, &stopped));
     let started = Instant::now();
@@ -168,7 +179,7 @@ pub fn run(clients: usize, timeout_ms: i32) -> Report {
     drop(stop);
 
     let resumed = links.iter().flat_map(|link| &link.session).zip(&sessions);
-    Report {
+    ReconnectReport {
         empty_bytes,
         idle_bytes,
         after_bytes: resident_bytes(&server),
@@ -180,7 +191,7 @@ pub fn run(clients: usize, timeout_ms: i32) -> Report {
 }
 
 /// Reads once per millisecond until stopped, and returns the sorted latencies.
-fn read_until(mut conn: Conn, stopped: &Receiver<()>) -> Vec<Duration> {
+fn read_until(mut conn: RawSession, stopped: &Receiver<()>) -> Vec<Duration> {
     let mut reads = Vec::new();
     loop {
         let started = Instant::now();
@@ -194,7 +205,7 @@ fn read_until(mut conn: Conn, stopped: &Receiver<()>) -> Vec<Duration> {
 }
 
 /// Returns the resident memory of a server in bytes.
-pub(crate) fn resident_bytes(server: &Server) -> usize {
+pub(crate) fn resident_bytes(server: &TestServer) -> usize {
     let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid()))
         .expect("the server is running");
     let line = status

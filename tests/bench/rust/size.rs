@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 use zk_wire::{Code, Op};
 
 use super::reconnect::resident_bytes;
-use crate::ensemble::Ensemble;
-use crate::fixture::Conn;
+use crate::ensemble::TestEnsemble;
+use crate::fixture::RawSession;
 use crate::raw::{framed, request};
 use crate::rng::Rng;
-use crate::server::{Kind, Options, Server};
-use crate::soak::measure::processor_s;
+use crate::server::{ServerKind, TestServer, TestServerOptions};
+use crate::soak::measure::cpu_time_s;
 use crate::{four_letter, record};
 
 const PARENTS: usize = 1000;
@@ -33,7 +33,7 @@ const TAKEN: &str = "snapshot: taken";
 
 /// The average cost of one pipelined request.
 #[derive(Clone, Copy, Debug)]
-pub struct Cost {
+pub struct RequestCost {
     /// The elapsed time, as measured by the client.
     pub wall_us: f64,
     /// The CPU time of all server threads, which the kernel counts in steps of 10 ms.
@@ -42,7 +42,7 @@ pub struct Cost {
 
 /// The duration of an activity and the worst client latencies during it.
 #[derive(Clone, Copy, Debug)]
-pub struct Waits {
+pub struct WorstLatencies {
     pub took: Duration,
     /// The slowest read, which waits only for the event loop.
     pub read: Duration,
@@ -52,7 +52,7 @@ pub struct Waits {
 
 /// The measurements of a standalone server.
 #[derive(Debug)]
-pub struct Report {
+pub struct TreeSizeReport {
     /// The resident memory with an empty tree.
     pub empty_bytes: usize,
     /// The resident memory after clients have created the znodes.
@@ -64,11 +64,11 @@ pub struct Report {
     /// The startup time when the server loads a snapshot.
     pub start_from_snapshot: Duration,
     /// The baseline latencies while no snapshot is being written.
-    pub calm: Waits,
+    pub baseline: WorstLatencies,
     /// The latencies while a snapshot is being written.
-    pub snapshot: Waits,
+    pub snapshot: WorstLatencies,
     /// The costs of getData and setData on random znodes, and of create.
-    pub costs: [(Op, Cost); 3],
+    pub costs: [(Op, RequestCost); 3],
 }
 
 fn path(number: usize) -> String {
@@ -76,7 +76,7 @@ fn path(number: usize) -> String {
 }
 
 /// Sends `count` requests in batches, and checks their replies.
-fn pipeline(conn: &mut Conn, op: Op, count: usize, mut record: impl FnMut(usize) -> Vec<u8>) {
+fn pipeline(conn: &mut RawSession, op: Op, count: usize, mut record: impl FnMut(usize) -> Vec<u8>) {
     let mut answered = 0;
     for first in (0..count).step_by(BATCH) {
         let end = count.min(first + BATCH);
@@ -95,7 +95,7 @@ fn pipeline(conn: &mut Conn, op: Op, count: usize, mut record: impl FnMut(usize)
 }
 
 fn fill(address: SocketAddr, znodes: usize) {
-    let conn = &mut Conn::open(address);
+    let conn = &mut RawSession::open(address);
     pipeline(conn, Op::CREATE, PARENTS, |index| record::create(&format!("/p{index:04}"), b"", 0));
     for first in (0..znodes).step_by(4 * MULTI) {
         // Send only a few at a time, because the server keeps the buffers of its largest batch.
@@ -108,14 +108,19 @@ fn fill(address: SocketAddr, znodes: usize) {
     }
 }
 
-fn cost(server: &Server, op: Op, count: usize, record: impl FnMut(usize) -> Vec<u8>) -> (Op, Cost) {
-    let mut conn = Conn::open(server.address());
+fn cost(
+    server: &TestServer,
+    op: Op,
+    count: usize,
+    record: impl FnMut(usize) -> Vec<u8>,
+) -> (Op, RequestCost) {
+    let mut conn = RawSession::open(server.address());
     let started = Instant::now();
-    let before_s = processor_s(server);
+    let before_s = cpu_time_s(server);
     pipeline(&mut conn, op, count, record);
     let each_us = |seconds: f64| seconds * 1e6 / count as f64;
     let wall_us = each_us(started.elapsed().as_secs_f64());
-    (op, Cost { wall_us, processor_us: each_us(processor_s(server) - before_s) })
+    (op, RequestCost { wall_us, processor_us: each_us(cpu_time_s(server) - before_s) })
 }
 
 fn wait_until(activity: &str, pause: Duration, mut done: impl FnMut() -> bool) {
@@ -127,7 +132,7 @@ fn wait_until(activity: &str, pause: Duration, mut done: impl FnMut() -> bool) {
 }
 
 /// Runs `work` while one client reads and another writes, each once a millisecond.
-fn waits_during(address: SocketAddr, work: impl FnOnce()) -> Waits {
+fn waits_during(address: SocketAddr, work: impl FnOnce()) -> WorstLatencies {
     /// A guard that stops the clients even if `work` panics.
     struct Stop<'a>(&'a AtomicBool);
     impl Drop for Stop<'_> {
@@ -142,7 +147,7 @@ fn waits_during(address: SocketAddr, work: impl FnOnce()) -> Waits {
     std::thread::scope(|scope| {
         let stop = Stop(stopped);
         let clients = [(Op::GET_DATA, get), (Op::SET_DATA, set)].map(|(op, record)| {
-            let mut conn = Conn::open(address);
+            let mut conn = RawSession::open(address);
             let mut worst = Duration::ZERO;
             scope.spawn(move || {
                 while !stopped.load(Ordering::Relaxed) {
@@ -160,19 +165,19 @@ fn waits_during(address: SocketAddr, work: impl FnOnce()) -> Waits {
         let took = started.elapsed();
         drop(stop);
         let [read, write] = clients.map(|client| client.join().expect("the client is served"));
-        Waits { took, read, write }
+        WorstLatencies { took, read, write }
     })
 }
 
 /// Kills the server, restarts it with an additional configuration line, and returns its startup
 /// time.
-fn restart(server: &mut Server, line: &str) -> Duration {
+fn restart(server: &mut TestServer, line: &str) -> Duration {
     server.kill();
     server.configure(line);
     let started = Instant::now();
     server.respawn();
     wait_until("startup", Duration::from_millis(1), || {
-        assert!(server.runs(), "the server has exited:\n{}", server.output());
+        assert!(server.is_running(), "the server has exited:\n{}", server.output());
         four_letter::try_ask(server.address(), "srvr").is_some_and(|text| text.contains("Mode: "))
     });
     started.elapsed()
@@ -180,14 +185,15 @@ fn restart(server: &mut Server, line: &str) -> Duration {
 
 /// Measures a standalone server with `znodes` znodes of 100 bytes, using `requests` requests of
 /// each kind.
-pub fn standalone(znodes: usize, requests: usize) -> Report {
-    let options = Options::new(Kind::Ours).line(NO_SNAPSHOTS).line("snapSizeLimitInKb=0");
-    let mut server = Server::start(options);
+pub fn standalone(znodes: usize, requests: usize) -> TreeSizeReport {
+    let options =
+        TestServerOptions::new(ServerKind::Ours).line(NO_SNAPSHOTS).line("snapSizeLimitInKb=0");
+    let mut server = TestServer::start(options);
     let address = server.address();
     let empty_bytes = resident_bytes(&server);
     fill(address, znodes);
     let online_bytes = resident_bytes(&server);
-    let calm = waits_during(address, || std::thread::sleep(Duration::from_secs(1)));
+    let baseline = waits_during(address, || std::thread::sleep(Duration::from_secs(1)));
 
     // Take snapshots continuously. The first may begin before the clients have connected.
     let start_from_log = restart(&mut server, "snapCount=2");
@@ -210,13 +216,13 @@ pub fn standalone(znodes: usize, requests: usize) -> Report {
             record::create(&path(znodes + index), &DATA, 0)
         }),
     ];
-    Report {
+    TreeSizeReport {
         empty_bytes,
         online_bytes,
         restarted_bytes,
         start_from_log,
         start_from_snapshot,
-        calm,
+        baseline,
         snapshot,
         costs,
     }
@@ -224,9 +230,9 @@ pub fn standalone(znodes: usize, requests: usize) -> Report {
 
 /// Measures client latency on the leader of three servers while an empty follower catches up. Above
 /// about 200,000 znodes, the leader sends a snapshot instead of transactions.
-pub fn new_learner(znodes: usize) -> Waits {
+pub fn new_learner(znodes: usize) -> WorstLatencies {
     let lines = [NO_SNAPSHOTS, "snapSizeLimitInKb=0", "initLimit=300"];
-    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant"); 3], &lines);
+    let mut ensemble = TestEnsemble::start(&[(ServerKind::Ours, "participant"); 3], &lines);
     let leader = ensemble.wait_serving(3);
     let learner = (leader + 1) % 3;
     ensemble.servers[learner].kill();
@@ -240,7 +246,7 @@ pub fn new_learner(znodes: usize) -> Waits {
     })
 }
 
-fn print_waits(when: &str, Waits { took, read, write }: Waits) {
+fn print_waits(when: &str, WorstLatencies { took, read, write }: WorstLatencies) {
     println!("other clients {when} ({took:.2?}): worst read {read:.1?}, worst write {write:.1?}");
 }
 
@@ -259,7 +265,7 @@ fn run(znodes: usize) {
         let processor_us = cost.processor_us;
         println!("{op:?}: {wall_us:.2} µs each, {processor_us:.2} µs of the server's CPU time");
     }
-    print_waits("without a snapshot", report.calm);
+    print_waits("without a snapshot", report.baseline);
     print_waits("during a snapshot", report.snapshot);
     print_waits("while a new learner catches up", new_learner(znodes));
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, PKCS_ECDSA_P256_SHA256};
 use rustls::pki_types::PrivateKeyDer;
-use zk_secure::tls::{Client, ClientCertificates, Protocols, Server, Settings, TlsStream};
+use zk_secure::tls::{ClientCertificates, TlsClient, TlsConfig, TlsServer, TlsStream, TlsVersions};
 
 const HANDSHAKES: u32 = 2_000;
 const IDLE: usize = 10_000;
@@ -20,15 +20,15 @@ const REQUESTS: u32 = 400_000;
 
 /// One direction of an in-memory connection. Reading returns `WouldBlock` when it is empty.
 #[derive(Default)]
-struct Line(VecDeque<u8>);
+struct MemoryPipe(VecDeque<u8>);
 
-impl Read for Line {
+impl Read for MemoryPipe {
     fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
         if self.0.is_empty() { Err(ErrorKind::WouldBlock.into()) } else { self.0.read(to) }
     }
 }
 
-impl Write for Line {
+impl Write for MemoryPipe {
     fn write(&mut self, from: &[u8]) -> io::Result<usize> {
         self.0.write(from)
     }
@@ -44,7 +44,7 @@ fn key_pair() -> KeyPair {
 }
 
 /// Returns TLS settings that both the client and the server can use.
-fn settings() -> Settings {
+fn settings() -> TlsConfig {
     let mut params = CertificateParams::new(Vec::new()).expect("an empty name list is valid");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let key = key_pair();
@@ -55,18 +55,23 @@ fn settings() -> Settings {
         .expect("localhost is a valid host name");
     let key = key_pair();
     let certificate = params.signed_by(&key, &issuer).expect("the generated key can sign");
-    Settings {
+    TlsConfig {
         chain: vec![certificate.der().clone()],
         key: Some(PrivateKeyDer::Pkcs8(key.serialize_der().into())),
         trusted: vec![ca],
-        clients: ClientCertificates::Need,
-        ..Settings::default()
+        client_certificates: ClientCertificates::Need,
+        ..TlsConfig::default()
     }
 }
 
 /// Processes one endpoint's input and flushes its output. Returns the number of plaintext bytes
 /// read.
-fn turn(stream: &mut TlsStream, from: &mut Line, to: &mut Line, buffer: &mut [u8]) -> usize {
+fn turn(
+    stream: &mut TlsStream,
+    from: &mut MemoryPipe,
+    to: &mut MemoryPipe,
+    buffer: &mut [u8],
+) -> usize {
     let mut count = 0;
     loop {
         match stream.read(from, buffer) {
@@ -81,12 +86,12 @@ fn turn(stream: &mut TlsStream, from: &mut Line, to: &mut Line, buffer: &mut [u8
 
 /// Performs a handshake. Returns the client's stream, the server's stream and the server's time.
 fn connect(
-    client: &Client,
-    server: &Server,
+    client: &TlsClient,
+    server: &TlsServer,
     buffer: &mut [u8],
 ) -> (TlsStream, TlsStream, Duration) {
-    let mut up = Line::default();
-    let mut down = Line::default();
+    let mut up = MemoryPipe::default();
+    let mut down = MemoryPipe::default();
     let mut client = client.open("localhost").expect("localhost is a valid host name");
     let mut spent = Duration::ZERO;
     let started = Instant::now();
@@ -113,8 +118,8 @@ fn requests(
     per_turn: u32,
     buffer: &mut [u8],
 ) -> f64 {
-    let mut up = Line::default();
-    let mut down = Line::default();
+    let mut up = MemoryPipe::default();
+    let mut down = MemoryPipe::default();
     let replies = vec![7; 100 * per_turn as usize];
     let mut spent = Duration::ZERO;
     for _ in 0..REQUESTS / per_turn {
@@ -137,17 +142,17 @@ pub fn main() -> ExitCode {
     let mut idle = Vec::with_capacity(2 * IDLE);
     for protocol in ["TLSv1.3", "TLSv1.2"] {
         let mut settings = settings();
-        settings.protocols = Protocols::parse(protocol).expect("the protocol name is valid").0;
-        let server = Server::new(&settings).expect("the TLS settings are valid");
+        settings.protocols = TlsVersions::parse(protocol).expect("the protocol name is valid").0;
+        let server = TlsServer::new(&settings).expect("the TLS settings are valid");
 
         let mut full = Duration::ZERO;
         for _ in 0..HANDSHAKES {
             // A new client has no TLS session to resume.
-            let client = Client::new(&settings).expect("the TLS settings are valid");
+            let client = TlsClient::new(&settings).expect("the TLS settings are valid");
             full += connect(&client, &server, &mut buffer).2;
         }
 
-        let client = Client::new(&settings).expect("the TLS settings are valid");
+        let client = TlsClient::new(&settings).expect("the TLS settings are valid");
         connect(&client, &server, &mut buffer);
         let mut resumed = Duration::ZERO;
         for _ in 0..HANDSHAKES {
@@ -158,7 +163,7 @@ pub fn main() -> ExitCode {
 
         let before = resident_bytes();
         for _ in 0..IDLE {
-            let client = Client::new(&settings).expect("the TLS settings are valid");
+            let client = TlsClient::new(&settings).expect("the TLS settings are valid");
             idle.push(connect(&client, &server, &mut buffer).1);
         }
         let idle_bytes = (resident_bytes() - before) / IDLE;

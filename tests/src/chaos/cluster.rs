@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use zk_agent::disk::EXIT_DISK;
 
-use super::net::{self, Net, PORTS};
-use super::node::{CLIENT_PORT, Node};
-use crate::ensemble::committed_log::{Left, Witness};
+use super::net::{self, ChaosNetwork, PEER_PORTS};
+use super::node::{CLIENT_PORT, ChaosServer};
+use crate::ensemble::committed_log::{LogArchive, MemberLog};
 use crate::{four_letter, wait};
 
 /// The bounds of the pause between log scans. The pause grows with the duration of a scan, so that
@@ -17,17 +17,17 @@ const SCAN_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The servers of a chaos run, numbered from 1.
 #[derive(Debug)]
-pub struct Cluster {
-    pub net: Net,
-    nodes: Vec<Node>,
-    witness: Witness,
+pub struct ChaosCluster {
+    pub net: ChaosNetwork,
+    nodes: Vec<ChaosServer>,
+    witness: LogArchive,
     /// The last zxid that was read from the log of each running server.
     last_saved_zxids: Vec<i64>,
     next_scan: Instant,
     binary: PathBuf,
 }
 
-impl Cluster {
+impl ChaosCluster {
     /// Creates and starts the servers.
     pub fn start(
         home: &Path,
@@ -35,17 +35,24 @@ impl Cluster {
         seed: u64,
         binary: PathBuf,
         duration: Duration,
-    ) -> Cluster {
-        let net = Net::new(count, seed);
-        let nodes: Vec<_> = (1..=count).map(|number| Node::new(home, number, duration)).collect();
+    ) -> ChaosCluster {
+        let net = ChaosNetwork::new(count, seed);
+        let nodes: Vec<_> =
+            (1..=count).map(|number| ChaosServer::new(home, number, duration)).collect();
         for node in &nodes {
             node.configure(&settings(node, count));
         }
 
-        let witness = Witness::default();
+        let witness = LogArchive::default();
         let next_scan = Instant::now();
-        let mut cluster =
-            Cluster { net, nodes, witness, last_saved_zxids: vec![0; count], next_scan, binary };
+        let mut cluster = ChaosCluster {
+            net,
+            nodes,
+            witness,
+            last_saved_zxids: vec![0; count],
+            next_scan,
+            binary,
+        };
         for number in cluster.numbers() {
             cluster.revive(number);
         }
@@ -62,7 +69,7 @@ impl Cluster {
         1..=self.nodes.len()
     }
 
-    pub fn node(&mut self, number: usize) -> &mut Node {
+    pub fn node(&mut self, number: usize) -> &mut ChaosServer {
         &mut self.nodes[number - 1]
     }
 
@@ -77,16 +84,18 @@ impl Cluster {
     }
 
     /// Saves the transactions in the log of a stopped server for the final check.
-    pub fn keep(&mut self, number: usize) {
-        let stored = Left::of(&self.nodes[number - 1].data_dir());
-        self.witness.take(&stored);
+    pub fn save_log(&mut self, number: usize) {
+        let stored = MemberLog::read(&self.nodes[number - 1].data_dir());
+        self.witness.add(&stored);
     }
 
     fn save_running_log(&mut self, number: usize) {
         let last_saved = &mut self.last_saved_zxids[number - 1];
-        if let Some(stored) = Left::of_running(&self.nodes[number - 1].data_dir(), *last_saved) {
-            *last_saved = stored.last();
-            self.witness.take(&stored);
+        if let Some(stored) =
+            MemberLog::read_running(&self.nodes[number - 1].data_dir(), *last_saved)
+        {
+            *last_saved = stored.last_zxid();
+            self.witness.add(&stored);
         }
     }
 
@@ -94,7 +103,7 @@ impl Cluster {
     ///
     /// Call this regularly. A server discards its log when it receives a snapshot, so once that has
     /// happened to every server, the earlier transactions can no longer be read.
-    pub fn watch(&mut self) {
+    pub fn save_logs_if_due(&mut self) {
         let started = Instant::now();
         if started < self.next_scan {
             return;
@@ -109,7 +118,7 @@ impl Cluster {
     /// Kills a server if it is running, and starts it with the data on its disk.
     pub fn revive(&mut self, number: usize) {
         self.nodes[number - 1].kill();
-        self.keep(number);
+        self.save_log(number);
         let binary = self.binary.clone();
         self.nodes[number - 1].start(&binary);
     }
@@ -123,7 +132,7 @@ impl Cluster {
 
     /// Returns the sum of the numbers that follow `text` in the output of all servers.
     pub fn sum_after(&self, text: &str) -> u64 {
-        let output: String = self.nodes.iter().map(Node::output).collect();
+        let output: String = self.nodes.iter().map(ChaosServer::output).collect();
         output
             .split(text)
             .skip(1)
@@ -137,7 +146,7 @@ impl Cluster {
     /// Panics with the output of the server that exited.
     pub fn assert_alive(&mut self) {
         for (index, node) in self.nodes.iter_mut().enumerate() {
-            let ended = node.ended().filter(|status| status.code() != Some(EXIT_DISK));
+            let ended = node.exit_status().filter(|status| status.code() != Some(EXIT_DISK));
             if let Some(status) = ended {
                 panic!("server {} exited unexpectedly, {status}:\n{}", index + 1, node.output());
             }
@@ -149,9 +158,9 @@ impl Cluster {
         self.net.heal();
         for number in self.numbers() {
             let node = self.node(number);
-            node.disk.empty();
+            node.disk.free_space();
             // A server that has exited can no longer be signaled.
-            if node.runs() {
+            if node.is_running() {
                 node.signal("CONT");
             } else {
                 self.revive(number);
@@ -166,7 +175,7 @@ impl Cluster {
     pub fn wait_serving(&mut self) {
         wait::until("all servers serve", || {
             self.assert_alive();
-            self.watch();
+            self.save_logs_if_due();
             let modes: Vec<Option<String>> =
                 self.numbers().map(|number| self.mode(number)).collect();
             let leaders = modes.iter().filter(|mode| mode.as_deref() == Some("leader")).count();
@@ -176,7 +185,7 @@ impl Cluster {
 
     /// Returns the last lines of each server's output.
     pub fn output(&self) -> String {
-        let tail = |node: &Node| {
+        let tail = |node: &ChaosServer| {
             let text = node.output();
             let lines: Vec<&str> = text.lines().collect();
             lines[lines.len().saturating_sub(60)..].join("\n")
@@ -188,21 +197,23 @@ impl Cluster {
     ///
     /// # Panics
     /// Panics if the logs contradict each other, or if a server logged a digest mismatch.
-    pub fn finish(mut self) -> crate::ensemble::committed_log::Log {
+    pub fn finish(mut self) -> crate::ensemble::committed_log::TxnMap {
         for node in &mut self.nodes {
             node.kill();
         }
         for node in &self.nodes {
             assert!(!node.output().contains("digest_mismatch"), "{}", node.output());
         }
-        let stored: Vec<Left> = self.nodes.iter().map(|node| Left::of(&node.data_dir())).collect();
+        let stored: Vec<MemberLog> =
+            self.nodes.iter().map(|node| MemberLog::read(&node.data_dir())).collect();
         std::mem::take(&mut self.witness).finish(&stored)
     }
 }
 
-fn settings(node: &Node, count: usize) -> String {
-    let servers = (1..=count)
-        .map(|to| format!("server.{to}={}:{}:{}\n", net::address(to), PORTS[0], PORTS[1]));
+fn settings(node: &ChaosServer, count: usize) -> String {
+    let servers = (1..=count).map(|to| {
+        format!("server.{to}={}:{}:{}\n", net::address(to), PEER_PORTS[0], PEER_PORTS[1])
+    });
     // Take snapshots often, but keep the older log segments, which the final check needs.
     format!(
         "tickTime=1000\ninitLimit=10\nsyncLimit=4\nclientPort={CLIENT_PORT}\n\

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::tool::{run, text};
+use super::tool::{path_arg, run};
 
 /// The minimum filesystem size, which is enough for a few log segments and snapshots.
 const BYTES_MIN: u64 = 640 << 20;
@@ -17,22 +17,22 @@ fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587D, struct.pack('I', 2))"
 
 /// A filesystem image that stays mounted until this value is dropped.
 #[derive(Debug)]
-pub struct Disk {
+pub struct LoopDisk {
     image: PathBuf,
     place: PathBuf,
 }
 
-impl Disk {
+impl LoopDisk {
     /// Creates a disk under `home` that is large enough for a run of the given duration.
-    pub fn new(home: &Path, duration: Duration) -> Disk {
+    pub fn new(home: &Path, duration: Duration) -> LoopDisk {
         let image = home.join("image");
         let place = home.join("disk");
         std::fs::create_dir_all(&place).expect("the scratch directory is writable");
         let file = std::fs::File::create(&image).expect("the scratch file is writable");
         let bytes = BYTES_MIN.max(BYTES_PER_SECOND * duration.as_secs());
         file.set_len(bytes).expect("a sparse file needs no disk space");
-        run("mkfs.ext4", &["-q", "-F", text(&image)]);
-        let disk = Disk { image, place };
+        run("mkfs.ext4", &["-q", "-F", path_arg(&image)]);
+        let disk = LoopDisk { image, place };
         disk.mount();
         disk
     }
@@ -43,22 +43,22 @@ impl Disk {
 
     fn mount(&self) {
         // The loop device is released automatically on unmount.
-        run("mount", &["-o", "loop", text(&self.image), text(&self.place)]);
+        run("mount", &["-o", "loop", path_arg(&self.image), path_arg(&self.place)]);
     }
 
     /// Flushes all previous writes to the disk image.
     pub fn sync(&self) {
-        run("sync", &["-f", text(&self.place)]);
+        run("sync", &["-f", path_arg(&self.place)]);
     }
 
     /// Simulates a power cut.
     pub fn cut_power(&self) {
-        run("python3", &["-S", "-c", SHUTDOWN, text(&self.place)]);
+        run("python3", &["-S", "-c", SHUTDOWN, path_arg(&self.place)]);
     }
 
     /// Remounts the disk after a power cut. No process may be using it.
     pub fn power_on(&self) {
-        run("umount", &[text(&self.place)]);
+        run("umount", &[path_arg(&self.place)]);
         self.mount();
     }
 
@@ -75,7 +75,7 @@ impl Disk {
 
     /// Fills the disk completely.
     pub fn fill(&self) {
-        let free = run("df", &["--output=avail", "-B1", text(&self.place)]);
+        let free = run("df", &["--output=avail", "-B1", path_arg(&self.place)]);
         let bytes: u64 = free
             .lines()
             .last()
@@ -88,7 +88,7 @@ impl Disk {
         let mut offset = 0u64;
         while size >= 4096 {
             let output = std::process::Command::new("fallocate")
-                .args(["-o", &offset.to_string(), "-l", &size.to_string(), text(&filler)])
+                .args(["-o", &offset.to_string(), "-l", &size.to_string(), path_arg(&filler)])
                 .output();
             if output.expect("fallocate is installed").status.success() {
                 offset += size;
@@ -99,12 +99,12 @@ impl Disk {
     }
 
     /// Frees the space that [`Self::fill`] allocated.
-    pub fn empty(&self) {
+    pub fn free_space(&self) {
         let _ = std::fs::remove_file(self.place.join("filler"));
     }
 }
 
-impl Drop for Disk {
+impl Drop for LoopDisk {
     fn drop(&mut self) {
         let _ = std::process::Command::new("umount").arg(&self.place).output();
     }

@@ -8,41 +8,41 @@
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::Arc;
 
-use super::proxy::{Faults, listen};
-use super::tool::{feed, run};
+use super::proxy::{ProxyFaults, listen};
+use super::tool::{run, run_with_input};
 
 /// The quorum port and the election port.
-pub const PORTS: [u16; 2] = [2888, 3888];
+pub const PEER_PORTS: [u16; 2] = [2888, 3888];
 
 /// The way in which traffic is blocked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cut {
+pub enum BlockMode {
     /// Packets are silently dropped.
     Drop,
     /// Connections are reset.
     Reset,
 }
 
-impl Cut {
+impl BlockMode {
     fn nft_set(self) -> &'static str {
         match self {
-            Cut::Drop => "dropped",
-            Cut::Reset => "refused",
+            BlockMode::Drop => "dropped",
+            BlockMode::Reset => "refused",
         }
     }
 }
 
 /// The network between the servers, which are numbered from 1.
 #[derive(Debug)]
-pub struct Net {
+pub struct ChaosNetwork {
     count: usize,
-    faults: Vec<Arc<Faults>>,
+    faults: Vec<Arc<ProxyFaults>>,
 }
 
-impl Net {
+impl ChaosNetwork {
     /// Creates the namespaces and the bridge without proxies, so servers connect to each other
     /// directly.
-    pub(super) fn direct(count: usize) -> Net {
+    pub(super) fn direct(count: usize) -> ChaosNetwork {
         run("ip", &["link", "set", "lo", "up"]);
         run("ip", &["link", "add", "hub", "address", "02:00:00:00:00:fe", "type", "bridge"]);
         run("ip", &["link", "set", "hub", "up"]);
@@ -50,17 +50,17 @@ impl Net {
         for number in 1..=count {
             add_namespace(number);
         }
-        Net { count, faults: Vec::new() }
+        ChaosNetwork { count, faults: Vec::new() }
     }
 
     /// Creates the network with a proxy for each pair of servers.
-    pub fn new(count: usize, seed: u64) -> Net {
-        let mut net = Net::direct(count);
+    pub fn new(count: usize, seed: u64) -> ChaosNetwork {
+        let mut net = ChaosNetwork::direct(count);
         run("ip", &["route", "add", "local", "10.1.0.0/16", "dev", "lo"]);
         for (from, to) in net.pairs() {
             nft(from, &[&redirection(address(to), proxy_address(from, to))]);
-            let faults = Arc::new(Faults::default());
-            for port in PORTS {
+            let faults = Arc::new(ProxyFaults::default());
+            for port in PEER_PORTS {
                 let proxy_address = SocketAddrV4::new(proxy_address(from, to), port);
                 let target = SocketAddrV4::new(address(to), port);
                 let seed = seed ^ (from as u64) << 8 ^ (to as u64) << 16 ^ u64::from(port) << 24;
@@ -78,32 +78,32 @@ impl Net {
     }
 
     /// Returns the proxy's fault settings for connections that `from` opens to `to`.
-    pub fn faults(&self, from: usize, to: usize) -> &Faults {
+    pub fn faults(&self, from: usize, to: usize) -> &ProxyFaults {
         let index = self.pairs().iter().position(|pair| *pair == (from, to));
         &self.faults[index.expect("the numbers identify two different servers")]
     }
 
     /// Blocks the traffic that `from` sends to `to`.
-    pub fn cut(&self, from: usize, to: usize, mode: Cut) {
+    pub fn block(&self, from: usize, to: usize, mode: BlockMode) {
         let list = format!("{{ {}, {} }}", proxy_address(from, to), proxy_address(to, from));
         nft(from, &["add", "element", "ip", "chaos", mode.nft_set(), &list]);
     }
 
     /// Blocks the traffic between two servers in both directions.
-    pub fn part(&self, a: usize, b: usize, mode: Cut) {
-        self.cut(a, b, mode);
-        self.cut(b, a, mode);
+    pub fn partition(&self, a: usize, b: usize, mode: BlockMode) {
+        self.block(a, b, mode);
+        self.block(b, a, mode);
     }
 
     /// Blocks the traffic from a server to its clients.
-    pub fn cut_clients(&self, number: usize, mode: Cut) {
+    pub fn block_clients(&self, number: usize, mode: BlockMode) {
         nft(number, &["add", "element", "ip", "chaos", mode.nft_set(), "{ 10.0.0.254 }"]);
     }
 
     /// Removes all partitions and proxy faults.
     pub fn heal(&self) {
         for number in 1..=self.count {
-            for mode in [Cut::Drop, Cut::Reset] {
+            for mode in [BlockMode::Drop, BlockMode::Reset] {
                 nft(number, &["flush", "set", "ip", "chaos", mode.nft_set()]);
             }
         }
@@ -113,17 +113,19 @@ impl Net {
     }
 }
 
-impl Drop for Net {
+impl Drop for ChaosNetwork {
     fn drop(&mut self) {
         for number in 1..=self.count {
-            let _ = std::process::Command::new("ip").args(["netns", "del", &name(number)]).status();
+            let _ = std::process::Command::new("ip")
+                .args(["netns", "del", &namespace_name(number)])
+                .status();
         }
         let _ = std::process::Command::new("ip").args(["link", "del", "hub"]).status();
     }
 }
 
 /// Returns the name of a server's network namespace.
-pub fn name(number: usize) -> String {
+pub fn namespace_name(number: usize) -> String {
     format!("n{number}")
 }
 
@@ -138,7 +140,7 @@ fn proxy_address(from: usize, to: usize) -> Ipv4Addr {
 
 /// Returns the nft command that redirects a server's outgoing peer connections.
 pub(super) fn redirection(dialed: Ipv4Addr, actual: Ipv4Addr) -> String {
-    let [quorum, election] = PORTS;
+    let [quorum, election] = PEER_PORTS;
     let ports = format!("tcp dport {{ {quorum}, {election} }}");
     format!("add rule ip chaos turn ip daddr {dialed} {ports} dnat to {actual}")
 }
@@ -149,13 +151,13 @@ pub(super) fn device(number: usize) -> String {
 }
 
 pub(super) fn nft(number: usize, arguments: &[&str]) {
-    let name = name(number);
+    let name = namespace_name(number);
     let all: Vec<&str> = ["netns", "exec", &name, "nft"].iter().chain(arguments).copied().collect();
     run("ip", &all);
 }
 
 pub(super) fn add_namespace(number: usize) {
-    let name = name(number);
+    let name = namespace_name(number);
     let device = device(number);
     run("ip", &["netns", "add", &name]);
     let veth = ["link", "add", &device, "type", "veth", "peer", "name", "eth0", "netns", &name];
@@ -181,5 +183,5 @@ pub(super) fn add_namespace(number: usize) {
          ip daddr @dropped drop\n\
          ip daddr @refused meta l4proto tcp reject with tcp reset\n\
          ip daddr @refused drop\n}\n}\n";
-    feed("ip", &["netns", "exec", &name, "nft", "-f", "-"], rules);
+    run_with_input("ip", &["netns", "exec", &name, "nft", "-f", "-"], rules);
 }

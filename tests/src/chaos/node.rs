@@ -7,32 +7,38 @@ use std::time::Duration;
 
 use zk_agent::disk::EXIT_DISK;
 
-use super::disk::Disk;
+use super::disk::LoopDisk;
 use super::net;
 
-use crate::process::Process;
-use crate::service_manager::Manager;
+use crate::process::TestProcess;
+use crate::service_manager::FakeServiceManager;
 
 pub const CLIENT_PORT: u16 = 2181;
 
 /// A server that runs in its own network namespace.
 #[derive(Debug)]
-pub struct Node {
+pub struct ChaosServer {
     number: usize,
     home: PathBuf,
     /// Declared before `disk`, so that the process is killed before the disk is unmounted.
-    process: Option<Process>,
-    manager: Manager,
-    pub disk: Disk,
+    process: Option<TestProcess>,
+    manager: FakeServiceManager,
+    pub disk: LoopDisk,
 }
 
-impl Node {
+impl ChaosServer {
     /// Creates the server's disk under `home`, without starting the server.
-    pub fn new(home: &Path, number: usize, duration: Duration) -> Node {
+    pub fn new(home: &Path, number: usize, duration: Duration) -> ChaosServer {
         let home = home.join(number.to_string());
         std::fs::create_dir_all(&home).expect("the scratch directory is writable");
-        let disk = Disk::new(&home, duration);
-        let node = Node { number, manager: Manager::new(&home), home, disk, process: None };
+        let disk = LoopDisk::new(&home, duration);
+        let node = ChaosServer {
+            number,
+            manager: FakeServiceManager::new(&home),
+            home,
+            disk,
+            process: None,
+        };
         node.write_id();
         node
     }
@@ -76,9 +82,9 @@ impl Node {
             return;
         }
         let mut command = self.manager.command("nsenter", self.manager.take());
-        command.arg(format!("--net=/run/netns/{}", net::name(self.number)));
+        command.arg(format!("--net=/run/netns/{}", net::namespace_name(self.number)));
         command.args(command_line).arg(self.home.join("zoo.cfg"));
-        self.process = Some(Process::spawn(&mut command, &self.home.join("output")));
+        self.process = Some(TestProcess::spawn(&mut command, &self.home.join("output")));
     }
 
     /// Kills the server with SIGKILL and drops the connections that the service manager has stored.
@@ -99,7 +105,7 @@ impl Node {
     /// Stops the server with SIGTERM if it is running. The service manager keeps the connections
     /// that the server hands over.
     pub fn terminate(&mut self) -> Option<std::process::ExitStatus> {
-        if !self.runs() {
+        if !self.is_running() {
             return None;
         }
         self.signal("CONT");
@@ -115,12 +121,12 @@ impl Node {
     }
 
     /// Returns the exit status if the server has exited by itself.
-    pub fn ended(&mut self) -> Option<std::process::ExitStatus> {
+    pub fn exit_status(&mut self) -> Option<std::process::ExitStatus> {
         self.process.as_mut()?.status()
     }
 
-    pub fn runs(&mut self) -> bool {
-        self.process.is_some() && self.ended().is_none()
+    pub fn is_running(&mut self) -> bool {
+        self.process.is_some() && self.exit_status().is_none()
     }
 
     /// Replaces the data directory with one that contains only `myid`.

@@ -18,28 +18,28 @@ const CHUNK_BYTES: usize = 16 << 10;
 
 /// The faults to inject into the connections of one pair of servers. The default injects none.
 #[derive(Debug, Default)]
-pub struct Faults {
+pub struct ProxyFaults {
     /// The maximum delay of a chunk.
     pub delay_ms: AtomicU64,
     /// The number of bytes to forward before closing every connection, or 0 for no limit.
-    pub cut_after: AtomicI64,
+    pub close_after_bytes: AtomicI64,
     /// Whether to append garbage to the next chunk and then close the connection.
     pub garbage: AtomicBool,
     /// The number of connections that have been truncated or corrupted.
-    pub done: AtomicU64,
+    pub injected_count: AtomicU64,
 }
 
-impl Faults {
+impl ProxyFaults {
     /// Stops injecting faults.
     pub fn clear(&self) {
         self.delay_ms.store(0, Ordering::Relaxed);
-        self.cut_after.store(0, Ordering::Relaxed);
+        self.close_after_bytes.store(0, Ordering::Relaxed);
         self.garbage.store(false, Ordering::Relaxed);
     }
 }
 
 /// Accepts connections at `via` and forwards them to `to`, using `via` as the source address.
-pub fn listen(via: SocketAddrV4, to: SocketAddrV4, faults: Arc<Faults>, seed: u64) {
+pub fn listen(via: SocketAddrV4, to: SocketAddrV4, faults: Arc<ProxyFaults>, seed: u64) {
     let listener = TcpListener::bind(via).expect("the hub has this address");
     std::thread::spawn(move || {
         let mut rng = Rng::new(seed);
@@ -62,7 +62,7 @@ fn dial(from: Ipv4Addr, to: SocketAddrV4) -> nix::Result<TcpStream> {
     Ok(TcpStream::from(fd))
 }
 
-fn relay(client: TcpStream, server: TcpStream, faults: &Arc<Faults>, seed: u64) {
+fn relay(client: TcpStream, server: TcpStream, faults: &Arc<ProxyFaults>, seed: u64) {
     let _ = client.set_nodelay(true);
     let _ = server.set_nodelay(true);
     let Ok(from) = client.try_clone() else { return };
@@ -75,7 +75,7 @@ fn relay(client: TcpStream, server: TcpStream, faults: &Arc<Faults>, seed: u64) 
 }
 
 /// Forwards bytes in one direction until the connection closes.
-fn pump(mut from: TcpStream, mut to: TcpStream, faults: &Faults, seed: u64) {
+fn pump(mut from: TcpStream, mut to: TcpStream, faults: &ProxyFaults, seed: u64) {
     let mut rng = Rng::new(seed);
     let mut chunk = [0u8; CHUNK_BYTES];
     while let Ok(count @ 1..) = from.read(&mut chunk) {
@@ -85,9 +85,9 @@ fn pump(mut from: TcpStream, mut to: TcpStream, faults: &Faults, seed: u64) {
         }
 
         let mut bytes = &chunk[..count];
-        let remaining = faults.cut_after.load(Ordering::Relaxed);
+        let remaining = faults.close_after_bytes.load(Ordering::Relaxed);
         if remaining > 0 {
-            faults.cut_after.store((remaining - count as i64).max(1), Ordering::Relaxed);
+            faults.close_after_bytes.store((remaining - count as i64).max(1), Ordering::Relaxed);
             bytes = &bytes[..count.min(remaining as usize)];
         }
 
@@ -97,7 +97,7 @@ fn pump(mut from: TcpStream, mut to: TcpStream, faults: &Faults, seed: u64) {
             break;
         }
         if sends_garbage || (remaining > 0 && remaining <= count as i64) {
-            faults.done.fetch_add(1, Ordering::Relaxed);
+            faults.injected_count.fetch_add(1, Ordering::Relaxed);
             break;
         }
     }

@@ -17,14 +17,14 @@ const END_LIMIT: Duration = Duration::from_secs(240);
 
 /// The process that runs `recipes.py`.
 #[derive(Debug)]
-pub struct Recipes {
+pub struct KazooRecipes {
     child: Child,
     output: PathBuf,
 }
 
-impl Recipes {
+impl KazooRecipes {
     /// Starts the script. The `python` interpreter must have kazoo installed.
-    pub fn start(python: &Path, home: &Path, addresses: &[SocketAddr], seed: u64) -> Recipes {
+    pub fn start(python: &Path, home: &Path, addresses: &[SocketAddr], seed: u64) -> KazooRecipes {
         let output = home.join("recipes");
         let file = File::create(&output).expect("the scratch file is writable");
         let errors =
@@ -34,7 +34,7 @@ impl Recipes {
         command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("faults/chaos/recipes.py"));
         command.arg(hosts.join(",")).arg(seed.to_string());
         command.stdin(Stdio::null()).stdout(file).stderr(errors);
-        Recipes { child: command.spawn().expect("python runs"), output }
+        KazooRecipes { child: command.spawn().expect("python runs"), output }
     }
 
     fn stdout(&self) -> String {
@@ -69,7 +69,7 @@ impl Recipes {
     }
 }
 
-impl Drop for Recipes {
+impl Drop for KazooRecipes {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();

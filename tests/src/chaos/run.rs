@@ -6,14 +6,14 @@ use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::cluster::Cluster;
-use super::net::Cut;
-use super::recipes::Recipes;
+use super::cluster::ChaosCluster;
+use super::net::BlockMode;
+use super::recipes::KazooRecipes;
 use crate::ensemble::committed_log;
-use crate::ensemble::load::{self, Load, Plan, Use};
-use crate::history::{Promises, Summary};
+use crate::ensemble::load::{self, RecordedWorkload, ServerAccess, WorkloadPlan};
+use crate::history::{CheckSummary, CheckedGuarantees};
 use crate::rng::Rng;
-use crate::scratch::Scratch;
+use crate::scratch::ScratchDir;
 
 /// How much earlier than its timeout a session may expire. A server reports client activity to the
 /// leader twice per tick, and may fail before it does so.
@@ -21,7 +21,7 @@ const EXPIRY_SLACK_MS: i64 = 3_000;
 
 /// A kind of fault to inject. `Wipe` is never combined with another fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Fault {
+enum ChaosFault {
     KillLeader,
     KillSome,
     KillAll,
@@ -46,34 +46,34 @@ enum Fault {
     Wipe,
 }
 
-const FAULTS: [(u32, Fault); 22] = [
-    (3, Fault::KillLeader),
-    (3, Fault::KillSome),
-    (1, Fault::KillAll),
-    (3, Fault::RestartLeader),
-    (4, Fault::RestartSome),
-    (2, Fault::Pause),
-    (2, Fault::PauseLeader),
-    (2, Fault::Isolate),
-    (3, Fault::IsolateLeader),
-    (2, Fault::Split),
-    (3, Fault::OneWay),
-    (2, Fault::Bridge),
-    (2, Fault::Links),
-    (2, Fault::Reset),
-    (1, Fault::Clients),
-    (2, Fault::Delay),
-    (3, Fault::Truncate),
-    (3, Fault::Garbage),
-    (2, Fault::FullDisk),
-    (3, Fault::PowerCut),
-    (1, Fault::PowerCutAll),
-    (1, Fault::Wipe),
+const FAULTS: [(u32, ChaosFault); 22] = [
+    (3, ChaosFault::KillLeader),
+    (3, ChaosFault::KillSome),
+    (1, ChaosFault::KillAll),
+    (3, ChaosFault::RestartLeader),
+    (4, ChaosFault::RestartSome),
+    (2, ChaosFault::Pause),
+    (2, ChaosFault::PauseLeader),
+    (2, ChaosFault::Isolate),
+    (3, ChaosFault::IsolateLeader),
+    (2, ChaosFault::Split),
+    (3, ChaosFault::OneWay),
+    (2, ChaosFault::Bridge),
+    (2, ChaosFault::Links),
+    (2, ChaosFault::Reset),
+    (1, ChaosFault::Clients),
+    (2, ChaosFault::Delay),
+    (3, ChaosFault::Truncate),
+    (3, ChaosFault::Garbage),
+    (2, ChaosFault::FullDisk),
+    (3, ChaosFault::PowerCut),
+    (1, ChaosFault::PowerCutAll),
+    (1, ChaosFault::Wipe),
 ];
 
 /// The parameters of a chaos run.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct ChaosOptions {
     /// The seed that determines the faults, their targets and their durations.
     pub seed: u64,
     /// How long to keep injecting faults.
@@ -85,41 +85,41 @@ pub struct Options {
     pub python: Option<PathBuf>,
 }
 
-struct Run {
-    cluster: Cluster,
-    load: Load,
-    recipes: Option<Recipes>,
+struct ChaosRun {
+    cluster: ChaosCluster,
+    load: RecordedWorkload,
+    recipes: Option<KazooRecipes>,
     rng: Rng,
-    counts: BTreeMap<Fault, u32>,
-    slowest_recovery: (Duration, Vec<Fault>),
+    counts: BTreeMap<ChaosFault, u32>,
+    slowest_recovery: (Duration, Vec<ChaosFault>),
 }
 
 /// Runs a chaos test and returns a summary of the checks.
 ///
 /// # Panics
 /// Panics if a check fails. The seed is printed when the run starts.
-pub fn run(options: &Options) -> Summary {
+pub fn run(options: &ChaosOptions) -> CheckSummary {
     println!("chaos: seed {} with {} servers", options.seed, options.servers);
-    let home = Scratch::new("chaos");
+    let home = ScratchDir::new("chaos");
     let seed = options.seed;
     let count = options.servers;
     let mut cluster =
-        Cluster::start(home.path(), count, seed, options.binary.clone(), options.duration);
+        ChaosCluster::start(home.path(), count, seed, options.binary.clone(), options.duration);
     cluster.wait_serving();
 
     let addresses: Vec<_> =
         cluster.numbers().map(|number| cluster.node(number).address()).collect();
     let recipes = options.python.as_deref();
-    let recipes = recipes.map(|python| Recipes::start(python, home.path(), &addresses, seed));
-    let addresses = addresses.into_iter().map(|address| (address, Use::All)).collect();
+    let recipes = recipes.map(|python| KazooRecipes::start(python, home.path(), &addresses, seed));
+    let addresses = addresses.into_iter().map(|address| (address, ServerAccess::All)).collect();
     let create2_in_multi = true;
-    let plan = Plan { readers: 5, writers: 2, timeout_ms: 8_000, seed, create2_in_multi };
-    let load = Load::start(addresses, plan);
+    let plan = WorkloadPlan { readers: 5, writers: 2, timeout_ms: 8_000, seed, create2_in_multi };
+    let load = RecordedWorkload::start(addresses, plan);
 
     let rng = Rng::new(seed);
     let counts = BTreeMap::new();
     let slowest_recovery = (Duration::ZERO, Vec::new());
-    let mut run = Run { cluster, load, recipes, rng, counts, slowest_recovery };
+    let mut run = ChaosRun { cluster, load, recipes, rng, counts, slowest_recovery };
     let end = Instant::now() + options.duration;
     while Instant::now() < end {
         run.run_round();
@@ -127,15 +127,16 @@ pub fn run(options: &Options) -> Summary {
     run.finish()
 }
 
-impl Run {
+impl ChaosRun {
     /// Injects up to three faults, repairs them, and waits for writes to resume.
     fn run_round(&mut self) {
-        let mut faults: Vec<Fault> = Vec::new();
+        let mut faults: Vec<ChaosFault> = Vec::new();
         for _ in 0..*self.rng.weighted(&[(5, 1), (2, 2), (1, 3)]) {
             let fault = *self.rng.weighted(&FAULTS);
             // A wipe must be the only fault, because the wiped server needs a working quorum to get
             // its data back.
-            if fault == Fault::Wipe && !faults.is_empty() || faults.contains(&Fault::Wipe) {
+            if fault == ChaosFault::Wipe && !faults.is_empty() || faults.contains(&ChaosFault::Wipe)
+            {
                 continue;
             }
             faults.push(fault);
@@ -152,7 +153,7 @@ impl Run {
 
         self.cluster.heal();
         let healed = Instant::now();
-        if !self.load.progresses(10, || self.cluster.watch()) {
+        if !self.load.wait_for_writes(10, || self.cluster.save_logs_if_due()) {
             panic!("no progress after {faults:?}\n{}", self.cluster.output());
         }
         if healed.elapsed() > self.slowest_recovery.0 {
@@ -166,7 +167,7 @@ impl Run {
     fn wait_up_to_ms(&mut self, max_ms: usize) {
         let end = Instant::now() + Duration::from_millis(self.rng.below(max_ms) as u64);
         loop {
-            self.cluster.watch();
+            self.cluster.save_logs_if_due();
             let remaining = end.saturating_duration_since(Instant::now());
             if remaining.is_zero() {
                 return;
@@ -191,50 +192,52 @@ impl Run {
         if chosen.is_empty() { vec![self.random_server()] } else { chosen }
     }
 
-    fn inject(&mut self, fault: Fault) {
+    fn inject(&mut self, fault: ChaosFault) {
         match fault {
-            Fault::KillLeader => self.kill_leader(),
-            Fault::KillSome => {
+            ChaosFault::KillLeader => self.kill_leader(),
+            ChaosFault::KillSome => {
                 for number in self.random_servers() {
                     self.cluster.node(number).kill();
                 }
             }
-            Fault::KillAll => {
+            ChaosFault::KillAll => {
                 for number in self.cluster.numbers() {
                     self.cluster.node(number).kill();
                 }
             }
-            Fault::RestartLeader => {
+            ChaosFault::RestartLeader => {
                 let leader = self.leader();
                 self.cluster.restart(leader);
             }
-            Fault::RestartSome => {
+            ChaosFault::RestartSome => {
                 for number in self.random_servers() {
                     self.cluster.restart(number);
                 }
             }
-            Fault::Pause => {
+            ChaosFault::Pause => {
                 let number = self.random_server();
                 self.cluster.node(number).signal("STOP");
             }
-            Fault::PauseLeader => {
+            ChaosFault::PauseLeader => {
                 let leader = self.leader();
                 self.cluster.node(leader).signal("STOP");
             }
-            Fault::Delay | Fault::Truncate | Fault::Garbage => self.inject_proxy_fault(fault),
-            Fault::FullDisk => {
+            ChaosFault::Delay | ChaosFault::Truncate | ChaosFault::Garbage => {
+                self.inject_proxy_fault(fault)
+            }
+            ChaosFault::FullDisk => {
                 let number = self.random_server();
                 self.cluster.node(number).disk.fill();
             }
-            Fault::PowerCut => {
+            ChaosFault::PowerCut => {
                 let number = self.random_server();
                 self.cut_power(&[number]);
             }
-            Fault::PowerCutAll => {
+            ChaosFault::PowerCutAll => {
                 let all: Vec<usize> = self.cluster.numbers().collect();
                 self.cut_power(&all);
             }
-            Fault::Wipe => self.wipe(),
+            ChaosFault::Wipe => self.wipe(),
             _ => self.partition(fault),
         }
     }
@@ -262,33 +265,33 @@ impl Run {
         self.cluster.wait_serving();
         let number = self.random_server();
         self.cluster.node(number).kill();
-        self.cluster.keep(number);
+        self.cluster.save_log(number);
         self.cluster.node(number).wipe();
         self.cluster.revive(number);
     }
 
-    fn inject_proxy_fault(&mut self, fault: Fault) {
+    fn inject_proxy_fault(&mut self, fault: ChaosFault) {
         for (from, to) in self.cluster.net.pairs() {
             if self.rng.one_in(2) {
                 continue;
             }
             let faults = self.cluster.net.faults(from, to);
             match fault {
-                Fault::Delay => {
+                ChaosFault::Delay => {
                     let max_ms = *self.rng.weighted(&[(2, 5), (2, 50), (1, 400)]);
                     faults.delay_ms.store(max_ms, Ordering::Relaxed);
                 }
-                Fault::Truncate => {
+                ChaosFault::Truncate => {
                     let bytes = 1 + self.rng.below(20_000) as i64;
-                    faults.cut_after.store(bytes, Ordering::Relaxed);
+                    faults.close_after_bytes.store(bytes, Ordering::Relaxed);
                 }
                 _ => faults.garbage.store(true, Ordering::Relaxed),
             }
         }
     }
 
-    fn partition(&mut self, fault: Fault) {
-        let mode = if fault == Fault::Reset { Cut::Reset } else { Cut::Drop };
+    fn partition(&mut self, fault: ChaosFault) {
+        let mode = if fault == ChaosFault::Reset { BlockMode::Reset } else { BlockMode::Drop };
         let leader = self.leader();
         let random_server = self.random_server();
         let sides = self.random_servers();
@@ -296,38 +299,42 @@ impl Run {
             let apart = sides.contains(&a) != sides.contains(&b);
             let net = &self.cluster.net;
             match fault {
-                Fault::Isolate if a == random_server || b == random_server => net.part(a, b, mode),
-                Fault::IsolateLeader if a == leader || b == leader => net.part(a, b, mode),
-                Fault::Split | Fault::Reset if apart => net.part(a, b, mode),
-                // One server stays connected to both sides of the partition.
-                Fault::Bridge if apart && a != random_server && b != random_server => {
-                    net.part(a, b, mode)
+                ChaosFault::Isolate if a == random_server || b == random_server => {
+                    net.partition(a, b, mode)
                 }
-                Fault::OneWay if apart && sides.contains(&a) => net.cut(a, b, mode),
-                Fault::OneWay if apart => net.cut(b, a, mode),
-                Fault::Links if self.rng.one_in(3) => net.part(a, b, mode),
+                ChaosFault::IsolateLeader if a == leader || b == leader => {
+                    net.partition(a, b, mode)
+                }
+                ChaosFault::Split | ChaosFault::Reset if apart => net.partition(a, b, mode),
+                // One server stays connected to both sides of the partition.
+                ChaosFault::Bridge if apart && a != random_server && b != random_server => {
+                    net.partition(a, b, mode)
+                }
+                ChaosFault::OneWay if apart && sides.contains(&a) => net.block(a, b, mode),
+                ChaosFault::OneWay if apart => net.block(b, a, mode),
+                ChaosFault::Links if self.rng.one_in(3) => net.partition(a, b, mode),
                 _ => {}
             }
         }
-        if fault == Fault::Clients {
-            let mode = if self.rng.one_in(2) { Cut::Drop } else { Cut::Reset };
+        if fault == ChaosFault::Clients {
+            let mode = if self.rng.one_in(2) { BlockMode::Drop } else { BlockMode::Reset };
             for &number in &sides {
-                self.cluster.net.cut_clients(number, mode);
+                self.cluster.net.block_clients(number, mode);
             }
         }
     }
 
-    fn finish(mut self) -> Summary {
+    fn finish(mut self) -> CheckSummary {
         self.cluster.heal();
         self.cluster.wait_serving();
         let addresses: Vec<_> =
             self.cluster.numbers().map(|number| self.cluster.node(number).address()).collect();
-        let kazoo_sessions = self.recipes.take().map_or_else(BTreeSet::new, Recipes::finish);
+        let kazoo_sessions = self.recipes.take().map_or_else(BTreeSet::new, KazooRecipes::finish);
         self.load.settle(&addresses);
 
         let pairs = self.cluster.net.pairs();
         let damaged = |(from, to): &(usize, usize)| {
-            self.cluster.net.faults(*from, *to).done.load(Ordering::Relaxed)
+            self.cluster.net.faults(*from, *to).injected_count.load(Ordering::Relaxed)
         };
         let damaged: u64 = pairs.iter().map(damaged).sum();
         println!("chaos: {:?}, {damaged} connections cut or fed by the proxy", self.counts);
@@ -337,11 +344,11 @@ impl Run {
         println!(
             "chaos: {adopted} connections were handed over, and {released} released from a hold"
         );
-        let restarts = self.counts.get(&Fault::RestartSome).copied().unwrap_or(0);
+        let restarts = self.counts.get(&ChaosFault::RestartSome).copied().unwrap_or(0);
         assert!(adopted > 0 || restarts < 10, "no connection was kept in {restarts} restarts");
 
         let entries = self.load.finish();
-        let promises = Promises {
+        let promises = CheckedGuarantees {
             linearizable_sync: true,
             session_order: false,
             expiry_slack_ms: Some(EXPIRY_SLACK_MS),

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
-use super::net::{self, Net};
+use super::net::{self, ChaosNetwork};
 use super::tool::run;
 
 const TABLE: &str = "table bridge faults {
@@ -21,7 +21,7 @@ const TABLE: &str = "table bridge faults {
 /// sender would be notified of the failure.
 #[derive(Debug)]
 pub struct SwitchedNetwork {
-    _namespaces: Net,
+    _namespaces: ChaosNetwork,
     count: usize,
     behind_nat: Option<usize>,
     moved: BTreeSet<usize>,
@@ -31,7 +31,7 @@ impl SwitchedNetwork {
     /// Creates the hosts. At most one of them is behind NAT.
     pub fn new(count: usize, behind_nat: Option<usize>) -> SwitchedNetwork {
         let network = SwitchedNetwork {
-            _namespaces: Net::direct(count),
+            _namespaces: ChaosNetwork::direct(count),
             count,
             behind_nat,
             moved: BTreeSet::new(),
@@ -87,7 +87,7 @@ impl SwitchedNetwork {
     /// reboot.
     pub fn reset_stack(&self, host: usize) {
         run("ip", &["link", "del", &net::device(host)]);
-        run("ip", &["netns", "del", &net::name(host)]);
+        run("ip", &["netns", "del", &net::namespace_name(host)]);
         net::add_namespace(host);
         self.configure(host);
     }
@@ -103,7 +103,7 @@ impl SwitchedNetwork {
         // The subnet includes the translated addresses, so the peer address is the source for those
         // too.
         let address = format!("{}/15", self.peer_address(host, host));
-        run("ip", &["-n", &net::name(host), "address", verb, &address, "dev", "eth0"]);
+        run("ip", &["-n", &net::namespace_name(host), "address", verb, &address, "dev", "eth0"]);
     }
 
     fn configure(&self, host: usize) {

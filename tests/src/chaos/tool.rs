@@ -20,7 +20,7 @@ pub fn run(program: &str, arguments: &[&str]) -> String {
 ///
 /// # Panics
 /// Panics if the program fails.
-pub fn feed(program: &str, arguments: &[&str], text: &str) {
+pub fn run_with_input(program: &str, arguments: &[&str], text: &str) {
     let mut command = Command::new(program);
     let child = command.args(arguments).stdin(Stdio::piped()).spawn();
     let mut child = child.unwrap_or_else(|error| panic!("{program}: {error}"));
@@ -32,6 +32,6 @@ pub fn feed(program: &str, arguments: &[&str], text: &str) {
 }
 
 /// Returns a path as an argument for [`run`].
-pub fn text(path: &Path) -> &str {
+pub fn path_arg(path: &Path) -> &str {
     path.to_str().expect("test paths are valid UTF-8")
 }

@@ -3,22 +3,22 @@
 use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
 use zk_wire::{Op, Reader};
 
-use crate::diff::normalize::Names;
-use crate::diff::plan::{Handshake, Password, Request, Whom};
-use crate::raw::{Raw, Reply, framed, request};
-use crate::server::Server;
+use crate::diff::normalize::ReplyNormalizer;
+use crate::diff::plan::{PasswordChoice, PlannedHandshake, PlannedRequest, SessionChoice};
+use crate::raw::{RawConnection, RawReply, framed, request};
+use crate::server::TestServer;
 use crate::wait::DEADLINE;
 
 /// The session and connection of one simulated client.
 #[derive(Debug, Default)]
-struct Slot {
+struct SessionSlot {
     session: Option<ConnectResponse>,
-    raw: Option<Raw>,
+    raw: Option<RawConnection>,
 }
 
 /// The normalized responses that one connection received during a step.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Said {
+pub struct StepResponses {
     /// One line for each reply or watch event, plus one if the connection was closed.
     pub lines: Vec<String>,
     /// The paths that successful create requests returned.
@@ -29,10 +29,10 @@ pub struct Said {
 
 /// A server and its sessions.
 #[derive(Debug)]
-pub struct Lane {
-    pub server: Server,
-    slots: Vec<Slot>,
-    names: Names,
+pub struct ComparedServer {
+    pub server: TestServer,
+    slots: Vec<SessionSlot>,
+    normalizer: ReplyNormalizer,
 }
 
 /// The line that is recorded when the server closes the connection.
@@ -40,15 +40,15 @@ pub const CLOSED: &str = "closed";
 /// The line that is recorded when the server does not respond in time.
 pub const SILENT: &str = "silent";
 
-impl Lane {
+impl ComparedServer {
     /// Wraps `server` with the given number of empty session slots.
-    pub fn new(server: Server, slots: usize) -> Lane {
-        let slots = (0..slots).map(|_| Slot::default()).collect();
-        Lane { server, slots, names: Names::default() }
+    pub fn new(server: TestServer, slots: usize) -> ComparedServer {
+        let slots = (0..slots).map(|_| SessionSlot::default()).collect();
+        ComparedServer { server, slots, normalizer: ReplyNormalizer::default() }
     }
 
     /// Returns whether the slot has an open connection.
-    pub fn live(&self, slot: usize) -> bool {
+    pub fn is_connected(&self, slot: usize) -> bool {
         self.slots[slot].raw.is_some()
     }
 
@@ -63,7 +63,7 @@ impl Lane {
     }
 
     /// Sends requests, followed by a ping.
-    pub fn send(&mut self, slot: usize, requests: &[Request]) {
+    pub fn send(&mut self, slot: usize, requests: &[PlannedRequest]) {
         let mut bytes = Vec::new();
         for planned in requests {
             bytes.extend_from_slice(&framed(&request(planned.xid, planned.op, &planned.record)));
@@ -73,11 +73,11 @@ impl Lane {
     }
 
     /// Sends one request, without a ping.
-    pub fn send_alone(&mut self, slot: usize, request: &Request) {
+    pub fn send_alone(&mut self, slot: usize, request: &PlannedRequest) {
         self.raw(slot).send_request(request.xid, request.op, &request.record);
     }
 
-    fn raw(&mut self, slot: usize) -> &mut Raw {
+    fn raw(&mut self, slot: usize) -> &mut RawConnection {
         self.slots[slot].raw.as_mut().expect("the slot is not connected")
     }
 
@@ -85,11 +85,16 @@ impl Lane {
     ///
     /// Set `unordered` if this step closes a session. Its ephemeral znodes are deleted in any order
     /// under a single zxid, so the watch events for that zxid have to be sorted.
-    pub fn collect(&mut self, slot: usize, requests: &[Request], unordered: bool) -> Said {
+    pub fn collect(
+        &mut self,
+        slot: usize,
+        requests: &[PlannedRequest],
+        unordered: bool,
+    ) -> StepResponses {
         let mut pongs = 1 + requests.iter().filter(|request| request.op == Op::PING).count();
         let mut pending_ops =
             requests.iter().filter(|request| request.op != Op::PING).map(|request| request.op);
-        let mut responses = Said::default();
+        let mut responses = StepResponses::default();
         let mut group_zxid = 0;
         let mut group_start = 0;
         while pongs > 0 {
@@ -116,8 +121,8 @@ impl Lane {
     ///
     /// After an error or a `closeSession`, this waits for the server to close the connection.
     /// Otherwise, it sends a ping to confirm that the connection is still open.
-    pub fn collect_alone(&mut self, slot: usize, request: &Request) -> Said {
-        let mut responses = Said::default();
+    pub fn collect_alone(&mut self, slot: usize, request: &PlannedRequest) -> StepResponses {
+        let mut responses = StepResponses::default();
         let mut last_code = 0;
         while let Some(reply) = self.next(slot, &mut responses) {
             let op = (reply.header.xid != -1).then_some(request.op);
@@ -141,16 +146,16 @@ impl Lane {
             }
         }
         if request.op == Op::CLOSE_SESSION {
-            self.slots[slot] = Slot::default();
+            self.slots[slot] = SessionSlot::default();
         }
         responses
     }
 
     /// Reads the next frame. If the connection is closed or times out, records that and returns
     /// `None`.
-    fn next(&mut self, slot: usize, responses: &mut Said) -> Option<Reply> {
+    fn next(&mut self, slot: usize, responses: &mut StepResponses) -> Option<RawReply> {
         match self.raw(slot).frame_within(DEADLINE) {
-            Ok(Some(frame)) => Some(Reply::parse(&frame)),
+            Ok(Some(frame)) => Some(RawReply::parse(&frame)),
             result => {
                 let line = if result.is_ok() { CLOSED } else { SILENT };
                 responses.lines.push(line.to_owned());
@@ -160,31 +165,31 @@ impl Lane {
         }
     }
 
-    fn record_reply(&mut self, op: Option<Op>, reply: &Reply, responses: &mut Said) {
+    fn record_reply(&mut self, op: Option<Op>, reply: &RawReply, responses: &mut StepResponses) {
         responses.zxid = responses.zxid.max(reply.header.zxid.0);
         if let (Some(Op::CREATE | Op::CREATE2), 0) = (op, reply.header.code.0)
             && let Ok(Some(path)) = Reader::new(&reply.record).buffer("path")
         {
             responses.created.push(path.to_vec());
         }
-        responses.lines.push(self.names.reply(op, reply));
+        responses.lines.push(self.normalizer.reply(op, reply));
     }
 
     /// Opens a connection and sends a handshake. The slot's previous connection stays open until
     /// the response has been read.
-    pub fn shake(&mut self, slot: usize, handshake: &Handshake) -> Raw {
-        let mut raw = Raw::open(self.server.address());
+    pub fn send_handshake(&mut self, slot: usize, handshake: &PlannedHandshake) -> RawConnection {
+        let mut raw = RawConnection::open(self.server.address());
         let existing = self.slots[slot].session.as_ref();
-        let (id, correct_password) = match (handshake.whom, existing) {
-            (Whom::Own, Some(session)) => (session.session_id, session.password.clone()),
-            (Whom::Unknown, _) => (0x7777, session_password(0x7777).to_vec()),
+        let (id, correct_password) = match (handshake.session, existing) {
+            (SessionChoice::Own, Some(session)) => (session.session_id, session.password.clone()),
+            (SessionChoice::Unknown, _) => (0x7777, session_password(0x7777).to_vec()),
             _ => (0, vec![0; 16]),
         };
         let password = match handshake.password {
-            Password::Right => Some(correct_password.as_slice()),
-            Password::Wrong => Some(&[0x5a; 16][..]),
-            Password::Null => None,
-            Password::Short => Some(&[1, 2, 3][..]),
+            PasswordChoice::Right => Some(correct_password.as_slice()),
+            PasswordChoice::Wrong => Some(&[0x5a; 16][..]),
+            PasswordChoice::Null => None,
+            PasswordChoice::Short => Some(&[1, 2, 3][..]),
         };
 
         let mut body = Vec::new();
@@ -204,8 +209,13 @@ impl Lane {
 
     /// Reads the handshake response, and records whether the server closes the slot's previous
     /// connection.
-    pub fn shaken(&mut self, slot: usize, handshake: &Handshake, mut raw: Raw) -> Said {
-        let mut responses = Said::default();
+    pub fn finish_handshake(
+        &mut self,
+        slot: usize,
+        handshake: &PlannedHandshake,
+        mut raw: RawConnection,
+    ) -> StepResponses {
+        let mut responses = StepResponses::default();
         let response = match raw.frame_within(DEADLINE) {
             Ok(Some(frame)) => ConnectResponse::decode(&mut Reader::new(&frame)).ok(),
             Ok(None) => None,
@@ -219,19 +229,19 @@ impl Lane {
             return responses;
         };
 
-        responses.lines.push(self.names.connected(&response));
+        responses.lines.push(self.normalizer.connected(&response));
         if response.session_id == 0 {
             let result = raw.frame_within(DEADLINE);
             responses.lines.push(if result == Ok(None) { CLOSED } else { SILENT }.to_owned());
         }
-        if handshake.whom == Whom::Own
+        if handshake.session == SessionChoice::Own
             && let Some(mut old) = self.slots[slot].raw.take()
         {
             let result = old.frame_within(DEADLINE);
             responses.lines.push(format!("older connection ended: {}", result == Ok(None)));
         }
         if response.session_id != 0 {
-            self.slots[slot] = Slot { session: Some(response), raw: Some(raw) };
+            self.slots[slot] = SessionSlot { session: Some(response), raw: Some(raw) };
         }
         responses
     }

@@ -7,47 +7,47 @@
 use zk_wire::connect::ConnectRequest;
 use zk_wire::{Op, Writer};
 
-use crate::diff::plan::Mode;
+use crate::diff::plan::EpisodeMode;
 use crate::diff::run::options;
-use crate::fixture::Conn;
+use crate::fixture::RawSession;
 use crate::raw::new_session;
 use crate::record;
-use crate::server::{Kind, Server};
+use crate::server::{ServerKind, TestServer};
 
 /// An intentional difference from ZooKeeper.
 #[derive(Debug)]
-pub struct Known {
+pub struct KnownDifference {
     /// The name used in the documentation.
     pub name: &'static str,
     /// The reason why zk-agent behaves differently.
     pub reason: &'static str,
     /// ZooKeeper's behavior, or `None` if the request would break ZooKeeper and must not be sent.
-    pub of_apache: Option<&'static str>,
+    pub zookeeper: Option<&'static str>,
     /// zk-agent's behavior.
     pub ours: &'static str,
     /// A function that sends the request and describes the observed behavior.
-    probe: fn(&Server) -> String,
+    probe: fn(&TestServer) -> String,
 }
 
-pub const TABLE: &[Known] = &[
-    Known {
+pub const TABLE: &[KnownDifference] = &[
+    KnownDifference {
         name: "deleteContainer from a client",
         reason: "both servers refuse the operation, and an error code tells the client why",
-        of_apache: Some("closed"),
+        zookeeper: Some("closed"),
         ours: "UNIMPLEMENTED(-6), then closed",
         probe: |server| {
-            Conn::open(server.address()).create("/victim", 0);
+            RawSession::open(server.address()).create("/victim", 0);
             one_request(server, Op::DELETE_CONTAINER, &record::path("/victim"))
         },
     },
-    Known {
+    KnownDifference {
         name: "oversized frame",
         reason: "an oversized request should fail by itself, without aborting the session's \
                  connection and everything in flight on it",
-        of_apache: Some("closed"),
+        zookeeper: Some("closed"),
         ours: "CONNECTIONLOSS(-4), then open",
         probe: |server| {
-            let mut conn = Conn::open(server.address());
+            let mut conn = RawSession::open(server.address());
             conn.send(Op::CREATE, &record::create("/big", &vec![0; 2 << 20], 0));
             match conn.receive_or_end() {
                 None => "closed".to_owned(),
@@ -58,22 +58,22 @@ pub const TABLE: &[Known] = &[
             }
         },
     },
-    Known {
+    KnownDifference {
         name: "createTTL without a TTL",
         reason: "ZooKeeper accepts flags 0 to 4 with a negative TTL, and then fails when it \
                  applies the transaction",
-        of_apache: None,
+        zookeeper: None,
         ours: "BADARGUMENTS(-8), then open",
         probe: |server| one_request(server, Op::CREATE_TTL, &record::create_ttl("/t", 0, -1)),
     },
-    Known {
+    KnownDifference {
         name: "unreadable text in a quota node",
         reason: "ZooKeeper throws when it applies the next write below the quota; text \
                  that does not parse counts as no limit and no usage",
-        of_apache: None,
+        zookeeper: None,
         ours: "OK(0), then open",
         probe: |server| {
-            let mut conn = Conn::open(server.address());
+            let mut conn = RawSession::open(server.address());
             for path in ["/quota", "/zookeeper/quota/quota"] {
                 conn.create(path, 0);
             }
@@ -85,11 +85,11 @@ pub const TABLE: &[Known] = &[
             one_request(server, Op::CREATE, &record::create("/quota/a", b"data", 0))
         },
     },
-    Known {
+    KnownDifference {
         name: "createSession from a client",
         reason: "the operation is internal to the server; ZooKeeper treats it as a second session \
                  on the same connection",
-        of_apache: None,
+        zookeeper: None,
         ours: "UNIMPLEMENTED(-6), then closed",
         probe: |server| {
             let mut record = Vec::new();
@@ -101,10 +101,10 @@ pub const TABLE: &[Known] = &[
 
 /// Sends a request on a new session, and describes its result code and whether the connection
 /// stayed open.
-fn one_request(server: &Server, op: Op, record: &[u8]) -> String {
+fn one_request(server: &TestServer, op: Op, record: &[u8]) -> String {
     let request: ConnectRequest<'_> = new_session(600_000);
-    let mut conn =
-        Conn::with(server.address(), &request).expect("the server refused a new session");
+    let mut conn = RawSession::with_handshake(server.address(), &request)
+        .expect("the server refused a new session");
     conn.send(op, record);
     match conn.receive_or_end() {
         None => "closed".to_owned(),
@@ -112,19 +112,19 @@ fn one_request(server: &Server, op: Op, record: &[u8]) -> String {
     }
 }
 
-fn connection_state(conn: &mut Conn) -> &'static str {
+fn connection_state(conn: &mut RawSession) -> &'static str {
     conn.send(Op::PING, &[]);
     if conn.receive_or_end().is_some() { "open" } else { "closed" }
 }
 
 /// Runs the probes against both servers, and describes each result that does not match the table.
-pub fn check(apache: Kind, ours: Kind) -> Vec<String> {
+pub fn check(apache: ServerKind, ours: ServerKind) -> Vec<String> {
     let mut mismatches = Vec::new();
-    let mode = Mode { enforce_quota: true, pipeline_max: 1 };
+    let mode = EpisodeMode { enforce_quota: true, pipeline_max: 1 };
     for (kind, is_zookeeper) in [(apache, true), (ours, false)] {
-        let server = Server::start(options(kind, mode));
+        let server = TestServer::start(options(kind, mode));
         for known in TABLE {
-            let expected = if is_zookeeper { known.of_apache } else { Some(known.ours) };
+            let expected = if is_zookeeper { known.zookeeper } else { Some(known.ours) };
             let Some(expected) = expected else { continue };
             let actual = (known.probe)(&server);
             if actual != expected {

@@ -10,16 +10,16 @@ use zk_wire::jute::Result;
 use zk_wire::{Op, Reader, Stat};
 
 use crate::diff::text;
-use crate::raw::Reply;
+use crate::raw::RawReply;
 
 /// Assigns symbolic names to the session IDs and timestamps of one server.
 #[derive(Debug, Default)]
-pub struct Names {
+pub struct ReplyNormalizer {
     sessions: Vec<i64>,
     times: BTreeMap<i64, i64>,
 }
 
-impl Names {
+impl ReplyNormalizer {
     /// Names a session after the order in which it first appeared.
     fn session(&mut self, id: i64) -> String {
         if id == 0 {
@@ -83,7 +83,7 @@ impl Names {
     }
 
     /// Formats a reply to `op`, or a watch event if `op` is `None`.
-    pub fn reply(&mut self, op: Option<Op>, reply: &Reply) -> String {
+    pub fn reply(&mut self, op: Option<Op>, reply: &RawReply) -> String {
         let header = reply.header;
         let mut line = format!("xid={} zxid={} {}", header.xid, header.zxid.0, header.code);
         if let Some(op) = op {

@@ -4,11 +4,11 @@ use zk_wire::multi::{SubRequest, SubRequests, encode_end, encode_header};
 use zk_wire::request::{CreateRequest, SetDataRequest};
 use zk_wire::{Op, Reader, Writer};
 
-use crate::diff::value::{self, Seen};
+use crate::diff::value::{self, ReferenceState};
 use crate::rng::Rng;
 
 #[derive(Clone, Debug)]
-pub struct Request {
+pub struct PlannedRequest {
     pub xid: i32,
     pub op: Op,
     /// The encoded record, which may be malformed.
@@ -17,7 +17,7 @@ pub struct Request {
 
 /// The session that a handshake asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Whom {
+pub enum SessionChoice {
     /// A new session.
     New,
     /// The slot's existing session.
@@ -28,7 +28,7 @@ pub enum Whom {
 
 /// The password that a handshake presents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Password {
+pub enum PasswordChoice {
     /// The session's actual password.
     Right,
     /// An incorrect password of the correct length.
@@ -39,9 +39,9 @@ pub enum Password {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Handshake {
-    pub whom: Whom,
-    pub password: Password,
+pub struct PlannedHandshake {
+    pub session: SessionChoice,
+    pub password: PasswordChoice,
     /// The requested session timeout.
     pub timeout_ms: i32,
     /// The newest zxid that the client claims to have seen.
@@ -56,7 +56,7 @@ pub struct Handshake {
 
 /// The settings that vary between episodes.
 #[derive(Clone, Copy, Debug)]
-pub struct Mode {
+pub struct EpisodeMode {
     /// Whether hard quotas are enforced. Quota checks see only applied state, so requests must not
     /// be pipelined in this mode.
     pub enforce_quota: bool,
@@ -66,13 +66,13 @@ pub struct Mode {
 
 /// Returns whether a request must not be pipelined, because its reply can overtake earlier replies
 /// or because it closes the connection.
-pub fn is_alone(op: Op) -> bool {
+pub fn must_be_sent_alone(op: Op) -> bool {
     matches!(op, Op::AUTH | Op::SASL | Op::CLOSE_SESSION | Op::CHECK)
         || op.name().is_none()
         || matches!(op, Op::NOTIFICATION | Op::ERROR)
 }
 
-fn unpipelined_request(rng: &mut Rng, seen: &Seen) -> (Op, Vec<u8>) {
+fn unpipelined_request(rng: &mut Rng, seen: &ReferenceState) -> (Op, Vec<u8>) {
     let mut record = Vec::new();
     let op = match rng.below(20) {
         0..=11 => {
@@ -126,7 +126,12 @@ const OPS: &[(u32, Op)] = &[
 ];
 
 /// Generates the next batch of requests for a session.
-pub fn batch(rng: &mut Rng, seen: &Seen, mode: Mode, next_xid: &mut i32) -> Vec<Request> {
+pub fn batch(
+    rng: &mut Rng,
+    seen: &ReferenceState,
+    mode: EpisodeMode,
+    next_xid: &mut i32,
+) -> Vec<PlannedRequest> {
     let is_unpipelined = rng.one_in(14);
     let count = if is_unpipelined { 1 } else { 1 + rng.below(mode.pipeline_max) };
     let mut requests = Vec::with_capacity(count);
@@ -155,7 +160,7 @@ pub fn batch(rng: &mut Rng, seen: &Seen, mode: Mode, next_xid: &mut i32) -> Vec<
             }
         };
         let is_last = ends_batch(op, &record);
-        requests.push(Request { xid, op, record });
+        requests.push(PlannedRequest { xid, op, record });
         if is_last {
             break;
         }
@@ -209,7 +214,7 @@ fn garble(rng: &mut Rng, op: Op, record: &mut Vec<u8>) {
     }
 }
 
-fn put_record(rng: &mut Rng, seen: &Seen, op: Op, out: &mut Vec<u8>) {
+fn put_record(rng: &mut Rng, seen: &ReferenceState, op: Op, out: &mut Vec<u8>) {
     match op {
         Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL => {
             put_create(rng, seen, op, out);
@@ -260,7 +265,7 @@ fn is_quota_limits_path(path: &Option<Vec<u8>>) -> bool {
     path.as_ref().is_some_and(|path| path.ends_with(b"/zookeeper_limits"))
 }
 
-fn put_create(rng: &mut Rng, seen: &Seen, op: Op, out: &mut Vec<u8>) {
+fn put_create(rng: &mut Rng, seen: &ReferenceState, op: Op, out: &mut Vec<u8>) {
     let path = value::path(rng, seen);
     let data =
         if is_quota_limits_path(&path) { Some(value::quota_text(rng)) } else { value::data(rng) };
@@ -297,7 +302,7 @@ fn put_create(rng: &mut Rng, seen: &Seen, op: Op, out: &mut Vec<u8>) {
     }
 }
 
-fn put_set_data(rng: &mut Rng, seen: &Seen, out: &mut Vec<u8>) {
+fn put_set_data(rng: &mut Rng, seen: &ReferenceState, out: &mut Vec<u8>) {
     let path = value::path(rng, seen);
     let data =
         if is_quota_limits_path(&path) { Some(value::quota_text(rng)) } else { value::data(rng) };
@@ -306,7 +311,7 @@ fn put_set_data(rng: &mut Rng, seen: &Seen, out: &mut Vec<u8>) {
     out.put_int(value::version(rng));
 }
 
-fn put_multi(rng: &mut Rng, seen: &Seen, op: Op, out: &mut Vec<u8>) {
+fn put_multi(rng: &mut Rng, seen: &ReferenceState, op: Op, out: &mut Vec<u8>) {
     const WRITES: &[(u32, Op)] = &[
         (6, Op::CREATE),
         (4, Op::CREATE2),
@@ -378,24 +383,29 @@ fn is_unsafe_quota_write(path: &str, data: Option<&[u8]>) -> bool {
 }
 
 /// Generates a handshake, which usually resumes the slot's session if there is one.
-pub fn handshake(rng: &mut Rng, seen: &Seen, has_session: bool) -> Handshake {
-    let whom = if has_session {
-        *rng.weighted(&[(10, Whom::Own), (1, Whom::Unknown)])
+pub fn handshake(rng: &mut Rng, seen: &ReferenceState, has_session: bool) -> PlannedHandshake {
+    let session = if has_session {
+        *rng.weighted(&[(10, SessionChoice::Own), (1, SessionChoice::Unknown)])
     } else {
-        *rng.weighted(&[(20, Whom::New), (1, Whom::Unknown)])
+        *rng.weighted(&[(20, SessionChoice::New), (1, SessionChoice::Unknown)])
     };
-    let password = match whom {
-        Whom::Own => *rng.weighted(&[
-            (20, Password::Right),
-            (2, Password::Wrong),
-            (1, Password::Null),
-            (1, Password::Short),
+    let password = match session {
+        SessionChoice::Own => *rng.weighted(&[
+            (20, PasswordChoice::Right),
+            (2, PasswordChoice::Wrong),
+            (1, PasswordChoice::Null),
+            (1, PasswordChoice::Short),
         ]),
-        _ => *rng.pick(&[Password::Right, Password::Wrong, Password::Null, Password::Short]),
+        _ => *rng.pick(&[
+            PasswordChoice::Right,
+            PasswordChoice::Wrong,
+            PasswordChoice::Null,
+            PasswordChoice::Short,
+        ]),
     };
     let ahead = seen.zxid + 1_000_000;
-    Handshake {
-        whom,
+    PlannedHandshake {
+        session,
         password,
         timeout_ms: *rng.pick(&[0, -1, 1, 700_000, 650_000, i32::MAX]),
         last_zxid: *rng.weighted(&[(10, 0), (5, seen.zxid), (1, -1), (1, ahead)]),

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 
 use zk_wire::Op;
 
-use crate::diff::compared_server::{Lane, SILENT, Said};
-use crate::diff::plan::{self, Handshake, Mode, Request};
+use crate::diff::compared_server::{ComparedServer, SILENT, StepResponses};
+use crate::diff::plan::{self, EpisodeMode, PlannedHandshake, PlannedRequest};
 use crate::diff::text;
-use crate::diff::value::{SUPER_DIGEST, Seen};
+use crate::diff::value::{ReferenceState, SUPER_DIGEST};
 use crate::rng::Rng;
-use crate::server::{Kind, Options, Server};
+use crate::server::{ServerKind, TestServer, TestServerOptions};
 
 /// The number of concurrent sessions.
 const SLOTS: usize = 6;
@@ -17,40 +17,40 @@ const SLOTS: usize = 6;
 const CONTEXT_STEPS: usize = 12;
 
 /// The mode in which requests are pipelined and exceeding a quota only logs a warning.
-pub const PIPELINE: Mode = Mode { enforce_quota: false, pipeline_max: 12 };
+pub const PIPELINE: EpisodeMode = EpisodeMode { enforce_quota: false, pipeline_max: 12 };
 /// The mode in which quotas are enforced and requests are sent one at a time.
-pub const QUOTA: Mode = Mode { enforce_quota: true, pipeline_max: 1 };
+pub const QUOTA: EpisodeMode = EpisodeMode { enforce_quota: true, pipeline_max: 1 };
 
 /// The parameters of a differential test run.
 #[derive(Clone, Debug)]
-pub struct Setup {
+pub struct DiffSetup {
     pub seed: u64,
     /// The total number of requests to send.
     pub requests: u64,
     /// The server whose behavior is considered correct.
-    pub reference: Kind,
+    pub reference: ServerKind,
     /// The server under test.
-    pub subject: Kind,
+    pub subject: ServerKind,
     /// The run stops after finding this many kinds of differences.
     pub kinds_max: usize,
     /// The mode for all episodes. If this is `None`, every third episode enforces quotas.
-    pub mode: Option<Mode>,
+    pub mode: Option<EpisodeMode>,
     /// The number of requests per episode. Each episode starts with two empty servers.
     pub episode: u64,
 }
 
-impl Setup {
+impl DiffSetup {
     /// Returns the default setup, which compares zk-agent with ZooKeeper 3.9.
-    pub fn new(seed: u64, requests: u64) -> Setup {
-        let reference = Kind::Apache(crate::tools::Release::Apache39);
-        let subject = Kind::Ours;
-        Setup { seed, requests, reference, subject, kinds_max: 1, mode: None, episode: 25_000 }
+    pub fn new(seed: u64, requests: u64) -> DiffSetup {
+        let reference = ServerKind::Apache(crate::tools::ZooKeeperRelease::Apache39);
+        let subject = ServerKind::Ours;
+        DiffSetup { seed, requests, reference, subject, kinds_max: 1, mode: None, episode: 25_000 }
     }
 }
 
 /// The results of a differential test run.
 #[derive(Debug, Default)]
-pub struct Outcome {
+pub struct DiffOutcome {
     /// The number of requests sent to each server.
     pub requests: u64,
     /// The number of replies and watch events compared.
@@ -61,14 +61,14 @@ pub struct Outcome {
     pub coverage: BTreeMap<String, u64>,
 }
 
-pub fn run(setup: &Setup) -> Outcome {
-    let mut outcome = Outcome::default();
+pub fn run(setup: &DiffSetup) -> DiffOutcome {
+    let mut outcome = DiffOutcome::default();
     let mut episode = 0;
     while outcome.requests < setup.requests && outcome.differences.len() < setup.kinds_max {
         let seed = setup.seed.wrapping_add(episode);
         let mode = setup.mode.unwrap_or(if episode % 3 == 2 { QUOTA } else { PIPELINE });
         let budget = setup.episode.min(setup.requests - outcome.requests);
-        let mut pair = Pair::start(setup, seed, mode);
+        let mut pair = ServerPair::start(setup, seed, mode);
         if let Some((kind, transcript)) = pair.play(budget, &mut outcome) {
             let entry = outcome.differences.entry(kind).or_insert((0, transcript));
             entry.0 += 1;
@@ -79,9 +79,9 @@ pub fn run(setup: &Setup) -> Outcome {
 }
 
 /// Returns the server options that both sides of the comparison use.
-pub fn options(kind: Kind, mode: Mode) -> Options {
+pub fn options(kind: ServerKind, mode: EpisodeMode) -> TestServerOptions {
     // Long timeouts ensure that no session expires and no container or TTL znode is removed.
-    Options::new(kind)
+    TestServerOptions::new(kind)
         .line("minSessionTimeout=600000")
         .line("maxSessionTimeout=1200000")
         .line(&format!("DigestAuthenticationProvider.superDigest={SUPER_DIGEST}"))
@@ -91,33 +91,33 @@ pub fn options(kind: Kind, mode: Mode) -> Options {
 }
 
 /// The two servers of an episode and the state of the request generator.
-struct Pair {
+struct ServerPair {
     seed: u64,
     rng: Rng,
-    mode: Mode,
-    seen: Seen,
+    mode: EpisodeMode,
+    seen: ReferenceState,
     next_xid: i32,
-    reference: Lane,
-    subject: Lane,
+    reference: ComparedServer,
+    subject: ComparedServer,
     recent_steps: VecDeque<String>,
     steps: u64,
 }
 
 /// A slot number, followed by the responses of the reference server and the server under test.
-type Both = (usize, Said, Said);
+type ResponsePair = (usize, StepResponses, StepResponses);
 
-impl Pair {
-    fn start(setup: &Setup, seed: u64, mode: Mode) -> Pair {
-        let reference = Server::start(options(setup.reference, mode));
-        let subject = Server::start(options(setup.subject, mode));
-        Pair {
+impl ServerPair {
+    fn start(setup: &DiffSetup, seed: u64, mode: EpisodeMode) -> ServerPair {
+        let reference = TestServer::start(options(setup.reference, mode));
+        let subject = TestServer::start(options(setup.subject, mode));
+        ServerPair {
             seed,
             rng: Rng::new(seed),
             mode,
-            seen: Seen::default(),
+            seen: ReferenceState::default(),
             next_xid: 0,
-            reference: Lane::new(reference, SLOTS),
-            subject: Lane::new(subject, SLOTS),
+            reference: ComparedServer::new(reference, SLOTS),
+            subject: ComparedServer::new(subject, SLOTS),
             recent_steps: VecDeque::new(),
             steps: 0,
         }
@@ -125,11 +125,11 @@ impl Pair {
 
     /// Sends about `budget` requests. Stops at the first difference and returns its kind and
     /// transcript.
-    fn play(&mut self, budget: u64, outcome: &mut Outcome) -> Option<(String, String)> {
+    fn play(&mut self, budget: u64, outcome: &mut DiffOutcome) -> Option<(String, String)> {
         let mut sent = 0;
         while sent < budget {
             let slot = self.rng.below(SLOTS);
-            let live = self.reference.live(slot);
+            let live = self.reference.is_connected(slot);
             let before = outcome.requests;
             let difference = match self.rng.below(100) {
                 0 if live => {
@@ -150,23 +150,23 @@ impl Pair {
         None
     }
 
-    fn handshake(&mut self, slot: usize, outcome: &mut Outcome) -> Option<(String, String)> {
+    fn handshake(&mut self, slot: usize, outcome: &mut DiffOutcome) -> Option<(String, String)> {
         let has_session = self.reference.has_session(slot);
         let handshake = plan::handshake(&mut self.rng, &self.seen, has_session);
         self.remember(format!("[{slot}] {handshake:?}"));
-        let responses = self.shake(slot, &handshake);
+        let responses = self.exchange_handshake(slot, &handshake);
         outcome.requests += 1;
         self.verify(vec![responses], &[], "handshake", outcome)
     }
 
-    fn shake(&mut self, slot: usize, handshake: &Handshake) -> Both {
-        let raw = self.reference.shake(slot, handshake);
-        let left = self.reference.shaken(slot, handshake, raw);
-        let raw = self.subject.shake(slot, handshake);
-        (slot, left, self.subject.shaken(slot, handshake, raw))
+    fn exchange_handshake(&mut self, slot: usize, handshake: &PlannedHandshake) -> ResponsePair {
+        let raw = self.reference.send_handshake(slot, handshake);
+        let left = self.reference.finish_handshake(slot, handshake, raw);
+        let raw = self.subject.send_handshake(slot, handshake);
+        (slot, left, self.subject.finish_handshake(slot, handshake, raw))
     }
 
-    fn requests(&mut self, slot: usize, outcome: &mut Outcome) -> Option<(String, String)> {
+    fn requests(&mut self, slot: usize, outcome: &mut DiffOutcome) -> Option<(String, String)> {
         let batch = plan::batch(&mut self.rng, &self.seen, self.mode, &mut self.next_xid);
         for request in &batch {
             self.remember(format!(
@@ -178,11 +178,11 @@ impl Pair {
 
         let closes_session = batch.iter().any(|request| request.op == Op::CLOSE_SESSION);
         let mut pairs = vec![match batch.as_slice() {
-            [request] if plan::is_alone(request.op) => self.exchange_alone(slot, request),
+            [request] if plan::must_be_sent_alone(request.op) => self.exchange_alone(slot, request),
             batch => self.exchange(slot, batch, closes_session),
         }];
         for other in (0..SLOTS).filter(|other| *other != slot) {
-            if self.reference.live(other) && self.subject.live(other) {
+            if self.reference.is_connected(other) && self.subject.is_connected(other) {
                 pairs.push(self.exchange(other, &[], closes_session));
             }
         }
@@ -191,14 +191,19 @@ impl Pair {
         self.verify(pairs, &batch, kind, outcome)
     }
 
-    fn exchange(&mut self, slot: usize, batch: &[Request], closes_session: bool) -> Both {
+    fn exchange(
+        &mut self,
+        slot: usize,
+        batch: &[PlannedRequest],
+        closes_session: bool,
+    ) -> ResponsePair {
         self.reference.send(slot, batch);
         self.subject.send(slot, batch);
         let left = self.reference.collect(slot, batch, closes_session);
         (slot, left, self.subject.collect(slot, batch, closes_session))
     }
 
-    fn exchange_alone(&mut self, slot: usize, request: &Request) -> Both {
+    fn exchange_alone(&mut self, slot: usize, request: &PlannedRequest) -> ResponsePair {
         self.reference.send_alone(slot, request);
         self.subject.send_alone(slot, request);
         let left = self.reference.collect_alone(slot, request);
@@ -216,10 +221,10 @@ impl Pair {
     /// Compares the responses. If they differ, returns the kind of difference and a transcript.
     fn verify(
         &mut self,
-        pairs: Vec<Both>,
-        batch: &[Request],
+        pairs: Vec<ResponsePair>,
+        batch: &[PlannedRequest],
         kind: &str,
-        outcome: &mut Outcome,
+        outcome: &mut DiffOutcome,
     ) -> Option<(String, String)> {
         let mut different = false;
         for (_, left, right) in &pairs {
@@ -229,7 +234,7 @@ impl Pair {
             }
             self.seen.zxid = self.seen.zxid.max(left.zxid);
             for path in &left.created {
-                self.seen.path(path);
+                self.seen.remember_path(path);
             }
             // A timeout counts as a failure even if both servers time out.
             let silent = left.lines.last().is_some_and(|line| line == SILENT);
@@ -244,7 +249,7 @@ impl Pair {
     }
 
     /// Returns the transcript line of the first request whose replies differ.
-    fn request_of(&self, pairs: &[Both]) -> Option<&String> {
+    fn request_of(&self, pairs: &[ResponsePair]) -> Option<&String> {
         let (slot, left, right) =
             pairs.iter().find(|(_, left, right)| left.lines != right.lines)?;
         let index = (0..).find(|index| left.lines.get(*index) != right.lines.get(*index))?;
@@ -256,7 +261,7 @@ impl Pair {
         self.recent_steps.iter().rev().find(|line| line.starts_with(&prefix))
     }
 
-    fn transcript(&self, pairs: &[Both], batch: usize) -> String {
+    fn transcript(&self, pairs: &[ResponsePair], batch: usize) -> String {
         let mut out = format!("seed {} step {} mode {:?}\n", self.seed, self.steps, self.mode);
         if let Some(request) = self.request_of(pairs) {
             out.push_str(&format!("  the request: {request}\n"));
@@ -290,10 +295,10 @@ impl Pair {
 }
 
 /// Classifies a difference by the operations and result codes in the first pair of differing lines.
-fn signature(pairs: &[Both]) -> Option<String> {
+fn signature(pairs: &[ResponsePair]) -> Option<String> {
     let (_, left, right) = pairs.iter().find(|(_, left, right)| left.lines != right.lines)?;
     let index = (0..).find(|index| left.lines.get(*index) != right.lines.get(*index))?;
-    let key = |responses: &Said| {
+    let key = |responses: &StepResponses| {
         responses.lines.get(index).map_or("nothing".to_owned(), |line| coverage_key(line))
     };
     let expected = key(left);

@@ -17,20 +17,20 @@ pub const USERS: &[&str] = &["super:secret", "ann:pw", "bob:pw", "eve:"];
 pub const SUPER_DIGEST: &str = "super:lK75jTNcA+U9vtVEw5vB51mj/w4=";
 
 /// A string or buffer in a request, where `None` means null.
-pub type Text = Option<Vec<u8>>;
+pub type NullableBytes = Option<Vec<u8>>;
 
 /// State observed on the reference server, which lets generated requests refer to existing znodes.
 #[derive(Debug, Default)]
-pub struct Seen {
+pub struct ReferenceState {
     /// The paths of recently created znodes.
     pub paths: VecDeque<Vec<u8>>,
     /// The highest zxid seen in a reply.
     pub zxid: i64,
 }
 
-impl Seen {
+impl ReferenceState {
     /// Remembers a path, evicting the oldest one if the list is full.
-    pub fn path(&mut self, path: &[u8]) {
+    pub fn remember_path(&mut self, path: &[u8]) {
         const PATHS_MAX: usize = 60;
         if self.paths.len() == PATHS_MAX {
             self.paths.pop_front();
@@ -106,7 +106,7 @@ fn unusual_path(rng: &mut Rng) -> Vec<u8> {
 }
 
 /// Generates a path that is usually valid, but sometimes reserved, malformed or null.
-pub fn path(rng: &mut Rng, seen: &Seen) -> Text {
+pub fn path(rng: &mut Rng, seen: &ReferenceState) -> NullableBytes {
     Some(match rng.below(100) {
         0..=59 => plain_path(rng),
         60..=81 if !seen.paths.is_empty() => seen.paths[rng.below(seen.paths.len())].clone(),
@@ -123,7 +123,7 @@ pub fn path(rng: &mut Rng, seen: &Seen) -> Text {
 }
 
 /// Generates znode data, which may be null or empty.
-pub fn data(rng: &mut Rng) -> Text {
+pub fn data(rng: &mut Rng) -> NullableBytes {
     match rng.below(20) {
         0..=1 => None,
         2..=4 => Some(Vec::new()),
@@ -198,7 +198,7 @@ fn ip_id(rng: &mut Rng) -> &'static str {
 }
 
 /// Generates the scheme and ID of an ACL entry.
-fn identity(rng: &mut Rng) -> (Text, Text) {
+fn identity(rng: &mut Rng) -> (NullableBytes, NullableBytes) {
     let some = |text: &str| Some(text.as_bytes().to_vec());
     match rng.below(40) {
         0..=15 => (some("world"), some("anyone")),

@@ -9,10 +9,10 @@ use zk_core::{Config, Now};
 use zk_wire::connect::session_password;
 use zk_wire::{Code, Op, Reader, Zxid};
 
-use super::{Driver, Stimulus};
-use crate::diff::plan::{self, Mode};
-use crate::diff::value::Seen;
-use crate::raw::{Reply, new_session, request};
+use super::{DriverEvent, ReplicaDriver};
+use crate::diff::plan::{self, EpisodeMode};
+use crate::diff::value::ReferenceState;
+use crate::raw::{RawReply, new_session, request};
 use crate::rng::Rng;
 
 const CONNS: u32 = 6;
@@ -20,11 +20,11 @@ const SESSIONS_KNOWN_MAX: usize = 8;
 
 /// A seeded generator of replica events.
 #[derive(Debug)]
-pub struct Chaos {
+pub struct EventGenerator {
     rng: Rng,
-    seen: Seen,
+    seen: ReferenceState,
     next_xid: i32,
-    queue: VecDeque<Stimulus>,
+    queue: VecDeque<DriverEvent>,
     handshake_sent: [bool; CONNS as usize],
     sessions: Vec<i64>,
     has_disk_space: bool,
@@ -54,15 +54,15 @@ pub fn config(seed: u64) -> Config {
 }
 
 /// Returns the initial clock values for a test.
-pub fn start() -> Now {
+pub fn start_time() -> Now {
     Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000 }
 }
 
-impl Chaos {
-    pub fn new(seed: u64) -> Chaos {
-        Chaos {
+impl EventGenerator {
+    pub fn new(seed: u64) -> EventGenerator {
+        EventGenerator {
             rng: Rng::new(seed),
-            seen: Seen::default(),
+            seen: ReferenceState::default(),
             next_xid: 0,
             queue: VecDeque::new(),
             handshake_sent: [false; CONNS as usize],
@@ -79,7 +79,7 @@ impl Chaos {
     }
 
     /// Resets the connection and disk state after the replica has restarted.
-    pub fn forget(&mut self) {
+    pub fn on_restart(&mut self) {
         self.queue.clear();
         self.handshake_sent = [false; CONNS as usize];
         self.has_disk_space = true;
@@ -88,7 +88,7 @@ impl Chaos {
 
     /// Consumes the replica's replies, and remembers their paths and session IDs for later
     /// requests.
-    pub fn look(&mut self, driver: &mut Driver) {
+    pub fn consume_replies(&mut self, driver: &mut ReplicaDriver) {
         for (_, body) in driver.sent.drain(..) {
             if body.len() == 36 || body.len() == 37 {
                 let session =
@@ -100,22 +100,23 @@ impl Chaos {
             if body.len() < 20 {
                 continue;
             }
-            let reply = Reply::parse(&body);
+            let reply = RawReply::parse(&body);
             self.seen.zxid = self.seen.zxid.max(reply.header.zxid.0);
             if reply.header.code == Code::OK && reply.record.get(4) == Some(&b'/') {
                 let path = Reader::new(&reply.record).buffer("path");
                 if let Ok(Some(path)) = path {
-                    self.seen.path(path);
+                    self.seen.remember_path(path);
                 }
             }
         }
     }
 
     /// Generates an event that is possible in the driver's current state.
-    pub fn next(&mut self, driver: &Driver) -> Stimulus {
+    pub fn next_event(&mut self, driver: &ReplicaDriver) -> DriverEvent {
         if let Some(conn) = driver.closing.first() {
-            self.queue
-                .retain(|queued| !matches!(queued, Stimulus::Frame(sender, _) if sender == conn));
+            self.queue.retain(
+                |queued| !matches!(queued, DriverEvent::Frame(sender, _) if sender == conn),
+            );
             return self.close(*conn);
         }
         if let Some(next) = self.queue.pop_front() {
@@ -130,74 +131,74 @@ impl Chaos {
                 let part = 1 + self.rng.below(unsynced) as i64;
                 let sync_all = self.rng.one_in(2);
                 let zxid = if sync_all { driver.logged() } else { Zxid(driver.durable.0 + part) };
-                Stimulus::Durable(zxid)
+                DriverEvent::Durable(zxid)
             }
             85..=87 => {
                 let jump = *self.rng.pick(&[0, 1, 40, 700, 1_400, 4_000]);
                 let wall = *self.rng.pick(&[0, 1, 40, 700, -900, 86_500_000]);
-                Stimulus::Tick(jump, wall)
+                DriverEvent::Tick(jump, wall)
             }
             88 => {
                 self.has_disk_space = !self.has_disk_space;
-                Stimulus::Room(self.has_disk_space)
+                DriverEvent::DiskSpace(self.has_disk_space)
             }
-            89 => Stimulus::Room(true),
+            89 => DriverEvent::DiskSpace(true),
             90..=97 => self.snapshot(driver),
-            _ => Stimulus::Tick(self.rng.below(30) as i64, 5),
+            _ => DriverEvent::Tick(self.rng.below(30) as i64, 5),
         }
     }
 
-    fn close(&mut self, conn: u32) -> Stimulus {
+    fn close(&mut self, conn: u32) -> DriverEvent {
         self.handshake_sent[conn as usize] = false;
-        Stimulus::Closed(conn)
+        DriverEvent::Closed(conn)
     }
 
-    fn snapshot(&mut self, driver: &Driver) -> Stimulus {
-        if driver.replica.snapshot_runs() {
+    fn snapshot(&mut self, driver: &ReplicaDriver) -> DriverEvent {
+        if driver.replica.has_snapshot_slices() {
             if self.rng.one_in(60) {
-                return Stimulus::SnapshotFailed;
+                return DriverEvent::SnapshotFailed;
             }
-            return Stimulus::SnapshotSlice(1 + self.rng.below(4_000));
+            return DriverEvent::SnapshotSlice(1 + self.rng.below(4_000));
         }
         match &driver.snapshot {
             Some(snapshot) if snapshot.complete && snapshot.zxid > self.reported_snapshot => {
                 self.reported_snapshot = snapshot.zxid;
-                Stimulus::SnapshotTaken(snapshot.zxid)
+                DriverEvent::SnapshotTaken(snapshot.zxid)
             }
-            _ => Stimulus::SnapshotWanted,
+            _ => DriverEvent::SnapshotWanted,
         }
     }
 
-    fn client(&mut self, driver: &Driver) -> Stimulus {
+    fn client(&mut self, driver: &ReplicaDriver) -> DriverEvent {
         let conn = self.rng.below(CONNS as usize) as u32;
         if !driver.open.contains(&conn) {
-            return Stimulus::Opened(conn);
+            return DriverEvent::Opened(conn);
         }
         if driver.paused.contains(&conn) {
-            return Stimulus::Tick(1, 1);
+            return DriverEvent::Tick(1, 1);
         }
         if !self.handshake_sent[conn as usize] {
             self.handshake_sent[conn as usize] = true;
-            return Stimulus::Frame(conn, self.handshake());
+            return DriverEvent::Frame(conn, self.handshake());
         }
 
         match self.rng.below(120) {
             0 => return self.close(conn),
             1 => {
                 let op = *self.rng.pick(&[Op::SET_DATA, Op::CREATE, Op(999)]);
-                return Stimulus::Oversized(conn, request(7, op, &[0; 4]));
+                return DriverEvent::Oversized(conn, request(7, op, &[0; 4]));
             }
             2 => {
                 let count = self.rng.below(12);
-                return Stimulus::Frame(conn, self.rng.bytes(count));
+                return DriverEvent::Frame(conn, self.rng.bytes(count));
             }
             _ => {}
         }
 
-        let mode = Mode { enforce_quota: false, pipeline_max: 8 };
+        let mode = EpisodeMode { enforce_quota: false, pipeline_max: 8 };
         let batch = plan::batch(&mut self.rng, &self.seen, mode, &mut self.next_xid);
         let frames = batch.iter().map(|planned| request(planned.xid, planned.op, &planned.record));
-        self.queue.extend(frames.map(|frame| Stimulus::Frame(conn, frame)));
+        self.queue.extend(frames.map(|frame| DriverEvent::Frame(conn, frame)));
         self.queue.pop_front().expect("a batch is never empty")
     }
 

@@ -5,11 +5,11 @@
 //! entries and the number of operations in a multi.
 
 use zk_core::Config;
-use zk_core::hash::Rng;
+use zk_core::hash::SeededRng;
 use zk_wire::request::flags;
 use zk_wire::{Acl, Code, Op};
 
-use super::{Driver, chaos};
+use super::{ReplicaDriver, chaos};
 use crate::record;
 
 /// The documented transaction size limit with default settings.
@@ -18,13 +18,13 @@ const TXN_BYTES_MAX: usize = 16 << 20;
 const ENTRY_BYTES: usize = 30;
 
 /// Returns a number in `1..2^bits`, with all orders of magnitude equally likely.
-fn any_size(rng: &mut Rng, bits: u64) -> usize {
+fn any_size(rng: &mut SeededRng, bits: u64) -> usize {
     let magnitude = 1 << rng.below(bits);
     (magnitude + rng.below(magnitude)) as usize
 }
 
 /// Generates a write request with up to `entries` ACL entries of the scheme `auth`.
-fn write(rng: &mut Rng, entries: usize) -> (Op, Vec<u8>) {
+fn write(rng: &mut SeededRng, entries: usize) -> (Op, Vec<u8>) {
     let acl: Vec<_> = (1..=entries as i32).map(|perms| Acl::new(perms, "auth", "")).collect();
     let create = |acl| record::create_acl("/n", None, acl, flags::PERSISTENT_SEQUENTIAL);
     match rng.below(4) {
@@ -44,9 +44,10 @@ fn write(rng: &mut Rng, entries: usize) -> (Op, Vec<u8>) {
 /// # Errors
 /// Fails if the server logs a transaction above the limit or rejects one below it.
 pub fn run(seed: u64) -> Result<bool, String> {
-    let rng = &mut Rng::new(seed);
+    let rng = &mut SeededRng::new(seed);
     let password_digest = Some((|_| "hash".to_owned()) as fn(&[u8]) -> String);
-    let mut driver = Driver::new(Config { password_digest, ..Config::default() }, chaos::start());
+    let mut driver =
+        ReplicaDriver::new(Config { password_digest, ..Config::default() }, chaos::start_time());
     driver.connect(0, 0);
     driver.settle();
 

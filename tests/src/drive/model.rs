@@ -5,14 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zk_core::tree::digest::{crc_of, digested, node_digest};
+use zk_core::tree::digest::{crc_of, is_digested, node_digest};
 use zk_wire::{Code, Op, Stat, StatPersisted};
 
 const CONTAINER: i64 = i64::MIN;
 const TTL_MARK: i64 = 0xff << 56;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Node {
+pub struct ModelZnode {
     pub data: Option<Vec<u8>>,
     /// The stat in its stored form, which differs from the form that clients see.
     pub stat: StatPersisted,
@@ -20,7 +20,7 @@ pub struct Node {
 
 /// A request that changes the tree.
 #[derive(Clone, Debug)]
-pub enum Change {
+pub enum TreeChange {
     /// A variant of `create`, with its path or path prefix, data, flags and TTL in milliseconds.
     Create(Op, String, Option<Vec<u8>>, i32, i64),
     /// A `delete` with its path and expected version.
@@ -31,16 +31,16 @@ pub enum Change {
     Check(String, i32),
 }
 
-impl Change {
+impl TreeChange {
     /// Returns whether the change creates an ephemeral znode.
     pub fn is_ephemeral(&self) -> bool {
-        matches!(self, Change::Create(_, _, _, 1 | 3, _))
+        matches!(self, TreeChange::Create(_, _, _, 1 | 3, _))
     }
 }
 
 /// The result of a successful change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum ChangeResult {
     /// The path of the new znode. All variants except plain `create` also return its stat.
     Created(String, Option<Stat>),
     /// A success without a return value.
@@ -51,9 +51,9 @@ pub enum Answer {
 
 /// A znode tree that is represented as a flat map.
 #[derive(Clone, Debug)]
-pub struct Model {
+pub struct TreeModel {
     /// All znodes by path. The root has the empty path.
-    pub nodes: BTreeMap<String, Node>,
+    pub nodes: BTreeMap<String, ModelZnode>,
 }
 
 fn parent_of(path: &str) -> &str {
@@ -64,18 +64,18 @@ fn check_version(actual: i32, expected: i32) -> Result<(), Code> {
     if expected == -1 || expected == actual { Ok(()) } else { Err(Code::BAD_VERSION) }
 }
 
-impl Model {
+impl TreeModel {
     /// Returns the model of a new database, which contains only the system znodes.
-    pub fn fresh() -> Model {
+    pub fn fresh() -> TreeModel {
         let mut nodes = BTreeMap::new();
         for path in ["", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"] {
             let mut stat = StatPersisted::default();
             if path == "/zookeeper/config" {
                 stat.aversion = -1;
             }
-            nodes.insert(path.to_owned(), Node { data: Some(Vec::new()), stat });
+            nodes.insert(path.to_owned(), ModelZnode { data: Some(Vec::new()), stat });
         }
-        Model { nodes }
+        TreeModel { nodes }
     }
 
     /// Returns the names of a znode's children.
@@ -110,13 +110,13 @@ impl Model {
     /// Applies a change, or returns an error and changes nothing.
     pub fn change(
         &mut self,
-        change: &Change,
+        change: &TreeChange,
         session: i64,
         zxid: i64,
         time_ms: i64,
-    ) -> Result<Answer, Code> {
+    ) -> Result<ChangeResult, Code> {
         match change {
-            Change::Create(op, path, data, flags, ttl_ms) => {
+            TreeChange::Create(op, path, data, flags, ttl_ms) => {
                 let owner = match *flags {
                     1 | 3 => session,
                     4 => CONTAINER,
@@ -126,30 +126,30 @@ impl Model {
                 let is_sequential = matches!(*flags, 2 | 3 | 6);
                 let path = self.create(path, data.clone(), owner, is_sequential, zxid, time_ms)?;
                 let stat = if *op == Op::CREATE { None } else { self.stat(&path) };
-                Ok(Answer::Created(path, stat))
+                Ok(ChangeResult::Created(path, stat))
             }
-            Change::Delete(path, version) => {
+            TreeChange::Delete(path, version) => {
                 let node = self.nodes.get(path).ok_or(Code::NO_NODE)?;
                 check_version(node.stat.version, *version)?;
                 if !self.children(path).is_empty() {
                     return Err(Code::NOT_EMPTY);
                 }
                 self.remove(path, zxid);
-                Ok(Answer::Done)
+                Ok(ChangeResult::Done)
             }
-            Change::SetData(path, data, version) => {
+            TreeChange::SetData(path, data, version) => {
                 let node = self.nodes.get_mut(path).ok_or(Code::NO_NODE)?;
                 check_version(node.stat.version, *version)?;
                 node.data.clone_from(data);
                 node.stat.version += 1;
                 node.stat.mzxid = zxid;
                 node.stat.mtime_ms = time_ms;
-                Ok(Answer::Changed(self.stat(path).expect("the znode should exist")))
+                Ok(ChangeResult::Changed(self.stat(path).expect("the znode should exist")))
             }
-            Change::Check(path, version) => {
+            TreeChange::Check(path, version) => {
                 let node = self.nodes.get(path).ok_or(Code::NO_NODE)?;
                 check_version(node.stat.version, *version)?;
-                Ok(Answer::Done)
+                Ok(ChangeResult::Done)
             }
         }
     }
@@ -188,7 +188,7 @@ impl Model {
             ephemeral_owner: owner,
             ..StatPersisted::default()
         };
-        self.nodes.insert(path.clone(), Node { data, stat });
+        self.nodes.insert(path.clone(), ModelZnode { data, stat });
         Ok(path)
     }
 
@@ -202,11 +202,11 @@ impl Model {
     /// that failed.
     pub fn multi(
         &mut self,
-        changes: &[Change],
+        changes: &[TreeChange],
         session: i64,
         zxid: i64,
         time_ms: i64,
-    ) -> Result<Vec<Answer>, (usize, Code)> {
+    ) -> Result<Vec<ChangeResult>, (usize, Code)> {
         let before = self.nodes.clone();
         let mut answers = Vec::new();
         for (index, change) in changes.iter().enumerate() {
@@ -232,7 +232,7 @@ impl Model {
 
     /// Computes the digest of the entire tree from scratch.
     pub fn digest(&self) -> u64 {
-        let covered = self.nodes.iter().filter(|(path, _)| digested(path));
+        let covered = self.nodes.iter().filter(|(path, _)| is_digested(path));
         covered
             .map(|(path, node)| node_digest(crc_of(path, node.data.as_deref()), &node.stat))
             .fold(0, u64::wrapping_add)

@@ -10,11 +10,11 @@ use zk_wire::header::xid;
 use zk_wire::{Code, Op, Reader};
 
 use super::call;
-use super::shared::{Plan, Shared};
-use crate::drive::model::{Answer, Change};
-use crate::history::record::Touch;
-use crate::history::{Event, Reply, Request};
-use crate::raw::{self, Raw, new_session};
+use super::shared::{WorkloadPlan, WorkloadState};
+use crate::drive::model::{ChangeResult, TreeChange};
+use crate::history::record::ZnodeChange;
+use crate::history::{RecordedEvent, RecordedReply, RecordedRequest};
+use crate::raw::{self, RawConnection, new_session};
 use crate::record;
 use crate::rng::Rng;
 
@@ -39,18 +39,18 @@ const SEQUENTIAL_MAX: usize = 8;
 
 /// The watch types that a client tracks separately, depending on the request that set the watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Watch {
+enum TrackedWatch {
     Data,
     Exists,
     Children,
 }
 
 /// Indicates that the connection was lost or should be closed.
-struct Gone;
+struct ConnectionEnded;
 
 #[derive(Debug)]
-pub struct Client {
-    shared: Arc<Shared>,
+pub struct WorkloadClient {
+    shared: Arc<WorkloadState>,
     number: usize,
     is_reader: bool,
     rng: Rng,
@@ -59,8 +59,8 @@ pub struct Client {
     session: Option<ConnectResponse>,
     cxid: i32,
     /// The call ID, xid and request of each unanswered call, in the order sent.
-    pending: VecDeque<(u64, i32, Request)>,
-    watches: BTreeSet<(String, Watch)>,
+    pending: VecDeque<(u64, i32, RecordedRequest)>,
+    watches: BTreeSet<(String, TrackedWatch)>,
     /// Paths with more than one type of restored watch. The server reports a deletion once for each
     /// type, but the client records it only once.
     expected_duplicates: Vec<String>,
@@ -71,10 +71,10 @@ pub struct Client {
     sequential_paths: Vec<String>,
 }
 
-impl Client {
+impl WorkloadClient {
     /// Creates a client that does not have a session yet.
-    pub fn new(shared: Arc<Shared>, number: usize, plan: &Plan) -> Client {
-        Client {
+    pub fn new(shared: Arc<WorkloadState>, number: usize, plan: &WorkloadPlan) -> WorkloadClient {
+        WorkloadClient {
             shared,
             number,
             is_reader: number < plan.readers,
@@ -95,8 +95,8 @@ impl Client {
     /// Sends requests to randomly chosen servers until the workload is stopped.
     pub fn run(&mut self) {
         while !self.shared.stopped() {
-            let index = self.rng.below(self.shared.places.len());
-            let server = &self.shared.places[index];
+            let index = self.rng.below(self.shared.servers.len());
+            let server = &self.shared.servers[index];
             if self.shared.paused() || !server.serves(self.is_reader) {
                 std::thread::sleep(RETRY_DELAY);
                 continue;
@@ -105,7 +105,7 @@ impl Client {
                 std::thread::sleep(RETRY_DELAY);
                 continue;
             };
-            let mut raw = Raw::over(stream);
+            let mut raw = RawConnection::from_stream(stream);
             let Ok(session) = self.attach(&mut raw) else {
                 std::thread::sleep(RETRY_DELAY);
                 continue;
@@ -114,12 +114,12 @@ impl Client {
             // This call returns only when the connection is finished, so the error is expected.
             let _ = self.send_batches(&mut raw, index);
             self.pending.clear();
-            self.shared.record(Event::Detached { session });
+            self.shared.record(RecordedEvent::Detached { session });
         }
     }
 
     /// Creates or resumes the session and restores its watches. Returns the session ID.
-    fn attach(&mut self, raw: &mut Raw) -> Result<i64, Gone> {
+    fn attach(&mut self, raw: &mut RawConnection) -> Result<i64, ConnectionEnded> {
         let old = self.session.clone();
         let mut request =
             ConnectRequest { last_zxid_seen: self.last_zxid, ..new_session(self.timeout_ms) };
@@ -131,16 +131,19 @@ impl Client {
         request.encode(&mut body);
         raw.send_frame(&body);
 
-        let frame = raw.frame_within(RESPONSE_TIMEOUT).map_err(|_| Gone)?.ok_or(Gone)?;
+        let frame = raw
+            .frame_within(RESPONSE_TIMEOUT)
+            .map_err(|_| ConnectionEnded)?
+            .ok_or(ConnectionEnded)?;
         let session =
             ConnectResponse::decode(&mut Reader::new(&frame)).expect("invalid connect response");
         let session_id = session.session_id;
         if session_id == 0 {
             if let Some(old) = old {
-                self.shared.record(Event::Expired { session: old.session_id });
+                self.shared.record(RecordedEvent::Expired { session: old.session_id });
             }
             self.forget_session();
-            return Err(Gone);
+            return Err(ConnectionEnded);
         }
 
         if old.is_none() {
@@ -148,7 +151,7 @@ impl Client {
         }
         let timeout_ms = i64::from(session.timeout_ms);
         self.session = Some(session);
-        self.shared.record(Event::Attached { session: session_id, timeout_ms });
+        self.shared.record(RecordedEvent::Attached { session: session_id, timeout_ms });
         self.expected_duplicates.clear();
         if !self.watches.is_empty() {
             self.send_watches(raw);
@@ -163,30 +166,35 @@ impl Client {
     }
 
     /// Restores the watches from the previous connection.
-    fn send_watches(&mut self, raw: &mut Raw) {
+    fn send_watches(&mut self, raw: &mut RawConnection) {
         let paths: Vec<&String> = self.watches.iter().map(|(path, _)| path).collect();
         let duplicates = paths.windows(2).filter(|pair| pair[0] == pair[1]);
         self.expected_duplicates = duplicates.map(|pair| pair[0].clone()).collect();
-        let list = |kind: Watch| -> Vec<&str> {
+        let list = |kind: TrackedWatch| -> Vec<&str> {
             let matching = self.watches.iter().filter(|(_, watch)| *watch == kind);
             matching.map(|(path, _)| path.as_str()).collect()
         };
-        let lists = [list(Watch::Data), list(Watch::Exists), list(Watch::Children)];
+        let lists =
+            [list(TrackedWatch::Data), list(TrackedWatch::Exists), list(TrackedWatch::Children)];
         let lists: Vec<&[&str]> = lists.iter().map(Vec::as_slice).collect();
         let record = record::set_watches(self.last_zxid, &lists);
         raw.send_request(xid::SET_WATCHES, Op::SET_WATCHES, &record);
     }
 
-    fn send_batches(&mut self, raw: &mut Raw, index: usize) -> Result<(), Gone> {
+    fn send_batches(
+        &mut self,
+        raw: &mut RawConnection,
+        index: usize,
+    ) -> Result<(), ConnectionEnded> {
         loop {
-            let leave = self.rng.one_in(150) || !self.shared.places[index].serves(self.is_reader);
+            let leave = self.rng.one_in(150) || !self.shared.servers[index].serves(self.is_reader);
             if leave || self.shared.paused() {
-                return Err(Gone);
+                return Err(ConnectionEnded);
             }
 
             for _ in 0..=self.rng.below(BATCH_MAX) {
                 let request = self.request();
-                let close = matches!(request, Request::Close);
+                let close = matches!(request, RecordedRequest::Close);
                 self.send_request(raw, request);
                 if close {
                     break;
@@ -199,21 +207,24 @@ impl Client {
         }
     }
 
-    fn send_request(&mut self, raw: &mut Raw, request: Request) {
+    fn send_request(&mut self, raw: &mut RawConnection, request: RecordedRequest) {
         let session = self.session.as_ref().expect("a connected client has a session").session_id;
         self.cxid += 1;
-        let call = self.shared.call();
+        let call = self.shared.next_call_id();
         let cxid = self.cxid;
         let (op, record) = call::encode(&request);
         self.pending.push_back((call, cxid, request.clone()));
-        self.shared.record(Event::Invoke { call, session, cxid, request });
+        self.shared.record(RecordedEvent::Invoke { call, session, cxid, request });
         raw.send_request(cxid, op, &record);
     }
 
     /// Reads and handles the next frame.
-    fn receive_frame(&mut self, raw: &mut Raw) -> Result<(), Gone> {
-        let frame = raw.frame_within(RESPONSE_TIMEOUT).map_err(|_| Gone)?.ok_or(Gone)?;
-        let reply = raw::Reply::parse(&frame);
+    fn receive_frame(&mut self, raw: &mut RawConnection) -> Result<(), ConnectionEnded> {
+        let frame = raw
+            .frame_within(RESPONSE_TIMEOUT)
+            .map_err(|_| ConnectionEnded)?
+            .ok_or(ConnectionEnded)?;
+        let reply = raw::RawReply::parse(&frame);
         if reply.event().is_some() {
             self.on_event(&reply);
             return Ok(());
@@ -235,25 +246,30 @@ impl Client {
         let answer = call::decode(&request, &reply);
         self.track_reply(&request, &answer);
         self.last_zxid = self.last_zxid.max(zxid);
-        self.shared.record(Event::Return { call, zxid, reply: answer.clone() });
+        self.shared.record(RecordedEvent::Return { call, zxid, reply: answer.clone() });
 
         match (request, answer) {
-            (Request::Close, _) => {
+            (RecordedRequest::Close, _) => {
                 self.forget_session();
-                Err(Gone)
+                Err(ConnectionEnded)
             }
-            (_, Reply::Failed(Code::SESSION_EXPIRED | Code::SESSION_MOVED)) => Err(Gone),
+            (_, RecordedReply::Failed(Code::SESSION_EXPIRED | Code::SESSION_MOVED)) => {
+                Err(ConnectionEnded)
+            }
             _ => Ok(()),
         }
     }
 
-    fn on_event(&mut self, reply: &raw::Reply) {
+    fn on_event(&mut self, reply: &raw::RawReply) {
         let event = reply.event().expect("the caller checked that this is a watch event");
-        let (touch, kinds): (Touch, &[Watch]) = match event.kind {
-            1 => (Touch::Created, &[Watch::Data, Watch::Exists]),
-            2 => (Touch::Deleted, &[Watch::Data, Watch::Exists, Watch::Children]),
-            3 => (Touch::Data, &[Watch::Data, Watch::Exists]),
-            4 => (Touch::Children, &[Watch::Children]),
+        let (touch, kinds): (ZnodeChange, &[TrackedWatch]) = match event.kind {
+            1 => (ZnodeChange::Created, &[TrackedWatch::Data, TrackedWatch::Exists]),
+            2 => (
+                ZnodeChange::Deleted,
+                &[TrackedWatch::Data, TrackedWatch::Exists, TrackedWatch::Children],
+            ),
+            3 => (ZnodeChange::Data, &[TrackedWatch::Data, TrackedWatch::Exists]),
+            4 => (ZnodeChange::Children, &[TrackedWatch::Children]),
             other => panic!("unknown watch event type {other}"),
         };
         let mut was_watched = false;
@@ -262,7 +278,7 @@ impl Client {
         }
         let duplicate = self.expected_duplicates.iter().position(|path| *path == event.path);
         if let Some(duplicate) = duplicate
-            && matches!(touch, Touch::Deleted)
+            && matches!(touch, ZnodeChange::Deleted)
             && !was_watched
         {
             self.expected_duplicates.remove(duplicate);
@@ -271,18 +287,18 @@ impl Client {
 
         let session = self.session.as_ref().expect("a connected client has a session").session_id;
         let zxid = Some(reply.header.zxid.0).filter(|zxid| *zxid > 0);
-        self.shared.record(Event::Watch { session, zxid, touch, path: event.path });
+        self.shared.record(RecordedEvent::Watch { session, zxid, touch, path: event.path });
     }
 
     /// Remembers the watches, versions and sequential znodes on which later requests depend.
-    fn track_reply(&mut self, request: &Request, answer: &Reply) {
+    fn track_reply(&mut self, request: &RecordedRequest, answer: &RecordedReply) {
         if let Some((path, true)) = request.read_path() {
-            let absent = *answer == Reply::Failed(Code::NO_NODE);
+            let absent = *answer == RecordedReply::Failed(Code::NO_NODE);
             let watch = match request {
-                Request::Exists(..) if absent => Some(Watch::Exists),
-                _ if matches!(answer, Reply::Failed(_)) => None,
-                Request::Children(..) => Some(Watch::Children),
-                _ => Some(Watch::Data),
+                RecordedRequest::Exists(..) if absent => Some(TrackedWatch::Exists),
+                _ if matches!(answer, RecordedReply::Failed(_)) => None,
+                RecordedRequest::Children(..) => Some(TrackedWatch::Children),
+                _ => Some(TrackedWatch::Data),
             };
             if let Some(watch) = watch {
                 self.watches.insert((path.to_owned(), watch));
@@ -291,15 +307,20 @@ impl Client {
 
         let read = request.read_path().map(|(path, _)| path.to_owned());
         match (answer, read) {
-            (Reply::Data(_, stat) | Reply::Stat(stat) | Reply::Children(_, stat), Some(path)) => {
+            (
+                RecordedReply::Data(_, stat)
+                | RecordedReply::Stat(stat)
+                | RecordedReply::Children(_, stat),
+                Some(path),
+            ) => {
                 self.versions.insert(path, stat.version);
             }
-            (Reply::Changed(Answer::Changed(stat)), _) => {
-                if let Request::Change(Change::SetData(path, ..)) = request {
+            (RecordedReply::Changed(ChangeResult::Changed(stat)), _) => {
+                if let RecordedRequest::Change(TreeChange::SetData(path, ..)) = request {
                     self.versions.insert(path.clone(), stat.version);
                 }
             }
-            (Reply::Changed(Answer::Created(path, _)), _)
+            (RecordedReply::Changed(ChangeResult::Created(path, _)), _)
                 if path.ends_with(|c: char| c.is_ascii_digit()) =>
             {
                 self.sequential_paths.push(path.clone());
@@ -316,50 +337,50 @@ impl Client {
         format!("{top}{era}e{rest}")
     }
 
-    fn change(&mut self) -> Change {
+    fn change(&mut self) -> TreeChange {
         let path = self.path();
         let data = Some(format!("{}-{}-{}", self.number, self.cxid, path).into_bytes());
         let known_version = self.versions.get(&path).copied().unwrap_or(0);
         let version = *self.rng.weighted(&[(4, -1), (3, known_version), (1, known_version + 1)]);
         match self.rng.below(10) {
-            0..=2 => Change::Create(Op::CREATE, path, data, 0, -1),
-            3 => Change::Create(Op::CREATE2, path, data, 1, -1),
+            0..=2 => TreeChange::Create(Op::CREATE, path, data, 0, -1),
+            3 => TreeChange::Create(Op::CREATE2, path, data, 1, -1),
             4 if self.sequential_paths.len() < SEQUENTIAL_MAX => {
-                Change::Create(Op::CREATE, format!("{path}/n-"), data, 2, -1)
+                TreeChange::Create(Op::CREATE, format!("{path}/n-"), data, 2, -1)
             }
-            4 => Change::Delete(self.sequential_paths.remove(0), -1),
-            5..=6 => Change::Delete(path, version),
-            _ => Change::SetData(path, data, version),
+            4 => TreeChange::Delete(self.sequential_paths.remove(0), -1),
+            5..=6 => TreeChange::Delete(path, version),
+            _ => TreeChange::SetData(path, data, version),
         }
     }
 
-    fn request(&mut self) -> Request {
+    fn request(&mut self) -> RecordedRequest {
         if self.rng.one_in(500) {
-            return Request::Close;
+            return RecordedRequest::Close;
         }
         let path = self.path();
         let watch = self.rng.one_in(2);
         match self.rng.below(if self.is_reader { 20 } else { 9 }) {
-            0..=6 => Request::Change(self.change()),
+            0..=6 => RecordedRequest::Change(self.change()),
             7 => {
                 let count = 1 + self.rng.below(3);
-                let mut changes: Vec<Change> = (0..count).map(|_| self.change()).collect();
+                let mut changes: Vec<TreeChange> = (0..count).map(|_| self.change()).collect();
                 for change in &mut changes {
-                    if let Change::Create(op, ..) = change
+                    if let TreeChange::Create(op, ..) = change
                         && !self.create2_in_multi
                     {
                         *op = Op::CREATE;
                     }
                 }
                 if self.rng.one_in(2) {
-                    changes.insert(0, Change::Check(path, -1));
+                    changes.insert(0, TreeChange::Check(path, -1));
                 }
-                Request::Multi(changes)
+                RecordedRequest::Multi(changes)
             }
-            8..=9 => Request::Sync,
-            10..=13 => Request::GetData(path, watch),
-            14..=15 => Request::Exists(path, watch),
-            _ => Request::Children(path, watch),
+            8..=9 => RecordedRequest::Sync,
+            10..=13 => RecordedRequest::GetData(path, watch),
+            14..=15 => RecordedRequest::Exists(path, watch),
+            _ => RecordedRequest::Children(path, watch),
         }
     }
 }

@@ -7,35 +7,35 @@ use std::path::Path;
 
 use zk_agent::disk::DiskError;
 use zk_agent::disk::apache::file_names::ApacheFiles;
-use zk_agent::disk::apache::log::{LogReader, Next};
+use zk_agent::disk::apache::log::{ApacheLogReader, NextRecord};
 use zk_agent::disk::directory::layout::{list_segments, list_snapshots};
 use zk_agent::disk::log::segment_set::{LogItem, SegmentSet};
 use zk_agent::disk::source::MappedFile;
-use zk_core::txn::{Body, Txn, TxnHeader};
+use zk_core::txn::{Txn, TxnBody, TxnHeader};
 use zk_wire::{Code, Op, Reader};
 
-use crate::history::{Committed, Kind};
+use crate::history::{CommittedKind, CommittedTxn};
 
 /// Encoded transactions, indexed by zxid.
-pub type Log = BTreeMap<i64, Vec<u8>>;
+pub type TxnMap = BTreeMap<i64, Vec<u8>>;
 
 /// The transaction log that was read from a member's data directory.
 #[derive(Clone, Debug)]
-pub struct Left {
+pub struct MemberLog {
     /// The transactions that are still on disk.
-    pub log: Log,
+    pub log: TxnMap,
     /// The zxid of the newest zk-agent snapshot that precedes the entire log, such as one received
     /// from the leader. The log continues directly after this snapshot.
     pub base: Option<i64>,
     /// Whether any of the log files were written by ZooKeeper. ZooKeeper keeps its old log when it
     /// receives a snapshot, so the log may contain gaps and uncommitted transactions.
-    pub apache: bool,
+    pub has_zookeeper_files: bool,
 }
 
-impl Left {
+impl MemberLog {
     /// Reads the zk-agent and ZooKeeper logs in the data directory of a stopped server.
-    pub fn of(data_dir: &Path) -> Left {
-        let mut log = Log::new();
+    pub fn read(data_dir: &Path) -> MemberLog {
+        let mut log = TxnMap::new();
         let files =
             ApacheFiles::list(&data_dir.join("version-2")).expect("cannot list the directory");
         for (_, path) in &files.logs {
@@ -43,31 +43,31 @@ impl Left {
         }
         let agent_dir = data_dir.join("zk-agent");
         read_agent_log(&agent_dir, 0, &mut log).expect("cannot read the zk-agent log");
-        Left { base: base(&agent_dir, &log), log, apache: !files.logs.is_empty() }
+        MemberLog { base: base(&agent_dir, &log), log, has_zookeeper_files: !files.logs.is_empty() }
     }
 
     /// Reads the log of a zk-agent server that may be modifying its files concurrently.
     ///
     /// Returns `None` if the log cannot be read consistently right now. If the log still contains
     /// the zxid `seen`, earlier transactions are omitted.
-    pub fn of_running(data_dir: &Path, seen: i64) -> Option<Left> {
+    pub fn read_running(data_dir: &Path, seen: i64) -> Option<MemberLog> {
         let agent_dir = data_dir.join("zk-agent");
         let before = list_segments(&agent_dir).ok()?;
-        let mut log = Log::new();
+        let mut log = TxnMap::new();
         read_agent_log(&agent_dir, seen, &mut log).ok()?;
         if seen > 0 && !log.contains_key(&seen) {
-            return Left::of_running(data_dir, 0);
+            return MemberLog::read_running(data_dir, 0);
         }
 
         let base = if seen > 0 { None } else { base(&agent_dir, &log) };
         // If the directory changed during the read, the result could mix old and new files.
         let is_unchanged =
             list_segments(&agent_dir).ok()? == before && !agent_dir.join("rewrite").exists();
-        is_unchanged.then_some(Left { base, log, apache: false })
+        is_unchanged.then_some(MemberLog { base, log, has_zookeeper_files: false })
     }
 
     /// Returns the zxid of the last transaction, or 0 if the log is empty.
-    pub fn last(&self) -> i64 {
+    pub fn last_zxid(&self) -> i64 {
         self.log.last_key_value().map_or(0, |(zxid, _)| *zxid)
     }
 }
@@ -75,34 +75,34 @@ impl Left {
 /// An archive of every transaction seen in any member's log, including logs that were later purged
 /// or replaced.
 #[derive(Debug, Default)]
-pub struct Witness {
-    log: Log,
+pub struct LogArchive {
+    log: TxnMap,
     /// The last committed zxid of each finished epoch. Its counter is 0 if the epoch committed
     /// nothing.
-    ends: BTreeMap<i64, i64>,
+    epoch_ends: BTreeMap<i64, i64>,
 }
 
-impl Witness {
+impl LogArchive {
     /// Records that `zxid` is the last committed transaction of its epoch.
-    pub fn set_end(&mut self, zxid: i64) {
-        self.ends.insert(epoch(zxid), zxid);
+    pub fn set_epoch_end(&mut self, zxid: i64) {
+        self.epoch_ends.insert(epoch(zxid), zxid);
     }
 
     /// Adds a member's current log, whose last transactions may still be truncated later.
     ///
     /// # Panics
     /// Panics if a different transaction has already been recorded for one of its zxids.
-    pub fn take(&mut self, member: &Left) {
-        if !member.apache {
+    pub fn add(&mut self, member: &MemberLog) {
+        if !member.has_zookeeper_files {
             let zxids = || member.base.iter().chain(member.log.keys());
             for (previous, current) in zxids().zip(zxids().skip(1)) {
                 // An epoch's first transaction follows the last committed one of an earlier epoch.
                 if epoch(*previous) < epoch(*current) && *current as u32 == 1 {
-                    let end = self.ends.entry(epoch(*previous)).or_insert(*previous);
+                    let end = self.epoch_ends.entry(epoch(*previous)).or_insert(*previous);
                     *end = (*end).min(*previous);
                     // Any epochs in between committed nothing, even if they logged transactions.
                     for skipped in epoch(*previous) + 1..epoch(*current) {
-                        self.ends.insert(skipped, skipped << 32);
+                        self.epoch_ends.insert(skipped, skipped << 32);
                     }
                 }
             }
@@ -122,13 +122,13 @@ impl Witness {
     /// # Panics
     /// Panics if the logs conflict, if a zk-agent server has kept an uncommitted transaction, or if
     /// a committed transaction is missing from all logs.
-    pub fn finish(mut self, final_logs: &[Left]) -> Log {
+    pub fn finish(mut self, final_logs: &[MemberLog]) -> TxnMap {
         for member in final_logs {
-            self.take(member);
+            self.add(member);
         }
-        let ends = &self.ends;
+        let ends = &self.epoch_ends;
         let is_uncommitted = |zxid: &i64| ends.get(&epoch(*zxid)).is_some_and(|end| zxid > end);
-        for member in final_logs.iter().filter(|member| !member.apache) {
+        for member in final_logs.iter().filter(|member| !member.has_zookeeper_files) {
             let kept = member.log.keys().find(|zxid| is_uncommitted(zxid));
             assert_eq!(kept, None, "a member kept the uncommitted transaction {kept:x?}");
         }
@@ -146,19 +146,21 @@ impl Witness {
     }
 }
 
-fn read_zookeeper_log(path: &Path, log: &mut Log) {
+fn read_zookeeper_log(path: &Path, log: &mut TxnMap) {
     let file = MappedFile::open(path).expect("cannot open the log file");
     // The header may be incomplete if the server was killed just after creating the file.
-    let Ok(mut reader) = LogReader::new(&file).expect("cannot read the ZooKeeper log") else {
+    let Ok(mut reader) = ApacheLogReader::new(&file).expect("cannot read the ZooKeeper log") else {
         return;
     };
-    while let Next::Record(record) = reader.next_record().expect("cannot read the ZooKeeper log") {
+    while let NextRecord::Record(record) =
+        reader.next_record().expect("cannot read the ZooKeeper log")
+    {
         log.insert(record.zxid.0, record.txn.to_vec());
     }
 }
 
 /// Reads zk-agent's log into `log`, starting at the zxid `first`. Fails if the log has a gap.
-fn read_agent_log(dir: &Path, first: i64, log: &mut Log) -> Result<(), DiskError> {
+fn read_agent_log(dir: &Path, first: i64, log: &mut TxnMap) -> Result<(), DiskError> {
     if !dir.is_dir() {
         return Ok(());
     }
@@ -174,7 +176,7 @@ fn read_agent_log(dir: &Path, first: i64, log: &mut Log) -> Result<(), DiskError
     })
 }
 
-fn base(dir: &Path, log: &Log) -> Option<i64> {
+fn base(dir: &Path, log: &TxnMap) -> Option<i64> {
     let first = *log.first_key_value()?.0;
     let snapshots = list_snapshots(dir).ok()?.into_iter().map(|(zxid, _)| zxid.0);
     snapshots.filter(|zxid| *zxid < first).max()
@@ -190,22 +192,24 @@ pub fn session(txn: &[u8]) -> i64 {
 }
 
 /// Converts a log to the format that the consistency checker uses.
-pub fn committed(log: &Log) -> Vec<Committed> {
+pub fn committed(log: &TxnMap) -> Vec<CommittedTxn> {
     log.values().map(|bytes| decode_committed(bytes)).collect()
 }
 
-fn decode_committed(bytes: &[u8]) -> Committed {
+fn decode_committed(bytes: &[u8]) -> CommittedTxn {
     let txn = Txn::decode(bytes).expect("invalid transaction");
     let header = txn.header;
     let kind = match &txn.body {
-        Body::CreateSession(_) => Kind::Begin,
-        Body::CloseSession(_) => Kind::End,
-        Body::Error(_) if txn.is_resume() => Kind::Resume,
-        Body::Error(code) => Kind::Refused(*code),
-        Body::Delete(path) if header.op == Op::DELETE_CONTAINER => Kind::Reaped(path.to_string()),
-        _ => multi_error(bytes).map_or(Kind::Write, Kind::Refused),
+        TxnBody::CreateSession(_) => CommittedKind::Begin,
+        TxnBody::CloseSession(_) => CommittedKind::End,
+        TxnBody::Error(_) if txn.is_resume() => CommittedKind::Resume,
+        TxnBody::Error(code) => CommittedKind::Refused(*code),
+        TxnBody::Delete(path) if header.op == Op::DELETE_CONTAINER => {
+            CommittedKind::Reaped(path.to_string())
+        }
+        _ => multi_error(bytes).map_or(CommittedKind::Write, CommittedKind::Refused),
     };
-    Committed {
+    CommittedTxn {
         zxid: header.zxid.0,
         session: header.session,
         cxid: header.cxid,
@@ -250,10 +254,13 @@ mod tests {
     use zk_wire::{Writer, Zxid};
 
     use super::*;
-    use crate::history::{self, Entry, Event, History, Promises, Reply, Request, Rule};
+    use crate::history::{
+        self, CheckedGuarantees, ClientHistory, ConsistencyRule, HistoryEntry, RecordedEvent,
+        RecordedReply, RecordedRequest,
+    };
 
     /// Builds a log from `(epoch, counter, session, opcode)` tuples.
-    fn member_log(txns: &[(i32, u32, i64, Op)]) -> Left {
+    fn member_log(txns: &[(i32, u32, i64, Op)]) -> MemberLog {
         let encoded = |&(epoch, counter, session, op): &(i32, u32, i64, Op)| {
             let zxid = Zxid::new(epoch, counter);
             let mut bytes = Vec::new();
@@ -262,15 +269,19 @@ mod tests {
             bytes.put_int(if op == Op::CREATE_SESSION { 10_000 } else { 0 });
             (zxid.0, bytes)
         };
-        Left { log: txns.iter().map(encoded).collect(), base: None, apache: false }
+        MemberLog {
+            log: txns.iter().map(encoded).collect(),
+            base: None,
+            has_zookeeper_files: false,
+        }
     }
 
     /// Returns the committed log for a scenario in which the leader of epoch 3 logged the closing
     /// of session 7, but the leader of epoch 4 never received that transaction.
-    fn without_epoch_three() -> Log {
-        let mut archive = Witness::default();
+    fn without_epoch_three() -> TxnMap {
+        let mut archive = LogArchive::default();
         let begin = (2, 1, 7, Op::CREATE_SESSION);
-        archive.take(&member_log(&[begin, (3, 1, 7, Op::CLOSE_SESSION)]));
+        archive.add(&member_log(&[begin, (3, 1, 7, Op::CLOSE_SESSION)]));
         archive.finish(&[member_log(&[begin, (4, 1, 8, Op::CREATE_SESSION)])])
     }
 
@@ -282,19 +293,33 @@ mod tests {
 
     #[test]
     fn an_acknowledgement_from_a_skipped_epoch_is_a_loss() {
-        let check = |last: Event| {
-            let attached = Event::Attached { session: 7, timeout_ms: 10_000 };
-            let close = Event::Invoke { call: 1, session: 7, cxid: 0, request: Request::Close };
-            let entries = [attached, close, last].map(|event| Entry { at_ms: 0, event }).into();
-            let history = History { entries, txns: committed(&without_epoch_three()) };
+        let check = |last: RecordedEvent| {
+            let attached = RecordedEvent::Attached { session: 7, timeout_ms: 10_000 };
+            let close = RecordedEvent::Invoke {
+                call: 1,
+                session: 7,
+                cxid: 0,
+                request: RecordedRequest::Close,
+            };
+            let entries =
+                [attached, close, last].map(|event| HistoryEntry { at_ms: 0, event }).into();
+            let history = ClientHistory { entries, txns: committed(&without_epoch_three()) };
             history::check(
                 &history,
-                &Promises { linearizable_sync: true, session_order: false, expiry_slack_ms: None },
+                &CheckedGuarantees {
+                    linearizable_sync: true,
+                    session_order: false,
+                    expiry_slack_ms: None,
+                },
             )
         };
-        check(Event::Detached { session: 7 }).unwrap();
-        let answer = Event::Return { call: 1, zxid: Zxid::new(3, 1).0, reply: Reply::Done };
+        check(RecordedEvent::Detached { session: 7 }).unwrap();
+        let answer =
+            RecordedEvent::Return { call: 1, zxid: Zxid::new(3, 1).0, reply: RecordedReply::Done };
         let anomalies = check(answer).unwrap_err();
-        assert!(anomalies.iter().any(|anomaly| anomaly.rule == Rule::Durable), "{anomalies:?}");
+        assert!(
+            anomalies.iter().any(|anomaly| anomaly.rule == ConsistencyRule::Durable),
+            "{anomalies:?}"
+        );
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use zk_wire::{Code, Op, Reader, Stat};
 
-use crate::fixture::{Conn, sorted_strings};
+use crate::fixture::{RawSession, sorted_strings};
 use crate::wait::DEADLINE;
 use crate::{four_letter, record};
 
@@ -15,7 +15,7 @@ use crate::{four_letter, record};
 const ATTEMPTS_MIN: usize = 8;
 
 /// The data, stat and encoded ACL of every znode on a server, indexed by path.
-pub type Tree = BTreeMap<String, (Option<Vec<u8>>, Stat, Vec<u8>)>;
+pub type TreeContents = BTreeMap<String, (Option<Vec<u8>>, Stat, Vec<u8>)>;
 
 /// The znode that is excluded from the comparison. Each server fills it from its own configuration,
 /// and digests do not cover it.
@@ -27,11 +27,11 @@ const CONFIG: &str = "/zookeeper/config";
 /// # Panics
 /// Panics if the server stops serving clients. No faults are injected at this point, so that would
 /// indicate an unnecessary election.
-fn read_tree(address: SocketAddr) -> Result<Tree, String> {
-    let mut conn = Conn::open(address);
+fn read_tree(address: SocketAddr) -> Result<TreeContents, String> {
+    let mut conn = RawSession::open(address);
     conn.ok(Op::SYNC, &record::path("/"));
 
-    let mut tree = Tree::new();
+    let mut tree = TreeContents::new();
     let mut unvisited = vec!["/".to_owned()];
     while let Some(path) = unvisited.pop() {
         let requests = [
@@ -82,7 +82,7 @@ pub fn assert_equal_trees(addresses: &[SocketAddr]) {
 /// Like [`assert_equal_trees`], but first calls `normalize` to remove known differences.
 pub fn assert_equal_trees_after(
     addresses: &[SocketAddr],
-    mut normalize: impl FnMut(&mut [&mut Tree]),
+    mut normalize: impl FnMut(&mut [&mut TreeContents]),
 ) {
     let deadline = Instant::now() + DEADLINE;
     for attempt in 1.. {
@@ -131,9 +131,11 @@ pub fn assert_equal(addresses: &[SocketAddr]) -> usize {
 }
 
 /// Describes the first few znodes that differ between the servers.
-fn difference(trees: &[Result<Tree, String>]) -> String {
-    let Ok(trees) = trees.iter().map(Result::as_ref).collect::<Result<Vec<&Tree>, _>>() else {
-        let znodes: Vec<_> = trees.iter().map(|tree| tree.as_ref().map(Tree::len)).collect();
+fn difference(trees: &[Result<TreeContents, String>]) -> String {
+    let Ok(trees) = trees.iter().map(Result::as_ref).collect::<Result<Vec<&TreeContents>, _>>()
+    else {
+        let znodes: Vec<_> =
+            trees.iter().map(|tree| tree.as_ref().map(TreeContents::len)).collect();
         return format!("cannot read the tree of every server: {znodes:?}");
     };
     let mut lines = Vec::new();

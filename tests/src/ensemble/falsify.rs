@@ -8,13 +8,13 @@ use zk_agent::disk::log::record;
 use zk_agent::disk::log::segment::RECORDS_START;
 use zk_wire::Zxid;
 
-use super::Ensemble;
+use super::TestEnsemble;
 
 fn find(bytes: &[u8], text: &str) -> Option<usize> {
     bytes.windows(text.len()).position(|window| window == text.as_bytes())
 }
 
-impl Ensemble {
+impl TestEnsemble {
     /// Changes the first letter of `path` in a server's log, and returns the modified segment.
     ///
     /// With `fix_checksum`, the file remains valid, so replaying it silently produces a wrong tree.

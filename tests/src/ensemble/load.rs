@@ -9,13 +9,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use super::client::Client;
-use super::committed_log::{self, Log};
+use super::client::WorkloadClient;
+use super::committed_log::{self, TxnMap};
 use super::compare;
-use super::shared::Shared;
-pub use super::shared::{Plan, Use};
+use super::shared::WorkloadState;
+pub use super::shared::{ServerAccess, WorkloadPlan};
 use crate::history::search::search;
-use crate::history::{self, Entry, Event, History, Kind, Promises, Request, Summary};
+use crate::history::{
+    self, CheckSummary, CheckedGuarantees, ClientHistory, CommittedKind, HistoryEntry,
+    RecordedEvent, RecordedRequest,
+};
 use crate::wait;
 use crate::wait::DEADLINE;
 
@@ -24,42 +27,42 @@ const SEARCH_STEPS_MAX: usize = 300_000;
 
 /// A group of running clients, which stop when this value is dropped.
 #[derive(Debug)]
-pub struct Load {
-    shared: Arc<Shared>,
+pub struct RecordedWorkload {
+    shared: Arc<WorkloadState>,
     threads: Vec<JoinHandle<()>>,
 }
 
-impl Load {
+impl RecordedWorkload {
     /// Starts the clients described by `plan`.
-    pub fn start(servers: Vec<(SocketAddr, Use)>, plan: Plan) -> Load {
-        let shared = Arc::new(Shared::new(servers));
+    pub fn start(servers: Vec<(SocketAddr, ServerAccess)>, plan: WorkloadPlan) -> RecordedWorkload {
+        let shared = Arc::new(WorkloadState::new(servers));
         let client = |number: usize| {
-            let mut client = Client::new(Arc::clone(&shared), number, &plan);
+            let mut client = WorkloadClient::new(Arc::clone(&shared), number, &plan);
             std::thread::spawn(move || client.run())
         };
         let threads = (0..plan.readers + plan.writers).map(client).collect();
-        Load { shared, threads }
+        RecordedWorkload { shared, threads }
     }
 
     /// Changes which requests a server may receive. Clients that no longer qualify disconnect after
     /// their current batch.
-    pub fn set_use(&self, index: usize, usage: Use) {
-        self.shared.places[index].set_use(usage);
+    pub fn set_access(&self, index: usize, usage: ServerAccess) {
+        self.shared.servers[index].set_access(usage);
     }
 
     /// Returns the number of writes acknowledged so far.
-    pub fn done(&self) -> u64 {
+    pub fn acknowledged_writes(&self) -> u64 {
         self.shared.done()
     }
 
     /// Waits until `count` more writes have been acknowledged, calling `on_poll` repeatedly in the
     /// meantime. Returns false on timeout.
-    pub fn progresses(&self, count: u64, mut on_poll: impl FnMut()) -> bool {
-        let target = self.done() + count;
+    pub fn wait_for_writes(&self, count: u64, mut on_poll: impl FnMut()) -> bool {
+        let target = self.acknowledged_writes() + count;
         let reached = wait::within(DEADLINE, || {
             self.assert_clients_running();
             on_poll();
-            (self.done() >= target).then_some(())
+            (self.acknowledged_writes() >= target).then_some(())
         });
         reached.is_some()
     }
@@ -92,7 +95,10 @@ impl Load {
     pub fn settle(&self, servers: &[SocketAddr]) {
         for _ in 0..5 {
             self.resume();
-            assert!(self.progresses(300, || {}), "the clients made no progress in the final phase");
+            assert!(
+                self.wait_for_writes(300, || {}),
+                "the clients made no progress in the final phase"
+            );
             self.pause();
             if compare::assert_equal(servers) > 0 {
                 return;
@@ -105,7 +111,7 @@ impl Load {
     ///
     /// # Panics
     /// Panics if a client received an invalid reply.
-    pub fn finish(mut self) -> Vec<Entry> {
+    pub fn finish(mut self) -> Vec<HistoryEntry> {
         self.shared.stop();
         for thread in self.threads.drain(..) {
             thread.join().expect("a client panicked after receiving an invalid reply");
@@ -114,7 +120,7 @@ impl Load {
     }
 }
 
-impl Drop for Load {
+impl Drop for RecordedWorkload {
     fn drop(&mut self) {
         self.shared.stop();
         for thread in self.threads.drain(..) {
@@ -127,20 +133,26 @@ impl Drop for Load {
 ///
 /// # Panics
 /// Panics if they are inconsistent.
-pub fn verify(entries: Vec<Entry>, log: &Log, promises: &Promises) -> Summary {
-    let close = |entry: &Entry| match entry.event {
-        Event::Invoke { session, cxid, request: Request::Close, .. } => Some((session, cxid)),
+pub fn verify(
+    entries: Vec<HistoryEntry>,
+    log: &TxnMap,
+    promises: &CheckedGuarantees,
+) -> CheckSummary {
+    let close = |entry: &HistoryEntry| match entry.event {
+        RecordedEvent::Invoke { session, cxid, request: RecordedRequest::Close, .. } => {
+            Some((session, cxid))
+        }
         _ => None,
     };
     let closes: BTreeSet<(i64, i32)> = entries.iter().filter_map(close).collect();
     let mut txns = committed_log::committed(log);
     // A rejected `closeSession` is logged as an error transaction, but it is not a write.
     txns.retain(|txn| {
-        let refused = matches!(txn.kind, Kind::Refused(_));
+        let refused = matches!(txn.kind, CommittedKind::Refused(_));
         !(refused && closes.contains(&(txn.session, txn.cxid)))
     });
 
-    let history = History { entries, txns };
+    let history = ClientHistory { entries, txns };
     match history::check(&history, promises) {
         Ok(summary) => {
             if promises.linearizable_sync {

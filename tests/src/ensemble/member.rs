@@ -3,13 +3,13 @@
 use std::net::SocketAddr;
 
 use crate::ports::free_address;
-use crate::server::{Kind, Options, Server};
+use crate::server::{ServerKind, TestServer, TestServerOptions};
 
 /// A membership entry, together with the server implementation to run for it.
 #[derive(Clone, Copy, Debug)]
-pub struct Member {
+pub struct TestMember {
     pub id: usize,
-    pub kind: Kind,
+    pub kind: ServerKind,
     /// Either `participant` or `observer`.
     pub role: &'static str,
     pub client: SocketAddr,
@@ -19,10 +19,10 @@ pub struct Member {
     pub lists_client: bool,
 }
 
-impl Member {
+impl TestMember {
     /// Creates a voter with newly allocated ports on 127.0.0.1.
-    pub fn new(id: usize, kind: Kind) -> Member {
-        Member {
+    pub fn new(id: usize, kind: ServerKind) -> TestMember {
+        TestMember {
             id,
             kind,
             role: "participant",
@@ -34,28 +34,28 @@ impl Member {
     }
 
     /// Creates one member for each pair of kind and role, with IDs starting at 1.
-    pub fn all(kinds: &[(Kind, &'static str)]) -> Vec<Member> {
+    pub fn all(kinds: &[(ServerKind, &'static str)]) -> Vec<TestMember> {
         (1..)
             .zip(kinds)
-            .map(|(id, &(kind, role))| Member { role, ..Member::new(id, kind) })
+            .map(|(id, &(kind, role))| TestMember { role, ..TestMember::new(id, kind) })
             .collect()
     }
 
     /// Moves the quorum and election addresses to `127.0.0.ID`.
-    pub fn on_own_host(mut self) -> Member {
+    pub fn on_own_host(mut self) -> TestMember {
         self.quorum.set_ip([127, 0, 0, self.id as u8].into());
         self.election.set_ip(self.quorum.ip());
         self
     }
 
     /// Includes the client address in the membership line.
-    pub fn listing_client(self) -> Member {
-        Member { lists_client: true, ..self }
+    pub fn with_client_address(self) -> TestMember {
+        TestMember { lists_client: true, ..self }
     }
 
     /// Returns the `server.N=...` line for zoo.cfg or a reconfig request.
     pub fn line(&self) -> String {
-        let Member { id, quorum, election, role, client, .. } = self;
+        let TestMember { id, quorum, election, role, client, .. } = self;
         let line = format!("server.{id}={quorum}:{}:{role}", election.port());
         if self.lists_client { format!("{line};{client}") } else { line }
     }
@@ -64,13 +64,13 @@ impl Member {
     /// options.
     pub fn spawn(
         &self,
-        membership: &[Member],
-        configure: impl FnOnce(Options) -> Options,
-    ) -> Server {
-        let mut options = Options::new(self.kind).lines(&["initLimit=10", "syncLimit=5"]);
-        options.config.extend(membership.iter().map(Member::line));
+        membership: &[TestMember],
+        configure: impl FnOnce(TestServerOptions) -> TestServerOptions,
+    ) -> TestServer {
+        let mut options = TestServerOptions::new(self.kind).lines(&["initLimit=10", "syncLimit=5"]);
+        options.config.extend(membership.iter().map(TestMember::line));
         options.heap_mb = 256;
         let options = options.file("myid", format!("{}\n", self.id).into_bytes());
-        Server::spawn(configure(options), self.client)
+        TestServer::spawn(configure(options), self.client)
     }
 }

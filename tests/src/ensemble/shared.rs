@@ -5,13 +5,13 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::SystemTime;
 
-use crate::history::{Entry, Event, Reply};
+use crate::history::{HistoryEntry, RecordedEvent, RecordedReply};
 
 /// The requests that clients may send to a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Use {
+pub enum ServerAccess {
     /// Clients must not connect to the server.
-    Not = 0,
+    Denied = 0,
     /// Clients may only write. ZooKeeper serves reads concurrently with the next write, so the zxid
     /// in a read reply does not identify the exact state that was read.
     Writes = 1,
@@ -21,7 +21,7 @@ pub enum Use {
 
 /// The number and behavior of a workload's clients.
 #[derive(Clone, Copy, Debug)]
-pub struct Plan {
+pub struct WorkloadPlan {
     /// The number of clients that both read and write. They only use servers that allow reads.
     pub readers: usize,
     /// The number of clients that only write.
@@ -37,33 +37,33 @@ pub struct Plan {
 
 /// A server that the workload can connect to.
 #[derive(Debug)]
-pub struct Place {
+pub struct WorkloadServer {
     address: SocketAddr,
     usage: AtomicU8,
 }
 
-impl Place {
+impl WorkloadServer {
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
     /// Changes which requests the server may receive.
-    pub fn set_use(&self, usage: Use) {
+    pub fn set_access(&self, usage: ServerAccess) {
         self.usage.store(usage as u8, Ordering::Relaxed);
     }
 
     /// Returns whether a client of the given type may use this server.
     pub fn serves(&self, is_reader: bool) -> bool {
-        let required = if is_reader { Use::All } else { Use::Writes };
+        let required = if is_reader { ServerAccess::All } else { ServerAccess::Writes };
         self.usage.load(Ordering::Relaxed) >= required as u8
     }
 }
 
 /// The server list, recorded events and control flags of a workload.
 #[derive(Debug)]
-pub struct Shared {
-    pub places: Vec<Place>,
-    entries: Mutex<Vec<Entry>>,
+pub struct WorkloadState {
+    pub servers: Vec<WorkloadServer>,
+    entries: Mutex<Vec<HistoryEntry>>,
     calls: AtomicU64,
     done: AtomicU64,
     paused: AtomicBool,
@@ -71,14 +71,14 @@ pub struct Shared {
     attached: AtomicU64,
 }
 
-impl Shared {
-    pub fn new(places: Vec<(SocketAddr, Use)>) -> Shared {
-        let place = |(address, usage): (SocketAddr, Use)| Place {
+impl WorkloadState {
+    pub fn new(places: Vec<(SocketAddr, ServerAccess)>) -> WorkloadState {
+        let place = |(address, usage): (SocketAddr, ServerAccess)| WorkloadServer {
             address,
             usage: AtomicU8::new(usage as u8),
         };
-        Shared {
-            places: places.into_iter().map(place).collect(),
+        WorkloadState {
+            servers: places.into_iter().map(place).collect(),
             entries: Mutex::default(),
             calls: AtomicU64::new(0),
             done: AtomicU64::new(0),
@@ -89,7 +89,7 @@ impl Shared {
     }
 
     /// Returns the entries recorded since the last call.
-    pub fn take_entries(&self) -> Vec<Entry> {
+    pub fn take_entries(&self) -> Vec<HistoryEntry> {
         std::mem::take(&mut *self.entries.lock().expect("mutex poisoned"))
     }
 
@@ -114,15 +114,18 @@ impl Shared {
     }
 
     /// Records an event. Timestamps never decrease, even if the wall clock does.
-    pub fn record(&self, event: Event) {
+    pub fn record(&self, event: RecordedEvent) {
         match &event {
-            Event::Attached { .. } => {
+            RecordedEvent::Attached { .. } => {
                 self.attached.fetch_add(1, Ordering::Relaxed);
             }
-            Event::Detached { .. } => {
+            RecordedEvent::Detached { .. } => {
                 self.attached.fetch_sub(1, Ordering::Relaxed);
             }
-            Event::Return { reply: Reply::Changed(_) | Reply::Multi(_), .. } => {
+            RecordedEvent::Return {
+                reply: RecordedReply::Changed(_) | RecordedReply::Multi(_),
+                ..
+            } => {
                 self.done.fetch_add(1, Ordering::Relaxed);
             }
             _ => {}
@@ -134,11 +137,11 @@ impl Shared {
             .expect("the clock should be later than 1970");
         let newest_ms = entries.last().map_or(0, |entry| entry.at_ms);
         let at_ms = newest_ms.max(wall.as_millis() as i64);
-        entries.push(Entry { at_ms, event });
+        entries.push(HistoryEntry { at_ms, event });
     }
 
     /// Allocates a unique call ID.
-    pub fn call(&self) -> u64 {
+    pub fn next_call_id(&self) -> u64 {
         self.calls.fetch_add(1, Ordering::Relaxed) + 1
     }
 

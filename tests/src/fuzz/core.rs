@@ -1,30 +1,30 @@
 //! Fuzz targets that feed transactions and complete client sessions to the core.
 
 use zk_core::txn::Txn;
-use zk_core::{Config, Loader};
-use zk_wire::frame::{self, Cut};
+use zk_core::{Config, StateLoader};
+use zk_wire::frame::{self, FrameStatus};
 
 use super::seeds;
-use crate::drive::{Driver, Stimulus, chaos, load};
+use crate::drive::{DriverEvent, ReplicaDriver, chaos, load};
 
 /// Checks that decoding and loading a transaction never panics.
 pub fn txn(bytes: &[u8]) {
     let Ok(txn) = Txn::decode(bytes) else { return };
     assert!(txn.author().is_none_or(|author| author.len() < bytes.len()));
-    let mut loader = Loader::new(&Config::default());
-    let _ = loader.txn(txn.header.zxid, bytes);
+    let mut loader = StateLoader::new(&Config::default());
+    let _ = loader.replay_txn(txn.header.zxid, bytes);
     loader.finish();
 }
 
 /// Sends all frames in `stream` to a new replica over one connection, syncing the log after each.
-fn run_stream(stream: &[u8]) -> Driver {
-    let mut driver = Driver::new(Config::default(), chaos::start());
-    driver.step(&Stimulus::Opened(0));
+fn run_stream(stream: &[u8]) -> ReplicaDriver {
+    let mut driver = ReplicaDriver::new(Config::default(), chaos::start_time());
+    driver.step(&DriverEvent::Opened(0));
     let mut rest = stream;
-    while let Cut::Frame { length } = frame::cut(rest, 0xf_ffff) {
+    while let FrameStatus::Complete { length } = frame::peek(rest, 0xf_ffff) {
         driver.now.mono_ms += 1;
         driver.now.wall_ms += 1;
-        driver.step(&Stimulus::Frame(0, rest[4..4 + length].to_vec()));
+        driver.step(&DriverEvent::Frame(0, rest[4..4 + length].to_vec()));
         driver.settle();
         rest = &rest[4 + length..];
     }
@@ -35,11 +35,11 @@ fn run_stream(stream: &[u8]) -> Driver {
 /// from which the same tree can be recovered.
 pub fn session_stream(bytes: &[u8]) {
     let mut driver = run_stream(bytes);
-    driver.step(&Stimulus::Tick(1, 1));
+    driver.step(&DriverEvent::Tick(1, 1));
     if driver.open.contains(&0) {
-        driver.step(&Stimulus::Closed(0));
+        driver.step(&DriverEvent::Closed(0));
     }
-    driver.step(&Stimulus::Tick(600_000, 1));
+    driver.step(&DriverEvent::Tick(600_000, 1));
     driver.settle();
 
     let loaded = load(&driver.config, None, &driver.log);

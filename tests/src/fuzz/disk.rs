@@ -7,18 +7,18 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use zk_agent::disk::apache::export::ApacheSnapshotWriter;
-use zk_agent::disk::apache::log::{LogReader, Next, put_header, put_record};
+use zk_agent::disk::apache::log::{ApacheLogReader, NextRecord, put_header, put_record};
 use zk_agent::disk::apache::snapshot::read_stream;
 use zk_agent::disk::directory::layout;
-use zk_agent::disk::log::cursor::Part;
-use zk_agent::disk::log::record::{Kind, draft, drafted_bytes, seal};
+use zk_agent::disk::log::cursor::SegmentView;
+use zk_agent::disk::log::record::{RecordKind, draft, drafted_bytes, seal};
 use zk_agent::disk::log::scan::scan_log;
-use zk_agent::disk::log::segment::{Header, RECORDS_START};
+use zk_agent::disk::log::segment::{RECORDS_START, SegmentHeader};
 use zk_agent::disk::snapshots::snapshot::{SnapshotFile, SnapshotReader};
-use zk_agent::disk::{Batch, Replay};
+use zk_agent::disk::{ReplayTarget, SnapshotBatch};
 use zk_wire::{StatPersisted, Zxid};
 
-use crate::scratch::Scratch;
+use crate::scratch::ScratchDir;
 
 /// Applies the patches in `input` to `file`, and returns whether its contents changed.
 fn damage(file: &mut [u8], input: &[u8]) -> bool {
@@ -40,12 +40,12 @@ const TXNS: i64 = 30;
 
 fn segment() -> Vec<u8> {
     let mut bytes = vec![0u8; 1 << 16];
-    let header = Header { serial: 1, salt: 0x1234_5678_9abc, size: 1 << 16, cluster: 5 };
+    let header = SegmentHeader { serial: 1, salt: 0x1234_5678_9abc, size: 1 << 16, cluster: 5 };
     bytes[..header.encode().len()].copy_from_slice(&header.encode());
     let mut offset = RECORDS_START as usize;
     for number in 1..=TXNS {
         let mut record = Vec::new();
-        draft(&mut record, Kind::Txn, Zxid(number), &txn(number));
+        draft(&mut record, RecordKind::Txn, Zxid(number), &txn(number));
         assert_eq!(drafted_bytes(&record), record.len());
         seal(&mut record, header.salt, offset as u64, Zxid((number - 4).max(0)));
         bytes[offset..offset + record.len()].copy_from_slice(&record);
@@ -59,13 +59,13 @@ fn segment() -> Vec<u8> {
 pub fn log_scan(input: &[u8]) {
     let mut bytes = segment();
     let damaged = damage(&mut bytes, input);
-    let Ok(Ok(header)) = Header::read(&bytes) else {
+    let Ok(Ok(header)) = SegmentHeader::read(&bytes) else {
         assert!(damaged, "an intact header was rejected");
         return;
     };
 
     let mut txns_read = 0;
-    let parts = [Part { path: Path::new("segment"), header, source: &bytes }];
+    let parts = [SegmentView { path: Path::new("segment"), header, source: &bytes }];
     let outcome = scan_log(&parts, Some(Zxid::ZERO), &mut |_, _, zxid, bytes: &[u8]| {
         txns_read += 1;
         assert_eq!(
@@ -95,11 +95,11 @@ fn pieces() -> Vec<Vec<u8>> {
 fn snapshot() -> &'static Vec<u8> {
     static BYTES: OnceLock<Vec<u8>> = OnceLock::new();
     BYTES.get_or_init(|| {
-        let home = Scratch::new("snapshot");
+        let home = ScratchDir::new("snapshot");
         let mut file =
             SnapshotFile::create(home.path(), Zxid(77), 5).expect("cannot create the file");
         for piece in pieces() {
-            file.piece(&piece).expect("cannot write the snapshot piece");
+            file.write_piece(&piece).expect("cannot write the snapshot piece");
         }
         file.finish().expect("cannot finish the snapshot");
         let path: PathBuf = layout::snapshot_path(home.path(), Zxid(77));
@@ -143,24 +143,24 @@ pub fn apache_log(input: &[u8]) {
     bytes.resize(bytes.len() + 200, 0);
     let damaged = damage(&mut bytes, input);
 
-    let Ok(Ok(mut reader)) = LogReader::new(&bytes) else {
+    let Ok(Ok(mut reader)) = ApacheLogReader::new(&bytes) else {
         assert!(damaged);
         return;
     };
     let mut txns_read = 0;
     loop {
         match reader.next_record().expect("reading from memory cannot fail") {
-            Next::Record(record) => {
+            NextRecord::Record(record) => {
                 txns_read += 1;
                 assert!(
                     txns_read > TXNS || record.txn == txn(txns_read),
                     "read data that was never written"
                 );
             }
-            Next::End => break,
-            Next::Bad(_) => {
+            NextRecord::End => break,
+            NextRecord::Invalid(_) => {
                 assert!(damaged);
-                let _ = reader.find_later();
+                let _ = reader.find_next_valid();
                 break;
             }
         }
@@ -170,13 +170,13 @@ pub fn apache_log(input: &[u8]) {
 
 /// Records the znodes that are read from a ZooKeeper snapshot.
 #[derive(Default)]
-struct Notes {
+struct ZnodeRecorder {
     znodes: Vec<(String, Option<Vec<u8>>)>,
     ended: bool,
 }
 
-impl Replay for Notes {
-    fn pieces(&mut self, _: &mut Batch) -> Result<(), String> {
+impl ReplayTarget for ZnodeRecorder {
+    fn pieces(&mut self, _: &mut SnapshotBatch) -> Result<(), String> {
         Err("unexpected zk-agent data in a ZooKeeper snapshot".to_owned())
     }
 
@@ -197,7 +197,7 @@ impl Replay for Notes {
     }
 
     fn reset(&mut self) {
-        *self = Notes::default();
+        *self = ZnodeRecorder::default();
     }
 
     fn txn(&mut self, _: Zxid, _: &[u8]) -> Result<(), String> {
@@ -216,15 +216,17 @@ pub fn apache_snapshot(input: &[u8]) {
     let sessions = [(5i64, 4000i32), (6, 9000)];
     let mut writer = ApacheSnapshotWriter::new(Vec::new(), sessions.into_iter())
         .expect("writing to memory cannot fail");
-    writer.acls([].into_iter()).expect("writing to memory cannot fail");
+    writer.write_acls([].into_iter()).expect("writing to memory cannot fail");
     for (path, data) in znodes() {
         let stat = StatPersisted::default();
-        writer.znode(&path, data.as_deref(), -1, &stat).expect("writing to memory cannot fail");
+        writer
+            .write_znode(&path, data.as_deref(), -1, &stat)
+            .expect("writing to memory cannot fail");
     }
     let mut bytes = writer.finish(Zxid(9), Some(1234)).expect("writing to memory cannot fail");
 
     let damaged = damage(&mut bytes, input);
-    let mut recorder = Notes::default();
+    let mut recorder = ZnodeRecorder::default();
     let read = read_stream(bytes.as_slice(), &mut recorder);
     if !damaged {
         assert!(read.is_ok(), "{read:?}");

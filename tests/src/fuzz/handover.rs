@@ -1,19 +1,19 @@
 //! A fuzz target for the state that a stopping server hands over to the next process.
 
-use zk_agent::handover::state::{KeptConn, State, seal};
+use zk_agent::handover::state::{HandoverState, KeptConn, add_header};
 use zk_core::{Config, ConnId, Effects, Event, Replica};
 use zk_wire::header::RequestHeader;
 use zk_wire::{Op, Writer};
 
-use crate::drive::{Driver, Stimulus, chaos, load};
+use crate::drive::{DriverEvent, ReplicaDriver, chaos, load};
 use crate::raw::new_session;
 
 /// The combined size of the format version and the checksum.
 const SEAL_BYTES: usize = 12;
 
 /// Returns a server with two sessions, each of which has one watch.
-fn server_with_watches() -> Driver {
-    let mut driver = Driver::new(Config::default(), chaos::start());
+fn server_with_watches() -> ReplicaDriver {
+    let mut driver = ReplicaDriver::new(Config::default(), chaos::start_time());
     for conn in 0..2 {
         let mut handshake = Vec::new();
         let mut exists = Vec::new();
@@ -21,16 +21,16 @@ fn server_with_watches() -> Driver {
         RequestHeader { xid: 1, op: Op::EXISTS }.encode(&mut exists);
         exists.put_string("/watched");
         exists.put_boolean(true);
-        driver.step(&Stimulus::Opened(conn));
-        driver.step(&Stimulus::Frame(conn, handshake));
-        driver.step(&Stimulus::Frame(conn, exists));
+        driver.step(&DriverEvent::Opened(conn));
+        driver.step(&DriverEvent::Frame(conn, handshake));
+        driver.step(&DriverEvent::Frame(conn, exists));
         driver.settle();
     }
     driver
 }
 
 /// Starts a new replica and makes it adopt `state`.
-fn adopt(state: &State, config: Config, effects: &mut Effects) -> Replica {
+fn adopt(state: &HandoverState, config: Config, effects: &mut Effects) -> Replica {
     let driver = server_with_watches();
     let loaded = load(&driver.config, None, &driver.log).expect("cannot load the log");
     let mut replica = Replica::new(config, loaded, driver.now);
@@ -41,29 +41,30 @@ fn adopt(state: &State, config: Config, effects: &mut Effects) -> Replica {
     replica
 }
 
-fn adopted_watch_count(state: &State) -> u64 {
+fn adopted_watch_count(state: &HandoverState) -> u64 {
     adopt(state, Config::default(), &mut Effects::new()).status().data_watches as u64
 }
 
 /// Checks that decoding never panics, even if the checksum is valid. A replica must be able to
 /// adopt any decoded state, and must not leak watches after the connections close.
 pub fn handover_state(bytes: &[u8]) {
-    let _ = State::decode(bytes);
-    let Ok(state) = State::decode(&seal(bytes.get(SEAL_BYTES..).unwrap_or_default())) else {
+    let _ = HandoverState::decode(bytes);
+    let Ok(state) = HandoverState::decode(&add_header(bytes.get(SEAL_BYTES..).unwrap_or_default()))
+    else {
         return;
     };
-    assert_eq!(State::decode(&state.encode()).as_ref(), Ok(&state));
+    assert_eq!(HandoverState::decode(&state.encode()).as_ref(), Ok(&state));
 
     let mut replica = adopt(&state, Config::default(), &mut Effects::new());
     for conn in (0..state.conns.len() as u32).map(ConnId) {
-        replica.step(chaos::start(), Event::ClientClosed { conn }, &mut Effects::new());
+        replica.step(chaos::start_time(), Event::ClientClosed { conn }, &mut Effects::new());
     }
     assert!(replica.watches().is_empty());
 }
 
 /// Returns a valid handover state that includes a ping received during the hold.
 pub fn corpus() -> Vec<Vec<u8>> {
-    let Driver { mut replica, now, .. } = server_with_watches();
+    let ReplicaDriver { mut replica, now, .. } = server_with_watches();
     let effects = &mut Effects::new();
     let mut ping = Vec::new();
     RequestHeader { xid: -2, op: Op::PING }.encode(&mut ping);
@@ -86,7 +87,8 @@ pub fn corpus() -> Vec<Vec<u8>> {
         }
     };
     let head = replica.hand_over(now.mono_ms).expect("no write should be pending");
-    let state = State { head, conns: (0..2).map(keep).collect(), ..State::default() };
+    let state =
+        HandoverState { head, conns: (0..2).map(keep).collect(), ..HandoverState::default() };
     assert_eq!(adopted_watch_count(&state), 2, "the seed input should restore both watches");
     vec![state.encode()]
 }
@@ -100,14 +102,14 @@ mod tests {
 
     #[test]
     fn a_state_of_format_1_is_adopted() {
-        assert_eq!(adopted_watch_count(&State::decode(FORMAT_1).unwrap()), 2);
+        assert_eq!(adopted_watch_count(&HandoverState::decode(FORMAT_1).unwrap()), 2);
     }
 
     #[test]
     fn adopted_requests_count_towards_the_bound() {
         let config = Config { pending_bytes_max: 4, ..Config::default() };
         let mut effects = Effects::new();
-        adopt(&State::decode(FORMAT_1).unwrap(), config, &mut effects);
+        adopt(&HandoverState::decode(FORMAT_1).unwrap(), config, &mut effects);
         let is_closed =
             |conn| effects.list.contains(&zk_core::Effect::Close { conn: ConnId(conn) });
         assert_eq!([0, 1].map(is_closed), [true, false]);

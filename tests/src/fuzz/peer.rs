@@ -8,15 +8,15 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 
 use zk_core::{
-    Config, ConnId, Effect, Effects, EmptyDisk, EnsembleConfig, Event, Members, Now, PeerId, Port,
-    Replica,
+    Config, ConnId, Effect, Effects, EmptyDiskPolicy, EnsembleConfig, EnsembleMembership, Event,
+    Now, PeerId, PeerPort, Replica,
 };
 use zk_wire::Op;
 use zk_wire::header::RequestHeader;
 
 use super::seeds;
 use crate::record;
-use crate::sim::disk::Disk;
+use crate::sim::disk::SimDisk;
 
 const SERVER_COUNT: usize = 3;
 /// The limit on disk operations after one event. Reaching it indicates an infinite loop.
@@ -37,27 +37,28 @@ const CLIENT: u8 = 6;
 const KINDS: u8 = 7;
 
 /// A network operation that a server has requested.
-enum Out {
-    Dial(PeerId, usize, Port),
+enum NetworkAction {
+    Dial(PeerId, usize, PeerPort),
     Send(PeerId, Vec<u8>),
     Close(PeerId),
 }
 
 /// A replica with a simulated disk.
-struct Server {
+struct FuzzedServer {
     config: Config,
     replica: Replica,
-    disk: Disk,
+    disk: SimDisk,
     now: Now,
     serving: bool,
     clients: BTreeSet<u32>,
     closing: Vec<u32>,
-    out: Vec<Out>,
+    out: Vec<NetworkAction>,
 }
 
-impl Server {
-    fn new(number: usize) -> Server {
-        let lines = Vec::from_iter((0..SERVER_COUNT).map(|server| crate::sim::line(server, false)));
+impl FuzzedServer {
+    fn new(number: usize) -> FuzzedServer {
+        let lines =
+            Vec::from_iter((0..SERVER_COUNT).map(|server| crate::sim::server_line(server, false)));
         let config = Config {
             session_tag: number as u8,
             tick_ms: 1000,
@@ -65,7 +66,7 @@ impl Server {
             session_timeout_max_ms: 20_000,
             ensemble: Some(EnsembleConfig {
                 me: number as i64,
-                members: Members::parse(&lines.join("\n")).expect("invalid membership"),
+                members: EnsembleMembership::parse(&lines.join("\n")).expect("invalid membership"),
                 proposed: None,
                 init_ticks: 10,
                 sync_ticks: 5,
@@ -73,17 +74,17 @@ impl Server {
                 list: None,
                 provenance: Default::default(),
                 cluster: Default::default(),
-                fresh_cluster: 1,
-                empty_disk: EmptyDisk::Votes,
+                startup_nonce: 1,
+                empty_disk: EmptyDiskPolicy::Votes,
             }),
             ..Config::default()
         };
 
         let now = Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000 };
-        let disk = Disk::new(1);
+        let disk = SimDisk::new(1);
         let recovered = disk.load(&config).expect("cannot load an empty disk");
         let replica = Replica::new(config.clone(), recovered, now);
-        let mut server = Server {
+        let mut server = FuzzedServer {
             config,
             replica,
             disk,
@@ -109,8 +110,8 @@ impl Server {
                 self.step(Event::ClientClosed { conn: ConnId(number) });
             }
             match self.disk.finish(&self.config) {
-                Some(done) => done.tell(|event| self.step(event)),
-                None if self.replica.snapshot_runs() => {
+                Some(done) => done.deliver(|event| self.step(event)),
+                None if self.replica.has_snapshot_slices() => {
                     self.step(Event::SnapshotSlice { bytes_max: 10_000 });
                 }
                 None => return,
@@ -131,12 +132,12 @@ impl Server {
                 Effect::Dial { peer, addresses, port } => {
                     let host = addresses.first().map_or("", |(host, _)| host);
                     let to = host.strip_prefix("host").and_then(|number| number.parse().ok());
-                    self.out.push(Out::Dial(*peer, to.unwrap_or(0), *port));
+                    self.out.push(NetworkAction::Dial(*peer, to.unwrap_or(0), *port));
                 }
                 Effect::SendPeer { peer, bytes: range } => {
-                    self.out.push(Out::Send(*peer, bytes[range.clone()].to_vec()));
+                    self.out.push(NetworkAction::Send(*peer, bytes[range.clone()].to_vec()));
                 }
-                Effect::ClosePeer { peer } => self.out.push(Out::Close(*peer)),
+                Effect::ClosePeer { peer } => self.out.push(NetworkAction::Close(*peer)),
                 Effect::Serve { on } => self.serving = *on,
                 Effect::Close { conn } => self.closing.push(conn.0),
                 _ => {}
@@ -168,7 +169,7 @@ impl Server {
 /// disconnected, and leaves data that can be loaded.
 pub fn peer_stream(input: &[u8]) {
     let Some((me, rest)) = input.split_first() else { return };
-    let mut server = Server::new(1 + usize::from(*me) % SERVER_COUNT);
+    let mut server = FuzzedServer::new(1 + usize::from(*me) % SERVER_COUNT);
     for peer in replay(&mut server, rest) {
         server.handle(Event::PeerClosed { peer });
     }
@@ -181,7 +182,7 @@ pub fn peer_stream(input: &[u8]) {
 
 /// Replays the encoded events, skipping any that are impossible in the current state. Returns the
 /// connections that are still open.
-fn replay(server: &mut Server, mut rest: &[u8]) -> BTreeSet<PeerId> {
+fn replay(server: &mut FuzzedServer, mut rest: &[u8]) -> BTreeSet<PeerId> {
     let mut open = BTreeSet::new();
     let mut used = BTreeSet::new();
     let mut dialed = Vec::new();
@@ -199,7 +200,8 @@ fn replay(server: &mut Server, mut rest: &[u8]) -> BTreeSet<PeerId> {
         let accepted = *conn < FIRST_DIALED;
         match kind % KINDS {
             kind @ (ACCEPT_ELECTION | ACCEPT_QUORUM) if accepted && used.insert(peer) => {
-                let port = if kind == ACCEPT_ELECTION { Port::Election } else { Port::Quorum };
+                let port =
+                    if kind == ACCEPT_ELECTION { PeerPort::Election } else { PeerPort::Quorum };
                 open.insert(peer);
                 server.handle(Event::PeerAccepted { peer, port });
             }
@@ -222,29 +224,31 @@ fn replay(server: &mut Server, mut rest: &[u8]) -> BTreeSet<PeerId> {
 
 /// Handles the server's network effects. Every peer accepts its bytes at once.
 fn apply_network_effects(
-    server: &mut Server,
+    server: &mut FuzzedServer,
     dialed: &mut Vec<PeerId>,
     open: &mut BTreeSet<PeerId>,
 ) {
     while !server.out.is_empty() {
         for action in std::mem::take(&mut server.out) {
             match action {
-                Out::Dial(peer, ..) => dialed.push(peer),
-                Out::Close(peer) => {
+                NetworkAction::Dial(peer, ..) => dialed.push(peer),
+                NetworkAction::Close(peer) => {
                     open.remove(&peer);
                 }
-                Out::Send(peer, _) if open.contains(&peer) && peer.0 >= PeerId::ACCEPTED => {
+                NetworkAction::Send(peer, _)
+                    if open.contains(&peer) && peer.0 >= PeerId::ACCEPTED =>
+                {
                     server.handle(Event::PeerDrained { peer });
                 }
-                Out::Send(..) => {}
+                NetworkAction::Send(..) => {}
             }
         }
     }
 }
 
 /// A network of three servers that records the events of one server as a fuzz input.
-struct World {
-    servers: Vec<Option<Server>>,
+struct RecordingNetwork {
+    servers: Vec<Option<FuzzedServer>>,
     /// Maps each connection endpoint to the opposite endpoint.
     links: HashMap<(usize, PeerId), (usize, PeerId)>,
     accepted: u64,
@@ -255,7 +259,7 @@ struct World {
     input: Vec<u8>,
 }
 
-impl World {
+impl RecordingNetwork {
     fn record_event(&mut self, kind: u8, conn: u8, bytes: &[u8]) {
         let length = bytes.len().min(usize::from(u16::MAX));
         self.input.extend_from_slice(&[kind, conn]);
@@ -282,8 +286,10 @@ impl World {
         let recorded_number = if to == self.me { Some(self.connection_number(peer)) } else { None };
         let Some(server) = &mut self.servers[to] else { return };
         match kind {
-            ACCEPT_ELECTION => server.handle(Event::PeerAccepted { peer, port: Port::Election }),
-            ACCEPT_QUORUM => server.handle(Event::PeerAccepted { peer, port: Port::Quorum }),
+            ACCEPT_ELECTION => {
+                server.handle(Event::PeerAccepted { peer, port: PeerPort::Election })
+            }
+            ACCEPT_QUORUM => server.handle(Event::PeerAccepted { peer, port: PeerPort::Quorum }),
             CONNECTED => server.handle(Event::PeerConnected { peer }),
             BYTES => server.handle(Event::PeerBytes { peer, bytes }),
             _ => server.handle(Event::PeerClosed { peer }),
@@ -303,9 +309,9 @@ impl World {
         }
     }
 
-    fn apply_effect(&mut self, from: usize, action: Out) {
+    fn apply_effect(&mut self, from: usize, action: NetworkAction) {
         match action {
-            Out::Dial(peer, number, port) => {
+            NetworkAction::Dial(peer, number, port) => {
                 if from == self.me {
                     self.connection_number(peer);
                 }
@@ -319,11 +325,12 @@ impl World {
                 let other = PeerId(PeerId::ACCEPTED + self.accepted);
                 self.links.insert((from, peer), (to, other));
                 self.links.insert((to, other), (from, peer));
-                let accept = if port == Port::Election { ACCEPT_ELECTION } else { ACCEPT_QUORUM };
+                let accept =
+                    if port == PeerPort::Election { ACCEPT_ELECTION } else { ACCEPT_QUORUM };
                 self.queue.push_back((to, accept, other, Vec::new()));
                 self.queue.push_back((from, CONNECTED, peer, Vec::new()));
             }
-            Out::Send(peer, bytes) => {
+            NetworkAction::Send(peer, bytes) => {
                 let Some((to, other)) = self.links.get(&(from, peer)).copied() else { return };
                 self.queue.push_back((to, BYTES, other, bytes));
                 let server = self.servers[from].as_mut().expect("the sender should be running");
@@ -331,7 +338,7 @@ impl World {
                     server.handle(Event::PeerDrained { peer });
                 }
             }
-            Out::Close(peer) => {
+            NetworkAction::Close(peer) => {
                 if let Some((to, other)) = self.links.remove(&(from, peer)) {
                     self.links.remove(&(to, other));
                     self.queue.push_back((to, CLOSED, other, Vec::new()));
@@ -390,9 +397,9 @@ fn frames() -> Vec<Vec<u8>> {
 /// Records the events of server `me` while two servers elect a leader, clients write, and the third
 /// server joins late.
 fn record_scenario(me: usize) -> Vec<u8> {
-    let mut network = World {
+    let mut network = RecordingNetwork {
         servers: (1..=SERVER_COUNT)
-            .map(|number| (number != 1).then(|| Server::new(number)))
+            .map(|number| (number != 1).then(|| FuzzedServer::new(number)))
             .collect(),
         links: HashMap::new(),
         accepted: 0,
@@ -410,7 +417,7 @@ fn record_scenario(me: usize) -> Vec<u8> {
     network.client(2, &frames());
     network.client(1, &frames());
     if me != 0 {
-        network.servers[0] = Some(Server::new(1));
+        network.servers[0] = Some(FuzzedServer::new(1));
         network.flush_effects(0);
     }
     network.advance(2_000);
@@ -436,7 +443,7 @@ mod tests {
     #[test]
     fn what_was_recorded_happens_again() {
         for input in corpus() {
-            let mut server = Server::new(1 + usize::from(input[0]));
+            let mut server = FuzzedServer::new(1 + usize::from(input[0]));
             replay(&mut server, &input[1..]);
             assert!(server.serving, "server {} is not serving clients", input[0] + 1);
             assert!(

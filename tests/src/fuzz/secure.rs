@@ -4,11 +4,11 @@
 use std::io::{self, ErrorKind, Read, Write};
 use std::sync::LazyLock;
 
-use zk_secure::sasl::digest::{CLIENTS, Client, QUORUM, Server, Users};
-use zk_secure::sasl::principal::{Naming, Rules};
-use zk_secure::sasl::{ClientStep, Step, jaas};
-use zk_secure::tls::{self, ClientCertificates, Names, Settings};
-use zk_secure::trust::{List, Role, Trust};
+use zk_secure::sasl::digest::{CLIENTS, DigestClient, DigestServer, DigestUsers, QUORUM};
+use zk_secure::sasl::principal::{AuthToLocalRules, PrincipalMapper};
+use zk_secure::sasl::{ClientStep, ServerStep, jaas};
+use zk_secure::tls::{self, ClientCertificates, HostnameVerification, TlsConfig};
+use zk_secure::trust::{PeerRole, RevocationList, TrustStore};
 use zk_secure::{certificate, store};
 
 /// The credentials that these targets use. The password must never appear in a message.
@@ -34,25 +34,25 @@ pub fn key_store(bytes: &[u8]) {
 pub fn certificate(bytes: &[u8]) {
     if let Ok(info) = certificate::read(bytes) {
         assert_eq!(certificate::subject(bytes), Ok(info.subject));
-        assert!(!certificate::day(info.not_after).is_empty());
+        assert!(!certificate::format_date(info.not_after).is_empty());
     }
-    let mut trust = Trust::default();
-    if let Ok(list) = List::read(bytes) {
-        trust.revoke(list);
+    let mut trust = TrustStore::default();
+    if let Ok(list) = RevocationList::read(bytes) {
+        trust.add_crl(list);
     }
     assert!(
-        trust.check(bytes, &[bytes.into()], Role::Client, 0).is_err(),
+        trust.check(bytes, &[bytes.into()], PeerRole::Client, 0).is_err(),
         "an empty trust store accepted a certificate"
     );
 }
 
 /// A fake socket that returns at most `chunk_size` bytes per read and discards all writes.
-struct Wire<'a> {
+struct ChunkedSocket<'a> {
     bytes: &'a [u8],
     chunk_size: usize,
 }
 
-impl Read for Wire<'_> {
+impl Read for ChunkedSocket<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.chunk_size.min(buffer.len()).min(self.bytes.len());
         if count == 0 {
@@ -65,7 +65,7 @@ impl Read for Wire<'_> {
     }
 }
 
-impl Write for Wire<'_> {
+impl Write for ChunkedSocket<'_> {
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
         Ok(buffer.len())
     }
@@ -75,20 +75,20 @@ impl Write for Wire<'_> {
     }
 }
 
-static ENDPOINTS: LazyLock<(tls::Server, tls::Client)> = LazyLock::new(|| {
+static ENDPOINTS: LazyLock<(tls::TlsServer, tls::TlsClient)> = LazyLock::new(|| {
     let bytes = include_bytes!("../../fuzz/corpus/key_store/openssl.pem");
-    let identity = store::identity(bytes, "").expect("invalid key store").value;
-    let settings = Settings {
+    let identity = store::load_identity(bytes, "").expect("invalid key store").value;
+    let settings = TlsConfig {
         trusted: identity.chain.clone(),
         chain: identity.chain,
         key: Some(identity.key),
-        clients: ClientCertificates::Want,
-        names: Names::Unchecked,
-        ..Settings::default()
+        client_certificates: ClientCertificates::Want,
+        hostname_verification: HostnameVerification::Unchecked,
+        ..TlsConfig::default()
     };
     (
-        tls::Server::new(&settings).expect("invalid TLS settings"),
-        tls::Client::new(&settings).expect("invalid TLS settings"),
+        tls::TlsServer::new(&settings).expect("invalid TLS settings"),
+        tls::TlsClient::new(&settings).expect("invalid TLS settings"),
     )
 });
 
@@ -96,7 +96,7 @@ static ENDPOINTS: LazyLock<(tls::Server, tls::Client)> = LazyLock::new(|| {
 /// result must not depend on how the input is split.
 pub fn tls_stream(bytes: &[u8]) {
     let outcome = |mut stream: tls::TlsStream, chunk_size: usize| {
-        let result = stream.shake_hands(&mut Wire { bytes, chunk_size });
+        let result = stream.shake_hands(&mut ChunkedSocket { bytes, chunk_size });
         result.map_err(|error| error.to_string())
     };
     let (server, client) = &*ENDPOINTS;
@@ -110,8 +110,8 @@ pub fn tls_stream(bytes: &[u8]) {
     assert_eq!(outcome(open(), 7), client_result);
 }
 
-fn users() -> Users {
-    let mut users = Users::default();
+fn users() -> DigestUsers {
+    let mut users = DigestUsers::default();
     users.add_lines(&format!("{USER}:{PASSWORD}\n")).expect("invalid user entry");
     users
 }
@@ -127,18 +127,18 @@ fn check_reason(reason: &str, input: &[u8]) {
 /// Feeds a DIGEST-MD5 token to both the server and the client. Neither may authenticate the wrong
 /// peer or leak the password.
 pub fn sasl_digest(token: &[u8]) {
-    for mut server in [Server::new([7; 30]), Server::quorum([7; 30])] {
-        assert!(matches!(server.step(&users(), &[]), Step::Continue(_)));
+    for mut server in [DigestServer::new([7; 30]), DigestServer::quorum([7; 30])] {
+        assert!(matches!(server.step(&users(), &[]), ServerStep::Continue(_)));
         match server.step(&users(), token) {
-            Step::Done { id, .. } => assert_eq!(id, USER),
-            Step::Refused(reason) => check_reason(&reason, token),
-            Step::Continue(_) => panic!("the server asked for a second response"),
+            ServerStep::Done { id, .. } => assert_eq!(id, USER),
+            ServerStep::Refused(reason) => check_reason(&reason, token),
+            ServerStep::Continue(_) => panic!("the server asked for a second response"),
         }
-        assert!(matches!(server.step(&users(), token), Step::Refused(_)));
+        assert!(matches!(server.step(&users(), token), ServerStep::Refused(_)));
     }
 
     for service in [CLIENTS, QUORUM] {
-        let mut client = Client::new(USER, PASSWORD, [9; 30], service);
+        let mut client = DigestClient::new(USER, PASSWORD, [9; 30], service);
         assert_eq!(client.step(&[]), ClientStep::Continue(Vec::new()));
         match client.step(token) {
             ClientStep::Continue(response) => {
@@ -164,7 +164,7 @@ pub fn jaas(bytes: &[u8]) {
     match jaas::parse(&text, &property) {
         Ok(file) => {
             for section in &file.sections {
-                let _ = Users::from_section(section);
+                let _ = DigestUsers::from_section(section);
             }
         }
         Err(error) => {
@@ -173,7 +173,7 @@ pub fn jaas(bytes: &[u8]) {
             assert!(!error.to_string().contains('\n'), "the error message must be a single line");
         }
     }
-    if let Err(reason) = Users::default().add_lines(&text) {
+    if let Err(reason) = DigestUsers::default().add_lines(&text) {
         assert!(!reason.contains('\n'), "the error message must be a single line");
     }
 }
@@ -182,23 +182,25 @@ pub fn jaas(bytes: &[u8]) {
 pub fn kerberos_names(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let (rules, principal) = text.rsplit_once('\n').unwrap_or(("DEFAULT", &text));
-    if let Ok(rules) = Rules::parse(rules, Some("R")) {
+    if let Ok(rules) = AuthToLocalRules::parse(rules, Some("R")) {
         for (remove_host, remove_realm) in [(false, false), (true, true)] {
-            Naming { rules: rules.clone(), remove_host, remove_realm }.id(principal);
+            PrincipalMapper { rules: rules.clone(), remove_host, remove_realm }.id(principal);
         }
     }
 }
 
 /// Returns the tokens of a successful DIGEST-MD5 exchange.
 fn tokens() -> Vec<Vec<u8>> {
-    let mut server = Server::new([7; 30]);
+    let mut server = DigestServer::new([7; 30]);
     let users = users();
-    let mut client = Client::new(USER, PASSWORD, [9; 30], CLIENTS);
+    let mut client = DigestClient::new(USER, PASSWORD, [9; 30], CLIENTS);
     let mut tokens = Vec::new();
     let mut token = Vec::new();
     while let ClientStep::Continue(response) = client.step(&token) {
         token = match server.step(&users, &response) {
-            Step::Continue(challenge) | Step::Done { token: Some(challenge), .. } => challenge,
+            ServerStep::Continue(challenge) | ServerStep::Done { token: Some(challenge), .. } => {
+                challenge
+            }
             other => panic!("{other:?}"),
         };
         tokens.extend([response, token.clone()]);

@@ -3,19 +3,19 @@
 
 use std::sync::Arc;
 
-use zk_agent::admin::http::Request;
-use zk_agent::admin::http::body::Body;
-use zk_agent::history::Moment;
-use zk_agent::net::clients::framing::{Framing, Item};
-use zk_agent::net::peers::exchange::{self, Action, Packet, Party};
-use zk_agent::net::peers::hosts::Hosts;
+use zk_agent::admin::http::HttpRequest;
+use zk_agent::admin::http::body::RequestBody;
+use zk_agent::history::HistoryMoment;
+use zk_agent::net::clients::framing::{ClientInput, FrameDecoder};
+use zk_agent::net::peers::exchange::{self, ExchangeAction, PeerSaslExchange, SaslPacket};
+use zk_agent::net::peers::hosts::MemberHosts;
 use zk_agent::settings::properties::parse_properties;
-use zk_agent::settings::quorum_sasl::{Logins, Others, Own};
-use zk_agent::settings::{Source, load};
-use zk_core::Port;
-use zk_secure::sasl::digest::Users;
+use zk_agent::settings::quorum_sasl::{OutgoingCredentials, QuorumCredentials, QuorumSaslVerifier};
+use zk_agent::settings::{SettingsSource, load};
+use zk_core::PeerPort;
+use zk_secure::sasl::digest::DigestUsers;
 
-use crate::scratch::Scratch;
+use crate::scratch::ScratchDir;
 
 /// Checks that client framing yields the same items however the stream is split, and never consumes
 /// more bytes than are available.
@@ -31,10 +31,10 @@ pub fn http_request(bytes: &[u8]) {
         .windows(4)
         .position(|window| window == b"\r\n\r\n")
         .map_or(bytes.len(), |offset| offset + 4);
-    let Ok(request) = Request::parse(&bytes[..end]) else { return };
+    let Ok(request) = HttpRequest::parse(&bytes[..end]) else { return };
     let mut stream = std::io::Cursor::new(bytes[end..].to_vec());
     let mut body = Vec::new();
-    let copied = Body::of(&request, &mut stream).copy_to(&mut body, BODY_BYTES_MAX as u64);
+    let copied = RequestBody::new(&request, &mut stream).copy_to(&mut body, BODY_BYTES_MAX as u64);
     assert!(body.len() <= BODY_BYTES_MAX.min(bytes.len() - end));
     if let Ok(length) = copied {
         assert_eq!(length, body.len() as u64);
@@ -44,7 +44,7 @@ pub fn http_request(bytes: &[u8]) {
 /// Returns the items that framing produces when the input arrives `chunk_size` bytes at a time.
 fn items(bytes: &[u8], chunk_size: usize) -> Vec<Vec<u8>> {
     const MAX: usize = 1 << 16;
-    let mut framing = Framing::default();
+    let mut framing = FrameDecoder::default();
     let mut out = Vec::new();
     let mut buffer = Vec::new();
     let mut delivered = 0;
@@ -52,19 +52,19 @@ fn items(bytes: &[u8], chunk_size: usize) -> Vec<Vec<u8>> {
         let (item, consumed) = framing.next(&buffer, MAX);
         assert!(consumed <= buffer.len(), "framing consumed more bytes than were available");
         match item {
-            Item::Frame(body) => out.push(body.to_vec()),
-            Item::Oversized(head, _) => out.push(head[..8].to_vec()),
+            ClientInput::Frame(body) => out.push(body.to_vec()),
+            ClientInput::Oversized(head, _) => out.push(head[..8].to_vec()),
             // Ignore the bytes after a four-letter word, since their number depends on the chunk
             // size.
-            Item::Word(word, _) => {
+            ClientInput::Word(word, _) => {
                 out.push(word.text().as_bytes().to_vec());
                 return out;
             }
-            Item::Refused(bad) => {
+            ClientInput::Refused(bad) => {
                 out.push(bad.length.to_be_bytes().to_vec());
                 return out;
             }
-            Item::Wait(missing) => {
+            ClientInput::Incomplete(missing) => {
                 assert!(missing > 0);
                 buffer.drain(..consumed);
                 if delivered == bytes.len() {
@@ -82,24 +82,25 @@ fn items(bytes: &[u8], chunk_size: usize) -> Vec<Vec<u8>> {
 
 /// Checks that a peer cannot authenticate without the password, whatever bytes it sends.
 pub fn peer_sasl(bytes: &[u8]) {
-    let mut users = Users::default();
+    let mut users = DigestUsers::default();
     users.add_lines("zk:quorumsecret").expect("invalid user entry");
-    let own = Own::DigestMd5("zk".to_owned(), "quorumsecret".to_owned());
-    let logins = Logins { own, others: Others::DigestMd5(Arc::new(users)) };
-    for port in [Port::Election, Port::Quorum] {
-        let Ok(Some(length)) = exchange::opening_length(bytes, port) else { continue };
+    let outgoing = OutgoingCredentials::DigestMd5("zk".to_owned(), "quorumsecret".to_owned());
+    let logins =
+        QuorumCredentials { outgoing, incoming: QuorumSaslVerifier::DigestMd5(Arc::new(users)) };
+    for port in [PeerPort::Election, PeerPort::Quorum] {
+        let Ok(Some(length)) = exchange::initial_message_length(bytes, port) else { continue };
 
         let mut input = bytes[length..].to_vec();
-        let mut party =
-            Party::accepting(&logins).expect("the system's random number generator failed");
-        while let Ok(Some(packet)) = Packet::take(&mut input) {
-            match party.take(&packet, &Hosts::default()) {
-                Action::Sends(_) => {}
-                Action::Refuses(last, _) => {
-                    assert_eq!(last, exchange::refusal());
+        let mut party = PeerSaslExchange::accepting(&logins)
+            .expect("the system's random number generator failed");
+        while let Ok(Some(packet)) = SaslPacket::take(&mut input) {
+            match party.on_packet(&packet, &MemberHosts::default()) {
+                ExchangeAction::Send(_) => {}
+                ExchangeAction::Refuse(last, _) => {
+                    assert_eq!(last, exchange::refusal_packet());
                     break;
                 }
-                Action::Agrees(_) => panic!("the peer authenticated without the password"),
+                ExchangeAction::Accept(_) => panic!("the peer authenticated without the password"),
             }
         }
     }
@@ -112,10 +113,10 @@ pub fn zoo_cfg(bytes: &[u8]) {
         assert!(entries.iter().all(|entry| (1..=lines).contains(&entry.line)));
     }
 
-    let home = Scratch::new("cfg");
+    let home = ScratchDir::new("cfg");
     let file = home.path().join("zoo.cfg");
     std::fs::write(&file, bytes).expect("cannot create the file");
-    let source = Source { file: Some(file), ..Source::default() };
+    let source = SettingsSource { file: Some(file), ..SettingsSource::default() };
     if let Err(refusal) = load(&source) {
         assert!(!refusal.to_string().contains('\n'), "the error message must be a single line");
     }
@@ -123,7 +124,7 @@ pub fn zoo_cfg(bytes: &[u8]) {
 
 /// Checks that any parsed point in time can be printed, and that zxids survive a round trip.
 pub fn moment(bytes: &[u8]) {
-    let Ok(moment) = Moment::parse(&String::from_utf8_lossy(bytes), 1 << 40) else { return };
-    let reparsed = Moment::parse(&moment.to_string(), 0);
-    assert!(reparsed == Ok(moment) || matches!(moment, Moment::Time(_)), "{moment:?}");
+    let Ok(moment) = HistoryMoment::parse(&String::from_utf8_lossy(bytes), 1 << 40) else { return };
+    let reparsed = HistoryMoment::parse(&moment.to_string(), 0);
+    assert!(reparsed == Ok(moment) || matches!(moment, HistoryMoment::Time(_)), "{moment:?}");
 }

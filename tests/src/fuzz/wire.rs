@@ -1,8 +1,8 @@
 //! Fuzz targets for the protocol decoders and the client's session state machine.
 
 use zk_wire::connect::ConnectRequest;
-use zk_wire::ensemble::{Ensemble, Rules};
-use zk_wire::frame::{self, Cut};
+use zk_wire::ensemble::{Ensemble, MembershipRules};
+use zk_wire::frame::{self, FrameStatus};
 use zk_wire::header::RequestHeader;
 use zk_wire::multi::SubRequests;
 use zk_wire::request::{self, AclList};
@@ -16,16 +16,16 @@ pub fn frame_cut(bytes: &[u8]) {
     const MAX: usize = 1 << 16;
     let mut offset = 0;
     loop {
-        let cut = frame::cut(&bytes[offset..], MAX);
+        let cut = frame::peek(&bytes[offset..], MAX);
         for available in 0..(bytes.len() - offset).min(64) {
-            match frame::cut(&bytes[offset..offset + available], MAX) {
-                Cut::Wait { missing } => assert!(missing > 0),
+            match frame::peek(&bytes[offset..offset + available], MAX) {
+                FrameStatus::Incomplete { missing } => assert!(missing > 0),
                 early => assert_eq!(early, cut, "the result changed when more bytes arrived"),
             }
         }
         match cut {
-            Cut::Frame { length } => offset += 4 + length,
-            Cut::Wait { .. } | Cut::TooLong { .. } => return,
+            FrameStatus::Complete { length } => offset += 4 + length,
+            FrameStatus::Incomplete { .. } | FrameStatus::TooLong { .. } => return,
         }
     }
 }
@@ -199,7 +199,7 @@ fn feed_session(bytes: &[u8], chunk_size: usize) -> (State, Vec<u32>) {
 pub fn ensemble(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     for flags in 0..8u8 {
-        let rules = Rules {
+        let rules = MembershipRules {
             standalone: flags & 1 != 0,
             several_addresses: flags & 2 != 0,
             secure_clients: flags & 4 != 0,

@@ -11,8 +11,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use zk_wire::{Code, Op, Stat};
 
-use super::record::{Committed, Entry, Event, History, Kind, Reply, Request, Touch};
-use crate::drive::model::{Answer, Change, Model};
+use super::record::{
+    ClientHistory, CommittedKind, CommittedTxn, HistoryEntry, RecordedEvent, RecordedReply,
+    RecordedRequest, ZnodeChange,
+};
+use crate::drive::model::{ChangeResult, TreeChange, TreeModel};
 use crate::rng::Rng;
 
 const TIMEOUT_MS: i64 = 4_000;
@@ -20,7 +23,7 @@ const PATHS: [&str; 7] = ["/a", "/b", "/a/x", "/a/y", "/b/x", "/a/x/z", "/c"];
 
 /// The size of a generated history.
 #[derive(Clone, Copy, Debug)]
-pub struct Size {
+pub struct HistorySize {
     pub servers: usize,
     /// The number of concurrent clients.
     pub clients: usize,
@@ -30,77 +33,77 @@ pub struct Size {
 
 /// The kind of a watch, as client libraries distinguish them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Watch {
+enum ModelWatchKind {
     Data,
     Exists,
     Children,
 }
 
-type WatchKey = (String, Watch);
+type WatchKey = (String, ModelWatchKind);
 
-struct Txn {
-    committed: Committed,
-    changes: Vec<Change>,
-    reply: Reply,
+struct ModelTxn {
+    committed: CommittedTxn,
+    changes: Vec<TreeChange>,
+    reply: RecordedReply,
     /// The changed paths, in order. A parent's change takes effect after its child's.
-    touches: Vec<(String, Touch)>,
+    touches: Vec<(String, ZnodeChange)>,
 }
 
-struct Server {
-    model: Model,
+struct ModelServer {
+    model: TreeModel,
     /// The number of log entries that this server has applied.
     applied: usize,
     /// The sessions that have each watch.
     watches: BTreeMap<WatchKey, BTreeSet<i64>>,
 }
 
-struct Pending {
+struct QueuedCall {
     call: u64,
-    request: Request,
+    request: RecordedRequest,
     cxid: i32,
     /// The log index of a write, or the number of log entries that a sync waits for.
     txn: Option<usize>,
 }
 
-struct Client {
+struct ModelClient {
     session: i64,
     server: Option<usize>,
     cxid: i32,
-    queue: VecDeque<Pending>,
+    queue: VecDeque<QueuedCall>,
     /// The replies and watch events that are in flight to the client.
-    inbox: VecDeque<(Event, Option<Request>)>,
+    inbox: VecDeque<(RecordedEvent, Option<RecordedRequest>)>,
     /// The highest zxid that the client has received in a reply.
     last_zxid: i64,
     /// The watches that the client considers active.
     watches: BTreeSet<WatchKey>,
     /// The unanswered calls, oldest first.
-    unanswered: VecDeque<(u64, Request)>,
+    unanswered: VecDeque<(u64, RecordedRequest)>,
     last_active_ms: i64,
 }
 
 /// The modeled ensemble and its clients.
-pub struct World {
+pub struct HistoryGenerator {
     rng: Rng,
-    history: History,
+    history: ClientHistory,
     now_ms: i64,
     zxid: i64,
-    leader: Model,
-    log: Vec<Txn>,
-    servers: Vec<Server>,
-    clients: Vec<Client>,
+    leader: TreeModel,
+    log: Vec<ModelTxn>,
+    servers: Vec<ModelServer>,
+    clients: Vec<ModelClient>,
     sessions: i64,
     calls: u64,
 }
 
 /// Generates a correct history. The same seed always produces the same history.
-pub fn generate(seed: u64, size: Size) -> History {
-    let server = || Server { model: Model::fresh(), applied: 0, watches: BTreeMap::new() };
-    let mut world = World {
+pub fn generate(seed: u64, size: HistorySize) -> ClientHistory {
+    let server = || ModelServer { model: TreeModel::fresh(), applied: 0, watches: BTreeMap::new() };
+    let mut world = HistoryGenerator {
         rng: Rng::new(seed),
-        history: History::default(),
+        history: ClientHistory::default(),
         now_ms: 1_000_000,
         zxid: 1 << 32,
-        leader: Model::fresh(),
+        leader: TreeModel::fresh(),
         log: Vec::new(),
         servers: (0..size.servers).map(|_| server()).collect(),
         clients: Vec::new(),
@@ -126,9 +129,9 @@ fn parent_of(path: &str) -> &str {
     }
 }
 
-impl World {
-    fn record(&mut self, event: Event) {
-        self.history.entries.push(Entry { at_ms: self.now_ms, event });
+impl HistoryGenerator {
+    fn record(&mut self, event: RecordedEvent) {
+        self.history.entries.push(HistoryEntry { at_ms: self.now_ms, event });
     }
 
     fn step(&mut self) {
@@ -156,30 +159,30 @@ impl World {
     }
 
     /// Commits a transaction and returns its log index.
-    fn commit(&mut self, session: i64, cxid: i32, request: &Request) -> usize {
+    fn commit(&mut self, session: i64, cxid: i32, request: &RecordedRequest) -> usize {
         self.zxid += 1;
         let zxid = self.zxid;
         let time_ms = self.now_ms;
         let alive = session == 0 || !self.has_ended(session);
-        let (changes, multi): (Vec<Change>, bool) = match request {
-            Request::Change(change) => (vec![change.clone()], false),
-            Request::Multi(changes) => (changes.clone(), true),
+        let (changes, multi): (Vec<TreeChange>, bool) = match request {
+            RecordedRequest::Change(change) => (vec![change.clone()], false),
+            RecordedRequest::Multi(changes) => (changes.clone(), true),
             _ => (Vec::new(), false),
         };
-        let closes = matches!(request, Request::Close);
+        let closes = matches!(request, RecordedRequest::Close);
 
         let mut touches = Vec::new();
         let (kind, reply) = if !alive {
             let code = Code::SESSION_EXPIRED;
-            (Kind::Refused(code), Reply::Failed(code))
+            (CommittedKind::Refused(code), RecordedReply::Failed(code))
         } else if closes {
             for (path, node) in &self.leader.nodes {
                 if node.stat.ephemeral_owner == session {
-                    touches.push((path.clone(), Touch::Deleted));
+                    touches.push((path.clone(), ZnodeChange::Deleted));
                 }
             }
             self.leader.close_session(session, zxid);
-            (Kind::End, Reply::Done)
+            (CommittedKind::End, RecordedReply::Done)
         } else {
             match self.leader.multi(&changes, session, zxid, time_ms) {
                 Ok(answers) => {
@@ -187,49 +190,54 @@ impl World {
                         touches.extend(touch_of(change, answer));
                     }
                     let reply = if multi {
-                        Reply::Multi(answers)
+                        RecordedReply::Multi(answers)
                     } else {
-                        Reply::Changed(answers[0].clone())
+                        RecordedReply::Changed(answers[0].clone())
                     };
-                    (Kind::Write, reply)
+                    (CommittedKind::Write, reply)
                 }
                 Err((index, code)) => {
-                    let failed = Reply::MultiFailed(index, code);
-                    (Kind::Refused(code), if multi { failed } else { Reply::Failed(code) })
+                    let failed = RecordedReply::MultiFailed(index, code);
+                    (
+                        CommittedKind::Refused(code),
+                        if multi { failed } else { RecordedReply::Failed(code) },
+                    )
                 }
             }
         };
 
-        let succeeded = kind == Kind::Write;
+        let succeeded = kind == CommittedKind::Write;
         let cxid = if closes { 0 } else { cxid };
-        let committed = Committed { zxid, session, cxid, time_ms, kind };
+        let committed = CommittedTxn { zxid, session, cxid, time_ms, kind };
         let changes = if succeeded { changes } else { Vec::new() };
-        self.log.push(Txn { committed, changes, reply, touches });
+        self.log.push(ModelTxn { committed, changes, reply, touches });
         self.log.len() - 1
     }
 
     fn has_ended(&self, session: i64) -> bool {
-        let ends = |txn: &Txn| txn.committed.session == session && txn.committed.kind == Kind::End;
+        let ends = |txn: &ModelTxn| {
+            txn.committed.session == session && txn.committed.kind == CommittedKind::End
+        };
         self.log.iter().rev().any(ends)
     }
 
-    fn new_session(&mut self) -> Client {
+    fn new_session(&mut self) -> ModelClient {
         self.sessions += 1;
         self.zxid += 1;
         let session = (1 << 56) + self.sessions;
         let zxid = self.zxid;
-        let kind = Kind::Begin;
-        let committed = Committed { zxid, session, cxid: 0, time_ms: self.now_ms, kind };
+        let kind = CommittedKind::Begin;
+        let committed = CommittedTxn { zxid, session, cxid: 0, time_ms: self.now_ms, kind };
         let changes = Vec::new();
         let touches = Vec::new();
-        self.log.push(Txn { committed, changes, reply: Reply::Done, touches });
+        self.log.push(ModelTxn { committed, changes, reply: RecordedReply::Done, touches });
 
         let server = self.rng.below(self.servers.len());
         while self.servers[server].applied < self.log.len() {
             self.apply(server);
         }
-        self.record(Event::Attached { session, timeout_ms: TIMEOUT_MS });
-        Client {
+        self.record(RecordedEvent::Attached { session, timeout_ms: TIMEOUT_MS });
+        ModelClient {
             session,
             server: Some(server),
             cxid: 0,
@@ -251,18 +259,18 @@ impl World {
         }
     }
 
-    fn change(&mut self) -> Change {
+    fn change(&mut self) -> TreeChange {
         let path = self.path();
         let data = Some(format!("{}", self.calls).into_bytes());
         let current_version = self.leader.nodes.get(&path).map_or(0, |node| node.stat.version);
         let version =
             *self.rng.weighted(&[(4, -1), (3, current_version), (1, current_version + 1)]);
         match self.rng.below(8) {
-            0..=1 => Change::Create(Op::CREATE, path, data, 0, -1),
-            2 => Change::Create(Op::CREATE2, path, data, 1, -1),
-            3 => Change::Create(Op::CREATE, format!("{path}/n-"), data, 2, -1),
-            4..=5 => Change::Delete(path, version),
-            _ => Change::SetData(path, data, version),
+            0..=1 => TreeChange::Create(Op::CREATE, path, data, 0, -1),
+            2 => TreeChange::Create(Op::CREATE2, path, data, 1, -1),
+            3 => TreeChange::Create(Op::CREATE, format!("{path}/n-"), data, 2, -1),
+            4..=5 => TreeChange::Delete(path, version),
+            _ => TreeChange::SetData(path, data, version),
         }
     }
 
@@ -273,37 +281,37 @@ impl World {
         let watch = self.rng.one_in(2);
         let root = self.rng.one_in(8);
         let request = match self.rng.below(20) {
-            0..=7 => Request::Change(self.change()),
+            0..=7 => RecordedRequest::Change(self.change()),
             8 => {
                 let count = 1 + self.rng.below(3);
-                let mut changes: Vec<Change> = (0..count).map(|_| self.change()).collect();
+                let mut changes: Vec<TreeChange> = (0..count).map(|_| self.change()).collect();
                 if self.rng.one_in(2) {
-                    changes.insert(0, Change::Check(self.path(), -1));
+                    changes.insert(0, TreeChange::Check(self.path(), -1));
                 }
-                Request::Multi(changes)
+                RecordedRequest::Multi(changes)
             }
-            9..=11 => Request::GetData(self.path(), watch),
-            12..=13 => Request::Exists(self.path(), watch),
-            14..=16 if root => Request::Children("/".to_owned(), watch),
-            14..=16 => Request::Children(self.path(), watch),
-            19 if self.rng.one_in(20) => Request::Close,
-            _ => Request::Sync,
+            9..=11 => RecordedRequest::GetData(self.path(), watch),
+            12..=13 => RecordedRequest::Exists(self.path(), watch),
+            14..=16 if root => RecordedRequest::Children("/".to_owned(), watch),
+            14..=16 => RecordedRequest::Children(self.path(), watch),
+            19 if self.rng.one_in(20) => RecordedRequest::Close,
+            _ => RecordedRequest::Sync,
         };
 
         self.calls += 1;
         let call = self.calls;
         let now_ms = self.now_ms;
         let client = &mut self.clients[client_index];
-        if client.unanswered.iter().any(|(_, request)| matches!(request, Request::Close)) {
+        if client.unanswered.iter().any(|(_, request)| matches!(request, RecordedRequest::Close)) {
             return;
         }
         client.cxid += 1;
         client.last_active_ms = now_ms;
         let session = client.session;
         let cxid = client.cxid;
-        client.queue.push_back(Pending { call, request: request.clone(), cxid, txn: None });
+        client.queue.push_back(QueuedCall { call, request: request.clone(), cxid, txn: None });
         client.unanswered.push_back((call, request.clone()));
-        self.record(Event::Invoke { call, session, cxid, request });
+        self.record(RecordedEvent::Invoke { call, session, cxid, request });
     }
 
     /// Lets the client's server take the next step in processing the client's oldest request.
@@ -318,12 +326,12 @@ impl World {
                 let txn = self.commit(session, cxid, request);
                 self.clients[client_index].queue[0].txn = Some(txn);
             }
-            (None, Request::Sync) => {
+            (None, RecordedRequest::Sync) => {
                 // Everything that is committed now must be applied first.
                 self.clients[client_index].queue[0].txn = Some(self.log.len());
             }
-            (Some(wanted), Request::Sync) if self.servers[server].applied >= wanted => {
-                self.reply(client_index, Reply::Done);
+            (Some(wanted), RecordedRequest::Sync) if self.servers[server].applied >= wanted => {
+                self.reply(client_index, RecordedReply::Done);
             }
             (Some(_), _) => {}
             (None, request) => {
@@ -333,20 +341,25 @@ impl World {
         }
     }
 
-    fn read(&mut self, client_index: usize, server: usize, request: &Request) -> Reply {
+    fn read(
+        &mut self,
+        client_index: usize,
+        server: usize,
+        request: &RecordedRequest,
+    ) -> RecordedReply {
         let (path, watch) = request.read_path().expect("the request is a read");
         let session = self.clients[client_index].session;
         let server = &mut self.servers[server];
         let key = if path == "/" { "" } else { path };
         let reply = match (server.model.stat(key), request) {
-            (None, _) => Reply::Failed(Code::NO_NODE),
-            (Some(stat), Request::GetData(..)) => {
-                Reply::Data(server.model.nodes[key].data.clone(), stat)
+            (None, _) => RecordedReply::Failed(Code::NO_NODE),
+            (Some(stat), RecordedRequest::GetData(..)) => {
+                RecordedReply::Data(server.model.nodes[key].data.clone(), stat)
             }
-            (Some(stat), Request::Children(..)) => {
-                Reply::Children(server.model.children(key), stat)
+            (Some(stat), RecordedRequest::Children(..)) => {
+                RecordedReply::Children(server.model.children(key), stat)
             }
-            (Some(stat), _) => Reply::Stat(stat),
+            (Some(stat), _) => RecordedReply::Stat(stat),
         };
         if watch && let Some(kind) = watch_of(request, &reply) {
             server.watches.entry((path.to_owned(), kind)).or_default().insert(session);
@@ -355,14 +368,14 @@ impl World {
     }
 
     /// Answers the client's oldest request.
-    fn reply(&mut self, client_index: usize, reply: Reply) {
+    fn reply(&mut self, client_index: usize, reply: RecordedReply) {
         let server =
             self.clients[client_index].server.expect("a client with a request is connected");
         let applied = self.servers[server].applied;
         let zxid = applied.checked_sub(1).map_or(0, |last| self.log[last].committed.zxid);
         let pending =
             self.clients[client_index].queue.pop_front().expect("the client has a queued request");
-        let event = Event::Return { call: pending.call, zxid, reply };
+        let event = RecordedEvent::Return { call: pending.call, zxid, reply };
         self.clients[client_index].inbox.push_back((event, Some(pending.request)));
     }
 
@@ -370,12 +383,12 @@ impl World {
     fn apply(&mut self, server: usize) {
         let log_index = self.servers[server].applied;
         let Some(txn) = self.log.get(log_index) else { return };
-        let Committed { zxid, session, time_ms, ref kind, .. } = txn.committed;
+        let CommittedTxn { zxid, session, time_ms, ref kind, .. } = txn.committed;
         let touches = txn.touches.clone();
         let reply = txn.reply.clone();
         let replica = &mut self.servers[server];
         replica.applied = log_index + 1;
-        if *kind == Kind::End {
+        if *kind == CommittedKind::End {
             replica.model.close_session(session, zxid);
         }
         for change in &txn.changes {
@@ -400,11 +413,15 @@ impl World {
         }
     }
 
-    fn fire(&mut self, server: usize, path: &str, touch: Touch, zxid: i64) {
-        let kinds: &[Watch] = match touch {
-            Touch::Children => &[Watch::Children],
-            Touch::Deleted => &[Watch::Data, Watch::Exists, Watch::Children],
-            Touch::Created | Touch::Data => &[Watch::Data, Watch::Exists],
+    fn fire(&mut self, server: usize, path: &str, touch: ZnodeChange, zxid: i64) {
+        let kinds: &[ModelWatchKind] = match touch {
+            ZnodeChange::Children => &[ModelWatchKind::Children],
+            ZnodeChange::Deleted => {
+                &[ModelWatchKind::Data, ModelWatchKind::Exists, ModelWatchKind::Children]
+            }
+            ZnodeChange::Created | ZnodeChange::Data => {
+                &[ModelWatchKind::Data, ModelWatchKind::Exists]
+            }
         };
         let mut watchers = BTreeSet::new();
         for kind in kinds {
@@ -417,12 +434,12 @@ impl World {
             if client.server == Some(server) && watchers.contains(&client.session) {
                 let session = client.session;
                 let path = path.to_owned();
-                let event = Event::Watch { session, zxid: event_zxid, touch, path };
+                let event = RecordedEvent::Watch { session, zxid: event_zxid, touch, path };
                 client.inbox.push_back((event, None));
             }
         }
-        if matches!(touch, Touch::Created | Touch::Deleted) {
-            self.fire(server, parent_of(path), Touch::Children, zxid);
+        if matches!(touch, ZnodeChange::Created | ZnodeChange::Deleted) {
+            self.fire(server, parent_of(path), ZnodeChange::Children, zxid);
         }
     }
 
@@ -431,17 +448,21 @@ impl World {
         let Some((event, request)) = self.clients[client_index].inbox.pop_front() else { return };
         let client = &mut self.clients[client_index];
         match &event {
-            Event::Watch { touch, path, .. } => {
-                let kinds: &[Watch] = match touch {
-                    Touch::Children => &[Watch::Children],
-                    Touch::Deleted => &[Watch::Data, Watch::Exists, Watch::Children],
-                    Touch::Created | Touch::Data => &[Watch::Data, Watch::Exists],
+            RecordedEvent::Watch { touch, path, .. } => {
+                let kinds: &[ModelWatchKind] = match touch {
+                    ZnodeChange::Children => &[ModelWatchKind::Children],
+                    ZnodeChange::Deleted => {
+                        &[ModelWatchKind::Data, ModelWatchKind::Exists, ModelWatchKind::Children]
+                    }
+                    ZnodeChange::Created | ZnodeChange::Data => {
+                        &[ModelWatchKind::Data, ModelWatchKind::Exists]
+                    }
                 };
                 for kind in kinds {
                     client.watches.remove(&(path.clone(), *kind));
                 }
             }
-            Event::Return { zxid, reply, .. } => {
+            RecordedEvent::Return { zxid, reply, .. } => {
                 client.unanswered.pop_front();
                 client.last_zxid = client.last_zxid.max(*zxid);
                 let request = request.as_ref().expect("a reply is queued with its request");
@@ -455,7 +476,7 @@ impl World {
         }
 
         self.record(event);
-        if matches!(request, Some(Request::Close)) {
+        if matches!(request, Some(RecordedRequest::Close)) {
             self.replace_session(client_index);
         }
     }
@@ -500,14 +521,14 @@ impl World {
         let client = &mut self.clients[client_index];
         client.inbox.clear();
         client.unanswered.clear();
-        self.record(Event::Detached { session });
+        self.record(RecordedEvent::Detached { session });
     }
 
     fn expire(&mut self, client_index: usize) {
         self.now_ms = self.now_ms.max(self.clients[client_index].last_active_ms + TIMEOUT_MS);
         let session = self.clients[client_index].session;
         if !self.has_ended(session) {
-            self.commit(session, 0, &Request::Close);
+            self.commit(session, 0, &RecordedRequest::Close);
         }
     }
 
@@ -516,13 +537,13 @@ impl World {
         let session = self.clients[client_index].session;
         let last_zxid = self.clients[client_index].last_zxid;
         if self.has_ended(session) {
-            self.record(Event::Expired { session });
+            self.record(RecordedEvent::Expired { session });
             self.replace_session(client_index);
             return;
         }
 
         let server = self.rng.below(self.servers.len());
-        let last = |world: &World| world.servers[server].applied.checked_sub(1);
+        let last = |world: &HistoryGenerator| world.servers[server].applied.checked_sub(1);
         while last(self).is_none_or(|last| self.log[last].committed.zxid < last_zxid) {
             if self.servers[server].applied == self.log.len() {
                 break;
@@ -530,7 +551,7 @@ impl World {
             self.apply(server);
         }
 
-        self.record(Event::Attached { session, timeout_ms: TIMEOUT_MS });
+        self.record(RecordedEvent::Attached { session, timeout_ms: TIMEOUT_MS });
         self.clients[client_index].server = Some(server);
         self.clients[client_index].last_active_ms = self.now_ms;
         for (path, kind) in self.clients[client_index].watches.clone() {
@@ -544,26 +565,30 @@ impl World {
         client_index: usize,
         server: usize,
         path: String,
-        kind: Watch,
+        kind: ModelWatchKind,
         last_zxid: i64,
     ) {
         let key = if path == "/" { "" } else { path.as_str() };
         let stat: Option<Stat> = self.servers[server].model.stat(key);
         let touch = match (kind, stat) {
-            (Watch::Exists, Some(_)) => Some(Touch::Created),
-            (Watch::Exists, None) => None,
-            (_, None) => Some(Touch::Deleted),
-            (Watch::Data, Some(stat)) => (stat.mzxid > last_zxid).then_some(Touch::Data),
-            (Watch::Children, Some(stat)) => (stat.pzxid > last_zxid).then_some(Touch::Children),
+            (ModelWatchKind::Exists, Some(_)) => Some(ZnodeChange::Created),
+            (ModelWatchKind::Exists, None) => None,
+            (_, None) => Some(ZnodeChange::Deleted),
+            (ModelWatchKind::Data, Some(stat)) => {
+                (stat.mzxid > last_zxid).then_some(ZnodeChange::Data)
+            }
+            (ModelWatchKind::Children, Some(stat)) => {
+                (stat.pzxid > last_zxid).then_some(ZnodeChange::Children)
+            }
         };
 
         let session = self.clients[client_index].session;
         match touch {
             Some(touch) => {
-                let event = Event::Watch { session, zxid: None, touch, path: path.clone() };
+                let event = RecordedEvent::Watch { session, zxid: None, touch, path: path.clone() };
                 // One event reports the deletion, whichever watches were set.
                 let is_queued = self.clients[client_index].inbox.iter().any(|(event, _)| {
-                    matches!(event, Event::Watch { path: queued_path, touch: queued_touch, .. }
+                    matches!(event, RecordedEvent::Watch { path: queued_path, touch: queued_touch, .. }
                         if *queued_path == path && *queued_touch == touch)
                 });
                 if !is_queued {
@@ -578,21 +603,23 @@ impl World {
     }
 }
 
-fn watch_of(request: &Request, reply: &Reply) -> Option<Watch> {
-    let absent = *reply == Reply::Failed(Code::NO_NODE);
+fn watch_of(request: &RecordedRequest, reply: &RecordedReply) -> Option<ModelWatchKind> {
+    let absent = *reply == RecordedReply::Failed(Code::NO_NODE);
     match request {
-        Request::Exists(..) if absent => Some(Watch::Exists),
+        RecordedRequest::Exists(..) if absent => Some(ModelWatchKind::Exists),
         _ if absent => None,
-        Request::Children(..) => Some(Watch::Children),
-        _ => Some(Watch::Data),
+        RecordedRequest::Children(..) => Some(ModelWatchKind::Children),
+        _ => Some(ModelWatchKind::Data),
     }
 }
 
-fn touch_of(change: &Change, answer: &Answer) -> Option<(String, Touch)> {
+fn touch_of(change: &TreeChange, answer: &ChangeResult) -> Option<(String, ZnodeChange)> {
     match (change, answer) {
-        (Change::Create(..), Answer::Created(path, _)) => Some((path.clone(), Touch::Created)),
-        (Change::Delete(path, _), _) => Some((path.clone(), Touch::Deleted)),
-        (Change::SetData(path, ..), _) => Some((path.clone(), Touch::Data)),
+        (TreeChange::Create(..), ChangeResult::Created(path, _)) => {
+            Some((path.clone(), ZnodeChange::Created))
+        }
+        (TreeChange::Delete(path, _), _) => Some((path.clone(), ZnodeChange::Deleted)),
+        (TreeChange::SetData(path, ..), _) => Some((path.clone(), ZnodeChange::Data)),
         _ => None,
     }
 }

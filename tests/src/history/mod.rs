@@ -1,6 +1,6 @@
 //! Checks whether a correct ZooKeeper ensemble could have produced what clients observed.
 //!
-//! A [`History`] contains client events in real-time order and the transactions that the ensemble
+//! A [`ClientHistory`] contains client events in real-time order and the transactions that the ensemble
 //! committed. [`check`] replays the transactions in zxid order on a model tree, compares every
 //! reply with the state at the reply's zxid, and verifies that this order is consistent with real
 //! time. No search is needed, so the check is exact and takes about O(n log n) time. The zxids do
@@ -17,11 +17,14 @@ pub mod search;
 pub mod generate;
 pub mod mutate;
 
-pub use record::{Anomaly, Committed, Entry, Event, History, Kind, Promises, Reply, Request, Rule};
+pub use record::{
+    CheckedGuarantees, ClientHistory, CommittedKind, CommittedTxn, ConsistencyRule, HistoryAnomaly,
+    HistoryEntry, RecordedEvent, RecordedReply, RecordedRequest,
+};
 
 /// Counts of what was checked, which let a test assert that its coverage was sufficient.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Summary {
+pub struct CheckSummary {
     /// The number of calls that clients made.
     pub calls: usize,
     /// The number of calls that never received a reply.
@@ -38,8 +41,8 @@ pub struct Summary {
     pub undecided: usize,
 }
 
-impl std::ops::AddAssign for Summary {
-    fn add_assign(&mut self, other: Summary) {
+impl std::ops::AddAssign for CheckSummary {
+    fn add_assign(&mut self, other: CheckSummary) {
         self.calls += other.calls;
         self.unknown += other.unknown;
         self.reads += other.reads;
@@ -51,18 +54,21 @@ impl std::ops::AddAssign for Summary {
 }
 
 /// Checks a history. On failure, returns up to [`record::ANOMALIES_MAX`] anomalies for each rule.
-pub fn check(history: &History, promises: &Promises) -> Result<Summary, Vec<Anomaly>> {
-    let calls = record::Calls::of(history).map_err(|anomaly| vec![anomaly])?;
-    let mut anomalies = record::Found::default();
+pub fn check(
+    history: &ClientHistory,
+    promises: &CheckedGuarantees,
+) -> Result<CheckSummary, Vec<HistoryAnomaly>> {
+    let calls = record::CallIndex::from_history(history).map_err(|anomaly| vec![anomaly])?;
+    let mut anomalies = record::AnomalyList::default();
     let replayed = replay::replay(history, &calls, &mut anomalies);
     let watches = sessions::scan(history, promises, &calls, &replayed, &mut anomalies);
-    let summary = Summary {
+    let summary = CheckSummary {
         calls: calls.list.len(),
         unknown: calls.list.iter().filter(|call| call.returned.is_none()).count(),
         reads: replayed.reads,
         txns: history.txns.len(),
         watches,
-        ..Summary::default()
+        ..CheckSummary::default()
     };
     anomalies.finish().map(|()| summary)
 }

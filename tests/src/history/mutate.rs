@@ -8,15 +8,16 @@ use std::collections::BTreeMap;
 use zk_wire::{Code, Stat};
 
 use super::record::{
-    Call, Calls, Committed, Entry, Event, Found, History, Kind, Reply, Request, Rule,
+    AnomalyList, CallIndex, ClientHistory, CommittedKind, CommittedTxn, ConsistencyRule,
+    HistoryEntry, RecordedCall, RecordedEvent, RecordedReply, RecordedRequest,
 };
-use super::replay::{Replayed, replay};
-use crate::drive::model::Answer;
+use super::replay::{ReplayResult, replay};
+use crate::drive::model::ChangeResult;
 use crate::rng::Rng;
 
 /// A kind of anomaly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Plant {
+pub enum PlantedAnomaly {
     /// An acknowledged write is lost.
     LostWrite,
     /// A write is applied twice.
@@ -70,56 +71,62 @@ pub enum Plant {
 }
 
 /// Every kind of anomaly, paired with the rule that detects it.
-pub const PLANTS: &[(Plant, Rule)] = &[
-    (Plant::LostWrite, Rule::Durable),
-    (Plant::DoneTwice, Rule::Once),
-    (Plant::Invented, Rule::Invented),
-    (Plant::LogDisorder, Rule::TxnOrder),
-    (Plant::SwappedWrites, Rule::RealTime),
-    (Plant::WrongData, Rule::Read),
-    (Plant::WrongVersion, Rule::Read),
-    (Plant::WrongChildren, Rule::Read),
-    (Plant::LostZnode, Rule::Read),
-    (Plant::Ghost, Rule::Read),
-    (Plant::WrongTime, Rule::Time),
-    (Plant::BackInTime, Rule::SessionOrder),
-    (Plant::AnswerDisorder, Rule::SessionOrder),
-    (Plant::StaleSync, Rule::Sync),
-    (Plant::WrongNumber, Rule::Result),
-    (Plant::PartialMulti, Rule::Result),
-    (Plant::WrongError, Rule::Result),
-    (Plant::LostEvent, Rule::WatchMissed),
-    (Plant::LateEvent, Rule::WatchMissed),
-    (Plant::TwiceToldEvent, Rule::WatchUnexpected),
-    (Plant::WrongEvent, Rule::WatchUnexpected),
-    (Plant::FalseExpiry, Rule::SessionEnd),
-    (Plant::LostEnd, Rule::SessionEnd),
-    (Plant::EarlyExpiry, Rule::SessionEnd),
-    (Plant::WriteAfterEnd, Rule::SessionEnd),
+pub const PLANTED_ANOMALIES: &[(PlantedAnomaly, ConsistencyRule)] = &[
+    (PlantedAnomaly::LostWrite, ConsistencyRule::Durable),
+    (PlantedAnomaly::DoneTwice, ConsistencyRule::Once),
+    (PlantedAnomaly::Invented, ConsistencyRule::Invented),
+    (PlantedAnomaly::LogDisorder, ConsistencyRule::TxnOrder),
+    (PlantedAnomaly::SwappedWrites, ConsistencyRule::RealTime),
+    (PlantedAnomaly::WrongData, ConsistencyRule::Read),
+    (PlantedAnomaly::WrongVersion, ConsistencyRule::Read),
+    (PlantedAnomaly::WrongChildren, ConsistencyRule::Read),
+    (PlantedAnomaly::LostZnode, ConsistencyRule::Read),
+    (PlantedAnomaly::Ghost, ConsistencyRule::Read),
+    (PlantedAnomaly::WrongTime, ConsistencyRule::Time),
+    (PlantedAnomaly::BackInTime, ConsistencyRule::SessionOrder),
+    (PlantedAnomaly::AnswerDisorder, ConsistencyRule::SessionOrder),
+    (PlantedAnomaly::StaleSync, ConsistencyRule::Sync),
+    (PlantedAnomaly::WrongNumber, ConsistencyRule::Result),
+    (PlantedAnomaly::PartialMulti, ConsistencyRule::Result),
+    (PlantedAnomaly::WrongError, ConsistencyRule::Result),
+    (PlantedAnomaly::LostEvent, ConsistencyRule::WatchMissed),
+    (PlantedAnomaly::LateEvent, ConsistencyRule::WatchMissed),
+    (PlantedAnomaly::TwiceToldEvent, ConsistencyRule::WatchUnexpected),
+    (PlantedAnomaly::WrongEvent, ConsistencyRule::WatchUnexpected),
+    (PlantedAnomaly::FalseExpiry, ConsistencyRule::SessionEnd),
+    (PlantedAnomaly::LostEnd, ConsistencyRule::SessionEnd),
+    (PlantedAnomaly::EarlyExpiry, ConsistencyRule::SessionEnd),
+    (PlantedAnomaly::WriteAfterEnd, ConsistencyRule::SessionEnd),
 ];
 
 /// Returns a copy of the history with one anomaly, or `None` if there is no suitable place for it.
-pub fn plant(history: &History, kind: Plant, rng: &mut Rng) -> Option<History> {
+pub fn plant(
+    history: &ClientHistory,
+    kind: PlantedAnomaly,
+    rng: &mut Rng,
+) -> Option<ClientHistory> {
     let mut mutated = history.clone();
-    let calls = Calls::of(history).expect("the input history is correct");
+    let calls = CallIndex::from_history(history).expect("the input history is correct");
     match kind {
-        Plant::LostWrite
-        | Plant::DoneTwice
-        | Plant::Invented
-        | Plant::LogDisorder
-        | Plant::LostEnd
-        | Plant::EarlyExpiry
-        | Plant::WriteAfterEnd => plant_in_log(&mut mutated, history, &calls, kind, rng)?,
-        Plant::SwappedWrites => swap_writes(&mut mutated, history, &calls, rng)?,
-        Plant::BackInTime
-        | Plant::AnswerDisorder
-        | Plant::LostEvent
-        | Plant::LateEvent
-        | Plant::TwiceToldEvent
-        | Plant::WrongEvent
-        | Plant::FalseExpiry => plant_in_timeline(&mut mutated, history, &calls, kind, rng)?,
-        Plant::StaleSync => stale_sync(&mut mutated, history, &calls, rng)?,
-        Plant::WrongTime => wrong_time(&mut mutated, history, rng)?,
+        PlantedAnomaly::LostWrite
+        | PlantedAnomaly::DoneTwice
+        | PlantedAnomaly::Invented
+        | PlantedAnomaly::LogDisorder
+        | PlantedAnomaly::LostEnd
+        | PlantedAnomaly::EarlyExpiry
+        | PlantedAnomaly::WriteAfterEnd => plant_in_log(&mut mutated, history, &calls, kind, rng)?,
+        PlantedAnomaly::SwappedWrites => swap_writes(&mut mutated, history, &calls, rng)?,
+        PlantedAnomaly::BackInTime
+        | PlantedAnomaly::AnswerDisorder
+        | PlantedAnomaly::LostEvent
+        | PlantedAnomaly::LateEvent
+        | PlantedAnomaly::TwiceToldEvent
+        | PlantedAnomaly::WrongEvent
+        | PlantedAnomaly::FalseExpiry => {
+            plant_in_timeline(&mut mutated, history, &calls, kind, rng)?
+        }
+        PlantedAnomaly::StaleSync => stale_sync(&mut mutated, history, &calls, rng)?,
+        PlantedAnomaly::WrongTime => wrong_time(&mut mutated, history, rng)?,
         _ => plant_in_reply(&mut mutated, history, &calls, kind, rng)?,
     }
     Some(mutated)
@@ -130,68 +137,69 @@ fn pick_random<T: Copy>(rng: &mut Rng, list: impl Iterator<Item = T>) -> Option<
     if list.is_empty() { None } else { Some(*rng.pick(&list)) }
 }
 
-fn returned<'a>(calls: &Calls<'a>, txn: &Committed) -> Option<Call<'a>> {
+fn returned<'a>(calls: &CallIndex<'a>, txn: &CommittedTxn) -> Option<RecordedCall<'a>> {
     let index = calls.by_cxid.get(&(txn.session, txn.cxid))?;
     Some(calls.list[*index]).filter(|call| call.returned.is_some())
 }
 
 fn plant_in_log(
-    mutated: &mut History,
-    history: &History,
-    calls: &Calls<'_>,
-    kind: Plant,
+    mutated: &mut ClientHistory,
+    history: &ClientHistory,
+    calls: &CallIndex<'_>,
+    kind: PlantedAnomaly,
     rng: &mut Rng,
 ) -> Option<()> {
     let txns = history.txns.iter().enumerate();
     let last = history.txns.last()?.zxid;
     match kind {
-        Plant::LostWrite => {
-            let is_candidate =
-                |txn: &Committed| txn.kind == Kind::Write && returned(calls, txn).is_some();
+        PlantedAnomaly::LostWrite => {
+            let is_candidate = |txn: &CommittedTxn| {
+                txn.kind == CommittedKind::Write && returned(calls, txn).is_some()
+            };
             let index = pick_random(
                 rng,
                 txns.filter(|(_, txn)| is_candidate(txn)).map(|(index, _)| index),
             )?;
             mutated.txns.remove(index);
         }
-        Plant::DoneTwice => {
+        PlantedAnomaly::DoneTwice => {
             let index = pick_random(
                 rng,
-                txns.filter(|(_, txn)| txn.kind == Kind::Write).map(|(index, _)| index),
+                txns.filter(|(_, txn)| txn.kind == CommittedKind::Write).map(|(index, _)| index),
             )?;
-            mutated.txns.push(Committed { zxid: last + 1, ..history.txns[index].clone() });
+            mutated.txns.push(CommittedTxn { zxid: last + 1, ..history.txns[index].clone() });
         }
-        Plant::Invented => {
+        PlantedAnomaly::Invented => {
             let index = pick_random(
                 rng,
-                txns.filter(|(_, txn)| txn.kind == Kind::Write).map(|(index, _)| index),
+                txns.filter(|(_, txn)| txn.kind == CommittedKind::Write).map(|(index, _)| index),
             )?;
             let twin = history.txns[index].clone();
-            mutated.txns.push(Committed { zxid: last + 1, cxid: i32::MAX, ..twin });
+            mutated.txns.push(CommittedTxn { zxid: last + 1, cxid: i32::MAX, ..twin });
         }
-        Plant::LogDisorder => {
+        PlantedAnomaly::LogDisorder => {
             let index = rng.below(history.txns.len() - 1);
             mutated.txns.swap(index, index + 1);
         }
-        Plant::LostEnd => {
+        PlantedAnomaly::LostEnd => {
             let expired = history.entries.iter().filter_map(|entry| match entry.event {
-                Event::Expired { session } => Some(session),
+                RecordedEvent::Expired { session } => Some(session),
                 _ => None,
             });
             let session = pick_random(rng, expired)?;
-            mutated.txns.retain(|txn| txn.session != session || txn.kind != Kind::End);
+            mutated.txns.retain(|txn| txn.session != session || txn.kind != CommittedKind::End);
         }
-        Plant::EarlyExpiry => {
+        PlantedAnomaly::EarlyExpiry => {
             let closes = |session: i64| {
                 let mut list = calls.list.iter().filter(|call| call.session == session);
-                list.any(|call| matches!(call.request, Request::Close))
+                list.any(|call| matches!(call.request, RecordedRequest::Close))
             };
             let was_answered = |session: i64| {
                 let mut list = calls.list.iter().filter(|call| call.session == session);
                 list.any(|call| call.returned.is_some_and(|(zxid, _)| zxid > 0))
             };
-            let is_candidate = |txn: &Committed| {
-                txn.kind == Kind::End && !closes(txn.session) && was_answered(txn.session)
+            let is_candidate = |txn: &CommittedTxn| {
+                txn.kind == CommittedKind::End && !closes(txn.session) && was_answered(txn.session)
             };
             let index = pick_random(
                 rng,
@@ -201,17 +209,17 @@ fn plant_in_log(
         }
         _ => {
             // Replace a rejected, unanswered write with the end of a session that writes later.
-            let is_unanswered = |txn: &Committed| {
-                matches!(txn.kind, Kind::Refused(_)) && returned(calls, txn).is_none()
+            let is_unanswered = |txn: &CommittedTxn| {
+                matches!(txn.kind, CommittedKind::Refused(_)) && returned(calls, txn).is_none()
             };
             let index = pick_random(
                 rng,
                 txns.filter(|(_, txn)| is_unanswered(txn)).map(|(index, _)| index),
             )?;
-            let later = history.txns[index..].iter().filter(|txn| txn.kind == Kind::Write);
+            let later = history.txns[index..].iter().filter(|txn| txn.kind == CommittedKind::Write);
             let session = pick_random(rng, later.map(|txn| txn.session))?;
             mutated.txns[index] =
-                Committed { session, cxid: 0, kind: Kind::End, ..mutated.txns[index] };
+                CommittedTxn { session, cxid: 0, kind: CommittedKind::End, ..mutated.txns[index] };
         }
     }
     Some(())
@@ -219,19 +227,19 @@ fn plant_in_log(
 
 /// Swaps the zxids of two writes that did not overlap in time.
 fn swap_writes(
-    mutated: &mut History,
-    history: &History,
-    calls: &Calls<'_>,
+    mutated: &mut ClientHistory,
+    history: &ClientHistory,
+    calls: &CallIndex<'_>,
     rng: &mut Rng,
 ) -> Option<()> {
     let mut completed: Vec<(usize, u64, i64)> = Vec::new();
     let mut invoked_at: BTreeMap<u64, usize> = BTreeMap::new();
     for (index, entry) in history.entries.iter().enumerate() {
         match &entry.event {
-            Event::Invoke { call, .. } => {
+            RecordedEvent::Invoke { call, .. } => {
                 invoked_at.insert(*call, index);
             }
-            Event::Return { call, zxid, reply: Reply::Changed(_) } => {
+            RecordedEvent::Return { call, zxid, reply: RecordedReply::Changed(_) } => {
                 completed.push((index, *call, *zxid));
             }
             _ => {}
@@ -242,7 +250,7 @@ fn swap_writes(
     let later = completed.iter().filter(|(_, call, _)| invoked_at[call] > first_at).copied();
     let (_, second, second_zxid) = pick_random(rng, later)?;
     for entry in &mut mutated.entries {
-        if let Event::Return { call, zxid, .. } = &mut entry.event {
+        if let RecordedEvent::Return { call, zxid, .. } = &mut entry.event {
             if *call == first {
                 *zxid = second_zxid;
             } else if *call == second {
@@ -265,21 +273,23 @@ fn swap_writes(
     Some(())
 }
 
-fn stat_of(reply: &mut Reply) -> Option<&mut Stat> {
+fn stat_of(reply: &mut RecordedReply) -> Option<&mut Stat> {
     match reply {
-        Reply::Data(_, stat) | Reply::Stat(stat) | Reply::Children(_, stat) => Some(stat),
+        RecordedReply::Data(_, stat)
+        | RecordedReply::Stat(stat)
+        | RecordedReply::Children(_, stat) => Some(stat),
         _ => None,
     }
 }
 
-fn reply_at(entry: &mut Entry) -> Option<&mut Reply> {
+fn reply_at(entry: &mut HistoryEntry) -> Option<&mut RecordedReply> {
     match &mut entry.event {
-        Event::Return { reply, .. } => Some(reply),
+        RecordedEvent::Return { reply, .. } => Some(reply),
         _ => None,
     }
 }
 
-fn wrong_time(mutated: &mut History, history: &History, rng: &mut Rng) -> Option<()> {
+fn wrong_time(mutated: &mut ClientHistory, history: &ClientHistory, rng: &mut Rng) -> Option<()> {
     let mut entries_by_czxid: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
     for (index, entry) in mutated.entries.iter_mut().enumerate() {
         if let Some(stat) = reply_at(entry).and_then(stat_of).filter(|stat| stat.czxid > 0) {
@@ -296,53 +306,61 @@ fn wrong_time(mutated: &mut History, history: &History, rng: &mut Rng) -> Option
 }
 
 /// Corrupts a reply. Returns false if this kind of anomaly does not apply to it.
-fn corrupt_reply(kind: Plant, request: &Request, reply: &mut Reply) -> bool {
+fn corrupt_reply(
+    kind: PlantedAnomaly,
+    request: &RecordedRequest,
+    reply: &mut RecordedReply,
+) -> bool {
     match (kind, reply) {
-        (Plant::WrongData, Reply::Data(Some(data), _)) => data.push(b'!'),
-        (Plant::WrongVersion, reply) => match stat_of(reply) {
+        (PlantedAnomaly::WrongData, RecordedReply::Data(Some(data), _)) => data.push(b'!'),
+        (PlantedAnomaly::WrongVersion, reply) => match stat_of(reply) {
             Some(stat) => stat.version += 1,
             None => return false,
         },
-        (Plant::WrongChildren, Reply::Children(names, _)) => {
+        (PlantedAnomaly::WrongChildren, RecordedReply::Children(names, _)) => {
             names.insert("ghost".into());
         }
-        (Plant::LostZnode, reply @ (Reply::Data(..) | Reply::Stat(_) | Reply::Children(..))) => {
-            *reply = Reply::Failed(Code::NO_NODE);
+        (
+            PlantedAnomaly::LostZnode,
+            reply
+            @ (RecordedReply::Data(..) | RecordedReply::Stat(_) | RecordedReply::Children(..)),
+        ) => {
+            *reply = RecordedReply::Failed(Code::NO_NODE);
         }
-        (Plant::Ghost, reply @ Reply::Failed(Code::NO_NODE)) => match request {
-            Request::Exists(..) => *reply = Reply::Stat(Stat::default()),
-            Request::GetData(..) => *reply = Reply::Data(None, Stat::default()),
+        (PlantedAnomaly::Ghost, reply @ RecordedReply::Failed(Code::NO_NODE)) => match request {
+            RecordedRequest::Exists(..) => *reply = RecordedReply::Stat(Stat::default()),
+            RecordedRequest::GetData(..) => *reply = RecordedReply::Data(None, Stat::default()),
             _ => return false,
         },
-        (Plant::WrongNumber, Reply::Changed(Answer::Created(path, _)))
+        (PlantedAnomaly::WrongNumber, RecordedReply::Changed(ChangeResult::Created(path, _)))
             if path.ends_with(char::is_numeric) =>
         {
             let last = path.pop().expect("the path ends with a digit");
             path.push(if last == '9' { '0' } else { (last as u8 + 1) as char });
         }
-        (Plant::PartialMulti, Reply::Multi(answers)) => {
+        (PlantedAnomaly::PartialMulti, RecordedReply::Multi(answers)) => {
             answers.pop();
         }
-        (Plant::WrongError, Reply::Failed(code)) if request.is_write() => {
+        (PlantedAnomaly::WrongError, RecordedReply::Failed(code)) if request.is_write() => {
             *code = if *code == Code::NO_NODE { Code::NOT_EMPTY } else { Code::NO_NODE };
         }
-        (Plant::WrongError, Reply::MultiFailed(index, _)) => *index += 1,
+        (PlantedAnomaly::WrongError, RecordedReply::MultiFailed(index, _)) => *index += 1,
         _ => return false,
     }
     true
 }
 
 fn plant_in_reply(
-    mutated: &mut History,
-    history: &History,
-    calls: &Calls<'_>,
-    kind: Plant,
+    mutated: &mut ClientHistory,
+    history: &ClientHistory,
+    calls: &CallIndex<'_>,
+    kind: PlantedAnomaly,
     rng: &mut Rng,
 ) -> Option<()> {
-    let is_candidate = |entry: &Entry| match &entry.event {
-        Event::Return { call, reply, .. } => {
+    let is_candidate = |entry: &HistoryEntry| match &entry.event {
+        RecordedEvent::Return { call, reply, .. } => {
             let request = calls.list[calls.by_number[call]].request;
-            let expired = *reply == Reply::Failed(Code::SESSION_EXPIRED);
+            let expired = *reply == RecordedReply::Failed(Code::SESSION_EXPIRED);
             !expired && corrupt_reply(kind, request, &mut reply.clone())
         }
         _ => false,
@@ -350,36 +368,38 @@ fn plant_in_reply(
     let entries = history.entries.iter().enumerate();
     let index =
         pick_random(rng, entries.filter(|(_, entry)| is_candidate(entry)).map(|(index, _)| index))?;
-    let Event::Return { call, reply, .. } = &mut mutated.entries[index].event else { return None };
+    let RecordedEvent::Return { call, reply, .. } = &mut mutated.entries[index].event else {
+        return None;
+    };
     corrupt_reply(kind, calls.list[calls.by_number[call]].request, reply);
     Some(())
 }
 
-fn session_of(calls: &Calls<'_>, event: &Event) -> i64 {
+fn session_of(calls: &CallIndex<'_>, event: &RecordedEvent) -> i64 {
     match event {
-        Event::Attached { session, .. }
-        | Event::Connecting { session }
-        | Event::Detached { session }
-        | Event::Expired { session }
-        | Event::Invoke { session, .. }
-        | Event::Watch { session, .. } => *session,
-        Event::Return { call, .. } => calls.list[calls.by_number[call]].session,
+        RecordedEvent::Attached { session, .. }
+        | RecordedEvent::Connecting { session }
+        | RecordedEvent::Detached { session }
+        | RecordedEvent::Expired { session }
+        | RecordedEvent::Invoke { session, .. }
+        | RecordedEvent::Watch { session, .. } => *session,
+        RecordedEvent::Return { call, .. } => calls.list[calls.by_number[call]].session,
     }
 }
 
 /// Pairs the index of each entry that matches `first` with the index of the next entry on the same
 /// connection that matches `second`.
 fn pairs(
-    history: &History,
-    calls: &Calls<'_>,
-    first: impl Fn(&Event) -> bool,
-    second: impl Fn(&Event, &Event) -> bool,
+    history: &ClientHistory,
+    calls: &CallIndex<'_>,
+    first: impl Fn(&RecordedEvent) -> bool,
+    second: impl Fn(&RecordedEvent, &RecordedEvent) -> bool,
 ) -> Vec<(usize, usize)> {
     let mut open: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
     let mut matched = Vec::new();
-    for (index, Entry { event, .. }) in history.entries.iter().enumerate() {
+    for (index, HistoryEntry { event, .. }) in history.entries.iter().enumerate() {
         let list = open.entry(session_of(calls, event)).or_default();
-        if matches!(event, Event::Detached { .. }) {
+        if matches!(event, RecordedEvent::Detached { .. }) {
             list.clear();
         }
         let paired = |from: &usize| second(&history.entries[*from].event, event);
@@ -393,52 +413,57 @@ fn pairs(
 }
 
 /// Returns whether the event is a reply with a valid zxid and no error in its header.
-fn answered(event: &Event) -> bool {
-    matches!(event, Event::Return { zxid, reply, .. }
-        if *zxid > 0 && !matches!(reply, Reply::Failed(_)))
+fn answered(event: &RecordedEvent) -> bool {
+    matches!(event, RecordedEvent::Return { zxid, reply, .. }
+        if *zxid > 0 && !matches!(reply, RecordedReply::Failed(_)))
 }
 
 fn plant_in_timeline(
-    mutated: &mut History,
-    history: &History,
-    calls: &Calls<'_>,
-    kind: Plant,
+    mutated: &mut ClientHistory,
+    history: &ClientHistory,
+    calls: &CallIndex<'_>,
+    kind: PlantedAnomaly,
     rng: &mut Rng,
 ) -> Option<()> {
     let number = |index: usize| match history.entries[index].event {
-        Event::Return { call, .. } => call,
+        RecordedEvent::Return { call, .. } => call,
         _ => 0,
     };
     // Two calls overlap if the second was sent before the first was answered.
     let overlap = |(from, to): &(usize, usize)| {
         let second = number(*to);
         let mut before = history.entries[..*from].iter().map(|entry| &entry.event);
-        before.any(|event| matches!(event, Event::Invoke { call, .. } if *call == second))
+        before.any(|event| matches!(event, RecordedEvent::Invoke { call, .. } if *call == second))
     };
 
     match kind {
-        Plant::BackInTime => {
+        PlantedAnomaly::BackInTime => {
             let list = pairs(history, calls, answered, |_, to| answered(to));
             let (from, to) = pick_random(rng, list.into_iter())?;
-            let Event::Return { zxid: before, .. } = history.entries[from].event else {
+            let RecordedEvent::Return { zxid: before, .. } = history.entries[from].event else {
                 return None;
             };
-            let Event::Return { zxid, .. } = &mut mutated.entries[to].event else { return None };
+            let RecordedEvent::Return { zxid, .. } = &mut mutated.entries[to].event else {
+                return None;
+            };
             *zxid = before - 1;
         }
-        Plant::AnswerDisorder => {
+        PlantedAnomaly::AnswerDisorder => {
             let list = pairs(history, calls, answered, |_, to| answered(to));
             let (from, to) = pick_random(rng, list.into_iter().filter(overlap))?;
             mutated.entries.swap(from, to);
         }
-        Plant::FalseExpiry => {
+        PlantedAnomaly::FalseExpiry => {
             let ended = |session_id: i64| {
-                history.txns.iter().any(|txn| txn.session == session_id && txn.kind == Kind::End)
+                history
+                    .txns
+                    .iter()
+                    .any(|txn| txn.session == session_id && txn.kind == CommittedKind::End)
             };
             let sessions = calls.list.iter().map(|call| call.session);
             let session = pick_random(rng, sessions.filter(|session| !ended(*session)))?;
             let at_ms = history.entries.last()?.at_ms;
-            mutated.entries.push(Entry { at_ms, event: Event::Expired { session } });
+            mutated.entries.push(HistoryEntry { at_ms, event: RecordedEvent::Expired { session } });
         }
         _ => return plant_in_watch_events(mutated, history, calls, kind, rng),
     }
@@ -446,16 +471,16 @@ fn plant_in_timeline(
 }
 
 fn plant_in_watch_events(
-    mutated: &mut History,
-    history: &History,
-    calls: &Calls<'_>,
-    kind: Plant,
+    mutated: &mut ClientHistory,
+    history: &ClientHistory,
+    calls: &CallIndex<'_>,
+    kind: PlantedAnomaly,
     rng: &mut Rng,
 ) -> Option<()> {
-    let fired = |event: &Event| matches!(event, Event::Watch { zxid: Some(_), .. });
+    let fired = |event: &RecordedEvent| matches!(event, RecordedEvent::Watch { zxid: Some(_), .. });
     // Matches a reply that reflects the change which a watch event reported.
-    let shows = |from: &Event, to: &Event| match (from, to) {
-        (Event::Watch { zxid: Some(changed), .. }, Event::Return { zxid, .. }) => {
+    let shows = |from: &RecordedEvent, to: &RecordedEvent| match (from, to) {
+        (RecordedEvent::Watch { zxid: Some(changed), .. }, RecordedEvent::Return { zxid, .. }) => {
             answered(to) && zxid >= changed
         }
         _ => false,
@@ -466,29 +491,31 @@ fn plant_in_watch_events(
         let before = history.entries[..*from].iter().rev().map(|entry| &entry.event);
         let mut own = before.filter(|event| session_of(calls, event) == session_id);
         own.find_map(|event| match event {
-            Event::Attached { .. } => Some(false),
+            RecordedEvent::Attached { .. } => Some(false),
             event => answered(event).then_some(true),
         }) == Some(true)
     };
 
     let events = history.entries.iter().enumerate();
-    let events = events.filter(|(_, entry)| matches!(entry.event, Event::Watch { .. }));
+    let events = events.filter(|(_, entry)| matches!(entry.event, RecordedEvent::Watch { .. }));
     match kind {
-        Plant::LostEvent | Plant::LateEvent => {
+        PlantedAnomaly::LostEvent | PlantedAnomaly::LateEvent => {
             let list = pairs(history, calls, fired, shows);
             let (from, to) = pick_random(rng, list.into_iter().filter(settled))?;
             let entry = mutated.entries.remove(from);
-            if kind == Plant::LateEvent {
+            if kind == PlantedAnomaly::LateEvent {
                 mutated.entries.insert(to, entry);
             }
         }
-        Plant::TwiceToldEvent => {
+        PlantedAnomaly::TwiceToldEvent => {
             let index = pick_random(rng, events.map(|(index, _)| index))?;
             mutated.entries.insert(index, history.entries[index].clone());
         }
         _ => {
             let index = pick_random(rng, events.map(|(index, _)| index))?;
-            let Event::Watch { path, .. } = &mut mutated.entries[index].event else { return None };
+            let RecordedEvent::Watch { path, .. } = &mut mutated.entries[index].event else {
+                return None;
+            };
             path.push_str("/nobody");
         }
     }
@@ -497,7 +524,7 @@ fn plant_in_watch_events(
 
 /// The zxids that a session has seen, and the guarantee of its latest sync.
 #[derive(Clone, Copy, Default)]
-struct Synced {
+struct SessionSyncState {
     /// The highest zxid in the session's replies.
     newest: i64,
     /// The value of `newest` before the sync was answered.
@@ -511,28 +538,28 @@ struct Synced {
 /// Backdates the replies to a sync and the following read to a state from before the sync. The
 /// znode has not changed in between, so only the zxid reveals the anomaly.
 fn stale_sync(
-    mutated: &mut History,
-    history: &History,
-    calls: &Calls<'_>,
+    mutated: &mut ClientHistory,
+    history: &ClientHistory,
+    calls: &CallIndex<'_>,
     rng: &mut Rng,
 ) -> Option<()> {
-    let replayed: Replayed = replay(history, calls, &mut Found::default());
+    let replayed: ReplayResult = replay(history, calls, &mut AnomalyList::default());
     let mut candidates = Vec::new();
-    let mut sessions: BTreeMap<i64, Synced> = BTreeMap::new();
+    let mut sessions: BTreeMap<i64, SessionSyncState> = BTreeMap::new();
     let mut floors: BTreeMap<u64, i64> = BTreeMap::new();
     let mut seen = 0;
-    for (index, Entry { event, .. }) in history.entries.iter().enumerate() {
+    for (index, HistoryEntry { event, .. }) in history.entries.iter().enumerate() {
         let session_id = session_of(calls, event);
         let session = sessions.entry(session_id).or_default();
         match event {
-            Event::Invoke { call, .. } => {
+            RecordedEvent::Invoke { call, .. } => {
                 floors.insert(*call, seen);
             }
-            Event::Return { call, zxid, .. } => {
+            RecordedEvent::Return { call, zxid, .. } => {
                 seen = seen.max(*zxid);
                 let request = calls.list[calls.by_number[call]].request;
                 let is_unchanged = |path: &str, from: i64| {
-                    let list = replayed.touches.get(path).map_or(&[][..], Vec::as_slice);
+                    let list = replayed.changes.get(path).map_or(&[][..], Vec::as_slice);
                     !list.iter().any(|(touch, _)| *touch > from && touch <= zxid)
                 };
                 if let (Some((path, false)), Some(sync)) = (request.read_path(), session.index)
@@ -543,7 +570,7 @@ fn stale_sync(
                     candidates.push((sync, index, session.before));
                 }
                 session.index = None;
-                if matches!(request, Request::Sync) {
+                if matches!(request, RecordedRequest::Sync) {
                     session.index = Some(index);
                     session.floor = floors[call];
                     session.before = session.newest;
@@ -559,7 +586,9 @@ fn stale_sync(
 
     let (sync, read, old) = pick_random(rng, candidates.into_iter())?;
     for index in [sync, read] {
-        let Event::Return { zxid, .. } = &mut mutated.entries[index].event else { return None };
+        let RecordedEvent::Return { zxid, .. } = &mut mutated.entries[index].event else {
+            return None;
+        };
         *zxid = old;
     }
     Some(())

@@ -6,7 +6,7 @@ use zk_wire::Code;
 
 /// The owner of a znode. When the owner ends, the znode is deleted without a client request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Owner {
+pub(super) enum ZnodeOwner {
     Nobody,
     Session(i64),
     /// A container or TTL znode, identified by the operation that created it.
@@ -15,19 +15,19 @@ pub(super) enum Owner {
 
 /// The modeled part of a znode. Each distinct data value is represented by a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Node {
+struct RegisterValue {
     data: usize,
     version: i32,
-    owner: Owner,
+    owner: ZnodeOwner,
 }
 
-type State = Option<Node>;
+type RegisterState = Option<RegisterValue>;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Act {
+pub(super) enum ZnodeAction {
     Create {
         data: usize,
-        owner: Owner,
+        owner: ZnodeOwner,
     },
     Delete {
         version: i32,
@@ -40,14 +40,14 @@ pub(super) enum Act {
         version: i32,
     },
     /// A session ends or a container is reaped, which deletes the znode if it has this owner.
-    Ends(Owner),
+    Ends(ZnodeOwner),
     /// A read that observed this version and, if requested, this data. `None` means that the znode
     /// was missing.
     Read(Option<(i32, Option<usize>)>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum ActionOutcome {
     Unknown,
     /// The action succeeded. Contains the resulting version if the reply included one.
     Done(Option<i32>),
@@ -59,29 +59,35 @@ pub(super) enum Outcome {
 /// An operation that spans two indexes of the history. If `to` is `NEVER`, the operation was not
 /// answered and may not have taken effect.
 #[derive(Clone, Debug)]
-pub(super) struct Operation {
-    pub acts: Vec<(Act, Outcome)>,
+pub(super) struct ZnodeOperation {
+    pub actions: Vec<(ZnodeAction, ActionOutcome)>,
     pub from: usize,
     pub to: usize,
 }
 
 pub(super) const NEVER: usize = usize::MAX;
 
-fn version_matches(version: i32, node: &Node) -> bool {
+fn version_matches(version: i32, node: &RegisterValue) -> bool {
     version == -1 || version == node.version
 }
 
 /// Returns the state after a successful action, or `None` if the action cannot have succeeded.
-fn apply_success(state: State, act: Act, reply_version: Option<i32>) -> Option<State> {
+fn apply_success(
+    state: RegisterState,
+    act: ZnodeAction,
+    reply_version: Option<i32>,
+) -> Option<RegisterState> {
     let next = match (act, state) {
-        (Act::Create { data, owner }, None) => Some(Node { data, version: 0, owner }),
-        (Act::Delete { version }, Some(node)) if version_matches(version, &node) => None,
-        (Act::Set { data, version }, Some(node)) if version_matches(version, &node) => {
-            Some(Node { data, version: node.version.wrapping_add(1), ..node })
+        (ZnodeAction::Create { data, owner }, None) => {
+            Some(RegisterValue { data, version: 0, owner })
         }
-        (Act::Check { version }, Some(node)) if version_matches(version, &node) => state,
-        (Act::Ends(owner), _) => state.filter(|node| node.owner != owner),
-        (Act::Read(seen), _) => {
+        (ZnodeAction::Delete { version }, Some(node)) if version_matches(version, &node) => None,
+        (ZnodeAction::Set { data, version }, Some(node)) if version_matches(version, &node) => {
+            Some(RegisterValue { data, version: node.version.wrapping_add(1), ..node })
+        }
+        (ZnodeAction::Check { version }, Some(node)) if version_matches(version, &node) => state,
+        (ZnodeAction::Ends(owner), _) => state.filter(|node| node.owner != owner),
+        (ZnodeAction::Read(seen), _) => {
             let same = match (seen, state) {
                 (None, None) => true,
                 (Some((version, data)), Some(node)) => {
@@ -99,36 +105,36 @@ fn apply_success(state: State, act: Act, reply_version: Option<i32>) -> Option<S
 }
 
 /// Returns whether the action can fail with `code` in this state.
-fn can_fail(state: State, act: Act, code: Code) -> bool {
+fn can_fail(state: RegisterState, act: ZnodeAction, code: Code) -> bool {
     match (code, act) {
         (Code::NODE_EXISTS, _) | (Code::NOT_EMPTY, _) => state.is_some(),
         // For a create, this error means that the parent is missing.
-        (Code::NO_NODE, Act::Create { .. }) => true,
+        (Code::NO_NODE, ZnodeAction::Create { .. }) => true,
         (Code::NO_NODE, _) => state.is_none(),
-        (Code::BAD_VERSION, Act::Delete { version })
-        | (Code::BAD_VERSION, Act::Set { version, .. })
-        | (Code::BAD_VERSION, Act::Check { version }) => {
+        (Code::BAD_VERSION, ZnodeAction::Delete { version })
+        | (Code::BAD_VERSION, ZnodeAction::Set { version, .. })
+        | (Code::BAD_VERSION, ZnodeAction::Check { version }) => {
             state.is_some_and(|node| !version_matches(version, &node))
         }
         _ => true,
     }
 }
 
-impl Operation {
-    fn step(&self, state: State) -> Option<State> {
+impl ZnodeOperation {
+    fn step(&self, state: RegisterState) -> Option<RegisterState> {
         let mut current = state;
-        for (act, outcome) in &self.acts {
+        for (act, outcome) in &self.actions {
             match outcome {
-                Outcome::Done(reply_version) => {
+                ActionOutcome::Done(reply_version) => {
                     current = apply_success(current, *act, *reply_version)?
                 }
                 // An operation is atomic, so one failed action discards the earlier ones.
-                Outcome::Unknown => match apply_success(current, *act, None) {
+                ActionOutcome::Unknown => match apply_success(current, *act, None) {
                     Some(next) => current = next,
                     None => return Some(state),
                 },
-                Outcome::Failed(code) if !can_fail(current, *act, *code) => return None,
-                Outcome::Failed(_) | Outcome::Nothing => {}
+                ActionOutcome::Failed(code) if !can_fail(current, *act, *code) => return None,
+                ActionOutcome::Failed(_) | ActionOutcome::Nothing => {}
             }
         }
         Some(current)
@@ -137,7 +143,7 @@ impl Operation {
 
 /// A doubly linked list of calls and returns in real-time order. The search unlinks an operation
 /// when it places it, and relinks it when it backtracks.
-struct Line {
+struct CallTimeline {
     entries: Vec<(usize, bool)>,
     next: Vec<usize>,
     previous: Vec<usize>,
@@ -145,8 +151,8 @@ struct Line {
     positions: Vec<(usize, Option<usize>)>,
 }
 
-impl Line {
-    fn new(operations: &[Operation]) -> Line {
+impl CallTimeline {
+    fn new(operations: &[ZnodeOperation]) -> CallTimeline {
         let mut sorted: Vec<(usize, bool, usize)> = Vec::new();
         for (number, operation) in operations.iter().enumerate() {
             sorted.push((operation.from, true, number));
@@ -171,7 +177,7 @@ impl Line {
         let end = entries.len();
         let next = (1..=end).collect();
         let previous = (0..=end).map(|position| position.saturating_sub(1)).collect();
-        Line { entries, next, previous, positions }
+        CallTimeline { entries, next, previous, positions }
     }
 
     fn unlink(&mut self, number: usize) {
@@ -196,9 +202,9 @@ impl Line {
 }
 
 /// A set of operations, with one bit per operation.
-type Bits = Vec<u64>;
+type OperationSet = Vec<u64>;
 
-fn set_bit(bits: &mut Bits, number: usize, on: bool) {
+fn set_bit(bits: &mut OperationSet, number: usize, on: bool) {
     let bit = 1 << (number % 64);
     if on {
         bits[number / 64] |= bit;
@@ -211,14 +217,20 @@ fn set_bit(bits: &mut Bits, number: usize, on: bool) {
 /// state, and the unanswered operations placed so far. A state that has used only a subset of
 /// another's unanswered operations can reach everything that the other can.
 #[derive(Default)]
-struct Seen(HashMap<(Bits, State), Vec<Bits>>);
+struct VisitedStates(HashMap<(OperationSet, RegisterState), Vec<OperationSet>>);
 
-impl Seen {
+impl VisitedStates {
     /// Records a search state. Returns false if an equal or better state was already visited.
-    fn enter(&mut self, answered: &Bits, state: State, pending: &Bits) -> bool {
+    fn enter(
+        &mut self,
+        answered: &OperationSet,
+        state: RegisterState,
+        pending: &OperationSet,
+    ) -> bool {
         let known = self.0.entry((answered.clone(), state)).or_default();
-        let is_subset =
-            |subset: &Bits, superset: &Bits| subset.iter().zip(superset).all(|(a, b)| a & !b == 0);
+        let is_subset = |subset: &OperationSet, superset: &OperationSet| {
+            subset.iter().zip(superset).all(|(a, b)| a & !b == 0)
+        };
         if known.iter().any(|subset| is_subset(subset, pending)) {
             return false;
         }
@@ -229,19 +241,19 @@ impl Seen {
 }
 
 /// One level of the depth-first search.
-struct Frame {
+struct SearchFrame {
     /// The operations that may be placed next.
     candidates: Vec<usize>,
     tried: usize,
-    state: State,
+    state: RegisterState,
     /// The operation that led to this state.
     reached_by: Option<usize>,
 }
 
-impl Line {
+impl CallTimeline {
     /// Returns the operations that may be placed next, which were all called before the first
     /// remaining reply. Unanswered operations come last, because placing them is optional.
-    fn candidates(&self, operations: &[Operation]) -> Vec<usize> {
+    fn candidates(&self, operations: &[ZnodeOperation]) -> Vec<usize> {
         let mut answered = Vec::new();
         let mut pending = Vec::new();
         let mut position = self.next[0];
@@ -256,16 +268,17 @@ impl Line {
 }
 
 /// Returns whether the operations are linearizable, or `None` if undecided after `steps_max` steps.
-pub(super) fn is_linearizable(operations: &[Operation], steps_max: usize) -> Option<bool> {
-    let mut timeline = Line::new(operations);
+pub(super) fn is_linearizable(operations: &[ZnodeOperation], steps_max: usize) -> Option<bool> {
+    let mut timeline = CallTimeline::new(operations);
     let mut remaining = operations.iter().filter(|operation| operation.to != NEVER).count();
     let words = operations.len().div_ceil(64);
     let mut placed_answered = vec![0u64; words];
     let mut placed_pending = vec![0u64; words];
-    let mut visited = Seen::default();
+    let mut visited = VisitedStates::default();
     let mut steps = 0;
     let first = timeline.candidates(operations);
-    let mut stack = vec![Frame { candidates: first, tried: 0, state: None, reached_by: None }];
+    let mut stack =
+        vec![SearchFrame { candidates: first, tried: 0, state: None, reached_by: None }];
 
     while remaining > 0 {
         steps += 1;
@@ -302,7 +315,7 @@ pub(super) fn is_linearizable(operations: &[Operation], steps_max: usize) -> Opt
         timeline.unlink(number);
         remaining -= usize::from(!pending);
         let candidates = timeline.candidates(operations);
-        stack.push(Frame { candidates, tried: 0, state: next, reached_by: Some(number) });
+        stack.push(SearchFrame { candidates, tried: 0, state: next, reached_by: Some(number) });
     }
     Some(true)
 }

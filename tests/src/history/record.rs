@@ -4,18 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::{Code, Stat};
 
-use crate::drive::model::{Answer, Change};
+use crate::drive::model::{ChangeResult, TreeChange};
 
 /// The maximum number of anomalies that are reported per rule. The earliest are the most useful.
 pub const ANOMALIES_MAX: usize = 8;
 
 /// A request that a client sent.
 #[derive(Clone, Debug)]
-pub enum Request {
+pub enum RecordedRequest {
     /// A single change to the tree.
-    Change(Change),
+    Change(TreeChange),
     /// Several changes that are applied atomically.
-    Multi(Vec<Change>),
+    Multi(Vec<TreeChange>),
     /// A getData request with its path and watch flag.
     GetData(String, bool),
     /// An exists request with its path and watch flag.
@@ -29,18 +29,18 @@ pub enum Request {
     Close,
 }
 
-impl Request {
+impl RecordedRequest {
     /// Returns whether the request produces a transaction.
     pub fn is_write(&self) -> bool {
-        !matches!(self, Request::Sync) && self.read_path().is_none()
+        !matches!(self, RecordedRequest::Sync) && self.read_path().is_none()
     }
 
     /// Returns the path and the watch flag if the request is a read.
     pub fn read_path(&self) -> Option<(&str, bool)> {
         match self {
-            Request::GetData(path, watch)
-            | Request::Exists(path, watch)
-            | Request::Children(path, watch) => Some((path, *watch)),
+            RecordedRequest::GetData(path, watch)
+            | RecordedRequest::Exists(path, watch)
+            | RecordedRequest::Children(path, watch) => Some((path, *watch)),
             _ => None,
         }
     }
@@ -48,11 +48,11 @@ impl Request {
 
 /// The contents of a reply that a client received.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reply {
+pub enum RecordedReply {
     /// The result of a single change.
-    Changed(Answer),
+    Changed(ChangeResult),
     /// The results of a successful multi.
-    Multi(Vec<Answer>),
+    Multi(Vec<ChangeResult>),
     /// The index and error code of the change that made a multi fail.
     MultiFailed(usize, Code),
     /// The reply to getData or reconfig.
@@ -69,7 +69,7 @@ pub enum Reply {
 
 /// The kind of a watch event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Touch {
+pub enum ZnodeChange {
     /// The znode was created.
     Created,
     /// The znode was deleted.
@@ -82,7 +82,7 @@ pub enum Touch {
 
 /// An action or observation of a client. The recorder assigns the call numbers.
 #[derive(Clone, Debug)]
-pub enum Event {
+pub enum RecordedEvent {
     /// The client starts to send requests without waiting for the handshake's reply.
     Connecting { session: i64 },
     /// The session was opened, or resumed on a new connection.
@@ -102,7 +102,7 @@ pub enum Event {
         session: i64,
         /// The xid, unique among the writes of the session.
         cxid: i32,
-        request: Request,
+        request: RecordedRequest,
     },
     /// The client received a reply.
     Return {
@@ -110,36 +110,36 @@ pub enum Event {
         call: u64,
         /// The zxid of the reply header.
         zxid: i64,
-        reply: Reply,
+        reply: RecordedReply,
     },
     /// The client received a watch event.
     Watch {
         session: i64,
         /// The zxid of the event, if the server sent one.
         zxid: Option<i64>,
-        touch: Touch,
+        touch: ZnodeChange,
         path: String,
     },
 }
 
 /// A timestamped event. Entries are stored in real-time order.
 #[derive(Clone, Debug)]
-pub struct Entry {
-    /// The time on the clock that the leaders also use (see [`Committed::time_ms`]).
+pub struct HistoryEntry {
+    /// The time on the clock that the leaders also use (see [`CommittedTxn::time_ms`]).
     pub at_ms: i64,
-    pub event: Event,
+    pub event: RecordedEvent,
 }
 
-impl Entry {
+impl HistoryEntry {
     /// Returns whether this entry reports an expired session to a client.
     pub fn is_expiry(&self) -> bool {
-        matches!(self.event, Event::Expired { .. })
+        matches!(self.event, RecordedEvent::Expired { .. })
     }
 }
 
 /// The kind of a committed transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum CommittedKind {
     /// A client's write succeeded.
     Write,
     /// A client's write was rejected.
@@ -162,7 +162,7 @@ pub enum Kind {
 
 /// A committed transaction, which must be identical in the logs of all members.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Committed {
+pub struct CommittedTxn {
     pub zxid: i64,
     /// The session ID, or 0 for a transaction that the server initiated.
     pub session: i64,
@@ -170,21 +170,21 @@ pub struct Committed {
     pub cxid: i32,
     /// The time on the leader's clock.
     pub time_ms: i64,
-    pub kind: Kind,
+    pub kind: CommittedKind,
 }
 
 /// The record of a test run, as seen by the clients and in the transaction log.
 #[derive(Clone, Debug, Default)]
-pub struct History {
+pub struct ClientHistory {
     /// The client events, in real-time order.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<HistoryEntry>,
     /// The committed transactions, in log order.
-    pub txns: Vec<Committed>,
+    pub txns: Vec<CommittedTxn>,
 }
 
 /// The optional guarantees to check, which either go beyond ZooKeeper's or depend on timing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Promises {
+pub struct CheckedGuarantees {
     /// A read after a `sync` shows everything that any client saw before the sync was called.
     pub linearizable_sync: bool,
     /// A reply reflects every earlier write of its session that ever takes effect, even if that
@@ -197,7 +197,7 @@ pub struct Promises {
 
 /// A consistency rule that a history can violate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Rule {
+pub enum ConsistencyRule {
     /// The history must be well formed. A violation is a bug in the recorder, not in the server.
     Malformed,
     /// The zxids in the log are strictly increasing.
@@ -232,13 +232,13 @@ pub enum Rule {
 
 /// A violation of a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Anomaly {
-    pub rule: Rule,
+pub struct HistoryAnomaly {
+    pub rule: ConsistencyRule,
     /// A description of the observed and the expected behavior.
     pub text: String,
 }
 
-impl std::fmt::Display for Anomaly {
+impl std::fmt::Display for HistoryAnomaly {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{:?}: {}", self.rule, self.text)
     }
@@ -246,56 +246,57 @@ impl std::fmt::Display for Anomaly {
 
 /// The anomalies that a check has found so far.
 #[derive(Debug, Default)]
-pub struct Found(Vec<Anomaly>);
+pub struct AnomalyList(Vec<HistoryAnomaly>);
 
-impl Found {
+impl AnomalyList {
     /// Adds an anomaly, unless its rule has already reached [`ANOMALIES_MAX`].
-    pub fn add(&mut self, rule: Rule, text: String) {
+    pub fn add(&mut self, rule: ConsistencyRule, text: String) {
         if self.0.iter().filter(|anomaly| anomaly.rule == rule).count() < ANOMALIES_MAX {
-            self.0.push(Anomaly { rule, text });
+            self.0.push(HistoryAnomaly { rule, text });
         }
     }
 
     /// Returns the anomalies as an error if there are any.
-    pub fn finish(self) -> Result<(), Vec<Anomaly>> {
+    pub fn finish(self) -> Result<(), Vec<HistoryAnomaly>> {
         if self.0.is_empty() { Ok(()) } else { Err(self.0) }
     }
 }
 
 /// A request paired with its reply.
 #[derive(Clone, Copy, Debug)]
-pub struct Call<'a> {
+pub struct RecordedCall<'a> {
     pub session: i64,
     pub cxid: i32,
-    pub request: &'a Request,
+    pub request: &'a RecordedRequest,
     /// The zxid and contents of the reply, if one arrived.
-    pub returned: Option<(i64, &'a Reply)>,
+    pub returned: Option<(i64, &'a RecordedReply)>,
 }
 
 /// All calls of a history.
 #[derive(Debug)]
-pub struct Calls<'a> {
+pub struct CallIndex<'a> {
     /// The calls in the order in which they were made.
-    pub list: Vec<Call<'a>>,
+    pub list: Vec<RecordedCall<'a>>,
     /// The index in `list` of each call, keyed by call number.
     pub by_number: BTreeMap<u64, usize>,
     /// The index in `list` of each write, keyed by session and xid.
     pub by_cxid: BTreeMap<(i64, i32), usize>,
 }
 
-impl<'a> Calls<'a> {
+impl<'a> CallIndex<'a> {
     /// Pairs the requests in a history with their replies.
-    pub fn of(history: &'a History) -> Result<Calls<'a>, Anomaly> {
+    pub fn from_history(history: &'a ClientHistory) -> Result<CallIndex<'a>, HistoryAnomaly> {
         let mut calls =
-            Calls { list: Vec::new(), by_number: BTreeMap::new(), by_cxid: BTreeMap::new() };
-        let malformed = |text: String| Err(Anomaly { rule: Rule::Malformed, text });
-        for Entry { event, .. } in &history.entries {
+            CallIndex { list: Vec::new(), by_number: BTreeMap::new(), by_cxid: BTreeMap::new() };
+        let malformed =
+            |text: String| Err(HistoryAnomaly { rule: ConsistencyRule::Malformed, text });
+        for HistoryEntry { event, .. } in &history.entries {
             match event {
-                Event::Invoke { call, session, cxid, request } => {
+                RecordedEvent::Invoke { call, session, cxid, request } => {
                     let index = calls.list.len();
                     let session = *session;
                     let cxid = *cxid;
-                    calls.list.push(Call { session, cxid, request, returned: None });
+                    calls.list.push(RecordedCall { session, cxid, request, returned: None });
                     if calls.by_number.insert(*call, index).is_some() {
                         return malformed(format!("call {call} is made twice"));
                     }
@@ -304,7 +305,7 @@ impl<'a> Calls<'a> {
                         return malformed(format!("session {session:#x} uses xid {cxid} twice"));
                     }
                 }
-                Event::Return { call, zxid, reply } => {
+                RecordedEvent::Return { call, zxid, reply } => {
                     let index = calls.by_number.get(call).copied();
                     match index.map(|index| &mut calls.list[index].returned) {
                         Some(slot @ None) => *slot = Some((*zxid, reply)),

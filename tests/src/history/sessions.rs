@@ -3,32 +3,35 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::record::{Call, Calls, Event, Found, History, Promises, Reply, Request, Rule, Touch};
-use super::replay::Replayed;
+use super::record::{
+    AnomalyList, CallIndex, CheckedGuarantees, ClientHistory, ConsistencyRule, RecordedCall,
+    RecordedEvent, RecordedReply, RecordedRequest, ZnodeChange,
+};
+use super::replay::ReplayResult;
 use zk_wire::Code;
 
 /// The kind of change that triggers a one-shot watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Class {
+enum WatchClass {
     /// A change to the znode itself.
     Data,
     Children,
 }
 
-impl Class {
-    fn matches(self, touch: Touch) -> bool {
+impl WatchClass {
+    fn matches(self, touch: ZnodeChange) -> bool {
         match self {
-            Class::Data => touch != Touch::Children,
-            Class::Children => matches!(touch, Touch::Children | Touch::Deleted),
+            WatchClass::Data => touch != ZnodeChange::Children,
+            WatchClass::Children => matches!(touch, ZnodeChange::Children | ZnodeChange::Deleted),
         }
     }
 }
 
 /// A watch that a client has set and has not yet received an event for.
 #[derive(Clone, Copy, Debug)]
-struct Armed {
+struct ArmedWatch {
     /// The change that will fire the watch.
-    trigger: Option<(i64, Touch)>,
+    trigger: Option<(i64, ZnodeChange)>,
     /// Whether the connection was lost and the next one has not received a reply yet. Changes in
     /// this period are reported as a single event.
     is_restoring: bool,
@@ -37,7 +40,7 @@ struct Armed {
 }
 
 #[derive(Debug, Default)]
-struct Session {
+struct ObservedSession {
     attached: bool,
     timeout_ms: i64,
     /// Whether the client has been told that the session ended.
@@ -57,12 +60,12 @@ struct Session {
     synced: i64,
     /// The time at which the latest answered request was sent.
     last_active_ms: Option<i64>,
-    watches: BTreeMap<(String, Class), Armed>,
+    watches: BTreeMap<(String, WatchClass), ArmedWatch>,
 }
 
 /// The state at the moment when a call was made.
 #[derive(Clone, Copy, Debug, Default)]
-struct Made {
+struct CallStart {
     at_ms: i64,
     /// The highest zxid that any client had seen.
     seen_zxid: i64,
@@ -70,13 +73,13 @@ struct Made {
     written: i64,
 }
 
-struct Scan<'h, 'f> {
-    promises: &'h Promises,
-    calls: &'h Calls<'h>,
-    replayed: &'h Replayed,
-    anomalies: &'f mut Found,
-    sessions: BTreeMap<i64, Session>,
-    call_starts: Vec<Made>,
+struct SessionChecker<'h, 'f> {
+    promises: &'h CheckedGuarantees,
+    calls: &'h CallIndex<'h>,
+    replayed: &'h ReplayResult,
+    anomalies: &'f mut AnomalyList,
+    sessions: BTreeMap<i64, ObservedSession>,
+    call_starts: Vec<CallStart>,
     /// The highest zxid that any client has seen so far.
     seen_zxid: i64,
     watches: usize,
@@ -84,15 +87,15 @@ struct Scan<'h, 'f> {
 
 /// Checks the ordering rules and returns the number of watch events.
 pub fn scan(
-    history: &History,
-    promises: &Promises,
-    calls: &Calls<'_>,
-    replayed: &Replayed,
-    anomalies: &mut Found,
+    history: &ClientHistory,
+    promises: &CheckedGuarantees,
+    calls: &CallIndex<'_>,
+    replayed: &ReplayResult,
+    anomalies: &mut AnomalyList,
 ) -> usize {
     let sessions = BTreeMap::new();
-    let call_starts = vec![Made::default(); calls.list.len()];
-    let mut scan = Scan {
+    let call_starts = vec![CallStart::default(); calls.list.len()];
+    let mut scan = SessionChecker {
         promises,
         calls,
         replayed,
@@ -109,20 +112,20 @@ pub fn scan(
     scan.watches
 }
 
-impl Scan<'_, '_> {
-    fn event(&mut self, at_ms: i64, event: &Event) {
+impl SessionChecker<'_, '_> {
+    fn event(&mut self, at_ms: i64, event: &RecordedEvent) {
         match event {
-            Event::Connecting { session } => {
+            RecordedEvent::Connecting { session } => {
                 let session = self.sessions.entry(*session).or_default();
                 session.attached = true;
                 session.written_before = Some(session.written);
             }
-            Event::Attached { session, timeout_ms } => {
+            RecordedEvent::Attached { session, timeout_ms } => {
                 let session_id = *session;
                 let session = self.sessions.entry(session_id).or_default();
                 if session.has_ended {
                     self.anomalies.add(
-                        Rule::SessionEnd,
+                        ConsistencyRule::SessionEnd,
                         format!("session {session_id:#x} was resumed after it ended"),
                     );
                 }
@@ -130,7 +133,7 @@ impl Scan<'_, '_> {
                 session.timeout_ms = *timeout_ms;
                 session.written_before = None;
             }
-            Event::Detached { session } => {
+            RecordedEvent::Detached { session } => {
                 let session = self.sessions.entry(*session).or_default();
                 session.attached = false;
                 session.written = session.written_before.take().unwrap_or(session.written);
@@ -140,18 +143,18 @@ impl Scan<'_, '_> {
                     watch.is_restoring = true;
                 }
             }
-            Event::Expired { session } => {
-                if !self.replayed.ends.contains_key(session) {
+            RecordedEvent::Expired { session } => {
+                if !self.replayed.session_ends.contains_key(session) {
                     let text = format!("live session {session:#x} was reported as expired");
-                    self.anomalies.add(Rule::SessionEnd, text);
+                    self.anomalies.add(ConsistencyRule::SessionEnd, text);
                 }
                 self.sessions.entry(*session).or_default().has_ended = true;
             }
-            Event::Invoke { call, .. } => self.invoke(at_ms, self.calls.by_number[call]),
-            Event::Return { call, zxid, reply } => {
+            RecordedEvent::Invoke { call, .. } => self.invoke(at_ms, self.calls.by_number[call]),
+            RecordedEvent::Return { call, zxid, reply } => {
                 self.returned(self.calls.by_number[call], *zxid, reply)
             }
-            Event::Watch { session, zxid, touch, path } => {
+            RecordedEvent::Watch { session, zxid, touch, path } => {
                 self.watches += 1;
                 self.on_watch_event(*session, *zxid, *touch, path);
             }
@@ -161,36 +164,38 @@ impl Scan<'_, '_> {
     fn invoke(&mut self, at_ms: i64, index: usize) {
         let call = &self.calls.list[index];
         let logged = match call.request {
-            Request::Close => self.replayed.ends.get(&call.session).map(|(zxid, _)| *zxid),
+            RecordedRequest::Close => {
+                self.replayed.session_ends.get(&call.session).map(|(zxid, _)| *zxid)
+            }
             _ => self.replayed.zxids.get(&(call.session, call.cxid)).copied(),
         };
         // The session may have expired before the client asked to close it.
-        let expired = matches!(call.request, Request::Close)
-            && !matches!(call.returned, Some((_, Reply::Done)));
+        let expired = matches!(call.request, RecordedRequest::Close)
+            && !matches!(call.returned, Some((_, RecordedReply::Done)));
         if let Some(zxid) = logged.filter(|zxid| *zxid <= self.seen_zxid && !expired) {
             let text = format!(
                 "{:?} has zxid {zxid:#x}, but {:#x} had already been seen",
                 call.request, self.seen_zxid
             );
-            self.anomalies.add(Rule::RealTime, text);
+            self.anomalies.add(ConsistencyRule::RealTime, text);
         }
 
         let session = self.sessions.entry(call.session).or_default();
         if !session.attached {
             let text = format!("session {:#x} sent a request without a connection", call.session);
-            self.anomalies.add(Rule::Malformed, text);
+            self.anomalies.add(ConsistencyRule::Malformed, text);
         }
         session.outstanding.push_back(index);
         self.call_starts[index] =
-            Made { at_ms, seen_zxid: self.seen_zxid, written: session.written };
-        if let Some(zxid) = logged.filter(|zxid| self.replayed.done.contains(zxid)) {
+            CallStart { at_ms, seen_zxid: self.seen_zxid, written: session.written };
+        if let Some(zxid) = logged.filter(|zxid| self.replayed.succeeded.contains(zxid)) {
             session.written = session.written.max(zxid);
         }
     }
 
-    fn returned(&mut self, index: usize, zxid: i64, reply: &Reply) {
+    fn returned(&mut self, index: usize, zxid: i64, reply: &RecordedReply) {
         let call = &self.calls.list[index];
-        let failed = matches!(reply, Reply::Failed(code) if *code != Code::NO_NODE);
+        let failed = matches!(reply, RecordedReply::Failed(code) if *code != Code::NO_NODE);
         // The first zxid of an epoch has no transaction, so its state is that of the previous one.
         if zxid & 0xffff_ffff != 0 {
             self.seen_zxid = self.seen_zxid.max(zxid);
@@ -203,7 +208,7 @@ impl Scan<'_, '_> {
                 "session {:#x} received the reply to {:?} out of order",
                 call.session, call.request
             );
-            self.anomalies.add(Rule::SessionOrder, text);
+            self.anomalies.add(ConsistencyRule::SessionOrder, text);
         }
         // An error without a transaction may have any zxid. A read at zxid 0 is still checked,
         // because it shows the state of an empty server and sets its watch.
@@ -215,30 +220,32 @@ impl Scan<'_, '_> {
         let newest = session.seen_zxid.max(session.notified_zxid).max(written);
         if zxid < newest {
             let text = format!("session {:#x} saw zxid {zxid:#x} after {newest:#x}", call.session);
-            self.anomalies.add(Rule::SessionOrder, text);
+            self.anomalies.add(ConsistencyRule::SessionOrder, text);
         }
         session.seen_zxid = session.seen_zxid.max(zxid);
         // A request answered with "session expired" did not renew the session.
-        if *reply != Reply::Failed(Code::SESSION_EXPIRED) {
+        if *reply != RecordedReply::Failed(Code::SESSION_EXPIRED) {
             session.last_active_ms =
                 session.last_active_ms.max(Some(self.call_starts[index].at_ms));
         }
 
         self.check_missed_watches(call.session, zxid);
         self.settle_watches(call.session, zxid);
-        let ended = self.replayed.stops.get(&call.session).map(|(end, _)| *end);
+        let ended = self.replayed.session_stops.get(&call.session).map(|(end, _)| *end);
         let session = self.sessions.entry(call.session).or_default();
-        let closes = matches!(call.request, Request::Close);
+        let closes = matches!(call.request, RecordedRequest::Close);
         let after = session.has_ended || ended.is_some_and(|end| zxid >= end);
-        if after && !closes && !matches!(reply, Reply::Failed(_)) {
+        if after && !closes && !matches!(reply, RecordedReply::Failed(_)) {
             let text =
                 format!("session {:#x} was served at {zxid:#x}, after it ended", call.session);
-            self.anomalies.add(Rule::SessionEnd, text);
+            self.anomalies.add(ConsistencyRule::SessionEnd, text);
         }
         session.has_ended |= closes;
 
         match call.request {
-            Request::Sync => session.synced = session.synced.max(self.call_starts[index].seen_zxid),
+            RecordedRequest::Sync => {
+                session.synced = session.synced.max(self.call_starts[index].seen_zxid)
+            }
             request => {
                 let stale = self.promises.linearizable_sync && zxid < session.synced;
                 if stale && request.read_path().is_some() {
@@ -246,49 +253,50 @@ impl Scan<'_, '_> {
                         "{request:?} returned zxid {zxid:#x} after a sync to {:#x}",
                         session.synced
                     );
-                    self.anomalies.add(Rule::Sync, text);
+                    self.anomalies.add(ConsistencyRule::Sync, text);
                 }
                 self.arm(call, zxid, reply);
             }
         }
     }
 
-    fn trigger(&self, path: &str, class: Class, after: i64) -> Option<(i64, Touch)> {
-        let list = self.replayed.touches.get(path)?;
+    fn trigger(&self, path: &str, class: WatchClass, after: i64) -> Option<(i64, ZnodeChange)> {
+        let list = self.replayed.changes.get(path)?;
         let from = list.partition_point(|(zxid, _)| *zxid <= after);
         list[from..].iter().find(|(_, touch)| class.matches(*touch)).copied()
     }
 
-    fn arm(&mut self, call: &Call<'_>, zxid: i64, reply: &Reply) {
+    fn arm(&mut self, call: &RecordedCall<'_>, zxid: i64, reply: &RecordedReply) {
         let Some((path, true)) = call.request.read_path() else { return };
-        let absent = *reply == Reply::Failed(Code::NO_NODE);
-        let exists = matches!(call.request, Request::Exists(..));
+        let absent = *reply == RecordedReply::Failed(Code::NO_NODE);
+        let exists = matches!(call.request, RecordedRequest::Exists(..));
         if absent && !exists {
             return;
         }
 
         let class = match call.request {
-            Request::Children(..) => Class::Children,
-            _ => Class::Data,
+            RecordedRequest::Children(..) => WatchClass::Children,
+            _ => WatchClass::Data,
         };
-        let armed = Armed { trigger: self.trigger(path, class, zxid), is_restoring: false, absent };
+        let armed =
+            ArmedWatch { trigger: self.trigger(path, class, zxid), is_restoring: false, absent };
         let session = self.sessions.entry(call.session).or_default();
         session.watches.entry((path.to_owned(), class)).or_insert(armed);
     }
 
     /// Returns whether a znode that did not exist initially is absent at `zxid`.
     fn is_absent(&self, path: &str, zxid: i64) -> bool {
-        let list = self.replayed.touches.get(path).map_or(&[][..], Vec::as_slice);
+        let list = self.replayed.changes.get(path).map_or(&[][..], Vec::as_slice);
         let until = list.partition_point(|(touched, _)| *touched <= zxid);
-        let existence_changes = [Touch::Created, Touch::Deleted];
+        let existence_changes = [ZnodeChange::Created, ZnodeChange::Deleted];
         let last = list[..until].iter().rev().find(|(_, touch)| existence_changes.contains(touch));
-        last.is_none_or(|(_, touch)| *touch == Touch::Deleted)
+        last.is_none_or(|(_, touch)| *touch == ZnodeChange::Deleted)
     }
 
     /// Reports the watches that should have fired before a reply at `zxid`.
     fn check_missed_watches(&mut self, session_id: i64, zxid: i64) {
         let Some(session) = self.sessions.get(&session_id) else { return };
-        let late = |path: &str, watch: &Armed| {
+        let late = |path: &str, watch: &ArmedWatch| {
             // A client gets no event for a znode that was created and deleted while it was
             // disconnected.
             let excused = watch.is_restoring && watch.absent && self.is_absent(path, zxid);
@@ -301,7 +309,7 @@ impl Scan<'_, '_> {
             let watch = session.watches.remove(&key).expect("the key was taken from this map");
             let text =
                 format!("session {session_id:#x} saw {zxid:#x} before {watch:x?} fired on {key:?}");
-            self.anomalies.add(Rule::WatchMissed, text);
+            self.anomalies.add(ConsistencyRule::WatchMissed, text);
         }
     }
 
@@ -316,10 +324,16 @@ impl Scan<'_, '_> {
         self.sessions.entry(session_id).or_default().watches = watches;
     }
 
-    fn on_watch_event(&mut self, session_id: i64, zxid: Option<i64>, touch: Touch, path: &str) {
+    fn on_watch_event(
+        &mut self,
+        session_id: i64,
+        zxid: Option<i64>,
+        touch: ZnodeChange,
+        path: &str,
+    ) {
         let session = self.sessions.entry(session_id).or_default();
         let mut changed = None;
-        for class in [Class::Data, Class::Children] {
+        for class in [WatchClass::Data, WatchClass::Children] {
             let key = (path.to_owned(), class);
             let Some(watch) = session.watches.get(&key) else { continue };
             let Some((trigger_zxid, expected)) = watch.trigger else { continue };
@@ -340,7 +354,7 @@ impl Scan<'_, '_> {
                 "session {session_id:#x} got an unexpected {touch:?} event on {path}, \
                      zxid {zxid:x?}"
             );
-            self.anomalies.add(Rule::WatchUnexpected, text);
+            self.anomalies.add(ConsistencyRule::WatchUnexpected, text);
             return;
         };
         if changed != 0 && changed < session.notified_zxid {
@@ -348,7 +362,7 @@ impl Scan<'_, '_> {
                 "session {session_id:#x} received the event for {changed:#x} after {:#x}",
                 session.notified_zxid
             );
-            self.anomalies.add(Rule::WatchOrder, text);
+            self.anomalies.add(ConsistencyRule::WatchOrder, text);
         }
         session.notified_zxid = session.notified_zxid.max(changed);
         self.seen_zxid = self.seen_zxid.max(changed);
@@ -358,9 +372,9 @@ impl Scan<'_, '_> {
     fn check_expiries(&mut self) {
         let Some(slack_ms) = self.promises.expiry_slack_ms else { return };
         let closes = self.calls.list.iter();
-        let closes = closes.filter(|call| matches!(call.request, Request::Close));
+        let closes = closes.filter(|call| matches!(call.request, RecordedRequest::Close));
         let closed_sessions: Vec<i64> = closes.map(|call| call.session).collect();
-        for (session_id, (zxid, time_ms)) in &self.replayed.stops {
+        for (session_id, (zxid, time_ms)) in &self.replayed.session_stops {
             let Some(session) = self.sessions.get(session_id) else { continue };
             if closed_sessions.contains(session_id) {
                 continue;
@@ -372,7 +386,7 @@ impl Scan<'_, '_> {
                     "session {session_id:#x} expired index {time_ms} ms (zxid {zxid:#x}), \
                      but should have lasted until {earliest_ms} ms"
                 );
-                self.anomalies.add(Rule::SessionEnd, text);
+                self.anomalies.add(ConsistencyRule::SessionEnd, text);
             }
         }
     }
@@ -383,60 +397,90 @@ mod tests {
     use zk_wire::Op;
 
     use super::*;
-    use crate::drive::model::{Answer, Change};
-    use crate::history::{Committed, Entry, Kind, Summary, check};
+    use crate::drive::model::{ChangeResult, TreeChange};
+    use crate::history::{CheckSummary, CommittedKind, CommittedTxn, HistoryEntry, check};
 
-    const PROMISES: Promises =
-        Promises { linearizable_sync: true, session_order: false, expiry_slack_ms: None };
+    const PROMISES: CheckedGuarantees =
+        CheckedGuarantees { linearizable_sync: true, session_order: false, expiry_slack_ms: None };
 
-    fn history(events: Vec<Event>) -> History {
+    fn history(events: Vec<RecordedEvent>) -> ClientHistory {
         let entries = events.into_iter().enumerate();
-        let entries = entries.map(|(index, event)| Entry { at_ms: index as i64, event }).collect();
-        let txn = |zxid, session, cxid, kind| Committed { zxid, session, cxid, time_ms: 1, kind };
-        let txns =
-            vec![txn(1, 7, 0, Kind::Begin), txn(2, 8, 0, Kind::Begin), txn(3, 8, 1, Kind::Write)];
-        History { entries, txns }
+        let entries =
+            entries.map(|(index, event)| HistoryEntry { at_ms: index as i64, event }).collect();
+        let txn =
+            |zxid, session, cxid, kind| CommittedTxn { zxid, session, cxid, time_ms: 1, kind };
+        let txns = vec![
+            txn(1, 7, 0, CommittedKind::Begin),
+            txn(2, 8, 0, CommittedKind::Begin),
+            txn(3, 8, 1, CommittedKind::Write),
+        ];
+        ClientHistory { entries, txns }
     }
 
     /// Returns events in which a client of an empty server watches a znode that is created later.
-    fn early_watch(read_zxid: i64, event_zxid: i64) -> Vec<Event> {
-        let exists = Request::Exists("/c".to_owned(), true);
+    fn early_watch(read_zxid: i64, event_zxid: i64) -> Vec<RecordedEvent> {
+        let exists = RecordedRequest::Exists("/c".to_owned(), true);
         let path = "/c".to_owned();
-        let create = Change::Create(Op::CREATE, path.clone(), None, 0, -1);
-        let created = Reply::Changed(Answer::Created(path.clone(), None));
+        let create = TreeChange::Create(Op::CREATE, path.clone(), None, 0, -1);
+        let created = RecordedReply::Changed(ChangeResult::Created(path.clone(), None));
         vec![
-            Event::Attached { session: 7, timeout_ms: 4_000 },
-            Event::Attached { session: 8, timeout_ms: 4_000 },
-            Event::Invoke { call: 1, session: 7, cxid: 1, request: exists },
-            Event::Return { call: 1, zxid: read_zxid, reply: Reply::Failed(Code::NO_NODE) },
-            Event::Invoke { call: 2, session: 8, cxid: 1, request: Request::Change(create) },
-            Event::Return { call: 2, zxid: 3, reply: created },
-            Event::Watch { session: 7, zxid: Some(event_zxid), touch: Touch::Created, path },
+            RecordedEvent::Attached { session: 7, timeout_ms: 4_000 },
+            RecordedEvent::Attached { session: 8, timeout_ms: 4_000 },
+            RecordedEvent::Invoke { call: 1, session: 7, cxid: 1, request: exists },
+            RecordedEvent::Return {
+                call: 1,
+                zxid: read_zxid,
+                reply: RecordedReply::Failed(Code::NO_NODE),
+            },
+            RecordedEvent::Invoke {
+                call: 2,
+                session: 8,
+                cxid: 1,
+                request: RecordedRequest::Change(create),
+            },
+            RecordedEvent::Return { call: 2, zxid: 3, reply: created },
+            RecordedEvent::Watch {
+                session: 7,
+                zxid: Some(event_zxid),
+                touch: ZnodeChange::Created,
+                path,
+            },
         ]
     }
 
     #[test]
     fn a_write_is_ordered_only_behind_a_handshake_that_was_answered() {
-        let attached = |session| Event::Attached { session, timeout_ms: 4_000 };
+        let attached = |session| RecordedEvent::Attached { session, timeout_ms: 4_000 };
         for is_answered in [false, true] {
-            let create = Request::Change(Change::Create(Op::CREATE, "/c".to_owned(), None, 0, -1));
-            let exists = Request::Exists("/c".to_owned(), false);
+            let create = RecordedRequest::Change(TreeChange::Create(
+                Op::CREATE,
+                "/c".to_owned(),
+                None,
+                0,
+                -1,
+            ));
+            let exists = RecordedRequest::Exists("/c".to_owned(), false);
             let mut events = vec![
-                Event::Connecting { session: 8 },
-                Event::Invoke { call: 1, session: 8, cxid: 1, request: create },
+                RecordedEvent::Connecting { session: 8 },
+                RecordedEvent::Invoke { call: 1, session: 8, cxid: 1, request: create },
             ];
             if is_answered {
                 events.push(attached(8));
             }
             events.extend([
-                Event::Detached { session: 8 },
+                RecordedEvent::Detached { session: 8 },
                 attached(8),
-                Event::Invoke { call: 2, session: 8, cxid: 2, request: exists },
-                Event::Return { call: 2, zxid: 2, reply: Reply::Failed(Code::NO_NODE) },
+                RecordedEvent::Invoke { call: 2, session: 8, cxid: 2, request: exists },
+                RecordedEvent::Return {
+                    call: 2,
+                    zxid: 2,
+                    reply: RecordedReply::Failed(Code::NO_NODE),
+                },
             ]);
-            let result = check(&history(events), &Promises { session_order: true, ..PROMISES });
+            let result =
+                check(&history(events), &CheckedGuarantees { session_order: true, ..PROMISES });
             let rule = result.err().map(|anomalies| anomalies[0].rule);
-            assert_eq!(rule, is_answered.then_some(Rule::SessionOrder));
+            assert_eq!(rule, is_answered.then_some(ConsistencyRule::SessionOrder));
         }
     }
 
@@ -447,22 +491,25 @@ mod tests {
         for zxid in [0, 2] {
             let result = check(&history(early_watch(zxid, 3)), &PROMISES);
             let expected =
-                Summary { calls: 2, reads: 1, txns: 3, watches: 1, ..Summary::default() };
+                CheckSummary { calls: 2, reads: 1, txns: 3, watches: 1, ..CheckSummary::default() };
             assert_eq!(result, Ok(expected), "read at {zxid}");
         }
         let anomalies = check(&history(early_watch(0, 2)), &PROMISES).unwrap_err();
         assert_eq!(
             anomalies[0].rule,
-            Rule::WatchUnexpected,
+            ConsistencyRule::WatchUnexpected,
             "the event belongs to a different change"
         );
         let mut unseen = early_watch(0, 3);
         unseen.pop();
-        let again = Request::Exists("/c".to_owned(), false);
-        unseen.push(Event::Invoke { call: 3, session: 7, cxid: 2, request: again });
-        let reply = Reply::Failed(Code::NO_NODE);
-        unseen.push(Event::Return { call: 3, zxid: 3, reply });
+        let again = RecordedRequest::Exists("/c".to_owned(), false);
+        unseen.push(RecordedEvent::Invoke { call: 3, session: 7, cxid: 2, request: again });
+        let reply = RecordedReply::Failed(Code::NO_NODE);
+        unseen.push(RecordedEvent::Return { call: 3, zxid: 3, reply });
         let anomalies = check(&history(unseen), &PROMISES).unwrap_err();
-        assert!(anomalies.iter().any(|anomaly| anomaly.rule == Rule::WatchMissed), "{anomalies:?}");
+        assert!(
+            anomalies.iter().any(|anomaly| anomaly.rule == ConsistencyRule::WatchMissed),
+            "{anomalies:?}"
+        );
     }
 }

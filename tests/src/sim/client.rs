@@ -10,35 +10,35 @@ use zk_wire::request::SetWatchesRequest;
 use zk_wire::watch::{WatcherEvent, event};
 use zk_wire::{Code, Op, frame};
 
-use super::mirror::Mirror;
+use super::mirror::WatchMirror;
 use super::requests;
-use crate::drive::model::{Answer, Change};
-use crate::history::record::Touch;
-use crate::history::{Entry, Event, Reply, Request};
+use crate::drive::model::{ChangeResult, TreeChange};
+use crate::history::record::ZnodeChange;
+use crate::history::{HistoryEntry, RecordedEvent, RecordedReply, RecordedRequest};
 use crate::rng::Rng;
 
 /// A chronological record of all client requests, replies and session events.
 #[derive(Debug, Default)]
-pub struct Recorder {
-    pub entries: Vec<Entry>,
+pub struct HistoryRecorder {
+    pub entries: Vec<HistoryEntry>,
     /// Sessions that a read-only server granted.
-    pub limited: BTreeSet<i64>,
+    pub read_only_sessions: BTreeSet<i64>,
     /// The current simulated time.
     pub now_ms: i64,
     calls: u64,
 }
 
-impl Recorder {
-    fn add(&mut self, event: Event) {
-        self.entries.push(Entry { at_ms: self.now_ms, event });
+impl HistoryRecorder {
+    fn add(&mut self, event: RecordedEvent) {
+        self.entries.push(HistoryEntry { at_ms: self.now_ms, event });
     }
 }
 
 /// The state of a client's connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Phase {
+pub enum ClientPhase {
     /// The client is not connected.
-    Away,
+    Disconnected,
     /// The client is waiting for the response to its connect request.
     Connecting,
     /// The session is established.
@@ -47,7 +47,7 @@ pub enum Phase {
 
 /// The workload of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Habit {
+pub enum ClientWorkload {
     /// Sends all kinds of requests.
     All,
     /// Sends only reads and syncs. With no write to time out, the client can stay connected to a
@@ -62,18 +62,18 @@ pub enum Habit {
 
 /// The reconnection behavior of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Manner {
+pub enum ReconnectStyle {
     /// Reconnects rarely and keeps incrementing its xids.
-    Settled,
+    Rare,
     /// Reconnects often and restarts its xids on each connection.
-    Recounts,
+    ResetsXids,
     /// Reconnects often and sends requests without waiting for the handshake response.
     Eager,
 }
 
 /// The kind of a one-shot watch, by the request that set it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Left {
+enum OneShotWatch {
     Data,
     Exists,
     Children,
@@ -81,47 +81,47 @@ enum Left {
 
 /// A request that is waiting for its reply.
 #[derive(Debug)]
-struct Asked {
+struct UnansweredRequest {
     call: u64,
     xid: i32,
     at_ms: i64,
-    request: Request,
+    request: RecordedRequest,
 }
 
 #[derive(Debug)]
-pub struct Client {
+pub struct SimClient {
     pub number: usize,
     /// The server index and connection ID, while connected.
-    pub at: Option<(usize, u32)>,
-    pub phase: Phase,
+    pub connection: Option<(usize, u32)>,
+    pub phase: ClientPhase,
     /// The time at which the client stops waiting for a reply.
-    pub patience_ms: i64,
+    pub reply_deadline_ms: i64,
     /// Whether the client waits indefinitely and never disconnects on its own.
     pub patient: bool,
-    pub manner: Manner,
+    pub reconnect_style: ReconnectStyle,
     /// The time of the client's next action.
     pub next_ms: i64,
     /// The session ID, or 0 if the client has no session.
     pub session: i64,
     timeout_ms: i32,
-    wanted_ms: i32,
+    requested_timeout_ms: i32,
     last_zxid: i64,
     xid: i32,
-    asked: VecDeque<Asked>,
-    watches: BTreeSet<(String, Left)>,
+    pending: VecDeque<UnansweredRequest>,
+    watches: BTreeSet<(String, OneShotWatch)>,
     /// The last version that the client saw of each known znode.
-    known: BTreeMap<String, i32>,
+    known_versions: BTreeMap<String, i32>,
     /// The state of the persistent watch, if the client mirrors the tree.
-    pub mirror: Option<Mirror>,
-    habit: Habit,
+    pub mirror: Option<WatchMirror>,
+    workload: ClientWorkload,
     /// Whether the client accepts a read-only server.
-    pub reads_only: bool,
+    pub accepts_read_only: bool,
     /// Whether new sessions start as local sessions.
-    pub locally: bool,
+    pub uses_local_sessions: bool,
     /// Whether the session is known to be global.
-    shared: bool,
+    has_global_session: bool,
     /// Whether the client is connected to a read-only server.
-    pub limited: bool,
+    pub is_read_only: bool,
     /// Whether the client uses this connection without waiting for the handshake response.
     pub is_early: bool,
     sent_ms: i64,
@@ -135,40 +135,40 @@ pub struct Client {
 
 /// The result of processing bytes from the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Taken {
+pub enum ClientAction {
     /// The connection stays open and no action is needed.
-    Fine,
+    Continue,
     /// The handshake has completed, so the client can restore its watches.
-    Say,
+    RestoreWatches,
     /// The client closes the connection.
     Close,
 }
 
-impl Client {
+impl SimClient {
     /// Creates a disconnected client.
-    pub fn new(number: usize, wanted_ms: i32, habit: Habit) -> Client {
-        Client {
+    pub fn new(number: usize, requested_timeout_ms: i32, workload: ClientWorkload) -> SimClient {
+        SimClient {
             number,
-            at: None,
-            phase: Phase::Away,
-            patience_ms: 0,
+            connection: None,
+            phase: ClientPhase::Disconnected,
+            reply_deadline_ms: 0,
             patient: false,
-            manner: Manner::Settled,
+            reconnect_style: ReconnectStyle::Rare,
             next_ms: 0,
             session: 0,
-            timeout_ms: wanted_ms,
-            wanted_ms,
+            timeout_ms: requested_timeout_ms,
+            requested_timeout_ms,
             last_zxid: 0,
             xid: 0,
-            asked: VecDeque::new(),
+            pending: VecDeque::new(),
             watches: BTreeSet::new(),
-            known: BTreeMap::new(),
-            mirror: (habit == Habit::Mirrors).then(Mirror::default),
-            habit,
-            reads_only: false,
-            locally: false,
-            shared: false,
-            limited: false,
+            known_versions: BTreeMap::new(),
+            mirror: (workload == ClientWorkload::Mirrors).then(WatchMirror::default),
+            workload,
+            accepts_read_only: false,
+            uses_local_sessions: false,
+            has_global_session: false,
+            is_read_only: false,
             is_early: false,
             sent_ms: 0,
             answered: 0,
@@ -178,21 +178,21 @@ impl Client {
     }
 
     /// Returns the number of unanswered requests, including a connect request.
-    pub fn waits(&self) -> usize {
-        self.asked.len() + usize::from(self.phase == Phase::Connecting)
+    pub fn pending_count(&self) -> usize {
+        self.pending.len() + usize::from(self.phase == ClientPhase::Connecting)
     }
 
     /// Returns when the oldest unanswered request or connect request was sent.
     pub fn waits_since_ms(&self) -> Option<i64> {
         match self.phase {
-            Phase::Connecting => Some(self.sent_ms),
-            _ => self.asked.front().map(|asked| asked.at_ms),
+            ClientPhase::Connecting => Some(self.sent_ms),
+            _ => self.pending.front().map(|asked| asked.at_ms),
         }
     }
 
-    fn take_patience(&mut self, now_ms: i64) {
+    fn reset_reply_deadline(&mut self, now_ms: i64) {
         let ms = i64::from(self.timeout_ms) * 2 / 3;
-        self.patience_ms = if self.patient { i64::MAX } else { now_ms + ms };
+        self.reply_deadline_ms = if self.patient { i64::MAX } else { now_ms + ms };
     }
 
     /// Returns the ping interval.
@@ -201,28 +201,32 @@ impl Client {
     }
 
     /// Starts the handshake and returns the encoded connect request.
-    pub fn connect(&mut self, record: &mut Recorder) -> Vec<u8> {
+    pub fn connect(&mut self, record: &mut HistoryRecorder) -> Vec<u8> {
         let now_ms = record.now_ms;
-        if self.manner == Manner::Recounts {
+        if self.reconnect_style == ReconnectStyle::ResetsXids {
             self.xid = 0;
         }
-        self.is_early = self.manner == Manner::Eager && self.session != 0;
+        self.is_early = self.reconnect_style == ReconnectStyle::Eager && self.session != 0;
         if self.is_early {
-            record.add(Event::Connecting { session: self.session });
+            record.add(RecordedEvent::Connecting { session: self.session });
         }
 
-        self.phase = Phase::Connecting;
+        self.phase = ClientPhase::Connecting;
         self.sent_ms = now_ms;
-        self.take_patience(now_ms);
+        self.reset_reply_deadline(now_ms);
 
         let password = session_password(self.session);
         let request = ConnectRequest {
             protocol_version: 0,
-            last_zxid_seen: if self.habit == Habit::Appends { 0 } else { self.last_zxid },
-            timeout_ms: self.wanted_ms,
+            last_zxid_seen: if self.workload == ClientWorkload::Appends {
+                0
+            } else {
+                self.last_zxid
+            },
+            timeout_ms: self.requested_timeout_ms,
             session_id: self.session,
             password: Some(&password[..]),
-            read_only: Some(self.reads_only),
+            read_only: Some(self.accepts_read_only),
         };
         let mut out = Vec::new();
         request.encode(&mut out);
@@ -230,26 +234,30 @@ impl Client {
     }
 
     /// Returns the frame body of the next random request or ping.
-    pub fn ask(&mut self, rng: &mut Rng, record: &mut Recorder) -> Vec<u8> {
+    pub fn next_request(&mut self, rng: &mut Rng, record: &mut HistoryRecorder) -> Vec<u8> {
         if self.mirror.is_some() || rng.one_in(12) {
             return self.ping(record.now_ms);
         }
-        if self.habit == Habit::Appends {
-            return self.ask_for(requests::append(record.calls), record);
+        if self.workload == ClientWorkload::Appends {
+            return self.start_request(requests::numbered_create(record.calls), record);
         }
 
         let known: Vec<(String, i32)> =
-            self.known.iter().map(|(path, version)| (path.clone(), *version)).collect();
+            self.known_versions.iter().map(|(path, version)| (path.clone(), *version)).collect();
         let request = match rng.below(150) {
-            0 => Request::Close,
-            _ if self.habit == Habit::Reads => requests::read(rng, &known),
-            _ => requests::request(rng, record.calls + 1, &known),
+            0 => RecordedRequest::Close,
+            _ if self.workload == ClientWorkload::Reads => requests::random_read(rng, &known),
+            _ => requests::random_request(rng, record.calls + 1, &known),
         };
-        self.ask_for(request, record)
+        self.start_request(request, record)
     }
 
     /// Records a request as sent and returns its frame body.
-    pub fn ask_for(&mut self, request: Request, record: &mut Recorder) -> Vec<u8> {
+    pub fn start_request(
+        &mut self,
+        request: RecordedRequest,
+        record: &mut HistoryRecorder,
+    ) -> Vec<u8> {
         let mut out = Vec::new();
         self.xid += 1;
         record.calls += 1;
@@ -257,30 +265,35 @@ impl Client {
         let call = record.calls;
         let session = self.session;
         let cxid = self.xid;
-        record.add(Event::Invoke { call, session, cxid, request: request.clone() });
-        self.asked.push_back(Asked { call, xid: cxid, at_ms: record.now_ms, request });
+        record.add(RecordedEvent::Invoke { call, session, cxid, request: request.clone() });
+        self.pending.push_back(UnansweredRequest {
+            call,
+            xid: cxid,
+            at_ms: record.now_ms,
+            request,
+        });
         self.sent(record.now_ms);
         out
     }
 
     fn sent(&mut self, now_ms: i64) {
-        if self.waits() <= 1 {
-            self.take_patience(now_ms);
+        if self.pending_count() <= 1 {
+            self.reset_reply_deadline(now_ms);
         }
         self.sent_ms = now_ms;
     }
 
     /// Decides whether to disconnect with a write in flight. This is more likely at low xids, so
     /// that the next connection reuses the xid of that write.
-    pub fn moves_on(&self, rng: &mut Rng) -> bool {
-        self.manner != Manner::Settled
-            && self.asked.back().is_some_and(|asked| asked.request.is_write())
+    pub fn should_reconnect(&self, rng: &mut Rng) -> bool {
+        self.reconnect_style != ReconnectStyle::Rare
+            && self.pending.back().is_some_and(|asked| asked.request.is_write())
             && rng.one_in(if self.xid <= 3 { 3 } else { 20 })
     }
 
     /// Returns whether a request to close the session is pending.
-    pub fn closes(&self) -> bool {
-        self.asked.back().is_some_and(|asked| matches!(asked.request, Request::Close))
+    pub fn is_closing(&self) -> bool {
+        self.pending.back().is_some_and(|asked| matches!(asked.request, RecordedRequest::Close))
     }
 
     /// Returns an encoded ping if one is due.
@@ -296,14 +309,14 @@ impl Client {
     }
 
     /// Returns the requests that restore the client's watches on a new connection.
-    pub fn greet(&mut self) -> Vec<Vec<u8>> {
+    pub fn restore_watches(&mut self) -> Vec<Vec<u8>> {
         let mut frames = Vec::new();
         let mut lists: [Vec<_>; 5] = Default::default();
         for (path, kind) in &self.watches {
             let index = match kind {
-                Left::Data => 0,
-                Left::Exists => 1,
-                Left::Children => 2,
+                OneShotWatch::Data => 0,
+                OneShotWatch::Exists => 1,
+                OneShotWatch::Children => 2,
             };
             lists[index].push(Some(path.clone().into()));
         }
@@ -315,7 +328,7 @@ impl Client {
                 let mut out = Vec::new();
                 self.xid += 1;
                 requests::encode_add_watch(self.xid, "/", true, &mut out);
-                mirror.asked = Some(self.xid);
+                mirror.pending_xid = Some(self.xid);
                 frames.push(out);
             }
         }
@@ -331,12 +344,13 @@ impl Client {
     }
 
     /// Handles the loss of the connection and discards the pending requests.
-    pub fn disconnected(&mut self, record: &mut Recorder) {
-        self.at = None;
-        self.asked.clear();
-        let was_open = std::mem::replace(&mut self.phase, Phase::Away) == Phase::Open;
+    pub fn disconnected(&mut self, record: &mut HistoryRecorder) {
+        self.connection = None;
+        self.pending.clear();
+        let was_open =
+            std::mem::replace(&mut self.phase, ClientPhase::Disconnected) == ClientPhase::Open;
         if (was_open || self.is_early) && self.session != 0 {
-            record.add(Event::Detached { session: self.session });
+            record.add(RecordedEvent::Detached { session: self.session });
         }
         if let Some(mirror) = &mut self.mirror {
             mirror.detached();
@@ -344,16 +358,16 @@ impl Client {
     }
 
     /// Resets the session state after the session has closed or expired.
-    fn lost(&mut self) {
+    fn reset_session(&mut self) {
         self.session = 0;
-        self.shared = false;
+        self.has_global_session = false;
         self.last_zxid = 0;
         self.xid = 0;
-        self.timeout_ms = self.wanted_ms;
+        self.timeout_ms = self.requested_timeout_ms;
         self.watches.clear();
-        self.known.clear();
+        self.known_versions.clear();
         if let Some(mirror) = &mut self.mirror {
-            mirror.over();
+            mirror.on_session_end();
         }
     }
 
@@ -361,29 +375,42 @@ impl Client {
     ///
     /// # Errors
     /// Fails if the server violated the protocol.
-    pub fn take(&mut self, mut bytes: &[u8], record: &mut Recorder) -> Result<Taken, String> {
-        let mut action = Taken::Fine;
-        while let frame::Cut::Frame { length } = frame::cut(bytes, 1 << 20) {
+    pub fn on_bytes(
+        &mut self,
+        mut bytes: &[u8],
+        record: &mut HistoryRecorder,
+    ) -> Result<ClientAction, String> {
+        let mut action = ClientAction::Continue;
+        while let frame::FrameStatus::Complete { length } = frame::peek(bytes, 1 << 20) {
             let body = &bytes[4..4 + length];
             bytes = &bytes[4 + length..];
-            match self.take_frame(body, record)? {
-                Taken::Fine => {}
-                Taken::Say => action = Taken::Say,
-                Taken::Close => return Ok(Taken::Close),
+            match self.on_frame(body, record)? {
+                ClientAction::Continue => {}
+                ClientAction::RestoreWatches => action = ClientAction::RestoreWatches,
+                ClientAction::Close => return Ok(ClientAction::Close),
             }
         }
         if bytes.is_empty() { Ok(action) } else { Err("received an incomplete frame".to_owned()) }
     }
 
-    fn take_frame(&mut self, body: &[u8], record: &mut Recorder) -> Result<Taken, String> {
+    fn on_frame(
+        &mut self,
+        body: &[u8],
+        record: &mut HistoryRecorder,
+    ) -> Result<ClientAction, String> {
         let mut reader = Reader::new(body);
-        if self.phase == Phase::Connecting {
-            return self.opened(&mut reader, record);
+        if self.phase == ClientPhase::Connecting {
+            return self.on_connect_response(&mut reader, record);
         }
         let header = ReplyHeader::decode(&mut reader).map_err(|error| error.to_string())?;
         match header.xid {
-            xid::NOTIFICATION => self.told(&header, &mut reader, record)?,
-            number if self.mirror.as_ref().is_some_and(|mirror| mirror.asked == Some(number)) => {
+            xid::NOTIFICATION => self.on_watch_event(&header, &mut reader, record)?,
+            number
+                if self
+                    .mirror
+                    .as_ref()
+                    .is_some_and(|mirror| mirror.pending_xid == Some(number)) =>
+            {
                 let mirror = self.mirror.as_mut().expect("the match guard found a mirror");
                 mirror.arm(header.zxid.0);
                 self.last_zxid = self.last_zxid.max(header.zxid.0);
@@ -398,10 +425,14 @@ impl Client {
             }
             _ => return self.answered(&header, &mut reader, record),
         }
-        Ok(Taken::Fine)
+        Ok(ClientAction::Continue)
     }
 
-    fn opened(&mut self, reader: &mut Reader<'_>, record: &mut Recorder) -> Result<Taken, String> {
+    fn on_connect_response(
+        &mut self,
+        reader: &mut Reader<'_>,
+        record: &mut HistoryRecorder,
+    ) -> Result<ClientAction, String> {
         let response = ConnectResponse::decode(reader).map_err(|error| error.to_string())?;
         if response.session_id == 0 {
             if self.session == 0 {
@@ -409,11 +440,11 @@ impl Client {
             }
             self.expired += 1;
             // A local session is unknown to other servers, so a refusal does not prove expiry.
-            if self.shared {
-                record.add(Event::Expired { session: self.session });
+            if self.has_global_session {
+                record.add(RecordedEvent::Expired { session: self.session });
             }
-            self.lost();
-            return Ok(Taken::Close);
+            self.reset_session();
+            return Ok(ClientAction::Close);
         }
 
         if self.session != 0 && response.session_id != self.session {
@@ -422,36 +453,41 @@ impl Client {
             return Err(format!("asked to resume session {asked:#x} but got {given:#x}"));
         }
 
-        self.limited = response.read_only == Some(true);
-        if self.limited && !self.reads_only {
+        self.is_read_only = response.read_only == Some(true);
+        if self.is_read_only && !self.accepts_read_only {
             return Err("a read-only server accepted a client that needs to write".to_owned());
         }
-        self.shared |= !self.locally && !self.limited;
-        if self.limited {
-            record.limited.insert(response.session_id);
+        self.has_global_session |= !self.uses_local_sessions && !self.is_read_only;
+        if self.is_read_only {
+            record.read_only_sessions.insert(response.session_id);
         }
 
         self.moved += u64::from(self.session != 0);
         self.session = response.session_id;
         self.timeout_ms = response.timeout_ms;
-        self.phase = Phase::Open;
-        record
-            .add(Event::Attached { session: self.session, timeout_ms: response.timeout_ms.into() });
-        Ok(Taken::Say)
+        self.phase = ClientPhase::Open;
+        record.add(RecordedEvent::Attached {
+            session: self.session,
+            timeout_ms: response.timeout_ms.into(),
+        });
+        Ok(ClientAction::RestoreWatches)
     }
 
-    fn told(
+    fn on_watch_event(
         &mut self,
         header: &ReplyHeader,
         reader: &mut Reader<'_>,
-        record: &mut Recorder,
+        record: &mut HistoryRecorder,
     ) -> Result<(), String> {
         let notification = WatcherEvent::decode(reader).map_err(|error| error.to_string())?;
-        let (touch, triggered): (_, &[Left]) = match notification.kind {
-            event::CREATED => (Touch::Created, &[Left::Data, Left::Exists]),
-            event::DATA_CHANGED => (Touch::Data, &[Left::Data, Left::Exists]),
-            event::DELETED => (Touch::Deleted, &[Left::Data, Left::Exists, Left::Children]),
-            event::CHILDREN_CHANGED => (Touch::Children, &[Left::Children]),
+        let (touch, triggered): (_, &[OneShotWatch]) = match notification.kind {
+            event::CREATED => (ZnodeChange::Created, &[OneShotWatch::Data, OneShotWatch::Exists]),
+            event::DATA_CHANGED => (ZnodeChange::Data, &[OneShotWatch::Data, OneShotWatch::Exists]),
+            event::DELETED => (
+                ZnodeChange::Deleted,
+                &[OneShotWatch::Data, OneShotWatch::Exists, OneShotWatch::Children],
+            ),
+            event::CHILDREN_CHANGED => (ZnodeChange::Children, &[OneShotWatch::Children]),
             kind => return Err(format!("unknown watch event type {kind}")),
         };
 
@@ -460,16 +496,21 @@ impl Client {
             watched |= self.watches.remove(&(notification.path.clone(), *kind));
         }
         if let Some(mirror) = &mut self.mirror {
-            return mirror.told(header.zxid.0, touch, notification.path);
+            return mirror.on_event(header.zxid.0, touch, notification.path);
         }
 
         let zxid = (header.zxid.0 > 0).then_some(header.zxid.0);
         // A client that restores several watches of a deleted znode gets one event for each; the
         // first event consumes them all, and libraries drop the rest.
-        if zxid.is_none() && !watched && touch == Touch::Deleted {
+        if zxid.is_none() && !watched && touch == ZnodeChange::Deleted {
             return Ok(());
         }
-        record.add(Event::Watch { session: self.session, zxid, touch, path: notification.path });
+        record.add(RecordedEvent::Watch {
+            session: self.session,
+            zxid,
+            touch,
+            path: notification.path,
+        });
         Ok(())
     }
 
@@ -477,9 +518,9 @@ impl Client {
         &mut self,
         header: &ReplyHeader,
         reader: &mut Reader<'_>,
-        record: &mut Recorder,
-    ) -> Result<Taken, String> {
-        let pending = self.asked.pop_front().ok_or("received a reply with no request pending")?;
+        record: &mut HistoryRecorder,
+    ) -> Result<ClientAction, String> {
+        let pending = self.pending.pop_front().ok_or("received a reply with no request pending")?;
         if header.xid != pending.xid {
             return Err(format!(
                 "received a reply with xid {}, expected {}",
@@ -488,12 +529,12 @@ impl Client {
         }
 
         self.answered += 1;
-        self.take_patience(record.now_ms);
+        self.reset_reply_deadline(record.now_ms);
         let reply = requests::decode(&pending.request, header, reader);
         let reply = reply.map_err(|error| format!("{:?}: {error}", pending.request))?;
-        let reads =
-            pending.request.read_path().is_some() || matches!(pending.request, Request::Close);
-        if self.limited && !reads && reply != Reply::Failed(Code::NOT_READ_ONLY) {
+        let reads = pending.request.read_path().is_some()
+            || matches!(pending.request, RecordedRequest::Close);
+        if self.is_read_only && !reads && reply != RecordedReply::Failed(Code::NOT_READ_ONLY) {
             return Err(format!(
                 "a read-only server answered {:?} with {reply:?}",
                 pending.request
@@ -504,31 +545,35 @@ impl Client {
             self.last_zxid = self.last_zxid.max(header.zxid.0);
         }
         self.learn(&pending.request, &reply);
-        record.add(Event::Return { call: pending.call, zxid: header.zxid.0, reply });
-        if matches!(pending.request, Request::Close) {
-            record.add(Event::Detached { session: self.session });
-            self.lost();
-            return Ok(Taken::Close);
+        record.add(RecordedEvent::Return { call: pending.call, zxid: header.zxid.0, reply });
+        if matches!(pending.request, RecordedRequest::Close) {
+            record.add(RecordedEvent::Detached { session: self.session });
+            self.reset_session();
+            return Ok(ClientAction::Close);
         }
-        Ok(Taken::Fine)
+        Ok(ClientAction::Continue)
     }
 
     /// Records the znode versions and watches that result from a reply.
-    fn learn(&mut self, request: &Request, reply: &Reply) {
+    fn learn(&mut self, request: &RecordedRequest, reply: &RecordedReply) {
         // A session that has an ephemeral is global.
-        self.shared |= match (request, reply) {
-            (Request::Change(change), Reply::Changed(_)) => change.is_ephemeral(),
-            (Request::Multi(changes), Reply::Multi(_)) => changes.iter().any(Change::is_ephemeral),
+        self.has_global_session |= match (request, reply) {
+            (RecordedRequest::Change(change), RecordedReply::Changed(_)) => change.is_ephemeral(),
+            (RecordedRequest::Multi(changes), RecordedReply::Multi(_)) => {
+                changes.iter().any(TreeChange::is_ephemeral)
+            }
             _ => false,
         };
 
-        let missing = *reply == Reply::Failed(Code::NO_NODE);
+        let missing = *reply == RecordedReply::Failed(Code::NO_NODE);
         if let Some((path, true)) = request.read_path() {
             let watch_kind = match (request, reply) {
-                (Request::Exists(..), Reply::Failed(_)) if missing => Some(Left::Exists),
-                (_, Reply::Failed(_)) => None,
-                (Request::Children(..), _) => Some(Left::Children),
-                _ => Some(Left::Data),
+                (RecordedRequest::Exists(..), RecordedReply::Failed(_)) if missing => {
+                    Some(OneShotWatch::Exists)
+                }
+                (_, RecordedReply::Failed(_)) => None,
+                (RecordedRequest::Children(..), _) => Some(OneShotWatch::Children),
+                _ => Some(OneShotWatch::Data),
             };
             if let Some(kind) = watch_kind {
                 self.watches.insert((path.to_owned(), kind));
@@ -536,22 +581,28 @@ impl Client {
         }
 
         match (request, reply) {
-            (_, Reply::Changed(Answer::Created(path, _))) => self.know(path.clone(), 0),
-            (Request::GetData(path, _) | Request::Exists(path, _), _) if missing => {
-                self.known.remove(path);
+            (_, RecordedReply::Changed(ChangeResult::Created(path, _))) => {
+                self.remember_version(path.clone(), 0)
             }
-            (Request::GetData(path, _), Reply::Data(_, stat)) => {
-                self.know(path.clone(), stat.version);
+            (RecordedRequest::GetData(path, _) | RecordedRequest::Exists(path, _), _)
+                if missing =>
+            {
+                self.known_versions.remove(path);
             }
-            (Request::Exists(path, _), Reply::Stat(stat)) => self.know(path.clone(), stat.version),
+            (RecordedRequest::GetData(path, _), RecordedReply::Data(_, stat)) => {
+                self.remember_version(path.clone(), stat.version);
+            }
+            (RecordedRequest::Exists(path, _), RecordedReply::Stat(stat)) => {
+                self.remember_version(path.clone(), stat.version)
+            }
             _ => {}
         }
     }
 
-    fn know(&mut self, path: String, version: i32) {
-        if self.known.len() >= 12 {
-            self.known.pop_first();
+    fn remember_version(&mut self, path: String, version: i32) {
+        if self.known_versions.len() >= 12 {
+            self.known_versions.pop_first();
         }
-        self.known.insert(path, version);
+        self.known_versions.insert(path, version);
     }
 }

@@ -7,15 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_core::LocalSessions;
 use zk_core::session::table::ENDING_TIMEOUT_MS;
-use zk_core::txn::{Body, Txn};
+use zk_core::txn::{Txn, TxnBody};
 use zk_wire::{Code, Op, Zxid};
 
-use super::World;
-use super::invariants::{Held, broken};
-use crate::history::record::{Calls, Found};
+use super::SimWorld;
+use super::invariants::{InvariantResult, broken};
+use crate::history::record::{AnomalyList, CallIndex};
 use crate::history::search::search;
 use crate::history::{
-    Committed, Event, History, Kind, Promises, Reply, Request, Summary, check, replay,
+    CheckSummary, CheckedGuarantees, ClientHistory, CommittedKind, CommittedTxn, RecordedEvent,
+    RecordedReply, RecordedRequest, check, replay,
 };
 
 /// One run in N is also checked by the linearizability search, which trusts no zxid.
@@ -25,31 +26,31 @@ const SEARCH_STEPS_MAX: usize = 20_000;
 
 /// Removes the close requests of local sessions, which have no transaction. Also normalizes error
 /// codes, because the leader does not know a local session and reports it as expired.
-fn normalize_local_sessions(history: &mut History) {
-    let begins = history.txns.iter().filter(|txn| matches!(txn.kind, Kind::Begin));
+fn normalize_local_sessions(history: &mut ClientHistory) {
+    let begins = history.txns.iter().filter(|txn| matches!(txn.kind, CommittedKind::Begin));
     let global_sessions: BTreeSet<i64> = begins.map(|txn| txn.session).collect();
     let mut closes = BTreeSet::new();
     history.entries.retain(|entry| match &entry.event {
-        Event::Invoke { call, session, request: Request::Close, .. } => {
+        RecordedEvent::Invoke { call, session, request: RecordedRequest::Close, .. } => {
             global_sessions.contains(session) || !closes.insert(*call)
         }
-        Event::Return { call, .. } => !closes.contains(call),
+        RecordedEvent::Return { call, .. } => !closes.contains(call),
         _ => true,
     });
 
     let codes = [Code::EPHEMERAL_ON_LOCAL_SESSION, Code::SESSION_EXPIRED];
     for entry in &mut history.entries {
-        if let Event::Return { reply, .. } = &mut entry.event
-            && let Reply::Failed(code) | Reply::MultiFailed(_, code) = reply
+        if let RecordedEvent::Return { reply, .. } = &mut entry.event
+            && let RecordedReply::Failed(code) | RecordedReply::MultiFailed(_, code) = reply
             && codes.contains(code)
         {
-            *reply = Reply::Failed(Code::SESSION_EXPIRED);
+            *reply = RecordedReply::Failed(Code::SESSION_EXPIRED);
         }
     }
 
     for txn in &mut history.txns {
-        if txn.kind == Kind::Refused(Code::EPHEMERAL_ON_LOCAL_SESSION) {
-            txn.kind = Kind::Refused(Code::SESSION_EXPIRED);
+        if txn.kind == CommittedKind::Refused(Code::EPHEMERAL_ON_LOCAL_SESSION) {
+            txn.kind = CommittedKind::Refused(Code::SESSION_EXPIRED);
         }
     }
 }
@@ -63,7 +64,7 @@ fn normalize_local_sessions(history: &mut History) {
 /// `never_executed` contains the calls whose connection closed while waiting to resume. A call that
 /// had to wait is dated at the end of the wait, because an epoch rollover delays older proposals.
 fn number_by_calls(
-    history: &mut History,
+    history: &mut ClientHistory,
     never_executed: &BTreeSet<u64>,
     parked_until_ms: &BTreeMap<u64, i64>,
 ) {
@@ -71,7 +72,7 @@ fn number_by_calls(
     let mut answered = BTreeSet::new();
     for entry in &mut history.entries {
         match &mut entry.event {
-            Event::Invoke { call, session, cxid, request } => {
+            RecordedEvent::Invoke { call, session, cxid, request } => {
                 let xid = std::mem::replace(cxid, *call as i32);
                 if request.is_write() && !never_executed.contains(call) {
                     let at_ms =
@@ -79,7 +80,11 @@ fn number_by_calls(
                     calls.entry((*session, xid)).or_default().push((at_ms, *cxid));
                 }
             }
-            Event::Return { zxid, reply: Reply::Failed(Code::SESSION_EXPIRED), .. } => {
+            RecordedEvent::Return {
+                zxid,
+                reply: RecordedReply::Failed(Code::SESSION_EXPIRED),
+                ..
+            } => {
                 answered.insert(*zxid);
             }
             _ => {}
@@ -87,8 +92,8 @@ fn number_by_calls(
     }
 
     history.txns.retain(|txn| match txn.kind {
-        Kind::Refused(Code::SESSION_MOVED) => false,
-        Kind::Refused(Code::SESSION_EXPIRED) => answered.contains(&txn.zxid),
+        CommittedKind::Refused(Code::SESSION_MOVED) => false,
+        CommittedKind::Refused(Code::SESSION_EXPIRED) => answered.contains(&txn.zxid),
         _ => true,
     });
 
@@ -98,74 +103,74 @@ fn number_by_calls(
     }
 }
 
-impl World {
+impl SimWorld {
     /// Returns the committed transactions in the history checker's format.
-    fn committed(&self) -> Vec<Committed> {
+    fn committed_txns(&self) -> Vec<CommittedTxn> {
         let proposed = &self.monitor.proposed;
-        let txns = self.monitor.chain.iter().map(|zxid| {
+        let txns = self.monitor.served_zxids.iter().map(|zxid| {
             let proposal = &proposed[zxid];
             let txn = Txn::decode(&proposal.txn).expect("served transactions are valid");
             let header = txn.header;
             let kind = match &txn.body {
-                Body::CreateSession(ENDING_TIMEOUT_MS) => Kind::Ending,
-                Body::CreateSession(_) => Kind::Begin,
+                TxnBody::CreateSession(ENDING_TIMEOUT_MS) => CommittedKind::Ending,
+                TxnBody::CreateSession(_) => CommittedKind::Begin,
                 // No client uses this xid.
-                Body::Multi(list) if header.cxid == 0 => {
+                TxnBody::Multi(list) if header.cxid == 0 => {
                     let deleted = list.iter().map(|(_, body)| match body {
-                        Body::Delete(path) => path.to_string(),
+                        TxnBody::Delete(path) => path.to_string(),
                         other => format!("{other:?}"),
                     });
-                    Kind::Swept(deleted.collect())
+                    CommittedKind::Swept(deleted.collect())
                 }
-                Body::CloseSession(_) => Kind::End,
-                Body::Error(_) if txn.is_resume() => Kind::Resume,
-                Body::Error(code) => Kind::Refused(*code),
-                Body::Delete(path) if header.op == Op::DELETE_CONTAINER => {
-                    Kind::Reaped(path.clone().into_owned())
+                TxnBody::CloseSession(_) => CommittedKind::End,
+                TxnBody::Error(_) if txn.is_resume() => CommittedKind::Resume,
+                TxnBody::Error(code) => CommittedKind::Refused(*code),
+                TxnBody::Delete(path) if header.op == Op::DELETE_CONTAINER => {
+                    CommittedKind::Reaped(path.clone().into_owned())
                 }
-                Body::Multi(list) => match list.iter().find_map(|(_, body)| match body {
-                    Body::Error(code) if *code != Code::OK => Some(*code),
+                TxnBody::Multi(list) => match list.iter().find_map(|(_, body)| match body {
+                    TxnBody::Error(code) if *code != Code::OK => Some(*code),
                     _ => None,
                 }) {
-                    Some(code) => Kind::Refused(code),
-                    None => Kind::Write,
+                    Some(code) => CommittedKind::Refused(code),
+                    None => CommittedKind::Write,
                 },
-                _ if header.op == Op::RECONFIG && header.session == 0 => Kind::Members,
-                _ => Kind::Write,
+                _ if header.op == Op::RECONFIG && header.session == 0 => CommittedKind::Members,
+                _ => CommittedKind::Write,
             };
             let session = header.session;
             let cxid = header.cxid;
             // Use the simulation's clock, because the servers' clocks can jump.
-            Committed { zxid: zxid.0, session, cxid, time_ms: proposal.at_ms, kind }
+            CommittedTxn { zxid: zxid.0, session, cxid, time_ms: proposal.at_ms, kind }
         });
         txns.collect()
     }
 
     /// Returns the zxid of the newest transaction at or below `zxid`. Replies from an idle leader
     /// carry the first zxid of its epoch, which other servers never see.
-    fn settled(&self, zxid: i64) -> i64 {
+    fn last_txn_at(&self, zxid: i64) -> i64 {
         if zxid <= 0 || Zxid(zxid).counter() != 0 {
             return zxid;
         }
-        let below = self.monitor.chain.partition_point(|known| known.0 <= zxid);
-        below.checked_sub(1).map_or(0, |index| self.monitor.chain[index].0)
+        let below = self.monitor.served_zxids.partition_point(|known| known.0 <= zxid);
+        below.checked_sub(1).map_or(0, |index| self.monitor.served_zxids[index].0)
     }
 
     /// Removes sessions that saw uncommitted transactions, since they cannot be checked. As in
     /// ZooKeeper, a restarted read-only server exposes its entire log, including an uncommitted
     /// tail.
-    fn remove_uncommitted_readers(&self, history: &mut History) {
+    fn remove_uncommitted_readers(&self, history: &mut ClientHistory) {
         let mut sessions = BTreeMap::new();
         let mut phantoms: BTreeSet<i64> = BTreeSet::new();
-        let chain = &self.monitor.chain;
+        let chain = &self.monitor.served_zxids;
         let missing = |zxid: i64| zxid > 0 && chain.binary_search(&Zxid(zxid)).is_err();
         for entry in &history.entries {
             match &entry.event {
-                Event::Invoke { call, session, .. } => {
+                RecordedEvent::Invoke { call, session, .. } => {
                     sessions.insert(*call, *session);
                 }
-                Event::Return { call, zxid, .. } if missing(*zxid) => {
-                    phantoms.extend(self.record.limited.get(&sessions[call]));
+                RecordedEvent::Return { call, zxid, .. } if missing(*zxid) => {
+                    phantoms.extend(self.record.read_only_sessions.get(&sessions[call]));
                 }
                 _ => {}
             }
@@ -173,33 +178,33 @@ impl World {
 
         history.entries.retain(|entry| {
             let session = match &entry.event {
-                Event::Return { call, .. } => sessions[call],
-                Event::Attached { session, .. }
-                | Event::Connecting { session }
-                | Event::Detached { session }
-                | Event::Expired { session }
-                | Event::Invoke { session, .. }
-                | Event::Watch { session, .. } => *session,
+                RecordedEvent::Return { call, .. } => sessions[call],
+                RecordedEvent::Attached { session, .. }
+                | RecordedEvent::Connecting { session }
+                | RecordedEvent::Detached { session }
+                | RecordedEvent::Expired { session }
+                | RecordedEvent::Invoke { session, .. }
+                | RecordedEvent::Watch { session, .. } => *session,
             };
             !phantoms.contains(&session)
         });
     }
 
     /// Builds the client history of the run.
-    pub fn history(&self) -> History {
+    pub fn history(&self) -> ClientHistory {
         let mut entries = self.record.entries.clone();
         for entry in &mut entries {
-            if let Event::Return { zxid, .. } = &mut entry.event {
-                *zxid = self.settled(*zxid);
+            if let RecordedEvent::Return { zxid, .. } = &mut entry.event {
+                *zxid = self.last_txn_at(*zxid);
             }
         }
 
-        let mut history = History { entries, txns: self.committed() };
+        let mut history = ClientHistory { entries, txns: self.committed_txns() };
         self.remove_uncommitted_readers(&mut history);
         if self.plan.read_only || self.plan.local_sessions != LocalSessions::Off {
             normalize_local_sessions(&mut history);
         }
-        if self.plan.restless {
+        if self.plan.reconnects_often {
             let never_executed = self.holds.parked_calls.values().flatten().copied().collect();
             number_by_calls(&mut history, &never_executed, &self.holds.parked_until_ms);
         }
@@ -207,14 +212,14 @@ impl World {
     }
 
     /// Invariant 26: the replies that clients received match the committed transactions.
-    pub(super) fn i26_client_promises(&mut self) -> Held<Summary> {
+    pub(super) fn i26_client_promises(&mut self) -> InvariantResult<CheckSummary> {
         let history = self.history();
-        let sweeps = history.txns.iter().filter(|txn| matches!(txn.kind, Kind::Swept(_)));
+        let sweeps = history.txns.iter().filter(|txn| matches!(txn.kind, CommittedKind::Swept(_)));
         self.counts.count_more("ephemerals go before their session", sweeps.count() as u64);
         // Learners report session activity only with their next ping, so exact expiry times can be
         // checked only with a single server.
         let has_exact_expiry = self.plan.fault_every_ms == 0 && self.servers.len() == 1;
-        let promises = Promises {
+        let promises = CheckedGuarantees {
             linearizable_sync: true,
             session_order: true,
             expiry_slack_ms: has_exact_expiry.then_some(2_500),
@@ -244,7 +249,7 @@ impl World {
         Ok(summary)
     }
 
-    fn check_mirrors(&self, history: &History) -> Held {
+    fn check_mirrors(&self, history: &ClientHistory) -> InvariantResult {
         let mirrors: Vec<_> =
             self.clients.iter().filter_map(|client| client.mirror.as_ref()).collect();
         if mirrors.is_empty() {
@@ -252,10 +257,11 @@ impl World {
         }
         let violation =
             |text: String| broken("i26_client_promises", format!("persistent watch: {text}"));
-        let calls = Calls::of(history).map_err(|anomaly| violation(anomaly.to_string()))?;
-        let replayed = replay::replay(history, &calls, &mut Found::default());
+        let calls =
+            CallIndex::from_history(history).map_err(|anomaly| violation(anomaly.to_string()))?;
+        let replayed = replay::replay(history, &calls, &mut AnomalyList::default());
         for mirror in mirrors {
-            mirror.check(&replayed.touches).map_err(violation)?;
+            mirror.check(&replayed.changes).map_err(violation)?;
         }
         Ok(())
     }

@@ -11,19 +11,19 @@ mod io_errors;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use zk_core::bugs::{self, Bug};
-use zk_core::start::Stored;
+use zk_core::bugs::{self, PlantedBug};
+use zk_core::start::StoredMetadata;
 use zk_core::tree::DataTree;
-use zk_core::{Config, Effect, Epochs, Event, Loader, LogPiece, PeerId, Recovered};
+use zk_core::{Config, Effect, Event, LoadedState, LogPiece, PeerId, StateLoader, StoredEpochs};
 use zk_wire::Zxid;
 
 use crate::rng::Rng;
-pub use damage::Damage;
-pub use io_errors::{Errand, Refusal, Refused};
+pub use damage::DamagePosition;
+pub use io_errors::{DiskOperation, IoFault, IoFaultOutcome};
 
 /// The kind of crash, which determines what data can be lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Loss {
+pub enum CrashKind {
     /// The process dies and loses data that it has not passed to the operating system.
     Process,
     /// The host loses power, and any part of the unsynced data may be lost.
@@ -32,7 +32,7 @@ pub enum Loss {
 
 /// A transaction in the simulated log.
 #[derive(Clone, Debug)]
-pub struct Logged {
+pub struct SimLogRecord {
     pub zxid: Zxid,
     pub txn: Rc<[u8]>,
     /// The newest durable zxid at the time this record was written.
@@ -41,7 +41,7 @@ pub struct Logged {
 
 /// A snapshot that is on disk.
 #[derive(Clone, Debug)]
-pub struct Saved {
+pub struct SavedSnapshot {
     pub zxid: Zxid,
     pub pieces: Vec<Vec<u8>>,
     /// The index of the first log record that can be replayed on top of this snapshot.
@@ -50,13 +50,13 @@ pub struct Saved {
 
 /// A queued disk operation. Operations complete in order.
 #[derive(Debug)]
-pub enum Work {
+pub enum DiskJob {
     /// Sync the log up to this number of records.
     Sync(usize, Zxid),
     /// Write the epochs.
-    Epochs(Epochs),
+    Epochs(StoredEpochs),
     /// Publish a snapshot. The flag is set if it was received from the leader.
-    Publish(Saved, bool),
+    Publish(SavedSnapshot, bool),
     /// Report a failed snapshot. The fields are the index of the log record that follows it and
     /// whether it was received from the leader.
     Refuse(usize, bool),
@@ -68,31 +68,33 @@ pub enum Work {
 
 /// The result of a completed disk operation.
 #[derive(Debug)]
-pub enum Done {
+pub enum DiskCompletion {
     /// The log is durable up to this zxid.
     Durable(Zxid),
     /// The epochs are durable.
-    Epochs(Epochs),
+    Epochs(StoredEpochs),
     /// The snapshot is durable. The flag is set if it replaces all other data.
     Taken(Zxid, bool),
     /// A snapshot could not be written. The flag is set if it was received from the leader.
     Refused(bool),
     /// The state was reloaded, after an optional truncation.
-    Reloaded(Box<Recovered>, Option<Zxid>),
+    Reloaded(Box<LoadedState>, Option<Zxid>),
     /// The transactions that were read; `None` if reading failed.
     Read(PeerId, Zxid, Option<LogPiece>),
 }
 
-impl Done {
+impl DiskCompletion {
     /// Converts the result to an event and passes it to `step`.
-    pub fn tell(self, step: impl FnOnce(Event<'_>)) {
+    pub fn deliver(self, step: impl FnOnce(Event<'_>)) {
         match self {
-            Done::Durable(zxid) => step(Event::Durable { zxid }),
-            Done::Epochs(epochs) => step(Event::EpochsSaved { epochs }),
-            Done::Taken(zxid, _) => step(Event::SnapshotTaken { zxid }),
-            Done::Refused(_) => step(Event::SnapshotFailed),
-            Done::Reloaded(loaded, _) => step(Event::Reloaded { recovered: &mut Some(loaded) }),
-            Done::Read(peer, after, piece) => {
+            DiskCompletion::Durable(zxid) => step(Event::Durable { zxid }),
+            DiskCompletion::Epochs(epochs) => step(Event::EpochsSaved { epochs }),
+            DiskCompletion::Taken(zxid, _) => step(Event::SnapshotTaken { zxid }),
+            DiskCompletion::Refused(_) => step(Event::SnapshotFailed),
+            DiskCompletion::Reloaded(loaded, _) => {
+                step(Event::Reloaded { recovered: &mut Some(loaded) })
+            }
+            DiskCompletion::Read(peer, after, piece) => {
                 step(Event::LogRead { peer, after, piece: piece.as_ref() });
             }
         }
@@ -100,44 +102,44 @@ impl Done {
 }
 
 #[derive(Debug)]
-pub struct Disk {
+pub struct SimDisk {
     /// The stored provenance and membership.
-    pub stored: Stored,
+    pub stored: StoredMetadata,
     /// Whether the log and snapshots are unreadable. A snapshot from the leader clears this flag.
     pub is_damaged: bool,
     /// For each truncation, the last remaining zxid and the transactions that were removed.
-    pub tails: Vec<(Option<Zxid>, Vec<Logged>)>,
-    log: Vec<Logged>,
+    pub truncated_tails: Vec<(Option<Zxid>, Vec<SimLogRecord>)>,
+    log: Vec<SimLogRecord>,
     durable: usize,
-    epochs: Epochs,
-    snapshots: Vec<Saved>,
+    epochs: StoredEpochs,
+    snapshots: Vec<SavedSnapshot>,
     /// The pending operations and their completion times.
-    work: VecDeque<(i64, Work)>,
-    writing: Option<(Saved, bool)>,
+    work: VecDeque<(i64, DiskJob)>,
+    writing: Option<(SavedSnapshot, bool)>,
     /// Whether the log lacks its oldest transactions and therefore depends on a snapshot.
-    begins_later: bool,
+    is_log_partial: bool,
     /// The number of times that the log was truncated or replaced.
     rewrites: u64,
     fails: bool,
-    refusals: Vec<Refusal>,
+    refusals: Vec<IoFault>,
     damages_cut: bool,
     salt: u64,
 }
 
-impl Disk {
+impl SimDisk {
     /// Creates an empty disk.
-    pub fn new(salt: u64) -> Disk {
-        Disk {
-            stored: Stored::default(),
+    pub fn new(salt: u64) -> SimDisk {
+        SimDisk {
+            stored: StoredMetadata::default(),
             is_damaged: false,
-            tails: Vec::new(),
+            truncated_tails: Vec::new(),
             log: Vec::new(),
             durable: 0,
-            epochs: Epochs::default(),
+            epochs: StoredEpochs::default(),
             snapshots: Vec::new(),
             work: VecDeque::new(),
             writing: None,
-            begins_later: false,
+            is_log_partial: false,
             rewrites: 0,
             fails: false,
             refusals: Vec::new(),
@@ -154,13 +156,13 @@ impl Disk {
         );
         let watermark =
             self.durable.checked_sub(1).map_or(Zxid::ZERO, |index| self.log[index].zxid);
-        self.log.push(Logged { zxid, txn, watermark });
+        self.log.push(SimLogRecord { zxid, txn, watermark });
     }
 
     fn log_start(&self) -> usize {
         let writing = self.writing.iter().filter(|(_, replaces)| *replaces);
         let queued = self.work.iter().filter_map(|(_, work)| match work {
-            Work::Publish(saved, true) => Some(saved.log_from),
+            DiskJob::Publish(saved, true) => Some(saved.log_from),
             _ => None,
         });
         let saved = self.snapshots.iter().map(|saved| saved.log_from);
@@ -172,9 +174,8 @@ impl Disk {
     fn unpublished_from(&self) -> Option<usize> {
         let writing = self.writing.iter().filter(|(_, replaces)| *replaces);
         let queued = self.work.iter().filter_map(|(_, work)| match work {
-            Work::Publish(Saved { log_from, .. }, true) | Work::Refuse(log_from, true) => {
-                Some(*log_from)
-            }
+            DiskJob::Publish(SavedSnapshot { log_from, .. }, true)
+            | DiskJob::Refuse(log_from, true) => Some(*log_from),
             _ => None,
         });
         writing.map(|(saved, _)| saved.log_from).chain(queued).min()
@@ -190,21 +191,21 @@ impl Disk {
         if let Some(last) = self.log.last() {
             let zxid = last.zxid;
             let count = self.log.len();
-            self.push(done_ms, Work::Sync(count, zxid));
+            self.push(done_ms, DiskJob::Sync(count, zxid));
         }
     }
 
     /// Returns whether any record is neither durable nor covered by a queued sync.
     pub fn wants_sync(&self) -> bool {
         let queued = self.work.iter().filter_map(|(_, work)| match work {
-            Work::Sync(count, _) => Some(*count),
+            DiskJob::Sync(count, _) => Some(*count),
             _ => None,
         });
         self.log.len() > queued.max().unwrap_or(self.durable)
     }
 
     /// Adds a job to the end of the queue.
-    pub fn push(&mut self, done_ms: i64, work: Work) {
+    pub fn push(&mut self, done_ms: i64, work: DiskJob) {
         let last = self.work.back().map_or(0, |(due_ms, _)| *due_ms);
         self.work.push_back((done_ms.max(last), work));
     }
@@ -216,19 +217,19 @@ impl Disk {
 
     /// Returns whether the next operation is a failing sync, and clears the fault if so.
     pub fn fails_next(&mut self) -> bool {
-        let syncs = matches!(self.work.front(), Some((_, Work::Sync(..))));
+        let syncs = matches!(self.work.front(), Some((_, DiskJob::Sync(..))));
         syncs && std::mem::take(&mut self.fails)
     }
 
     pub fn begin_snapshot(&mut self, zxid: Zxid, replaces: bool) {
         let log_from = if replaces { self.log.len() } else { self.log_start() };
-        self.writing = Some((Saved { zxid, pieces: Vec::new(), log_from }, replaces));
+        self.writing = Some((SavedSnapshot { zxid, pieces: Vec::new(), log_from }, replaces));
     }
 
     /// Discards any unpublished snapshot without reporting a result.
     pub fn abandon_snapshot(&mut self) {
         self.writing = None;
-        self.work.retain(|(_, work)| !matches!(work, Work::Publish(..) | Work::Refuse(..)));
+        self.work.retain(|(_, work)| !matches!(work, DiskJob::Publish(..) | DiskJob::Refuse(..)));
     }
 
     /// Adds a piece to the snapshot.
@@ -237,7 +238,7 @@ impl Disk {
             saved.pieces.push(piece.to_vec());
         }
         if last && let Some((saved, replaces)) = self.writing.take() {
-            self.push(done_ms, Work::Publish(saved, replaces));
+            self.push(done_ms, DiskJob::Publish(saved, replaces));
         }
     }
 
@@ -253,10 +254,10 @@ impl Disk {
 
         match effect {
             Effect::Append { zxid, txn } => self.append(*zxid, bytes[txn.clone()].into()),
-            Effect::SaveEpochs { epochs } => self.push(0, Work::Epochs(*epochs)),
-            Effect::Reload { cut } => self.push(0, Work::Reload(*cut)),
+            Effect::SaveEpochs { epochs } => self.push(0, DiskJob::Epochs(*epochs)),
+            Effect::Reload { cut } => self.push(0, DiskJob::Reload(*cut)),
             Effect::ReadLog { peer, after, through, .. } => {
-                self.push(0, Work::Read(*peer, *after, *through));
+                self.push(0, DiskJob::Read(*peer, *after, *through));
             }
             Effect::SnapshotBegin { zxid, replaces } => self.begin_snapshot(*zxid, *replaces),
             Effect::SnapshotAbandon => self.abandon_snapshot(),
@@ -269,33 +270,35 @@ impl Disk {
     }
 
     /// Completes the oldest pending operation.
-    pub fn finish(&mut self, config: &Config) -> Option<Done> {
+    pub fn finish(&mut self, config: &Config) -> Option<DiskCompletion> {
         let (_, work) = self.work.pop_front()?;
         let done = self.report_of(&work);
-        let cut = if let Work::Reload(cut) = &work { *cut } else { None };
+        let cut = if let DiskJob::Reload(cut) = &work { *cut } else { None };
         self.take_effect(work);
         Some(done.unwrap_or_else(|| {
             let loaded = self.load(config).expect("the data that was just written is valid");
-            Done::Reloaded(Box::new(loaded), cut)
+            DiskCompletion::Reloaded(Box::new(loaded), cut)
         }))
     }
 
     /// Drops the next operation if `skips` matches it, but still reports it as completed.
-    pub fn skip_if(&mut self, skips: impl Fn(&Work) -> bool) -> Option<Done> {
+    pub fn skip_if(&mut self, skips: impl Fn(&DiskJob) -> bool) -> Option<DiskCompletion> {
         self.work.front().filter(|(_, work)| skips(work))?;
         let (_, work) = self.work.pop_front()?;
         self.report_of(&work)
     }
 
     /// Returns the result of an operation, or `None` for a reload, which must be executed first.
-    fn report_of(&self, work: &Work) -> Option<Done> {
+    fn report_of(&self, work: &DiskJob) -> Option<DiskCompletion> {
         match work {
-            Work::Sync(_, zxid) => Some(Done::Durable(*zxid)),
-            Work::Epochs(epochs) => Some(Done::Epochs(*epochs)),
-            Work::Publish(saved, replaces) => Some(Done::Taken(saved.zxid, *replaces)),
-            Work::Refuse(_, replaces) => Some(Done::Refused(*replaces)),
-            Work::Read(peer, after, to) => Some(Done::Read(*peer, *after, self.read(*after, *to))),
-            Work::Reload(_) => None,
+            DiskJob::Sync(_, zxid) => Some(DiskCompletion::Durable(*zxid)),
+            DiskJob::Epochs(epochs) => Some(DiskCompletion::Epochs(*epochs)),
+            DiskJob::Publish(saved, replaces) => Some(DiskCompletion::Taken(saved.zxid, *replaces)),
+            DiskJob::Refuse(_, replaces) => Some(DiskCompletion::Refused(*replaces)),
+            DiskJob::Read(peer, after, to) => {
+                Some(DiskCompletion::Read(*peer, *after, self.read(*after, *to)))
+            }
+            DiskJob::Reload(_) => None,
         }
     }
 
@@ -313,32 +316,33 @@ impl Disk {
         (after.0 % 23 != 7).then_some(piece)
     }
 
-    fn take_effect(&mut self, work: Work) {
+    fn take_effect(&mut self, work: DiskJob) {
         match work {
-            Work::Read(..) | Work::Refuse(..) => {}
-            Work::Sync(count, _) => self.durable = self.durable.max(count),
-            Work::Epochs(epochs) => self.epochs = epochs,
-            Work::Publish(mut saved, replaces) => {
+            DiskJob::Read(..) | DiskJob::Refuse(..) => {}
+            DiskJob::Sync(count, _) => self.durable = self.durable.max(count),
+            DiskJob::Epochs(epochs) => self.epochs = epochs,
+            DiskJob::Publish(mut saved, replaces) => {
                 if replaces {
                     self.rewrites += 1;
                     self.is_damaged = false;
                     self.snapshots.clear();
                     self.log.drain(..saved.log_from);
                     self.durable = self.log.len();
-                    self.begins_later = true;
+                    self.is_log_partial = true;
                     saved.log_from = 0;
                 }
                 self.snapshots.push(saved);
             }
-            Work::Reload(cut) => {
+            DiskJob::Reload(cut) => {
                 if let Some(cut) = cut.filter(|cut| self.reaches(*cut)) {
-                    if bugs::on(Bug::Zk3701) {
+                    if bugs::on(PlantedBug::Zk3701) {
                         return;
                     }
                     self.rewrites += 1;
                     let tail = self.log.extract_if(.., |logged| logged.zxid > cut).collect();
-                    self.tails.push((self.log.last().map(|logged| logged.zxid), tail));
-                    self.snapshots.retain(|saved| saved.zxid <= cut || bugs::on(Bug::Zk4837));
+                    self.truncated_tails.push((self.log.last().map(|logged| logged.zxid), tail));
+                    self.snapshots
+                        .retain(|saved| saved.zxid <= cut || bugs::on(PlantedBug::Zk4837));
                     for saved in &mut self.snapshots {
                         saved.log_from = saved.log_from.min(self.log.len());
                     }
@@ -352,7 +356,7 @@ impl Disk {
     ///
     /// # Errors
     /// Fails if the snapshot or a transaction cannot be loaded.
-    pub fn load(&self, config: &Config) -> Result<Recovered, String> {
+    pub fn load(&self, config: &Config) -> Result<LoadedState, String> {
         self.load_watched(config, &mut |_, _| {})
     }
 
@@ -364,17 +368,17 @@ impl Disk {
     pub fn load_watched(
         &self,
         config: &Config,
-        show: &mut dyn FnMut(&DataTree, Option<&Logged>),
-    ) -> Result<Recovered, String> {
-        let mut loader = Loader::new(config);
+        show: &mut dyn FnMut(&DataTree, Option<&SimLogRecord>),
+    ) -> Result<LoadedState, String> {
+        let mut loader = StateLoader::new(config);
         if self.is_damaged {
-            return Ok(Recovered { epochs: self.epochs, ..loader.finish() });
+            return Ok(LoadedState { epochs: self.epochs, ..loader.finish() });
         }
 
         let newest = self.snapshots.last();
         if let Some(saved) = newest {
             for piece in &saved.pieces {
-                loader.piece(piece)?;
+                loader.load_piece(piece)?;
             }
             loader.snapshot_end(saved.zxid)?;
             show(loader.tree(), None);
@@ -382,7 +386,7 @@ impl Disk {
 
         let (from, above) = newest.map_or((0, Zxid::NONE), |saved| (saved.log_from, saved.zxid));
         for logged in self.log[from..].iter().filter(|logged| logged.zxid > above) {
-            loader.txn(logged.zxid, &logged.txn)?;
+            loader.replay_txn(logged.zxid, &logged.txn)?;
             show(loader.tree(), Some(logged));
         }
 
@@ -396,22 +400,23 @@ impl Disk {
     /// # Errors
     /// Fails if recovery loses a durable record, finds one that was never written, or rejects a log
     /// that only suffered a power loss.
-    pub fn crash(&mut self, loss: Loss, rng: &mut Rng) -> Result<(), String> {
+    pub fn crash(&mut self, loss: CrashKind, rng: &mut Rng) -> Result<(), String> {
         self.writing = None;
         self.fails = false;
         let in_progress = self.work.pop_front().map(|(_, work)| work);
         self.work.clear();
 
         match loss {
-            Loss::Process => {
+            CrashKind::Process => {
                 let keep = self.durable + rng.below(self.log.len() - self.durable + 1);
                 self.log.truncate(keep);
             }
-            Loss::Power => self.lose_power(rng)?,
+            CrashKind::Power => self.lose_power(rng)?,
         }
         self.durable = self.log.len();
         // The write in progress is either complete or absent.
-        if let Some(work @ (Work::Epochs(_) | Work::Publish(..) | Work::Reload(_))) = in_progress
+        if let Some(work @ (DiskJob::Epochs(_) | DiskJob::Publish(..) | DiskJob::Reload(_))) =
+            in_progress
             && rng.one_in(2)
         {
             self.take_effect(work);
@@ -426,7 +431,7 @@ impl Disk {
         let covered = self.log.partition_point(|logged| logged.zxid <= saved.zxid);
         self.log.drain(..covered.max(saved.log_from));
         self.durable = self.log.len();
-        self.begins_later = true;
+        self.is_log_partial = true;
         saved.log_from = 0;
         self.snapshots = vec![saved];
     }
@@ -438,18 +443,18 @@ impl Disk {
     }
 
     /// Returns the durable prefix of the log.
-    pub fn durable_log(&self) -> &[Logged] {
+    pub fn durable_log(&self) -> &[SimLogRecord] {
         &self.log[..self.durable]
     }
 
     /// Returns the entire log, including records that are not durable yet.
-    pub fn log(&self) -> &[Logged] {
+    pub fn log(&self) -> &[SimLogRecord] {
         &self.log
     }
 
     /// Returns the snapshot on which the log is based, if any, and the later snapshots.
-    pub fn snapshots(&self) -> (Option<&Saved>, &[Saved]) {
-        let (received, later) = self.snapshots.split_at(usize::from(self.begins_later));
+    pub fn snapshots(&self) -> (Option<&SavedSnapshot>, &[SavedSnapshot]) {
+        let (received, later) = self.snapshots.split_at(usize::from(self.is_log_partial));
         (received.first(), later)
     }
 
@@ -460,7 +465,7 @@ impl Disk {
 
     /// Returns whether the stored data goes back far enough to rebuild the state at `zxid`.
     pub fn reaches(&self, zxid: Zxid) -> bool {
-        !self.begins_later || self.snapshots.iter().any(|saved| saved.zxid <= zxid)
+        !self.is_log_partial || self.snapshots.iter().any(|saved| saved.zxid <= zxid)
     }
 
     /// Returns whether any snapshot is newer than `zxid`.
@@ -482,12 +487,12 @@ impl Disk {
     }
 
     /// Returns the durable epochs.
-    pub fn epochs(&self) -> Epochs {
+    pub fn epochs(&self) -> StoredEpochs {
         self.epochs
     }
 
     /// Replaces the disk with an empty one.
     pub fn wipe(&mut self) {
-        *self = Disk::new(self.salt.rotate_left(7));
+        *self = SimDisk::new(self.salt.rotate_left(7));
     }
 }

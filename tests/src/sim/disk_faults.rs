@@ -1,33 +1,34 @@
 //! Injects disk faults: hangs, I/O errors, lack of space and corruption during log truncation.
 
-use super::disk::{Damage, Errand, Refusal, Refused};
-use super::plan::Fault;
-use super::{SESSION_MS_MAX, World};
+use super::disk::{DamagePosition, DiskOperation, IoFault, IoFaultOutcome};
+use super::plan::SimFault;
+use super::{SESSION_MS_MAX, SimWorld};
 
 /// The minimum duration of a disk hang, which exceeds every session timeout.
 const HANG_MS_MIN: i64 = SESSION_MS_MAX as i64 + 2_000;
 /// The maximum duration of a disk hang.
 pub(super) const HANG_MS_MAX: i64 = HANG_MS_MIN + 15_000;
 
-impl World {
-    /// Injects a `HungDisk`, `Refusal`, `NoRoom` or `DamagedCut` fault.
-    pub(super) fn trouble_disk(&mut self, fault: Fault, server: usize) {
+impl SimWorld {
+    /// Injects a `HungDisk`, `IoFault`, `NoRoom` or `DamagedCut` fault.
+    pub(super) fn inject_disk_fault(&mut self, fault: SimFault, server: usize) {
         let name = fault.name();
         match fault {
-            Fault::HungDisk => self.hang_disk(server),
-            Fault::Refusal => {
-                let operation = *self.rng.pick(&Errand::ALL);
-                let operations = if self.rng.one_in(3) { &Errand::ALL[..] } else { &[operation] };
+            SimFault::HungDisk => self.hang_disk(server),
+            SimFault::Refusal => {
+                let operation = *self.rng.pick(&DiskOperation::ALL);
+                let operations =
+                    if self.rng.one_in(3) { &DiskOperation::ALL[..] } else { &[operation] };
                 let for_ms = if self.rng.one_in(2) { 0 } else { self.rng.below(5_000) as i64 };
                 self.note(|| {
                     format!("S{} disk will fail {operations:?} for {for_ms} ms", server + 1)
                 });
-                self.servers[server].disk.refuse(Refusal::new(name, operations, for_ms));
+                self.servers[server].disk.add_io_fault(IoFault::new(name, operations, for_ms));
             }
-            Fault::NoRoom => {
+            SimFault::NoRoom => {
                 for state in &mut self.servers {
                     let for_ms = self.rng.below(30_000) as i64;
-                    state.disk.refuse(Refusal::new(name, &[Errand::Database], for_ms));
+                    state.disk.add_io_fault(IoFault::new(name, &[DiskOperation::Database], for_ms));
                 }
             }
             _ => {
@@ -57,14 +58,14 @@ impl World {
             return true;
         }
         if std::mem::take(until_ms) > 0 {
-            self.counts.count(Fault::HungDisk.name());
+            self.counts.count(SimFault::HungDisk.name());
         }
         false
     }
 
     /// Gives an installed disk fault a chance to fail the snapshot that has just started.
     pub(super) fn refuse_begun_snapshot(&mut self, server: usize) {
-        if !self.servers[server].disk.may_refuse() || self.rng.one_in(2) {
+        if !self.servers[server].disk.has_io_faults() || self.rng.one_in(2) {
             return;
         }
         let now_ms = self.now_ms;
@@ -76,7 +77,7 @@ impl World {
 
     /// Applies faults to the next disk operation. Returns the shell's reaction if the operation
     /// fails.
-    pub(super) fn refused_work(&mut self, server: usize) -> Option<Refused> {
+    pub(super) fn refused_work(&mut self, server: usize) -> Option<IoFaultOutcome> {
         let disk = &mut self.servers[server].disk;
         match disk.damaged_cut(&mut self.rng) {
             None => {}
@@ -84,10 +85,10 @@ impl World {
                 self.note(|| {
                     format!("S{} log is damaged {damage:?} the truncation point", server + 1)
                 });
-                self.counts.count(Fault::DamagedCut.name());
-                if damage == Damage::Below {
+                self.counts.count(SimFault::DamagedCut.name());
+                if damage == DamagePosition::Below {
                     self.counts.count("cut refused");
-                    return Some(Refused::Ends);
+                    return Some(IoFaultOutcome::Fatal);
                 }
             }
             Some(Err(text)) => self.fail(super::invariants::broken("cuts_see_what_matters", text)),

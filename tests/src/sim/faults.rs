@@ -1,20 +1,20 @@
 //! Schedules and injects random faults of the kinds that the plan allows.
 
-use zk_core::{Event, Port, Replica};
+use zk_core::{Event, PeerPort, Replica};
 
-use super::World;
-use super::client::Phase;
-use super::disk::Loss;
-use super::net::{End, Packet};
-use super::plan::{Fault, Story};
-use crate::history::Request;
+use super::SimWorld;
+use super::client::ClientPhase;
+use super::disk::CrashKind;
+use super::net::{SimEndpoint, SimPacket};
+use super::plan::{OperatorActivity, SimFault};
+use crate::history::RecordedRequest;
 
 /// How long a rolling restart waits for all servers to be serving.
 const ROLL_MS: i64 = 2_000;
 
-impl World {
+impl SimWorld {
     /// Schedules the next fault.
-    pub(super) fn draw_fault(&mut self) {
+    pub(super) fn schedule_next_fault(&mut self) {
         let every_ms = self.plan.fault_every_ms;
         self.next_fault_ms = if every_ms == 0 || self.plan.faults.is_empty() {
             i64::MAX
@@ -24,85 +24,91 @@ impl World {
     }
 
     /// Chooses which data a crash loses.
-    pub(super) fn loss(&mut self) -> Loss {
-        if self.rng.one_in(2) { Loss::Process } else { Loss::Power }
+    pub(super) fn random_crash_kind(&mut self) -> CrashKind {
+        if self.rng.one_in(2) { CrashKind::Process } else { CrashKind::Power }
     }
 
     /// Crashes a server and schedules its restart within `ms_max`.
-    pub(super) fn down(&mut self, server: usize, loss: Loss, ms_max: usize) {
+    pub(super) fn crash_and_restart(&mut self, server: usize, loss: CrashKind, ms_max: usize) {
         self.crash(server, loss);
         let after_ms = 1 + self.rng.below(ms_max) as i64;
         self.servers[server].restart_at_ms = Some(self.now_ms + after_ms);
     }
 
-    pub(super) fn fault(&mut self) {
+    pub(super) fn inject_random_fault(&mut self) {
         let faults = self.plan.faults.clone();
         let fault = *self.rng.pick(&faults);
         // Operator actions advance the clock, and no other fault may become due meanwhile.
         self.next_fault_ms = i64::MAX;
-        self.inflict(fault);
-        self.draw_fault();
+        self.inject(fault);
+        self.schedule_next_fault();
     }
 
     /// Injects a fault of the given kind into a randomly chosen target.
-    pub fn inflict(&mut self, fault: Fault) {
+    pub fn inject(&mut self, fault: SimFault) {
         let server = self.rng.below(self.servers.len());
         let up = self.servers[server].replica.is_some();
         match fault {
-            Fault::Crash if up => self.down(server, Loss::Process, 4_000),
-            Fault::Power if up => self.down(server, Loss::Power, 4_000),
-            Fault::PowerAll => {
+            SimFault::Crash if up => self.crash_and_restart(server, CrashKind::Process, 4_000),
+            SimFault::Power if up => self.crash_and_restart(server, CrashKind::Power, 4_000),
+            SimFault::PowerAll => {
                 for server in 0..self.servers.len() {
-                    self.down(server, Loss::Power, 500);
+                    self.crash_and_restart(server, CrashKind::Power, 500);
                 }
             }
-            Fault::CrashLeader => {
+            SimFault::CrashLeader => {
                 let Some(leader) = self.newest_leader() else { return };
-                let loss = self.loss();
-                self.down(leader, loss, 4_000);
+                let loss = self.random_crash_kind();
+                self.crash_and_restart(leader, loss, 4_000);
             }
-            Fault::Restart if up => self.restart_at_random(server),
-            Fault::RestartLeader => self.restart_at_random(self.newest_leader().unwrap_or(server)),
-            Fault::CrashMidStep if up => {
-                self.servers[server].dies_behind = Some(self.rng.below(40));
+            SimFault::Restart if up => self.restart_at_random(server),
+            SimFault::RestartLeader => {
+                self.restart_at_random(self.newest_leader().unwrap_or(server))
+            }
+            SimFault::CrashMidStep if up => {
+                self.servers[server].effects_until_crash = Some(self.rng.below(40));
                 // The fault is counted when the crash actually happens.
                 return;
             }
-            Fault::Rolling if self.rolling.is_empty() => {
+            SimFault::Rolling if self.rolling.is_empty() => {
                 self.rolling = (0..self.servers.len()).collect();
                 self.rolls_at_ms = self.now_ms;
-                self.roll();
+                self.continue_rolling_restart();
             }
-            Fault::IsolateLeader => {
+            SimFault::IsolateLeader => {
                 let Some(leader) = self.newest_leader() else { return };
                 let side = (0..self.servers.len()).map(|server| server == leader).collect();
-                self.halve(side);
+                self.partition_sides(side);
             }
-            Fault::Cut | Fault::CutOneWay | Fault::Isolate | Fault::Halves | Fault::Mend => {
+            SimFault::Cut
+            | SimFault::CutOneWay
+            | SimFault::Isolate
+            | SimFault::Halves
+            | SimFault::Mend => {
                 self.cut_network(fault, server);
             }
-            Fault::Firewall => {
-                let port = *self.rng.pick(&[Port::Quorum, Port::Election]);
+            SimFault::Firewall => {
+                let port = *self.rng.pick(&[PeerPort::Quorum, PeerPort::Election]);
                 self.firewall(server, port);
             }
-            Fault::Reset | Fault::HalfOpen | Fault::Flap => {
+            SimFault::Reset | SimFault::HalfOpen | SimFault::Flap => {
                 self.break_link(fault);
                 return;
             }
-            Fault::Pause if up => self.stand_still(server),
-            Fault::Hangup => {
+            SimFault::Pause if up => self.pause_at_random(server),
+            SimFault::Hangup => {
                 let client = self.rng.below(self.clients.len());
                 self.disconnect(client);
             }
-            Fault::Abandon => self.abandon_any(),
-            Fault::SlowDisk => {
+            SimFault::Abandon => self.abandon_any(),
+            SimFault::SlowDisk => {
                 let for_ms = self.rng.below(3_000) as i64;
                 self.servers[server].disk_slow_until_ms = self.now_ms + for_ms;
             }
-            Fault::FullDisk if up && self.servers[server].paused_until_ms <= self.now_ms => {
+            SimFault::FullDisk if up && self.servers[server].paused_until_ms <= self.now_ms => {
                 self.full_disk(server);
             }
-            Fault::ClockJump => self.jump_clock_at_random(server),
+            SimFault::ClockJump => self.jump_clock_at_random(server),
             _ => {
                 self.inject_conditional_fault(fault, server);
                 return;
@@ -113,19 +119,19 @@ impl World {
     }
 
     /// Injects the faults that may have no effect. Each one is counted where it takes effect.
-    fn inject_conditional_fault(&mut self, fault: Fault, server: usize) {
+    fn inject_conditional_fault(&mut self, fault: SimFault, server: usize) {
         match fault {
-            Fault::FailedSync if self.servers[server].replica.is_some() => {
+            SimFault::FailedSync if self.servers[server].replica.is_some() => {
                 self.servers[server].disk.fail_next(true);
             }
-            Fault::BitFlip => self.flip(),
-            Fault::Wipe => self.wipe(server),
-            Fault::Reconfig => self.change_members(),
-            Fault::WrongCertificate => self.give_wrong_certificate(server),
-            Fault::HungDisk | Fault::Refusal | Fault::NoRoom | Fault::DamagedCut => {
-                self.trouble_disk(fault, server);
+            SimFault::BitFlip => self.flip_bit(),
+            SimFault::Wipe => self.wipe(server),
+            SimFault::Reconfig => self.change_members(),
+            SimFault::WrongCertificate => self.give_wrong_certificate(server),
+            SimFault::HungDisk | SimFault::Refusal | SimFault::NoRoom | SimFault::DamagedCut => {
+                self.inject_disk_fault(fault, server);
             }
-            _ if fault.is_of_operator() => self.operate(fault, server),
+            _ if fault.is_operator_action() => self.operate(fault, server),
             _ => {}
         }
     }
@@ -147,7 +153,7 @@ impl World {
         self.abandon(client);
     }
 
-    fn stand_still(&mut self, server: usize) {
+    fn pause_at_random(&mut self, server: usize) {
         let for_ms = self.rng.below(8_000) as i64;
         // Never shorten a running pause: the packets held until its end would be overtaken.
         let until_ms = &mut self.servers[server].paused_until_ms;
@@ -156,14 +162,15 @@ impl World {
     }
 
     pub(super) fn newest_leader(&self) -> Option<usize> {
-        let leads =
-            |server: &usize| self.servers[*server].replica.as_ref().and_then(Replica::leads);
+        let leads = |server: &usize| {
+            self.servers[*server].replica.as_ref().and_then(Replica::leading_epoch)
+        };
         (0..self.servers.len()).filter(|server| leads(server).is_some()).max_by_key(leads)
     }
 
     /// Partitions the servers into two sides. In half of the cases, the clients are partitioned
     /// too.
-    fn halve(&mut self, side: Vec<bool>) {
+    fn partition_sides(&mut self, side: Vec<bool>) {
         let count = side.len();
         for a in 0..count {
             self.net.cut.extend((0..count).filter(|b| side[a] != side[*b]).map(|b| (a, b)));
@@ -171,7 +178,7 @@ impl World {
         if self.rng.one_in(2) {
             for client in 0..self.clients.len() {
                 let own = self.rng.one_in(2);
-                self.part(client, (0..count).filter(|server| side[*server] != own));
+                self.partition_client(client, (0..count).filter(|server| side[*server] != own));
             }
         }
         let cut = self.net.cut.len();
@@ -189,13 +196,13 @@ impl World {
     }
 
     /// Continues a rolling restart once all servers are serving or the wait has timed out.
-    pub(super) fn roll(&mut self) {
+    pub(super) fn continue_rolling_restart(&mut self) {
         let all_serving = self.servers.iter().all(|server| server.serving);
         if (all_serving || self.now_ms > self.rolls_at_ms + ROLL_MS)
             && let Some(server) = self.rolling.pop_front()
         {
             self.rolls_at_ms = self.now_ms;
-            self.crash(server, Loss::Process);
+            self.crash(server, CrashKind::Process);
             self.servers[server].restart_at_ms = Some(self.now_ms + 50);
         }
     }
@@ -203,8 +210,8 @@ impl World {
     /// Makes a client request a random reconfig. The fault is counted when the reconfig takes
     /// effect.
     fn change_members(&mut self) {
-        let eligible = |client: &super::client::Client| {
-            client.mirror.is_none() && client.phase == Phase::Open && !client.closes()
+        let eligible = |client: &super::client::SimClient| {
+            client.mirror.is_none() && client.phase == ClientPhase::Open && !client.is_closing()
         };
         let eligible: Vec<usize> =
             (0..self.clients.len()).filter(|client| eligible(&self.clients[*client])).collect();
@@ -222,31 +229,32 @@ impl World {
                 0..=2 => leaving.push((server + 1).to_string()),
                 // Voters usually stay voters, or the ensemble would become too small to tolerate
                 // faults.
-                kind => joining.push(super::line(server, if voter { kind == 3 } else { kind < 5 })),
+                kind => joining
+                    .push(super::server_line(server, if voter { kind == 3 } else { kind < 5 })),
             }
         }
 
         let joining = joining.join(",");
         let leaving = leaving.join(",");
         self.note(|| format!("client {client} wants joining={joining} leaving={leaving}"));
-        self.ask(client, Request::Reconfig(joining, leaving));
+        self.send_request(client, RecordedRequest::Reconfig(joining, leaving));
     }
 
-    fn cut_network(&mut self, fault: Fault, server: usize) {
+    fn cut_network(&mut self, fault: SimFault, server: usize) {
         let count = self.servers.len();
         let other = self.rng.below(count);
         let both = self.rng.one_in(2);
         let side: Vec<bool> = (0..count).map(|_| self.rng.one_in(2)).collect();
         let cut = &mut self.net.cut;
         match fault {
-            Fault::Mend => {
+            SimFault::Mend => {
                 self.end_partitions();
             }
-            Fault::Halves => {
-                self.halve(side);
+            SimFault::Halves => {
+                self.partition_sides(side);
                 return;
             }
-            Fault::Isolate => {
+            SimFault::Isolate => {
                 let inward = side[server];
                 for other in (0..count).filter(|other| *other != server) {
                     if both || inward {
@@ -260,7 +268,7 @@ impl World {
             _ if other == server => {}
             _ => {
                 cut.insert((server, other));
-                if fault == Fault::Cut {
+                if fault == SimFault::Cut {
                     cut.insert((other, server));
                 }
             }
@@ -270,7 +278,7 @@ impl World {
     }
 
     /// Makes a server's port silently drop new connections until the network heals.
-    pub fn firewall(&mut self, server: usize, port: Port) {
+    pub fn firewall(&mut self, server: usize, port: PeerPort) {
         self.net.firewalled.push((server, port));
         self.note(|| format!("S{} is unreachable on its {port:?} port", server + 1));
     }
@@ -279,12 +287,13 @@ impl World {
     pub fn end_partitions(&mut self) {
         self.net.cut.clear();
         self.net.firewalled.clear();
-        self.apart.clear();
+        self.client_partitions.clear();
         self.retransmit();
     }
 
-    fn break_link(&mut self, fault: Fault) {
-        let is_wanted = |end: &End| fault != Fault::Flap || self.net.ports[end] == Port::Quorum;
+    fn break_link(&mut self, fault: SimFault) {
+        let is_wanted =
+            |end: &SimEndpoint| fault != SimFault::Flap || self.net.ports[end] == PeerPort::Quorum;
         let links = self.net.links.iter().filter(|(end, _)| is_wanted(end));
         let all: Vec<_> = links.map(|(end, other)| (*end, *other)).collect();
         let Some((end, other)) = all.get(self.rng.below(all.len().max(1))).copied() else { return };
@@ -292,25 +301,25 @@ impl World {
         self.counts.count(fault.name());
         let rng = &mut self.rng;
         let now_ms = self.now_ms;
-        if fault == Fault::HalfOpen {
+        if fault == SimFault::HalfOpen {
             self.net.deaf.extend([end, other]);
-            self.net.send(rng, now_ms, false, end, Packet::Closed);
+            self.net.send(rng, now_ms, false, end, SimPacket::Closed);
             return;
         }
-        self.net.send(rng, now_ms, false, end, Packet::Closed);
-        self.net.send(rng, now_ms, false, other, Packet::Closed);
+        self.net.send(rng, now_ms, false, end, SimPacket::Closed);
+        self.net.send(rng, now_ms, false, other, SimPacket::Closed);
     }
 
     /// Flips a bit in the durable data of a stopped server. Recovery must either fail or find every
     /// transaction.
-    fn flip(&mut self) {
+    fn flip_bit(&mut self) {
         let down = |server: &usize| self.servers[*server].replica.is_none();
         let down: Vec<usize> = (0..self.servers.len()).filter(down).collect();
         if down.is_empty() {
             return;
         }
         let server = *self.rng.pick(&down);
-        let result = self.servers[server].disk.flip(&mut self.rng);
+        let result = self.servers[server].disk.check_bit_flip(&mut self.rng);
         match result {
             None => {}
             Some(Ok(())) => self.counts.count("bit flip"),
@@ -329,11 +338,11 @@ impl World {
             return;
         }
 
-        self.counts.count(Fault::Wipe.name());
-        self.crash(server, Loss::Power);
+        self.counts.count(SimFault::Wipe.name());
+        self.crash(server, CrashKind::Power);
         self.monitor.on_wipe(server, &self.servers[server].disk);
         self.servers[server].disk.wipe();
-        if self.plan.story != Story::None {
+        if self.plan.operator_activity != OperatorActivity::None {
             self.empty_disk(server, &self.monitor.newest_members().clone());
         }
         self.servers[server].restart_at_ms = Some(self.now_ms + 100);

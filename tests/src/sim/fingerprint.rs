@@ -8,9 +8,9 @@ use zk_core::{Effect, Effects};
 
 /// A running hash of the effects in a simulation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Fingerprint(pub u64);
+pub struct EffectFingerprint(pub u64);
 
-impl Fingerprint {
+impl EffectFingerprint {
     /// Mixes a value into the hash.
     pub fn mix(&mut self, word: u64) {
         self.0 = (self.0 ^ word).wrapping_mul(0x0000_0100_0000_01b3).rotate_left(29);

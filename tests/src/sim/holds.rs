@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use zk_core::replica::ServerRole;
 use zk_core::{ConnId, Effect};
 
-use super::World;
-use super::invariants::{Held, broken};
+use super::SimWorld;
+use super::invariants::{InvariantResult, broken};
 
 /// The hold-related events that a long search must exercise in addition to the faults.
 pub const HOLD_EVENTS: [&str; 3] =
@@ -17,7 +17,7 @@ pub const HOLD_EVENTS: [&str; 3] =
 
 /// A period during which a server is not serving.
 #[derive(Debug)]
-struct Pause {
+struct ServicePause {
     since_ms: i64,
     epoch: i64,
     /// The time at which the server last started to lead or follow.
@@ -28,7 +28,7 @@ struct Pause {
 
 /// A connection that has begun to execute requests.
 #[derive(Debug)]
-pub(super) struct Opened {
+pub(super) struct OpenedConnection {
     pub at_ms: i64,
     pub server: usize,
     pub conn: u32,
@@ -37,14 +37,14 @@ pub(super) struct Opened {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Holds {
-    pauses: BTreeMap<usize, Pause>,
+pub(super) struct HoldObserver {
+    pauses: BTreeMap<usize, ServicePause>,
     /// The connections that the core has closed, by server.
     closed: BTreeSet<(usize, u32)>,
     /// Each epoch's leader, and when it was established.
     epochs: BTreeMap<i64, (usize, i64)>,
     /// The handshakes of each session.
-    opened: BTreeMap<i64, Vec<Opened>>,
+    opened: BTreeMap<i64, Vec<OpenedConnection>>,
     /// Connections whose handshake is answered but whose requests wait, with the calls made on
     /// them.
     pub parked_calls: BTreeMap<(usize, u32), Vec<u64>>,
@@ -54,7 +54,7 @@ pub(super) struct Holds {
     answered_ms: BTreeMap<(usize, u32), i64>,
 }
 
-impl Holds {
+impl HoldObserver {
     pub fn on_closed(&mut self, server: usize, conn: u32) {
         self.closed.insert((server, conn));
     }
@@ -64,7 +64,7 @@ impl Holds {
         self.answered_ms.insert((server, conn), now_ms);
     }
 
-    pub fn on_opened(&mut self, session: i64, opened: Opened) {
+    pub fn on_opened(&mut self, session: i64, opened: OpenedConnection) {
         // A partitioned server may open a connection long after its client has made a newer one.
         let handshakes = self.opened.entry(session).or_default();
         handshakes.push(opened);
@@ -86,13 +86,18 @@ impl Holds {
     /// before the server found a new leader. Otherwise its requests would execute after those of
     /// the newer connection. Epochs older than the resume are exempt, because a leader that is
     /// established by delayed acknowledgments cannot commit anything.
-    fn i40_moved_clients_are_not_released(&self, server: usize, epoch: i64, pause: &Pause) -> Held {
+    fn i40_moved_clients_are_not_released(
+        &self,
+        server: usize,
+        epoch: i64,
+        pause: &ServicePause,
+    ) -> InvariantResult {
         for (conn, (session, _)) in &pause.conns {
             let handshakes = self.opened.get(session).into_iter().flatten();
             let mut later = handshakes
                 .skip_while(|opened| (opened.server, opened.conn) != (server, *conn))
                 .skip(1);
-            if let Some(Opened { at_ms, .. }) =
+            if let Some(OpenedConnection { at_ms, .. }) =
                 later.find(|opened| opened.at_ms < pause.joined_ms && opened.epoch <= epoch)
             {
                 let text = format!(
@@ -113,7 +118,7 @@ impl Holds {
     }
 }
 
-impl World {
+impl SimWorld {
     /// Records that a server has stopped serving in this step.
     pub(super) fn on_pause(&mut self, server: usize) {
         let state = &self.servers[server];
@@ -122,7 +127,7 @@ impl World {
             Some((*conn, (status.session, i64::from(status.timeout_ms))))
         };
         let conns = state.conns.keys().filter_map(session_of).collect();
-        let pause = Pause {
+        let pause = ServicePause {
             since_ms: self.now_ms,
             epoch: state.disk.epochs().current,
             joined_ms: 0,
@@ -148,7 +153,8 @@ impl World {
             let calls = self.holds.parked_calls.remove(&(server, conn)).unwrap_or_default();
             self.holds.parked_until_ms.extend(calls.into_iter().map(|call| (call, self.now_ms)));
             let epoch = state.disk.epochs().current;
-            self.holds.on_opened(session, Opened { at_ms: self.now_ms, server, conn, epoch });
+            self.holds
+                .on_opened(session, OpenedConnection { at_ms: self.now_ms, server, conn, epoch });
         }
     }
 
@@ -157,7 +163,7 @@ impl World {
         let state = &mut self.servers[server];
         let holds = &mut self.holds;
         let Some(replica) = &mut state.replica else { return };
-        if let Some(epoch) = replica.leads() {
+        if let Some(epoch) = replica.leading_epoch() {
             holds.epochs.entry(epoch).or_insert((server, self.now_ms));
         }
 
@@ -175,13 +181,17 @@ impl World {
                 self.counts.count(HOLD_EVENTS[1]);
             }
             let epoch = state.disk.epochs().current;
-            self.hold(self.holds.i40_moved_clients_are_not_released(server, epoch, &pause));
+            self.require(self.holds.i40_moved_clients_are_not_released(server, epoch, &pause));
         }
     }
 
     /// Invariant 37: a server that is not serving sends nothing to its clients. `later` contains
     /// the step's remaining effects, which the replica's role already reflects.
-    pub(super) fn i37_held_clients_get_nothing(&self, server: usize, later: &[Effect]) -> Held {
+    pub(super) fn i37_held_clients_get_nothing(
+        &self,
+        server: usize,
+        later: &[Effect],
+    ) -> InvariantResult {
         let state = &self.servers[server];
         let ends_read_only = |effect: &Effect| match effect {
             Effect::Log { line, .. } => line.ends_with("read-only mode has ended"),
@@ -202,7 +212,7 @@ impl World {
     /// Invariant 38: a hold lasts no longer than `agent.holdMs` or a third of the session timeout.
     /// It is measured from the loss of the leader or the election of a successor, whichever came
     /// first.
-    pub(super) fn i38_holds_end_in_time(&self) -> Held {
+    pub(super) fn i38_holds_end_in_time(&self) -> InvariantResult {
         for (server, pause) in &self.holds.pauses {
             let state = &self.servers[*server];
             if state.replica.is_none() {

@@ -1,19 +1,19 @@
 //! The shell of a simulated server, which passes events to the replica and carries out its effects.
 
-use zk_core::bugs::Bug;
-use zk_core::members::Members;
+use zk_core::bugs::PlantedBug;
+use zk_core::members::EnsembleMembership;
 use zk_core::{ConnId, Effect, Effects, Event, Replica};
 use zk_wire::Zxid;
 
-use super::disk::{Done, Loss, Refused, Work};
-use super::invariants::{Held, broken};
-use super::net::{End, Packet};
-use super::{Fault, Server, World, list_of_joiner, planted};
+use super::disk::{CrashKind, DiskCompletion, DiskJob, IoFaultOutcome};
+use super::invariants::{InvariantResult, broken};
+use super::net::{SimEndpoint, SimPacket};
+use super::{SimFault, SimServer, SimWorld, joiner_membership, planted};
 
 /// The number of snapshot bytes requested from the core at a time.
 const SLICE_BYTES: usize = 2_000;
 
-impl World {
+impl SimWorld {
     /// Starts a server's process from the data on its disk.
     pub fn start(&mut self, server: usize) {
         if self.net.powered_off.remove(&server) {
@@ -25,13 +25,13 @@ impl World {
         state.started_ms = self.now_ms;
         state.restart_at_ms = None;
         state.paused_until_ms = 0;
-        state.dies_behind = None;
+        state.effects_until_crash = None;
         let ensemble = state.config.ensemble.as_mut().expect("the server is in an ensemble");
         if !ensemble.members.servers.contains_key(&ensemble.me) {
             // A server rejects a membership that omits it, so the operator adds the missing line.
             let newest = self.monitor.newest_members();
             let list = if self.plan.is_witnessed() { &ensemble.members } else { newest };
-            ensemble.members = list_of_joiner(list, server);
+            ensemble.members = joiner_membership(list, server);
             ensemble.proposed = None;
         }
 
@@ -50,7 +50,7 @@ impl World {
         let last = recovered.tree.last_zxid();
         let state = &self.servers[server];
         let result = self.monitor.on_start(server, &state.config, &recovered, &state.disk);
-        self.hold(result);
+        self.require(result);
         self.note(|| format!("S{} starts {epochs:?} {last}", server + 1));
         let state = &mut self.servers[server];
         state.serving = state.is_standalone;
@@ -61,7 +61,7 @@ impl World {
     }
 
     /// Crashes a server's process without scheduling a restart.
-    pub fn crash(&mut self, server: usize, loss: Loss) {
+    pub fn crash(&mut self, server: usize, loss: CrashKind) {
         self.i32_one_history_is_served(server);
         self.lose_clients(server);
         if self.servers[server].replica.take().is_none() {
@@ -72,21 +72,21 @@ impl World {
         let state = &mut self.servers[server];
         state.serving = false;
         state.due_ms = i64::MAX;
-        state.dies_behind = None;
+        state.effects_until_crash = None;
         state.disk_full_until_ms = 0;
         state.disk_hangs_until_ms = 0;
-        state.held.clear();
+        state.queued_packets.clear();
         state.withheld.clear();
 
         let lost = state.disk.crash(loss, &mut self.rng);
         let boot = state.boots;
         for (end, other) in self.net.links_of(server, boot) {
             self.net.forget(end);
-            if loss == Loss::Process {
-                self.net.send(&mut self.rng, self.now_ms, true, other, Packet::RemoteClosed);
+            if loss == CrashKind::Process {
+                self.net.send(&mut self.rng, self.now_ms, true, other, SimPacket::RemoteClosed);
             }
         }
-        if loss == Loss::Power {
+        if loss == CrashKind::Power {
             self.net.powered_off.insert(server);
         }
 
@@ -94,8 +94,8 @@ impl World {
             self.fail(broken("recovery_keeps_what_is_durable", text));
         }
         let result = self.monitor.on_stop(server, &self.servers[server].disk);
-        self.hold(result);
-        self.hold_durability();
+        self.require(result);
+        self.check_durability();
     }
 
     /// Gives a replica one event and carries out its effects.
@@ -124,21 +124,26 @@ impl World {
         let state = &self.servers[server];
         let Some(replica) = &state.replica else { return };
         let result = self.monitor.on_step(server, replica, state.serving);
-        let grew = self.hold(result);
+        let grew = self.require(result);
         if grew {
-            self.hold_durability();
+            self.check_durability();
         }
     }
 
     /// Checks that every transaction ever served is on the disks of a quorum.
-    pub(super) fn hold_durability(&mut self) {
+    pub(super) fn check_durability(&mut self) {
         let result = self.monitor.durability(self.servers.iter().map(|server| &server.disk));
-        self.hold(result);
+        self.require(result);
     }
 
     /// Invariant 42: a server may apply transactions before they are durable, but no other file may
     /// refer to them until they are durable in the log.
-    fn i42_files_stay_behind_the_log(&self, server: usize, file: &str, zxid: Zxid) -> Held {
+    fn i42_files_stay_behind_the_log(
+        &self,
+        server: usize,
+        file: &str,
+        zxid: Zxid,
+    ) -> InvariantResult {
         let disk = &self.servers[server].disk;
         if disk.durable_last() < zxid && zxid <= self.logged(server) && zxid.counter() != 0 {
             let text = format!("S{}: {file} at {zxid} is ahead of the log", server + 1);
@@ -158,11 +163,11 @@ impl World {
     /// Carries out the replica's effects in order. Returns false if the process crashed partway.
     fn carry_out(&mut self, server: usize, effects: &Effects) -> bool {
         for (index, effect) in effects.list.iter().enumerate() {
-            if let Some(remaining) = &mut self.servers[server].dies_behind {
+            if let Some(remaining) = &mut self.servers[server].effects_until_crash {
                 if *remaining == 0 {
                     self.counts.count("crash between effects");
-                    let loss = self.loss();
-                    self.down(server, loss, 2_000);
+                    let loss = self.random_crash_kind();
+                    self.crash_and_restart(server, loss, 2_000);
                     return false;
                 }
                 *remaining -= 1;
@@ -181,16 +186,18 @@ impl World {
                     self.carry_out_on_net(server, effect, &effects.bytes);
                 }
                 Effect::Send { conn, frames } => {
-                    self.hold(self.i37_held_clients_get_nothing(server, &effects.list[index..]));
+                    self.require(self.i37_held_clients_get_nothing(server, &effects.list[index..]));
                     let bytes = planted::in_replies(&effects.bytes[frames.clone()]);
                     self.observe_output(server, *conn, &bytes, &effects.list[index..]);
-                    self.tell_client(server, *conn, |client| {
-                        Packet::ToClient(client, conn.0, bytes)
+                    self.send_to_client(server, *conn, |client| {
+                        SimPacket::ToClient(client, conn.0, bytes)
                     });
                 }
                 Effect::Close { conn } => {
                     self.holds.on_closed(server, conn.0);
-                    self.tell_client(server, *conn, |client| Packet::ClientClosed(client, conn.0));
+                    self.send_to_client(server, *conn, |client| {
+                        SimPacket::ClientClosed(client, conn.0)
+                    });
                 }
                 Effect::Serve { on } => self.on_serving(server, *on),
                 Effect::Log { line, .. } => {
@@ -201,7 +208,7 @@ impl World {
                     self.witness_log(server, line);
                     self.holds.on_log(server, line, self.now_ms);
                     let result = self.monitor.on_log(server, line, self.now_ms);
-                    self.hold(result);
+                    self.require(result);
                 }
                 Effect::MembersProposed { .. }
                 | Effect::SaveCluster { .. }
@@ -210,7 +217,7 @@ impl World {
                 | Effect::SetAside
                 | Effect::Repaired => self.store(server, effect),
                 Effect::MembersInForce { members, kept } => {
-                    self.take_members(server, members, *kept);
+                    self.on_members_activated(server, members, *kept);
                 }
                 // No simulated client authenticates by SASL.
                 Effect::Pause { .. }
@@ -230,7 +237,7 @@ impl World {
         if !on {
             self.on_pause(server);
         }
-        self.release_withheld(server, Bug::Zk4646);
+        self.release_withheld(server, PlantedBug::Zk4646);
         self.note(|| format!("S{} serves={on}", server + 1));
     }
 
@@ -238,9 +245,9 @@ impl World {
     /// complete before any later effect.
     fn store(&mut self, server: usize, effect: &Effect) {
         if let Effect::SaveProvenance { provenance, lazily: true } = effect {
-            self.hold(self.i42_files_stay_behind_the_log(server, "the floor", provenance.floor));
+            self.require(self.i42_files_stay_behind_the_log(server, "the floor", provenance.floor));
         }
-        let Server { config, disk, .. } = &mut self.servers[server];
+        let SimServer { config, disk, .. } = &mut self.servers[server];
         let member = config.ensemble.as_mut().expect("the server is in an ensemble");
         match effect.clone() {
             Effect::MembersProposed { members } => member.proposed = Some(*members),
@@ -254,10 +261,10 @@ impl World {
     }
 
     /// Records that a membership has become active on a server.
-    fn take_members(&mut self, server: usize, members: &Members, kept: bool) {
+    fn on_members_activated(&mut self, server: usize, members: &EnsembleMembership, kept: bool) {
         let result = self.monitor.on_members(server, &self.with_first_hosts(members));
-        if self.hold(result) {
-            self.counts.count(Fault::Reconfig.name());
+        if self.require(result) {
+            self.counts.count(SimFault::Reconfig.name());
         }
         let ensemble = self.servers[server].config.ensemble.as_mut();
         if kept {
@@ -265,7 +272,12 @@ impl World {
         }
     }
 
-    fn tell_client(&mut self, server: usize, conn: ConnId, packet: impl FnOnce(usize) -> Packet) {
+    fn send_to_client(
+        &mut self,
+        server: usize,
+        conn: ConnId,
+        packet: impl FnOnce(usize) -> SimPacket,
+    ) {
         let Some(client) = self.servers[server].conns.get(&conn.0).copied() else { return };
         let to = self.inbox(server, conn.0);
         self.net.send(&mut self.rng, self.now_ms, true, to, packet(client));
@@ -281,21 +293,21 @@ impl World {
             Effect::SaveEpochs { epochs } => {
                 self.flush(server);
                 let done_ms = self.disk_ms(server);
-                self.servers[server].disk.push(done_ms, Work::Epochs(*epochs));
-                self.release_withheld(server, Bug::Zk4643);
+                self.servers[server].disk.push(done_ms, DiskJob::Epochs(*epochs));
+                self.release_withheld(server, PlantedBug::Zk4643);
             }
             Effect::Reload { cut } => {
                 self.flush(server);
                 let done_ms = self.disk_ms(server);
-                self.servers[server].disk.push(done_ms, Work::Reload(*cut));
+                self.servers[server].disk.push(done_ms, DiskJob::Reload(*cut));
             }
             Effect::ReadLog { peer, after, through, .. } => {
                 let done_ms = self.disk_ms(server);
-                self.servers[server].disk.push(done_ms, Work::Read(*peer, *after, *through));
+                self.servers[server].disk.push(done_ms, DiskJob::Read(*peer, *after, *through));
             }
             Effect::SnapshotBegin { zxid, replaces } => {
                 if !replaces {
-                    self.hold(self.i42_files_stay_behind_the_log(server, "a snapshot", *zxid));
+                    self.require(self.i42_files_stay_behind_the_log(server, "a snapshot", *zxid));
                 }
                 self.flush(server);
                 self.servers[server].disk.begin_snapshot(*zxid, *replaces);
@@ -313,15 +325,15 @@ impl World {
 
     pub(super) fn append(&mut self, server: usize, zxid: Zxid, txn: &[u8]) {
         let state = &self.servers[server];
-        let leads = state.replica.as_ref().and_then(Replica::leads);
+        let leads = state.replica.as_ref().and_then(Replica::leading_epoch);
         if leads.is_some()
             && let Some(replica) = &state.replica
         {
             let result = self.monitor.on_proposing(server, replica, zxid);
-            self.hold(result);
+            self.require(result);
         }
         let result = self.monitor.on_append(server, leads, zxid, txn, &state.disk, self.now_ms);
-        let txn = self.hold(result);
+        let txn = self.require(result);
         self.servers[server].disk.append(zxid, txn);
     }
 
@@ -336,20 +348,22 @@ impl World {
     /// any packets that a paused server has not read yet.
     pub(super) fn retransmit(&mut self) {
         for (to, packet) in self.net.take_blocked().into_iter().rev() {
-            self.servers[to.server].held.push_front((to, packet));
+            self.servers[to.server].queued_packets.push_front((to, packet));
         }
     }
 
     /// Delivers a packet, or queues it if the receiver is paused or partitioned.
-    pub(super) fn deliver(&mut self, to: End, packet: Packet) {
-        if let Packet::ToClient(..) | Packet::ClientClosed(..) = packet {
+    pub(super) fn deliver(&mut self, to: SimEndpoint, packet: SimPacket) {
+        if let SimPacket::ToClient(..) | SimPacket::ClientClosed(..) = packet {
             self.deliver_to_client(to, packet);
             return;
         }
 
         let server = &mut self.servers[to.server];
         let conn = match packet {
-            Packet::ToServer(conn, _) | Packet::Unread(conn) | Packet::Gone(conn) => Some(conn),
+            SimPacket::ToServer(conn, _) | SimPacket::Unread(conn) | SimPacket::Gone(conn) => {
+                Some(conn)
+            }
             _ => None,
         };
         let is_for_process = server.boots == to.boot && server.replica.is_some();
@@ -363,7 +377,7 @@ impl World {
             return;
         }
         if server.paused_until_ms > self.now_ms {
-            server.held.push_back((to, packet));
+            server.queued_packets.push_back((to, packet));
             return;
         }
         if let Some(conn) = conn {
@@ -375,36 +389,38 @@ impl World {
         let peer = to.peer;
         let linked = self.net.links.get(&to).copied();
         match packet {
-            Packet::Redial(attempt) => self.try_dial(to, attempt),
-            Packet::Closed | Packet::RemoteClosed => {
+            SimPacket::Redial(attempt) => self.try_dial(to, attempt),
+            SimPacket::Closed | SimPacket::RemoteClosed => {
                 self.net.forget(to);
                 self.step(to.server, Event::PeerClosed { peer });
             }
             _ if linked.is_none() => {}
-            Packet::Accepted(_) | Packet::Connected => {
-                self.show_certificate(to, linked.map_or(0, |other| other.server));
+            SimPacket::Accepted(_) | SimPacket::Connected => {
+                self.present_certificate(to, linked.map_or(0, |other| other.server));
                 let event = match packet {
-                    Packet::Accepted(port) => Event::PeerAccepted { peer, port },
+                    SimPacket::Accepted(port) => Event::PeerAccepted { peer, port },
                     _ => Event::PeerConnected { peer },
                 };
                 self.step(to.server, event);
             }
-            Packet::Bytes(bytes) => self.step(to.server, Event::PeerBytes { peer, bytes: &bytes }),
-            Packet::Drained => self.step(to.server, Event::PeerDrained { peer }),
+            SimPacket::Bytes(bytes) => {
+                self.step(to.server, Event::PeerBytes { peer, bytes: &bytes })
+            }
+            SimPacket::Drained => self.step(to.server, Event::PeerDrained { peer }),
             _ => unreachable!("handled above"),
         }
     }
 
-    fn deliver_from_client(&mut self, server: usize, conn: ConnId, packet: Packet) {
-        if !matches!(packet, Packet::Gone(_)) {
+    fn deliver_from_client(&mut self, server: usize, conn: ConnId, packet: SimPacket) {
+        if !matches!(packet, SimPacket::Gone(_)) {
             self.observe_request(server, conn);
         }
         match packet {
-            Packet::ToServer(_, mut frame) => {
+            SimPacket::ToServer(_, mut frame) => {
                 planted::in_request(&mut frame);
                 self.step(server, Event::ClientRequest { conn, frame: &frame });
             }
-            Packet::Unread(_) => self.step(server, Event::ClientUnread { conn }),
+            SimPacket::Unread(_) => self.step(server, Event::ClientUnread { conn }),
             _ => {
                 self.servers[server].conns.remove(&conn.0);
                 self.step(server, Event::ClientClosed { conn });
@@ -444,17 +460,17 @@ impl World {
             if state.disk.fails_next() {
                 // The page cache cannot be trusted after a failed sync, so the process exits.
                 self.counts.count("failed sync");
-                self.crash(server, Loss::Power);
+                self.crash(server, CrashKind::Power);
                 let after_ms = 1 + self.rng.below(1_000) as i64;
                 self.servers[server].restart_at_ms = Some(now_ms + after_ms);
                 return;
             }
             match self.refused_work(server) {
-                Some(Refused::Ends) => {
-                    self.down(server, Loss::Process, 4_000);
+                Some(IoFaultOutcome::Fatal) => {
+                    self.crash_and_restart(server, CrashKind::Process, 4_000);
                     return;
                 }
-                Some(Refused::Told(done)) => self.on_disk_done(server, done),
+                Some(IoFaultOutcome::Reported(done)) => self.on_disk_done(server, done),
                 None => {
                     let skipped = self.skip_disk_work(server);
                     let state = &mut self.servers[server];
@@ -467,17 +483,17 @@ impl World {
         self.tick_replica(server);
     }
 
-    fn on_disk_done(&mut self, server: usize, done: Done) {
+    fn on_disk_done(&mut self, server: usize, done: DiskCompletion) {
         let disk = &self.servers[server].disk;
         let result = self.monitor.on_disk(server, &done, disk, self.now_ms);
-        let shrank = self.hold(result);
+        let shrank = self.require(result);
         if shrank {
-            self.hold_durability();
+            self.check_durability();
         }
-        if matches!(done, Done::Read(..)) {
+        if matches!(done, DiskCompletion::Read(..)) {
             self.counts.count("log read for a learner");
         }
-        done.tell(|event| self.step(server, event));
+        done.deliver(|event| self.step(server, event));
     }
 
     fn tick_replica(&mut self, server: usize) {
@@ -487,7 +503,7 @@ impl World {
         }
         self.continue_restart(server);
         let Some(replica) = &self.servers[server].replica else { return };
-        if replica.snapshot_runs() {
+        if replica.has_snapshot_slices() {
             self.step(server, Event::SnapshotSlice { bytes_max: SLICE_BYTES });
             // Request the next slice one millisecond later.
             self.servers[server].due_ms = self.now_ms + 1;

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_core::replica::SessionStatus;
 use zk_core::session::table::ENDING_TIMEOUT_MS;
-use zk_core::txn::{Body, Txn};
+use zk_core::txn::{Txn, TxnBody};
 use zk_core::{ConnId, Effect, Replica};
 use zk_wire::header::xid;
 
-use super::World;
-use super::invariants::{Held, broken};
+use super::SimWorld;
+use super::invariants::{InvariantResult, broken};
 
 /// The interval between two checks of the leader's session deadlines, in ms.
 const CHECK_MS: i64 = 100;
@@ -43,7 +43,7 @@ fn has_response(mut frames: &[u8]) -> bool {
     false
 }
 
-impl World {
+impl SimWorld {
     /// Returns the ID and timeout of a connection's session, if the session is global.
     fn global_session(&self, server: usize, conn: ConnId) -> Option<(i64, i64)> {
         let replica = self.servers[server].replica.as_ref()?;
@@ -77,8 +77,9 @@ impl World {
             self.sessions.active_ms.insert(session, self.now_ms);
         }
 
-        let is_connected = self.clients.iter().any(|client| client.at == Some((server, conn.0)))
-            && !later.contains(&Effect::Close { conn });
+        let is_connected =
+            self.clients.iter().any(|client| client.connection == Some((server, conn.0)))
+                && !later.contains(&Effect::Close { conn });
         // A watch event promises nothing to a client that has stopped sending pings.
         let heard_ms = self.sessions.heard_ms.get(&(session, server, conn));
         let pings = heard_ms.is_some_and(|heard_ms| self.now_ms - heard_ms <= timeout_ms / 3);
@@ -89,13 +90,15 @@ impl World {
 
     /// Invariant 39: a session lives for two thirds of its timeout after the last response from any
     /// read-write server. Only then does a client library report that the connection is lost.
-    pub(super) fn i39_answered_sessions_live(&self) -> Held {
+    pub(super) fn i39_answered_sessions_live(&self) -> InvariantResult {
         let mut ending = BTreeSet::new();
-        for proposed in self.monitor.chain.iter().map(|zxid| &self.monitor.proposed[zxid]) {
+        for proposed in self.monitor.served_zxids.iter().map(|zxid| &self.monitor.proposed[zxid]) {
             let Txn { header, body, .. } =
                 Txn::decode(&proposed.txn).expect("served transactions are valid");
-            let ends =
-                matches!(body, Body::CloseSession(_) | Body::CreateSession(ENDING_TIMEOUT_MS));
+            let ends = matches!(
+                body,
+                TxnBody::CloseSession(_) | TxnBody::CreateSession(ENDING_TIMEOUT_MS)
+            );
             // No client uses the xid 0.
             let expires = ends && ending.insert(header.session) && header.cxid == 0;
             if let Some((trusted_ms, server)) = self.sessions.trusted.get(&header.session)
@@ -116,9 +119,9 @@ impl World {
 
     /// Invariant 41: while the leader stays the same, nothing renews the session of a silent
     /// client.
-    pub(super) fn i41_silent_sessions_expire(&mut self) -> Held {
+    pub(super) fn i41_silent_sessions_expire(&mut self) -> InvariantResult {
         let now_ms = self.now_ms;
-        for client in self.clients.iter().filter(|client| client.waits() > 0) {
+        for client in self.clients.iter().filter(|client| client.pending_count() > 0) {
             self.sessions.active_ms.insert(client.session, now_ms);
         }
         if now_ms < self.sessions.next_check_ms || self.plan.is_witnessed() {
@@ -127,7 +130,7 @@ impl World {
 
         self.sessions.next_check_ms = now_ms + CHECK_MS;
         let leader = self.newest_leader().and_then(|server| self.servers[server].replica.as_ref());
-        let epoch = leader.and_then(Replica::leads);
+        let epoch = leader.and_then(Replica::leading_epoch);
         if std::mem::replace(&mut self.sessions.epoch, epoch) != epoch || self.delays_reports() {
             self.sessions.disturbed_ms = now_ms;
         }
@@ -151,7 +154,7 @@ impl World {
 
     /// Returns whether a current fault could delay requests or session reports.
     fn delays_reports(&self) -> bool {
-        let is_slow = |server: &super::Server| {
+        let is_slow = |server: &super::SimServer| {
             let ends_ms = [
                 server.paused_until_ms,
                 server.disk_slow_until_ms,

@@ -5,48 +5,48 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::record::Touch;
+use crate::history::record::ZnodeChange;
 
 /// A period during which the watch was continuously active.
 #[derive(Clone, Debug, Default)]
-pub struct Stretch {
+pub struct WatchPeriod {
     /// The watch covers changes above this zxid.
     pub from: i64,
     /// The events in order of arrival.
-    pub events: Vec<(i64, Touch, String)>,
+    pub events: Vec<(i64, ZnodeChange, String)>,
 }
 
 /// The state and received events of one client's persistent watch.
 #[derive(Clone, Debug, Default)]
-pub struct Mirror {
+pub struct WatchMirror {
     /// Whether the watch has been set in the current session.
     pub armed: bool,
     /// The xid of the pending `addWatch` request.
-    pub asked: Option<i32>,
+    pub pending_xid: Option<i32>,
     live: bool,
     /// All periods so far. The last one is still open while the client is connected.
-    pub stretches: Vec<Stretch>,
+    pub periods: Vec<WatchPeriod>,
 }
 
-impl Mirror {
+impl WatchMirror {
     /// Marks the watch as active for changes after `zxid`.
     pub fn arm(&mut self, zxid: i64) {
         self.armed = true;
-        self.asked = None;
+        self.pending_xid = None;
         if !self.live {
             self.live = true;
-            self.stretches.push(Stretch { from: zxid, events: Vec::new() });
+            self.periods.push(WatchPeriod { from: zxid, events: Vec::new() });
         }
     }
 
     /// Ends the current period when the connection is lost, along with any events in flight.
     pub fn detached(&mut self) {
         self.live = false;
-        self.asked = None;
+        self.pending_xid = None;
     }
 
     /// Removes the watch when the session ends, but keeps the received events.
-    pub fn over(&mut self) {
+    pub fn on_session_end(&mut self) {
         self.detached();
         self.armed = false;
     }
@@ -55,14 +55,14 @@ impl Mirror {
     ///
     /// # Errors
     /// Fails if this watch could not have produced the event.
-    pub fn told(&mut self, zxid: i64, touch: Touch, path: String) -> Result<(), String> {
-        if touch == Touch::Children {
+    pub fn on_event(&mut self, zxid: i64, touch: ZnodeChange, path: String) -> Result<(), String> {
+        if touch == ZnodeChange::Children {
             return Err(format!("a recursive watch received a child event for {path}"));
         }
         if zxid <= 0 {
             return Err(format!("the event for {path} has no zxid"));
         }
-        match self.stretches.last_mut() {
+        match self.periods.last_mut() {
             Some(stretch) if self.live => stretch.events.push((zxid, touch, path)),
             // The server has not confirmed the watch yet.
             _ => return Err(format!("received an event for {path} before the watch was set")),
@@ -74,19 +74,22 @@ impl Mirror {
     ///
     /// # Errors
     /// Fails if an event is missing, unexpected or out of order.
-    pub fn check(&self, touches: &BTreeMap<String, Vec<(i64, Touch)>>) -> Result<usize, String> {
+    pub fn check(
+        &self,
+        touches: &BTreeMap<String, Vec<(i64, ZnodeChange)>>,
+    ) -> Result<usize, String> {
         let mut count = 0;
-        for period in &self.stretches {
+        for period in &self.periods {
             let Some((last, ..)) = period.events.last() else { continue };
-            let mut expected: Vec<(i64, Touch, &str)> = Vec::new();
+            let mut expected: Vec<(i64, ZnodeChange, &str)> = Vec::new();
             for (path, list) in touches {
                 let fresh = list.iter().filter(|(zxid, touch)| {
-                    *zxid > period.from && zxid <= last && *touch != Touch::Children
+                    *zxid > period.from && zxid <= last && *touch != ZnodeChange::Children
                 });
                 expected.extend(fresh.map(|(zxid, touch)| (*zxid, *touch, path.as_str())));
             }
 
-            let mut received: Vec<(i64, Touch, &str)> = period
+            let mut received: Vec<(i64, ZnodeChange, &str)> = period
                 .events
                 .iter()
                 .map(|(zxid, touch, path)| (*zxid, *touch, path.as_str()))

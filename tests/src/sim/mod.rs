@@ -37,19 +37,19 @@ pub mod trial;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use zk_core::config::EmptyDisk;
-use zk_core::{Config, Effects, EnsembleConfig, LocalSessions, Members, Now, Replica};
+use zk_core::config::EmptyDiskPolicy;
+use zk_core::{Config, Effects, EnsembleConfig, EnsembleMembership, LocalSessions, Now, Replica};
 use zk_wire::Zxid;
 
 use crate::rng::Rng;
-use client::{Client, Habit, Manner, Recorder};
-use disk::Disk;
-pub use fingerprint::Fingerprint;
+use client::{ClientWorkload, HistoryRecorder, ReconnectStyle, SimClient};
+use disk::SimDisk;
+pub use fingerprint::EffectFingerprint;
 pub use holds::HOLD_EVENTS;
-use invariants::{Broken, Monitor};
-use net::{End, Net, Packet};
+use invariants::{InvariantMonitor, InvariantViolation};
+use net::{SimEndpoint, SimNetwork, SimPacket};
 pub use operator::CopyKind;
-pub use plan::{Fault, Plan, Story};
+pub use plan::{OperatorActivity, SimFault, SimPlan};
 
 /// The number of recent trace lines to keep.
 const TRACE_LINES: usize = 400;
@@ -59,9 +59,9 @@ const SESSION_MS_MAX: i32 = 20_000;
 
 /// The number of times that each fault or notable event occurred, by name.
 #[derive(Clone, Debug, Default)]
-pub struct Counts(pub BTreeMap<&'static str, u64>);
+pub struct EventCounts(pub BTreeMap<&'static str, u64>);
 
-impl Counts {
+impl EventCounts {
     fn count(&mut self, kind: &'static str) {
         self.count_more(kind, 1);
     }
@@ -71,29 +71,29 @@ impl Counts {
     }
 
     /// Adds the counts from another run.
-    pub fn add(&mut self, other: &Counts) {
+    pub fn add(&mut self, other: &EventCounts) {
         for (kind, count) in &other.0 {
             *self.0.entry(kind).or_default() += count;
         }
     }
 }
 
-struct Server {
+struct SimServer {
     config: Config,
     replica: Option<Replica>,
-    disk: Disk,
+    disk: SimDisk,
     serving: bool,
     conns: BTreeMap<u32, usize>,
     next_conn: u32,
     /// The time until which the process is suspended.
     paused_until_ms: i64,
     /// Packets that arrived during the pause.
-    held: VecDeque<(End, Packet)>,
+    queued_packets: VecDeque<(SimEndpoint, SimPacket)>,
     /// Transactions that a planted bug keeps out of the log.
     withheld: Vec<(Zxid, Vec<u8>)>,
     restart_at_ms: Option<i64>,
     /// The graceful restart in progress, from the stop signal until the next startup.
-    restart: Option<restarts::Restart>,
+    restart: Option<restarts::GracefulRestart>,
     started_ms: i64,
     boots: u64,
     /// The offset of the server's wall clock from the simulated time.
@@ -101,7 +101,7 @@ struct Server {
     /// The time at which the replica needs its next tick.
     due_ms: i64,
     /// The number of effects that remain before an injected crash.
-    dies_behind: Option<usize>,
+    effects_until_crash: Option<usize>,
     disk_full_until_ms: i64,
     disk_slow_until_ms: i64,
     /// The time until which the disk hangs, or 0 if it is working.
@@ -113,96 +113,96 @@ struct Server {
     is_standalone: bool,
 }
 
-impl Server {
+impl SimServer {
     fn member(&mut self) -> &mut EnsembleConfig {
         self.config.ensemble.as_mut().expect("the server is in an ensemble")
     }
 }
 
 /// The complete state of a simulation.
-pub struct World {
-    plan: Plan,
+pub struct SimWorld {
+    plan: SimPlan,
     seed: u64,
     now_ms: i64,
     rng: Rng,
-    servers: Vec<Server>,
-    clients: Vec<Client>,
-    net: Net,
+    servers: Vec<SimServer>,
+    clients: Vec<SimClient>,
+    net: SimNetwork,
     /// The (client, server) pairs that are partitioned from each other.
-    apart: BTreeSet<(usize, usize)>,
+    client_partitions: BTreeSet<(usize, usize)>,
     /// The endpoints whose peer presented a wrong certificate, with the name in that certificate.
-    strangers: BTreeMap<End, String>,
+    untrusted_peers: BTreeMap<SimEndpoint, String>,
     /// The endpoints that have been sent a probe.
-    probed_ends: BTreeSet<End>,
+    probed_ends: BTreeSet<SimEndpoint>,
     effects: Effects,
-    pub monitor: Monitor,
+    pub monitor: InvariantMonitor,
     /// The recorded client requests and replies.
-    pub record: Recorder,
-    operator: operator::Operator,
-    holds: holds::Holds,
+    pub record: HistoryRecorder,
+    operator: operator::SimOperator,
+    holds: holds::HoldObserver,
     sessions: leases::SessionObserver,
     next_fault_ms: i64,
     faults_end_ms: i64,
     /// Whether the fault phase is over.
     healed: bool,
     /// The time since which all servers have been serving after the fault phase.
-    whole_since_ms: Option<i64>,
+    healthy_since_ms: Option<i64>,
     /// Servers that a rolling restart has yet to restart.
     rolling: VecDeque<usize>,
     /// The time of the last step of the rolling restart.
     rolls_at_ms: i64,
     /// The most recent trace lines, oldest first.
     pub trace: VecDeque<String>,
-    pub counts: Counts,
+    pub counts: EventCounts,
     /// Whether to print the trace and all client events.
     pub verbose: bool,
     /// The number of recorded client events that have been printed.
     printed: usize,
     /// A hash of all effects so far.
-    pub fingerprint: Fingerprint,
+    pub fingerprint: EffectFingerprint,
     steps: u64,
 }
 
 /// Returns the `server.N` configuration line for a server.
-pub fn line(server: usize, observer: bool) -> String {
+pub fn server_line(server: usize, observer: bool) -> String {
     let number = server + 1;
     let role = if observer { "observer" } else { "participant" };
     format!("server.{number}=host{number}:2888:3888:{role};0.0.0.0:2181")
 }
 
 /// Returns the initial membership of a plan.
-pub fn members(plan: &Plan) -> Members {
+pub fn members(plan: &SimPlan) -> EnsembleMembership {
     let mut lines =
-        Vec::from_iter((0..plan.voters + plan.observers).map(|n| line(n, n >= plan.voters)));
+        Vec::from_iter((0..plan.voters + plan.observers).map(|n| server_line(n, n >= plan.voters)));
     if plan.groups {
         let sids = Vec::from_iter((1..=plan.voters).map(|sid| sid.to_string()));
         lines.extend(
             sids.chunks(2).enumerate().map(|(n, sids)| format!("group.{n}={}", sids.join(":"))),
         );
     }
-    Members::parse(&lines.join("\n")).expect("the server lines are valid")
+    EnsembleMembership::parse(&lines.join("\n")).expect("the server lines are valid")
 }
 
 /// Returns the membership that a joining server is configured with: the members plus itself. Every
 /// second joiner starts as a voter until it learns the active membership.
-fn list_of_joiner(members: &Members, server: usize) -> Members {
+fn joiner_membership(members: &EnsembleMembership, server: usize) -> EnsembleMembership {
     let text = members.with_version(0).text;
     let lines = text.lines().filter(|line| !line.starts_with("version="));
     let mut lines: Vec<String> = lines.map(str::to_owned).collect();
     let has_other_voter = members.voters().any(|sid| sid != server as i64 + 1);
-    lines.push(line(server, has_other_voter && server.is_multiple_of(2)));
-    Members::parse(&lines.join("\n")).expect("the server lines are valid")
+    lines.push(server_line(server, has_other_voter && server.is_multiple_of(2)));
+    EnsembleMembership::parse(&lines.join("\n")).expect("the server lines are valid")
 }
 
-fn config(plan: &Plan, server: usize, seed: u64) -> Config {
+fn config(plan: &SimPlan, server: usize, seed: u64) -> Config {
     let mut members = members(plan);
     if server >= plan.voters + plan.observers {
-        members = list_of_joiner(&members, server);
+        members = joiner_membership(&members, server);
     }
     Config {
-        history_txns_min: if plan.from_log { 4 } else { 500 },
-        history_bytes_max: if plan.from_log || plan.waits_for_disk { 0 } else { 32 << 20 },
-        history_pinned_bytes_max: if plan.from_log { 300 } else { 128 << 20 },
+        cache_txns_min: if plan.from_log { 4 } else { 500 },
+        cache_bytes_max: if plan.from_log || plan.waits_for_disk { 0 } else { 32 << 20 },
+        cache_pinned_bytes_max: if plan.from_log { 300 } else { 128 << 20 },
         epoch_txns_max: plan.epoch_txns_max,
         ephemerals_per_txn_max: if plan.in_slices { 1 } else { usize::MAX },
         listed_at_once_max: if plan.in_slices { 1 } else { usize::MAX },
@@ -234,57 +234,62 @@ fn config(plan: &Plan, server: usize, seed: u64) -> Config {
             list: None,
             provenance: Default::default(),
             cluster: Default::default(),
-            fresh_cluster: 1 + server as u128,
-            empty_disk: if plan.wipes { EmptyDisk::Asks } else { EmptyDisk::Votes },
+            startup_nonce: 1 + server as u128,
+            empty_disk: if plan.wipes {
+                EmptyDiskPolicy::WaitsForAllVotes
+            } else {
+                EmptyDiskPolicy::Votes
+            },
         }),
         ..Config::default()
     }
 }
 
-fn client(plan: &Plan, number: usize) -> Client {
+fn client(plan: &SimPlan, number: usize) -> SimClient {
     let last = plan.clients - 1;
     let habit = if plan.is_witnessed() {
-        Habit::Appends
+        ClientWorkload::Appends
     } else if plan.mirrors && number == last && last > 0 {
-        Habit::Mirrors
+        ClientWorkload::Mirrors
     } else if number > 0 && number <= plan.readers {
         // Client 0 is never a reader, so that every run has writes.
-        Habit::Reads
+        ClientWorkload::Reads
     } else {
-        Habit::All
+        ClientWorkload::All
     };
 
-    let mut client = Client::new(number, plan.timeout_ms, habit);
-    client.reads_only = plan.read_only && number % 2 == 1;
-    client.locally = plan.local_sessions != LocalSessions::Off;
+    let mut client = SimClient::new(number, plan.timeout_ms, habit);
+    client.accepts_read_only = plan.read_only && number % 2 == 1;
+    client.uses_local_sessions = plan.local_sessions != LocalSessions::Off;
     client.patient = plan.patient && number.is_multiple_of(2);
-    client.manner = if !plan.restless || habit != Habit::All || client.patient {
-        Manner::Settled
-    } else if number % 3 == 2 && !client.reads_only {
-        Manner::Eager
-    } else {
-        Manner::Recounts
-    };
+    client.reconnect_style =
+        if !plan.reconnects_often || habit != ClientWorkload::All || client.patient {
+            ReconnectStyle::Rare
+        } else if number % 3 == 2 && !client.accepts_read_only {
+            ReconnectStyle::Eager
+        } else {
+            ReconnectStyle::ResetsXids
+        };
     client
 }
 
-impl World {
+impl SimWorld {
     /// Creates a simulation whose servers are about to start on empty disks.
-    pub fn new(plan: Plan, seed: u64) -> World {
+    pub fn new(plan: SimPlan, seed: u64) -> SimWorld {
         let clients = (0..plan.clients).map(|number| client(&plan, number));
-        let server = |number| Server {
+        let server = |number| SimServer {
             config: config(&plan, number, seed),
             replica: None,
-            disk: Disk::new(seed ^ (number as u64) << 32),
+            disk: SimDisk::new(seed ^ (number as u64) << 32),
             serving: false,
             conns: BTreeMap::new(),
             next_conn: 0,
             paused_until_ms: 0,
-            held: VecDeque::new(),
+            queued_packets: VecDeque::new(),
             withheld: Vec::new(),
             // A spare that joins without a reconfig is started by the script.
             restart_at_ms: (plan.reconfigs
-                || plan.story != Story::None
+                || plan.operator_activity != OperatorActivity::None
                 || number < plan.servers() - plan.spares)
                 .then_some(1),
             restart: None,
@@ -292,7 +297,7 @@ impl World {
             boots: 0,
             wall_ms: 1_700_000_000_000,
             due_ms: i64::MAX,
-            dies_behind: None,
+            effects_until_crash: None,
             disk_full_until_ms: 0,
             disk_slow_until_ms: 0,
             disk_hangs_until_ms: 0,
@@ -301,40 +306,45 @@ impl World {
         };
 
         let count = plan.servers();
-        World {
+        SimWorld {
             seed,
             now_ms: 1,
             rng: Rng::new(seed),
             clients: clients.collect(),
             servers: (0..count).map(server).collect(),
-            net: Net::new(plan.late_one_in),
-            apart: BTreeSet::new(),
-            strangers: BTreeMap::new(),
+            net: SimNetwork::new(plan.late_one_in),
+            client_partitions: BTreeSet::new(),
+            untrusted_peers: BTreeMap::new(),
             probed_ends: BTreeSet::new(),
             effects: Effects::new(),
-            monitor: Monitor::new(members(&plan), count, plan.is_witnessed(), plan.restless),
-            record: Recorder::default(),
+            monitor: InvariantMonitor::new(
+                members(&plan),
+                count,
+                plan.is_witnessed(),
+                plan.reconnects_often,
+            ),
+            record: HistoryRecorder::default(),
             operator: Default::default(),
             holds: Default::default(),
             sessions: Default::default(),
             next_fault_ms: i64::MAX,
             faults_end_ms: 0,
             healed: false,
-            whole_since_ms: None,
+            healthy_since_ms: None,
             rolling: VecDeque::new(),
             rolls_at_ms: 0,
             trace: VecDeque::new(),
-            counts: Counts::default(),
+            counts: EventCounts::default(),
             verbose: false,
             printed: 0,
-            fingerprint: Fingerprint(seed),
+            fingerprint: EffectFingerprint(seed),
             steps: 0,
             plan,
         }
     }
 
     /// Returns the disk and last applied zxid of each server that is serving.
-    pub fn serving_disks(&self) -> impl Iterator<Item = (&Disk, Zxid)> {
+    pub fn serving_disks(&self) -> impl Iterator<Item = (&SimDisk, Zxid)> {
         let serving = self.servers.iter().filter(|server| server.serving);
         serving
             .filter_map(|server| Some((&server.disk, server.replica.as_ref()?.tree().last_zxid())))
@@ -366,15 +376,15 @@ impl World {
     }
 
     /// Unwraps the result of an invariant check, and fails the run on a violation.
-    fn hold<T>(&self, result: Result<T, Broken>) -> T {
+    fn require<T>(&self, result: Result<T, InvariantViolation>) -> T {
         match result {
             Ok(value) => value,
             Err(broken) => self.fail(broken),
         }
     }
 
-    fn fail(&self, broken: Broken) -> ! {
-        let Broken { name, text } = broken;
+    fn fail(&self, broken: InvariantViolation) -> ! {
+        let InvariantViolation { name, text } = broken;
         let seed = self.seed;
         let step = self.steps;
         let now_ms = self.now_ms;
@@ -392,7 +402,7 @@ impl World {
                     let disk_ms = server.disk.next_ms().max(until[0]).max(until[1]);
                     let full_ms =
                         until.into_iter().filter(|end_ms| *end_ms > 0).min().unwrap_or(i64::MAX);
-                    let held_ms = if server.held.is_empty() { i64::MAX } else { 0 };
+                    let held_ms = if server.queued_packets.is_empty() { i64::MAX } else { 0 };
                     let due_ms = disk_ms.min(server.due_ms).min(full_ms).min(held_ms);
                     due_ms.max(server.paused_until_ms)
                 }
@@ -402,8 +412,8 @@ impl World {
 
         for client in &self.clients {
             next_ms = next_ms.min(client.next_ms);
-            if client.waits() > 0 {
-                next_ms = next_ms.min(client.patience_ms.saturating_add(1));
+            if client.pending_count() > 0 {
+                next_ms = next_ms.min(client.reply_deadline_ms.saturating_add(1));
             }
         }
         next_ms.max(self.now_ms + 1)
@@ -414,11 +424,11 @@ impl World {
     pub fn advance(&mut self, until_ms: i64) {
         self.now_ms = self.next_ms().min(until_ms);
         self.record.now_ms = self.now_ms;
-        self.hold(self.i38_holds_end_in_time());
+        self.require(self.i38_holds_end_in_time());
 
         for server in 0..self.servers.len() {
             if self.servers[server].paused_until_ms <= self.now_ms {
-                for (to, packet) in std::mem::take(&mut self.servers[server].held) {
+                for (to, packet) in std::mem::take(&mut self.servers[server].queued_packets) {
                     self.deliver(to, packet);
                 }
             }
@@ -436,9 +446,9 @@ impl World {
 
         self.witness_if_due();
         let ends = self.i29_every_request_ends();
-        self.hold(ends);
+        self.require(ends);
         let expire = self.i41_silent_sessions_expire();
-        self.hold(expire);
+        self.require(expire);
         if self.verbose {
             self.print_record();
         }
@@ -455,7 +465,7 @@ impl World {
     }
 
     /// Runs the simulation for `ms` without injecting new faults.
-    pub fn pass(&mut self, ms: i64) {
+    pub fn run_for(&mut self, ms: i64) {
         let until_ms = self.now_ms + ms;
         while self.now_ms < until_ms {
             self.advance(until_ms);
@@ -463,7 +473,7 @@ impl World {
     }
 
     /// Runs the simulation until a condition is true. Returns false if that takes longer than `ms`.
-    pub fn pass_until(&mut self, ms: i64, mut condition: impl FnMut(&World) -> bool) -> bool {
+    pub fn run_until(&mut self, ms: i64, mut condition: impl FnMut(&SimWorld) -> bool) -> bool {
         let until_ms = self.now_ms + ms;
         while !condition(self) {
             if self.now_ms >= until_ms {

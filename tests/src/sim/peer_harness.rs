@@ -7,32 +7,32 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
-use zk_core::provenance::Repair;
+use zk_core::provenance::RepairPhase;
 use zk_core::txn::{Txn, TxnHeader, encode_create};
-use zk_core::zab::election::{State, Vote};
+use zk_core::zab::election::{ElectionState, Vote};
 use zk_core::zab::notification;
 use zk_core::zab::packet::{self, PROTOCOL, kind};
-use zk_core::{Config, Effect, Effects, Epochs, Event, Now, PeerId, Port, Replica};
+use zk_core::{Config, Effect, Effects, Event, Now, PeerId, PeerPort, Replica, StoredEpochs};
 use zk_wire::{Acl, Op, Writer, Zxid};
 
-use super::disk::{Disk, Loss, Work};
-use super::{Plan, config};
+use super::disk::{CrashKind, DiskJob, SimDisk};
+use super::{SimPlan, config};
 use crate::rng::Rng;
 
 /// The type, zxid and data of a quorum packet that the server sent.
-pub type Said = (i32, Zxid, Option<Vec<u8>>);
+pub type SentPacket = (i32, Zxid, Option<Vec<u8>>);
 
 /// A server under test, with the output that it has sent to its scripted peers.
-pub struct Stage {
+pub struct PeerHarness {
     me: i64,
     config: Config,
     /// The replica, or `None` while the process is stopped.
     pub replica: Option<Replica>,
-    pub disk: Disk,
+    pub disk: SimDisk,
     now: Now,
     effects: Effects,
     sent: BTreeMap<PeerId, Vec<u8>>,
-    dialed: VecDeque<(PeerId, i64, Port)>,
+    dialed: VecDeque<(PeerId, i64, PeerPort)>,
     closed: BTreeSet<PeerId>,
     next_accepted: u64,
     /// Whether the server is serving clients.
@@ -58,20 +58,25 @@ pub fn create_txn(zxid: Zxid, path: &str, digest: Option<u64>) -> Vec<u8> {
     out
 }
 
-impl Stage {
+impl PeerHarness {
     /// Starts server `me` of an ensemble with `count` voters on an empty disk.
-    pub fn new(me: i64, count: usize) -> Stage {
-        Stage::with_log(me, count, Epochs::default(), &[])
+    pub fn new(me: i64, count: usize) -> PeerHarness {
+        PeerHarness::with_log(me, count, StoredEpochs::default(), &[])
     }
 
     /// Starts a server like `new`, but with the given epochs and log on its disk.
-    pub fn with_log(me: i64, count: usize, epochs: Epochs, log: &[(Zxid, Vec<u8>)]) -> Stage {
-        let config = config(&Plan::quiet(count, 0), me as usize - 1, 1);
-        let mut stage = Stage {
+    pub fn with_log(
+        me: i64,
+        count: usize,
+        epochs: StoredEpochs,
+        log: &[(Zxid, Vec<u8>)],
+    ) -> PeerHarness {
+        let config = config(&SimPlan::quiet(count, 0), me as usize - 1, 1);
+        let mut stage = PeerHarness {
             me,
             config,
             replica: None,
-            disk: Disk::new(1),
+            disk: SimDisk::new(1),
             now: Now { mono_ms: 1, wall_ms: 1_700_000_000_000 },
             effects: Effects::new(),
             sent: BTreeMap::new(),
@@ -86,7 +91,7 @@ impl Stage {
             stage.disk.append(*zxid, Rc::from(&txn[..]));
         }
         stage.disk.sync(0);
-        stage.disk.push(0, Work::Epochs(epochs));
+        stage.disk.push(0, DiskJob::Epochs(epochs));
         while stage.disk.finish(&stage.config).is_some() {}
         stage.start();
         stage
@@ -107,7 +112,9 @@ impl Stage {
     /// Simulates a power loss and starts the server again.
     pub fn restart(&mut self) {
         self.replica = None;
-        self.disk.crash(Loss::Power, &mut Rng::new(1)).expect("recovery finds all durable records");
+        self.disk
+            .crash(CrashKind::Power, &mut Rng::new(1))
+            .expect("recovery finds all durable records");
         self.sent.clear();
         self.dialed.clear();
         self.serves = false;
@@ -118,7 +125,7 @@ impl Stage {
     pub fn restart_damaged(&mut self) {
         self.disk.is_damaged = true;
         let member = self.config.ensemble.as_mut().expect("there is an ensemble");
-        member.provenance.begin_repair(Repair::Waiting, self.now.wall_ms);
+        member.provenance.begin_repair(RepairPhase::Waiting, self.now.wall_ms);
         self.restart();
     }
 
@@ -139,9 +146,9 @@ impl Stage {
             self.disk.sync(0);
         }
         while let Some(done) = self.disk.finish(&self.config) {
-            done.tell(|event| self.step(event));
+            done.deliver(|event| self.step(event));
         }
-        while self.replica.as_ref().is_some_and(Replica::snapshot_runs) {
+        while self.replica.as_ref().is_some_and(Replica::has_snapshot_slices) {
             self.step(Event::SnapshotSlice { bytes_max: 1 << 16 });
         }
     }
@@ -173,7 +180,7 @@ impl Stage {
     }
 
     /// Advances the clock by `ms` and fires the server's timers.
-    pub fn pass(&mut self, ms: i64) {
+    pub fn run_for(&mut self, ms: i64) {
         let until_ms = self.now.mono_ms + ms;
         while self.now.mono_ms < until_ms {
             let due_ms = self.replica.as_ref().expect("the server is running").deadline(self.now);
@@ -185,7 +192,7 @@ impl Stage {
     }
 
     /// Opens a connection from a peer to one of the server's ports.
-    pub fn connect(&mut self, port: Port) -> PeerId {
+    pub fn connect(&mut self, port: PeerPort) -> PeerId {
         self.next_accepted += 1;
         let peer = PeerId(self.next_accepted);
         self.step(Event::PeerAccepted { peer, port });
@@ -193,7 +200,7 @@ impl Stage {
     }
 
     /// Accepts the server's connection to a peer, if it is dialing one.
-    pub fn take_call(&mut self, sid: i64, port: Port) -> Option<PeerId> {
+    pub fn accept_dial(&mut self, sid: i64, port: PeerPort) -> Option<PeerId> {
         let index = self.dialed.iter().position(|call| (call.1, call.2) == (sid, port))?;
         let (peer, ..) = self.dialed.remove(index)?;
         self.step(Event::PeerConnected { peer });
@@ -206,7 +213,7 @@ impl Stage {
     }
 
     /// Refuses the server's pending connection attempts to a peer and returns their number.
-    pub fn refuse_calls(&mut self, sid: i64) -> usize {
+    pub fn refuse_dials(&mut self, sid: i64) -> usize {
         let (refused, others): (VecDeque<_>, VecDeque<_>) =
             std::mem::take(&mut self.dialed).into_iter().partition(|call| call.1 == sid);
         self.dialed = others;
@@ -230,7 +237,7 @@ impl Stage {
     }
 
     /// Sends a quorum packet from a peer to the server.
-    pub fn say(&mut self, peer: PeerId, kind: i32, zxid: Zxid, data: Option<&[u8]>) {
+    pub fn send_packet(&mut self, peer: PeerId, kind: i32, zxid: Zxid, data: Option<&[u8]>) {
         let mut out = Vec::new();
         packet::put(kind, zxid, data, &mut out);
         self.send(peer, &out);
@@ -242,11 +249,11 @@ impl Stage {
     }
 
     /// Takes the packets that the server has sent to a peer. Skips pings and stops after a SNAP.
-    pub fn heard(&mut self, peer: PeerId) -> Vec<Said> {
+    pub fn take_packets(&mut self, peer: PeerId) -> Vec<SentPacket> {
         let bytes = self.bytes_to(peer);
         let mut rest = &bytes[..];
         let mut packets = Vec::new();
-        while let Ok(Some((decoded, length))) = packet::Packet::cut(rest) {
+        while let Ok(Some((decoded, length))) = packet::QuorumPacket::decode_prefix(rest) {
             rest = &rest[length..];
             if decoded.kind != kind::PING {
                 packets.push((decoded.kind, decoded.zxid, decoded.data.map(<[u8]>::to_vec)));
@@ -261,7 +268,7 @@ impl Stage {
     /// Takes the packets that the server has sent to a peer, and returns only their types and
     /// zxids.
     pub fn kinds(&mut self, peer: PeerId) -> Vec<(i32, Zxid)> {
-        self.heard(peer).into_iter().map(|(kind, zxid, _)| (kind, zxid)).collect()
+        self.take_packets(peer).into_iter().map(|(kind, zxid, _)| (kind, zxid)).collect()
     }
 
     /// Encodes the first message that a server sends on an election connection.
@@ -279,16 +286,16 @@ impl Stage {
     /// Panics if the server has the higher ID but has not tried to connect.
     pub fn vote_link(&mut self, sid: i64) -> PeerId {
         if sid > self.me {
-            let peer = self.connect(Port::Election);
-            self.send(peer, &Stage::initial(sid));
+            let peer = self.connect(PeerPort::Election);
+            self.send(peer, &PeerHarness::initial(sid));
             return peer;
         }
-        let call = self.take_call(sid, Port::Election);
+        let call = self.accept_dial(sid, PeerPort::Election);
         call.expect("the server with the higher ID opens the connection")
     }
 
     /// Encodes a notification in the current format. The older formats are prefixes of it.
-    pub fn notification(&self, state: State, vote: Vote) -> Vec<u8> {
+    pub fn notification(&self, state: ElectionState, vote: Vote) -> Vec<u8> {
         let members = &self.config.ensemble.as_ref().expect("there is an ensemble").members;
         let mut out = Vec::new();
         notification::put(state, vote, &members.text, &mut out);
@@ -296,7 +303,7 @@ impl Stage {
     }
 
     /// Sends a peer's vote, truncated to the first `bytes` bytes of the notification.
-    pub fn vote(&mut self, peer: PeerId, state: State, vote: Vote, bytes: usize) {
+    pub fn vote(&mut self, peer: PeerId, state: ElectionState, vote: Vote, bytes: usize) {
         let encoded = self.notification(state, vote);
         let mut frame = Vec::new();
         frame.put_buffer(Some(&encoded[..bytes.min(encoded.len())]));
@@ -308,19 +315,20 @@ impl Stage {
     ///
     /// # Panics
     /// Panics if the server does not connect or does not accept the epoch.
-    pub fn is_led(&mut self, epoch: i64) -> PeerId {
+    pub fn become_follower(&mut self, epoch: i64) -> PeerId {
         assert_eq!(self.me, 1);
         let vote = Vote { leader: 3, zxid: Zxid::ZERO, round: 1, epoch };
-        for (sid, state) in [(2, State::Following), (3, State::Leading)] {
+        for (sid, state) in [(2, ElectionState::Following), (3, ElectionState::Leading)] {
             let link = self.vote_link(sid);
             self.vote(link, state, vote, usize::MAX);
         }
 
-        self.pass(300);
-        let leader = self.take_call(3, Port::Quorum).expect("the server connects to its leader");
-        assert_eq!(self.heard(leader)[0].0, kind::FOLLOWERINFO);
+        self.run_for(300);
+        let leader =
+            self.accept_dial(3, PeerPort::Quorum).expect("the server connects to its leader");
+        assert_eq!(self.take_packets(leader)[0].0, kind::FOLLOWERINFO);
         let base = Zxid::new(epoch as i32, 0);
-        self.say(leader, kind::LEADERINFO, base, Some(&PROTOCOL.to_be_bytes()));
+        self.send_packet(leader, kind::LEADERINFO, base, Some(&PROTOCOL.to_be_bytes()));
         let promise = self.kinds(leader);
         assert_eq!(promise.last().map(|(kind, _)| *kind), Some(kind::ACKEPOCH), "{promise:?}");
         leader
@@ -328,7 +336,7 @@ impl Stage {
 
     /// Makes the peers elect the server, which must have the highest ID. Returns the election
     /// connections.
-    pub fn is_elected(&mut self) -> Vec<PeerId> {
+    pub fn become_leader(&mut self) -> Vec<PeerId> {
         let links: Vec<PeerId> = (1..self.me).map(|sid| self.vote_link(sid)).collect();
         self.elect(&links, 1);
         links
@@ -341,9 +349,9 @@ impl Stage {
         let zxid = self.disk.durable_last().max(Zxid::new(epoch as i32, 0));
         let vote = Vote { leader: self.me, zxid, round, epoch };
         for link in links {
-            self.vote(*link, State::Looking, vote, usize::MAX);
+            self.vote(*link, ElectionState::Looking, vote, usize::MAX);
         }
-        self.pass(300);
+        self.run_for(300);
     }
 
     /// Connects a follower with the given disk state and makes it accept the server's epoch. `info`
@@ -351,10 +359,10 @@ impl Stage {
     ///
     /// # Panics
     /// Panics if the server does not send LEADERINFO.
-    pub fn follower(&mut self, last: Zxid, epochs: Epochs, info: &[u8]) -> PeerId {
-        let peer = self.connect(Port::Quorum);
+    pub fn follower(&mut self, last: Zxid, epochs: StoredEpochs, info: &[u8]) -> PeerId {
+        let peer = self.connect(PeerPort::Quorum);
         let accepted = Zxid::new(epochs.accepted as i32, 0);
-        self.say(peer, kind::FOLLOWERINFO, accepted, Some(info));
+        self.send_packet(peer, kind::FOLLOWERINFO, accepted, Some(info));
         let replies = self.kinds(peer);
         assert_eq!(
             replies.first().map(|(kind, _)| *kind),
@@ -363,7 +371,7 @@ impl Stage {
             self.lines
         );
         let current = (epochs.current as i32).to_be_bytes();
-        self.say(peer, kind::ACKEPOCH, last, Some(&current));
+        self.send_packet(peer, kind::ACKEPOCH, last, Some(&current));
         peer
     }
 }

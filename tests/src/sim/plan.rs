@@ -7,7 +7,7 @@ use crate::rng::Rng;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Fault {
+pub enum SimFault {
     /// A process crashes, but the page cache survives.
     Crash,
     /// A process crashes between two effects of one step.
@@ -103,7 +103,7 @@ pub enum Fault {
 
 /// The category of operator actions in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Story {
+pub enum OperatorActivity {
     /// The operator does not intervene.
     None,
     /// The membership changes, and files are damaged.
@@ -114,124 +114,125 @@ pub enum Story {
     FalseTree,
 }
 
-impl Fault {
+impl SimFault {
     /// All fault kinds. Their order determines the plan that each seed produces.
-    pub const ALL: [Fault; 45] = [
-        Fault::Crash,
-        Fault::CrashMidStep,
-        Fault::Power,
-        Fault::PowerAll,
-        Fault::CrashLeader,
-        Fault::CrashInSnap,
-        Fault::Rolling,
-        Fault::Cut,
-        Fault::CutOneWay,
-        Fault::Isolate,
-        Fault::IsolateLeader,
-        Fault::Halves,
-        Fault::Mend,
-        Fault::Reset,
-        Fault::HalfOpen,
-        Fault::Pause,
-        Fault::Hangup,
-        Fault::SlowDisk,
-        Fault::FailedSync,
-        Fault::FullDisk,
-        Fault::BitFlip,
-        Fault::ClockJump,
-        Fault::Wipe,
-        Fault::Reconfig,
-        Fault::HungDisk,
-        Fault::Refusal,
-        Fault::NoRoom,
-        Fault::DamagedCut,
-        Fault::WrongCertificate,
-        Fault::EditList,
-        Fault::Order,
-        Fault::Damage,
-        Fault::Standalone,
-        Fault::Restore,
-        Fault::Recover,
-        Fault::LostLog,
-        Fault::WrongTree,
-        Fault::Restart,
-        Fault::RestartLeader,
-        Fault::Flap,
-        Fault::Abandon,
-        Fault::EditInOrder,
-        Fault::Firewall,
-        Fault::MoveHost,
-        Fault::CopyDisk,
+    pub const ALL: [SimFault; 45] = [
+        SimFault::Crash,
+        SimFault::CrashMidStep,
+        SimFault::Power,
+        SimFault::PowerAll,
+        SimFault::CrashLeader,
+        SimFault::CrashInSnap,
+        SimFault::Rolling,
+        SimFault::Cut,
+        SimFault::CutOneWay,
+        SimFault::Isolate,
+        SimFault::IsolateLeader,
+        SimFault::Halves,
+        SimFault::Mend,
+        SimFault::Reset,
+        SimFault::HalfOpen,
+        SimFault::Pause,
+        SimFault::Hangup,
+        SimFault::SlowDisk,
+        SimFault::FailedSync,
+        SimFault::FullDisk,
+        SimFault::BitFlip,
+        SimFault::ClockJump,
+        SimFault::Wipe,
+        SimFault::Reconfig,
+        SimFault::HungDisk,
+        SimFault::Refusal,
+        SimFault::NoRoom,
+        SimFault::DamagedCut,
+        SimFault::WrongCertificate,
+        SimFault::EditList,
+        SimFault::Order,
+        SimFault::Damage,
+        SimFault::Standalone,
+        SimFault::Restore,
+        SimFault::Recover,
+        SimFault::LostLog,
+        SimFault::WrongTree,
+        SimFault::Restart,
+        SimFault::RestartLeader,
+        SimFault::Flap,
+        SimFault::Abandon,
+        SimFault::EditInOrder,
+        SimFault::Firewall,
+        SimFault::MoveHost,
+        SimFault::CopyDisk,
     ];
 
     /// The fault kinds from which operator actions are chosen.
-    const OF_OPERATORS: &[Fault] =
-        Fault::ALL.split_at(KINDS_WITHOUT_HOLDS).0.split_at(MACHINE_KINDS).1;
+    const OF_OPERATORS: &[SimFault] =
+        SimFault::ALL.split_at(KINDS_WITHOUT_HOLDS).0.split_at(MACHINE_KINDS).1;
 
     /// The fault kinds that exercise held clients.
-    const OF_HOLDS: &[Fault] = &[Fault::Restart, Fault::RestartLeader, Fault::Flap, Fault::Abandon];
+    const OF_HOLDS: &[SimFault] =
+        &[SimFault::Restart, SimFault::RestartLeader, SimFault::Flap, SimFault::Abandon];
 
     /// Returns whether this fault is an operator action.
-    pub fn is_of_operator(self) -> bool {
-        matches!(self, Fault::EditInOrder | Fault::MoveHost | Fault::CopyDisk)
-            || Fault::OF_OPERATORS.contains(&self)
+    pub fn is_operator_action(self) -> bool {
+        matches!(self, SimFault::EditInOrder | SimFault::MoveHost | SimFault::CopyDisk)
+            || SimFault::OF_OPERATORS.contains(&self)
     }
 
     /// Returns the name used in reports.
     pub fn name(self) -> &'static str {
         match self {
-            Fault::Crash => "crash",
-            Fault::CrashMidStep => "crash between effects",
-            Fault::Power => "power loss",
-            Fault::PowerAll => "power loss of all",
-            Fault::CrashLeader => "crash of the leader",
-            Fault::CrashInSnap => "crash behind a database",
-            Fault::Rolling => "rolling restart",
-            Fault::Cut => "cut",
-            Fault::CutOneWay => "cut one way",
-            Fault::Isolate => "isolated server",
-            Fault::IsolateLeader => "isolated leader",
-            Fault::Halves => "partition",
-            Fault::Mend => "mend",
-            Fault::Reset => "reset",
-            Fault::HalfOpen => "half-open connection",
-            Fault::Pause => "pause",
-            Fault::Hangup => "client hangup",
-            Fault::SlowDisk => "slow disk",
-            Fault::FailedSync => "failed sync",
-            Fault::FullDisk => "full disk",
-            Fault::BitFlip => "bit flip",
-            Fault::ClockJump => "clock jump",
-            Fault::Wipe => "wiped disk",
-            Fault::Reconfig => "reconfiguration",
-            Fault::HungDisk => "hung disk",
-            Fault::Refusal => "refusing disk",
-            Fault::NoRoom => "no room for a database",
-            Fault::DamagedCut => "cut over a damaged log",
-            Fault::WrongCertificate => "wrong certificate",
-            Fault::EditList => "edited list",
-            Fault::Order => "order",
-            Fault::Damage => "damaged files",
-            Fault::Standalone => "member runs standalone",
-            Fault::Restore => "restore",
-            Fault::Recover => "recovery",
-            Fault::LostLog => "lost log",
-            Fault::WrongTree => "false tree",
-            Fault::Restart => "restart",
-            Fault::RestartLeader => "restart of the leader",
-            Fault::Flap => "reset of a learner",
-            Fault::Abandon => "abandoned connection",
-            Fault::EditInOrder => "edit during an order",
-            Fault::Firewall => "unreachable port",
-            Fault::MoveHost => "moved host",
-            Fault::CopyDisk => "copied disk",
+            SimFault::Crash => "crash",
+            SimFault::CrashMidStep => "crash between effects",
+            SimFault::Power => "power loss",
+            SimFault::PowerAll => "power loss of all",
+            SimFault::CrashLeader => "crash of the leader",
+            SimFault::CrashInSnap => "crash behind a database",
+            SimFault::Rolling => "rolling restart",
+            SimFault::Cut => "cut",
+            SimFault::CutOneWay => "cut one way",
+            SimFault::Isolate => "isolated server",
+            SimFault::IsolateLeader => "isolated leader",
+            SimFault::Halves => "partition",
+            SimFault::Mend => "mend",
+            SimFault::Reset => "reset",
+            SimFault::HalfOpen => "half-open connection",
+            SimFault::Pause => "pause",
+            SimFault::Hangup => "client hangup",
+            SimFault::SlowDisk => "slow disk",
+            SimFault::FailedSync => "failed sync",
+            SimFault::FullDisk => "full disk",
+            SimFault::BitFlip => "bit flip",
+            SimFault::ClockJump => "clock jump",
+            SimFault::Wipe => "wiped disk",
+            SimFault::Reconfig => "reconfiguration",
+            SimFault::HungDisk => "hung disk",
+            SimFault::Refusal => "refusing disk",
+            SimFault::NoRoom => "no room for a database",
+            SimFault::DamagedCut => "cut over a damaged log",
+            SimFault::WrongCertificate => "wrong certificate",
+            SimFault::EditList => "edited list",
+            SimFault::Order => "order",
+            SimFault::Damage => "damaged files",
+            SimFault::Standalone => "member runs standalone",
+            SimFault::Restore => "restore",
+            SimFault::Recover => "recovery",
+            SimFault::LostLog => "lost log",
+            SimFault::WrongTree => "false tree",
+            SimFault::Restart => "restart",
+            SimFault::RestartLeader => "restart of the leader",
+            SimFault::Flap => "reset of a learner",
+            SimFault::Abandon => "abandoned connection",
+            SimFault::EditInOrder => "edit during an order",
+            SimFault::Firewall => "unreachable port",
+            SimFault::MoveHost => "moved host",
+            SimFault::CopyDisk => "copied disk",
         }
     }
 }
 
 /// The ensemble, workload and faults of one simulation run.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub struct SimPlan {
     pub voters: usize,
     pub observers: usize,
     /// The number of servers outside the initial membership, which may join later.
@@ -265,7 +266,7 @@ pub struct Plan {
     /// The mean interval between faults, or 0 to disable faults.
     pub fault_every_ms: usize,
     /// The fault kinds to inject. Repeating a kind makes it more likely.
-    pub faults: Vec<Fault>,
+    pub faults: Vec<SimFault>,
     /// One packet in N is late by up to 80 ms.
     pub late_one_in: usize,
     /// The number of transactions between snapshots.
@@ -282,10 +283,10 @@ pub struct Plan {
     /// Whether clients often reconnect with writes in flight and sometimes read replies slowly.
     /// Some restart their xids, as kazoo does, and others send requests before the handshake
     /// completes.
-    pub restless: bool,
+    pub reconnects_often: bool,
     /// Whether servers use quorum TLS with host name verification.
-    pub certified: bool,
-    pub story: Story,
+    pub uses_quorum_tls: bool,
+    pub operator_activity: OperatorActivity,
     /// The value of `agent.holdMs`.
     pub hold_ms: i64,
     /// Whether transactions record their author. Regression seeds disable this, because longer
@@ -299,55 +300,58 @@ pub struct Plan {
 /// The first N kinds of faults are drawn from a seed's first random stream. Later kinds have a
 /// stream of their own, so that adding a kind does not change the runs that do not use it.
 const FIRST_KINDS: usize = 24;
-/// The number of fault kinds that precede the operator actions in `Fault::ALL`.
+/// The number of fault kinds that precede the operator actions in `SimFault::ALL`.
 const MACHINE_KINDS: usize = 29;
-/// The number of fault kinds that precede the hold-related faults in `Fault::ALL`.
+/// The number of fault kinds that precede the hold-related faults in `SimFault::ALL`.
 const KINDS_WITHOUT_HOLDS: usize = 37;
 
-impl Plan {
+impl SimPlan {
     /// Derives a plan from a seed.
-    pub fn of(seed: u64) -> Plan {
+    pub fn from_seed(seed: u64) -> SimPlan {
         let mut plan = if Rng::new(seed ^ 0x4e1d).one_in(8) {
-            Plan::held_clients(seed)
+            SimPlan::held_clients(seed)
         } else {
-            Plan::without_holds(seed).with_holds(seed).with_edits_in_orders(seed)
+            SimPlan::without_holds(seed).with_holds(seed).with_edits_in_orders(seed)
         };
         if Rng::new(seed ^ 0xf17e).one_in(4) {
-            plan.faults.push(Fault::Firewall);
+            plan.faults.push(SimFault::Firewall);
         }
-        Plan { logs_authors: seed % 5 == 3, ..plan.with_other_hosts(seed) }
+        SimPlan { logs_authors: seed % 5 == 3, ..plan.with_other_hosts(seed) }
     }
 
     /// Adds copied disks to some runs. Also adds host moves, unless other faults would restore the
     /// original addresses.
-    pub fn with_other_hosts(mut self, seed: u64) -> Plan {
-        if !self.certified && !self.is_witnessed() && Rng::new(seed ^ 0xc0b1).one_in(3) {
-            self.faults.push(Fault::CopyDisk);
-            if self.story == Story::None && !self.reconfigs {
-                self.faults.push(Fault::MoveHost);
+    pub fn with_other_hosts(mut self, seed: u64) -> SimPlan {
+        if !self.uses_quorum_tls && !self.is_witnessed() && Rng::new(seed ^ 0xc0b1).one_in(3) {
+            self.faults.push(SimFault::CopyDisk);
+            if self.operator_activity == OperatorActivity::None && !self.reconfigs {
+                self.faults.push(SimFault::MoveHost);
             }
         }
         self
     }
 
     /// Adds file edits during pending reconfigs to a third of the runs with membership changes.
-    fn with_edits_in_orders(mut self, seed: u64) -> Plan {
-        let changes_lists = matches!(self.story, Story::Changes | Story::Forks);
+    fn with_edits_in_orders(mut self, seed: u64) -> SimPlan {
+        let changes_lists =
+            matches!(self.operator_activity, OperatorActivity::Changes | OperatorActivity::Forks);
         if changes_lists && Rng::new(seed ^ 0xed17).one_in(3) {
-            self.faults.extend(std::iter::repeat_n(Fault::EditInOrder, 1 + self.faults.len() / 6));
+            self.faults
+                .extend(std::iter::repeat_n(SimFault::EditInOrder, 1 + self.faults.len() / 6));
         }
         self
     }
 
     /// Returns a plan with busy clients whose servers lose their leader often, but usually briefly.
-    pub fn held_clients(seed: u64) -> Plan {
+    pub fn held_clients(seed: u64) -> SimPlan {
         let mut rng = Rng::new(seed ^ 0x4e1e);
-        let mut faults = vec![Fault::Flap, Fault::Abandon, Fault::Mend];
-        let others = [Fault::CrashLeader, Fault::Isolate, Fault::SlowDisk, Fault::Pause];
-        let others = Fault::OF_HOLDS.iter().chain(&others);
+        let mut faults = vec![SimFault::Flap, SimFault::Abandon, SimFault::Mend];
+        let others =
+            [SimFault::CrashLeader, SimFault::Isolate, SimFault::SlowDisk, SimFault::Pause];
+        let others = SimFault::OF_HOLDS.iter().chain(&others);
         faults.extend(others.filter(|_| rng.one_in(2)));
         let voters = *rng.pick(&[3, 3, 5]);
-        Plan {
+        SimPlan {
             faults,
             faults_ms: 10_000,
             fault_every_ms: *rng.pick(&[100, 300]),
@@ -357,50 +361,51 @@ impl Plan {
             think_ms: *rng.pick(&[10, 40]),
             timeout_ms: *rng.pick(&[2_000, 8_000, 20_000]),
             late_one_in: *rng.pick(&[20, 200]),
-            restless: rng.one_in(3),
+            reconnects_often: rng.one_in(3),
             hold_ms: 60_000,
             waits_for_disk: seed.is_multiple_of(2),
             never_hold: (0..voters).filter(|_| seed.is_multiple_of(3) && rng.one_in(3)).collect(),
-            ..Plan::quiet(voters, usize::from(rng.one_in(4)))
+            ..SimPlan::quiet(voters, usize::from(rng.one_in(4)))
         }
     }
 
     /// Enables holds in seven out of eight runs, and adds faults that trigger them.
-    pub fn with_holds(mut self, seed: u64) -> Plan {
+    pub fn with_holds(mut self, seed: u64) -> SimPlan {
         let mut rng = Rng::new(seed ^ 0x401d);
         self.hold_ms = *rng.pick(&[0, 500, 3_000, 3_000, 3_000, 3_000, 3_000, 60_000]);
         if rng.one_in(6) {
             self.never_hold = (0..self.servers()).filter(|_| rng.one_in(3)).collect();
         }
-        self.faults.extend(Fault::OF_HOLDS.iter().filter(|_| rng.one_in(3)));
+        self.faults.extend(SimFault::OF_HOLDS.iter().filter(|_| rng.one_in(3)));
         self
     }
 
     /// Returns a plan with holds disabled. Half of the seeds include operator actions.
-    pub fn without_holds(seed: u64) -> Plan {
-        let mut plan = Plan::without_operator(seed);
+    pub fn without_holds(seed: u64) -> SimPlan {
+        let mut plan = SimPlan::without_operator(seed);
         let mut rng = Rng::new(seed ^ 0x0be7);
         let (story, kinds) = match rng.below(16) {
-            0..=2 => (Story::Changes, &Fault::OF_OPERATORS[..3]),
-            3..=6 => (Story::Forks, &Fault::OF_OPERATORS[..7]),
-            7 => (Story::FalseTree, &[Fault::WrongTree][..]),
-            8 | 9 => return Plan { restless: true, ..plan },
-            10 | 11 => return Plan { restless: true, in_slices: true, ..plan },
-            12 | 13 => return Plan { in_slices: true, ..plan },
+            0..=2 => (OperatorActivity::Changes, &SimFault::OF_OPERATORS[..3]),
+            3..=6 => (OperatorActivity::Forks, &SimFault::OF_OPERATORS[..7]),
+            7 => (OperatorActivity::FalseTree, &[SimFault::WrongTree][..]),
+            8 | 9 => return SimPlan { reconnects_often: true, ..plan },
+            10 | 11 => return SimPlan { reconnects_often: true, in_slices: true, ..plan },
+            12 | 13 => return SimPlan { in_slices: true, ..plan },
             _ => return plan,
         };
 
-        plan.story = story;
+        plan.operator_activity = story;
         plan.wipes = true;
         plan.groups = false;
-        plan.certified = false;
-        plan.voters = plan.voters.clamp(if story == Story::FalseTree { 3 } else { 1 }, 5);
+        plan.uses_quorum_tls = false;
+        plan.voters =
+            plan.voters.clamp(if story == OperatorActivity::FalseTree { 3 } else { 1 }, 5);
         plan.observers = plan.observers.min(1);
         plan.fault_every_ms = plan.fault_every_ms.max(600);
         plan.spares = rng.below(4).min(6 - plan.voters - plan.observers);
         if plan.is_witnessed() {
             plan.reconfigs = rng.one_in(2);
-            plan.faults.retain(|fault| !matches!(fault, Fault::Reconfig | Fault::Wipe));
+            plan.faults.retain(|fault| !matches!(fault, SimFault::Reconfig | SimFault::Wipe));
             plan.mirrors = false;
             plan.read_only = false;
             plan.think_ms = plan.think_ms.max(150);
@@ -410,7 +415,7 @@ impl Plan {
         plan.faults.retain(|_| rng.one_in(2));
         let weight = 1 + plan.faults.len() / 4;
         let chosen =
-            kinds.iter().filter(|_| kinds.len() == 1 || rng.one_in(2)).chain([&Fault::Mend]);
+            kinds.iter().filter(|_| kinds.len() == 1 || rng.one_in(2)).chain([&SimFault::Mend]);
         plan.faults.extend(chosen.flat_map(|kind| std::iter::repeat_n(*kind, weight)));
         plan
     }
@@ -418,16 +423,16 @@ impl Plan {
     /// Returns whether the run must be verified by comparing znodes, because its zxids are
     /// ambiguous.
     pub fn is_witnessed(&self) -> bool {
-        matches!(self.story, Story::Forks | Story::FalseTree)
+        matches!(self.operator_activity, OperatorActivity::Forks | OperatorActivity::FalseTree)
     }
 
     /// Returns a plan without operator actions. It has up to seven voters, most often three, and up
     /// to two observers.
-    pub fn without_operator(seed: u64) -> Plan {
+    pub fn without_operator(seed: u64) -> SimPlan {
         let mut rng = Rng::new(seed ^ 0x5eed);
         let voters = *rng.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7]);
         let keep = *rng.pick(&[1, 2, 2, 3]);
-        let (first, later) = Fault::ALL[..MACHINE_KINDS].split_at(FIRST_KINDS);
+        let (first, later) = SimFault::ALL[..MACHINE_KINDS].split_at(FIRST_KINDS);
         let mut faults = first.to_vec();
         faults.retain(|_| rng.below(4) < keep);
 
@@ -440,11 +445,11 @@ impl Plan {
         let observers = if voters < 6 { *rng.pick(&[0, 0, 0, 1, 2]) } else { 0 };
         let groups = voters >= 5 && rng.one_in(4);
         // Hierarchical quorums do not support incremental reconfigs.
-        let reconfigs = !groups && faults.contains(&Fault::Reconfig);
+        let reconfigs = !groups && faults.contains(&SimFault::Reconfig);
         let clients = 1 + rng.below(5);
 
-        Plan {
-            restless: false,
+        SimPlan {
+            reconnects_often: false,
             in_slices: false,
             voters,
             observers,
@@ -474,8 +479,8 @@ impl Plan {
             read_only: rng.one_in(3),
             patient,
             // A joining server has no host in the membership to verify its certificate against.
-            certified: certified && !reconfigs,
-            story: Story::None,
+            uses_quorum_tls: certified && !reconfigs,
+            operator_activity: OperatorActivity::None,
             hold_ms: 0,
             logs_authors: false,
             never_hold: Vec::new(),
@@ -489,21 +494,22 @@ impl Plan {
 
     /// Returns a plan with three servers, frequent leader partitions and frequent client
     /// reconnects.
-    pub fn deposed_leaders() -> Plan {
-        Plan {
-            faults: [&[Fault::IsolateLeader, Fault::Mend][..], &[Fault::Hangup; 3]].concat(),
+    pub fn deposed_leaders() -> SimPlan {
+        SimPlan {
+            faults: [&[SimFault::IsolateLeader, SimFault::Mend][..], &[SimFault::Hangup; 3]]
+                .concat(),
             faults_ms: 20_000,
             fault_every_ms: 300,
             readers: 1,
             think_ms: 60,
             hold_ms: 0,
-            ..Plan::quiet(3, 0)
+            ..SimPlan::quiet(3, 0)
         }
     }
 
     /// Returns a plan without faults, which is the starting point for scripted scenarios.
-    pub fn quiet(voters: usize, observers: usize) -> Plan {
-        Plan {
+    pub fn quiet(voters: usize, observers: usize) -> SimPlan {
+        SimPlan {
             voters,
             observers,
             spares: 0,
@@ -527,10 +533,10 @@ impl Plan {
             local_sessions: LocalSessions::Off,
             read_only: false,
             patient: false,
-            restless: false,
+            reconnects_often: false,
             in_slices: false,
-            certified: false,
-            story: Story::None,
+            uses_quorum_tls: false,
+            operator_activity: OperatorActivity::None,
             hold_ms: 3_000,
             logs_authors: false,
             never_hold: Vec::new(),

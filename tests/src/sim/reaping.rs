@@ -6,42 +6,42 @@
 
 use std::collections::BTreeMap;
 
-use zk_core::txn::{Body, Txn};
+use zk_core::txn::{Txn, TxnBody};
 use zk_wire::Op;
 
-use super::World;
-use super::invariants::{Held, broken};
+use super::SimWorld;
+use super::invariants::{InvariantResult, broken};
 
 /// A container or TTL znode.
-struct Doomed {
+struct ReapableZnode {
     /// The TTL, or `None` for a container.
     ttl_ms: Option<i64>,
     changed_ms: i64,
 }
 
 #[derive(Default)]
-struct Doom {
-    nodes: BTreeMap<String, Doomed>,
+struct ReapChecker {
+    nodes: BTreeMap<String, ReapableZnode>,
     /// The number of znodes that were deleted automatically.
     reaped: u64,
 }
 
-impl Doom {
-    fn take(&mut self, op: Op, body: &Body<'_>, time_ms: i64) -> Result<(), String> {
+impl ReapChecker {
+    fn apply(&mut self, op: Op, body: &TxnBody<'_>, time_ms: i64) -> Result<(), String> {
         match body {
-            Body::Create(txn) => {
+            TxnBody::Create(txn) => {
                 let ttl_ms = (txn.op == Op::CREATE_TTL).then_some(txn.ttl_ms);
                 if ttl_ms.is_some() || txn.op == Op::CREATE_CONTAINER {
-                    let node = Doomed { ttl_ms, changed_ms: time_ms };
+                    let node = ReapableZnode { ttl_ms, changed_ms: time_ms };
                     self.nodes.insert(txn.path.clone().into_owned(), node);
                 }
             }
-            Body::SetData(path, ..) => {
+            TxnBody::SetData(path, ..) => {
                 if let Some(node) = self.nodes.get_mut(path.as_ref()) {
                     node.changed_ms = time_ms;
                 }
             }
-            Body::Delete(path) => {
+            TxnBody::Delete(path) => {
                 let node = self.nodes.remove(path.as_ref());
                 if op == Op::DELETE_CONTAINER {
                     self.reaped += 1;
@@ -60,9 +60,11 @@ impl Doom {
                 }
             }
             // A failed multi changes nothing.
-            Body::Multi(list) if !list.iter().any(|(_, body)| matches!(body, Body::Error(_))) => {
+            TxnBody::Multi(list)
+                if !list.iter().any(|(_, body)| matches!(body, TxnBody::Error(_))) =>
+            {
                 for (op, body) in list {
-                    self.take(*op, body, time_ms)?;
+                    self.apply(*op, body, time_ms)?;
                 }
             }
             _ => {}
@@ -71,14 +73,14 @@ impl Doom {
     }
 }
 
-impl World {
+impl SimWorld {
     /// Checks that the ensemble deleted only znodes that it may delete, and not too early.
-    pub(super) fn what_goes_by_itself(&mut self) -> Held {
-        let mut checker = Doom::default();
-        for zxid in &self.monitor.chain {
+    pub(super) fn check_reaped_znodes(&mut self) -> InvariantResult {
+        let mut checker = ReapChecker::default();
+        for zxid in &self.monitor.served_zxids {
             let txn = Txn::decode(&self.monitor.proposed[zxid].txn)
                 .expect("served transactions are valid");
-            let result = checker.take(txn.header.op, &txn.body, txn.header.time_ms);
+            let result = checker.apply(txn.header.op, &txn.body, txn.header.time_ms);
             result.map_err(|text| broken("i26_client_promises", format!("{text}, at {zxid}")))?;
         }
         self.counts.count_more("znodes that went by themselves", checker.reaped);

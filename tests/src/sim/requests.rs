@@ -12,32 +12,32 @@ use zk_wire::request::{
 };
 use zk_wire::{Acl, Code, Op, Stat, Writer};
 
-use crate::drive::model::{Answer, Change};
-use crate::history::{Reply, Request};
+use crate::drive::model::{ChangeResult, TreeChange};
+use crate::history::{RecordedReply, RecordedRequest};
 use crate::rng::Rng;
 
 /// Znodes that all clients use.
 const PATHS: [&str; 6] = ["/a", "/b", "/a/x", "/a/y", "/b/x", "/c"];
 
 /// Returns a random request. The call number makes its data unique.
-pub fn request(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> Request {
+pub fn random_request(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> RecordedRequest {
     match rng.below(24) {
-        0..=8 => Request::Change(random_change(rng, call, seen)),
+        0..=8 => RecordedRequest::Change(random_change(rng, call, seen)),
         9..=10 => {
-            let mut changes: Vec<Change> =
+            let mut changes: Vec<TreeChange> =
                 (0..=rng.below(3)).map(|_| random_change(rng, call, seen)).collect();
             if rng.one_in(2) {
-                changes.insert(0, Change::Check(random_path(rng, seen), -1));
+                changes.insert(0, TreeChange::Check(random_path(rng, seen), -1));
             }
-            Request::Multi(changes)
+            RecordedRequest::Multi(changes)
         }
-        _ => read(rng, seen),
+        _ => random_read(rng, seen),
     }
 }
 
 /// Returns a request that creates a znode containing the call number.
-pub fn append(call: u64) -> Request {
-    Request::Change(Change::Create(
+pub fn numbered_create(call: u64) -> RecordedRequest {
+    RecordedRequest::Change(TreeChange::Create(
         Op::CREATE,
         format!("/w{call}"),
         Some(call.to_be_bytes().to_vec()),
@@ -47,14 +47,14 @@ pub fn append(call: u64) -> Request {
 }
 
 /// Returns a random read or sync request.
-pub fn read(rng: &mut Rng, seen: &[(String, i32)]) -> Request {
+pub fn random_read(rng: &mut Rng, seen: &[(String, i32)]) -> RecordedRequest {
     let watch = rng.one_in(2);
     match rng.below(13) {
-        0..=3 => Request::GetData(random_path(rng, seen), watch),
-        4..=5 => Request::Exists(random_path(rng, seen), watch),
-        6..=7 if rng.one_in(4) => Request::Children("/".to_owned(), watch),
-        6..=8 => Request::Children(random_path(rng, seen), watch),
-        _ => Request::Sync,
+        0..=3 => RecordedRequest::GetData(random_path(rng, seen), watch),
+        4..=5 => RecordedRequest::Exists(random_path(rng, seen), watch),
+        6..=7 if rng.one_in(4) => RecordedRequest::Children("/".to_owned(), watch),
+        6..=8 => RecordedRequest::Children(random_path(rng, seen), watch),
+        _ => RecordedRequest::Sync,
     }
 }
 
@@ -65,63 +65,63 @@ fn random_path(rng: &mut Rng, seen: &[(String, i32)]) -> String {
     }
 }
 
-fn random_change(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> Change {
+fn random_change(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> TreeChange {
     let path = random_path(rng, seen);
     let data = Some(format!("{call}").into_bytes());
     let current = seen.iter().find(|(known, _)| *known == path).map_or(0, |(_, version)| *version);
     let version = *rng.weighted(&[(4, -1), (3, current), (1, current + 1)]);
     match rng.below(19) {
-        0..=2 => Change::Create(Op::CREATE, path, data, 0, -1),
-        3..=4 => Change::Create(Op::CREATE2, path, data, 1, -1),
-        5..=6 => Change::Create(Op::CREATE, format!("{path}/n-"), data, 2, -1),
-        7 => Change::Create(Op::CREATE2, format!("{path}/e-"), data, 3, -1),
-        8 => Change::Create(Op::CREATE_CONTAINER, path, data, 4, -1),
+        0..=2 => TreeChange::Create(Op::CREATE, path, data, 0, -1),
+        3..=4 => TreeChange::Create(Op::CREATE2, path, data, 1, -1),
+        5..=6 => TreeChange::Create(Op::CREATE, format!("{path}/n-"), data, 2, -1),
+        7 => TreeChange::Create(Op::CREATE2, format!("{path}/e-"), data, 3, -1),
+        8 => TreeChange::Create(Op::CREATE_CONTAINER, path, data, 4, -1),
         18 => {
             let ttl_ms = *rng.pick(&[200, 2_000, 20_000]);
             if rng.one_in(2) {
-                Change::Create(Op::CREATE_TTL, path, data, 5, ttl_ms)
+                TreeChange::Create(Op::CREATE_TTL, path, data, 5, ttl_ms)
             } else {
-                Change::Create(Op::CREATE_TTL, format!("{path}/t-"), data, 6, ttl_ms)
+                TreeChange::Create(Op::CREATE_TTL, format!("{path}/t-"), data, 6, ttl_ms)
             }
         }
-        9..=12 => Change::Delete(path, version),
-        _ => Change::SetData(path, data, version),
+        9..=12 => TreeChange::Delete(path, version),
+        _ => TreeChange::SetData(path, data, version),
     }
 }
 
-fn op_of(change: &Change) -> Op {
+fn op_of(change: &TreeChange) -> Op {
     match change {
-        Change::Create(op, ..) => *op,
-        Change::Delete(..) => Op::DELETE,
-        Change::SetData(..) => Op::SET_DATA,
-        Change::Check(..) => Op::CHECK,
+        TreeChange::Create(op, ..) => *op,
+        TreeChange::Delete(..) => Op::DELETE,
+        TreeChange::SetData(..) => Op::SET_DATA,
+        TreeChange::Check(..) => Op::CHECK,
     }
 }
 
-fn encode_change(change: &Change, out: &mut Vec<u8>) {
+fn encode_change(change: &TreeChange, out: &mut Vec<u8>) {
     match change {
-        Change::Create(op, path, data, flags, ttl_ms) => {
+        TreeChange::Create(op, path, data, flags, ttl_ms) => {
             let ttl_ms = (*op == Op::CREATE_TTL).then_some(*ttl_ms);
             encode_create(out, path, data.as_deref(), &Acl::open(), *flags, ttl_ms);
         }
-        Change::Delete(path, version) | Change::Check(path, version) => {
+        TreeChange::Delete(path, version) | TreeChange::Check(path, version) => {
             encode_path_int(out, path, *version);
         }
-        Change::SetData(path, data, version) => {
+        TreeChange::SetData(path, data, version) => {
             encode_set_data(out, path, data.as_deref(), *version);
         }
     }
 }
 
 /// Encodes a request without the frame's length prefix.
-pub fn encode(xid: i32, request: &Request, out: &mut Vec<u8>) {
+pub fn encode(xid: i32, request: &RecordedRequest, out: &mut Vec<u8>) {
     let mut header = |op| RequestHeader { xid, op }.encode(out);
     match request {
-        Request::Change(change) => {
+        RecordedRequest::Change(change) => {
             header(op_of(change));
             encode_change(change, out);
         }
-        Request::Multi(changes) => {
+        RecordedRequest::Multi(changes) => {
             header(Op::MULTI);
             for change in changes {
                 encode_header(out, op_of(change).0, false, -1);
@@ -129,45 +129,45 @@ pub fn encode(xid: i32, request: &Request, out: &mut Vec<u8>) {
             }
             encode_end(out);
         }
-        Request::GetData(path, watch) => {
+        RecordedRequest::GetData(path, watch) => {
             header(Op::GET_DATA);
             encode_path_watch(out, path, *watch);
         }
-        Request::Exists(path, watch) => {
+        RecordedRequest::Exists(path, watch) => {
             header(Op::EXISTS);
             encode_path_watch(out, path, *watch);
         }
-        Request::Children(path, watch) => {
+        RecordedRequest::Children(path, watch) => {
             header(Op::GET_CHILDREN2);
             encode_path_watch(out, path, *watch);
         }
-        Request::Reconfig(joining, leaving) => {
+        RecordedRequest::Reconfig(joining, leaving) => {
             header(Op::RECONFIG);
             let joining = Some(joining.into());
             let leaving = Some(leaving.into());
             ReconfigRequest { joining, leaving, members: None, config_id: -1 }.encode(out);
         }
-        Request::Sync => {
+        RecordedRequest::Sync => {
             header(Op::SYNC);
             encode_path(out, "/");
         }
-        Request::Close => header(Op::CLOSE_SESSION),
+        RecordedRequest::Close => header(Op::CLOSE_SESSION),
     }
 }
 
-fn decode_answer(op: Op, reader: &mut Reader<'_>) -> Result<Answer> {
+fn decode_answer(op: Op, reader: &mut Reader<'_>) -> Result<ChangeResult> {
     Ok(match op {
-        Op::CREATE => Answer::Created(reader.string("path")?.into_owned(), None),
+        Op::CREATE => ChangeResult::Created(reader.string("path")?.into_owned(), None),
         Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL => {
             let path = reader.string("path")?.into_owned();
-            Answer::Created(path, Some(Stat::decode(reader)?))
+            ChangeResult::Created(path, Some(Stat::decode(reader)?))
         }
-        Op::SET_DATA => Answer::Changed(Stat::decode(reader)?),
-        _ => Answer::Done,
+        Op::SET_DATA => ChangeResult::Changed(Stat::decode(reader)?),
+        _ => ChangeResult::Done,
     })
 }
 
-fn decode_multi(reader: &mut Reader<'_>) -> Result<Reply> {
+fn decode_multi(reader: &mut Reader<'_>) -> Result<RecordedReply> {
     let mut answers = Vec::new();
     let mut failed = None;
     for index in 0.. {
@@ -188,31 +188,37 @@ fn decode_multi(reader: &mut Reader<'_>) -> Result<Reply> {
         }
     }
     Ok(match failed {
-        Some((index, code)) => Reply::MultiFailed(index, code),
-        None => Reply::Multi(answers),
+        Some((index, code)) => RecordedReply::MultiFailed(index, code),
+        None => RecordedReply::Multi(answers),
     })
 }
 
 /// Reads the reply to a request; the reader is positioned after the header.
-pub fn decode(request: &Request, header: &ReplyHeader, reader: &mut Reader<'_>) -> Result<Reply> {
-    if header.code != Code::OK && !matches!(request, Request::Multi(_)) {
-        return Ok(Reply::Failed(header.code));
+pub fn decode(
+    request: &RecordedRequest,
+    header: &ReplyHeader,
+    reader: &mut Reader<'_>,
+) -> Result<RecordedReply> {
+    if header.code != Code::OK && !matches!(request, RecordedRequest::Multi(_)) {
+        return Ok(RecordedReply::Failed(header.code));
     }
     Ok(match request {
-        Request::Change(change) => Reply::Changed(decode_answer(op_of(change), reader)?),
-        Request::Multi(_) if reader.is_empty() => Reply::Failed(header.code),
-        Request::Multi(_) => decode_multi(reader)?,
-        Request::GetData(..) | Request::Reconfig(..) => {
-            let data = reader.buffer("data")?.map(<[u8]>::to_vec);
-            Reply::Data(data, Stat::decode(reader)?)
+        RecordedRequest::Change(change) => {
+            RecordedReply::Changed(decode_answer(op_of(change), reader)?)
         }
-        Request::Exists(..) => Reply::Stat(Stat::decode(reader)?),
-        Request::Children(..) => {
+        RecordedRequest::Multi(_) if reader.is_empty() => RecordedReply::Failed(header.code),
+        RecordedRequest::Multi(_) => decode_multi(reader)?,
+        RecordedRequest::GetData(..) | RecordedRequest::Reconfig(..) => {
+            let data = reader.buffer("data")?.map(<[u8]>::to_vec);
+            RecordedReply::Data(data, Stat::decode(reader)?)
+        }
+        RecordedRequest::Exists(..) => RecordedReply::Stat(Stat::decode(reader)?),
+        RecordedRequest::Children(..) => {
             let names = reader.strings("children")?.unwrap_or_default();
             let names: BTreeSet<String> = names.into_iter().map(|name| name.into_owned()).collect();
-            Reply::Children(names, Stat::decode(reader)?)
+            RecordedReply::Children(names, Stat::decode(reader)?)
         }
-        Request::Sync | Request::Close => Reply::Done,
+        RecordedRequest::Sync | RecordedRequest::Close => RecordedReply::Done,
     })
 }
 

@@ -5,29 +5,29 @@ use std::collections::BTreeMap;
 
 use zk_core::{ConnId, Event};
 
-use super::World;
-use super::disk::Loss;
+use super::SimWorld;
+use super::disk::CrashKind;
 use super::holds::HOLD_EVENTS;
-use super::net::{End, Packet};
+use super::net::{SimEndpoint, SimPacket};
 
 /// How long a stopping server waits for its pending transactions, in ms.
 const STOP_MS: usize = 4_000;
 
 #[derive(Debug)]
-pub(super) struct Restart {
+pub(super) struct GracefulRestart {
     stopped_ms: i64,
     /// The deadline for stopping, even if transactions are still pending.
     due_ms: i64,
     /// The delay between the old process's exit and the new process's startup.
     down_ms: i64,
     /// The packets that clients have sent since the stop signal.
-    pub unread: Vec<(End, Packet)>,
+    pub unread: Vec<(SimEndpoint, SimPacket)>,
     /// The header of the handover state. It is set together with `conns` when the process exits.
     head: Option<Vec<u8>>,
     conns: BTreeMap<u32, Vec<u8>>,
 }
 
-impl World {
+impl SimWorld {
     /// Signals a running server to stop within `wait_ms`. It starts again `down_ms` after it exits.
     pub fn begin_restart(&mut self, server: usize, wait_ms: i64, down_ms: i64) {
         let now_ms = self.now_ms;
@@ -38,7 +38,7 @@ impl World {
 
         let stopped_ms = now_ms;
         let due_ms = now_ms + wait_ms;
-        state.restart = Some(Restart {
+        state.restart = Some(GracefulRestart {
             stopped_ms,
             due_ms,
             down_ms,
@@ -89,7 +89,7 @@ impl World {
         }
 
         let kept = conns.keys().filter_map(|conn| state.conns.remove_entry(conn)).collect();
-        self.crash(server, Loss::Process);
+        self.crash(server, CrashKind::Process);
         restart.head = head;
         restart.conns = conns;
         let state = &mut self.servers[server];
@@ -100,7 +100,7 @@ impl World {
 
     /// Passes the previous process's connections to a new replica.
     pub(super) fn adopt(&mut self, server: usize) {
-        let Some(Restart { unread, head: Some(head), conns, .. }) =
+        let Some(GracefulRestart { unread, head: Some(head), conns, .. }) =
             self.servers[server].restart.take()
         else {
             return;
@@ -122,7 +122,7 @@ impl World {
         self.servers[server].restart = None;
         for (conn, client) in std::mem::take(&mut self.servers[server].conns) {
             // A partitioned client may already have connected to another server.
-            if self.clients[client].at == Some((server, conn)) {
+            if self.clients[client].connection == Some((server, conn)) {
                 self.clients[client].disconnected(&mut self.record);
             }
         }

@@ -4,10 +4,10 @@ use zk_core::session::table::ENDING_TIMEOUT_MS;
 use zk_wire::Zxid;
 
 use super::disk_faults::HANG_MS_MAX;
-use super::invariants::{Held, broken};
-use super::net::{End, Packet};
-use super::{Story, World};
-use crate::history::Summary;
+use super::invariants::{InvariantResult, broken};
+use super::net::{SimEndpoint, SimPacket};
+use super::{OperatorActivity, SimWorld};
+use crate::history::CheckSummary;
 
 /// How long the ensemble may take to recover. This includes up to a minute of backoff by a learner
 /// that had no disk space for a snapshot.
@@ -17,33 +17,33 @@ const ANSWER_MS: i64 = 5_000;
 /// Each client must receive more than this number of replies during recovery.
 const ANSWERS: u64 = 5;
 
-impl World {
+impl SimWorld {
     /// Runs the fault phase and the recovery phase.
     ///
     /// # Panics
     /// Panics if an invariant is violated. The message starts with the invariant's name.
-    pub fn run(&mut self) -> Summary {
-        if self.plan.story == Story::Forks && self.rng.one_in(3) {
+    pub fn run(&mut self) -> CheckSummary {
+        if self.plan.operator_activity == OperatorActivity::Forks && self.rng.one_in(3) {
             self.begin_standalone();
         }
 
         let end_ms = self.now_ms + self.plan.faults_ms;
         self.faults_end_ms = end_ms;
-        self.draw_fault();
+        self.schedule_next_fault();
         while self.now_ms < end_ms {
             self.advance(end_ms);
             if self.now_ms >= self.next_fault_ms {
-                self.fault();
+                self.inject_random_fault();
             }
             self.continue_edits();
             if !self.rolling.is_empty() {
-                self.roll();
+                self.continue_rolling_restart();
             }
         }
         // Let disk hangs and graceful restarts run to completion.
-        let hangs = |server: &super::Server| server.disk_hangs_until_ms > 0;
-        self.pass_until(HANG_MS_MAX, |world| !world.servers.iter().any(hangs));
-        self.pass_until(HANG_MS_MAX, |world| {
+        let hangs = |server: &super::SimServer| server.disk_hangs_until_ms > 0;
+        self.run_until(HANG_MS_MAX, |world| !world.servers.iter().any(hangs));
+        self.run_until(HANG_MS_MAX, |world| {
             world.servers.iter().all(|server| server.restart.is_none())
         });
         self.finish()
@@ -53,39 +53,39 @@ impl World {
     ///
     /// # Panics
     /// Panics if an invariant is violated.
-    pub fn finish(&mut self) -> Summary {
+    pub fn finish(&mut self) -> CheckSummary {
         self.heal();
         self.settle_forks();
-        if self.plan.story == Story::FalseTree && !self.await_repair() {
-            return Summary::default();
+        if self.plan.operator_activity == OperatorActivity::FalseTree && !self.await_repair() {
+            return CheckSummary::default();
         }
 
         let result = self.i27_everything_comes_together();
-        self.hold(result);
-        if self.plan.story != Story::None {
+        self.require(result);
+        if self.plan.operator_activity != OperatorActivity::None {
             self.i35_a_list_comes_into_force();
         }
 
         self.quiesce();
         let result = self.i24_nothing_waits();
-        self.hold(result);
+        self.require(result);
         let result = self.compare();
-        self.hold(result);
+        self.require(result);
         if self.plan.is_witnessed() {
-            return Summary::default();
+            return CheckSummary::default();
         }
 
-        self.hold(self.i39_answered_sessions_live());
-        let result = self.what_goes_by_itself();
-        self.hold(result);
+        self.require(self.i39_answered_sessions_live());
+        let result = self.check_reaped_znodes();
+        self.require(result);
         let result = self.i26_client_promises();
-        self.hold(result)
+        self.require(result)
     }
 
     /// Invariant 24: no connected learner is still waiting for its leader to answer a request.
-    fn i24_nothing_waits(&self) -> Held {
+    fn i24_nothing_waits(&self) -> InvariantResult {
         self.monitor.i24_nothing_waits(|end| {
-            let up = |end: &End| {
+            let up = |end: &SimEndpoint| {
                 let server = &self.servers[end.server];
                 server.replica.is_some() && server.boots == end.boot
             };
@@ -102,10 +102,10 @@ impl World {
         self.rolling.clear();
         self.heal_network();
         for server in &mut self.servers {
-            server.dies_behind = None;
+            server.effects_until_crash = None;
             server.wrong_certificate = None;
             server.disk_slow_until_ms = 0;
-            server.disk.obey();
+            server.disk.clear_io_faults();
             server.disk.damage_next_cut(false);
             server.disk.fail_next(false);
             if server.replica.is_none() {
@@ -126,7 +126,7 @@ impl World {
         let broken: Vec<_> = broken.map(|(end, _)| *end).collect();
         for end in broken {
             self.net.deaf.insert(end);
-            self.net.send(&mut self.rng, self.now_ms, false, end, Packet::Closed);
+            self.net.send(&mut self.rng, self.now_ms, false, end, SimPacket::Closed);
         }
         self.end_partitions();
     }
@@ -140,12 +140,12 @@ impl World {
 
     /// Invariant 27: after the faults end, all servers resume serving and every client receives
     /// replies.
-    fn i27_everything_comes_together(&mut self) -> Held {
+    fn i27_everything_comes_together(&mut self) -> InvariantResult {
         let before: Vec<u64> = self.clients.iter().map(|client| client.answered).collect();
         for client in &mut self.clients {
             client.next_ms = client.next_ms.min(self.now_ms + 2_000);
         }
-        let has_recovered = self.pass_until(RECOVERY_MS, |world| {
+        let has_recovered = self.run_until(RECOVERY_MS, |world| {
             let served = world.all_serve_one_epoch();
             let mut clients = world.clients.iter().zip(&before);
             // A client that only watches sends no requests.
@@ -166,20 +166,22 @@ impl World {
 
     /// Invariant 29: a healthy ensemble answers every request in time or closes its connection.
     /// This matters for the clients that never time out.
-    pub(super) fn i29_every_request_ends(&mut self) -> Held {
-        let is_paused = |server: &super::Server| server.paused_until_ms > self.now_ms;
+    pub(super) fn i29_every_request_ends(&mut self) -> InvariantResult {
+        let is_paused = |server: &super::SimServer| server.paused_until_ms > self.now_ms;
         if !self.healed || !self.all_serve_one_epoch() || self.servers.iter().any(is_paused) {
-            self.whole_since_ms = None;
+            self.healthy_since_ms = None;
             return Ok(());
         }
 
-        let whole_ms = *self.whole_since_ms.get_or_insert(self.now_ms);
+        let whole_ms = *self.healthy_since_ms.get_or_insert(self.now_ms);
         for client in &self.clients {
             let Some(since_ms) = client.waits_since_ms() else { continue };
             let ms = self.now_ms - since_ms.max(whole_ms);
             if ms > ANSWER_MS {
-                let text =
-                    format!("client {} at {:?} has waited for {ms} ms", client.number, client.at);
+                let text = format!(
+                    "client {} at {:?} has waited for {ms} ms",
+                    client.number, client.connection
+                );
                 return Err(broken("i29_every_request_ends", text));
             }
         }
@@ -191,18 +193,18 @@ impl World {
         for client in &mut self.clients {
             client.next_ms = i64::MAX;
         }
-        let is_idle = |world: &World| {
-            let waits = world.clients.iter().any(|client| client.waits() > 0);
+        let is_idle = |world: &SimWorld| {
+            let waits = world.clients.iter().any(|client| client.pending_count() > 0);
             !waits
                 && !world.has_ending_session()
                 && world.ends_are_equal()
                 && world.i24_nothing_waits().is_ok()
         };
-        self.pass_until(10_000, is_idle);
+        self.run_until(10_000, is_idle);
         // Let packets in flight arrive, and let any session that expires meanwhile close on all
         // servers.
-        self.pass(200);
-        self.pass_until(10_000, is_idle);
+        self.run_for(200);
+        self.run_until(10_000, is_idle);
     }
 
     fn has_ending_session(&self) -> bool {
@@ -229,7 +231,7 @@ impl World {
     }
 
     /// Invariant 7: at the end of a run, all servers have the same tree and sessions.
-    fn compare(&self) -> Held {
+    fn compare(&self) -> InvariantResult {
         let zxids = self.last_zxids();
         if !self.ends_are_equal() {
             return Err(broken(

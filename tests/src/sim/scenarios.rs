@@ -2,44 +2,44 @@
 //!
 //! Each scenario must pass normally, and fail with the planted bug that disables its rule.
 
-use zk_core::Port;
-use zk_core::bugs::Bug;
+use zk_core::PeerPort;
+use zk_core::bugs::PlantedBug;
 
-use super::disk::Loss;
-use super::net::Packet;
-use super::{World, repairs};
-use crate::history::Request;
+use super::disk::CrashKind;
+use super::net::SimPacket;
+use super::{SimWorld, repairs};
+use crate::history::RecordedRequest;
 
 /// All scenarios, each with the bug that it must detect and part of the expected failure message.
-pub const SCENARIOS: &[(fn(), Bug, &str)] = &[
-    (partitioned_minority_stops_answering, Bug::AnswersWithoutLease, "two lock holders"),
-    (hold_counts_from_the_last_quorum, Bug::HeldFromLoss, "i38_"),
-    (short_partition_only_delays, Bug::AnswersWithoutLease, "answered without a quorum"),
-    (late_request_waits_for_a_renewal, Bug::AnswersUnreported, "without a renewal"),
-    (deposed_leader_answers_no_sync, Bug::SyncUnconfirmed, "stale sync"),
-    (deposed_leader_admits_no_client, Bug::DeposedAdmits, "admitted"),
-    (flapping_link_renews_no_session, Bug::HeldRenewed, "i41_"),
-    (disk_stall_expires_no_waiting_client, Bug::WaitCounted, "no handshake"),
-    (expiring_session_creates_nothing, Bug::Zk1208, "i25_"),
-    (reads_pass_a_stalled_disk, Bug::WaitsForOwnDisk, "stale read"),
-    (unreachable_winner_is_skipped, Bug::UnreachableWins, "no other leader"),
-    (two_unreachable_servers_are_skipped, Bug::UnreachableWins, "no other leader"),
-    (newest_server_is_not_skipped, Bug::UnreachableWins, "the cause is not logged"),
-    (minority_leader_joins_the_real_one, Bug::MinorityLeaderWaits, "still waiting"),
-    (repairs::repair_outlasts_an_old_acknowledgement, Bug::RepairEndsEarly, "wrong vote"),
-    (World::exact_copy_outlasts_its_original, Bug::CopyTrusted, "i45_"),
-    (World::members_restart_beside_an_exact_copy, Bug::CopyTrusted, "i45_"),
-    (World::quorum_outvotes_a_wrong_leader, Bug::LeaderAlwaysRight, "i34_"),
-    (World::outvoted_tree_is_kept, Bug::OutvotedFilesRemoved, "the right tree is gone"),
+pub const SCENARIOS: &[(fn(), PlantedBug, &str)] = &[
+    (partitioned_minority_stops_answering, PlantedBug::AnswersWithoutLease, "two lock holders"),
+    (hold_counts_from_the_last_quorum, PlantedBug::HeldFromLoss, "i38_"),
+    (short_partition_only_delays, PlantedBug::AnswersWithoutLease, "answered without a quorum"),
+    (late_request_waits_for_a_renewal, PlantedBug::AnswersUnreported, "without a renewal"),
+    (deposed_leader_answers_no_sync, PlantedBug::SyncUnconfirmed, "stale sync"),
+    (deposed_leader_admits_no_client, PlantedBug::DeposedAdmits, "admitted"),
+    (flapping_link_renews_no_session, PlantedBug::HeldRenewed, "i41_"),
+    (disk_stall_expires_no_waiting_client, PlantedBug::WaitCounted, "no handshake"),
+    (expiring_session_creates_nothing, PlantedBug::Zk1208, "i25_"),
+    (reads_pass_a_stalled_disk, PlantedBug::WaitsForOwnDisk, "stale read"),
+    (unreachable_winner_is_skipped, PlantedBug::UnreachableWins, "no other leader"),
+    (two_unreachable_servers_are_skipped, PlantedBug::UnreachableWins, "no other leader"),
+    (newest_server_is_not_skipped, PlantedBug::UnreachableWins, "the cause is not logged"),
+    (minority_leader_joins_the_real_one, PlantedBug::MinorityLeaderWaits, "still waiting"),
+    (repairs::repair_outlasts_an_old_acknowledgement, PlantedBug::RepairEndsEarly, "wrong vote"),
+    (SimWorld::exact_copy_outlasts_its_original, PlantedBug::CopyTrusted, "i45_"),
+    (SimWorld::members_restart_beside_an_exact_copy, PlantedBug::CopyTrusted, "i45_"),
+    (SimWorld::quorum_outvotes_a_wrong_leader, PlantedBug::LeaderAlwaysRight, "i34_"),
+    (SimWorld::outvoted_tree_is_kept, PlantedBug::OutvotedFilesRemoved, "the right tree is gone"),
 ];
 
 const EPHEMERAL: i32 = 1;
 
-fn read() -> Request {
-    Request::Exists("/lock".to_owned(), false)
+fn read() -> RecordedRequest {
+    RecordedRequest::Exists("/lock".to_owned(), false)
 }
 
-impl World {
+impl SimWorld {
     /// Silently partitions these servers from all others.
     fn partition(&mut self, side: &[usize]) {
         for other in (0..self.servers.len()).filter(|server| !side.contains(server)) {
@@ -53,17 +53,17 @@ impl World {
     fn depose_unnoticed(&mut self, leader: usize) {
         self.isolate(leader);
         for (_, other_end) in self.net.links_of(leader, self.servers[leader].boots) {
-            self.deliver(other_end, Packet::Closed);
+            self.deliver(other_end, SimPacket::Closed);
         }
-        assert!(self.pass_until(800, |world| world.newest_leader() != Some(leader)));
+        assert!(self.run_until(800, |world| world.newest_leader() != Some(leader)));
         assert!(self.serves(leader));
     }
 
     fn lock_at(&mut self, server: usize) {
         self.attach(0, server);
         self.create(0, "/lock", EPHEMERAL);
-        assert!(self.answered(0));
-        self.pass(500);
+        assert!(self.await_replies(0));
+        self.run_for(500);
     }
 
     /// Returns whether a recent log line contains `text`.
@@ -76,7 +76,7 @@ impl World {
 /// to the old leader, to a follower or to an observer, and whether or not servers hold clients.
 fn partitioned_minority_stops_answering() {
     for (role, hold_ms) in [(0, 3_000), (1, 3_000), (2, 3_000), (0, 0), (1, 0)] {
-        let mut world = World::scripted_with(|plan| {
+        let mut world = SimWorld::scripted_with(|plan| {
             plan.voters = 5;
             plan.observers = 1;
             plan.timeout_ms = 2_000;
@@ -87,11 +87,11 @@ fn partitioned_minority_stops_answering() {
         world.lock_at(minority[role]);
         world.partition(&minority);
         while world.connection(0).is_some() {
-            assert!(world.has(followers[1], "/lock"), "two lock holders in role {role}");
+            assert!(world.has_znode(followers[1], "/lock"), "two lock holders in role {role}");
             world.send(0, read());
-            world.pass(100);
+            world.run_for(100);
         }
-        assert!(world.pass_until(10_000, |world| !world.has(followers[1], "/lock")));
+        assert!(world.run_until(10_000, |world| !world.has_znode(followers[1], "/lock")));
         world.conclude();
     }
 }
@@ -99,83 +99,83 @@ fn partitioned_minority_stops_answering() {
 /// A leader without a quorum pings its last follower until `syncLimit`. That time is part of the
 /// hold.
 fn hold_counts_from_the_last_quorum() {
-    let mut world = World::scripted(5, 0, 1);
+    let mut world = SimWorld::scripted(5, 0, 1);
     let minority = [world.leader(), world.followers()[0]];
     world.lock_at(minority[1]);
     world.partition(&minority);
-    world.pass(4_000);
+    world.run_for(4_000);
     assert!(world.serves(minority[1]));
-    assert!(world.pass_until(4_000, |world| !world.serves(minority[1])));
-    world.pass(100);
+    assert!(world.run_until(4_000, |world| !world.serves(minority[1])));
+    world.run_for(100);
     assert_eq!(world.connection(0), None);
     world.conclude();
 }
 
 fn short_partition_only_delays() {
-    let mut world = World::scripted(3, 0, 1);
+    let mut world = SimWorld::scripted(3, 0, 1);
     let leader = world.leader();
     world.lock_at(leader);
     let connection = world.connection(0);
     for follower in world.followers() {
         world.pause(follower, 3_500);
     }
-    world.pass(2_800);
+    world.run_for(2_800);
     world.send(0, read());
-    world.pass(500);
+    world.run_for(500);
     assert!(world.waits(0), "answered without a quorum");
-    assert!(world.answered(0));
+    assert!(world.await_replies(0));
     assert_eq!(world.connection(0), connection);
     world.conclude();
 }
 
 /// A session is close to its expiry when its follower can no longer report to the leader.
 fn late_request_waits_for_a_renewal() {
-    let mut world = World::scripted_with(|plan| plan.timeout_ms = 8_000);
+    let mut world = SimWorld::scripted_with(|plan| plan.timeout_ms = 8_000);
     let leader = world.leader();
     let follower = world.followers()[0];
     world.lock_at(follower);
-    world.pass(6_000);
-    world.deafen(follower, leader);
+    world.run_for(6_000);
+    world.block_link(follower, leader);
     world.send(0, read());
-    world.pass(200);
+    world.run_for(200);
     assert!(world.waits(0), "answered without a renewal");
     world.conclude();
 }
 
 fn deposed_leader_answers_no_sync() {
-    let mut world = World::scripted(3, 0, 1);
+    let mut world = SimWorld::scripted(3, 0, 1);
     let leader = world.leader();
     world.lock_at(leader);
     world.depose_unnoticed(leader);
-    world.send(0, Request::Sync);
-    world.pass(200);
+    world.send(0, RecordedRequest::Sync);
+    world.run_for(200);
     assert!(world.waits(0), "stale sync");
     world.conclude();
 }
 
 /// Without holds, a resume needs no transaction, so only the leader's own check stops it.
 fn deposed_leader_admits_no_client() {
-    let mut world = World::scripted_with(|plan| plan.hold_ms = 0);
+    let mut world = SimWorld::scripted_with(|plan| plan.hold_ms = 0);
     let leader = world.leader();
     world.lock_at(leader);
     world.depose_unnoticed(leader);
     world.disconnect(0);
     world.connect_client(0, leader);
-    world.pass(200);
+    world.run_for(200);
     assert!(world.waits(0), "admitted by a deposed leader");
     world.conclude();
 }
 
 fn flapping_link_renews_no_session() {
-    let mut world = World::scripted(3, 0, 1);
+    let mut world = SimWorld::scripted(3, 0, 1);
     let leader = world.leader();
     let follower = world.followers()[0];
     world.lock_at(follower);
     for _ in 0..10 {
         world.reset_learner(follower);
-        world.pass(1_000);
+        world.run_for(1_000);
     }
-    assert!(!world.has(leader, "/lock"));
+    assert!(!world.has_znode(leader, "/lock"));
     world.conclude();
 }
 
@@ -183,7 +183,7 @@ fn flapping_link_renews_no_session() {
 /// which must still see the write of its earlier connection.
 fn disk_stall_expires_no_waiting_client() {
     for server in 0..4 {
-        let mut world = World::scripted_with(|plan| {
+        let mut world = SimWorld::scripted_with(|plan| {
             plan.observers = 1;
             plan.timeout_ms = 2_000;
             plan.patient = true;
@@ -193,16 +193,16 @@ fn disk_stall_expires_no_waiting_client() {
             world.stall_disk(disk, 4_500);
         }
         world.create(0, "/a", 0);
-        world.pass(100);
+        world.run_for(100);
         world.disconnect(0);
         world.connect_client(0, server);
-        assert!(world.pass_until(700, |world| !world.waits(0)), "no handshake at {server}");
-        world.send(0, Request::Exists("/a".to_owned(), false));
-        world.pass(3_000);
+        assert!(world.run_until(700, |world| !world.waits(0)), "no handshake at {server}");
+        world.send(0, RecordedRequest::Exists("/a".to_owned(), false));
+        world.run_for(3_000);
         assert!(world.waits(0));
-        assert!(world.answered(0));
-        world.pass(500);
-        assert!(world.has(server, "/lock"));
+        assert!(world.await_replies(0));
+        world.run_for(500);
+        assert!(world.has_znode(server, "/lock"));
         world.conclude();
     }
 }
@@ -210,7 +210,7 @@ fn disk_stall_expires_no_waiting_client() {
 /// A client creates an ephemeral znode while the transaction that expires its session waits for the
 /// disks.
 fn expiring_session_creates_nothing() {
-    let mut world = World::scripted_with(|plan| {
+    let mut world = SimWorld::scripted_with(|plan| {
         plan.timeout_ms = 2_000;
         plan.patient = true;
     });
@@ -220,10 +220,10 @@ fn expiring_session_creates_nothing() {
     for disk in 0..3 {
         world.stall_disk(disk, 4_000);
     }
-    assert!(world.pass_until(3_500, |world| world.has_logged("session: expired")));
+    assert!(world.run_until(3_500, |world| world.has_logged("session: expired")));
     world.create(0, "/late", EPHEMERAL);
-    world.pass(5_000);
-    assert!(!world.has(leader, "/late"), "an ephemeral znode outlives its session");
+    world.run_for(5_000);
+    assert!(!world.has_znode(leader, "/late"), "an ephemeral znode outlives its session");
     world.conclude();
 }
 
@@ -231,38 +231,44 @@ fn expiring_session_creates_nothing() {
 /// in that state.
 fn reads_pass_a_stalled_disk() {
     for slow in 0..4 {
-        let mut world = World::scripted(3, 1, 1);
+        let mut world = SimWorld::scripted(3, 1, 1);
         let writer = world.followers().into_iter().find(|server| *server != slow);
         world.attach(0, writer.expect("there are two followers"));
-        world.pass(500);
+        world.run_for(500);
         world.stall_disk(slow, 9_000);
         world.fill(0, "early", 1);
-        assert!(world.pass_until(100, |world| world.has(slow, "/early0")), "stale read at {slow}");
-        world.pass(3_000);
+        assert!(
+            world.run_until(100, |world| world.has_znode(slow, "/early0")),
+            "stale read at {slow}"
+        );
+        world.run_for(3_000);
         world.fill(0, "middle", 1);
-        assert!(world.pass_until(100, |world| world.has(slow, "/middle0")), "stale read at {slow}");
-        world.pass(2_000);
+        assert!(
+            world.run_until(100, |world| world.has_znode(slow, "/middle0")),
+            "stale read at {slow}"
+        );
+        world.run_for(2_000);
         world.fill(0, "late", 1);
-        world.pass(100);
-        assert!(!world.has(slow, "/late0"));
-        world.stop(slow, Loss::Power);
+        world.run_for(100);
+        assert!(!world.has_znode(slow, "/late0"));
+        world.stop(slow, CrashKind::Power);
         world.conclude();
     }
 }
 
 fn unreachable_winner_is_skipped() {
     for voters in [3, 5] {
-        for ports in [&[Port::Quorum][..], &[Port::Quorum, Port::Election]] {
-            let mut world = World::scripted(voters, 0, 1);
+        for ports in [&[PeerPort::Quorum][..], &[PeerPort::Quorum, PeerPort::Election]] {
+            let mut world = SimWorld::scripted(voters, 0, 1);
             let leader = world.leader();
             let winner = *world.followers().last().expect("there are followers");
             world.lock_at(leader);
             for port in ports {
                 world.firewall(winner, *port);
             }
-            world.stop(leader, Loss::Process);
-            world.pass(100);
-            assert!(world.pass_until(8_000, |world| world.serves(winner)), "no other leader");
+            world.stop(leader, CrashKind::Process);
+            world.run_for(100);
+            assert!(world.run_until(8_000, |world| world.serves(winner)), "no other leader");
             assert_ne!(world.leader(), winner);
             world.conclude();
         }
@@ -270,60 +276,60 @@ fn unreachable_winner_is_skipped() {
 }
 
 fn two_unreachable_servers_are_skipped() {
-    let mut world = World::scripted(5, 0, 1);
+    let mut world = SimWorld::scripted(5, 0, 1);
     for server in 0..5 {
-        world.stop(server, Loss::Process);
+        world.stop(server, CrashKind::Process);
     }
     for server in 3..5 {
-        world.firewall(server, Port::Quorum);
+        world.firewall(server, PeerPort::Quorum);
     }
     for server in (0..5).rev() {
         world.restart(server);
     }
-    assert!(world.pass_until(20_000, |world| world.serves(4)), "no other leader");
+    assert!(world.run_until(20_000, |world| world.serves(4)), "no other leader");
     world.conclude();
 }
 
 /// Only the unreachable server has the last write, so the ensemble waits until the network heals.
 fn newest_server_is_not_skipped() {
-    let mut world = World::scripted(3, 0, 1);
+    let mut world = SimWorld::scripted(3, 0, 1);
     let leader = world.leader();
     let [behind, newest] = world.followers()[..] else { panic!("there are two followers") };
-    world.stop(behind, Loss::Process);
+    world.stop(behind, CrashKind::Process);
     world.attach(0, leader);
     world.fill(0, "kept", 1);
-    world.firewall(newest, Port::Quorum);
-    world.stop(leader, Loss::Process);
+    world.firewall(newest, PeerPort::Quorum);
+    world.stop(leader, CrashKind::Process);
     world.restart(behind);
-    assert!(!world.pass_until(60_000, |world| world.serves(behind)));
+    assert!(!world.run_until(60_000, |world| world.serves(behind)));
     assert!(world.has_logged("did not connect to its quorum port"), "the cause is not logged");
     world.end_partitions();
-    assert!(world.pass_until(8_000, |world| world.serves(behind)));
-    assert!(world.has(behind, "/kept0"));
+    assert!(world.run_until(8_000, |world| world.serves(behind)));
+    assert!(world.has_znode(behind, "/kept0"));
     world.conclude();
 }
 
 /// An election winner keeps one follower, while the other three servers elect a different leader.
 fn minority_leader_joins_the_real_one() {
-    let mut world = World::scripted(5, 0, 1);
+    let mut world = SimWorld::scripted(5, 0, 1);
     for server in 0..5 {
-        world.stop(server, Loss::Process);
+        world.stop(server, CrashKind::Process);
     }
-    world.firewall(4, Port::Quorum);
+    world.firewall(4, PeerPort::Quorum);
     for server in 2..5 {
         world.restart(server);
     }
-    world.pass(500);
-    world.stop(2, Loss::Process);
+    world.run_for(500);
+    world.stop(2, CrashKind::Process);
     world.end_partitions();
     world.partition(&[3, 4]);
     for server in 0..3 {
         world.restart(server);
     }
-    world.pass(1_000);
+    world.run_for(1_000);
     assert!(world.serves(0) && !world.serves(4));
     world.end_partitions();
-    let have_joined = world.pass_until(4_000, |world| world.serves(3) && world.serves(4));
+    let have_joined = world.run_until(4_000, |world| world.serves(3) && world.serves(4));
     assert!(have_joined, "still waiting");
     world.conclude();
 }

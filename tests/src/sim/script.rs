@@ -3,26 +3,26 @@
 //! The script chooses the clients' requests and the faults. All invariants are still checked, and
 //! at the end of a script the ensemble must recover.
 
-use zk_core::{Port, Replica};
+use zk_core::{PeerPort, Replica};
 use zk_wire::{Op, Zxid};
 
-use super::client::Phase;
-use super::disk::{Loss, Refusal};
-use super::net::Packet;
-use super::{Plan, World};
-use crate::drive::model::Change;
-use crate::history::{Request, Summary};
+use super::client::ClientPhase;
+use super::disk::{CrashKind, IoFault};
+use super::net::SimPacket;
+use super::{SimPlan, SimWorld};
+use crate::drive::model::TreeChange;
+use crate::history::{CheckSummary, RecordedRequest};
 
 /// The timeout for waits in a script, which is longer than any simulated election.
 const PATIENCE_MS: i64 = 30_000;
 
-impl World {
+impl SimWorld {
     /// Starts an ensemble with idle clients and waits until it is serving.
     ///
     /// # Panics
     /// Panics if the ensemble does not start serving in time.
-    pub fn scripted(voters: usize, observers: usize, clients: usize) -> World {
-        World::scripted_with(|plan| {
+    pub fn scripted(voters: usize, observers: usize, clients: usize) -> SimWorld {
+        SimWorld::scripted_with(|plan| {
             plan.voters = voters;
             plan.observers = observers;
             plan.clients = clients;
@@ -33,18 +33,18 @@ impl World {
     ///
     /// # Panics
     /// Panics if the ensemble does not start serving in time.
-    pub fn scripted_with(change: impl FnOnce(&mut Plan)) -> World {
-        let mut plan = Plan::quiet(3, 0);
+    pub fn scripted_with(change: impl FnOnce(&mut SimPlan)) -> SimWorld {
+        let mut plan = SimPlan::quiet(3, 0);
         change(&mut plan);
-        World::scripted_from(plan, 1)
+        SimWorld::scripted_from(plan, 1)
     }
 
-    pub(super) fn scripted_from(plan: Plan, seed: u64) -> World {
-        let mut world = World::new(plan, seed);
+    pub(super) fn scripted_from(plan: SimPlan, seed: u64) -> SimWorld {
+        let mut world = SimWorld::new(plan, seed);
         for client in &mut world.clients {
             client.next_ms = i64::MAX;
         }
-        world.all_serve();
+        world.await_serving();
         world
     }
 
@@ -52,11 +52,11 @@ impl World {
     ///
     /// # Panics
     /// Panics if the wait times out.
-    pub fn all_serve(&mut self) {
-        let all_serving = |world: &World| {
-            let down = |server: &super::Server| server.replica.is_none();
+    pub fn await_serving(&mut self) {
+        let all_serving = |world: &SimWorld| {
+            let down = |server: &super::SimServer| server.replica.is_none();
             // A partitioned leader may not have noticed yet that it has been replaced.
-            let serves = |server: &super::Server| {
+            let serves = |server: &super::SimServer| {
                 server.serving && server.disk.epochs().current >= world.monitor.newest_epoch()
             };
             world
@@ -65,7 +65,7 @@ impl World {
                 .all(|server| serves(server) || down(server) && server.restart_at_ms.is_none())
         };
         assert!(
-            self.pass_until(PATIENCE_MS, all_serving),
+            self.run_until(PATIENCE_MS, all_serving),
             "not all servers are serving: {:?}",
             self.trace.back()
         );
@@ -76,14 +76,16 @@ impl World {
     /// # Panics
     /// Panics if the wait times out.
     pub fn leader(&mut self) -> usize {
-        let find_leader = |world: &World| {
-            let leads = |server: &super::Server| server.replica.as_ref().and_then(Replica::leads);
+        let find_leader = |world: &SimWorld| {
+            let leads = |server: &super::SimServer| {
+                server.replica.as_ref().and_then(Replica::leading_epoch)
+            };
             let all = world.servers.iter().enumerate();
             let leader = all.filter_map(|(number, server)| Some((leads(server)?, number))).max();
             leader.filter(|(epoch, _)| *epoch == world.monitor.newest_epoch())
         };
         assert!(
-            self.pass_until(PATIENCE_MS, |world| find_leader(world).is_some()),
+            self.run_until(PATIENCE_MS, |world| find_leader(world).is_some()),
             "no leader was elected"
         );
         find_leader(self).expect("the wait above found a leader").1
@@ -92,7 +94,7 @@ impl World {
     /// Sends a reconfig request without waiting for the reply. `joining` contains `server.N` lines,
     /// and `leaving` contains comma-separated server IDs.
     pub fn reconfigure(&mut self, client: usize, joining: &[String], leaving: &str) {
-        self.ask(client, Request::Reconfig(joining.join(","), leaving.to_owned()));
+        self.send_request(client, RecordedRequest::Reconfig(joining.join(","), leaving.to_owned()));
     }
 
     /// Returns the voters of the newest membership that any server has activated.
@@ -101,9 +103,9 @@ impl World {
     }
 
     /// Configures a stopped server with a membership that has the given number of voters.
-    pub fn give_list(&mut self, server: usize, voters: usize) {
+    pub fn configure_voters(&mut self, server: usize, voters: usize) {
         assert!(self.servers[server].replica.is_none(), "S{} is not down", server + 1);
-        let plan = Plan { voters, ..self.plan.clone() };
+        let plan = SimPlan { voters, ..self.plan.clone() };
         let ensemble = self.servers[server].config.ensemble.as_mut();
         ensemble.expect("the server is in an ensemble").members = super::members(&plan);
     }
@@ -136,7 +138,7 @@ impl World {
     }
 
     /// Crashes a server and leaves it stopped.
-    pub fn stop(&mut self, server: usize, loss: Loss) {
+    pub fn stop(&mut self, server: usize, loss: CrashKind) {
         self.crash(server, loss);
         self.servers[server].restart_at_ms = None;
     }
@@ -144,7 +146,7 @@ impl World {
     /// Starts a server that is down.
     pub fn restart(&mut self, server: usize) {
         self.servers[server].restart_at_ms = Some(self.now_ms + 1);
-        self.pass(2);
+        self.run_for(2);
     }
 
     /// Returns an ensemble and a stopped follower that has missed `txns` transactions, which the
@@ -152,14 +154,14 @@ impl World {
     ///
     /// # Panics
     /// Panics if the ensemble does not start, or if the follower could catch up with a DIFF.
-    pub fn one_lacks(txns: usize, loss: Loss) -> (World, usize) {
-        let mut world = World::scripted_with(|plan| plan.snapshot_txns = 4);
+    pub fn with_lagging_follower(txns: usize, loss: CrashKind) -> (SimWorld, usize) {
+        let mut world = SimWorld::scripted_with(|plan| plan.snapshot_txns = 4);
         let leader = world.leader();
         let behind = world.followers()[0];
-        world.stop(behind, Loss::Power);
+        world.stop(behind, CrashKind::Power);
         world.attach(0, leader);
         world.fill(0, "n", txns);
-        world.forget_what_it_lacks(behind, loss);
+        world.purge_other_logs(behind, loss);
         (world, behind)
     }
 
@@ -168,7 +170,7 @@ impl World {
     ///
     /// # Panics
     /// Panics if a server has no recent snapshot, so that a DIFF would still be possible.
-    fn forget_what_it_lacks(&mut self, behind: usize, loss: Loss) {
+    fn purge_other_logs(&mut self, behind: usize, loss: CrashKind) {
         assert!(self.servers[behind].replica.is_none(), "S{} is not down", behind + 1);
         let lacks = self.durable(behind);
         for server in (0..self.servers.len()).filter(|server| *server != behind) {
@@ -191,8 +193,8 @@ impl World {
     }
 
     /// Makes a server crash after `effects` more effects and restart shortly afterward.
-    pub fn dies_behind(&mut self, server: usize, effects: usize) {
-        self.servers[server].dies_behind = Some(effects);
+    pub fn crash_after_effects(&mut self, server: usize, effects: usize) {
+        self.servers[server].effects_until_crash = Some(effects);
     }
 
     /// Stalls a server's disk for `ms`.
@@ -201,8 +203,8 @@ impl World {
     }
 
     /// Installs a fault that makes some of a server's disk operations fail.
-    pub fn refuse(&mut self, server: usize, refusal: Refusal) {
-        self.servers[server].disk.refuse(refusal);
+    pub fn refuse(&mut self, server: usize, refusal: IoFault) {
+        self.servers[server].disk.add_io_fault(refusal);
     }
 
     /// Pauses a server for `ms`.
@@ -216,7 +218,7 @@ impl World {
     }
 
     /// Blocks the traffic from `from` to `to`.
-    pub fn deafen(&mut self, from: usize, to: usize) {
+    pub fn block_link(&mut self, from: usize, to: usize) {
         self.net.cut.insert((from, to));
     }
 
@@ -231,10 +233,10 @@ impl World {
     /// Resets a learner's connection to its leader and notifies both sides.
     pub fn reset_learner(&mut self, server: usize) {
         for (end, other) in self.net.links_of(server, self.servers[server].boots) {
-            if self.net.ports[&end] == Port::Quorum {
+            if self.net.ports[&end] == PeerPort::Quorum {
                 self.net.deaf.extend([end, other]);
-                self.net.put(self.now_ms, end, Packet::Closed);
-                self.net.put(self.now_ms, other, Packet::Closed);
+                self.net.schedule(self.now_ms, end, SimPacket::Closed);
+                self.net.schedule(self.now_ms, other, SimPacket::Closed);
             }
         }
     }
@@ -246,12 +248,12 @@ impl World {
 
     /// Returns the server index and connection ID of a connected client.
     pub fn connection(&self, client: usize) -> Option<(usize, u32)> {
-        self.clients[client].at
+        self.clients[client].connection
     }
 
     /// Heals all partitions. The affected connections are closed, and their blocked packets are
     /// lost.
-    pub fn mend(&mut self) {
+    pub fn heal_partitions(&mut self) {
         self.heal_network();
     }
 
@@ -261,12 +263,12 @@ impl World {
     /// Panics if the wait times out.
     pub fn attach(&mut self, client: usize, server: usize) {
         self.disconnect(client);
-        let open = |world: &World| world.clients[client].phase == Phase::Open;
+        let open = |world: &SimWorld| world.clients[client].phase == ClientPhase::Open;
         for _ in 0..100 {
-            if self.clients[client].at.is_none() {
+            if self.clients[client].connection.is_none() {
                 self.connect_client(client, server);
             }
-            if self.pass_until(200, open) {
+            if self.run_until(200, open) {
                 return;
             }
         }
@@ -274,31 +276,34 @@ impl World {
     }
 
     /// Sends a request without waiting for the reply.
-    pub fn send(&mut self, client: usize, request: Request) {
-        self.ask(client, request);
+    pub fn send(&mut self, client: usize, request: RecordedRequest) {
+        self.send_request(client, request);
     }
 
     /// Creates a znode without waiting for the reply.
     pub fn create(&mut self, client: usize, path: &str, flags: i32) {
         let data = Some(path.as_bytes().to_vec());
         let op = Op::CREATE;
-        self.ask(client, Request::Change(Change::Create(op, path.to_owned(), data, flags, -1)));
+        self.send_request(
+            client,
+            RecordedRequest::Change(TreeChange::Create(op, path.to_owned(), data, flags, -1)),
+        );
     }
 
     /// Creates a TTL znode without waiting for the reply.
     pub fn create_ttl(&mut self, client: usize, path: &str, ttl_ms: i64) {
-        let change = Change::Create(Op::CREATE_TTL, path.to_owned(), None, 5, ttl_ms);
-        self.ask(client, Request::Change(change));
+        let change = TreeChange::Create(Op::CREATE_TTL, path.to_owned(), None, 5, ttl_ms);
+        self.send_request(client, RecordedRequest::Change(change));
     }
 
     /// Waits for all of a client's replies. Returns false on a timeout or a disconnect.
-    pub fn answered(&mut self, client: usize) -> bool {
+    pub fn await_replies(&mut self, client: usize) -> bool {
         let session = self.clients[client].session;
-        let done = |world: &World| {
+        let done = |world: &SimWorld| {
             let client = &world.clients[client];
-            client.waits() == 0 || client.session != session || client.at.is_none()
+            client.pending_count() == 0 || client.session != session || client.connection.is_none()
         };
-        self.pass_until(PATIENCE_MS, done) && self.clients[client].at.is_some()
+        self.run_until(PATIENCE_MS, done) && self.clients[client].connection.is_some()
     }
 
     /// Returns the number of replies that a client has received.
@@ -308,7 +313,7 @@ impl World {
 
     /// Returns whether a client is waiting for a reply.
     pub fn waits(&self, client: usize) -> bool {
-        self.clients[client].waits() > 0
+        self.clients[client].pending_count() > 0
     }
 
     /// Creates `count` znodes, one after the other.
@@ -318,12 +323,12 @@ impl World {
     pub fn fill(&mut self, client: usize, name: &str, count: usize) {
         for number in 0..count {
             self.create(client, &format!("/{name}{number}"), 0);
-            assert!(self.answered(client), "no reply to the creation of /{name}{number}");
+            assert!(self.await_replies(client), "no reply to the creation of /{name}{number}");
         }
     }
 
     /// Returns whether a znode exists in a server's tree.
-    pub fn has(&self, server: usize, path: &str) -> bool {
+    pub fn has_znode(&self, server: usize, path: &str) -> bool {
         let replica = self.servers[server].replica.as_ref();
         replica.is_some_and(|replica| replica.tree().find(path).is_some())
     }
@@ -333,7 +338,7 @@ impl World {
     ///
     /// # Panics
     /// Panics if an invariant is violated.
-    pub fn conclude(&mut self) -> Summary {
+    pub fn conclude(&mut self) -> CheckSummary {
         for client in &mut self.clients {
             client.next_ms = self.now_ms;
         }

@@ -1,19 +1,19 @@
 //! Scenarios in which a client abandons a connection with a write in flight and resumes its session
 //! on another server.
 
-use super::disk::Loss;
-use super::{Story, World};
-use crate::history::Request;
+use super::disk::CrashKind;
+use super::{OperatorActivity, SimWorld};
+use crate::history::RecordedRequest;
 
-impl World {
+impl SimWorld {
     /// Moves a client while the server that holds its connection is partitioned until a later
     /// epoch. If `is_unlogged` is set, an intermediate leader accepts the client without logging
     /// the resume.
     ///
     /// # Panics
     /// Panics if an invariant is violated.
-    pub fn client_moves_unseen(is_unlogged: bool) -> World {
-        let mut world = World::scripted_with(|plan| {
+    pub fn client_moves_unseen(is_unlogged: bool) -> SimWorld {
+        let mut world = SimWorld::scripted_with(|plan| {
             plan.clients = 2;
             plan.timeout_ms = 20_000;
             plan.hold_ms = 6_000;
@@ -23,10 +23,10 @@ impl World {
         world.attach(0, held);
         // A second client keeps the hold going, since a hold ends when its last connection closes.
         world.attach(1, held);
-        world.pass(500);
+        world.run_for(500);
         world.isolate(held);
         world.create(0, "/lost", 0);
-        world.pass(20);
+        world.run_for(20);
         world.reset_learner(held);
         world.abandon(0);
         if is_unlogged {
@@ -36,9 +36,9 @@ impl World {
         world.fill(0, "new", 1);
         world.disconnect(0);
         world.lead_again(leader, 6_000);
-        world.mend();
-        world.all_serve();
-        world.pass(500);
+        world.heal_partitions();
+        world.await_serving();
+        world.run_for(500);
         world
     }
 
@@ -48,33 +48,33 @@ impl World {
     ///
     /// # Panics
     /// Panics if an invariant is violated.
-    pub fn client_moves_to_standalone(writes: usize, effects: usize) -> World {
-        let mut world = World::scripted_with(|plan| {
+    pub fn client_moves_to_standalone(writes: usize, effects: usize) -> SimWorld {
+        let mut world = SimWorld::scripted_with(|plan| {
             plan.voters = 1;
             plan.observers = 1;
             plan.clients = 1;
-            plan.story = Story::Forks;
+            plan.operator_activity = OperatorActivity::Forks;
         });
         world.attach(0, 1);
-        world.pass(500);
-        world.stop(0, Loss::Process);
+        world.run_for(500);
+        world.stop(0, CrashKind::Process);
         world.create(0, "/lost", 0);
-        world.pass(20);
+        world.run_for(20);
         world.abandon(0);
         world.servers[0].is_standalone = true;
         world.restart(0);
         world.attach(0, 0);
         world.fill(0, "new", writes);
         world.disconnect(0);
-        world.stop(0, Loss::Process);
+        world.stop(0, CrashKind::Process);
         world.servers[0].is_standalone = false;
         world.restart(0);
-        world.dies_behind(0, effects);
-        world.pass_until(300, |world| !world.is_up(0));
-        world.stop(0, Loss::Process);
+        world.crash_after_effects(0, effects);
+        world.run_until(300, |world| !world.is_up(0));
+        world.stop(0, CrashKind::Process);
         world.restart(0);
-        world.all_serve();
-        world.pass(500);
+        world.await_serving();
+        world.run_for(500);
         world
     }
 
@@ -84,38 +84,42 @@ impl World {
     ///
     /// # Panics
     /// Panics if an invariant is violated.
-    pub fn late_write_meets_a_sync(late: &Request, next: &Request, in_slices: bool) -> World {
-        let mut world = World::scripted_with(|plan| {
+    pub fn late_write_meets_a_sync(
+        late: &RecordedRequest,
+        next: &RecordedRequest,
+        in_slices: bool,
+    ) -> SimWorld {
+        let mut world = SimWorld::scripted_with(|plan| {
             plan.clients = 2;
-            plan.restless = true;
+            plan.reconnects_often = true;
             plan.in_slices = in_slices;
             plan.waits_for_disk = true;
         });
         let leader = world.leader();
         let followers = world.followers();
-        let read = Request::GetData("/new0".to_owned(), false);
+        let read = RecordedRequest::GetData("/new0".to_owned(), false);
         world.attach(0, followers[0]);
         world.attach(1, leader);
         for path in ["/own0", "/own1"] {
             world.create(0, path, 1);
         }
-        assert!(world.answered(0));
+        assert!(world.await_replies(0));
         world.pause(followers[0], 300);
         world.send(0, late.clone());
         world.attach(0, followers[1]);
         world.stall_disk(followers[1], 1_000);
-        world.pass(400);
+        world.run_for(400);
         world.fill(1, "new", 1);
-        world.pass(1);
-        for request in [Request::Sync, read, next.clone()] {
+        world.run_for(1);
+        for request in [RecordedRequest::Sync, read, next.clone()] {
             world.send(0, request);
         }
-        world.pass(1_000);
+        world.run_for(1_000);
         world
     }
 
     fn lead_again(&mut self, leader: usize, hold_ms: i64) {
-        self.stop(leader, Loss::Process);
+        self.stop(leader, CrashKind::Process);
         self.servers[leader].config.hold_ms = hold_ms;
         self.restart(leader);
         assert_eq!(self.leader(), leader);

@@ -5,20 +5,21 @@
 
 use zk_core::Event;
 
-use super::World;
-use super::disk::Loss;
+use super::SimWorld;
+use super::disk::CrashKind;
 use super::invariants::broken;
-use super::net::End;
-use super::plan::Fault;
+use super::net::SimEndpoint;
+use super::plan::SimFault;
 
 /// The longest time for which a server presents a wrong certificate.
 const WRONG_MS_MAX: usize = 10_000;
 
-impl World {
+impl SimWorld {
     /// Restarts a server with another member's or a client's certificate.
     pub(super) fn give_wrong_certificate(&mut self, server: usize) {
         let server_count = self.servers.len();
-        if !self.plan.certified || self.servers[server].replica.is_none() || server_count < 2 {
+        if !self.plan.uses_quorum_tls || self.servers[server].replica.is_none() || server_count < 2
+        {
             return;
         }
 
@@ -27,14 +28,14 @@ impl World {
         let until_ms = self.now_ms + self.rng.below(WRONG_MS_MAX) as i64;
         self.note(|| format!("S{} has the certificate of {name} until {until_ms}", server + 1));
         self.servers[server].wrong_certificate = Some((name, until_ms));
-        self.counts.count(Fault::WrongCertificate.name());
-        self.down(server, Loss::Process, 200);
+        self.counts.count(SimFault::WrongCertificate.name());
+        self.crash_and_restart(server, CrashKind::Process, 200);
     }
 
     /// Passes the peer's certificate to a server. Must be called before the connection is
     /// announced.
-    pub(super) fn show_certificate(&mut self, to: End, from: usize) {
-        if !self.plan.certified {
+    pub(super) fn present_certificate(&mut self, to: SimEndpoint, from: usize) {
+        if !self.plan.uses_quorum_tls {
             return;
         }
         let name = match &self.servers[from].wrong_certificate {
@@ -42,7 +43,7 @@ impl World {
             _ => host(from),
         };
         if name != host(from) {
-            self.strangers.insert(to, name.clone());
+            self.untrusted_peers.insert(to, name.clone());
         }
         let names = ["other".to_owned(), name];
         self.step(
@@ -53,14 +54,19 @@ impl World {
 
     /// Invariant 31: a server sends nothing to a peer that presented a certificate for the wrong
     /// host. A probe does not claim a server ID, so it may use any server's certificate.
-    pub(super) fn i31_strangers_hear_nothing(&mut self, from: End, to: End, bytes: &[u8]) {
-        if self.plan.certified && bytes.starts_with(&i64::MAX.to_be_bytes()) {
+    pub(super) fn i31_strangers_hear_nothing(
+        &mut self,
+        from: SimEndpoint,
+        to: SimEndpoint,
+        bytes: &[u8],
+    ) {
+        if self.plan.uses_quorum_tls && bytes.starts_with(&i64::MAX.to_be_bytes()) {
             self.probed_ends.insert(to);
         }
         let is_of_server =
             |name: &String| (0..self.servers.len()).any(|server| *name == host(server));
         let is_refused = |name| !(self.probed_ends.contains(&from) && is_of_server(name));
-        if self.strangers.get(&from).is_some_and(is_refused) {
+        if self.untrusted_peers.get(&from).is_some_and(is_refused) {
             let bytes = bytes.len();
             let text = format!("S{} sent {bytes} bytes to an untrusted peer", from.server + 1);
             self.fail(broken("i31_strangers_hear_nothing", text));

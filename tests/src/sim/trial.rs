@@ -2,12 +2,12 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use super::{Counts, Fingerprint, Plan, World};
-use crate::history::Summary;
+use super::{EffectFingerprint, EventCounts, SimPlan, SimWorld};
+use crate::history::CheckSummary;
 
 /// The details of a failed run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure {
+pub struct TrialFailure {
     /// The name of the violated invariant, or `core` if an assertion in the replica failed.
     pub invariant: String,
     /// The full panic message.
@@ -18,27 +18,32 @@ pub struct Failure {
 
 /// The outcome of a run.
 #[derive(Clone, Debug)]
-pub struct Outcome {
+pub struct TrialOutcome {
     /// The simulated duration of the run.
     pub simulated_ms: i64,
     /// The number of events that the replicas handled.
     pub steps: u64,
     /// The number of times that each fault or notable event occurred.
-    pub counts: Counts,
+    pub counts: EventCounts,
     /// A hash of all effects in the run.
-    pub fingerprint: Fingerprint,
+    pub fingerprint: EffectFingerprint,
     /// A summary of the checks, or the failure.
-    pub result: Result<Summary, Failure>,
+    pub result: Result<CheckSummary, TrialFailure>,
 }
 
 /// Runs the plan derived from a seed.
-pub fn run(seed: u64, verbose: bool) -> Outcome {
-    run_plan(Plan::of(seed), seed, verbose)
+pub fn run(seed: u64, verbose: bool) -> TrialOutcome {
+    run_plan(SimPlan::from_seed(seed), seed, verbose)
 }
 
 /// Runs a plan with a known bug switched on.
 #[cfg(feature = "bugs")]
-pub fn run_with(bug: zk_core::bugs::Bug, plan: Plan, seed: u64, verbose: bool) -> Outcome {
+pub fn run_with(
+    bug: zk_core::bugs::PlantedBug,
+    plan: SimPlan,
+    seed: u64,
+    verbose: bool,
+) -> TrialOutcome {
     zk_core::bugs::switch(Some(bug));
     let outcome = run_plan(plan, seed, verbose);
     zk_core::bugs::switch(None);
@@ -46,8 +51,8 @@ pub fn run_with(bug: zk_core::bugs::Bug, plan: Plan, seed: u64, verbose: bool) -
 }
 
 /// Runs the given plan, using `seed` for all random decisions.
-pub fn run_plan(plan: Plan, seed: u64, verbose: bool) -> Outcome {
-    let mut world = World::new(plan, seed);
+pub fn run_plan(plan: SimPlan, seed: u64, verbose: bool) -> TrialOutcome {
+    let mut world = SimWorld::new(plan, seed);
     world.verbose = verbose;
     let result = catch_unwind(AssertUnwindSafe(|| world.run()));
     let result = result.map_err(|panic| {
@@ -55,9 +60,9 @@ pub fn run_plan(plan: Plan, seed: u64, verbose: bool) -> Outcome {
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
         let text = text.unwrap_or_default();
         let trace = world.trace.iter().cloned().collect();
-        Failure { invariant: invariant_of(&text), text, trace }
+        TrialFailure { invariant: invariant_of(&text), text, trace }
     });
-    Outcome {
+    TrialOutcome {
         simulated_ms: world.now_ms(),
         steps: world.steps(),
         counts: world.counts,

@@ -13,40 +13,40 @@ pub const SAMPLES_MIN: usize = 16;
 
 /// A measured quantity and the increase that is tolerated during a run.
 #[derive(Debug)]
-pub struct Figure {
+pub struct SoakMetric {
     pub name: &'static str,
     /// The unit, which is empty for a count.
     pub unit: &'static str,
     /// The tolerated increase as a fraction of the initial value. This must be well below 1,
     /// because a metric that grows linearly from zero only about doubles between the compared
     /// periods.
-    pub share: f64,
+    pub relative_tolerance: f64,
     /// An additional tolerated increase, in the metric's unit.
-    pub slack: f64,
+    pub absolute_tolerance: f64,
 }
 
 /// The comparison of a metric's early and late samples.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Verdict {
+pub struct GrowthVerdict {
     /// The median of the run's second quarter.
     pub beginning: f64,
     /// The lower quartile of the run's last quarter.
     pub end: f64,
     /// The highest value of `end` that does not count as growth.
-    pub most: f64,
+    pub limit: f64,
 }
 
-impl Verdict {
+impl GrowthVerdict {
     /// Returns whether the metric increased by more than its tolerance.
     pub fn grew(&self) -> bool {
-        self.end > self.most
+        self.end > self.limit
     }
 }
 
-impl fmt::Display for Verdict {
+impl fmt::Display for GrowthVerdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:.1} at the beginning, {:.1} at the end", self.beginning, self.end)?;
-        write!(f, ", at most {:.1}", self.most)
+        write!(f, ", at most {:.1}", self.limit)
     }
 }
 
@@ -54,16 +54,20 @@ impl fmt::Display for Verdict {
 ///
 /// # Panics
 /// Panics if there are fewer than [`SAMPLES_MIN`] samples.
-pub fn evaluate(figure: &Figure, samples: &[f64]) -> Verdict {
+pub fn evaluate(figure: &SoakMetric, samples: &[f64]) -> GrowthVerdict {
     let count = samples.len();
     assert!(count >= SAMPLES_MIN, "{count} samples of {} are too few", figure.name);
-    let beginning = part_below(&samples[count / 4..count / 2], 0.5);
-    let end = part_below(&samples[count - count / 4..], 0.25);
-    Verdict { beginning, end, most: beginning * (1.0 + figure.share) + figure.slack }
+    let beginning = quantile(&samples[count / 4..count / 2], 0.5);
+    let end = quantile(&samples[count - count / 4..], 0.25);
+    GrowthVerdict {
+        beginning,
+        end,
+        limit: beginning * (1.0 + figure.relative_tolerance) + figure.absolute_tolerance,
+    }
 }
 
 /// Returns the value below which `fraction` of the values lie, or 0 if there are none.
-pub fn part_below(values: &[f64], fraction: f64) -> f64 {
+pub fn quantile(values: &[f64], fraction: f64) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
     let index = (sorted.len() as f64 * fraction) as usize;
@@ -75,9 +79,9 @@ mod tests {
     use super::*;
     use crate::rng::Rng;
     use crate::soak::measure::{
-        DISK, FILES, MEMORY, PROCESSOR, SESSIONS, SNAPSHOT_TXNS, THREADS, WATCHES,
+        CPU_PER_REPLY, DISK, FILES, MEMORY, SESSIONS, SNAPSHOT_TXNS, THREADS, WATCHES,
     };
-    use crate::soak::probe::{READ_MEDIAN, WRITE_LATE, WRITE_MEDIAN};
+    use crate::soak::probe::{READ_MEDIAN, WRITE_MEDIAN, WRITE_P99};
 
     /// Returns the 60 samples of a simulated run.
     fn series(value: impl FnMut(usize) -> f64) -> Vec<f64> {
@@ -101,9 +105,9 @@ mod tests {
             (&SESSIONS, linear(80.0, 5.0)),
             (&WATCHES, linear(2000.0, 300.0)),
             (&WRITE_MEDIAN, linear(4.0, 1.0)),
-            (&WRITE_LATE, linear(15.0, 15.0)),
+            (&WRITE_P99, linear(15.0, 15.0)),
             (&READ_MEDIAN, linear(1.0, 0.5)),
-            (&PROCESSOR, linear(12.0, 0.8)),
+            (&CPU_PER_REPLY, linear(12.0, 0.8)),
         ] {
             let verdict = evaluate(figure, &samples);
             assert!(verdict.grew(), "{}: {verdict}", figure.name);
@@ -127,7 +131,7 @@ mod tests {
                 (&SESSIONS, series(|_| 80.0 + noise(30))),
                 (&WATCHES, series(|_| noise(400))),
                 (&WRITE_MEDIAN, series(|_| 3.0 + noise(5))),
-                (&PROCESSOR, series(|_| 12.0 + noise(6))),
+                (&CPU_PER_REPLY, series(|_| 12.0 + noise(6))),
             ] {
                 let verdict = evaluate(figure, &samples);
                 assert!(!verdict.grew(), "{}, seed {seed}: {verdict}", figure.name);
@@ -138,7 +142,7 @@ mod tests {
     /// Goal: a run passes even if another program uses the CPU for half of the last quarter.
     #[test]
     fn a_busy_neighbour_passes() {
-        for figure in [&WRITE_MEDIAN, &WRITE_LATE, &READ_MEDIAN] {
+        for figure in [&WRITE_MEDIAN, &WRITE_P99, &READ_MEDIAN] {
             let verdict = evaluate(figure, &series(|index| if index > 51 { 500.0 } else { 4.0 }));
             assert!(!verdict.grew(), "{}: {verdict}", figure.name);
         }

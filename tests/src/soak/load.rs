@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 use zk_wire::Op;
 use zk_wire::connect::ConnectResponse;
 
-use super::connection::{Link, Trouble};
-use super::tree::{HOT, base, data, hot, own};
+use super::connection::{BatchConnection, BatchError};
+use super::tree::{HOT_ZNODES, base_path, client_path, hot_path, random_data};
 use crate::record;
 use crate::rng::Rng;
 
@@ -48,41 +48,41 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The state that the load shares with the sampling thread.
 #[derive(Debug, Default)]
-pub struct Shared {
+pub struct SoakLoadState {
     /// Set to stop the clients.
     pub stop: AtomicBool,
     /// The number of replies received so far.
-    pub answers: AtomicU64,
+    pub replies: AtomicU64,
     /// The number of connections that ended unexpectedly.
-    pub lost: AtomicU64,
+    pub lost_connections: AtomicU64,
     /// The highest zxid that any client has seen.
     pub zxid: AtomicI64,
     /// A description of the latest incorrect reply, if there was one.
-    pub wrong: Mutex<Option<String>>,
+    pub incorrect_reply: Mutex<Option<String>>,
 }
 
-impl Shared {
+impl SoakLoadState {
     /// Returns whether the clients have been asked to stop.
     pub fn stopped(&self) -> bool {
         self.stop.load(Ordering::Relaxed)
     }
 
     /// Records the error that ended a connection.
-    pub fn report(&self, error: Trouble) {
+    pub fn report(&self, error: BatchError) {
         match error {
-            Trouble::Gone => {
-                self.lost.fetch_add(1, Ordering::Relaxed);
+            BatchError::Disconnected => {
+                self.lost_connections.fetch_add(1, Ordering::Relaxed);
             }
-            Trouble::Wrong(text) => {
-                *self.wrong.lock().expect("the mutex is not poisoned") = Some(text);
+            BatchError::IncorrectReply(text) => {
+                *self.incorrect_reply.lock().expect("the mutex is not poisoned") = Some(text);
             }
         }
     }
 }
 
 /// Runs the clients until `stop` is set.
-pub fn run(shared: &Shared, addresses: &[SocketAddr], znodes: usize, mut rng: Rng) {
-    let mut clients: Vec<Client> = (0..CLIENTS).map(Client::new).collect();
+pub fn run(shared: &SoakLoadState, addresses: &[SocketAddr], znodes: usize, mut rng: Rng) {
+    let mut clients: Vec<SoakClient> = (0..CLIENTS).map(SoakClient::new).collect();
     let mut next_abandon = Instant::now();
     while !shared.stopped() {
         for client in &mut clients {
@@ -115,9 +115,9 @@ pub fn run(shared: &Shared, addresses: &[SocketAddr], znodes: usize, mut rng: Rn
     }
 }
 
-struct Client {
+struct SoakClient {
     parent_path: String,
-    link: Option<Link>,
+    link: Option<BatchConnection>,
     /// The session to resume on the next connection.
     saved_session: Option<ConnectResponse>,
     /// The number of batches left to send on this connection.
@@ -128,10 +128,10 @@ struct Client {
     ephemerals: VecDeque<String>,
 }
 
-impl Client {
-    fn new(number: usize) -> Client {
-        Client {
-            parent_path: own(number),
+impl SoakClient {
+    fn new(number: usize) -> SoakClient {
+        SoakClient {
+            parent_path: client_path(number),
             link: None,
             saved_session: None,
             batches_left: 0,
@@ -144,7 +144,7 @@ impl Client {
 
     /// Discards the connection and its session after an error. Unanswered creates may or may not
     /// have succeeded, so their znodes remain queued for deletion.
-    fn on_error(&mut self, shared: &Shared, error: Trouble) {
+    fn on_error(&mut self, shared: &SoakLoadState, error: BatchError) {
         shared.report(error);
         self.link = None;
         self.saved_session = None;
@@ -159,15 +159,16 @@ impl Client {
         addresses: &[SocketAddr],
         znodes: usize,
         rng: &mut Rng,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), BatchError> {
         if self.link.is_none() {
             if Instant::now() < self.retry_at {
                 return Ok(());
             }
             let saved_session = self.saved_session.take();
-            let mut link = Link::open(*rng.pick(addresses), saved_session.as_ref(), TIMEOUT_MS)?;
+            let mut link =
+                BatchConnection::open(*rng.pick(addresses), saved_session.as_ref(), TIMEOUT_MS)?;
             // Watch the client's entire subtree for the lifetime of this connection.
-            link.ask(Op::ADD_WATCH, &record::path_int(&self.parent_path, PERSISTENT_RECURSIVE));
+            link.enqueue(Op::ADD_WATCH, &record::path_int(&self.parent_path, PERSISTENT_RECURSIVE));
             self.link = Some(link);
             self.batches_left = 1 + rng.below(BATCHES_MAX);
         }
@@ -182,40 +183,44 @@ impl Client {
     }
 
     /// Queues a random request. A create is followed by a delete if the client has too many znodes.
-    fn step(&mut self, link: &mut Link, znodes: usize, rng: &mut Rng) {
-        let hot = hot(rng.below(HOT));
-        let base = base(rng.below(znodes));
+    fn step(&mut self, link: &mut BatchConnection, znodes: usize, rng: &mut Rng) {
+        let hot = hot_path(rng.below(HOT_ZNODES));
+        let base = base_path(rng.below(znodes));
         match rng.below(20) {
-            0..=4 => link.ask(Op::SET_DATA, &record::set_data(&base, Some(data(rng)), -1)),
-            5..=6 => link.ask(Op::SET_DATA, &record::set_data(&hot, Some(data(rng)), -1)),
+            0..=4 => {
+                link.enqueue(Op::SET_DATA, &record::set_data(&base, Some(random_data(rng)), -1))
+            }
+            5..=6 => {
+                link.enqueue(Op::SET_DATA, &record::set_data(&hot, Some(random_data(rng)), -1))
+            }
             7..=9 => {
                 let path = self.next_name('n');
-                link.ask(Op::CREATE, &record::create(&path, data(rng), 0));
+                link.enqueue(Op::CREATE, &record::create(&path, random_data(rng), 0));
                 self.znodes.push_back(path);
                 delete_oldest(link, &mut self.znodes);
             }
             10..=11 => {
                 let path = self.next_name('e');
-                link.ask(Op::CREATE2, &record::create(&path, data(rng), 1));
+                link.enqueue(Op::CREATE2, &record::create(&path, random_data(rng), 1));
                 self.ephemerals.push_back(path);
                 delete_oldest(link, &mut self.ephemerals);
             }
             12 => {
                 let set = |path: &str, rng: &mut Rng| {
-                    (Op::SET_DATA, record::set_data(path, Some(data(rng)), -1))
+                    (Op::SET_DATA, record::set_data(path, Some(random_data(rng)), -1))
                 };
                 let check = (Op::CHECK, record::path_int(&base, -1));
                 let parts = [check, set(&base, rng), set(&hot, rng)];
-                link.ask(Op::MULTI, &record::multi(&parts));
+                link.enqueue(Op::MULTI, &record::multi(&parts));
             }
-            13..=15 => link.ask(Op::GET_DATA, &record::path_watch(&hot, true)),
-            16 => link.ask(Op::GET_CHILDREN2, &record::path_watch(&self.parent_path, true)),
+            13..=15 => link.enqueue(Op::GET_DATA, &record::path_watch(&hot, true)),
+            16 => link.enqueue(Op::GET_CHILDREN2, &record::path_watch(&self.parent_path, true)),
             17 => {
                 // Watch a znode that may be created soon.
                 let path = format!("{}/n{:010}", self.parent_path, self.created_count + 1);
-                link.ask_perhaps(Op::EXISTS, &record::path_watch(&path, true));
+                link.enqueue_allowing_missing(Op::EXISTS, &record::path_watch(&path, true));
             }
-            _ => link.ask(Op::GET_DATA, &record::path_watch(&base, false)),
+            _ => link.enqueue(Op::GET_DATA, &record::path_watch(&base, false)),
         }
     }
 
@@ -224,10 +229,10 @@ impl Client {
         format!("{}/{kind}{:010}", self.parent_path, self.created_count)
     }
 
-    fn receive(&mut self, shared: &Shared) -> Result<(), Trouble> {
+    fn receive(&mut self, shared: &SoakLoadState) -> Result<(), BatchError> {
         let Some(link) = &mut self.link else { return Ok(()) };
-        let answers = link.answers()?;
-        shared.answers.fetch_add(answers, Ordering::Relaxed);
+        let answers = link.await_replies()?;
+        shared.replies.fetch_add(answers, Ordering::Relaxed);
         shared.zxid.fetch_max(link.zxid, Ordering::Relaxed);
         self.batches_left -= 1;
         Ok(())
@@ -235,7 +240,7 @@ impl Client {
 
     /// Disconnects, and either abandons the session, saves it for the next connection, or closes
     /// it.
-    fn disconnect(&mut self, abandons: bool, moves: bool) -> Result<(), Trouble> {
+    fn disconnect(&mut self, abandons: bool, moves: bool) -> Result<(), BatchError> {
         let mut link = self.link.take().expect("the client is connected");
         if moves && !abandons {
             self.saved_session = Some(link.session().clone());
@@ -243,18 +248,18 @@ impl Client {
         }
         self.ephemerals.clear();
         if !abandons {
-            link.ask(Op::CLOSE_SESSION, &[]);
+            link.enqueue(Op::CLOSE_SESSION, &[]);
             link.send();
-            link.answers()?;
+            link.await_replies()?;
         }
         Ok(())
     }
 }
 
 /// Deletes the oldest znode if there are too many. It may be missing after a lost connection.
-fn delete_oldest(link: &mut Link, own: &mut VecDeque<String>) {
+fn delete_oldest(link: &mut BatchConnection, own: &mut VecDeque<String>) {
     if own.len() > CLIENT_ZNODES_MAX {
         let path = own.pop_front().expect("the queue is not empty");
-        link.ask_perhaps(Op::DELETE, &record::path_int(&path, -1));
+        link.enqueue_allowing_missing(Op::DELETE, &record::path_int(&path, -1));
     }
 }

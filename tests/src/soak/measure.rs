@@ -4,10 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
-use super::growth::Figure;
-use super::samples::Reading;
+use super::growth::SoakMetric;
+use super::samples::MetricReading;
 use crate::four_letter;
-use crate::server::Server;
+use crate::server::TestServer;
 
 const MIB: f64 = 1_048_576.0;
 
@@ -20,41 +20,57 @@ const MNTR_ATTEMPTS: usize = 5;
 
 /// Resident memory. The tolerance covers the allocator's cached pages, which vary with the data
 /// sizes, plus 8 MiB for client and snapshot buffers.
-pub static MEMORY: Figure = Figure { name: "memory", unit: "MiB", share: 0.02, slack: 8.0 };
+pub static MEMORY: SoakMetric =
+    SoakMetric { name: "memory", unit: "MiB", relative_tolerance: 0.02, absolute_tolerance: 8.0 };
 /// The number of open files. It fluctuates as clients move between servers, and as a snapshot and
 /// up to two log segments are opened and closed.
-pub static FILES: Figure = Figure { name: "files", unit: "", share: 0.0, slack: 24.0 };
+pub static FILES: SoakMetric =
+    SoakMetric { name: "files", unit: "", relative_tolerance: 0.0, absolute_tolerance: 24.0 };
 /// The number of threads. A temporary thread may be running when a sample is taken.
-pub static THREADS: Figure = Figure { name: "threads", unit: "", share: 0.0, slack: 2.0 };
+pub static THREADS: SoakMetric =
+    SoakMetric { name: "threads", unit: "", relative_tolerance: 0.0, absolute_tolerance: 2.0 };
 /// The size of the data directory. The log grows and shrinks in segments of 64 MiB, and a new
 /// snapshot temporarily adds up to a fifth to the retained ones.
-pub static DISK: Figure = Figure { name: "disk", unit: "MiB", share: 0.2, slack: 96.0 };
+pub static DISK: SoakMetric =
+    SoakMetric { name: "disk", unit: "MiB", relative_tolerance: 0.2, absolute_tolerance: 96.0 };
 /// The time since the last snapshot completed. It depends on the machine's speed, because the
 /// transaction count triggers snapshots. A busy disk can add a few seconds.
-pub static SNAPSHOT_AGE: Figure =
-    Figure { name: "snapshot", unit: "s old", share: 0.5, slack: 10.0 };
+pub static SNAPSHOT_AGE: SoakMetric = SoakMetric {
+    name: "snapshot",
+    unit: "s old",
+    relative_tolerance: 0.5,
+    absolute_tolerance: 10.0,
+};
 /// The number of transactions since the last snapshot. It barely depends on the machine's speed,
 /// but the snapshot interval deliberately varies by a factor of two.
-pub static SNAPSHOT_TXNS: Figure =
-    Figure { name: "txns since", unit: "", share: 0.5, slack: 10_000.0 };
+pub static SNAPSHOT_TXNS: SoakMetric = SoakMetric {
+    name: "txns since",
+    unit: "",
+    relative_tolerance: 0.5,
+    absolute_tolerance: 10_000.0,
+};
 /// The number of znodes. It fluctuates slightly for each client, and includes the ephemerals of
 /// abandoned sessions, which may expire late on a slow machine.
-pub static ZNODES: Figure = Figure { name: "znodes", unit: "", share: 0.0, slack: 1000.0 };
+pub static ZNODES: SoakMetric =
+    SoakMetric { name: "znodes", unit: "", relative_tolerance: 0.0, absolute_tolerance: 1000.0 };
 /// The number of sessions. An abandoned session expires up to one tick after its timeout.
-pub static SESSIONS: Figure = Figure { name: "sessions", unit: "", share: 0.25, slack: 24.0 };
+pub static SESSIONS: SoakMetric =
+    SoakMetric { name: "sessions", unit: "", relative_tolerance: 0.25, absolute_tolerance: 24.0 };
 /// The number of watches. The clients have about 400 in total, which may all be on one server.
-pub static WATCHES: Figure = Figure { name: "watches", unit: "", share: 0.5, slack: 1000.0 };
+pub static WATCHES: SoakMetric =
+    SoakMetric { name: "watches", unit: "", relative_tolerance: 0.5, absolute_tolerance: 1000.0 };
 /// The CPU time per reply. Other programs affect it less than they affect latency, although sharing
 /// a core or its caches can add 50%.
-pub static PROCESSOR: Figure = Figure { name: "processor", unit: "µs", share: 0.5, slack: 5.0 };
+pub static CPU_PER_REPLY: SoakMetric =
+    SoakMetric { name: "processor", unit: "µs", relative_tolerance: 0.5, absolute_tolerance: 5.0 };
 
 /// The tick rate of the times in `/proc/PID/stat` on all supported platforms.
 const TICKS_PER_S: f64 = 100.0;
 
 /// A server's resource usage at one point in time.
 #[derive(Debug)]
-pub struct Sample {
-    pub readings: Vec<Reading>,
+pub struct ResourceSample {
+    pub readings: Vec<MetricReading>,
     /// The zxid of the newest snapshot, or 0 if there is none.
     pub snapshot: i64,
 }
@@ -63,7 +79,7 @@ pub struct Sample {
 ///
 /// # Errors
 /// Fails if the server has exited, does not respond, or uses too much disk space.
-pub fn measure(server: &Server, zxid: i64) -> Result<Sample, String> {
+pub fn measure(server: &TestServer, zxid: i64) -> Result<ResourceSample, String> {
     let process = Path::new("/proc").join(server.pid().to_string());
     let status = fs::read_to_string(process.join("status")).map_err(|error| error.to_string())?;
     let status_field = |label: &str| {
@@ -100,11 +116,11 @@ pub fn measure(server: &Server, zxid: i64) -> Result<Sample, String> {
         (&SESSIONS, mntr_field("zk_global_sessions")?),
         (&WATCHES, mntr_field("zk_watch_count")?),
     ];
-    Ok(Sample { readings, snapshot })
+    Ok(ResourceSample { readings, snapshot })
 }
 
 /// Returns the CPU time in seconds that a server has used since startup, or 0 if it has exited.
-pub fn processor_s(server: &Server) -> f64 {
+pub fn cpu_time_s(server: &TestServer) -> f64 {
     let stat = fs::read_to_string(format!("/proc/{}/stat", server.pid())).unwrap_or_default();
     // The program name is in parentheses and may contain spaces. utime and stime are the 12th and
     // 13th fields after it.
@@ -165,7 +181,7 @@ mod tests {
 
     #[test]
     fn the_newest_complete_snapshot_counts() {
-        let scratch = crate::scratch::Scratch::new("snapshots");
+        let scratch = crate::scratch::ScratchDir::new("snapshots");
         for name in ["snapshot-000000000000000f", "snapshot-0000000000000010", "tmp-snapshot-20"] {
             fs::write(scratch.path().join(name), b"").unwrap();
         }

@@ -10,13 +10,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::load::{self, CLIENTS, Shared};
-use super::probe::{self, Latencies};
-use super::sampler::Watch;
+use super::load::{self, CLIENTS, SoakLoadState};
+use super::probe::{self, ProbeLatencies};
+use super::sampler::SoakSampler;
 use super::tree;
-use crate::ensemble::Ensemble;
+use crate::ensemble::TestEnsemble;
 use crate::rng::Rng;
-use crate::server::{Kind, Server};
+use crate::server::{ServerKind, TestServer};
 
 /// The shortest duration that produces enough samples at one sample per second.
 pub const SECONDS_MIN: u64 = 20;
@@ -27,7 +27,7 @@ const OVERHEAD_MAX: Duration = Duration::from_secs(480);
 
 /// The parameters of a soak test.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct SoakOptions {
     /// How long the load lasts.
     pub seconds: u64,
     /// The number of znodes that exist throughout the run.
@@ -45,24 +45,24 @@ pub struct Options {
 ///
 /// # Panics
 /// Panics with the servers' output if they do not start.
-pub fn run(options: &Options) -> Result<(), String> {
+pub fn run(options: &SoakOptions) -> Result<(), String> {
     println!("soak: {options:?}");
     // Take several snapshots even in a one-minute run. A large tree uses the default interval.
     let snapshots = format!("snapCount={}", (options.znodes / 5).clamp(2000, 100_000));
-    let members = vec![(Kind::Ours, "participant"); options.servers];
+    let members = vec![(ServerKind::Ours, "participant"); options.servers];
     // With the default limit, the history would still be growing at the end of a short run.
-    let mut ensemble = Ensemble::start(&members, &[&snapshots, "agent.historyMaxMb=64"]);
+    let mut ensemble = TestEnsemble::start(&members, &[&snapshots, "agent.historyMaxMb=64"]);
     ensemble.wait_until("all servers serve", |ensemble| {
         (0..options.servers).all(|index| ensemble.mode(index).is_some())
     });
     set_deadline(&ensemble, Duration::from_secs(options.seconds) + OVERHEAD_MAX);
 
-    let addresses: Vec<SocketAddr> = ensemble.servers.iter().map(Server::address).collect();
+    let addresses: Vec<SocketAddr> = ensemble.servers.iter().map(TestServer::address).collect();
     let mut rng = Rng::new(options.seed);
     tree::fill(addresses[0], options.znodes, CLIENTS, &mut rng)?;
 
-    let shared = Arc::new(Shared::default());
-    let latencies = Arc::new(Latencies::default());
+    let shared = Arc::new(SoakLoadState::default());
+    let latencies = Arc::new(ProbeLatencies::default());
     let load_state = Arc::clone(&shared);
     let probe_state = Arc::clone(&shared);
     let probe_address = addresses[0];
@@ -73,7 +73,7 @@ pub fn run(options: &Options) -> Result<(), String> {
         std::thread::spawn(move || probe::run(&probe_state, probe_address, &probe_latencies)),
     ];
 
-    let mut sampler = Watch::new(&mut ensemble, &shared, &latencies);
+    let mut sampler = SoakSampler::new(&mut ensemble, &shared, &latencies);
     let sampled = sampler.run(options.seconds);
     shared.stop.store(true, Ordering::Relaxed);
     for thread in threads {
@@ -82,12 +82,12 @@ pub fn run(options: &Options) -> Result<(), String> {
 
     sampled?;
     let grown = sampler.evaluate()?;
-    println!("soak: {} connections lost", shared.lost.load(Ordering::Relaxed));
+    println!("soak: {} connections lost", shared.lost_connections.load(Ordering::Relaxed));
     if grown.is_empty() { Ok(()) } else { Err(format!("grown:\n  {}", grown.join("\n  "))) }
 }
 
 /// Starts a watchdog that kills the servers, removes their files and exits after `limit`.
-fn set_deadline(ensemble: &Ensemble, limit: Duration) {
+fn set_deadline(ensemble: &TestEnsemble, limit: Duration) {
     let servers: Vec<(String, PathBuf)> = ensemble
         .servers
         .iter()

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::load::Shared;
-use super::measure::{PROCESSOR, measure, processor_s};
-use super::probe::Latencies;
-use super::samples::Record;
-use crate::ensemble::Ensemble;
-use crate::server::Server;
+use super::load::SoakLoadState;
+use super::measure::{CPU_PER_REPLY, cpu_time_s, measure};
+use super::probe::ProbeLatencies;
+use super::samples::SampleStore;
+use crate::ensemble::TestEnsemble;
+use crate::server::TestServer;
 
 /// The target number of samples in a run. Each sample is printed as one line.
 const SAMPLES_TARGET: u64 = 60;
@@ -24,11 +24,11 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 const SNAPSHOTS_MIN: usize = 4;
 
 /// The state that is needed to sample a run and evaluate the samples.
-pub struct Watch<'a> {
-    ensemble: &'a mut Ensemble,
-    shared: &'a Shared,
-    latencies: &'a Latencies,
-    record: Record,
+pub struct SoakSampler<'a> {
+    ensemble: &'a mut TestEnsemble,
+    shared: &'a SoakLoadState,
+    latencies: &'a ProbeLatencies,
+    record: SampleStore,
     /// The server index and zxid of every snapshot that a sample has observed.
     snapshots: BTreeSet<(usize, i64)>,
     /// The total CPU time of each server at the last sample.
@@ -38,19 +38,28 @@ pub struct Watch<'a> {
     answered_at: Instant,
 }
 
-impl<'a> Watch<'a> {
+impl<'a> SoakSampler<'a> {
     /// Creates a sampler. Call this when the load starts, because it records the initial CPU times.
     pub fn new(
-        ensemble: &'a mut Ensemble,
-        shared: &'a Shared,
-        latencies: &'a Latencies,
-    ) -> Watch<'a> {
-        let cpu_times_s = ensemble.servers.iter().map(processor_s).collect();
-        let record = Record::default();
+        ensemble: &'a mut TestEnsemble,
+        shared: &'a SoakLoadState,
+        latencies: &'a ProbeLatencies,
+    ) -> SoakSampler<'a> {
+        let cpu_times_s = ensemble.servers.iter().map(cpu_time_s).collect();
+        let record = SampleStore::default();
         let snapshots = BTreeSet::new();
         let answers = 0;
         let answered_at = Instant::now();
-        Watch { ensemble, shared, latencies, record, snapshots, cpu_times_s, answers, answered_at }
+        SoakSampler {
+            ensemble,
+            shared,
+            latencies,
+            record,
+            snapshots,
+            cpu_times_s,
+            answers,
+            answered_at,
+        }
     }
 
     /// Takes samples for the given number of seconds.
@@ -67,7 +76,7 @@ impl<'a> Watch<'a> {
             next += interval;
             let speed = self.sample(interval)? / interval.as_secs();
             let elapsed_s = started.elapsed().as_secs();
-            let newest = self.record.newest();
+            let newest = self.record.format_latest();
             println!("soak: {elapsed_s:4} s: {newest}, {speed} answers/s");
         }
         Ok(())
@@ -75,11 +84,13 @@ impl<'a> Watch<'a> {
 
     /// Takes one sample and returns the number of replies since the previous one.
     fn sample(&mut self, interval: Duration) -> Result<u64, String> {
-        if let Some(wrong) = self.shared.wrong.lock().expect("the mutex is not poisoned").take() {
+        if let Some(wrong) =
+            self.shared.incorrect_reply.lock().expect("the mutex is not poisoned").take()
+        {
             return Err(wrong);
         }
 
-        let answers = self.shared.answers.load(Ordering::Relaxed);
+        let answers = self.shared.replies.load(Ordering::Relaxed);
         let new_replies = answers - self.answers;
         if new_replies > 0 {
             self.answers = answers;
@@ -91,7 +102,7 @@ impl<'a> Watch<'a> {
         let zxid = self.shared.zxid.load(Ordering::Relaxed);
         for (index, server) in self.ensemble.servers.iter_mut().enumerate() {
             let source = format!("server {}", index + 1);
-            let sample = if server.runs() {
+            let sample = if server.is_running() {
                 measure(server, zxid)
             } else {
                 Err("the process has exited".to_owned())
@@ -100,10 +111,10 @@ impl<'a> Watch<'a> {
                 sample.map_err(|error| format!("{source}: {error}\n{}", last_lines(server)))?;
             self.record.add(&source, &sample.readings);
 
-            let cpu_s = processor_s(server);
+            let cpu_s = cpu_time_s(server);
             let taken_us = (cpu_s - self.cpu_times_s[index]) * 1e6;
             self.cpu_times_s[index] = cpu_s;
-            self.record.add(&source, &[(&PROCESSOR, taken_us / new_replies.max(1) as f64)]);
+            self.record.add(&source, &[(&CPU_PER_REPLY, taken_us / new_replies.max(1) as f64)]);
             if sample.snapshot != 0 {
                 self.snapshots.insert((index, sample.snapshot));
             }
@@ -128,7 +139,7 @@ impl<'a> Watch<'a> {
 }
 
 /// Returns the last lines of a server's output.
-fn last_lines(server: &Server) -> String {
+fn last_lines(server: &TestServer) -> String {
     let output = server.output();
     let lines: Vec<&str> = output.lines().collect();
     lines[lines.len().saturating_sub(20)..].join("\n")

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use zk_wire::Op;
 
-use super::connection::{Link, Trouble};
+use super::connection::{BatchConnection, BatchError};
 use crate::record;
 use crate::rng::Rng;
 
 /// The number of znodes that all clients frequently write and watch.
-pub const HOT: usize = 200;
+pub const HOT_ZNODES: usize = 200;
 
 /// The znode on which latencies are measured.
 pub const PROBE: &str = "/soak/probe";
@@ -36,22 +36,22 @@ const LOG_BYTES: usize = 160 << 20;
 const LARGE_BYTES: usize = 16 << 10;
 
 /// Returns znode data of a random size.
-pub fn data(rng: &mut Rng) -> &'static [u8] {
+pub fn random_data(rng: &mut Rng) -> &'static [u8] {
     &[7; DATA_MAX][..rng.below(DATA_MAX)]
 }
 
 /// Returns the path of one of the znodes that make up the bulk of the tree.
-pub fn base(index: usize) -> String {
+pub fn base_path(index: usize) -> String {
     format!("/soak/base/{:04}/{:03}", index / CHILDREN, index % CHILDREN)
 }
 
 /// Returns the path of one of the few znodes that all clients write and watch.
-pub fn hot(index: usize) -> String {
+pub fn hot_path(index: usize) -> String {
     format!("/soak/hot/{index:03}")
 }
 
 /// Returns the path under which a client creates and deletes its own znodes.
-pub fn own(client: usize) -> String {
+pub fn client_path(client: usize) -> String {
     format!("/soak/own/{client:03}")
 }
 
@@ -65,23 +65,23 @@ pub fn fill(
     clients: usize,
     rng: &mut Rng,
 ) -> Result<(), String> {
-    let mut filler = Filler::new(address)?;
+    let mut filler = TreeFiller::new(address)?;
     for path in ["/soak", "/soak/base", "/soak/hot", "/soak/own", PROBE] {
         filler.ask(Op::CREATE, &record::create(path, b"", 0))?;
     }
-    for index in 0..HOT {
-        filler.ask(Op::CREATE, &record::create(&hot(index), data(rng), 0))?;
+    for index in 0..HOT_ZNODES {
+        filler.ask(Op::CREATE, &record::create(&hot_path(index), random_data(rng), 0))?;
     }
     for client in 0..clients {
-        filler.ask(Op::CREATE, &record::create(&own(client), b"", 0))?;
+        filler.ask(Op::CREATE, &record::create(&client_path(client), b"", 0))?;
     }
     for index in 0..znodes {
-        let path = base(index);
+        let path = base_path(index);
         if index % CHILDREN == 0 {
             let (parent, _) = path.rsplit_once('/').expect("a path has a parent");
             filler.ask(Op::CREATE, &record::create(parent, b"", 0))?;
         }
-        filler.ask(Op::CREATE, &record::create(&path, data(rng), 0))?;
+        filler.ask(Op::CREATE, &record::create(&path, random_data(rng), 0))?;
     }
 
     let large = vec![7; LARGE_BYTES];
@@ -94,8 +94,8 @@ pub fn fill(
 }
 
 /// A client that writes as fast as possible and prints its progress.
-struct Filler {
-    link: Link,
+struct TreeFiller {
+    link: BatchConnection,
     started: Instant,
     printed: Instant,
     waiting: usize,
@@ -103,15 +103,15 @@ struct Filler {
     done: u64,
 }
 
-impl Filler {
-    fn new(address: SocketAddr) -> Result<Filler, String> {
-        let link = Link::open(address, None, 30_000).map_err(describe_error)?;
+impl TreeFiller {
+    fn new(address: SocketAddr) -> Result<TreeFiller, String> {
+        let link = BatchConnection::open(address, None, 30_000).map_err(describe_error)?;
         let now = Instant::now();
-        Ok(Filler { link, started: now, printed: now, waiting: 0, bytes: 0, done: 0 })
+        Ok(TreeFiller { link, started: now, printed: now, waiting: 0, bytes: 0, done: 0 })
     }
 
     fn ask(&mut self, op: Op, record: &[u8]) -> Result<(), String> {
-        self.link.ask(op, record);
+        self.link.enqueue(op, record);
         self.waiting += 1;
         self.bytes += record.len();
         // Keep batches small, because no replies are read while a batch is being sent.
@@ -120,7 +120,7 @@ impl Filler {
 
     fn flush(&mut self) -> Result<(), String> {
         self.link.send();
-        self.done += self.link.answers().map_err(describe_error)?;
+        self.done += self.link.await_replies().map_err(describe_error)?;
         self.waiting = 0;
         self.bytes = 0;
 
@@ -135,9 +135,9 @@ impl Filler {
     }
 }
 
-fn describe_error(error: Trouble) -> String {
+fn describe_error(error: BatchError) -> String {
     match error {
-        Trouble::Gone => "the connection was lost while creating the znodes".to_owned(),
-        Trouble::Wrong(text) => text,
+        BatchError::Disconnected => "the connection was lost while creating the znodes".to_owned(),
+        BatchError::IncorrectReply(text) => text,
     }
 }

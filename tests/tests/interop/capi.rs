@@ -12,20 +12,20 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use zk_tests::credentials::Files;
-use zk_tests::fake_server::hostile;
+use zk_tests::credentials::TestCredentials;
+use zk_tests::fake_server::start_hostile;
 use zk_tests::fixture;
 use zk_tests::ports::free_address;
 use zk_tests::program::{c_library, profile_dir, root, run};
 use zk_tests::rng::Rng;
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::tools::{tool, with_valgrind};
 
 const STRICT: &[&str] = &["-pedantic", "-Wall", "-Wextra", "-Werror", "-g"];
 
 /// Compiles a program against the prefix. The compiler is C's or C++'s by the file's name.
-fn compile(scratch: &Scratch, sources: &[PathBuf], extra: &[&str]) -> PathBuf {
+fn compile(scratch: &ScratchDir, sources: &[PathBuf], extra: &[&str]) -> PathBuf {
     let cpp = sources.iter().any(|source| source.extension().is_some_and(|e| e == "cpp"));
     let (compiler, standard) = if cpp { ("c++", "-std=c++17") } else { ("cc", "-std=c99") };
     let compiler = tool(compiler);
@@ -68,7 +68,7 @@ fn program(name: &str, under: Under, arguments: &[String]) {
     if under == Under::Valgrind && !with_valgrind() {
         return;
     }
-    let scratch = Scratch::new("capi");
+    let scratch = ScratchDir::new("capi");
     let sanitize: &[&str] = match under {
         Under::Sanitizer => &["-fsanitize=address,undefined", "-fno-sanitize-recover=all"],
         _ => &[],
@@ -114,7 +114,7 @@ fn the_header_is_what_the_code_says() {
 /// Two translation units that both see the header, in each language that may.
 #[test]
 fn the_header_is_fit_for_every_compiler() {
-    let scratch = Scratch::new("header");
+    let scratch = ScratchDir::new("header");
     let (one, two) = (scratch.path().join("one"), scratch.path().join("two"));
     let text = "#include <zkclient.h>\nint other(void);\n";
     for (compiler, standard, end) in
@@ -194,10 +194,10 @@ fn a_thousand_handles_cost_two_threads() {
 #[test]
 fn tls_and_sasl_are_options_of_a_handle() {
     for under in ALL {
-        let files = Files::new();
-        let (options, address) = files.secure(Options::new(Kind::Ours));
-        let _server = Server::start(options);
-        let (certificate, key) = files.apart();
+        let files = TestCredentials::new();
+        let (options, address) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
+        let _server = TestServer::start(options);
+        let (certificate, key) = files.split_client_pem();
         let paths = [&files.ca, &certificate, &key].map(|path| path.display().to_string());
         let address = format!("localhost:{}", address.port());
         program("secure", *under, &[&[address][..], &paths].concat());
@@ -214,7 +214,7 @@ fn a_server_may_say_anything() {
     for (under, rounds, seed) in
         [(Under::Nothing, "20", 1), (Under::Valgrind, "8", 2), (Under::Sanitizer, "20", 3)]
     {
-        program("hostile", under, &[hostile(seed).to_string(), rounds.to_owned()]);
+        program("hostile", under, &[start_hostile(seed).to_string(), rounds.to_owned()]);
     }
 }
 
@@ -238,7 +238,7 @@ fn a_server_may_die_at_any_moment() {
 
 #[test]
 fn examples_are_what_they_show() {
-    let scratch = Scratch::new("examples");
+    let scratch = ScratchDir::new("examples");
     for (folder, names) in [
         ("c", ["lock", "queue", "election", "config", "registry"]),
         ("cpp", ["lock", "queue", "election", "config", "registry"]),
@@ -257,7 +257,7 @@ fn examples_are_what_they_show() {
 /// Goal: the program at the top of each header compiles and prints what it has written.
 #[test]
 fn the_examples_in_the_headers_run() {
-    let scratch = Scratch::new("header-examples");
+    let scratch = ScratchDir::new("header-examples");
     let server = fixture::server();
     for (header, file) in [("zkclient.h", "c.c"), ("zkclient.hpp", "cpp.cpp")] {
         let text = std::fs::read_to_string(root().join("include").join(header)).unwrap();
@@ -304,7 +304,7 @@ fn pkg_config_and_cmake_find_it() {
         .env("PKG_CONFIG_PATH", prefix.join("lib/pkgconfig")));
     assert!(flags.contains("-lzkclient") && flags.contains("-I"), "{flags}");
     let cmake = tool("cmake");
-    let scratch = Scratch::new("cmake");
+    let scratch = ScratchDir::new("cmake");
     let text = format!(
         "cmake_minimum_required(VERSION 3.10)\nproject(t C)\nfind_package(zkclient 0.1 REQUIRED)\n\
          foreach(kind zkclient static)\nadd_executable(t_${{kind}} {})\n\

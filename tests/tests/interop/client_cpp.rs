@@ -9,10 +9,10 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use zk_tests::fixture;
-use zk_tests::lossy::{Mishap, Proxy, for_each_message};
+use zk_tests::lossy::{LossyProxy, ProxyFault, for_each_message};
 use zk_tests::ports::free_address;
 use zk_tests::program::{c_library, root, run};
-use zk_tests::scratch::Scratch;
+use zk_tests::scratch::ScratchDir;
 use zk_tests::tools::tool;
 
 #[test]
@@ -52,7 +52,7 @@ fn discarding_a_result_warns_only_if_that_undoes_the_call() {
         "client.double_barrier(path, 2)",
     ];
     let calls = [undone, lasting].concat();
-    let scratch = Scratch::new("client-cpp");
+    let scratch = ScratchDir::new("client-cpp");
     let source = scratch.path().join("calls.cpp");
     let head = "#include <zkclient.hpp>\nvoid work(zkc::Client &client, const char *path) {";
     std::fs::write(&source, format!("{head}\n{};\n}}\n", calls.join(";\n"))).unwrap();
@@ -68,7 +68,7 @@ fn discarding_a_result_warns_only_if_that_undoes_the_call() {
 }
 
 /// Builds a program of `tests/clients/c` with the sanitizers.
-fn build(scratch: &Scratch, name: &str) -> PathBuf {
+fn build(scratch: &ScratchDir, name: &str) -> PathBuf {
     let compiler = tool("c++");
     let prefix = c_library("capi");
     let program = scratch.path().join(name);
@@ -90,7 +90,7 @@ fn build(scratch: &Scratch, name: &str) -> PathBuf {
 
 #[test]
 fn what_fails_is_an_exception_and_frees_once() {
-    let (server, scratch) = (fixture::server(), Scratch::new("client-cpp"));
+    let (server, scratch) = (fixture::server(), ScratchDir::new("client-cpp"));
     let text = run(Command::new(build(&scratch, "client_cpp"))
         .env("ASAN_OPTIONS", "detect_leaks=1")
         .arg(server.address().to_string())
@@ -99,14 +99,14 @@ fn what_fails_is_an_exception_and_frees_once() {
 }
 
 /// Runs each recipe of C++, and that of C below it, with a mishap at each message, or at each pair.
-fn disturb_recipes(mishaps: &[(Mishap, &str)], pairs: bool) {
+fn disturb_recipes(mishaps: &[(ProxyFault, &str)], pairs: bool) {
     let server = fixture::server();
-    let scratch = Scratch::new("client-cpp");
+    let scratch = ScratchDir::new("client-cpp");
     let program = build(&scratch, "lost_messages");
     for (mishap, name) in mishaps {
         for recipe in ["lock", "read-lock", "election", "barrier", "cache", "queue"] {
             for_each_message(pairs, |chosen| {
-                let proxy = Proxy::start(&[server.address()], chosen, mishap.clone());
+                let proxy = LossyProxy::start(&[server.address()], chosen, mishap.clone());
                 let [near, far] = [proxy.address, server.address()].map(|it| it.to_string());
                 let mut command = Command::new(&program);
                 command.env("ASAN_OPTIONS", "detect_leaks=1");
@@ -120,10 +120,10 @@ fn disturb_recipes(mishaps: &[(Mishap, &str)], pairs: bool) {
 /// Goal: no znode and no memory is left, whichever message is lost and wherever the session ends.
 #[test]
 fn recipes_leave_nothing_after_any_loss() {
-    disturb_recipes(&[(Mishap::Loss, "loss"), (Mishap::Expiry, "expiry")], false);
+    disturb_recipes(&[(ProxyFault::Loss, "loss"), (ProxyFault::Expiry, "expiry")], false);
 }
 
 #[test]
 fn recipes_leave_nothing_after_two_losses() {
-    disturb_recipes(&[(Mishap::Loss, "loss")], true);
+    disturb_recipes(&[(ProxyFault::Loss, "loss")], true);
 }

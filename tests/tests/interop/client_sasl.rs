@@ -1,22 +1,23 @@
 //! The client library by SASL with Apache servers, which have it by a JAAS file.
 
-use zk_tests::credentials::Files;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::Release;
+use zk_tests::credentials::TestCredentials;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tools::ZooKeeperRelease;
 use zk_wire::Code;
 use zkclient::{Client, Error, Sasl, Settings, State};
 
 /// An Apache server that knows bob, and the files that it reads.
-fn server(more: &[(&str, &str)]) -> (Server, Files) {
-    let files = Files::new();
-    let mut options = files.authenticate(Options::new(Kind::Apache(Release::Apache39)));
+fn server(more: &[(&str, &str)]) -> (TestServer, TestCredentials) {
+    let files = TestCredentials::new();
+    let mut options =
+        files.enable_sasl(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39)));
     for (name, value) in more {
         options = options.property(name, value);
     }
-    (Server::start(options), files)
+    (TestServer::start(options), files)
 }
 
-fn settings(server: &Server, password: &str) -> Settings {
+fn settings(server: &TestServer, password: &str) -> Settings {
     let sasl = Sasl::Digest { user: "bob".to_owned(), password: password.to_owned() };
     let servers = server.address().to_string();
     Settings { servers, sasl: Some(sasl), call_timeout_ms: 20_000, ..Settings::default() }
@@ -49,8 +50,8 @@ fn a_server_may_let_clients_in_without_knowing_them() {
     let (server, _files) = server(&lenient);
     let client = Client::connect(settings(&server, "wrong")).unwrap();
     assert!(!is_bob(&client));
-    let without = Options::new(Kind::Apache(Release::Apache39));
-    let server = Server::start(without);
+    let without = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39));
+    let server = TestServer::start(without);
     let client = Client::connect(settings(&server, "bobsecret")).unwrap();
     assert!(!is_bob(&client));
 }

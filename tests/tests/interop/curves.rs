@@ -3,26 +3,26 @@
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
 
-use zk_tests::credentials::Files;
-use zk_tests::ensemble::{Ensemble, Member};
+use zk_tests::credentials::TestCredentials;
+use zk_tests::ensemble::{TestEnsemble, TestMember};
 use zk_tests::ports::free_address;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::{Release, tool};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tools::{ZooKeeperRelease, tool};
 use zk_tests::{program, wait};
 use zkclient::{Client, Settings, Tls};
 
-const ZOOKEEPER: Kind = Kind::Apache(Release::Apache39);
+const ZOOKEEPER: ServerKind = ServerKind::Apache(ZooKeeperRelease::Apache39);
 const PROTOCOLS: [&str; 2] = ["TLSv1.2", "TLSv1.3"];
 
-fn openssl(files: &Files, arguments: &str) -> String {
+fn openssl(files: &TestCredentials, arguments: &str) -> String {
     let mut command = Command::new(tool("openssl"));
     command.args(arguments.split(' ')).current_dir(files.home()).stdin(Stdio::null());
     program::run(&mut command)
 }
 
 /// Creates a CA and a certificate for both sides, with keys on a curve and SHA-512 signatures.
-fn files_on(curve: &str) -> Files {
-    let mut files = Files::new();
+fn files_on(curve: &str) -> TestCredentials {
+    let mut files = TestCredentials::new();
     let request = format!("req -x509 -sha512 -nodes -newkey ec -pkeyopt ec_paramgen_curve:{curve}");
     let root = openssl(&files, &format!("{request} -subj /CN=root -keyout root.key"));
     files.ca = files.write("root.pem", &root);
@@ -33,13 +33,17 @@ fn files_on(curve: &str) -> Files {
     files
 }
 
-fn with_stores(options: Options, files: &Files, family: &str) -> Options {
+fn with_stores(
+    options: TestServerOptions,
+    files: &TestCredentials,
+    family: &str,
+) -> TestServerOptions {
     options
         .line(&format!("{family}.keyStore.location={}", files.server.display()))
         .line(&format!("{family}.trustStore.location={}", files.ca.display()))
 }
 
-fn use_session(files: &Files, address: SocketAddr) {
+fn use_session(files: &TestCredentials, address: SocketAddr) {
     wait::until("the TLS port is open", || TcpStream::connect(address).is_ok());
     let tls = Tls { certificate: Some(files.client.clone().into()), ..Tls::new(files.ca.clone()) };
     let servers = address.to_string();
@@ -55,10 +59,12 @@ fn use_session(files: &Files, address: SocketAddr) {
 fn a_mixed_ensemble_serves_the_client_library() {
     for files in ["P-384", "P-521"].map(files_on) {
         for protocol in PROTOCOLS {
-            let members = Member::all(&[(Kind::Ours, "participant"), (ZOOKEEPER, "participant")]);
+            let members =
+                TestMember::all(&[(ServerKind::Ours, "participant"), (ZOOKEEPER, "participant")]);
             let mut addresses = Vec::new();
-            let mut ensemble = Ensemble::start_with(&members, |_, options| {
-                let (options, address) = files.secure(with_stores(options, &files, "ssl.quorum"));
+            let mut ensemble = TestEnsemble::start_with(&members, |_, options| {
+                let (options, address) =
+                    files.enable_tls(with_stores(options, &files, "ssl.quorum"));
                 addresses.push(address);
                 options
                     .line("sslQuorum=true")
@@ -75,9 +81,9 @@ fn a_mixed_ensemble_serves_the_client_library() {
 #[test]
 fn the_client_library_exchanges_keys_on_p521() {
     let files = files_on("P-521");
-    let options = Options::new(ZOOKEEPER).property("jdk.tls.namedGroups", "secp521r1");
-    let (options, address) = files.secure(options);
-    let _server = Server::start(options);
+    let options = TestServerOptions::new(ZOOKEEPER).property("jdk.tls.namedGroups", "secp521r1");
+    let (options, address) = files.enable_tls(options);
+    let _server = TestServer::start(options);
     use_session(&files, address);
 }
 
@@ -87,8 +93,8 @@ fn the_client_library_exchanges_keys_on_p521() {
 fn openssl_connects_to_the_client_admin_and_metrics_ports() {
     let files = files_on("P-521");
     let [admin, metrics] = [free_address(), free_address()];
-    let (options, client) = files.secure(Options::new(Kind::Ours));
-    let _server = Server::start(with_stores(options, &files, "metricsProvider.ssl").lines(&[
+    let (options, client) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
+    let _server = TestServer::start(with_stores(options, &files, "metricsProvider.ssl").lines(&[
         "admin.enableServer=true",
         "admin.forceHttps=true",
         "admin.needClientAuth=true",

@@ -4,11 +4,11 @@
 //! the command line and can go on after a difference.
 
 use zk_tests::diff::known;
-use zk_tests::diff::run::{Outcome, Setup, run};
-use zk_tests::server::Kind;
-use zk_tests::tools::Release;
+use zk_tests::diff::run::{DiffOutcome, DiffSetup, run};
+use zk_tests::server::ServerKind;
+use zk_tests::tools::ZooKeeperRelease;
 
-const APACHE: Kind = Kind::Apache(Release::Apache39);
+const APACHE: ServerKind = ServerKind::Apache(ZooKeeperRelease::Apache39);
 
 fn number(name: &str, default: u64) -> u64 {
     match std::env::var(name) {
@@ -17,7 +17,7 @@ fn number(name: &str, default: u64) -> u64 {
     }
 }
 
-fn transcripts(outcome: &Outcome) -> String {
+fn transcripts(outcome: &DiffOutcome) -> String {
     outcome
         .differences
         .iter()
@@ -28,7 +28,8 @@ fn transcripts(outcome: &Outcome) -> String {
 #[test]
 fn our_server_answers_as_an_apache_one() {
     let seed = number("ZK_DIFF_SEED", 20_260_723);
-    let setup = Setup { kinds_max: 5, ..Setup::new(seed, number("ZK_DIFF_REQUESTS", 10_000)) };
+    let setup =
+        DiffSetup { kinds_max: 5, ..DiffSetup::new(seed, number("ZK_DIFF_REQUESTS", 10_000)) };
     println!("seed {seed}, {} requests", setup.requests);
     let outcome = run(&setup);
     println!("{} requests, {} lines compared", outcome.requests, outcome.lines);
@@ -41,7 +42,7 @@ fn our_server_answers_as_an_apache_one() {
 
 #[test]
 fn an_apache_server_answers_as_itself() {
-    let setup = Setup { subject: APACHE, ..Setup::new(number("ZK_DIFF_SEED", 7), 2_000) };
+    let setup = DiffSetup { subject: APACHE, ..DiffSetup::new(number("ZK_DIFF_SEED", 7), 2_000) };
     let outcome = run(&setup);
     assert!(outcome.differences.is_empty(), "{}", transcripts(&outcome));
     assert!(outcome.requests >= 2_000);
@@ -51,8 +52,8 @@ fn an_apache_server_answers_as_itself() {
 /// one.
 #[test]
 fn releases_are_told_apart() {
-    let subject = Kind::Apache(Release::LATEST_38);
-    let setup = Setup { subject, kinds_max: 2, ..Setup::new(1, 4_000) };
+    let subject = ServerKind::Apache(ZooKeeperRelease::LATEST_38);
+    let setup = DiffSetup { subject, kinds_max: 2, ..DiffSetup::new(1, 4_000) };
     let outcome = run(&setup);
     assert_eq!(outcome.differences.len(), 2, "{}", transcripts(&outcome));
 }
@@ -60,6 +61,6 @@ fn releases_are_told_apart() {
 /// Each difference on purpose is there, on both sides, as the table says.
 #[test]
 fn deliberate_differences_are_as_described() {
-    let faults = known::check(APACHE, Kind::Ours);
+    let faults = known::check(APACHE, ServerKind::Ours);
     assert!(faults.is_empty(), "{}", faults.join("\n"));
 }

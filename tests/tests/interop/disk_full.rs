@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use zk_tests::fixture::Conn;
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::fixture::RawSession;
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::{record, tools, wait};
 use zk_wire::{Code, Op};
 
@@ -28,7 +28,7 @@ impl Drop for Mounted {
     }
 }
 
-fn btrfs(scratch: &Scratch) -> Mounted {
+fn btrfs(scratch: &ScratchDir) -> Mounted {
     let mkfs = tools::tool("mkfs.btrfs");
     let image = scratch.path().join("image");
     let folder = scratch.path().join("mounted");
@@ -55,21 +55,21 @@ fn fill(folder: &Path) {
 /// Method: the segments are copies, which btrfs does not write in place, as those of older versions.
 #[test]
 fn a_wait_for_room_is_no_slow_sync() {
-    let scratch = Scratch::new("btrfs-wait");
+    let scratch = ScratchDir::new("btrfs-wait");
     let mounted = btrfs(&scratch);
     let data = mounted.0.join("data");
-    let options = Options::new(Kind::Ours)
+    let options = TestServerOptions::new(ServerKind::Ours)
         .line(&format!("dataDir={}", data.display()))
         .line("fsync.warningthresholdms=3000");
-    let mut server = Server::start(options);
-    Conn::open(server.address()).create("/a", 0);
+    let mut server = TestServer::start(options);
+    RawSession::open(server.address()).create("/a", 0);
     server.kill();
     let log = data.join("zk-agent/log-0000000000000001");
     let copy = data.join("copy");
     std::fs::write(&copy, std::fs::read(&log).expect("a segment")).expect("a copy");
     std::fs::rename(&copy, &log).expect("the copy takes its place");
     server.restart();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     fill(&mounted.0);
     let write = record::set_data("/a", Some(&[7; 100]), -1);
     conn.send(Op::SET_DATA, &write);
@@ -87,12 +87,13 @@ fn a_wait_for_room_is_no_slow_sync() {
 
 #[test]
 fn a_full_btrfs_is_written_in_place_and_read_after_a_start() {
-    let scratch = Scratch::new("btrfs");
+    let scratch = ScratchDir::new("btrfs");
     let mounted = btrfs(&scratch);
     let data = mounted.0.join("data");
-    let options = Options::new(Kind::Ours).line(&format!("dataDir={}", data.display()));
-    let mut server = Server::start(options);
-    let mut conn = Conn::open(server.address());
+    let options =
+        TestServerOptions::new(ServerKind::Ours).line(&format!("dataDir={}", data.display()));
+    let mut server = TestServer::start(options);
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     let next = data.join("zk-agent/log-0000000000000002");
     wait::until("the next segment is made ahead", || next.exists());
@@ -104,7 +105,7 @@ fn a_full_btrfs_is_written_in_place_and_read_after_a_start() {
     for _ in 0..2 {
         server.kill();
         server.restart();
-        let (data, stat) = Conn::open(server.address()).data("/a");
+        let (data, stat) = RawSession::open(server.address()).data("/a");
         assert_eq!((data, stat.version), (Some(format!("{:0200}", 499).into_bytes()), 500));
     }
 }
@@ -113,13 +114,14 @@ fn a_full_btrfs_is_written_in_place_and_read_after_a_start() {
 /// Method: default limits on a filesystem of half the history's size.
 #[test]
 fn the_history_is_given_up_before_a_write_is_refused() {
-    let scratch = Scratch::new("history-room");
+    let scratch = ScratchDir::new("history-room");
     let words = ["-t", "tmpfs", "-o", "size=512m", "tmpfs"];
     zk_tests::program::run(Command::new(tools::tool("mount")).args(words).arg(scratch.path()));
     let mounted = Mounted(scratch.path().to_owned());
     let data = format!("dataDir={}/data", mounted.0.display());
-    let mut server = Server::start(Options::new(Kind::Ours).lines(&[&data, "snapCount=10"]));
-    let mut conn = Conn::open(server.address());
+    let mut server =
+        TestServer::start(TestServerOptions::new(ServerKind::Ours).lines(&[&data, "snapCount=10"]));
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     let write = record::set_data("/a", Some(&vec![7; 500_000]), -1);
     // On a busy machine the snapshots fall behind, and the log that a recovery needs would fill the disk.
@@ -145,5 +147,5 @@ fn the_history_is_given_up_before_a_write_is_refused() {
     server.wait_line("disk: history_shortened");
     server.kill();
     server.restart();
-    assert_eq!(Conn::open(server.address()).stat("/a").version, 2600);
+    assert_eq!(RawSession::open(server.address()).stat("/a").version, 2600);
 }

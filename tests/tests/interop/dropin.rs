@@ -8,14 +8,14 @@ use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use zk_tests::credentials::Files;
-use zk_tests::ensemble::{Ensemble, Member};
-use zk_tests::fixture::{self, Conn};
-use zk_tests::process::Process;
+use zk_tests::credentials::TestCredentials;
+use zk_tests::ensemble::{TestEnsemble, TestMember};
+use zk_tests::fixture::{self, RawSession};
+use zk_tests::process::TestProcess;
 use zk_tests::program::{c_library, root};
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::{Release, installed, tool, with_valgrind};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tools::{ZooKeeperRelease, installed, tool, with_valgrind};
 use zk_tests::wait::DEADLINE;
 use zk_tests::{four_letter, record, wait};
 use zk_wire::Op;
@@ -57,7 +57,7 @@ fn run(command: &mut Command, what: &str) {
 }
 
 /// Compiles a program of `tests/clients/c/dropin` against headers and Debian's library.
-fn compile(name: &str, threads: Threads, headers: &str, more: &[&str], to: &Scratch) -> PathBuf {
+fn compile(name: &str, threads: Threads, headers: &str, more: &[&str], to: &ScratchDir) -> PathBuf {
     let program = to.path().join(name);
     let mut cc = Command::new("cc");
     cc.args(["-std=gnu11", "-Wall", "-Wextra", "-Werror", "-g", "-I", headers]).args(more);
@@ -97,9 +97,9 @@ fn same(ours: &str, apache: &str) {
     assert_eq!(ours.lines().count(), apache.lines().count(), "one of them prints less");
 }
 
-fn compare(name: &str, threads: Threads, more: &[&str], argument: impl Fn(&Server) -> String) {
+fn compare(name: &str, threads: Threads, more: &[&str], argument: impl Fn(&TestServer) -> String) {
     let server = fixture::server();
-    let scratch = Scratch::new("dropin");
+    let scratch = ScratchDir::new("dropin");
     let program = compile(name, threads, APACHE_HEADERS, more, &scratch);
     let apache = printed(&program, Path::new(APACHE_LIBRARIES), &argument(&server));
     let ours = printed(&program, &ours(), &argument(&server));
@@ -107,7 +107,7 @@ fn compare(name: &str, threads: Threads, more: &[&str], argument: impl Fn(&Serve
     same(&ours, &apache);
 }
 
-fn address(server: &Server) -> String {
+fn address(server: &TestServer) -> String {
     server.address().to_string()
 }
 
@@ -152,8 +152,8 @@ fn forward(from: Ipv4Addr, to: SocketAddr) -> SocketAddr {
 fn roamed(
     (program, what): (&Path, &str),
     libraries: &Path,
-    mut ensemble: Ensemble,
-    ready: impl Fn(&mut Ensemble),
+    mut ensemble: TestEnsemble,
+    ready: impl Fn(&mut TestEnsemble),
 ) -> String {
     let places: Vec<String> = (0..3u8)
         .map(|at| forward([127, 0, 0, at + 1].into(), ensemble.address(at.into())).to_string())
@@ -185,7 +185,7 @@ fn roamed(
     text
 }
 
-fn have_one_zxid(ensemble: &mut Ensemble) -> bool {
+fn have_one_zxid(ensemble: &mut TestEnsemble) -> bool {
     let zxid = |at| {
         Some(
             four_letter::field(&four_letter::try_ask(ensemble.address(at), "srvr")?, "Zxid")?
@@ -196,9 +196,9 @@ fn have_one_zxid(ensemble: &mut Ensemble) -> bool {
     zxids.iter().all(|zxid| zxid.is_some() && *zxid == zxids[0])
 }
 
-fn three(properties: &[(&str, &str)]) -> Ensemble {
-    let kinds = [(Kind::Ours, "participant"); 3];
-    let mut ensemble = Ensemble::start_with(&Member::all(&kinds), |_, options| {
+fn three(properties: &[(&str, &str)]) -> TestEnsemble {
+    let kinds = [(ServerKind::Ours, "participant"); 3];
+    let mut ensemble = TestEnsemble::start_with(&TestMember::all(&kinds), |_, options| {
         options.lines(&["tickTime=1000"]).properties(properties)
     });
     ensemble.wait_serving(3);
@@ -208,7 +208,7 @@ fn three(properties: &[(&str, &str)]) -> Ensemble {
 /// A session moves when its list of servers changes and when its server dies.
 #[test]
 fn sessions_roam_as_apaches_do() {
-    let scratch = Scratch::new("dropin");
+    let scratch = ScratchDir::new("dropin");
     let program = compile("roam", Threads::Mt, APACHE_HEADERS, &[], &scratch);
     let moved = |libraries: &Path| {
         let ensemble = three(&[]);
@@ -224,11 +224,11 @@ fn sessions_roam_as_apaches_do() {
 /// Reading from a server without a leader, and leaving it for one that writes.
 #[test]
 fn read_only_clients_do_as_apaches() {
-    let scratch = Scratch::new("dropin");
+    let scratch = ScratchDir::new("dropin");
     let program = compile("roam", Threads::Mt, APACHE_HEADERS, &[], &scratch);
     let read = |libraries: &Path| {
         let mut ensemble = three(&[("readonlymode.enabled", "true")]);
-        let mut conn = Conn::open(ensemble.address(0));
+        let mut conn = RawSession::open(ensemble.address(0));
         conn.ok(Op::CREATE, &record::create("/seen", b"text", 0));
         ensemble.servers[1].kill();
         ensemble.servers[2].kill();
@@ -254,7 +254,7 @@ fn the_library_without_threads_does_the_same() {
 fn data_objects_may_be_copied_into_the_program() {
     compare("copies", Threads::Mt, &["-fno-pie", "-no-pie"], address);
     let readelf = tool("readelf");
-    let scratch = Scratch::new("dropin");
+    let scratch = ScratchDir::new("dropin");
     let fixed = ["-fno-pie", "-no-pie"];
     let program = compile("copies", Threads::Mt, APACHE_HEADERS, &fixed, &scratch);
     let output = Command::new(readelf).arg("-rW").arg(&program).output().expect("readelf runs");
@@ -267,7 +267,7 @@ fn data_objects_may_be_copied_into_the_program() {
 #[test]
 fn misuse_is_answered() {
     let server = fixture::server();
-    let scratch = Scratch::new("dropin");
+    let scratch = ScratchDir::new("dropin");
     let program = compile("misuse", Threads::Mt, APACHE_HEADERS, &[], &scratch);
     for _ in 0..5 {
         assert_eq!(printed(&program, &ours(), &address(&server)), "0 failures\n");
@@ -286,7 +286,7 @@ fn misuse_is_answered() {
 #[test]
 fn limits_of_the_process_are_errors() {
     let server = fixture::server();
-    let scratch = Scratch::new("dropin");
+    let scratch = ScratchDir::new("dropin");
     let program = compile("limits", Threads::Mt, APACHE_HEADERS, &[], &scratch);
     assert_eq!(printed(&program, &ours(), &address(&server)), "0 failures\n");
 }
@@ -294,7 +294,7 @@ fn limits_of_the_process_are_errors() {
 #[test]
 fn a_forked_process_leaves_its_parents_handle_alone() {
     let server = fixture::server();
-    let scratch = Scratch::new("dropin");
+    let scratch = ScratchDir::new("dropin");
     let program = compile("fork", Threads::Mt, APACHE_HEADERS, &[], &scratch);
     assert_eq!(printed(&program, &ours(), &address(&server)), "0 failures\n");
 }
@@ -303,7 +303,7 @@ fn a_forked_process_leaves_its_parents_handle_alone() {
 #[test]
 fn many_clients_are_served() {
     let server = fixture::server();
-    let scratch = Scratch::new("dropin");
+    let scratch = ScratchDir::new("dropin");
     let program = compile("many_threads", Threads::Mt, APACHE_HEADERS, &[], &scratch);
     assert_eq!(printed(&program, &ours(), &address(&server)), "0 failures\n");
 }
@@ -313,7 +313,7 @@ fn many_clients_are_served() {
 fn memory_is_handled_as_the_interface_says() {
     for name in ["misuse", "many_threads"] {
         let server = fixture::server();
-        let scratch = Scratch::new("dropin");
+        let scratch = ScratchDir::new("dropin");
         let sanitize = ["-fsanitize=address,undefined", "-fno-sanitize-recover=all"];
         let program = compile(name, Threads::Mt, APACHE_HEADERS, &sanitize, &scratch);
         assert_eq!(printed(&program, &ours(), &address(&server)), "0 failures\n");
@@ -324,7 +324,7 @@ fn memory_is_handled_as_the_interface_says() {
 #[test]
 fn our_headers_make_the_same_program() {
     let server = fixture::server();
-    let scratch = Scratch::new("dropin");
+    let scratch = ScratchDir::new("dropin");
     let headers = root().join("include/zookeeper");
     let headers = headers.to_str().expect("a path in UTF-8");
     let program = compile("transcript", Threads::Mt, headers, &[], &scratch);
@@ -337,7 +337,7 @@ fn our_headers_make_the_same_program() {
 #[test]
 fn the_static_library_links() {
     let server = fixture::server();
-    let scratch = Scratch::new("dropin");
+    let scratch = ScratchDir::new("dropin");
     let program = scratch.path().join("static");
     let mut cc = Command::new("cc");
     cc.args(["-std=gnu11", "-DTHREADED", "-I"]).arg(root().join("include/zookeeper"));
@@ -351,7 +351,7 @@ fn the_static_library_links() {
 /// have got a field with 3.9.
 #[test]
 fn headers_have_the_same_layouts() {
-    let scratch = Scratch::new("dropin");
+    let scratch = ScratchDir::new("dropin");
     let headers = root().join("include/zookeeper");
     let headers = headers.to_str().expect("a path of text");
     let libraries = Path::new(APACHE_LIBRARIES);
@@ -372,7 +372,7 @@ fn headers_have_the_same_layouts() {
 
 #[test]
 fn headers_are_clean_c99_and_cplusplus11() {
-    let scratch = Scratch::new("dropin");
+    let scratch = ScratchDir::new("dropin");
     let text = "#include <zookeeper.h>\n#include <zookeeper_log.h>\n\
         int main(void) { if (ZOO_OPEN_ACL_UNSAFE.count) LOG_INFO(0, \"%d\", 1); return 0; }\n";
     for (compiler, standard, name) in [("cc", "c99", "h.c"), ("c++", "c++11", "h.cc")] {
@@ -427,10 +427,11 @@ fn symbols_are_apaches_and_those_of_its_full_build() {
 /// neither, so that there is nothing to compare with.
 #[test]
 fn tls_and_sasl_are_there() {
-    let (files, scratch) = (Files::new(), Scratch::new("dropin"));
-    let options = files.authenticate(Options::new(Kind::Apache(Release::Apache39)));
-    let (options, sealed) = files.secure(options);
-    let server = Server::start(options);
+    let (files, scratch) = (TestCredentials::new(), ScratchDir::new("dropin"));
+    let options =
+        files.enable_sasl(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39)));
+    let (options, sealed) = files.enable_tls(options);
+    let server = TestServer::start(options);
     let program = scratch.path().join("secure");
     let mut cc = Command::new("cc");
     cc.args(["-std=gnu11", "-Wall", "-Wextra", "-Werror", "-g", "-DTHREADED", "-I"]);
@@ -443,7 +444,7 @@ fn tls_and_sasl_are_there() {
         String::from_utf8(output.expect("what was compiled runs").stdout).expect("text")
     };
     let connected = "state 3\nresult 0, 1 children\n";
-    let (certificate, key) = files.apart();
+    let (certificate, key) = files.split_client_pem();
     let names = [&files.ca, &certificate, &key].map(|path| path.display().to_string()).join(",");
     assert_eq!(printed(&["ssl", &sealed.to_string(), &names]), connected);
     let missing = printed(&["ssl", &sealed.to_string(), "/no/such/file"]);
@@ -459,13 +460,13 @@ fn tls_and_sasl_are_there() {
 }
 
 /// Debian's command line, fed line by line; what it prints but for times and ids.
-fn cli(program: &Path, libraries: &Path, server: &Server) -> Vec<String> {
-    let scratch = Scratch::new("cli");
+fn cli(program: &Path, libraries: &Path, server: &TestServer) -> Vec<String> {
+    let scratch = ScratchDir::new("cli");
     let (input, mut lines) = std::io::pipe().expect("a pipe");
     let mut command = Command::new("sh");
     command.args(["-c", "exec \"$@\" > /dev/null", "sh"]).arg(program).arg(address(server));
     command.env("LD_LIBRARY_PATH", libraries).stdin(input);
-    let mut cli = Process::spawn(&mut command, &scratch.path().join("log"));
+    let mut cli = TestProcess::spawn(&mut command, &scratch.path().join("log"));
     cli.wait_line("Got a new session id");
     // It reads on while it waits for answers; each line must come after the answer before it.
     for (line, answer) in [
@@ -503,7 +504,7 @@ fn apaches_command_line_without_threads_runs_on_ours() {
     let server = fixture::server();
     let source = zk_tests::tools::peer_root().join("c-source/client/src/cli.c");
     let source = installed(source);
-    let scratch = Scratch::new("dropin");
+    let scratch = ScratchDir::new("dropin");
     let program = scratch.path().join("cli_st");
     let mut cc = Command::new("cc");
     cc.args(["-std=gnu11", "-w", "-I", APACHE_HEADERS]).arg(&source).arg("-o").arg(&program);
@@ -520,10 +521,10 @@ fn apaches_command_line_without_threads_runs_on_ours() {
 fn debians_load_generator_runs_on_ours() {
     let server = fixture::server();
     let program = installed("/usr/lib/zookeeper/bin/load_gen");
-    let scratch = Scratch::new("dropin");
+    let scratch = ScratchDir::new("dropin");
     let mut command = Command::new(&program);
     command.args([&address(&server), "/load", "50"]).env("LD_LIBRARY_PATH", ours());
-    let generator = Process::spawn(&mut command, &scratch.path().join("log"));
+    let generator = TestProcess::spawn(&mut command, &scratch.path().join("log"));
     for cycle in ["write", "read", "delete"] {
         generator.wait_line(&format!("Starting the {cycle} cycle for path /load"));
     }

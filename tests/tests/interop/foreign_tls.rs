@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use zk_secure::certificate::{self, der};
 use zk_secure::store;
-use zk_secure::tls::{Client, Settings, TlsStream};
-use zk_tests::credentials::Files;
+use zk_secure::tls::{TlsClient, TlsConfig, TlsStream};
+use zk_tests::credentials::TestCredentials;
 use zk_tests::rng::Rng;
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::tools::tool;
 
 /// Prints each name of a file as Apache's server makes an id of it. Both ways a line is in hex.
@@ -54,7 +54,7 @@ fn name(rng: &mut Rng) -> Vec<u8> {
 #[test]
 fn random_subjects_are_printed_as_by_the_jdk() {
     let java = tool("java");
-    let (files, mut rng) = (Files::new(), Rng::new(1));
+    let (files, mut rng) = (TestCredentials::new(), Rng::new(1));
     let names: Vec<Vec<u8>> = (0..5_000).map(|_| name(&mut rng)).collect();
     let lines: String = names.iter().map(|name| hex(name) + "\n").collect();
     let arguments = [files.write("Names.java", NAMES_JAVA), files.write("names", &lines)];
@@ -71,9 +71,9 @@ fn random_subjects_are_printed_as_by_the_jdk() {
 #[test]
 fn openssl_needs_one_greeting() {
     let openssl = tool("openssl");
-    let files = Files::new();
-    let (options, address) = files.secure(Options::new(Kind::Ours));
-    let _server = Server::start(options);
+    let files = TestCredentials::new();
+    let (options, address) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
+    let _server = TestServer::start(options);
     for version in ["-tls1_3", "-tls1_2"] {
         let mut client = Command::new(&openssl);
         client.args([
@@ -100,17 +100,17 @@ fn openssl_needs_one_greeting() {
 fn the_end_of_the_keys_of_tls_1_2_is_logged() {
     const PINGS: usize = 10_000;
     const RECORD_BYTES: usize = 49;
-    let files = Files::new();
-    let (options, address) = files.secure(Options::new(Kind::Ours));
+    let files = TestCredentials::new();
+    let (options, address) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
     let suite = "ssl.ciphersuites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
-    let server = Server::start(options.lines(&[
+    let server = TestServer::start(options.lines(&[
         "ssl.enabledProtocols=TLSv1.2",
         "ssl.clientAuth=none",
         suite,
     ]));
-    let trusted = store::trusted(&std::fs::read(&files.ca).unwrap(), "").unwrap().value;
+    let trusted = store::load_trusted(&std::fs::read(&files.ca).unwrap(), "").unwrap().value;
     let (mut sealed, mut socket) =
-        session(&Settings { trusted, ..Settings::default() }, address).unwrap();
+        session(&TlsConfig { trusted, ..TlsConfig::default() }, address).unwrap();
     let pings = [8, -2, 11].map(i32::to_be_bytes).concat().repeat(PINGS);
     let (mut replies, mut count) = (vec![0; PINGS * RECORD_BYTES], 0);
     let mut round = || {
@@ -127,8 +127,8 @@ fn the_end_of_the_keys_of_tls_1_2_is_logged() {
 }
 
 /// Opens a session over TLS. The error is that of a refusal.
-pub fn session(settings: &Settings, address: SocketAddr) -> io::Result<(TlsStream, TcpStream)> {
-    let mut sealed = Client::new(settings).unwrap().open("localhost").unwrap();
+pub fn session(settings: &TlsConfig, address: SocketAddr) -> io::Result<(TlsStream, TcpStream)> {
+    let mut sealed = TlsClient::new(settings).unwrap().open("localhost").unwrap();
     let mut socket = TcpStream::connect(address).unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
     socket.set_nodelay(true).unwrap();

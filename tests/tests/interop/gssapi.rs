@@ -5,14 +5,14 @@
 //! library takes the path of its configuration from the environment, which must be set before a
 //! process has threads: the test starts itself once more, with this environment.
 
-use zk_secure::sasl::gssapi::{Acceptor, Initiator, Library};
-use zk_secure::sasl::{ClientStep, Step};
-use zk_tests::realm::{FOLDER, Realm};
+use zk_secure::sasl::gssapi::{GssapiAcceptor, GssapiInitiator, KerberosLibrary};
+use zk_secure::sasl::{ClientStep, ServerStep};
+use zk_tests::realm::{DIR_VARIABLE, KerberosRealm};
 
 #[test]
 fn kerberos_works_on_both_sides() {
-    let realm = Realm::start();
-    let alice = realm.folder().join("alice.keytab");
+    let realm = KerberosRealm::start();
+    let alice = realm.dir().join("alice.keytab");
     realm.run("kinit", &["-k", "-t", alice.to_str().unwrap(), "alice"]);
     let run = |test: &str| {
         let mut again = realm.command(std::env::current_exe().unwrap());
@@ -27,7 +27,7 @@ fn kerberos_works_on_both_sides() {
 }
 
 /// Passes the tokens between a client and a server until both have ended.
-fn exchange(client: &Initiator, server: &Acceptor) -> (ClientStep, Step) {
+fn exchange(client: &GssapiInitiator, server: &GssapiAcceptor) -> (ClientStep, ServerStep) {
     let mut client = client.open();
     let mut server = server.open();
     let mut token = Vec::new();
@@ -35,23 +35,23 @@ fn exchange(client: &Initiator, server: &Acceptor) -> (ClientStep, Step) {
         let ClientStep::Continue(sent) = client.step(&token) else { panic!("the client ended") };
         let step = server.step(&sent);
         match &step {
-            Step::Continue(answer) => token = answer.clone(),
-            Step::Done { token, .. } => {
+            ServerStep::Continue(answer) => token = answer.clone(),
+            ServerStep::Done { token, .. } => {
                 return (client.step(token.as_deref().unwrap_or_default()), step);
             }
-            Step::Refused(_) => return (client.step(b""), step),
+            ServerStep::Refused(_) => return (client.step(b""), step),
         }
     }
 }
 
 fn keytab(name: &str) -> String {
-    let folder = std::env::var(FOLDER).expect("the first test starts this one with a realm");
+    let folder = std::env::var(DIR_VARIABLE).expect("the first test starts this one with a realm");
     format!("{folder}/{name}.keytab")
 }
 
-fn refused(step: Step) -> String {
+fn refused(step: ServerStep) -> String {
     match step {
-        Step::Refused(reason) => reason,
+        ServerStep::Refused(reason) => reason,
         other => panic!("not refused but {other:?}"),
     }
 }
@@ -59,31 +59,33 @@ fn refused(step: Step) -> String {
 #[test]
 #[ignore = "kerberos_works_on_both_sides starts it with a realm"]
 fn with_a_realm() {
-    let library = Library::load().unwrap();
+    let library = KerberosLibrary::load().unwrap();
     assert_eq!(library.default_realm().as_deref(), Ok("EXAMPLE.TEST"));
     let service = "zookeeper/localhost";
-    let server = Acceptor::new(library, &keytab("server"), service);
+    let server = GssapiAcceptor::new(library, &keytab("server"), service);
     server.check().unwrap();
 
-    let done = |id: &str| (ClientStep::Done, Step::Done { token: None, id: id.to_string() });
-    let client = |name, principal| Initiator::new(library, service, Some(&keytab(name)), principal);
+    let done = |id: &str| (ClientStep::Done, ServerStep::Done { token: None, id: id.to_string() });
+    let client =
+        |name, principal| GssapiInitiator::new(library, service, Some(&keytab(name)), principal);
     let alice = client("alice", Some("alice"));
     assert_eq!(exchange(&alice, &server), done("alice@EXAMPLE.TEST"));
     // On a helper thread, with the first principal of the keytab, and as servers do it.
-    let quorum = Acceptor::quorum(library, &keytab("server"), "zookeeper/localhost@EXAMPLE.TEST");
+    let quorum =
+        GssapiAcceptor::quorum(library, &keytab("server"), "zookeeper/localhost@EXAMPLE.TEST");
     let bob = client("bob", None);
     let other = std::thread::spawn(move || exchange(&bob, &quorum)).join().unwrap();
     assert_eq!(other, done("bob/host1@EXAMPLE.TEST"));
     // With the tickets of kinit, and a service that is named in full.
-    let cached = Initiator::new(library, "zookeeper/localhost@EXAMPLE.TEST", None, None);
+    let cached = GssapiInitiator::new(library, "zookeeper/localhost@EXAMPLE.TEST", None, None);
     assert_eq!(exchange(&cached, &server), done("alice@EXAMPLE.TEST"));
     // DNS maps this address back to `localhost`.
-    let numeric = Acceptor::new(library, &keytab("numeric"), "zookeeper/127.0.0.1");
-    let to = |service: &str| Initiator::new(library, service, Some(&keytab("alice")), None);
+    let numeric = GssapiAcceptor::new(library, &keytab("numeric"), "zookeeper/127.0.0.1");
+    let to = |service: &str| GssapiInitiator::new(library, service, Some(&keytab("alice")), None);
     assert_eq!(exchange(&to("zookeeper/127.0.0.1"), &numeric), done("alice@EXAMPLE.TEST"));
     assert_eq!(exchange(&to("zookeeper/LocalHost."), &server), done("alice@EXAMPLE.TEST"));
     // The KDC knows this service only by its canonical host, which an exact principal never uses.
-    let canonical = Acceptor::new(library, &keytab("other"), "other/localhost");
+    let canonical = GssapiAcceptor::new(library, &keytab("other"), "other/localhost");
     assert!(matches!(to("other/127.0.0.1@EXAMPLE.TEST").open().step(b""), ClientStep::Refused(_)));
     assert_eq!(exchange(&to("other/127.0.0.1"), &canonical), done("alice@EXAMPLE.TEST"));
     // This label is too long for DNS, so the resolver sends no query for its canonical name.
@@ -95,7 +97,7 @@ fn with_a_realm() {
 
     let ClientStep::Continue(ticket) = alice.open().step(b"") else { panic!("no ticket") };
     let mut first = server.open();
-    assert!(matches!(first.step(&ticket), Step::Continue(_)));
+    assert!(matches!(first.step(&ticket), ServerStep::Continue(_)));
     let reason = refused(first.step(b"no signature"));
     assert!(
         reason.starts_with("cannot verify the client's choice of security layer: "),
@@ -112,7 +114,7 @@ fn with_a_realm() {
         let mut damaged = ticket.clone();
         damaged[at] ^= 1 << (at % 8);
         for token in [&damaged[..], &ticket[..at]] {
-            assert!(!matches!(server.open().step(token), Step::Done { .. }), "at byte {at}");
+            assert!(!matches!(server.open().step(token), ServerStep::Done { .. }), "at byte {at}");
         }
     }
 }
@@ -120,10 +122,10 @@ fn with_a_realm() {
 #[test]
 #[ignore = "kerberos_works_on_both_sides starts it with a realm"]
 fn with_an_old_keytab() {
-    let library = Library::load().unwrap();
+    let library = KerberosLibrary::load().unwrap();
     let service = "zookeeper/localhost";
-    let alice = Initiator::new(library, service, Some(&keytab("alice")), Some("alice"));
-    let acceptor = |name| Acceptor::new(library, &keytab(name), service);
+    let alice = GssapiInitiator::new(library, service, Some(&keytab("alice")), Some("alice"));
+    let acceptor = |name| GssapiAcceptor::new(library, &keytab(name), service);
 
     let (client, server) = exchange(&alice, &acceptor("server"));
     let reason = refused(server);
@@ -140,7 +142,7 @@ fn with_an_old_keytab() {
         ("zookeeper/localhost", "none", "none.keytab' not found"),
         ("zookeeper/localhost", "other", "No key table entry found for alice"),
     ] {
-        let client = Initiator::new(library, service, Some(&keytab(name)), Some("alice"));
+        let client = GssapiInitiator::new(library, service, Some(&keytab(name)), Some("alice"));
         let step = client.open().step(b"");
         assert!(matches!(&step, ClientStep::Refused(why) if why.contains(cause)), "{step:?}");
     }

@@ -2,15 +2,15 @@
 
 use std::process::Command;
 
-use zk_tests::fixture::{Conn, server_with};
-use zk_tests::realm::Realm;
-use zk_tests::server::{Options, Server};
-use zk_tests::tools::{self, Release};
+use zk_tests::fixture::{RawSession, server_with};
+use zk_tests::realm::KerberosRealm;
+use zk_tests::server::{TestServer, TestServerOptions};
+use zk_tests::tools::{self, ZooKeeperRelease};
 
 const PROVIDER: &str = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
 
-fn jaas(realm: &Realm, section: &str, keytab: &str, principal: &str) -> String {
-    let keytab = realm.folder().join(keytab);
+fn jaas(realm: &KerberosRealm, section: &str, keytab: &str, principal: &str) -> String {
+    let keytab = realm.dir().join(keytab);
     format!(
         "{section} {{\n com.sun.security.auth.module.Krb5LoginModule required\n useKeyTab=true \
          storeKey=true keyTab=\"{}\" principal=\"{principal}@EXAMPLE.TEST\";\n}};\n",
@@ -18,11 +18,11 @@ fn jaas(realm: &Realm, section: &str, keytab: &str, principal: &str) -> String {
     )
 }
 
-fn krb5_conf(realm: &Realm) -> String {
-    realm.folder().join("krb5.conf").display().to_string()
+fn krb5_conf(realm: &KerberosRealm) -> String {
+    realm.dir().join("krb5.conf").display().to_string()
 }
 
-fn with_keytab(options: Options, realm: &Realm) -> Options {
+fn with_keytab(options: TestServerOptions, realm: &KerberosRealm) -> TestServerOptions {
     let text = jaas(realm, "Server", "server.keytab", "zookeeper/localhost");
     let mut options = options.file("jaas.conf", text.into_bytes()).line(PROVIDER);
     // The property below names that file.
@@ -34,13 +34,13 @@ fn with_keytab(options: Options, realm: &Realm) -> Options {
 }
 
 /// The user that Java's client is at the server, when it has the keytab of this principal.
-fn whoami(realm: &Realm, server: &Server, keytab: &str, principal: &str) -> String {
-    let file = realm.folder().join(format!("{keytab}.jaas"));
+fn whoami(realm: &KerberosRealm, server: &TestServer, keytab: &str, principal: &str) -> String {
+    let file = realm.dir().join(format!("{keytab}.jaas"));
     std::fs::write(&file, jaas(realm, "Client", keytab, principal)).expect("a file");
     let mut java = Command::new("java");
     java.arg(format!("-Djava.security.auth.login.config={}", file.display()))
         .arg(format!("-Djava.security.krb5.conf={}", krb5_conf(realm)))
-        .args(["-cp", &tools::class_path(Release::Apache39)])
+        .args(["-cp", &tools::class_path(ZooKeeperRelease::Apache39)])
         .args(["org.apache.zookeeper.ZooKeeperMain", "-server"])
         .arg(format!("localhost:{}", server.address().port()))
         .arg("whoami");
@@ -54,7 +54,7 @@ fn whoami(realm: &Realm, server: &Server, keytab: &str, principal: &str) -> Stri
 /// J18: a client with a ticket has the identity of its principal, whose name follows the settings.
 #[test]
 fn tickets_prove_principals() {
-    let realm = Realm::start();
+    let realm = KerberosRealm::start();
     let server = server_with(|options| with_keytab(options, &realm));
     let user = |keytab, principal| whoami(&realm, &server, keytab, principal);
     assert_eq!(user("alice.keytab", "alice"), "alice@EXAMPLE.TEST");
@@ -73,16 +73,16 @@ fn tickets_prove_principals() {
 /// Goal: an identity does not outlive the keys that have verified it.
 #[test]
 fn another_keytab_ends_the_connections_at_a_restart() {
-    let realm = Realm::start();
+    let realm = KerberosRealm::start();
     let mut server = server_with(|it| with_keytab(it, &realm).managed().line("agent.holdMs=60000"));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     server.terminate();
     server.restart();
     conn.stat("/");
     // A keytab is a head of two bytes, and its entries.
-    let read = |name| std::fs::read(realm.folder().join(name)).expect("a keytab");
+    let read = |name| std::fs::read(realm.dir().join(name)).expect("a keytab");
     let keys = [&read("server.keytab")[..], &read("alice.keytab")[2..]].concat();
-    std::fs::write(realm.folder().join("server.keytab"), keys).expect("a file");
+    std::fs::write(realm.dir().join("server.keytab"), keys).expect("a file");
     server.terminate();
     server.restart();
     assert!(server.wait_line("start: not_adopted").contains("keytab"));

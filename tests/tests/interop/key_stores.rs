@@ -4,18 +4,18 @@ use std::process::Command;
 
 use zk_secure::certificate::subject;
 use zk_secure::store::{self, KeyError, StoreError};
-use zk_secure::trust::{Role, Trust};
-use zk_tests::scratch::Scratch;
+use zk_secure::trust::{PeerRole, TrustStore};
+use zk_tests::scratch::ScratchDir;
 use zk_tests::tools::tool;
 
 const PASSWORD: &str = "secret";
 
 /// A folder that is removed when the test ends.
-struct Folder(Scratch);
+struct Folder(ScratchDir);
 
 impl Folder {
     fn new(name: &str) -> Folder {
-        Folder(Scratch::new(name))
+        Folder(ScratchDir::new(name))
     }
 
     /// Runs a tool in the folder. Its arguments are separated by spaces.
@@ -59,13 +59,13 @@ impl Folder {
 
     /// The subjects of the chain in a key store.
     fn chain(&self, name: &str) -> Result<Vec<String>, StoreError> {
-        let identity = store::identity(&self.read(name), PASSWORD)?.value;
+        let identity = store::load_identity(&self.read(name), PASSWORD)?.value;
         Ok(identity.chain.iter().map(|certificate| subject(certificate).unwrap()).collect())
     }
 
     /// The subjects in a trust store.
     fn trusted(&self, name: &str) -> Vec<String> {
-        let trusted = store::trusted(&self.read(name), PASSWORD).unwrap().value;
+        let trusted = store::load_trusted(&self.read(name), PASSWORD).unwrap().value;
         trusted.iter().map(|certificate| subject(certificate).unwrap()).collect()
     }
 }
@@ -81,7 +81,7 @@ fn encrypted_keys_of_openssl_are_read() {
              -out enc.pem {options}"
         ));
         let file = [folder.read("leaf.pem"), folder.read("enc.pem")].concat();
-        let wrong = store::identity(&file, "Secret").unwrap_err();
+        let wrong = store::load_identity(&file, "Secret").unwrap_err();
         std::fs::write(folder.0.path().join("store.pem"), file).unwrap();
         (folder.chain("store.pem"), wrong)
     };
@@ -122,8 +122,8 @@ fn pkcs12_stores_of_openssl_are_read() {
         ));
         assert_eq!(folder.chain("store.p12").unwrap(), ["CN=zk1", "CN=CA"], "{options}");
         assert_eq!(folder.trusted("store.p12"), ["CN=CA"], "{options}");
-        let warnings = store::trusted(&folder.read("store.p12"), PASSWORD).unwrap().warnings;
-        assert_eq!(warnings, [store::UNMARKED], "{options}");
+        let warnings = store::load_trusted(&folder.read("store.p12"), PASSWORD).unwrap().warnings;
+        assert_eq!(warnings, [store::NO_TRUST_ATTRIBUTE_WARNING], "{options}");
     }
 }
 
@@ -149,7 +149,8 @@ fn keys_that_cannot_be_used_are_named() {
             "openssl x509 -req -in leaf.csr -CA ca.pem -CAkey ca.key -set_serial 8 \
              -out other.pem {options}"
         ));
-        store::identity(&[folder.read("other.pem"), folder.read("key.pem")].concat(), "").map(drop)
+        store::load_identity(&[folder.read("other.pem"), folder.read("key.pem")].concat(), "")
+            .map(drop)
     };
     assert!(identity("").is_ok(), "version 1 is no reason");
     let error = identity("-sha1 -extfile leaf.cnf").unwrap_err().to_string();
@@ -159,18 +160,18 @@ fn keys_that_cannot_be_used_are_named() {
 #[test]
 fn ecdsa_is_checked_with_every_curve_and_hash() {
     let folder = Folder::new("ecdsa");
-    let read = |name| store::trusted(&folder.read(name), "").unwrap().value.remove(0);
+    let read = |name| store::load_trusted(&folder.read(name), "").unwrap().value.remove(0);
     for curve in ["P-256", "P-384", "P-521"] {
         folder.issue(&format!("-algorithm EC -pkeyopt ec_paramgen_curve:{curve}"));
         folder.run("openssl req -x509 -key key.pem -subj /CN=Root -out root.pem");
-        let mut trust = Trust::default();
+        let mut trust = TrustStore::default();
         trust.add(&read("root.pem")).unwrap();
         for hash in ["sha256", "sha384", "sha512"] {
             folder.run(&format!(
                 "openssl x509 -req -in leaf.csr -{hash} -CA root.pem -CAkey key.pem -out signed.pem"
             ));
             let now_s = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() as i64;
-            let check = |leaf: &[u8]| trust.check(leaf, &[], Role::Client, now_s).map(drop);
+            let check = |leaf: &[u8]| trust.check(leaf, &[], PeerRole::Client, now_s).map(drop);
             let leaf = read("signed.pem");
             assert_eq!(check(&leaf), Ok(()), "{curve} {hash}");
             for at in (0..leaf.len()).step_by(9) {
@@ -189,12 +190,16 @@ fn p521_keys_are_read_and_compared_with_their_certificate() {
     folder.run("openssl ec -in key.pem -no_public -out sec1.pem");
     folder.run("openssl ecparam -name secp521r1 -genkey -noout -out other.pem");
     folder.run("openssl ec -in other.pem -no_public -out bare.pem");
-    let open = |key| store::identity(&[folder.read("leaf.pem"), folder.read(key)].concat(), "");
+    let open =
+        |key| store::load_identity(&[folder.read("leaf.pem"), folder.read(key)].concat(), "");
     for key in ["key.pem", "sec1.pem"] {
         open(key).unwrap();
     }
     for key in ["other.pem", "bare.pem"] {
-        assert_eq!(open(key).unwrap_err(), KeyError::OfAnother { subject: "CN=zk1".into() }.into());
+        assert_eq!(
+            open(key).unwrap_err(),
+            KeyError::CertificateMismatch { subject: "CN=zk1".into() }.into()
+        );
     }
     for store in ["JKS", "PKCS12"] {
         folder.run(&format!(
@@ -235,5 +240,5 @@ fn stores_of_keytool_are_read() {
     assert_eq!(folder.trusted("new.p12"), ["CN=CA"]);
 
     folder.run(&format!("{generate} -keypass another -storetype JKS -keystore own.jks"));
-    assert_eq!(folder.chain("own.jks").unwrap_err(), KeyError::PasswordOfItsOwn.into());
+    assert_eq!(folder.chain("own.jks").unwrap_err(), KeyError::DifferentPassword.into());
 }

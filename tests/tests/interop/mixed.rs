@@ -8,27 +8,30 @@
 
 use std::time::Duration;
 
-use zk_tests::ensemble::committed_log::Left;
-use zk_tests::ensemble::load::{Load, Plan, Use};
-use zk_tests::ensemble::{Ensemble, compare};
-use zk_tests::fixture::Conn;
-use zk_tests::history::Promises;
+use zk_tests::ensemble::committed_log::MemberLog;
+use zk_tests::ensemble::load::{RecordedWorkload, ServerAccess, WorkloadPlan};
+use zk_tests::ensemble::{TestEnsemble, compare};
+use zk_tests::fixture::RawSession;
+use zk_tests::history::CheckedGuarantees;
 use zk_tests::ports::free_address;
 use zk_tests::raw::new_session;
 use zk_tests::rng::Rng;
-use zk_tests::rolling::LINES;
-use zk_tests::server::Kind;
-use zk_tests::tools::Release;
+use zk_tests::rolling::CONFIG_LINES;
+use zk_tests::server::ServerKind;
+use zk_tests::tools::ZooKeeperRelease;
 use zk_wire::Op;
 
-const OURS: Kind = Kind::Ours;
-const DEBIAN: Kind = Kind::Apache(Release::Debian38);
-const A38: Kind = Kind::Apache(Release::LATEST_38);
-const A39: Kind = Kind::Apache(Release::Apache39);
+const OURS: ServerKind = ServerKind::Ours;
+const DEBIAN: ServerKind = ServerKind::Apache(ZooKeeperRelease::Debian38);
+const A38: ServerKind = ServerKind::Apache(ZooKeeperRelease::LATEST_38);
+const A39: ServerKind = ServerKind::Apache(ZooKeeperRelease::Apache39);
 
 /// A learner is touched when the leader pings, every half of a tick; two ticks for a busy machine.
-const PROMISES: Promises =
-    Promises { linearizable_sync: false, session_order: false, expiry_slack_ms: Some(4_000) };
+const PROMISES: CheckedGuarantees = CheckedGuarantees {
+    linearizable_sync: false,
+    session_order: false,
+    expiry_slack_ms: Some(4_000),
+};
 
 /// The log lines that show how a learner caught up, ours and Apache's.
 const DIFF: [&str; 2] = ["syncing kind=13 ", "Getting a diff from the leader"];
@@ -36,29 +39,30 @@ const TRUNC: [&str; 2] = ["syncing kind=14 ", "Truncating log to get in sync wit
 const SNAP: [&str; 2] = ["syncing kind=15 ", "Getting a snapshot from leader"];
 
 struct Mixed {
-    ensemble: Ensemble,
-    load: Load,
+    ensemble: TestEnsemble,
+    load: RecordedWorkload,
     rng: Rng,
-    kinds: Vec<Kind>,
+    kinds: Vec<ServerKind>,
     voters: usize,
 }
 
 impl Mixed {
     /// Starts `voters` and `observers` and clients on all of them.
-    fn start(name: &str, voters: &[Kind], observers: &[Kind]) -> Mixed {
+    fn start(name: &str, voters: &[ServerKind], observers: &[ServerKind]) -> Mixed {
         let voter = voters.iter().map(|kind| (*kind, "participant"));
         let observer = observers.iter().map(|kind| (*kind, "observer"));
-        let all: Vec<(Kind, &str)> = voter.chain(observer).collect();
-        let mut ensemble = Ensemble::start(&all, &LINES);
+        let all: Vec<(ServerKind, &str)> = voter.chain(observer).collect();
+        let mut ensemble = TestEnsemble::start(&all, &CONFIG_LINES);
         ensemble.wait_serving(all.len());
         let seed = u64::from(name.bytes().fold(7u32, |sum, b| sum.wrapping_mul(31) + u32::from(b)));
         let places = all.iter().enumerate().map(|(at, (kind, _))| {
-            let usage = if kind.is_apache() { Use::Writes } else { Use::All };
+            let usage = if kind.is_apache() { ServerAccess::Writes } else { ServerAccess::All };
             (ensemble.address(at), usage)
         });
         let create2_in_multi = all.iter().all(|(kind, _)| *kind != DEBIAN);
-        let plan = Plan { readers: 3, writers: 3, timeout_ms: 20_000, seed, create2_in_multi };
-        let load = Load::start(places.collect(), plan);
+        let plan =
+            WorkloadPlan { readers: 3, writers: 3, timeout_ms: 20_000, seed, create2_in_multi };
+        let load = RecordedWorkload::start(places.collect(), plan);
         println!("{name}: seed {seed}");
         let kinds = all.iter().map(|(kind, _)| *kind).collect();
         let rng = Rng::new(seed);
@@ -70,7 +74,7 @@ impl Mixed {
     }
 
     fn progress(&self, count: u64) {
-        if !self.load.progresses(count, || {}) {
+        if !self.load.wait_for_writes(count, || {}) {
             let output = self.ensemble.servers.iter().map(|server| server.output());
             panic!("no progress:\n{}", output.collect::<Vec<_>>().join("\n----\n"));
         }
@@ -81,7 +85,7 @@ impl Mixed {
         let from = self.ensemble.servers[at].output().len();
         self.ensemble.respawn(at);
         self.ensemble.wait_until("serving again", |ensemble| ensemble.mode(at).is_some());
-        let printed = self.ensemble.printed(at, from);
+        let printed = self.ensemble.output_since(at, from);
         said.iter().any(|line| printed.contains(line))
     }
 
@@ -144,7 +148,7 @@ impl Mixed {
     fn leader_with_a_tail(&mut self, leader: usize, moved_on: bool) -> bool {
         let others: Vec<usize> = (0..self.voters).filter(|at| *at != leader).collect();
         for at in (0..self.count()).filter(|at| *at != leader) {
-            self.load.set_use(at, Use::Not);
+            self.load.set_access(at, ServerAccess::Denied);
         }
         // Readers stay away from Apache's servers.
         self.progress(20);
@@ -155,16 +159,17 @@ impl Mixed {
         others.iter().for_each(|at| self.ensemble.servers[*at].kill());
         self.ensemble.servers[leader].kill();
         self.load.pause();
-        let last = |at: &usize| Left::of(&self.ensemble.data_dir(*at)).last();
+        let last = |at: &usize| MemberLog::read(&self.ensemble.data_dir(*at)).last_zxid();
         let newest = others.iter().map(last).max().expect("there are others");
         let tail = last(&leader) > newest;
         // All others together elect the one that has most.
-        self.ensemble.set_end(newest);
+        self.ensemble.set_epoch_end(newest);
         others.iter().for_each(|at| self.ensemble.respawn(*at));
         self.ensemble.wait_serving(self.count() - 1);
         for at in 0..self.count() {
-            let usage = if self.kinds[at].is_apache() { Use::Writes } else { Use::All };
-            self.load.set_use(at, usage);
+            let usage =
+                if self.kinds[at].is_apache() { ServerAccess::Writes } else { ServerAccess::All };
+            self.load.set_access(at, usage);
         }
         if moved_on {
             self.load.resume();
@@ -180,7 +185,7 @@ impl Mixed {
         self.load.resume();
         self.progress(50);
         // Either way removes the tail. Even without clients a leader may move on, when a session expires.
-        let printed = self.ensemble.printed(leader, from);
+        let printed = self.ensemble.output_since(leader, from);
         let cut = SNAP.iter().chain(&TRUNC).any(|line| printed.contains(line));
         assert!(cut || !tail, "server {} kept what only it had:\n{printed}", leader + 1);
         tail && as_planned
@@ -197,7 +202,7 @@ impl Mixed {
 }
 
 /// The whole programme under each of these leaders.
-fn programme(name: &str, voters: &[Kind], observers: &[Kind], leaders: &[usize]) {
+fn programme(name: &str, voters: &[ServerKind], observers: &[ServerKind], leaders: &[usize]) {
     let mut mixed = Mixed::start(name, voters, observers);
     mixed.progress(100);
     for leader in leaders {
@@ -245,10 +250,11 @@ fn one_of_ours_leads_and_follows_a_38_and_a_39_member() {
 fn resumes_are_answered_behind_an_apache_observer_master() {
     let voters = [A39, OURS, OURS].map(|kind| (kind, "participant"));
     let line = format!("observerMasterPort={}", free_address().port());
-    let mut ensemble = Ensemble::start(&[&voters[..], &[(A39, "observer")]].concat(), &[&line]);
+    let mut ensemble = TestEnsemble::start(&[&voters[..], &[(A39, "observer")]].concat(), &[&line]);
     assert_ne!(ensemble.wait_serving(4), 0, "one of ours leads");
     let session = |at: usize| {
-        let mut conn = Conn::with(ensemble.address(3), &new_session(40_000)).expect("a session");
+        let mut conn = RawSession::with_handshake(ensemble.address(3), &new_session(40_000))
+            .expect("a session");
         if at % 2 == 1 {
             conn.ok(Op::CLOSE_SESSION, &[]);
         }
@@ -258,7 +264,7 @@ fn resumes_are_answered_behind_an_apache_observer_master() {
     std::thread::scope(|scope| {
         for (at, old) in sessions.iter().enumerate() {
             scope.spawn(move || {
-                let again = Conn::reattach(address, old, 40_000);
+                let again = RawSession::reattach(address, old, 40_000);
                 let lives = again.is_some_and(|it| it.session.session_id == old.session_id);
                 assert_eq!(lives, at % 2 == 0);
             });
@@ -269,8 +275,8 @@ fn resumes_are_answered_behind_an_apache_observer_master() {
 mod our_releases {
     use super::*;
 
-    const FIRST: Kind = Kind::Earlier("6a5aeec");
-    const SECOND: Kind = Kind::Earlier("2b9fb30");
+    const FIRST: ServerKind = ServerKind::Earlier("6a5aeec");
+    const SECOND: ServerKind = ServerKind::Earlier("2b9fb30");
 
     #[test]
     fn each_leads_and_follows_the_other_and_today_s_server() {

@@ -14,19 +14,19 @@
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use zk_tests::ensemble::Ensemble;
-use zk_tests::ensemble::compare::{self, Tree};
-use zk_tests::fixture::Conn;
-use zk_tests::raw::{self, Raw, new_session};
+use zk_tests::ensemble::TestEnsemble;
+use zk_tests::ensemble::compare::{self, TreeContents};
+use zk_tests::fixture::RawSession;
+use zk_tests::raw::{self, RawConnection, new_session};
 use zk_tests::record;
 use zk_tests::rng::Rng;
-use zk_tests::server::Kind;
-use zk_tests::tools::Release;
+use zk_tests::server::ServerKind;
+use zk_tests::tools::ZooKeeperRelease;
 use zk_tests::wait::DEADLINE;
 use zk_wire::{Acl, Code, Op, Writer};
 
-const OURS: Kind = Kind::Ours;
-const A39: Kind = Kind::Apache(Release::Apache39);
+const OURS: ServerKind = ServerKind::Ours;
+const A39: ServerKind = ServerKind::Apache(ZooKeeperRelease::Apache39);
 
 /// The settings that make a difference. Apache's servers do not read jute.maxbuffer here.
 const LINES: [&str; 6] = [
@@ -46,21 +46,21 @@ const PAUSES: usize = 3;
 const TIMEOUT_MS: i32 = 20_000;
 
 struct Workload {
-    ensemble: Ensemble,
-    conns: Vec<Option<Conn>>,
+    ensemble: TestEnsemble,
+    conns: Vec<Option<RawSession>>,
     rng: Rng,
     made: u32,
     /// Answers by code, for people.
     codes: std::collections::BTreeMap<i32, usize>,
 }
 
-fn connect(address: SocketAddr) -> Option<Conn> {
+fn connect(address: SocketAddr) -> Option<RawSession> {
     TcpStream::connect_timeout(&address, Duration::from_millis(500)).ok()?;
-    Conn::with(address, &new_session(TIMEOUT_MS))
+    RawSession::with_handshake(address, &new_session(TIMEOUT_MS))
 }
 
 /// What the znode `zookeeper_stats` of a quota on `top` must hold, by the tree itself.
-fn usage(tree: &Tree, top: &str) -> Vec<u8> {
+fn usage(tree: &TreeContents, top: &str) -> Vec<u8> {
     let below = format!("{top}/");
     let within = tree.iter().filter(|(path, _)| *path == top || path.starts_with(&below));
     let sizes: Vec<usize> =
@@ -69,7 +69,7 @@ fn usage(tree: &Tree, top: &str) -> Vec<u8> {
 }
 
 /// Takes the usage of a quota out of the comparison where only Apache members have counted wrongly.
-fn excuse_usage(trees: &mut [&mut Tree], kinds: &[Kind]) {
+fn excuse_usage(trees: &mut [&mut TreeContents], kinds: &[ServerKind]) {
     let paths: Vec<String> = trees[0].keys().cloned().collect();
     for path in &paths {
         let top = path.strip_prefix("/zookeeper/quota");
@@ -170,7 +170,7 @@ impl Workload {
         let Ok(stream) = TcpStream::connect_timeout(&address, Duration::from_millis(500)) else {
             return;
         };
-        let mut raw = Raw::over(stream);
+        let mut raw = RawConnection::from_stream(stream);
         if raw.handshake(&new_session(TIMEOUT_MS)).is_some() {
             let mut record = Vec::new();
             record.put_string("/cut off");
@@ -191,8 +191,8 @@ impl Workload {
             let (op, record) = self.request();
             let Some(conn) = &mut self.conns[at] else { continue };
             conn.send(op, &record);
-            match conn.answer_within(DEADLINE) {
-                Err(raw::Late) => panic!(
+            match conn.receive_within(DEADLINE) {
+                Err(raw::ReadTimeout) => panic!(
                     "no answer to {op:?} by server {}, {:?} leads:\n{}",
                     at + 1,
                     self.ensemble.leader().map(|leader| leader + 1),
@@ -209,7 +209,8 @@ impl Workload {
         let count = self.conns.len();
         self.ensemble.wait_serving(count);
         let places: Vec<SocketAddr> = (0..count).map(|at| self.ensemble.address(at)).collect();
-        let kinds: Vec<Kind> = self.ensemble.servers.iter().map(|server| server.kind()).collect();
+        let kinds: Vec<ServerKind> =
+            self.ensemble.servers.iter().map(|server| server.kind()).collect();
         compare::assert_equal_trees_after(&places, |trees| excuse_usage(trees, &kinds));
         self.ensemble.assert_no_mismatch();
     }
@@ -230,11 +231,11 @@ impl Workload {
         let before = self.ensemble.servers[at].output().len();
         self.ensemble.servers[at].respawn();
         self.ensemble
-            .wait_until("a start", |all| !all.servers[at].runs() || all.mode(at).is_some());
-        if self.ensemble.servers[at].runs() {
+            .wait_until("a start", |all| !all.servers[at].is_running() || all.mode(at).is_some());
+        if self.ensemble.servers[at].is_running() {
             return;
         }
-        let printed = self.ensemble.printed(at, before);
+        let printed = self.ensemble.output_since(at, before);
         let is_apache = self.ensemble.servers[at].kind().is_apache();
         assert!(is_apache && printed.contains("ACL not available for long"), "{printed}");
         println!("Apache member {} cannot load its own snapshot", at + 1);
@@ -243,13 +244,13 @@ impl Workload {
     }
 }
 
-fn run(name: &str, kinds: [Kind; 3]) {
+fn run(name: &str, kinds: [ServerKind; 3]) {
     let from_env = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let seed = from_env("MIXED_SEED").unwrap_or(20_261_220);
     let until = from_env("MIXED_S").map(|seconds| Instant::now() + Duration::from_secs(seconds));
     println!("{name}: seed {seed}");
     let members = kinds.map(|kind| (kind, "participant"));
-    let ensemble = Ensemble::start(&members, &LINES);
+    let ensemble = TestEnsemble::start(&members, &LINES);
     let conns = members.iter().map(|_| None).collect();
     let codes = Default::default();
     let mut workload = Workload { ensemble, conns, rng: Rng::new(seed), made: 0, codes };

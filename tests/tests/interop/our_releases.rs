@@ -5,30 +5,30 @@
 
 use std::time::Duration;
 
-use zk_tests::crowd::{Crowd, Noticed};
-use zk_tests::ensemble::{Ensemble, Member, compare};
+use zk_tests::crowd::{ClientCrowd, CrowdStats};
+use zk_tests::ensemble::{TestEnsemble, TestMember, compare};
 use zk_tests::raw::{framed, request};
-use zk_tests::reconfig::{Changing, open_as_super};
+use zk_tests::reconfig::{DynamicEnsemble, open_as_super};
 use zk_tests::record;
-use zk_tests::server::Kind;
+use zk_tests::server::ServerKind;
 use zk_wire::{Code, Op};
 
 /// Returns how many connections were closed in the upgrade, in two more rolling restarts, and on the way back.
-fn up_and_down(earlier: Kind) -> [usize; 4] {
-    let members = Member::all(&[(earlier, "participant"); 3]);
-    let mut ensemble = Ensemble::start_with(&members, |_, it| it.managed());
+fn up_and_down(earlier: ServerKind) -> [usize; 4] {
+    let members = TestMember::all(&[(earlier, "participant"); 3]);
+    let mut ensemble = TestEnsemble::start_with(&members, |_, it| it.managed());
     ensemble.wait_serving(3);
     let addresses = [0, 1, 2].map(|at| ensemble.address(at));
-    let crowd = Crowd::start(&addresses, 60, Duration::from_millis(50));
+    let crowd = ClientCrowd::start(&addresses, 60, Duration::from_millis(50));
     crowd.take();
-    let closed = [Kind::Ours, Kind::Ours, Kind::Ours, earlier].map(|kind| {
+    let closed = [ServerKind::Ours, ServerKind::Ours, ServerKind::Ours, earlier].map(|kind| {
         // The leader goes first, so that each version leads the other.
         let leader = ensemble.wait_serving(3);
         let restart = |at: usize| {
             ensemble.servers[at].install(kind);
-            ensemble.restart_as_left(at);
+            ensemble.restart_keeping_config(at);
             ensemble.wait_serving(3);
-            let noticed = Noticed::sum(&crowd.take());
+            let noticed = CrowdStats::sum(&crowd.take());
             assert!(noticed.errors.is_empty(), "{noticed}\n{}", ensemble.output());
             noticed.closed
         };
@@ -43,28 +43,28 @@ fn up_and_down(earlier: Kind) -> [usize; 4] {
 #[test]
 fn connections_are_kept_once_no_member_is_of_a_release() {
     for release in ["6a5aeec", "2b9fb30"] {
-        let closed = up_and_down(Kind::Earlier(release));
+        let closed = up_and_down(ServerKind::Earlier(release));
         assert!(closed[0] >= 60 && closed[2] == 0 && closed[3] >= 60, "{release}: {closed:?}");
     }
 }
 
 #[test]
 fn connections_are_handed_over_from_and_to_the_first_version_of_format_1() {
-    assert_eq!(up_and_down(Kind::Earlier("15c105d")), [0; 4]);
+    assert_eq!(up_and_down(ServerKind::Earlier("15c105d")), [0; 4]);
 }
 
 /// A write that is proposed just after a reconfig is committed with a txn that changes nothing.
 #[test]
 fn releases_follow_a_leader_that_commits_a_write_after_a_reconfig() {
-    let kinds = [Kind::Earlier("6a5aeec"), Kind::Earlier("2b9fb30"), Kind::Ours];
-    let mut ensemble = Changing::start(kinds, &[]);
+    let kinds = [ServerKind::Earlier("6a5aeec"), ServerKind::Earlier("2b9fb30"), ServerKind::Ours];
+    let mut ensemble = DynamicEnsemble::start(kinds, &[]);
     while let Some(sid) = ensemble.leader().filter(|sid| *sid != 3) {
         ensemble.servers.get_mut(&sid).unwrap().kill();
         ensemble.wait_until("another leader", |it| it.leader().is_some());
         ensemble.servers.get_mut(&sid).unwrap().respawn();
         ensemble.wait_until("its return", |it| it.mode(sid).is_some());
     }
-    ensemble.spawn(Kind::Ours, 4, "participant");
+    ensemble.spawn(ServerKind::Ours, 4, "participant");
     ensemble.wait_until("the new server", |it| it.mode(4).is_some());
     let mut conn = open_as_super(ensemble.address(3)).unwrap();
     let change = record::reconfig(Some(&ensemble.line(4, "participant")));

@@ -8,11 +8,11 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use zk_tests::fake_server::hostile;
+use zk_tests::fake_server::start_hostile;
 use zk_tests::fixture;
 use zk_tests::program::{profile_dir, root, run};
 use zk_tests::rng::Rng;
-use zk_tests::scratch::Scratch;
+use zk_tests::scratch::ScratchDir;
 
 /// What the sanitizer cannot see of the standard library, which is not compiled with it: the last
 /// owner of an `Arc` frees after a fence, and a thread's own record goes the same way. So does a
@@ -45,7 +45,7 @@ fn parts() -> Parts {
 /// Compiles with the sanitizer, and links with the one that came with the library.
 fn link(
     parts: &Parts,
-    scratch: &Scratch,
+    scratch: &ScratchDir,
     sources: &[&str],
     flags: &[&str],
     archive: &str,
@@ -66,13 +66,13 @@ fn link(
     program
 }
 
-fn own(parts: &Parts, scratch: &Scratch, name: &str) -> PathBuf {
+fn own(parts: &Parts, scratch: &ScratchDir, name: &str) -> PathBuf {
     let source = format!("tests/clients/c/capi/{name}.c");
     link(parts, scratch, &[&source], &["-std=c99", "-Iinclude"], "libzkcapi.a")
 }
 
 /// Ready to run; the first race ends it with a code of its own.
-fn watched(scratch: &Scratch, program: &Path) -> Command {
+fn watched(scratch: &ScratchDir, program: &Path) -> Command {
     let unseen = scratch.path().join("unseen");
     std::fs::write(&unseen, UNSEEN).expect("a scratch directory can be written");
     let options = format!("suppressions={} halt_on_error=1 exitcode=66", unseen.display());
@@ -84,7 +84,7 @@ fn watched(scratch: &Scratch, program: &Path) -> Command {
 #[test]
 fn the_sanitizer_sees_a_race() {
     let parts = parts();
-    let scratch = Scratch::new("races");
+    let scratch = ScratchDir::new("races");
     let program = own(&parts, &scratch, "planted");
     let output = watched(&scratch, &program).output().expect("what was compiled runs");
     assert_eq!(output.status.code(), Some(66));
@@ -96,7 +96,7 @@ fn the_c_library_has_no_races() {
     let parts = parts();
     for name in ["calls", "misuse", "threads", "closing", "loop"] {
         let server = fixture::server();
-        let scratch = Scratch::new("races");
+        let scratch = ScratchDir::new("races");
         let program = own(&parts, &scratch, name);
         let text = run(watched(&scratch, &program).arg(server.address().to_string()));
         assert!(text.starts_with("done"), "{name}: {text}");
@@ -106,9 +106,9 @@ fn the_c_library_has_no_races() {
 #[test]
 fn strange_and_dying_servers_make_no_races() {
     let parts = parts();
-    let scratch = Scratch::new("races");
+    let scratch = ScratchDir::new("races");
     let program = own(&parts, &scratch, "hostile");
-    let text = run(watched(&scratch, &program).arg(hostile(4).to_string()).arg("20"));
+    let text = run(watched(&scratch, &program).arg(start_hostile(4).to_string()).arg("20"));
     assert!(text.starts_with("done"), "{text}");
     let mut server = fixture::server();
     let address = server.address().to_string();
@@ -128,7 +128,7 @@ fn the_drop_in_has_no_races() {
     let parts = parts();
     for name in ["many_threads", "misuse"] {
         let server = fixture::server();
-        let scratch = Scratch::new("races");
+        let scratch = ScratchDir::new("races");
         let source = format!("tests/clients/c/dropin/{name}.c");
         let sources = [&source, "libzkclient/dropin/shim.c", "libzkclient/dropin/jute.c"];
         let flags = ["-std=gnu11", "-Iinclude/zookeeper", "-DTHREADED", "-DZKD_THREADED=1"];

@@ -2,11 +2,11 @@
 
 use std::process::Command;
 
-use zk_tests::ensemble::{Ensemble, Member, compare};
-use zk_tests::fixture::{Conn, multi_results};
-use zk_tests::program::{our_binary, zkctl_binary};
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::Release;
+use zk_tests::ensemble::{TestEnsemble, TestMember, compare};
+use zk_tests::fixture::{RawSession, multi_results};
+use zk_tests::program::{agent_binary, zkctl_binary};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tools::ZooKeeperRelease;
 use zk_tests::{record, wait};
 use zk_wire::{Acl, Code, Op, perms};
 
@@ -44,7 +44,7 @@ fn writes(top: &str) -> Vec<(Op, Vec<u8>)> {
 }
 
 /// Makes every kind of txn but a reconfig. The session stays open.
-fn write_all(conn: &mut Conn, top: &str) {
+fn write_all(conn: &mut RawSession, top: &str) {
     let [alone, multi, failed] = ["alone", "multi", "failed"].map(|name| format!("/{top}-{name}"));
     writes(&alone).iter().for_each(|(op, record)| drop(conn.ok(*op, record)));
     conn.ok(Op::SET_ACL, &record::set_acl(&alone, &[Acl::new(perms::ALL, "ip", "127.0.0.1")], 0));
@@ -64,13 +64,15 @@ fn write_all(conn: &mut Conn, top: &str) {
 
 /// Goal: a member of this release applies every txn of our leader, and has the same tree.
 /// Method: the txns reach it as proposals, from its own log after a restart, and by a DIFF.
-fn follows(release: Release) {
-    let kinds = [Kind::Apache(release), Kind::Ours, Kind::Ours].map(|kind| (kind, "participant"));
-    let members: Vec<_> = Member::all(&kinds).into_iter().map(Member::listing_client).collect();
-    let mut ensemble = Ensemble::start_with(&members, |_, options| options.lines(&LINES));
+fn follows(release: ZooKeeperRelease) {
+    let kinds = [ServerKind::Apache(release), ServerKind::Ours, ServerKind::Ours]
+        .map(|kind| (kind, "participant"));
+    let members: Vec<_> =
+        TestMember::all(&kinds).into_iter().map(TestMember::with_client_address).collect();
+    let mut ensemble = TestEnsemble::start_with(&members, |_, options| options.lines(&LINES));
     assert_ne!(ensemble.wait_serving(3), 0, "a higher id leads");
     let places = [0, 1, 2].map(|at| ensemble.address(at));
-    let mut conns = places.map(Conn::open);
+    let mut conns = places.map(RawSession::open);
     for (at, conn) in conns.iter_mut().enumerate() {
         write_all(conn, &at.to_string());
     }
@@ -82,16 +84,20 @@ fn follows(release: Release) {
     assert_eq!(conns[0].stat("/restored-1-0").version, 3);
     assert_eq!(conns[0].create("/restored-2-0/", 2), "/restored-2-0/0000000280");
     conns.iter_mut().for_each(|conn| drop(conn.ok(Op::CLOSE_SESSION, &[])));
-    let mut conn = Conn::open(places[1]);
+    let mut conn = RawSession::open(places[1]);
     conn.ok(Op::AUTH, &record::auth("digest", b"super:test"));
-    let observer = Member { role: "observer", ..Member::new(4, Kind::Ours) }.listing_client();
+    let observer = TestMember { role: "observer", ..TestMember::new(4, ServerKind::Ours) }
+        .with_client_address();
     conn.ok(Op::RECONFIG, &record::reconfig(Some(&observer.line())));
     compare::assert_equal_trees(&places);
-    assert_eq!(Conn::open(places[0]).data("/zookeeper/config").0, conn.data("/zookeeper/config").0);
+    assert_eq!(
+        RawSession::open(places[0]).data("/zookeeper/config").0,
+        conn.data("/zookeeper/config").0
+    );
     ensemble.servers[0].kill();
     write_all(&mut conn, "missed");
     conn.ok(Op::CLOSE_SESSION, &[]);
-    ensemble.servers[0].respawn_as_left();
+    ensemble.servers[0].respawn_keeping_config();
     ensemble.wait_serving(3);
     compare::assert_equal_trees(&places);
     ensemble.assert_no_mismatch();
@@ -99,47 +105,48 @@ fn follows(release: Release) {
 
 #[test]
 fn a_member_of_3_5_10_follows() {
-    follows(Release::Older("3.5.10"));
+    follows(ZooKeeperRelease::Older("3.5.10"));
 }
 
 #[test]
 fn a_member_of_3_6_4_follows() {
-    follows(Release::Older("3.6.4"));
+    follows(ZooKeeperRelease::Older("3.6.4"));
 }
 
 #[test]
 fn a_member_of_3_7_1_follows() {
-    follows(Release::Older("3.7.1"));
+    follows(ZooKeeperRelease::Older("3.7.1"));
 }
 
 #[test]
 fn a_member_of_3_8_0_follows() {
-    follows(Release::Older("3.8.0"));
+    follows(ZooKeeperRelease::Older("3.8.0"));
 }
 
 #[test]
 fn a_member_of_3_8_7_follows() {
-    follows(Release::LATEST_38);
+    follows(ZooKeeperRelease::LATEST_38);
 }
 
 #[test]
 fn a_member_of_3_9_follows() {
-    follows(Release::Apache39);
+    follows(ZooKeeperRelease::Apache39);
 }
 
 #[test]
 fn a_setting_gives_clients_of_3_9_the_stat_of_a_create2_in_a_multi() {
-    let kinds = [Kind::Apache(Release::Apache39), Kind::Ours, Kind::Ours];
+    let kinds =
+        [ServerKind::Apache(ZooKeeperRelease::Apache39), ServerKind::Ours, ServerKind::Ours];
     let lines = [LINES[0], LINES[1], "agent.create2InMulti=true"];
-    let mut ensemble = Ensemble::start(&kinds.map(|kind| (kind, "participant")), &lines);
+    let mut ensemble = TestEnsemble::start(&kinds.map(|kind| (kind, "participant")), &lines);
     assert_ne!(ensemble.wait_serving(3), 0, "a higher id leads");
     let multi = record::multi(&[(Op::CREATE2, record::create("/a", b"", 0))]);
-    let reply = Conn::open(ensemble.address(0)).call(Op::MULTI, &multi);
+    let reply = RawSession::open(ensemble.address(0)).call(Op::MULTI, &multi);
     assert_eq!(multi_results(&reply.record), [(Op::CREATE2.0, 0)]);
 }
 
 /// Runs `zkctl migrate` in a server's home. Returns the exit code and the last line.
-fn migrate(server: &Server, words: &str, stop: &str, start: &str) -> (i32, String) {
+fn migrate(server: &TestServer, words: &str, stop: &str, start: &str) -> (i32, String) {
     let mut command = Command::new(zkctl_binary());
     command.arg("migrate").args(words.split(' ')).args(["--stop", stop, "--start", start]);
     let ran = command.current_dir(server.home()).output().unwrap();
@@ -152,8 +159,11 @@ const FROM: &str = "from-zookeeper --conf zoo.cfg --to ./new.cfg --data-dir ./ne
 #[test]
 fn a_migration_refuses_3_4_and_members_that_are_not_those_named() {
     for release in ["3.4.14", "3.8.0"] {
-        let members = Member::all(&[(Kind::Apache(Release::Older(release)), "participant"); 3]);
-        let mut ensemble = Ensemble::start_with(&members, |_, options| options.lines(&LINES[..2]));
+        let members = TestMember::all(
+            &[(ServerKind::Apache(ZooKeeperRelease::Older(release)), "participant"); 3],
+        );
+        let mut ensemble =
+            TestEnsemble::start_with(&members, |_, options| options.lines(&LINES[..2]));
         let leader = ensemble.wait_serving(3);
         let (own, other) = ((leader + 1) % 3, (leader + 2) % 3);
         let in_place = |all: &[usize]| {
@@ -187,14 +197,16 @@ fn a_migration_refuses_3_4_and_members_that_are_not_those_named() {
 /// Method: the first start command only fails; the second serves a write before it does.
 #[test]
 fn a_failed_migration_names_the_server_with_the_newest_data() {
-    let mut server = Server::start(Options::new(Kind::Apache(Release::Older("3.4.14"))));
-    Conn::open(server.address()).create("/before", 0);
+    let mut server = TestServer::start(TestServerOptions::new(ServerKind::Apache(
+        ZooKeeperRelease::Older("3.4.14"),
+    )));
+    RawSession::open(server.address()).create("/before", 0);
     server.kill();
     let (code, said) = migrate(&server, FROM, "true", "false");
     assert!(code == 1 && said.contains("ZooKeeper has the newest data"), "{said}");
     let start = format!(
         "'{}' --config new.cfg > new.log 2>&1 & '{}' -s {} --timeout 60 create /before/since; kill $!; wait; false",
-        our_binary().display(),
+        agent_binary().display(),
         zkctl_binary().display(),
         server.address()
     );

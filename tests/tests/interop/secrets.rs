@@ -9,14 +9,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use zk_agent::settings::Word;
-use zk_tests::credentials::Files;
-use zk_tests::ensemble::Ensemble;
-use zk_tests::fixture::Conn;
+use zk_tests::credentials::TestCredentials;
+use zk_tests::ensemble::TestEnsemble;
+use zk_tests::fixture::RawSession;
 use zk_tests::four_letter::ask;
 use zk_tests::ports::free_address;
-use zk_tests::process::{self, Process};
-use zk_tests::program::{our_binary, zkctl_binary};
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::process::{self, TestProcess};
+use zk_tests::program::{agent_binary, zkctl_binary};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::{four_letter, record, tools, wait};
 use zk_wire::Op;
 
@@ -45,11 +45,11 @@ fn printed(output: &Output) -> String {
 }
 
 /// Key stores with passwords, as `NAME.p12`.
-struct Stores(Files);
+struct Stores(TestCredentials);
 
 impl Stores {
     fn new() -> Stores {
-        let stores = Stores(Files::new());
+        let stores = Stores(TestCredentials::new());
         stores.write("key", &stores.0.server.clone(), "");
         stores.write("trust", &stores.0.ca.clone(), "-nokeys");
         stores
@@ -80,13 +80,13 @@ impl Stores {
     }
 
     /// A server with a password in each key that takes one.
-    fn options(&self) -> Options {
+    fn options(&self) -> TestServerOptions {
         let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
         let word = password("jaas");
         let jaas = format!("Server {{\n  {module}\n  user_ann=\"{word}\";\n}};\n");
         let jaas = self.0.write("jaas.conf", &jaas).display().to_string();
         let users = self.0.write("users", &format!("bob:{}\n", password("users")));
-        let mut options = Options::new(Kind::Ours)
+        let mut options = TestServerOptions::new(ServerKind::Ours)
             .property("java.security.auth.login.config", &jaas)
             .line(&format!("sasl.users={}", users.display()))
             .line(&format!("SASLAuthenticationProvider.superPassword={}", password("sasl")))
@@ -100,8 +100,8 @@ impl Stores {
 }
 
 /// What `check-config` prints for a server.
-fn checked(server: &Server) -> String {
-    let mut command = Command::new(our_binary());
+fn checked(server: &TestServer) -> String {
+    let mut command = Command::new(agent_binary());
     let output = run(command.arg("check-config").arg(server.home().join("zoo.cfg")));
     assert!(output.status.success(), "{}", printed(&output));
     printed(&output)
@@ -117,7 +117,7 @@ fn assert_process_is_clean(pid: u32) {
 }
 
 /// `zkctl` as a user with this password, which is stored in a file.
-fn whoami(server: &Server, files: &Files, user: &str, word: &str) -> Output {
+fn whoami(server: &TestServer, files: &TestCredentials, user: &str, word: &str) -> Output {
     let file = files.write("word", word);
     let mut command = Command::new(zkctl_binary());
     command.env_remove("ZKCTL_SERVERS").env_remove("ZKCTL_AUTH");
@@ -128,7 +128,7 @@ fn whoami(server: &Server, files: &Files, user: &str, word: &str) -> Output {
 #[test]
 fn a_server_shows_no_password() {
     let stores = Stores::new();
-    let server = Server::start(stores.options());
+    let server = TestServer::start(stores.options());
     // Clients that authenticate by each of them, with the right password and with a wrong one.
     for (user, key) in [("ann", "jaas"), ("bob", "users"), ("super", "sasl")] {
         let ran = whoami(&server, &stores.0, user, &password(key));
@@ -137,7 +137,7 @@ fn a_server_shows_no_password() {
         assert!(!ran.status.success(), "{}", printed(&ran));
         assert_clean("zkctl", &printed(&ran));
     }
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.ok(Op::AUTH, &record::auth("digest", format!("eve:{}", password("eve")).as_bytes()));
     conn.ok(Op::CREATE, &record::create("/data", password("data").as_bytes(), 0));
 
@@ -159,13 +159,13 @@ fn a_member_of_an_ensemble_shows_no_password() {
     let mut lines = stores.lines("ssl.quorum.").to_vec();
     lines.extend(["sslQuorum=true", "agent.logLevel=debug"].map(str::to_owned));
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant"); 3], &lines);
+    let mut ensemble = TestEnsemble::start(&[(ServerKind::Ours, "participant"); 3], &lines);
     ensemble.wait_serving(3);
     for name in Word::ALL.iter().map(|word| word.text()) {
         let answer = four_letter::try_ask(ensemble.address(0), name).expect("it serves");
         assert_clean(name, &format!("{name}\n{answer}"));
     }
-    let mut conn = Conn::open(ensemble.address(0));
+    let mut conn = RawSession::open(ensemble.address(0));
     let config = conn.ok(Op::GET_DATA, &record::path_watch("/zookeeper/config", false));
     assert_clean("/zookeeper/config", &String::from_utf8_lossy(&config));
     assert_clean("the log", &ensemble.output());
@@ -192,7 +192,7 @@ fn mistakes_with_passwords_show_none() {
         (format!("java.security.auth.login.config={}", file("bare.conf", &bare)), "bare.conf:2"),
     ];
     for (line, named) in cases {
-        let text = Server::refusal(stores.options().line(&line));
+        let text = TestServer::expect_startup_failure(stores.options().line(&line));
         assert!(text.contains(named), "{line}: {text}");
         assert_clean(&line.replace(&wrong, "..."), &text);
     }
@@ -202,7 +202,7 @@ fn mistakes_with_passwords_show_none() {
 #[test]
 fn a_container_shows_no_password() {
     let stores = Stores::new();
-    let binary = our_binary();
+    let binary = agent_binary();
     let address = free_address();
     let (home, output) = (stores.0.home(), stores.0.home().join("output"));
     let folder = |name: &str| home.join(name).display().to_string();
@@ -227,7 +227,8 @@ fn a_container_shows_no_password() {
         ("ZOO_CLIENT_PASSWORD", password("client")),
         ("ZOO_CFG_EXTRA", format!("{extra} {digest}")),
     ];
-    let child = Process::spawn(process::command(binary).arg("container").envs(variables), &output);
+    let child =
+        TestProcess::spawn(process::command(binary).arg("container").envs(variables), &output);
     wait::until("it serves", || four_letter::try_ask(address, "ruok").as_deref() == Some("imok"));
     for name in Word::ALL.iter().map(|word| word.text()) {
         let answer = four_letter::try_ask(address, name).expect("it serves");

@@ -7,10 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zk_tests::drive::{Driver, Stimulus, chaos};
+use zk_tests::drive::{DriverEvent, ReplicaDriver, chaos};
 use zk_tests::rng::Rng;
 use zk_tests::search_size::search_size;
-use zk_wire::frame::{self, Cut};
+use zk_wire::frame::{self, FrameStatus};
 use zk_wire::request::{encode_create, encode_path_watch, encode_set_data, flags};
 use zk_wire::{Acl, Code, Op, Reader, Stat};
 use zkclient::State;
@@ -60,7 +60,7 @@ struct Client {
 }
 
 struct World {
-    driver: Driver,
+    driver: ReplicaDriver,
     rng: Rng,
     now_ms: u64,
     clients: Vec<Client>,
@@ -88,7 +88,7 @@ impl World {
             Client { session, conn: None, up: vec![], down: vec![], book, last_set: 0 }
         });
         World {
-            driver: Driver::new(chaos::config(1), chaos::start()),
+            driver: ReplicaDriver::new(chaos::config(1), chaos::start_time()),
             rng: Rng::new(seed),
             now_ms: 0,
             clients: clients.collect(),
@@ -149,11 +149,11 @@ impl World {
         let count = if self.healthy { count } else { self.rng.below(count + 1) };
         client.up.extend_from_slice(&client.session.output()[..count]);
         client.session.sent(count);
-        while let Cut::Frame { length } = frame::cut(&self.clients[at].up, usize::MAX) {
+        while let FrameStatus::Complete { length } = frame::peek(&self.clients[at].up, usize::MAX) {
             let frame = self.clients[at].up[4..4 + length].to_vec();
             self.clients[at].up.drain(..4 + length);
             if self.driver.open.contains(&conn) && !self.driver.closing.contains(&conn) {
-                self.driver.step(&Stimulus::Frame(conn, frame));
+                self.driver.step(&DriverEvent::Frame(conn, frame));
             }
         }
         self.collect();
@@ -174,7 +174,7 @@ impl World {
                 // What was sent before it arrives before the end.
                 Some(at) if self.clients[at].down.is_empty() => self.cut(at),
                 Some(_) => {}
-                None => self.driver.step(&Stimulus::Closed(conn)),
+                None => self.driver.step(&DriverEvent::Closed(conn)),
             }
         }
     }
@@ -193,7 +193,7 @@ impl World {
 
     fn cut(&mut self, at: usize) {
         if let Some(conn) = self.clients[at].conn.take() {
-            self.driver.step(&Stimulus::Closed(conn));
+            self.driver.step(&DriverEvent::Closed(conn));
             let client = &mut self.clients[at];
             client.up = vec![];
             client.down = vec![];
@@ -209,7 +209,7 @@ impl World {
             match ask {
                 Ask::HangUp => {
                     if let Some(conn) = self.clients[at].conn.take() {
-                        self.driver.step(&Stimulus::Closed(conn));
+                        self.driver.step(&DriverEvent::Closed(conn));
                     }
                     self.clients[at].up = vec![];
                     self.clients[at].down = vec![];
@@ -226,7 +226,7 @@ impl World {
                         self.book(at, &[]);
                         continue;
                     }
-                    self.driver.step(&Stimulus::Opened(conn));
+                    self.driver.step(&DriverEvent::Opened(conn));
                     self.clients[at].conn = Some(conn);
                     self.clients[at].session.on_connected(self.now_ms);
                 }
@@ -277,7 +277,7 @@ impl World {
             94 if self.rng.one_in(8) => self.pass(9_000),
             _ => {
                 if self.driver.logged() > self.driver.durable {
-                    self.driver.step(&Stimulus::Durable(self.driver.logged()));
+                    self.driver.step(&DriverEvent::Durable(self.driver.logged()));
                 }
                 self.collect();
             }
@@ -286,7 +286,7 @@ impl World {
 
     fn pass(&mut self, ms: u64) {
         self.now_ms += ms;
-        self.driver.step(&Stimulus::Tick(ms as i64, ms as i64));
+        self.driver.step(&DriverEvent::Tick(ms as i64, ms as i64));
         self.collect();
         for at in 0..self.clients.len() {
             while self.clients[at].session.deadline_ms() <= self.now_ms {
@@ -327,10 +327,10 @@ trait SettleLog {
     fn settle_log(&mut self);
 }
 
-impl SettleLog for Driver {
+impl SettleLog for ReplicaDriver {
     fn settle_log(&mut self) {
         while self.logged() > self.durable {
-            self.step(&Stimulus::Durable(self.logged()));
+            self.step(&DriverEvent::Durable(self.logged()));
         }
     }
 }
@@ -406,7 +406,7 @@ fn run(seed: u64) -> (Vec<(usize, String)>, [usize; 4]) {
         zk_wire::header::RequestHeader { xid: 1 + xid as i32, op: Op::CREATE }.encode(&mut body);
         encode_create(&mut body, path, None, &Acl::open(), flags::PERSISTENT, None);
         world.driver.settle_log();
-        world.driver.step(&Stimulus::Frame(90, body));
+        world.driver.step(&DriverEvent::Frame(90, body));
     }
     world.driver.settle_log();
     world.driver.sent.clear();

@@ -1,7 +1,7 @@
 //! The core gives the same effects for the same events, whatever else is different.
 
-use zk_tests::drive::chaos::{self, Chaos};
-use zk_tests::drive::{Driver, Portrait};
+use zk_tests::drive::chaos::{self, EventGenerator};
+use zk_tests::drive::{DatabaseState, ReplicaDriver};
 use zk_tests::search_size::search_size;
 
 const STEPS: usize = 40_000;
@@ -11,14 +11,14 @@ const STEPS: usize = 40_000;
 /// other addresses, and one of them is given a fresh list of effects each time.
 fn twins(seed: u64) {
     let config = chaos::config(seed);
-    let mut first = Driver::new(config.clone(), chaos::start());
+    let mut first = ReplicaDriver::new(config.clone(), chaos::start_time());
     let _elsewhere: Vec<Vec<u8>> = (0..500).map(|n| vec![0; n * 7]).collect();
-    let mut second = Driver::new(config, chaos::start());
-    let mut chaos = Chaos::new(seed);
+    let mut second = ReplicaDriver::new(config, chaos::start_time());
+    let mut chaos = EventGenerator::new(seed);
     let mut effects = 0;
     let mut appended = 0;
     for at in 0..STEPS {
-        let event = chaos.next(&first);
+        let event = chaos.next_event(&first);
         first.step(&event);
         second.effects = Default::default();
         second.step(&event);
@@ -33,12 +33,15 @@ fn twins(seed: u64) {
         );
         effects += a.list.len();
         appended = first.log.len();
-        chaos.look(&mut first);
+        chaos.consume_replies(&mut first);
         second.sent.clear();
     }
     println!("seed {seed}: {effects} effects, {appended} txns");
     assert!(appended > STEPS / 10, "seed {seed}: {appended} txns are too few to show anything");
-    assert_eq!(Portrait::of_replica(&first.replica), Portrait::of_replica(&second.replica));
+    assert_eq!(
+        DatabaseState::of_replica(&first.replica),
+        DatabaseState::of_replica(&second.replica)
+    );
 }
 
 #[test]
@@ -51,12 +54,12 @@ fn same_events_give_same_effects() {
 #[test]
 fn other_events_give_other_effects() {
     let digest = |seed| {
-        let mut driver = Driver::new(chaos::config(seed), chaos::start());
-        let mut chaos = Chaos::new(seed);
+        let mut driver = ReplicaDriver::new(chaos::config(seed), chaos::start_time());
+        let mut chaos = EventGenerator::new(seed);
         for _ in 0..3_000 {
-            let event = chaos.next(&driver);
+            let event = chaos.next_event(&driver);
             driver.step(&event);
-            chaos.look(&mut driver);
+            chaos.consume_replies(&mut driver);
         }
         driver.settle();
         driver.replica.tree().digest()

@@ -1,27 +1,27 @@
 //! Limits apply to what a request expands to: its txn, or its reply.
 
 use zk_core::{Config, Effect};
-use zk_tests::drive::{Driver, Portrait, Stimulus, chaos, expansion};
-use zk_tests::raw::{Reply, request};
+use zk_tests::drive::{DatabaseState, DriverEvent, ReplicaDriver, chaos, expansion};
+use zk_tests::raw::{RawReply, request};
 use zk_tests::record;
 use zk_tests::search_size::search_size;
 use zk_wire::{Acl, Code, Op};
 
 const LARGE: usize = 900_000;
 
-fn driver(config: Config) -> Driver {
+fn driver(config: Config) -> ReplicaDriver {
     let password_digest = Some((|bytes| format!("{bytes:x?}")) as fn(&[u8]) -> String);
-    let mut driver = Driver::new(Config { password_digest, ..config }, chaos::start());
+    let mut driver = ReplicaDriver::new(Config { password_digest, ..config }, chaos::start_time());
     (0..2).for_each(|conn| driver.connect(conn, 0));
     driver.settle();
     driver
 }
 
-fn send(driver: &mut Driver, conn: u32, op: Op, record: &[u8]) {
-    driver.step(&Stimulus::Frame(conn, request(1, op, record)));
+fn send(driver: &mut ReplicaDriver, conn: u32, op: Op, record: &[u8]) {
+    driver.step(&DriverEvent::Frame(conn, request(1, op, record)));
 }
 
-fn log_in(driver: &mut Driver, user: &str) -> Code {
+fn log_in(driver: &mut ReplicaDriver, user: &str) -> Code {
     driver.call(Op::AUTH, &record::auth("digest", user.as_bytes()))
 }
 
@@ -31,7 +31,7 @@ fn identities_do_not_grow_a_txn_without_bound() {
     (0..500).for_each(|user| assert_eq!(log_in(&mut driver, &format!("{user}:p")), Code::OK));
     let own = |entries: i32| (1..=entries).map(|n| Acl::new(n, "auth", "")).collect::<Vec<_>>();
     let create = |entries| record::create_acl("/n", None, &own(entries), 2);
-    let before = Portrait::of_replica(&driver.replica).digest;
+    let before = DatabaseState::of_replica(&driver.replica).digest;
     for (op, record) in [
         (Op::MULTI, record::multi(&vec![(Op::CREATE, create(1)); 2_000])),
         (Op::CREATE, create(2_000)),
@@ -40,7 +40,7 @@ fn identities_do_not_grow_a_txn_without_bound() {
         assert_eq!(driver.call(op, &record), Code::BAD_ARGUMENTS, "{op:?}");
         assert!(driver.log.last().unwrap().1.len() < 100);
     }
-    assert_eq!(Portrait::of_replica(&driver.replica).digest, before);
+    assert_eq!(DatabaseState::of_replica(&driver.replica).digest, before);
     let fits = record::multi(&vec![(Op::CREATE, create(1)); 100]);
     assert_eq!(driver.call(Op::MULTI, &fits), Code::OK);
     assert!(driver.log.last().unwrap().1.len() > 1 << 20);
@@ -74,7 +74,7 @@ fn a_multi_of_reads_has_a_bounded_reply() {
     assert_eq!(driver.call(Op::MULTI_READ, &reads(30)), Code::OK);
     send(&mut driver, 0, Op::MULTI_READ, &reads(400));
     assert!(driver.effects.list.iter().any(|it| matches!(it, Effect::Refused { .. })));
-    assert_eq!(Reply::parse(&driver.sent[0].1).header.code, Code::BAD_ARGUMENTS);
+    assert_eq!(RawReply::parse(&driver.sent[0].1).header.code, Code::BAD_ARGUMENTS);
 }
 
 /// Goal: the core pauses a client after a few waiting reads of a large znode, in each queue.

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use zk_core::{Config, ConnId};
-use zk_tests::drive::model::{Answer, Change, Model};
-use zk_tests::drive::{Driver, Portrait, Stimulus, chaos, load};
-use zk_tests::raw::{Reply, request};
+use zk_tests::drive::model::{ChangeResult, TreeChange, TreeModel};
+use zk_tests::drive::{DatabaseState, DriverEvent, ReplicaDriver, chaos, load};
+use zk_tests::raw::{RawReply, request};
 use zk_tests::record;
 use zk_tests::rng::Rng;
 use zk_tests::search_size::search_size;
@@ -17,8 +17,8 @@ const CONNS: usize = 4;
 type Expected = (i32, Zxid, Code, Vec<u8>);
 
 struct Test {
-    driver: Driver,
-    model: Model,
+    driver: ReplicaDriver,
+    model: TreeModel,
     rng: Rng,
     sessions: [i64; CONNS],
     expected: [VecDeque<Expected>; CONNS],
@@ -28,33 +28,33 @@ struct Test {
     seen: BTreeMap<String, usize>,
 }
 
-fn record_of(change: &Change) -> (Op, Vec<u8>) {
+fn record_of(change: &TreeChange) -> (Op, Vec<u8>) {
     match change {
-        Change::Create(op, path, data, flags, ttl_ms) => {
+        TreeChange::Create(op, path, data, flags, ttl_ms) => {
             let mut out = Vec::new();
             let ttl_ms = (*op == Op::CREATE_TTL).then_some(*ttl_ms);
             let data = data.as_deref();
             zk_wire::request::encode_create(&mut out, path, data, &Acl::open(), *flags, ttl_ms);
             (*op, out)
         }
-        Change::Delete(path, version) => (Op::DELETE, record::path_int(path, *version)),
-        Change::SetData(path, data, version) => {
+        TreeChange::Delete(path, version) => (Op::DELETE, record::path_int(path, *version)),
+        TreeChange::SetData(path, data, version) => {
             (Op::SET_DATA, record::set_data(path, data.as_deref(), *version))
         }
-        Change::Check(path, version) => (Op::CHECK, record::path_int(path, *version)),
+        TreeChange::Check(path, version) => (Op::CHECK, record::path_int(path, *version)),
     }
 }
 
-fn put_answer(answer: &Answer, out: &mut Vec<u8>) {
+fn put_answer(answer: &ChangeResult, out: &mut Vec<u8>) {
     match answer {
-        Answer::Created(path, stat) => {
+        ChangeResult::Created(path, stat) => {
             out.put_string(path);
             if let Some(stat) = stat {
                 stat.encode(out);
             }
         }
-        Answer::Done => {}
-        Answer::Changed(stat) => stat.encode(out),
+        ChangeResult::Done => {}
+        ChangeResult::Changed(stat) => stat.encode(out),
     }
 }
 
@@ -62,8 +62,8 @@ impl Test {
     fn new(seed: u64) -> Test {
         let config = Config { seed, session_timeout_max_ms: i32::MAX, ..Config::default() };
         let mut test = Test {
-            driver: Driver::new(config, chaos::start()),
-            model: Model::fresh(),
+            driver: ReplicaDriver::new(config, chaos::start_time()),
+            model: TreeModel::fresh(),
             rng: Rng::new(seed),
             sessions: [0; CONNS],
             expected: Default::default(),
@@ -90,7 +90,7 @@ impl Test {
 
     fn send(&mut self, conn: usize, op: Op, record: &[u8]) -> i32 {
         self.xid += 1;
-        self.driver.step(&Stimulus::Frame(conn as u32, request(self.xid, op, record)));
+        self.driver.step(&DriverEvent::Frame(conn as u32, request(self.xid, op, record)));
         self.xid
     }
 
@@ -119,7 +119,7 @@ impl Test {
         *self.rng.weighted(&[(3, -1), (3, have), (1, have + 1), (1, 0)])
     }
 
-    fn change(&mut self) -> Change {
+    fn change(&mut self) -> TreeChange {
         let path = self.path();
         // In a tree that grows too large, requests rarely hit the same znode.
         let full = self.model.nodes.len() > 400;
@@ -137,15 +137,15 @@ impl Test {
                     (1, (Op::CREATE_TTL, 6)),
                 ]);
                 let ttl_ms = 1 + self.rng.below(1 << 40) as i64 / 2;
-                Change::Create(op, path, self.data(), flags, ttl_ms)
+                TreeChange::Create(op, path, self.data(), flags, ttl_ms)
             }
             0..=6 => {
                 let version = self.version(&path);
-                Change::Delete(path, version)
+                TreeChange::Delete(path, version)
             }
             _ => {
                 let version = self.version(&path);
-                Change::SetData(path, self.data(), version)
+                TreeChange::SetData(path, self.data(), version)
             }
         }
     }
@@ -176,11 +176,11 @@ impl Test {
 
     fn multi(&mut self, conn: usize) {
         let count = 1 + self.rng.below(5);
-        let mut changes: Vec<Change> = (0..count).map(|_| self.change()).collect();
+        let mut changes: Vec<TreeChange> = (0..count).map(|_| self.change()).collect();
         if self.rng.one_in(3) {
             let path = self.path();
             let version = self.version(&path);
-            changes.insert(self.rng.below(count), Change::Check(path, version));
+            changes.insert(self.rng.below(count), TreeChange::Check(path, version));
         }
         let records: Vec<(Op, Vec<u8>)> = changes.iter().map(record_of).collect();
         let zxid = self.driver.logged().next().expect("far from the end");
@@ -218,7 +218,7 @@ impl Test {
     /// Takes the sent replies and compares them with the expected ones.
     fn compare(&mut self) {
         for (ConnId(conn), body) in std::mem::take(&mut self.driver.sent) {
-            let reply = Reply::parse(&body);
+            let reply = RawReply::parse(&body);
             let header = (reply.header.xid, reply.header.zxid, reply.header.code);
             let expected = self.expected[conn as usize].pop_front();
             let (xid, zxid, code, record) = expected.expect("nothing is sent unasked");
@@ -242,7 +242,7 @@ impl Test {
         for op in [Op::EXISTS, Op::GET_DATA, Op::GET_CHILDREN2] {
             self.send(conn, op, &record::path_watch(&path, false));
             let (_, body) = self.driver.sent.pop().expect("a read is answered at once");
-            let reply = Reply::parse(&body);
+            let reply = RawReply::parse(&body);
             assert_eq!(reply.header.zxid, zxid);
             replies.push(reply);
         }
@@ -282,7 +282,7 @@ impl Test {
 
     /// The whole tree against the whole model.
     fn compare_all(&self) {
-        let portrait = Portrait::of_replica(&self.driver.replica);
+        let portrait = DatabaseState::of_replica(&self.driver.replica);
         let paths: Vec<&String> = portrait.znodes.keys().collect();
         assert_eq!(paths, self.model.nodes.keys().collect::<Vec<_>>());
         for (path, info) in &portrait.znodes {
@@ -314,10 +314,10 @@ fn the_tree_is_what_a_simple_map_says() {
             if test.rng.one_in(5) {
                 let (from, to) = (test.driver.durable.0, test.driver.logged().0);
                 let part = test.rng.below((to - from) as usize + 1) as i64;
-                test.driver.step(&Stimulus::Durable(Zxid(from + part)));
+                test.driver.step(&DriverEvent::Durable(Zxid(from + part)));
                 test.compare();
             }
-            let slice = Stimulus::SnapshotSlice(1 + test.rng.below(900));
+            let slice = DriverEvent::SnapshotSlice(1 + test.rng.below(900));
             test.driver.step(&slice);
             test.driver.now.wall_ms += test.rng.below(3) as i64 - 1;
         }
@@ -326,17 +326,17 @@ fn the_tree_is_what_a_simple_map_says() {
         if test.rng.one_in(200) {
             test.close();
         }
-        if !test.driver.replica.snapshot_runs() {
+        if !test.driver.replica.has_snapshot_slices() {
             newest = test.driver.snapshot.take().or(newest);
-            test.driver.step(&Stimulus::SnapshotWanted);
+            test.driver.step(&DriverEvent::SnapshotWanted);
         }
         if test.rng.one_in(500) {
             test.compare_all();
             let driver = &test.driver;
             let loaded = load(&driver.config, newest.as_ref(), &driver.log).expect("it loads");
             assert_eq!(loaded.mismatches, None);
-            let running = Portrait::of_replica(&driver.replica);
-            Portrait::of_recovered(&loaded).assert_same(&running, "loaded");
+            let running = DatabaseState::of_replica(&driver.replica);
+            DatabaseState::of_recovered(&loaded).assert_same(&running, "loaded");
         }
     }
     println!("{} writes, {} reads: {:#?}", test.changes, test.reads, test.seen);

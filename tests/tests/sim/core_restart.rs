@@ -1,18 +1,23 @@
 //! What comes back from snapshot and log is what was there.
 
-use zk_core::Loader;
-use zk_tests::drive::chaos::{self, Chaos};
-use zk_tests::drive::{Driver, Portrait, Snapshot, Stimulus, load};
+use zk_core::StateLoader;
+use zk_tests::drive::chaos::{self, EventGenerator};
+use zk_tests::drive::{CollectedSnapshot, DatabaseState, DriverEvent, ReplicaDriver, load};
 use zk_tests::search_size::search_size;
 
 const LIVES: usize = 25;
 const STEPS_MAX: usize = 2_500;
 
-fn portrait(driver: &Driver, snapshot: Option<&Snapshot>, seed: u64, through: usize) -> Portrait {
+fn portrait(
+    driver: &ReplicaDriver,
+    snapshot: Option<&CollectedSnapshot>,
+    seed: u64,
+    through: usize,
+) -> DatabaseState {
     let loaded = load(&driver.config, snapshot, &driver.log[..through]);
     let loaded = loaded.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
     assert_eq!(loaded.mismatches, None, "seed {seed}: a txn's digest is not the tree's");
-    Portrait::of_recovered(&loaded)
+    DatabaseState::of_recovered(&loaded)
 }
 
 /// Goal: snapshot plus log, and the log alone, give the state that was running, at whatever point
@@ -22,22 +27,22 @@ fn portrait(driver: &Driver, snapshot: Option<&Snapshot>, seed: u64, through: us
 /// made durable and compared too. The next life goes on from what was loaded.
 fn lives(seed: u64) {
     let config = chaos::config(seed);
-    let mut chaos = Chaos::new(seed);
-    let mut driver = Driver::new(config.clone(), chaos::start());
-    let mut newest: Option<Snapshot> = None;
+    let mut chaos = EventGenerator::new(seed);
+    let mut driver = ReplicaDriver::new(config.clone(), chaos::start_time());
+    let mut newest: Option<CollectedSnapshot> = None;
     let mut with_snapshot = 0;
     let mut with_tail = 0;
     for _ in 0..LIVES {
         for _ in 0..chaos.rng().below(STEPS_MAX) {
-            let event = chaos.next(&driver);
+            let event = chaos.next_event(&driver);
             driver.step(&event);
-            chaos.look(&mut driver);
+            chaos.consume_replies(&mut driver);
             if let Some(done) = driver.snapshot.as_ref().filter(|snapshot| snapshot.complete) {
                 newest = Some(done.clone());
             }
         }
         let durable = driver.log.partition_point(|(zxid, _)| *zxid <= driver.durable);
-        let running = Portrait::of_replica(&driver.replica);
+        let running = DatabaseState::of_replica(&driver.replica);
         assert_eq!(running.zxid, driver.durable, "what is durable is applied");
         let loaded = portrait(&driver, None, seed, durable);
         loaded.assert_same(&running, &format!("seed {seed}, the log alone"));
@@ -51,14 +56,14 @@ fn lives(seed: u64) {
         let keeps_tail = chaos.rng().one_in(2);
         let kept = if keeps_tail { driver.log.len() } else { durable };
         driver.settle();
-        let settled = Portrait::of_replica(&driver.replica);
+        let settled = DatabaseState::of_replica(&driver.replica);
         let all = portrait(&driver, newest.as_ref(), seed, driver.log.len());
         all.assert_same(&settled, &format!("seed {seed}, with the tail"));
         driver.log.truncate(kept);
         let recovered = load(&config, newest.as_ref(), &driver.log).expect("loaded just now");
         let log = std::mem::take(&mut driver.log);
-        driver = Driver::on(config.clone(), driver.now, recovered, log);
-        chaos.forget();
+        driver = ReplicaDriver::from_recovered(config.clone(), driver.now, recovered, log);
+        chaos.on_restart();
     }
     println!("seed {seed}: {} txns, {with_snapshot} snapshots", driver.log.len());
     assert!(
@@ -75,13 +80,13 @@ fn what_is_loaded_is_what_was_running() {
 /// Goal: a snapshot that is not whole is refused, wherever it ends.
 #[test]
 fn half_a_snapshot_is_none() {
-    let mut chaos = Chaos::new(9);
-    let mut driver = Driver::new(chaos::config(9), chaos::start());
+    let mut chaos = EventGenerator::new(9);
+    let mut driver = ReplicaDriver::new(chaos::config(9), chaos::start_time());
     let mut snapshot = None;
     while snapshot.is_none() || driver.log.len() < 1_000 {
-        let event = chaos.next(&driver);
+        let event = chaos.next_event(&driver);
         driver.step(&event);
-        chaos.look(&mut driver);
+        chaos.consume_replies(&mut driver);
         let whole = driver.snapshot.clone().filter(|s| s.complete && s.pieces.len() > 6);
         snapshot = whole.or(snapshot);
     }
@@ -89,7 +94,7 @@ fn half_a_snapshot_is_none() {
     assert!(load(&driver.config, Some(&snapshot), &[]).is_ok());
     for count in 0..snapshot.pieces.len() {
         let pieces = snapshot.pieces[..count].to_vec();
-        let half = Snapshot { pieces, ..snapshot.clone() };
+        let half = CollectedSnapshot { pieces, ..snapshot.clone() };
         assert!(load(&driver.config, Some(&half), &[]).is_err(), "{count} pieces");
         let mut without = snapshot.clone();
         let piece = without.pieces.remove(count);
@@ -98,19 +103,19 @@ fn half_a_snapshot_is_none() {
             assert!(load(&driver.config, Some(&without), &[]).is_err(), "without piece {count}");
         }
     }
-    let mut loader = Loader::new(&driver.config);
-    assert!(loader.piece(&[]).is_err(), "an empty piece");
+    let mut loader = StateLoader::new(&driver.config);
+    assert!(loader.load_piece(&[]).is_err(), "an empty piece");
 }
 
 #[test]
 fn a_failed_snapshot_is_repeated_after_a_second_and_then_less_often() {
-    let mut driver = Driver::new(zk_core::Config::default(), chaos::start());
-    driver.step(&Stimulus::SnapshotWanted);
+    let mut driver = ReplicaDriver::new(zk_core::Config::default(), chaos::start_time());
+    driver.step(&DriverEvent::SnapshotWanted);
     for pause_s in [1, 2, 4, 8, 16, 32, 60, 60] {
         assert!(driver.snapshot.take().is_some(), "before the pause of {pause_s} s");
-        driver.step(&Stimulus::SnapshotFailed);
-        driver.step(&Stimulus::Tick(pause_s * 1000 - 1, 0));
+        driver.step(&DriverEvent::SnapshotFailed);
+        driver.step(&DriverEvent::Tick(pause_s * 1000 - 1, 0));
         assert!(driver.snapshot.is_none(), "in the pause of {pause_s} s");
-        driver.step(&Stimulus::Tick(1, 0));
+        driver.step(&DriverEvent::Tick(1, 0));
     }
 }

@@ -3,8 +3,8 @@
 //! Method: one core with small limits, whose disk and ticks the test plays.
 
 use zk_core::{Config, ConnId};
-use zk_tests::drive::{Driver, Portrait, Stimulus, chaos, load};
-use zk_tests::raw::{Reply, request};
+use zk_tests::drive::{DatabaseState, DriverEvent, ReplicaDriver, chaos, load};
+use zk_tests::raw::{RawReply, request};
 use zk_tests::{fixture, record};
 use zk_wire::connect::ConnectResponse;
 use zk_wire::{Code, Op, Reader};
@@ -13,9 +13,9 @@ const OWNER: u32 = 0;
 const OTHER: u32 = 1;
 
 /// A server on which the first client has 30 ephemerals below `/p`, and the id of that session.
-fn driver() -> (Driver, i64) {
+fn driver() -> (ReplicaDriver, i64) {
     let config = Config { ephemerals_per_txn_max: 10, listed_at_once_max: 10, ..Config::default() };
-    let mut driver = Driver::new(config, chaos::start());
+    let mut driver = ReplicaDriver::new(config, chaos::start_time());
     [OWNER, OTHER].into_iter().for_each(|conn| driver.connect(conn, 0));
     driver.settle();
     let session = ConnectResponse::decode(&mut Reader::new(&driver.sent[0].1)).unwrap().session_id;
@@ -29,26 +29,26 @@ fn child(number: usize) -> String {
     format!("/p/{number:02}")
 }
 
-fn call(driver: &mut Driver, conn: u32, op: Op, record: &[u8]) {
-    driver.step(&Stimulus::Frame(conn, request(op.0.abs(), op, record)));
+fn call(driver: &mut ReplicaDriver, conn: u32, op: Op, record: &[u8]) {
+    driver.step(&DriverEvent::Frame(conn, request(op.0.abs(), op, record)));
     driver.settle();
 }
 
-fn tick(driver: &mut Driver) {
+fn tick(driver: &mut ReplicaDriver) {
     assert_eq!(driver.replica.deadline(driver.now), driver.now.mono_ms, "no slice is due");
-    driver.step(&Stimulus::Tick(0, 0));
+    driver.step(&DriverEvent::Tick(0, 0));
     driver.settle();
 }
 
-fn replies(driver: &Driver, conn: u32) -> Vec<Reply> {
+fn replies(driver: &ReplicaDriver, conn: u32) -> Vec<RawReply> {
     let own = driver.sent.iter().filter(|(to, _)| *to == ConnId(conn));
-    own.map(|(_, frame)| Reply::parse(frame)).collect()
+    own.map(|(_, frame)| RawReply::parse(frame)).collect()
 }
 
 #[test]
 fn a_close_is_answered_after_its_last_ephemeral() {
     let (mut driver, _) = driver();
-    driver.step(&Stimulus::Frame(OWNER, request(7, Op::CLOSE_SESSION, &[])));
+    driver.step(&DriverEvent::Frame(OWNER, request(7, Op::CLOSE_SESSION, &[])));
     call(&mut driver, OWNER, Op::CREATE, &record::create("/late", b"", 0));
     // Another client takes over one of the paths meanwhile.
     call(&mut driver, OTHER, Op::DELETE, &record::path_int(&child(3), -1));
@@ -61,7 +61,7 @@ fn a_close_is_answered_after_its_last_ephemeral() {
     let [reply] = &replies(&driver, OWNER)[..] else { panic!("a later request is answered") };
     assert_eq!((reply.header.xid, reply.header.code), (7, Code::OK));
     assert_eq!(reply.header.zxid, driver.logged());
-    let now = Portrait::of_replica(&driver.replica);
+    let now = DatabaseState::of_replica(&driver.replica);
     assert_eq!(now.ephemerals.values().flatten().collect::<Vec<_>>(), [&child(3)]);
     assert!(!now.znodes.contains_key("/late") && !driver.open.contains(&OWNER));
 }
@@ -75,7 +75,12 @@ fn a_restart_between_the_txns_finishes_the_end() {
     assert_eq!(driver.replica.tree().ephemeral_count(), 28);
     let recovered = load(&driver.config, None, &driver.log).unwrap();
     assert_eq!(recovered.mismatches, None);
-    let mut driver = Driver::on(driver.config.clone(), driver.now, recovered, driver.log.clone());
+    let mut driver = ReplicaDriver::from_recovered(
+        driver.config.clone(),
+        driver.now,
+        recovered,
+        driver.log.clone(),
+    );
     while driver.replica.knows_session(session) {
         driver.connect(OWNER, session);
         assert!(driver.sent.is_empty() && driver.closing.contains(&OWNER));
@@ -114,7 +119,7 @@ fn a_long_list_between_two_writes_is_made_at_once() {
     let (mut driver, _) = driver();
     let delete = |number| request(1, Op::DELETE, &record::path_int(&child(number), -1));
     for frame in [delete(0), request(2, Op::GET_EPHEMERALS, &record::path("/")), delete(1)] {
-        driver.step(&Stimulus::Frame(OWNER, frame));
+        driver.step(&DriverEvent::Frame(OWNER, frame));
     }
     driver.settle();
     let listed = fixture::sorted_strings(&replies(&driver, OWNER)[1].record);

@@ -2,27 +2,30 @@
 
 use std::collections::BTreeMap;
 
-use zk_tests::drive::model::Change;
-use zk_tests::history::generate::{Size, generate};
-use zk_tests::history::mutate::{PLANTS, plant};
-use zk_tests::history::search::{Searched, search};
-use zk_tests::history::{Event, History, Promises, Reply, Request, Summary, check};
+use zk_tests::drive::model::TreeChange;
+use zk_tests::history::generate::{HistorySize, generate};
+use zk_tests::history::mutate::{PLANTED_ANOMALIES, plant};
+use zk_tests::history::search::{SearchSummary, search};
+use zk_tests::history::{
+    CheckSummary, CheckedGuarantees, ClientHistory, RecordedEvent, RecordedReply, RecordedRequest,
+    check,
+};
 use zk_tests::rng::Rng;
 use zk_tests::search_size::search_size;
 
-const STRICT: Promises =
-    Promises { linearizable_sync: true, session_order: false, expiry_slack_ms: Some(0) };
+const STRICT: CheckedGuarantees =
+    CheckedGuarantees { linearizable_sync: true, session_order: false, expiry_slack_ms: Some(0) };
 
-fn history(seed: u64) -> History {
+fn history(seed: u64) -> ClientHistory {
     let servers = 1 + seed as usize % 5;
     let clients = 1 + seed as usize % 7;
-    generate(seed, Size { servers, clients, steps: 1500 })
+    generate(seed, HistorySize { servers, clients, steps: 1500 })
 }
 
 /// Goal: no false alarm. Method: histories of an ensemble of maps that cannot be wrong.
 #[test]
 fn correct_histories_pass() {
-    let mut all = Summary::default();
+    let mut all = CheckSummary::default();
     let seeds = search_size(200, 1000);
     for seed in 0..seeds as u64 {
         match check(&history(seed), &STRICT) {
@@ -46,7 +49,7 @@ fn planted_anomalies_are_found() {
     for seed in 0..50 * scale as u64 {
         let good = history(seed);
         let mut rng = Rng::new(seed);
-        for (kind, rule) in PLANTS {
+        for (kind, rule) in PLANTED_ANOMALIES {
             let Some(bad) = plant(&good, *kind, &mut rng) else { continue };
             let Err(found) = check(&bad, &STRICT) else { panic!("seed {seed}: {kind:?} passes") };
             let hit = found.iter().any(|anomaly| anomaly.rule == *rule);
@@ -57,7 +60,7 @@ fn planted_anomalies_are_found() {
     let total: usize = planted.values().sum();
     println!("{total}: {planted:#?}");
     assert!(total >= 1000 * scale, "{total} planted only");
-    for (kind, _) in PLANTS {
+    for (kind, _) in PLANTED_ANOMALIES {
         let count = planted.get(&format!("{kind:?}")).copied().unwrap_or(0);
         assert!(count >= 3 * scale, "{kind:?} was planted {count} times only");
     }
@@ -69,7 +72,7 @@ const STEPS_MAX: usize = 50_000;
 /// Goal: the search, too, raises no false alarm, and decides nearly always.
 #[test]
 fn correct_histories_have_an_order() {
-    let mut all = Searched::default();
+    let mut all = SearchSummary::default();
     for seed in 0..300 {
         let found = search(&history(seed).entries, STEPS_MAX);
         let found = found.unwrap_or_else(|text| panic!("seed {seed}: {text}"));
@@ -83,36 +86,38 @@ fn correct_histories_have_an_order() {
 
 /// Plants a read that is too old: after a sync, it shows what was there before a write that was
 /// answered before that sync was called. False when there is no place for one.
-fn plant_an_old_read(history: &mut History, rng: &mut Rng) -> bool {
-    let mut requests: BTreeMap<u64, (usize, Request, usize)> = BTreeMap::new();
+fn plant_an_old_read(history: &mut ClientHistory, rng: &mut Rng) -> bool {
+    let mut requests: BTreeMap<u64, (usize, RecordedRequest, usize)> = BTreeMap::new();
     // By path: what was read last and where, and where a write was answered that was called since.
-    let mut shown: BTreeMap<String, (Reply, usize, Option<usize>)> = BTreeMap::new();
+    let mut shown: BTreeMap<String, (RecordedReply, usize, Option<usize>)> = BTreeMap::new();
     let mut synced: BTreeMap<i64, usize> = BTreeMap::new();
     let mut places = Vec::new();
     for (at, entry) in history.entries.iter().enumerate() {
         match &entry.event {
-            Event::Invoke { call, session, request, .. } => {
+            RecordedEvent::Invoke { call, session, request, .. } => {
                 let from = synced.remove(session).unwrap_or(0);
-                if matches!(request, Request::Sync) {
+                if matches!(request, RecordedRequest::Sync) {
                     synced.insert(*session, at);
                 }
                 requests.insert(*call, (at, request.clone(), from));
             }
-            Event::Detached { session } => {
+            RecordedEvent::Detached { session } => {
                 synced.remove(session);
             }
-            Event::Return { call, reply, .. } => {
+            RecordedEvent::Return { call, reply, .. } => {
                 let (called, request, from) = &requests[call];
                 match (request, reply) {
                     (
-                        Request::Change(Change::SetData(path, ..) | Change::Delete(path, _)),
-                        Reply::Changed(_),
+                        RecordedRequest::Change(
+                            TreeChange::SetData(path, ..) | TreeChange::Delete(path, _),
+                        ),
+                        RecordedReply::Changed(_),
                     ) => match shown.get_mut(path) {
                         Some((_, read, written @ None)) if *read < *called => *written = Some(at),
                         _ => {}
                     },
                     // Only a read after a sync has a place in the order.
-                    (Request::GetData(path, _), Reply::Data(..)) if *from > 0 => {
+                    (RecordedRequest::GetData(path, _), RecordedReply::Data(..)) if *from > 0 => {
                         match shown.get(path) {
                             // Names that the server gave are not searched.
                             Some((old, _, Some(written)))
@@ -134,7 +139,7 @@ fn plant_an_old_read(history: &mut History, rng: &mut Rng) -> bool {
         return false;
     }
     let (at, old) = rng.pick(&places).clone();
-    let Event::Return { reply, .. } = &mut history.entries[at].event else { return false };
+    let RecordedEvent::Return { reply, .. } = &mut history.entries[at].event else { return false };
     *reply = old;
     true
 }
@@ -147,7 +152,7 @@ fn old_reads_have_no_order() {
     let seeds = search_size(45, 300);
     for seed in 0..seeds {
         let (servers, clients) = (1 + seed as usize % 5, 2 + seed as usize % 3);
-        let mut bad = generate(seed, Size { servers, clients, steps: 8000 });
+        let mut bad = generate(seed, HistorySize { servers, clients, steps: 8000 });
         if !plant_an_old_read(&mut bad, &mut Rng::new(seed)) {
             continue;
         }

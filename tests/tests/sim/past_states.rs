@@ -10,20 +10,20 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use zk_agent::disk::directory::layout::snapshot_path;
-use zk_agent::disk::recovery::loader_adapter::Loading;
-use zk_agent::disk::recovery::rewrite::{Rewrite, received_path, replace_history};
+use zk_agent::disk::recovery::loader_adapter::LoaderAdapter;
+use zk_agent::disk::recovery::rewrite::{RewriteIntent, received_path, replace_data};
 use zk_agent::disk::snapshots::snapshot::SnapshotFile;
 use zk_agent::disk::{DataDir, LogWriter, recover};
-use zk_agent::history::list::{List, Query};
+use zk_agent::history::list::{ChangeList, HistoryQuery};
 use zk_agent::history::segments::HistoryGap;
-use zk_agent::history::{HistoryError, Moment, Search, state};
+use zk_agent::history::{HistoryError, HistoryMoment, HistorySearch, state};
 use zk_core::tree::DataTree;
-use zk_core::{Config, Loader};
+use zk_core::{Config, StateLoader};
 use zk_tests::rng::Rng;
-use zk_tests::scratch::Scratch;
+use zk_tests::scratch::ScratchDir;
 use zk_tests::search_size::search_size;
-use zk_tests::sim::disk::{Disk, Logged, Saved};
-use zk_tests::sim::{Plan, World};
+use zk_tests::sim::disk::{SavedSnapshot, SimDisk, SimLogRecord};
+use zk_tests::sim::{SimPlan, SimWorld};
 use zk_wire::{StatPersisted, Zxid};
 
 type Znodes = BTreeMap<String, (Option<Vec<u8>>, Vec<u8>, StatPersisted)>;
@@ -41,53 +41,54 @@ fn znodes(tree: &DataTree) -> Znodes {
 }
 
 /// Starts on the files, appends txns in the same segment or a new one, and stops.
-fn append(dir: &mut DataDir, txns: &[Logged], rng: &mut Rng) {
-    let mut position = recover(dir, &mut Loading::new(&Config::default(), None)).unwrap().log;
+fn append(dir: &mut DataDir, txns: &[SimLogRecord], rng: &mut Rng) {
+    let mut position = recover(dir, &mut LoaderAdapter::new(&Config::default(), None)).unwrap().log;
     position.current.take_if(|_| rng.one_in(2));
     let mut log = LogWriter::start(position, true, Arc::new(|| ())).unwrap();
     txns.iter().for_each(|logged| log.append(logged.zxid, &logged.txn));
     log.close().unwrap();
 }
 
-fn save(dir: &DataDir, path: PathBuf, saved: &Saved) {
+fn save(dir: &DataDir, path: PathBuf, saved: &SavedSnapshot) {
     let mut file = SnapshotFile::create_as(path, saved.zxid, dir.identity().cluster).unwrap();
-    saved.pieces.iter().for_each(|piece| file.piece(piece).unwrap());
+    saved.pieces.iter().for_each(|piece| file.write_piece(piece).unwrap());
     file.finish().unwrap();
 }
 
-fn tail_after<'d>(disk: &'d Disk, logged: &Logged) -> Option<&'d [Logged]> {
-    let mut tails = disk.tails.iter().filter(|(_, tail)| !tail.is_empty());
+fn tail_after<'d>(disk: &'d SimDisk, logged: &SimLogRecord) -> Option<&'d [SimLogRecord]> {
+    let mut tails = disk.truncated_tails.iter().filter(|(_, tail)| !tail.is_empty());
     tails.find(|(after, _)| *after == Some(logged.zxid)).map(|(_, tail)| &tail[..])
 }
 
-fn cuts(disk: &Disk) -> usize {
+fn cuts(disk: &SimDisk) -> usize {
     disk.log().iter().filter_map(|logged| tail_after(disk, logged)).count()
 }
 
 /// Writes the log that a database at `base` replaces. Returns a committed txn in its middle.
-fn write_replaced_log(dir: &mut DataDir, world: &World, base: Zxid) -> Zxid {
-    let older = Vec::from_iter(world.monitor.chain.iter().copied().filter(|zxid| *zxid < base));
-    let position = recover(dir, &mut Loading::new(&Config::default(), None)).unwrap().log;
+fn write_replaced_log(dir: &mut DataDir, world: &SimWorld, base: Zxid) -> Zxid {
+    let older =
+        Vec::from_iter(world.monitor.served_zxids.iter().copied().filter(|zxid| *zxid < base));
+    let position = recover(dir, &mut LoaderAdapter::new(&Config::default(), None)).unwrap().log;
     let mut log = LogWriter::start(position, true, Arc::new(|| ())).unwrap();
     older.iter().for_each(|zxid| log.append(*zxid, &world.monitor.proposed[zxid].txn));
     log.close().unwrap();
     older.get(older.len() / 2).copied().unwrap_or_default()
 }
 
-fn write_files(dir: &mut DataDir, disk: &Disk, committed: Zxid, rng: &mut Rng) {
+fn write_files(dir: &mut DataDir, disk: &SimDisk, committed: Zxid, rng: &mut Rng) {
     let (received, later) = disk.snapshots();
     if let Some(saved) = received {
         save(dir, received_path(dir.data()), saved);
-        replace_history(dir, saved.zxid, Some(committed)).unwrap();
+        replace_data(dir, saved.zxid, Some(committed)).unwrap();
     }
-    let ends = |it: &Logged| tail_after(disk, it).is_some() || it.zxid.0 % 97 == 0;
+    let ends = |it: &SimLogRecord| tail_after(disk, it).is_some() || it.zxid.0 % 97 == 0;
     append(dir, &[], rng);
     for txns in disk.log().split_inclusive(ends) {
         append(dir, txns, rng);
         let last = txns.last().unwrap();
         if let Some(tail) = tail_after(disk, last) {
             append(dir, tail, rng);
-            Rewrite::Cut(last.zxid).save(dir).unwrap();
+            RewriteIntent::Cut(last.zxid).save(dir).unwrap();
             append(dir, &[], rng);
         }
     }
@@ -97,32 +98,34 @@ fn write_files(dir: &mut DataDir, disk: &Disk, committed: Zxid, rng: &mut Rng) {
 }
 
 /// The changes of the whole tree by zxid, from many short lists.
-fn listed(search: Search<'_>) -> BTreeMap<Zxid, Vec<String>> {
-    let mut query = Query { path: "/".into(), is_recursive: true, limit: 23, ..Query::default() };
+fn listed(search: HistorySearch<'_>) -> BTreeMap<Zxid, Vec<String>> {
+    let mut query =
+        HistoryQuery { path: "/".into(), is_recursive: true, limit: 23, ..HistoryQuery::default() };
     let mut all = BTreeMap::new();
     loop {
-        let list = List::of(search, &query).unwrap();
+        let list = ChangeList::search(search, &query).unwrap();
         assert!(list.error.is_none(), "{list:?}");
         for entry in list.entries {
             let paths = entry.changes.into_iter().map(|(path, _)| path).collect();
             assert_eq!(all.insert(entry.header.zxid, paths), None);
         }
         let Some(zxid) = list.more_before else { return all };
-        query.before = Some(Moment::Zxid(zxid));
+        query.before = Some(HistoryMoment::Zxid(zxid));
     }
 }
 
 /// Returns the number of states that were compared.
-fn compare(world: &World, search: Search<'_>, gap: HistoryGap, seed: u64) -> usize {
+fn compare(world: &SimWorld, search: HistorySearch<'_>, gap: HistoryGap, seed: u64) -> usize {
     let config = Config::default();
     let listed = listed(search);
     let mut count = 0;
-    let mut model = Loader::new(&config);
-    let mut expected = znodes(&Loader::new(&config).finish().tree);
-    for &zxid in world.monitor.chain.iter().filter(|zxid| Some(**zxid) <= search.through) {
-        model.txn(zxid, &world.monitor.proposed[&zxid].txn).unwrap();
+    let mut model = StateLoader::new(&config);
+    let mut expected = znodes(&StateLoader::new(&config).finish().tree);
+    for &zxid in world.monitor.served_zxids.iter().filter(|zxid| Some(**zxid) <= search.through) {
+        model.replay_txn(zxid, &world.monitor.proposed[&zxid].txn).unwrap();
         let before = std::mem::replace(&mut expected, znodes(model.tree()));
-        let found = search.run(|it| state::before(it, it.find(Moment::Zxid(zxid))?, &config));
+        let found =
+            search.run(|it| state::load_before(it, it.find(HistoryMoment::Zxid(zxid))?, &config));
         let is_in_gap = gap.after < zxid && zxid <= gap.through;
         let tree = match found {
             Err(HistoryError::TooEarly { .. }) if is_in_gap && gap.after == Zxid::ZERO => continue,
@@ -155,21 +158,21 @@ fn the_state_before_each_zxid_is_the_one_that_was_served() {
     // A short search ends as soon as it has seen every kind of disk.
     for seed in 1..=seeds.max(100) {
         let mut world =
-            World::new(Plan { logs_authors: true, ..Plan::without_operator(seed) }, seed);
+            SimWorld::new(SimPlan { logs_authors: true, ..SimPlan::without_operator(seed) }, seed);
         world.run();
-        let troubles = |(disk, _): &(&Disk, _)| (cuts(disk), disk.snapshots().0.is_some());
+        let troubles = |(disk, _): &(&SimDisk, _)| (cuts(disk), disk.snapshots().0.is_some());
         let (disk, applied) = world.serving_disks().max_by_key(troubles).unwrap();
         // Cuts and received databases are rare, so most seeds only look for one.
         let adds_database = received < 3 && disk.snapshots().0.is_some();
         if cuts(disk) == 0 && !adds_database && seed % 20 != 0 {
             continue;
         }
-        let (home, base) = (Scratch::new("past"), disk.snapshots().0.map(|saved| saved.zxid));
+        let (home, base) = (ScratchDir::new("past"), disk.snapshots().0.map(|saved| saved.zxid));
         let mut dir = DataDir::open(home.path(), None, 1, 0).unwrap();
         let after = base.map_or(Zxid::ZERO, |base| write_replaced_log(&mut dir, &world, base));
         write_files(&mut dir, disk, after, &mut Rng::new(seed));
         let through = Some(applied);
-        let search = Search { folders: dir.folders(), through, go_on: &|_| true };
+        let search = HistorySearch { folders: dir.folders(), through, should_continue: &|_| true };
         states +=
             compare(&world, search, HistoryGap { after, through: base.unwrap_or_default() }, seed);
         cut += cuts(disk);

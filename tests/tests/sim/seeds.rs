@@ -3,12 +3,12 @@
 //! `cargo run -p zk-tests -- sim SEED 1 -v` shows one run in full.
 
 use zk_tests::search_size::search_size;
-use zk_tests::sim::plan::{Fault, Plan, Story};
-use zk_tests::sim::{Counts, HOLD_EVENTS, World, trial};
+use zk_tests::sim::plan::{OperatorActivity, SimFault, SimPlan};
+use zk_tests::sim::{EventCounts, HOLD_EVENTS, SimWorld, trial};
 
 /// Runs a seed that has once failed. Holds would make it another run.
 fn passes(seed: u64) {
-    let failure = trial::run_plan(Plan::without_holds(seed), seed, false).result.err();
+    let failure = trial::run_plan(SimPlan::without_holds(seed), seed, false).result.err();
     assert_eq!(failure.map(|failure| failure.text), None);
 }
 
@@ -19,12 +19,15 @@ fn passes(seed: u64) {
 /// of the clients is compared with the committed txns at the end.
 #[test]
 fn random_ensembles_keep_their_promises() {
-    let (mut counts, mut reads, mut watches, mut unknown) = (Counts::default(), 0, 0, 0);
+    let (mut counts, mut reads, mut watches, mut unknown) = (EventCounts::default(), 0, 0, 0);
     let scale = search_size(1, 4);
     let occurrences_min = search_size(1, 11);
-    let plain = (1..=50 * scale as u64)
-        .map(|seed| (Plan::without_operator(seed).with_holds(seed).with_other_hosts(seed), seed));
-    let operated = (1..).map(|seed| (Plan::of(seed), seed)).filter(|it| it.0.story != Story::None);
+    let plain = (1..=50 * scale as u64).map(|seed| {
+        (SimPlan::without_operator(seed).with_holds(seed).with_other_hosts(seed), seed)
+    });
+    let operated = (1..)
+        .map(|seed| (SimPlan::from_seed(seed), seed))
+        .filter(|it| it.0.operator_activity != OperatorActivity::None);
     for (plan, seed) in plain.chain(operated.take(50 * scale)) {
         let outcome = trial::run_plan(plan, seed, false);
         match outcome.result {
@@ -39,8 +42,8 @@ fn random_ensembles_keep_their_promises() {
     }
     println!("{reads} reads, {watches} watch events, {unknown} unknown calls, {:?}", counts.0);
     // Logs are seldom cut, and databases seldom sent: the schedules `disks` are made for these.
-    let rare = [Fault::NoRoom, Fault::DamagedCut];
-    for fault in Fault::ALL.into_iter().filter(|fault| !rare.contains(fault)) {
+    let rare = [SimFault::NoRoom, SimFault::DamagedCut];
+    for fault in SimFault::ALL.into_iter().filter(|fault| !rare.contains(fault)) {
         let came = counts.0.get(fault.name()).copied().unwrap_or(0);
         assert!(came >= occurrences_min, "{} hardly came: {:?}", fault.name(), counts.0);
     }
@@ -53,7 +56,7 @@ fn random_ensembles_keep_their_promises() {
 #[test]
 fn a_vote_for_a_joiner_blocks_no_election() {
     if let Err(failure) =
-        trial::run_plan(Plan::without_operator(4_034_332), 4_034_332, false).result
+        trial::run_plan(SimPlan::without_operator(4_034_332), 4_034_332, false).result
     {
         panic!("{}", failure.text);
     }
@@ -78,7 +81,7 @@ fn an_order_waits_for_a_single_leader() {
 fn a_leader_does_not_wait_for_a_joiner_that_returns_as_an_observer() {
     let seed = 3_400_015_109;
     let failure =
-        trial::run_plan(Plan::without_holds(seed).with_holds(seed), seed, false).result.err();
+        trial::run_plan(SimPlan::without_holds(seed).with_holds(seed), seed, false).result.err();
     assert_eq!(failure.map(|failure| failure.text), None);
 }
 
@@ -132,7 +135,7 @@ fn the_operator_does_not_list_the_only_voter_as_an_observer() {
 /// Goal: a client that returns to a deposed leader does not read past its own write.
 #[test]
 fn a_deposed_leader_lets_no_client_return() {
-    let failure = trial::run_plan(Plan::deposed_leaders(), 381, false).result.err();
+    let failure = trial::run_plan(SimPlan::deposed_leaders(), 381, false).result.err();
     assert_eq!(failure.map(|failure| failure.text), None);
 }
 
@@ -141,7 +144,7 @@ fn a_deposed_leader_lets_no_client_return() {
 fn a_seed_is_a_run() {
     for seed in [7, 51, 2332] {
         let run = || {
-            let mut world = World::new(Plan::of(seed), seed);
+            let mut world = SimWorld::new(SimPlan::from_seed(seed), seed);
             world.run();
             let trace: Vec<String> = world.trace.iter().cloned().collect();
             (world.fingerprint, world.steps(), world.now_ms(), trace)
@@ -155,12 +158,12 @@ fn a_seed_is_a_run() {
 /// Goal: a server with nothing to do does nothing: its loop may sleep until something happens.
 #[test]
 fn who_has_nothing_to_do_sleeps() {
-    let mut plan = Plan::quiet(3, 1);
+    let mut plan = SimPlan::quiet(3, 1);
     plan.think_ms = 1_000_000;
-    let mut world = World::new(plan, 1);
-    world.pass(5_000);
+    let mut world = SimWorld::new(plan, 1);
+    world.run_for(5_000);
     let before = world.steps();
-    world.pass(10_000);
+    world.run_for(10_000);
     let steps = world.steps() - before;
     // Some pings a second, there and back, for three learners; ticks.
     assert!(steps < 10 * 120, "{steps} steps in ten seconds of idleness");

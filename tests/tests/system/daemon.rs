@@ -12,18 +12,18 @@ use std::time::Duration;
 
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
-use zk_tests::fixture::Conn;
-use zk_tests::process::{self, Process};
-use zk_tests::program::our_binary;
-use zk_tests::raw::{Raw, framed, new_session, request};
-use zk_tests::scratch::Scratch;
+use zk_tests::fixture::RawSession;
+use zk_tests::process::{self, TestProcess};
+use zk_tests::program::agent_binary;
+use zk_tests::raw::{RawConnection, framed, new_session, request};
+use zk_tests::scratch::ScratchDir;
 use zk_tests::wait::DEADLINE;
 use zk_tests::{four_letter, record, wait};
 use zk_wire::tool_output::{WarningKind, config_warnings};
 use zk_wire::{Code, Op};
 
 /// Writes a zoo.cfg that leaves all but the place and these lines at the defaults.
-fn write_config(scratch: &Scratch, more: &str) -> PathBuf {
+fn write_config(scratch: &ScratchDir, more: &str) -> PathBuf {
     let path = scratch.path().join("zoo.cfg");
     let data = scratch.path().join("data");
     let place = format!("dataDir={}\nclientPort=0\nclientPortAddress=127.0.0.1", data.display());
@@ -32,17 +32,17 @@ fn write_config(scratch: &Scratch, more: &str) -> PathBuf {
 }
 
 fn command() -> Command {
-    process::command(our_binary())
+    process::command(agent_binary())
 }
 
 /// Starts it and waits until it logs its address.
-fn start(command: &mut Command, scratch: &Scratch) -> (Process, SocketAddr) {
-    let daemon = Process::spawn(command, &scratch.path().join("output"));
+fn start(command: &mut Command, scratch: &ScratchDir) -> (TestProcess, SocketAddr) {
+    let daemon = TestProcess::spawn(command, &scratch.path().join("output"));
     let address = address_in(&daemon.wait_line("start: serving"));
     (daemon, address)
 }
 
-fn configured(scratch: &Scratch, more: &str) -> (Process, SocketAddr) {
+fn configured(scratch: &ScratchDir, more: &str) -> (TestProcess, SocketAddr) {
     start(command().arg("--config").arg(write_config(scratch, more)), scratch)
 }
 
@@ -60,9 +60,9 @@ fn outcome(command: &mut Command) -> (i32, String) {
 
 #[test]
 fn sigterm_ends_it_in_order() {
-    let scratch = Scratch::new("term");
+    let scratch = ScratchDir::new("term");
     let (mut daemon, address) = configured(&scratch, "");
-    let mut client = Conn::open(address);
+    let mut client = RawSession::open(address);
     client.send(Op::PING, &[]);
     assert!(client.receive_or_end().is_some());
     daemon.signal("TERM");
@@ -76,9 +76,9 @@ fn sigterm_ends_it_in_order() {
 /// Method: a client that doesn't read its replies holds the end up.
 #[test]
 fn a_stopping_server_does_not_listen() {
-    let scratch = Scratch::new("listen");
+    let scratch = ScratchDir::new("listen");
     let (mut daemon, address) = configured(&scratch, "");
-    let mut client = Conn::open(address);
+    let mut client = RawSession::open(address);
     client.ok(Op::CREATE, &record::create("/a", &[1; 900_000], 0));
     let read = |xid| framed(&request(xid, Op::GET_DATA, &record::path_watch("/a", false)));
     client.raw.send(&(2..52).flat_map(read).collect::<Vec<u8>>());
@@ -101,7 +101,7 @@ fn a_stopping_server_does_not_listen() {
 
 #[test]
 fn without_a_file_it_serves_loopback_from_the_state_directory() {
-    let scratch = Scratch::new("bare");
+    let scratch = ScratchDir::new("bare");
     let mut command = command();
     command.env("STATE_DIRECTORY", scratch.path().join("state")).arg("-DclientPort=0");
     let (_daemon, address) = start(&mut command, &scratch);
@@ -111,13 +111,13 @@ fn without_a_file_it_serves_loopback_from_the_state_directory() {
 
 #[test]
 fn data_that_a_new_data_dir_leaves_behind_is_named_and_can_follow() {
-    let scratch = Scratch::new("left");
+    let scratch = ScratchDir::new("left");
     let (old, config) = (scratch.path().join("state"), write_config(&scratch, ""));
     let run = |arguments: &[&str]| {
-        let output = Scratch::new("left-output");
+        let output = ScratchDir::new("left-output");
         let (mut daemon, address) =
             start(command().env("STATE_DIRECTORY", &old).args(arguments), &output);
-        let code = Conn::open(address).code(Op::CREATE, &record::create("/a", b"", 0));
+        let code = RawSession::open(address).code(Op::CREATE, &record::create("/a", b"", 0));
         daemon.signal("TERM");
         daemon.wait_exit();
         (code, daemon.output().contains("data_left_behind"))
@@ -134,7 +134,7 @@ fn data_that_a_new_data_dir_leaves_behind_is_named_and_can_follow() {
 
 #[test]
 fn the_service_manager_is_told() {
-    let scratch = Scratch::new("notify");
+    let scratch = ScratchDir::new("notify");
     let path = scratch.path().join("notify");
     let socket = UnixDatagram::bind(&path).unwrap();
     socket.set_read_timeout(Some(DEADLINE)).unwrap();
@@ -143,7 +143,7 @@ fn the_service_manager_is_told() {
     let mut command = process::command("sh");
     command
         .args(["-c", "WATCHDOG_PID=$$ exec \"$0\" --config \"$1\""])
-        .arg(our_binary())
+        .arg(agent_binary())
         .arg(&config);
     command.env("NOTIFY_SOCKET", &path).env("WATCHDOG_USEC", "100000");
     let (mut daemon, _) = start(&mut command, &scratch);
@@ -169,7 +169,7 @@ fn the_service_manager_is_told() {
 
 #[test]
 fn sighup_reloads_what_can_be_reloaded() {
-    let scratch = Scratch::new("reload");
+    let scratch = ScratchDir::new("reload");
     let (daemon, address) = configured(&scratch, "tickTime=2000");
     assert!(four_letter::ask(address, "ruok").contains("not in the whitelist"));
     write_config(&scratch, "tickTime=4000\n4lw.commands.whitelist=ruok\nmaxClientCnxns=7");
@@ -188,7 +188,7 @@ fn sighup_reloads_what_can_be_reloaded() {
 /// Method: the file becomes a pipe, which is read only when the test writes to it.
 #[test]
 fn a_slow_reload_keeps_nobody_waiting() {
-    let scratch = Scratch::new("slow");
+    let scratch = ScratchDir::new("slow");
     let (daemon, address) = configured(&scratch, "4lw.commands.whitelist=*");
     let config = scratch.path().join("zoo.cfg");
     let text = fs::read_to_string(&config).unwrap();
@@ -200,7 +200,7 @@ fn a_slow_reload_keeps_nobody_waiting() {
         fs::File::options().write(true).custom_flags(nix::libc::O_NONBLOCK).open(&config).ok()
     });
     assert_eq!(four_letter::ask(address, "ruok"), "imok");
-    let mut client = Conn::open(address);
+    let mut client = RawSession::open(address);
     client.send(Op::PING, &[]);
     assert!(client.receive_or_end().is_some());
     pipe.write_all(format!("{text}maxClientCnxns=7\n").as_bytes()).unwrap();
@@ -210,7 +210,7 @@ fn a_slow_reload_keeps_nobody_waiting() {
 
 #[test]
 fn exit_codes_tell_what_is_wrong() {
-    let scratch = Scratch::new("codes");
+    let scratch = ScratchDir::new("codes");
     let bad = write_config(&scratch, "tickTme=1000");
     let (code, text) = outcome(command().arg("--config").arg(&bad));
     assert_eq!(code, 78);
@@ -239,7 +239,7 @@ fn exit_codes_tell_what_is_wrong() {
 
 #[test]
 fn check_config_prints_settings_and_warnings() {
-    let scratch = Scratch::new("check");
+    let scratch = ScratchDir::new("check");
     let config = write_config(&scratch, "serverCnxnFactory=x");
     let output = command().arg("check-config").arg(&config).stdout(Stdio::piped()).output();
     let output = output.unwrap();
@@ -254,7 +254,7 @@ fn check_config_prints_settings_and_warnings() {
 /// Method: classify the real output of `check-config` as zkctl does.
 #[test]
 fn warnings_of_check_config_keep_their_kind() {
-    let scratch = Scratch::new("warning-kinds");
+    let scratch = ScratchDir::new("warning-kinds");
     for (key, value, expected) in [
         ("serverCnxnFactory", "x", WarningKind::Unused),
         ("somethingElseEntirely", "1", WarningKind::NotImplemented),
@@ -272,7 +272,7 @@ fn warnings_of_check_config_keep_their_kind() {
 /// Method: stderr is a full pipe, then a closed one, while every connection makes a line.
 #[test]
 fn nobody_has_to_read_the_log() {
-    let scratch = Scratch::new("log");
+    let scratch = ScratchDir::new("log");
     let mut command = command();
     command.arg("--config").arg(write_config(&scratch, "agent.logLevel=trace"));
     let (mut reader, mut writer) = std::io::pipe().unwrap();
@@ -290,7 +290,7 @@ fn nobody_has_to_read_the_log() {
     drop(lines);
     let daemon = |round: &str| {
         for _ in 0..200 {
-            let mut raw = Raw::open(address);
+            let mut raw = RawConnection::open(address);
             raw.send(&[0xff; 8]);
             raw.rest();
         }
@@ -314,10 +314,10 @@ fn nobody_has_to_read_the_log() {
 /// one after it.
 #[test]
 fn a_stopped_process_expires_nobody() {
-    let scratch = Scratch::new("stall");
+    let scratch = ScratchDir::new("stall");
     let (daemon, address) = configured(&scratch, "tickTime=500");
     let [mut speaks, mut silent] =
-        [(); 2].map(|()| Conn::with(address, &new_session(4000)).unwrap());
+        [(); 2].map(|()| RawSession::with_handshake(address, &new_session(4000)).unwrap());
     assert_eq!(speaks.session.timeout_ms, 4000);
     daemon.signal("STOP");
     std::thread::sleep(Duration::from_secs(6));
@@ -333,9 +333,9 @@ fn a_stopped_process_expires_nobody() {
 /// Method: `zk-agent log` blocks on its full stdout in the middle of a segment, which is then cut.
 #[test]
 fn a_file_that_is_shortened_under_a_map_is_a_disk_error() {
-    let scratch = Scratch::new("shortened");
+    let scratch = ScratchDir::new("shortened");
     let (daemon, address) = configured(&scratch, "forceSync=no");
-    let mut conn = Conn::open(address);
+    let mut conn = RawSession::open(address);
     for number in 1..=600 {
         conn.ok(Op::CREATE, &record::create(&format!("/{number}"), &[7; 1000], 0));
     }

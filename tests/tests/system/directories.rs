@@ -2,37 +2,37 @@
 
 use std::process::Command;
 
-use zk_tests::ensemble::Ensemble;
-use zk_tests::fixture::{Conn, multi_results};
-use zk_tests::program::{our_binary, zkctl_binary};
+use zk_tests::ensemble::TestEnsemble;
+use zk_tests::fixture::{RawSession, multi_results};
+use zk_tests::program::{agent_binary, zkctl_binary};
 use zk_tests::record;
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_wire::Op;
 
 /// Runs a line of the shell in a server's home, and returns all that it prints.
 #[track_caller]
-fn sh(server: &Server, exit: i32, line: &str) -> String {
+fn sh(server: &TestServer, exit: i32, line: &str) -> String {
     let mut command = Command::new("bash");
     let functions =
         r#"agent() { "$A" "$@" --config zoo.cfg; }; zkctl() { "$Z" "$@" --admin "$PWD/socket"; }"#;
     command.arg("-c").arg(format!("exec 2>&1; set -eo pipefail; umask 022; {functions}; {line}"));
-    command.env("A", our_binary()).env("Z", zkctl_binary()).current_dir(server.home());
+    command.env("A", agent_binary()).env("Z", zkctl_binary()).current_dir(server.home());
     let ran = command.output().unwrap();
     let said = String::from_utf8_lossy(&ran.stdout).into_owned();
     assert_eq!(ran.status.code(), Some(exit), "{line}: {said}");
     said
 }
 
-fn used() -> Server {
-    let mut server = Server::start(Options::new(Kind::Ours));
+fn used() -> TestServer {
+    let mut server = TestServer::start(TestServerOptions::new(ServerKind::Ours));
     server.configure(&format!("agent.adminSocket={}/socket", server.home().display()));
     server.restart();
-    Conn::open(server.address()).create("/kept", 0);
+    RawSession::open(server.address()).create("/kept", 0);
     server
 }
 
-fn names(server: &Server) -> Vec<String> {
-    Conn::open(server.address()).children("/")
+fn names(server: &TestServer) -> Vec<String> {
+    RawSession::open(server.address()).children("/")
 }
 
 #[test]
@@ -75,12 +75,12 @@ fn every_kind_of_backup_is_private_verified_and_restored() {
         sh(&server, 1, &format!("zkctl restore --yes {bad}"));
     }
     for backup in ["all/zk-*", "piped", "- < file"] {
-        Conn::open(server.address()).create("/later", 0);
+        RawSession::open(server.address()).create("/later", 0);
         sh(&server, 0, &format!("agent verify {backup}; zkctl restore --yes {backup}"));
         assert!(
             sh(&server, 1, "zkctl restore --yes file").contains("admin.rateLimiterIntervalInMS")
         );
-        Conn::open(server.address()).create("/later", 0);
+        RawSession::open(server.address()).create("/later", 0);
         server.kill();
         sh(&server, 78, "agent recover --from flipped");
         sh(&server, 0, &format!("agent recover --from {backup}"));
@@ -92,7 +92,7 @@ fn every_kind_of_backup_is_private_verified_and_restored() {
 #[test]
 fn a_recovery_ends_sessions_raises_the_epoch_and_keeps_the_old_files() {
     let mut server = used();
-    Conn::open(server.address()).create("/lock", 1);
+    RawSession::open(server.address()).create("/lock", 1);
     let plan = sh(&server, 0, "agent recover --dry-run --json");
     assert!(
         plan.ends_with("\"znodes\":1,\"epoch\":0,\"new_epoch\":1000,\"aside\":null}\n"),
@@ -108,7 +108,7 @@ fn a_recovery_ends_sessions_raises_the_epoch_and_keeps_the_old_files() {
     sh(&server, 0, "agent recover --epoch 7");
     server.restart();
     assert_eq!(names(&server), ["kept", "zookeeper"]);
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/new", 0);
     assert_eq!(conn.stat("/new").czxid >> 32, 7);
     server.kill();
@@ -124,10 +124,12 @@ fn a_backup_needs_no_secret() {
 /// Goal: a quiet leader and a member without a quorum give backups, and one of them restores the ensemble.
 #[test]
 fn an_ensemble_is_saved_without_writes_and_without_a_quorum() {
-    let mut ensemble =
-        Ensemble::start(&[(Kind::Ours, "participant"); 3], &["initLimit=10", "syncLimit=5"]);
+    let mut ensemble = TestEnsemble::start(
+        &[(ServerKind::Ours, "participant"); 3],
+        &["initLimit=10", "syncLimit=5"],
+    );
     let old = ensemble.wait_serving(3);
-    let mut conn = Conn::open(ensemble.address((old + 1) % 3));
+    let mut conn = RawSession::open(ensemble.address((old + 1) % 3));
     let reply =
         conn.ok(Op::MULTI, &record::multi(&[(Op::CREATE2, record::create("/kept", b"", 0))]));
     assert_eq!(multi_results(&reply), [(Op::CREATE2.0, 0)]);
@@ -135,7 +137,7 @@ fn an_ensemble_is_saved_without_writes_and_without_a_quorum() {
     ensemble.servers[old].kill();
     let leader = ensemble.wait_serving(2);
     assert!(sh(&ensemble.servers[leader], 0, "agent backup --to all").contains("znodes=5"));
-    ensemble.servers.iter_mut().for_each(Server::kill);
+    ensemble.servers.iter_mut().for_each(TestServer::kill);
     let server = &mut ensemble.servers[leader];
     server.configure(&format!("agent.adminSocket={}/socket", server.home().display()));
     server.respawn();

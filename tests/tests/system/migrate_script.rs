@@ -9,11 +9,11 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use zk_tests::ports::free_address;
-use zk_tests::program::{our_binary, root, zkctl_binary};
-use zk_tests::scratch::Scratch;
+use zk_tests::program::{agent_binary, root, zkctl_binary};
+use zk_tests::scratch::ScratchDir;
 
 /// A folder of settings: names and texts. `DATA` is replaced by a data directory of its own.
-fn folder(scratch: &Scratch, files: &[(&str, &str)]) {
+fn folder(scratch: &ScratchDir, files: &[(&str, &str)]) {
     let data = scratch.path().join("data");
     std::fs::create_dir_all(&data).unwrap();
     for (name, text) in files {
@@ -24,7 +24,7 @@ fn folder(scratch: &Scratch, files: &[(&str, &str)]) {
 }
 
 /// The exit code, the table and the remarks of a dry run.
-fn planned(scratch: &Scratch, conf: &str) -> (i32, String, String) {
+fn planned(scratch: &ScratchDir, conf: &str) -> (i32, String, String) {
     let top = scratch.path();
     let ran = Command::new(zkctl_binary())
         .args(["migrate", "from-zookeeper", "--dry-run", "-o", "plain", "--conf"])
@@ -50,7 +50,7 @@ fn config() -> String {
 
 #[test]
 fn options_of_java_are_taken_over() {
-    let scratch = Scratch::new("migration-options");
+    let scratch = ScratchDir::new("migration-options");
     let env = "export SERVER_JVMFLAGS=\"-Dzookeeper.maxCnxns=7\n-Djute.maxbuffer=5000000\"\n";
     let java =
         "# -Dzookeeper.maxCnxns=8\nexport JVMFLAGS=\"-Xmx1g -Dzookeeper.maxCnxns=9 $JVMFLAGS\"\n";
@@ -67,7 +67,7 @@ fn options_of_java_are_taken_over() {
 
 #[test]
 fn options_that_only_a_start_knows_stop_it_with_their_place() {
-    let scratch = Scratch::new("migration-doubt");
+    let scratch = ScratchDir::new("migration-doubt");
     let java = "JVMFLAGS=-Xmx1g\nJVMFLAGS=\"$JVMFLAGS -Djute.maxbuffer=$(cat /etc/size)\"\n";
     folder(&scratch, &[("conf/zoo.cfg", &config()), ("conf/java.env", java)]);
     let (exit, table, remarks) = planned(&scratch, "conf");
@@ -81,7 +81,7 @@ fn options_that_only_a_start_knows_stop_it_with_their_place() {
 
 #[test]
 fn members_in_a_file_of_their_own_are_found_or_stop_it() {
-    let scratch = Scratch::new("migration-members");
+    let scratch = ScratchDir::new("migration-members");
     let members = "server.1=127.0.0.1:2888:3888:participant\nserver.2=127.0.0.2:2888:3888\n\
                    server.3=127.0.0.3:2888:3888\n";
     let config = config() + "initLimit=5\nsyncLimit=5\ndynamicConfigFile=conf/members\n";
@@ -102,7 +102,7 @@ fn members_in_a_file_of_their_own_are_found_or_stop_it() {
 
 #[test]
 fn passwords_are_not_shown() {
-    let scratch = Scratch::new("migration-secrets");
+    let scratch = ScratchDir::new("migration-secrets");
     let config = config() + "ssl.keyStore.password=correct-horse\n";
     let java = "JVMFLAGS=\"-Dzookeeper.DigestAuthenticationProvider.superDigest=super:battery \
                 -Djavax.net.ssl.trustStorePassword=staple\"\n";
@@ -125,14 +125,14 @@ fn script(config: &Path, options: &str) -> Output {
         .envs([("STOP", "false"), ("START", "false"), ("OPTIONS", options)])
         .env("MEMBERS", free_address().to_string())
         .env("ZKCTL", zkctl_binary())
-        .env("ZK_AGENT", our_binary())
+        .env("ZK_AGENT", agent_binary())
         .output()
         .unwrap()
 }
 
 #[test]
 fn the_script_in_place_refuses_options_that_zk_agent_does_not_read() {
-    let scratch = Scratch::new("migration-in-place");
+    let scratch = ScratchDir::new("migration-in-place");
     let java = "# -Dzookeeper.no=1\nJVMFLAGS=-Djute.maxbuffer=5000000\n";
     folder(&scratch, &[("conf/zoo.cfg", &config()), ("conf/java.env", java)]);
     let file = scratch.path().join("conf/zoo.cfg");

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::net::TcpStream;
 
-use zk_tests::fixture::Conn;
+use zk_tests::fixture::RawSession;
 use zk_tests::{record, wait};
 use zk_wire::{Code, Op};
 
@@ -23,10 +23,10 @@ fn each_refusal_is_logged_once_and_counted() {
     for _ in 0..2 {
         let large = record::create("/a", &vec![0; 1_100_000], 0);
         assert_eq!(conn.code(Op::CREATE, &large), Code::CONNECTION_LOSS);
-        Conn::open(server.address()).call(Op::AUTH, &record::auth("unknown", b""));
+        RawSession::open(server.address()).call(Op::AUTH, &record::auth("unknown", b""));
         let mut ahead = zk_tests::raw::new_session(30_000);
         ahead.last_zxid_seen = 0x700;
-        assert!(Conn::with(server.address(), &ahead).is_none());
+        assert!(RawSession::with_handshake(server.address(), &ahead).is_none());
         sockets.extend([&b"GET / HTTP/1.0\r\n\r\n"[..], b"\x16\x03\x01\x02\x00", b""].map(send));
     }
     for (cause, words) in [
@@ -48,11 +48,11 @@ fn each_refusal_is_logged_once_and_counted() {
 fn a_lost_session_is_logged_with_its_address_and_a_closed_one_is_not() {
     let (mut server, _, lost) = standalone(&["minSessionTimeout=3000", "maxSessionTimeout=3700"]);
     let session = format!("session={:#x} timeout_ms=3700", lost.session.session_id);
-    Conn::open(server.address()).call(Op::CLOSE_SESSION, &[]);
+    RawSession::open(server.address()).call(Op::CLOSE_SESSION, &[]);
     drop(lost);
     assert!(server.wait_line("net: client_lost peer=127.0.0.1:").ends_with(&session));
     server.wait_line(&format!("session: expired {session}"));
-    let _connected = Conn::open(server.address());
+    let _connected = RawSession::open(server.address());
     assert!(server.terminate().success());
     assert_eq!(server.output().matches("client_lost").count(), 1, "{}", server.output());
 }

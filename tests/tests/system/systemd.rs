@@ -13,13 +13,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use zk_agent::service::journal::events::EVENTS;
-use zk_tests::fixture::Conn;
+use zk_tests::fixture::RawSession;
 use zk_tests::four_letter;
 use zk_tests::ports::free_address;
-use zk_tests::process::{self, Process};
-use zk_tests::program::our_binary;
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::process::{self, TestProcess};
+use zk_tests::program::agent_binary;
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::wait::DEADLINE;
 
 fn root() -> PathBuf {
@@ -90,13 +90,13 @@ fn write_config(home: &Path, lines: &str) -> PathBuf {
 /// Starts it by a shell, which knows the process id that it will have. `passed`: descriptor 3, under
 /// this name.
 fn start(
-    home: &Scratch,
+    home: &ScratchDir,
     lines: &str,
     passed: Option<(&str, OwnedFd)>,
     notify: Option<&Path>,
-) -> Process {
+) -> TestProcess {
     let config = write_config(home.path(), lines);
-    let binary = our_binary();
+    let binary = agent_binary();
     let mut command = process::command("sh");
     let script = match &passed {
         Some(_) => "exec 3<&0 0</dev/null; LISTEN_FDS=1 LISTEN_PID=$$ exec \"$0\" --config \"$1\"",
@@ -110,7 +110,7 @@ fn start(
     if let Some((name, fd)) = passed {
         command.env("LISTEN_FDNAMES", name).stdin(Stdio::from(fd));
     }
-    Process::spawn(&mut command, &home.path().join("output"))
+    TestProcess::spawn(&mut command, &home.path().join("output"))
 }
 
 fn listening() -> (OwnedFd, OwnedFd, SocketAddr) {
@@ -126,7 +126,7 @@ fn listening() -> (OwnedFd, OwnedFd, SocketAddr) {
 fn a_passed_socket_outlives_the_server() {
     let (held, passed, address) = listening();
     let elsewhere = format!("clientPort={}\nclientPortAddress=127.0.0.1", free_address().port());
-    let home = Scratch::new("passed");
+    let home = ScratchDir::new("passed");
     let mut first = start(&home, &elsewhere, Some(("client", passed)), None);
     first.wait_line("start: serving");
     first.wait_line("sockets: differs name=client");
@@ -135,7 +135,7 @@ fn a_passed_socket_outlives_the_server() {
     first.wait_exit();
     let mut waiting = TcpStream::connect(address).expect("nobody is refused");
     waiting.write_all(b"ruok").expect("there is room");
-    let home = Scratch::new("passed-again");
+    let home = ScratchDir::new("passed-again");
     let same = format!("clientPort={}\nclientPortAddress=127.0.0.1", address.port());
     let second = start(&home, &same, Some(("client", held)), None);
     waiting.set_read_timeout(Some(DEADLINE)).expect("a timeout");
@@ -150,7 +150,7 @@ fn a_passed_socket_outlives_the_server() {
 fn a_passed_socket_without_a_use_is_refused() {
     let (_held, passed, _) = listening();
     let name = Some(("zk-agent.socket", passed));
-    let home = Scratch::new("unnamed");
+    let home = ScratchDir::new("unnamed");
     let mut daemon = start(&home, "clientPort=0", name, None);
     let status = daemon.wait_exit();
     assert_eq!(status.code(), Some(78), "{}", daemon.output());
@@ -163,7 +163,7 @@ fn a_passed_socket_without_a_use_is_refused() {
 #[test]
 fn own_sockets_are_kept_and_passed_ones_are_not() {
     let told = |passed: Option<(&str, OwnedFd)>| {
-        let home = Scratch::new("kept");
+        let home = ScratchDir::new("kept");
         let path = home.path().join("notify");
         let socket = UnixDatagram::bind(&path).expect("a socket");
         socket.set_read_timeout(Some(DEADLINE)).expect("a timeout");
@@ -190,7 +190,7 @@ fn own_sockets_are_kept_and_passed_ones_are_not() {
 }
 
 fn run(arguments: &[&str], runtime: &Path) -> Output {
-    let mut command = Command::new(our_binary());
+    let mut command = Command::new(agent_binary());
     command.args(arguments).env("RUNTIME_DIRECTORY", runtime).env_remove("RUST_LOG");
     command.output().expect("it runs")
 }
@@ -200,7 +200,7 @@ fn run(arguments: &[&str], runtime: &Path) -> Output {
 #[test]
 fn a_reload_is_waited_for() {
     let local = "clientPort=0\nclientPortAddress=127.0.0.1";
-    let home = Scratch::new("reloaded");
+    let home = ScratchDir::new("reloaded");
     let daemon = start(&home, local, None, None);
     daemon.wait_line("start: serving");
     let (home, pid) = (home.path(), daemon.pid().to_string());
@@ -244,17 +244,17 @@ fn backups(dir: &Path) -> Vec<PathBuf> {
 #[test]
 fn a_server_that_runs_is_backed_up() {
     // Snapshots all the time, so that files come and go under the backup.
-    let options = Options::new(Kind::Ours).line("snapCount=500");
-    let server = Server::start(options);
-    let mut conn = Conn::open(server.address());
+    let options = TestServerOptions::new(ServerKind::Ours).line("snapCount=500");
+    let server = TestServer::start(options);
+    let mut conn = RawSession::open(server.address());
     conn.create("/before", 0);
     let (address, stop) = (server.address(), AtomicBool::new(false));
-    let to = Scratch::new("backups");
+    let to = ScratchDir::new("backups");
     let config = server.home().join("zoo.cfg").display().to_string();
     let target = to.path().display().to_string();
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            let mut conn = Conn::open(address);
+            let mut conn = RawSession::open(address);
             let mut number = 0;
             while !stop.load(Ordering::Relaxed) {
                 conn.create(&format!("/during{number}"), 0);
@@ -277,14 +277,14 @@ fn a_server_that_runs_is_backed_up() {
     let all = backups(to.path());
     assert_eq!(all.len(), 2, "{all:?}");
     let newest = all.last().expect("two");
-    let mut options = Options::new(Kind::Ours);
+    let mut options = TestServerOptions::new(ServerKind::Ours);
     for path in backups(&newest.join("version-2")) {
         let name = path.file_name().expect("a name").to_string_lossy().into_owned();
         let bytes = std::fs::read(&path).expect("a file");
         options = options.file(&format!("version-2/{name}"), bytes);
     }
-    let restored = Server::start(options);
-    let mut conn = Conn::open(restored.address());
+    let restored = TestServer::start(options);
+    let mut conn = RawSession::open(restored.address());
     let names = conn.children("/");
     assert!(names.contains(&"before".to_owned()), "{names:?}");
     assert!(names.contains(&"during0".to_owned()), "{names:?}");
@@ -293,8 +293,8 @@ fn a_server_that_runs_is_backed_up() {
 /// Goal: two backups of one state within a second are one backup, and no failure of the disk.
 #[test]
 fn a_backup_may_follow_another_at_once() {
-    let server = Server::start(Options::new(Kind::Ours));
-    let to = Scratch::new("backups");
+    let server = TestServer::start(TestServerOptions::new(ServerKind::Ours));
+    let to = ScratchDir::new("backups");
     let config = server.home().join("zoo.cfg").display().to_string();
     let arguments = ["backup", "--config", &config, "--to", &to.path().display().to_string()];
     let mut printed = std::collections::BTreeSet::new();

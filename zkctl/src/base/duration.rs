@@ -3,7 +3,7 @@
 //! The unit of a bare number depends on the option. These functions are clap value parsers, so clap
 //! adds the option name and the value to their error messages.
 
-use zk_wire::duration::with_units;
+use zk_wire::duration::parse_millis;
 
 /// The maximum duration. An `f64` represents every integer up to this value exactly.
 const MS_MAX: f64 = 9e15;
@@ -32,7 +32,7 @@ pub fn whole_seconds(text: &str) -> Result<u32, String> {
 /// Parses a duration into milliseconds. A bare number is multiplied by `bare_ms`.
 fn parse(text: &str, bare_ms: f64, bare_unit: &str) -> Result<f64, String> {
     let text = text.trim();
-    let ms = text.parse::<f64>().ok().map(|number| number * bare_ms).or_else(|| with_units(text));
+    let ms = text.parse::<f64>().ok().map(|number| number * bare_ms).or_else(|| parse_millis(text));
     match ms {
         Some(ms) if ms > MS_MAX => Err("the duration is too long".to_owned()),
         Some(ms) if ms >= 0.0 => Ok(ms.abs()),

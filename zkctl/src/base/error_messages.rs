@@ -12,14 +12,14 @@ use zk_wire::{Acl, Code};
 pub const REQUEST_BYTES_MAX: usize = 0xfffff;
 
 /// The root of the subtree that is reserved for the server's own metadata.
-pub const SERVERS_OWN: &str = "/zookeeper";
+pub const RESERVED_ROOT: &str = "/zookeeper";
 
 /// The built-in ACL schemes.
 const SCHEMES: [&str; 6] = ["world", "auth", "digest", "ip", "x509", "sasl"];
 
 /// Returns whether a server-side path is `/zookeeper` or one of its descendants.
-pub fn is_servers_own(path: &str) -> bool {
-    path.strip_prefix(SERVERS_OWN).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+pub fn is_reserved_path(path: &str) -> bool {
+    path.strip_prefix(RESERVED_ROOT).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// Returns the parent of a path. The root is its own parent.
@@ -28,7 +28,7 @@ pub fn parent(path: &str) -> &str {
 }
 
 /// Describes an error code that the server returned for an operation on `path`.
-pub fn of_code(operation: &str, path: &str, code: Code) -> String {
+pub fn describe_code(operation: &str, path: &str, code: Code) -> String {
     let parent_path = parent(path);
     let message = match code {
         Code::NO_NODE if operation == "create" => {
@@ -44,8 +44,8 @@ pub fn of_code(operation: &str, path: &str, code: Code) -> String {
                 "the version does not match; check the current version with: zkctl stat {path}"
             );
         }
-        Code::BAD_ARGUMENTS if is_servers_own(path) => {
-            return format!("{SERVERS_OWN} belongs to the server and cannot be changed this way");
+        Code::BAD_ARGUMENTS if is_reserved_path(path) => {
+            return format!("{RESERVED_ROOT} belongs to the server and cannot be changed this way");
         }
         Code::NODE_EXISTS => "the znode already exists; use set, or rm it first",
         Code::NO_AUTH => "not permitted; use --auth to add an identity that has permission",
@@ -80,11 +80,11 @@ pub fn of_code(operation: &str, path: &str, code: Code) -> String {
 }
 
 /// Describes an error that arose in the client library, rather than in a server's reply.
-pub fn of_client_error(error: &zkclient::Error) -> String {
+pub fn describe_client_error(error: &zkclient::Error) -> String {
     use zkclient::Error::{AuthFailed, BadArgument, Cancelled, SessionExpired};
 
     match error {
-        SessionExpired => EXPIRED.to_owned(),
+        SessionExpired => SESSION_EXPIRED.to_owned(),
         Cancelled { maybe_executed: false } => "interrupted".to_owned(),
         Cancelled { .. } => "interrupted; the server may still apply it".to_owned(),
         BadArgument { .. } | AuthFailed => error.to_string(),
@@ -93,14 +93,15 @@ pub fn of_client_error(error: &zkclient::Error) -> String {
 }
 
 /// The explanation for a server that resets new connections. It follows the server's address.
-pub const AT_LIMIT: &str = "closes new connections immediately: this host may have reached \
+pub const RESETS_CONNECTIONS: &str = "closes new connections immediately: this host may have reached \
                             maxClientCnxns, or the port may require TLS (--ca); see the server's \
                             log for the reason";
 
 /// The message for a `set` on a znode that does not exist.
 pub const NOTHING_TO_SET: &str = "no such znode; set -p creates it and its parents";
 
-pub const EXPIRED: &str = "the session has expired; its ephemeral znodes and watches are gone";
+pub const SESSION_EXPIRED: &str =
+    "the session has expired; its ephemeral znodes and watches are gone";
 
 /// Describes a request that exceeded the server's size limit.
 pub fn too_large(bytes: usize) -> String {
@@ -112,7 +113,7 @@ pub fn too_large(bytes: usize) -> String {
 }
 
 /// Returns a warning if a child list has reached three quarters of the default client limit.
-pub fn long_list(path: &str, names: &[String]) -> Option<String> {
+pub fn large_child_list_warning(path: &str, names: &[String]) -> Option<String> {
     let bytes: usize = names.iter().map(|name| 4 + name.len()).sum();
     if bytes < REQUEST_BYTES_MAX / 4 * 3 {
         return None;
@@ -124,7 +125,7 @@ pub fn long_list(path: &str, names: &[String]) -> Option<String> {
 }
 
 /// Explains why the server rejected a TTL znode, if `code` is related to the TTL.
-pub fn of_ttl(ttl_ms: i64, code: Code) -> Option<String> {
+pub fn explain_ttl_error(ttl_ms: i64, code: Code) -> Option<String> {
     match code {
         Code::BAD_ARGUMENTS => Some(format!(
             "the TTL {ttl_ms} ms is out of range; it must be between 1 ms and 34 years"
@@ -166,7 +167,7 @@ pub fn not_permitted(acl_path: &str, acl: Option<&str>, users: &[String]) -> Str
 }
 
 /// Explains why the server rejected an ACL, if the cause is evident from its entries.
-pub fn of_acl(acl: &[Acl]) -> Option<String> {
+pub fn explain_invalid_acl(acl: &[Acl]) -> Option<String> {
     let is_address = |id: &str| {
         let (address, bits) = id.split_once('/').unwrap_or((id, "0"));
         let prefix_bits_max = |ip: IpAddr| if ip.is_ipv4() { 32 } else { 128 };
@@ -203,7 +204,7 @@ pub fn of_acl(acl: &[Acl]) -> Option<String> {
 }
 
 /// Explains why the server rejected an identity. The message never includes the credentials.
-pub fn of_identity(scheme: &str) -> String {
+pub fn explain_auth_error(scheme: &str) -> String {
     match scheme {
         "digest" => "the server rejected the credentials; use the form --auth digest:USER:PASSWORD"
             .to_owned(),
@@ -215,7 +216,7 @@ pub fn of_identity(scheme: &str) -> String {
 }
 
 /// Suggests a fix if a connection string contains a common mistake.
-pub fn of_list(servers: &str) -> Option<String> {
+pub fn connect_string_hint(servers: &str) -> Option<String> {
     if let Some((scheme, rest)) = servers.split_once("://") {
         return Some(format!("leave out {scheme}://, and write {}", rest.trim_end_matches('/')));
     }
@@ -228,7 +229,7 @@ pub fn of_list(servers: &str) -> Option<String> {
 }
 
 /// Describes a failed attempt to connect to `server`.
-pub fn of_connect(server: &str, error: &Error) -> String {
+pub fn describe_connect_error(server: &str, error: &Error) -> String {
     match error.kind() {
         ErrorKind::ConnectionRefused => format!("nothing is listening on {server}"),
         ErrorKind::TimedOut | ErrorKind::WouldBlock => format!("{server} does not answer"),
@@ -239,7 +240,7 @@ pub fn of_connect(server: &str, error: &Error) -> String {
 
 /// Suggests what to do when no server is reachable. `option` is the option that selects the
 /// servers.
-pub fn other_servers(option: &str) -> String {
+pub fn unreachable_hint(option: &str) -> String {
     format!(
         "check that the server is running (systemctl status zk-agent), start one with zkctl demo \
          up, or select another with {option}"
@@ -252,15 +253,15 @@ mod tests {
 
     #[test]
     fn only_zookeeper_and_its_descendants_belong_to_the_servers() {
-        assert!(is_servers_own("/zookeeper") && is_servers_own("/zookeeper/quota"));
-        assert!(!is_servers_own("/zookeepers") && !is_servers_own("/a/zookeeper"));
+        assert!(is_reserved_path("/zookeeper") && is_reserved_path("/zookeeper/quota"));
+        assert!(!is_reserved_path("/zookeepers") && !is_reserved_path("/a/zookeeper"));
     }
 
     #[test]
     fn right_lists_and_acls_get_no_remark() {
-        assert_eq!(of_list("a:1, b:2/with blank;"), None);
+        assert_eq!(connect_string_hint("a:1, b:2/with blank;"), None);
         let acl = ["10.0.0.0/8", "::1/128"].map(|id| Acl::new(1, "ip", id));
-        assert_eq!(of_acl(&acl), None);
-        assert!(of_acl(&[Acl::new(1, "ip", "10.0.0.0/33")]).is_some());
+        assert_eq!(explain_invalid_acl(&acl), None);
+        assert!(explain_invalid_acl(&[Acl::new(1, "ip", "10.0.0.0/33")]).is_some());
     }
 }

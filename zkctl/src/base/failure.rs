@@ -26,13 +26,13 @@ pub mod exit {
     /// Permission was denied, or authentication is required.
     pub const NO_AUTH: u8 = 6;
     /// No server could be reached, or the connection was lost.
-    pub const NOT_REACHED: u8 = 7;
+    pub const UNREACHABLE: u8 = 7;
     /// The command timed out.
     pub const TIMEOUT: u8 = 8;
     /// Nothing was changed, because the user did not confirm the action.
     pub const UNCONFIRMED: u8 = 9;
     /// A check failed, for example because two subtrees differ or a server is unhealthy.
-    pub const NO: u8 = 10;
+    pub const CHECK_FAILED: u8 = 10;
     /// The znode has children.
     pub const NOT_EMPTY: u8 = 11;
     /// The server is running but has no quorum.
@@ -67,46 +67,54 @@ Exit codes:
 The lock and elect commands return the exit code of the command that they run.";
 
 /// The result of a command or of one of its steps.
-pub type Result<T> = std::result::Result<T, Failure>;
+pub type Result<T> = std::result::Result<T, CommandFailure>;
 
 /// An error that ends a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure {
+pub struct CommandFailure {
     /// A one-line message, or an empty string if nothing should be printed.
-    pub what: String,
-    pub exit: u8,
+    pub message: String,
+    pub exit_code: u8,
     /// The ZooKeeper error code, if the server rejected the request.
     pub code: Option<Code>,
 }
 
-impl Failure {
-    pub fn new(exit: u8, message: impl Into<String>) -> Failure {
-        Failure { what: without_errno(&message.into()).into_owned(), exit, code: None }
+impl CommandFailure {
+    pub fn new(exit_code: u8, message: impl Into<String>) -> CommandFailure {
+        CommandFailure {
+            message: without_errno(&message.into()).into_owned(),
+            exit_code,
+            code: None,
+        }
     }
 
     /// Creates a failure for invalid arguments.
-    pub fn usage(message: impl Into<String>) -> Failure {
-        Failure::new(exit::USAGE, message)
+    pub fn usage(message: impl Into<String>) -> CommandFailure {
+        CommandFailure::new(exit::USAGE, message)
     }
 
     /// Converts a client library error from an operation on `path`.
-    pub fn of(operation: &str, path: &str, error: &Error) -> Failure {
+    pub fn from_client_error(operation: &str, path: &str, error: &Error) -> CommandFailure {
         let exit = match error {
-            Error::Server(code) => return Failure::server(operation, path, *code),
+            Error::Server(code) => return CommandFailure::from_server_code(operation, path, *code),
             Error::Timeout { .. } => exit::TIMEOUT,
-            Error::ConnectionLoss { .. } | Error::SessionExpired => exit::NOT_REACHED,
-            Error::Io { .. } | Error::Closing => exit::NOT_REACHED,
+            Error::ConnectionLoss { .. } | Error::SessionExpired => exit::UNREACHABLE,
+            Error::Io { .. } | Error::Closing => exit::UNREACHABLE,
             Error::BadArgument { .. } => exit::USAGE,
             Error::AuthFailed => exit::NO_AUTH,
             Error::Cancelled { .. } => exit::INTERRUPTED,
             _ => exit::FAILED,
         };
-        Failure::new(exit, "").because(operation, path, &error_messages::of_client_error(error))
+        CommandFailure::new(exit, "").with_reason(
+            operation,
+            path,
+            &error_messages::describe_client_error(error),
+        )
     }
 
     /// Converts an error code that the server returned for an operation on `path`.
-    pub fn server(operation: &str, path: &str, code: Code) -> Failure {
-        let exit = match code {
+    pub fn from_server_code(operation: &str, path: &str, code: Code) -> CommandFailure {
+        let exit_code = match code {
             Code::NO_NODE => exit::NO_NODE,
             Code::NODE_EXISTS => exit::EXISTS,
             Code::BAD_VERSION => exit::VERSION,
@@ -115,24 +123,27 @@ impl Failure {
             Code::INVALID_ACL => exit::USAGE,
             _ => exit::FAILED,
         };
-        let failure = Failure { what: String::new(), exit, code: Some(code) };
-        failure.because(operation, path, &error_messages::of_code(operation, path, code))
+        let failure = CommandFailure { message: String::new(), exit_code, code: Some(code) };
+        failure.with_reason(operation, path, &error_messages::describe_code(operation, path, code))
     }
 
     /// Replaces the message, keeping the exit code and the server's error code.
-    pub fn because(self, operation: &str, path: &str, reason: &str) -> Failure {
+    pub fn with_reason(self, operation: &str, path: &str, reason: &str) -> CommandFailure {
         let request = format!("{operation} {path}");
-        Failure { what: format!("{}: {}", request.trim_end(), without_errno(reason)), ..self }
+        CommandFailure {
+            message: format!("{}: {}", request.trim_end(), without_errno(reason)),
+            ..self
+        }
     }
 
     /// Prefixes the message with the name of the step that failed.
-    pub fn within(self, step: impl std::fmt::Display) -> Failure {
-        Failure { what: format!("{step}: {}", self.what), ..self }
+    pub fn with_context(self, step: impl std::fmt::Display) -> CommandFailure {
+        CommandFailure { message: format!("{step}: {}", self.message), ..self }
     }
 
     /// Creates a usage error for an invalid znode path.
-    pub fn path(path: &str, error: PathError) -> Failure {
-        Failure::usage(match error {
+    pub fn invalid_path(path: &str, error: PathError) -> CommandFailure {
+        CommandFailure::usage(match error {
             PathError::Relative => format!("{path:?} does not start with /; write /{path}"),
             _ => format!("{path:?}: {error}; a path looks like /a/b"),
         })
@@ -144,23 +155,26 @@ impl Failure {
     }
 
     /// Returns whether the server reported that the znode already exists.
-    pub fn is_exists(&self) -> bool {
+    pub fn is_node_exists(&self) -> bool {
         self.code == Some(Code::NODE_EXISTS)
     }
 }
 
-impl From<std::io::Error> for Failure {
-    fn from(error: std::io::Error) -> Failure {
+impl From<std::io::Error> for CommandFailure {
+    fn from(error: std::io::Error) -> CommandFailure {
         match error.kind() {
-            std::io::ErrorKind::BrokenPipe => Failure::new(exit::PIPE, ""),
-            _ => Failure::new(exit::FAILED, format!("cannot write to standard output: {error}")),
+            std::io::ErrorKind::BrokenPipe => CommandFailure::new(exit::PIPE, ""),
+            _ => CommandFailure::new(
+                exit::FAILED,
+                format!("cannot write to standard output: {error}"),
+            ),
         }
     }
 }
 
-impl std::fmt::Display for Failure {
+impl std::fmt::Display for CommandFailure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.what)
+        f.write_str(&self.message)
     }
 }
 
@@ -170,19 +184,24 @@ mod tests {
 
     #[test]
     fn a_failure_names_the_value_and_the_remedy() {
-        let failure = Failure::of("get", "/a/b", &Error::Server(Code::NO_NODE));
-        assert_eq!(failure.exit, exit::NO_NODE);
-        assert_eq!(failure.what, "get /a/b: no such znode; list its parent with: zkctl ls /a");
-        let failure = Failure::of("set", "/a", &Error::ConnectionLoss { maybe_executed: true });
-        assert_eq!(failure.exit, exit::NOT_REACHED);
-        assert!(failure.what.starts_with("set /a: "), "{failure}");
-        let failure = Failure::path("a", zk_wire::path::check("a").unwrap_err());
-        assert_eq!(failure.exit, exit::USAGE);
+        let failure =
+            CommandFailure::from_client_error("get", "/a/b", &Error::Server(Code::NO_NODE));
+        assert_eq!(failure.exit_code, exit::NO_NODE);
+        assert_eq!(failure.message, "get /a/b: no such znode; list its parent with: zkctl ls /a");
+        let failure = CommandFailure::from_client_error(
+            "set",
+            "/a",
+            &Error::ConnectionLoss { maybe_executed: true },
+        );
+        assert_eq!(failure.exit_code, exit::UNREACHABLE);
+        assert!(failure.message.starts_with("set /a: "), "{failure}");
+        let failure = CommandFailure::invalid_path("a", zk_wire::path::check("a").unwrap_err());
+        assert_eq!(failure.exit_code, exit::USAGE);
     }
 
     #[test]
     fn a_broken_pipe_prints_nothing() {
-        let failure = Failure::from(std::io::Error::from(std::io::ErrorKind::BrokenPipe));
-        assert_eq!((failure.exit, failure.what.as_str()), (exit::PIPE, ""));
+        let failure = CommandFailure::from(std::io::Error::from(std::io::ErrorKind::BrokenPipe));
+        assert_eq!((failure.exit_code, failure.message.as_str()), (exit::PIPE, ""));
     }
 }

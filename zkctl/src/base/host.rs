@@ -16,24 +16,24 @@ use zk_config::own_id::own_addresses;
 
 pub use crate::base::durable::parent;
 use crate::base::durable::{FileAccess, IfExists, create_dirs, write_file};
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 
 /// The system user that the packaged systemd units run as.
-pub const USER: &str = "zk-agent";
+pub const SERVICE_USER: &str = "zk-agent";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Converts an I/O error on `path` into a failure with a suitable exit code.
-pub fn of_file(path: &Path, error: &std::io::Error) -> Failure {
+pub fn file_failure(path: &Path, error: &std::io::Error) -> CommandFailure {
     let (code, remedy) = match error.kind() {
         std::io::ErrorKind::PermissionDenied => (exit::NO_AUTH, "; run it as root"),
         _ => (exit::FAILED, ""),
     };
-    Failure::new(code, format!("{}: {error}{remedy}", path.display()))
+    CommandFailure::new(code, format!("{}: {error}{remedy}", path.display()))
 }
 
 pub fn read(path: &Path) -> Result<String> {
-    std::fs::read_to_string(path).map_err(|error| of_file(path, &error))
+    std::fs::read_to_string(path).map_err(|error| file_failure(path, &error))
 }
 
 /// Atomically and durably replaces a file or the target of a symlink, keeping its owner and mode.
@@ -56,13 +56,16 @@ pub fn write_like(path: &Path, bytes: &[u8], model: &Path) -> Result<()> {
     };
 
     let access = model.as_ref().map_or(FileAccess::UMASK, FileAccess::Like);
-    write_file(&target, bytes, access, IfExists::Replace).map_err(|error| of_file(path, &error))
+    write_file(&target, bytes, access, IfExists::Replace)
+        .map_err(|error| file_failure(path, &error))
 }
 
 /// Removes a file if it exists.
 pub fn remove(path: &Path) -> Result<()> {
     match std::fs::remove_file(path) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(of_file(path, &error)),
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            Err(file_failure(path, &error))
+        }
         _ => Ok(()),
     }
 }
@@ -75,65 +78,76 @@ pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 }
 
 /// Creates a directory and its parents.
-pub fn folder(path: &Path) -> Result<()> {
-    create_dirs(path, 0o777).map_err(|error| of_file(path, &error))
+pub fn create_dir(path: &Path) -> Result<()> {
+    create_dirs(path, 0o777).map_err(|error| file_failure(path, &error))
 }
 
 /// Changes the owner and group of `paths` to the service user. Does nothing if that user does not
 /// exist.
-pub fn give_to_server(paths: &[&Path]) -> Result<()> {
-    let Ok(Some(user)) = nix::unistd::User::from_name(USER) else { return Ok(()) };
+pub fn chown_to_service_user(paths: &[&Path]) -> Result<()> {
+    let Ok(Some(user)) = nix::unistd::User::from_name(SERVICE_USER) else { return Ok(()) };
     for path in paths {
         nix::unistd::chown(*path, Some(user.uid), Some(user.gid))
-            .map_err(|error| of_file(path, &error.into()))?;
+            .map_err(|error| file_failure(path, &error.into()))?;
     }
     Ok(())
 }
 
 /// Finds the `zk-agent` executable, first next to zkctl and then in `PATH`.
-pub fn agent() -> Result<PathBuf> {
+pub fn find_agent() -> Result<PathBuf> {
     let sibling = std::env::current_exe().ok().map(|path| path.with_file_name("zk-agent"));
     let path = std::env::var_os("PATH").unwrap_or_default();
     let candidates = std::env::split_paths(&path).map(|dir| dir.join("zk-agent"));
     let executable = sibling.into_iter().chain(candidates).find(|path| path.is_file());
     executable.ok_or_else(|| {
         let message = "cannot find zk-agent next to zkctl or in PATH; install the zk-agent package";
-        Failure::new(exit::FAILED, message)
+        CommandFailure::new(exit::FAILED, message)
     })
 }
 
 /// The output and exit code of a finished process.
 #[derive(Clone, Debug)]
-pub struct Ran {
+pub struct ProcessOutput {
     /// The exit code, or 128 plus the signal number if the process was killed.
     pub code: i32,
-    pub out: String,
+    pub stdout: String,
     /// Standard error, with surrounding whitespace removed.
-    pub error: String,
+    pub stderr: String,
 }
 
 /// Runs a program to completion and captures its output.
-pub fn run(command: &mut Command) -> Result<Ran> {
+pub fn run(command: &mut Command) -> Result<ProcessOutput> {
     use std::os::unix::process::ExitStatusExt;
     let name = command.get_program().to_string_lossy().into_owned();
     let output = command.stdin(Stdio::null()).output();
-    let output = output.map_err(|error| Failure::new(exit::FAILED, format!("{name}: {error}")))?;
+    let output =
+        output.map_err(|error| CommandFailure::new(exit::FAILED, format!("{name}: {error}")))?;
 
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let code = output.status.code().unwrap_or_else(|| 128 + output.status.signal().unwrap_or(0));
-    Ok(Ran { code, out: text(&output.stdout), error: text(&output.stderr).trim().to_owned() })
+    Ok(ProcessOutput {
+        code,
+        stdout: text(&output.stdout),
+        stderr: text(&output.stderr).trim().to_owned(),
+    })
 }
 
 /// Runs a program that must succeed, and returns its standard output.
-pub fn must(command: &mut Command) -> Result<String> {
+pub fn run_checked(command: &mut Command) -> Result<String> {
     let command_line = command_line(command);
     let output = run(command)?;
     match output.code {
-        0 => Ok(output.out),
+        0 => Ok(output.stdout),
         code => {
-            let reason =
-                if output.error.is_empty() { output.out.trim().to_owned() } else { output.error };
-            Err(Failure::new(exit::FAILED, format!("{command_line}: exit code {code}: {reason}")))
+            let reason = if output.stderr.is_empty() {
+                output.stdout.trim().to_owned()
+            } else {
+                output.stderr
+            };
+            Err(CommandFailure::new(
+                exit::FAILED,
+                format!("{command_line}: exit code {code}: {reason}"),
+            ))
         }
     }
 }
@@ -159,52 +173,52 @@ pub fn wait_for(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
 
 /// A process started by zkctl. Its start time guards against reuse of the process ID.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Process {
+pub struct DetachedProcess {
     pid: i32,
     start_time: String,
 }
 
-impl Process {
+impl DetachedProcess {
     /// Starts a program that outlives zkctl, and appends its output to `log`.
-    pub fn start(command: &mut Command, log: &Path) -> Result<Process> {
+    pub fn start(command: &mut Command, log: &Path) -> Result<DetachedProcess> {
         let stdout = std::fs::OpenOptions::new()
             .create(true)
             .append(true)
             .open(log)
-            .map_err(|error| of_file(log, &error))?;
-        let stderr = stdout.try_clone().map_err(|error| of_file(log, &error))?;
+            .map_err(|error| file_failure(log, &error))?;
+        let stderr = stdout.try_clone().map_err(|error| file_failure(log, &error))?;
         let name = command.get_program().to_string_lossy().into_owned();
 
         // A separate process group keeps Ctrl-C on the terminal from reaching the program.
         command.stdin(Stdio::null()).stdout(stdout).stderr(stderr).process_group(0);
         let child = command.spawn();
         let child =
-            child.map_err(|error| Failure::new(exit::FAILED, format!("{name}: {error}")))?;
+            child.map_err(|error| CommandFailure::new(exit::FAILED, format!("{name}: {error}")))?;
         let pid = i32::try_from(child.id()).expect("process IDs fit in an i32");
-        Ok(Process { pid, start_time: start_time(pid).unwrap_or_default() })
+        Ok(DetachedProcess { pid, start_time: start_time(pid).unwrap_or_default() })
     }
 
     /// Parses the contents of a PID file.
-    pub fn parse(line: &str) -> Option<Process> {
+    pub fn parse(line: &str) -> Option<DetachedProcess> {
         let (pid, start_time) = line.trim().split_once(' ')?;
-        Some(Process {
+        Some(DetachedProcess {
             pid: pid.parse().ok().filter(|pid| *pid > 1)?,
             start_time: start_time.to_owned(),
         })
     }
 
     /// Formats the process ID and start time for a PID file.
-    pub fn line(&self) -> String {
+    pub fn pid_file_line(&self) -> String {
         format!("{} {}\n", self.pid, self.start_time)
     }
 
     /// Returns whether the process is still running. A reused process ID does not count.
-    pub fn runs(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         start_time(self.pid).is_some_and(|start_time| start_time == self.start_time)
     }
 
     /// Sends SIGTERM, followed by SIGKILL if the process is still running after `limit`.
-    pub fn end(&self, limit: Duration) {
+    pub fn terminate(&self, limit: Duration) {
         self.signal(Signal::SIGTERM, limit);
         self.kill();
     }
@@ -216,10 +230,10 @@ impl Process {
 
     /// Sends a signal if the process is running, and waits up to `limit` for it to exit.
     fn signal(&self, signal: Signal, limit: Duration) {
-        if self.runs() {
+        if self.is_running() {
             // The process may have exited since the check.
             let _ = kill(Pid::from_raw(self.pid), signal);
-            wait_for(limit, || !self.runs());
+            wait_for(limit, || !self.is_running());
         }
     }
 }
@@ -248,7 +262,10 @@ pub fn free_ports(preferred: &[u16], extra_count: usize) -> Result<(Vec<u16>, Ve
         let listener = bind(port).or_else(|_| bind(0));
         let listener = listener.and_then(|listener| Ok((listener.local_addr()?.port(), listener)));
         let (port, listener) = listener.map_err(|error| {
-            Failure::new(exit::FAILED, format!("cannot find a free port on 127.0.0.1: {error}"))
+            CommandFailure::new(
+                exit::FAILED,
+                format!("cannot find a free port on 127.0.0.1: {error}"),
+            )
         })?;
         listeners.push(listener);
         Ok(port)
@@ -260,7 +277,7 @@ pub fn free_ports(preferred: &[u16], extra_count: usize) -> Result<(Vec<u16>, Ve
 }
 
 /// Returns whether a host name or IP address refers to the local host.
-pub fn is_here(host: &str) -> bool {
+pub fn is_local_host(host: &str) -> bool {
     if let Ok(ip) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
         return own_addresses().contains(&ip);
     }
@@ -271,12 +288,12 @@ pub fn is_here(host: &str) -> bool {
 }
 
 /// Asks a yes-or-no question. Returns false if standard input is not a terminal.
-pub fn confirmed(question: &str) -> Result<bool> {
-    Ok(matches!(answer(&format!("{question} [y/N]"))?.as_deref(), Some("y" | "Y" | "yes")))
+pub fn ask_confirmation(question: &str) -> Result<bool> {
+    Ok(matches!(prompt_line(&format!("{question} [y/N]"))?.as_deref(), Some("y" | "Y" | "yes")))
 }
 
 /// Prompts for a line of input. Returns `None` if standard input is not a terminal.
-pub fn answer(prompt: &str) -> Result<Option<String>> {
+pub fn prompt_line(prompt: &str) -> Result<Option<String>> {
     use std::io::IsTerminal;
     if !std::io::stdin().is_terminal() {
         return Ok(None);
@@ -304,27 +321,28 @@ mod tests {
     fn a_process_is_known_again_and_ended() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("log");
-        let process = Process::start(Command::new("sleep").arg("120"), &log).unwrap();
-        let again = Process::parse(&process.line()).unwrap();
+        let process = DetachedProcess::start(Command::new("sleep").arg("120"), &log).unwrap();
+        let again = DetachedProcess::parse(&process.pid_file_line()).unwrap();
         assert_eq!(again, process);
-        assert!(again.runs());
+        assert!(again.is_running());
         // Simulate a process ID that has been reused.
-        let other = Process { start_time: "1".to_owned(), ..process.clone() };
-        assert!(!other.runs());
-        other.end(Duration::ZERO);
-        assert!(process.runs());
-        again.end(Duration::from_secs(60));
-        assert!(!process.runs());
-        assert_eq!(Process::parse("1 5"), None);
-        assert_eq!(Process::parse("nonsense"), None);
+        let other = DetachedProcess { start_time: "1".to_owned(), ..process.clone() };
+        assert!(!other.is_running());
+        other.terminate(Duration::ZERO);
+        assert!(process.is_running());
+        again.terminate(Duration::from_secs(60));
+        assert!(!process.is_running());
+        assert_eq!(DetachedProcess::parse("1 5"), None);
+        assert_eq!(DetachedProcess::parse("nonsense"), None);
     }
 
     #[test]
     fn programs_tell_how_they_ended() {
-        assert_eq!(must(Command::new("echo").arg("a")).unwrap(), "a\n");
-        let failure = must(Command::new("sh").args(["-c", "echo why >&2; exit 3"])).unwrap_err();
-        assert!(failure.what.contains("exit code 3: why"), "{failure}");
-        assert!(is_here("127.0.0.1") && !is_here("192.0.2.1"));
+        assert_eq!(run_checked(Command::new("echo").arg("a")).unwrap(), "a\n");
+        let failure =
+            run_checked(Command::new("sh").args(["-c", "echo why >&2; exit 3"])).unwrap_err();
+        assert!(failure.message.contains("exit code 3: why"), "{failure}");
+        assert!(is_local_host("127.0.0.1") && !is_local_host("192.0.2.1"));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::io::{BufRead, Read};
 
 use serde_json::{Map, Value};
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::suggest;
 
 /// The maximum line length, which fits the largest znode data in base64 plus its path and ACL.
@@ -20,7 +20,7 @@ pub fn file_name(argument: &str) -> &str {
 
 /// Calls `on_line` with each trimmed line, skipping blank lines and `#` comments. If `on_line`
 /// returns a usage error, the line number is added to its message.
-pub fn each_line(
+pub fn for_each_line(
     mut input: impl BufRead,
     mut on_line: impl FnMut(&str) -> Result<()>,
 ) -> Result<()> {
@@ -29,18 +29,19 @@ pub fn each_line(
     loop {
         bytes.clear();
         let read = input.by_ref().take(LINE_BYTES_MAX + 1).read_until(b'\n', &mut bytes);
-        if read.map_err(|error| Failure::new(exit::FAILED, error.to_string()))? == 0 {
+        if read.map_err(|error| CommandFailure::new(exit::FAILED, error.to_string()))? == 0 {
             return Ok(());
         }
         if bytes.len() as u64 > LINE_BYTES_MAX {
             let message = format!("longer than {LINE_BYTES_MAX} bytes; write one znode per line");
-            return Err(Failure::usage(message).within(format_args!("line {}", line_number + 1)));
+            return Err(CommandFailure::usage(message)
+                .with_context(format_args!("line {}", line_number + 1)));
         }
 
         let text = match (line_number, &bytes[..]) {
             (0, [0xef, 0xbb, 0xbf, text @ ..]) => text,
             (0, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=255, ..] | [1..=255, 0, ..]) => {
-                return Err(Failure::usage("the text is UTF-16; save it as UTF-8"));
+                return Err(CommandFailure::usage("the text is UTF-16; save it as UTF-8"));
             }
             (_, text) => text,
         };
@@ -51,13 +52,13 @@ pub fn each_line(
             let result = match std::str::from_utf8(line).map(str::trim) {
                 Ok(line) if line.is_empty() || line.starts_with('#') => Ok(()),
                 Ok(line) => on_line(line),
-                Err(error) => Err(Failure::usage(format!(
+                Err(error) => Err(CommandFailure::usage(format!(
                     "byte {} is not UTF-8; save the file as UTF-8, and write binary data as data64",
                     error.valid_up_to() + 1
                 ))),
             };
-            result.map_err(|failure| match (failure.exit, failure.code) {
-                (exit::USAGE, None) => failure.within(format_args!("line {line_number}")),
+            result.map_err(|failure| match (failure.exit_code, failure.code) {
+                (exit::USAGE, None) => failure.with_context(format_args!("line {line_number}")),
                 _ => failure,
             })?;
         }
@@ -65,30 +66,32 @@ pub fn each_line(
 }
 
 /// Parses a line as a JSON object, rejecting fields that are not in `known`.
-pub fn object(line: &str, known: &[&str]) -> Result<Map<String, Value>> {
+pub fn parse_object(line: &str, known: &[&str]) -> Result<Map<String, Value>> {
     if line.starts_with('[') {
-        return Err(Failure::usage(
+        return Err(CommandFailure::usage(
             "expected an object but found a JSON array; write one object per line (jq -c '.[]')",
         ));
     }
     if !line.starts_with('{') {
         let message = r#"not a JSON object; a line looks like {"path":"/a","data":"text"}"#;
-        return Err(Failure::usage(message));
+        return Err(CommandFailure::usage(message));
     }
 
     let object: Map<String, Value> = serde_json::from_str(line).map_err(|error| {
         if error.is_eof() {
-            return Failure::usage("the JSON object is incomplete; write it on one line (jq -c .)");
+            return CommandFailure::usage(
+                "the JSON object is incomplete; write it on one line (jq -c .)",
+            );
         }
         // Drop the parser's line number, which is always 1.
         let text = error.to_string();
         let reason = text.split(" at line ").next().unwrap_or(&text);
-        Failure::usage(format!("invalid JSON at column {}: {reason}", error.column()))
+        CommandFailure::usage(format!("invalid JSON at column {}: {reason}", error.column()))
     })?;
 
     match object.keys().find(|name| !known.contains(&name.as_str())) {
         None => Ok(object),
-        Some(name) => Err(Failure::usage(match nearest(name, known) {
+        Some(name) => Err(CommandFailure::usage(match nearest(name, known) {
             Some(suggestion) => format!("unknown field {name:?}; did you mean {suggestion}?"),
             None => format!("unknown field {name:?}; the fields are {}", known.join(", ")),
         })),
@@ -106,20 +109,20 @@ fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
 }
 
 /// Returns the value of a string field, or `None` if the field is missing.
-pub fn text<'a>(object: &'a Map<String, Value>, name: &str) -> Result<Option<&'a str>> {
+pub fn string_field<'a>(object: &'a Map<String, Value>, name: &str) -> Result<Option<&'a str>> {
     match object.get(name) {
         None => Ok(None),
         Some(Value::String(text)) => Ok(Some(text)),
-        Some(_) => {
-            Err(Failure::usage(format!("the field {name} is not a string; put it in quotes")))
-        }
+        Some(_) => Err(CommandFailure::usage(format!(
+            "the field {name} is not a string; put it in quotes"
+        ))),
     }
 }
 
 /// Returns the value of an integer field, or `None` if the field is missing.
-pub fn integer(object: &Map<String, Value>, name: &str) -> Result<Option<i64>> {
+pub fn int_field(object: &Map<String, Value>, name: &str) -> Result<Option<i64>> {
     let not_an_integer =
-        || Failure::usage(format!("the field {name} is not an integer; write only digits"));
+        || CommandFailure::usage(format!("the field {name} is not an integer; write only digits"));
     object.get(name).map(|value| value.as_i64().ok_or_else(not_an_integer)).transpose()
 }
 
@@ -129,8 +132,8 @@ mod tests {
 
     fn lines(bytes: &[u8]) -> Result<Vec<String>> {
         let mut lines = Vec::new();
-        each_line(bytes, |line| match line {
-            "wrong" => Err(Failure::usage("no")),
+        for_each_line(bytes, |line| match line {
+            "wrong" => Err(CommandFailure::usage("no")),
             _ => {
                 lines.push(line.to_owned());
                 Ok(())
@@ -149,9 +152,9 @@ mod tests {
     #[test]
     fn errors_name_the_line() {
         for text in ["a\n\nwrong", "a\r\n\r\nwrong\r\n", "a\r\rwrong"] {
-            assert_eq!(lines(text.as_bytes()).unwrap_err().what, "line 3: no");
+            assert_eq!(lines(text.as_bytes()).unwrap_err().message, "line 3: no");
         }
-        assert!(lines(b"a\nb\xe4").unwrap_err().what.starts_with("line 2: byte 2 is not UTF-8"));
-        assert!(lines(b"\xff\xfea\0").unwrap_err().what.contains("UTF-16"));
+        assert!(lines(b"a\nb\xe4").unwrap_err().message.starts_with("line 2: byte 2 is not UTF-8"));
+        assert!(lines(b"\xff\xfea\0").unwrap_err().message.contains("UTF-16"));
     }
 }

@@ -15,10 +15,10 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use signal_hook::consts::{SIGALRM, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
 use signal_hook::flag::{register, register_conditional_shutdown};
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 
 /// The maximum time between two checks of the interrupt flag.
-pub const SLICE: Duration = Duration::from_millis(50);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 static INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 static HANDLERS_INSTALLED: AtomicBool = AtomicBool::new(false);
@@ -26,17 +26,17 @@ static WAITS_CANCELABLE: AtomicBool = AtomicBool::new(false);
 
 /// The effect of Ctrl-C when the interrupt flag is already set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Second {
+pub enum OnSecondInterrupt {
     /// The process exits immediately.
-    Exits,
+    Exit,
     /// The signal has no further effect.
-    IsIgnored,
+    Ignore,
 }
 
 /// Makes SIGINT and SIGTERM set the interrupt flag. A second SIGTERM always ends the process.
-pub fn listen(on_second_interrupt: Second) -> Result<()> {
+pub fn install_handlers(on_second_interrupt: OnSecondInterrupt) -> Result<()> {
     for signal in [SIGINT, SIGTERM] {
-        if signal == SIGTERM || on_second_interrupt == Second::Exits {
+        if signal == SIGTERM || on_second_interrupt == OnSecondInterrupt::Exit {
             register_conditional_shutdown(signal, exit::INTERRUPTED.into(), flag())
                 .map_err(handler_failure)?;
         }
@@ -48,7 +48,7 @@ pub fn listen(on_second_interrupt: Second) -> Result<()> {
 
 /// Makes other terminating signals set the interrupt flag too, so that zkctl can stop its child
 /// processes before it exits. Signals that are ignored, for example under `nohup`, stay ignored.
-pub fn listen_to_all() -> Result<()> {
+pub fn catch_termination_signals() -> Result<()> {
     static IS_DONE: AtomicBool = AtomicBool::new(false);
     if IS_DONE.swap(true, Ordering::Relaxed) {
         return Ok(());
@@ -65,8 +65,8 @@ pub fn listen_to_all() -> Result<()> {
     Ok(())
 }
 
-fn handler_failure(error: std::io::Error) -> Failure {
-    Failure::new(exit::FAILED, format!("cannot install a signal handler: {error}"))
+fn handler_failure(error: std::io::Error) -> CommandFailure {
+    CommandFailure::new(exit::FAILED, format!("cannot install a signal handler: {error}"))
 }
 
 pub fn flag() -> Arc<AtomicBool> {
@@ -74,12 +74,12 @@ pub fn flag() -> Arc<AtomicBool> {
 }
 
 /// Clears the interrupt flag before the shell's next command.
-pub fn forget() {
+pub fn clear() {
     INTERRUPTED.store(false, Ordering::Relaxed);
 }
 
 /// Sets whether an interrupt cancels waits.
-pub fn cut_waits(allowed: bool) {
+pub fn set_waits_cancelable(allowed: bool) {
     WAITS_CANCELABLE.store(allowed, Ordering::Relaxed);
 }
 
@@ -90,8 +90,8 @@ pub fn is_armed() -> bool {
 }
 
 /// Returns the failure that an interrupted command reports.
-pub fn failure() -> Failure {
-    Failure::new(exit::INTERRUPTED, "interrupted")
+pub fn failure() -> CommandFailure {
+    CommandFailure::new(exit::INTERRUPTED, "interrupted")
 }
 
 /// Fails if an interrupt has arrived and waits can be canceled.
@@ -102,7 +102,7 @@ pub fn check() -> Result<()> {
 /// Waits for a message or an interrupt. Returns `None` if the sender has been dropped.
 pub fn receive<T>(receiver: &Receiver<T>) -> Result<Option<T>> {
     loop {
-        match receiver.recv_timeout(SLICE) {
+        match receiver.recv_timeout(POLL_INTERVAL) {
             Ok(message) => return Ok(Some(message)),
             Err(RecvTimeoutError::Disconnected) => return Ok(None),
             Err(RecvTimeoutError::Timeout) => check()?,
@@ -113,7 +113,7 @@ pub fn receive<T>(receiver: &Receiver<T>) -> Result<Option<T>> {
 /// Runs blocking work while remaining responsive to interrupts.
 ///
 /// After an interrupt, the work continues on a background thread and its result is discarded.
-pub fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
+pub fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
     if !is_armed() {
         return Ok(work());
     }
@@ -124,14 +124,17 @@ pub fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Re
             // Sending fails if the caller was interrupted and has dropped the receiver.
             let _ = sender.send(work());
         })
-        .map_err(|error| Failure::new(exit::FAILED, format!("cannot start a thread: {error}")))?;
+        .map_err(|error| {
+            CommandFailure::new(exit::FAILED, format!("cannot start a thread: {error}"))
+        })?;
     Ok(receive(&receiver)?.expect("the worker thread does not panic"))
 }
 
 /// Waits up to [`POLL_INTERVAL`] for standard input to become readable, and returns whether it did.
 pub fn has_input() -> bool {
     let stdin = std::io::stdin();
-    let limit = PollTimeout::try_from(SLICE).expect("the poll interval fits in a poll timeout");
+    let limit =
+        PollTimeout::try_from(POLL_INTERVAL).expect("the poll interval fits in a poll timeout");
     match poll(&mut [PollFd::new(stdin.as_fd(), PollFlags::POLLIN)], limit) {
         Ok(ready) => ready > 0,
         // Let the caller's read report any error other than `EINTR`.

@@ -12,24 +12,24 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{Id, WaitPidFlag, waitid, waitpid};
 use nix::unistd::Pid;
 
-use crate::base::failure::{Failure, Result};
+use crate::base::failure::{CommandFailure, Result};
 
 /// The time that a command has to exit after SIGTERM before it is sent SIGKILL.
-pub const GRACE: Duration = Duration::from_secs(5);
+pub const GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// The interval at which to check whether a terminated command has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A running child command, together with the processes that it has started.
-pub struct Job {
+pub struct ChildJob {
     child: Child,
     /// Processes left over from earlier commands in zkctl's shell, which must not be signaled.
     unrelated: Vec<Pid>,
 }
 
-impl Job {
+impl ChildJob {
     /// Starts `command` with the additional environment variables in `envs`.
-    pub fn start(command: &[String], envs: &[(&str, String)]) -> Result<Job> {
-        crate::base::interrupt::listen_to_all()?;
+    pub fn start(command: &[String], envs: &[(&str, String)]) -> Result<ChildJob> {
+        crate::base::interrupt::catch_termination_signals()?;
         set_child_subreaper(true).map_err(std::io::Error::from)?;
         let unrelated = descendants(&[]);
 
@@ -37,9 +37,9 @@ impl Job {
         process.args(&command[1..]).envs(envs.iter().map(|(name, value)| (name, value)));
         let child = process.spawn().map_err(|error| {
             let code = if error.kind() == std::io::ErrorKind::NotFound { 127 } else { 126 };
-            Failure::new(code, format!("cannot run command {:?}: {error}", command[0]))
+            CommandFailure::new(code, format!("cannot run command {:?}: {error}", command[0]))
         })?;
-        Ok(Job { child, unrelated })
+        Ok(ChildJob { child, unrelated })
     }
 
     /// Returns the exit status if the command has exited. Also reaps adopted orphans that have
@@ -54,7 +54,7 @@ impl Job {
     }
 
     /// Sends SIGTERM to the command and its descendants, followed by SIGKILL after `grace`.
-    pub fn end(&mut self, grace: Duration) -> Result<ExitStatus> {
+    pub fn terminate(&mut self, grace: Duration) -> Result<ExitStatus> {
         // Signaling fails if a process has just exited or belongs to another user.
         let signal_all = |signal: Option<Signal>| {
             let pids = descendants(&self.unrelated);

@@ -5,31 +5,31 @@ use std::io::{IsTerminal, stdin};
 use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
 use zk_config::password::{PasswordExtent, PasswordFile};
 
-use super::failure::{Failure, Result};
+use super::failure::{CommandFailure, Result};
 use super::{host, interrupt};
 
 /// The option that selects the source of a new password.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Password {
+pub struct PasswordArgs {
     /// Read the password from the first line of this file (default: prompt for it, or read standard
     /// input)
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<std::path::PathBuf>,
 }
 
-impl Password {
+impl PasswordArgs {
     /// Reads and validates the password. Error messages never include the password.
     pub fn read(&self) -> Result<String> {
         let first_line = |contents: PasswordFile| contents.text(PasswordExtent::FirstLine);
         let password = match &self.password_file {
             Some(file) => PasswordFile::read(file)
                 .and_then(first_line)
-                .map_err(|error| host::of_file(file, &error))?,
+                .map_err(|error| host::file_failure(file, &error))?,
             None if stdin().is_terminal() => prompt_twice()?,
             None => first_line(PasswordFile::new(read_line()?.into()))?,
         };
         if password.is_empty() || password.contains(char::is_control) {
-            return Err(Failure::usage(
+            return Err(CommandFailure::usage(
                 "the password is empty or contains control characters; enter a single line of \
                  UTF-8 text",
             ));
@@ -39,7 +39,7 @@ impl Password {
 }
 
 fn read_line() -> Result<String> {
-    Ok(interrupt::aside(|| stdin().lines().next().transpose())??.unwrap_or_default())
+    Ok(interrupt::run_blocking(|| stdin().lines().next().transpose())??.unwrap_or_default())
 }
 
 fn prompt_twice() -> Result<String> {
@@ -57,12 +57,12 @@ fn prompt_twice() -> Result<String> {
 
     match entries? {
         (first, second) if first == second => Ok(first),
-        _ => Err(Failure::usage("the two passwords differ; nothing was changed")),
+        _ => Err(CommandFailure::usage("the two passwords differ; nothing was changed")),
     }
 }
 
 /// Validates a user name. The allowed characters are safe in `user:password` and in `zoo.cfg`.
-pub fn user_name(text: &str) -> std::result::Result<String, String> {
+pub fn parse_user_name(text: &str) -> std::result::Result<String, String> {
     if !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) {
         Ok(text.to_owned())
     } else {

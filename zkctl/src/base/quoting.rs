@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::base::failure::{Failure, Result};
+use crate::base::failure::{CommandFailure, Result};
 
 /// Splits a line into words at unquoted whitespace.
 ///
@@ -17,7 +17,7 @@ pub fn split(line: &str) -> Result<Vec<String>> {
         match (c, quote) {
             ('\\', None | Some('"')) => {
                 let next = chars.next().ok_or_else(|| {
-                    Failure::usage(
+                    CommandFailure::usage(
                         "the line ends with a backslash; write \\\\ for a literal backslash",
                     )
                 })?;
@@ -34,9 +34,9 @@ pub fn split(line: &str) -> Result<Vec<String>> {
         }
     }
     match quote {
-        Some(open) => {
-            Err(Failure::usage(format!("no closing {open}; write \\{open} for a literal quote")))
-        }
+        Some(open) => Err(CommandFailure::usage(format!(
+            "no closing {open}; write \\{open} for a literal quote"
+        ))),
         None => {
             words.extend(word);
             Ok(words)

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use nix::unistd::{Group, Uid, User, geteuid};
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 use crate::base::quoting::sh_path;
 
@@ -18,21 +18,22 @@ use crate::base::quoting::sh_path;
 const HIDDEN_DIRS: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
 
 /// The user that zk-agent will run as.
-pub struct Reader {
+pub struct ServerUser {
     pub user: User,
     /// Whether the server runs under the packaged systemd unit, which hides some directories.
-    pub by_unit: bool,
+    pub runs_under_unit: bool,
     /// The user ID that ZooKeeper runs as, taken from the owner of its data.
-    pub theirs: Option<u32>,
+    pub zookeeper_uid: Option<u32>,
 }
 
-impl Reader {
+impl ServerUser {
     /// Returns the systemd unit's user or, with `--start`, the owner of the data directory.
     ///
     /// Returns `None` if that user has no account, or if this process cannot switch to it.
-    pub fn find(data: &Path, by_unit: bool, zookeeper_data: &Path) -> Option<Reader> {
+    pub fn find(data: &Path, runs_under_unit: bool, zookeeper_data: &Path) -> Option<ServerUser> {
         let owner = |path: &Path| std::fs::metadata(path).ok().map(|meta| meta.uid());
-        let unit_user = if by_unit { User::from_name(host::USER).ok().flatten() } else { None };
+        let unit_user =
+            if runs_under_unit { User::from_name(host::SERVICE_USER).ok().flatten() } else { None };
         let user = match unit_user {
             Some(user) => user,
             // If the directory does not exist yet, this process will create and own it.
@@ -41,7 +42,7 @@ impl Reader {
         if !geteuid().is_root() && geteuid() != user.uid {
             return None;
         }
-        Some(Reader { user, by_unit, theirs: owner(zookeeper_data) })
+        Some(ServerUser { user, runs_under_unit, zookeeper_uid: owner(zookeeper_data) })
     }
 
     /// Runs `test` as the server's user, with `-r` for read access or `-x` for directory access.
@@ -56,16 +57,19 @@ impl Reader {
         };
 
         let output = host::run(command.arg(test).arg(path))?;
-        match (output.code, output.error.is_empty()) {
+        match (output.code, output.stderr.is_empty()) {
             (0, _) => Ok(true),
             (1, true) => Ok(false),
-            _ => Err(Failure::new(exit::FAILED, format!("{}: {}", path.display(), output.error))),
+            _ => Err(CommandFailure::new(
+                exit::FAILED,
+                format!("{}: {}", path.display(), output.stderr),
+            )),
         }
     }
 
     /// Explains why the server could not read `path` and how to fix that. Returns `None` if the
     /// file is readable.
-    pub fn trouble(&self, path: &Path) -> Result<Option<String>> {
+    pub fn access_problem(&self, path: &Path) -> Result<Option<String>> {
         if !path.is_absolute() {
             let problem = "the path is relative, but zk-agent runs in a different directory; use \
                            an absolute path";
@@ -79,7 +83,8 @@ impl Reader {
         };
 
         let name = &self.user.name;
-        let hidden = HIDDEN_DIRS.iter().find(|dir| self.by_unit && resolved.starts_with(dir));
+        let hidden =
+            HIDDEN_DIRS.iter().find(|dir| self.runs_under_unit && resolved.starts_with(dir));
         if let Some(dir) = hidden {
             return Ok(Some(format!(
                 "zk-agent's systemd unit hides {dir}; run install -g {name} -m 640 {} \
@@ -115,7 +120,7 @@ impl Reader {
         if let Ok(meta) = std::fs::metadata(path)
             && meta.mode() & group_bit != 0
             && meta.gid() != 0
-            && Some(meta.uid()) != self.theirs
+            && Some(meta.uid()) != self.zookeeper_uid
             && let Ok(Some(current_group)) = Group::from_gid(meta.gid().into())
         {
             // Keep the file's group, because ZooKeeper may need it to read the file after a
@@ -134,13 +139,13 @@ mod tests {
     fn paths_are_whole_and_where_the_unit_sees_them() {
         let key = tempfile::NamedTempFile::new().unwrap().into_temp_path();
         let user = User::from_uid(geteuid()).unwrap().unwrap();
-        let mut reader = Reader { user, by_unit: false, theirs: None };
-        assert_eq!(reader.trouble(&key).unwrap(), None);
-        let problem = reader.trouble(Path::new("none.pem")).unwrap().unwrap();
+        let mut reader = ServerUser { user, runs_under_unit: false, zookeeper_uid: None };
+        assert_eq!(reader.access_problem(&key).unwrap(), None);
+        let problem = reader.access_problem(Path::new("none.pem")).unwrap().unwrap();
         assert!(problem.contains("use an absolute path"), "{problem}");
-        reader.by_unit = true;
+        reader.runs_under_unit = true;
         let hidden = tempfile::NamedTempFile::new_in("/tmp").unwrap();
-        let problem = reader.trouble(hidden.path()).unwrap().unwrap();
+        let problem = reader.access_problem(hidden.path()).unwrap().unwrap();
         assert!(problem.starts_with("zk-agent's systemd unit hides /tmp;"), "{problem}");
         assert_eq!(sh_path(Path::new("/a b'c")), "'/a b'\"'\"'c'");
     }

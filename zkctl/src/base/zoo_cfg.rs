@@ -9,35 +9,35 @@ use zk_config::membership::{self, DynamicSearch};
 pub use zk_config::names::DYNAMIC_CONFIG_FILE as DYNAMIC;
 pub use zk_config::servers::RULES;
 use zk_config::servers::ServerList;
-use zk_config::values::Refusal;
+use zk_config::values::SettingError;
 use zk_config::{ServerConfig, own_id};
-use zk_wire::ensemble::{ConfigError, Ensemble};
-use zk_wire::properties::Document;
+use zk_wire::ensemble::{Ensemble, MembershipError};
+use zk_wire::properties::PropertiesDocument;
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 
 /// The path of the configuration file that the packages install.
-pub const PACKAGED: &str = "/etc/zk-agent/zoo.cfg";
+pub const PACKAGED_PATH: &str = "/etc/zk-agent/zoo.cfg";
 
-impl From<Refusal> for Failure {
-    fn from(refusal: Refusal) -> Failure {
-        Failure::new(exit::FAILED, refusal.to_string())
+impl From<SettingError> for CommandFailure {
+    fn from(refusal: SettingError) -> CommandFailure {
+        CommandFailure::new(exit::FAILED, refusal.to_string())
     }
 }
 
-fn invalid_file(path: &Path, reason: impl Display) -> Failure {
-    Failure::new(exit::FAILED, format!("{}: {reason}", path.display()))
+fn invalid_file(path: &Path, reason: impl Display) -> CommandFailure {
+    CommandFailure::new(exit::FAILED, format!("{}: {reason}", path.display()))
 }
 
 /// Reads a configuration file without interpreting its settings.
-pub fn read(path: &Path) -> Result<Document> {
-    let bytes = std::fs::read(path).map_err(|error| host::of_file(path, &error))?;
-    Document::parse(&bytes).map_err(|reason| invalid_file(path, reason))
+pub fn read(path: &Path) -> Result<PropertiesDocument> {
+    let bytes = std::fs::read(path).map_err(|error| host::file_failure(path, &error))?;
+    PropertiesDocument::parse(&bytes).map_err(|reason| invalid_file(path, reason))
 }
 
 /// Parses the `server.N` lines in `text`. Returns `None` if there are none.
-pub fn parse_members(text: &str) -> std::result::Result<Option<Ensemble>, ConfigError> {
+pub fn parse_members(text: &str) -> std::result::Result<Option<Ensemble>, MembershipError> {
     if !text.contains("server.") {
         return Ok(None);
     }
@@ -51,22 +51,22 @@ pub fn load(path: &Path) -> Result<ServerConfig> {
 
 /// Parses the effective settings reported by a running server. These always list the client ports
 /// as separate keys, so the membership is not needed.
-pub fn reported(settings: &str) -> Option<(ServerConfig, ClientEndpoints)> {
-    let document = Document::parse(settings.as_bytes()).ok()?;
+pub fn parse_reported(settings: &str) -> Option<(ServerConfig, ClientEndpoints)> {
+    let document = PropertiesDocument::parse(settings.as_bytes()).ok()?;
     let config = ServerConfig::of_document(Path::new("zoo.cfg"), &document);
     let endpoints = config.client_endpoints(&ServerList::default(), None).ok()?;
     Some((config, endpoints))
 }
 
 /// Returns the members listed directly in `settings`, ignoring any dynamic configuration file.
-pub fn listed(settings: &Document) -> Result<Option<Ensemble>> {
+pub fn static_members(settings: &PropertiesDocument) -> Result<Option<Ensemble>> {
     let config = ServerConfig::of_document(Path::new("zoo.cfg"), settings);
-    completed(membership::static_list(config.values())?)
+    validate_members(membership::static_list(config.values())?)
 }
 
 /// Returns the members listed in a `zoo.cfg` or in its dynamic configuration file.
 pub fn members(conf: &Path) -> Result<Option<Ensemble>> {
-    completed(server_lines(&load(conf)?)?)
+    validate_members(server_lines(&load(conf)?)?)
 }
 
 /// Returns the path of the dynamic configuration file, if one is configured and exists.
@@ -85,7 +85,7 @@ pub fn server_lines(config: &ServerConfig) -> Result<ServerList> {
 
 /// Validates the `server.N` lines as a complete membership. The version is set to 0, because only a
 /// running server knows the current version.
-pub fn completed(mut lines: ServerList) -> Result<Option<Ensemble>> {
+pub fn validate_members(mut lines: ServerList) -> Result<Option<Ensemble>> {
     if lines.servers.is_empty() {
         return Ok(None);
     }
@@ -101,7 +101,7 @@ pub fn member_id(data_dir: Option<&Path>, lines: &ServerList) -> Option<i64> {
     let by_address = || own_id::find(lines, &own_id::own_addresses()).ok().map(|(id, _)| id);
     let by_name = || {
         let mut local_members =
-            lines.servers.iter().filter(|(_, line)| line.peer_hosts().any(host::is_here));
+            lines.servers.iter().filter(|(_, line)| line.peer_hosts().any(host::is_local_host));
         let (id, _) = local_members.next()?;
         local_members.next().is_none().then_some(*id)
     };
@@ -138,7 +138,8 @@ mod tests {
 
     #[test]
     fn without_myid_the_member_is_found_by_address_as_the_server_does() {
-        let (config, _) = reported("server.1=203.0.113.1:1:2\nserver.2=localhost:1:2").unwrap();
+        let (config, _) =
+            parse_reported("server.1=203.0.113.1:1:2\nserver.2=localhost:1:2").unwrap();
         assert_eq!(member_id(None, &server_lines(&config).unwrap()), Some(2));
     }
 }

@@ -7,16 +7,16 @@ use clap::{Parser, Subcommand};
 use zk_config::password::{PasswordExtent, PasswordFile};
 
 use crate::base::duration;
-use crate::base::failure::{EXIT_CODES, Failure, Result};
+use crate::base::failure::{CommandFailure, EXIT_CODES, Result};
 use crate::commands::{
     acl, backup, bench, cluster, config, context, create, debug, demo, diff, digest, du, edit,
     elect, ephemerals, export, find, get, health, history, import, lock, log_level, ls, migrate,
     multi, quota, reconfig, restore, rm, safe_to_stop, sessions, set, stat, tls, top, tree, ui,
     undelete, user, wait, watch, word,
 };
-use crate::output::printer::Output;
-use crate::session::client_session::{SERVERS, Target};
-use crate::session::secure::{Secure, WITH_VALUE};
+use crate::output::printer::OutputFormat;
+use crate::session::client_session::{ConnectOptions, DEFAULT_SERVERS};
+use crate::session::secure::{OPTIONS_WITH_VALUE, SecurityOptions};
 use crate::tree::{copy, znode};
 
 /// Command-line client for zk-agent and ZooKeeper.
@@ -24,18 +24,18 @@ use crate::tree::{copy, znode};
 #[command(name = "zkctl", version, about, after_help = EXIT_CODES, max_term_width = 100)]
 pub struct Cli {
     #[command(flatten)]
-    pub globals: Globals,
+    pub globals: GlobalOptions,
     #[command(subcommand)]
-    pub command: Option<Command>,
+    pub command: Option<CliCommand>,
 }
 
 /// The shell runs these commands in one session. Paths may be relative.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "", no_binary_name = true, disable_version_flag = true, max_term_width = 100)]
-pub struct Line {
+pub struct ShellLine {
     /// Output format: table, plain or json
     #[arg(short = 'o', long, value_enum, global = true, hide_possible_values = true)]
-    pub output: Option<Output>,
+    pub output: Option<OutputFormat>,
     /// Time limit for the command
     #[arg(long, value_name = "DURATION", global = true, value_parser = duration::seconds)]
     pub timeout: Option<f64>,
@@ -43,12 +43,12 @@ pub struct Line {
     #[arg(long, value_name = "ADDRESS", global = true)]
     pub admin: Option<String>,
     #[command(subcommand)]
-    pub command: Command,
+    pub command: CliCommand,
 }
 
 /// The program whose command syntax and output to use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Format {
+pub enum CliDialect {
     /// zkctl's own commands and output.
     Zkctl,
     /// The commands and output of ZooKeeper's zkCli.sh, byte for byte.
@@ -57,14 +57,14 @@ pub enum Format {
 
 /// The global options.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Globals {
+pub struct GlobalOptions {
     /// The servers to connect to, as host:port,... (use the long form after the command name)
     #[arg(
         short = 's',
         long = "servers",
         alias = "server",
         env = "ZKCTL_SERVERS",
-        default_value = SERVERS,
+        default_value = DEFAULT_SERVERS,
         value_name = "SERVERS"
     )]
     pub servers: String,
@@ -73,10 +73,10 @@ pub struct Globals {
     pub context: Option<String>,
     /// The default admin address, from the saved context or from `ZKCTL_ADMIN`.
     #[arg(skip)]
-    pub usual_admin: Option<String>,
+    pub default_admin: Option<String>,
     /// Output format: table (default on a terminal), plain (default otherwise) or json
     #[arg(short = 'o', long, value_enum, global = true, hide_possible_values = true)]
-    pub output: Option<Output>,
+    pub output: Option<OutputFormat>,
     /// Time limit for the command, such as 5 (seconds), 500ms or 2m. For commands that process a
     /// subtree, it applies to each request. For lock and elect, it limits the wait for the lock or
     /// leadership. By default, lock, elect, watch and wait have no limit
@@ -95,7 +95,7 @@ pub struct Globals {
     #[arg(long, value_name = "SCHEME:AUTH", env = "ZKCTL_AUTH", hide_env_values = true)]
     pub auth: Vec<String>,
     #[command(flatten)]
-    pub secure: Secure,
+    pub secure: SecurityOptions,
     /// Set this to zkcli to use the commands and output of ZooKeeper's zkCli.sh
     #[arg(
         long,
@@ -104,7 +104,7 @@ pub struct Globals {
         value_name = "PROGRAM",
         hide_possible_values = true
     )]
-    pub format: Format,
+    pub format: CliDialect,
 }
 
 /// The request timeout that applies if `--timeout` is not set.
@@ -120,7 +120,7 @@ pub fn limit(seconds: Option<f64>) -> Result<Option<std::time::Duration>> {
             let message = format!(
                 "--timeout {seconds}: the value must be between 0 and {TIMEOUT_SECONDS_MAX} seconds"
             );
-            Err(Failure::usage(message))
+            Err(CommandFailure::usage(message))
         }
         seconds => Ok(seconds.map(std::time::Duration::from_secs_f64)),
     }
@@ -131,24 +131,24 @@ fn session_timeout(text: &str) -> std::result::Result<i32, String> {
     ms.ok_or_else(|| "expected a duration from 1ms to 24d".to_owned())
 }
 
-impl Globals {
+impl GlobalOptions {
     /// Builds the settings for opening sessions, reading any credential files.
-    pub fn target(&self) -> Result<Target> {
+    pub fn target(&self) -> Result<ConnectOptions> {
         let (tls, sasl) = self.secure.open()?;
         let mut auth: Vec<_> =
             self.auth.iter().map(|text| identity(text)).collect::<Result<_>>()?;
         auth.extend(self.secure.login().map(|login| ("digest".to_owned(), login.into())));
-        Ok(Target { auth, tls, sasl, ..self.anonymous_target() })
+        Ok(ConnectOptions { auth, tls, sasl, ..self.anonymous_target() })
     }
 
     /// Builds the session settings without credentials, so that no files need to be read.
-    pub fn anonymous_target(&self) -> Target {
+    pub fn anonymous_target(&self) -> ConnectOptions {
         let seconds =
             self.timeout.unwrap_or(DEFAULT_TIMEOUT_SECONDS).clamp(0.001, TIMEOUT_SECONDS_MAX);
-        Target {
+        ConnectOptions {
             // An empty environment variable is treated as unset.
             servers: match self.servers.trim() {
-                "" => SERVERS.to_owned(),
+                "" => DEFAULT_SERVERS.to_owned(),
                 servers => servers.to_owned(),
             },
             session_timeout_ms: self.session_timeout,
@@ -164,7 +164,9 @@ impl Globals {
 /// password.
 fn identity(text: &str) -> Result<(String, Vec<u8>)> {
     let Some((scheme, credential)) = text.split_once(':') else {
-        return Err(Failure::usage("--auth: expected scheme:auth, such as digest:user:password"));
+        return Err(CommandFailure::usage(
+            "--auth: expected scheme:auth, such as digest:user:password",
+        ));
     };
     let credential = match credential.strip_prefix('@') {
         None => credential.as_bytes().to_vec(),
@@ -174,7 +176,7 @@ fn identity(text: &str) -> Result<(String, Vec<u8>)> {
             let extent = PasswordExtent::AllLinesWithMark;
             let contents = PasswordFile::new(znode::read_file(file)?);
             if let ("digest", Some(warning)) = (scheme, contents.warning(extent)) {
-                crate::output::printer::remark(&format!("--auth digest:@{file}: {warning}"));
+                crate::output::printer::print_notice(&format!("--auth digest:@{file}: {warning}"));
             }
             contents.bytes(extent).to_vec()
         }
@@ -185,30 +187,30 @@ fn identity(text: &str) -> Result<(String, Vec<u8>)> {
 /// All commands. The zkCli.sh commands keep their names and options, even if zkctl has an
 /// equivalent.
 #[derive(Clone, Debug, Subcommand)]
-pub enum Command {
+pub enum CliCommand {
     /// List the children of a znode
-    Ls(ls::Ls),
+    Ls(ls::LsArgs),
     /// Show a subtree
-    Tree(tree::Tree),
+    Tree(tree::TreeArgs),
     /// Find znodes by name, data, kind or size
-    Find(find::Find),
+    Find(find::FindArgs),
     /// Print the data of a znode
     #[command(alias = "cat")]
-    Get(get::Get),
+    Get(get::GetArgs),
     /// Set the data of a znode
     #[command(alias = "put")]
-    Set(set::Set),
+    Set(set::SetArgs),
     /// Create a znode
     #[command(aliases = ["mkdir", "touch"])]
-    Create(create::Create),
+    Create(create::CreateArgs),
     /// Edit the data of a znode in $VISUAL or $EDITOR
-    Edit(edit::Edit),
+    Edit(edit::EditArgs),
     /// Delete znodes, or entire subtrees with -R
     #[command(alias = "del")]
-    Rm(rm::Rm),
+    Rm(rm::RmArgs),
     /// Print the metadata (stat) of a znode
     #[command(alias = "exists")]
-    Stat(stat::StatOf),
+    Stat(stat::StatArgs),
     /// Show and set ACLs
     #[command(subcommand)]
     Acl(acl::AclCommand),
@@ -216,40 +218,40 @@ pub enum Command {
     #[command(subcommand)]
     Quota(quota::QuotaCommand),
     /// Print changes to a znode and its descendants as they happen
-    Watch(watch::Watch),
+    Watch(watch::WatchArgs),
     /// Wait for a znode to exist, be deleted or contain given data, or wait for a quorum
-    Wait(wait::Wait),
+    Wait(wait::WaitArgs),
     /// Run the operations in a file as one transaction
-    Multi(multi::Multi),
+    Multi(multi::MultiArgs),
     /// Export a subtree as JSON lines
-    Export(export::Export),
+    Export(export::ExportArgs),
     /// Create znodes from an export file
-    Import(import::Import),
+    Import(import::ImportArgs),
     /// Show who changed a znode, or print its earlier contents
-    History(history::History),
+    History(history::HistoryArgs),
     /// Restore deleted znodes
-    Undelete(undelete::Undelete),
+    Undelete(undelete::UndeleteArgs),
     /// Copy a subtree within an ensemble or to another ensemble
-    Cp(copy::Copy),
+    Cp(copy::CopyArgs),
     /// Move a subtree within an ensemble or to another ensemble
-    Mv(copy::Copy),
+    Mv(copy::CopyArgs),
     /// Compare two subtrees, which may be in different ensembles
-    Diff(diff::Diff),
+    Diff(diff::DiffArgs),
     /// Show the znode count and data size of each subtree
-    Du(du::Du),
+    Du(du::DuArgs),
     /// List the connected sessions, or end a session
-    Sessions(sessions::Sessions),
+    Sessions(sessions::SessionsArgs),
     /// List ephemeral znodes and the sessions that own them
-    Ephemerals(ephemerals::Ephemerals),
+    Ephemerals(ephemerals::EphemeralsArgs),
     /// Run a command while holding a lock, or show who holds it
-    Lock(lock::Lock),
+    Lock(lock::LockArgs),
     /// Join a leader election, and run a command once elected
-    Elect(elect::Elect),
+    Elect(elect::ElectArgs),
     /// Check the health of each server
     #[command(aliases = ["ping", "status"])]
-    Health(health::Health),
+    Health(health::HealthArgs),
     /// Check whether a server can be stopped without losing the quorum
-    SafeToStop(safe_to_stop::SafeToStop),
+    SafeToStop(safe_to_stop::SafeToStopArgs),
     /// Set up, change and recover an ensemble
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -266,35 +268,35 @@ pub enum Command {
     #[command(subcommand)]
     User(user::UserCommand),
     /// Print the digest identity for a user and password, for ACLs and superDigest
-    Digest(digest::Digest),
+    Digest(digest::DigestArgs),
     /// List the members of the ensemble
     Members,
     /// Change the membership with ZooKeeper's reconfig operation
-    Reconfig(reconfig::Reconfig),
+    Reconfig(reconfig::ReconfigArgs),
     /// Print the ensemble's dynamic configuration
-    Config(config::Config),
+    Config(config::ConfigArgs),
     /// Show server load, slow requests, or the busiest paths, subtrees, clients or hosts
-    Top(top::Top),
+    Top(top::TopArgs),
     /// Browse znodes, sessions and servers in a full-screen terminal interface
-    Ui(ui::Ui),
+    Ui(ui::UiArgs),
     /// Show or change the log level of running servers
-    LogLevel(log_level::LogLevel),
+    LogLevel(log_level::LogLevelArgs),
     /// Collect diagnostics for a bug report
     #[command(subcommand)]
     Debug(debug::DebugCommand),
     /// Back up a running server or ensemble to a file
-    Backup(backup::Backup),
+    Backup(backup::BackupArgs),
     /// Replace all data on a standalone server with a backup
-    Restore(restore::Restore),
+    Restore(restore::RestoreArgs),
     /// Measure throughput and latency
-    Bench(bench::Bench),
+    Bench(bench::BenchArgs),
     /// Send a four-letter word, such as mntr, to the servers
-    Word(word::Word),
+    Word(word::WordArgs),
     /// Print server statistics, using the four-letter word srvr
     #[command(alias = "info")]
     Srvr,
     /// Wait until the server has caught up with the leader
-    Sync(stat::StatOf),
+    Sync(stat::StatArgs),
     /// Print the identities of the session
     Whoami,
     /// Manage contexts, which are named sets of servers and credentials
@@ -303,55 +305,55 @@ pub enum Command {
     /// Print the version
     Version,
     /// Print a shell completion script
-    Completions(Completions),
+    Completions(CompletionsArgs),
     /// Print the man page
     Man,
     /// Start the interactive shell
     Shell,
     /// Delete a znode that has no children
-    Delete(rm::Delete),
+    Delete(rm::DeleteArgs),
     /// Delete a znode and its descendants, without confirmation
-    Deleteall(stat::StatOf),
+    Deleteall(stat::StatArgs),
     /// Print the ACL of a znode (same as acl get)
     #[command(name = "getAcl")]
-    GetAcl(acl::GetAcl),
+    GetAcl(acl::GetAclArgs),
     /// Set the ACL of a znode (same as acl set)
     #[command(name = "setAcl")]
-    SetAcl(acl::SetAcl),
+    SetAcl(acl::SetAclArgs),
     /// Set a quota on a subtree (same as quota set)
-    Setquota(quota::SetQuota),
+    Setquota(quota::SetQuotaArgs),
     /// Print quotas and current usage (same as quota list)
-    Listquota(quota::ListQuota),
+    Listquota(quota::ListQuotaArgs),
     /// Remove quota limits from a subtree (same as quota del)
-    Delquota(quota::DelQuota),
+    Delquota(quota::DeleteQuotaArgs),
     /// List this session's ephemeral znodes
     #[command(name = "getEphemerals")]
     GetEphemerals(OptionalPath),
     /// Print the number of descendants of a znode
     #[command(name = "getAllChildrenNumber")]
-    GetAllChildrenNumber(stat::StatOf),
+    GetAllChildrenNumber(stat::StatArgs),
     /// Add an identity to the session
-    Addauth(acl::AddAuth),
+    Addauth(acl::AddAuthArgs),
     /// Set a persistent watch; the shell prints its events
     #[command(name = "addWatch")]
-    AddWatch(watch::AddWatch),
+    AddWatch(watch::AddWatchArgs),
     /// Remove this session's watches from a znode
-    Removewatches(watch::RemoveWatches),
+    Removewatches(watch::RemoveWatchesArgs),
     /// Close the session; the next shell command opens a new one
     Close,
     /// Connect to other servers (shell only)
-    Connect(Connect),
+    Connect(ConnectArgs),
     /// Change the working znode, which is the base for relative paths (shell only)
     Cd(OptionalPath),
     /// Print the working znode (shell only)
     Pwd,
     /// Run the commands in a file, stopping at the first failure (shell only)
     #[command(alias = "run")]
-    Source(Script),
+    Source(ScriptArgs),
     /// Repeat a command from the history (shell only)
-    Redo(Redo),
+    Redo(RedoArgs),
     /// Turn the printing of watch events on or off (shell only)
-    Printwatches(Switch),
+    Printwatches(PrintWatchesArgs),
     /// Leave the shell
     #[command(alias = "exit")]
     Quit,
@@ -359,7 +361,7 @@ pub enum Command {
 
 /// The arguments of `completions`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Completions {
+pub struct CompletionsArgs {
     /// The shell to generate completions for
     #[arg(value_enum)]
     pub shell: clap_complete::Shell,
@@ -375,35 +377,35 @@ pub struct OptionalPath {
 
 /// The arguments of `connect`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Connect {
+pub struct ConnectArgs {
     /// The servers to connect to, as host:port,... (default: the current servers)
     pub servers: Option<String>,
 }
 
 /// The arguments of `source`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Script {
+pub struct ScriptArgs {
     /// The file, with one command per line
     pub file: String,
 }
 
 /// The arguments of `redo`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Redo {
+pub struct RedoArgs {
     /// The number of the command in the history
     pub number: usize,
 }
 
 /// The arguments of `printwatches`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Switch {
+pub struct PrintWatchesArgs {
     /// The new setting; omit it to print the current one
     #[arg(value_parser = ["on", "off"])]
     pub to: Option<String>,
 }
 
 /// Rewrites zkCli.sh's single-dash `reconfig` options, such as `-add`, with two dashes.
-pub fn double_dash(words: Vec<String>) -> Vec<String> {
+pub fn normalize_reconfig_options(words: Vec<String>) -> Vec<String> {
     let is_reconfig = words.iter().any(|word| word == "reconfig");
     words
         .into_iter()
@@ -415,11 +417,11 @@ pub fn double_dash(words: Vec<String>) -> Vec<String> {
 }
 
 /// The arguments that zkCli mode handles itself, without clap.
-pub struct OfZkcli {
+pub struct ZkcliArgs {
     /// The command and its arguments.
     pub words: Vec<String>,
     /// Whether the program was invoked as `zkCli.sh`, in which case Java client properties apply.
-    pub by_name: bool,
+    pub invoked_as_zkcli: bool,
     /// The file specified with `-client-configuration`.
     pub configuration: Option<std::path::PathBuf>,
 }
@@ -428,10 +430,10 @@ pub struct OfZkcli {
 /// unless zkCli mode is selected.
 ///
 /// If the program was invoked as `zkCli.sh`, zkCli's connection options are accepted too.
-pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, OfZkcli)> {
+pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, ZkcliArgs)> {
     let program = words.first()?;
-    let by_name = program.rsplit('/').next().is_some_and(|name| name.starts_with("zkCli"));
-    let mut is_zkcli = by_name;
+    let invoked_as_zkcli = program.rsplit('/').next().is_some_and(|name| name.starts_with("zkCli"));
+    let mut is_zkcli = invoked_as_zkcli;
     let mut configuration = None;
     let mut zkctl_args = vec![program.clone()];
     let mut words = words[1..].iter();
@@ -443,14 +445,14 @@ pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, OfZkcli)> {
         };
         let name = match name {
             "-server" => "--servers",
-            "-timeout" if by_name => "--session-timeout",
+            "-timeout" if invoked_as_zkcli => "--session-timeout",
             // These flags are ignored. zkctl always waits for the connection, and error messages
             // reveal a read-only server.
-            "-r" | "-waitforconnection" if by_name => {
+            "-r" | "-waitforconnection" if invoked_as_zkcli => {
                 words.next();
                 continue;
             }
-            "-client-configuration" if by_name => {
+            "-client-configuration" if invoked_as_zkcli => {
                 // A missing value becomes an empty path, which fails to open later.
                 configuration = Some(words.nth(1).cloned().unwrap_or_default().into());
                 continue;
@@ -474,7 +476,7 @@ pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, OfZkcli)> {
                 | "--admin"
                 | "--context"
                 | "--format"
-        ) || WITH_VALUE.contains(&name);
+        ) || OPTIONS_WITH_VALUE.contains(&name);
         zkctl_args.push(name.to_owned());
         let value = match inline {
             Some(value) => Some(value.to_owned()),
@@ -488,7 +490,10 @@ pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, OfZkcli)> {
     if !is_zkcli {
         return None;
     }
-    Some((zkctl_args, OfZkcli { words: words.cloned().collect(), by_name, configuration }))
+    Some((
+        zkctl_args,
+        ZkcliArgs { words: words.cloned().collect(), invoked_as_zkcli, configuration },
+    ))
 }
 
 #[cfg(test)]
@@ -503,14 +508,18 @@ mod tests {
     #[test]
     fn the_table_contradicts_itself_nowhere() {
         Cli::command().debug_assert();
-        Line::command().debug_assert();
+        ShellLine::command().debug_assert();
     }
 
     #[test]
     fn calls_are_understood() {
         let cli = parse(&["-s", "h:1", "get", "/a", "-o", "json"]).unwrap();
-        assert_eq!((cli.globals.servers.as_str(), cli.globals.output), ("h:1", Some(Output::Json)));
-        let Some(Command::Set(set)) = parse(&["set", "/a", "-v", "3", "--", "-x"]).unwrap().command
+        assert_eq!(
+            (cli.globals.servers.as_str(), cli.globals.output),
+            ("h:1", Some(OutputFormat::Json))
+        );
+        let Some(CliCommand::Set(set)) =
+            parse(&["set", "/a", "-v", "3", "--", "-x"]).unwrap().command
         else {
             panic!("no set")
         };
@@ -536,7 +545,7 @@ mod tests {
     #[test]
     fn identities_are_not_repeated_in_errors() {
         assert_eq!(identity("digest:a:b").unwrap(), ("digest".to_owned(), b"a:b".to_vec()));
-        assert!(!identity("secret").unwrap_err().what.contains("secret"));
+        assert!(!identity("secret").unwrap_err().message.contains("secret"));
     }
 
     #[test]
@@ -558,8 +567,8 @@ mod tests {
     #[test]
     fn options_of_zkcli_are_taken() {
         let words = ["reconfig", "-add", "x"].map(str::to_owned).to_vec();
-        assert_eq!(double_dash(words), ["reconfig", "--add", "x"]);
+        assert_eq!(normalize_reconfig_options(words), ["reconfig", "--add", "x"]);
         let words = ["set", "/a", "-add"].map(str::to_owned).to_vec();
-        assert_eq!(double_dash(words)[2], "-add");
+        assert_eq!(normalize_reconfig_options(words)[2], "-add");
     }
 }

@@ -3,16 +3,16 @@
 use clap::CommandFactory;
 
 use crate::base::failure::{EXIT_CODES, Result};
-use crate::cli::args::{Cli, Completions};
-use crate::session::context::Context;
+use crate::cli::args::{Cli, CompletionsArgs};
+use crate::session::context::CommandContext;
 
-pub fn completions(ctx: &mut Context<'_>, args: &Completions) -> Result<()> {
+pub fn completions(ctx: &mut CommandContext<'_>, args: &CompletionsArgs) -> Result<()> {
     let mut out = Vec::new();
     clap_complete::generate(args.shell, &mut Cli::command(), "zkctl", &mut out);
     ctx.printer.bytes(&out)
 }
 
-pub fn man(ctx: &mut Context<'_>) -> Result<()> {
+pub fn man(ctx: &mut CommandContext<'_>) -> Result<()> {
     let page = page()?;
     ctx.printer.bytes(&page)
 }

@@ -11,14 +11,14 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches};
 
-use crate::base::failure::{Failure, Result};
+use crate::base::failure::{CommandFailure, Result};
 use crate::base::suggest::nearest;
-use crate::cli::args::{Cli, Command, Line, double_dash};
+use crate::cli::args::{Cli, CliCommand, ShellLine, normalize_reconfig_options};
 use crate::cli::help;
-use crate::commands::context::{self, ContextCommand, Options};
+use crate::commands::context::{self, ContextCommand, ContextOptions};
 
 /// The result of parsing valid arguments.
-pub enum Parsed<T> {
+pub enum ParseOutcome<T> {
     /// A command to run.
     Run(T),
     /// Help or version text to print to standard output.
@@ -26,9 +26,9 @@ pub enum Parsed<T> {
 }
 
 /// Parses the arguments of the process, the first of which is the program's name.
-pub fn of_process(words: Vec<String>) -> Result<Parsed<Cli>> {
+pub fn parse_process_args(words: Vec<String>) -> Result<ParseOutcome<Cli>> {
     let mut root = help::grouped(Cli::command(), "zkctl [OPTIONS] [COMMAND]");
-    let mut words = double_dash(words);
+    let mut words = normalize_reconfig_options(words);
     let program: Vec<String> = words.drain(..words.len().min(1)).collect();
     let (words, path) = hoist_global_options(&root, words);
     let mut parse = |added: Vec<String>| {
@@ -38,17 +38,17 @@ pub fn of_process(words: Vec<String>) -> Result<Parsed<Cli>> {
     };
     let (mut cli, matches) = match parse(Vec::new()) {
         Ok(parsed) => parsed,
-        Err(text) => return text.map(Parsed::Text),
+        Err(text) => return text.map(ParseOutcome::Text),
     };
 
     let explicit = explicit_options(&matches);
-    if let Some(Command::Context(ContextCommand::Set(set))) = &mut cli.command {
+    if let Some(CliCommand::Context(ContextCommand::Set(set))) = &mut cli.command {
         set.options = explicit.clone();
     }
     let Some((name, mut options)) = select_context(&cli, &matches)? else {
         cli.globals.context = None;
-        cli.globals.usual_admin = std::env::var("ZKCTL_ADMIN").ok();
-        return Ok(Parsed::Run(cli));
+        cli.globals.default_admin = std::env::var("ZKCTL_ADMIN").ok();
+        return Ok(ParseOutcome::Run(cli));
     };
 
     // Keep the context's admin address separate, because passing it as `--admin` would change what
@@ -56,31 +56,33 @@ pub fn of_process(words: Vec<String>) -> Result<Parsed<Cli>> {
     let admin =
         options.iter().position(|(key, _)| key == "admin").map(|index| options.remove(index).1);
     options.retain(|(key, _)| !explicit.iter().any(|(explicit_key, _)| explicit_key == key));
-    let added = options.iter().filter_map(|(key, value)| context::word(key, value));
+    let added = options.iter().filter_map(|(key, value)| context::to_argument(key, value));
     let mut cli = match parse(added.collect()) {
         Ok((cli, _)) => cli,
-        Err(Ok(text)) => return Ok(Parsed::Text(text)),
-        Err(Err(failure)) => return Err(Failure::usage(format!("context {name}: {failure}"))),
+        Err(Ok(text)) => return Ok(ParseOutcome::Text(text)),
+        Err(Err(failure)) => {
+            return Err(CommandFailure::usage(format!("context {name}: {failure}")));
+        }
     };
     cli.globals.context = Some(name);
-    cli.globals.usual_admin = admin;
-    Ok(Parsed::Run(cli))
+    cli.globals.default_admin = admin;
+    Ok(ParseOutcome::Run(cli))
 }
 
 /// Parses a line entered in the shell.
-pub fn of_shell(words: Vec<String>) -> Result<Parsed<Line>> {
-    let mut root = help::grouped(Line::command(), "COMMAND [OPTIONS]");
-    let (words, path) = hoist_global_options(&root, double_dash(words));
+pub fn parse_shell_line(words: Vec<String>) -> Result<ParseOutcome<ShellLine>> {
+    let mut root = help::grouped(ShellLine::command(), "COMMAND [OPTIONS]");
+    let (words, path) = hoist_global_options(&root, normalize_reconfig_options(words));
     let matches = root.try_get_matches_from_mut(&words);
-    match matches.and_then(|matches| Line::from_arg_matches(&matches)) {
-        Ok(line) => Ok(Parsed::Run(line)),
-        Err(error) => explain_error(&root, &words, &path, &error).map(Parsed::Text),
+    match matches.and_then(|matches| ShellLine::from_arg_matches(&matches)) {
+        Ok(line) => Ok(ParseOutcome::Run(line)),
+        Err(error) => explain_error(&root, &words, &path, &error).map(ParseOutcome::Text),
     }
 }
 
 /// Returns the options that were set on the command line and can be saved in a context.
-fn explicit_options(matches: &ArgMatches) -> Options {
-    let mut options = Options::new();
+fn explicit_options(matches: &ArgMatches) -> ContextOptions {
+    let mut options = ContextOptions::new();
     for (key, _) in context::KEYS {
         let id = key.replace('-', "_");
         if matches.value_source(&id) == Some(ValueSource::CommandLine) {
@@ -92,8 +94,8 @@ fn explicit_options(matches: &ArgMatches) -> Options {
 }
 
 /// Returns the name and options of the saved context that applies to the command, if any.
-fn select_context(cli: &Cli, matches: &ArgMatches) -> Result<Option<(String, Options)>> {
-    use Command::{Completions, Context, Demo, Digest, Man, User, Version};
+fn select_context(cli: &Cli, matches: &ArgMatches) -> Result<Option<(String, ContextOptions)>> {
+    use CliCommand::{Completions, Context, Demo, Digest, Man, User, Version};
     use ValueSource::{CommandLine, EnvVariable};
     if matches!(
         cli.command,
@@ -108,14 +110,14 @@ fn select_context(cli: &Cli, matches: &ArgMatches) -> Result<Option<(String, Opt
         matches.value_source(id).filter(|source| *source == CommandLine || !value.trim().is_empty())
     };
     match (source("context", name.unwrap_or_default()), source("servers", &cli.globals.servers)) {
-        (Some(CommandLine), _) => context::chosen(name),
+        (Some(CommandLine), _) => context::load_context(name),
         (_, Some(CommandLine)) => Ok(None),
-        (Some(EnvVariable), Some(EnvVariable)) => Err(Failure::usage(
+        (Some(EnvVariable), Some(EnvVariable)) => Err(CommandFailure::usage(
             "both ZKCTL_CONTEXT and ZKCTL_SERVERS are set; unset one, or use --context or -s",
         )),
-        (Some(EnvVariable), _) => context::chosen(name),
+        (Some(EnvVariable), _) => context::load_context(name),
         (_, Some(EnvVariable)) => Ok(None),
-        _ => context::chosen(None),
+        _ => context::load_context(None),
     }
 }
 
@@ -210,7 +212,7 @@ fn explain_error(
         && !is_shell
         && !word.starts_with(['-', '/']);
 
-    Err(Failure::usage(match error.kind() {
+    Err(CommandFailure::usage(match error.kind() {
         ErrorKind::InvalidSubcommand => {
             let typed = error_context(ContextKind::InvalidSubcommand);
             let names = command.get_subcommands().map(clap::Command::get_name);

@@ -9,10 +9,10 @@ use rustyline::history::DefaultHistory;
 use rustyline::{Editor, ExternalPrinter, Helper, Highlighter, Hinter, Validator};
 use zkclient::{Client, calls};
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::quoting::{quoted, split};
-use crate::output::printer::{complain, printable};
-use crate::output::style::grouped;
+use crate::output::printer::{print_error, printable};
+use crate::output::style::format_thousands;
 use crate::session::context::join;
 
 /// The maximum number of lines in the command history.
@@ -28,7 +28,7 @@ const COMPLETION_DIVISOR: u64 = 3;
 const SECRET_MARKERS: [&str; 3] = ["addauth", "--auth", "--user"];
 
 /// An interactive line editor that saves its history on drop.
-pub struct Prompt(Editor<ShellCompleter, DefaultHistory>);
+pub struct LineEditor(Editor<ShellCompleter, DefaultHistory>);
 
 /// The state needed to complete commands and paths.
 #[derive(Default, Helper, Hinter, Highlighter, Validator)]
@@ -44,18 +44,18 @@ pub fn is_interactive() -> bool {
     std::io::stdin().is_terminal()
 }
 
-fn terminal_failure(error: ReadlineError) -> Failure {
-    Failure::new(exit::FAILED, format!("terminal error: {error}"))
+fn terminal_failure(error: ReadlineError) -> CommandFailure {
+    CommandFailure::new(exit::FAILED, format!("terminal error: {error}"))
 }
 
 fn history_file() -> Option<PathBuf> {
     Some(PathBuf::from(std::env::var_os("HOME")?).join(".zkctl_history"))
 }
 
-impl Prompt {
+impl LineEditor {
     /// Creates the editor and loads the history. `commands` lists the commands and subcommands to
     /// complete.
-    pub fn open(commands: Vec<(String, Vec<String>)>) -> Result<Prompt> {
+    pub fn open(commands: Vec<(String, Vec<String>)>) -> Result<LineEditor> {
         let config = rustyline::Config::builder()
             .max_history_size(HISTORY_MAX)
             .and_then(|config| config.history_ignore_dups(true))
@@ -69,11 +69,11 @@ impl Prompt {
             // The history file does not exist on the first run.
             let _ = editor.load_history(&file);
         }
-        Ok(Prompt(editor))
+        Ok(LineEditor(editor))
     }
 
     /// Returns a printer that writes above the line being edited, if the terminal supports that.
-    pub fn above(&mut self) -> Option<impl ExternalPrinter + Send + use<>> {
+    pub fn external_printer(&mut self) -> Option<impl ExternalPrinter + Send + use<>> {
         self.0.create_external_printer().ok()
     }
 
@@ -105,12 +105,12 @@ impl Prompt {
     }
 }
 
-impl Drop for Prompt {
+impl Drop for LineEditor {
     fn drop(&mut self) {
         if let Some(file) = history_file()
             && let Err(error) = self.0.save_history(&file)
         {
-            complain(&format!("cannot save the history to {}: {error}", file.display()));
+            print_error(&format!("cannot save the history to {}: {error}", file.display()));
         }
     }
 }
@@ -199,7 +199,7 @@ fn path_candidates(parent_prefix: &str, prefix: &str, mut names: Vec<String>) ->
     let count = names.len();
     if count > CANDIDATES_MAX {
         names.truncate(CANDIDATES_MAX);
-        names.insert(0, format!("({CANDIDATES_MAX} of {})", grouped(count as u64)));
+        names.insert(0, format!("({CANDIDATES_MAX} of {})", format_thousands(count as u64)));
     }
     names.into_iter().map(|display| Pair { display, replacement: replacement.clone() }).collect()
 }

@@ -10,16 +10,16 @@ use std::time::{Duration, Instant};
 use clap::CommandFactory;
 use rustyline::ExternalPrinter;
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::input_lines::each_line;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::input_lines::for_each_line;
 use crate::base::quoting::split;
 use crate::base::{error_messages, interrupt};
-use crate::cli::args::{Command, Line, limit};
-use crate::cli::parse::{Parsed, of_shell};
-use crate::cli::prompt::{Prompt, is_interactive};
+use crate::cli::args::{CliCommand, ShellLine, limit};
+use crate::cli::parse::{ParseOutcome, parse_shell_line};
+use crate::cli::prompt::{LineEditor, is_interactive};
 use crate::commands::watch::{event_line, print_event};
-use crate::output::printer::{Output, complain, harmless, report};
-use crate::session::context::Context;
+use crate::output::printer::{OutputFormat, print_error, print_failure, printable_multiline};
+use crate::session::context::CommandContext;
 use crate::tree::znode::read_file;
 
 /// The shortest request timeout that a line's `--timeout` can set. It gives a command such as
@@ -27,19 +27,19 @@ use crate::tree::znode::read_file;
 const LINE_CALL_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// The state that the shell keeps between commands.
-struct Shell {
+struct ShellState {
     /// The name of the saved context in use. It is cleared when `connect` selects other servers.
     context: Option<String>,
     history: Vec<String>,
     print_watches: bool,
-    output: Output,
+    output: OutputFormat,
     call_timeout_ms: u64,
-    first_failure: Option<Failure>,
+    first_failure: Option<CommandFailure>,
 }
 
-pub fn shell(ctx: &mut Context<'_>, context: Option<String>) -> Result<()> {
+pub fn shell(ctx: &mut CommandContext<'_>, context: Option<String>) -> Result<()> {
     ctx.cwd = Some("/".to_owned());
-    let mut shell = Shell {
+    let mut shell = ShellState {
         context,
         history: Vec::new(),
         print_watches: true,
@@ -49,19 +49,19 @@ pub fn shell(ctx: &mut Context<'_>, context: Option<String>) -> Result<()> {
     };
 
     // Report unreachable servers now, not at the first command.
-    interrupt::cut_waits(true);
+    interrupt::set_waits_cancelable(true);
     ctx.conn()?;
     if is_interactive() {
         return interactive(ctx, &mut shell);
     }
 
     for line in std::io::stdin().lock().lines() {
-        if !shell.line(ctx, &line?)? {
+        if !shell.run_line(ctx, &line?)? {
             break;
         }
     }
     match shell.first_failure {
-        Some(failure) => Err(Failure::new(failure.exit, "")),
+        Some(failure) => Err(CommandFailure::new(failure.exit_code, "")),
         None => Ok(()),
     }
 }
@@ -69,17 +69,17 @@ pub fn shell(ctx: &mut Context<'_>, context: Option<String>) -> Result<()> {
 /// Returns the names of all commands and their subcommands, for completion.
 fn commands() -> Vec<(String, Vec<String>)> {
     let name = |command: &clap::Command| command.get_name().to_owned();
-    let root = Line::command();
+    let root = ShellLine::command();
     let commands = root
         .get_subcommands()
         .map(|command| (name(command), command.get_subcommands().map(name).collect()));
     commands.chain(["help", "exit"].map(|name| (name.to_owned(), Vec::new()))).collect()
 }
 
-fn interactive(ctx: &mut Context<'_>, shell: &mut Shell) -> Result<()> {
-    let mut prompt = Prompt::open(commands())?;
+fn interactive(ctx: &mut CommandContext<'_>, shell: &mut ShellState) -> Result<()> {
+    let mut prompt = LineEditor::open(commands())?;
     // If the terminal cannot print above the prompt, events are queued until a line is entered.
-    let printer = prompt.above().map(|printer| Arc::new(Mutex::new(printer)));
+    let printer = prompt.external_printer().map(|printer| Arc::new(Mutex::new(printer)));
     let servers = &ctx.target.servers;
     eprintln!(
         "Connected to {servers}. Type help to list the commands, press Tab to complete, and \
@@ -87,10 +87,10 @@ fn interactive(ctx: &mut Context<'_>, shell: &mut Shell) -> Result<()> {
     );
 
     loop {
-        shell.tap(ctx, printer.as_ref())?;
+        shell.install_event_handler(ctx, printer.as_ref())?;
         shell.print_events(ctx)?;
         let cwd = ctx.cwd.clone().unwrap_or_default();
-        let conn = if ctx.connected() { Some(ctx.conn()?) } else { None };
+        let conn = if ctx.is_connected() { Some(ctx.conn()?) } else { None };
         let label = match &conn {
             Some(conn) => shell.context.as_deref().unwrap_or(conn.servers()),
             None => "closed",
@@ -98,40 +98,41 @@ fn interactive(ctx: &mut Context<'_>, shell: &mut Shell) -> Result<()> {
         let client = conn.as_ref().map(|conn| conn.client().clone());
         let read = prompt.read(&format!("{label} {cwd}> "), client, &cwd);
         if let Some(conn) = conn {
-            conn.tap(None);
+            conn.set_event_handler(None);
         }
         match read? {
-            Some(line) if shell.line(ctx, &line)? => {}
+            Some(line) if shell.run_line(ctx, &line)? => {}
             _ => return Ok(()),
         }
     }
 }
 
-impl Shell {
+impl ShellState {
     /// Installs a handler that prints watch events above the prompt while the user is typing.
-    fn tap<P: ExternalPrinter + Send + 'static>(
+    fn install_event_handler<P: ExternalPrinter + Send + 'static>(
         &self,
-        ctx: &mut Context<'_>,
+        ctx: &mut CommandContext<'_>,
         printer: Option<&Arc<Mutex<P>>>,
     ) -> Result<()> {
         let printer = match printer {
-            Some(printer) if ctx.connected() => Arc::clone(printer),
+            Some(printer) if ctx.is_connected() => Arc::clone(printer),
             _ => return Ok(()),
         };
         let print_watches = self.print_watches;
-        let json = self.output == Output::Json;
-        ctx.conn()?.tap(Some(Box::new(move |event| {
+        let json = self.output == OutputFormat::Json;
+        ctx.conn()?.set_event_handler(Some(Box::new(move |event| {
             if print_watches && let Ok(mut printer) = printer.lock() {
                 // If the terminal has been closed, the next read ends the shell.
-                let _ = printer.print(format!("{}\n", harmless(&event_line(json, event, None))));
+                let _ = printer
+                    .print(format!("{}\n", printable_multiline(&event_line(json, event, None))));
             }
         })));
         Ok(())
     }
 
     /// Prints the watch events that have arrived.
-    fn print_events(&mut self, ctx: &mut Context<'_>) -> Result<()> {
-        if !ctx.connected() {
+    fn print_events(&mut self, ctx: &mut CommandContext<'_>) -> Result<()> {
+        if !ctx.is_connected() {
             return Ok(());
         }
         let conn = ctx.conn()?;
@@ -142,25 +143,26 @@ impl Shell {
                 Ok(None) => return Ok(()),
                 Err(error) => {
                     drop(conn);
-                    return self.on_session_lost(ctx, &error_messages::of_client_error(&error));
+                    return self
+                        .on_session_lost(ctx, &error_messages::describe_client_error(&error));
                 }
             }
         }
     }
 
-    fn on_session_lost(&mut self, ctx: &mut Context<'_>, reason: &str) -> Result<()> {
+    fn on_session_lost(&mut self, ctx: &mut CommandContext<'_>, reason: &str) -> Result<()> {
         ctx.drop_conn();
-        complain(&format!("{reason}; the next command opens a new session"));
+        print_error(&format!("{reason}; the next command opens a new session"));
         Ok(())
     }
 
     /// Runs a line. Returns false after `quit`.
-    fn line(&mut self, ctx: &mut Context<'_>, line: &str) -> Result<bool> {
+    fn run_line(&mut self, ctx: &mut CommandContext<'_>, line: &str) -> Result<bool> {
         if line.trim().is_empty() || line.trim_start().starts_with('#') {
             return Ok(true);
         }
         self.history.push(line.to_owned());
-        interrupt::forget();
+        interrupt::clear();
         let line = match line.trim_start().strip_prefix('?') {
             Some(topic) => format!("help {topic}"),
             None => line.to_owned(),
@@ -174,7 +176,7 @@ impl Shell {
             if !line.contains(['"', '\''])
                 && line.split(' ').any(|word| [">", ">>", "<", "|"].contains(&word))
             {
-                self.record_failure(&Failure::usage(
+                self.record_failure(&CommandFailure::usage(
                     "the shell has no pipes or redirections; run zkctl from bash, or quote the \
                      word",
                 ));
@@ -182,9 +184,9 @@ impl Shell {
             }
         }
 
-        let line = match split(&line).and_then(of_shell) {
-            Ok(Parsed::Run(line)) => line,
-            Ok(Parsed::Text(text)) => {
+        let line = match split(&line).and_then(parse_shell_line) {
+            Ok(ParseOutcome::Run(line)) => line,
+            Ok(ParseOutcome::Text(text)) => {
                 ctx.printer.text(&text)?;
                 return ctx.printer.flush().map(|()| true);
             }
@@ -193,21 +195,21 @@ impl Shell {
                 return Ok(true);
             }
         };
-        if matches!(line.command, Command::Quit) {
+        if matches!(line.command, CliCommand::Quit) {
             return Ok(false);
         }
 
-        interrupt::cut_waits(true);
+        interrupt::set_waits_cancelable(true);
         ctx.started = Instant::now();
         ctx.printer.output = line.output.unwrap_or(self.output);
         let line_limit = limit(line.timeout).unwrap_or_else(|failure| {
-            complain(&format!("{failure}; ignoring the option"));
+            print_error(&format!("{failure}; ignoring the option"));
             None
         });
         self.set_time_limit(ctx, line_limit);
         let previous_admin = ctx.admin.clone();
         ctx.admin = line.admin.or_else(|| previous_admin.clone());
-        let result = self.command(ctx, &line.command);
+        let result = self.run_command(ctx, &line.command);
         ctx.admin = previous_admin;
         ctx.printer.flush()?;
         ctx.printer.output = self.output;
@@ -215,11 +217,11 @@ impl Shell {
 
         match result {
             Ok(()) => self.print_events(ctx)?,
-            Err(failure) if failure.exit == exit::PIPE => return Err(failure),
+            Err(failure) if failure.exit_code == exit::PIPE => return Err(failure),
             Err(failure) => {
                 self.record_failure(&failure);
-                if failure.exit == exit::NOT_REACHED && ctx.connected() {
-                    self.on_session_lost(ctx, &failure.what)?;
+                if failure.exit_code == exit::UNREACHABLE && ctx.is_connected() {
+                    self.on_session_lost(ctx, &failure.message)?;
                 }
             }
         }
@@ -227,7 +229,7 @@ impl Shell {
     }
 
     /// Applies a line's `--timeout` to its command and to each of the command's requests.
-    fn set_time_limit(&self, ctx: &mut Context<'_>, limit: Option<Duration>) {
+    fn set_time_limit(&self, ctx: &mut CommandContext<'_>, limit: Option<Duration>) {
         ctx.limit = limit;
         ctx.set_call_timeout_ms(match limit {
             Some(limit) => limit.max(LINE_CALL_TIMEOUT_MIN).as_millis() as u64,
@@ -235,45 +237,45 @@ impl Shell {
         });
     }
 
-    fn record_failure(&mut self, failure: &Failure) {
-        report(failure);
+    fn record_failure(&mut self, failure: &CommandFailure) {
+        print_failure(failure);
         self.first_failure.get_or_insert_with(|| failure.clone());
     }
 
-    fn command(&mut self, ctx: &mut Context<'_>, command: &Command) -> Result<()> {
+    fn run_command(&mut self, ctx: &mut CommandContext<'_>, command: &CliCommand) -> Result<()> {
         match command {
-            Command::Connect(args) => {
+            CliCommand::Connect(args) => {
                 // Closing fails if the old session has already been lost.
                 let _ = ctx.close();
                 if let Some(servers) = &args.servers {
                     ctx.target.servers = servers.clone();
                     // The context's admin port belongs to the old servers.
                     if self.context.take().is_some() {
-                        ctx.usual_admin = None;
+                        ctx.default_admin = None;
                     }
                 }
                 ctx.conn().map(|_| ())
             }
-            Command::Cd(args) => {
+            CliCommand::Cd(args) => {
                 let path = ctx.path(&args.path)?;
                 ctx.conn()?.stat(&path)?;
                 ctx.cwd = Some(path);
                 Ok(())
             }
-            Command::Pwd => {
+            CliCommand::Pwd => {
                 let cwd = ctx.cwd.clone().unwrap_or_default();
                 ctx.printer.list(vec![serde_json::json!(cwd)])
             }
-            Command::History(args) if args.path.is_none() => {
+            CliCommand::History(args) if args.path.is_none() => {
                 let first = self.history.len().saturating_sub(11);
                 for (number, line) in self.history.iter().enumerate().skip(first) {
                     ctx.printer.line(&format!("{number} - {line}"))?;
                 }
                 Ok(())
             }
-            Command::Source(args) => self.source(ctx, &args.file),
-            Command::Redo(args) => self.redo(ctx, args.number),
-            Command::Printwatches(args) => {
+            CliCommand::Source(args) => self.source(ctx, &args.file),
+            CliCommand::Redo(args) => self.redo(ctx, args.number),
+            CliCommand::Printwatches(args) => {
                 match args.to.as_deref() {
                     Some(setting) => self.print_watches = setting == "on",
                     None => {
@@ -289,51 +291,61 @@ impl Shell {
 
     /// Runs the commands in a file. The whole file is parsed first, so that nothing runs if it has
     /// a syntax error.
-    fn source(&mut self, ctx: &mut Context<'_>, file: &str) -> Result<()> {
+    fn source(&mut self, ctx: &mut CommandContext<'_>, file: &str) -> Result<()> {
         let mut lines = Vec::new();
-        let parsed = each_line(&read_file(file)?[..], |text| match of_shell(split(text)?)? {
-            Parsed::Run(Line { command: Command::Source(_) | Command::Redo(_), .. })
-            | Parsed::Text(_) => Err(Failure::usage("source, redo and help do not work in a file")),
-            Parsed::Run(line) => {
-                lines.push((limit(line.timeout)?, line));
-                Ok(())
-            }
-        });
-        parsed.map_err(|failure| failure.within(format_args!("{file}: nothing was run")))?;
+        let parsed =
+            for_each_line(&read_file(file)?[..], |text| match parse_shell_line(split(text)?)? {
+                ParseOutcome::Run(ShellLine {
+                    command: CliCommand::Source(_) | CliCommand::Redo(_),
+                    ..
+                })
+                | ParseOutcome::Text(_) => {
+                    Err(CommandFailure::usage("source, redo and help do not work in a file"))
+                }
+                ParseOutcome::Run(line) => {
+                    lines.push((limit(line.timeout)?, line));
+                    Ok(())
+                }
+            });
+        parsed.map_err(|failure| failure.with_context(format_args!("{file}: nothing was run")))?;
 
         let default_output = ctx.printer.output;
         let default_limit = ctx.limit;
         let default_admin = ctx.admin.clone();
         for (limit, line) in lines {
-            if matches!(line.command, Command::Quit) {
+            if matches!(line.command, CliCommand::Quit) {
                 break;
             }
-            ctx.go_on()?;
+            ctx.check_interrupt()?;
             ctx.started = Instant::now();
             self.set_time_limit(ctx, limit.or(default_limit));
             ctx.printer.output = line.output.unwrap_or(default_output);
             ctx.admin = line.admin.or_else(|| default_admin.clone());
-            self.command(ctx, &line.command).map_err(|failure| failure.within(file))?;
+            self.run_command(ctx, &line.command).map_err(|failure| failure.with_context(file))?;
         }
         Ok(())
     }
 
-    fn redo(&mut self, ctx: &mut Context<'_>, number: usize) -> Result<()> {
+    fn redo(&mut self, ctx: &mut CommandContext<'_>, number: usize) -> Result<()> {
         // The last history entry is the `redo` command itself.
         let last = self.history.len() - 1;
         let Some(line) = self.history[..last].get(number).cloned() else {
             let message = format!("redo {number}: no such line; see history");
-            return Err(Failure::usage(message));
+            return Err(CommandFailure::usage(message));
         };
-        match split(&line).and_then(of_shell)? {
-            Parsed::Run(line) if matches!(line.command, Command::Redo(_) | Command::Quit) => {
-                Err(Failure::usage(format!("redo {number}: neither redo nor quit can be redone")))
+        match split(&line).and_then(parse_shell_line)? {
+            ParseOutcome::Run(line)
+                if matches!(line.command, CliCommand::Redo(_) | CliCommand::Quit) =>
+            {
+                Err(CommandFailure::usage(format!(
+                    "redo {number}: neither redo nor quit can be redone"
+                )))
             }
-            Parsed::Run(parsed) => {
+            ParseOutcome::Run(parsed) => {
                 self.history[last] = line;
-                self.command(ctx, &parsed.command)
+                self.run_command(ctx, &parsed.command)
             }
-            Parsed::Text(text) => ctx.printer.text(&text),
+            ParseOutcome::Text(text) => ctx.printer.text(&text),
         }
     }
 }

@@ -2,25 +2,25 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::base::failure::{Failure, Result};
+use crate::base::failure::{CommandFailure, Result};
 use crate::output::acl_text;
-use crate::output::printer::remark;
-use crate::output::progress::Progress;
-use crate::session::context::Context;
+use crate::output::printer::print_notice;
+use crate::output::progress::ProgressIndicator;
+use crate::session::context::CommandContext;
 use crate::tree::walk;
 
 /// Shows and sets ACLs.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum AclCommand {
     /// Print the ACL of a znode
-    Get(GetAcl),
+    Get(GetAclArgs),
     /// Set the ACL of a znode
-    Set(SetAcl),
+    Set(SetAclArgs),
 }
 
 /// Prints the ACL of a znode.
 #[derive(Clone, Debug, clap::Args)]
-pub struct GetAcl {
+pub struct GetAclArgs {
     /// The znode
     pub path: String,
     /// Include all descendants
@@ -33,7 +33,7 @@ pub struct GetAcl {
 
 /// Sets the ACL of a znode.
 #[derive(Clone, Debug, clap::Args)]
-pub struct SetAcl {
+pub struct SetAclArgs {
     /// The znode
     pub path: String,
     /// The new ACL, as scheme:id:perms,... where perms is any combination of c, d, r, w and a
@@ -59,7 +59,7 @@ pub struct SetAcl {
 
 /// Adds an identity to the session; useful in the shell.
 #[derive(Clone, Debug, clap::Args)]
-pub struct AddAuth {
+pub struct AddAuthArgs {
     /// The authentication scheme, such as digest
     pub scheme: String,
     /// The credentials, which are user:password for the digest scheme
@@ -67,7 +67,7 @@ pub struct AddAuth {
     pub auth: String,
 }
 
-pub fn run(ctx: &mut Context<'_>, command: &AclCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext<'_>, command: &AclCommand) -> Result<()> {
     match command {
         AclCommand::Get(args) => get(ctx, args),
         AclCommand::Set(args) => set(ctx, args),
@@ -75,14 +75,14 @@ pub fn run(ctx: &mut Context<'_>, command: &AclCommand) -> Result<()> {
 }
 
 /// Runs `acl get`, which zkCli.sh calls `getAcl`.
-pub fn get(ctx: &mut Context<'_>, args: &GetAcl) -> Result<()> {
+pub fn get(ctx: &mut CommandContext<'_>, args: &GetAclArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let conn = ctx.conn()?;
 
     if args.recursive {
         let mut rows = Vec::new();
         for path in walk::paths(&conn, &path)? {
-            ctx.go_on()?;
+            ctx.check_interrupt()?;
             let (acl, _) = conn.get_acl(&path)?;
             rows.push(vec![json!(path), acl_text::to_json(&acl)]);
         }
@@ -90,7 +90,7 @@ pub fn get(ctx: &mut Context<'_>, args: &GetAcl) -> Result<()> {
     }
 
     let (acl, stat) = conn.get_acl(&path)?;
-    if ctx.printer.json() {
+    if ctx.printer.is_json() {
         let mut object = Map::new();
         object.insert("path".to_owned(), json!(path));
         object.insert("acl".to_owned(), acl_text::to_json(&acl));
@@ -103,28 +103,29 @@ pub fn get(ctx: &mut Context<'_>, args: &GetAcl) -> Result<()> {
 }
 
 /// Runs `acl set`, which zkCli.sh calls `setAcl`.
-pub fn set(ctx: &mut Context<'_>, args: &SetAcl) -> Result<()> {
+pub fn set(ctx: &mut CommandContext<'_>, args: &SetAclArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let acl = acl_text::parse(&args.acl)?;
     let conn = ctx.conn()?;
     if !args.recursive {
         let stat = conn.set_acl(&path, &acl, args.version)?;
-        if args.stat || ctx.printer.json() {
+        if args.stat || ctx.printer.is_json() {
             crate::tree::znode::print_stat(ctx, &stat)?;
         }
         return Ok(());
     }
 
     if args.version != -1 {
-        return Err(Failure::usage("acl set: -v cannot be combined with -R"));
+        return Err(CommandFailure::usage("acl set: -v cannot be combined with -R"));
     }
 
     let paths = walk::paths(&conn, &path)?;
-    let progress = Progress::start(ctx.shows_progress(), "setting ACLs", paths.len() as u64);
+    let progress =
+        ProgressIndicator::start(ctx.shows_progress(), "setting ACLs", paths.len() as u64);
     let mut changed = 0;
     // Update children before their parents, because the new ACL may lock this session out.
     for path in paths.iter().rev() {
-        ctx.go_on()?;
+        ctx.check_interrupt()?;
         match conn.set_acl(path, &acl, -1) {
             Ok(_) => changed += 1,
             Err(failure) if failure.is_no_node() => {}
@@ -134,17 +135,17 @@ pub fn set(ctx: &mut Context<'_>, args: &SetAcl) -> Result<()> {
     }
     drop(progress);
 
-    if ctx.printer.json() {
+    if ctx.printer.is_json() {
         ctx.printer.value(&json!({ "changed": changed }))?;
     }
     Ok(())
 }
 
 /// Prints the identities that the server has authenticated for this session.
-pub fn who_am_i(ctx: &mut Context<'_>) -> Result<()> {
+pub fn who_am_i(ctx: &mut CommandContext<'_>) -> Result<()> {
     let identities = ctx.conn()?.who_am_i()?;
     if ctx.target.sasl.is_some() && identities.iter().all(|(scheme, _)| scheme != "sasl") {
-        remark(
+        print_notice(
             "not logged in: the server has no users; run zkctl user add on its host, then \
              restart the server",
         );
@@ -153,6 +154,6 @@ pub fn who_am_i(ctx: &mut Context<'_>) -> Result<()> {
     ctx.printer.rows(&["scheme", "user"], rows.collect())
 }
 
-pub fn add_auth(ctx: &mut Context<'_>, args: &AddAuth) -> Result<()> {
+pub fn add_auth(ctx: &mut CommandContext<'_>, args: &AddAuthArgs) -> Result<()> {
     ctx.conn()?.auth(&args.scheme, args.auth.as_bytes())
 }

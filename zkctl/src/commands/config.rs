@@ -4,14 +4,14 @@ use serde_json::json;
 use zk_wire::ensemble::Ensemble;
 
 use crate::base::failure::Result;
-use crate::ensemble::client_addresses::plain;
-use crate::ensemble::servers::{CONFIG, parse_config};
-use crate::session::context::Context;
+use crate::ensemble::client_addresses::plaintext_address;
+use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
+use crate::session::context::CommandContext;
 use crate::tree::znode::print_stat;
 
 /// Prints the configuration that is stored in `/zookeeper/config`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Config {
+pub struct ConfigArgs {
     /// Print only the version and the client addresses
     #[arg(short = 'c', long)]
     pub clients: bool,
@@ -23,12 +23,12 @@ pub struct Config {
 /// Returns the plaintext client address of each member that has one.
 fn client_addresses(config: &Option<Ensemble>) -> Vec<String> {
     let Some(config) = config else { return Vec::new() };
-    config.servers.values().filter_map(plain).collect()
+    config.servers.values().filter_map(plaintext_address).collect()
 }
 
-pub fn config(ctx: &mut Context<'_>, args: &Config) -> Result<()> {
+pub fn config(ctx: &mut CommandContext<'_>, args: &ConfigArgs) -> Result<()> {
     let conn = ctx.conn()?;
-    let (data, stat) = conn.get(CONFIG, false)?;
+    let (data, stat) = conn.get(CONFIG_ZNODE, false)?;
     let data = data.unwrap_or_default();
     let text = if args.clients {
         let config = parse_config(&data)?;
@@ -38,7 +38,7 @@ pub fn config(ctx: &mut Context<'_>, args: &Config) -> Result<()> {
         String::from_utf8_lossy(&data).into_owned()
     };
 
-    if ctx.printer.json() {
+    if ctx.printer.is_json() {
         ctx.printer.value(&json!({ "config": text }))?;
     } else {
         ctx.printer.line(&text)?;

@@ -1,14 +1,16 @@
 //! The `cp` command, which copies a subtree.
 
 use crate::base::failure::Result;
-use crate::session::context::Context;
-use crate::tree::copy::{Copy, close_other, other, print_counts, survey, transfer};
+use crate::session::context::CommandContext;
+use crate::tree::copy::{
+    CopyArgs, close_destination, copy_subtree, open_destination, print_counts, scan_source,
+};
 
-pub fn cp(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
+pub fn cp(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
     let from = ctx.conn()?;
-    let to = other(ctx, args.to_servers.as_ref())?;
-    let (counters, _) = survey(ctx, &from, args)?;
-    let counts = transfer(ctx, &from, &to, args, counters)?;
-    close_other(args.to_servers.as_ref(), to)?;
+    let to = open_destination(ctx, args.to_servers.as_ref())?;
+    let (counters, _) = scan_source(ctx, &from, args)?;
+    let counts = copy_subtree(ctx, &from, &to, args, counters)?;
+    close_destination(args.to_servers.as_ref(), to)?;
     print_counts(ctx, counts)
 }

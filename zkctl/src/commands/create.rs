@@ -5,19 +5,19 @@ use zk_wire::Acl;
 use zkclient::calls::Mode;
 
 use crate::base::duration;
-use crate::base::failure::{Failure, Result};
+use crate::base::failure::{CommandFailure, Result};
 use crate::output::acl_text;
-use crate::output::printer::remark;
-use crate::session::context::{Context, child};
-use crate::tree::znode::{Data, create_parents};
+use crate::output::printer::print_notice;
+use crate::session::context::{CommandContext, child};
+use crate::tree::znode::{DataArgs, create_parents};
 
 /// Creates a znode and prints its path.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Create {
+pub struct CreateArgs {
     /// The znode
     pub path: String,
     #[command(flatten)]
-    pub data: Data,
+    pub data: DataArgs,
     /// ACL of the new znode, as scheme:id:perms,... (default: open to everyone)
     #[arg(value_name = "ACL")]
     pub acl_word: Option<String>,
@@ -49,7 +49,7 @@ pub struct Create {
     pub parents: bool,
 }
 
-impl Create {
+impl CreateArgs {
     fn mode(&self) -> Mode {
         match (self.ttl, self.container, self.ephemeral, self.sequential) {
             (Some(ms), .., true) => Mode::TtlSequential(ms),
@@ -63,7 +63,7 @@ impl Create {
     }
 }
 
-pub fn create(ctx: &mut Context<'_>, args: &Create) -> Result<()> {
+pub fn create(ctx: &mut CommandContext<'_>, args: &CreateArgs) -> Result<()> {
     // A sequential znode may have an empty prefix. For example, `/a/` creates `/a/0000000000`.
     let has_empty_prefix = args.sequential && args.path.ends_with('/');
     let mut path = ctx.path(&args.path)?;
@@ -80,7 +80,7 @@ pub fn create(ctx: &mut Context<'_>, args: &Create) -> Result<()> {
     let conn = ctx.conn()?;
     // The server would append the number to the name of the chroot itself.
     if has_empty_prefix && path == "/" && !conn.chroot().is_empty() {
-        return Err(Failure::usage(
+        return Err(CommandFailure::usage(
             "create -s /: the znode would be outside the chroot; add a prefix, such as /item-",
         ));
     }
@@ -89,7 +89,7 @@ pub fn create(ctx: &mut Context<'_>, args: &Create) -> Result<()> {
     }
     let created = conn.create(&path, Some(&data), &acl, args.mode())?;
     if args.ephemeral && ctx.cwd.is_none() {
-        remark(&format!(
+        print_notice(&format!(
             "{created} is ephemeral and is deleted when this command exits; use zkctl shell to \
              keep it"
         ));

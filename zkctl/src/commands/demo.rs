@@ -10,14 +10,16 @@ use std::time::Duration;
 use serde_json::json;
 use zk_wire::status::{ServerMode, ServerStatus};
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::host::{Process, agent, folder, free_ports, of_file, read, wait_for, write};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::{
+    DetachedProcess, create_dir, file_failure, find_agent, free_ports, read, wait_for, write,
+};
 use crate::base::quoting::sh_quoted;
 use crate::commands::tls;
 use crate::ensemble::demo_server::HEADING;
-use crate::output::printer::remark;
-use crate::session::context::Context;
-use crate::session::four_letter::{Answer, ask_plain};
+use crate::output::printer::print_notice;
+use crate::session::context::CommandContext;
+use crate::session::four_letter::{WordResponse, ask_plain};
 
 /// How long to wait for a server to shut down cleanly.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -36,9 +38,9 @@ const TLS_DIR: &str = "tls";
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum DemoCommand {
     /// Start the demo servers, and wait until they are ready
-    Up(Up),
+    Up(DemoUpArgs),
     /// Stop the demo servers
-    Down(Down),
+    Down(DemoDownArgs),
     /// Show the state of the demo servers
     Status(DemoDir),
     /// Print the environment variables that point zkctl at the demo; use it as eval "$(zkctl demo
@@ -46,7 +48,7 @@ pub enum DemoCommand {
     Env(DemoDir),
     /// Kill a server to simulate a crash, and wait until the ensemble has a leader; demo up
     /// restarts the server
-    Kill(Kill),
+    Kill(DemoKillArgs),
 }
 
 /// The option that selects the demo's directory.
@@ -59,7 +61,7 @@ pub struct DemoDir {
 
 /// Starts a demo.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Up {
+pub struct DemoUpArgs {
     #[command(flatten)]
     pub dir: DemoDir,
     /// The number of servers in a new demo (default: 3)
@@ -75,7 +77,7 @@ pub struct Up {
 
 /// Stops a demo.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Down {
+pub struct DemoDownArgs {
     #[command(flatten)]
     pub dir: DemoDir,
     /// Also remove the data
@@ -85,7 +87,7 @@ pub struct Down {
 
 /// Kills a demo server.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Kill {
+pub struct DemoKillArgs {
     /// The server to kill: leader, follower or a server ID
     pub server: String,
     #[command(flatten)]
@@ -93,37 +95,39 @@ pub struct Kill {
 }
 
 /// The directory and addresses of one demo server.
-struct Node {
+struct DemoServer {
     id: usize,
-    folder: PathBuf,
+    dir: PathBuf,
     address: String,
     /// The address of the TLS client port.
-    secure: Option<String>,
+    tls_address: Option<String>,
     /// The URL of the admin port.
     admin: Option<String>,
 }
 
 impl DemoDir {
-    fn folder(&self) -> Result<PathBuf> {
+    fn path(&self) -> Result<PathBuf> {
         if let Some(dir) = &self.dir {
-            return std::path::absolute(dir).map_err(|error| of_file(dir, &error));
+            return std::path::absolute(dir).map_err(|error| file_failure(dir, &error));
         }
         let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
         let state = variable("XDG_STATE_HOME").map(PathBuf::from);
         let state = state.or_else(|| Some(PathBuf::from(variable("HOME")?).join(".local/state")));
         match state {
             Some(state) => Ok(state.join("zk-agent/demo")),
-            None => Err(Failure::usage("demo: $HOME is not set; specify a directory with --dir")),
+            None => {
+                Err(CommandFailure::usage("demo: $HOME is not set; specify a directory with --dir"))
+            }
         }
     }
 
     /// Returns the servers that are configured in this directory.
-    fn nodes(&self) -> Result<Vec<Node>> {
-        let root = self.folder()?;
+    fn nodes(&self) -> Result<Vec<DemoServer>> {
+        let root = self.path()?;
         let mut nodes = Vec::new();
         for id in 1.. {
-            let folder = root.join(id.to_string());
-            let config = folder.join("zoo.cfg");
+            let dir = root.join(id.to_string());
+            let config = dir.join("zoo.cfg");
             if !config.is_file() {
                 break;
             }
@@ -140,7 +144,7 @@ impl DemoDir {
                     config.display(),
                     root.display()
                 );
-                Failure::new(exit::FAILED, message)
+                CommandFailure::new(exit::FAILED, message)
             })?;
             let port = |key| {
                 text.lines()
@@ -148,7 +152,13 @@ impl DemoDir {
                     .map(|port| format!("127.0.0.1:{port}"))
             };
             let admin = port("admin.serverPort=").map(|address| format!("http://{address}"));
-            nodes.push(Node { id, folder, address, secure: port("secureClientPort="), admin });
+            nodes.push(DemoServer {
+                id,
+                dir,
+                address,
+                tls_address: port("secureClientPort="),
+                admin,
+            });
         }
         Ok(nodes)
     }
@@ -157,35 +167,35 @@ impl DemoDir {
 /// Returns the configuration files of the running servers in the default demo directory.
 pub fn running_configs() -> Vec<PathBuf> {
     let nodes = DemoDir { dir: None }.nodes().unwrap_or_default().into_iter();
-    nodes.filter(|node| node.process().is_some()).map(|node| node.folder.join("zoo.cfg")).collect()
+    nodes.filter(|node| node.process().is_some()).map(|node| node.dir.join("zoo.cfg")).collect()
 }
 
-impl Node {
-    fn process(&self) -> Option<Process> {
-        let text = std::fs::read_to_string(self.folder.join("pid")).ok()?;
-        Process::parse(&text).filter(Process::runs)
+impl DemoServer {
+    fn process(&self) -> Option<DetachedProcess> {
+        let text = std::fs::read_to_string(self.dir.join("pid")).ok()?;
+        DetachedProcess::parse(&text).filter(DetachedProcess::is_running)
     }
 
     fn mode(&self) -> Option<ServerMode> {
         match ask_plain(&self.address, "srvr", RESPONSE_TIMEOUT) {
-            Answer::Text(text) => ServerStatus::parse(&text).mode,
+            WordResponse::Text(text) => ServerStatus::parse(&text).mode,
             _ => None,
         }
     }
 
     fn start(&self, agent: &Path) -> Result<()> {
         let mut command = Command::new(agent);
-        command.arg("--config").arg(self.folder.join("zoo.cfg")).env_remove("NOTIFY_SOCKET");
+        command.arg("--config").arg(self.dir.join("zoo.cfg")).env_remove("NOTIFY_SOCKET");
         // The server creates its admin socket in this directory. Only this user and root can use
         // it.
-        command.env("RUNTIME_DIRECTORY", &self.folder);
-        let process = Process::start(&mut command, &self.folder.join("log"))?;
-        write(&self.folder.join("pid"), &process.line())
+        command.env("RUNTIME_DIRECTORY", &self.dir);
+        let process = DetachedProcess::start(&mut command, &self.dir.join("log"))?;
+        write(&self.dir.join("pid"), &process.pid_file_line())
     }
 
     /// Returns the last line of the server's log, for use in an error message.
     fn last_log_line(&self) -> String {
-        let text = std::fs::read_to_string(self.folder.join("log")).unwrap_or_default();
+        let text = std::fs::read_to_string(self.dir.join("log")).unwrap_or_default();
         text.lines().last().unwrap_or("its log is empty").to_owned()
     }
 }
@@ -248,41 +258,41 @@ fn generate_configs(count: usize, port: u16, has_tls: bool, root: &Path) -> Resu
 }
 
 /// Creates the files for a new demo. If a demo already exists, checks that it matches the options.
-fn prepare(args: &Up, root: &Path) -> Result<()> {
+fn prepare(args: &DemoUpArgs, root: &Path) -> Result<()> {
     let nodes = args.dir.nodes()?;
     if let Some(first) = nodes.first() {
-        let tls = if first.secure.is_some() { "with" } else { "without" };
+        let tls = if first.tls_address.is_some() { "with" } else { "without" };
         let mismatch = format!(
             "demo: a demo of {} servers {tls} TLS already exists; remove it with zkctl demo down \
              --purge, or use another --dir",
             nodes.len()
         );
-        if args.tls && first.secure.is_none() {
-            return Err(Failure::usage(mismatch));
+        if args.tls && first.tls_address.is_none() {
+            return Err(CommandFailure::usage(mismatch));
         }
         if args.servers.is_some_and(|count| usize::from(count) != nodes.len()) {
-            remark(&mismatch);
+            print_notice(&mismatch);
         }
         return Ok(());
     }
 
     if args.tls {
-        folder(root)?;
+        create_dir(root)?;
         tls::for_localhost(&root.join(TLS_DIR))?;
     }
     let configs = generate_configs(args.servers.unwrap_or(3).into(), args.port, args.tls, root)?;
     for (id, text) in (1..).zip(configs) {
         let server_dir = root.join(format!("{id}"));
-        folder(&server_dir.join("data"))?;
+        create_dir(&server_dir.join("data"))?;
         write(&server_dir.join("data/myid"), &format!("{id}\n"))?;
         write(&server_dir.join("zoo.cfg"), &text)?;
     }
     Ok(())
 }
 
-fn up(ctx: &mut Context<'_>, args: &Up) -> Result<()> {
-    let agent = agent()?;
-    let root = args.dir.folder()?;
+fn up(ctx: &mut CommandContext<'_>, args: &DemoUpArgs) -> Result<()> {
+    let agent = find_agent()?;
+    let root = args.dir.path()?;
     prepare(args, &root)?;
     let nodes = args.dir.nodes()?;
     for node in nodes.iter().filter(|node| node.process().is_none()) {
@@ -293,24 +303,26 @@ fn up(ctx: &mut Context<'_>, args: &Up) -> Result<()> {
     let mut exited = None;
     let is_ready = wait_for(limit, || {
         exited = nodes.iter().find(|node| node.process().is_none());
-        exited.is_some() || ctx.go_on().is_err() || nodes.iter().all(|node| node.mode().is_some())
+        exited.is_some()
+            || ctx.check_interrupt().is_err()
+            || nodes.iter().all(|node| node.mode().is_some())
     });
-    ctx.go_on()?;
+    ctx.check_interrupt()?;
 
     if let Some(node) = exited {
         let message = format!("demo: server {} has exited: {}", node.id, node.last_log_line());
-        return Err(Failure::new(exit::FAILED, message));
+        return Err(CommandFailure::new(exit::FAILED, message));
     }
     if !is_ready {
         let message = format!(
             "demo: some servers are still not ready after {} s; see zkctl demo status",
             limit.as_secs()
         );
-        return Err(Failure::new(exit::TIMEOUT, message));
+        return Err(CommandFailure::new(exit::TIMEOUT, message));
     }
 
     show(ctx, &nodes)?;
-    if !ctx.printer.json() {
+    if !ctx.printer.is_json() {
         let dir = if args.dir.dir.is_some() {
             format!(" --dir {}", sh_quoted(&root.to_string_lossy()))
         } else {
@@ -330,27 +342,27 @@ fn up(ctx: &mut Context<'_>, args: &Up) -> Result<()> {
     Ok(())
 }
 
-fn no_demo_error() -> Failure {
-    Failure::new(exit::NO, "demo: no demo exists; run zkctl demo up")
+fn no_demo_error() -> CommandFailure {
+    CommandFailure::new(exit::CHECK_FAILED, "demo: no demo exists; run zkctl demo up")
 }
 
-fn env(ctx: &mut Context<'_>, dir: &DemoDir) -> Result<()> {
+fn env(ctx: &mut CommandContext<'_>, dir: &DemoDir) -> Result<()> {
     let nodes = dir.nodes()?;
-    let tls = dir.folder()?.join(TLS_DIR);
-    let has_tls = nodes.first().ok_or_else(no_demo_error)?.secure.is_some();
-    let list = |field: fn(&Node) -> Option<&str>| {
+    let tls = dir.path()?.join(TLS_DIR);
+    let has_tls = nodes.first().ok_or_else(no_demo_error)?.tls_address.is_some();
+    let list = |field: fn(&DemoServer) -> Option<&str>| {
         Some(nodes.iter().map(field).collect::<Option<Vec<_>>>()?.join(","))
     };
     let file = |name| has_tls.then(|| tls.join(name).display().to_string());
     let variables = [
-        ("ZKCTL_SERVERS", list(|node| node.secure.as_deref().or(Some(&node.address)))),
+        ("ZKCTL_SERVERS", list(|node| node.tls_address.as_deref().or(Some(&node.address)))),
         ("ZKCTL_ADMIN", list(|node| node.admin.as_deref())),
         ("ZKCTL_CA", file("ca.pem")),
         ("ZKCTL_CERT", file("client.pem")),
         ("ZKCTL_CONTEXT", None),
     ];
 
-    if ctx.printer.json() {
+    if ctx.printer.is_json() {
         return ctx
             .printer
             .value(&variables.into_iter().map(|(name, value)| (name, json!(value))).collect());
@@ -364,79 +376,78 @@ fn env(ctx: &mut Context<'_>, dir: &DemoDir) -> Result<()> {
     Ok(())
 }
 
-fn kill(ctx: &mut Context<'_>, args: &Kill) -> Result<()> {
+fn kill(ctx: &mut CommandContext<'_>, args: &DemoKillArgs) -> Result<()> {
     let nodes = args.dir.nodes()?;
     if nodes.is_empty() {
         return Err(no_demo_error());
     }
 
-    let is_target = |node: &&Node| {
+    let is_target = |node: &&DemoServer| {
         node.id.to_string() == args.server
             || node.mode().is_some_and(|mode| mode.name() == args.server)
     };
-    let process = nodes.iter().find(is_target).and_then(Node::process).ok_or_else(|| {
+    let process = nodes.iter().find(is_target).and_then(DemoServer::process).ok_or_else(|| {
         let message = format!(
             "demo kill {}: no such server is running; specify leader, follower or an ID from \
              zkctl demo status",
             args.server
         );
-        Failure::new(exit::NO, message)
+        CommandFailure::new(exit::CHECK_FAILED, message)
     })?;
     process.kill();
 
-    let running: Vec<&Node> = nodes.iter().filter(|node| node.process().is_some()).collect();
+    let running: Vec<&DemoServer> = nodes.iter().filter(|node| node.process().is_some()).collect();
     let has_quorum = 2 * running.len() > nodes.len();
     wait_for(ctx.limit.unwrap_or(SHUTDOWN_TIMEOUT), || {
         let modes: Vec<ServerMode> = running.iter().filter_map(|node| node.mode()).collect();
         let has_leader = modes.len() == running.len() && modes.contains(&ServerMode::Leader);
         let has_settled = if has_quorum { has_leader } else { modes.is_empty() };
-        ctx.go_on().is_err() || has_settled
+        ctx.check_interrupt().is_err() || has_settled
     });
-    ctx.go_on()?;
+    ctx.check_interrupt()?;
     show(ctx, &nodes)
 }
 
-fn show(ctx: &mut Context<'_>, nodes: &[Node]) -> Result<()> {
+fn show(ctx: &mut CommandContext<'_>, nodes: &[DemoServer]) -> Result<()> {
     let rows = nodes.iter().map(|node| {
         let state = match (node.process().is_some(), node.mode()) {
             (_, Some(mode)) => mode.to_string(),
             (true, None) => "does not serve".to_owned(),
             (false, None) => "down".to_owned(),
         };
-        vec![json!(node.id), json!(node.address), json!(state), json!(node.folder)]
+        vec![json!(node.id), json!(node.address), json!(state), json!(node.dir)]
     });
     let rows = rows.collect();
     ctx.printer.rows(&["id", "client", "mode", "folder"], rows)
 }
 
-fn down(args: &Down) -> Result<()> {
+fn down(args: &DemoDownArgs) -> Result<()> {
     let nodes = args.dir.nodes()?;
     // Stop the servers in parallel. Otherwise, each one would wait in order to preserve the quorum.
     std::thread::scope(|scope| {
-        for process in nodes.iter().filter_map(Node::process) {
-            scope.spawn(move || process.end(SHUTDOWN_TIMEOUT));
+        for process in nodes.iter().filter_map(DemoServer::process) {
+            scope.spawn(move || process.terminate(SHUTDOWN_TIMEOUT));
         }
     });
     if let Some(node) = nodes.iter().find(|node| node.process().is_some()) {
-        let message =
-            format!("demo: server {} did not stop; see {}", node.id, node.folder.display());
-        return Err(Failure::new(exit::FAILED, message));
+        let message = format!("demo: server {} did not stop; see {}", node.id, node.dir.display());
+        return Err(CommandFailure::new(exit::FAILED, message));
     }
 
     if args.purge {
         // Remove only the servers' directories, because their parent may contain the user's files.
         for node in &nodes {
-            std::fs::remove_dir_all(&node.folder).map_err(|error| of_file(&node.folder, &error))?;
+            std::fs::remove_dir_all(&node.dir).map_err(|error| file_failure(&node.dir, &error))?;
         }
-        if nodes.first().is_some_and(|node| node.secure.is_some()) {
-            let tls = args.dir.folder()?.join(TLS_DIR);
-            std::fs::remove_dir_all(&tls).map_err(|error| of_file(&tls, &error))?;
+        if nodes.first().is_some_and(|node| node.tls_address.is_some()) {
+            let tls = args.dir.path()?.join(TLS_DIR);
+            std::fs::remove_dir_all(&tls).map_err(|error| file_failure(&tls, &error))?;
         }
     }
     Ok(())
 }
 
-pub fn run(ctx: &mut Context<'_>, command: &DemoCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext<'_>, command: &DemoCommand) -> Result<()> {
     match command {
         DemoCommand::Up(args) => up(ctx, args),
         DemoCommand::Down(args) => down(args),
@@ -447,7 +458,7 @@ pub fn run(ctx: &mut Context<'_>, command: &DemoCommand) -> Result<()> {
             show(ctx, &nodes)?;
             if nodes.is_empty() || nodes.iter().any(|node| node.mode().is_none()) {
                 let message = "demo: not all servers are ready; run zkctl demo up";
-                return Err(Failure::new(exit::NO, message));
+                return Err(CommandFailure::new(exit::CHECK_FAILED, message));
             }
             Ok(())
         }

@@ -2,13 +2,15 @@
 
 use serde_json::json;
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::session::context::Context;
-use crate::tree::copy::{Kind, close_other, differences, other, side};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::session::context::CommandContext;
+use crate::tree::copy::{
+    DifferenceKind, close_destination, differences, load_subtree, open_destination,
+};
 
 /// Compares two subtrees.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Diff {
+pub struct DiffArgs {
     /// The first subtree
     pub left: String,
     /// The second subtree
@@ -24,14 +26,14 @@ pub struct Diff {
     pub ephemerals: bool,
 }
 
-pub fn diff(ctx: &mut Context<'_>, args: &Diff) -> Result<()> {
+pub fn diff(ctx: &mut CommandContext<'_>, args: &DiffArgs) -> Result<()> {
     let left = ctx.path(&args.left)?;
     let right = ctx.path(&args.right)?;
     let left_conn = ctx.conn()?;
-    let right_conn = other(ctx, args.to_servers.as_ref())?;
-    let left_nodes = side(ctx, &left_conn, &left, args.acl, args.ephemerals)?;
+    let right_conn = open_destination(ctx, args.to_servers.as_ref())?;
+    let left_nodes = load_subtree(ctx, &left_conn, &left, args.acl, args.ephemerals)?;
     let changes = differences(ctx, left_nodes, (&right_conn, &right), args.acl, args.ephemerals)?;
-    close_other(args.to_servers.as_ref(), right_conn)?;
+    close_destination(args.to_servers.as_ref(), right_conn)?;
 
     if changes.is_empty() {
         return ctx.printer.list(Vec::new());
@@ -39,15 +41,18 @@ pub fn diff(ctx: &mut Context<'_>, args: &Diff) -> Result<()> {
     let count = changes.len();
     let rows = changes.into_iter().map(|difference| {
         let kind = match difference.kind {
-            Kind::Added => "added",
-            Kind::Removed => "removed",
-            Kind::Data => "data",
-            Kind::Acl => "acl",
-            Kind::Mode => "mode",
+            DifferenceKind::Added => "added",
+            DifferenceKind::Removed => "removed",
+            DifferenceKind::Data => "data",
+            DifferenceKind::Acl => "acl",
+            DifferenceKind::Mode => "mode",
         };
         let path = if difference.relative.is_empty() { "." } else { &difference.relative };
         vec![json!(kind), json!(path), difference.left, difference.right]
     });
     ctx.printer.rows(&["what", "path", "left", "right"], rows.collect())?;
-    Err(Failure::new(exit::NO, format!("diff {left} {right}: {count} differences")))
+    Err(CommandFailure::new(
+        exit::CHECK_FAILED,
+        format!("diff {left} {right}: {count} differences"),
+    ))
 }

@@ -3,14 +3,14 @@
 use serde_json::json;
 
 use crate::base::failure::Result;
-use crate::output::progress::Progress;
-use crate::session::context::Context;
-use crate::tree::listing::start;
+use crate::output::progress::ProgressIndicator;
+use crate::session::context::CommandContext;
+use crate::tree::listing::listing_root;
 use crate::tree::walk;
 
 /// Shows the znode count and data size of each child's subtree, largest first.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Du {
+pub struct DuArgs {
     /// The znode
     #[arg(default_value = "")]
     pub path: String,
@@ -37,15 +37,15 @@ impl SubtreeUsage {
     }
 }
 
-pub fn du(ctx: &mut Context<'_>, args: &Du) -> Result<()> {
-    let path = start(ctx, &args.path)?;
+pub fn du(ctx: &mut CommandContext<'_>, args: &DuArgs) -> Result<()> {
+    let path = listing_root(ctx, &args.path)?;
     let conn = ctx.conn()?;
 
     let mut subtrees: Vec<SubtreeUsage> = Vec::new();
     let mut total = SubtreeUsage::new(&path);
-    let progress = Progress::start(ctx.shows_progress(), "counting", 0);
-    let denied = walk::visit_seen(&conn, &path, usize::MAX, |visit| {
-        ctx.go_on()?;
+    let progress = ProgressIndicator::start(ctx.shows_progress(), "counting", 0);
+    let denied = walk::visit_readable(&conn, &path, usize::MAX, |visit| {
+        ctx.check_interrupt()?;
         progress.add(1);
         let bytes = visit.stat.data_length.max(0) as u64;
         total.add_znode(bytes);

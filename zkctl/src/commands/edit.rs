@@ -10,11 +10,11 @@ use std::process::Command;
 use zk_wire::Stat;
 
 use crate::base::durable::{FileAccess, IfExists, write_file};
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::host::of_file;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::file_failure;
 use crate::base::interrupt;
-use crate::output::printer::remark;
-use crate::session::context::Context;
+use crate::output::printer::print_notice;
+use crate::session::context::CommandContext;
 use crate::tree::znode::print_stat;
 
 /// The maximum number of characters of the znode's name to use in the file name.
@@ -22,69 +22,69 @@ const NAME_CHARS_MAX: usize = 60;
 
 /// Edits the data of a znode.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Edit {
+pub struct EditArgs {
     /// The znode
     pub path: String,
 }
 
 /// The temporary file that the editor opens. Its directory is removed on drop unless `is_kept` is
 /// set.
-struct Draft {
+struct DraftFile {
     dir: PathBuf,
     file: PathBuf,
     is_kept: bool,
 }
 
-impl Draft {
-    fn create(znode: &str, data: &[u8]) -> Result<Draft> {
+impl DraftFile {
+    fn create(znode: &str, data: &[u8]) -> Result<DraftFile> {
         let pattern = std::env::temp_dir().join("zkctl-edit-XXXXXX");
-        let dir =
-            nix::unistd::mkdtemp(&pattern).map_err(|error| of_file(&pattern, &error.into()))?;
+        let dir = nix::unistd::mkdtemp(&pattern)
+            .map_err(|error| file_failure(&pattern, &error.into()))?;
         // Keep the end of a long name, because editors detect the file type from the extension.
         let name = zk_wire::path::name(znode).chars().rev().take(NAME_CHARS_MAX);
         let sanitize =
             |c: char| if c.is_ascii_alphanumeric() || "-.".contains(c) { c } else { '_' };
         let name: String = name.map(sanitize).collect::<String>().chars().rev().collect();
-        let draft = Draft { file: dir.join(format!("znode-{name}")), dir, is_kept: false };
+        let draft = DraftFile { file: dir.join(format!("znode-{name}")), dir, is_kept: false };
         write_file(&draft.file, data, FileAccess::PRIVATE, IfExists::Fail)
-            .map_err(|error| of_file(&draft.file, &error))?;
+            .map_err(|error| file_failure(&draft.file, &error))?;
         Ok(draft)
     }
 }
 
-impl Drop for Draft {
+impl Drop for DraftFile {
     fn drop(&mut self) {
         if !self.is_kept
             && let Err(error) = std::fs::remove_dir_all(&self.dir)
         {
-            remark(&of_file(&self.dir, &error).what);
+            print_notice(&file_failure(&self.dir, &error).message);
         }
     }
 }
 
-pub fn edit(ctx: &mut Context<'_>, args: &Edit) -> Result<()> {
+pub fn edit(ctx: &mut CommandContext<'_>, args: &EditArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let editor = editor()?;
     let (data, stat) = ctx.conn()?.get(&path, false)?;
     let data = data.unwrap_or_default();
     if data.contains(&0) || std::str::from_utf8(&data).is_err() {
         let message = format!("edit {path}: the data is not text; use get --as raw and set --file");
-        return Err(Failure::new(exit::FAILED, message));
+        return Err(CommandFailure::new(exit::FAILED, message));
     }
 
-    let mut draft = Draft::create(&path, &data)?;
+    let mut draft = DraftFile::create(&path, &data)?;
     let editor_result = run_editor(&editor, &draft.file);
     // Ignore any Ctrl-C that was pressed while the editor was running.
-    interrupt::forget();
+    interrupt::clear();
 
     let edited = std::fs::read(&draft.file).map_err(|error| {
         draft.is_kept = true;
-        of_file(&draft.file, &error)
+        file_failure(&draft.file, &error)
     })?;
     let edited = without_added_newline(&data, &edited);
     if edited == data {
         editor_result?;
-        remark(&format!("edit {path}: no change"));
+        print_notice(&format!("edit {path}: no change"));
         return Ok(());
     }
 
@@ -92,9 +92,9 @@ pub fn edit(ctx: &mut Context<'_>, args: &Edit) -> Result<()> {
         editor_result.and_then(|()| write_back(ctx, &path, edited, &stat)).map_err(|failure| {
             draft.is_kept = true;
             let message = format!("{failure}; your edit is kept in {}", draft.file.display());
-            Failure { what: message, ..failure }
+            CommandFailure { message, ..failure }
         })?;
-    if ctx.printer.json() { print_stat(ctx, &stat) } else { Ok(()) }
+    if ctx.printer.is_json() { print_stat(ctx, &stat) } else { Ok(()) }
 }
 
 /// Returns the shell command that starts the user's editor. It may include arguments.
@@ -103,7 +103,9 @@ fn editor() -> Result<String> {
     match ["VISUAL", "EDITOR"].iter().find_map(from_env) {
         Some(editor) => Ok(editor),
         None if std::io::stdin().is_terminal() => Ok("vi".to_owned()),
-        None => Err(Failure::usage("edit: there is no terminal for vi; set VISUAL or EDITOR")),
+        None => {
+            Err(CommandFailure::usage("edit: there is no terminal for vi; set VISUAL or EDITOR"))
+        }
     }
 }
 
@@ -118,7 +120,7 @@ fn run_editor(editor: &str, file: &Path) -> Result<()> {
         Ok(status) => format!("failed ({status}), so nothing was written"),
         Err(error) => format!("did not start: {error}"),
     };
-    Err(Failure::new(exit::FAILED, format!("edit: the editor {editor:?} {reason}")))
+    Err(CommandFailure::new(exit::FAILED, format!("edit: the editor {editor:?} {reason}")))
 }
 
 /// Removes the trailing newline that most editors add, unless the original data also had one.
@@ -129,11 +131,16 @@ fn without_added_newline<'a>(data: &[u8], edited: &'a [u8]) -> &'a [u8] {
     }
 }
 
-fn write_back(ctx: &mut Context<'_>, path: &str, data: &[u8], original: &Stat) -> Result<Stat> {
+fn write_back(
+    ctx: &mut CommandContext<'_>,
+    path: &str,
+    data: &[u8],
+    original: &Stat,
+) -> Result<Stat> {
     let conflict = || {
         let message =
             format!("edit {path}: the znode was changed by another client, so nothing was written");
-        Failure::new(exit::VERSION, message)
+        CommandFailure::new(exit::VERSION, message)
     };
     let conn = ctx.conn()?;
     // A znode that was deleted and created again may have the same version.
@@ -141,5 +148,5 @@ fn write_back(ctx: &mut Context<'_>, path: &str, data: &[u8], original: &Stat) -
         return Err(conflict());
     }
     let written = conn.set(path, Some(data), original.version);
-    written.map_err(|failure| if failure.exit == exit::VERSION { conflict() } else { failure })
+    written.map_err(|failure| if failure.exit_code == exit::VERSION { conflict() } else { failure })
 }

@@ -3,17 +3,17 @@
 use serde_json::json;
 use zkclient::recipes;
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::session::client_session::Conn;
-use crate::session::context::Context;
-use crate::tree::locked_command::{Acquired, hold, own_name, place, wait};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::session::client_session::ClientSession;
+use crate::session::context::CommandContext;
+use crate::tree::locked_command::{HeldLock, own_name, recipe_root, run_while_held, wait};
 
 /// The maximum number of candidates that `elect --who` counts.
 const CANDIDATES_MAX: usize = 1000;
 
 /// Runs a command as the elected leader, and exits with that command's exit code.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Elect {
+pub struct ElectArgs {
     /// The election znode, which is created if it does not exist
     pub path: String,
     /// The value that identifies this leader (default: HOST:PID)
@@ -27,30 +27,34 @@ pub struct Elect {
     pub command: Vec<String>,
 }
 
-pub fn elect(ctx: &mut Context<'_>, args: &Elect) -> Result<()> {
+pub fn elect(ctx: &mut CommandContext<'_>, args: &ElectArgs) -> Result<()> {
     let conn = ctx.conn()?;
     if args.who {
         return print_leader(ctx, &conn, &args.path);
     }
-    let root = place(ctx, &args.path)?;
+    let root = recipe_root(ctx, &args.path)?;
     let value = args.value.clone().unwrap_or_else(own_name);
-    let limit = ctx.left();
+    let limit = ctx.time_left();
     let recipe = recipes::Election::new(conn.client(), &root);
-    let campaign = || Ok(recipe.campaign(value.as_bytes(), limit)?.map(Acquired::Lead));
+    let campaign = || Ok(recipe.campaign(value.as_bytes(), limit)?.map(HeldLock::Leadership));
     let leadership = wait(ctx, &conn, &root, campaign)?;
-    hold(ctx, &conn, &root, leadership, &args.command, ("ZKCTL_ELECTION", root.clone()))
+    run_while_held(ctx, &conn, &root, leadership, &args.command, ("ZKCTL_ELECTION", root.clone()))
 }
 
-fn print_leader(ctx: &mut Context<'_>, conn: &Conn, path: &str) -> Result<()> {
+fn print_leader(ctx: &mut CommandContext<'_>, conn: &ClientSession, path: &str) -> Result<()> {
     let root = ctx.path(path)?;
     let recipe = recipes::Election::new(conn.client(), &root);
     let candidates = recipe.candidates(CANDIDATES_MAX);
-    let candidates = candidates.map_err(|error| Failure::of("elect --who", &root, &error))?;
+    let candidates = candidates
+        .map_err(|error| CommandFailure::from_client_error("elect --who", &root, &error))?;
     let Some((value, term)) = candidates.first() else {
-        return Err(Failure::new(exit::NO, format!("elect {root}: there is no leader")));
+        return Err(CommandFailure::new(
+            exit::CHECK_FAILED,
+            format!("elect {root}: there is no leader"),
+        ));
     };
     let value = String::from_utf8_lossy(value).into_owned();
-    if ctx.printer.json() {
+    if ctx.printer.is_json() {
         let leader = json!({ "leader": value, "token": term, "candidates": candidates.len() });
         ctx.printer.value(&leader)
     } else {

@@ -2,15 +2,15 @@
 
 use serde_json::json;
 
-use crate::base::failure::{Failure, Result};
-use crate::output::printer::{hex, kind};
-use crate::session::context::Context;
-use crate::tree::listing::start;
+use crate::base::failure::{CommandFailure, Result};
+use crate::output::printer::{hex, znode_kind};
+use crate::session::context::CommandContext;
+use crate::tree::listing::listing_root;
 use crate::tree::walk;
 
 /// Lists the ephemeral znodes of all sessions.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Ephemerals {
+pub struct EphemeralsArgs {
     /// The root of the subtree
     #[arg(default_value = "")]
     pub path: String,
@@ -20,24 +20,24 @@ pub struct Ephemerals {
 }
 
 /// Parses a hexadecimal session ID with an optional `0x` prefix.
-pub fn session_id(text: &str) -> Result<i64> {
+pub fn parse_session_id(text: &str) -> Result<i64> {
     let digits = text.strip_prefix("0x").unwrap_or(text);
     u64::from_str_radix(digits, 16).map(|id| id as i64).map_err(|_| {
-        Failure::usage(format!(
+        CommandFailure::usage(format!(
             "{text:?} is not a session ID; expected a hexadecimal number such as 0x100000000000001"
         ))
     })
 }
 
-pub fn ephemerals(ctx: &mut Context<'_>, args: &Ephemerals) -> Result<()> {
-    let path = start(ctx, &args.path)?;
-    let session = args.session.as_deref().map(session_id).transpose()?;
+pub fn ephemerals(ctx: &mut CommandContext<'_>, args: &EphemeralsArgs) -> Result<()> {
+    let path = listing_root(ctx, &args.path)?;
+    let session = args.session.as_deref().map(parse_session_id).transpose()?;
     let conn = ctx.conn()?;
     let mut rows = Vec::new();
-    let denied = walk::visit_seen(&conn, &path, usize::MAX, |visit| {
-        ctx.go_on()?;
+    let denied = walk::visit_readable(&conn, &path, usize::MAX, |visit| {
+        ctx.check_interrupt()?;
         let owner = visit.stat.ephemeral_owner;
-        if kind(&visit.stat) == "ephemeral" && session.is_none_or(|id| id == owner) {
+        if znode_kind(&visit.stat) == "ephemeral" && session.is_none_or(|id| id == owner) {
             rows.push(vec![json!(hex(owner)), json!(visit.path)]);
         }
         Ok(())
@@ -53,8 +53,8 @@ mod tests {
 
     #[test]
     fn sessions_are_hex() {
-        assert_eq!(session_id("0x10").unwrap(), 16);
-        assert_eq!(session_id("ffffffffffffffff").unwrap(), -1);
-        assert!(session_id("x").is_err());
+        assert_eq!(parse_session_id("0x10").unwrap(), 16);
+        assert_eq!(parse_session_id("ffffffffffffffff").unwrap(), -1);
+        assert!(parse_session_id("x").is_err());
     }
 }

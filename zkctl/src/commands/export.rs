@@ -7,22 +7,22 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use crate::base::durable::{self, FileAccess, IfExists, PendingFile};
-use crate::base::error_messages::SERVERS_OWN;
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::error_messages::RESERVED_ROOT;
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::interrupt;
 use crate::output::acl_text;
-use crate::output::printer::{Printer, remark};
-use crate::output::progress::Progress;
-use crate::session::client_session::Conn;
-use crate::session::context::Context;
-use crate::tree::subtree::{INCOMPLETE_LINE, at, check_acl, read, to_json};
+use crate::output::printer::{OutputPrinter, print_notice};
+use crate::output::progress::ProgressIndicator;
+use crate::session::client_session::ClientSession;
+use crate::session::context::CommandContext;
+use crate::tree::subtree::{INCOMPLETE_LINE, absolute_path, check_acl, read, to_json};
 
 /// The number of bytes to buffer before writing to standard output.
 const CHUNK_BYTES: usize = 32 << 10;
 
 /// Writes a subtree as one JSON line per znode, with parents before their children.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Export {
+pub struct ExportArgs {
     /// The root of the subtree
     pub path: String,
     /// The file to create, or - for standard output (the default). The file must not exist yet
@@ -36,7 +36,7 @@ pub struct Export {
     pub ephemerals: bool,
 }
 
-impl Export {
+impl ExportArgs {
     /// Returns the name of the output file, or `None` for standard output.
     pub fn file_name(&self) -> Option<&str> {
         self.file.as_deref().filter(|name| *name != "-")
@@ -44,30 +44,30 @@ impl Export {
 }
 
 /// Appends a marker to a failed export on standard output, so that `import` will reject it.
-pub fn mark_incomplete(printer: &mut Printer<'_>) {
+pub fn mark_incomplete(printer: &mut OutputPrinter<'_>) {
     if !printer.is_terminal() {
         // Ignore a write error here, so that it does not hide the original error.
         let _ = printer.bytes(format!("{INCOMPLETE_LINE}\n").as_bytes());
     }
 }
 
-pub fn export(ctx: &mut Context<'_>, args: &Export) -> Result<()> {
+pub fn export(ctx: &mut CommandContext<'_>, args: &ExportArgs) -> Result<()> {
     if ctx.cwd.is_none() {
-        interrupt::listen_to_all()?;
+        interrupt::catch_termination_signals()?;
     }
     let root = ctx.path(&args.path)?;
     let conn = ctx.conn()?;
     let Some(name) = args.file_name() else { return export_to_stdout(ctx, &conn, &root, args) };
 
     let failed = |error: std::io::Error| {
-        Failure::new(exit::FAILED, format!("export to {name}: {error}; choose another file"))
+        CommandFailure::new(exit::FAILED, format!("export to {name}: {error}; choose another file"))
     };
     let pending =
         PendingFile::create(Path::new(name), FileAccess::UMASK, IfExists::Fail).map_err(failed)?;
     let mut file = BufWriter::new(pending.file());
-    let progress = Progress::start(ctx.shows_progress(), "exporting", 0);
+    let progress = ProgressIndicator::start(ctx.shows_progress(), "exporting", 0);
     export_lines(&conn, &root, args, |line| {
-        ctx.go_on()?;
+        ctx.check_interrupt()?;
         progress.add(1);
         file.write_all(line.as_bytes()).map_err(failed)
     })?;
@@ -78,10 +78,15 @@ pub fn export(ctx: &mut Context<'_>, args: &Export) -> Result<()> {
     pending.commit().map_err(failed)
 }
 
-fn export_to_stdout(ctx: &mut Context<'_>, conn: &Conn, root: &str, args: &Export) -> Result<()> {
+fn export_to_stdout(
+    ctx: &mut CommandContext<'_>,
+    conn: &ClientSession,
+    root: &str,
+    args: &ExportArgs,
+) -> Result<()> {
     let mut chunk = Vec::new();
     let exported = export_lines(conn, root, args, |line| {
-        ctx.go_on()?;
+        ctx.check_interrupt()?;
         chunk.extend_from_slice(line.as_bytes());
         if chunk.len() >= CHUNK_BYTES {
             // Withhold the closing brace. If the process is killed, the output then ends with an
@@ -96,7 +101,7 @@ fn export_to_stdout(ctx: &mut Context<'_>, conn: &Conn, root: &str, args: &Expor
 }
 
 /// Flushes standard output, and syncs it to disk if it is redirected to a file.
-pub fn finish_stdout(printer: &mut Printer<'_>) -> Result<()> {
+pub fn finish_stdout(printer: &mut OutputPrinter<'_>) -> Result<()> {
     printer.flush()?;
     let file = File::from(std::io::stdout().as_fd().try_clone_to_owned()?);
     warn_if_world_readable(&file, "the output file");
@@ -105,7 +110,7 @@ pub fn finish_stdout(printer: &mut Printer<'_>) -> Result<()> {
 
 fn warn_if_world_readable(file: &File, name: &str) {
     if file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.mode() & 0o004 != 0) {
-        remark(&format!(
+        print_notice(&format!(
             "warning: {name} is world-readable and may contain secrets; use chmod o-r or umask 077"
         ));
     }
@@ -113,26 +118,26 @@ fn warn_if_world_readable(file: &File, name: &str) {
 
 /// Passes each line of the export to `write`, and warns about anything that could not be exported.
 fn export_lines(
-    conn: &Conn,
+    conn: &ClientSession,
     root: &str,
-    args: &Export,
+    args: &ExportArgs,
     mut write: impl FnMut(&str) -> Result<()>,
 ) -> Result<()> {
     let mut hidden = None;
     read(conn, root, !args.no_acl, args.ephemerals, |node| {
-        if hidden.is_none() && acl_text::has_hidden(&node.acl) {
-            hidden = check_acl(&at(root, &node.relative), &node.acl).err();
+        if hidden.is_none() && acl_text::has_masked_digest(&node.acl) {
+            hidden = check_acl(&absolute_path(root, &node.relative), &node.acl).err();
         }
         write(&format!("{}\n", to_json(root, &node, !args.no_acl)))
     })?;
 
     if let Some(hidden) = hidden {
-        remark(&format!("export: this export cannot be imported: {hidden}"));
+        print_notice(&format!("export: this export cannot be imported: {hidden}"));
     }
-    let quotas = format!("{SERVERS_OWN}/quota");
+    let quotas = format!("{RESERVED_ROOT}/quota");
     let has_quotas = || conn.stat(&quotas).is_ok_and(|stat| stat.num_children > 0);
     if root == "/" && conn.chroot().is_empty() && has_quotas() {
-        remark("export: quotas are not exported; to see them, run zkctl quota list");
+        print_notice("export: quotas are not exported; to see them, run zkctl quota list");
     }
     Ok(())
 }

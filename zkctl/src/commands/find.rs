@@ -3,15 +3,15 @@
 use serde_json::json;
 
 use crate::base::failure::{Result, exit};
-use crate::output::printer::kind;
-use crate::session::client_session::Conn;
-use crate::session::context::Context;
-use crate::tree::listing::start;
-use crate::tree::walk::{self, Visit};
+use crate::output::printer::znode_kind;
+use crate::session::client_session::ClientSession;
+use crate::session::context::CommandContext;
+use crate::tree::listing::listing_root;
+use crate::tree::walk::{self, VisitedZnode};
 
 /// Finds znodes by name, data, kind or size. Lists all znodes if no condition is given.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Find {
+pub struct FindArgs {
     /// The root of the subtree
     #[arg(default_value = "")]
     pub path: String,
@@ -66,11 +66,11 @@ pub fn matches_glob(pattern: &str, name: &str) -> bool {
     pattern[pattern_index..].iter().all(|c| *c == '*')
 }
 
-impl Find {
-    fn matches(&self, conn: &Conn, visit: &Visit) -> Result<bool> {
+impl FindArgs {
+    fn matches(&self, conn: &ClientSession, visit: &VisitedZnode) -> Result<bool> {
         let name = zk_wire::path::name(&visit.path);
         let metadata_matches = self.name.as_ref().is_none_or(|pattern| matches_glob(pattern, name))
-            && self.kind.as_ref().is_none_or(|wanted| kind(&visit.stat) == wanted)
+            && self.kind.as_ref().is_none_or(|wanted| znode_kind(&visit.stat) == wanted)
             && self.bytes.is_none_or(|minimum| visit.stat.data_length >= minimum)
             && self.children.is_none_or(|minimum| visit.stat.num_children >= minimum);
         if !metadata_matches {
@@ -81,7 +81,7 @@ impl Find {
         // Read the data only if all other conditions match.
         let data = match conn.get(&visit.path, false) {
             Ok((data, _)) => data.unwrap_or_default(),
-            Err(failure) if failure.is_no_node() || failure.exit == exit::NO_AUTH => {
+            Err(failure) if failure.is_no_node() || failure.exit_code == exit::NO_AUTH => {
                 return Ok(false);
             }
             Err(failure) => return Err(failure),
@@ -90,12 +90,12 @@ impl Find {
     }
 }
 
-pub fn find(ctx: &mut Context<'_>, args: &Find) -> Result<()> {
-    let path = start(ctx, &args.path)?;
+pub fn find(ctx: &mut CommandContext<'_>, args: &FindArgs) -> Result<()> {
+    let path = listing_root(ctx, &args.path)?;
     let conn = ctx.conn()?;
     let mut paths = Vec::new();
-    let denied = walk::visit_seen(&conn, &path, args.depth.unwrap_or(usize::MAX), |visit| {
-        ctx.go_on()?;
+    let denied = walk::visit_readable(&conn, &path, args.depth.unwrap_or(usize::MAX), |visit| {
+        ctx.check_interrupt()?;
         if args.matches(&conn, visit)? {
             paths.push(json!(visit.path));
         }

@@ -6,24 +6,24 @@ use serde_json::{Map, Value, json};
 use zk_wire::Stat;
 use zkclient::calls::AddWatchMode;
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::interrupt::SLICE;
-use crate::output::encoding::{Show, hex_dump, put_data, to_base64};
-use crate::output::printer::{Failures, Output, remark, stat_fields};
-use crate::session::client_session::Conn;
-use crate::session::context::Context;
-use crate::session::event_feed::Feed;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::interrupt::POLL_INTERVAL;
+use crate::output::encoding::{DataFormat, hex_dump, put_data, to_base64};
+use crate::output::printer::{FailureCollector, OutputFormat, print_notice, stat_fields};
+use crate::session::client_session::ClientSession;
+use crate::session::context::CommandContext;
+use crate::session::event_feed::EventFeed;
 use crate::tree::znode::print_stat;
 
 /// Prints the data of znodes. For a single znode, redirected output contains the exact bytes.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Get {
+pub struct GetArgs {
     /// The znodes
     #[arg(required = true, value_name = "PATH")]
     pub paths: Vec<String>,
     /// How to show the data
     #[arg(long = "as", value_enum, default_value_t, value_name = "FORM")]
-    pub show: Show,
+    pub show: DataFormat,
     /// Also print the metadata (stat)
     #[arg(short = 's', long)]
     pub stat: bool,
@@ -32,35 +32,41 @@ pub struct Get {
     pub watch: bool,
 }
 
-pub fn get(ctx: &mut Context<'_>, args: &Get) -> Result<()> {
+pub fn get(ctx: &mut CommandContext<'_>, args: &GetArgs) -> Result<()> {
     let paths = args.paths.iter().map(|path| ctx.path(path)).collect::<Result<Vec<_>>>()?;
     let conn = ctx.conn()?;
     if args.watch {
         let [path] = &paths[..] else {
-            return Err(Failure::usage(
+            return Err(CommandFailure::usage(
                 "get --watch accepts only one znode; use zkctl watch for a subtree",
             ));
         };
-        let feed = conn.follow(path, AddWatchMode::Persistent)?;
+        let feed = conn.subscribe(path, AddWatchMode::Persistent)?;
         let result = follow(ctx, &conn, &feed, path, args);
         // Remove the watch, because the shell's session outlives this command. A failure is
         // harmless.
-        let _ = conn.unfollow(path, AddWatchMode::Persistent, &feed);
+        let _ = conn.unsubscribe(path, AddWatchMode::Persistent, &feed);
         return result;
     }
 
-    let mut failures = Failures::default();
+    let mut failures = FailureCollector::default();
     for path in &paths {
-        ctx.go_on()?;
+        ctx.check_interrupt()?;
         match conn.get(path, false) {
             Ok((data, stat)) => print(ctx, args, path, data, &stat)?,
-            Err(failure) => failures.note(failure)?,
+            Err(failure) => failures.record(failure)?,
         }
     }
-    failures.end()
+    failures.finish()
 }
 
-fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, path: &str, args: &Get) -> Result<()> {
+fn follow(
+    ctx: &mut CommandContext<'_>,
+    conn: &ClientSession,
+    feed: &EventFeed,
+    path: &str,
+    args: &GetArgs,
+) -> Result<()> {
     let mut printed_zxid = None;
     loop {
         match conn.get(path, false) {
@@ -71,16 +77,18 @@ fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, path: &str, args: &Ge
                 print(ctx, args, path, data, &stat)?;
                 ctx.printer.flush()?;
             }
-            Err(failure) if failure.is_no_node() => remark(&format!("{path} does not exist")),
-            Err(failure) if failure.exit == exit::NOT_REACHED && printed_zxid.is_some() => {}
+            Err(failure) if failure.is_no_node() => print_notice(&format!("{path} does not exist")),
+            Err(failure) if failure.exit_code == exit::UNREACHABLE && printed_zxid.is_some() => {}
             Err(failure) => return Err(failure),
         }
 
         // Read again after a reconnect, because changes made while disconnected trigger no event.
-        let connections = conn.connections();
-        while conn.next_of(feed, SLICE)?.is_none() && conn.connections() == connections {
-            ctx.go_on()?;
-            if ctx.left().is_some_and(|left| left.is_zero()) {
+        let connections = conn.connect_count();
+        while conn.next_event_on(feed, POLL_INTERVAL)?.is_none()
+            && conn.connect_count() == connections
+        {
+            ctx.check_interrupt()?;
+            if ctx.time_left().is_some_and(|left| left.is_zero()) {
                 return Ok(());
             }
         }
@@ -88,13 +96,13 @@ fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, path: &str, args: &Ge
 }
 
 fn print(
-    ctx: &mut Context<'_>,
-    args: &Get,
+    ctx: &mut CommandContext<'_>,
+    args: &GetArgs,
     path: &str,
     data: Option<Vec<u8>>,
     stat: &Stat,
 ) -> Result<()> {
-    if ctx.printer.json() {
+    if ctx.printer.is_json() {
         let mut object = Map::new();
         object.insert("path".to_owned(), json!(path));
         put_data(&mut object, data.as_deref());
@@ -102,7 +110,8 @@ fn print(
         return ctx.printer.value(&Value::Object(object));
     }
 
-    let is_interactive = ctx.printer.output == Output::Table || std::io::stdout().is_terminal();
+    let is_interactive =
+        ctx.printer.output == OutputFormat::Table || std::io::stdout().is_terminal();
     let is_only_output = args.paths.len() == 1 && !args.stat && !args.watch && ctx.cwd.is_none();
     if is_interactive && args.paths.len() > 1 {
         ctx.printer.line(&format!("# {path}"))?;
@@ -110,17 +119,17 @@ fn print(
 
     let data = data.unwrap_or_default();
     match (args.show, std::str::from_utf8(&data).ok()) {
-        (Show::Auto, _) if is_only_output && !is_interactive => ctx.printer.bytes(&data)?,
-        (Show::Raw, _) => ctx.printer.bytes(&data)?,
-        (Show::Auto, Some(text)) => ctx.printer.line(text)?,
-        (Show::Text, _) => ctx.printer.line(&String::from_utf8_lossy(&data))?,
-        (Show::Auto, None) | (Show::Hex, _) => ctx.printer.text(&hex_dump(&data))?,
-        (Show::Base64, _) => ctx.printer.line(&to_base64(&data))?,
-        (Show::Json, _) => {
+        (DataFormat::Auto, _) if is_only_output && !is_interactive => ctx.printer.bytes(&data)?,
+        (DataFormat::Raw, _) => ctx.printer.bytes(&data)?,
+        (DataFormat::Auto, Some(text)) => ctx.printer.line(text)?,
+        (DataFormat::Text, _) => ctx.printer.line(&String::from_utf8_lossy(&data))?,
+        (DataFormat::Auto, None) | (DataFormat::Hex, _) => ctx.printer.text(&hex_dump(&data))?,
+        (DataFormat::Base64, _) => ctx.printer.line(&to_base64(&data))?,
+        (DataFormat::Json, _) => {
             let value: Value = serde_json::from_slice(&data).map_err(|error| {
                 let message =
                     format!("get {path}: the data is not valid JSON: {error}; omit --as json");
-                Failure::new(exit::FAILED, message)
+                CommandFailure::new(exit::FAILED, message)
             })?;
             ctx.printer.line(&format!("{value:#}"))?;
         }

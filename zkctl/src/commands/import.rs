@@ -9,15 +9,15 @@ use std::os::fd::AsFd;
 
 use zkclient::calls::Mode;
 
-use crate::base::error_messages::is_servers_own;
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::input_lines::{each_line, file_name};
-use crate::output::printer::remark;
-use crate::output::progress::Progress;
-use crate::session::context::{Context, join};
+use crate::base::error_messages::is_reserved_path;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::input_lines::{file_name, for_each_line};
+use crate::output::printer::print_notice;
+use crate::output::progress::ProgressIndicator;
+use crate::session::context::{CommandContext, join};
 use crate::tree::copy::{CopyOptions, print_counts};
-use crate::tree::counters::Counters;
-use crate::tree::subtree::{Node, check_acl, from_json};
+use crate::tree::counters::SequenceCounters;
+use crate::tree::subtree::{ZnodeRecord, check_acl, from_json};
 use crate::tree::znode::create_parents;
 
 /// The maximum size of piped input, which has to be buffered in memory.
@@ -25,7 +25,7 @@ const PIPE_BYTES_MAX: u64 = 4 << 30;
 
 /// Creates znodes from an export.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Import {
+pub struct ImportArgs {
     /// The export file, or - for standard input
     #[arg(default_value = "-")]
     pub file: String,
@@ -63,25 +63,25 @@ fn open(name: &str) -> std::io::Result<Box<dyn SeekableInput>> {
 fn each_node(
     input: &mut dyn SeekableInput,
     to: Option<&str>,
-    mut visit: impl FnMut(String, Node) -> Result<()>,
+    mut visit: impl FnMut(String, ZnodeRecord) -> Result<()>,
 ) -> Result<()> {
     let mut root: Option<String> = None;
-    each_line(input, |line| {
+    for_each_line(input, |line| {
         let (path, node) = from_json(line)?;
         let root = root.get_or_insert_with(|| path.clone());
         let Some(to) = to else { return visit(path, node) };
         let below = path.strip_prefix(root.trim_end_matches('/'));
         match below.filter(|rest| rest.is_empty() || rest.starts_with('/')) {
             Some(below) => visit(join("/", &format!("{to}{below}")), node),
-            None => Err(Failure::usage(format!("{path} is not below {root}; omit --to"))),
+            None => Err(CommandFailure::usage(format!("{path} is not below {root}; omit --to"))),
         }
     })
 }
 
-pub fn import(ctx: &mut Context<'_>, args: &Import) -> Result<()> {
+pub fn import(ctx: &mut CommandContext<'_>, args: &ImportArgs) -> Result<()> {
     let label = format!("import from {}", file_name(&args.file));
     let read_error =
-        |error: std::io::Error| Failure::new(exit::FAILED, format!("{label}: {error}"));
+        |error: std::io::Error| CommandFailure::new(exit::FAILED, format!("{label}: {error}"));
     let to = args.to.as_ref().map(|path| ctx.path(path)).transpose()?;
     let mut input = open(&args.file).map_err(read_error)?;
     let start = input.stream_position().map_err(read_error)?;
@@ -89,7 +89,7 @@ pub fn import(ctx: &mut Context<'_>, args: &Import) -> Result<()> {
     let mut root = None;
     let mut count = 0;
     let mut ephemerals = 0_u64;
-    let mut counters = Counters::default();
+    let mut counters = SequenceCounters::default();
     let checked = each_node(&mut input, to.as_deref(), |path, node| {
         count += 1;
         if matches!(node.mode, Mode::Ephemeral | Mode::EphemeralSequential) {
@@ -99,35 +99,36 @@ pub fn import(ctx: &mut Context<'_>, args: &Import) -> Result<()> {
             check_acl(&path, &node.acl)?;
         }
         // An older export of `/` may include the source ensemble's internal `/zookeeper` znodes.
-        if root.as_deref() != Some("/") || !is_servers_own(&path) {
-            counters.expect(&path);
+        if root.as_deref() != Some("/") || !is_reserved_path(&path) {
+            counters.register(&path);
         }
         root.get_or_insert(path);
-        ctx.go_on()
+        ctx.check_interrupt()
     });
-    checked.map_err(|failure| failure.within(format_args!("{label}: nothing was written")))?;
+    checked
+        .map_err(|failure| failure.with_context(format_args!("{label}: nothing was written")))?;
 
     let conn = ctx.conn()?;
     let Some(root) = root else {
-        remark(&format!("{label}: the input contains no znodes"));
+        print_notice(&format!("{label}: the input contains no znodes"));
         return print_counts(ctx, Default::default());
     };
 
     input.seek(SeekFrom::Start(start)).map_err(read_error)?;
     create_parents(&conn, &root)?;
     let skips_internal = root == "/" && conn.chroot().is_empty();
-    let progress = Progress::start(ctx.shows_progress(), "importing", count);
+    let progress = ProgressIndicator::start(ctx.shows_progress(), "importing", count);
     let mut writer = args.how.writer(&conn, counters);
     let read = each_node(&mut input, to.as_deref(), |path, node| {
-        ctx.go_on()?;
+        ctx.check_interrupt()?;
         progress.add(1);
-        if skips_internal && is_servers_own(&path) { Ok(()) } else { writer.put(path, node) }
+        if skips_internal && is_reserved_path(&path) { Ok(()) } else { writer.put(path, node) }
     });
-    let counts = writer.finish(read).map_err(|failure| failure.within(&label))?;
+    let counts = writer.finish(read).map_err(|failure| failure.with_context(&label))?;
     drop(progress);
 
     if ephemerals > 0 && ctx.cwd.is_none() {
-        remark(&format!(
+        print_notice(&format!(
             "{label}: {ephemerals} ephemeral znodes will be deleted when this command exits"
         ));
     }

@@ -5,12 +5,12 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use zkclient::recipes;
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::commands::sessions;
-use crate::output::printer::{Output, date, hex, printable, remark};
-use crate::session::client_session::Conn;
-use crate::session::context::Context;
-use crate::tree::locked_command::{Acquired, hold, own_name, place, wait};
+use crate::output::printer::{OutputFormat, date, hex, print_notice, printable};
+use crate::session::client_session::ClientSession;
+use crate::session::context::CommandContext;
+use crate::tree::locked_command::{HeldLock, own_name, recipe_root, run_while_held, wait};
 
 /// The maximum number of contenders that `--who` shows.
 const CONTENDERS_MAX: usize = 1000;
@@ -19,7 +19,7 @@ const OWNER_BYTES_MAX: usize = 200;
 
 /// Runs a command while holding a lock, and exits with that command's exit code.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Lock {
+pub struct LockArgs {
     /// The lock znode, which is created if it does not exist
     pub path: String,
     /// Fail immediately if another session holds the lock
@@ -34,23 +34,23 @@ pub struct Lock {
     pub command: Vec<String>,
 }
 
-pub fn lock(ctx: &mut Context<'_>, args: &Lock) -> Result<()> {
+pub fn lock(ctx: &mut CommandContext<'_>, args: &LockArgs) -> Result<()> {
     let conn = ctx.conn()?;
-    let root = place(ctx, &args.path)?;
+    let root = recipe_root(ctx, &args.path)?;
     if args.who {
         return print_contenders(ctx, &conn, &root);
     }
 
-    let limit = if args.try_once { Some(Duration::ZERO) } else { ctx.left() };
+    let limit = if args.try_once { Some(Duration::ZERO) } else { ctx.time_left() };
     let recipe = recipes::Lock::new(conn.client(), &root);
     let acquired = wait(ctx, &conn, &root, || {
-        Ok(recipe.acquire_as(own_name().as_bytes(), limit)?.map(Acquired::Lock))
+        Ok(recipe.acquire_as(own_name().as_bytes(), limit)?.map(HeldLock::Lock))
     })?;
     let path = match &acquired {
-        Acquired::Lock(held) => held.path().to_owned(),
-        Acquired::Lead(_) => unreachable!("the lock recipe always returns a lock"),
+        HeldLock::Lock(held) => held.path().to_owned(),
+        HeldLock::Leadership(_) => unreachable!("the lock recipe always returns a lock"),
     };
-    hold(ctx, &conn, &root, acquired, &args.command, ("ZKCTL_LOCK", path))
+    run_while_held(ctx, &conn, &root, acquired, &args.command, ("ZKCTL_LOCK", path))
 }
 
 /// Returns the contenders in queue order, each with a flag that is set if it holds the lock.
@@ -76,7 +76,7 @@ fn mixes_kazoo_with_others(queue: &[(String, bool)]) -> bool {
     0 < count && count < queue.len()
 }
 
-fn print_contenders(ctx: &mut Context<'_>, conn: &Conn, root: &str) -> Result<()> {
+fn print_contenders(ctx: &mut CommandContext<'_>, conn: &ClientSession, root: &str) -> Result<()> {
     conn.sync(root)?;
     let queue = match conn.children(root, false) {
         // The server deletes a lock's znode when the lock is no longer in use.
@@ -84,17 +84,20 @@ fn print_contenders(ctx: &mut Context<'_>, conn: &Conn, root: &str) -> Result<()
         listed => lock_queue(listed?.0),
     };
     if queue.is_empty() {
-        return Err(Failure::new(exit::NO, format!("lock {root}: the lock is not held")));
+        return Err(CommandFailure::new(
+            exit::CHECK_FAILED,
+            format!("lock {root}: the lock is not held"),
+        ));
     }
     if mixes_kazoo_with_others(&queue) {
-        remark(
+        print_notice(
             "warning: kazoo shares this lock with another library, so a client shown as waiting \
              may hold it too; kazoo waits for zkctl only with extra_lock_patterns=[\"-lock-\"]",
         );
     }
 
-    let addresses = sessions::addresses(ctx);
-    let is_table = ctx.printer.output == Output::Table;
+    let addresses = sessions::addresses_by_session(ctx);
+    let is_table = ctx.printer.output == OutputFormat::Table;
     let mut rows = Vec::new();
     for (name, holds) in queue.iter().take(CONTENDERS_MAX) {
         let (data, stat) = match conn.get(&format!("{root}/{name}"), false) {
@@ -117,10 +120,12 @@ fn print_contenders(ctx: &mut Context<'_>, conn: &Conn, root: &str) -> Result<()
     }
 
     if rows.iter().any(|row| row[2].is_null() && row[3].is_null()) {
-        remark("to find the missing addresses, run this command as root on the other members");
+        print_notice(
+            "to find the missing addresses, run this command as root on the other members",
+        );
     }
     if queue.len() > CONTENDERS_MAX {
-        remark(&format!("{} more clients are waiting", queue.len() - CONTENDERS_MAX));
+        print_notice(&format!("{} more clients are waiting", queue.len() - CONTENDERS_MAX));
     }
     ctx.printer.rows(
         &["state", "session", "owner", "address", if is_table { "since" } else { "since_ms" }],

@@ -4,17 +4,17 @@ use serde_json::json;
 
 use crate::base::error_messages;
 use crate::base::failure::Result;
-use crate::output::printer::remark;
-use crate::session::context::{Context, child};
-use crate::tree::listing::{long, start};
-use crate::tree::walk::{self, Denied};
+use crate::output::printer::print_notice;
+use crate::session::context::{CommandContext, child};
+use crate::tree::listing::{listing_root, long_row};
+use crate::tree::walk::{self, UnreadableZnodes};
 
 /// The number of stat requests that `ls -l` sends before it waits for the replies.
 const STAT_BATCH_SIZE: usize = 256;
 
 /// Lists the children of a znode.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Ls {
+pub struct LsArgs {
     /// The znode
     #[arg(default_value = "")]
     pub path: String,
@@ -29,15 +29,15 @@ pub struct Ls {
     pub stat: bool,
 }
 
-pub fn ls(ctx: &mut Context<'_>, args: &Ls) -> Result<()> {
-    let path = start(ctx, &args.path)?;
+pub fn ls(ctx: &mut CommandContext<'_>, args: &LsArgs) -> Result<()> {
+    let path = listing_root(ctx, &args.path)?;
     let conn = ctx.conn()?;
-    let mut denied = Denied::default();
+    let mut denied = UnreadableZnodes::default();
     let names: Vec<String> = if args.recursive {
         let mut paths = Vec::new();
         denied = walk::visit_all(&conn, &path, usize::MAX, |step| {
-            ctx.go_on()?;
-            paths.push(step.place().0.to_owned());
+            ctx.check_interrupt()?;
+            paths.push(step.path_and_depth().0.to_owned());
             Ok(())
         })?;
         paths.into_iter().skip(1).collect()
@@ -49,15 +49,15 @@ pub fn ls(ctx: &mut Context<'_>, args: &Ls) -> Result<()> {
         let full_path =
             |name: &String| if args.recursive { name.clone() } else { child(&path, name) };
         // A recursive walk has already counted the unreadable znodes.
-        let mut uncounted = Denied::default();
+        let mut uncounted = UnreadableZnodes::default();
         let denied = if args.recursive { &mut uncounted } else { &mut denied };
         let mut rows = Vec::new();
         for names in names.chunks(STAT_BATCH_SIZE) {
-            ctx.go_on()?;
+            ctx.check_interrupt()?;
             let requests = names.iter().map(|name| conn.start_stat(&full_path(name)));
             let requests = requests.collect::<Result<Vec<_>>>()?;
             for (name, request) in names.iter().zip(requests) {
-                rows.extend(long(ctx, name, request.wait(), denied)?);
+                rows.extend(long_row(ctx, name, request.wait(), denied)?);
             }
         }
         let columns = ["name", "kind", "bytes", "version", "children", "modified", "owner"];
@@ -67,9 +67,9 @@ pub fn ls(ctx: &mut Context<'_>, args: &Ls) -> Result<()> {
     }
 
     if !args.recursive
-        && let Some(warning) = error_messages::long_list(&path, &names)
+        && let Some(warning) = error_messages::large_child_list_warning(&path, &names)
     {
-        remark(&warning);
+        print_notice(&warning);
     }
     if args.stat {
         let stat = conn.stat(&path)?;

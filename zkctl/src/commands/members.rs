@@ -4,35 +4,35 @@ use serde_json::json;
 
 use crate::base::failure::Result;
 use crate::ensemble::admin::local_report;
-use crate::ensemble::member_probe::Status;
+use crate::ensemble::member_probe::ServingState;
 use crate::ensemble::servers::configuration;
-use crate::ensemble::states::{named, role, states, survey};
-use crate::output::printer::Output;
-use crate::session::context::Context;
+use crate::ensemble::states::{member_prober, role, states, target_description};
+use crate::output::printer::OutputFormat;
+use crate::session::context::CommandContext;
 
-pub fn members(ctx: &mut Context<'_>) -> Result<()> {
+pub fn members(ctx: &mut CommandContext<'_>) -> Result<()> {
     let local = local_report(ctx)?;
-    let survey = survey(ctx, local.as_ref())?;
+    let survey = member_prober(ctx, local.as_ref())?;
     let report = local.map(|(_, report)| report);
     let membership = match &report {
-        Some(report) => report.list.clone(),
+        Some(report) => report.membership.clone(),
         None => configuration(ctx)?,
     };
     let Some(membership) = membership else {
-        if !ctx.printer.json() {
-            eprintln!("zkctl: {} is standalone and has no member list", named(ctx));
+        if !ctx.printer.is_json() {
+            eprintln!("zkctl: {} is standalone and has no member list", target_description(ctx));
         }
         return ctx.printer.rows(&["id"], Vec::new());
     };
 
     let rows = states(&survey, &membership, report.as_ref()).into_iter().map(|member| {
         let mode = match &member.status {
-            Status::Serves { mode, .. } => mode.to_string(),
-            Status::Not(fault) => fault.label(),
-            Status::Silent(_) if member.address.is_none() => {
+            ServingState::Serving { mode, .. } => mode.to_string(),
+            ServingState::Faulty(fault) => fault.label(),
+            ServingState::Unreachable(_) if member.address.is_none() => {
                 "unknown: no address for clients".to_owned()
             }
-            Status::Silent(_) => "not reached".to_owned(),
+            ServingState::Unreachable(_) => "not reached".to_owned(),
         };
         let server = &membership.servers[&member.id];
         let quorum = server.addresses.iter();
@@ -42,7 +42,7 @@ pub fn members(ctx: &mut Context<'_>) -> Result<()> {
         vec![json!(member.id), role(server), quorum.collect(), json!(member.address), json!(mode)]
     });
 
-    if ctx.printer.output == Output::Table {
+    if ctx.printer.output == OutputFormat::Table {
         ctx.printer.line(&format!("configuration {:x}", membership.version))?;
     }
     ctx.printer.rows(&["id", "role", "quorum", "client", "mode"], rows.collect())

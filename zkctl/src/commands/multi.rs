@@ -16,19 +16,19 @@ use zkclient::calls::Mode;
 use zkclient::multi::{Outcome, Write};
 
 use crate::base::duration;
-use crate::base::failure::{Failure, Result};
-use crate::base::input_lines::{self, each_line, file_name, integer, text};
+use crate::base::failure::{CommandFailure, Result};
+use crate::base::input_lines::{self, file_name, for_each_line, int_field, string_field};
 use crate::base::quoting::split;
 use crate::output::acl_text;
-use crate::output::encoding::take_data;
-use crate::session::context::Context;
-use crate::tree::create_mode::{mode_in, mode_of};
+use crate::output::encoding::data_from_json;
+use crate::session::context::CommandContext;
+use crate::tree::create_mode::{mode_from_json, parse_mode};
 use crate::tree::walk::multi_failure;
 use crate::tree::znode::read_file;
 
 /// Runs the operations in a file atomically.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Multi {
+pub struct MultiArgs {
     /// A file with one operation per line, or - for standard input
     #[arg(default_value = "-")]
     pub file: String,
@@ -36,64 +36,70 @@ pub struct Multi {
 
 /// An operation parsed from one line of the input.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Operation {
+pub enum MultiOperation {
     Create { path: String, data: Option<Vec<u8>>, acl: Vec<Acl>, mode: Mode },
     Set { path: String, data: Option<Vec<u8>>, version: i32 },
     Delete { path: String, version: i32 },
     Check { path: String, version: i32 },
 }
 
-impl Operation {
+impl MultiOperation {
     fn as_write(&self) -> Write<'_> {
         match self {
-            Operation::Create { path, data, acl, mode } => {
+            MultiOperation::Create { path, data, acl, mode } => {
                 Write::Create { path, data: data.as_deref(), acl, mode: *mode }
             }
-            Operation::Set { path, data, version } => Write::Set(path, data.as_deref(), *version),
-            Operation::Delete { path, version } => Write::Delete(path, *version),
-            Operation::Check { path, version } => Write::Check(path, *version),
+            MultiOperation::Set { path, data, version } => {
+                Write::Set(path, data.as_deref(), *version)
+            }
+            MultiOperation::Delete { path, version } => Write::Delete(path, *version),
+            MultiOperation::Check { path, version } => Write::Check(path, *version),
         }
     }
 
     fn verb_and_path(&self) -> (String, String) {
         let (verb, path) = match self {
-            Operation::Create { path, .. } => ("create", path),
-            Operation::Set { path, .. } => ("set", path),
-            Operation::Delete { path, .. } => ("delete", path),
-            Operation::Check { path, .. } => ("check", path),
+            MultiOperation::Create { path, .. } => ("create", path),
+            MultiOperation::Set { path, .. } => ("set", path),
+            MultiOperation::Delete { path, .. } => ("delete", path),
+            MultiOperation::Check { path, .. } => ("check", path),
         };
         (verb.to_owned(), path.clone())
     }
 }
 
-fn from_json(line: &str) -> Result<Operation> {
+fn from_json(line: &str) -> Result<MultiOperation> {
     let fields = ["op", "path", "data", "data64", "version", "mode", "ttl", "acl"];
-    let object = &input_lines::object(line, &fields)?;
-    let path = text(object, "path")?.ok_or_else(|| Failure::usage("the field path is missing"))?;
+    let object = &input_lines::parse_object(line, &fields)?;
+    let path = string_field(object, "path")?
+        .ok_or_else(|| CommandFailure::usage("the field path is missing"))?;
     let path = path.to_owned();
-    let version = match integer(object, "version")? {
+    let version = match int_field(object, "version")? {
         None => -1,
-        Some(number) => i32::try_from(number)
-            .map_err(|_| Failure::usage(format!("field version: {number} is out of range")))?,
+        Some(number) => i32::try_from(number).map_err(|_| {
+            CommandFailure::usage(format!("field version: {number} is out of range"))
+        })?,
     };
 
-    match text(object, "op")? {
+    match string_field(object, "op")? {
         Some("create") => {
             let acl = object.get("acl").map(acl_text::from_json).transpose()?;
-            let mode = mode_in(object)?;
-            let data = take_data(object)?;
-            Ok(Operation::Create { path, data, acl: acl.unwrap_or_else(Acl::open), mode })
+            let mode = mode_from_json(object)?;
+            let data = data_from_json(object)?;
+            Ok(MultiOperation::Create { path, data, acl: acl.unwrap_or_else(Acl::open), mode })
         }
-        Some("set") => Ok(Operation::Set { path, data: take_data(object)?, version }),
-        Some("delete") => Ok(Operation::Delete { path, version }),
-        Some("check") => Ok(Operation::Check { path, version }),
+        Some("set") => Ok(MultiOperation::Set { path, data: data_from_json(object)?, version }),
+        Some("delete") => Ok(MultiOperation::Delete { path, version }),
+        Some("check") => Ok(MultiOperation::Check { path, version }),
         Some(other) => Err(unknown_operation(other)),
-        None => Err(Failure::usage("the field op is missing; use create, set, delete or check")),
+        None => {
+            Err(CommandFailure::usage("the field op is missing; use create, set, delete or check"))
+        }
     }
 }
 
 /// The words of a text line, split into positional arguments and options.
-struct Arguments {
+struct OperationArguments {
     positional: Vec<String>,
     version: i32,
     ttl: Option<i64>,
@@ -101,8 +107,8 @@ struct Arguments {
     flags: String,
 }
 
-fn parse_arguments(words: Vec<String>) -> Result<Arguments> {
-    let mut arguments = Arguments {
+fn parse_arguments(words: Vec<String>) -> Result<OperationArguments> {
+    let mut arguments = OperationArguments {
         positional: Vec::new(),
         version: -1,
         ttl: None,
@@ -112,7 +118,7 @@ fn parse_arguments(words: Vec<String>) -> Result<Arguments> {
     let mut words = words.into_iter();
     while let Some(word) = words.next() {
         let mut value =
-            || words.next().ok_or_else(|| Failure::usage(format!("{word} needs a value")));
+            || words.next().ok_or_else(|| CommandFailure::usage(format!("{word} needs a value")));
         match word.as_str() {
             "-e" | "-s" | "-c" => arguments.flags.push_str(&word[1..]),
             "-v" => arguments.version = number("-v", &value()?)?,
@@ -126,14 +132,14 @@ fn parse_arguments(words: Vec<String>) -> Result<Arguments> {
 
 fn number<T: std::str::FromStr>(name: &str, text: &str) -> Result<T> {
     text.parse()
-        .map_err(|_| Failure::usage(format!("{name} {text}: not a number, or out of range")))
+        .map_err(|_| CommandFailure::usage(format!("{name} {text}: not a number, or out of range")))
 }
 
 fn parse_ttl(text: &str) -> Result<i64> {
-    duration::millis(text).map_err(|reason| Failure::usage(format!("-t {text}: {reason}")))
+    duration::millis(text).map_err(|reason| CommandFailure::usage(format!("-t {text}: {reason}")))
 }
 
-fn from_words(words: Vec<String>) -> Result<Operation> {
+fn from_words(words: Vec<String>) -> Result<MultiOperation> {
     let mut words = parse_arguments(words)?;
     let ephemeral = words.flags.contains('e');
     let sequential = words.flags.contains('s');
@@ -143,46 +149,51 @@ fn from_words(words: Vec<String>) -> Result<Operation> {
         (false, true, false) => "sequential",
         (true, true, false) => "ephemeral-sequential",
         (false, false, true) => "container",
-        _ => return Err(Failure::usage("-c cannot be combined with -e or -s")),
+        _ => return Err(CommandFailure::usage("-c cannot be combined with -e or -s")),
     };
 
     let positional = std::mem::take(&mut words.positional);
     let mut positional = positional.into_iter();
     let verb = positional.next().unwrap_or_default();
-    let path = positional.next().ok_or_else(|| Failure::usage(format!("{verb} needs a path")))?;
+    let path =
+        positional.next().ok_or_else(|| CommandFailure::usage(format!("{verb} needs a path")))?;
     let data = positional.next().map(String::into_bytes);
     if let Some(extra) = positional.next() {
-        return Err(Failure::usage(format!("{verb} {path}: unexpected {extra:?}; quote the data")));
+        return Err(CommandFailure::usage(format!(
+            "{verb} {path}: unexpected {extra:?}; quote the data"
+        )));
     }
 
     match (verb.as_str(), data) {
-        ("create", data) => Ok(Operation::Create {
+        ("create", data) => Ok(MultiOperation::Create {
             path,
             data: Some(data.unwrap_or_default()),
             acl: words.acl.unwrap_or_else(Acl::open),
-            mode: mode_of(name, words.ttl)?,
+            mode: parse_mode(name, words.ttl)?,
         }),
         ("set", Some(data)) => {
-            Ok(Operation::Set { path, data: Some(data), version: words.version })
+            Ok(MultiOperation::Set { path, data: Some(data), version: words.version })
         }
-        ("set", None) => Err(Failure::usage(format!("set {path}: the data argument is missing"))),
-        ("delete", None) => Ok(Operation::Delete { path, version: words.version }),
-        ("check", None) => Ok(Operation::Check { path, version: words.version }),
-        ("delete" | "check", Some(_)) => Err(Failure::usage(format!(
+        ("set", None) => {
+            Err(CommandFailure::usage(format!("set {path}: the data argument is missing")))
+        }
+        ("delete", None) => Ok(MultiOperation::Delete { path, version: words.version }),
+        ("check", None) => Ok(MultiOperation::Check { path, version: words.version }),
+        ("delete" | "check", Some(_)) => Err(CommandFailure::usage(format!(
             "{verb} {path} takes no data; use -v N to specify a version"
         ))),
         _ => Err(unknown_operation(&verb)),
     }
 }
 
-fn unknown_operation(verb: &str) -> Failure {
-    Failure::usage(format!("unknown operation {verb:?}; use create, set, delete or check"))
+fn unknown_operation(verb: &str) -> CommandFailure {
+    CommandFailure::usage(format!("unknown operation {verb:?}; use create, set, delete or check"))
 }
 
 /// Parses one operation per line. Errors include the line number.
-pub fn parse(bytes: &[u8]) -> Result<Vec<Operation>> {
+pub fn parse(bytes: &[u8]) -> Result<Vec<MultiOperation>> {
     let mut operations = Vec::new();
-    each_line(bytes, |line| {
+    for_each_line(bytes, |line| {
         let is_json = line.starts_with(['{', '[']);
         operations.push(if is_json { from_json(line)? } else { from_words(split(line)?)? });
         Ok(())
@@ -190,25 +201,27 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Operation>> {
     Ok(operations)
 }
 
-pub fn multi(ctx: &mut Context<'_>, args: &Multi) -> Result<()> {
+pub fn multi(ctx: &mut CommandContext<'_>, args: &MultiArgs) -> Result<()> {
     let name = file_name(&args.file);
-    let mut operations = parse(&read_file(&args.file)?).map_err(|failure| failure.within(name))?;
+    let mut operations =
+        parse(&read_file(&args.file)?).map_err(|failure| failure.with_context(name))?;
     if operations.is_empty() {
-        return Err(Failure::usage(format!("{name} contains no operations")));
+        return Err(CommandFailure::usage(format!("{name} contains no operations")));
     }
     for operation in &mut operations {
-        let (Operation::Create { path, .. }
-        | Operation::Set { path, .. }
-        | Operation::Delete { path, .. }
-        | Operation::Check { path, .. }) = operation;
+        let (MultiOperation::Create { path, .. }
+        | MultiOperation::Set { path, .. }
+        | MultiOperation::Delete { path, .. }
+        | MultiOperation::Check { path, .. }) = operation;
         *path = ctx.path(path)?;
     }
 
-    let writes: Vec<Write<'_>> = operations.iter().map(Operation::as_write).collect();
-    let labels: Vec<(String, String)> = operations.iter().map(Operation::verb_and_path).collect();
+    let writes: Vec<Write<'_>> = operations.iter().map(MultiOperation::as_write).collect();
+    let labels: Vec<(String, String)> =
+        operations.iter().map(MultiOperation::verb_and_path).collect();
     let outcomes = ctx.conn()?.multi(&writes)?;
     if let Some(failure) = multi_failure(&outcomes, &labels) {
-        return Err(failure.within("multi: nothing was done"));
+        return Err(failure.with_context("multi: nothing was done"));
     }
 
     let rows = outcomes.iter().zip(&labels).map(|(outcome, (verb, path))| {
@@ -235,16 +248,16 @@ mod tests {
         assert_eq!(operations.len(), 5);
         assert_eq!(
             operations[0],
-            Operation::Create {
+            MultiOperation::Create {
                 path: "/a".to_owned(),
                 data: Some(b"two words".to_vec()),
                 acl: Acl::open(),
                 mode: Mode::PersistentSequential
             }
         );
-        assert_eq!(operations[2], Operation::Delete { path: "/c".to_owned(), version: 2 });
+        assert_eq!(operations[2], MultiOperation::Delete { path: "/c".to_owned(), version: 2 });
         assert!(
-            matches!(&operations[4], Operation::Create { data: Some(data), mode: Mode::Ttl(5), .. }
+            matches!(&operations[4], MultiOperation::Create { data: Some(data), mode: Mode::Ttl(5), .. }
             if *data == [0xff])
         );
     }
@@ -265,7 +278,7 @@ mod tests {
             "create /a -c -e",
         ] {
             let failure = parse(format!("check /ok\n{text}").as_bytes()).unwrap_err();
-            assert!(failure.what.starts_with("line 2: "), "{text}: {failure}");
+            assert!(failure.message.starts_with("line 2: "), "{text}: {failure}");
         }
     }
 }

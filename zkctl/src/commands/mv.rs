@@ -5,20 +5,25 @@ use std::collections::BTreeMap;
 use zk_wire::Code;
 use zk_wire::path::is_inside;
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::output::progress::Progress;
-use crate::session::client_session::Conn;
-use crate::session::context::{Context, join};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::output::progress::ProgressIndicator;
+use crate::session::client_session::ClientSession;
+use crate::session::context::{CommandContext, join};
 use crate::tree::copy::{
-    Copy, Kind, close_other, differences, other, print_counts, side, survey, transfer,
+    CopyArgs, DifferenceKind, close_destination, copy_subtree, differences, load_subtree,
+    open_destination, print_counts, scan_source,
 };
-use crate::tree::subtree::{at, relative};
+use crate::tree::subtree::{absolute_path, relative};
 use crate::tree::walk;
 
 /// Returns whether the copy would write into its own source. The two sessions may be connected to
 /// the same ensemble even if their addresses and chroots differ.
-fn overlaps((from, source): (&Conn, &str), (to, target): (&Conn, &str)) -> Result<bool> {
-    let full_path = |conn: &Conn, path: &str| join("/", &format!("{}/{path}", conn.chroot()));
+fn overlaps(
+    (from, source): (&ClientSession, &str),
+    (to, target): (&ClientSession, &str),
+) -> Result<bool> {
+    let full_path =
+        |conn: &ClientSession, path: &str| join("/", &format!("{}/{path}", conn.chroot()));
     let full_source = full_path(from, source);
     let full_target = full_path(to, target);
     let chroot = full_path(to, "/");
@@ -26,7 +31,9 @@ fn overlaps((from, source): (&Conn, &str), (to, target): (&Conn, &str)) -> Resul
     // example, moving `/a/b` to `/a` would copy `/a/b/b` to `/a/b`.
     let paths_overlap = is_inside(&full_source, &full_target)
         || is_inside(&full_target, &full_source)
-            && from.exists(&at(source, relative(&full_target, &full_source)), false)?.is_some();
+            && from
+                .exists(&absolute_path(source, relative(&full_target, &full_source)), false)?
+                .is_some();
     if !paths_overlap {
         return Ok(false);
     }
@@ -34,9 +41,9 @@ fn overlaps((from, source): (&Conn, &str), (to, target): (&Conn, &str)) -> Resul
     // Compare a znode that both sessions can see. If it has the same creation zxid and time in
     // both, the sessions are connected to the same ensemble.
     let shared = if chroot.len() > full_source.len() { &chroot } else { &full_source };
-    let creation = |conn: &Conn| -> Result<_> {
+    let creation = |conn: &ClientSession| -> Result<_> {
         conn.sync("/")?;
-        let stat = conn.exists(&at("/", relative(conn.chroot(), shared)), false)?;
+        let stat = conn.exists(&absolute_path("/", relative(conn.chroot(), shared)), false)?;
         Ok(stat.map(|stat| (stat.czxid, stat.ctime_ms)))
     };
     let Some(source_creation) = creation(from)? else { return Ok(false) };
@@ -47,61 +54,63 @@ fn overlaps((from, source): (&Conn, &str), (to, target): (&Conn, &str)) -> Resul
     }
 }
 
-pub fn mv(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
+pub fn mv(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
     let source = ctx.path(&args.from)?;
     let target = ctx.path(&args.to)?;
     if args.how.skip {
-        return Err(Failure::usage(
+        return Err(CommandFailure::usage(
             "mv --skip would lose the skipped znodes; use --overwrite or cp",
         ));
     }
     if source == "/" {
-        return Err(Failure::usage("mv /: the root cannot be moved; use cp"));
+        return Err(CommandFailure::usage("mv /: the root cannot be moved; use cp"));
     }
 
     let from = ctx.conn()?;
-    let (counters, ephemeral) = survey(ctx, &from, args)?;
+    let (counters, ephemeral) = scan_source(ctx, &from, args)?;
     if let Some(path) = ephemeral {
         let message = format!("mv {source}: {path} is ephemeral and belongs to a session; use cp");
-        return Err(Failure::new(exit::FAILED, message));
+        return Err(CommandFailure::new(exit::FAILED, message));
     }
-    let to = other(ctx, args.to_servers.as_ref())?;
+    let to = open_destination(ctx, args.to_servers.as_ref())?;
     if overlaps((&from, &source), (&to, &target))? {
-        return Err(Failure::usage(format!(
+        return Err(CommandFailure::usage(format!(
             "mv {source}: the copy at {target} would overwrite the source; choose another path, \
              or if the target ensemble is a clone of the source, use cp and rm -R"
         )));
     }
 
-    let counts = transfer(ctx, &from, &to, args, counters)?;
-    let move_error = |reason: String| Failure::new(exit::FAILED, format!("mv {source}: {reason}"));
+    let counts = copy_subtree(ctx, &from, &to, args, counters)?;
+    let move_error =
+        |reason: String| CommandFailure::new(exit::FAILED, format!("mv {source}: {reason}"));
     if counts.has_low_counter {
         return Err(move_error(
             "nothing was deleted, because sequential creates would fail in the copy".into(),
         ));
     }
 
-    let nodes = side(ctx, &from, &source, false, false)?;
+    let nodes = load_subtree(ctx, &from, &source, false, false)?;
     let versions: BTreeMap<_, _> =
-        nodes.values().map(|node| (at(&source, &node.relative), node.version)).collect();
+        nodes.values().map(|node| (absolute_path(&source, &node.relative), node.version)).collect();
     let mut changes = differences(ctx, nodes, (&to, &target), false, false)?;
     // Extra znodes in the target are harmless if they were there before the copy. If they were
     // copied and then deleted from the source, the move would bring them back.
     changes.retain(|difference| {
-        difference.kind != Kind::Added || counts.written > versions.len() as u64
+        difference.kind != DifferenceKind::Added || counts.written > versions.len() as u64
     });
     if let Some(first) = changes.first() {
         return Err(move_error(format!(
             "{} changed while it was being copied, so nothing was deleted; stop the clients that \
              write to it, remove the copy, and try again",
-            at(&source, &first.relative)
+            absolute_path(&source, &first.relative)
         )));
     }
 
     let paths: Vec<String> = versions.keys().cloned().collect();
-    let progress = Progress::start(ctx.shows_progress(), "deleting", paths.len() as u64);
-    let deleted =
-        walk::delete_versions(&from, &paths, &|path| versions[path], &progress, &|| ctx.go_on());
+    let progress = ProgressIndicator::start(ctx.shows_progress(), "deleting", paths.len() as u64);
+    let deleted = walk::delete_versions(&from, &paths, &|path| versions[path], &progress, &|| {
+        ctx.check_interrupt()
+    });
     drop(progress);
     deleted.map_err(|failure| match failure.code {
         Some(Code::BAD_VERSION | Code::NOT_EMPTY) => move_error(
@@ -112,6 +121,6 @@ pub fn mv(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
         _ => failure,
     })?;
 
-    close_other(args.to_servers.as_ref(), to)?;
+    close_destination(args.to_servers.as_ref(), to)?;
     print_counts(ctx, counts)
 }

@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use zk_wire::Acl;
 use zkclient::calls::Mode;
 
-use crate::base::failure::{Failure, Result};
-use crate::session::client_session::Conn;
-use crate::session::context::{Context, child};
+use crate::base::failure::{CommandFailure, Result};
+use crate::session::client_session::ClientSession;
+use crate::session::context::{CommandContext, child};
 use crate::tree::walk;
 
 /// The znode under which all quotas are stored.
@@ -18,7 +18,7 @@ pub const ROOT: &str = "/zookeeper/quota";
 /// The name of the znode that stores a quota's limits.
 pub const LIMITS: &str = "zookeeper_limits";
 /// The name of the znode that stores a subtree's current usage.
-pub const SUMS: &str = "zookeeper_stats";
+pub const USAGE: &str = "zookeeper_stats";
 
 /// The field names of the hard limits in the znode's data.
 const COUNT_HARD: &str = "countHardLimit";
@@ -26,24 +26,24 @@ const BYTES_HARD: &str = "byteHardLimit";
 
 /// The limits or the current usage of a subtree. A value of -1 means that there is no limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Quota {
+pub struct QuotaValues {
     /// The soft limit on the number of znodes, or their current number.
     pub count: i64,
     /// The soft limit on the data size, or the current size.
     pub bytes: i64,
     /// All other fields, including the hard limits. They are written in sorted order.
-    pub more: std::collections::BTreeMap<String, i64>,
+    pub extra_fields: std::collections::BTreeMap<String, i64>,
 }
 
-impl Quota {
+impl QuotaValues {
     /// Returns a quota without any limits.
-    pub fn none() -> Quota {
-        Quota { count: -1, bytes: -1, more: Default::default() }
+    pub fn none() -> QuotaValues {
+        QuotaValues { count: -1, bytes: -1, extra_fields: Default::default() }
     }
 
     /// Parses the data of a limits or usage znode. A field that is not a number is read as -1.
-    pub fn parse(data: &[u8]) -> Quota {
-        let mut quota = Quota::none();
+    pub fn parse(data: &[u8]) -> QuotaValues {
+        let mut quota = QuotaValues::none();
         for pair in String::from_utf8_lossy(data).split([',', ';']) {
             let mut parts = pair.split('=');
             let name = parts.next().unwrap_or("");
@@ -53,7 +53,7 @@ impl Quota {
                 "count" => quota.count = value,
                 "bytes" => quota.bytes = value,
                 other => {
-                    quota.more.insert(other.to_owned(), value);
+                    quota.extra_fields.insert(other.to_owned(), value);
                 }
             }
         }
@@ -62,24 +62,24 @@ impl Quota {
 
     /// Returns the hard limit on the number of znodes, or -1 if there is none.
     pub fn count_hard(&self) -> i64 {
-        self.more.get(COUNT_HARD).copied().unwrap_or(-1)
+        self.extra_fields.get(COUNT_HARD).copied().unwrap_or(-1)
     }
 
     /// Returns the hard limit on the data size, or -1 if there is none.
     pub fn bytes_hard(&self) -> i64 {
-        self.more.get(BYTES_HARD).copied().unwrap_or(-1)
+        self.extra_fields.get(BYTES_HARD).copied().unwrap_or(-1)
     }
 
     pub fn set_count_hard(&mut self, limit: i64) {
-        self.more.insert(COUNT_HARD.to_owned(), limit);
+        self.extra_fields.insert(COUNT_HARD.to_owned(), limit);
     }
 
     pub fn set_bytes_hard(&mut self, limit: i64) {
-        self.more.insert(BYTES_HARD.to_owned(), limit);
+        self.extra_fields.insert(BYTES_HARD.to_owned(), limit);
     }
 
     /// Copies the limits that are set in `other`, and leaves the rest unchanged.
-    fn merge(&mut self, other: &Quota) {
+    fn merge(&mut self, other: &QuotaValues) {
         let pick = |old: i64, new: i64| if new > -1 { new } else { old };
         self.count = pick(self.count, other.count);
         self.bytes = pick(self.bytes, other.bytes);
@@ -92,13 +92,13 @@ impl Quota {
     }
 }
 
-impl std::fmt::Display for Quota {
+impl std::fmt::Display for QuotaValues {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "count={},bytes={}", self.count, self.bytes)?;
-        if !self.more.is_empty() {
+        if !self.extra_fields.is_empty() {
             f.write_str("=")?;
         }
-        for (name, value) in &self.more {
+        for (name, value) in &self.extra_fields {
             write!(f, ";{name}={value}")?;
         }
         Ok(())
@@ -109,16 +109,16 @@ impl std::fmt::Display for Quota {
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum QuotaCommand {
     /// Set a quota on a subtree
-    Set(SetQuota),
+    Set(SetQuotaArgs),
     /// Print the quota and usage of one subtree, or of all subtrees that have a quota
-    List(ListQuota),
+    List(ListQuotaArgs),
     /// Remove quota limits from a subtree
-    Del(DelQuota),
+    Del(DeleteQuotaArgs),
 }
 
 /// Sets a quota on a subtree.
 #[derive(Clone, Debug, clap::Args)]
-pub struct SetQuota {
+pub struct SetQuotaArgs {
     /// Soft limit on the number of znodes, including the root; exceeding it is only logged
     #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub count: Option<i32>,
@@ -152,14 +152,14 @@ pub struct SetQuota {
 
 /// Prints quota limits and current usage.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ListQuota {
+pub struct ListQuotaArgs {
     /// The root of the subtree (default: all quotas)
     pub path: Option<String>,
 }
 
 /// Removes the selected limits, or the entire quota if no limit is selected.
 #[derive(Clone, Debug, clap::Args)]
-pub struct DelQuota {
+pub struct DeleteQuotaArgs {
     /// Remove the soft limit on the number of znodes
     #[arg(short = 'n', long)]
     pub count: bool,
@@ -176,7 +176,7 @@ pub struct DelQuota {
     pub path: String,
 }
 
-pub fn run(ctx: &mut Context<'_>, command: &QuotaCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext<'_>, command: &QuotaCommand) -> Result<()> {
     match command {
         QuotaCommand::Set(args) => set(ctx, args),
         QuotaCommand::List(args) => list(ctx, args),
@@ -190,9 +190,9 @@ pub fn quota_path(path: &str) -> String {
 }
 
 /// Runs `quota set`, which zkCli.sh calls `setquota`.
-pub fn set(ctx: &mut Context<'_>, args: &SetQuota) -> Result<()> {
+pub fn set(ctx: &mut CommandContext<'_>, args: &SetQuotaArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
-    let mut limits = Quota::none();
+    let mut limits = QuotaValues::none();
     limits.count = args.count.map_or(-1, i64::from);
     limits.bytes = args.bytes.unwrap_or(-1);
     if let Some(limit) = args.count_hard {
@@ -201,22 +201,24 @@ pub fn set(ctx: &mut Context<'_>, args: &SetQuota) -> Result<()> {
     if let Some(limit) = args.bytes_hard {
         limits.set_bytes_hard(limit);
     }
-    if limits == Quota::none() {
+    if limits == QuotaValues::none() {
         let message = format!("quota set {path}: no limit was specified; use -n, -b, -N or -B");
-        return Err(Failure::usage(message));
+        return Err(CommandFailure::usage(message));
     }
 
     let conn = ctx.conn()?;
-    for warning in put(&conn, &path, &limits)? {
+    for warning in set_limits(&conn, &path, &limits)? {
         eprintln!("zkctl: quota {path}: {warning}");
     }
     Ok(())
 }
 
 /// Creates or changes limits. Returns warnings if the subtree already exceeds them.
-pub fn put(conn: &Conn, path: &str, limits: &Quota) -> Result<Vec<String>> {
+pub fn set_limits(conn: &ClientSession, path: &str, limits: &QuotaValues) -> Result<Vec<String>> {
     if path == ROOT || path.starts_with("/zookeeper/quota/") {
-        return Err(Failure::usage(format!("quota {path}: no quota can be set below {ROOT}")));
+        return Err(CommandFailure::usage(format!(
+            "quota {path}: no quota can be set below {ROOT}"
+        )));
     }
     conn.stat(path)?;
     if let Some(other) = conflicting_quota(conn, path)? {
@@ -224,27 +226,27 @@ pub fn put(conn: &Conn, path: &str, limits: &Quota) -> Result<Vec<String>> {
             "quota {path}: {other} already has a quota, and quotas cannot be nested; delete that \
              quota first"
         );
-        return Err(Failure::usage(message));
+        return Err(CommandFailure::usage(message));
     }
 
     let base = quota_path(path);
     crate::tree::znode::create_parents(conn, &format!("{base}/{LIMITS}"))?;
     let limits_path = child(&base, LIMITS);
-    let usage_path = child(&base, SUMS);
+    let usage_path = child(&base, USAGE);
     let mut merged = limits.clone();
     let open = Acl::open();
     if conn.exists(&limits_path, false)?.is_some() {
-        merged = Quota::parse(&conn.get(&limits_path, false)?.0.unwrap_or_default());
+        merged = QuotaValues::parse(&conn.get(&limits_path, false)?.0.unwrap_or_default());
         merged.merge(limits);
         conn.set(&limits_path, Some(merged.to_string().as_bytes()), -1)?;
     } else {
         let text = merged.to_string();
         conn.create(&limits_path, Some(text.as_bytes()), &open, Mode::Persistent)?;
-        let zero = Quota { count: 0, bytes: 0, ..Quota::none() };
+        let zero = QuotaValues { count: 0, bytes: 0, ..QuotaValues::none() };
         conn.create(&usage_path, Some(zero.to_string().as_bytes()), &open, Mode::Persistent)?;
     }
 
-    let usage = Quota::parse(&conn.get(&usage_path, false)?.0.unwrap_or_default());
+    let usage = QuotaValues::parse(&conn.get(&usage_path, false)?.0.unwrap_or_default());
     let exceeds =
         |soft: i64, hard: i64, used: i64| (soft > -1 && soft < used) || (hard > -1 && hard < used);
     let mut warnings = Vec::new();
@@ -258,7 +260,7 @@ pub fn put(conn: &Conn, path: &str, limits: &Quota) -> Result<Vec<String>> {
 }
 
 /// Returns an ancestor or descendant of `path` that already has a quota.
-fn conflicting_quota(conn: &Conn, path: &str) -> Result<Option<String>> {
+fn conflicting_quota(conn: &ClientSession, path: &str) -> Result<Option<String>> {
     for (end, _) in path.match_indices('/').filter(|(end, _)| *end > 0) {
         if conn.exists(&format!("{}/{LIMITS}", quota_path(&path[..end])), false)?.is_some() {
             return Ok(Some(path[..end].to_owned()));
@@ -272,7 +274,7 @@ fn conflicting_quota(conn: &Conn, path: &str) -> Result<Option<String>> {
 }
 
 /// Returns the paths whose quotas are stored under `base`, which must be inside [`ROOT`].
-fn paths_with_quota(conn: &Conn, base: &str) -> Result<Vec<String>> {
+fn paths_with_quota(conn: &ClientSession, base: &str) -> Result<Vec<String>> {
     let mut paths = Vec::new();
     let walked = walk::visit(conn, base, usize::MAX, |visit| {
         if visit.children.iter().any(|name| name == LIMITS) {
@@ -288,23 +290,23 @@ fn paths_with_quota(conn: &Conn, base: &str) -> Result<Vec<String>> {
 }
 
 /// Returns the limits and the current usage of a path that has a quota.
-pub fn read(conn: &Conn, path: &str) -> Result<(Quota, Quota)> {
+pub fn read(conn: &ClientSession, path: &str) -> Result<(QuotaValues, QuotaValues)> {
     let base = quota_path(path);
     let limits = conn.get(&child(&base, LIMITS), false)?.0.unwrap_or_default();
-    let usage = conn.get(&child(&base, SUMS), false)?.0.unwrap_or_default();
-    Ok((Quota::parse(&limits), Quota::parse(&usage)))
+    let usage = conn.get(&child(&base, USAGE), false)?.0.unwrap_or_default();
+    Ok((QuotaValues::parse(&limits), QuotaValues::parse(&usage)))
 }
 
-fn explain_missing_quota(path: &str, failure: Failure) -> Failure {
+fn explain_missing_quota(path: &str, failure: CommandFailure) -> CommandFailure {
     if !failure.is_no_node() {
         return failure;
     }
     let message = format!("quota {path}: no quota is set; create one with zkctl quota set");
-    Failure { what: message, ..failure }
+    CommandFailure { message, ..failure }
 }
 
 /// Runs `quota list`, which zkCli.sh calls `listquota`.
-pub fn list(ctx: &mut Context<'_>, args: &ListQuota) -> Result<()> {
+pub fn list(ctx: &mut CommandContext<'_>, args: &ListQuotaArgs) -> Result<()> {
     let conn = ctx.conn()?;
     let paths = match &args.path {
         Some(path) => vec![ctx.path(path)?],
@@ -331,7 +333,7 @@ pub fn list(ctx: &mut Context<'_>, args: &ListQuota) -> Result<()> {
 }
 
 /// Runs `quota del`, which zkCli.sh calls `delquota`.
-pub fn del(ctx: &mut Context<'_>, args: &DelQuota) -> Result<()> {
+pub fn del(ctx: &mut CommandContext<'_>, args: &DeleteQuotaArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let selected = [args.count, args.bytes, args.count_hard, args.bytes_hard];
     let conn = ctx.conn()?;
@@ -340,21 +342,21 @@ pub fn del(ctx: &mut Context<'_>, args: &DelQuota) -> Result<()> {
 
 /// Removes the selected limits, or the entire quota if no limit is selected. The flags are in the
 /// order count, bytes, hard count and hard bytes.
-pub fn remove(conn: &Conn, path: &str, selected: [bool; 4]) -> Result<()> {
+pub fn remove(conn: &ClientSession, path: &str, selected: [bool; 4]) -> Result<()> {
     let base = quota_path(path);
     let limits_path = child(&base, LIMITS);
     let (data, _) = conn.get(&limits_path, false)?;
     if selected == [false; 4] {
         for name in conn.children(&base, false)?.0 {
             // The children may include the quotas of other paths.
-            if name == LIMITS || name == SUMS {
+            if name == LIMITS || name == USAGE {
                 conn.delete(&child(&base, &name), -1)?;
             }
         }
         return delete_empty_ancestors(conn, &base);
     }
 
-    let mut limits = Quota::parse(&data.unwrap_or_default());
+    let mut limits = QuotaValues::parse(&data.unwrap_or_default());
     let [count, bytes, count_hard, bytes_hard] = selected;
     if count {
         limits.count = -1;
@@ -372,7 +374,7 @@ pub fn remove(conn: &Conn, path: &str, selected: [bool; 4]) -> Result<()> {
 }
 
 /// Deletes `base` and its ancestors under [`ROOT`], stopping at the first that still has children.
-fn delete_empty_ancestors(conn: &Conn, base: &str) -> Result<()> {
+fn delete_empty_ancestors(conn: &ClientSession, base: &str) -> Result<()> {
     let mut path = base;
     while path.len() > ROOT.len() {
         if !conn.children(path, false)?.0.is_empty() {
@@ -391,16 +393,16 @@ mod tests {
     #[test]
     fn the_text_is_that_of_apache() {
         for text in ["count=-1,bytes=-1", "count=4,bytes=5=;byteHardLimit=9;countHardLimit=-1"] {
-            assert_eq!(Quota::parse(text.as_bytes()).to_string(), text);
+            assert_eq!(QuotaValues::parse(text.as_bytes()).to_string(), text);
         }
-        let mut quota = Quota::parse(b"count=4,bytes=5");
-        quota.merge(&Quota { count: 7, ..Quota::none() });
+        let mut quota = QuotaValues::parse(b"count=4,bytes=5");
+        quota.merge(&QuotaValues { count: 7, ..QuotaValues::none() });
         assert_eq!(quota.to_string(), "count=7,bytes=5");
         quota.set_count_hard(3);
         assert_eq!(quota.to_string(), "count=7,bytes=5=;countHardLimit=3");
-        assert_eq!(Quota::parse(b"garbage,=,count=x"), {
-            let mut quota = Quota::none();
-            quota.more.insert("garbage".to_owned(), -1);
+        assert_eq!(QuotaValues::parse(b"garbage,=,count=x"), {
+            let mut quota = QuotaValues::none();
+            quota.extra_fields.insert("garbage".to_owned(), -1);
             quota
         });
     }

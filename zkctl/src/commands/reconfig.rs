@@ -3,14 +3,14 @@
 use serde_json::json;
 use zk_wire::request::ReconfigRequest;
 
-use crate::base::failure::{Failure, Result};
-use crate::base::input_lines::{each_line, file_name};
-use crate::session::context::Context;
+use crate::base::failure::{CommandFailure, Result};
+use crate::base::input_lines::{file_name, for_each_line};
+use crate::session::context::CommandContext;
 use crate::tree::znode::{print_stat, read_file};
 
 /// Changes the ensemble's membership.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Reconfig {
+pub struct ReconfigArgs {
     /// Servers to add or change: N=host:port:port:role;port,...
     #[arg(long, value_name = "SERVERS")]
     pub add: Option<String>,
@@ -31,11 +31,11 @@ pub struct Reconfig {
     pub stat: bool,
 }
 
-pub fn reconfig(ctx: &mut Context<'_>, args: &Reconfig) -> Result<()> {
+pub fn reconfig(ctx: &mut CommandContext<'_>, args: &ReconfigArgs) -> Result<()> {
     let config_id = match &args.version {
         None => -1,
         Some(text) => i64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| {
-            Failure::usage(format!(
+            CommandFailure::usage(format!(
                 "reconfig -v {text}: the version must be hexadecimal; see zkctl config"
             ))
         })?,
@@ -44,18 +44,18 @@ pub fn reconfig(ctx: &mut Context<'_>, args: &Reconfig) -> Result<()> {
         (Some(text), _) => Some(text.clone()),
         (None, Some(file)) => {
             let mut lines = Vec::new();
-            let result = each_line(&read_file(file)?[..], |line| {
+            let result = for_each_line(&read_file(file)?[..], |line| {
                 lines.push(line.to_owned());
                 Ok(())
             });
-            result.map_err(|failure| failure.within(file_name(file)))?;
+            result.map_err(|failure| failure.with_context(file_name(file)))?;
             Some(lines.join(","))
         }
         (None, None) => None,
     };
     if args.add.is_none() && args.remove.is_none() && members.is_none() {
         let message = "reconfig: no change was specified; use --add, --remove, --members or --file";
-        return Err(Failure::usage(message));
+        return Err(CommandFailure::usage(message));
     }
 
     let request = ReconfigRequest {
@@ -67,7 +67,7 @@ pub fn reconfig(ctx: &mut Context<'_>, args: &Reconfig) -> Result<()> {
     let (data, stat) = ctx.conn()?.reconfig(&request)?;
 
     let text = String::from_utf8_lossy(&data).into_owned();
-    if ctx.printer.json() {
+    if ctx.printer.is_json() {
         ctx.printer.value(&json!({ "config": text }))?;
     } else {
         ctx.printer.line(&text)?;

@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use super::backup::verifier::Checked;
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::host::{confirmed, of_file};
+use super::backup::verifier::BackupVerifier;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::{ask_confirmation, file_failure};
 use crate::base::interrupt;
-use crate::commands::backup::{clients, fields};
-use crate::ensemble::admin::client::Client;
-use crate::session::context::Context;
+use crate::commands::backup::{admin_clients, summary_fields};
+use crate::ensemble::admin::client::AdminClient;
+use crate::session::context::CommandContext;
 
 /// Replaces all data on a standalone server with a backup.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Restore {
+pub struct RestoreArgs {
     /// The backup to restore: a file from zkctl backup, a directory from zk-agent backup, a
     /// ZooKeeper snapshot, or - for standard input
     pub file: PathBuf,
@@ -30,11 +30,11 @@ pub struct Restore {
 /// The backup is verified locally because even a rejected upload counts toward the server's rate
 /// limit.
 fn open_checked(path: &Path) -> Result<(Box<dyn Read + Send>, u64)> {
-    let file_error = |error: io::Error| of_file(path, &error);
-    let mut verifier = Checked::new(io::sink());
+    let file_error = |error: io::Error| file_failure(path, &error);
+    let mut verifier = BackupVerifier::new(io::sink());
     let body: Box<dyn Read + Send> = if path == Path::new("-") {
         if io::stdin().is_terminal() {
-            return Err(Failure::usage(
+            return Err(CommandFailure::usage(
                 "restore: cannot read from a terminal; redirect a backup to standard input",
             ));
         }
@@ -52,8 +52,8 @@ fn open_checked(path: &Path) -> Result<(Box<dyn Read + Send>, u64)> {
         Box::new(file)
     };
 
-    let Some(fault) = verifier.fault() else { return Ok((body, verifier.bytes)) };
-    Err(Failure::new(
+    let Some(fault) = verifier.validation_error() else { return Ok((body, verifier.bytes)) };
+    Err(CommandFailure::new(
         exit::FAILED,
         format!("restore: {} {fault}; nothing was changed", path.display()),
     ))
@@ -71,7 +71,7 @@ fn snapshot_in(dir: &Path) -> Result<PathBuf> {
         [zxid] if zxids("log.").all(|log| log == zxid) && !dir.join("zk-agent").exists() => {
             Ok(version_dir.join(format!("snapshot.{zxid}")))
         }
-        _ => Err(Failure::usage(format!(
+        _ => Err(CommandFailure::usage(format!(
             "restore: {} is neither a file nor a readable zk-TIME-ZXID directory created by \
              zk-agent backup",
             dir.display()
@@ -79,19 +79,22 @@ fn snapshot_in(dir: &Path) -> Result<PathBuf> {
     }
 }
 
-pub fn restore(ctx: &mut Context<'_>, args: &Restore) -> Result<()> {
-    let Ok([client]) = <[Client; 1]>::try_from(clients(ctx)?) else {
-        return Err(Failure::usage("restore: specify exactly one server with -s or --admin"));
+pub fn restore(ctx: &mut CommandContext<'_>, args: &RestoreArgs) -> Result<()> {
+    let Ok([client]) = <[AdminClient; 1]>::try_from(admin_clients(ctx)?) else {
+        return Err(CommandFailure::usage(
+            "restore: specify exactly one server with -s or --admin",
+        ));
     };
     let (file, bytes) = open_checked(&args.file)?;
     let question = format!("Replace all data on {} with {}?", client.address, args.file.display());
-    if !args.yes && !confirmed(&question)? {
+    if !args.yes && !ask_confirmation(&question)? {
         let message = "restore: not confirmed; use --yes to replace all data on the server";
-        return Err(Failure::new(exit::UNCONFIRMED, message));
+        return Err(CommandFailure::new(exit::UNCONFIRMED, message));
     }
 
     let sender = client.clone();
-    let response = interrupt::aside(move || sender.upload("/commands/restore", file, bytes))??;
+    let response =
+        interrupt::run_blocking(move || sender.upload("/commands/restore", file, bytes))??;
     let zxid = response["last_zxid"].as_i64().map(crate::output::printer::hex);
-    ctx.printer.record(fields(&client, &args.file, json!(zxid), bytes))
+    ctx.printer.record(summary_fields(&client, &args.file, json!(zxid), bytes))
 }

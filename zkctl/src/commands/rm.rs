@@ -4,10 +4,10 @@ use std::io::{IsTerminal, Write as _};
 
 use serde_json::json;
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::output::printer::Failures;
-use crate::output::progress::Progress;
-use crate::session::context::Context;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::output::printer::FailureCollector;
+use crate::output::progress::ProgressIndicator;
+use crate::session::context::CommandContext;
 use crate::tree::walk;
 use crate::tree::znode::version;
 
@@ -16,7 +16,7 @@ const REMOVE_LIMIT: usize = 100;
 
 /// Deletes znodes.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Rm {
+pub struct RmArgs {
     /// The znodes
     #[arg(required = true)]
     pub paths: Vec<String>,
@@ -48,7 +48,7 @@ pub struct Rm {
 
 /// Deletes a znode that has no children.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Delete {
+pub struct DeleteArgs {
     /// The znode
     pub path: String,
     /// Delete the znode only if it still has this version
@@ -63,24 +63,24 @@ pub struct Delete {
     pub version: i32,
 }
 
-pub fn delete(ctx: &mut Context<'_>, args: &Delete) -> Result<()> {
+pub fn delete(ctx: &mut CommandContext<'_>, args: &DeleteArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     ctx.conn()?.delete(&path, args.version)
 }
 
-pub fn rm(ctx: &mut Context<'_>, args: &Rm) -> Result<()> {
+pub fn rm(ctx: &mut CommandContext<'_>, args: &RmArgs) -> Result<()> {
     let roots = args.paths.iter().map(|path| ctx.path(path)).collect::<Result<Vec<_>>>()?;
     if roots.iter().any(|path| path == "/") {
-        return Err(Failure::usage(
+        return Err(CommandFailure::usage(
             "rm /: the root cannot be deleted; specify its children instead",
         ));
     }
 
     let conn = ctx.conn()?;
     let mut targets = Vec::new();
-    let mut failures = Failures::default();
+    let mut failures = FailureCollector::default();
     for path in &roots {
-        ctx.go_on()?;
+        ctx.check_interrupt()?;
         let result = match (args.recursive, args.dry_run) {
             (true, _) => walk::paths(&conn, path),
             (false, true) => Ok(vec![path.clone()]),
@@ -88,7 +88,7 @@ pub fn rm(ctx: &mut Context<'_>, args: &Rm) -> Result<()> {
         };
         match result {
             Ok(paths) => targets.extend(paths),
-            Err(failure) => failures.note(failure)?,
+            Err(failure) => failures.record(failure)?,
         }
     }
 
@@ -98,13 +98,14 @@ pub fn rm(ctx: &mut Context<'_>, args: &Rm) -> Result<()> {
         if targets.len() > args.limit && !args.yes {
             confirm(&roots, targets.len())?;
         }
-        let progress = Progress::start(ctx.shows_progress(), "deleting", targets.len() as u64);
-        let deleted = walk::delete(&conn, &targets, &progress, &|| ctx.go_on())?;
-        if ctx.printer.json() {
+        let progress =
+            ProgressIndicator::start(ctx.shows_progress(), "deleting", targets.len() as u64);
+        let deleted = walk::delete(&conn, &targets, &progress, &|| ctx.check_interrupt())?;
+        if ctx.printer.is_json() {
             ctx.printer.value(&json!({ "deleted": deleted }))?;
         }
     }
-    failures.end()
+    failures.finish()
 }
 
 /// Asks the user to confirm the deletion. Fails if standard input is not a terminal.
@@ -115,7 +116,7 @@ fn confirm(roots: &[String], count: usize) -> Result<()> {
             "rm -R {paths}: deleting {count} znodes {reason}; use --yes to delete them, or -n to \
              list them"
         );
-        Failure::new(exit::UNCONFIRMED, message)
+        CommandFailure::new(exit::UNCONFIRMED, message)
     };
     if !std::io::stdin().is_terminal() {
         return Err(unconfirmed("requires confirmation, but there is no terminal"));

@@ -13,15 +13,17 @@ use zk_wire::Zxid;
 use zk_wire::ensemble::Ensemble;
 use zk_wire::status::ServerMode;
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::ensemble::admin::{Report, local_report};
-use crate::ensemble::client_addresses::joined;
-use crate::ensemble::member_probe::{Seen, ServerFault, Status, Survey, in_parallel};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::ensemble::admin::{EnsembleReport, local_report};
+use crate::ensemble::client_addresses::join_host_port;
+use crate::ensemble::member_probe::{
+    MemberProber, ObservedMember, ServerFault, ServingState, in_parallel,
+};
 use crate::ensemble::reachability::PeerReachability;
-use crate::ensemble::servers::{CONFIG, parse_config};
-use crate::output::printer::Output;
-use crate::session::client_session::{Conn, Target, addresses};
-use crate::session::context::Context;
+use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
+use crate::output::printer::OutputFormat;
+use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
+use crate::session::context::CommandContext;
 use crate::session::four_letter::connect;
 
 /// How long to wait for lagging members to reach the highest zxid seen in the first poll.
@@ -34,7 +36,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Checks whether the ensemble keeps its quorum without a server, and exits with code 10 if not.
 #[derive(Clone, Debug, clap::Args)]
-pub struct SafeToStop {
+pub struct SafeToStopArgs {
     /// The ID of the server to check. Needed if the server cannot report it, for example when it is
     /// down
     #[arg(long, value_name = "ID")]
@@ -51,7 +53,7 @@ pub struct SafeToStop {
 
 /// The decision on whether a server is safe to stop, and the reasons for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Verdict {
+pub struct StopVerdict {
     pub safe: bool,
     id: Option<i64>,
     mode: Option<ServerMode>,
@@ -79,9 +81,9 @@ enum ReasonAudience {
     People,
 }
 
-impl Verdict {
-    fn without_members(safe: bool, mode: Option<ServerMode>, basis: VerdictBasis) -> Verdict {
-        Verdict {
+impl StopVerdict {
+    fn without_members(safe: bool, mode: Option<ServerMode>, basis: VerdictBasis) -> StopVerdict {
+        StopVerdict {
             safe,
             id: None,
             mode,
@@ -129,7 +131,7 @@ impl Verdict {
         membership: &Ensemble,
         reachability: &PeerReachability,
         causes_election: bool,
-    ) -> Verdict {
+    ) -> StopVerdict {
         let mut reachable = BTreeSet::from_iter(self.staying.iter().copied());
         for id in &self.staying {
             if let Some(fault) = reachability.fault_after_stop(*id, &self.staying) {
@@ -159,29 +161,33 @@ impl Verdict {
 ///
 /// Until a new epoch has its first transaction, an up-to-date follower still reports the last zxid
 /// of the previous epoch.
-pub fn has(zxid: Zxid, goal: Zxid) -> bool {
+pub fn has_reached(zxid: Zxid, goal: Zxid) -> bool {
     zxid >= goal || goal.counter() == 0
 }
 
 /// Returns the members that are serving and have reached the highest zxid seen in the first poll,
 /// along with an explanation for each other member. Lagging members are polled again for up to
 /// [`CATCH_UP_TIMEOUT`].
-pub fn staying(survey: &Survey, ensemble: &Ensemble) -> (BTreeSet<i64>, Vec<String>) {
+pub fn up_to_date_members(
+    survey: &MemberProber,
+    ensemble: &Ensemble,
+) -> (BTreeSet<i64>, Vec<String>) {
     await_catch_up(survey, ensemble, survey.members(ensemble))
 }
 
 fn await_catch_up(
-    survey: &Survey,
+    survey: &MemberProber,
     ensemble: &Ensemble,
-    mut members: Vec<Seen>,
+    mut members: Vec<ObservedMember>,
 ) -> (BTreeSet<i64>, Vec<String>) {
-    let zxid = |member: &Seen| match member.status {
-        Status::Serves { zxid, .. } => Some(zxid),
+    let zxid = |member: &ObservedMember| match member.status {
+        ServingState::Serving { zxid, .. } => Some(zxid),
         _ => None,
     };
     let goal = members.iter().filter_map(zxid).max().unwrap_or(Zxid::ZERO);
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
-    while members.iter().filter_map(zxid).any(|zxid| !has(zxid, goal)) && Instant::now() < deadline
+    while members.iter().filter_map(zxid).any(|zxid| !has_reached(zxid, goal))
+        && Instant::now() < deadline
     {
         std::thread::sleep(POLL_INTERVAL);
         members = survey.members(ensemble);
@@ -189,12 +195,12 @@ fn await_catch_up(
 
     let mut synced_ids = BTreeSet::new();
     let mut missing = Vec::new();
-    for Seen { id, status, .. } in members {
+    for ObservedMember { id, status, .. } in members {
         match status {
-            Status::Serves { zxid, .. } if has(zxid, goal) => {
+            ServingState::Serving { zxid, .. } if has_reached(zxid, goal) => {
                 synced_ids.insert(id);
             }
-            Status::Serves { zxid, .. } => {
+            ServingState::Serving { zxid, .. } => {
                 missing.push(format!("{id} lags: it has {zxid} of {goal}"));
             }
             other => missing.extend(other.fault().map(|reason| format!("{id} {reason}"))),
@@ -204,12 +210,12 @@ fn await_catch_up(
 }
 
 /// Decides whether member `id` is safe to stop, based on a server's report on the ensemble.
-pub fn by_report(survey: &Survey, report: &Report, id: i64) -> Verdict {
-    let mode = (report.serves && id == report.id).then(|| report.mode_of(id));
-    let Some(membership) = &report.list else {
-        return Verdict::without_members(true, mode, VerdictBasis::Standalone);
+pub fn verdict_from_report(survey: &MemberProber, report: &EnsembleReport, id: i64) -> StopVerdict {
+    let mode = (report.is_serving && id == report.id).then(|| report.mode_of(id));
+    let Some(membership) = &report.membership else {
+        return StopVerdict::without_members(true, mode, VerdictBasis::Standalone);
     };
-    let verdict = of_member(membership, id, mode, || match &report.synced {
+    let verdict = verdict_for_member(membership, id, mode, || match &report.synced {
         Some(synced) => {
             let missing = membership.voters().filter(|voter| !synced.contains(voter));
             (
@@ -217,45 +223,49 @@ pub fn by_report(survey: &Survey, report: &Report, id: i64) -> Verdict {
                 missing.map(|voter| format!("{voter} {}", ServerFault::NotSynced)).collect(),
             )
         }
-        None => staying(survey, membership),
+        None => up_to_date_members(survey, membership),
     });
 
     // The client ports may be slow to respond, so query them only if an election would follow.
     let causes_election = verdict.safe && report.leader == Some(id) && !verdict.staying.is_empty();
     let members = if causes_election { survey.members(membership) } else { Vec::new() };
-    let reachability = PeerReachability::of(&members, Some(report));
+    let reachability = PeerReachability::from_reports(&members, Some(report));
     let verdict = verdict.with_reachability(membership, &reachability, causes_election);
 
     if verdict.safe && report.is_changing && membership.servers.contains_key(&id) {
         let basis = VerdictBasis::Other("the members are changing".to_owned());
-        return Verdict { safe: false, basis, member_faults: Vec::new(), ..verdict };
+        return StopVerdict { safe: false, basis, member_faults: Vec::new(), ..verdict };
     }
     verdict
 }
 
 /// Decides whether a member is safe to stop by querying the client ports. If `id` is `None`, the
 /// member is the first of `servers`.
-fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Result<Verdict> {
-    let survey = Survey::new(ctx)?.near(servers);
+fn verdict_from_client_ports(
+    ctx: &CommandContext<'_>,
+    id: Option<i64>,
+    servers: &[String],
+) -> Result<StopVerdict> {
+    let survey = MemberProber::new(ctx)?.with_candidates(servers);
     let server = &servers[0];
-    let reply = survey.ask(server);
+    let reply = survey.probe(server);
     let mode = reply.status.mode();
     let servers_to_ask = match &reply.status {
-        Status::Serves { mode: ServerMode::Standalone, .. } => {
-            return Ok(Verdict::without_members(true, mode, VerdictBasis::Standalone));
+        ServingState::Serving { mode: ServerMode::Standalone, .. } => {
+            return Ok(StopVerdict::without_members(true, mode, VerdictBasis::Standalone));
         }
-        Status::Serves { .. } => &servers[..1],
+        ServingState::Serving { .. } => &servers[..1],
         // This server is not part of a quorum; only the others can show whether they have one.
         _ if id.is_some() && servers.len() > 1 => &servers[1..],
-        Status::Silent(reason) => {
+        ServingState::Unreachable(reason) => {
             let message = format!(
                 "safe-to-stop {server}: cannot reach the server: {reason}; has it stopped already?"
             );
-            return Err(Failure::new(exit::NOT_REACHED, message));
+            return Err(CommandFailure::new(exit::UNREACHABLE, message));
         }
-        Status::Not(reason) => {
+        ServingState::Faulty(reason) => {
             let remedy = format!("to decide by the others give -s {server},OTHER and --id");
-            return Ok(Verdict::without_members(
+            return Ok(StopVerdict::without_members(
                 false,
                 None,
                 VerdictBasis::Other(format!("it {reason}: it has no quorum; {remedy}")),
@@ -263,47 +273,54 @@ fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Re
         }
     };
 
-    let conn = Conn::open(&Target { servers: servers_to_ask.join(","), ..ctx.target.clone() })?;
-    let (data, _) = conn.get(CONFIG, false)?;
+    let conn = ClientSession::open(&ConnectOptions {
+        servers: servers_to_ask.join(","),
+        ..ctx.target.clone()
+    })?;
+    let (data, _) = conn.get(CONFIG_ZNODE, false)?;
     conn.close()?;
     let Some(ensemble) = parse_config(&data.unwrap_or_default())? else {
         let basis = VerdictBasis::Other("it is no member of an ensemble".to_owned());
-        return Ok(Verdict::without_members(true, mode, basis));
+        return Ok(StopVerdict::without_members(true, mode, basis));
     };
     let Some(id) = id.or(reply.member(&ensemble)).or(reply.info.map(|info| info.id)) else {
         let message =
             format!("safe-to-stop {server}: the server's ID is unknown; specify it with --id");
-        return Err(Failure::usage(message));
+        return Err(CommandFailure::usage(message));
     };
 
     let mut members = Vec::new();
-    let verdict = of_member(&ensemble, id, mode, || {
+    let verdict = verdict_for_member(&ensemble, id, mode, || {
         members = survey.members(&ensemble);
         await_catch_up(&survey, &ensemble, members.clone())
     });
     let is_leader = members.iter().any(|member| member.id == id && member.status.is_leader());
-    Ok(verdict.with_reachability(&ensemble, &PeerReachability::of(&members, None), is_leader))
+    Ok(verdict.with_reachability(
+        &ensemble,
+        &PeerReachability::from_reports(&members, None),
+        is_leader,
+    ))
 }
 
 /// Returns the verdict, and a flag that is set if the server can be stopped without further
 /// waiting.
 fn evaluate(
-    ctx: &mut Context<'_>,
-    args: &SafeToStop,
+    ctx: &mut CommandContext<'_>,
+    args: &SafeToStopArgs,
     servers: &[String],
-) -> Result<(Verdict, bool)> {
+) -> Result<(StopVerdict, bool)> {
     let Some(local) = local_report(ctx)? else {
-        let verdict = by_client_ports(ctx, args.id, servers)?;
+        let verdict = verdict_from_client_ports(ctx, args.id, servers)?;
         let is_safe = verdict.safe;
         return Ok((verdict, is_safe));
     };
 
-    let survey = crate::ensemble::states::survey(ctx, Some(&local))?;
+    let survey = crate::ensemble::states::member_prober(ctx, Some(&local))?;
     let (_, report) = local;
-    let verdict = by_report(&survey, &report, args.id.unwrap_or(report.id));
+    let verdict = verdict_from_report(&survey, &report, args.id.unwrap_or(report.id));
     let are_reached =
         |membership: &Ensemble| are_reachable_by_name(&survey, membership, &verdict.staying);
-    let is_ready = verdict.safe && (args.wait == 0.0 || report.list.iter().all(are_reached));
+    let is_ready = verdict.safe && (args.wait == 0.0 || report.membership.iter().all(are_reached));
     Ok((verdict, is_ready))
 }
 
@@ -311,13 +328,13 @@ fn evaluate(
 ///
 /// A member whose IP address has changed can rejoin as a follower immediately. However, it cannot
 /// become the next leader while DNS still returns its old address.
-fn are_reachable_by_name(survey: &Survey, membership: &Ensemble, ids: &[i64]) -> bool {
+fn are_reachable_by_name(survey: &MemberProber, membership: &Ensemble, ids: &[i64]) -> bool {
     let reached = in_parallel(ids, |id| {
         let server = &membership.servers[id];
         let election = server
             .addresses
             .iter()
-            .map(|address| joined(&address.host, &address.election_port.to_string()));
+            .map(|address| join_host_port(&address.host, &address.election_port.to_string()));
         // Try the client port first, because a member may log connections to its election port.
         let mut addresses = [survey.address_of(server)].into_iter().chain(election);
         addresses.any(|address| connect(&address, CONNECT_TIMEOUT).is_ok())
@@ -327,19 +344,19 @@ fn are_reachable_by_name(survey: &Survey, membership: &Ensemble, ids: &[i64]) ->
 
 /// Decides whether member `id` is safe to stop. `ask` returns the up-to-date members and the
 /// problems of the other members, and is called only if the decision depends on them.
-pub fn of_member(
+pub fn verdict_for_member(
     ensemble: &Ensemble,
     id: i64,
     mode: Option<ServerMode>,
     ask: impl FnOnce() -> (BTreeSet<i64>, Vec<String>),
-) -> Verdict {
+) -> StopVerdict {
     let voters: Vec<i64> = ensemble.voters().collect();
     let safe_because = |reason: &str| {
         let basis = VerdictBasis::Other(reason.to_owned());
-        Verdict {
+        StopVerdict {
             id: Some(id),
             voters: voters.len(),
-            ..Verdict::without_members(true, mode, basis)
+            ..StopVerdict::without_members(true, mode, basis)
         }
     };
     if voters == [id] {
@@ -357,25 +374,29 @@ pub fn of_member(
     let safe = ensemble.is_quorum(&synced_ids);
     let basis = VerdictBasis::StayingVoters { is_weighted: ensemble.hierarchical, is_quorum: safe };
     let staying = synced_ids.into_iter().collect();
-    Verdict { safe, id: Some(id), mode, staying, voters: voters.len(), basis, member_faults }
+    StopVerdict { safe, id: Some(id), mode, staying, voters: voters.len(), basis, member_faults }
 }
 
 /// Returns whether member `id` is safe to stop, along with the reason. The member must be the first
 /// of `servers`. If it is not serving, the other servers are queried instead.
-pub fn of_id(ctx: &Context<'_>, id: i64, servers: &[String]) -> Result<(bool, String)> {
-    let verdict = by_client_ports(ctx, Some(id), servers)?;
+pub fn is_member_safe(
+    ctx: &CommandContext<'_>,
+    id: i64,
+    servers: &[String],
+) -> Result<(bool, String)> {
+    let verdict = verdict_from_client_ports(ctx, Some(id), servers)?;
     Ok((verdict.safe, verdict.reason()))
 }
 
 /// Returns whether the server at `address` is safe to stop, along with the reason.
-pub fn of_server(ctx: &Context<'_>, address: &str) -> Result<(bool, String)> {
-    let verdict = by_client_ports(ctx, None, &[address.to_owned()])?;
+pub fn is_server_safe(ctx: &CommandContext<'_>, address: &str) -> Result<(bool, String)> {
+    let verdict = verdict_from_client_ports(ctx, None, &[address.to_owned()])?;
     Ok((verdict.safe, verdict.reason()))
 }
 
-pub fn safe_to_stop(ctx: &mut Context<'_>, args: &SafeToStop) -> Result<()> {
+pub fn safe_to_stop(ctx: &mut CommandContext<'_>, args: &SafeToStopArgs) -> Result<()> {
     if !(0.0..=86_400.0).contains(&args.wait) {
-        return Err(Failure::usage(format!(
+        return Err(CommandFailure::usage(format!(
             "--wait {}: the duration must be between 0 and 86400 seconds",
             args.wait
         )));
@@ -390,24 +411,24 @@ pub fn safe_to_stop(ctx: &mut Context<'_>, args: &SafeToStop) -> Result<()> {
     let deadline = Instant::now() + Duration::from_secs_f64(args.wait);
     let result = loop {
         let result = evaluate(ctx, args, &servers);
-        let is_usage_error = matches!(&result, Err(failure) if failure.exit == exit::USAGE);
+        let is_usage_error = matches!(&result, Err(failure) if failure.exit_code == exit::USAGE);
         if matches!(result, Ok((_, true))) || is_usage_error || Instant::now() >= deadline {
             break result;
         }
-        ctx.go_on()?;
+        ctx.check_interrupt()?;
         std::thread::sleep(POLL_INTERVAL);
     };
     let (verdict, _) = result?;
 
     let mut fields = verdict.fields(&servers[0]);
     let reason = verdict.reason_for(ReasonAudience::People);
-    if ctx.printer.output == Output::Table {
+    if ctx.printer.output == OutputFormat::Table {
         fields["reason"] = json!(reason);
     }
     ctx.printer.record(fields)?;
     if !verdict.safe {
         let message = format!("safe-to-stop {}: not safe: {reason}", servers[0]);
-        return Err(Failure::new(exit::NO, message));
+        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     }
     Ok(())
 }
@@ -424,10 +445,10 @@ mod tests {
         parse_config(THREE.as_bytes()).unwrap().unwrap()
     }
 
-    fn evaluated(id: i64, synced_ids: &[i64], missing: &[&str]) -> Verdict {
+    fn evaluated(id: i64, synced_ids: &[i64], missing: &[&str]) -> StopVerdict {
         let synced_ids = synced_ids.iter().copied().collect();
         let missing = missing.iter().map(|text| (*text).to_owned()).collect();
-        of_member(&three(), id, None, || (synced_ids, missing))
+        verdict_for_member(&three(), id, None, || (synced_ids, missing))
     }
 
     #[test]
@@ -454,7 +475,13 @@ mod tests {
 
     #[test]
     fn a_zxid_is_reached() {
-        assert!(has(Zxid::new(2, 7), Zxid::new(2, 7)) && !has(Zxid::new(2, 6), Zxid::new(2, 7)));
-        assert!(has(Zxid::new(1, 6), Zxid::new(2, 0)), "the new epoch has no transactions yet");
+        assert!(
+            has_reached(Zxid::new(2, 7), Zxid::new(2, 7))
+                && !has_reached(Zxid::new(2, 6), Zxid::new(2, 7))
+        );
+        assert!(
+            has_reached(Zxid::new(1, 6), Zxid::new(2, 0)),
+            "the new epoch has no transactions yet"
+        );
     }
 }

@@ -9,13 +9,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use zk_wire::wording::is_refusal;
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::commands::ephemerals::session_id;
-use crate::ensemble::admin::Client;
-use crate::ensemble::servers::{limit, servers};
-use crate::output::printer::{Output, cell, complain, hex, printable, remark};
-use crate::session::context::Context;
-use crate::session::four_letter::{Answer, ask, connections, ephemerals, remedy};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::commands::ephemerals::parse_session_id;
+use crate::ensemble::admin::AdminClient;
+use crate::ensemble::servers::{request_timeout, servers};
+use crate::output::printer::{OutputFormat, cell, hex, print_error, print_notice, printable};
+use crate::session::context::CommandContext;
+use crate::session::four_letter::{WordResponse, ask, connections, ephemerals, forbidden_message};
 
 /// The default timeout for `--end`. The server may take up to 20 seconds to respond.
 const END_TIMEOUT: Duration = Duration::from_secs(25);
@@ -32,7 +32,7 @@ const FIELDS: [(&str, &str, &str); 6] = [
 
 /// Lists the sessions that are connected to the servers given by -s.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Sessions {
+pub struct SessionsArgs {
     /// List the sessions on all members of the ensemble
     #[arg(short = 'a', long)]
     pub all: bool,
@@ -48,36 +48,39 @@ fn row<T>(first: [T; 3], ephemerals: T, fields: [T; 6]) -> Vec<T> {
     first.into_iter().chain([timeout, ephemerals]).chain(rest).collect()
 }
 
-fn query_client_port(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
+fn query_client_port(ctx: &CommandContext<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
     let failed =
-        |code, reason: &str| Err(Failure::new(code, format!("sessions {server}: {reason}")));
-    let text = match ask(server, "cons", limit(ctx)) {
-        Answer::Text(text) if is_refusal(&text) => {
+        |code, reason: &str| Err(CommandFailure::new(code, format!("sessions {server}: {reason}")));
+    let text = match ask(server, "cons", request_timeout(ctx)) {
+        WordResponse::Text(text) if is_refusal(&text) => {
             return failed(exit::FAILED, &printable(text.trim_end()));
         }
-        Answer::Text(text) => text,
-        Answer::Forbidden => {
-            return failed(exit::FAILED, &(remedy("cons") + ", or run this as root on its host"));
-        }
-        Answer::NotServing => {
-            return failed(exit::NOT_REACHED, "the server is not serving requests");
-        }
-        Answer::Unreached(reason) => {
+        WordResponse::Text(text) => text,
+        WordResponse::Forbidden => {
             return failed(
-                exit::NOT_REACHED,
+                exit::FAILED,
+                &(forbidden_message("cons") + ", or run this as root on its host"),
+            );
+        }
+        WordResponse::NotServing => {
+            return failed(exit::UNREACHABLE, "the server is not serving requests");
+        }
+        WordResponse::Unreachable(reason) => {
+            return failed(
+                exit::UNREACHABLE,
                 &format!("cannot reach the server: {reason}; choose another with -s"),
             );
         }
     };
 
-    let owned = match ask(server, "dump", limit(ctx)) {
-        Answer::Text(text) if is_refusal(&text) => {
-            remark(&format!(
+    let owned = match ask(server, "dump", request_timeout(ctx)) {
+        WordResponse::Text(text) if is_refusal(&text) => {
+            print_notice(&format!(
                 "{server}: cannot count the ephemeral znodes, because the list is too large"
             ));
             Default::default()
         }
-        Answer::Text(text) => ephemerals(&text),
+        WordResponse::Text(text) => ephemerals(&text),
         _ => Default::default(),
     };
 
@@ -94,11 +97,11 @@ fn query_client_port(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>>
     Ok(rows.collect())
 }
 
-fn query_admin_port(client: &Client, server: &str) -> Result<Vec<Vec<Value>>> {
+fn query_admin_port(client: &AdminClient, server: &str) -> Result<Vec<Vec<Value>>> {
     let listed = client.json("GET", "/commands/connections")?;
     if let Some(reason) = listed["error"].as_str() {
         let message = format!("sessions {server}: {}", printable(reason));
-        return Err(Failure::new(exit::NOT_REACHED, message));
+        return Err(CommandFailure::new(exit::UNREACHABLE, message));
     }
 
     let dump = client.json("GET", "/commands/dump")?;
@@ -113,8 +116,8 @@ fn query_admin_port(client: &Client, server: &str) -> Result<Vec<Vec<Value>>> {
     Ok(rows.collect())
 }
 
-fn query_server(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
-    match Client::local_at(ctx, server) {
+fn query_server(ctx: &CommandContext<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
+    match AdminClient::local_at(ctx, server) {
         Some(client) => query_admin_port(&client, server),
         None => query_client_port(ctx, server),
     }
@@ -122,9 +125,9 @@ fn query_server(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
 
 /// Returns a map from session ID to client address. It covers only the sessions that the local
 /// admin socket or a reachable member reports.
-pub fn addresses(ctx: &mut Context<'_>) -> BTreeMap<String, Value> {
+pub fn addresses_by_session(ctx: &mut CommandContext<'_>) -> BTreeMap<String, Value> {
     let mut lists = Vec::new();
-    if let Ok(Some(client)) = Client::local(ctx) {
+    if let Ok(Some(client)) = AdminClient::local(ctx) {
         lists.push(query_admin_port(&client, ""));
     }
     let servers = servers(ctx, true).unwrap_or_default();
@@ -133,48 +136,49 @@ pub fn addresses(ctx: &mut Context<'_>) -> BTreeMap<String, Value> {
     rows.map(|row| (cell(&row[0]), row[1].clone())).collect()
 }
 
-fn end_session(ctx: &mut Context<'_>, id: i64) -> Result<()> {
-    let mut clients = match Client::local(ctx)? {
+fn end_session(ctx: &mut CommandContext<'_>, id: i64) -> Result<()> {
+    let mut clients = match AdminClient::local(ctx)? {
         Some(client) => vec![client],
-        None => Client::each(ctx, false)?,
+        None => AdminClient::for_command(ctx, false)?,
     };
     // Any member can end a session. Admin ports are disabled by default, so also try a local
     // socket.
     if ctx.admin.is_none() && clients.len() > 1 {
-        clients
-            .extend(servers(ctx, false)?.iter().find_map(|server| Client::local_at(ctx, server)));
+        clients.extend(
+            servers(ctx, false)?.iter().find_map(|server| AdminClient::local_at(ctx, server)),
+        );
     }
 
     let mut result = Ok(());
     for client in clients {
         let client = client.with_limit(ctx.limit.unwrap_or(END_TIMEOUT));
         result = client.json("POST", &format!("/api/session/end?id={}", hex(id))).map(drop);
-        if !result.as_ref().is_err_and(|failure| failure.exit == exit::NOT_REACHED) {
+        if !result.as_ref().is_err_and(|failure| failure.exit_code == exit::UNREACHABLE) {
             break;
         }
     }
     result
 }
 
-pub fn sessions(ctx: &mut Context<'_>, args: &Sessions) -> Result<()> {
+pub fn sessions(ctx: &mut CommandContext<'_>, args: &SessionsArgs) -> Result<()> {
     if let Some(id) = &args.end {
-        return end_session(ctx, session_id(id)?);
+        return end_session(ctx, parse_session_id(id)?);
     }
 
     let servers = servers(ctx, args.all)?;
-    let local = if servers.len() == 1 { Client::local(ctx)? } else { None };
+    let local = if servers.len() == 1 { AdminClient::local(ctx)? } else { None };
     let answers = match local {
         Some(client) => vec![query_admin_port(&client, &servers[0])],
         None => servers.iter().map(|server| query_server(ctx, server)).collect(),
     };
-    if servers.len() == 1 && !args.all && ctx.printer.output == Output::Table {
-        remark(
+    if servers.len() == 1 && !args.all && ctx.printer.output == OutputFormat::Table {
+        print_notice(
             "showing only one server's clients; run this on each member, or use --all if the \
              members allow the four-letter word cons",
         );
     }
 
-    let mut failures: Vec<Failure> =
+    let mut failures: Vec<CommandFailure> =
         answers.iter().filter_map(|answer| answer.as_ref().err()).cloned().collect();
     let has_answer = failures.len() < answers.len();
     if has_answer {
@@ -186,10 +190,10 @@ pub fn sessions(ctx: &mut Context<'_>, args: &Sessions) -> Result<()> {
     }
 
     // A server that is down has no sessions, so the list is complete without it.
-    failures.sort_by_key(|failure| failure.exit != exit::NOT_REACHED);
-    let fatal = failures.pop_if(|failure| !has_answer || failure.exit != exit::NOT_REACHED);
+    failures.sort_by_key(|failure| failure.exit_code != exit::UNREACHABLE);
+    let fatal = failures.pop_if(|failure| !has_answer || failure.exit_code != exit::UNREACHABLE);
     for failure in &failures {
-        complain(&failure.what);
+        print_error(&failure.message);
     }
     fatal.map_or(Ok(()), Err)
 }

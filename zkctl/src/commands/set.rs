@@ -3,18 +3,18 @@
 use zk_wire::{Acl, Stat};
 use zkclient::Mode;
 
-use crate::base::failure::{Failure, Result};
-use crate::session::client_session::Conn;
-use crate::session::context::Context;
-use crate::tree::znode::{Data, create_parents, print_stat, version};
+use crate::base::failure::{CommandFailure, Result};
+use crate::session::client_session::ClientSession;
+use crate::session::context::CommandContext;
+use crate::tree::znode::{DataArgs, create_parents, print_stat, version};
 
 /// Sets the data of a znode.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Set {
+pub struct SetArgs {
     /// The znode
     pub path: String,
     #[command(flatten)]
-    pub data: Data,
+    pub data: DataArgs,
     /// Change the znode only if it still has this version
     #[arg(
         short = 'v',
@@ -34,13 +34,13 @@ pub struct Set {
     pub stat: bool,
 }
 
-pub fn set(ctx: &mut Context<'_>, args: &Set) -> Result<()> {
+pub fn set(ctx: &mut CommandContext<'_>, args: &SetArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let Some(data) = args.data.read(ctx.cwd.is_some())? else {
         let message = format!(
             "set {path}: no data was specified; pass it after the path, or use --file FILE"
         );
-        return Err(Failure::usage(message));
+        return Err(CommandFailure::usage(message));
     };
 
     let conn = ctx.conn()?;
@@ -48,7 +48,7 @@ pub fn set(ctx: &mut Context<'_>, args: &Set) -> Result<()> {
         Err(failure) if failure.is_no_node() && args.parents => create(&conn, &path, &data)?,
         result => result?,
     };
-    if args.stat || ctx.printer.json() {
+    if args.stat || ctx.printer.is_json() {
         print_stat(ctx, &stat)?;
     }
     Ok(())
@@ -56,10 +56,10 @@ pub fn set(ctx: &mut Context<'_>, args: &Set) -> Result<()> {
 
 /// Creates the znode with its data in one request, so that no client ever sees it empty. Missing
 /// parents are created first.
-fn create(conn: &Conn, path: &str, data: &[u8]) -> Result<Stat> {
+fn create(conn: &ClientSession, path: &str, data: &[u8]) -> Result<Stat> {
     create_parents(conn, path)?;
     match conn.create(path, Some(data), &Acl::open(), Mode::Persistent) {
-        Err(failure) if failure.is_exists() => conn.set(path, Some(data), -1),
+        Err(failure) if failure.is_node_exists() => conn.set(path, Some(data), -1),
         created => created.and_then(|_| conn.stat(path)),
     }
 }

@@ -3,24 +3,24 @@
 use serde_json::json;
 
 use crate::base::failure::Result;
-use crate::output::printer::{Output, kind, stat_fields};
-use crate::session::context::Context;
+use crate::output::printer::{OutputFormat, stat_fields, znode_kind};
+use crate::session::context::CommandContext;
 use crate::tree::znode::print_stat;
 
 /// Prints the stat of a znode.
 #[derive(Clone, Debug, clap::Args)]
-pub struct StatOf {
+pub struct StatArgs {
     /// The znode
     pub path: String,
 }
 
-pub fn stat(ctx: &mut Context<'_>, args: &StatOf) -> Result<()> {
+pub fn stat(ctx: &mut CommandContext<'_>, args: &StatArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let stat = ctx.conn()?.stat(&path)?;
-    if ctx.printer.output == Output::Table {
+    if ctx.printer.output == OutputFormat::Table {
         return print_stat(ctx, &stat);
     }
     let mut fields = stat_fields(&stat);
-    fields.insert("kind".to_owned(), json!(kind(&stat)));
+    fields.insert("kind".to_owned(), json!(znode_kind(&stat)));
     ctx.printer.record(fields)
 }

@@ -3,17 +3,17 @@
 use serde_json::{Map, Value, json};
 
 use crate::base::failure::{Result, exit};
-use crate::output::encoding::short;
-use crate::output::printer::Output;
-use crate::output::style::Tone;
-use crate::session::client_session::Conn;
-use crate::session::context::{Context, child};
-use crate::tree::listing::start;
-use crate::tree::walk::{self, Step};
+use crate::output::encoding::data_preview;
+use crate::output::printer::OutputFormat;
+use crate::output::style::TextStyle;
+use crate::session::client_session::ClientSession;
+use crate::session::context::{CommandContext, child};
+use crate::tree::listing::listing_root;
+use crate::tree::walk::{self, WalkStep};
 
 /// Shows a subtree.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Tree {
+pub struct TreeArgs {
     /// The root of the subtree
     #[arg(default_value = "")]
     pub path: String,
@@ -28,10 +28,10 @@ pub struct Tree {
     pub data: bool,
 }
 
-pub fn tree(ctx: &mut Context<'_>, args: &Tree) -> Result<()> {
-    let path = start(ctx, &args.path)?;
+pub fn tree(ctx: &mut CommandContext<'_>, args: &TreeArgs) -> Result<()> {
+    let path = listing_root(ctx, &args.path)?;
     let conn = ctx.conn()?;
-    if ctx.printer.json() {
+    if ctx.printer.is_json() {
         let value = node_json(&conn, &path, args, args.depth.unwrap_or(usize::MAX))?;
         return ctx.printer.value(&value);
     }
@@ -41,9 +41,9 @@ pub fn tree(ctx: &mut Context<'_>, args: &Tree) -> Result<()> {
     let mut remaining: Vec<usize> = Vec::new();
     let mut count = 0u64;
     let denied = walk::visit_all(&conn, &path, depth_max, |step| {
-        ctx.go_on()?;
+        ctx.check_interrupt()?;
         count += 1;
-        let (path, depth) = step.place();
+        let (path, depth) = step.path_and_depth();
         remaining.truncate(depth);
         let mut line = String::new();
         if let Some(siblings) = remaining.last_mut() {
@@ -59,12 +59,12 @@ pub fn tree(ctx: &mut Context<'_>, args: &Tree) -> Result<()> {
         }
 
         let name = if depth == 0 { path } else { zk_wire::path::name(path) };
-        let Step::Seen(visit) = step else {
+        let WalkStep::Readable(visit) = step else {
             return ctx.printer.text(&format!("{line}{name} (not permitted)\n"));
         };
-        let tone = if visit.stat.num_children > 0 { Tone::Parent } else { Tone::Plain };
+        let tone = if visit.stat.num_children > 0 { TextStyle::Parent } else { TextStyle::Plain };
         ctx.printer.text(&std::mem::take(&mut line))?;
-        ctx.printer.painted(tone, name)?;
+        ctx.printer.styled(tone, name)?;
         if args.sizes {
             line.push_str(&format!(" ({} bytes)", visit.stat.data_length));
         }
@@ -72,21 +72,21 @@ pub fn tree(ctx: &mut Context<'_>, args: &Tree) -> Result<()> {
             && visit.stat.data_length > 0
             && let Ok((Some(data), _)) = conn.get(&visit.path, false)
         {
-            line.push_str(&format!(" = {}", short(&data, 60)));
+            line.push_str(&format!(" = {}", data_preview(&data, 60)));
         }
         remaining.push(visit.children.len());
         ctx.printer.text(&line)?;
         ctx.printer.text("\n")
     })?;
 
-    if ctx.printer.output == Output::Table {
+    if ctx.printer.output == OutputFormat::Table {
         ctx.printer.text(&format!("{count} znodes\n"))?;
     }
     denied.check("tree")
 }
 
 /// Returns a subtree as nested JSON objects. The maximum path length bounds the recursion depth.
-fn node_json(conn: &Conn, path: &str, args: &Tree, depth: usize) -> Result<Value> {
+fn node_json(conn: &ClientSession, path: &str, args: &TreeArgs, depth: usize) -> Result<Value> {
     let (names, stat) = conn.children(path, false)?;
     let mut object = Map::new();
     object.insert("name".to_owned(), json!(zk_wire::path::name(path)));
@@ -101,7 +101,7 @@ fn node_json(conn: &Conn, path: &str, args: &Tree, depth: usize) -> Result<Value
             match node_json(conn, &child(path, name), args, depth - 1) {
                 Ok(value) => children.push(value),
                 Err(failure) if failure.is_no_node() => {}
-                Err(failure) if failure.exit == exit::NO_AUTH => {
+                Err(failure) if failure.exit_code == exit::NO_AUTH => {
                     children
                         .push(json!({ "name": name, "path": child(path, name), "denied": true }));
                 }

@@ -10,20 +10,20 @@ use zk_wire::path::is_inside;
 use zkclient::multi::Write;
 
 use super::history::local_time::moment_option;
-use super::history::source::{Source, chroot, unknown_output, without_chroot};
+use super::history::source::{HistorySource, chroot, unexpected_output_error, without_chroot};
 use crate::base::error_messages::parent;
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 use crate::output::acl_text::is_shown_as;
-use crate::output::printer::{cell, printable, remark};
-use crate::output::progress::Progress;
-use crate::output::style::grouped;
-use crate::session::client_session::Conn;
-use crate::session::context::Context;
-use crate::tree::counters::{Counters, counter_of};
+use crate::output::printer::{cell, print_notice, printable};
+use crate::output::progress::ProgressIndicator;
+use crate::output::style::format_thousands;
+use crate::session::client_session::ClientSession;
+use crate::session::context::CommandContext;
+use crate::tree::counters::{SequenceCounters, counter_of};
 use crate::tree::interim_acl::{AWAITS_CHILDREN, AWAITS_DATA, is_interim};
-use crate::tree::subtree::{Node, from_json};
-use crate::tree::writer::{Counts, Existing, Writer};
+use crate::tree::subtree::{ZnodeRecord, from_json};
+use crate::tree::writer::{OnExistingZnode, SubtreeWriter, WriteSummary};
 
 /// The number of znodes to read concurrently for comparison.
 const BATCH_SIZE: usize = 200;
@@ -36,7 +36,7 @@ const EXAMPLE_PATHS_MAX: usize = 5;
 A MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
 The history is read from the server's files, so run this command with sudo on a member.
 Ephemeral znodes are not restored.")]
-pub struct Undelete {
+pub struct UndeleteArgs {
     /// The root of the subtree
     pub path: String,
     /// Restore the state just before this moment (default: the start of the most recent series of
@@ -53,12 +53,12 @@ pub struct Undelete {
     #[arg(short = 'y', long)]
     pub yes: bool,
     #[command(flatten)]
-    pub source: Source,
+    pub source: HistorySource,
 }
 
 /// The result of comparing a past znode with the current tree.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Need {
+enum RestoreStatus {
     /// The znode no longer exists and will be created.
     Missing,
     /// The znode has different data or a different ACL, and will be overwritten.
@@ -75,24 +75,27 @@ enum Need {
     Intact,
 }
 
-impl Need {
+impl RestoreStatus {
     fn needs_write(self) -> bool {
-        matches!(self, Need::Missing | Need::Overwrite | Need::Unfinished)
+        matches!(
+            self,
+            RestoreStatus::Missing | RestoreStatus::Overwrite | RestoreStatus::Unfinished
+        )
     }
 }
 
 /// An earlier state of a subtree, including the ancestors of its root.
-struct Past {
+struct PastSubtree {
     /// The first line from `zk-agent history`, which describes the point in time and the deletions.
     header: Value,
-    znodes: Vec<(String, Node, Need)>,
+    znodes: Vec<(String, ZnodeRecord, RestoreStatus)>,
     /// The recreated znodes whose sequence counters are so low that they would reuse numbers.
     low_counters: Vec<String>,
 }
 
-pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
+pub fn undelete(ctx: &mut CommandContext<'_>, args: &UndeleteArgs) -> Result<()> {
     let root = ctx.path(&args.path)?;
-    let mut past = Past::read(ctx, &root, args)?;
+    let mut past = PastSubtree::read(ctx, &root, args)?;
     let conn = ctx.conn()?;
     let mut conn = &*conn;
     // Znodes left by an interrupted run may be accessible only to the identity that created them.
@@ -104,7 +107,7 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
     past.compare(ctx, conn, &root, args.overwrite)?;
     let warnings = past.warnings();
     for warning in &warnings {
-        remark(warning);
+        print_notice(warning);
     }
     let total = past.znodes.len();
     let summary = past.summary();
@@ -115,7 +118,7 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
 
     if past.znodes.is_empty() && past.low_counters.is_empty() {
         restorable?;
-        return Err(Failure::new(
+        return Err(CommandFailure::new(
             exit::NO_NODE,
             format!(
                 "undelete {root}: nothing to restore, because all persistent znodes from before \
@@ -126,12 +129,12 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
     }
 
     if args.dry_run || args.yes {
-        remark(&summary);
-    } else if !host::confirmed(&format!("{summary}. Continue?"))? {
+        print_notice(&summary);
+    } else if !host::ask_confirmation(&format!("{summary}. Continue?"))? {
         let message = format!(
             "{summary}: not confirmed; use --yes to restore the znodes, or -n to list them"
         );
-        return Err(Failure::new(exit::UNCONFIRMED, message));
+        return Err(CommandFailure::new(exit::UNCONFIRMED, message));
     }
     if args.dry_run {
         return ctx
@@ -142,7 +145,7 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
 
     let skipped = (total - past.znodes.len()) as u64;
     let counts = past.write(ctx, conn, counters, args.overwrite).map_err(|failure| {
-        failure.within(format_args!(
+        failure.with_context(format_args!(
             "undelete {root} is not complete, and some ACLs may not be final; run it again with \
              --before {before}"
         ))
@@ -151,7 +154,7 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
     let mut fields = Map::new();
     fields.insert("written".to_owned(), json!(counts.written));
     fields.insert("skipped".to_owned(), json!(counts.skipped + skipped));
-    if ctx.printer.json() {
+    if ctx.printer.is_json() {
         fields.insert("warnings".to_owned(), json!(warnings));
     }
     ctx.printer.record(fields)?;
@@ -162,7 +165,7 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
             "undelete {root}: another client created {count} of the znodes in the meantime; \
              {remedy}"
         );
-        return Err(Failure::new(exit::EXISTS, message));
+        return Err(CommandFailure::new(exit::EXISTS, message));
     }
     restorable
 }
@@ -171,8 +174,8 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
 ///
 /// Finding this transaction in a server's files proves that they are up to date and belong to this
 /// ensemble.
-fn commit_marker_txn(ctx: &Context<'_>) -> Result<i64> {
-    let conn = Conn::open(&ctx.target)?;
+fn commit_marker_txn(ctx: &CommandContext<'_>) -> Result<i64> {
+    let conn = ClientSession::open(&ctx.target)?;
     // Opening a local session does not log a transaction, but a check does, even if it fails.
     conn.multi(&[Write::Check("/", -1)])?;
     let session = conn.id();
@@ -180,8 +183,8 @@ fn commit_marker_txn(ctx: &Context<'_>) -> Result<i64> {
     Ok(session)
 }
 
-impl Past {
-    fn read(ctx: &Context<'_>, root: &str, args: &Undelete) -> Result<Past> {
+impl PastSubtree {
+    fn read(ctx: &CommandContext<'_>, root: &str, args: &UndeleteArgs) -> Result<PastSubtree> {
         let mut options = vec!["--for-undelete".to_owned()];
         if let Some(text) = &args.before {
             options.push(moment_option("before", text)?);
@@ -192,27 +195,27 @@ impl Past {
 
         let (stdout, result) = args.source.read(ctx, root, &options)?;
         result?;
-        let mut lines = str::from_utf8(&stdout).map_err(|_| unknown_output())?.lines();
+        let mut lines = str::from_utf8(&stdout).map_err(|_| unexpected_output_error())?.lines();
         let header = lines.next().and_then(|line| serde_json::from_str::<Value>(line).ok());
-        let header = header.ok_or_else(unknown_output)?;
+        let header = header.ok_or_else(unexpected_output_error)?;
         let chroot = chroot(ctx);
 
         let mut znodes = Vec::new();
         for line in lines {
             let (path, node) = from_json(line)?;
             if let Some(path) = without_chroot(&chroot, &path) {
-                znodes.push((path.to_owned(), node, Need::Intact));
+                znodes.push((path.to_owned(), node, RestoreStatus::Intact));
             }
         }
-        Ok(Past { header, znodes, low_counters: Vec::new() })
+        Ok(PastSubtree { header, znodes, low_counters: Vec::new() })
     }
 
     /// Compares each past znode with the current tree and sets its status. Ancestors of `root` are
     /// created if they are missing, but are never overwritten.
     fn compare(
         &mut self,
-        ctx: &Context<'_>,
-        conn: &Conn,
+        ctx: &CommandContext<'_>,
+        conn: &ClientSession,
         root: &str,
         overwrites: bool,
     ) -> Result<()> {
@@ -222,7 +225,7 @@ impl Past {
         // Descendants directly follow their ancestor, so only the latest ephemeral znode matters.
         let mut ephemeral: Option<String> = None;
         for batch in self.znodes.chunks_mut(BATCH_SIZE) {
-            ctx.go_on()?;
+            ctx.check_interrupt()?;
             let requests = batch.iter().map(start_reads).collect::<Result<Vec<_>>>()?;
             for ((path, node, status), (acl, data)) in batch.iter_mut().zip(requests) {
                 let acl = acl.wait();
@@ -235,10 +238,12 @@ impl Past {
                 }
                 *status = match (acl, data.wait()) {
                     _ if ephemeral.as_ref().is_some_and(|ancestor| is_inside(ancestor, path)) => {
-                        Need::Ephemeral
+                        RestoreStatus::Ephemeral
                     }
-                    (Err(failure), _) | (_, Err(failure)) if failure.is_no_node() => Need::Missing,
-                    (Err(failure), _) | (_, Err(failure)) if failure.exit != exit::NO_AUTH => {
+                    (Err(failure), _) | (_, Err(failure)) if failure.is_no_node() => {
+                        RestoreStatus::Missing
+                    }
+                    (Err(failure), _) | (_, Err(failure)) if failure.exit_code != exit::NO_AUTH => {
                         return Err(failure);
                     }
                     (Ok((acl, stat)), _)
@@ -247,18 +252,18 @@ impl Past {
                                 .iter()
                                 .any(|perms| is_interim(&acl, &node.acl, *perms)) =>
                     {
-                        Need::Unfinished
+                        RestoreStatus::Unfinished
                     }
-                    (Err(_), _) if is_numbered && path == parent(root) => Need::Unreadable,
-                    _ if !is_inside(root, path) => Need::Intact,
+                    (Err(_), _) if is_numbered && path == parent(root) => RestoreStatus::Unreadable,
+                    _ if !is_inside(root, path) => RestoreStatus::Intact,
                     (Ok((acl, _)), Ok((data, _)))
                         if is_shown_as(&node.acl, &acl) && data == node.data =>
                     {
-                        Need::Intact
+                        RestoreStatus::Intact
                     }
-                    (Err(_), _) | (_, Err(_)) => Need::Unreadable,
-                    _ if overwrites => Need::Overwrite,
-                    _ => Need::Differs,
+                    (Err(_), _) | (_, Err(_)) => RestoreStatus::Unreadable,
+                    _ if overwrites => RestoreStatus::Overwrite,
+                    _ => RestoreStatus::Differs,
                 };
             }
         }
@@ -267,35 +272,37 @@ impl Past {
 
     /// Returns an error if some of the requested znodes cannot be restored.
     fn check_restorable(&self, root: &str, overwrites: bool) -> Result<()> {
-        let (code, message) =
-            match (self.format_count(Need::Unreadable), self.format_count(Need::Ephemeral)) {
-                (Some(count), _) if overwrites => {
-                    let remedy = "log in with --auth or --user";
-                    (
-                        exit::NO_AUTH,
-                        format!("cannot overwrite {count} without read permission; {remedy}"),
-                    )
-                }
-                (_, Some(count)) => {
-                    let remedy = "try again when it is gone";
-                    (exit::EXISTS, format!("an ephemeral znode is in the way of {count}; {remedy}"))
-                }
-                _ => return Ok(()),
-            };
-        Err(Failure::new(code, format!("undelete {root}: {message}")))
+        let (code, message) = match (
+            self.format_count(RestoreStatus::Unreadable),
+            self.format_count(RestoreStatus::Ephemeral),
+        ) {
+            (Some(count), _) if overwrites => {
+                let remedy = "log in with --auth or --user";
+                (
+                    exit::NO_AUTH,
+                    format!("cannot overwrite {count} without read permission; {remedy}"),
+                )
+            }
+            (_, Some(count)) => {
+                let remedy = "try again when it is gone";
+                (exit::EXISTS, format!("an ephemeral znode is in the way of {count}; {remedy}"))
+            }
+            _ => return Ok(()),
+        };
+        Err(CommandFailure::new(code, format!("undelete {root}: {message}")))
     }
 
     /// Formats the number of znodes with this status, such as "3 znodes". Returns `None` for zero.
-    fn format_count(&self, wanted: Need) -> Option<String> {
+    fn format_count(&self, wanted: RestoreStatus) -> Option<String> {
         match self.znodes.iter().filter(|(.., status)| *status == wanted).count() {
             0 => None,
             1 => Some("1 znode".to_owned()),
-            count => Some(format!("{} znodes", grouped(count as u64))),
+            count => Some(format!("{} znodes", format_thousands(count as u64))),
         }
     }
 
     /// Formats the number of znodes with this status, followed by the first few paths.
-    fn format_with_examples(&self, wanted: Need) -> Option<String> {
+    fn format_with_examples(&self, wanted: RestoreStatus) -> Option<String> {
         let count = self.format_count(wanted)?;
         let matching = self.znodes.iter().filter(|(.., status)| *status == wanted);
         let mut paths = matching.map(|(path, ..)| printable(path));
@@ -328,12 +335,12 @@ impl Past {
                  zkctl history -R"
             ));
         }
-        if let Some(count) = self.format_with_examples(Need::Differs) {
+        if let Some(count) = self.format_with_examples(RestoreStatus::Differs) {
             warnings.push(format!(
                 "the data or ACL has changed for {count}; use --overwrite to restore the old values"
             ));
         }
-        if let Some(count) = self.format_with_examples(Need::Unreadable) {
+        if let Some(count) = self.format_with_examples(RestoreStatus::Unreadable) {
             warnings.push(format!(
                 "some znodes cannot be read, so their data may differ and their sequence counters \
                  may be too low: {count}; try again with --auth or --user"
@@ -344,9 +351,9 @@ impl Past {
 
     fn summary(&self) -> String {
         let verbs = [
-            (Need::Missing, "create"),
-            (Need::Overwrite, "overwrite"),
-            (Need::Unfinished, "finish"),
+            (RestoreStatus::Missing, "create"),
+            (RestoreStatus::Overwrite, "overwrite"),
+            (RestoreStatus::Unfinished, "finish"),
         ];
         let mut parts = Vec::new();
         for (status, verb) in verbs {
@@ -357,7 +364,7 @@ impl Past {
         let skipped =
             self.znodes.iter().filter(|(.., status)| !status.needs_write()).count() as u64;
         if skipped > 0 {
-            parts.push(format!("{} to skip", grouped(skipped)));
+            parts.push(format!("{} to skip", format_thousands(skipped)));
         }
         if !self.low_counters.is_empty() {
             parts.push("sequence counters to raise".to_owned());
@@ -374,11 +381,11 @@ impl Past {
         printable(&parts.join(", "))
     }
 
-    fn counters(&self) -> Counters {
-        let mut counters = Counters::default();
+    fn counters(&self) -> SequenceCounters {
+        let mut counters = SequenceCounters::default();
         for (path, _, status) in &self.znodes {
-            if *status == Need::Missing {
-                counters.expect(path);
+            if *status == RestoreStatus::Missing {
+                counters.register(path);
             }
         }
         for path in &self.low_counters {
@@ -386,29 +393,30 @@ impl Past {
         }
         // An application may have recreated a parent, which resets its sequence counter.
         for (path, node, _) in &self.znodes {
-            counters.keep(path, node.counter);
+            counters.record_source_counter(path, node.counter);
         }
         counters
     }
 
     fn write(
         self,
-        ctx: &Context<'_>,
-        conn: &Conn,
-        counters: Counters,
+        ctx: &CommandContext<'_>,
+        conn: &ClientSession,
+        counters: SequenceCounters,
         overwrites: bool,
-    ) -> Result<Counts> {
-        let existing = if overwrites { Existing::Overwrite } else { Existing::Skip };
-        let mut writer = Writer::new(conn, existing, true, true, counters);
-        let progress = Progress::start(ctx.shows_progress(), "restoring", self.znodes.len() as u64);
+    ) -> Result<WriteSummary> {
+        let existing = if overwrites { OnExistingZnode::Overwrite } else { OnExistingZnode::Skip };
+        let mut writer = SubtreeWriter::new(conn, existing, true, true, counters);
+        let progress =
+            ProgressIndicator::start(ctx.shows_progress(), "restoring", self.znodes.len() as u64);
 
         // If a write fails, the parents keep their interim ACLs, so that this user can resume
         // later.
         for (path, node, status) in self.znodes {
-            ctx.go_on()?;
+            ctx.check_interrupt()?;
             progress.add(1);
             match status {
-                Need::Unfinished => writer.put_unfinished(path, node)?,
+                RestoreStatus::Unfinished => writer.put_unfinished(path, node)?,
                 _ => writer.put(path, node)?,
             }
         }

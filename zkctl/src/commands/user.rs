@@ -12,82 +12,82 @@ use serde_json::json;
 use zk_config::ServerConfig;
 use zk_config::names::SASL_USERS as USERS;
 use zk_secure::sasl::digest::user_lines;
-use zk_wire::properties::Document;
+use zk_wire::properties::PropertiesDocument;
 
 use crate::base::durable::{FileAccess, IfExists, write_file};
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::host::{self, of_file};
-use crate::base::password::{Password, user_name};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::{self, file_failure};
+use crate::base::password::{PasswordArgs, parse_user_name};
 use crate::base::zoo_cfg;
-use crate::output::printer::remark;
-use crate::session::context::Context;
+use crate::output::printer::print_notice;
+use crate::session::context::CommandContext;
 
 /// Manages the users of this host's server.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum UserCommand {
     /// Add a user or change a user's password; run this on each member
-    Add(Add),
+    Add(AddUserArgs),
     /// Remove a user; run this on each member
-    Remove(User),
+    Remove(UserArgs),
     /// List the users of this host's server
-    List(Conf),
+    List(UserConfigArgs),
 }
 
 /// The option that selects the servers' configuration files.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Conf {
+pub struct UserConfigArgs {
     /// The server's configuration file. If this host runs several servers, give one file for each
-    #[arg(long, value_name = "FILE", default_value = zoo_cfg::PACKAGED, num_args = 1..)]
+    #[arg(long, value_name = "FILE", default_value = zoo_cfg::PACKAGED_PATH, num_args = 1..)]
     pub conf: Vec<PathBuf>,
 }
 
 /// The arguments that identify a user on this host's servers.
 #[derive(Clone, Debug, clap::Args)]
-pub struct User {
+pub struct UserArgs {
     /// The user name. Its identity in ACLs is sasl:NAME
-    #[arg(value_parser = user_name)]
+    #[arg(value_parser = parse_name_argument)]
     pub name: String,
     #[command(flatten)]
-    pub conf: Conf,
+    pub conf: UserConfigArgs,
 }
 
 /// Adds a user or changes a user's password.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Add {
+pub struct AddUserArgs {
     #[command(flatten)]
-    pub user: User,
+    pub user: UserArgs,
     /// Make the user an administrator, who bypasses all ACLs
     #[arg(long = "super")]
     pub is_super: bool,
     #[command(flatten)]
-    pub password: Password,
+    pub password: PasswordArgs,
 }
 
 /// A server's configuration file and its users file, which may not exist yet.
 #[derive(Clone)]
-struct Files {
+struct UserFiles {
     conf: PathBuf,
-    settings: Document,
+    settings: PropertiesDocument,
     path: PathBuf,
     lines: Vec<String>,
 }
 
-fn parse_user_name(line: &str) -> Option<&str> {
+fn parse_name_argument(line: &str) -> Option<&str> {
     if line.starts_with('#') {
         return None;
     }
     line.split_once(':').map(|(name, _)| name)
 }
 
-impl Files {
-    fn read(conf: &Path) -> Result<Files> {
-        let conf = std::path::absolute(conf).map_err(|error| of_file(conf, &error))?;
+impl UserFiles {
+    fn read(conf: &Path) -> Result<UserFiles> {
+        let conf = std::path::absolute(conf).map_err(|error| file_failure(conf, &error))?;
         if conf.try_exists().is_ok_and(|exists| !exists) {
             let message = format!(
                 "{} does not exist; specify the server's configuration file with --conf",
                 conf.display()
             );
-            return Err(Failure::new(exit::FAILED, message));
+            return Err(CommandFailure::new(exit::FAILED, message));
         }
 
         let settings = zoo_cfg::read(&conf)?;
@@ -99,7 +99,7 @@ impl Files {
         };
         let path = settings.path(USERS).map_or(default_path, PathBuf::from);
         let refused = |reason: String| {
-            Err(Failure::new(exit::FAILED, format!("{}: {reason}", conf.display())))
+            Err(CommandFailure::new(exit::FAILED, format!("{}: {reason}", conf.display())))
         };
         if path.is_relative() {
             return refused(format!(
@@ -107,7 +107,7 @@ impl Files {
             ));
         }
 
-        let exists = path.try_exists().map_err(|error| of_file(&path, &error))?;
+        let exists = path.try_exists().map_err(|error| file_failure(&path, &error))?;
         let text = if exists { host::read(&path)? } else { String::new() };
         if settings.value(USERS).is_none() && !text.is_empty() {
             return refused(format!(
@@ -116,7 +116,7 @@ impl Files {
             ));
         }
         let lines = user_lines(text.trim_start_matches('\u{feff}')).map(str::to_owned).collect();
-        Ok(Files { conf, settings, path, lines })
+        Ok(UserFiles { conf, settings, path, lines })
     }
 
     /// Returns the configuration keys that make this user an administrator.
@@ -146,7 +146,7 @@ impl Files {
         if !self.lines.iter().any(|line| parse_user_name(line) == Some(name)) {
             let message =
                 format!("{} has no user {name}; see zkctl user list", self.path.display());
-            return Err(Failure::new(exit::NO, message));
+            return Err(CommandFailure::new(exit::CHECK_FAILED, message));
         }
         self.lines.retain(|line| parse_user_name(line) != Some(name));
         let keys = self.super_keys(name);
@@ -173,12 +173,14 @@ impl Files {
             Some(data) => {
                 Some(unistd::User::from_uid(data.uid().into())?.map_or(data.gid(), group))
             }
-            None if unistd::geteuid().is_root() => unistd::User::from_name(host::USER)?.map(group),
+            None if unistd::geteuid().is_root() => {
+                unistd::User::from_name(host::SERVICE_USER)?.map(group)
+            }
             None => None,
         })
     }
 
-    fn write(&self, previous: &Files) -> Result<()> {
+    fn write(&self, previous: &UserFiles) -> Result<()> {
         host::write(
             &self.path,
             &self.lines.iter().map(|line| format!("{line}\n")).collect::<String>(),
@@ -191,30 +193,31 @@ impl Files {
     }
 
     fn check(&self) -> Result<()> {
-        let output = host::run(Command::new(host::agent()?).arg("check-config").arg(&self.conf))?;
+        let output =
+            host::run(Command::new(host::find_agent()?).arg("check-config").arg(&self.conf))?;
         match output.code {
             0 => Ok(()),
-            _ => Err(Failure::new(
+            _ => Err(CommandFailure::new(
                 exit::FAILED,
                 format!(
                     "the server would reject the new configuration, so nothing was changed: {}",
-                    output.error
+                    output.stderr
                 ),
             )),
         }
     }
 }
 
-fn change(confs: &[PathBuf], edit: impl Fn(&mut Files) -> Result<()>) -> Result<()> {
+fn change(confs: &[PathBuf], edit: impl Fn(&mut UserFiles) -> Result<()>) -> Result<()> {
     let mut needs_restart = false;
     for conf in confs {
-        let old = Files::read(conf)?;
+        let old = UserFiles::read(conf)?;
         let mut new = old.clone();
         edit(&mut new)?;
 
         let is_new = !new.path.exists();
         if is_new {
-            new.create().map_err(|error| of_file(&new.path, &error))?;
+            new.create().map_err(|error| file_failure(&new.path, &error))?;
         }
         if let Err(failure) = new.write(&old).and_then(|()| new.check()) {
             old.write(&new)?;
@@ -227,12 +230,12 @@ fn change(confs: &[PathBuf], edit: impl Fn(&mut Files) -> Result<()>) -> Result<
     }
 
     if needs_restart {
-        remark(
+        print_notice(
             "the change takes effect at the server's next start; run the same command on the \
              other members' hosts, then restart the members one at a time",
         );
     } else {
-        remark(
+        print_notice(
             "the server applies the change within ten seconds; run the same command on the other \
              members' hosts",
         );
@@ -240,21 +243,21 @@ fn change(confs: &[PathBuf], edit: impl Fn(&mut Files) -> Result<()>) -> Result<
     Ok(())
 }
 
-pub fn run(ctx: &mut Context<'_>, command: &UserCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext<'_>, command: &UserCommand) -> Result<()> {
     match command {
-        UserCommand::Add(Add { user, is_super, password }) => {
+        UserCommand::Add(AddUserArgs { user, is_super, password }) => {
             // Report unreadable files before prompting for the password.
             for conf in &user.conf.conf {
-                Files::read(conf)?;
+                UserFiles::read(conf)?;
             }
             let password = password.read()?;
             change(&user.conf.conf, |files| files.add(&user.name, &password, *is_super))
         }
         UserCommand::Remove(user) => change(&user.conf.conf, |files| files.remove(&user.name)),
-        UserCommand::List(Conf { conf }) => {
+        UserCommand::List(UserConfigArgs { conf }) => {
             let mut rows = Vec::new();
             for path in conf {
-                let files = Files::read(path)?;
+                let files = UserFiles::read(path)?;
                 let row = |name| {
                     vec![json!(name), json!(!files.super_keys(name).is_empty()), json!(files.path)]
                 };

@@ -1,14 +1,14 @@
 //! The `wait` command, which blocks until a znode meets a condition.
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::commands::watch::SLICE;
-use crate::session::client_session::Conn;
-use crate::session::context::Context;
-use crate::session::event_feed::Feed;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::commands::watch::EVENT_WAIT_MAX;
+use crate::session::client_session::ClientSession;
+use crate::session::context::CommandContext;
+use crate::session::event_feed::EventFeed;
 
 /// Waits for a znode to meet a condition, or for servers to become ready.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Wait {
+pub struct WaitArgs {
     /// The znode
     #[arg(required_unless_present_any = ["quorum", "synced"])]
     pub path: Option<String>,
@@ -29,10 +29,10 @@ pub struct Wait {
     pub children: Option<usize>,
 }
 
-impl Wait {
+impl WaitArgs {
     /// Returns whether the condition is met, and sets a watch that notifies `feed` of the next
     /// change.
-    fn is_satisfied(&self, conn: &Conn, path: &str, feed: &Feed) -> Result<bool> {
+    fn is_satisfied(&self, conn: &ClientSession, path: &str, feed: &EventFeed) -> Result<bool> {
         let result = match (&self.data, self.children) {
             (Some(text), _) => conn.get_watched(path, feed).map(|data| data == text.as_bytes()),
             (None, Some(minimum)) => {
@@ -63,21 +63,21 @@ impl Wait {
     }
 }
 
-pub fn wait(ctx: &mut Context<'_>, args: &Wait) -> Result<()> {
+pub fn wait(ctx: &mut CommandContext<'_>, args: &WaitArgs) -> Result<()> {
     let path = ctx.path(args.path.as_deref().unwrap_or_default())?;
     let conn = ctx.conn()?;
-    let feed = Feed::default();
+    let feed = EventFeed::default();
     while !args.is_satisfied(&conn, &path, &feed)? {
         // Wait for an event, then check again.
         loop {
-            ctx.go_on()?;
-            let wait = ctx.left().map_or(SLICE, |left| left.min(SLICE));
+            ctx.check_interrupt()?;
+            let wait = ctx.time_left().map_or(EVENT_WAIT_MAX, |left| left.min(EVENT_WAIT_MAX));
             if wait.is_zero() {
                 let ms = ctx.limit.unwrap_or_default().as_millis();
                 let message = format!("wait {path}: {} after {ms} ms", args.unmet_condition());
-                return Err(Failure::new(exit::TIMEOUT, message));
+                return Err(CommandFailure::new(exit::TIMEOUT, message));
             }
-            if conn.next_of(&feed, wait)?.is_some() {
+            if conn.next_event_on(&feed, wait)?.is_some() {
                 break;
             }
         }

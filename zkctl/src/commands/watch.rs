@@ -8,19 +8,19 @@ use serde_json::{Map, Value, json};
 use zk_wire::watch::event;
 use zkclient::calls::{AddWatchMode, WatcherType};
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::output::encoding::{put_data, short};
-use crate::output::printer::remark;
-use crate::session::client_session::Conn;
-use crate::session::context::Context;
-use crate::session::event_feed::{Event, Feed};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::output::encoding::{data_preview, put_data};
+use crate::output::printer::print_notice;
+use crate::session::client_session::ClientSession;
+use crate::session::context::CommandContext;
+use crate::session::event_feed::{EventFeed, ZnodeEvent};
 
 /// The maximum time to wait for an event before checking for an interrupt.
-pub const SLICE: Duration = Duration::from_millis(200);
+pub const EVENT_WAIT_MAX: Duration = Duration::from_millis(200);
 
 /// Prints one line for each change in a subtree, until interrupted.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Watch {
+pub struct WatchArgs {
     /// The znode, which does not have to exist yet
     pub path: String,
     /// Watch only the znode and its child list, instead of all descendants
@@ -39,7 +39,7 @@ pub struct Watch {
 
 /// Sets a persistent watch on a znode; the shell prints its events.
 #[derive(Clone, Debug, clap::Args)]
-pub struct AddWatch {
+pub struct AddWatchArgs {
     /// The znode
     pub path: String,
     /// The watch mode
@@ -50,7 +50,7 @@ pub struct AddWatch {
 
 /// Removes this session's watches from a znode.
 #[derive(Clone, Debug, clap::Args)]
-pub struct RemoveWatches {
+pub struct RemoveWatchesArgs {
     /// The znode
     pub path: String,
     /// Remove child watches
@@ -82,7 +82,7 @@ pub fn kind_name(kind: i32) -> &'static str {
 }
 
 /// Formats an event as one line of JSON or tab-separated text.
-pub fn event_line(json: bool, event: &Event, data: Option<&[u8]>) -> String {
+pub fn event_line(json: bool, event: &ZnodeEvent, data: Option<&[u8]>) -> String {
     let kind = kind_name(event.kind);
     if json {
         let mut object = Map::new();
@@ -95,75 +95,87 @@ pub fn event_line(json: bool, event: &Event, data: Option<&[u8]>) -> String {
         return Value::Object(object).to_string();
     }
     match data {
-        Some(data) => format!("{kind}\t{}\t{}", event.path, short(data, 200)),
+        Some(data) => format!("{kind}\t{}\t{}", event.path, data_preview(data, 200)),
         None => format!("{kind}\t{}", event.path),
     }
 }
 
-pub fn print_event(ctx: &mut Context<'_>, event: &Event, data: Option<&[u8]>) -> Result<()> {
-    let line = event_line(ctx.printer.json(), event, data);
+pub fn print_event(
+    ctx: &mut CommandContext<'_>,
+    event: &ZnodeEvent,
+    data: Option<&[u8]>,
+) -> Result<()> {
+    let line = event_line(ctx.printer.is_json(), event, data);
     ctx.printer.line(&line)
 }
 
-pub fn watch(ctx: &mut Context<'_>, args: &Watch) -> Result<()> {
+pub fn watch(ctx: &mut CommandContext<'_>, args: &WatchArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let conn = ctx.conn()?;
     let mode = if args.one { AddWatchMode::Persistent } else { AddWatchMode::PersistentRecursive };
-    let feed = conn.follow(&path, mode)?;
+    let feed = conn.subscribe(&path, mode)?;
     if std::io::stderr().is_terminal() {
-        remark(&format!("watching {path}; press Ctrl-C to stop"));
+        print_notice(&format!("watching {path}; press Ctrl-C to stop"));
     }
     let result = follow(ctx, &conn, &feed, args);
     // Remove the watch, because the shell's session outlives this command. This fails on servers
     // older than 3.9, but the events are discarded anyway.
     if ctx.cwd.is_some() {
-        let _ = conn.unfollow(&path, mode, &feed);
+        let _ = conn.unsubscribe(&path, mode, &feed);
     }
     result
 }
 
 /// A monitor that reports disconnects and reconnects on standard error.
-struct Presence {
+struct ConnectionMonitor {
     connects: u64,
     is_disconnected: bool,
 }
 
-impl Presence {
-    fn report(&mut self, conn: &Conn) {
+impl ConnectionMonitor {
+    fn report(&mut self, conn: &ClientSession) {
         // The counter reveals a reconnect even if it happened entirely between two calls.
         let connects = conn.client().counters().connects;
         let has_reconnected = connects != self.connects;
         let is_connected = conn.client().state().is_connected();
         if !self.is_disconnected && (has_reconnected || !is_connected) {
             self.is_disconnected = true;
-            remark(&format!("watch: the connection to {} was lost; reconnecting", conn.servers()));
+            print_notice(&format!(
+                "watch: the connection to {} was lost; reconnecting",
+                conn.servers()
+            ));
         }
         if has_reconnected && is_connected {
-            *self = Presence { connects, is_disconnected: false };
-            remark("watch: connected again; changes in the meantime may be missing");
+            *self = ConnectionMonitor { connects, is_disconnected: false };
+            print_notice("watch: connected again; changes in the meantime may be missing");
         }
     }
 }
 
-fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, args: &Watch) -> Result<()> {
+fn follow(
+    ctx: &mut CommandContext<'_>,
+    conn: &ClientSession,
+    feed: &EventFeed,
+    args: &WatchArgs,
+) -> Result<()> {
     let mut seen = 0;
     let mut monitor =
-        Presence { connects: conn.client().counters().connects, is_disconnected: false };
+        ConnectionMonitor { connects: conn.client().counters().connects, is_disconnected: false };
     while args.count.is_none_or(|count| seen < count) {
-        ctx.go_on()?;
-        let wait = ctx.left().map_or(SLICE, |left| left.min(SLICE));
+        ctx.check_interrupt()?;
+        let wait = ctx.time_left().map_or(EVENT_WAIT_MAX, |left| left.min(EVENT_WAIT_MAX));
         if wait.is_zero() {
             return match args.count {
                 None => Ok(()),
                 Some(count) => {
                     let message =
                         format!("watch {}: timed out after {seen} of {count} changes", args.path);
-                    Err(Failure::new(exit::TIMEOUT, message))
+                    Err(CommandFailure::new(exit::TIMEOUT, message))
                 }
             };
         }
 
-        let event = conn.next_of(feed, wait)?;
+        let event = conn.next_event_on(feed, wait)?;
         monitor.report(conn);
         let Some(event) = event else { continue };
         seen += 1;
@@ -184,14 +196,14 @@ fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, args: &Watch) -> Resu
                 .status();
             if let Err(error) = status {
                 let message = format!("watch --exec {command:?}: {error}");
-                return Err(Failure::new(exit::FAILED, message));
+                return Err(CommandFailure::new(exit::FAILED, message));
             }
         }
     }
     Ok(())
 }
 
-pub fn add_watch(ctx: &mut Context<'_>, args: &AddWatch) -> Result<()> {
+pub fn add_watch(ctx: &mut CommandContext<'_>, args: &AddWatchArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let mode = if args.mode.eq_ignore_ascii_case("PERSISTENT") {
         AddWatchMode::Persistent
@@ -201,7 +213,7 @@ pub fn add_watch(ctx: &mut Context<'_>, args: &AddWatch) -> Result<()> {
     ctx.conn()?.add_watch(&path, mode)
 }
 
-pub fn remove_watches(ctx: &mut Context<'_>, args: &RemoveWatches) -> Result<()> {
+pub fn remove_watches(ctx: &mut CommandContext<'_>, args: &RemoveWatchesArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let kind = match (args.children, args.data, args.persistent, args.recursive) {
         (true, ..) => WatcherType::Children,

@@ -3,35 +3,35 @@
 use serde_json::json;
 use zk_wire::wording::{is_refusal, printable};
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::ensemble::servers::{limit, servers};
-use crate::session::context::Context;
-use crate::session::four_letter::{Answer, WORDS, ask, fields, remedy};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::ensemble::servers::{request_timeout, servers};
+use crate::session::context::CommandContext;
+use crate::session::four_letter::{WORDS, WordResponse, ask, fields, forbidden_message};
 
 /// Sends a four-letter word and prints the response.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Word {
+pub struct WordArgs {
     /// The four-letter word, such as srvr, mntr, conf, cons or ruok
     pub word: String,
 }
 
 /// Sends the word to every server. If any of them fail, returns the last error.
-pub fn word(ctx: &mut Context<'_>, args: &Word) -> Result<()> {
+pub fn word(ctx: &mut CommandContext<'_>, args: &WordArgs) -> Result<()> {
     if !WORDS.iter().any(|word| args.word.starts_with(word)) {
         let message =
             format!("word: unknown word {:?}; valid words are {}", args.word, WORDS.join(", "));
-        return Err(Failure::usage(message));
+        return Err(CommandFailure::usage(message));
     }
 
     let mut last_failure = None;
     let servers = servers(ctx, false)?;
     for server in &servers {
-        match ask(server, &args.word, limit(ctx)) {
-            Answer::Text(text) if is_refusal(&text) => {
+        match ask(server, &args.word, request_timeout(ctx)) {
+            WordResponse::Text(text) if is_refusal(&text) => {
                 let message = format!("word {server}: {}", printable(text.trim_end()));
-                last_failure = Some(Failure::new(exit::FAILED, message));
+                last_failure = Some(CommandFailure::new(exit::FAILED, message));
             }
-            Answer::Text(text) if ctx.printer.json() => {
+            WordResponse::Text(text) if ctx.printer.is_json() => {
                 let fields = fields(&text);
                 if fields.is_empty() {
                     ctx.printer.value(&json!({ "server": server, "text": text }))?;
@@ -39,7 +39,7 @@ pub fn word(ctx: &mut Context<'_>, args: &Word) -> Result<()> {
                     ctx.printer.value(&json!({ "server": server, "fields": fields }))?;
                 }
             }
-            Answer::Text(text) => {
+            WordResponse::Text(text) => {
                 if servers.len() > 1 {
                     ctx.printer.line(&format!("# {server}"))?;
                 }
@@ -48,19 +48,19 @@ pub fn word(ctx: &mut Context<'_>, args: &Word) -> Result<()> {
                     ctx.printer.text("\n")?;
                 }
             }
-            Answer::Forbidden => {
-                let message = format!("word {server}: {}", remedy(&args.word));
-                last_failure = Some(Failure::new(exit::FAILED, message));
+            WordResponse::Forbidden => {
+                let message = format!("word {server}: {}", forbidden_message(&args.word));
+                last_failure = Some(CommandFailure::new(exit::FAILED, message));
             }
-            Answer::NotServing => {
+            WordResponse::NotServing => {
                 let message = format!("word {server}: the server is running, but has no quorum");
-                last_failure = Some(Failure::new(exit::FAILED, message));
+                last_failure = Some(CommandFailure::new(exit::FAILED, message));
             }
-            Answer::Unreached(reason) => {
+            WordResponse::Unreachable(reason) => {
                 let message = format!(
                     "word {server}: cannot reach the server: {reason}; choose another with -s"
                 );
-                last_failure = Some(Failure::new(exit::NOT_REACHED, message));
+                last_failure = Some(CommandFailure::new(exit::UNREACHABLE, message));
             }
         }
     }

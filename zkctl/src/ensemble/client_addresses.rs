@@ -3,7 +3,7 @@
 //! A `server.N` line usually includes the plaintext port. It rarely includes a TLS port, because
 //! ZooKeeper rejects that before 3.10. If the port is missing, it is taken from `-s`.
 
-use zk_wire::ensemble::{HostPort, Server, is_wildcard};
+use zk_wire::ensemble::{HostPort, MemberSpec, is_wildcard};
 
 use crate::session::four_letter::host;
 use crate::session::secure;
@@ -21,13 +21,13 @@ pub struct ClientAddresses {
 }
 
 /// Formats `host:port`, putting an IPv6 address in brackets.
-pub fn joined(host: &str, port: &str) -> String {
+pub fn join_host_port(host: &str, port: &str) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// Returns the host that clients should connect to. A wildcard address is replaced with the host of
 /// the quorum address.
-fn host_of<'a>(server: &'a Server, endpoint: Option<&'a HostPort>) -> &'a str {
+fn host_of<'a>(server: &'a MemberSpec, endpoint: Option<&'a HostPort>) -> &'a str {
     let endpoint = endpoint.map(|endpoint| endpoint.host.as_str());
     endpoint
         .filter(|host| !host.is_empty() && !is_wildcard(host))
@@ -35,9 +35,9 @@ fn host_of<'a>(server: &'a Server, endpoint: Option<&'a HostPort>) -> &'a str {
 }
 
 /// Returns the plaintext client address in a `server.N` line, if it has one.
-pub fn plain(server: &Server) -> Option<String> {
+pub fn plaintext_address(server: &MemberSpec) -> Option<String> {
     let endpoint = server.client.as_ref()?;
-    Some(joined(host_of(server, Some(endpoint)), &endpoint.port.to_string()))
+    Some(join_host_port(host_of(server, Some(endpoint)), &endpoint.port.to_string()))
 }
 
 impl ClientAddresses {
@@ -52,18 +52,20 @@ impl ClientAddresses {
     }
 
     /// Returns whether the member's port must be guessed because its `server.N` line has none.
-    pub fn guesses(&self, server: &Server) -> bool {
+    pub fn must_guess_port(&self, server: &MemberSpec) -> bool {
         if self.tls { server.secure_client.is_none() } else { server.client.is_none() }
     }
 
     /// Returns a member's client address, taking the port from `-s` if necessary.
-    pub fn of(&self, server: &Server) -> String {
+    pub fn resolve(&self, server: &MemberSpec) -> String {
         let listed = if self.tls { &server.secure_client } else { &server.client };
         match listed {
-            Some(endpoint) => joined(host_of(server, Some(endpoint)), &endpoint.port.to_string()),
+            Some(endpoint) => {
+                join_host_port(host_of(server, Some(endpoint)), &endpoint.port.to_string())
+            }
             None => {
                 let client_host = host_of(server, server.client.as_ref());
-                joined(client_host, self.port(client_host))
+                join_host_port(client_host, self.port(client_host))
             }
         }
     }
@@ -78,14 +80,15 @@ impl ClientAddresses {
 
 #[cfg(test)]
 mod tests {
-    use zk_wire::ensemble::Rules;
+    use zk_wire::ensemble::MembershipRules;
 
     use super::*;
 
     fn resolve(tls: bool, named: &[&str], line: &str) -> String {
-        let rules = Rules { standalone: true, several_addresses: true, secure_clients: true };
+        let rules =
+            MembershipRules { standalone: true, several_addresses: true, secure_clients: true };
         let named = named.iter().map(|text| (*text).to_owned()).collect();
-        ClientAddresses { tls, named }.of(&Server::parse(line, &rules).unwrap())
+        ClientAddresses { tls, named }.resolve(&MemberSpec::parse(line, &rules).unwrap())
     }
 
     #[test]

@@ -6,30 +6,30 @@ use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use crate::ensemble::admin::{Client, Report};
-use crate::ensemble::servers::limit;
+use crate::ensemble::admin::{AdminClient, EnsembleReport};
+use crate::ensemble::servers::request_timeout;
 use crate::session::client_session::addresses;
-use crate::session::context::Context;
-use crate::session::four_letter::{Answer, ask, fields};
+use crate::session::context::CommandContext;
+use crate::session::four_letter::{WordResponse, ask, fields};
 
 /// The first line of a demo server's configuration file.
 pub const HEADING: &str = "# Made by zkctl demo up.";
 
 /// Returns the configuration file of the first demo server in `-s` that is serving.
-pub fn config_file(ctx: &Context<'_>) -> Option<PathBuf> {
+pub fn config_file(ctx: &CommandContext<'_>) -> Option<PathBuf> {
     let servers = addresses(&ctx.target.servers).ok()?;
     servers.iter().find_map(|server| config_file_of(ctx, server))
 }
 
 /// Returns an admin client and the ensemble report for the first demo server that is serving.
-pub fn report(ctx: &Context<'_>) -> Option<(Client, Report)> {
-    let client = Client::of_socket(&socket_path(ctx)?, limit(ctx));
+pub fn report(ctx: &CommandContext<'_>) -> Option<(AdminClient, EnsembleReport)> {
+    let client = AdminClient::for_socket(&socket_path(ctx)?, request_timeout(ctx));
     let report = client.report().ok()??;
     Some((client, report))
 }
 
 /// Explains why the demo has no admin socket, if its directory cannot contain one.
-pub fn socket_problem(ctx: &Context<'_>) -> Option<String> {
+pub fn socket_problem(ctx: &CommandContext<'_>) -> Option<String> {
     let socket = socket_path(ctx)?;
     let problem = path_problem(&socket)?;
     Some(format!(
@@ -39,7 +39,7 @@ pub fn socket_problem(ctx: &Context<'_>) -> Option<String> {
     ))
 }
 
-fn socket_path(ctx: &Context<'_>) -> Option<PathBuf> {
+fn socket_path(ctx: &CommandContext<'_>) -> Option<PathBuf> {
     Some(config_file(ctx)?.with_file_name("admin.sock"))
 }
 
@@ -51,9 +51,9 @@ fn path_problem(socket: &Path) -> Option<&'static str> {
     SocketAddr::from_pathname(socket).is_err().then_some("is too long for a socket")
 }
 
-fn config_file_of(ctx: &Context<'_>, server: &str) -> Option<PathBuf> {
+fn config_file_of(ctx: &CommandContext<'_>, server: &str) -> Option<PathBuf> {
     let ("localhost" | "127.0.0.1", port) = server.rsplit_once(':')? else { return None };
-    let Answer::Text(answer) = ask(server, "conf", limit(ctx)) else { return None };
+    let WordResponse::Text(answer) = ask(server, "conf", request_timeout(ctx)) else { return None };
     // The server reports its data directory as `DIRECTORY/data/version-2`.
     let file = Path::new(fields(&answer).get("dataDir")?).ancestors().nth(2)?.join("zoo.cfg");
     let user = nix::unistd::geteuid().as_raw();

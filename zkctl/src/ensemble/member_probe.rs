@@ -10,17 +10,17 @@ use std::fmt;
 use std::time::Duration;
 
 use zk_wire::Zxid;
-use zk_wire::ensemble::{Ensemble, Server};
+use zk_wire::ensemble::{Ensemble, MemberSpec};
 use zk_wire::status::{MemberStatus, ServerMode, ServerStatus};
 use zkclient::Tls;
 use zkclient::security::Security;
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::client_addresses::ClientAddresses;
 use crate::output::printer::printable;
-use crate::session::client_session::{Conn, Target, addresses};
-use crate::session::context::Context;
-use crate::session::four_letter::{Answer, NoAnswer, ask_by};
+use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
+use crate::session::context::CommandContext;
+use crate::session::four_letter::{QueryError, WordResponse, ask_with_security};
 use crate::session::secure;
 
 /// The maximum time to wait for a response. A slower server is treated as unreachable.
@@ -32,39 +32,39 @@ const SESSION_TIMEOUT_MS: i32 = 6000;
 
 /// A server's state, based on its response to `srvr`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Status {
+pub enum ServingState {
     /// The server is serving. `reported` is `None` if only the leader has confirmed this.
-    Serves { mode: ServerMode, zxid: Zxid, reported: Option<Box<ServerStatus>> },
+    Serving { mode: ServerMode, zxid: Zxid, reported: Option<Box<ServerStatus>> },
     /// The server responded, but does not count toward a quorum.
-    Not(ServerFault),
+    Faulty(ServerFault),
     /// The server did not respond.
-    Silent(NoAnswer),
+    Unreachable(QueryError),
 }
 
-impl Status {
+impl ServingState {
     /// Interprets a response to `srvr`.
-    pub fn of(answer: &Answer) -> Status {
+    pub fn from_response(answer: &WordResponse) -> ServingState {
         let reported = match answer {
-            Answer::Text(text) => ServerStatus::parse(text),
-            Answer::NotServing => return Status::Not(ServerFault::NotServing),
-            Answer::Forbidden => return Status::Not(ServerFault::SrvrForbidden),
-            Answer::Unreached(reason) => return Status::Silent(reason.clone()),
+            WordResponse::Text(text) => ServerStatus::parse(text),
+            WordResponse::NotServing => return ServingState::Faulty(ServerFault::NotServing),
+            WordResponse::Forbidden => return ServingState::Faulty(ServerFault::SrvrForbidden),
+            WordResponse::Unreachable(reason) => return ServingState::Unreachable(reason.clone()),
         };
         if let Some(trouble) = &reported.trouble {
-            return Status::Not(ServerFault::Unhealthy(printable(trouble)));
+            return ServingState::Faulty(ServerFault::Unhealthy(printable(trouble)));
         }
         match (reported.mode, reported.zxid) {
             (Some(mode), Some(zxid)) if mode != ServerMode::ReadOnly => {
-                Status::Serves { mode, zxid, reported: Some(Box::new(reported)) }
+                ServingState::Serving { mode, zxid, reported: Some(Box::new(reported)) }
             }
-            (Some(mode), _) => Status::Not(ServerFault::InMode(mode)),
-            (None, _) => Status::Not(ServerFault::NoMode),
+            (Some(mode), _) => ServingState::Faulty(ServerFault::InMode(mode)),
+            (None, _) => ServingState::Faulty(ServerFault::NoMode),
         }
     }
 
     /// Returns the server's mode if it is serving.
     pub fn mode(&self) -> Option<ServerMode> {
-        if let Status::Serves { mode, .. } = self { Some(*mode) } else { None }
+        if let ServingState::Serving { mode, .. } = self { Some(*mode) } else { None }
     }
 
     pub fn is_leader(&self) -> bool {
@@ -74,9 +74,9 @@ impl Status {
     /// Explains why the server does not count toward a quorum.
     pub fn fault(&self) -> Option<String> {
         match self {
-            Status::Serves { .. } => None,
-            Status::Not(fault) => Some(fault.to_string()),
-            Status::Silent(reason) => Some(format!("not reached: {reason}")),
+            ServingState::Serving { .. } => None,
+            ServingState::Faulty(fault) => Some(fault.to_string()),
+            ServingState::Unreachable(reason) => Some(format!("not reached: {reason}")),
         }
     }
 }
@@ -122,23 +122,23 @@ impl fmt::Display for ServerFault {
 
 /// The observed state of one member.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub struct ObservedMember {
     pub id: i64,
     /// The member's client address, or `None` if every known address leads to another server.
     pub address: Option<String>,
-    pub status: Status,
+    pub status: ServingState,
     pub info: Option<MemberStatus>,
 }
 
 /// The responses from the server at one address.
-pub struct Reply {
-    pub status: Status,
+pub struct ProbeReply {
+    pub status: ServingState,
     pub info: Option<MemberStatus>,
     /// The ID of the session that was opened to identify the server.
     session: Option<i64>,
 }
 
-impl Reply {
+impl ProbeReply {
     /// Returns whether the reply could be from member `id`. A session ID matches every server ID
     /// with the same low byte.
     fn may_be_from(&self, id: i64) -> bool {
@@ -159,34 +159,39 @@ impl Reply {
 }
 
 /// The connection settings for querying members through their client ports.
-pub struct Survey {
-    target: Target,
+pub struct MemberProber {
+    target: ConnectOptions,
     security: Security,
     /// Candidate member addresses. Their ports also serve as guesses for the other members.
     named: Vec<String>,
 }
 
-impl Survey {
+impl MemberProber {
     /// Creates a prober that uses the servers and credentials from the command line.
-    pub fn new(ctx: &Context<'_>) -> Result<Survey> {
+    pub fn new(ctx: &CommandContext<'_>) -> Result<MemberProber> {
         let call_timeout_ms = ctx.target.call_timeout_ms.min(RESPONSE_TIMEOUT_MS_MAX);
-        let target = Target {
+        let target = ConnectOptions {
             call_timeout_ms,
             session_timeout_ms: SESSION_TIMEOUT_MS,
             ..ctx.target.clone()
         };
-        Ok(Survey { named: addresses(&target.servers)?, target, security: secure::security() })
+        Ok(MemberProber {
+            named: addresses(&target.servers)?,
+            target,
+            security: secure::security(),
+        })
     }
 
     /// Replaces the candidate addresses from `-s`.
-    pub fn near(self, named: &[String]) -> Survey {
-        Survey { named: named.to_vec(), ..self }
+    pub fn with_candidates(self, named: &[String]) -> MemberProber {
+        MemberProber { named: named.to_vec(), ..self }
     }
 
     /// Replaces the TLS settings from the command line.
-    pub fn with_tls(mut self, tls: Tls) -> Result<Survey> {
+    pub fn with_tls(mut self, tls: Tls) -> Result<MemberProber> {
         let security = Security::open(Some(&tls), None);
-        self.security = security.map_err(|error| Failure::new(exit::FAILED, error.to_string()))?;
+        self.security =
+            security.map_err(|error| CommandFailure::new(exit::FAILED, error.to_string()))?;
         self.target.tls = Some(tls);
         Ok(self)
     }
@@ -197,17 +202,17 @@ impl Survey {
     }
 
     /// Queries the state and identity of the server at `address`.
-    pub fn ask(&self, address: &str) -> Reply {
-        let ask = |word| ask_by(self.security.clone(), address, word, self.limit());
-        let status = Status::of(&ask("srvr"));
+    pub fn probe(&self, address: &str) -> ProbeReply {
+        let ask = |word| ask_with_security(self.security.clone(), address, word, self.limit());
+        let status = ServingState::from_response(&ask("srvr"));
         let may_be_zk_agent = match &status {
-            Status::Serves { reported, .. } => {
+            ServingState::Serving { reported, .. } => {
                 reported.as_ref().is_some_and(|status| status.is_zk_agent())
             }
-            Status::Not(_) => true,
-            Status::Silent(_) => false,
+            ServingState::Faulty(_) => true,
+            ServingState::Unreachable(_) => false,
         };
-        let info = if may_be_zk_agent && let Answer::Text(text) = ask("self") {
+        let info = if may_be_zk_agent && let WordResponse::Text(text) = ask("self") {
             MemberStatus::parse(&text)
         } else {
             None
@@ -216,12 +221,15 @@ impl Survey {
         let is_unknown =
             info.is_none() && status.mode().is_some_and(|mode| mode != ServerMode::Standalone);
         let session = if is_unknown { self.session(address) } else { None };
-        Reply { status, info, session }
+        ProbeReply { status, info, session }
     }
 
     fn session(&self, address: &str) -> Option<i64> {
-        let conn =
-            Conn::open(&Target { servers: address.to_owned(), ..self.target.clone() }).ok()?;
+        let conn = ClientSession::open(&ConnectOptions {
+            servers: address.to_owned(),
+            ..self.target.clone()
+        })
+        .ok()?;
         let id = conn.id();
         // If closing fails, the session expires on its own.
         let _ = conn.close();
@@ -229,8 +237,8 @@ impl Survey {
     }
 
     /// Returns the address at which a member is expected to serve clients.
-    pub fn address_of(&self, server: &Server) -> String {
-        self.resolver().of(server)
+    pub fn address_of(&self, server: &MemberSpec) -> String {
+        self.resolver().resolve(server)
     }
 
     fn resolver(&self) -> ClientAddresses {
@@ -238,19 +246,19 @@ impl Survey {
     }
 
     /// Queries all members in parallel, and returns their states ordered by ID.
-    pub fn members(&self, ensemble: &Ensemble) -> Vec<Seen> {
+    pub fn members(&self, ensemble: &Ensemble) -> Vec<ObservedMember> {
         let resolver = self.resolver();
         let expected: BTreeMap<i64, String> =
-            ensemble.servers.iter().map(|(id, server)| (*id, resolver.of(server))).collect();
+            ensemble.servers.iter().map(|(id, server)| (*id, resolver.resolve(server))).collect();
         let mut targets: BTreeSet<&String> = expected.values().collect();
         if targets.len() < expected.len()
-            || ensemble.servers.values().any(|server| resolver.guesses(server))
+            || ensemble.servers.values().any(|server| resolver.must_guess_port(server))
         {
             targets.extend(&self.named);
         }
 
         let targets = Vec::from_iter(targets.into_iter().cloned());
-        let replies = in_parallel(&targets, |address| self.ask(address));
+        let replies = in_parallel(&targets, |address| self.probe(address));
         let replies = targets.into_iter().zip(replies).collect();
         expected.keys().map(|id| attribute_reply(*id, ensemble, &expected, &replies)).collect()
     }
@@ -261,8 +269,8 @@ fn attribute_reply(
     id: i64,
     ensemble: &Ensemble,
     expected: &BTreeMap<i64, String>,
-    replies: &BTreeMap<String, Reply>,
-) -> Seen {
+    replies: &BTreeMap<String, ProbeReply>,
+) -> ObservedMember {
     let address = &expected[&id];
     let reply = &replies[address];
     let is_shared = expected.values().filter(|other| *other == address).count() > 1;
@@ -276,8 +284,8 @@ fn attribute_reply(
             identified => identified,
         }
     };
-    if let Some((address, Reply { status, info, .. })) = matched {
-        return Seen {
+    if let Some((address, ProbeReply { status, info, .. })) = matched {
+        return ObservedMember {
             id,
             address: Some(address.clone()),
             status: status.clone(),
@@ -291,12 +299,12 @@ fn attribute_reply(
         _ if is_anonymous => "does not accept sessions, so its ID is unknown".to_owned(),
         _ => "is another server".to_owned(),
     };
-    let status = Status::Silent(NoAnswer::Other(format!("{address} {reason}")));
-    Seen { id, address: None, status, info: None }
+    let status = ServingState::Unreachable(QueryError::Other(format!("{address} {reason}")));
+    ObservedMember { id, address: None, status, info: None }
 }
 
 /// Returns the IDs of the members that are serving.
-pub fn serving(members: &[Seen]) -> BTreeSet<i64> {
+pub fn serving(members: &[ObservedMember]) -> BTreeSet<i64> {
     members.iter().filter(|member| member.status.mode().is_some()).map(|member| member.id).collect()
 }
 
@@ -316,8 +324,8 @@ mod tests {
     use super::*;
     use crate::base::zoo_cfg::parse_members;
 
-    fn status(text: &str) -> Status {
-        Status::of(&Answer::Text(text.to_owned()))
+    fn status(text: &str) -> ServingState {
+        ServingState::from_response(&WordResponse::Text(text.to_owned()))
     }
 
     /// Returns the members that count as serving. Each input tuple contains a member's ID, its
@@ -331,7 +339,7 @@ mod tests {
             let status = status("Zxid: 0x1\nMode: follower");
             let session = responder.map(|id| id << 56);
             expected.insert(*id, address.to_string());
-            replies.insert(address.to_string(), Reply { status, info: None, session });
+            replies.insert(address.to_string(), ProbeReply { status, info: None, session });
         }
         let seen = expected.keys().map(|id| attribute_reply(*id, &ensemble, &expected, &replies));
         serving(&seen.collect::<Vec<_>>()).into_iter().collect()

@@ -8,37 +8,37 @@ use std::path::Path;
 use zk_config::ServerConfig;
 use zk_config::hosts::is_wildcard;
 use zk_wire::ensemble::HostPort;
-use zk_wire::properties::Document;
+use zk_wire::properties::PropertiesDocument;
 use zkclient::Tls;
 use zkclient::security::Security;
 
 use crate::base::failure::Result;
 use crate::base::zoo_cfg;
-use crate::ensemble::admin::Client;
-use crate::ensemble::servers::limit;
+use crate::ensemble::admin::AdminClient;
+use crate::ensemble::servers::request_timeout;
 use crate::ensemble::stores;
-use crate::output::printer::remark;
-use crate::session::client_session::{SERVERS, Target, addresses};
-use crate::session::context::Context;
+use crate::output::printer::print_notice;
+use crate::session::client_session::{ConnectOptions, DEFAULT_SERVERS, addresses};
+use crate::session::context::CommandContext;
 use crate::session::four_letter::{connect, host};
 use crate::session::secure;
 
 /// The TLS addresses of one or more servers, and the certificates for connecting to them.
 pub struct TlsRoute {
-    target: Target,
+    target: ConnectOptions,
     security: Security,
 }
 
 impl TlsRoute {
     /// Returns a route to the members in `-s`, assuming that they use the TLS port configured in
     /// `conf`. Returns `None` if the command-line options should be used unchanged.
-    pub fn to_members(ctx: &Context<'_>, conf: &Path) -> Option<TlsRoute> {
+    pub fn to_members(ctx: &CommandContext<'_>, conf: &Path) -> Option<TlsRoute> {
         let config = zoo_cfg::load(conf).ok()?;
         let port = zoo_cfg::own_endpoints(&config).ok()?.0.secure?.port;
-        let is_open = |address: &str| connect(address, limit(ctx)).is_ok();
+        let is_open = |address: &str| connect(address, request_timeout(ctx)).is_ok();
         let servers = on_tls_port(&ctx.target.servers, port, is_open)?;
         let route = TlsRoute::new(ctx, &config, servers, true)?;
-        remark(&format!(
+        print_notice(&format!(
             "connecting to {} with TLS, as configured in {}",
             route.target.servers,
             conf.display()
@@ -47,19 +47,24 @@ impl TlsRoute {
     }
 
     /// Returns a route to the local server, if the command targets it and it accepts only TLS.
-    pub fn to_own_server(ctx: &mut Context<'_>) -> Option<TlsRoute> {
-        let is_default = ctx.target.servers == SERVERS;
+    pub fn to_own_server(ctx: &mut CommandContext<'_>) -> Option<TlsRoute> {
+        let is_default = ctx.target.servers == DEFAULT_SERVERS;
         if !is_default && ctx.target.tls.is_some() {
             return None;
         }
 
-        let packaged = Path::new(zoo_cfg::PACKAGED);
-        let running = Client::local(ctx).ok().flatten().and_then(|client| client.settings().ok());
-        let mut documents =
-            Vec::from_iter(running.and_then(|text| Document::parse(text.as_bytes()).ok()));
+        let packaged = Path::new(zoo_cfg::PACKAGED_PATH);
+        let running =
+            AdminClient::local(ctx).ok().flatten().and_then(|client| client.settings().ok());
+        let mut documents = Vec::from_iter(
+            running.and_then(|text| PropertiesDocument::parse(text.as_bytes()).ok()),
+        );
         // Also try the configuration file, because the server may be stopped, and it does not
         // report its key store passwords.
-        if is_default && packaged.exists() && connect(SERVERS, limit(ctx)).is_err() {
+        if is_default
+            && packaged.exists()
+            && connect(DEFAULT_SERVERS, request_timeout(ctx)).is_err()
+        {
             documents.extend(zoo_cfg::read(packaged).ok());
         }
 
@@ -82,7 +87,7 @@ impl TlsRoute {
     }
 
     fn new(
-        ctx: &Context<'_>,
+        ctx: &CommandContext<'_>,
         config: &ServerConfig,
         servers: String,
         checks_names: bool,
@@ -93,7 +98,7 @@ impl TlsRoute {
         };
         let security = Security::open(Some(&tls), ctx.target.sasl.as_ref()).ok()?;
         Some(TlsRoute {
-            target: Target { servers, tls: Some(tls), ..ctx.target.clone() },
+            target: ConnectOptions { servers, tls: Some(tls), ..ctx.target.clone() },
             security,
         })
     }
@@ -102,12 +107,12 @@ impl TlsRoute {
 /// Runs `command` using `route`, if there is one. The previous connection settings are restored
 /// afterward, so later shell commands are not affected.
 pub fn with_route<T>(
-    ctx: &mut Context<'_>,
+    ctx: &mut CommandContext<'_>,
     route: Option<TlsRoute>,
-    command: impl FnOnce(&mut Context<'_>) -> Result<T>,
+    command: impl FnOnce(&mut CommandContext<'_>) -> Result<T>,
 ) -> Result<T> {
     let route = match route {
-        Some(route) if !ctx.connected() => route,
+        Some(route) if !ctx.is_connected() => route,
         _ => return command(ctx),
     };
 

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::ensemble::admin::Report;
-use crate::ensemble::member_probe::Seen;
+use crate::ensemble::admin::EnsembleReport;
+use crate::ensemble::member_probe::ObservedMember;
 
 /// The unreachable peers and the causes, keyed by the ID of the reporting server.
 #[derive(Debug, Default)]
@@ -14,7 +14,10 @@ pub struct PeerReachability(BTreeMap<i64, BTreeMap<i64, String>>);
 
 impl PeerReachability {
     /// Combines the reports of the serving members with the local server's report.
-    pub fn of(members: &[Seen], own: Option<&Report>) -> PeerReachability {
+    pub fn from_reports(
+        members: &[ObservedMember],
+        own: Option<&EnsembleReport>,
+    ) -> PeerReachability {
         let serving = members.iter().filter(|member| member.status.mode().is_some());
         let mut reports = BTreeMap::new();
         for member in serving {

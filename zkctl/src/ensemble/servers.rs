@@ -4,21 +4,23 @@ use std::time::Duration;
 
 use zk_wire::ensemble::Ensemble;
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::zoo_cfg::parse_members;
-use crate::ensemble::member_probe::{Seen, Survey};
-use crate::session::client_session::{Conn, Target, addresses};
+use crate::ensemble::member_probe::{MemberProber, ObservedMember};
+use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::connect_diagnosis::quorum_is_lost;
-use crate::session::context::Context;
+use crate::session::context::CommandContext;
 
 /// The znode that contains the ensemble's configuration.
-pub const CONFIG: &str = "/zookeeper/config";
+pub const CONFIG_ZNODE: &str = "/zookeeper/config";
 
 /// Returns the addresses to query. These are the servers in `-s`, or every member if `all` is true.
-pub fn servers(ctx: &mut Context<'_>, all: bool) -> Result<Vec<String>> {
-    let (targets, members) = located(ctx, all)?;
-    for Seen { id, status, .. } in members.iter().filter(|member| member.address.is_none()) {
-        crate::output::printer::remark(&format!(
+pub fn servers(ctx: &mut CommandContext<'_>, all: bool) -> Result<Vec<String>> {
+    let (targets, members) = locate_members(ctx, all)?;
+    for ObservedMember { id, status, .. } in
+        members.iter().filter(|member| member.address.is_none())
+    {
+        crate::output::printer::print_notice(&format!(
             "server {id} is {}",
             status.fault().unwrap_or_default()
         ));
@@ -27,32 +29,38 @@ pub fn servers(ctx: &mut Context<'_>, all: bool) -> Result<Vec<String>> {
 }
 
 /// Returns the same addresses as [`servers`], and also each member's state if `all` is true.
-pub fn located(ctx: &mut Context<'_>, all: bool) -> Result<(Vec<String>, Vec<Seen>)> {
+pub fn locate_members(
+    ctx: &mut CommandContext<'_>,
+    all: bool,
+) -> Result<(Vec<String>, Vec<ObservedMember>)> {
     let named = addresses(&ctx.target.servers)?;
     if !all {
         return Ok((named, Vec::new()));
     }
-    if quorum_is_lost(&named, limit(ctx)) {
+    if quorum_is_lost(&named, request_timeout(ctx)) {
         eprintln!(
             "zkctl: the members are unknown without a quorum; querying only the servers \
              listed in -s"
         );
         return Ok((named, Vec::new()));
     }
-    let members = Survey::new(ctx)?.members(&configuration(ctx)?.unwrap_or_default());
+    let members = MemberProber::new(ctx)?.members(&configuration(ctx)?.unwrap_or_default());
     let targets: Vec<String> = members.iter().filter_map(|member| member.address.clone()).collect();
     Ok((if targets.is_empty() { named } else { targets }, members))
 }
 
 /// Reads the membership from the servers in `-s`. Returns `None` for a standalone server.
-pub fn configuration(ctx: &mut Context<'_>) -> Result<Option<Ensemble>> {
+pub fn configuration(ctx: &mut CommandContext<'_>) -> Result<Option<Ensemble>> {
     let read = match ctx.target.servers.split_once('/') {
         // The configuration znode is outside the chroot, so use a session without one.
         Some((servers, _)) => {
-            let conn = Conn::open(&Target { servers: servers.to_owned(), ..ctx.target.clone() })?;
-            conn.get(CONFIG, false).and_then(|read| conn.close().map(|()| read))
+            let conn = ClientSession::open(&ConnectOptions {
+                servers: servers.to_owned(),
+                ..ctx.target.clone()
+            })?;
+            conn.get(CONFIG_ZNODE, false).and_then(|read| conn.close().map(|()| read))
         }
-        None => ctx.conn()?.get(CONFIG, false),
+        None => ctx.conn()?.get(CONFIG_ZNODE, false),
     };
     parse_config(&read?.0.unwrap_or_default())
 }
@@ -60,11 +68,14 @@ pub fn configuration(ctx: &mut Context<'_>) -> Result<Option<Ensemble>> {
 /// Parses the data of the configuration znode. Returns `None` for a standalone server.
 pub fn parse_config(data: &[u8]) -> Result<Option<Ensemble>> {
     parse_members(&String::from_utf8_lossy(data)).map_err(|error| {
-        Failure::new(exit::FAILED, format!("{CONFIG}: {error}; read it with zkctl get {CONFIG}"))
+        CommandFailure::new(
+            exit::FAILED,
+            format!("{CONFIG_ZNODE}: {error}; read it with zkctl get {CONFIG_ZNODE}"),
+        )
     })
 }
 
 /// Returns the timeout for a single request.
-pub fn limit(ctx: &Context<'_>) -> Duration {
+pub fn request_timeout(ctx: &CommandContext<'_>) -> Duration {
     Duration::from_millis(ctx.target.call_timeout_ms)
 }

@@ -2,51 +2,62 @@
 
 use serde_json::{Value, json};
 use zk_wire::Zxid;
-use zk_wire::ensemble::{Ensemble, Server};
+use zk_wire::ensemble::{Ensemble, MemberSpec};
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::zoo_cfg;
-use crate::ensemble::admin::{Client, Report};
-use crate::ensemble::client_addresses::{joined, plain};
-use crate::ensemble::member_probe::{Seen, ServerFault, Status, Survey};
+use crate::ensemble::admin::{AdminClient, EnsembleReport};
+use crate::ensemble::client_addresses::{join_host_port, plaintext_address};
+use crate::ensemble::member_probe::{MemberProber, ObservedMember, ServerFault, ServingState};
 use crate::ensemble::stores;
-use crate::session::client_session::SERVERS;
-use crate::session::context::Context;
+use crate::session::client_session::DEFAULT_SERVERS;
+use crate::session::context::CommandContext;
 
 /// Names the target servers for use in a message. Without `-s`, no address is shown, because the
 /// response may have come from the local socket of a server with a different client port.
-pub fn named<'a>(ctx: &'a Context<'_>) -> &'a str {
-    if ctx.target.servers == SERVERS { "this host's server" } else { &ctx.target.servers }
+pub fn target_description<'a>(ctx: &'a CommandContext<'_>) -> &'a str {
+    if ctx.target.servers == DEFAULT_SERVERS { "this host's server" } else { &ctx.target.servers }
 }
 
 /// Returns the failure for running an ensemble command against a standalone server.
-pub fn standalone(ctx: &Context<'_>) -> Failure {
-    let servers = named(ctx);
+pub fn standalone_failure(ctx: &CommandContext<'_>) -> CommandFailure {
+    let servers = target_description(ctx);
     let remedy = "set up an ensemble with cluster init, or select a member with -s";
-    Failure::new(exit::NO, format!("{servers} is standalone; {remedy}"))
+    CommandFailure::new(exit::CHECK_FAILED, format!("{servers} is standalone; {remedy}"))
 }
 
 /// Queries the members, and corrects their states using the leader's view.
 ///
 /// The correction is needed because zkctl may be unable to reach a member's client port, and
 /// because a member may not have noticed yet that it is partitioned.
-pub fn states(survey: &Survey, list: &Ensemble, report: Option<&Report>) -> Vec<Seen> {
+pub fn states(
+    survey: &MemberProber,
+    list: &Ensemble,
+    report: Option<&EnsembleReport>,
+) -> Vec<ObservedMember> {
     let mut members = survey.members(list);
     let Some(report) = report else { return members };
-    for Seen { id, status, address, .. } in &mut members {
+    for ObservedMember { id, status, address, .. } in &mut members {
         let is_own = *id == report.id;
         let is_synced = report.synced.as_ref().map(|ids| ids.contains(id));
-        *status = match (&*status, is_synced.or(is_own.then_some(report.serves)), &report.trouble) {
-            (.., Some(trouble)) if is_own => Status::Not(ServerFault::Unhealthy(trouble.clone())),
-            (Status::Silent(_), Some(true), _) => {
-                *address = plain(&list.servers[id]);
-                let mode = report.mode_of(*id);
-                Status::Serves { mode, zxid: Zxid(report.zxid), reported: None }
-            }
-            (Status::Silent(_), ..) if is_own => Status::Not(ServerFault::NotServing),
-            (Status::Serves { .. }, Some(false), _) => Status::Not(ServerFault::NotSynced),
-            _ => continue,
-        };
+        *status =
+            match (&*status, is_synced.or(is_own.then_some(report.is_serving)), &report.trouble) {
+                (.., Some(trouble)) if is_own => {
+                    ServingState::Faulty(ServerFault::Unhealthy(trouble.clone()))
+                }
+                (ServingState::Unreachable(_), Some(true), _) => {
+                    *address = plaintext_address(&list.servers[id]);
+                    let mode = report.mode_of(*id);
+                    ServingState::Serving { mode, zxid: Zxid(report.zxid), reported: None }
+                }
+                (ServingState::Unreachable(_), ..) if is_own => {
+                    ServingState::Faulty(ServerFault::NotServing)
+                }
+                (ServingState::Serving { .. }, Some(false), _) => {
+                    ServingState::Faulty(ServerFault::NotSynced)
+                }
+                _ => continue,
+            };
     }
     members
 }
@@ -56,7 +67,10 @@ pub fn states(survey: &Survey, list: &Ensemble, report: Option<&Report>) -> Vec<
 /// If the local server accepts only TLS and the command has no TLS options, the server's own
 /// certificate is used. That works only if its key store can be opened without a password from the
 /// configuration file.
-pub fn survey(ctx: &Context<'_>, own: Option<&(Client, Report)>) -> Result<Survey> {
+pub fn member_prober(
+    ctx: &CommandContext<'_>,
+    own: Option<&(AdminClient, EnsembleReport)>,
+) -> Result<MemberProber> {
     let as_member = || {
         if ctx.target.tls.is_some() {
             return None;
@@ -64,18 +78,19 @@ pub fn survey(ctx: &Context<'_>, own: Option<&(Client, Report)>) -> Result<Surve
         let (client, report) = own?;
         // Use the effective settings, because the membership may list a plaintext port that the
         // server has disabled.
-        let (config, endpoints) = zoo_cfg::reported(&client.settings().ok()?)?;
+        let (config, endpoints) = zoo_cfg::parse_reported(&client.settings().ok()?)?;
         let port = endpoints.tls_only()?.port.to_string();
-        let host = &report.list.as_ref()?.servers.values().next()?.addresses[0].host;
-        let survey = Survey::new(ctx).ok()?.with_tls(stores::client_tls(&config).ok()??).ok()?;
-        Some(survey.near(&[joined(host, &port)]))
+        let host = &report.membership.as_ref()?.servers.values().next()?.addresses[0].host;
+        let survey =
+            MemberProber::new(ctx).ok()?.with_tls(stores::client_tls(&config).ok()??).ok()?;
+        Some(survey.with_candidates(&[join_host_port(host, &port)]))
     };
     match as_member() {
         Some(survey) => Ok(survey),
-        None => Survey::new(ctx),
+        None => MemberProber::new(ctx),
     }
 }
 
-pub fn role(server: &Server) -> Value {
+pub fn role(server: &MemberSpec) -> Value {
     json!(if server.observer { "observer" } else { "participant" })
 }

@@ -4,22 +4,22 @@ use std::path::{Path, PathBuf};
 
 use zk_config::ServerConfig;
 use zk_config::password::{PasswordExtent, PasswordFile};
-use zk_config::stores::{self, Password, StoreFile};
+use zk_config::stores::{self, StoreFile, StorePassword};
 use zk_secure::store;
 use zkclient::Tls;
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::output::printer::remark;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::output::printer::print_notice;
 
-fn unreadable(path: &Path, error: std::io::Error) -> Failure {
-    Failure::new(exit::FAILED, format!("{}: {error}", path.display()))
+fn unreadable(path: &Path, error: std::io::Error) -> CommandFailure {
+    CommandFailure::new(exit::FAILED, format!("{}: {error}", path.display()))
 }
 
 /// Reads a store password from a file.
 pub fn password(path: &Path) -> Result<String> {
     let file = PasswordFile::read(path).map_err(|error| unreadable(path, error))?;
     if let Some(warning) = file.warning(PasswordExtent::AllLines) {
-        remark(&format!("{}: {warning}", path.display()));
+        print_notice(&format!("{}: {warning}", path.display()));
     }
     file.text(PasswordExtent::AllLines).map_err(|error| unreadable(path, error))
 }
@@ -36,13 +36,13 @@ pub fn configured(
     };
     let opens = |password: &str| {
         std::fs::read(&path).is_ok_and(|bytes| match name {
-            "keyStore" => store::identity(&bytes, password).is_ok(),
-            _ => store::trusted(&bytes, password).is_ok(),
+            "keyStore" => store::load_identity(&bytes, password).is_ok(),
+            _ => store::load_trusted(&bytes, password).is_ok(),
         })
     };
     let password = match password {
-        Password::Text(text) => text,
-        Password::File(file) => PasswordFile::read(&file)
+        StorePassword::Text(text) => text,
+        StorePassword::File(file) => PasswordFile::read(&file)
             .map_err(|error| unreadable(&file, error))?
             .store_password(opens),
     };

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use zk_wire::Acl;
 use zk_wire::perms::{LETTERS, letters};
 
-use crate::base::failure::{Failure, Result};
+use crate::base::failure::{CommandFailure, Result};
 use crate::output::encoding::from_base64;
 
 /// Converts permission letters such as `cdrwa` into a bit mask.
@@ -13,7 +13,7 @@ fn parse_permissions(text: &str) -> Result<i32> {
     for c in text.chars() {
         let Some((_, bit)) = LETTERS.iter().find(|(letter, _)| *letter == c) else {
             let message = format!("unknown permission {c:?} in {text:?}; use c, d, r, w and a");
-            return Err(Failure::usage(message));
+            return Err(CommandFailure::usage(message));
         };
         perms |= bit;
     }
@@ -36,7 +36,7 @@ fn digest(entry: &Acl) -> Option<(&str, &str)> {
 }
 
 /// Returns whether the server has masked any digest in the ACL.
-pub fn has_hidden(list: &[Acl]) -> bool {
+pub fn has_masked_digest(list: &[Acl]) -> bool {
     list.iter().filter_map(digest).any(|(_, digest)| digest == MASKED_DIGEST)
 }
 
@@ -61,7 +61,7 @@ pub fn parse(text: &str) -> Result<Vec<Acl>> {
     let mut digests = list.iter().filter_map(digest);
     match digests.find(|(_, digest)| *digest != MASKED_DIGEST && !is_digest(digest)) {
         None => Ok(list),
-        Some((user, _)) => Err(Failure::usage(format!(
+        Some((user, _)) => Err(CommandFailure::usage(format!(
             "acl digest:{user}: this needs the password's hash, not the password; to let the \
              server compute it, use --auth digest:{user}:PASSWORD with the ACL auth::cdrwa"
         ))),
@@ -81,7 +81,7 @@ fn entries(text: &str) -> Result<Vec<Acl>> {
         }
         let Some((scheme, id, perms)) = split(entry) else {
             let message = format!("acl {entry:?} is not scheme:id:perms, such as world:anyone:r");
-            return Err(Failure::usage(message));
+            return Err(CommandFailure::usage(message));
         };
         list.push(Acl::new(parse_permissions(perms)?, scheme, id));
         start = end;
@@ -101,7 +101,7 @@ pub fn to_json(list: &[Acl]) -> Value {
 
 /// Parses the array that [`to_json`] writes.
 pub fn from_json(value: &Value) -> Result<Vec<Acl>> {
-    let invalid = || Failure::usage(format!("acl {value}: not an array of scheme:id:perms"));
+    let invalid = || CommandFailure::usage(format!("acl {value}: not an array of scheme:id:perms"));
     let mut list = Vec::new();
     for item in value.as_array().ok_or_else(invalid)? {
         let text = item.as_str().ok_or_else(invalid)?;

@@ -6,11 +6,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
-use crate::base::failure::Failure;
+use crate::base::failure::CommandFailure;
 
 /// The display format for znode data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub enum Show {
+pub enum DataFormat {
     /// The exact bytes for a file or pipe. A terminal shows text as is, and binary data as a hex
     /// dump.
     #[default]
@@ -32,10 +32,10 @@ pub fn to_base64(bytes: &[u8]) -> String {
 }
 
 /// Decodes base64, ignoring surrounding whitespace.
-pub fn from_base64(text: &str) -> Result<Vec<u8>, Failure> {
+pub fn from_base64(text: &str) -> Result<Vec<u8>, CommandFailure> {
     STANDARD
         .decode(text.trim())
-        .map_err(|error| Failure::usage(format!("{text:?} is not valid base64: {error}")))
+        .map_err(|error| CommandFailure::usage(format!("{text:?} is not valid base64: {error}")))
 }
 
 /// Formats a hex dump. Each line shows an offset, followed by 16 bytes in hex and in ASCII.
@@ -72,21 +72,23 @@ pub fn put_data(object: &mut Map<String, Value>, data: Option<&[u8]>) {
 }
 
 /// Reads znode data from a JSON object. A missing field is treated as null data.
-pub fn take_data(object: &Map<String, Value>) -> Result<Option<Vec<u8>>, Failure> {
+pub fn data_from_json(object: &Map<String, Value>) -> Result<Option<Vec<u8>>, CommandFailure> {
     match (object.get("data"), object.get("data64")) {
-        (Some(_), Some(_)) => Err(Failure::usage("both data and data64 are given; keep one")),
+        (Some(_), Some(_)) => {
+            Err(CommandFailure::usage("both data and data64 are given; keep one"))
+        }
         (None | Some(Value::Null), None) => Ok(None),
         (Some(Value::String(text)), None) => Ok(Some(text.clone().into_bytes())),
         (None, Some(Value::String(text))) => from_base64(text).map(Some),
         (data, data64) => {
             let value = data.or(data64).map(ToString::to_string).unwrap_or_default();
-            Err(Failure::usage(format!("data {value} is not a string; put it in quotes")))
+            Err(CommandFailure::usage(format!("data {value} is not a string; put it in quotes")))
         }
     }
 }
 
 /// Returns a one-line preview of the first `chars_max` characters of `data`.
-pub fn short(data: &[u8], chars_max: usize) -> String {
+pub fn data_preview(data: &[u8], chars_max: usize) -> String {
     let Ok(text) = std::str::from_utf8(data) else {
         return format!("({} bytes, no text)", data.len());
     };
@@ -107,12 +109,12 @@ mod tests {
         for data in [None, Some(&b""[..]), Some(b"text \"x\""), Some(&[0, 0xff, 0xfe])] {
             let mut object = Map::new();
             put_data(&mut object, data);
-            assert_eq!(take_data(&object).unwrap().as_deref(), data, "{object:?}");
+            assert_eq!(data_from_json(&object).unwrap().as_deref(), data, "{object:?}");
         }
         let wrong: Value = json!({"data": 5});
-        assert!(take_data(wrong.as_object().unwrap()).is_err());
+        assert!(data_from_json(wrong.as_object().unwrap()).is_err());
         let both: Value = json!({"data": "a", "data64": "YQ=="});
-        assert!(take_data(both.as_object().unwrap()).is_err());
+        assert!(data_from_json(both.as_object().unwrap()).is_err());
     }
 
     #[test]
@@ -128,8 +130,8 @@ mod tests {
 
     #[test]
     fn long_data_is_cut_and_binary_data_is_counted() {
-        assert_eq!(short(b"abcdef", 3), "abc...");
-        assert_eq!(short(b"a\nb", 10), "a\\nb");
-        assert_eq!(short(&[0xff, 0xfe], 10), "(2 bytes, no text)");
+        assert_eq!(data_preview(b"abcdef", 3), "abc...");
+        assert_eq!(data_preview(b"a\nb", 10), "a\\nb");
+        assert_eq!(data_preview(&[0xff, 0xfe], 10), "(2 bytes, no text)");
     }
 }

@@ -8,19 +8,19 @@ use std::io::{IsTerminal, Write};
 
 use serde_json::{Map, Value, json};
 use zk_wire::Stat;
-pub use zk_wire::wording::{harmless, printable};
+pub use zk_wire::wording::{printable, printable_multiline};
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::interrupt;
-use crate::output::style::{Tone, has_colours, padded, width};
-use crate::output::table_labels::for_people;
+use crate::output::style::{TextStyle, has_colors, padded, width};
+use crate::output::table_labels::reword_table;
 
 /// The number of bytes to write to a terminal between checks for an interrupt.
 const CHUNK_BYTES: usize = 16 << 10;
 
 /// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Output {
+pub enum OutputFormat {
     /// Human-readable columns with headings.
     Table,
     /// JSON. The watch and export commands print one object per line.
@@ -30,29 +30,29 @@ pub enum Output {
 }
 
 /// A writer that formats command results in the selected output format.
-pub struct Printer<'a> {
-    pub output: Output,
+pub struct OutputPrinter<'a> {
+    pub output: OutputFormat,
     out: &'a mut dyn Write,
     is_terminal: bool,
     colors: bool,
 }
 
-impl<'a> Printer<'a> {
+impl<'a> OutputPrinter<'a> {
     /// Creates a printer for a destination that is not a terminal.
-    pub fn new(output: Output, out: &'a mut dyn Write) -> Printer<'a> {
-        Printer { output, out, is_terminal: false, colors: false }
+    pub fn new(output: OutputFormat, out: &'a mut dyn Write) -> OutputPrinter<'a> {
+        OutputPrinter { output, out, is_terminal: false, colors: false }
     }
 
     /// Creates a printer for a writer that wraps standard output, which may be a terminal.
-    pub fn of_stdout(output: Output, out: &'a mut dyn Write) -> Printer<'a> {
+    pub fn for_stdout(output: OutputFormat, out: &'a mut dyn Write) -> OutputPrinter<'a> {
         let stdout = std::io::stdout();
         let is_terminal = stdout.is_terminal();
-        let colors = has_colours(&stdout);
-        Printer { is_terminal, colors, ..Printer::new(output, out) }
+        let colors = has_colors(&stdout);
+        OutputPrinter { is_terminal, colors, ..OutputPrinter::new(output, out) }
     }
 
-    pub fn json(&self) -> bool {
-        self.output == Output::Json
+    pub fn is_json(&self) -> bool {
+        self.output == OutputFormat::Json
     }
 
     /// Prints text unchanged, except that control characters are escaped on a terminal.
@@ -64,7 +64,7 @@ impl<'a> Printer<'a> {
     /// escaped.
     pub fn bytes(&mut self, bytes: &[u8]) -> Result<()> {
         if self.is_terminal {
-            self.write(harmless(&String::from_utf8_lossy(bytes)).as_bytes())
+            self.write(printable_multiline(&String::from_utf8_lossy(bytes)).as_bytes())
         } else {
             self.write(bytes)
         }
@@ -81,8 +81,8 @@ impl<'a> Printer<'a> {
     }
 
     /// Prints text in the given style if the output is a colored table, and unstyled otherwise.
-    pub fn painted(&mut self, tone: Tone, text: &str) -> Result<()> {
-        if self.colors && self.output == Output::Table {
+    pub fn styled(&mut self, tone: TextStyle, text: &str) -> Result<()> {
+        if self.colors && self.output == OutputFormat::Table {
             self.write(tone.paint(&printable(text), true).as_bytes())
         } else {
             self.text(text)
@@ -130,7 +130,7 @@ impl<'a> Printer<'a> {
     /// Prints one value per line, or a JSON array.
     pub fn list(&mut self, values: Vec<Value>) -> Result<()> {
         match self.output {
-            Output::Json => self.value(&Value::Array(values)),
+            OutputFormat::Json => self.value(&Value::Array(values)),
             _ => self.text(&values.iter().map(|value| cell(value) + "\n").collect::<String>()),
         }
     }
@@ -138,16 +138,16 @@ impl<'a> Printer<'a> {
     /// Prints a record with one field per line, or as a JSON object.
     pub fn record(&mut self, fields: Map<String, Value>) -> Result<()> {
         match self.output {
-            Output::Json => self.value(&Value::Object(fields))?,
-            Output::Plain => {
+            OutputFormat::Json => self.value(&Value::Object(fields))?,
+            OutputFormat::Plain => {
                 for (name, value) in &fields {
                     self.text(&format!("{name}\t{}\n", cell(value)))?;
                 }
             }
-            Output::Table => {
+            OutputFormat::Table => {
                 let name_width = fields.keys().map(|name| width(name)).max().unwrap_or(0);
                 for (name, value) in &fields {
-                    self.painted(Tone::Head, &padded(name, name_width, false))?;
+                    self.styled(TextStyle::Heading, &padded(name, name_width, false))?;
                     self.text(&format!("  {}\n", cell(value)))?;
                 }
             }
@@ -165,7 +165,7 @@ impl<'a> Printer<'a> {
     ) -> Result<()> {
         let mut columns = columns.to_vec();
         if self.is_terminal
-            && self.output == Output::Table
+            && self.output == OutputFormat::Table
             && let Some((terminal_width, _)) = terminal_size::terminal_size_of(std::io::stdout())
         {
             omit_columns(&mut columns, &mut rows, optional, terminal_width.0.into());
@@ -176,18 +176,18 @@ impl<'a> Printer<'a> {
     /// Prints rows as a table, as tab-separated lines, or as a JSON array of objects.
     pub fn rows(&mut self, columns: &[&str], mut rows: Vec<Vec<Value>>) -> Result<()> {
         match self.output {
-            Output::Json => {
+            OutputFormat::Json => {
                 let object = |row: Vec<Value>| -> Value {
                     columns.iter().map(|name| (*name).to_owned()).zip(row).collect()
                 };
                 self.value(&Value::Array(rows.into_iter().map(object).collect()))
             }
-            Output::Plain => {
+            OutputFormat::Plain => {
                 let line = |row: &Vec<Value>| row.iter().map(cell).collect::<Vec<_>>().join("\t");
                 self.text(&rows.iter().map(|row| line(row) + "\n").collect::<String>())
             }
-            Output::Table => {
-                let headings = for_people(columns, &mut rows);
+            OutputFormat::Table => {
+                let headings = reword_table(columns, &mut rows);
                 self.write(format_table(&headings, &rows, self.colors).as_bytes())
             }
         }
@@ -205,11 +205,11 @@ pub fn cell(value: &Value) -> String {
 }
 
 /// A writer that escapes control characters, so that data cannot manipulate the terminal.
-pub struct Harmless<W>(pub W);
+pub struct EscapingWriter<W>(pub W);
 
-impl<W: Write> Write for Harmless<W> {
+impl<W: Write> Write for EscapingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        self.0.write_all(harmless(&String::from_utf8_lossy(bytes)).as_bytes())?;
+        self.0.write_all(printable_multiline(&String::from_utf8_lossy(bytes)).as_bytes())?;
         Ok(bytes.len())
     }
 
@@ -219,40 +219,40 @@ impl<W: Write> Write for Harmless<W> {
 }
 
 /// Prints a failure to standard error, unless its message is empty.
-pub fn report(failure: &Failure) {
-    if failure.what.is_empty() {
+pub fn print_failure(failure: &CommandFailure) {
+    if failure.message.is_empty() {
         return;
     }
-    if failure.exit == exit::INTERRUPTED && std::io::stderr().is_terminal() {
+    if failure.exit_code == exit::INTERRUPTED && std::io::stderr().is_terminal() {
         // Start a new line after the `^C` that the terminal echoed. A write error cannot be
         // reported anywhere.
         let _ = writeln!(std::io::stderr());
     }
-    complain(&failure.what);
+    print_error(&failure.message);
 }
 
 /// A collector of failures, for commands that continue with the remaining znodes after an error.
 #[derive(Default)]
-pub struct Failures(Option<Failure>);
+pub struct FailureCollector(Option<CommandFailure>);
 
-impl Failures {
+impl FailureCollector {
     /// Records a failure if the server rejected a request for one znode. Any other failure is
     /// returned, so that it ends the command.
-    pub fn note(&mut self, failure: Failure) -> Result<()> {
-        let exit = self.0.as_ref().map_or(failure.exit, |first| first.exit);
+    pub fn record(&mut self, failure: CommandFailure) -> Result<()> {
+        let exit_code = self.0.as_ref().map_or(failure.exit_code, |first| first.exit_code);
         if let Some(earlier) = self.0.take() {
-            report(&earlier);
+            print_failure(&earlier);
         }
         if failure.code.is_none() {
             return Err(failure);
         }
-        self.0 = Some(Failure { exit, ..failure });
+        self.0 = Some(CommandFailure { exit_code, ..failure });
         Ok(())
     }
 
     /// Returns the last failure, with the exit code of the first. The earlier failures have already
     /// been printed.
-    pub fn end(self) -> Result<()> {
+    pub fn finish(self) -> Result<()> {
         match self.0 {
             Some(failure) => Err(failure),
             None => Ok(()),
@@ -261,20 +261,20 @@ impl Failures {
 }
 
 /// Prints an error message to standard error.
-pub fn complain(text: &str) {
-    to_stderr(Tone::Bad, text);
+pub fn print_error(text: &str) {
+    to_stderr(TextStyle::Bad, text);
 }
 
 /// Prints a notice or warning to standard error.
-pub fn remark(text: &str) {
-    to_stderr(Tone::Notice, text);
+pub fn print_notice(text: &str) {
+    to_stderr(TextStyle::Notice, text);
 }
 
-fn to_stderr(tone: Tone, text: &str) {
+fn to_stderr(tone: TextStyle, text: &str) {
     let mut stderr = std::io::stderr();
-    let name = if has_colours(&stderr) { tone.paint("zkctl:", true) } else { "zkctl:".to_owned() };
+    let name = if has_colors(&stderr) { tone.paint("zkctl:", true) } else { "zkctl:".to_owned() };
     // If printing fails, there is nowhere to report that.
-    let _ = stderr.write_all(format!("{name} {}\n", harmless(text)).as_bytes());
+    let _ = stderr.write_all(format!("{name} {}\n", printable_multiline(text)).as_bytes());
 }
 
 /// Formats an uncolored table with headings. Numeric columns are right-aligned.
@@ -294,7 +294,7 @@ fn omit_columns(
         let mut measured_columns = columns.clone();
         let mut measured_rows = rows.to_vec();
         remove_column(&mut measured_columns, &mut measured_rows, "remark");
-        let headings = for_people(&measured_columns, &mut measured_rows);
+        let headings = reword_table(&measured_columns, &mut measured_rows);
         if table(&headings, &measured_rows).lines().all(|line| width(line) <= width_max) {
             return;
         }
@@ -328,11 +328,11 @@ fn format_table(columns: &[&str], rows: &[Vec<Value>], colors: bool) -> String {
         let mut line = String::new();
         for (index, text) in cells.iter().enumerate() {
             let tone = if !colors {
-                Tone::Plain
+                TextStyle::Plain
             } else if number == 0 {
-                Tone::Head
+                TextStyle::Heading
             } else {
-                Tone::of_cell(columns[index], text)
+                TextStyle::for_cell(columns[index], text)
             };
             let padding = " ".repeat(widths[index] - width(text));
             let text = tone.paint(text, true);
@@ -370,7 +370,7 @@ pub fn stat_fields(stat: &Stat) -> Map<String, Value> {
 }
 
 /// Returns the fields of a stat in human-readable form, with IDs in hex and times as dates.
-pub fn stat_shown(stat: &Stat) -> Map<String, Value> {
+pub fn readable_stat_fields(stat: &Stat) -> Map<String, Value> {
     let mut fields = stat_fields(stat);
     for (name, value) in [
         ("czxid", stat.czxid),
@@ -382,7 +382,7 @@ pub fn stat_shown(stat: &Stat) -> Map<String, Value> {
     }
     fields["ctime"] = json!(date(stat.ctime_ms));
     fields["mtime"] = json!(date(stat.mtime_ms));
-    fields.insert("kind".to_owned(), json!(kind(stat)));
+    fields.insert("kind".to_owned(), json!(znode_kind(stat)));
     fields
 }
 
@@ -410,7 +410,7 @@ pub fn date_as(ms: i64, format: &str) -> String {
 
 /// Returns `persistent` or `ephemeral`. Container and TTL znodes are reported as persistent,
 /// because their stat has no owner.
-pub fn kind(stat: &Stat) -> &'static str {
+pub fn znode_kind(stat: &Stat) -> &'static str {
     if stat.ephemeral_owner == 0 { "persistent" } else { "ephemeral" }
 }
 
@@ -429,9 +429,9 @@ mod tests {
         }
     }
 
-    fn printed(output: Output, print: impl FnOnce(&mut Printer<'_>)) -> String {
+    fn printed(output: OutputFormat, print: impl FnOnce(&mut OutputPrinter<'_>)) -> String {
         let mut out = Vec::new();
-        print(&mut Printer::new(output, &mut out));
+        print(&mut OutputPrinter::new(output, &mut out));
         String::from_utf8(out).unwrap()
     }
 
@@ -440,12 +440,12 @@ mod tests {
         let rows = || vec![vec![json!("a"), json!(7)], vec![json!("long"), json!(123)]];
         let show =
             |output| printed(output, |printer| printer.rows(&["name", "n"], rows()).unwrap());
-        assert_eq!(show(Output::Plain), "a\t7\nlong\t123\n");
+        assert_eq!(show(OutputFormat::Plain), "a\t7\nlong\t123\n");
         assert_eq!(
-            show(Output::Json),
+            show(OutputFormat::Json),
             "[{\"name\":\"a\",\"n\":7},{\"name\":\"long\",\"n\":123}]\n"
         );
-        assert_eq!(show(Output::Table), "NAME    N\na       7\nlong  123\n");
+        assert_eq!(show(OutputFormat::Table), "NAME    N\na       7\nlong  123\n");
     }
 
     #[test]
@@ -456,7 +456,10 @@ mod tests {
 
     #[test]
     fn only_tabs_and_line_ends_reach_a_terminal() {
-        assert_eq!(harmless("a\tb\r\nc\rd\x1b[2J\u{9b}\n"), "a\tb\nc\\u000dd\\u001b[2J\\u009b\n");
+        assert_eq!(
+            printable_multiline("a\tb\r\nc\rd\x1b[2J\u{9b}\n"),
+            "a\tb\nc\\u000dd\\u001b[2J\\u009b\n"
+        );
     }
 
     #[test]
@@ -465,8 +468,8 @@ mod tests {
             [("a".to_owned(), json!("x y")), ("bcd".to_owned(), Value::Null)].into_iter().collect()
         };
         let show = |output| printed(output, |printer| printer.record(fields()).unwrap());
-        assert_eq!(show(Output::Plain), "a\tx y\nbcd\t-\n");
-        assert_eq!(show(Output::Json), "{\"a\":\"x y\",\"bcd\":null}\n");
-        assert_eq!(show(Output::Table), "a    x y\nbcd  -\n");
+        assert_eq!(show(OutputFormat::Plain), "a\tx y\nbcd\t-\n");
+        assert_eq!(show(OutputFormat::Json), "{\"a\":\"x y\",\"bcd\":null}\n");
+        assert_eq!(show(OutputFormat::Table), "a    x y\nbcd  -\n");
     }
 }

@@ -2,16 +2,16 @@
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 
-use crate::output::style::grouped;
+use crate::output::style::format_thousands;
 
 /// A progress bar that is removed from the terminal on drop.
-pub struct Progress(Option<ProgressBar>);
+pub struct ProgressIndicator(Option<ProgressBar>);
 
-impl Progress {
+impl ProgressIndicator {
     /// Starts a progress bar, or a spinner if `total` is 0 because it is unknown.
-    pub fn start(is_visible: bool, label: &'static str, total: u64) -> Progress {
+    pub fn start(is_visible: bool, label: &'static str, total: u64) -> ProgressIndicator {
         if !is_visible {
-            return Progress(None);
+            return ProgressIndicator(None);
         }
 
         let template = match total {
@@ -33,7 +33,7 @@ impl Progress {
             },
         ));
         bar.set_message(label);
-        Progress(Some(bar))
+        ProgressIndicator(Some(bar))
     }
 
     /// Advances the bar by `count`.
@@ -44,7 +44,7 @@ impl Progress {
     }
 }
 
-impl Drop for Progress {
+impl Drop for ProgressIndicator {
     fn drop(&mut self) {
         if let Some(bar) = &self.0 {
             bar.finish_and_clear();
@@ -53,9 +53,10 @@ impl Drop for Progress {
 }
 
 fn count(done: u64, total: Option<u64>, per_second: f64) -> String {
-    let of_total = total.map(|total| format!(" of {}", grouped(total))).unwrap_or_default();
+    let of_total =
+        total.map(|total| format!(" of {}", format_thousands(total))).unwrap_or_default();
     let rate = if per_second.is_finite() { per_second.round() as u64 } else { 0 };
-    format!("{}{of_total} ({}/s)", grouped(done), grouped(rate))
+    format!("{}{of_total} ({}/s)", format_thousands(done), format_thousands(rate))
 }
 
 #[cfg(test)]

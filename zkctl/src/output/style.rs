@@ -6,11 +6,11 @@ use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 /// The role of a piece of text, which determines its color.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tone {
+pub enum TextStyle {
     /// Ordinary text.
     Plain,
     /// A heading, or the name of a field.
-    Head,
+    Heading,
     /// A healthy state.
     Good,
     /// An error, or an unhealthy state.
@@ -25,44 +25,44 @@ pub enum Tone {
     Selected,
 }
 
-impl Tone {
+impl TextStyle {
     /// Wraps `text` in the escape sequences for this style. If `colors` is false, only bold and
     /// reverse video are used, because full-screen views depend on them.
     pub fn paint(self, text: &str, colors: bool) -> String {
         let code = match (self, colors) {
-            (Tone::Head, _) | (Tone::Bad, false) => "1",
-            (Tone::Selected, _) => "7",
-            (Tone::Plain, _) | (_, false) => return text.to_owned(),
-            (Tone::Good, true) => "32",
-            (Tone::Bad, true) => "1;31",
-            (Tone::Notice, true) => "33",
-            (Tone::Parent, true) => "1;34",
-            (Tone::Faint, true) => "2",
+            (TextStyle::Heading, _) | (TextStyle::Bad, false) => "1",
+            (TextStyle::Selected, _) => "7",
+            (TextStyle::Plain, _) | (_, false) => return text.to_owned(),
+            (TextStyle::Good, true) => "32",
+            (TextStyle::Bad, true) => "1;31",
+            (TextStyle::Notice, true) => "33",
+            (TextStyle::Parent, true) => "1;34",
+            (TextStyle::Faint, true) => "2",
         };
         format!("\x1b[{code}m{text}\x1b[0m")
     }
 
     /// Chooses the style of a table cell from its column and value.
-    pub fn of_cell(column: &str, text: &str) -> Tone {
+    pub fn for_cell(column: &str, text: &str) -> TextStyle {
         match (column, text) {
-            (_, "-") => Tone::Plain,
-            ("health", "healthy" | "ok") | ("role", "leader") => Tone::Good,
-            ("role", "follower" | "observer" | "standalone") => Tone::Plain,
-            ("health" | "role", _) => Tone::Bad,
-            ("remark", _) | ("kind", "ephemeral") => Tone::Notice,
-            _ => Tone::Plain,
+            (_, "-") => TextStyle::Plain,
+            ("health", "healthy" | "ok") | ("role", "leader") => TextStyle::Good,
+            ("role", "follower" | "observer" | "standalone") => TextStyle::Plain,
+            ("health" | "role", _) => TextStyle::Bad,
+            ("remark", _) | ("kind", "ephemeral") => TextStyle::Notice,
+            _ => TextStyle::Plain,
         }
     }
 }
 
 /// Returns whether a stream is a terminal that supports escape sequences.
-pub fn is_screen(stream: &impl IsTerminal) -> bool {
+pub fn supports_escapes(stream: &impl IsTerminal) -> bool {
     stream.is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb")
 }
 
 /// Returns whether to use colors on a stream, honoring the `NO_COLOR` environment variable.
-pub fn has_colours(stream: &impl IsTerminal) -> bool {
-    is_screen(stream) && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
+pub fn has_colors(stream: &impl IsTerminal) -> bool {
+    supports_escapes(stream) && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
 /// Returns the display width of `text` in terminal columns.
@@ -71,7 +71,7 @@ pub fn width(text: &str) -> usize {
 }
 
 /// Returns the longest prefix of `text` that fits in `columns`.
-pub fn start_of(text: &str, columns: usize) -> &str {
+pub fn fitting_prefix(text: &str, columns: usize) -> &str {
     let mut used = 0;
     for (offset, c) in text.char_indices() {
         // The variation selector turns the narrow symbol before it into a wide emoji.
@@ -85,9 +85,9 @@ pub fn start_of(text: &str, columns: usize) -> &str {
 
 /// Truncates `text` to fit in `columns`, marking any truncation with an ellipsis.
 pub fn clipped(text: &str, columns: usize) -> String {
-    match start_of(text, columns) {
+    match fitting_prefix(text, columns) {
         start if start.len() == text.len() || columns == 0 => start.to_owned(),
-        _ => format!("{}…", start_of(text, columns - 1)),
+        _ => format!("{}…", fitting_prefix(text, columns - 1)),
     }
 }
 
@@ -98,10 +98,10 @@ pub fn padded(text: &str, columns: usize, align_right: bool) -> String {
 }
 
 /// Formats a number with commas as thousands separators.
-pub fn grouped(number: u64) -> String {
+pub fn format_thousands(number: u64) -> String {
     match number {
         0..1000 => number.to_string(),
-        _ => format!("{},{:03}", grouped(number / 1000), number % 1000),
+        _ => format!("{},{:03}", format_thousands(number / 1000), number % 1000),
     }
 }
 
@@ -119,6 +119,9 @@ mod tests {
 
     #[test]
     fn thousands_are_separated() {
-        assert_eq!([0, 999, 9000, 1_000_001].map(grouped), ["0", "999", "9,000", "1,000,001"]);
+        assert_eq!(
+            [0, 999, 9000, 1_000_001].map(format_thousands),
+            ["0", "999", "9,000", "1,000,001"]
+        );
     }
 }

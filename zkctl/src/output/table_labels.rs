@@ -33,7 +33,7 @@ const OPERATIONS: &[(&str, &str)] = &[
 ];
 
 /// Expands an abbreviated operation name. Unknown abbreviations are returned unchanged.
-pub fn operation(abbreviation: &str) -> &str {
+pub fn operation_name(abbreviation: &str) -> &str {
     match OPERATIONS.iter().find(|(known, _)| *known == abbreviation) {
         Some(&(_, name)) => name,
         None => abbreviation,
@@ -41,7 +41,7 @@ pub fn operation(abbreviation: &str) -> &str {
 }
 
 /// Rewords the cells in place, and returns the reworded headings.
-pub fn for_people<'a>(columns: &[&'a str], rows: &mut [Vec<Value>]) -> Vec<&'a str> {
+pub fn reword_table<'a>(columns: &[&'a str], rows: &mut [Vec<Value>]) -> Vec<&'a str> {
     let lists_checks = columns.contains(&"check");
     for (column, cell) in rows.iter_mut().flat_map(|row| columns.iter().zip(row)) {
         let reworded = match (*column, cell.as_str()) {
@@ -58,7 +58,7 @@ pub fn for_people<'a>(columns: &[&'a str], rows: &mut [Vec<Value>]) -> Vec<&'a s
             }
             ("remark", Some("it does not say its mode")) => "it does not report its role",
             ("mode", Some("unknown: no address for clients")) => "unknown: no client address",
-            ("last_op", Some(abbreviation)) => operation(abbreviation),
+            ("last_op", Some(abbreviation)) => operation_name(abbreviation),
             _ => continue,
         };
         *cell = json!(reworded);
@@ -81,11 +81,11 @@ mod tests {
     fn a_member_has_a_role_and_a_vote() {
         let mut rows =
             [["participant", "leader", "well", "GETD", "well"].map(|text| json!(text)).to_vec()];
-        let headings = for_people(&["role", "mode", "health", "last_op", "client"], &mut rows);
+        let headings = reword_table(&["role", "mode", "health", "last_op", "client"], &mut rows);
         assert_eq!(headings, ["voter", "role", "health", "last_op", "client"]);
         assert_eq!(rows[0], ["yes", "leader", "healthy", "getData", "well"]);
         assert_eq!(
-            for_people(&["server", "role"], &mut []),
+            reword_table(&["server", "role"], &mut []),
             ["server", "role"],
             "the headings of top stay unchanged"
         );

@@ -17,22 +17,22 @@ use zkclient::hosts::{ConnectString, repeated_chroot_warning};
 use zkclient::multi::{self, Outcome, Write};
 use zkclient::{Client, Error, Sasl, Settings, Tls};
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::{error_messages, interrupt};
-use crate::session::connect_diagnosis::{self, nobody};
-use crate::session::diagnosis::{Request, explain};
-use crate::session::event_feed::{Event, Feed, Tap};
+use crate::session::connect_diagnosis::{self, explain_unreachable};
+use crate::session::diagnosis::{RequestDetails, explain};
+use crate::session::event_feed::{EventFeed, EventHandler, ZnodeEvent};
 use crate::session::interruptible;
 
 /// The default value of `--servers`.
-pub const SERVERS: &str = "localhost:2181";
+pub const DEFAULT_SERVERS: &str = "localhost:2181";
 
 /// The time to wait for a session before checking whether any server is listening.
 const INITIAL_WAIT_MS: u64 = 250;
 
 /// The settings for opening a session.
 #[derive(Clone, Debug)]
-pub struct Target {
+pub struct ConnectOptions {
     /// The connection string, such as `host:port,host:port/chroot`.
     pub servers: String,
     /// The session timeout to request from the server.
@@ -46,13 +46,13 @@ pub struct Target {
 }
 
 /// An open session with a server or ensemble.
-pub struct Conn {
+pub struct ClientSession {
     client: Client,
     /// The default feed, which receives the events of watches that do not have their own.
-    feed: Feed,
-    pub(super) target: Target,
+    feed: EventFeed,
+    pub(super) target: ConnectOptions,
     /// A second session that logs in as `zkctl-copy`. It is opened on first use.
-    pub(super) copy_session: OnceCell<Box<Conn>>,
+    pub(super) copy_session: OnceCell<Box<ClientSession>>,
     /// The identities that were added, without their passwords.
     users: RefCell<Vec<String>>,
     /// The identity of a SASL password login. It is derived locally, because servers before 3.7
@@ -61,27 +61,27 @@ pub struct Conn {
 }
 
 /// A handle for the reply to a pipelined request.
-pub struct Pending<R> {
+pub struct PendingReply<R> {
     operation: &'static str,
     path: String,
     receiver: Receiver<zkclient::Result<R>>,
 }
 
-impl<R> Pending<R> {
+impl<R> PendingReply<R> {
     /// Waits until the reply arrives or the request times out.
     pub fn wait(self) -> Result<R> {
         let reply = interrupt::receive(&self.receiver)?.unwrap_or(Err(Error::Closing));
-        reply.map_err(|error| Failure::of(self.operation, &self.path, &error))
+        reply.map_err(|error| CommandFailure::from_client_error(self.operation, &self.path, &error))
     }
 }
 
 /// Returns the addresses in a connection string, adding the default port and dropping the chroot.
 pub fn addresses(servers: &str) -> Result<Vec<String>> {
-    if let Some(remedy) = error_messages::of_list(servers) {
-        return Err(Failure::usage(format!("servers {servers:?}: {remedy}")));
+    if let Some(remedy) = error_messages::connect_string_hint(servers) {
+        return Err(CommandFailure::usage(format!("servers {servers:?}: {remedy}")));
     }
     let parsed = ConnectString::parse(servers)
-        .map_err(|error| Failure::usage(format!("{error}; write host:port,...")))?;
+        .map_err(|error| CommandFailure::usage(format!("{error}; write host:port,...")))?;
     Ok(parsed.hosts.iter().map(ToString::to_string).collect())
 }
 
@@ -90,39 +90,40 @@ pub fn addresses(servers: &str) -> Result<Vec<String>> {
 fn warn_of_repeated_chroot(chroot: &str) {
     static WARNED: Once = Once::new();
     if let Some(warning) = repeated_chroot_warning(chroot) {
-        WARNED.call_once(|| crate::output::printer::remark(&warning));
+        WARNED.call_once(|| crate::output::printer::print_notice(&warning));
     }
 }
 
 fn checked(path: &str) -> Result<&str> {
-    check(path).map_err(|error| Failure::path(path, error))?;
+    check(path).map_err(|error| CommandFailure::invalid_path(path, error))?;
     Ok(path)
 }
 
-fn login(target: &Target) -> Option<String> {
+fn login(target: &ConnectOptions) -> Option<String> {
     match &target.sasl {
         Some(zkclient::Sasl::Digest { user, .. }) => Some(format!("sasl:{user}")),
         _ => None,
     }
 }
 
-impl Conn {
+impl ClientSession {
     /// Connects to one of the servers and authenticates.
-    pub fn open(target: &Target) -> Result<Conn> {
-        Conn::open_named(target, "-s or ZKCTL_SERVERS")
+    pub fn open(target: &ConnectOptions) -> Result<ClientSession> {
+        ClientSession::open_named(target, "-s or ZKCTL_SERVERS")
     }
 
     /// Opens a session like [`Self::open`]. Error messages refer to `option` as the way to select
     /// other servers.
-    pub fn open_named(target: &Target, option: &'static str) -> Result<Conn> {
+    pub fn open_named(target: &ConnectOptions, option: &'static str) -> Result<ClientSession> {
         let target = target.clone();
-        interrupt::aside(move || Conn::open_blocking(&target, option))?
+        interrupt::run_blocking(move || ClientSession::open_blocking(&target, option))?
     }
 
-    fn open_blocking(target: &Target, option: &str) -> Result<Conn> {
+    fn open_blocking(target: &ConnectOptions, option: &str) -> Result<ClientSession> {
         let hosts = addresses(&target.servers)?;
-        let to_failure = |error: Error| Failure::of("servers", &target.servers, &error);
-        let feed = Feed::default();
+        let to_failure =
+            |error: Error| CommandFailure::from_client_error("servers", &target.servers, &error);
+        let feed = EventFeed::default();
         let settings = Settings {
             servers: target.servers.clone(),
             session_timeout_ms: target.session_timeout_ms,
@@ -142,22 +143,22 @@ impl Conn {
         let is_timeout = |error: &Error| error.code() == Code::OPERATION_TIMEOUT;
         if connected.as_ref().is_err_and(is_timeout) && !is_hopeless {
             // The library would keep retrying until the timeout, so report unreachable servers now.
-            if let Some(reason) = nobody(&hosts, limit) {
+            if let Some(reason) = explain_unreachable(&hosts, limit) {
                 let uses_default_port = hosts.iter().all(|host| host.ends_with(":2181"));
                 let hint = if target.tls.is_some() && uses_default_port {
                     "; TLS is usually on port 2281"
                 } else {
                     ""
                 };
-                let remedy = error_messages::other_servers(option);
+                let remedy = error_messages::unreachable_hint(option);
                 let message = format!("no server reached: {reason}; {remedy}{hint}");
-                return Err(Failure::new(exit::NOT_REACHED, message));
+                return Err(CommandFailure::new(exit::UNREACHABLE, message));
             }
             // Keep waiting, because an election may finish soon. On a terminal, explain the delay.
             if std::io::IsTerminal::is_terminal(&std::io::stderr()) {
                 let reason = connect_diagnosis::reasons(&hosts, limit);
                 if !client.state().is_connected() {
-                    crate::output::printer::remark(&format!(
+                    crate::output::printer::print_notice(&format!(
                         "{reason}; trying for {} s",
                         limit.as_secs()
                     ));
@@ -171,17 +172,22 @@ impl Conn {
             Err(Error::Timeout { .. }) => {
                 let reason = connect_diagnosis::reasons(&hosts, limit);
                 let message = format!("no session: {reason}; see zkctl health, or change {option}");
-                return Err(Failure::new(exit::TIMEOUT, message));
+                return Err(CommandFailure::new(exit::TIMEOUT, message));
             }
             Err(error @ Error::NoSession { code, .. }) => {
                 let is_refused = code == Code::AUTH_FAILED;
-                let exit = if is_refused { exit::NO_AUTH } else { exit::NOT_REACHED };
-                return Err(Failure::new(exit, format!("servers {}: {error}", target.servers)));
+                let exit = if is_refused { exit::NO_AUTH } else { exit::UNREACHABLE };
+                return Err(CommandFailure::new(
+                    exit,
+                    format!("servers {}: {error}", target.servers),
+                ));
             }
-            Err(error) => return Err(Failure { exit: exit::NOT_REACHED, ..to_failure(error) }),
+            Err(error) => {
+                return Err(CommandFailure { exit_code: exit::UNREACHABLE, ..to_failure(error) });
+            }
         }
 
-        let conn = Conn {
+        let conn = ClientSession {
             client,
             feed,
             target: target.clone(),
@@ -196,7 +202,7 @@ impl Conn {
     }
 
     /// Converts a request's error into a failure, querying the server for a more specific cause.
-    fn diagnose(&self, request: Request<'_>, error: &Error) -> Failure {
+    fn diagnose(&self, request: RequestDetails<'_>, error: &Error) -> CommandFailure {
         let users: Vec<String> = self.login.iter().chain(&*self.users.borrow()).cloned().collect();
         explain(&self.client, self.servers(), &users, request, error)
     }
@@ -204,7 +210,7 @@ impl Conn {
     /// Runs a call that changes data, and diagnoses its failure.
     fn write<R: Send + 'static>(
         &self,
-        request: Request<'_>,
+        request: RequestDetails<'_>,
         call: Call<'_, R, impl Encode>,
     ) -> Result<R> {
         interruptible::write(&self.client, call).map_err(|error| self.diagnose(request, &error))
@@ -214,9 +220,9 @@ impl Conn {
     /// events go to `feed`, or else to the default feed.
     fn read<R: Send + 'static>(
         &self,
-        request: Request<'_>,
+        request: RequestDetails<'_>,
         call: Call<'_, R, impl Encode>,
-        feed: Option<&Feed>,
+        feed: Option<&EventFeed>,
     ) -> Result<R> {
         let watcher = feed.map(|feed| feed.watcher.clone());
         interruptible::read(&self.client, call, watcher)
@@ -229,7 +235,7 @@ impl Conn {
     }
 
     /// Returns how many times the session has connected to a server.
-    pub fn connections(&self) -> u64 {
+    pub fn connect_count(&self) -> u64 {
         self.client.counters().connects
     }
 
@@ -271,8 +277,11 @@ impl Conn {
         } else {
             checked(path)?;
         }
-        let request =
-            Request { acl, ttl_ms: mode.parts().2, ..Request::with("create", path, data) };
+        let request = RequestDetails {
+            acl,
+            ttl_ms: mode.parts().2,
+            ..RequestDetails::with_data("create", path, data)
+        };
         self.write(request, calls::create(path, data, acl, mode)).map(|(path, _)| path)
     }
 
@@ -287,14 +296,17 @@ impl Conn {
     ) -> Result<()> {
         let result =
             self.client.run(calls::restore(checked(path)?, data, acl, mode, version, counter));
-        let request =
-            Request { acl, ttl_ms: mode.parts().2, ..Request::with("create", path, data) };
+        let request = RequestDetails {
+            acl,
+            ttl_ms: mode.parts().2,
+            ..RequestDetails::with_data("create", path, data)
+        };
         result.map_err(|error| self.diagnose(request, &error))
     }
 
     /// Deletes a znode. A `version` of -1 matches any version.
     pub fn delete(&self, path: &str, version: i32) -> Result<()> {
-        self.write(Request::on("delete", path), calls::delete(checked(path)?, version))
+        self.write(RequestDetails::new("delete", path), calls::delete(checked(path)?, version))
     }
 
     /// Returns a znode's stat, or `None` if the znode does not exist.
@@ -302,66 +314,70 @@ impl Conn {
         match interruptible::read(&self.client, calls::exists(checked(path)?, watch), None) {
             Ok(stat) => Ok(Some(stat)),
             Err(Error::Server(Code::NO_NODE)) => Ok(None),
-            Err(error) => Err(self.diagnose(Request::on("stat", path), &error)),
+            Err(error) => Err(self.diagnose(RequestDetails::new("stat", path), &error)),
         }
     }
 
     /// Returns a znode's stat, or fails if the znode does not exist.
     pub fn stat(&self, path: &str) -> Result<Stat> {
-        let no_node = || self.diagnose(Request::on("stat", path), &Error::Server(Code::NO_NODE));
+        let no_node =
+            || self.diagnose(RequestDetails::new("stat", path), &Error::Server(Code::NO_NODE));
         self.exists(path, false)?.ok_or_else(no_node)
     }
 
     /// Returns a znode's data and stat. Null data is returned as `None`.
     pub fn get(&self, path: &str, watch: bool) -> Result<(Option<Vec<u8>>, Stat)> {
-        self.read(Request::on("get", path), calls::get(checked(path)?, watch), None)
+        self.read(RequestDetails::new("get", path), calls::get(checked(path)?, watch), None)
     }
 
     /// Sets a znode's data. A `version` of -1 matches any version.
     pub fn set(&self, path: &str, data: Option<&[u8]>, version: i32) -> Result<Stat> {
-        self.write(Request::with("set", path, data), calls::set(checked(path)?, data, version))
+        self.write(
+            RequestDetails::with_data("set", path, data),
+            calls::set(checked(path)?, data, version),
+        )
     }
 
     pub fn get_acl(&self, path: &str) -> Result<(Vec<Acl>, Stat)> {
-        self.read(Request::on("getAcl", path), calls::get_acl(checked(path)?), None)
+        self.read(RequestDetails::new("getAcl", path), calls::get_acl(checked(path)?), None)
     }
 
     /// Sets a znode's ACL. A `version` of -1 matches any ACL version.
     pub fn set_acl(&self, path: &str, acl: &[Acl], version: i32) -> Result<Stat> {
-        let request = Request { acl, ..Request::on("setAcl", path) };
+        let request = RequestDetails { acl, ..RequestDetails::new("setAcl", path) };
         self.write(request, calls::set_acl(checked(path)?, acl, version))
     }
 
     /// Returns a znode's sorted child names and its stat.
     pub fn children(&self, path: &str, watch: bool) -> Result<(Vec<String>, Stat)> {
         let call = calls::children2(checked(path)?, watch);
-        let (mut names, stat) = self.read(Request::on("ls", path), call, None)?;
+        let (mut names, stat) = self.read(RequestDetails::new("ls", path), call, None)?;
         names.sort();
         Ok((names, stat))
     }
 
     /// Requests a znode's child names and stat without waiting for the reply.
-    pub fn start_children(&self, path: &str) -> Result<Pending<(Vec<String>, Stat)>> {
+    pub fn start_children(&self, path: &str) -> Result<PendingReply<(Vec<String>, Stat)>> {
         self.start("ls", path, calls::children2(checked(path)?, false))
     }
 
     /// Requests a znode's data and stat without waiting for the reply.
-    pub fn start_get(&self, path: &str) -> Result<Pending<(Option<Vec<u8>>, Stat)>> {
+    pub fn start_get(&self, path: &str) -> Result<PendingReply<(Option<Vec<u8>>, Stat)>> {
         self.start("get", path, calls::get(checked(path)?, false))
     }
 
     /// Requests a znode's ACL and stat without waiting for the reply.
-    pub fn start_get_acl(&self, path: &str) -> Result<Pending<(Vec<Acl>, Stat)>> {
+    pub fn start_get_acl(&self, path: &str) -> Result<PendingReply<(Vec<Acl>, Stat)>> {
         self.start("getAcl", path, calls::get_acl(checked(path)?))
     }
 
     /// Requests a znode's stat without waiting for the reply.
-    pub fn start_stat(&self, path: &str) -> Result<Pending<Stat>> {
+    pub fn start_stat(&self, path: &str) -> Result<PendingReply<Stat>> {
         self.start("stat", path, calls::exists(checked(path)?, false))
     }
 
     /// Sets a znode's ACL regardless of its version, without waiting for the reply.
-    pub fn start_set_acl(&self, path: &str, acl: &[Acl]) -> Result<Pending<Stat>> {
+    pub fn start_set_acl(&self, path: &str, acl: &[Acl]) -> Result<PendingReply<Stat>> {
         self.start("setAcl", path, calls::set_acl(checked(path)?, acl, -1))
     }
 
@@ -373,7 +389,7 @@ impl Conn {
         acl: &[Acl],
         mode: Mode,
         (version, counter): (i32, i32),
-    ) -> Result<Pending<()>> {
+    ) -> Result<PendingReply<()>> {
         self.start(
             "create",
             path,
@@ -386,28 +402,30 @@ impl Conn {
         operation: &'static str,
         path: &str,
         call: Call<'_, R, E>,
-    ) -> Result<Pending<R>> {
+    ) -> Result<PendingReply<R>> {
         let (sender, receiver) = channel();
         let started = self.client.start(call, move |reply| {
             // Sending fails if the command has ended and dropped the receiver.
             let _ = sender.send(reply);
         });
-        started.map_err(|error| Failure::of(operation, path, &error))?;
-        Ok(Pending { operation, path: path.to_owned(), receiver })
+        started.map_err(|error| CommandFailure::from_client_error(operation, path, &error))?;
+        Ok(PendingReply { operation, path: path.to_owned(), receiver })
     }
 
     /// Waits until the server has caught up with the leader.
     pub fn sync(&self, path: &str) -> Result<()> {
         let result = interruptible::read(&self.client, calls::sync(checked(path)?), None);
-        result.map_err(|error| Failure::of("sync", path, &error))
+        result.map_err(|error| CommandFailure::from_client_error("sync", path, &error))
     }
 
     /// Adds an identity to the session.
     pub fn auth(&self, scheme: &str, credential: &[u8]) -> Result<()> {
         let owned_scheme = scheme.to_owned();
         let secret = credential.to_owned();
-        interruptible::aside(&self.client, move |client| client.auth(&owned_scheme, &secret))
-            .map_err(|error| auth_failure(scheme, &error))?;
+        interruptible::run_blocking(&self.client, move |client| {
+            client.auth(&owned_scheme, &secret)
+        })
+        .map_err(|error| auth_failure(scheme, &error))?;
 
         let user = match String::from_utf8_lossy(credential).split_once(':') {
             Some((user, _)) if scheme == "digest" => format!("digest:{user}"),
@@ -419,19 +437,22 @@ impl Conn {
 
     /// Sets a persistent watch.
     pub fn add_watch(&self, path: &str, mode: AddWatchMode) -> Result<()> {
-        self.read(Request::on("watch", path), calls::add_watch(checked(path)?, mode), None)
+        self.read(RequestDetails::new("watch", path), calls::add_watch(checked(path)?, mode), None)
     }
 
     pub fn remove_watches(&self, path: &str, kind: WatcherType) -> Result<()> {
         let watched = checked(path)?.to_owned();
-        interruptible::aside(&self.client, move |client| client.remove_watches(&watched, kind))
-            .map_err(|error| Failure::of("removewatches", path, &error))
+        interruptible::run_blocking(&self.client, move |client| {
+            client.remove_watches(&watched, kind)
+        })
+        .map_err(|error| CommandFailure::from_client_error("removewatches", path, &error))
     }
 
     /// Returns the sorted paths of this session's ephemeral znodes that start with `prefix`.
     pub fn ephemerals(&self, prefix: &str) -> Result<Vec<String>> {
         let result = interruptible::read(&self.client, calls::ephemerals(checked(prefix)?), None);
-        let mut list = result.map_err(|error| Failure::of("getEphemerals", prefix, &error))?;
+        let mut list = result
+            .map_err(|error| CommandFailure::from_client_error("getEphemerals", prefix, &error))?;
         list.sort();
         Ok(list)
     }
@@ -440,19 +461,22 @@ impl Conn {
     pub fn all_children_number(&self, path: &str) -> Result<i32> {
         let result =
             interruptible::read(&self.client, calls::all_children_number(checked(path)?), None);
-        result.map_err(|error| Failure::of("getAllChildrenNumber", path, &error))
+        result.map_err(|error| {
+            CommandFailure::from_client_error("getAllChildrenNumber", path, &error)
+        })
     }
 
     /// Returns the scheme and user name of each of the session's identities.
     pub fn who_am_i(&self) -> Result<Vec<(String, String)>> {
         let result = interruptible::read(&self.client, calls::who_am_i(), None);
-        result.map_err(|error| Failure::of("whoami", "", &error))
+        result.map_err(|error| CommandFailure::from_client_error("whoami", "", &error))
     }
 
     /// Changes the membership. Returns the new configuration and its stat.
     pub fn reconfig(&self, request: &ReconfigRequest<'_>) -> Result<(Vec<u8>, Stat)> {
         let result = interruptible::write(&self.client, calls::reconfig(request));
-        let (data, stat) = result.map_err(|error| Failure::of("reconfig", "", &error))?;
+        let (data, stat) =
+            result.map_err(|error| CommandFailure::from_client_error("reconfig", "", &error))?;
         Ok((data.unwrap_or_default(), stat))
     }
 
@@ -469,65 +493,71 @@ impl Conn {
             bytes += checked(path)?.len() + data.map_or(0, <[u8]>::len);
         }
 
-        let request = Request { bytes, ..Request::on("multi", "") };
+        let request = RequestDetails { bytes, ..RequestDetails::new("multi", "") };
         multi::check_writes(&self.client, writes)
             .map_err(|error| self.diagnose(request, &error))?;
         self.write(request, multi::multi(writes))
     }
 
     /// Waits up to `wait` for the next event on the default feed. Fails if the session is lost.
-    pub fn next_event(&self, wait: Duration) -> zkclient::Result<Option<Event>> {
+    pub fn next_event(&self, wait: Duration) -> zkclient::Result<Option<ZnodeEvent>> {
         self.feed.next(wait, Duration::from_millis(self.session_timeout_ms()))
     }
 
     /// Passes the default feed's events to `handler` as they arrive. `None` restores queueing.
-    pub fn tap(&self, handler: Option<Tap>) {
-        *self.feed.tap.lock().expect("event handlers do not panic") = handler;
+    pub fn set_event_handler(&self, handler: Option<EventHandler>) {
+        *self.feed.handler.lock().expect("event handlers do not panic") = handler;
     }
 
     /// Waits up to `wait` for the next event on `feed`. Fails if the session is lost, or has been
     /// disconnected for longer than its timeout.
-    pub fn next_of(&self, feed: &Feed, wait: Duration) -> Result<Option<Event>> {
+    pub fn next_event_on(&self, feed: &EventFeed, wait: Duration) -> Result<Option<ZnodeEvent>> {
         feed.next(wait, Duration::from_millis(self.session_timeout_ms()))
-            .map_err(|error| Failure::of("watching", "", &error))
+            .map_err(|error| CommandFailure::from_client_error("watching", "", &error))
     }
 
     /// Sets a persistent watch with its own feed.
-    pub fn follow(&self, path: &str, mode: AddWatchMode) -> Result<Feed> {
-        let feed = Feed::default();
-        self.read(Request::on("watch", path), calls::add_watch(checked(path)?, mode), Some(&feed))?;
+    pub fn subscribe(&self, path: &str, mode: AddWatchMode) -> Result<EventFeed> {
+        let feed = EventFeed::default();
+        self.read(
+            RequestDetails::new("watch", path),
+            calls::add_watch(checked(path)?, mode),
+            Some(&feed),
+        )?;
         Ok(feed)
     }
 
     /// Removes the persistent watch that belongs to `feed`.
-    pub fn unfollow(&self, path: &str, mode: AddWatchMode, feed: &Feed) -> Result<()> {
+    pub fn unsubscribe(&self, path: &str, mode: AddWatchMode, feed: &EventFeed) -> Result<()> {
         let watched = path.to_owned();
         let watcher = feed.watcher.clone();
-        interruptible::aside(&self.client, move |client| client.unwatch(&watched, mode, &watcher))
-            .map_err(|error| self.diagnose(Request::on("watch", path), &error))
+        interruptible::run_blocking(&self.client, move |client| {
+            client.unwatch(&watched, mode, &watcher)
+        })
+        .map_err(|error| self.diagnose(RequestDetails::new("watch", path), &error))
     }
 
     /// Returns whether a znode exists, and sets a watch that reports to `feed`.
-    pub fn exists_watched(&self, path: &str, feed: &Feed) -> Result<bool> {
+    pub fn exists_watched(&self, path: &str, feed: &EventFeed) -> Result<bool> {
         let call = calls::exists(checked(path)?, true);
         match interruptible::read(&self.client, call, Some(feed.watcher.clone())) {
             Ok(_) => Ok(true),
             Err(Error::Server(Code::NO_NODE)) => Ok(false),
-            Err(error) => Err(self.diagnose(Request::on("stat", path), &error)),
+            Err(error) => Err(self.diagnose(RequestDetails::new("stat", path), &error)),
         }
     }
 
     /// Returns a znode's data, and sets a data watch that reports to `feed`.
-    pub fn get_watched(&self, path: &str, feed: &Feed) -> Result<Vec<u8>> {
+    pub fn get_watched(&self, path: &str, feed: &EventFeed) -> Result<Vec<u8>> {
         let call = calls::get(checked(path)?, true);
-        let (data, _) = self.read(Request::on("get", path), call, Some(feed))?;
+        let (data, _) = self.read(RequestDetails::new("get", path), call, Some(feed))?;
         Ok(data.unwrap_or_default())
     }
 
     /// Returns a znode's child count, and sets a child watch that reports to `feed`.
-    pub fn children_watched(&self, path: &str, feed: &Feed) -> Result<usize> {
+    pub fn children_watched(&self, path: &str, feed: &EventFeed) -> Result<usize> {
         let call = calls::children(checked(path)?, true);
-        Ok(self.read(Request::on("ls", path), call, Some(feed))?.len())
+        Ok(self.read(RequestDetails::new("ls", path), call, Some(feed))?.len())
     }
 
     /// Closes the session, which deletes its ephemeral znodes. It is not an error if the session
@@ -538,18 +568,18 @@ impl Conn {
         }
         match self.client.close() {
             Ok(()) | Err(Error::SessionExpired | Error::AuthFailed | Error::Closing) => Ok(()),
-            Err(error) => Err(Failure::of("close", "", &error)),
+            Err(error) => Err(CommandFailure::from_client_error("close", "", &error)),
         }
     }
 }
 
-fn auth_failure(scheme: &str, error: &Error) -> Failure {
+fn auth_failure(scheme: &str, error: &Error) -> CommandFailure {
     match error {
         Error::AuthFailed | Error::Server(_) => {
-            let what = format!("auth {scheme}: {}", error_messages::of_identity(scheme));
-            Failure { exit: exit::NO_AUTH, what, code: Some(Code::AUTH_FAILED) }
+            let message = format!("auth {scheme}: {}", error_messages::explain_auth_error(scheme));
+            CommandFailure { exit_code: exit::NO_AUTH, message, code: Some(Code::AUTH_FAILED) }
         }
-        error => Failure::of("auth", scheme, error),
+        error => CommandFailure::from_client_error("auth", scheme, error),
     }
 }
 
@@ -561,13 +591,13 @@ mod tests {
     fn lists_of_servers() {
         let expanded = addresses("a, b:1,[::1],fe80::2,[::1]:7/root").unwrap();
         assert_eq!(expanded, ["a:2181", "b:1", "[::1]:2181", "[fe80::2]:2181", "[::1]:7"]);
-        assert_eq!(addresses("a:port").unwrap_err().exit, exit::USAGE);
-        assert_eq!(addresses(" ,").unwrap_err().exit, exit::USAGE);
+        assert_eq!(addresses("a:port").unwrap_err().exit_code, exit::USAGE);
+        assert_eq!(addresses(" ,").unwrap_err().exit_code, exit::USAGE);
     }
 
     #[test]
     fn nobody_there_is_said_with_the_remedy() {
-        let target = Target {
+        let target = ConnectOptions {
             servers: "127.0.0.1:1".to_owned(),
             session_timeout_ms: 4000,
             call_timeout_ms: 1000,
@@ -575,8 +605,10 @@ mod tests {
             tls: None,
             sasl: None,
         };
-        let failure = Conn::open(&target).err().expect("nothing is listening on port 1");
-        assert_eq!(failure.exit, exit::NOT_REACHED);
-        assert!(failure.what.contains("127.0.0.1:1") && failure.what.contains("ZKCTL_SERVERS"));
+        let failure = ClientSession::open(&target).err().expect("nothing is listening on port 1");
+        assert_eq!(failure.exit_code, exit::UNREACHABLE);
+        assert!(
+            failure.message.contains("127.0.0.1:1") && failure.message.contains("ZKCTL_SERVERS")
+        );
     }
 }

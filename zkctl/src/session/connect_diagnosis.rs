@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use zk_wire::status::{ServerMode, ServerStatus};
 
-use crate::base::error_messages::{AT_LIMIT, of_connect};
-use crate::session::four_letter::{Answer, DISK_IS_FULL, NoAnswer, ask, connect};
+use crate::base::error_messages::{RESETS_CONNECTIONS, describe_connect_error};
+use crate::session::four_letter::{DISK_IS_FULL, QueryError, WordResponse, ask, connect};
 
 /// The maximum time to wait for a server's response.
 const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(3);
@@ -14,7 +14,7 @@ const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Describes why each server is unreachable. Returns `None` if any server accepts a connection.
-pub fn nobody(servers: &[String], limit: Duration) -> Option<String> {
+pub fn explain_unreachable(servers: &[String], limit: Duration) -> Option<String> {
     let mut causes = Vec::new();
     for server in servers {
         let error = connect(server, limit).err()?;
@@ -22,28 +22,29 @@ pub fn nobody(servers: &[String], limit: Duration) -> Option<String> {
         if error.kind() == ErrorKind::ConnectionReset {
             return None;
         }
-        causes.push(of_connect(server, &error));
+        causes.push(describe_connect_error(server, &error));
     }
     Some(causes.join(", "))
 }
 
 /// Sends `srvr` to all servers in parallel, and returns the responses in the same order.
-fn ask_each(servers: &[String], limit: Duration) -> Vec<Answer> {
+fn ask_each(servers: &[String], limit: Duration) -> Vec<WordResponse> {
     let limit = limit.min(RESPONSE_TIMEOUT_MAX);
     std::thread::scope(|scope| {
         let threads: Vec<_> =
             servers.iter().map(|server| scope.spawn(move || ask(server, "srvr", limit))).collect();
-        let on_panic =
-            |_| Answer::Unreached(NoAnswer::Other("the query thread panicked".to_owned()));
+        let on_panic = |_| {
+            WordResponse::Unreachable(QueryError::Other("the query thread panicked".to_owned()))
+        };
         threads.into_iter().map(|thread| thread.join().unwrap_or_else(on_panic)).collect()
     })
 }
 
-fn has_no_quorum(answer: &Answer) -> bool {
+fn has_no_quorum(answer: &WordResponse) -> bool {
     match answer {
-        Answer::NotServing => true,
-        Answer::Text(text) => ServerStatus::parse(text).mode == Some(ServerMode::ReadOnly),
-        Answer::Forbidden | Answer::Unreached(_) => false,
+        WordResponse::NotServing => true,
+        WordResponse::Text(text) => ServerStatus::parse(text).mode == Some(ServerMode::ReadOnly),
+        WordResponse::Forbidden | WordResponse::Unreachable(_) => false,
     }
 }
 
@@ -62,19 +63,20 @@ pub fn quorum_is_lost(servers: &[String], limit: Duration) -> bool {
 
 fn is_lost_now(servers: &[String], limit: Duration) -> bool {
     let answers = ask_each(servers, limit);
-    let is_serving =
-        |answer: &Answer| !matches!(answer, Answer::Unreached(_)) && !has_no_quorum(answer);
+    let is_serving = |answer: &WordResponse| {
+        !matches!(answer, WordResponse::Unreachable(_)) && !has_no_quorum(answer)
+    };
     answers.iter().any(has_no_quorum) && !answers.iter().any(is_serving)
 }
 
-fn reason(answer: &Answer) -> String {
+fn reason(answer: &WordResponse) -> String {
     match answer {
         answer if has_no_quorum(answer) => "is running but has no quorum".to_owned(),
-        Answer::Text(text) if ServerStatus::parse(text).is_disk_full => {
+        WordResponse::Text(text) if ServerStatus::parse(text).is_disk_full => {
             format!("is running, but {DISK_IS_FULL}")
         }
-        Answer::Unreached(NoAnswer::Reset(_)) => AT_LIMIT.to_owned(),
-        Answer::Unreached(cause) => format!("was not reached ({cause})"),
+        WordResponse::Unreachable(QueryError::Reset(_)) => RESETS_CONNECTIONS.to_owned(),
+        WordResponse::Unreachable(cause) => format!("was not reached ({cause})"),
         _ => "is running but does not accept sessions; its log has the reason, such as a full disk"
             .to_owned(),
     }
@@ -94,14 +96,17 @@ mod tests {
 
     #[test]
     fn each_state_has_its_words() {
-        let text = |text: &str| Answer::Text(text.to_owned());
+        let text = |text: &str| WordResponse::Text(text.to_owned());
         for (answer, words) in [
-            (Answer::NotServing, "is running but has no quorum"),
+            (WordResponse::NotServing, "is running but has no quorum"),
             (text("Zxid: 0x1\nMode: read-only\n"), "is running but has no quorum"),
             (text("Mode: standalone\nDisk: full\n"), "the disk is full: writes and new sessions"),
             (text("Mode: standalone\n"), "its log has the reason"),
-            (Answer::Forbidden, "its log has the reason"),
-            (Answer::Unreached(NoAnswer::Other("refused".to_owned())), "was not reached (refused)"),
+            (WordResponse::Forbidden, "its log has the reason"),
+            (
+                WordResponse::Unreachable(QueryError::Other("refused".to_owned())),
+                "was not reached (refused)",
+            ),
         ] {
             assert!(reason(&answer).contains(words), "{answer:?}: {}", reason(&answer));
         }

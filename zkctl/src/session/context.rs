@@ -6,44 +6,44 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::base::failure::{Failure, Result};
+use crate::base::failure::{CommandFailure, Result};
 use crate::base::interrupt;
-use crate::output::printer::Printer;
-use crate::session::client_session::{Conn, Target};
+use crate::output::printer::OutputPrinter;
+use crate::session::client_session::{ClientSession, ConnectOptions};
 
 /// A command's global options, printer, interrupt flag and lazily opened session.
-pub struct Context<'a> {
+pub struct CommandContext<'a> {
     /// The servers to connect to, and the credentials to use.
-    pub target: Target,
+    pub target: ConnectOptions,
     /// The value of `--admin` on the command line.
     pub admin: Option<String>,
     /// The default admin address, from the saved context or from `ZKCTL_ADMIN`.
-    pub usual_admin: Option<String>,
+    pub default_admin: Option<String>,
     /// The time limit for the whole command, from `--timeout`.
     pub limit: Option<Duration>,
-    pub printer: Printer<'a>,
+    pub printer: OutputPrinter<'a>,
     /// The working znode, against which relative paths are resolved. It is set only in the shell.
     pub cwd: Option<String>,
     /// The interrupt flag, which SIGINT and SIGTERM set.
     pub stop: Arc<AtomicBool>,
     /// The time at which the command started.
     pub started: Instant,
-    conn: Option<Rc<Conn>>,
+    conn: Option<Rc<ClientSession>>,
 }
 
-impl<'a> Context<'a> {
+impl<'a> CommandContext<'a> {
     /// Creates a context without opening a session.
     pub fn new(
-        target: Target,
+        target: ConnectOptions,
         limit: Option<Duration>,
-        printer: Printer<'a>,
+        printer: OutputPrinter<'a>,
         stop: Arc<AtomicBool>,
-    ) -> Context<'a> {
+    ) -> CommandContext<'a> {
         let started = Instant::now();
-        Context {
+        CommandContext {
             target,
             admin: None,
-            usual_admin: None,
+            default_admin: None,
             limit,
             printer,
             cwd: None,
@@ -54,11 +54,11 @@ impl<'a> Context<'a> {
     }
 
     /// Returns the session, opening it on first use.
-    pub fn conn(&mut self) -> Result<Rc<Conn>> {
+    pub fn conn(&mut self) -> Result<Rc<ClientSession>> {
         if let Some(conn) = &self.conn {
             return Ok(Rc::clone(conn));
         }
-        let conn = Rc::new(Conn::open(&self.target)?);
+        let conn = Rc::new(ClientSession::open(&self.target)?);
         self.conn = Some(Rc::clone(&conn));
         Ok(conn)
     }
@@ -72,7 +72,7 @@ impl<'a> Context<'a> {
     }
 
     /// Returns whether a session has been opened.
-    pub fn connected(&self) -> bool {
+    pub fn is_connected(&self) -> bool {
         self.conn.is_some()
     }
 
@@ -103,17 +103,18 @@ impl<'a> Context<'a> {
             "" if path.starts_with('/') => "/",
             trimmed => trimmed,
         };
-        zk_wire::path::check(path).map_err(|error| Failure::path(argument, error))?;
+        zk_wire::path::check(path)
+            .map_err(|error| CommandFailure::invalid_path(argument, error))?;
         Ok(path.to_owned())
     }
 
     /// Fails if SIGINT or SIGTERM has been received.
-    pub fn go_on(&self) -> Result<()> {
+    pub fn check_interrupt(&self) -> Result<()> {
         if self.stop.load(Ordering::Relaxed) { Err(interrupt::failure()) } else { Ok(()) }
     }
 
     /// Returns the time remaining until the command's time limit, if it has one.
-    pub fn left(&self) -> Option<Duration> {
+    pub fn time_left(&self) -> Option<Duration> {
         self.limit.map(|limit| limit.saturating_sub(self.started.elapsed()))
     }
 

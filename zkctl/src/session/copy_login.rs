@@ -11,16 +11,16 @@ use sha1::{Digest, Sha1};
 
 use crate::base::durable::{FileAccess, IfExists, create_dirs, write_file};
 use crate::base::failure::{Result, exit};
-use crate::session::client_session::{Conn, Target};
+use crate::session::client_session::{ClientSession, ConnectOptions};
 
 const KEY_BYTES: usize = 32;
 
-impl Conn {
+impl ClientSession {
     /// Returns an authenticated session, which an `auth` ACL entry requires.
     ///
     /// If this session has no login, a second session is opened as `zkctl-copy`. Returns `None` if
     /// the server rejects that login.
-    pub fn logged_in(&self) -> Result<Option<&Conn>> {
+    pub fn logged_in(&self) -> Result<Option<&ClientSession>> {
         // Servers before 3.7 do not list identities.
         let lists_user =
             || self.who_am_i().unwrap_or_default().iter().any(|(scheme, _)| scheme != "ip");
@@ -31,8 +31,9 @@ impl Conn {
 
         if self.copy_session.get().is_none() {
             let auth = vec![("digest".to_owned(), credential(self.servers())?)];
-            let opened = match Conn::open(&Target { auth, ..self.target.clone() }) {
-                Err(failure) if failure.exit == exit::NO_AUTH => return Ok(None),
+            let opened = match ClientSession::open(&ConnectOptions { auth, ..self.target.clone() })
+            {
+                Err(failure) if failure.exit_code == exit::NO_AUTH => return Ok(None),
                 opened => opened?,
             };
             self.copy_session.get_or_init(|| Box::new(opened));

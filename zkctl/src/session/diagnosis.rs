@@ -7,15 +7,15 @@ use zk_wire::{Acl, Code};
 use zkclient::{Client, Error, calls};
 
 use crate::base::error_messages::{self, REQUEST_BYTES_MAX};
-use crate::base::failure::Failure;
+use crate::base::failure::CommandFailure;
 use crate::output::acl_text;
 use crate::session::interruptible;
 
 /// The details of a request that help to explain its failure.
 #[derive(Clone, Copy)]
-pub struct Request<'a> {
+pub struct RequestDetails<'a> {
     /// The name of the operation, as shown in error messages.
-    pub verb: &'a str,
+    pub operation: &'a str,
     /// The znode path, or an empty string if the operation has none.
     pub path: &'a str,
     /// The size of the request's data.
@@ -26,15 +26,15 @@ pub struct Request<'a> {
     pub ttl_ms: Option<i64>,
 }
 
-impl<'a> Request<'a> {
+impl<'a> RequestDetails<'a> {
     /// Describes a request that carries no data.
-    pub fn on(verb: &'a str, path: &'a str) -> Request<'a> {
-        Request { verb, path, bytes: 0, acl: &[], ttl_ms: None }
+    pub fn new(operation: &'a str, path: &'a str) -> RequestDetails<'a> {
+        RequestDetails { operation, path, bytes: 0, acl: &[], ttl_ms: None }
     }
 
     /// Describes a request that carries znode data.
-    pub fn with(verb: &'a str, path: &'a str, data: Option<&[u8]>) -> Request<'a> {
-        Request { bytes: data.map_or(0, <[u8]>::len), ..Request::on(verb, path) }
+    pub fn with_data(verb: &'a str, path: &'a str, data: Option<&[u8]>) -> RequestDetails<'a> {
+        RequestDetails { bytes: data.map_or(0, <[u8]>::len), ..RequestDetails::new(verb, path) }
     }
 }
 
@@ -44,11 +44,11 @@ pub fn explain(
     client: &Client,
     servers: &str,
     users: &[String],
-    request: Request<'_>,
+    request: RequestDetails<'_>,
     error: &Error,
-) -> Failure {
-    let Request { verb, path, bytes, acl, ttl_ms } = request;
-    let failure = Failure::of(verb, path, error);
+) -> CommandFailure {
+    let RequestDetails { operation, path, bytes, acl, ttl_ms } = request;
+    let failure = CommandFailure::from_client_error(operation, path, error);
     let is_root_missing = || {
         interruptible::read(client, calls::exists("/", false), None)
             .is_err_and(|error| error.code() == Code::NO_NODE)
@@ -64,11 +64,11 @@ pub fn explain(
         (Some(Code::NO_NODE), _) if !client.chroot().is_empty() && is_root_missing() => {
             Some(error_messages::no_chroot(servers, client.chroot()))
         }
-        (Some(Code::NO_NODE), _) if verb == "set" => {
+        (Some(Code::NO_NODE), _) if operation == "set" => {
             Some(error_messages::NOTHING_TO_SET.to_owned())
         }
         (Some(Code::NO_AUTH), _) => {
-            let uses_parent_acl = matches!(verb, "create" | "delete");
+            let uses_parent_acl = matches!(operation, "create" | "delete");
             let acl_path = if uses_parent_acl { error_messages::parent(path) } else { path };
             let entries = |(acl, _): (Vec<Acl>, _)| acl.iter().map(acl_text::entry).collect();
             let acl: Option<Vec<String>> =
@@ -79,13 +79,13 @@ pub fn explain(
                 users,
             ))
         }
-        (Some(Code::INVALID_ACL), _) => error_messages::of_acl(acl),
-        (Some(code), _) => ttl_ms.and_then(|ms| error_messages::of_ttl(ms, code)),
+        (Some(Code::INVALID_ACL), _) => error_messages::explain_invalid_acl(acl),
+        (Some(code), _) => ttl_ms.and_then(|ms| error_messages::explain_ttl_error(ms, code)),
         _ => None,
     };
 
     match reason {
-        Some(reason) => failure.because(verb, path, &reason),
+        Some(reason) => failure.with_reason(operation, path, &reason),
         None => failure,
     }
 }

@@ -9,7 +9,7 @@ use zkclient::{Error, State, WatchEvent, Watcher};
 
 /// A znode change reported by a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Event {
+pub struct ZnodeEvent {
     /// The event type, which is one of the constants in `zk_wire::watch::event`.
     pub kind: i32,
     pub path: String,
@@ -18,27 +18,27 @@ pub struct Event {
 }
 
 /// A callback that handles events on the library's callback thread, bypassing the queue.
-pub type Tap = Box<dyn FnMut(&Event) + Send>;
+pub type EventHandler = Box<dyn FnMut(&ZnodeEvent) + Send>;
 
 /// A queue of watch events.
-pub struct Feed {
+pub struct EventFeed {
     pub(super) watcher: Watcher,
     events: Receiver<WatchEvent>,
-    pub(super) tap: Arc<Mutex<Option<Tap>>>,
+    pub(super) handler: Arc<Mutex<Option<EventHandler>>>,
     /// The time at which the connection was lost, or `None` while connected.
     disconnected_since: Cell<Option<Instant>>,
 }
 
-impl Default for Feed {
-    fn default() -> Feed {
+impl Default for EventFeed {
+    fn default() -> EventFeed {
         let (sender, events) = channel();
-        let tap: Arc<Mutex<Option<Tap>>> = Arc::default();
+        let tap: Arc<Mutex<Option<EventHandler>>> = Arc::default();
         let shared_handler = Arc::clone(&tap);
         let watcher = Watcher::new(move |event| {
             let mut handler = shared_handler.lock().expect("event handlers do not panic");
             match (event, &mut *handler) {
                 (WatchEvent::Node { kind, path, zxid }, Some(handler)) => {
-                    handler(&Event { kind: *kind, path: path.clone(), zxid: *zxid });
+                    handler(&ZnodeEvent { kind: *kind, path: path.clone(), zxid: *zxid });
                 }
                 _ => {
                     // Sending fails if the command has ended and dropped the receiver.
@@ -46,23 +46,23 @@ impl Default for Feed {
                 }
             }
         });
-        Feed { watcher, events, tap, disconnected_since: Cell::new(None) }
+        EventFeed { watcher, events, handler: tap, disconnected_since: Cell::new(None) }
     }
 }
 
-impl Feed {
+impl EventFeed {
     /// Waits up to `wait` for the next event. Fails if the session is lost, or has been
     /// disconnected for at least `disconnected_max`.
     pub(super) fn next(
         &self,
         wait: Duration,
         disconnected_max: Duration,
-    ) -> zkclient::Result<Option<Event>> {
+    ) -> zkclient::Result<Option<ZnodeEvent>> {
         let deadline = Instant::now() + wait;
         loop {
             match self.events.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
                 Ok(WatchEvent::Node { kind, path, zxid }) => {
-                    return Ok(Some(Event { kind, path, zxid }));
+                    return Ok(Some(ZnodeEvent { kind, path, zxid }));
                 }
                 Ok(WatchEvent::Session(state)) => self.on_state_change(state)?,
                 Err(RecvTimeoutError::Timeout) => break,

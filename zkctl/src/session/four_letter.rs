@@ -28,19 +28,19 @@ pub const WORDS: [&str; 19] = [
 
 /// The result of a four-letter word.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum WordResponse {
     Text(String),
     /// The server's whitelist forbids the word.
     Forbidden,
     /// The server is running, but is not serving because it has no quorum.
     NotServing,
     /// The connection failed, or the server did not respond.
-    Unreached(NoAnswer),
+    Unreachable(QueryError),
 }
 
 /// The reason why a server did not respond.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NoAnswer {
+pub enum QueryError {
     /// This host name does not resolve.
     UnknownHost(String),
     /// The server accepted the connection and then reset it. Contains the error message.
@@ -48,35 +48,35 @@ pub enum NoAnswer {
     Other(String),
 }
 
-impl NoAnswer {
-    fn of(error: &std::io::Error, timeout: Duration) -> NoAnswer {
-        if let Some(cause) = error.get_ref().and_then(|inner| inner.downcast_ref::<NoAnswer>()) {
+impl QueryError {
+    fn from_io(error: &std::io::Error, timeout: Duration) -> QueryError {
+        if let Some(cause) = error.get_ref().and_then(|inner| inner.downcast_ref::<QueryError>()) {
             return cause.clone();
         }
         let message = without_errno(&error.to_string()).into_owned();
         match error.kind() {
             ErrorKind::WouldBlock | ErrorKind::TimedOut => {
-                NoAnswer::Other(format!("no answer within {} ms", timeout.as_millis()))
+                QueryError::Other(format!("no answer within {} ms", timeout.as_millis()))
             }
-            ErrorKind::ConnectionReset => NoAnswer::Reset(message),
-            _ => NoAnswer::Other(message),
+            ErrorKind::ConnectionReset => QueryError::Reset(message),
+            _ => QueryError::Other(message),
         }
     }
 }
 
-impl fmt::Display for NoAnswer {
+impl fmt::Display for QueryError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            NoAnswer::UnknownHost(host) => write!(out, "unknown host {host}"),
-            NoAnswer::Reset(message) | NoAnswer::Other(message) => out.write_str(message),
+            QueryError::UnknownHost(host) => write!(out, "unknown host {host}"),
+            QueryError::Reset(message) | QueryError::Other(message) => out.write_str(message),
         }
     }
 }
 
-impl std::error::Error for NoAnswer {}
+impl std::error::Error for QueryError {}
 
 /// Returns a message that explains how to allow a forbidden word.
-pub fn remedy(word: &str) -> String {
+pub fn forbidden_message(word: &str) -> String {
     format!("{word} is forbidden on this server; add it to 4lw.commands.whitelist")
 }
 
@@ -85,7 +85,7 @@ pub fn connect(server: &str, timeout: Duration) -> std::io::Result<TcpStream> {
     let mut last_error = std::io::Error::other("the host name does not resolve to any address");
     let unknown_host = |error: std::io::Error| match error.kind() {
         ErrorKind::InvalidInput => error,
-        _ => std::io::Error::other(NoAnswer::UnknownHost(host(server).to_owned())),
+        _ => std::io::Error::other(QueryError::UnknownHost(host(server).to_owned())),
     };
     for address in server.to_socket_addrs().map_err(unknown_host)? {
         match TcpStream::connect_timeout(&address, timeout) {
@@ -132,37 +132,42 @@ fn exchange(
 }
 
 /// Sends a word and reads until the server closes the connection.
-pub fn ask(address: &str, word: &str, timeout: Duration) -> Answer {
-    ask_by(secure::security(), address, word, timeout)
+pub fn ask(address: &str, word: &str, timeout: Duration) -> WordResponse {
+    ask_with_security(secure::security(), address, word, timeout)
 }
 
 /// Sends a word using the given TLS settings instead of the command-line options.
-pub fn ask_by(security: Security, address: &str, word: &str, timeout: Duration) -> Answer {
+pub fn ask_with_security(
+    security: Security,
+    address: &str,
+    word: &str,
+    timeout: Duration,
+) -> WordResponse {
     let address = address.to_owned();
     let word = word.to_owned();
-    crate::base::interrupt::aside(move || ask_with(&security, &address, &word, timeout))
-        .unwrap_or_else(|failure| Answer::Unreached(NoAnswer::Other(failure.what)))
+    crate::base::interrupt::run_blocking(move || ask_with(&security, &address, &word, timeout))
+        .unwrap_or_else(|failure| WordResponse::Unreachable(QueryError::Other(failure.message)))
 }
 
 /// Sends a word without TLS, for ports that are known to be plaintext.
-pub fn ask_plain(address: &str, word: &str, timeout: Duration) -> Answer {
+pub fn ask_plain(address: &str, word: &str, timeout: Duration) -> WordResponse {
     ask_with(&Security::default(), address, word, timeout)
 }
 
-fn ask_with(security: &Security, address: &str, word: &str, timeout: Duration) -> Answer {
+fn ask_with(security: &Security, address: &str, word: &str, timeout: Duration) -> WordResponse {
     let timeout = timeout.max(Duration::from_millis(1));
     match exchange(address, word, security, timeout) {
-        Ok(text) if text.contains(NOT_WHITELISTED) => Answer::Forbidden,
+        Ok(text) if text.contains(NOT_WHITELISTED) => WordResponse::Forbidden,
         Ok(text) if is_not_serving(&text) && ServerStatus::parse(&text).trouble.is_none() => {
-            Answer::NotServing
+            WordResponse::NotServing
         }
         Ok(text) if text.is_empty() => {
             let reason = "the server closed the connection without responding; if the port uses \
                           TLS, add --ca";
-            Answer::Unreached(NoAnswer::Other(reason.to_owned()))
+            WordResponse::Unreachable(QueryError::Other(reason.to_owned()))
         }
-        Ok(text) => Answer::Text(text),
-        Err(error) => Answer::Unreached(NoAnswer::of(&error, timeout)),
+        Ok(text) => WordResponse::Text(text),
+        Err(error) => WordResponse::Unreachable(QueryError::from_io(&error, timeout)),
     }
 }
 
@@ -178,7 +183,7 @@ pub fn fields(text: &str) -> BTreeMap<String, String> {
 }
 
 /// Parses a hexadecimal number such as `0x1f`.
-pub fn hex(text: &str) -> Option<i64> {
+pub fn parse_hex(text: &str) -> Option<i64> {
     let digits = text.strip_prefix("0x")?;
     u64::from_str_radix(digits, 16).ok().map(|zxid| zxid as i64)
 }
@@ -187,7 +192,7 @@ pub const DISK_IS_FULL: &str = "the disk is full: writes and new sessions are re
 
 /// A connection in the output of `cons`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Connection {
+pub struct ClientConnection {
     /// The client's address.
     pub client: String,
     /// The connection's details by name, such as `sid`, `queued`, `recved` and `avglat`.
@@ -195,7 +200,7 @@ pub struct Connection {
 }
 
 /// Parses the output of `cons`, whose lines have the form `/host:port[ops](name=value,...)`.
-pub fn connections(text: &str) -> Vec<Connection> {
+pub fn connections(text: &str) -> Vec<ClientConnection> {
     text.lines()
         .filter_map(|line| {
             let (client, rest) = line.trim().strip_prefix('/')?.split_once('(')?;
@@ -203,7 +208,7 @@ pub fn connections(text: &str) -> Vec<Connection> {
             let fields = rest.split_once(')')?.0.split(',');
             let fields = fields.filter_map(|field| field.split_once('='));
             let fields = fields.map(|(name, value)| (name.to_owned(), value.to_owned()));
-            Some(Connection { client: client.to_owned(), fields: fields.collect() })
+            Some(ClientConnection { client: client.to_owned(), fields: fields.collect() })
         })
         .collect()
 }
@@ -235,12 +240,12 @@ mod tests {
 
     #[test]
     fn errors_are_classified_by_type_and_not_by_text() {
-        let classify = |error: std::io::Error| NoAnswer::of(&error, Duration::ZERO);
-        let unknown_host = NoAnswer::UnknownHost("zk9".to_owned());
+        let classify = |error: std::io::Error| QueryError::from_io(&error, Duration::ZERO);
+        let unknown_host = QueryError::UnknownHost("zk9".to_owned());
         assert_eq!(classify(std::io::Error::other(unknown_host.clone())), unknown_host);
-        assert!(matches!(classify(ErrorKind::ConnectionReset.into()), NoAnswer::Reset(_)));
+        assert!(matches!(classify(ErrorKind::ConnectionReset.into()), QueryError::Reset(_)));
         for text in ["unknown host zk9", "reset by peer"] {
-            assert_eq!(classify(std::io::Error::other(text)), NoAnswer::Other(text.to_owned()));
+            assert_eq!(classify(std::io::Error::other(text)), QueryError::Other(text.to_owned()));
         }
     }
 

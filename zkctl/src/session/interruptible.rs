@@ -62,10 +62,11 @@ pub fn read<R: Send + 'static>(
 }
 
 /// Runs a call that the library offers only in blocking form, using another thread if necessary.
-pub fn aside(
+pub fn run_blocking(
     client: &Client,
     call: impl FnOnce(Client) -> Result<()> + Send + 'static,
 ) -> Result<()> {
     let client = client.clone();
-    interrupt::aside(|| call(client)).unwrap_or(Err(Error::Cancelled { maybe_executed: true }))
+    interrupt::run_blocking(|| call(client))
+        .unwrap_or(Err(Error::Cancelled { maybe_executed: true }))
 }

@@ -11,7 +11,7 @@ use zk_config::password::{PasswordExtent, PasswordFile};
 use zkclient::security::{Security, SecurityError};
 use zkclient::{Sasl, Tls};
 
-use crate::base::failure::{Failure, Result};
+use crate::base::failure::{CommandFailure, Result};
 
 /// Common locations of the system's CA bundle.
 const SYSTEM_CAS: [&str; 3] =
@@ -24,7 +24,7 @@ static SECURITY: Mutex<Option<Security>> = Mutex::new(None);
 /// Options for TLS and SASL.
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "Security")]
-pub struct Secure {
+pub struct SecurityOptions {
     /// Use TLS, and trust the system's CAs unless --ca is given
     #[arg(long, env = "ZKCTL_TLS", value_parser = FalseyValueParser::new())]
     pub tls: bool,
@@ -68,12 +68,12 @@ pub struct Secure {
     pub service: String,
     /// The settings from zkCli.sh's Java properties. Command-line options take precedence.
     #[arg(skip)]
-    pub of_java: (Option<Tls>, Option<Sasl>),
+    pub java_settings: (Option<Tls>, Option<Sasl>),
 }
 
 /// The security options that take a value. `split_zkcli` needs this list because it runs before
 /// clap.
-pub const WITH_VALUE: [&str; 10] = [
+pub const OPTIONS_WITH_VALUE: [&str; 10] = [
     "--ca",
     "--ca-password-file",
     "--cert",
@@ -86,18 +86,20 @@ pub const WITH_VALUE: [&str; 10] = [
     "--service",
 ];
 
-impl Secure {
+impl SecurityOptions {
     /// Returns the TLS and SASL settings for sessions, and stores them for four-letter words.
     pub fn open(&self) -> Result<(Option<Tls>, Option<Sasl>)> {
-        let (java_tls, java_sasl) = self.of_java.clone();
+        let (java_tls, java_sasl) = self.java_settings.clone();
         let tls = self.tls()?.or(java_tls);
         let sasl = self.sasl()?.or(java_sasl);
 
         let opened = Security::load(tls.as_ref(), sasl.as_ref()).map_err(|error| match error {
-            SecurityError::StoreLocked(error) if self.ca.is_some() => Failure::usage(format!(
-                "{error}; supply the password with --key-password-file or --ca-password-file"
-            )),
-            other => Failure::usage(other.into_error().to_string()),
+            SecurityError::StoreLocked(error) if self.ca.is_some() => {
+                CommandFailure::usage(format!(
+                    "{error}; supply the password with --key-password-file or --ca-password-file"
+                ))
+            }
+            other => CommandFailure::usage(other.into_error().to_string()),
         })?;
         // Keep any stored settings, because repeated calls use the same options.
         SECURITY.lock().expect(NO_PANIC).get_or_insert(opened);
@@ -114,10 +116,10 @@ impl Secure {
         let ca = match &self.ca {
             Some(ca) => ca.clone(),
             None if self.tls => system_cas().ok_or_else(|| {
-                Failure::usage("--tls: this system has no CA bundle; specify one with --ca")
+                CommandFailure::usage("--tls: this system has no CA bundle; specify one with --ca")
             })?,
             None if self.cert.is_some() => {
-                return Err(Failure::usage("--cert needs TLS; add --ca or --tls"));
+                return Err(CommandFailure::usage("--cert needs TLS; add --ca or --tls"));
             }
             None => return Ok(None),
         };
@@ -148,7 +150,7 @@ impl Secure {
             return Ok(None);
         }
         if self.password_file.is_none() {
-            return Err(Failure::usage(
+            return Err(CommandFailure::usage(
                 "--user needs a password: add --password-file FILE for SASL, or use NAME:PASSWORD \
                  for digest ACLs",
             ));
@@ -167,7 +169,7 @@ pub fn system_cas() -> Option<PathBuf> {
 pub fn password(path: Option<&Path>) -> Result<String> {
     let Some(path) = path else { return Ok(String::new()) };
     let invalid =
-        |reason: &str| Failure::usage(format!("password file {}: {reason}", path.display()));
+        |reason: &str| CommandFailure::usage(format!("password file {}: {reason}", path.display()));
     match PasswordFile::read(path).and_then(|file| file.text(PasswordExtent::FirstLine)) {
         Ok(line) if line.is_empty() => Err(invalid("the first line must be the password")),
         line => line.map_err(|error| invalid(&error.to_string())),

@@ -16,8 +16,8 @@ use zkclient::multi::{Outcome, Write};
 
 use crate::base::error_messages::parent;
 use crate::base::failure::Result;
-use crate::output::printer::remark;
-use crate::session::client_session::Conn;
+use crate::output::printer::print_notice;
+use crate::session::client_session::ClientSession;
 use crate::session::context::child;
 
 /// The number of stat requests to pipeline.
@@ -55,12 +55,12 @@ impl ParentCounter {
 
 /// The sequence counters of a copy's parent znodes, keyed by destination path.
 #[derive(Debug, Default)]
-pub struct Counters(BTreeMap<String, ParentCounter>);
+pub struct SequenceCounters(BTreeMap<String, ParentCounter>);
 
-impl Counters {
+impl SequenceCounters {
     /// Registers a znode that will be created. All znodes must be registered before the first is
     /// written.
-    pub fn expect(&mut self, path: &str) {
+    pub fn register(&mut self, path: &str) {
         if path != "/" {
             let digits = path.get(path.len().saturating_sub(10)..);
             let number = digits.filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()));
@@ -77,7 +77,7 @@ impl Counters {
     }
 
     /// Records the source counter of a znode that may already exist, if it will get children.
-    pub fn keep(&mut self, path: &str, counter: i32) {
+    pub fn record_source_counter(&mut self, path: &str, counter: i32) {
         if let Some(parent) = self.0.get_mut(path) {
             parent.source_counter = Some(counter);
         }
@@ -85,7 +85,7 @@ impl Counters {
 
     /// Returns the initial counter that makes a znode reach `counter` once its children are
     /// created.
-    pub fn first(&mut self, path: &str, counter: i32) -> i32 {
+    pub fn initial_counter(&mut self, path: &str, counter: i32) -> i32 {
         if counter == 0 && !self.0.contains_key(path) {
             return 0;
         }
@@ -98,7 +98,7 @@ impl Counters {
     ///
     /// Returns whether a sequential create could fail in the copy although it would succeed in the
     /// source.
-    pub fn settle(&self, conn: &Conn) -> Result<bool> {
+    pub fn raise_low_counters(&self, conn: &ClientSession) -> Result<bool> {
         // Skip parents that have only unnumbered children, because they do not use their counter.
         let is_relevant = |parent: &ParentCounter| {
             parent.source_counter.is_some() && (parent.needs_counter() || parent.children == 0)
@@ -138,10 +138,14 @@ impl Counters {
             }
         }
 
-        name(raised, "sequence counters were raised by creating and deleting a child", "");
+        warn_about_paths(
+            raised,
+            "sequence counters were raised by creating and deleting a child",
+            "",
+        );
         let message = "sequence counters are lower than in the source, so a sequential create may \
                        repeat a number or fail";
-        name(
+        warn_about_paths(
             low,
             message,
             "; to preserve them, copy to a new path on an ensemble whose servers all run this \
@@ -149,14 +153,18 @@ impl Counters {
         );
         let message = "the input has numbered children but no counter, so a sequential create \
                        may fail under these znodes";
-        name(unknown, message, "; export again with this version, or add a counter field");
+        warn_about_paths(
+            unknown,
+            message,
+            "; export again with this version, or add a counter field",
+        );
         Ok(may_fail)
     }
 }
 
 /// Raises a counter by `amount`. Returns false if the server rejects the writes, for example
 /// because of the parent's ACL.
-fn raise(conn: &Conn, parent: &str, amount: i32) -> Result<bool> {
+fn raise(conn: &ClientSession, parent: &str, amount: i32) -> Result<bool> {
     let path = child(parent, &format!("zkctl-counter-{}", std::process::id()));
     let acl = Acl::open();
     let mut remaining = amount as usize;
@@ -175,11 +183,11 @@ fn raise(conn: &Conn, parent: &str, amount: i32) -> Result<bool> {
 }
 
 /// Prints a warning that lists the first few `paths`. Does nothing if `paths` is empty.
-pub fn name(mut paths: Vec<String>, message: &str, remedy: &str) {
+pub fn warn_about_paths(mut paths: Vec<String>, message: &str, remedy: &str) {
     if let Some(more @ 1..) = paths.len().checked_sub(LISTED_MAX) {
         paths.splice(LISTED_MAX.., [format!("and {more} more")]);
     }
     if !paths.is_empty() {
-        remark(&format!("{message}: {}{remedy}", paths.join(", ")));
+        print_notice(&format!("{message}: {}{remedy}", paths.join(", ")));
     }
 }

@@ -3,11 +3,11 @@
 use serde_json::{Map, Value};
 use zkclient::calls::Mode;
 
-use crate::base::failure::{Failure, Result};
-use crate::base::input_lines::{integer, text};
+use crate::base::failure::{CommandFailure, Result};
+use crate::base::input_lines::{int_field, string_field};
 
 /// Converts a mode name and an optional TTL into a create mode.
-pub fn mode_of(name: &str, ttl_ms: Option<i64>) -> Result<Mode> {
+pub fn parse_mode(name: &str, ttl_ms: Option<i64>) -> Result<Mode> {
     Ok(match (name, ttl_ms) {
         ("persistent", None) => Mode::Persistent,
         ("persistent", Some(ms)) | ("ttl", Some(ms)) => Mode::Ttl(ms),
@@ -17,22 +17,24 @@ pub fn mode_of(name: &str, ttl_ms: Option<i64>) -> Result<Mode> {
         ("ephemeral-sequential", None) => Mode::EphemeralSequential,
         ("container", None) => Mode::Container,
         ("ttl", None) => {
-            return Err(Failure::usage("mode ttl requires a ttl field, in milliseconds"));
+            return Err(CommandFailure::usage("mode ttl requires a ttl field, in milliseconds"));
         }
         ("ephemeral" | "ephemeral-sequential" | "container", Some(_)) => {
-            return Err(Failure::usage(format!("mode {name} cannot have a ttl; leave it out")));
+            return Err(CommandFailure::usage(format!(
+                "mode {name} cannot have a ttl; leave it out"
+            )));
         }
         _ => {
             let message = format!(
                 "unknown mode {name:?}; use persistent, ephemeral, sequential, \
                  ephemeral-sequential, container or ttl"
             );
-            return Err(Failure::usage(message));
+            return Err(CommandFailure::usage(message));
         }
     })
 }
 
 /// Reads the create mode from the `mode` and `ttl` fields of a JSON object.
-pub fn mode_in(object: &Map<String, Value>) -> Result<Mode> {
-    mode_of(text(object, "mode")?.unwrap_or("persistent"), integer(object, "ttl")?)
+pub fn mode_from_json(object: &Map<String, Value>) -> Result<Mode> {
+    parse_mode(string_field(object, "mode")?.unwrap_or("persistent"), int_field(object, "ttl")?)
 }

@@ -13,7 +13,7 @@ pub const AWAITS_DATA: i32 = AWAITS_CHILDREN | perms::WRITE;
 const DATA_ACCESS: i32 = perms::READ | perms::ADMIN;
 
 /// Returns whether `acl` grants at least one of `permissions` to everyone.
-pub fn lets_all(acl: &[Acl], permissions: i32) -> bool {
+pub fn grants_everyone(acl: &[Acl], permissions: i32) -> bool {
     acl.iter().any(|entry| entry.id.scheme() == "world" && entry.perms & permissions != 0)
 }
 
@@ -25,7 +25,7 @@ pub fn is_interim(current: &[Acl], final_acl: &[Acl], own_perms: i32) -> bool {
 
 /// Returns whether `acl` lets the identity in `entry` read the data.
 fn grants_read(acl: &[Acl], entry: &Acl) -> bool {
-    lets_all(acl, perms::READ)
+    grants_everyone(acl, perms::READ)
         || acl.iter().any(|other| other.id == entry.id && other.perms & DATA_ACCESS != 0)
 }
 

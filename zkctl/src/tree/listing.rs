@@ -4,13 +4,13 @@ use serde_json::{Value, json};
 use zk_wire::Stat;
 
 use crate::base::failure::{Result, exit};
-use crate::output::printer::{Output, date, hex, kind};
-use crate::session::context::Context;
-use crate::tree::walk::Denied;
+use crate::output::printer::{OutputFormat, date, hex, znode_kind};
+use crate::session::context::CommandContext;
+use crate::tree::walk::UnreadableZnodes;
 
 /// Resolves the path to list. It defaults to the working znode in the shell, and to the root
 /// elsewhere.
-pub fn start(ctx: &Context<'_>, argument: &str) -> Result<String> {
+pub fn listing_root(ctx: &CommandContext<'_>, argument: &str) -> Result<String> {
     match (argument, &ctx.cwd) {
         ("", None) => Ok("/".to_owned()),
         _ => ctx.path(argument),
@@ -18,25 +18,25 @@ pub fn start(ctx: &Context<'_>, argument: &str) -> Result<String> {
 }
 
 /// Returns a znode's row for `ls -l`, or `None` if the znode has been deleted.
-pub fn long(
-    ctx: &Context<'_>,
+pub fn long_row(
+    ctx: &CommandContext<'_>,
     name: &str,
     stat: Result<Stat>,
-    denied: &mut Denied,
+    denied: &mut UnreadableZnodes,
 ) -> Result<Option<Vec<Value>>> {
     let stat = match stat {
         Ok(stat) => stat,
         Err(failure) if failure.is_no_node() => return Ok(None),
-        Err(failure) if failure.exit == exit::NO_AUTH => {
+        Err(failure) if failure.exit_code == exit::NO_AUTH => {
             denied.add(&failure);
             let unknown = std::iter::repeat_n(Value::Null, 6);
             return Ok(Some(std::iter::once(json!(name)).chain(unknown).collect()));
         }
         Err(failure) => return Err(failure),
     };
-    let kind = kind(&stat);
+    let kind = znode_kind(&stat);
     let owner = if kind == "ephemeral" { json!(hex(stat.ephemeral_owner)) } else { Value::Null };
-    let is_table = ctx.printer.output == Output::Table;
+    let is_table = ctx.printer.output == OutputFormat::Table;
     let time = if is_table { json!(date(stat.mtime_ms)) } else { json!(stat.mtime_ms) };
     Ok(Some(vec![
         json!(name),

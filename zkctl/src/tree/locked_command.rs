@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use zkclient::calls;
 use zkclient::recipes::{Held, Holding, Leader};
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
-use crate::base::job::{GRACE, Job};
-use crate::session::client_session::Conn;
-use crate::session::context::Context;
+use crate::base::job::{ChildJob, GRACE_PERIOD};
+use crate::session::client_session::ClientSession;
+use crate::session::context::CommandContext;
 
 /// The number of requests to send per session timeout to confirm that the session is alive.
 const PROBES_PER_TIMEOUT: u32 = 10;
@@ -20,42 +20,42 @@ const PROBES_PER_TIMEOUT: u32 = 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A lock or leadership that this session holds.
-pub enum Acquired {
+pub enum HeldLock {
     Lock(Held),
-    Lead(Leader),
+    Leadership(Leader),
 }
 
-impl Acquired {
+impl HeldLock {
     fn token(&self) -> i64 {
         match self {
-            Acquired::Lock(held) => held.token(),
-            Acquired::Lead(leader) => leader.term(),
+            HeldLock::Lock(held) => held.token(),
+            HeldLock::Leadership(leader) => leader.term(),
         }
     }
 
     fn holding(&self) -> Holding {
         match self {
-            Acquired::Lock(held) => held.holding(),
-            Acquired::Lead(leader) => leader.holding(),
+            HeldLock::Lock(held) => held.holding(),
+            HeldLock::Leadership(leader) => leader.holding(),
         }
     }
 
     fn release(self, root: &str) -> Result<()> {
         let released = match self {
-            Acquired::Lock(held) => held.release(),
-            Acquired::Lead(leader) => leader.resign(),
+            HeldLock::Lock(held) => held.release(),
+            HeldLock::Leadership(leader) => leader.resign(),
         };
-        released.map_err(|error| Failure::of("release", root, &error))
+        released.map_err(|error| CommandFailure::from_client_error("release", root, &error))
     }
 }
 
 /// Runs `acquire` and waits for its result. An interrupt closes the session, which ends the wait.
 pub fn wait(
-    ctx: &Context<'_>,
-    conn: &Conn,
+    ctx: &CommandContext<'_>,
+    conn: &ClientSession,
     root: &str,
-    acquire: impl FnOnce() -> zkclient::Result<Option<Acquired>> + Send,
-) -> Result<Acquired> {
+    acquire: impl FnOnce() -> zkclient::Result<Option<HeldLock>> + Send,
+) -> Result<HeldLock> {
     let (sender, receiver) = channel();
     std::thread::scope(|scope| {
         scope.spawn(move || {
@@ -68,11 +68,13 @@ pub fn wait(
                 Ok(Ok(None)) => {
                     let message =
                         format!("{root}: another session holds it; wait longer with --timeout");
-                    return Err(Failure::new(exit::TIMEOUT, message));
+                    return Err(CommandFailure::new(exit::TIMEOUT, message));
                 }
-                Ok(Err(error)) => return Err(Failure::of("acquire", root, &error)),
+                Ok(Err(error)) => {
+                    return Err(CommandFailure::from_client_error("acquire", root, &error));
+                }
                 Err(_) => {
-                    if let Err(interrupted) = ctx.go_on() {
+                    if let Err(interrupted) = ctx.check_interrupt() {
                         let _ = conn.client().close();
                         return Err(interrupted);
                     }
@@ -84,11 +86,11 @@ pub fn wait(
 
 /// Supervises the command, and terminates it before another session could acquire the lock.
 fn run(
-    ctx: &Context<'_>,
-    conn: &Conn,
+    ctx: &CommandContext<'_>,
+    conn: &ClientSession,
     root: &str,
-    acquired: &Acquired,
-    mut job: Job,
+    acquired: &HeldLock,
+    mut job: ChildJob,
 ) -> Result<ExitStatus> {
     // A reply proves that the session lasts for a full timeout from when the request was sent. The
     // command is sent SIGTERM after two thirds of that time, and SIGKILL before it runs out.
@@ -100,8 +102,8 @@ fn run(
         if let Some(status) = job.status()? {
             return Ok(status);
         }
-        if ctx.go_on().is_err() {
-            return job.end(GRACE);
+        if ctx.check_interrupt().is_err() {
+            return job.terminate(GRACE_PERIOD);
         }
 
         if probed_at.elapsed() >= timeout / PROBES_PER_TIMEOUT {
@@ -119,7 +121,7 @@ fn run(
         confirmed_at = confirmations.try_iter().last().unwrap_or(confirmed_at);
         let is_lost = acquired.holding() == Holding::Lost;
         if is_lost || confirmed_at.elapsed() >= timeout * 2 / 3 {
-            job.end(if is_lost { GRACE } else { GRACE.min(timeout / 4) })?;
+            job.terminate(if is_lost { GRACE_PERIOD } else { GRACE_PERIOD.min(timeout / 4) })?;
             let reason = if is_lost {
                 "its session has ended, or its znode was deleted"
             } else {
@@ -128,7 +130,7 @@ fn run(
             let message = format!(
                 "{root}: lost the lock or leadership, so the command was terminated; {reason}"
             );
-            return Err(Failure::new(exit::FAILED, message));
+            return Err(CommandFailure::new(exit::FAILED, message));
         }
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -143,30 +145,33 @@ fn code(status: ExitStatus) -> u8 {
 }
 
 /// Runs the command, then releases the lock or the leadership.
-pub fn hold(
-    ctx: &Context<'_>,
-    conn: &Conn,
+pub fn run_while_held(
+    ctx: &CommandContext<'_>,
+    conn: &ClientSession,
     root: &str,
-    acquired: Acquired,
+    acquired: HeldLock,
     command: &[String],
     env_var: (&str, String),
 ) -> Result<()> {
     let envs = [env_var, ("ZKCTL_TOKEN", acquired.token().to_string())];
-    let result = Job::start(command, &envs).and_then(|job| run(ctx, conn, root, &acquired, job));
+    let result =
+        ChildJob::start(command, &envs).and_then(|job| run(ctx, conn, root, &acquired, job));
     let released = acquired.release(root);
     let status = result?;
     released?;
     match code(status) {
         0 => Ok(()),
-        code => Err(Failure::new(code, "")),
+        code => Err(CommandFailure::new(code, "")),
     }
 }
 
 /// Resolves the root path of a lock or election. The recipe creates that znode and its parents.
-pub fn place(ctx: &Context<'_>, argument: &str) -> Result<String> {
+pub fn recipe_root(ctx: &CommandContext<'_>, argument: &str) -> Result<String> {
     let root = ctx.path(argument)?;
     if root == "/" {
-        return Err(Failure::usage("path /: the root cannot be a lock; specify a znode below it"));
+        return Err(CommandFailure::usage(
+            "path /: the root cannot be a lock; specify a znode below it",
+        ));
     }
     Ok(root)
 }

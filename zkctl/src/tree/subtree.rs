@@ -7,15 +7,15 @@ use serde_json::{Map, Value, json};
 use zk_wire::Acl;
 use zkclient::calls::Mode;
 
-use crate::base::error_messages::is_servers_own;
-use crate::base::failure::{Failure, Result};
+use crate::base::error_messages::is_reserved_path;
+use crate::base::failure::{CommandFailure, Result};
 use crate::base::input_lines;
 use crate::output::acl_text;
-use crate::output::encoding::{put_data, take_data};
-use crate::session::client_session::Conn;
+use crate::output::encoding::{data_from_json, put_data};
+use crate::session::client_session::ClientSession;
 use crate::session::context::child;
 use crate::tree::counters::counter_of;
-use crate::tree::create_mode::mode_in;
+use crate::tree::create_mode::mode_from_json;
 use crate::tree::walk;
 
 /// The number of znodes whose data and ACL requests are pipelined.
@@ -26,7 +26,7 @@ pub const INCOMPLETE_LINE: &str = r#"{"error":"this export is incomplete"}"#;
 
 /// The information needed to recreate a znode.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Node {
+pub struct ZnodeRecord {
     /// The path relative to the subtree's root, which is empty for the root itself.
     pub relative: String,
     pub data: Option<Vec<u8>>,
@@ -40,7 +40,7 @@ pub struct Node {
 }
 
 /// Joins a root and a relative path.
-pub fn at(root: &str, relative: &str) -> String {
+pub fn absolute_path(root: &str, relative: &str) -> String {
     match relative {
         "" => root.to_owned(),
         _ => child(root, relative),
@@ -52,11 +52,11 @@ pub fn at(root: &str, relative: &str) -> String {
 /// Ephemeral znodes are skipped unless requested, because their copies would belong to another
 /// session. When reading from the root, the reserved `/zookeeper` subtree is skipped too.
 pub fn read(
-    conn: &Conn,
+    conn: &ClientSession,
     root: &str,
     with_acl: bool,
     with_ephemerals: bool,
-    mut on_znode: impl FnMut(Node) -> Result<()>,
+    mut on_znode: impl FnMut(ZnodeRecord) -> Result<()>,
 ) -> Result<()> {
     let mut batch = Vec::new();
     list(conn, root, |path, mode| {
@@ -74,13 +74,13 @@ pub fn read(
 /// Calls `on_znode` with the path and mode of each znode that [`read`] considers, including
 /// ephemeral znodes.
 pub fn list(
-    conn: &Conn,
+    conn: &ClientSession,
     root: &str,
     mut on_znode: impl FnMut(&str, Mode) -> Result<()>,
 ) -> Result<()> {
     let skips_reserved = root == "/" && conn.chroot().is_empty();
     walk::visit(conn, root, usize::MAX, |visit| {
-        if skips_reserved && is_servers_own(&visit.path) {
+        if skips_reserved && is_reserved_path(&visit.path) {
             return Ok(());
         }
         let mode = if visit.stat.ephemeral_owner == 0 { Mode::Persistent } else { Mode::Ephemeral };
@@ -95,11 +95,11 @@ pub fn relative<'p>(root: &str, path: &'p str) -> &'p str {
 
 /// Reads the data and ACLs of a batch, with pipelined requests.
 fn read_batch(
-    conn: &Conn,
+    conn: &ClientSession,
     root: &str,
     with_acl: bool,
     batch: Vec<(String, Mode)>,
-    on_znode: &mut dyn FnMut(Node) -> Result<()>,
+    on_znode: &mut dyn FnMut(ZnodeRecord) -> Result<()>,
 ) -> Result<()> {
     let mut pending = Vec::with_capacity(batch.len());
     for (path, mode) in batch {
@@ -116,7 +116,7 @@ fn read_batch(
         match result {
             Ok(((data, stat), acl)) => {
                 let relative = relative(root, &path).to_owned();
-                on_znode(Node {
+                on_znode(ZnodeRecord {
                     relative,
                     data,
                     acl,
@@ -135,8 +135,8 @@ fn read_batch(
 
 /// Rejects an ACL with a masked digest, because no client could match a copy of that entry.
 pub fn check_acl(path: &str, acl: &[Acl]) -> Result<()> {
-    if acl_text::has_hidden(acl) {
-        return Err(Failure::usage(format!(
+    if acl_text::has_masked_digest(acl) {
+        return Err(CommandFailure::usage(format!(
             "the ACL of {path} has x in place of a digest, because it was read without admin \
              permission; read it with an identity that has that permission, or use --no-acl"
         )));
@@ -145,9 +145,9 @@ pub fn check_acl(path: &str, acl: &[Acl]) -> Result<()> {
 }
 
 /// Converts a znode to the JSON object for one line of an export.
-pub fn to_json(root: &str, node: &Node, with_acl: bool) -> Value {
+pub fn to_json(root: &str, node: &ZnodeRecord, with_acl: bool) -> Value {
     let mut object = Map::new();
-    object.insert("path".to_owned(), json!(at(root, &node.relative)));
+    object.insert("path".to_owned(), json!(absolute_path(root, &node.relative)));
     put_data(&mut object, node.data.as_deref());
     match node.mode {
         Mode::Container => {
@@ -174,36 +174,41 @@ pub fn to_json(root: &str, node: &Node, with_acl: bool) -> Value {
 }
 
 /// Parses one line of an export into an absolute path and a znode whose relative path is empty.
-pub fn from_json(line: &str) -> Result<(String, Node)> {
+pub fn from_json(line: &str) -> Result<(String, ZnodeRecord)> {
     if line == INCOMPLETE_LINE {
-        return Err(Failure::usage("the export failed or was interrupted here; export again"));
+        return Err(CommandFailure::usage(
+            "the export failed or was interrupted here; export again",
+        ));
     }
 
     // `stat` is accepted but ignored, so that the output of `get -o json` can be imported.
     let fields = ["path", "data", "data64", "acl", "mode", "ttl", "version", "counter", "stat"];
-    let object = input_lines::object(line, &fields)?;
-    let path = input_lines::text(&object, "path")?;
-    let path = path.ok_or_else(|| Failure::usage("the field path is missing"))?;
-    zk_wire::path::check(path).map_err(|error| Failure::path(path, error))?;
-    let mode = mode_in(&object)?;
+    let object = input_lines::parse_object(line, &fields)?;
+    let path = input_lines::string_field(&object, "path")?;
+    let path = path.ok_or_else(|| CommandFailure::usage("the field path is missing"))?;
+    zk_wire::path::check(path).map_err(|error| CommandFailure::invalid_path(path, error))?;
+    let mode = mode_from_json(&object)?;
     let acl = match object.get("acl") {
         Some(value) => acl_text::from_json(value)?,
         None => Acl::open(),
     };
 
     let integer_field = |name: &str, min: i32| -> Result<i32> {
-        let number = input_lines::integer(&object, name)?.unwrap_or(0);
+        let number = input_lines::int_field(&object, name)?.unwrap_or(0);
         i32::try_from(number).ok().filter(|number| *number >= min).ok_or_else(|| {
-            Failure::usage(format!(
+            CommandFailure::usage(format!(
                 "the field {name} is {number}; it must be between {min} and {}",
                 i32::MAX
             ))
         })
     };
-    let data = take_data(&object)?;
+    let data = data_from_json(&object)?;
     let version = integer_field("version", i32::MIN)?;
     let counter = integer_field("counter", 0)?;
-    Ok((path.to_owned(), Node { relative: String::new(), data, acl, mode, version, counter }))
+    Ok((
+        path.to_owned(),
+        ZnodeRecord { relative: String::new(), data, acl, mode, version, counter },
+    ))
 }
 
 #[cfg(test)]
@@ -213,7 +218,7 @@ mod tests {
     #[test]
     fn lines_of_an_export_come_back() {
         for mode in [Mode::Persistent, Mode::Container, Mode::Ttl(7)] {
-            let node = Node {
+            let node = ZnodeRecord {
                 relative: "x".to_owned(),
                 data: Some(vec![1, 0xff]),
                 acl: vec![Acl::new(1, "digest", "a:b")],
@@ -224,7 +229,7 @@ mod tests {
             let line = to_json("/r", &node, true).to_string();
             let (path, parsed) = from_json(&line).unwrap();
             assert_eq!(path, "/r/x");
-            assert_eq!(parsed, Node { relative: String::new(), ..node });
+            assert_eq!(parsed, ZnodeRecord { relative: String::new(), ..node });
         }
     }
 

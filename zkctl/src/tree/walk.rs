@@ -7,9 +7,9 @@ use zkclient::multi::{Outcome, Write};
 
 use zk_wire::{Code, Stat};
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::output::progress::Progress;
-use crate::session::client_session::{Conn, Pending};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::output::progress::ProgressIndicator;
+use crate::session::client_session::{ClientSession, PendingReply};
 use crate::session::context::child;
 
 /// The number of deletes per multi. Even with 4 KB paths, the request stays below 1 MB.
@@ -21,10 +21,10 @@ const PREFETCH_COUNT: usize = 64;
 struct UnvisitedZnode {
     path: String,
     depth: usize,
-    reply: Option<Pending<(Vec<String>, Stat)>>,
+    reply: Option<PendingReply<(Vec<String>, Stat)>>,
 }
 
-pub struct Visit {
+pub struct VisitedZnode {
     pub path: String,
     /// The depth below the root of the traversal, which has depth 0.
     pub depth: usize,
@@ -36,51 +36,51 @@ pub struct Visit {
 /// Visits `root` and its descendants down to `depth_max`, depth first and in name order. Fails if
 /// the root is missing or a znode is unreadable.
 pub fn visit(
-    conn: &Conn,
+    conn: &ClientSession,
     root: &str,
     depth_max: usize,
-    mut visitor: impl FnMut(&Visit) -> Result<()>,
+    mut visitor: impl FnMut(&VisitedZnode) -> Result<()>,
 ) -> Result<()> {
     walk(conn, root, depth_max, |step| match step {
-        Step::Seen(visit) => visitor(visit),
-        Step::Denied { failure, .. } => Err((*failure).clone()),
+        WalkStep::Readable(visit) => visitor(visit),
+        WalkStep::Denied { failure, .. } => Err((*failure).clone()),
     })
 }
 
 /// A znode encountered during a traversal.
-pub enum Step<'a> {
+pub enum WalkStep<'a> {
     /// A znode that the session may read.
-    Seen(&'a Visit),
+    Readable(&'a VisitedZnode),
     /// A znode that the session may not read, so only its path is known.
     Denied {
         path: &'a str,
         /// The depth below the root of the traversal.
         depth: usize,
         /// The permission error that the server returned.
-        failure: &'a Failure,
+        failure: &'a CommandFailure,
     },
 }
 
-impl Step<'_> {
+impl WalkStep<'_> {
     /// Returns the znode's path and depth.
-    pub fn place(&self) -> (&str, usize) {
+    pub fn path_and_depth(&self) -> (&str, usize) {
         match self {
-            Step::Seen(visit) => (&visit.path, visit.depth),
-            Step::Denied { path, depth, .. } => (path, *depth),
+            WalkStep::Readable(visit) => (&visit.path, visit.depth),
+            WalkStep::Denied { path, depth, .. } => (path, *depth),
         }
     }
 }
 
 /// The znodes that a walk skipped because the session may not read them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Denied {
+pub struct UnreadableZnodes {
     count: u64,
-    first: Option<Failure>,
+    first: Option<CommandFailure>,
 }
 
-impl Denied {
+impl UnreadableZnodes {
     /// Records an unreadable znode.
-    pub fn add(&mut self, failure: &Failure) {
+    pub fn add(&mut self, failure: &CommandFailure) {
         self.count += 1;
         self.first.get_or_insert_with(|| failure.clone());
     }
@@ -89,37 +89,38 @@ impl Denied {
     pub fn check(self, verb: &str) -> Result<()> {
         match (self.first, self.count) {
             (None, _) => Ok(()),
-            (Some(first), 1) => Err(first.within(format!("{verb}: 1 znode could not be read"))),
-            (Some(first), count) => {
-                Err(first.within(format!("{verb}: {count} znodes could not be read; first error")))
+            (Some(first), 1) => {
+                Err(first.with_context(format!("{verb}: 1 znode could not be read")))
             }
+            (Some(first), count) => Err(first
+                .with_context(format!("{verb}: {count} znodes could not be read; first error"))),
         }
     }
 }
 
 /// Traverses like [`visit`], but skips unreadable znodes. This is meant for read-only commands.
-pub fn visit_seen(
-    conn: &Conn,
+pub fn visit_readable(
+    conn: &ClientSession,
     root: &str,
     depth_max: usize,
-    mut visitor: impl FnMut(&Visit) -> Result<()>,
-) -> Result<Denied> {
+    mut visitor: impl FnMut(&VisitedZnode) -> Result<()>,
+) -> Result<UnreadableZnodes> {
     visit_all(conn, root, depth_max, |step| match step {
-        Step::Seen(visit) => visitor(visit),
-        Step::Denied { .. } => Ok(()),
+        WalkStep::Readable(visit) => visitor(visit),
+        WalkStep::Denied { .. } => Ok(()),
     })
 }
 
 /// Traverses like [`visit_readable`], but also passes unreadable znodes to `visitor`.
 pub fn visit_all(
-    conn: &Conn,
+    conn: &ClientSession,
     root: &str,
     depth_max: usize,
-    mut visitor: impl FnMut(&Step<'_>) -> Result<()>,
-) -> Result<Denied> {
-    let mut denied = Denied::default();
+    mut visitor: impl FnMut(&WalkStep<'_>) -> Result<()>,
+) -> Result<UnreadableZnodes> {
+    let mut denied = UnreadableZnodes::default();
     walk(conn, root, depth_max, |step| {
-        if let Step::Denied { failure, .. } = step {
+        if let WalkStep::Denied { failure, .. } = step {
             denied.add(failure);
         }
         visitor(step)
@@ -128,10 +129,10 @@ pub fn visit_all(
 }
 
 fn walk(
-    conn: &Conn,
+    conn: &ClientSession,
     root: &str,
     depth_max: usize,
-    mut visitor: impl FnMut(&Step<'_>) -> Result<()>,
+    mut visitor: impl FnMut(&WalkStep<'_>) -> Result<()>,
 ) -> Result<()> {
     let mut stack = vec![UnvisitedZnode { path: root.to_owned(), depth: 0, reply: None }];
     loop {
@@ -149,8 +150,8 @@ fn walk(
                 (children, stat)
             }
             Err(failure) if failure.is_no_node() && depth > 0 => continue,
-            Err(failure) if failure.exit == exit::NO_AUTH && depth > 0 => {
-                visitor(&Step::Denied { path: &path, depth, failure: &failure })?;
+            Err(failure) if failure.exit_code == exit::NO_AUTH && depth > 0 => {
+                visitor(&WalkStep::Denied { path: &path, depth, failure: &failure })?;
                 continue;
             }
             // Repeat the request as a blocking call, which diagnoses the exact cause.
@@ -160,8 +161,8 @@ fn walk(
             Err(failure) => return Err(failure),
         };
 
-        let visit = Visit { path, depth, stat, children };
-        visitor(&Step::Seen(&visit))?;
+        let visit = VisitedZnode { path, depth, stat, children };
+        visitor(&WalkStep::Readable(&visit))?;
         if depth < depth_max {
             let names = visit.children.iter().rev();
             stack.extend(names.map(|name| UnvisitedZnode {
@@ -174,7 +175,7 @@ fn walk(
 }
 
 /// Returns all paths in the subtree at `root`, with parents before their children.
-pub fn paths(conn: &Conn, root: &str) -> Result<Vec<String>> {
+pub fn paths(conn: &ClientSession, root: &str) -> Result<Vec<String>> {
     let mut paths = Vec::new();
     visit(conn, root, usize::MAX, |visit| {
         paths.push(visit.path.clone());
@@ -186,9 +187,9 @@ pub fn paths(conn: &Conn, root: &str) -> Result<Vec<String>> {
 /// Deletes `paths` in reverse order and in batches, and returns how many were deleted. Missing
 /// znodes are ignored, but a newly created child causes an error.
 pub fn delete(
-    conn: &Conn,
+    conn: &ClientSession,
     paths: &[String],
-    progress: &Progress,
+    progress: &ProgressIndicator,
     check_interrupt: &dyn Fn() -> Result<()>,
 ) -> Result<u64> {
     delete_versions(conn, paths, &|_| -1, progress, check_interrupt)
@@ -196,10 +197,10 @@ pub fn delete(
 
 /// Deletes like [`delete`], but also fails if a znode's version differs from `version_of(path)`.
 pub fn delete_versions(
-    conn: &Conn,
+    conn: &ClientSession,
     paths: &[String],
     version_of: &dyn Fn(&str) -> i32,
-    progress: &Progress,
+    progress: &ProgressIndicator,
     check_interrupt: &dyn Fn() -> Result<()>,
 ) -> Result<u64> {
     let mut deleted = 0;
@@ -226,15 +227,18 @@ pub fn delete_versions(
 
 /// Returns the failure that aborted a multi, if any. `operations` contains the name and path of
 /// each operation.
-pub fn multi_failure(outcomes: &[Outcome], operations: &[(String, String)]) -> Option<Failure> {
+pub fn multi_failure(
+    outcomes: &[Outcome],
+    operations: &[(String, String)],
+) -> Option<CommandFailure> {
     for (index, outcome) in outcomes.iter().enumerate() {
         if let Outcome::Failed(code) = outcome
             && *code != Code::OK
             && *code != Code::RUNTIME_INCONSISTENCY
         {
             let (name, path) = &operations[index];
-            let failure = Failure::server(name, path, *code);
-            return Some(failure.within(format_args!("operation {}", index + 1)));
+            let failure = CommandFailure::from_server_code(name, path, *code);
+            return Some(failure.with_context(format_args!("operation {}", index + 1)));
         }
     }
     None

@@ -12,14 +12,14 @@ use zk_wire::{Acl, Code, perms};
 use zkclient::calls::Mode;
 use zkclient::multi::{Outcome, Write};
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::output::printer::remark;
-use crate::session::client_session::Conn;
-use crate::tree::counters::{self, Counters};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::output::printer::print_notice;
+use crate::session::client_session::ClientSession;
+use crate::tree::counters::{self, SequenceCounters};
 use crate::tree::interim_acl::{
-    self, AWAITS_CHILDREN, AWAITS_DATA, is_interim, lets_all, reveals_more,
+    self, AWAITS_CHILDREN, AWAITS_DATA, grants_everyone, is_interim, reveals_more,
 };
-use crate::tree::subtree::Node;
+use crate::tree::subtree::ZnodeRecord;
 
 /// The maximum number of znodes to write in one transaction.
 const BATCH_ZNODES_MAX: usize = 200;
@@ -32,7 +32,7 @@ const LARGE_BYTES_MIN: usize = 16 << 10;
 
 /// The action to take for a znode that already exists at the destination.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Existing {
+pub enum OnExistingZnode {
     /// Fail with an error.
     Refuse,
     /// Replace the znode's data and ACL.
@@ -43,7 +43,7 @@ pub enum Existing {
 
 /// The outcome of writing a subtree.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Counts {
+pub struct WriteSummary {
     /// The number of znodes that were created or overwritten.
     pub written: u64,
     /// The number of existing znodes that were left unchanged.
@@ -55,7 +55,7 @@ pub struct Counts {
 /// A znode queued for writing, with the initial version and counter to create it with.
 struct BatchEntry {
     path: String,
-    node: Node,
+    node: ZnodeRecord,
     /// Whether the znode has children to be written, and its ACL may prevent creating them.
     blocks_children: bool,
 }
@@ -82,16 +82,16 @@ enum AclChange {
 }
 
 /// A batching writer that recreates znodes through a session.
-pub struct Writer<'a> {
+pub struct SubtreeWriter<'a> {
     /// The caller's session.
-    caller: &'a Conn,
+    caller: &'a ClientSession,
     /// The session used for writes. It is switched to an authenticated session when an interim ACL
     /// requires one.
-    conn: &'a Conn,
-    existing: Existing,
+    conn: &'a ClientSession,
+    existing: OnExistingZnode,
     with_acl: bool,
     with_versions: bool,
-    counters: Counters,
+    counters: SequenceCounters,
     /// Whether the server supports `restoreZnode`, or `None` before the first attempt.
     can_restore: Option<bool>,
     batch: Vec<BatchEntry>,
@@ -102,20 +102,20 @@ pub struct Writer<'a> {
     overflowed: Vec<String>,
     /// The znodes that get their final ACL at the end.
     deferred_acls: Vec<(String, Vec<Acl>)>,
-    counts: Counts,
+    counts: WriteSummary,
 }
 
-impl<'a> Writer<'a> {
+impl<'a> SubtreeWriter<'a> {
     /// Creates a writer. If `with_acl` is false, new znodes are open to everyone and existing
     /// znodes keep their ACLs.
     pub fn new(
-        conn: &'a Conn,
-        existing: Existing,
+        conn: &'a ClientSession,
+        existing: OnExistingZnode,
         with_acl: bool,
         with_versions: bool,
-        counters: Counters,
-    ) -> Writer<'a> {
-        Writer {
+        counters: SequenceCounters,
+    ) -> SubtreeWriter<'a> {
+        SubtreeWriter {
             caller: conn,
             conn,
             existing,
@@ -128,15 +128,15 @@ impl<'a> Writer<'a> {
             has_login: None,
             overflowed: Vec::new(),
             deferred_acls: Vec::new(),
-            counts: Counts::default(),
+            counts: WriteSummary::default(),
         }
     }
 
     /// Queues a znode to be written at the absolute `path`.
-    pub fn put(&mut self, path: String, mut node: Node) -> Result<()> {
+    pub fn put(&mut self, path: String, mut node: ZnodeRecord) -> Result<()> {
         if let Some(last) = self.batch.last_mut() {
             let is_parent = last.path == crate::base::error_messages::parent(&path);
-            last.blocks_children = is_parent && !lets_all(&last.node.acl, perms::CREATE);
+            last.blocks_children = is_parent && !grants_everyone(&last.node.acl, perms::CREATE);
         }
         let acl_bytes: usize = node.acl.iter().map(|entry| entry.id.id().len() + 24).sum();
         let bytes = path.len() + node.data.as_ref().map_or(0, Vec::len) + acl_bytes;
@@ -160,14 +160,14 @@ impl<'a> Writer<'a> {
         if node.acl.iter().any(|entry| entry.id.scheme() == "auth") {
             self.log_in()?;
             if !std::ptr::eq(self.conn, self.caller) {
-                return Err(Failure::usage(format!(
+                return Err(CommandFailure::usage(format!(
                     "the ACL of {path} uses the auth scheme, which needs a login; add --auth or \
                      --user"
                 )));
             }
         }
 
-        node.counter = self.counters.first(&path, node.counter);
+        node.counter = self.counters.initial_counter(&path, node.counter);
         if path == "/" && self.put_root(&node)? {
             return Ok(());
         }
@@ -177,7 +177,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Finishes a znode that an earlier writer has left with an interim ACL.
-    pub fn put_unfinished(&mut self, path: String, node: Node) -> Result<()> {
+    pub fn put_unfinished(&mut self, path: String, node: ZnodeRecord) -> Result<()> {
         let (acl, stat) = self.conn.get_acl(&path)?;
         if stat.data_length == 0 && is_interim(&acl, &node.acl, AWAITS_DATA) {
             self.conn.set(&path, node.data.as_deref(), stat.version)?;
@@ -188,7 +188,7 @@ impl<'a> Writer<'a> {
 
     /// Writes the remaining znodes, unless `read_result` is an error. The final ACLs are set in
     /// either case.
-    pub fn finish(mut self, read_result: Result<()>) -> Result<Counts> {
+    pub fn finish(mut self, read_result: Result<()>) -> Result<WriteSummary> {
         let written = read_result.and_then(|()| self.flush()).and_then(|()| self.settle_counters());
         let deferred = std::mem::take(&mut self.deferred_acls);
         let acls_set = deferred.chunks(BATCH_ZNODES_MAX).try_for_each(|acls| {
@@ -200,22 +200,23 @@ impl<'a> Writer<'a> {
             // Make the writes visible to the caller's session, which may use a different server.
             (Ok(()), _) => self.caller.sync("/").map(|()| self.counts),
             (Err(failure), 0) => Err(failure),
-            (Err(failure), count) => {
-                Err(Failure { what: format!("{failure} ({count} znodes were written)"), ..failure })
-            }
+            (Err(failure), count) => Err(CommandFailure {
+                message: format!("{failure} ({count} znodes were written)"),
+                ..failure
+            }),
         }
     }
 
     fn settle_counters(&mut self) -> Result<()> {
         if self.with_versions && self.can_restore == Some(false) {
-            remark(
+            print_notice(
                 "versions are not kept, because the server or its leader does not run a \
                  recent enough zk-agent",
             );
         }
         let message = "versions that have overflowed cannot be restored, and start again at 0";
-        counters::name(std::mem::take(&mut self.overflowed), message, "");
-        self.counts.has_low_counter = self.counters.settle(self.conn)?;
+        counters::warn_about_paths(std::mem::take(&mut self.overflowed), message, "");
+        self.counts.has_low_counter = self.counters.raise_low_counters(self.conn)?;
         Ok(())
     }
 
@@ -223,7 +224,7 @@ impl<'a> Writer<'a> {
     ///
     /// The root always exists, so it is treated as new if it has no data and an open ACL. Returns
     /// false if the root is a missing chroot, which must be created like any other znode.
-    fn put_root(&mut self, node: &Node) -> Result<bool> {
+    fn put_root(&mut self, node: &ZnodeRecord) -> Result<bool> {
         if self.conn.exists("/", false)?.is_none() {
             return Ok(false);
         }
@@ -233,8 +234,10 @@ impl<'a> Writer<'a> {
         let has_other_data = data != node.data && data.as_ref().is_some_and(|old| !old.is_empty());
         let has_other_acl = self.with_acl && acl != node.acl && acl != Acl::open();
         match self.existing {
-            Existing::Refuse if has_other_data || has_other_acl => return Err(already_exists("/")),
-            Existing::Skip => self.counts.skipped += 1,
+            OnExistingZnode::Refuse if has_other_data || has_other_acl => {
+                return Err(already_exists("/"));
+            }
+            OnExistingZnode::Skip => self.counts.skipped += 1,
             _ => {
                 if self.overwrite("/", node)? {
                     self.deferred_acls.push(("/".to_owned(), node.acl.clone()));
@@ -251,7 +254,7 @@ impl<'a> Writer<'a> {
         self.bytes = 0;
         if self.can_restore == Some(true)
             && batch.len() > 1
-            && self.existing != Existing::Refuse
+            && self.existing != OnExistingZnode::Refuse
             && batch.iter().all(BatchEntry::can_be_restored)
             && !batch.iter().all(BatchEntry::is_plain)
         {
@@ -305,7 +308,7 @@ impl<'a> Writer<'a> {
     /// Returns the ACL change for each znode in `batch`, or `None` for a znode that does not exist.
     /// The server is not queried if existing znodes are an error anyway.
     fn probe_existing(&self, batch: &[BatchEntry]) -> Result<Vec<Option<AclChange>>> {
-        if self.existing == Existing::Refuse {
+        if self.existing == OnExistingZnode::Refuse {
             return Ok(vec![None; batch.len()]);
         }
         let requests = batch.iter().map(|entry| self.conn.start_get_acl(&entry.path));
@@ -313,7 +316,7 @@ impl<'a> Writer<'a> {
         let changes = replies.map(|(reply, entry)| match reply.wait() {
             Ok((acl, _)) => Ok(Some(self.acl_change(Some(&acl), &entry.node))),
             Err(failure) if failure.is_no_node() => Ok(None),
-            Err(failure) if failure.exit == exit::NO_AUTH => {
+            Err(failure) if failure.exit_code == exit::NO_AUTH => {
                 Ok(Some(self.acl_change(None, &entry.node)))
             }
             Err(failure) => Err(failure),
@@ -323,7 +326,7 @@ impl<'a> Writer<'a> {
 
     /// Determines when an existing znode's ACL must change. `current` is `None` if the session may
     /// not read the ACL.
-    fn acl_change(&self, current: Option<&[Acl]>, node: &Node) -> AclChange {
+    fn acl_change(&self, current: Option<&[Acl]>, node: &ZnodeRecord) -> AclChange {
         if !self.with_acl || current == Some(&node.acl) {
             AclChange::Unchanged
         } else if reveals_more(current.unwrap_or(&Acl::open()), &node.acl) {
@@ -337,7 +340,7 @@ impl<'a> Writer<'a> {
     fn write_as_multi(&mut self, batch: &[BatchEntry]) -> Result<bool> {
         let initial_acls = batch.iter().map(|entry| self.initial_acl(entry));
         let initial_acls = initial_acls.collect::<Result<Vec<_>>>()?;
-        let overwrites = self.existing == Existing::Overwrite;
+        let overwrites = self.existing == OnExistingZnode::Overwrite;
         let changes = self.probe_existing(batch)?;
         if overwrites && changes.contains(&Some(AclChange::BeforeData)) {
             return Ok(false);
@@ -393,11 +396,13 @@ impl<'a> Writer<'a> {
             Ok(needs_acl) => needs_acl,
             // The server checks the parent's ACL first, so a permission error can hide an existing
             // znode.
-            Err(failure) if !failure.is_exists() && !self.may_exist_despite(path, &failure) => {
+            Err(failure)
+                if !failure.is_node_exists() && !self.may_exist_despite(path, &failure) =>
+            {
                 return Err(failure);
             }
-            Err(_) if self.existing == Existing::Refuse => return Err(already_exists(path)),
-            Err(_) if self.existing == Existing::Skip => {
+            Err(_) if self.existing == OnExistingZnode::Refuse => return Err(already_exists(path)),
+            Err(_) if self.existing == OnExistingZnode::Skip => {
                 self.counts.skipped += 1;
                 return Ok(());
             }
@@ -431,17 +436,21 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    fn was_too_large(&self, entry: &BatchEntry, failure: &Failure) -> bool {
+    fn was_too_large(&self, entry: &BatchEntry, failure: &CommandFailure) -> bool {
         // ZooKeeper closes the connection instead of replying, so the next request may be lost too.
         let is_large = entry.node.data.as_ref().is_some_and(|data| data.len() >= LARGE_BYTES_MIN);
         let reconnects = || self.conn.sync("/").or_else(|_| self.conn.sync("/")).is_ok();
         // If the create succeeded after all, a retry would mistake the znode for an existing one.
         let may_retry = || {
-            self.existing == Existing::Overwrite || self.conn.exists(&entry.path, false) == Ok(None)
+            self.existing == OnExistingZnode::Overwrite
+                || self.conn.exists(&entry.path, false) == Ok(None)
         };
         !entry.node.mode.is_sequential()
             && (is_too_large(failure)
-                || is_large && failure.exit == exit::NOT_REACHED && reconnects() && may_retry())
+                || is_large
+                    && failure.exit_code == exit::UNREACHABLE
+                    && reconnects()
+                    && may_retry())
     }
 
     /// Creates an empty znode and then sets its data, because a set request has less overhead than
@@ -449,7 +458,7 @@ impl<'a> Writer<'a> {
     fn create_then_set(&mut self, entry: &BatchEntry) -> Result<bool> {
         let BatchEntry { path, node, .. } = entry;
         let acl = self.with_own_entry(node.acl.clone(), AWAITS_DATA)?;
-        let empty = Node { data: None, version: (node.version - 1).max(0), ..node.clone() };
+        let empty = ZnodeRecord { data: None, version: (node.version - 1).max(0), ..node.clone() };
         self.create(&BatchEntry { path: path.clone(), node: empty, blocks_children: false }, &acl)?;
         self.conn.set(path, node.data.as_deref(), -1).inspect_err(|_| {
             // Remove the empty znode so that it is not mistaken for a copy. Only the original error
@@ -459,13 +468,13 @@ impl<'a> Writer<'a> {
         Ok(acl != node.acl)
     }
 
-    fn may_exist_despite(&self, path: &str, failure: &Failure) -> bool {
-        failure.exit == exit::NO_AUTH && !matches!(self.conn.exists(path, false), Ok(None))
+    fn may_exist_despite(&self, path: &str, failure: &CommandFailure) -> bool {
+        failure.exit_code == exit::NO_AUTH && !matches!(self.conn.exists(path, false), Ok(None))
     }
 
     /// Overwrites an existing znode, and returns whether it still needs its final ACL. Identical
     /// data is not rewritten, so that an unchanged read-only znode does not cause an error.
-    fn overwrite(&mut self, path: &str, node: &Node) -> Result<bool> {
+    fn overwrite(&mut self, path: &str, node: &ZnodeRecord) -> Result<bool> {
         let current = self.conn.get_acl(path).ok().map(|(acl, _)| acl);
         let change = self.acl_change(current.as_deref(), node);
         if change == AclChange::BeforeData {
@@ -476,7 +485,7 @@ impl<'a> Writer<'a> {
         Ok(change != AclChange::Unchanged)
     }
 
-    fn has_data(&self, path: &str, node: &Node) -> bool {
+    fn has_data(&self, path: &str, node: &ZnodeRecord) -> bool {
         self.conn.get(path, false).is_ok_and(|(data, _)| data == node.data)
     }
 
@@ -484,7 +493,7 @@ impl<'a> Writer<'a> {
     fn restrict_and_set(
         &mut self,
         path: &str,
-        node: &Node,
+        node: &ZnodeRecord,
         current: Option<Vec<Acl>>,
     ) -> Result<()> {
         let restricted =
@@ -495,7 +504,7 @@ impl<'a> Writer<'a> {
                 "the ACL of {path} must be restricted before its data is overwritten, which \
                  requires authentication; log in with --user or --cert"
             );
-            return Err(Failure::new(exit::NO_AUTH, message));
+            return Err(CommandFailure::new(exit::NO_AUTH, message));
         }
 
         self.conn.set_acl(path, &restricted, -1)?;
@@ -508,7 +517,7 @@ impl<'a> Writer<'a> {
             let is_restored =
                 is_refused && current.is_some_and(|acl| self.conn.set_acl(path, &acl, -1).is_ok());
             if !is_restored {
-                remark(&format!("{path} keeps a temporary ACL until you repeat the command"));
+                print_notice(&format!("{path} keeps a temporary ACL until you repeat the command"));
             }
             return Err(failure);
         }
@@ -536,7 +545,7 @@ impl<'a> Writer<'a> {
     /// also match other users on the same host.
     fn with_own_entry(&mut self, mut acl: Vec<Acl>, own_perms: i32) -> Result<Vec<Acl>> {
         // The final ACLs must be set even after an interrupt, so waits must not be canceled.
-        crate::base::interrupt::cut_waits(false);
+        crate::base::interrupt::set_waits_cancelable(false);
         if self.log_in()? {
             acl.push(Acl::new(own_perms, "auth", ""));
         }
@@ -567,14 +576,14 @@ impl<'a> Writer<'a> {
 }
 
 /// Returns whether `failure` has the error code that zk-agent sends for an oversized request.
-fn is_too_large(failure: &Failure) -> bool {
+fn is_too_large(failure: &CommandFailure) -> bool {
     failure.code == Some(Code::CONNECTION_LOSS)
 }
 
-fn already_exists(path: &str) -> Failure {
+fn already_exists(path: &str) -> CommandFailure {
     let message = format!(
         "{path} already exists; use --skip to keep existing znodes, or --overwrite to \
          replace them"
     );
-    Failure::new(exit::EXISTS, message)
+    CommandFailure::new(exit::EXISTS, message)
 }

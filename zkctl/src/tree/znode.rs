@@ -6,17 +6,17 @@ use std::io::{IsTerminal, Read};
 use zk_wire::Acl;
 use zkclient::calls::Mode;
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::output::encoding::from_base64;
-use crate::output::printer::{Output, remark, stat_fields, stat_shown};
-use crate::session::context::Context;
+use crate::output::printer::{OutputFormat, print_notice, readable_stat_fields, stat_fields};
+use crate::session::context::CommandContext;
 
 /// The maximum amount of data to read from a file or standard input. No server accepts more.
 const DATA_BYTES_MAX: u64 = 256 << 20;
 
 /// The arguments that supply a znode's data.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct Data {
+pub struct DataArgs {
     /// The data, or - to read it from standard input
     pub data: Option<String>,
     /// Read the data from this file, or - for standard input
@@ -32,7 +32,7 @@ pub fn version(text: &str) -> std::result::Result<i32, &'static str> {
     text.parse().map_err(|_| "expected a number, as in -v 3; zkctl stat shows the current version")
 }
 
-impl Data {
+impl DataArgs {
     /// Reads the data, or returns `None` if none was specified. In the shell, a data argument of
     /// `-` is taken literally, because standard input supplies the commands.
     pub fn read(&self, in_shell: bool) -> Result<Option<Vec<u8>>> {
@@ -44,7 +44,7 @@ impl Data {
         };
         if self.base64 {
             let text = String::from_utf8(bytes);
-            from_base64(&text.map_err(|_| Failure::usage("the data is not valid base64"))?)
+            from_base64(&text.map_err(|_| CommandFailure::usage("the data is not valid base64"))?)
                 .map(Some)
         } else {
             Ok(Some(bytes))
@@ -55,11 +55,11 @@ impl Data {
 /// Reads a whole file, or standard input if `name` is `-`.
 pub fn read_file(name: &str) -> Result<Vec<u8>> {
     let to_failure = |error: std::io::Error| {
-        Failure::new(exit::FAILED, format!("file {name}: {error}; specify a readable file"))
+        CommandFailure::new(exit::FAILED, format!("file {name}: {error}; specify a readable file"))
     };
     let mut bytes = Vec::new();
     if name == "-" && std::io::stdin().is_terminal() {
-        remark("reading standard input; press Ctrl-D to finish");
+        print_notice("reading standard input; press Ctrl-D to finish");
     }
 
     let read = match name {
@@ -72,29 +72,32 @@ pub fn read_file(name: &str) -> Result<Vec<u8>> {
     read.map_err(to_failure)?;
 
     if bytes.len() as u64 > DATA_BYTES_MAX {
-        Err(Failure::usage(format!("file {name}: larger than {DATA_BYTES_MAX} bytes")))
+        Err(CommandFailure::usage(format!("file {name}: larger than {DATA_BYTES_MAX} bytes")))
     } else {
         Ok(bytes)
     }
 }
 
 /// Prints a stat, in human-readable form if the output is a table.
-pub fn print_stat(ctx: &mut Context<'_>, stat: &zk_wire::Stat) -> Result<()> {
+pub fn print_stat(ctx: &mut CommandContext<'_>, stat: &zk_wire::Stat) -> Result<()> {
     let fields = match ctx.printer.output {
-        Output::Table => stat_shown(stat),
+        OutputFormat::Table => readable_stat_fields(stat),
         _ => stat_fields(stat),
     };
     ctx.printer.record(fields)
 }
 
 /// Creates the missing ancestors of a path.
-pub fn create_parents(conn: &crate::session::client_session::Conn, path: &str) -> Result<()> {
+pub fn create_parents(
+    conn: &crate::session::client_session::ClientSession,
+    path: &str,
+) -> Result<()> {
     for (end, _) in path.match_indices('/').skip(1) {
         match conn.create(&path[..end], Some(b""), &Acl::open(), Mode::Persistent) {
             Ok(_) => {}
-            Err(failure) if failure.is_exists() => {}
+            Err(failure) if failure.is_node_exists() => {}
             // The parent may already exist even though this session is not allowed to create it.
-            Err(failure) if failure.exit == exit::NO_AUTH => {
+            Err(failure) if failure.exit_code == exit::NO_AUTH => {
                 if conn.exists(&path[..end], false)?.is_none() {
                     return Err(failure);
                 }
@@ -111,12 +114,13 @@ mod tests {
 
     #[test]
     fn data_is_read_as_asked() {
-        let data = |data: &str, base64| Data { data: Some(data.to_owned()), file: None, base64 };
+        let data =
+            |data: &str, base64| DataArgs { data: Some(data.to_owned()), file: None, base64 };
         assert_eq!(data("abc", false).read(false).unwrap().unwrap(), b"abc");
         assert_eq!(data("YWJj", true).read(false).unwrap().unwrap(), b"abc");
         assert!(data("%", true).read(false).is_err());
-        assert_eq!(Data::default().read(false).unwrap(), None);
-        let missing = Data { file: Some("/no/such/file".to_owned()), ..Data::default() };
-        assert!(missing.read(false).unwrap_err().what.contains("/no/such/file"));
+        assert_eq!(DataArgs::default().read(false).unwrap(), None);
+        let missing = DataArgs { file: Some("/no/such/file".to_owned()), ..DataArgs::default() };
+        assert!(missing.read(false).unwrap_err().message.contains("/no/such/file"));
     }
 }

@@ -1,14 +1,14 @@
 //! Implements the zkCli commands for quotas, the configuration and the session.
 
 use zk_wire::Acl;
-use zk_wire::ensemble::{Ensemble, Rules};
+use zk_wire::ensemble::{Ensemble, MembershipRules};
 use zk_wire::request::ReconfigRequest;
 use zkclient::calls::Mode;
 
-use super::options::Options;
-use super::{Done, Stop, Zkcli, java_format, path, said, stop};
-use crate::base::failure::Failure;
-use crate::commands::quota::{LIMITS, Quota, ROOT, SUMS, quota_path};
+use super::options::ParsedOptions;
+use super::{ZkcliError, ZkcliResult, ZkcliShell, fail, java_format, request_error, validate_path};
+use crate::base::failure::CommandFailure;
+use crate::commands::quota::{LIMITS, QuotaValues, ROOT, USAGE, quota_path};
 use crate::session::context::child;
 use crate::tree::walk;
 
@@ -17,7 +17,7 @@ const CONFIG: &str = "/zookeeper/config";
 
 /// Parses the quota limit in option `name`. Returns `too_low` if the limit is less than `min`.
 fn limit<T: std::str::FromStr + Into<i64> + Copy>(
-    options: &Options,
+    options: &ParsedOptions,
     name: &str,
     min: i64,
     too_low: &'static str,
@@ -31,10 +31,10 @@ fn limit<T: std::str::FromStr + Into<i64> + Copy>(
 }
 
 /// Parses the limits for `setquota`. The error is the message that zkCli prints.
-fn limits(options: &Options) -> Result<Quota, &'static str> {
+fn limits(options: &ParsedOptions) -> Result<QuotaValues, &'static str> {
     const COUNT: &str = "the num quota must be greater than zero";
     const BYTES: &str = "the bytes quota must be greater than or equal to zero";
-    let mut quota = Quota::none();
+    let mut quota = QuotaValues::none();
     // zkCli always writes the hard limits, even if they are not set.
     quota.set_count_hard(-1);
     quota.set_bytes_hard(-1);
@@ -53,9 +53,9 @@ fn limits(options: &Options) -> Result<Quota, &'static str> {
     Ok(quota)
 }
 
-impl Zkcli<'_> {
-    pub(super) fn who_am_i(&mut self) -> Done {
-        let list = self.conn().who_am_i().map_err(|failure| said("", &failure))?;
+impl ZkcliShell<'_> {
+    pub(super) fn who_am_i(&mut self) -> ZkcliResult {
+        let list = self.conn().who_am_i().map_err(|failure| request_error("", &failure))?;
         writeln!(self.out, "Auth scheme: User")?;
         for (scheme, user) in list {
             writeln!(self.out, "{scheme}: {user}")?;
@@ -63,29 +63,30 @@ impl Zkcli<'_> {
         Ok(())
     }
 
-    pub(super) fn add_auth(&mut self, options: &Options) -> Done {
+    pub(super) fn add_auth(&mut self, options: &ParsedOptions) -> ZkcliResult {
         let credential = options.words.get(2).map_or(&b""[..], |text| text.as_bytes());
         if self.conn().auth(&options.words[1], credential).is_err() {
-            let event = java_format::watched("AuthFailed", "None", None, -1);
-            return self.tell(&event).or_else(|failure| stop(failure.what));
+            let event = java_format::watched_event("AuthFailed", "None", None, -1);
+            return self.print_event(&event).or_else(|failure| fail(failure.message));
         }
         Ok(())
     }
 
-    pub(super) fn get_ephemerals(&mut self, options: &Options) -> Done {
-        let znode = path(options.words.get(1).map_or("/", String::as_str))?;
-        let list = self.conn().ephemerals(znode).map_err(|failure| said(znode, &failure))?;
+    pub(super) fn get_ephemerals(&mut self, options: &ParsedOptions) -> ZkcliResult {
+        let znode = validate_path(options.words.get(1).map_or("/", String::as_str))?;
+        let list =
+            self.conn().ephemerals(znode).map_err(|failure| request_error(znode, &failure))?;
         Ok(writeln!(self.out, "[{}]", list.join(", "))?)
     }
 
-    pub(super) fn get_all_children_number(&mut self, options: &Options) -> Done {
-        let znode = path(&options.words[1])?;
+    pub(super) fn get_all_children_number(&mut self, options: &ParsedOptions) -> ZkcliResult {
+        let znode = validate_path(&options.words[1])?;
         let count = self.conn().all_children_number(znode);
-        let count = count.map_err(|failure| said(znode, &failure))?;
+        let count = count.map_err(|failure| request_error(znode, &failure))?;
         Ok(writeln!(self.out, "{count}")?)
     }
 
-    pub(super) fn set_quota(&mut self, options: &Options) -> Done {
+    pub(super) fn set_quota(&mut self, options: &ParsedOptions) -> ZkcliResult {
         let znode = options.words[1].as_str();
         if znode.starts_with(ROOT) {
             eprintln!("cannot set a quota under the path: {ROOT}");
@@ -99,11 +100,11 @@ impl Zkcli<'_> {
             }
         };
 
-        let znode = path(znode)?;
+        let znode = validate_path(znode)?;
         let conn = self.conn();
-        let to_error = |failure: Failure| said(znode, &failure);
+        let to_error = |failure: CommandFailure| request_error(znode, &failure);
         if conn.exists(znode, false).map_err(to_error)?.is_none() {
-            return stop(format!("{znode} does not exist."));
+            return fail(format!("{znode} does not exist."));
         }
         self.check_no_nested_quota(znode)?;
 
@@ -113,25 +114,32 @@ impl Zkcli<'_> {
             base.match_indices('/').skip(ROOT.matches('/').count()).chain([(base.len(), "")])
         {
             let ancestor = &base[..end];
-            let ancestor_error = |failure: Failure| said(ancestor, &failure);
+            let ancestor_error = |failure: CommandFailure| request_error(ancestor, &failure);
             if ancestor.len() > ROOT.len()
                 && conn.exists(ancestor, false).map_err(ancestor_error)?.is_none()
             {
                 match conn.create(ancestor, None, &Acl::open(), Mode::Persistent) {
-                    Err(failure) if !failure.is_exists() => return Err(ancestor_error(failure)),
+                    Err(failure) if !failure.is_node_exists() => {
+                        return Err(ancestor_error(failure));
+                    }
                     _ => {}
                 }
             }
         }
-        self.write_quota(&child(&base, LIMITS), &child(&base, SUMS), limits)
+        self.write_quota(&child(&base, LIMITS), &child(&base, USAGE), limits)
     }
 
-    fn write_quota(&mut self, limits_path: &str, usage_path: &str, limits: Quota) -> Done {
+    fn write_quota(
+        &mut self,
+        limits_path: &str,
+        usage_path: &str,
+        limits: QuotaValues,
+    ) -> ZkcliResult {
         let conn = self.conn();
-        let to_error = |failure: Failure| said(limits_path, &failure);
+        let to_error = |failure: CommandFailure| request_error(limits_path, &failure);
         let read = |path: &str| {
-            let reply = conn.get(path, false).map_err(|failure| said(path, &failure))?;
-            Ok::<Quota, Stop>(Quota::parse(&reply.0.unwrap_or_default()))
+            let reply = conn.get(path, false).map_err(|failure| request_error(path, &failure))?;
+            Ok::<QuotaValues, ZkcliError>(QuotaValues::parse(&reply.0.unwrap_or_default()))
         };
 
         let open = Acl::open();
@@ -141,9 +149,9 @@ impl Zkcli<'_> {
             let text = limits.to_string();
             conn.create(limits_path, Some(text.as_bytes()), &open, Mode::Persistent)
                 .map_err(to_error)?;
-            let zero = Quota { count: 0, bytes: 0, ..Quota::none() }.to_string();
+            let zero = QuotaValues { count: 0, bytes: 0, ..QuotaValues::none() }.to_string();
             conn.create(usage_path, Some(zero.as_bytes()), &open, Mode::Persistent)
-                .map_err(|failure| said(usage_path, &failure))?;
+                .map_err(|failure| request_error(usage_path, &failure))?;
         } else {
             merged = read(limits_path)?;
             if limits.count > -1 {
@@ -183,7 +191,7 @@ impl Zkcli<'_> {
     }
 
     /// Fails if an ancestor or a descendant of `znode` already has a quota.
-    fn check_no_nested_quota(&mut self, znode: &str) -> Done {
+    fn check_no_nested_quota(&mut self, znode: &str) -> ZkcliResult {
         let own = quota_path(znode);
         let conn = self.conn();
         let mut descendant = None;
@@ -195,55 +203,55 @@ impl Zkcli<'_> {
             Ok(())
         });
         match walked {
-            Err(failure) if !failure.is_no_node() => return Err(said(&own, &failure)),
+            Err(failure) if !failure.is_no_node() => return Err(request_error(&own, &failure)),
             _ => {}
         }
         if let Some(descendant) = descendant {
-            return stop(format!("{znode} has a child {descendant} which has a quota"));
+            return fail(format!("{znode} has a child {descendant} which has a quota"));
         }
 
         for (end, _) in znode.match_indices('/').filter(|(end, _)| *end > 0) {
             let ancestor = &znode[..end];
             match conn.children(&quota_path(ancestor), false) {
                 Ok((names, _)) if names.iter().any(|name| name == LIMITS) => {
-                    return stop(format!("{znode} has a parent {ancestor} which has a quota"));
+                    return fail(format!("{znode} has a parent {ancestor} which has a quota"));
                 }
                 Ok((names, _)) if names.is_empty() => return Ok(()),
                 Ok(_) => {}
                 Err(failure) if failure.is_no_node() => return Ok(()),
-                Err(failure) => return Err(said(&quota_path(ancestor), &failure)),
+                Err(failure) => return Err(request_error(&quota_path(ancestor), &failure)),
             }
         }
         Ok(())
     }
 
-    pub(super) fn list_quota(&mut self, options: &Options) -> Done {
+    pub(super) fn list_quota(&mut self, options: &ParsedOptions) -> ZkcliResult {
         let znode = options.words[1].as_str();
         let limits_path = format!("{ROOT}{znode}/{LIMITS}");
         self.out.flush()?;
         eprintln!("absolute path is {limits_path}");
-        let paths = [limits_path, format!("{ROOT}{znode}/{SUMS}")];
+        let paths = [limits_path, format!("{ROOT}{znode}/{USAGE}")];
         for (quota_znode, kind) in paths.iter().zip(["quota", "stat"]) {
-            match self.conn().get(path(quota_znode)?, false) {
+            match self.conn().get(validate_path(quota_znode)?, false) {
                 Ok((data, _)) => {
-                    let quota = Quota::parse(&data.unwrap_or_default());
+                    let quota = QuotaValues::parse(&data.unwrap_or_default());
                     writeln!(self.out, "Output {kind} for {znode} {quota}")?;
                 }
                 Err(failure) if failure.is_no_node() => {
                     eprintln!("quota for {znode} does not exist.");
                     return Ok(());
                 }
-                Err(failure) => return Err(said(quota_znode, &failure)),
+                Err(failure) => return Err(request_error(quota_znode, &failure)),
             }
         }
         Ok(())
     }
 
-    pub(super) fn del_quota(&mut self, options: &Options) -> Done {
+    pub(super) fn del_quota(&mut self, options: &ParsedOptions) -> ZkcliResult {
         let znode = options.words[1].as_str();
         let limits_path = format!("{ROOT}{znode}/{LIMITS}");
-        let stat = self.conn().exists(path(&limits_path)?, false);
-        if stat.map_err(|failure| said(&limits_path, &failure))?.is_none() {
+        let stat = self.conn().exists(validate_path(&limits_path)?, false);
+        if stat.map_err(|failure| request_error(&limits_path, &failure))?.is_none() {
             return Ok(writeln!(self.out, "Quota does not exist for {znode}")?);
         }
         let selected = ["n", "b", "N", "B"].map(|name| options.has(name));
@@ -252,13 +260,13 @@ impl Zkcli<'_> {
                 eprintln!("quota for {znode} does not exist.");
                 Ok(())
             }
-            result => result.map_err(|failure| said(&limits_path, &failure)),
+            result => result.map_err(|failure| request_error(&limits_path, &failure)),
         }
     }
 
-    pub(super) fn config(&mut self, options: &Options) -> Done {
+    pub(super) fn config(&mut self, options: &ParsedOptions) -> ZkcliResult {
         let reply = self.conn().get(CONFIG, options.has("w"));
-        let (data, stat) = reply.map_err(|failure| said(CONFIG, &failure))?;
+        let (data, stat) = reply.map_err(|failure| request_error(CONFIG, &failure))?;
         if options.has("w") {
             self.watches.data.insert(CONFIG.to_owned());
         }
@@ -275,27 +283,27 @@ impl Zkcli<'_> {
         Ok(())
     }
 
-    pub(super) fn reconfig(&mut self, options: &Options, usage: &str) -> Done {
+    pub(super) fn reconfig(&mut self, options: &ParsedOptions, usage: &str) -> ZkcliResult {
         let has = |name| options.has(name);
         let replaces_all = has("file") || has("members");
         if !replaces_all && !has("add") && !has("remove") {
-            return stop(usage);
+            return fail(usage);
         }
         let config_id = match options.value("v").map(|text| i64::from_str_radix(text, 16)) {
             None => -1,
             Some(Ok(id)) => id,
             Some(Err(_)) => {
-                return stop("-v must be followed by a long (configuration version)");
+                return fail("-v must be followed by a long (configuration version)");
             }
         };
         if replaces_all && (has("add") || has("remove")) {
-            return stop(
+            return fail(
                 "Can't use -file or -members together with -add or -remove (mixing incremental and \
                  non-incremental modes is not allowed)",
             );
         }
         if has("file") && has("members") {
-            return stop(
+            return fail(
                 "Can't use -file and -members together (conflicting non-incremental modes)",
             );
         }
@@ -314,7 +322,8 @@ impl Zkcli<'_> {
             config_id,
         };
 
-        let (data, stat) = self.conn().reconfig(&request).map_err(|failure| said("", &failure))?;
+        let (data, stat) =
+            self.conn().reconfig(&request).map_err(|failure| request_error("", &failure))?;
         writeln!(self.out, "Committed new configuration:\n{}", String::from_utf8_lossy(&data))?;
         if has("s") {
             write!(self.out, "{}", java_format::stat(&stat))?;
@@ -324,11 +333,11 @@ impl Zkcli<'_> {
 }
 
 /// Reads the membership from a dynamic configuration file.
-fn read_members(file: &str) -> Result<String, Stop> {
+fn read_members(file: &str) -> Result<String, ZkcliError> {
     let to_error =
-        |error: String| Stop { said: format!("Error processing {file}{error}"), code: 1 };
-    let text = crate::tree::znode::read_file(file).map_err(|failure| to_error(failure.what))?;
-    let rules = Rules { standalone: true, several_addresses: true, secure_clients: true };
+        |error: String| ZkcliError { message: format!("Error processing {file}{error}"), code: 1 };
+    let text = crate::tree::znode::read_file(file).map_err(|failure| to_error(failure.message))?;
+    let rules = MembershipRules { standalone: true, several_addresses: true, secure_clients: true };
     let ensemble = Ensemble::parse(&String::from_utf8_lossy(&text), &rules);
     Ok(ensemble.map_err(|error| to_error(error.to_string()))?.to_string())
 }

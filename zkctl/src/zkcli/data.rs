@@ -5,12 +5,12 @@ use std::io::IsTerminal;
 use zk_wire::{Acl, Code, perms};
 use zkclient::calls::{AddWatchMode, Mode, WatcherType};
 
-use super::options::Options;
-use super::{Done, Stop, Zkcli, java_format, path, said, stop};
+use super::options::ParsedOptions;
+use super::{ZkcliError, ZkcliResult, ZkcliShell, fail, java_format, request_error, validate_path};
 use crate::output::acl_text;
 use crate::output::encoding::{from_base64, to_base64};
 use crate::output::printer::printable;
-use crate::output::progress::Progress;
+use crate::output::progress::ProgressIndicator;
 use crate::session::context::child;
 use crate::tree::walk;
 
@@ -44,35 +44,39 @@ fn parse_acl(text: &str) -> Vec<Acl> {
     list
 }
 
-fn number<T: std::str::FromStr>(options: &Options, name: &str, default: T) -> Result<T, Stop> {
+fn number<T: std::str::FromStr>(
+    options: &ParsedOptions,
+    name: &str,
+    default: T,
+) -> Result<T, ZkcliError> {
     match options.value(name) {
         None => Ok(default),
         Some(text) => match text.parse() {
             Ok(number) => Ok(number),
-            Err(_) => stop(format!("For input string: \"{text}\"")),
+            Err(_) => fail(format!("For input string: \"{text}\"")),
         },
     }
 }
 
-fn mode(options: &Options) -> Result<Mode, Stop> {
+fn mode(options: &ParsedOptions) -> Result<Mode, ZkcliError> {
     let has = |name| options.has(name);
     if has("c") && (has("e") || has("s")) {
-        return stop(
+        return fail(
             "-c cannot be combined with -s or -e. Containers cannot be ephemeral or sequential.",
         );
     }
     let ttl = match options.value("t").map(str::parse::<i64>) {
-        Some(Err(_)) => return stop("-t argument must be a long value"),
+        Some(Err(_)) => return fail("-t argument must be a long value"),
         ttl => ttl.and_then(Result::ok),
     };
     if ttl.is_some() && has("e") {
-        return stop("TTLs cannot be used with Ephemeral znodes");
+        return fail("TTLs cannot be used with Ephemeral znodes");
     }
     if ttl.is_some() && has("c") {
-        return stop("TTLs cannot be used with Container znodes");
+        return fail("TTLs cannot be used with Container znodes");
     }
     if ttl.is_some_and(|ms| !(1..=TTL_MS_MAX).contains(&ms)) {
-        return stop(format!("ttl must be positive and cannot be larger than: {TTL_MS_MAX}"));
+        return fail(format!("ttl must be positive and cannot be larger than: {TTL_MS_MAX}"));
     }
 
     Ok(match (has("e"), has("s"), ttl) {
@@ -86,22 +90,22 @@ fn mode(options: &Options) -> Result<Mode, Stop> {
     })
 }
 
-impl Zkcli<'_> {
-    pub(super) fn create(&mut self, options: &Options) -> Done {
+impl ZkcliShell<'_> {
+    pub(super) fn create(&mut self, options: &ParsedOptions) -> ZkcliResult {
         let mode = mode(options)?;
         let znode = &options.words[1];
         if options.has("s") {
             // The server appends a number to a sequential path, so it may end with a slash.
-            path(&format!("{znode}1"))?;
+            validate_path(&format!("{znode}1"))?;
         } else {
-            path(znode)?;
+            validate_path(znode)?;
         }
 
         let data = options.words.get(2).map(|text| text.as_bytes());
         let acl = options.words.get(3).map_or_else(Acl::open, |text| parse_acl(text));
         if acl.is_empty() {
             eprintln!("{}", java_format::exception(Code::INVALID_ACL, ""));
-            return stop(java_format::wrapped(Code::INVALID_ACL, "null"));
+            return fail(java_format::error_message(Code::INVALID_ACL, "null"));
         }
 
         match self.conn().create(znode, data, &acl, mode) {
@@ -121,30 +125,32 @@ impl Zkcli<'_> {
                     }
                     _ => {}
                 }
-                Err(said(znode, &failure))
+                Err(request_error(znode, &failure))
             }
         }
     }
 
-    pub(super) fn delete(&mut self, options: &Options) -> Done {
+    pub(super) fn delete(&mut self, options: &ParsedOptions) -> ZkcliResult {
         if options.words.len() > 2 {
             eprintln!(
                 "'delete path [version]' has been deprecated. Please use 'delete [-v version] \
                  path' instead."
             );
         }
-        let znode = path(&options.words[1])?;
+        let znode = validate_path(&options.words[1])?;
         let version = number(options, "v", -1)?;
-        self.conn().delete(znode, version).map_err(|failure| said(znode, &failure))
+        self.conn().delete(znode, version).map_err(|failure| request_error(znode, &failure))
     }
 
-    pub(super) fn delete_all(&mut self, options: &Options) -> Done {
+    pub(super) fn delete_all(&mut self, options: &ParsedOptions) -> ZkcliResult {
         if options.value("b").is_some_and(|text| text.parse::<i32>().is_err()) {
-            return stop("-b argument must be an int value");
+            return fail("-b argument must be an int value");
         }
-        let znode = path(&options.words[1])?;
-        let paths = walk::paths(self.conn(), znode).map_err(|failure| said(znode, &failure))?;
-        let deleted = walk::delete(self.conn(), &paths, &Progress::start(false, "", 0), &|| Ok(()));
+        let znode = validate_path(&options.words[1])?;
+        let paths =
+            walk::paths(self.conn(), znode).map_err(|failure| request_error(znode, &failure))?;
+        let deleted =
+            walk::delete(self.conn(), &paths, &ProgressIndicator::start(false, "", 0), &|| Ok(()));
         if deleted.is_err() {
             self.out.flush()?;
             eprintln!("Failed to delete some node(s) in the subtree!");
@@ -152,26 +158,26 @@ impl Zkcli<'_> {
         Ok(())
     }
 
-    pub(super) fn set(&mut self, options: &Options) -> Done {
-        let znode = path(&options.words[1])?;
+    pub(super) fn set(&mut self, options: &ParsedOptions) -> ZkcliResult {
+        let znode = validate_path(&options.words[1])?;
         let data = if options.has("b") {
-            from_base64(&options.words[2]).or_else(|failure| stop(failure.what))?
+            from_base64(&options.words[2]).or_else(|failure| fail(failure.message))?
         } else {
             options.words[2].clone().into_bytes()
         };
         let version = number(options, "v", -1)?;
         let stat = self.conn().set(znode, Some(&data), version);
-        let stat = stat.map_err(|failure| said(znode, &failure))?;
+        let stat = stat.map_err(|failure| request_error(znode, &failure))?;
         if options.has("s") {
             write!(self.out, "{}", java_format::stat(&stat))?;
         }
         Ok(())
     }
 
-    pub(super) fn get(&mut self, options: &Options) -> Done {
-        let znode = path(&options.words[1])?;
+    pub(super) fn get(&mut self, options: &ParsedOptions) -> ZkcliResult {
+        let znode = validate_path(&options.words[1])?;
         let reply = self.conn().get(znode, options.has("w"));
-        let (data, stat) = reply.map_err(|failure| said(znode, &failure))?;
+        let (data, stat) = reply.map_err(|failure| request_error(znode, &failure))?;
         if options.has("w") {
             self.watches.data.insert(znode.to_owned());
         }
@@ -191,14 +197,14 @@ impl Zkcli<'_> {
         Ok(())
     }
 
-    pub(super) fn ls(&mut self, options: &Options) -> Done {
-        let znode = path(&options.words[1])?;
+    pub(super) fn ls(&mut self, options: &ParsedOptions) -> ZkcliResult {
+        let znode = validate_path(&options.words[1])?;
         let watch = options.has("w");
         if options.has("R") {
             return self.visit(znode, watch, &mut |cli, path| Ok(writeln!(cli.out, "{path}")?));
         }
         let reply = self.conn().children(znode, watch);
-        let (names, stat) = reply.map_err(|failure| said(znode, &failure))?;
+        let (names, stat) = reply.map_err(|failure| request_error(znode, &failure))?;
         if watch {
             self.watches.children.insert(znode.to_owned());
         }
@@ -215,9 +221,9 @@ impl Zkcli<'_> {
         &mut self,
         root: &str,
         watch: bool,
-        visitor: &mut dyn FnMut(&mut Self, &str) -> Done,
-    ) -> Done {
-        self.conn().get(root, watch).map_err(|failure| said(root, &failure))?;
+        visitor: &mut dyn FnMut(&mut Self, &str) -> ZkcliResult,
+    ) -> ZkcliResult {
+        self.conn().get(root, watch).map_err(|failure| request_error(root, &failure))?;
         if watch {
             self.watches.data.insert(root.to_owned());
         }
@@ -228,7 +234,7 @@ impl Zkcli<'_> {
             let names = match self.conn().children(&parent, watch) {
                 Ok((names, _)) => names,
                 Err(failure) if failure.is_no_node() => continue,
-                Err(failure) => return Err(said(&parent, &failure)),
+                Err(failure) => return Err(request_error(&parent, &failure)),
             };
             if watch {
                 self.watches.children.insert(parent.clone());
@@ -241,10 +247,11 @@ impl Zkcli<'_> {
         Ok(())
     }
 
-    pub(super) fn stat(&mut self, options: &Options) -> Done {
-        let znode = path(&options.words[1])?;
+    pub(super) fn stat(&mut self, options: &ParsedOptions) -> ZkcliResult {
+        let znode = validate_path(&options.words[1])?;
         let watch = options.has("w");
-        let reply = self.conn().exists(znode, watch).map_err(|failure| said(znode, &failure))?;
+        let reply =
+            self.conn().exists(znode, watch).map_err(|failure| request_error(znode, &failure))?;
         let watched_paths =
             if reply.is_some() { &mut self.watches.data } else { &mut self.watches.exist };
         if watch {
@@ -252,14 +259,14 @@ impl Zkcli<'_> {
         }
         match reply {
             Some(stat) => Ok(write!(self.out, "{}", java_format::stat(&stat))?),
-            None => stop(java_format::wrapped(Code::NO_NODE, znode)),
+            None => fail(java_format::error_message(Code::NO_NODE, znode)),
         }
     }
 
-    pub(super) fn get_acl(&mut self, options: &Options) -> Done {
-        let znode = path(&options.words[1])?;
+    pub(super) fn get_acl(&mut self, options: &ParsedOptions) -> ZkcliResult {
+        let znode = validate_path(&options.words[1])?;
         let reply = self.conn().get_acl(znode);
-        let (list, stat) = reply.map_err(|failure| said(znode, &failure))?;
+        let (list, stat) = reply.map_err(|failure| request_error(znode, &failure))?;
         for acl in &list {
             write!(self.out, "{}", java_format::acl(acl))?;
         }
@@ -269,10 +276,10 @@ impl Zkcli<'_> {
         Ok(())
     }
 
-    pub(super) fn set_acl(&mut self, options: &Options) -> Done {
+    pub(super) fn set_acl(&mut self, options: &ParsedOptions) -> ZkcliResult {
         let acl = parse_acl(&options.words[2]);
         let version = number(options, "v", -1)?;
-        let znode = path(&options.words[1])?;
+        let znode = validate_path(&options.words[1])?;
         if options.has("R") {
             return self.visit(znode, false, &mut |cli, path| {
                 if acl.is_empty() {
@@ -286,18 +293,18 @@ impl Zkcli<'_> {
         }
 
         if acl.is_empty() {
-            return stop(java_format::wrapped(Code::INVALID_ACL, "null"));
+            return fail(java_format::error_message(Code::INVALID_ACL, "null"));
         }
         let stat = self.conn().set_acl(znode, &acl, version);
-        let stat = stat.map_err(|failure| said(znode, &failure))?;
+        let stat = stat.map_err(|failure| request_error(znode, &failure))?;
         if options.has("s") {
             write!(self.out, "{}", java_format::stat(&stat))?;
         }
         Ok(())
     }
 
-    pub(super) fn sync(&mut self, options: &Options) -> Done {
-        let znode = path(&options.words[1])?;
+    pub(super) fn sync(&mut self, options: &ParsedOptions) -> ZkcliResult {
+        let znode = validate_path(&options.words[1])?;
         match self.conn().sync(znode) {
             Ok(()) => Ok(writeln!(self.out, "Sync is OK")?),
             Err(failure) => {
@@ -307,17 +314,17 @@ impl Zkcli<'_> {
         }
     }
 
-    pub(super) fn add_watch(&mut self, options: &Options, usage: &str) -> Done {
+    pub(super) fn add_watch(&mut self, options: &ParsedOptions, usage: &str) -> ZkcliResult {
         let mode = match options.value("m").map(str::to_uppercase).as_deref() {
             None | Some("PERSISTENT_RECURSIVE") => AddWatchMode::PersistentRecursive,
             Some("PERSISTENT") => AddWatchMode::Persistent,
-            Some(_) => return stop(usage),
+            Some(_) => return fail(usage),
         };
         if options.words.len() != 2 {
-            return stop(usage);
+            return fail(usage);
         }
-        let znode = path(&options.words[1])?;
-        self.conn().add_watch(znode, mode).map_err(|failure| said(znode, &failure))?;
+        let znode = validate_path(&options.words[1])?;
+        self.conn().add_watch(znode, mode).map_err(|failure| request_error(znode, &failure))?;
         let watched_paths = match mode {
             AddWatchMode::Persistent => &mut self.watches.persistent,
             AddWatchMode::PersistentRecursive => &mut self.watches.recursive,
@@ -326,8 +333,8 @@ impl Zkcli<'_> {
         Ok(())
     }
 
-    pub(super) fn remove_watches(&mut self, options: &Options) -> Done {
-        let znode = path(&options.words[1])?.to_owned();
+    pub(super) fn remove_watches(&mut self, options: &ParsedOptions) -> ZkcliResult {
+        let znode = validate_path(&options.words[1])?.to_owned();
         let has = |name| options.has(name);
         let kind = if has("c") {
             WatcherType::Children
@@ -351,11 +358,11 @@ impl Zkcli<'_> {
             || (is_selected(WatcherType::PersistentRecursive)
                 && watches.recursive.contains(&znode));
         if !data && !children && !persistent {
-            return stop(java_format::exception(Code::NO_WATCHER, &znode));
+            return fail(java_format::exception(Code::NO_WATCHER, &znode));
         }
 
         match self.conn().remove_watches(&znode, kind) {
-            Err(failure) if !has("l") => return Err(said(&znode, &failure)),
+            Err(failure) if !has("l") => return Err(request_error(&znode, &failure)),
             _ => {}
         }
         for (removed, name) in [
@@ -364,8 +371,8 @@ impl Zkcli<'_> {
             (persistent, "PersistentWatchRemoved"),
         ] {
             if removed {
-                let event = java_format::watched("SyncConnected", name, Some(&znode), -1);
-                self.tell(&event).or_else(|failure| stop(failure.what))?;
+                let event = java_format::watched_event("SyncConnected", name, Some(&znode), -1);
+                self.print_event(&event).or_else(|failure| fail(failure.message))?;
             }
         }
 

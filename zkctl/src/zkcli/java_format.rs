@@ -50,7 +50,7 @@ pub fn hex_dump(bytes: &[u8]) -> String {
 }
 
 /// Formats a znode or session event like `WatchedEvent.toString`.
-pub fn watched(state: &str, kind: &str, path: Option<&str>, zxid: i64) -> String {
+pub fn watched_event(state: &str, kind: &str, path: Option<&str>, zxid: i64) -> String {
     let path = path.unwrap_or("null");
     format!("WatchedEvent state:{state} type:{kind} path:{path} zxid: {zxid}")
 }
@@ -113,7 +113,7 @@ pub fn exception(code: Code, path: &str) -> String {
 }
 
 /// Returns the message that zkCli prints for an error code.
-pub fn wrapped(code: Code, path: &str) -> String {
+pub fn error_message(code: Code, path: &str) -> String {
     let prefix = match code {
         Code::NO_NODE => "Node does not exist: ",
         Code::NO_CHILDREN_FOR_EPHEMERALS => "Ephemerals cannot have children: ",

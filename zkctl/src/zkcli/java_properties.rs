@@ -7,14 +7,14 @@
 use std::path::{Path, PathBuf};
 
 use zk_config::keys;
-use zk_secure::sasl::gssapi::{Initiator, Library};
-use zk_secure::sasl::jaas::{self, Mechanism};
-use zk_wire::properties::Document;
+use zk_secure::sasl::gssapi::{GssapiInitiator, KerberosLibrary};
+use zk_secure::sasl::jaas::{self, SaslMechanism};
+use zk_wire::properties::PropertiesDocument;
 use zkclient::{Sasl, Tls};
 
-use crate::base::failure::{Failure, Result};
+use crate::base::failure::{CommandFailure, Result};
 use crate::base::{host, zoo_cfg};
-use crate::output::printer::remark;
+use crate::output::printer::print_notice;
 use crate::session::secure::{password, system_cas};
 
 /// The environment variables that zkCli.sh passes to Java, in the same order.
@@ -24,18 +24,18 @@ const JAAS: &str = "java.security.auth.login.config";
 const KRB5_CONF: &str = "java.security.krb5.conf";
 
 /// The Java system properties, merged with the client configuration file.
-struct JavaProperties(Document);
+struct JavaProperties(PropertiesDocument);
 
 /// Returns the TLS and SASL settings that zkCli.sh would use. The file overrides the `-D` options.
 pub fn security(file: Option<&Path>) -> Result<(Option<Tls>, Option<Sasl>)> {
     let flags = JVM_FLAG_VARIABLES.map(|name| std::env::var(name).unwrap_or_default()).join(" ");
-    let mut properties = Document::default();
-    for (key, value) in keys::defined(&flags) {
+    let mut properties = PropertiesDocument::default();
+    for (key, value) in keys::defined_properties(&flags) {
         properties.set(key, value);
     }
     if let Some(file) = file {
         let file = zoo_cfg::read(file)
-            .map_err(|error| Failure::usage(format!("-client-configuration {error}")))?;
+            .map_err(|error| CommandFailure::usage(format!("-client-configuration {error}")))?;
         for (key, value) in file.entries() {
             properties.set(key, value);
         }
@@ -44,7 +44,7 @@ pub fn security(file: Option<&Path>) -> Result<(Option<Tls>, Option<Sasl>)> {
     let properties = JavaProperties(properties);
     let tls = properties.tls()?;
     let sasl = properties.sasl().unwrap_or_else(|failure| {
-        remark(&format!("{}; continuing without the JAAS login", failure.what));
+        print_notice(&format!("{}; continuing without the JAAS login", failure.message));
         None
     });
     Ok((tls, sasl))
@@ -76,12 +76,14 @@ impl JavaProperties {
         {
             let reason =
                 "zkctl cannot fetch revocation lists or load Java classes; remove the setting";
-            return Err(Failure::usage(format!("zookeeper.{key}: {reason}")));
+            return Err(CommandFailure::usage(format!("zookeeper.{key}: {reason}")));
         }
 
         let ca = self.get("ssl.trustStore.location").map(PathBuf::from).or_else(system_cas);
         let ca = ca.ok_or_else(|| {
-            Failure::usage("this system has no CA bundle; set zookeeper.ssl.trustStore.location")
+            CommandFailure::usage(
+                "this system has no CA bundle; set zookeeper.ssl.trustStore.location",
+            )
         })?;
         Ok(Some(Tls {
             ca_password: self.password("trustStore")?,
@@ -100,9 +102,10 @@ impl JavaProperties {
 
         let path = Path::new(jaas::config_path(&path));
         let invalid =
-            |reason: String| Failure::usage(format!("{JAAS}={}: {reason}", path.display()));
-        let text = std::fs::read(path)
-            .map_err(|error| Failure::usage(format!("{JAAS}={}", host::of_file(path, &error))))?;
+            |reason: String| CommandFailure::usage(format!("{JAAS}={}: {reason}", path.display()));
+        let text = std::fs::read(path).map_err(|error| {
+            CommandFailure::usage(format!("{JAAS}={}", host::file_failure(path, &error)))
+        })?;
         let property = |name: &str| match name {
             "user.home" => std::env::var("HOME").ok(),
             name => self.0.path(name),
@@ -124,7 +127,7 @@ impl JavaProperties {
         };
 
         let option = |key| section.option(key).map(str::to_owned);
-        if section.mechanism() == Some(Mechanism::Gssapi) {
+        if section.mechanism() == Some(SaslMechanism::Gssapi) {
             let krb5_conf = self.0.path(KRB5_CONF);
             if krb5_conf.is_some() && krb5_conf != std::env::var("KRB5_CONFIG").ok() {
                 eprintln!(
@@ -136,8 +139,9 @@ impl JavaProperties {
                 option("useKeyTab").is_some_and(|value| value.eq_ignore_ascii_case("true"));
             let service = service.unwrap_or_else(|| "zookeeper".to_owned());
             let keytab = if has_keytab { section.keytab() } else { None };
-            let library = Library::load().map_err(invalid)?;
-            let initiator = Initiator::new(library, &service, keytab, section.option("principal"));
+            let library = KerberosLibrary::load().map_err(invalid)?;
+            let initiator =
+                GssapiInitiator::new(library, &service, keytab, section.option("principal"));
             initiator.check().map_err(invalid)?;
             let keytab = keytab.map(PathBuf::from);
             return Ok(Some(Sasl::Kerberos { service, keytab, principal: option("principal") }));

@@ -21,20 +21,20 @@ use zk_wire::Code;
 use zk_wire::watch::event;
 use zkclient::State;
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::interrupt::{self, Second};
-use crate::cli::prompt::{Prompt, is_interactive};
-use crate::output::printer::Harmless;
-use crate::session::client_session::{Conn, Target};
-use crate::session::event_feed::Event;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::interrupt::{self, OnSecondInterrupt};
+use crate::cli::prompt::{LineEditor, is_interactive};
+use crate::output::printer::EscapingWriter;
+use crate::session::client_session::{ClientSession, ConnectOptions};
+use crate::session::event_feed::ZnodeEvent;
 pub use java_properties::security;
-use options::{Options, Spec};
+use options::{OptionSpec, ParsedOptions};
 
 /// How long to wait for events after the reply to a command.
 const EVENT_WAIT: Duration = Duration::from_millis(30);
 
 /// The name, usage line and options of each command.
-const COMMANDS: &[(&str, &str, Spec)] = &[
+const COMMANDS: &[(&str, &str, OptionSpec)] = &[
     (
         "addWatch",
         "[-m mode] path # optional mode is one of [PERSISTENT, PERSISTENT_RECURSIVE] - default is \
@@ -92,27 +92,27 @@ const COMMANDS: &[(&str, &str, Spec)] = &[
 
 /// A failed command's error message and exit code, as zkCli would report them.
 #[derive(Debug)]
-pub struct Stop {
-    said: String,
+pub struct ZkcliError {
+    message: String,
     code: u8,
 }
 
 /// The result of a command.
-pub type Done = std::result::Result<(), Stop>;
+pub type ZkcliResult = std::result::Result<(), ZkcliError>;
 
-fn stop<T>(message: impl Into<String>) -> std::result::Result<T, Stop> {
-    Err(Stop { said: message.into(), code: 1 })
+fn fail<T>(message: impl Into<String>) -> std::result::Result<T, ZkcliError> {
+    Err(ZkcliError { message: message.into(), code: 1 })
 }
 
-impl From<std::io::Error> for Stop {
-    fn from(error: std::io::Error) -> Stop {
-        Stop { said: error.to_string(), code: exit::PIPE }
+impl From<std::io::Error> for ZkcliError {
+    fn from(error: std::io::Error) -> ZkcliError {
+        ZkcliError { message: error.to_string(), code: exit::PIPE }
     }
 }
 
 /// The watched paths, grouped in the same way as in the Java client.
 #[derive(Default)]
-struct Watches {
+struct WatchedPaths {
     data: BTreeSet<String>,
     exist: BTreeSet<String>,
     children: BTreeSet<String>,
@@ -120,9 +120,9 @@ struct Watches {
     recursive: BTreeSet<String>,
 }
 
-impl Watches {
+impl WatchedPaths {
     /// Removes the one-shot watches that an event has triggered.
-    fn remove_triggered(&mut self, event: &Event) {
+    fn remove_triggered(&mut self, event: &ZnodeEvent) {
         let (triggers_data, triggers_children) = match event.kind {
             event::CREATED | event::DATA_CHANGED => (true, false),
             event::CHILDREN_CHANGED => (false, true),
@@ -140,10 +140,10 @@ impl Watches {
 }
 
 /// The state of the zkCli emulation.
-pub struct Zkcli<'a> {
-    target: Target,
-    conn: Option<Conn>,
-    watches: Watches,
+pub struct ZkcliShell<'a> {
+    target: ConnectOptions,
+    conn: Option<ClientSession>,
+    watches: WatchedPaths,
     history: Vec<String>,
     print_watches: bool,
     code: u8,
@@ -151,22 +151,22 @@ pub struct Zkcli<'a> {
 }
 
 /// The connection settings and command that zkCli mode was started with.
-pub struct Call {
-    pub target: Target,
+pub struct ZkcliInvocation {
+    pub target: ConnectOptions,
     /// The command and its arguments. If this is empty, commands are read from standard input.
     pub words: Vec<String>,
 }
 
 /// Runs zkCli mode. If the last command fails, the returned failure carries its exit code.
-pub fn run(call: Call, out: &mut dyn Write) -> Result<()> {
-    let Call { target, words } = call;
+pub fn run(call: ZkcliInvocation, out: &mut dyn Write) -> Result<()> {
+    let ZkcliInvocation { target, words } = call;
     let is_terminal = std::io::stdout().is_terminal();
-    let mut filtered = Harmless(out);
+    let mut filtered = EscapingWriter(out);
     let out: &mut dyn Write = if is_terminal { &mut filtered } else { filtered.0 };
-    let mut cli = Zkcli {
+    let mut cli = ZkcliShell {
         target,
         conn: None,
-        watches: Watches::default(),
+        watches: WatchedPaths::default(),
         history: Vec::new(),
         print_watches: true,
         code: 0,
@@ -181,7 +181,7 @@ pub fn run(call: Call, out: &mut dyn Write) -> Result<()> {
         cli.connect()?;
         for line in std::io::stdin().lock().lines() {
             let line = line?;
-            if !line.trim().is_empty() && !cli.line(&line)? {
+            if !line.trim().is_empty() && !cli.run_line(&line)? {
                 break;
             }
         }
@@ -196,20 +196,20 @@ pub fn run(call: Call, out: &mut dyn Write) -> Result<()> {
     }
     match cli.code {
         0 => Ok(()),
-        code => Err(Failure::new(code, "")),
+        code => Err(CommandFailure::new(code, "")),
     }
 }
 
-impl Zkcli<'_> {
+impl ZkcliShell<'_> {
     /// Reads commands from a terminal.
     fn run_interactive(&mut self) -> Result<()> {
         writeln!(self.out, "Welcome to ZooKeeper!\nJLine support is enabled")?;
         self.out.flush()?;
         self.connect()?;
-        interrupt::listen(Second::IsIgnored)?;
-        interrupt::cut_waits(true);
+        interrupt::install_handlers(OnSecondInterrupt::Ignore)?;
+        interrupt::set_waits_cancelable(true);
         let names = COMMANDS.iter().map(|(name, ..)| ((*name).to_owned(), Vec::new()));
-        let mut prompt = Prompt::open(names.collect())?;
+        let mut prompt = LineEditor::open(names.collect())?;
         loop {
             let client = self.conn.as_ref().map(|conn| conn.client().clone());
             let state = match client.as_ref().map(zkclient::Client::state) {
@@ -221,23 +221,23 @@ impl Zkcli<'_> {
             };
             let text = format!("[zk: {}({state}) {}] ", self.target.servers, self.history.len());
             let Some(line) = prompt.read(&text, client, "/")? else { return Ok(()) };
-            interrupt::forget();
+            interrupt::clear();
             if line.trim().is_empty() {
-                self.events()?;
-            } else if !self.line(&line)? {
+                self.print_events()?;
+            } else if !self.run_line(&line)? {
                 return Ok(());
             }
         }
     }
 
     fn connect(&mut self) -> Result<()> {
-        self.watches = Watches::default();
-        self.conn = Some(Conn::open(&self.target)?);
-        self.tell(&java_format::watched("SyncConnected", "None", None, -1))
+        self.watches = WatchedPaths::default();
+        self.conn = Some(ClientSession::open(&self.target)?);
+        self.print_event(&java_format::watched_event("SyncConnected", "None", None, -1))
     }
 
     /// Prints an event in the format of zkCli's watcher.
-    fn tell(&mut self, event: &str) -> Result<()> {
+    fn print_event(&mut self, event: &str) -> Result<()> {
         if self.print_watches {
             writeln!(self.out, "\nWATCHER::\n\n{event}")?;
         }
@@ -248,24 +248,29 @@ impl Zkcli<'_> {
         if let Some(conn) = self.conn.take() {
             // If closing fails, the session expires on its own.
             let _ = conn.close();
-            self.tell(&java_format::watched("Closed", "None", None, -1))?;
+            self.print_event(&java_format::watched_event("Closed", "None", None, -1))?;
         }
         Ok(())
     }
 
     /// Prints the events that have arrived.
-    fn events(&mut self) -> Result<()> {
+    fn print_events(&mut self) -> Result<()> {
         loop {
             let Some(conn) = &self.conn else { return Ok(()) };
             let Ok(Some(event)) = conn.next_event(EVENT_WAIT) else { return Ok(()) };
             self.watches.remove_triggered(&event);
             let kind = java_format::event_type(event.kind);
-            self.tell(&java_format::watched("SyncConnected", kind, Some(&event.path), event.zxid))?;
+            self.print_event(&java_format::watched_event(
+                "SyncConnected",
+                kind,
+                Some(&event.path),
+                event.zxid,
+            ))?;
         }
     }
 
     /// Runs a line of standard input. Returns false after `quit`.
-    fn line(&mut self, line: &str) -> Result<bool> {
+    fn run_line(&mut self, line: &str) -> Result<bool> {
         let words = options::split(line);
         self.history.push(line.to_owned());
         self.process(&words)
@@ -283,33 +288,35 @@ impl Zkcli<'_> {
         };
         self.code = match result {
             Ok(()) => 0,
-            Err(stop) if stop.code == exit::PIPE => return Err(Failure::new(exit::PIPE, "")),
+            Err(stop) if stop.code == exit::PIPE => {
+                return Err(CommandFailure::new(exit::PIPE, ""));
+            }
             Err(stop) => {
                 self.out.flush()?;
-                eprintln!("{}", stop.said);
+                eprintln!("{}", stop.message);
                 stop.code
             }
         };
         self.out.flush()?;
-        self.events()?;
+        self.print_events()?;
         Ok(true)
     }
 
-    fn redo(&mut self, number: &str) -> Done {
+    fn redo(&mut self, number: &str) -> ZkcliResult {
         // The last history entry is the `redo` command itself.
         let last = self.history.len().saturating_sub(1);
         let parsed = number.parse::<usize>().ok().filter(|number| *number < last);
-        let Some(number) = parsed else { return stop("Command index out of range") };
+        let Some(number) = parsed else { return fail("Command index out of range") };
         let line = self.history[number].clone();
         let words = options::split(&line);
         if words.first().is_some_and(|word| word == "redo") {
-            return stop("No redoing redos");
+            return fail("No redoing redos");
         }
         self.history[last] = line;
         self.command(&words)
     }
 
-    fn command(&mut self, words: &[String]) -> Done {
+    fn command(&mut self, words: &[String]) -> ZkcliResult {
         let name = words.first().map_or("", String::as_str);
         let Some((_, usage, spec)) = COMMANDS.iter().find(|(known, ..)| *known == name) else {
             self.out.flush()?;
@@ -318,7 +325,7 @@ impl Zkcli<'_> {
                 eprintln!("\t{name} {usage}");
             }
             let message = format!("Command not found: Command not found {name}");
-            return Err(Stop { said: message, code: 127 });
+            return Err(ZkcliError { message, code: 127 });
         };
 
         match name {
@@ -340,7 +347,7 @@ impl Zkcli<'_> {
                     self.target.servers = servers.clone();
                 }
                 let reconnected = self.close().and_then(|()| self.connect());
-                return reconnected.or_else(|failure| stop(failure.what));
+                return reconnected.or_else(|failure| fail(failure.message));
             }
             _ => {}
         }
@@ -365,12 +372,12 @@ impl Zkcli<'_> {
 
         match name {
             // These commands take no options.
-            "close" => self.close().or_else(|failure| stop(failure.what)),
+            "close" => self.close().or_else(|failure| fail(failure.message)),
             "whoami" => self.who_am_i(),
             "history" | "printwatches" | "redo" => Ok(()),
             name => match options::parse(spec, words) {
                 Ok(options) => self.dispatch(name, usage, spec, words, options),
-                Err(message) => stop(message),
+                Err(message) => fail(message),
             },
         }
     }
@@ -379,10 +386,10 @@ impl Zkcli<'_> {
         &mut self,
         name: &str,
         usage: &str,
-        spec: Spec,
+        spec: OptionSpec,
         words: &[String],
-        options: Options,
-    ) -> Done {
+        options: ParsedOptions,
+    ) -> ZkcliResult {
         let words_min = match name {
             "set" | "setAcl" => 3,
             "config" | "version" | "getEphemerals" => 1,
@@ -396,13 +403,13 @@ impl Zkcli<'_> {
         };
         // zkCli checks for a missing `setquota` option before it counts the arguments.
         if name == "setquota" && !["n", "b", "N", "B"].iter().any(|name| options.has(name)) {
-            return stop(
+            return fail(
                 "org.apache.commons.cli.MissingOptionException: Missing required option: [-n num \
                  soft quota, -b bytes soft quota, -N num hard quota, -B bytes hard quota]",
             );
         }
         if options.words.len() < words_min {
-            return stop(usage);
+            return fail(usage);
         }
 
         match name {
@@ -426,7 +433,7 @@ impl Zkcli<'_> {
             "delquota" => self.del_quota(&options),
             "config" => self.config(&options),
             "reconfig" => self.reconfig(&options, usage),
-            "version" if options.words.len() > 1 => stop(usage),
+            "version" if options.words.len() > 1 => fail(usage),
             "version" => {
                 let version = env!("CARGO_PKG_VERSION");
                 Ok(writeln!(self.out, "ZooKeeper CLI version: 3.9.5-zkctl-{version}")?)
@@ -439,10 +446,10 @@ impl Zkcli<'_> {
     fn parse_legacy_watch(
         &mut self,
         name: &str,
-        spec: Spec,
+        spec: OptionSpec,
         words: &[String],
-        options: Options,
-    ) -> std::result::Result<Options, Stop> {
+        options: ParsedOptions,
+    ) -> std::result::Result<ParsedOptions, ZkcliError> {
         if name == "ls" && options.has("?") {
             write!(
                 self.out,
@@ -462,31 +469,31 @@ impl Zkcli<'_> {
         eprintln!("'{name} path [watch]' has been deprecated. Please use '{replacement}' instead.");
         let mut words = words.to_vec();
         words[2] = "-w".to_owned();
-        options::parse(spec, &words).or_else(stop)
+        options::parse(spec, &words).or_else(fail)
     }
 
     /// Returns the session. Commands are dispatched only while a session is open.
-    fn conn(&self) -> &Conn {
+    fn conn(&self) -> &ClientSession {
         self.conn.as_ref().expect("commands are dispatched only while connected")
     }
 }
 
 /// Converts a failed request into the error that zkCli would report.
-fn said(path: &str, failure: &Failure) -> Stop {
-    if failure.exit == exit::INTERRUPTED {
-        return Stop { said: failure.what.clone(), code: exit::INTERRUPTED };
+fn request_error(path: &str, failure: &CommandFailure) -> ZkcliError {
+    if failure.exit_code == exit::INTERRUPTED {
+        return ZkcliError { message: failure.message.clone(), code: exit::INTERRUPTED };
     }
-    let code = failure.code.unwrap_or(match failure.exit {
+    let code = failure.code.unwrap_or(match failure.exit_code {
         exit::TIMEOUT => Code::OPERATION_TIMEOUT,
         _ => Code::CONNECTION_LOSS,
     });
-    Stop { said: java_format::wrapped(code, path), code: 1 }
+    ZkcliError { message: java_format::error_message(code, path), code: 1 }
 }
 
 /// Validates a path, using the Java client's error messages.
-fn path(path: &str) -> std::result::Result<&str, Stop> {
+fn validate_path(path: &str) -> std::result::Result<&str, ZkcliError> {
     match java_format::path_error(path) {
         None => Ok(path),
-        Some(message) => stop(message),
+        Some(message) => fail(message),
     }
 }

@@ -5,17 +5,17 @@
 //! exceptions of Commons CLI.
 
 /// A command's options, each given as its name and whether it takes a value.
-pub type Spec = &'static [(&'static str, bool)];
+pub type OptionSpec = &'static [(&'static str, bool)];
 
 /// The parsed options and arguments of a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Options {
+pub struct ParsedOptions {
     /// The positional arguments, starting with the command's name.
     pub words: Vec<String>,
     present: Vec<(&'static str, Option<String>)>,
 }
 
-impl Options {
+impl ParsedOptions {
     /// Returns whether the option was specified.
     pub fn has(&self, name: &str) -> bool {
         self.present.iter().any(|(present, _)| *present == name)
@@ -35,8 +35,8 @@ fn unrecognized(word: &str) -> String {
 }
 
 struct OptionParser {
-    spec: Spec,
-    options: Options,
+    spec: OptionSpec,
+    options: ParsedOptions,
     /// The option that still needs its value.
     awaiting_value: Option<&'static str>,
 }
@@ -126,8 +126,8 @@ impl OptionParser {
 }
 
 /// Parses a command's options and arguments. The error is the text of the Java exception.
-pub fn parse(spec: Spec, words: &[String]) -> Result<Options, String> {
-    let mut parser = OptionParser { spec, options: Options::default(), awaiting_value: None };
+pub fn parse(spec: OptionSpec, words: &[String]) -> Result<ParsedOptions, String> {
+    let mut parser = OptionParser { spec, options: ParsedOptions::default(), awaiting_value: None };
     let mut words = words.iter();
     for word in words.by_ref() {
         if word == "--" {
@@ -167,9 +167,9 @@ pub fn split(line: &str) -> Vec<String> {
 mod tests {
     use super::*;
 
-    const SPEC: Spec = &[("s", false), ("w", false), ("v", true), ("members", true)];
+    const SPEC: OptionSpec = &[("s", false), ("w", false), ("v", true), ("members", true)];
 
-    fn read(line: &str) -> Result<Options, String> {
+    fn read(line: &str) -> Result<ParsedOptions, String> {
         parse(SPEC, &split(line))
     }
 

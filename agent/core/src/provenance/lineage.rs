@@ -5,8 +5,8 @@
 
 use zk_wire::{Reader, Writer, Zxid};
 
-use crate::bugs::{self, Bug};
-use crate::ids::Epochs;
+use crate::bugs::{self, PlantedBug};
+use crate::ids::StoredEpochs;
 
 /// The maximum number of branches in a lineage. Adding another drops the oldest.
 pub const BRANCHES_MAX: usize = 256;
@@ -14,7 +14,7 @@ pub const BRANCHES_MAX: usize = 256;
 /// The transactions that one leader or standalone server wrote. A branch extends from `first` to
 /// the next branch or to the end of the epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Branch {
+pub struct LineageBranch {
     /// The first zxid of the epoch, or the first transaction of a standalone period.
     pub first: Zxid,
     /// The zxid that this branch continues from. No transaction lies between it and `first`.
@@ -29,7 +29,7 @@ pub struct Branch {
 
 /// A zxid together with the branch that it belongs to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Position {
+pub struct LineagePosition {
     pub zxid: Zxid,
     /// The branch ID, or 0 if the branch is unknown.
     pub branch: u64,
@@ -37,7 +37,7 @@ pub struct Position {
 
 /// The result of looking up another server's position in a lineage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum LineageMatch {
     /// The transaction is part of the lineage.
     Within,
     /// The transaction may be part of the lineage, but its branch cannot be verified.
@@ -78,13 +78,13 @@ impl ServerProcess {
 
 /// A learner's description of its data, which the leader verifies before synchronizing it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Claim {
+pub struct LearnerClaim {
     /// The learner's commit floor.
-    pub floor: Position,
+    pub floor: LineagePosition,
     /// The learner's last transaction.
-    pub last: Position,
+    pub last: LineagePosition,
     /// The zxid that the learner will report. This is either `last` or the start of a later epoch.
-    pub end: Position,
+    pub end: LineagePosition,
     /// A zxid and the learner's tree digest at that zxid.
     pub tree: (Zxid, u64),
     /// Whether the learner wrote its last transaction while standalone and has had no leader since.
@@ -95,7 +95,7 @@ pub struct Claim {
 
 /// The leader's decision on how to synchronize a learner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum SyncVerdict {
     /// Equal zxids refer to the same transactions, so the leader can use DIFF or TRUNC.
     Continues,
     /// The learner needs the whole database, but loses no committed transactions.
@@ -109,13 +109,13 @@ pub enum Verdict {
 
 /// The branches that make up a server's data, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Lineage(Vec<Branch>);
+pub struct Lineage(Vec<LineageBranch>);
 
 impl Lineage {
     /// Validates branches from a file or packet. Returns `None` if they are invalid or out of
     /// order.
-    pub fn of(branches: Vec<Branch>) -> Option<Lineage> {
-        let is_valid = |branch: &Branch| {
+    pub fn from_branches(branches: Vec<LineageBranch>) -> Option<Lineage> {
+        let is_valid = |branch: &LineageBranch| {
             Zxid::ZERO <= branch.after && branch.after < branch.first && branch.id != 0
         };
         let is_sorted = branches.is_sorted_by(|older, newer| older.first < newer.first);
@@ -125,7 +125,7 @@ impl Lineage {
         Some(Lineage(branches))
     }
 
-    pub fn branches(&self) -> &[Branch] {
+    pub fn branches(&self) -> &[LineageBranch] {
         &self.0
     }
 
@@ -143,7 +143,7 @@ impl Lineage {
     }
 
     /// Appends a branch, removing any branches that do not start before it.
-    pub fn push(&mut self, branch: Branch) {
+    pub fn push(&mut self, branch: LineageBranch) {
         self.0.retain(|older| older.first < branch.first);
         self.0.drain(..self.0.len().saturating_sub(BRANCHES_MAX - 1));
         self.0.push(branch);
@@ -156,7 +156,7 @@ impl Lineage {
     }
 
     /// Returns the branch that contains `zxid`.
-    pub fn branch_of(&self, zxid: Zxid) -> Option<&Branch> {
+    pub fn branch_of(&self, zxid: Zxid) -> Option<&LineageBranch> {
         self.0
             .iter()
             .rfind(|branch| branch.first <= zxid)
@@ -168,13 +168,13 @@ impl Lineage {
     /// This is needed after a member has run standalone, because it did not log session resumes
     /// during that time. A learner that is still holding clients sees the skipped epoch, concludes
     /// that it missed a leader, and disconnects them.
-    pub fn skip_epoch(&mut self, epochs: Epochs, last: Zxid) {
+    pub fn skip_epoch(&mut self, epochs: StoredEpochs, last: Zxid) {
         // The epoch after the skipped one must still be valid, because the next leader uses it.
         let leader_epoch = i32::try_from(epochs.accepted.max(last.epoch()).saturating_add(2));
         let Ok(first) = leader_epoch.map(|epoch| Zxid::new(epoch - 1, 0)) else { return };
         let after = self.txn_through(last);
         let parent_epoch = epochs.current.max(last.epoch());
-        self.push(Branch { first, after, parent_epoch, id: first.0 as u64 });
+        self.push(LineageBranch { first, after, parent_epoch, id: first.0 as u64 });
     }
 
     /// Returns the most recently skipped epoch.
@@ -196,8 +196,8 @@ impl Lineage {
     }
 
     /// Pairs a local zxid with the ID of its branch.
-    pub fn position(&self, zxid: Zxid) -> Position {
-        Position { zxid, branch: self.branch_of(zxid).map_or(0, |branch| branch.id) }
+    pub fn position(&self, zxid: Zxid) -> LineagePosition {
+        LineagePosition { zxid, branch: self.branch_of(zxid).map_or(0, |branch| branch.id) }
     }
 
     /// Returns the last known transaction at or before `zxid`. The first zxid of an epoch does not
@@ -212,9 +212,13 @@ impl Lineage {
     }
 
     /// Looks up another server's position, given this server's current `epoch` and `last` zxid.
-    pub fn find(&self, Position { zxid, branch }: Position, (epoch, last): (i64, Zxid)) -> Found {
+    pub fn find(
+        &self,
+        LineagePosition { zxid, branch }: LineagePosition,
+        (epoch, last): (i64, Zxid),
+    ) -> LineageMatch {
         if zxid <= Zxid::ZERO {
-            return Found::Within;
+            return LineageMatch::Within;
         }
 
         let mut later = self.0.iter().filter(|known| known.first > zxid);
@@ -223,15 +227,15 @@ impl Lineage {
         let own = self.position(zxid).branch;
         if self.0.iter().any(|known| known.id == branch) {
             return match (own == branch, is_left_out) {
-                (true, false) => Found::Within,
-                (true, true) => Found::Tail,
-                (false, _) => Found::Reused,
+                (true, false) => LineageMatch::Within,
+                (true, true) => LineageMatch::Tail,
+                (false, _) => LineageMatch::Reused,
             };
         }
 
         // A standalone server continues from its last transaction, even if it had entered later
         // epochs that have no transactions.
-        let is_overwritten = |known: &Branch| {
+        let is_overwritten = |known: &LineageBranch| {
             known.first.epoch() < zxid.epoch() && zxid.epoch() <= known.parent_epoch
         };
         let had_no_quorum = zxid.epoch() > epoch.max(last.epoch())
@@ -239,13 +243,13 @@ impl Lineage {
                 known.parent_epoch < zxid.epoch() && zxid.epoch() < known.first.epoch()
             });
         if had_no_quorum || (branch != 0 && own != 0) {
-            Found::Apart
+            LineageMatch::Apart
         } else if self.0.iter().any(is_overwritten) {
-            Found::Reused
+            LineageMatch::Reused
         } else if is_left_out {
-            Found::UnknownTail
+            LineageMatch::UnknownTail
         } else {
-            Found::Unknown
+            LineageMatch::Unknown
         }
     }
 
@@ -253,26 +257,35 @@ impl Lineage {
     /// zxid. If the lineage is inconclusive, the result comes from `by_digest`.
     pub fn verify(
         &self,
-        claim: &Claim,
+        claim: &LearnerClaim,
         end: (i64, Zxid),
-        by_digest: impl FnOnce() -> Verdict,
-    ) -> Verdict {
-        if bugs::on(Bug::ZxidsTrusted) {
-            return Verdict::Continues;
+        by_digest: impl FnOnce() -> SyncVerdict,
+    ) -> SyncVerdict {
+        if bugs::on(PlantedBug::ZxidsTrusted) {
+            return SyncVerdict::Continues;
         }
-        let has_floor = matches!(self.find(claim.floor, end), Found::Within | Found::Unknown);
+        let has_floor =
+            matches!(self.find(claim.floor, end), LineageMatch::Within | LineageMatch::Unknown);
         if !has_floor {
-            return if bugs::on(Bug::FloorIgnored) { Verdict::Database } else { Verdict::Diverged };
+            return if bugs::on(PlantedBug::FloorIgnored) {
+                SyncVerdict::Database
+            } else {
+                SyncVerdict::Diverged
+            };
         }
 
         match self.find(claim.last, end) {
-            Found::Apart => Verdict::Diverged,
-            Found::Reused => Verdict::Database,
-            _ if matches!(self.find(claim.end, end), Found::Apart | Found::Reused) => {
-                Verdict::Database
+            LineageMatch::Apart => SyncVerdict::Diverged,
+            LineageMatch::Reused => SyncVerdict::Database,
+            _ if matches!(
+                self.find(claim.end, end),
+                LineageMatch::Apart | LineageMatch::Reused
+            ) =>
+            {
+                SyncVerdict::Database
             }
-            Found::Unknown | Found::UnknownTail => by_digest(),
-            Found::Within | Found::Tail => Verdict::Continues,
+            LineageMatch::Unknown | LineageMatch::UnknownTail => by_digest(),
+            LineageMatch::Within | LineageMatch::Tail => SyncVerdict::Continues,
         }
     }
 }
@@ -284,42 +297,48 @@ mod tests {
     /// Returns a lineage in which epoch 1 has no branch and ends at counter 9. Epoch 2 has five
     /// transactions, followed by three from a standalone server. Epoch 3 had no quorum.
     fn lineage() -> Lineage {
-        let branch = |first, after, parent_epoch, id| Branch { first, after, parent_epoch, id };
+        let branch =
+            |first, after, parent_epoch, id| LineageBranch { first, after, parent_epoch, id };
         let branches = vec![
             branch(Zxid::new(2, 0), Zxid::new(1, 9), 1, 20),
             branch(Zxid::new(2, 6), Zxid::new(2, 5), 2, 21),
             branch(Zxid::new(4, 0), Zxid::new(2, 8), 2, 40),
         ];
-        Lineage::of(branches).unwrap()
+        Lineage::from_branches(branches).unwrap()
     }
 
     #[test]
     fn a_position_is_found_by_its_branch_and_by_the_gaps() {
         for (epoch, counter, branch, found) in [
-            (0, 0, 0, Found::Within),
-            (1, 9, 0, Found::Unknown),
-            (1, 9, 10, Found::Unknown),
-            (1, 10, 0, Found::UnknownTail),
-            (2, 5, 20, Found::Within),
-            (2, 5, 0, Found::Unknown),
-            (2, 5, 99, Found::Apart),
-            (2, 6, 20, Found::Reused),
-            (3, 1, 0, Found::Apart),
-            (4, 0, 40, Found::Within),
-            (4, 8, 40, Found::Tail),
-            (4, 8, 0, Found::UnknownTail),
-            (5, 1, 50, Found::Apart),
+            (0, 0, 0, LineageMatch::Within),
+            (1, 9, 0, LineageMatch::Unknown),
+            (1, 9, 10, LineageMatch::Unknown),
+            (1, 10, 0, LineageMatch::UnknownTail),
+            (2, 5, 20, LineageMatch::Within),
+            (2, 5, 0, LineageMatch::Unknown),
+            (2, 5, 99, LineageMatch::Apart),
+            (2, 6, 20, LineageMatch::Reused),
+            (3, 1, 0, LineageMatch::Apart),
+            (4, 0, 40, LineageMatch::Within),
+            (4, 8, 40, LineageMatch::Tail),
+            (4, 8, 0, LineageMatch::UnknownTail),
+            (5, 1, 50, LineageMatch::Apart),
         ] {
-            let position = Position { zxid: Zxid::new(epoch, counter), branch };
+            let position = LineagePosition { zxid: Zxid::new(epoch, counter), branch };
             assert_eq!(lineage().find(position, (4, Zxid::new(4, 7))), found, "{position:?}");
         }
     }
 
     #[test]
     fn a_tail_is_given_up_only_above_the_floor() {
-        let at = |counter| Position { zxid: Zxid::new(4, counter), branch: 40 };
-        for (floor, verdict) in [(7, Verdict::Continues), (8, Verdict::Diverged)] {
-            let claim = Claim { floor: at(floor), last: at(9), end: at(9), ..Claim::default() };
+        let at = |counter| LineagePosition { zxid: Zxid::new(4, counter), branch: 40 };
+        for (floor, verdict) in [(7, SyncVerdict::Continues), (8, SyncVerdict::Diverged)] {
+            let claim = LearnerClaim {
+                floor: at(floor),
+                last: at(9),
+                end: at(9),
+                ..LearnerClaim::default()
+            };
             assert_eq!(lineage().verify(&claim, (4, at(7).zxid), || unreachable!()), verdict);
         }
     }
@@ -327,26 +346,30 @@ mod tests {
     /// A restored ensemble may reuse an epoch, and a backup does not record its lineage.
     #[test]
     fn a_tail_of_an_unknown_writer_is_verified_by_the_digest() {
-        let last = Position { zxid: Zxid::new(4, 9), branch: 0 };
-        let claim = Claim { last, end: last, ..Claim::default() };
+        let last = LineagePosition { zxid: Zxid::new(4, 9), branch: 0 };
+        let claim = LearnerClaim { last, end: last, ..LearnerClaim::default() };
         let end = (4, Zxid::new(4, 7));
-        assert_eq!(lineage().verify(&claim, end, || Verdict::Database), Verdict::Database);
+        assert_eq!(lineage().verify(&claim, end, || SyncVerdict::Database), SyncVerdict::Database);
     }
 
     #[test]
     fn an_epoch_without_txns_does_not_include_later_standalone_txns() {
-        let branch = |first, after, parent_epoch, id| Branch { first, after, parent_epoch, id };
-        let last = Position { zxid: Zxid::new(4, 7), branch: 40 };
+        let branch =
+            |first, after, parent_epoch, id| LineageBranch { first, after, parent_epoch, id };
+        let last = LineagePosition { zxid: Zxid::new(4, 7), branch: 40 };
         let mut lineage = lineage();
         lineage.push(branch(Zxid::new(5, 0), last.zxid, 4, 50));
         let end = lineage.position(Zxid::new(5, 0));
-        let claim = Claim { floor: last, last, end, ..Claim::default() };
-        assert_eq!(lineage.verify(&claim, (5, end.zxid), || unreachable!()), Verdict::Continues);
+        let claim = LearnerClaim { floor: last, last, end, ..LearnerClaim::default() };
+        assert_eq!(
+            lineage.verify(&claim, (5, end.zxid), || unreachable!()),
+            SyncVerdict::Continues
+        );
         lineage.push(branch(Zxid::new(4, 8), last.zxid, 5, 41));
         let own = (5, Zxid::new(4, 9));
-        assert_eq!(lineage.verify(&claim, own, || unreachable!()), Verdict::Database);
+        assert_eq!(lineage.verify(&claim, own, || unreachable!()), SyncVerdict::Database);
         // ZooKeeper servers do not report a branch.
-        assert_eq!(lineage.find(Position { branch: 0, ..end }, own), Found::Reused);
+        assert_eq!(lineage.find(LineagePosition { branch: 0, ..end }, own), LineageMatch::Reused);
     }
 
     #[test]
@@ -355,7 +378,7 @@ mod tests {
         for epoch in 5..1000 {
             let first = Zxid::new(epoch, 0);
             let after = Zxid::new(4, 7);
-            lineage.push(Branch { first, after, parent_epoch: 4, id: epoch as u64 });
+            lineage.push(LineageBranch { first, after, parent_epoch: 4, id: epoch as u64 });
         }
         assert_eq!(lineage.branches().len(), BRANCHES_MAX);
         assert_eq!(lineage.txn_through(Zxid::new(999, 0)), Zxid::new(4, 7));

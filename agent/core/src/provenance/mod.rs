@@ -10,9 +10,12 @@ use std::collections::BTreeSet;
 
 use zk_wire::Zxid;
 
-use crate::members::{Members, Sid};
+use crate::members::{EnsembleMembership, Sid};
 
-pub use lineage::{BRANCHES_MAX, Branch, Claim, Found, Lineage, Position, ServerProcess, Verdict};
+pub use lineage::{
+    BRANCHES_MAX, LearnerClaim, Lineage, LineageBranch, LineageMatch, LineagePosition,
+    ServerProcess, SyncVerdict,
+};
 
 /// The minimum interval between automatic repairs. Repeated damage suggests a problem with the
 /// machine, which an operator should investigate.
@@ -29,14 +32,14 @@ pub struct Provenance {
     /// The transactions after this zxid were written in standalone mode and have no branch yet.
     pub standalone_after: Option<Zxid>,
     /// The phase of the repair in progress, if any. The server does not vote during a repair.
-    pub repair: Option<Repair>,
+    pub repair: Option<RepairPhase>,
     /// The wall-clock time at which the last repair began.
     pub repaired_ms: Option<i64>,
 }
 
 /// The phase of an automatic repair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Repair {
+pub enum RepairPhase {
     /// The files failed to load but have not been modified. If they load later, the repair ends.
     Waiting,
     /// The local data is unusable until the leader's database has replaced it.
@@ -58,11 +61,11 @@ impl Provenance {
     }
 
     /// Returns whether the last repair began less than [`REPAIR_PAUSE_MS`] ago.
-    pub fn was_repaired_lately(&self, wall_ms: i64) -> bool {
+    pub fn was_repaired_recently(&self, wall_ms: i64) -> bool {
         self.repaired_ms.is_some_and(|at_ms| wall_ms.abs_diff(at_ms) < REPAIR_PAUSE_MS as u64)
     }
 
-    pub fn begin_repair(&mut self, step: Repair, wall_ms: i64) {
+    pub fn begin_repair(&mut self, step: RepairPhase, wall_ms: i64) {
         self.repair = Some(step);
         self.repaired_ms = Some(wall_ms);
     }
@@ -70,17 +73,17 @@ impl Provenance {
 
 /// The membership stored with a server's data. It takes precedence over the configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoredList {
+pub struct StoredMembership {
     /// The active membership.
-    pub committed: Members,
+    pub committed: EnsembleMembership,
     /// A newer membership that a leader has proposed.
-    pub proposed: Option<Members>,
+    pub proposed: Option<EnsembleMembership>,
     /// The membership that was last read from the configuration file.
-    pub file: Members,
+    pub file: EnsembleMembership,
     /// With `reconfigEnabled`, the last configured membership that had no version. Configuration
     /// management may restore that file after reconfigs have changed every address, and this must
     /// not be mistaken for a move to other hosts.
-    pub template: Option<Members>,
+    pub template: Option<EnsembleMembership>,
     /// Whether the configuration file has a membership change that has not taken effect yet.
     pub edited: bool,
     /// The voters that do not store a membership, because they run ZooKeeper or an earlier release.
@@ -90,10 +93,10 @@ pub struct StoredList {
     pub required: Zxid,
 }
 
-impl StoredList {
+impl StoredMembership {
     /// Returns whether an earlier release entered `current_epoch` with this data. Such a release
     /// updates neither this record nor the provenance, so the voters may have changed.
-    pub fn is_outrun(&self, provenance: &Provenance, current_epoch: i64) -> bool {
+    pub fn is_outdated(&self, provenance: &Provenance, current_epoch: i64) -> bool {
         let recorded = provenance.newest_epoch().max(provenance.floor.epoch());
         // A leader that stores no membership sends no lineage either.
         let had_such_leader = self.without_list.iter().any(|sid| self.committed.is_voter(*sid));

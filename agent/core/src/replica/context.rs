@@ -5,31 +5,36 @@ use std::ops::Range;
 use zk_wire::Zxid;
 
 use crate::config::Config;
-use crate::effect::{Effect, Effects, Level};
+use crate::effect::{Effect, Effects, LogLevel};
 use crate::ids::PeerId;
-use crate::metrics::Measures;
+use crate::metrics::CoreMetrics;
 use crate::time::Now;
-use crate::zab::message::Message;
+use crate::zab::message::ExtensionMessage;
 use crate::zab::packet;
 
 /// The current time and settings, and the destinations for a step's effects and metrics.
-pub struct Cx<'a> {
+pub struct StepContext<'a> {
     pub now: Now,
     pub config: &'a Config,
     pub effects: &'a mut Effects,
-    pub measures: &'a mut Measures,
+    pub measures: &'a mut CoreMetrics,
 }
 
-impl Cx<'_> {
-    pub fn reborrow(&mut self) -> Cx<'_> {
-        Cx { now: self.now, config: self.config, effects: self.effects, measures: self.measures }
+impl StepContext<'_> {
+    pub fn reborrow(&mut self) -> StepContext<'_> {
+        StepContext {
+            now: self.now,
+            config: self.config,
+            effects: self.effects,
+            measures: self.measures,
+        }
     }
 
     pub fn push(&mut self, effect: Effect) {
         self.effects.list.push(effect);
     }
 
-    pub fn log(&mut self, level: Level, line: impl Into<String>) {
+    pub fn log(&mut self, level: LogLevel, line: impl Into<String>) {
         self.effects.log(level, line.into());
     }
 
@@ -46,7 +51,7 @@ impl Cx<'_> {
         self.effects.send_peer(peer, start);
     }
 
-    pub fn send_message(&mut self, peer: PeerId, message: &Message) {
+    pub fn send_message(&mut self, peer: PeerId, message: &ExtensionMessage) {
         self.send_packet(peer, packet::kind::MESSAGE, Zxid::NONE, Some(&message.encode()));
     }
 

@@ -14,7 +14,7 @@ impl Replica {
     /// use or the server is not serving.
     pub fn begin_export(&mut self, out: &mut Vec<u8>) -> Option<(Zxid, u64)> {
         let is_served = self.clients.are_served() || self.clients.are_read_only();
-        if !is_served || self.tree().snapshot_runs() {
+        if !is_served || self.tree().is_snapshot_running() {
             return None;
         }
         self.pipeline.begin_export(out);

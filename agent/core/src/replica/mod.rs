@@ -24,43 +24,43 @@ use zk_wire::Zxid;
 use crate::config::Config;
 use crate::effect::Effects;
 use crate::event::Event;
-use crate::load::Recovered;
-use crate::metrics::Measures;
+use crate::load::LoadedState;
+use crate::metrics::CoreMetrics;
 use crate::time::Now;
 
-use clients::forwarded::Forwarded;
-use clients::{Clients, Contact, ServerContext, Upstream};
+use clients::forwarded::ForwardedWrites;
+use clients::{ClientManager, LeaderContact, ServerContext, UpstreamRole};
 pub use clients::{ConnStatus, ServerStats, is_write};
-use context::Cx;
-use ensemble::Ensemble;
+use context::StepContext;
+use ensemble::EnsembleMember;
 pub use ensemble::{
-    LeadingStatus, LearnerStatus, Overview, PeerPorts, ServerRole, Trouble, ZabPhase,
+    DataProblem, EnsembleOverview, LeadingStatus, LearnerStatus, PeerPorts, ServerRole, ZabPhase,
 };
-use pipeline::{Duty, Pipeline};
-pub use status::{SessionStatus, Status};
+use pipeline::{CommitPipeline, TxnRole};
+pub use status::{ReplicaStatus, SessionStatus};
 
 /// The state machine of one server. It has no access to clocks, disks or the network.
 #[derive(Debug)]
 pub struct Replica {
     config: Config,
-    pipeline: Pipeline,
-    clients: Clients,
+    pipeline: CommitPipeline,
+    clients: ClientManager,
     /// The replication state, or `None` on a standalone server.
-    ensemble: Option<Box<Ensemble>>,
-    measures: Measures,
+    ensemble: Option<Box<EnsembleMember>>,
+    measures: CoreMetrics,
 }
 
 impl Replica {
     /// Creates a replica from the state recovered from disk. All session timeouts restart now.
-    pub fn new(config: Config, recovered: Recovered, now: Now) -> Replica {
-        let Recovered { tree, sessions, epochs, history, txns_replayed, .. } = recovered;
-        let mut pipeline = Pipeline::new(&config, tree, sessions, txns_replayed, now);
+    pub fn new(config: Config, recovered: LoadedState, now: Now) -> Replica {
+        let LoadedState { tree, sessions, epochs, txn_cache, txns_replayed, .. } = recovered;
+        let mut pipeline = CommitPipeline::new(&config, tree, sessions, txns_replayed, now);
         let member = config.ensemble.as_ref();
         let ensemble = member.map(|member| {
-            Box::new(Ensemble::new(&config, member, epochs, history, &mut pipeline, now))
+            Box::new(EnsembleMember::new(&config, member, epochs, txn_cache, &mut pipeline, now))
         });
-        let clients = Clients::new(&config, now);
-        let measures = Measures::default();
+        let clients = ClientManager::new(&config, now);
+        let measures = CoreMetrics::default();
         Replica { config, pipeline, clients, ensemble, measures }
     }
 
@@ -71,7 +71,7 @@ impl Replica {
     pub fn step(&mut self, now: Now, event: Event<'_>, effects: &mut Effects) {
         let Replica { config, pipeline, clients, ensemble, measures } = self;
         let first_effect = effects.list.len();
-        let cx = &mut Cx { now, config, effects, measures };
+        let cx = &mut StepContext { now, config, effects, measures };
         pipeline.sessions_mut().advance(now);
         clients.advance(now);
 
@@ -103,8 +103,8 @@ impl Replica {
             }
             Event::Adopted { head, conns } => self.on_adopted(now, head, conns, effects),
             Event::HandingOver if ensemble.is_none() => {
-                let contact = Contact { epoch: 0, confirmed_ms: now.mono_ms };
-                clients.on_role_ended(cx, pipeline, Some(contact), Forwarded::default());
+                let contact = LeaderContact { epoch: 0, confirmed_ms: now.mono_ms };
+                clients.on_role_ended(cx, pipeline, Some(contact), ForwardedWrites::default());
             }
             Event::SnapshotSlice { bytes_max } => pipeline.on_snapshot_slice(cx, bytes_max),
             Event::SnapshotWanted if may_snapshot(pipeline, clients, ensemble) => {
@@ -142,7 +142,7 @@ impl Replica {
     #[inline(always)]
     fn end_step(&mut self, now: Now, first_effect: usize, effects: &mut Effects) {
         let Replica { config, pipeline, clients, ensemble, measures } = self;
-        let cx = &mut Cx { now, config, effects, measures };
+        let cx = &mut StepContext { now, config, effects, measures };
         if clients.has_hold() {
             with_server(cx, pipeline, ensemble, |server| {
                 clients.continue_hold(server, first_effect)
@@ -162,14 +162,14 @@ impl Replica {
 
     fn on_durable(&mut self, now: Now, zxid: Zxid, effects: &mut Effects) {
         let Replica { config, pipeline, clients, ensemble, measures } = self;
-        let cx = &mut Cx { now, config, effects, measures };
+        let cx = &mut StepContext { now, config, effects, measures };
         pipeline.on_durable(zxid);
         if let Some(ensemble) = ensemble {
             ensemble.step(cx, pipeline, clients, Event::Durable { zxid });
         } else {
             // A standalone server is its own quorum.
             pipeline.commit(zxid);
-            let upstream = &mut Duty::Standalone;
+            let upstream = &mut TxnRole::Standalone;
             clients.apply_committed(&mut ServerContext { cx, pipeline, upstream });
         }
 
@@ -182,7 +182,7 @@ impl Replica {
     fn on_tick(&mut self, now: Now, effects: &mut Effects) {
         let is_busy = self.has_requests_in_progress();
         let Replica { config, pipeline, clients, ensemble, measures } = self;
-        let cx = &mut Cx { now, config, effects, measures };
+        let cx = &mut StepContext { now, config, effects, measures };
         clients.check_for_stall(cx, pipeline, is_busy);
         with_server(cx, pipeline, ensemble, |server| clients.continue_listing(server));
         if let Some(ensemble) = ensemble {
@@ -191,7 +191,7 @@ impl Replica {
         clients.on_tick(cx, pipeline);
 
         if pipeline.disk_has_room()
-            && ensemble.as_ref().is_none_or(|ensemble| ensemble.leads().is_some())
+            && ensemble.as_ref().is_none_or(|ensemble| ensemble.leading_epoch().is_some())
         {
             let expired = with_role(ensemble, |upstream| pipeline.expire_sessions(cx, upstream));
             clients.count_expired(expired);
@@ -209,7 +209,7 @@ impl Replica {
     /// Returns the monotonic time in milliseconds at which the next `Tick` event is needed.
     pub fn deadline(&self, now: Now) -> i64 {
         let ensemble = self.ensemble.as_deref();
-        let makes_txns = ensemble.is_none_or(|ensemble| ensemble.leads().is_some());
+        let makes_txns = ensemble.is_none_or(|ensemble| ensemble.leading_epoch().is_some());
         let own_ms = self.pipeline.deadline_ms(now, makes_txns).min(self.clients.deadline_ms(now));
         let own_ms = own_ms.min(self.clients.stall_deadline_ms(self.has_requests_in_progress()));
         ensemble.map_or(own_ms, |ensemble| own_ms.min(ensemble.deadline_ms(&self.pipeline)))
@@ -237,28 +237,33 @@ impl Replica {
 ///
 /// A member that is not serving takes snapshots only while it catches up, because the transactions
 /// that it missed may not all fit on its disk at once.
-fn may_snapshot(pipeline: &Pipeline, clients: &Clients, ensemble: &Option<Box<Ensemble>>) -> bool {
+fn may_snapshot(
+    pipeline: &CommitPipeline,
+    clients: &ClientManager,
+    ensemble: &Option<Box<EnsembleMember>>,
+) -> bool {
     let has_backlog = pipeline.committed() > pipeline.durable();
-    clients.are_served() || has_backlog && ensemble.as_deref().is_some_and(Ensemble::is_catching_up)
+    clients.are_served()
+        || has_backlog && ensemble.as_deref().is_some_and(EnsembleMember::is_catching_up)
 }
 
 /// Calls `action` with the context that the clients need in the server's current role.
 #[inline]
 fn with_server(
-    cx: &mut Cx,
-    pipeline: &mut Pipeline,
-    ensemble: &mut Option<Box<Ensemble>>,
+    cx: &mut StepContext,
+    pipeline: &mut CommitPipeline,
+    ensemble: &mut Option<Box<EnsembleMember>>,
     action: impl FnOnce(&mut ServerContext),
 ) {
     with_role(ensemble, |upstream| action(&mut ServerContext { cx, pipeline, upstream }));
 }
 
 fn with_role<T>(
-    ensemble: &mut Option<Box<Ensemble>>,
-    action: impl FnOnce(&mut dyn Upstream) -> T,
+    ensemble: &mut Option<Box<EnsembleMember>>,
+    action: impl FnOnce(&mut dyn UpstreamRole) -> T,
 ) -> T {
     match ensemble {
         Some(ensemble) => ensemble.with_role(action),
-        None => action(&mut Duty::Standalone),
+        None => action(&mut TxnRole::Standalone),
     }
 }

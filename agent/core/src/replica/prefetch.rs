@@ -6,7 +6,7 @@ use zk_wire::request::AclList;
 use zk_wire::{Op, frame};
 
 use super::Replica;
-use crate::tree::Warmer;
+use crate::tree::ZnodePrefetcher;
 
 /// Calls `add` with each path in a request. Validation is left to the request's handler.
 fn visit_paths(body: &[u8], mut add: impl FnMut(&[u8])) -> jute::Result<()> {
@@ -45,10 +45,10 @@ impl Replica {
     /// incomplete.
     #[inline(never)] // `tests/bench/instructions` measures this symbol.
     pub fn warm<'a>(&self, clients: impl Iterator<Item = &'a [u8]>) {
-        let mut warmer = Warmer::new(self.tree());
+        let mut warmer = ZnodePrefetcher::new(self.tree());
         for frames in clients {
             let mut rest = frames;
-            while let frame::Cut::Frame { length } = frame::cut(rest, frames.len()) {
+            while let frame::FrameStatus::Complete { length } = frame::peek(rest, frames.len()) {
                 let (body, after) = rest[4..].split_at(length);
                 rest = after;
                 let _malformed = visit_paths(body, |path| warmer.add(path));

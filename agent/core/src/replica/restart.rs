@@ -13,10 +13,10 @@ use zk_wire::jute::{DecodeError, Reader};
 use zk_wire::{Writer, Zxid};
 
 use super::Replica;
-use super::clients::Contact;
-use super::context::Cx;
-use crate::bugs::{self, Bug};
-use crate::effect::{Effect, Effects, Level};
+use super::clients::LeaderContact;
+use super::context::StepContext;
+use crate::bugs::{self, PlantedBug};
+use crate::effect::{Effect, Effects, LogLevel};
 use crate::ids::ConnId;
 use crate::log_events::{ADOPTED, NOT_ADOPTED};
 use crate::time::Now;
@@ -25,23 +25,23 @@ use crate::time::Now;
 const RESTART_MS: i64 = 300;
 const ZNODES_PER_MS: usize = 1500;
 
-struct Head {
+struct HandoverHeader {
     is_member: bool,
     applied: Zxid,
     last_txn: Zxid,
     digest: u64,
-    contact: Contact,
+    contact: LeaderContact,
     stopped_ms: i64,
 }
 
-impl Head {
-    fn decode(reader: &mut Reader<'_>) -> Result<Head, DecodeError> {
-        Ok(Head {
+impl HandoverHeader {
+    fn decode(reader: &mut Reader<'_>) -> Result<HandoverHeader, DecodeError> {
+        Ok(HandoverHeader {
             is_member: reader.boolean("Head.member")?,
             applied: Zxid(reader.long("Head.applied")?),
             last_txn: Zxid(reader.long("Head.lastTxn")?),
             digest: reader.long("Head.digest")? as u64,
-            contact: Contact {
+            contact: LeaderContact {
                 epoch: reader.long("Head.epoch")?,
                 confirmed_ms: reader.long("Head.confirmed")?,
             },
@@ -67,8 +67,8 @@ impl Replica {
     }
 
     /// Returns whether a snapshot of this server's own tree is being written or is about to start.
-    pub fn writes_snapshot(&self) -> bool {
-        self.pipeline.writes_snapshot()
+    pub fn is_writing_snapshot(&self) -> bool {
+        self.pipeline.is_writing_snapshot()
     }
 
     /// Returns whether a stopping server has finished applying and syncing its logged transactions,
@@ -86,7 +86,7 @@ impl Replica {
     /// Returns the reason if no connections can be handed over.
     pub fn hand_over(&self, stopped_ms: i64) -> Result<Vec<u8>, &'static str> {
         let contact = self.clients.contact().ok_or("no client can be held")?;
-        if !self.pipeline.pending().is_empty() && !bugs::on(Bug::AdoptedAbove) {
+        if !self.pipeline.pending().is_empty() && !bugs::on(PlantedBug::AdoptedAbove) {
             return Err("the last transactions were not committed in time");
         }
         if self.pipeline.applied() > self.pipeline.durable() {
@@ -97,7 +97,7 @@ impl Replica {
         out.put_boolean(self.ensemble.is_some());
         let applied = self.pipeline.applied().0;
         let digest = self.tree().digest() as i64;
-        let Contact { epoch, confirmed_ms } = contact;
+        let LeaderContact { epoch, confirmed_ms } = contact;
         for number in [applied, self.applied_txn().0, digest, epoch, confirmed_ms, stopped_ms] {
             out.put_long(number);
         }
@@ -120,8 +120,9 @@ impl Replica {
     }
 
     /// Verifies that the loaded state matches the state that the previous process served.
-    fn check_head(&self, now: Now, head: &[u8]) -> Result<Head, String> {
-        let head = Head::decode(&mut Reader::new(head)).map_err(|error| error.to_string())?;
+    fn check_handover_header(&self, now: Now, head: &[u8]) -> Result<HandoverHeader, String> {
+        let head =
+            HandoverHeader::decode(&mut Reader::new(head)).map_err(|error| error.to_string())?;
         let loaded = self.pipeline.applied();
         // The first zxid of an epoch has no transaction, so it never appears in the log.
         let entered = self.ensemble.as_ref().map_or(-1, |ensemble| ensemble.current_epoch());
@@ -133,7 +134,7 @@ impl Replica {
 
         if head.is_member != self.ensemble.is_some() {
             Err("the server has joined or left an ensemble".to_owned())
-        } else if !is_same && !bugs::on(Bug::AdoptedAbove) {
+        } else if !is_same && !bugs::on(PlantedBug::AdoptedAbove) {
             Err(format!("the clients have seen {}, but {loaded} was loaded", head.applied))
         } else if !is_past(head.contact.confirmed_ms) || !is_past(head.stopped_ms) {
             Err("the connections were saved before the host last booted".to_owned())
@@ -149,9 +150,9 @@ impl Replica {
         conns: &[(ConnId, &[u8])],
         effects: &mut Effects,
     ) {
-        let checked = self.check_head(now, head);
+        let checked = self.check_handover_header(now, head);
         let Replica { config, pipeline, clients, ensemble, measures } = self;
-        let cx = &mut Cx { now, config, effects, measures };
+        let cx = &mut StepContext { now, config, effects, measures };
         assert_eq!(clients.count(), 0, "connections must be adopted before any are opened");
 
         let head = match checked {
@@ -161,7 +162,7 @@ impl Replica {
                     cx.push(Effect::Close { conn: *conn });
                 }
                 let line = format!("{NOT_ADOPTED} connections={} reason={reason:?}", conns.len());
-                cx.log(Level::Warn, line);
+                cx.log(LogLevel::Warn, line);
                 return;
             }
         };
@@ -173,7 +174,7 @@ impl Replica {
         let closed = conns.len() - count;
         let paused_ms = now.mono_ms - head.stopped_ms;
         let line = format!("{ADOPTED} connections={count} closed={closed} paused_ms={paused_ms}");
-        cx.log(Level::Info, line);
+        cx.log(LogLevel::Info, line);
         if ensemble.is_none() {
             clients.on_confirmed(cx, Zxid::ZERO);
         }

@@ -6,18 +6,18 @@ use zk_wire::Zxid;
 
 use super::Replica;
 use super::clients::{ConnStatus, ServerStats};
-use super::ensemble::{Ensemble, Overview, ServerRole, Trouble, ZabPhase};
+use super::ensemble::{DataProblem, EnsembleMember, EnsembleOverview, ServerRole, ZabPhase};
 use crate::config::Config;
 use crate::ids::ConnId;
-use crate::leader_command::Answer;
-use crate::metrics::Measures;
+use crate::leader_command::LeaderCommandResult;
+use crate::metrics::CoreMetrics;
 use crate::time::Now;
 use crate::tree::watch_table::mark;
 use crate::tree::{DataTree, WatchTable};
 
 /// The values reported by the `srvr` and `mntr` commands.
 #[derive(Clone, Debug)]
-pub struct Status {
+pub struct ReplicaStatus {
     pub stats: ServerStats,
     /// The last applied zxid.
     pub zxid: Zxid,
@@ -37,7 +37,7 @@ pub struct Status {
     /// The number of transactions that are logged but not yet applied.
     pub outstanding: usize,
     /// Whether there is enough disk space to accept writes.
-    pub disk_has_room: bool,
+    pub has_disk_space: bool,
 }
 
 /// The state of a session, as shown to operators.
@@ -56,7 +56,7 @@ impl Replica {
     /// Returns either the local or the global sessions in ID order, starting at `first`.
     pub fn sessions_from(&self, local: bool, first: i64) -> impl Iterator<Item = SessionStatus> {
         let table = if local { self.clients.local_sessions() } else { self.pipeline.sessions() };
-        table.from_id(first).map(|(session, expires_in_ms)| SessionStatus {
+        table.iter_from(first).map(|(session, expires_in_ms)| SessionStatus {
             id: session.id,
             timeout_ms: session.timeout_ms,
             expires_in_ms,
@@ -75,24 +75,24 @@ impl Replica {
 
     /// Returns the collected metrics, which the caller may drain or reset.
     #[inline]
-    pub fn measures(&mut self) -> &mut Measures {
+    pub fn measures(&mut self) -> &mut CoreMetrics {
         &mut self.measures
     }
 
     /// Returns the current ZAB phase. A standalone server is always in the broadcast phase.
     #[inline]
     pub fn phase(&self) -> ZabPhase {
-        self.ensemble.as_deref().map_or(ZabPhase::Broadcast, Ensemble::phase)
+        self.ensemble.as_deref().map_or(ZabPhase::Broadcast, EnsembleMember::phase)
     }
 
     /// Returns this member's view of the ensemble, or `None` on a standalone server.
-    pub fn overview(&self) -> Option<Overview> {
+    pub fn overview(&self) -> Option<EnsembleOverview> {
         self.ensemble.as_deref().map(|ensemble| ensemble.overview(&self.pipeline))
     }
 
     /// Returns the problem that makes this member's data unfit to serve, if any.
-    pub fn trouble(&self) -> Option<(Trouble, String)> {
-        self.ensemble.as_ref()?.trouble(&self.pipeline)
+    pub fn trouble(&self) -> Option<(DataProblem, String)> {
+        self.ensemble.as_ref()?.data_problem(&self.pipeline)
     }
 
     /// Returns warnings for the operator about this member's data and membership.
@@ -102,7 +102,7 @@ impl Replica {
 
     /// Returns the leader's answer to a recent operator command. No answer arrives if there is no
     /// leader or the leader fails.
-    pub fn answer(&self, number: i64) -> Option<&Answer> {
+    pub fn answer(&self, number: i64) -> Option<&LeaderCommandResult> {
         self.ensemble.as_ref()?.answer(number)
     }
 
@@ -114,15 +114,15 @@ impl Replica {
     }
 
     /// Returns the memory used by the transactions that are cached for learners.
-    pub fn history_bytes(&self) -> usize {
+    pub fn txn_cache_bytes(&self) -> usize {
         self.ensemble.as_ref().map_or(0, |ensemble| ensemble.history().memory_bytes())
     }
 
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> ReplicaStatus {
         let Replica { pipeline, clients, .. } = self;
         let tree = pipeline.tree();
         let watches = clients.watches().counts();
-        Status {
+        ReplicaStatus {
             stats: clients.stats().clone(),
             zxid: pipeline.applied(),
             logged: pipeline.logged(),
@@ -135,7 +135,7 @@ impl Replica {
             local_sessions: clients.local_sessions().len(),
             connections: clients.count(),
             outstanding: pipeline.pending().len(),
-            disk_has_room: pipeline.disk_has_room(),
+            has_disk_space: pipeline.disk_has_room(),
         }
     }
 
@@ -162,13 +162,15 @@ impl Replica {
     /// Returns the local sessions, grouped by the milliseconds left until they expire, or `None` if
     /// local sessions are not in use.
     pub fn local_sessions_by_expiry(&self) -> Option<BTreeMap<i64, Vec<i64>>> {
-        self.clients.opens_locally(&self.config).then(|| self.clients.local_sessions().by_expiry())
+        self.clients
+            .uses_local_sessions(&self.config)
+            .then(|| self.clients.local_sessions().by_expiry())
     }
 
     /// Returns the paths of all ephemeral znodes, grouped by session.
     pub fn ephemerals(&self) -> Vec<(i64, Vec<String>)> {
         let tree = self.tree();
-        tree.owners()
+        tree.ephemerals_by_session()
             .map(|(session, znodes)| (session, znodes.map(|znode| tree.path(znode)).collect()))
             .collect()
     }
@@ -209,8 +211,8 @@ impl Replica {
     }
 
     /// Returns the epoch if this server is an established leader.
-    pub fn leads(&self) -> Option<i64> {
-        self.ensemble.as_ref()?.leads()
+    pub fn leading_epoch(&self) -> Option<i64> {
+        self.ensemble.as_ref()?.leading_epoch()
     }
 
     pub fn role(&self) -> ServerRole {
@@ -231,7 +233,7 @@ impl Replica {
     }
 
     /// Returns whether the snapshot being written to disk has slices left to encode.
-    pub fn snapshot_runs(&self) -> bool {
+    pub fn has_snapshot_slices(&self) -> bool {
         self.pipeline.has_snapshot_pieces()
     }
 }

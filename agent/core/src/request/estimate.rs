@@ -18,7 +18,7 @@ const IDS_BYTES: usize = 16 << 10;
 
 /// The state from which reply sizes are estimated.
 #[derive(Clone, Copy, Debug)]
-pub struct Estimate<'a> {
+pub struct ReplyEstimator<'a> {
     pub tree: &'a DataTree,
     /// The caller's session.
     pub session: i64,
@@ -27,25 +27,27 @@ pub struct Estimate<'a> {
     pub write_bytes: usize,
 }
 
-impl Estimate<'_> {
+impl ReplyEstimator<'_> {
     /// Returns whether the reply size of an operation depends on the server's state.
     #[inline]
-    pub fn varies(op: Op) -> bool {
+    pub fn has_variable_size(op: Op) -> bool {
         let reads_znode =
             matches!(op, Op::GET_DATA | Op::GET_CHILDREN | Op::GET_CHILDREN2 | Op::GET_ACL);
         reads_znode || matches!(op, Op::MULTI_READ | Op::GET_EPHEMERALS | Op::WHO_AM_I)
     }
 
     /// Estimates the size of the variable-length part of a reply.
-    pub fn of(&self, op: Op, mut body: Reader<'_>) -> usize {
+    pub fn reply_bytes(&self, op: Op, mut body: Reader<'_>) -> usize {
         match op {
             Op::MULTI_READ => {
                 let mut subs = SubRequests::new(body);
                 let mut bytes = 0;
                 while let Ok(Some(sub)) = subs.read_next() {
                     bytes += match sub {
-                        SubRequest::GetChildren(_) => self.of_znode(Op::GET_CHILDREN, sub.path()),
-                        _ => self.of_znode(Op::GET_DATA, sub.path()),
+                        SubRequest::GetChildren(_) => {
+                            self.znode_reply_bytes(Op::GET_CHILDREN, sub.path())
+                        }
+                        _ => self.znode_reply_bytes(Op::GET_DATA, sub.path()),
                     };
                 }
                 bytes
@@ -54,11 +56,11 @@ impl Estimate<'_> {
                 self.tree.owned_by(self.session).0 * PATH_BYTES + self.write_bytes
             }
             Op::WHO_AM_I => IDS_BYTES,
-            _ => self.of_znode(op, decode_path(&mut body).ok().flatten().as_deref()),
+            _ => self.znode_reply_bytes(op, decode_path(&mut body).ok().flatten().as_deref()),
         }
     }
 
-    fn of_znode(&self, op: Op, path: Option<&str>) -> usize {
+    fn znode_reply_bytes(&self, op: Op, path: Option<&str>) -> usize {
         let tree = self.tree;
         let current_bytes = path.and_then(|path| tree.find(path)).map_or(0, |number| match op {
             Op::GET_DATA => tree.node(number).data_bytes(),

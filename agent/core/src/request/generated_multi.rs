@@ -5,8 +5,8 @@
 use zk_wire::request::{RestoreRequest, flags};
 use zk_wire::{Code, Op, StatPersisted, Writer};
 
-use super::outstanding::View;
-use super::prepare::Preparer;
+use super::outstanding::ZnodeView;
+use super::prepare::TxnPreparer;
 use crate::txn;
 
 /// No more deletes are added to a multi once it exceeds this size.
@@ -15,17 +15,17 @@ const DELETES_BYTES_MAX: usize = 256 << 10;
 const COUNTER_CHILD: &str = "counter";
 
 /// An encoder for the body of a multi transaction.
-struct Parts<'o> {
+struct MultiEncoder<'o> {
     out: &'o mut Vec<u8>,
     start: usize,
     count: i32,
 }
 
-impl Parts<'_> {
-    fn begin(out: &mut Vec<u8>) -> Parts<'_> {
+impl MultiEncoder<'_> {
+    fn begin(out: &mut Vec<u8>) -> MultiEncoder<'_> {
         let start = out.len();
         out.put_int(0);
-        Parts { out, start, count: 0 }
+        MultiEncoder { out, start, count: 0 }
     }
 
     fn add<T>(&mut self, op: Op, body: impl FnOnce(&mut Vec<u8>) -> T) -> T {
@@ -39,7 +39,7 @@ impl Parts<'_> {
     }
 }
 
-impl Preparer<'_> {
+impl TxnPreparer<'_> {
     /// Deletes each of the given znodes that is an ephemeral of this session, and returns how many
     /// were deleted. Stops early if the multi reaches its size limit.
     pub fn delete_ephemerals(
@@ -47,7 +47,7 @@ impl Preparer<'_> {
         znodes: impl Iterator<Item = u32>,
         out: &mut Vec<u8>,
     ) -> i32 {
-        let mut multi = Parts::begin(out);
+        let mut multi = MultiEncoder::begin(out);
         for number in znodes {
             if !self.tree.is_ephemeral_of(number, self.session) {
                 continue;
@@ -82,8 +82,8 @@ impl Preparer<'_> {
             _ => return Err(Code::BAD_ARGUMENTS),
         };
 
-        let mut multi = Parts::begin(out);
-        self.outstanding.record();
+        let mut multi = MultiEncoder::begin(out);
+        self.outstanding.set_savepoint();
         let result = multi.add(op, |out| self.create(op, &request.create, out)).and_then(|()| {
             let path = request.create.path.as_deref().expect("the create has validated the path");
             self.put_version(path, request, &mut multi);
@@ -97,7 +97,12 @@ impl Preparer<'_> {
         result
     }
 
-    fn put_version(&mut self, path: &str, request: &RestoreRequest<'_>, multi: &mut Parts<'_>) {
+    fn put_version(
+        &mut self,
+        path: &str,
+        request: &RestoreRequest<'_>,
+        multi: &mut MultiEncoder<'_>,
+    ) {
         if request.version <= 0 {
             return;
         }
@@ -109,12 +114,12 @@ impl Preparer<'_> {
             out.put_int(request.version);
         });
         let stat = StatPersisted { version: request.version, ..view.stat };
-        self.put(path, Some(&view), View { stat, ..view });
+        self.put(path, Some(&view), ZnodeView { stat, ..view });
     }
 
     /// Restores the sequence counter. The temporary child gets its parent's ACL, so only clients
     /// that can read the parent see its watch events.
-    fn put_counter(&mut self, path: &str, counter: i32, multi: &mut Parts<'_>) {
+    fn put_counter(&mut self, path: &str, counter: i32, multi: &mut MultiEncoder<'_>) {
         if counter <= 0 {
             return;
         }
@@ -127,6 +132,6 @@ impl Preparer<'_> {
         });
         multi.add(Op::DELETE, |out| out.put_string(&child));
         let stat = StatPersisted { cversion: counter, ..view.stat };
-        self.put(path, Some(&view), View { stat, ..view });
+        self.put(path, Some(&view), ZnodeView { stat, ..view });
     }
 }

@@ -18,7 +18,7 @@ pub const LIST_BYTES_MAX: usize = 2000 << 20;
 
 /// The set of znodes to list.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Source {
+pub enum ListingSource {
     /// The children of a znode. The index becomes `NIL` if the znode is deleted.
     Children(u32),
     /// A session's ephemerals whose paths start with the given prefix.
@@ -27,12 +27,12 @@ pub enum Source {
 
 /// A partially encoded list. It allocates no buffers until the first slice is encoded.
 #[derive(Debug)]
-pub struct Listing {
-    pub source: Source,
+pub struct IncrementalListing {
+    pub source: ListingSource,
     /// The last child that is encoded and still exists, or `NIL`.
     last: u32,
     /// The ephemerals that have not been visited yet.
-    left: Vec<u32>,
+    remaining: Vec<u32>,
     /// The encoded entries, preceded by [`HEAD_BYTES`] of reserved space.
     bytes: Vec<u8>,
     /// The offset of each znode's entry, or 0 if it has none, indexed by znode.
@@ -43,12 +43,12 @@ pub struct Listing {
     count: i32,
 }
 
-impl Listing {
-    pub fn new(source: Source) -> Listing {
-        Listing {
+impl IncrementalListing {
+    pub fn new(source: ListingSource) -> IncrementalListing {
+        IncrementalListing {
             source,
             last: NIL,
-            left: Vec::new(),
+            remaining: Vec::new(),
             bytes: Vec::new(),
             offsets: Vec::new(),
             holes: Vec::new(),
@@ -62,8 +62,8 @@ impl Listing {
         if self.bytes.is_empty() {
             self.bytes = vec![0; HEAD_BYTES];
             self.offsets = vec![0; tree.slots() as usize];
-            if let Source::Ephemerals(session, _) = self.source {
-                self.left.extend(tree.owned_by(session).1);
+            if let ListingSource::Ephemerals(session, _) = self.source {
+                self.remaining.extend(tree.owned_by(session).1);
             }
         }
 
@@ -79,8 +79,8 @@ impl Listing {
     fn add_next(&mut self, tree: &DataTree) -> Option<()> {
         let offset = self.bytes.len() as u32;
         let number = match &self.source {
-            Source::Children(NIL) => return None,
-            Source::Children(parent) => {
+            ListingSource::Children(NIL) => return None,
+            ListingSource::Children(parent) => {
                 let next = match self.last {
                     NIL => tree.node(*parent).first_child,
                     last => tree.node(last).next,
@@ -92,8 +92,8 @@ impl Listing {
                 self.bytes.put_buffer(Some(tree.name_bytes(next)));
                 next
             }
-            Source::Ephemerals(session, prefix) => {
-                let number = self.left.pop()?;
+            ListingSource::Ephemerals(session, prefix) => {
+                let number = self.remaining.pop()?;
                 if !tree.is_ephemeral_of(number, *session) {
                     return Some(());
                 }
@@ -125,8 +125,8 @@ impl Listing {
             let node = tree.node(number);
             self.last = if tree.node(node.parent).first_child == number { NIL } else { node.prev };
         }
-        if self.source == Source::Children(number) {
-            self.source = Source::Children(NIL);
+        if self.source == ListingSource::Children(number) {
+            self.source = ListingSource::Children(NIL);
         }
     }
 
@@ -166,7 +166,7 @@ mod tests {
     use zk_wire::{Reader, StatPersisted, Zxid};
 
     use super::*;
-    use crate::hash::Rng;
+    use crate::hash::SeededRng;
     use crate::tree::acl_table::OPEN;
 
     /// Goal: the list matches the final state of the tree, regardless of changes between slices.
@@ -174,15 +174,15 @@ mod tests {
     fn a_list_in_slices_is_that_of_its_end() {
         for seed in 0..300 {
             let mut tree = DataTree::fresh(seed, false);
-            let mut rng = Rng::new(seed);
+            let mut rng = SeededRng::new(seed);
             let parent = tree.load("/p", None, OPEN, &StatPersisted::default()).unwrap();
             let of_children = seed % 2 == 0;
             let source = if of_children {
-                Source::Children(parent)
+                ListingSource::Children(parent)
             } else {
-                Source::Ephemerals(7, "/p/1".to_owned())
+                ListingSource::Ephemerals(7, "/p/1".to_owned())
             };
-            let mut listing = Listing::new(source);
+            let mut listing = IncrementalListing::new(source);
             for step in 0.. {
                 let path = format!("/p/{}", rng.below(25));
                 if let Some(number) = tree.find(&path) {

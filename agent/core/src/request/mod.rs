@@ -9,4 +9,4 @@ pub mod estimate;
 pub mod reconfig;
 pub mod ephemeral;
 
-pub use outstanding::Outstanding;
+pub use outstanding::OutstandingChanges;

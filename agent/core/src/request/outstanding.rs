@@ -15,7 +15,7 @@ const RECORDS_KEPT_MAX: usize = 32_768;
 
 /// The state that a znode will have after all pending transactions are applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct View {
+pub struct ZnodeView {
     /// False if a delete is pending.
     pub exists: bool,
     pub stat: StatPersisted,
@@ -29,11 +29,11 @@ pub struct View {
 }
 
 #[derive(Debug, Default)]
-struct Record {
+struct ChangeRecord {
     path: String,
     hash: u64,
     zxid: Zxid,
-    view: View,
+    view: ZnodeView,
     /// The one-based index of the next record with the same hash, or 0 at the end of the chain.
     next: u32,
     /// The number of queue entries that refer to this record.
@@ -42,9 +42,9 @@ struct Record {
 
 /// A hasher that passes its input through, for keys that are already hashes.
 #[derive(Debug, Default)]
-struct Ready(u64);
+struct PassThroughHasher(u64);
 
-impl Hasher for Ready {
+impl Hasher for PassThroughHasher {
     fn finish(&self) -> u64 {
         self.0
     }
@@ -58,16 +58,16 @@ impl Hasher for Ready {
 
 /// The changes from transactions that are prepared but not yet applied, indexed by path.
 #[derive(Debug, Default)]
-pub struct Outstanding {
-    records: Vec<Record>,
+pub struct OutstandingChanges {
+    records: Vec<ChangeRecord>,
     free: Vec<u32>,
     /// Maps a path hash to the one-based index of the first record in its chain.
-    heads: HashMap<u64, u32, BuildHasherDefault<Ready>>,
+    heads: HashMap<u64, u32, BuildHasherDefault<PassThroughHasher>>,
     /// One entry for each change, in zxid order.
     queue: VecDeque<(Zxid, u32)>,
     /// The tree digest after the newest change, or `None` if no change is pending.
     digest: Option<u64>,
-    undo: Vec<(u32, Option<(Zxid, View)>)>,
+    undo: Vec<(u32, Option<(Zxid, ZnodeView)>)>,
     recording: bool,
     /// The owner and record index of each pending ephemeral, up to `owners_through`. It may contain
     /// stale entries. It is updated only when a session closes, so it adds no cost to other writes.
@@ -75,7 +75,7 @@ pub struct Outstanding {
     owners_through: Zxid,
 }
 
-impl Outstanding {
+impl OutstandingChanges {
     /// Returns the number of pending changes.
     pub fn len(&self) -> usize {
         self.queue.len()
@@ -101,14 +101,14 @@ impl Outstanding {
     }
 
     /// Returns the state of a znode after all pending changes, or `None` if it will not exist.
-    pub fn view(&self, tree: &DataTree, path: &str) -> Option<View> {
+    pub fn view(&self, tree: &DataTree, path: &str) -> Option<ZnodeView> {
         let path = if path == "/" { "" } else { path };
         let hash = tree.hash(path);
         if let Some(index) = self.find(path, hash) {
             return Some(self.records[index as usize].view).filter(|view| view.exists);
         }
         let node = tree.node(tree.find_hashed(path, hash)?);
-        Some(View {
+        Some(ZnodeView {
             exists: true,
             stat: node.persisted(),
             children: node.children,
@@ -119,7 +119,7 @@ impl Outstanding {
     }
 
     /// Records the state that a znode will have after the transaction `zxid`.
-    pub fn put(&mut self, tree: &DataTree, path: &str, zxid: Zxid, view: View) {
+    pub fn put(&mut self, tree: &DataTree, path: &str, zxid: Zxid, view: ZnodeView) {
         let path = if path == "/" { "" } else { path };
         let hash = tree.hash(path);
         let (index, before) = match self.find(path, hash) {
@@ -130,7 +130,7 @@ impl Outstanding {
                 record.view = view;
                 (index, Some(before))
             }
-            None => (self.enter(path, hash, zxid, view), None),
+            None => (self.insert_record(path, hash, zxid, view), None),
         };
         if self.recording {
             self.undo.push((index, before));
@@ -139,9 +139,9 @@ impl Outstanding {
         self.queue.push_back((zxid, index));
     }
 
-    fn enter(&mut self, path: &str, hash: u64, zxid: Zxid, view: View) -> u32 {
+    fn insert_record(&mut self, path: &str, hash: u64, zxid: Zxid, view: ZnodeView) -> u32 {
         let index = self.free.pop().unwrap_or_else(|| {
-            self.records.push(Record::default());
+            self.records.push(ChangeRecord::default());
             (self.records.len() - 1) as u32
         });
         let head = self.heads.entry(hash).or_insert(0);
@@ -157,8 +157,8 @@ impl Outstanding {
         index
     }
 
-    fn leave(&mut self, index: u32) {
-        let Record { hash, next, .. } = self.records[index as usize];
+    fn remove_record(&mut self, index: u32) {
+        let ChangeRecord { hash, next, .. } = self.records[index as usize];
         let head = self.heads.get_mut(&hash).expect("every record is listed under its hash");
         if *head == index + 1 {
             *head = next;
@@ -177,7 +177,7 @@ impl Outstanding {
     }
 
     /// Drops the changes up to and including `zxid`, which have now been applied to the tree.
-    pub fn settle(&mut self, zxid: Zxid) {
+    pub fn remove_applied(&mut self, zxid: Zxid) {
         while let Some((change_zxid, index)) = self.queue.front().copied() {
             if change_zxid > zxid {
                 break;
@@ -191,14 +191,14 @@ impl Outstanding {
                     record.zxid, change_zxid,
                     "a record must reflect the latest change to its znode"
                 );
-                self.leave(index);
+                self.remove_record(index);
             }
         }
 
         if self.queue.is_empty() {
             self.digest = None;
             if self.records.len() > RECORDS_KEPT_MAX {
-                *self = Outstanding::default();
+                *self = OutstandingChanges::default();
             }
         }
     }
@@ -216,7 +216,7 @@ impl Outstanding {
     }
 
     /// Sets a savepoint to which `rollback` can return.
-    pub fn record(&mut self) {
+    pub fn set_savepoint(&mut self) {
         self.undo.clear();
         self.recording = true;
     }
@@ -240,7 +240,7 @@ impl Outstanding {
                     record.zxid = zxid;
                     record.view = view;
                 }
-                None => self.leave(index),
+                None => self.remove_record(index),
             }
         }
     }
@@ -277,41 +277,41 @@ impl Outstanding {
 mod tests {
     use super::*;
 
-    fn view(version: i32) -> View {
+    fn view(version: i32) -> ZnodeView {
         let stat = StatPersisted { version, ..StatPersisted::default() };
-        View { exists: true, stat, ..View::default() }
+        ZnodeView { exists: true, stat, ..ZnodeView::default() }
     }
 
     #[test]
     fn changes_stack_settle_and_roll_back() {
         let tree = DataTree::fresh(1, false);
-        let mut changes = Outstanding::default();
+        let mut changes = OutstandingChanges::default();
         changes.put(&tree, "/a", Zxid(1), view(1));
         changes.put(&tree, "/a", Zxid(2), view(2));
-        changes.record();
+        changes.set_savepoint();
         changes.put(&tree, "/a", Zxid(3), view(3));
         changes.put(&tree, "/b", Zxid(3), view(9));
-        changes.put(&tree, "/b", Zxid(3), View::default());
+        changes.put(&tree, "/b", Zxid(3), ZnodeView::default());
         assert_eq!(changes.view(&tree, "/b"), None);
         changes.rollback();
         assert_eq!(changes.view(&tree, "/a").unwrap().stat.version, 2);
         assert_eq!(changes.view(&tree, "/b"), None);
-        changes.settle(Zxid(1));
+        changes.remove_applied(Zxid(1));
         assert_eq!(changes.view(&tree, "/a").unwrap().stat.version, 2);
-        changes.settle(Zxid(2));
+        changes.remove_applied(Zxid(2));
         assert_eq!(changes.view(&tree, "/a"), None);
         assert!(changes.is_empty());
         changes.put(&tree, "/a", Zxid(4), view(1));
         changes.put(&tree, "/a", Zxid(4), view(2));
-        changes.settle(Zxid(4));
+        changes.remove_applied(Zxid(4));
         assert!(changes.is_empty() && changes.heads.is_empty());
     }
 
     #[test]
     fn many_sessions_find_their_pending_ephemerals_and_leave_no_memory_behind() {
         let tree = DataTree::fresh(1, false);
-        let mut changes = Outstanding::default();
-        let owned_by = |ephemeral_owner| View {
+        let mut changes = OutstandingChanges::default();
+        let owned_by = |ephemeral_owner| ZnodeView {
             stat: StatPersisted { ephemeral_owner, ..view(0).stat },
             ..view(0)
         };
@@ -321,13 +321,13 @@ mod tests {
             changes.put(&tree, &path, Zxid(session), owned_by(session));
             assert!(changes.ephemerals(session).eq([(&*path, true)]));
         }
-        changes.settle(Zxid(1));
+        changes.remove_applied(Zxid(1));
         changes.put(&tree, "/2", Zxid(last + 1), owned_by(3));
         assert_eq!([1, 2, 3].map(|session| changes.ephemerals(session).count()), [0, 0, 2]);
-        changes.settle(Zxid(last));
+        changes.remove_applied(Zxid(last));
         assert!(changes.ephemerals(3).eq([("/2", true)]));
         assert_eq!(changes.owners.len(), 1);
-        changes.settle(Zxid(last + 1));
+        changes.remove_applied(Zxid(last + 1));
         assert_eq!(changes.records.capacity(), 0);
     }
 }

@@ -11,17 +11,17 @@ use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::request::{CreateRequest, PathVersionRequest, SetAclRequest, SetDataRequest, flags};
 use zk_wire::{Acl, Code, DecodeError, Id, Op, StatPersisted, Writer, Zxid, path, perms};
 
-use super::outstanding::{Outstanding, View};
-use crate::bugs::{self, Bug};
+use super::outstanding::{OutstandingChanges, ZnodeView};
+use crate::bugs::{self, PlantedBug};
 use crate::config::Config;
-use crate::members::Members;
+use crate::members::EnsembleMembership;
 use crate::metrics::by_namespace;
-use crate::session::auth::{Permits, fix_up};
+use crate::session::auth::{PermissionCache, expand_acl};
 use crate::tree::acl_table::OPEN;
-use crate::tree::digest::{crc_of, digested, node_digest};
-use crate::tree::quota::{Verdict, breaks_apache};
+use crate::tree::digest::{crc_of, is_digested, node_digest};
+use crate::tree::quota::{QuotaVerdict, crashes_zookeeper};
 use crate::tree::znode::{CONTAINER_OWNER, TTL_MAX_MS};
-use crate::tree::{DataTree, Kind, weight};
+use crate::tree::{DataTree, ZnodeKind, weight};
 use crate::txn;
 
 /// The znode that holds the ensemble's configuration.
@@ -36,11 +36,11 @@ const SMALL_WRITE_BYTES_MAX: u64 = 1024;
 
 /// The state needed to validate one write and encode its transaction.
 #[derive(Debug)]
-pub struct Preparer<'a> {
+pub struct TxnPreparer<'a> {
     pub config: &'a Config,
     /// The applied tree. Preparing a write may add to its ACL table, but changes nothing else.
     pub tree: &'a mut DataTree,
-    pub outstanding: &'a mut Outstanding,
+    pub outstanding: &'a mut OutstandingChanges,
     /// The client's identities.
     pub ids: &'a [Id],
     /// The client's session, or 0 for a write issued by the server.
@@ -56,13 +56,13 @@ pub struct Preparer<'a> {
     /// The number of writes rejected by a hard quota in each namespace.
     pub quota_refusals: &'a mut BTreeMap<String, u64>,
     /// The error for an ephemeral create, if the session is not allowed to own ephemerals.
-    pub no_ephemerals: Option<Code>,
+    pub ephemeral_error: Option<Code>,
     /// Whether any member may be running ZooKeeper.
-    pub apache: bool,
+    pub has_zookeeper_member: bool,
     /// Whether a create2 in a multi is logged as a create. See [`txn::WAS_CREATE2`].
     pub hides_create2: bool,
     /// The memory that remains before the tree reaches its limit.
-    pub room_bytes: u64,
+    pub available_bytes: u64,
     /// The estimated memory that this write has added so far.
     pub added_bytes: u64,
     /// The output length beyond which the transaction would be too large for a member.
@@ -70,7 +70,7 @@ pub struct Preparer<'a> {
     /// Whether the write was refused because its transaction would be too large.
     pub is_too_large: bool,
     /// The cached results of this write's permission checks.
-    pub permits: Permits,
+    pub permits: PermissionCache,
 }
 
 type PrepareResult = Result<(), Code>;
@@ -91,23 +91,23 @@ fn check_version(current: i32, expected: i32) -> PrepareResult {
 ///
 /// A container is deleted if it once had children or has been unused for the configured time. A TTL
 /// znode is deleted if it has not been modified within its TTL.
-pub fn is_due(kind: Kind, cversion: i32, age_ms: i64, config: &Config) -> bool {
+pub fn is_due_for_deletion(kind: ZnodeKind, cversion: i32, age_ms: i64, config: &Config) -> bool {
     let never_used_ms = config.container_never_used_ms;
     match kind {
-        Kind::Container if cversion > 0 => true,
-        Kind::Container => never_used_ms != 0 && age_ms > never_used_ms,
-        Kind::Ttl(ttl_ms) => has_expired(age_ms, ttl_ms),
+        ZnodeKind::Container if cversion > 0 => true,
+        ZnodeKind::Container => never_used_ms != 0 && age_ms > never_used_ms,
+        ZnodeKind::Ttl(ttl_ms) => has_expired(age_ms, ttl_ms),
         _ => false,
     }
 }
 
-impl Preparer<'_> {
-    pub(super) fn view(&self, path: &str) -> Option<View> {
+impl TxnPreparer<'_> {
+    pub(super) fn view(&self, path: &str) -> Option<ZnodeView> {
         self.outstanding.view(self.tree, path)
     }
 
     #[inline(always)]
-    fn permit(&mut self, view: &View, required: i32) -> PrepareResult {
+    fn check_permission(&mut self, view: &ZnodeView, required: i32) -> PrepareResult {
         if self.permits.check(self.config, &self.tree.acls, view.acl, required, self.ids) {
             Ok(())
         } else {
@@ -116,8 +116,8 @@ impl Preparer<'_> {
     }
 
     /// Records a change and updates the digest.
-    pub(super) fn put(&mut self, path: &str, before: Option<&View>, after: View) {
-        if self.config.digest_enabled && digested(path) {
+    pub(super) fn put(&mut self, path: &str, before: Option<&ZnodeView>, after: ZnodeView) {
+        if self.config.digest_enabled && is_digested(path) {
             if let Some(before) = before {
                 self.digest = self.digest.wrapping_sub(node_digest(before.crc, &before.stat));
             }
@@ -136,12 +136,16 @@ impl Preparer<'_> {
     }
 
     /// Validates and expands a requested ACL, and returns its index in the ACL table.
-    fn acl(&mut self, requested: &zk_wire::request::AclList<'_>, out: &[u8]) -> Result<u32, Code> {
+    fn intern_acl(
+        &mut self,
+        requested: &zk_wire::request::AclList<'_>,
+        out: &[u8],
+    ) -> Result<u32, Code> {
         if requested.bytes() == self.tree.acls.bytes(OPEN) {
             return Ok(OPEN);
         }
         let room = self.end_max.saturating_sub(out.len());
-        let list = fix_up(self.config, &requested.decode(), self.ids, room)
+        let list = expand_acl(self.config, &requested.decode(), self.ids, room)
             .inspect_err(|code| self.is_too_large |= *code == Code::BAD_ARGUMENTS)?;
         let mut bytes = Vec::new();
         Acl::encode_list(&list, &mut bytes);
@@ -158,7 +162,7 @@ impl Preparer<'_> {
     ) -> PrepareResult {
         check_flags(self.allows_ttl(), op, request)?;
         let ephemeral = matches!(request.flags, flags::EPHEMERAL | flags::EPHEMERAL_SEQUENTIAL);
-        if ephemeral && let Some(code) = self.no_ephemerals {
+        if ephemeral && let Some(code) = self.ephemeral_error {
             return Err(code);
         }
         // ZooKeeper throws on a null path here and reports the request as malformed.
@@ -167,10 +171,10 @@ impl Preparer<'_> {
             return Err(Code::BAD_ARGUMENTS);
         }
 
-        let acl = self.acl(&request.acl, out)?;
+        let acl = self.intern_acl(&request.acl, out)?;
         let parent_path = path::parent(requested).expect("the path contains a slash");
         let parent = self.view(parent_path).ok_or(Code::NO_NODE)?;
-        self.permit(&parent, perms::CREATE)?;
+        self.check_permission(&parent, perms::CREATE)?;
 
         let numbered;
         let path: &str = if is_sequential(request.flags) {
@@ -184,7 +188,7 @@ impl Preparer<'_> {
         if self.view(path).is_some() {
             return Err(Code::NODE_EXISTS);
         }
-        if let Kind::Ephemeral(_) = self.kind(parent_path, &parent) {
+        if let ZnodeKind::Ephemeral(_) = self.kind(parent_path, &parent) {
             return Err(Code::NO_CHILDREN_FOR_EPHEMERALS);
         }
 
@@ -193,7 +197,7 @@ impl Preparer<'_> {
         self.check_size(out, path.len() + data_bytes + self.tree.acls.bytes(acl).len())?;
         let shared = weight::shared_path_bytes(path.as_bytes(), path::name(path).len(), ephemeral);
         let added = weight::of(1, (path.len() - shared + data_bytes) as u64);
-        self.take_room(added + self.tree.acls.added_weight(acl))?;
+        self.reserve_memory(added + self.tree.acls.added_weight(acl))?;
 
         let next_cversion = parent.stat.cversion.wrapping_add(1);
         let list = self.tree.acls.bytes(acl);
@@ -210,7 +214,7 @@ impl Preparer<'_> {
 
         let ephemeral_owner = match op {
             Op::CREATE_CONTAINER => CONTAINER_OWNER,
-            Op::CREATE_TTL => Kind::ttl_owner(request.ttl_ms),
+            Op::CREATE_TTL => ZnodeKind::ttl_owner(request.ttl_ms),
             _ if ephemeral => self.session,
             _ => 0,
         };
@@ -224,7 +228,7 @@ impl Preparer<'_> {
             ..StatPersisted::default()
         };
         let crc = crc_of(path, request.data);
-        self.put(path, None, View { exists: true, stat, children: 0, acl, data_bytes, crc });
+        self.put(path, None, ZnodeView { exists: true, stat, children: 0, acl, data_bytes, crc });
 
         let mut after = parent;
         after.children += 1;
@@ -239,16 +243,16 @@ impl Preparer<'_> {
 
     /// Returns the kind of a znode. Some session IDs look like an encoded TTL, so the owner field
     /// alone is not always enough to decide.
-    fn kind(&self, path: &str, view: &View) -> Kind {
+    fn kind(&self, path: &str, view: &ZnodeView) -> ZnodeKind {
         let owner = view.stat.ephemeral_owner;
-        let kind = Kind::of(owner, self.config.emulate_353_ttl);
-        let Kind::Ttl(_) = kind else { return kind };
+        let kind = ZnodeKind::from_owner(owner, self.config.emulate_353_ttl);
+        let ZnodeKind::Ttl(_) = kind else { return kind };
         let is_same_znode = |number: &u32| self.tree.node(*number).stat.czxid == view.stat.czxid;
         match self.tree.find(path).filter(is_same_znode) {
             Some(number) => self.tree.kind(number),
             // The znode's create is still pending.
             None if self.allows_ttl() && owner != self.session => kind,
-            None => Kind::Ephemeral(owner),
+            None => ZnodeKind::Ephemeral(owner),
         }
     }
 
@@ -261,12 +265,12 @@ impl Preparer<'_> {
             return Ok(());
         }
         match self.tree.check_quota(path, count, bytes) {
-            Verdict::Within => Ok(()),
-            Verdict::Soft => {
+            QuotaVerdict::Within => Ok(()),
+            QuotaVerdict::Soft => {
                 self.soft_quota = true;
                 Ok(())
             }
-            Verdict::Hard => {
+            QuotaVerdict::Hard => {
                 if let Some(count) = by_namespace(self.quota_refusals, path) {
                     *count += 1;
                 }
@@ -277,19 +281,23 @@ impl Preparer<'_> {
 
     /// Reserves memory for the write. Exceeding the tree's limit gives the same error as a full
     /// disk.
-    fn take_room(&mut self, bytes: u64) -> PrepareResult {
+    fn reserve_memory(&mut self, bytes: u64) -> PrepareResult {
         self.added_bytes += bytes;
         let kept_bytes = match self.added_bytes {
             0..=SMALL_WRITE_BYTES_MAX => 0,
             _ => self.config.tree_bytes_max / KEPT_FOR_SMALL_WRITES,
         };
-        let fits = self.added_bytes + kept_bytes <= self.room_bytes;
+        let fits = self.added_bytes + kept_bytes <= self.available_bytes;
         if fits { Ok(()) } else { Err(Code::SYSTEM_ERROR) }
     }
 
     /// Refuses a quota value that would make ZooKeeper exit, if any member may be running it.
     fn check_quota_text(&self, path: &str, data: Option<&[u8]>) -> PrepareResult {
-        if self.apache && breaks_apache(path, data) { Err(Code::BAD_ARGUMENTS) } else { Ok(()) }
+        if self.has_zookeeper_member && crashes_zookeeper(path, data) {
+            Err(Code::BAD_ARGUMENTS)
+        } else {
+            Ok(())
+        }
     }
 
     pub fn delete(&mut self, request: &PathVersionRequest<'_>, out: &mut Vec<u8>) -> PrepareResult {
@@ -299,7 +307,7 @@ impl Preparer<'_> {
         }
         let parent_path = path::parent(path).expect("the path contains a slash");
         let parent = self.view(parent_path).ok_or(Code::NO_NODE)?;
-        self.permit(&parent, perms::DELETE)?;
+        self.check_permission(&parent, perms::DELETE)?;
         let view = self.view(path).ok_or(Code::NO_NODE)?;
         check_version(view.stat.version, request.version)?;
         if view.children > 0 {
@@ -312,8 +320,8 @@ impl Preparer<'_> {
     }
 
     /// Records the deletion of a znode and the resulting change to its parent.
-    pub(super) fn put_delete(&mut self, path: &str, view: &View) {
-        self.put(path, Some(view), View { exists: false, ..*view });
+    pub(super) fn put_delete(&mut self, path: &str, view: &ZnodeView) {
+        self.put(path, Some(view), ZnodeView { exists: false, ..*view });
         let parent_path = path::parent(path).expect("only the root has no parent");
         let parent = self.view(parent_path).expect("a znode has a parent");
         let mut after = parent;
@@ -332,7 +340,7 @@ impl Preparer<'_> {
         // A pending transaction may have changed the znode since the scan.
         let stat = &view.stat;
         let age_ms = self.time_ms - view.stat.mtime_ms;
-        if !is_due(self.kind(path, &view), stat.cversion, age_ms, self.config) {
+        if !is_due_for_deletion(self.kind(path, &view), stat.cversion, age_ms, self.config) {
             return Err(Code::BAD_VERSION);
         }
 
@@ -345,13 +353,13 @@ impl Preparer<'_> {
         let path = request.path.as_deref().unwrap_or("");
         path::check(path).map_err(|_| Code::BAD_ARGUMENTS)?;
         let view = self.view(path).ok_or(Code::NO_NODE)?;
-        self.permit(&view, perms::WRITE)?;
+        self.check_permission(&view, perms::WRITE)?;
         self.check_quota_text(path, request.data)?;
         let data_bytes = request.data.map_or(0, <[u8]>::len);
         self.check_quota(path, 0, data_bytes as i64 - view.data_bytes as i64)?;
         check_version(view.stat.version, request.version)?;
         self.check_size(out, path.len() + data_bytes)?;
-        self.take_room(weight::of(0, data_bytes.saturating_sub(view.data_bytes) as u64))?;
+        self.reserve_memory(weight::of(0, data_bytes.saturating_sub(view.data_bytes) as u64))?;
 
         let mut after = view;
         after.stat.version = next_version(view.stat.version);
@@ -369,12 +377,16 @@ impl Preparer<'_> {
 
     /// Prepares a reconfig to an already validated membership. Returns the membership with its new
     /// version.
-    pub fn reconfig(&mut self, mut next: Ensemble, out: &mut Vec<u8>) -> Result<Members, Code> {
+    pub fn reconfig(
+        &mut self,
+        mut next: Ensemble,
+        out: &mut Vec<u8>,
+    ) -> Result<EnsembleMembership, Code> {
         let view = self.view(CONFIG_PATH).ok_or(Code::NO_NODE)?;
-        self.permit(&view, perms::WRITE)?;
+        self.check_permission(&view, perms::WRITE)?;
 
         next.version = self.zxid.0;
-        let members = Members::of(&next);
+        let members = EnsembleMembership::from_ensemble(&next);
         let data = Some(members.text.as_bytes());
         let mut after = view;
         after.stat.version = -1;
@@ -393,12 +405,12 @@ impl Preparer<'_> {
     pub fn set_acl(&mut self, request: &SetAclRequest<'_>, out: &mut Vec<u8>) -> PrepareResult {
         let path = &*request.path;
         path::check(path).map_err(|_| Code::BAD_ARGUMENTS)?;
-        let acl = self.acl(&request.acl, out)?;
+        let acl = self.intern_acl(&request.acl, out)?;
         let view = self.view(path).ok_or(Code::NO_NODE)?;
-        self.permit(&view, perms::ADMIN)?;
+        self.check_permission(&view, perms::ADMIN)?;
         check_version(view.stat.aversion, request.version)?;
         self.check_size(out, path.len() + self.tree.acls.bytes(acl).len())?;
-        self.take_room(self.tree.acls.added_weight(acl))?;
+        self.reserve_memory(self.tree.acls.added_weight(acl))?;
 
         let mut after = view;
         after.stat.aversion = next_version(view.stat.aversion);
@@ -416,7 +428,7 @@ impl Preparer<'_> {
         let path = request.path.as_deref().unwrap_or("");
         path::check(path).map_err(|_| Code::BAD_ARGUMENTS)?;
         let view = self.view(path).ok_or(Code::NO_NODE)?;
-        self.permit(&view, perms::READ)?;
+        self.check_permission(&view, perms::READ)?;
         check_version(view.stat.version, request.version)?;
         out.put_string(path);
         out.put_int(next_version(view.stat.version));
@@ -446,7 +458,7 @@ impl Preparer<'_> {
         let digest = self.digest;
         let start = out.len();
         out.put_int(requests.len() as i32);
-        self.outstanding.record();
+        self.outstanding.set_savepoint();
 
         let mut has_failed = false;
         for sub in requests {
@@ -457,7 +469,7 @@ impl Preparer<'_> {
             let part_start = out.len();
             // The type and length are filled in once the body has been encoded.
             out.extend_from_slice(&[0; 8]);
-            match self.sub(sub, out) {
+            match self.prepare_operation(sub, out) {
                 Ok(op) => {
                     let length = (out.len() - part_start - 8) as i32;
                     out[part_start..part_start + 4].copy_from_slice(&op.0.to_be_bytes());
@@ -487,7 +499,7 @@ impl Preparer<'_> {
         size_check
     }
 
-    fn sub(&mut self, sub: &SubRequest<'_>, out: &mut Vec<u8>) -> Result<Op, Code> {
+    fn prepare_operation(&mut self, sub: &SubRequest<'_>, out: &mut Vec<u8>) -> Result<Op, Code> {
         match sub {
             SubRequest::Create(Op::CREATE2, request) if self.hides_create2 => {
                 self.create(Op::CREATE, request, out)?;
@@ -544,11 +556,11 @@ fn is_sequential(create_flags: i32) -> bool {
 }
 
 fn has_expired(age_ms: i64, ttl_ms: i64) -> bool {
-    age_ms > ttl_ms || bugs::on(Bug::TtlIgnored)
+    age_ms > ttl_ms || bugs::on(PlantedBug::TtlIgnored)
 }
 
-fn is_owned(view: &View, session: i64) -> bool {
-    view.stat.ephemeral_owner == session || bugs::on(Bug::EphemeralsOfOthers)
+fn is_owned(view: &ZnodeView, session: i64) -> bool {
+    view.stat.ephemeral_owner == session || bugs::on(PlantedBug::EphemeralsOfOthers)
 }
 
 fn encode_sub_error(code: Code, out: &mut Vec<u8>) {

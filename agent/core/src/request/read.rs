@@ -11,50 +11,50 @@ use zk_wire::request::{PathIntRequest, PathWatchRequest, SetWatchesRequest, deco
 use zk_wire::watch::{encode_event, event};
 use zk_wire::{Code, DecodeError, Id, Op, Writer, Zxid, frame, header, perms};
 
-use super::listing::{LIST_BYTES_MAX, Listing, Source};
+use super::listing::{IncrementalListing, LIST_BYTES_MAX, ListingSource};
 use crate::config::Config;
 use crate::ids::ConnId;
-use crate::session::auth::{Permits, permitted, user_of};
+use crate::session::auth::{PermissionCache, permitted, user_name};
 use crate::tree::watch_table::mark;
 use crate::tree::{DataTree, WatchTable};
 
 /// The outcome of a read that did not succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Refused {
+pub struct ReadRefusal {
     /// The error code for the reply header.
     pub code: Code,
     /// Whether the body that was written so far is sent with the error.
     pub keep_body: bool,
 }
 
-impl Refused {
+impl ReadRefusal {
     /// Signals that the read is deferred. It has stored a listing in the cache and must be repeated
     /// once that listing is complete.
-    pub const LATER: Refused = Refused { code: Code::OK, keep_body: false };
+    pub const DEFERRED: ReadRefusal = ReadRefusal { code: Code::OK, keep_body: false };
 
     /// Creates an error whose reply has no body, which is the common case.
-    pub fn with(code: Code) -> Refused {
-        Refused { code, keep_body: false }
+    pub fn new(code: Code) -> ReadRefusal {
+        ReadRefusal { code, keep_body: false }
     }
 }
 
-impl From<DecodeError> for Refused {
-    fn from(_: DecodeError) -> Refused {
-        Refused::with(Code::MARSHALLING_ERROR)
+impl From<DecodeError> for ReadRefusal {
+    fn from(_: DecodeError) -> ReadRefusal {
+        ReadRefusal::new(Code::MARSHALLING_ERROR)
     }
 }
 
-impl From<Code> for Refused {
-    fn from(code: Code) -> Refused {
-        Refused::with(code)
+impl From<Code> for ReadRefusal {
+    fn from(code: Code) -> ReadRefusal {
+        ReadRefusal::new(code)
     }
 }
 
-type ReadResult = Result<(), Refused>;
+type ReadResult = Result<(), ReadRefusal>;
 
 /// The state needed to answer one read.
 #[derive(Debug)]
-pub struct Read<'a> {
+pub struct ReadHandler<'a> {
     pub config: &'a Config,
     pub tree: &'a DataTree,
     pub watches: &'a mut WatchTable,
@@ -64,14 +64,14 @@ pub struct Read<'a> {
     pub conn: ConnId,
     pub session: i64,
     /// The cached results of permission checks. It is set only inside a multi.
-    pub permits: Option<&'a mut Permits>,
+    pub permits: Option<&'a mut PermissionCache>,
 }
 
-fn require_path(path: Option<Cow<'_, str>>) -> Result<Cow<'_, str>, Refused> {
-    path.ok_or(Refused::with(Code::MARSHALLING_ERROR))
+fn require_path(path: Option<Cow<'_, str>>) -> Result<Cow<'_, str>, ReadRefusal> {
+    path.ok_or(ReadRefusal::new(Code::MARSHALLING_ERROR))
 }
 
-impl Read<'_> {
+impl ReadHandler<'_> {
     /// Answers a read. After an `Err`, the bytes that were added to `out` may be incomplete.
     #[inline]
     pub fn answer(&mut self, op: Op, reader: &mut Reader<'_>, out: &mut Vec<u8>) -> ReadResult {
@@ -88,7 +88,7 @@ impl Read<'_> {
             Op::GET_ACL => self.get_acl(&require_path(decode_path(reader)?)?, out),
             Op::GET_ALL_CHILDREN_NUMBER => {
                 let path = require_path(decode_path(reader)?)?;
-                let number = self.readable(&path)?;
+                let number = self.find_readable(&path)?;
                 // If the path is "" rather than "/", ZooKeeper counts "/" as a descendant.
                 let count = self.tree.descendants(number) + u64::from(path.is_empty());
                 out.put_int(count as i32);
@@ -101,7 +101,7 @@ impl Read<'_> {
                 // ZooKeeper returns these in hash order. Sorting is deterministic and likewise puts
                 // a digest identity before the IP address.
                 let mut identities: Vec<_> =
-                    self.ids.iter().map(|id| (id.scheme(), user_of(id))).collect();
+                    self.ids.iter().map(|id| (id.scheme(), user_name(id))).collect();
                 identities.sort_unstable();
                 out.put_int(identities.len() as i32);
                 for (scheme, user) in identities {
@@ -110,22 +110,26 @@ impl Read<'_> {
                 }
                 Ok(())
             }
-            Op::CHECK_WATCHES => self.some_watches(&PathIntRequest::decode(reader)?, false),
-            Op::REMOVE_WATCHES => self.some_watches(&PathIntRequest::decode(reader)?, true),
+            Op::CHECK_WATCHES => {
+                self.check_or_remove_watches(&PathIntRequest::decode(reader)?, false)
+            }
+            Op::REMOVE_WATCHES => {
+                self.check_or_remove_watches(&PathIntRequest::decode(reader)?, true)
+            }
             Op::ADD_WATCH => {
                 let request = PathIntRequest::decode(reader)?;
                 let marks = match request.number {
                     0 => mark::PERSISTENT,
                     1 => mark::RECURSIVE,
-                    _ => return Err(Refused::with(Code::MARSHALLING_ERROR)),
+                    _ => return Err(ReadRefusal::new(Code::MARSHALLING_ERROR)),
                 };
                 self.watches.add(self.conn, &request.path, marks);
                 out.put_int(0);
                 Ok(())
             }
             Op::MULTI_READ => {
-                let permits = Some(&mut Permits::default());
-                Read { watches: self.watches, cache: self.cache, permits, ..*self }
+                let permits = Some(&mut PermissionCache::default());
+                ReadHandler { watches: self.watches, cache: self.cache, permits, ..*self }
                     .multi_read(reader, out)
             }
             other => unreachable!("{other:?} is not a read"),
@@ -133,44 +137,44 @@ impl Read<'_> {
     }
 
     #[inline]
-    fn permit(&mut self, number: u32, required: i32) -> ReadResult {
+    fn check_permission(&mut self, number: u32, required: i32) -> ReadResult {
         let acls = &self.tree.acls;
         let acl = self.tree.node(number).acl;
         let is_permitted = match &mut self.permits {
             Some(permits) => permits.check(self.config, acls, acl, required, self.ids),
             None => permitted(self.config, acls, acl, required, self.ids),
         };
-        if is_permitted { Ok(()) } else { Err(Refused::with(Code::NO_AUTH)) }
+        if is_permitted { Ok(()) } else { Err(ReadRefusal::new(Code::NO_AUTH)) }
     }
 
     /// Looks up a znode and checks that the client may read it.
     #[inline]
-    fn readable(&mut self, path: &str) -> Result<u32, Refused> {
-        let number = self.tree.find(path).ok_or(Refused::with(Code::NO_NODE))?;
-        self.permit(number, perms::READ)?;
+    fn find_readable(&mut self, path: &str) -> Result<u32, ReadRefusal> {
+        let number = self.tree.find(path).ok_or(ReadRefusal::new(Code::NO_NODE))?;
+        self.check_permission(number, perms::READ)?;
         Ok(number)
     }
 
     fn exists(&mut self, request: &PathWatchRequest<'_>, out: &mut Vec<u8>) -> ReadResult {
         let path = require_path(request.path.clone())?;
         if path.contains('\0') {
-            return Err(Refused::with(Code::BAD_ARGUMENTS));
+            return Err(ReadRefusal::new(Code::BAD_ARGUMENTS));
         }
         let znode = self.tree.find(&path);
         if let Some(number) = znode {
-            self.permit(number, perms::READ)?;
+            self.check_permission(number, perms::READ)?;
         }
         if request.watch {
             self.watches.add(self.conn, &path, mark::DATA);
         }
-        self.tree.stat(znode.ok_or(Refused::with(Code::NO_NODE))?).encode(out);
+        self.tree.stat(znode.ok_or(ReadRefusal::new(Code::NO_NODE))?).encode(out);
         Ok(())
     }
 
     #[inline]
     fn get_data(&mut self, request: &PathWatchRequest<'_>, out: &mut Vec<u8>) -> ReadResult {
-        let path = request.path.as_deref().ok_or(Refused::with(Code::MARSHALLING_ERROR))?;
-        let number = self.readable(path)?;
+        let path = request.path.as_deref().ok_or(ReadRefusal::new(Code::MARSHALLING_ERROR))?;
+        let number = self.find_readable(path)?;
         if request.watch {
             self.watches.add(self.conn, path, mark::DATA);
         }
@@ -185,11 +189,11 @@ impl Read<'_> {
         with_stat: bool,
         out: &mut Vec<u8>,
     ) -> ReadResult {
-        let path = request.path.as_deref().ok_or(Refused::with(Code::MARSHALLING_ERROR))?;
-        let number = self.readable(path)?;
+        let path = request.path.as_deref().ok_or(ReadRefusal::new(Code::MARSHALLING_ERROR))?;
+        let number = self.find_readable(path)?;
         match self.tree.node(number).children as usize {
             count if count > self.config.listed_at_once_max && self.permits.is_none() => {
-                self.put_long(Source::Children(number), out)?;
+                self.put_long_list(ListingSource::Children(number), out)?;
             }
             ..CACHED_FROM => encode_children(self.tree, number, out),
             _ => self.cache.put_children(self.tree, number, out),
@@ -209,7 +213,7 @@ impl Read<'_> {
         let prefix =
             if matches!(prefix.trim_matches(|c| c <= ' '), "" | "/") { "" } else { prefix };
         if self.tree.owned_by(self.session).0 > self.config.listed_at_once_max {
-            self.put_long(Source::Ephemerals(self.session, prefix.to_owned()), out)?;
+            self.put_long_list(ListingSource::Ephemerals(self.session, prefix.to_owned()), out)?;
         } else {
             let mut paths = self.tree.ephemerals_of(self.session);
             paths.retain(|path| path.starts_with(prefix));
@@ -220,21 +224,22 @@ impl Read<'_> {
 
     /// Writes the completed listing for `source`, or starts one and defers the read.
     #[cold]
-    fn put_long(&mut self, source: Source, out: &mut Vec<u8>) -> ReadResult {
-        let Some(listing) = self.cache.long.take().filter(|listing| listing.source == source)
+    fn put_long_list(&mut self, source: ListingSource, out: &mut Vec<u8>) -> ReadResult {
+        let Some(listing) =
+            self.cache.long_listing.take().filter(|listing| listing.source == source)
         else {
-            self.cache.long = Some(Listing::new(source));
-            return Err(Refused::LATER);
+            self.cache.long_listing = Some(IncrementalListing::new(source));
+            return Err(ReadRefusal::DEFERRED);
         };
         listing.put(out);
         Ok(())
     }
 
     fn get_acl(&mut self, path: &str, out: &mut Vec<u8>) -> ReadResult {
-        let number = self.tree.find(path).ok_or(Refused::with(Code::NO_NODE))?;
-        self.permit(number, perms::READ | perms::ADMIN)?;
+        let number = self.tree.find(path).ok_or(ReadRefusal::new(Code::NO_NODE))?;
+        self.check_permission(number, perms::READ | perms::ADMIN)?;
         let acl = self.tree.node(number).acl;
-        if self.permit(number, perms::ADMIN).is_ok() {
+        if self.check_permission(number, perms::ADMIN).is_ok() {
             out.extend_from_slice(self.tree.acls.bytes(acl));
         } else {
             let list = self.tree.acls.list(acl);
@@ -254,17 +259,21 @@ impl Read<'_> {
     }
 
     /// Answers checkWatches, or removeWatches if `remove` is true.
-    fn some_watches(&mut self, request: &PathIntRequest<'_>, remove: bool) -> ReadResult {
+    fn check_or_remove_watches(
+        &mut self,
+        request: &PathIntRequest<'_>,
+        remove: bool,
+    ) -> ReadResult {
         let marks = match request.number {
             1 => mark::CHILD,
             2 => mark::DATA,
             3 => mark::ALL,
             4 => mark::PERSISTENT,
             5 => mark::RECURSIVE,
-            _ => return Err(Refused::with(Code::MARSHALLING_ERROR)),
+            _ => return Err(ReadRefusal::new(Code::MARSHALLING_ERROR)),
         };
         if self.watches.get(self.conn, &request.path) & marks == 0 {
-            return Err(Refused::with(Code::NO_WATCHER));
+            return Err(ReadRefusal::new(Code::NO_WATCHER));
         }
         if remove {
             self.watches.remove(self.conn, &request.path, marks);
@@ -281,18 +290,18 @@ impl Read<'_> {
         if requests.first().is_some_and(|sub| !sub.is_read()) {
             // ZooKeeper decodes the writes and then fails, replying with an empty result list.
             encode_end(out);
-            return Err(Refused { code: Code::MARSHALLING_ERROR, keep_body: true });
+            return Err(ReadRefusal { code: Code::MARSHALLING_ERROR, keep_body: true });
         }
 
         let end_max = out.len() + multi_reply_bytes_max(self.config);
         for sub in requests {
             if out.len() > end_max {
-                return Err(Refused::with(Code::BAD_ARGUMENTS));
+                return Err(ReadRefusal::new(Code::BAD_ARGUMENTS));
             }
             if sub.path().is_none() {
                 // ZooKeeper fails on a null path and replies with the results so far.
                 encode_end(out);
-                return Err(Refused { code: Code::MARSHALLING_ERROR, keep_body: true });
+                return Err(ReadRefusal { code: Code::MARSHALLING_ERROR, keep_body: true });
             }
 
             let start = out.len();
@@ -307,7 +316,7 @@ impl Read<'_> {
                 }
                 _ => unreachable!("the decoder rejects a multi that mixes reads and writes"),
             };
-            if let Err(Refused { code, .. }) = answer {
+            if let Err(ReadRefusal { code, .. }) = answer {
                 out.truncate(start);
                 encode_error(out, code);
             }
@@ -328,22 +337,22 @@ impl Read<'_> {
         out: &mut Vec<u8>,
     ) -> (u64, ReadResult) {
         let mut events = 0;
-        let mut permits = Permits::default();
+        let mut permits = PermissionCache::default();
         for (list_index, list) in request.lists.iter().enumerate() {
             let Some(list) = list else {
-                return (events, Err(Refused::with(Code::MARSHALLING_ERROR)));
+                return (events, Err(ReadRefusal::new(Code::MARSHALLING_ERROR)));
             };
             for path in list {
                 let Some(path) = path else {
                     // Only the first three lists are looked up in the tree.
                     if list_index < 3 {
-                        return (events, Err(Refused::with(Code::MARSHALLING_ERROR)));
+                        return (events, Err(ReadRefusal::new(Code::MARSHALLING_ERROR)));
                     }
                     let marks = if list_index == 3 { mark::PERSISTENT } else { mark::RECURSIVE };
                     self.watches.add(self.conn, "\0", marks);
                     continue;
                 };
-                match self.missed(list_index, path, request.relative_zxid) {
+                match self.check_missed_event(list_index, path, request.relative_zxid) {
                     Ok(marks) => self.watches.add(self.conn, path, marks),
                     Err(_) if !self.may_notify(path, &mut permits) => {}
                     Err(kind) => {
@@ -357,7 +366,7 @@ impl Read<'_> {
     }
 
     /// Returns whether the client may receive a missed event. A deleted znode has no ACL to check.
-    fn may_notify(&self, path: &str, permits: &mut Permits) -> bool {
+    fn may_notify(&self, path: &str, permits: &mut PermissionCache) -> bool {
         self.tree.find(path).is_none_or(|number| {
             let acl = self.tree.node(number).acl;
             permits.check(self.config, &self.tree.acls, acl, perms::READ, self.ids)
@@ -368,7 +377,7 @@ impl Read<'_> {
     ///
     /// The request's lists contain, in order, data, exists, child, persistent and recursive
     /// watches.
-    fn missed(&self, list_index: usize, path: &str, since: i64) -> Result<u32, i32> {
+    fn check_missed_event(&self, list_index: usize, path: &str, since: i64) -> Result<u32, i32> {
         let node = self.tree.find(path).map(|znode| self.tree.node(znode));
         match (list_index, node) {
             (0 | 2, None) => Err(event::DELETED),
@@ -385,7 +394,7 @@ impl Read<'_> {
 
 /// Refuses a list that is too long for a frame.
 fn check_length(out: &[u8]) -> ReadResult {
-    if out.len() > LIST_BYTES_MAX { Err(Refused::with(Code::BAD_ARGUMENTS)) } else { Ok(()) }
+    if out.len() > LIST_BYTES_MAX { Err(ReadRefusal::new(Code::BAD_ARGUMENTS)) } else { Ok(()) }
 }
 
 /// Returns the reply size limit of a read-only multi. The multi is refused if operations remain
@@ -411,7 +420,7 @@ const CACHED_MAX: usize = 16;
 const CACHED_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Debug)]
-struct Cached {
+struct CachedChildren {
     number: u32,
     /// The parent's czxid, cversion, pzxid and child count. Any change to the children alters at
     /// least one of them.
@@ -424,10 +433,10 @@ struct Cached {
 #[derive(Debug, Default)]
 pub struct ChildrenCache {
     /// The cached lists, oldest first.
-    entries: VecDeque<Cached>,
+    entries: VecDeque<CachedChildren>,
     /// A new or completed listing that is being passed between a read and its caller. It is set
     /// only within a step.
-    pub long: Option<Listing>,
+    pub long_listing: Option<IncrementalListing>,
 }
 
 impl ChildrenCache {
@@ -450,7 +459,7 @@ impl ChildrenCache {
         if self.entries.len() == CACHED_MAX {
             self.entries.pop_front();
         }
-        self.entries.push_back(Cached { number, state, bytes: out[start..].to_vec() });
+        self.entries.push_back(CachedChildren { number, state, bytes: out[start..].to_vec() });
     }
 }
 

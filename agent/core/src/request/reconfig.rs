@@ -6,10 +6,12 @@
 use std::net::IpAddr;
 
 use zk_wire::Code;
-use zk_wire::ensemble::{Ensemble, Fault, Rules, Server, TEXT_BYTES_MAX};
+use zk_wire::ensemble::{
+    Ensemble, MemberSpec, MembershipErrorKind, MembershipRules, TEXT_BYTES_MAX,
+};
 use zk_wire::request::ReconfigRequest;
 
-use crate::members::LENIENT;
+use crate::members::LENIENT_RULES;
 
 /// Returns the requested membership, without assigning it a version. `last` is the text of the
 /// latest membership.
@@ -17,13 +19,17 @@ use crate::members::LENIENT;
 /// # Errors
 /// Returns BADARGUMENTS for an invalid request, or MARSHALLINGERROR in the cases where ZooKeeper
 /// throws an unexpected exception.
-pub fn next(last: &str, request: &ReconfigRequest<'_>, rules: &Rules) -> Result<Ensemble, Code> {
+pub fn next(
+    last: &str,
+    request: &ReconfigRequest<'_>,
+    rules: &MembershipRules,
+) -> Result<Ensemble, Code> {
     let next = match &request.members {
         Some(text) => {
             let text = text.replace(',', "\n");
-            Ensemble::parse(&text, rules).map_err(|error| error_code(error.fault))?
+            Ensemble::parse(&text, rules).map_err(|error| error_code(error.kind))?
         }
-        None => incremental(last, request, rules)?,
+        None => apply_incremental(last, request, rules)?,
     };
     let voters_min = if rules.standalone { 2 } else { 1 };
     let fits = next.to_string().len() + 16 <= TEXT_BYTES_MAX;
@@ -32,12 +38,16 @@ pub fn next(last: &str, request: &ReconfigRequest<'_>, rules: &Rules) -> Result<
 
 /// Maps a parse error to ZooKeeper's error code. MARSHALLINGERROR is used for input that would also
 /// cause an exception in ZooKeeper's election thread.
-fn error_code(fault: Fault) -> Code {
+fn error_code(fault: MembershipErrorKind) -> Code {
     if fault.stops_elections() { Code::MARSHALLING_ERROR } else { Code::BAD_ARGUMENTS }
 }
 
-fn incremental(last: &str, request: &ReconfigRequest<'_>, rules: &Rules) -> Result<Ensemble, Code> {
-    let mut next = Ensemble::parse(last, &LENIENT).map_err(|_| Code::BAD_ARGUMENTS)?;
+fn apply_incremental(
+    last: &str,
+    request: &ReconfigRequest<'_>,
+    rules: &MembershipRules,
+) -> Result<Ensemble, Code> {
+    let mut next = Ensemble::parse(last, &LENIENT_RULES).map_err(|_| Code::BAD_ARGUMENTS)?;
     if next.hierarchical {
         return Err(Code::BAD_ARGUMENTS);
     }
@@ -49,12 +59,12 @@ fn incremental(last: &str, request: &ReconfigRequest<'_>, rules: &Rules) -> Resu
         let [key, line] = items(Some(joining), '=')[..] else { return Err(Code::BAD_ARGUMENTS) };
         let sid = key.rsplit('.').next().unwrap_or(key);
         let sid: i64 = sid.parse().map_err(|_| Code::MARSHALLING_ERROR)?;
-        let server = Server::parse(line, rules).map_err(error_code)?;
+        let server = MemberSpec::parse(line, rules).map_err(error_code)?;
         let is_valid_id = (0..i64::MAX).contains(&sid);
         let others = next.servers.iter().filter(|(other, _)| **other != sid);
         let mut taken = others
             .flat_map(|(_, other)| listen_addresses(other))
-            .filter(|(host, _)| !is_special(host));
+            .filter(|(host, _)| !is_loopback_or_wildcard(host));
         let own = listen_addresses(&server);
         if !is_valid_id || server.client.is_none() || taken.any(|address| own.contains(&address)) {
             return Err(Code::BAD_ARGUMENTS);
@@ -71,7 +81,7 @@ fn items(text: Option<&str>, separator: char) -> Vec<&str> {
 }
 
 /// Returns all addresses on which a server listens.
-fn listen_addresses(server: &Server) -> Vec<(&str, u16)> {
+fn listen_addresses(server: &MemberSpec) -> Vec<(&str, u16)> {
     let peers = server.addresses.iter().flat_map(|address| {
         let host = address.host.as_str();
         [(host, address.quorum_port), (host, address.election_port)]
@@ -81,7 +91,7 @@ fn listen_addresses(server: &Server) -> Vec<(&str, u16)> {
 }
 
 /// Returns whether a host is a loopback or wildcard address, which several servers can share.
-pub fn is_special(host: &str) -> bool {
+pub fn is_loopback_or_wildcard(host: &str) -> bool {
     let special = |ip: IpAddr| ip.is_unspecified() || ip.is_loopback();
     host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(special)
 }
@@ -93,8 +103,8 @@ mod tests {
 
     const LAST: &str = "server.1=a:1:2:participant;0.0.0.0:3\nserver.2=b:1:2:participant\n\
                         server.3=c:1:2:participant\nversion=100000000";
-    const RULES: Rules =
-        Rules { standalone: true, several_addresses: false, secure_clients: false };
+    const RULES: MembershipRules =
+        MembershipRules { standalone: true, several_addresses: false, secure_clients: false };
 
     fn reconfigure(joining: &str, leaving: &str, members: Option<&str>) -> Result<String, Code> {
         let some = |text: &str| (!text.is_empty()).then(|| Cow::Owned(text.to_owned()));

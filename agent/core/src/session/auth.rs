@@ -7,12 +7,12 @@ use zk_wire::{Acl, Code, Id, jute, perms};
 use super::x500;
 use crate::config::Config;
 use crate::ip;
-use crate::tree::acl_table::{AclTable, FEW, OPEN};
-use crate::tree::permission_index::Grants;
+use crate::tree::acl_table::{AclTable, OPEN, UNINDEXED_ENTRIES_MAX};
+use crate::tree::permission_index::PermissionIndex;
 
 /// The result of an auth packet.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum AuthOutcome {
     /// Authentication succeeded, and the connection gains these identities.
     Accepted(Vec<Id>),
     /// The server replies with AUTHFAILED and closes the connection.
@@ -22,7 +22,7 @@ pub enum Verdict {
 }
 
 /// Returns the identities of a client that presented a certificate with this subject.
-pub fn of_certificate(config: &Config, subject: &str) -> Vec<Id> {
+pub fn certificate_identities(config: &Config, subject: &str) -> Vec<Id> {
     let mut ids = Vec::new();
     if subject.is_empty() || !config.x509 {
         return ids;
@@ -35,36 +35,38 @@ pub fn of_certificate(config: &Config, subject: &str) -> Vec<Id> {
 }
 
 /// Returns the identities of a user who authenticated with SASL.
-pub fn of_user(config: &Config, user: &str) -> Vec<Id> {
+pub fn sasl_identities(config: &Config, user: &str) -> Vec<Id> {
     let mut ids = vec![Id::new("sasl", user)];
-    if config.sasl.as_ref().is_some_and(|sasl| sasl.supers.iter().any(|name| name == user)) {
+    if config.sasl.as_ref().is_some_and(|sasl| sasl.superusers.iter().any(|name| name == user)) {
         ids.push(Id::new("super", ""));
     }
     ids
 }
 
 /// Verifies an auth packet. `ids` contains the identities that the connection already has.
-pub fn authenticate(config: &Config, scheme: &str, auth: Option<&[u8]>, ids: &[Id]) -> Verdict {
+pub fn authenticate(config: &Config, scheme: &str, auth: Option<&[u8]>, ids: &[Id]) -> AuthOutcome {
     match (scheme, auth) {
         // The IP identity was added when the connection was opened.
-        ("ip", _) => Verdict::Accepted(Vec::new()),
+        ("ip", _) => AuthOutcome::Accepted(Vec::new()),
         // Certificate identities were also added when the connection was opened.
-        ("x509", _) if ids.iter().any(|id| id.scheme() == "x509") => Verdict::Accepted(Vec::new()),
+        ("x509", _) if ids.iter().any(|id| id.scheme() == "x509") => {
+            AuthOutcome::Accepted(Vec::new())
+        }
         ("digest", Some(bytes)) => match digest_id(config, bytes) {
-            Some(ids) => Verdict::Accepted(ids),
-            None => Verdict::Failed,
+            Some(ids) => AuthOutcome::Accepted(ids),
+            None => AuthOutcome::Failed,
         },
         ("ensemble", auth) => match &config.ensemble_names {
-            None => Verdict::Failed,
+            None => AuthOutcome::Failed,
             Some(names) => {
                 let name = jute::text(auth.unwrap_or(&[]));
                 let known = name.is_empty()
                     || names.is_empty()
                     || names.iter().any(|allowed| *allowed == name);
-                if known { Verdict::Accepted(Vec::new()) } else { Verdict::CloseNow }
+                if known { AuthOutcome::Accepted(Vec::new()) } else { AuthOutcome::CloseNow }
             }
         },
-        _ => Verdict::Failed,
+        _ => AuthOutcome::Failed,
     }
 }
 
@@ -77,7 +79,7 @@ fn digest_id(config: &Config, bytes: &[u8]) -> Option<Vec<Id>> {
     if config
         .super_digest
         .as_deref()
-        .is_some_and(|expected| same(expected.as_bytes(), id.as_bytes()))
+        .is_some_and(|expected| constant_time_eq(expected.as_bytes(), id.as_bytes()))
     {
         ids.push(Id::new("super", ""));
     }
@@ -86,7 +88,7 @@ fn digest_id(config: &Config, bytes: &[u8]) -> Option<Vec<Id>> {
 }
 
 /// Compares two secrets in a time that does not depend on their contents.
-pub fn same(a: &[u8], b: &[u8]) -> bool {
+pub fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
     let pairs = a.iter().zip(b);
     a.len() == b.len() && pairs.fold(0, |differs, (a, b)| differs | (a ^ b)) == 0
 }
@@ -103,9 +105,9 @@ pub fn permitted(config: &Config, acls: &AclTable, acl: u32, wanted: i32, ids: &
 /// A per-request cache of permission checks. It avoids repeating the check for each operation when
 /// a client has many identities.
 #[derive(Debug, Default)]
-pub struct Permits(Option<BTreeMap<(u32, i32), bool>>);
+pub struct PermissionCache(Option<BTreeMap<(u32, i32), bool>>);
 
-impl Permits {
+impl PermissionCache {
     /// Checks a permission, using a cached result if possible. Every call must pass the same
     /// identities.
     #[inline(always)]
@@ -117,7 +119,7 @@ impl Permits {
         wanted: i32,
         ids: &[Id],
     ) -> bool {
-        if acl == OPEN || ids.len() <= FEW {
+        if acl == OPEN || ids.len() <= UNINDEXED_ENTRIES_MAX {
             return permitted(config, acls, acl, wanted, ids);
         }
         self.remembered((acl, wanted), &|| permitted(config, acls, acl, wanted, ids))
@@ -143,7 +145,7 @@ fn permitted_by(config: &Config, acls: &AclTable, acl: u32, wanted: i32, ids: &[
 
 /// Returns all permissions that an indexed ACL grants the identities. The rules must match
 /// [`permitted_by_pairs`].
-fn granted(config: &Config, list: &[Acl], grants: &Grants, ids: &[Id]) -> i32 {
+fn granted(config: &Config, list: &[Acl], grants: &PermissionIndex, ids: &[Id]) -> i32 {
     let named = |scheme, id| grants.of_id(list, scheme, id);
     let per_identity = ids.iter().map(|id| match (id.scheme(), &config.sasl) {
         ("ip", _) => grants.of_address(id.id()),
@@ -250,7 +252,7 @@ fn identity_bytes(id: &Id) -> usize {
 /// # Errors
 /// Returns INVALIDACL or MARSHALLINGERROR for an invalid ACL, and BADARGUMENTS if the identities
 /// would add more than `added_bytes_max`.
-pub fn fix_up(
+pub fn expand_acl(
     config: &Config,
     requested: &[Acl],
     ids: &[Id],
@@ -297,7 +299,7 @@ pub fn fix_up(
 }
 
 /// Returns the user name that whoAmI reports for an identity.
-pub fn user_of(id: &Id) -> &str {
+pub fn user_name(id: &Id) -> &str {
     match id.scheme() {
         "digest" => id.id().split(':').next().unwrap_or(""),
         "ip" | "x509" | "sasl" => id.id(),
@@ -318,17 +320,20 @@ mod tests {
 
     #[test]
     fn digest_identities() {
-        let accepted = |ids| Verdict::Accepted(ids);
+        let accepted = |ids| AuthOutcome::Accepted(ids);
         let ids = vec![Id::new("digest", "bob:h5")];
         assert_eq!(authenticate(&config(), "digest", Some(b"bob:x"), &[]), accepted(ids));
         let ids = vec![Id::new("super", ""), Id::new("digest", "root:h8")];
         assert_eq!(authenticate(&config(), "digest", Some(b"root:abc"), &[]), accepted(ids));
-        assert_eq!(authenticate(&config(), "digest", None, &[]), Verdict::Failed);
-        assert_eq!(authenticate(&Config::default(), "digest", Some(b"a:b"), &[]), Verdict::Failed);
+        assert_eq!(authenticate(&config(), "digest", None, &[]), AuthOutcome::Failed);
+        assert_eq!(
+            authenticate(&Config::default(), "digest", Some(b"a:b"), &[]),
+            AuthOutcome::Failed
+        );
         for scheme in ["world", "auth", "super", "sasl", "x509", "ensemble", "nonsense", ""] {
             assert_eq!(
                 authenticate(&config(), scheme, Some(b"x"), &[]),
-                Verdict::Failed,
+                AuthOutcome::Failed,
                 "{scheme}"
             );
         }
@@ -337,12 +342,12 @@ mod tests {
     #[test]
     fn lists_are_mended_or_refused() {
         let me = [Id::new("ip", "127.0.0.1"), Id::new("digest", "bob:h")];
-        let fix = |list: &[Acl]| fix_up(&config(), list, &me, 999);
+        let fix = |list: &[Acl]| expand_acl(&config(), list, &me, 999);
         let open = Acl::new(31, "world", "anyone");
         assert_eq!(fix(&[open.clone(), open.clone()]), Ok(vec![open]));
         assert_eq!(fix(&[Acl::new(1, "auth", "")]), Ok(vec![Acl::new(1, "digest", "bob:h")]));
         assert_eq!(
-            fix_up(&config(), &[Acl::new(1, "auth", "")], &me[..1], 999),
+            expand_acl(&config(), &[Acl::new(1, "auth", "")], &me[..1], 999),
             Err(Code::INVALID_ACL)
         );
         for good in ["a:b", "a:b:", ":b"] {
@@ -365,7 +370,7 @@ mod tests {
     /// Goal: the index of a long ACL grants exactly the same permissions as a linear scan.
     #[test]
     fn an_index_grants_what_its_list_does() {
-        let mut rng = crate::hash::Rng::new(1);
+        let mut rng = crate::hash::SeededRng::new(1);
         let mut id = |with_bits: bool| {
             let mut pick = |from: &[&'static str]| from[rng.below(from.len() as u64) as usize];
             let scheme = pick(&["ip", "ip", "digest", "x509", "sasl", "world", "other"]);
@@ -388,7 +393,7 @@ mod tests {
             let list: Vec<Acl> = (0..1 + round % 13).map(|_| id(true)).collect();
             let ids: Vec<Id> = (0..round % 5).map(|_| id(false).id).collect();
             let config = &configs[round % 2];
-            let all = granted(config, &list, &Grants::of(&list), &ids);
+            let all = granted(config, &list, &PermissionIndex::new(&list), &ids);
             for wanted in [1, 2, 4, 8, 16] {
                 let walked = permitted_by_pairs(config, &list, wanted, &ids);
                 assert_eq!(all & wanted != 0, walked, "{wanted} of {list:?} for {ids:?}");
@@ -401,21 +406,21 @@ mod tests {
     #[test]
     fn certificates_and_users_have_identities() {
         let sasl = SaslConfig {
-            supers: vec!["root".to_owned()],
+            superusers: vec!["root".to_owned()],
             anyone: Some("all".to_owned()),
             ..SaslConfig::default()
         };
         let x509_super = Some("CN=root".to_owned());
         let settings = Config { x509: true, x509_super, sasl: Some(sasl), ..config() };
-        assert_eq!(of_certificate(&settings, ""), []);
-        assert_eq!(of_certificate(&settings, "CN=a"), [Id::new("x509", "CN=a")]);
-        assert_eq!(of_certificate(&settings, "CN=root")[0], Id::new("super", ""));
-        assert_eq!(of_user(&settings, "root")[1], Id::new("super", ""));
-        let mut ids = of_certificate(&settings, "CN=a");
-        assert_eq!(authenticate(&settings, "x509", None, &[]), Verdict::Failed);
-        assert_eq!(authenticate(&settings, "x509", None, &ids), Verdict::Accepted(Vec::new()));
-        ids.extend(of_user(&settings, "bob@R"));
-        let own = fix_up(&settings, &[Acl::new(1, "auth", "")], &ids, 999);
+        assert_eq!(certificate_identities(&settings, ""), []);
+        assert_eq!(certificate_identities(&settings, "CN=a"), [Id::new("x509", "CN=a")]);
+        assert_eq!(certificate_identities(&settings, "CN=root")[0], Id::new("super", ""));
+        assert_eq!(sasl_identities(&settings, "root")[1], Id::new("super", ""));
+        let mut ids = certificate_identities(&settings, "CN=a");
+        assert_eq!(authenticate(&settings, "x509", None, &[]), AuthOutcome::Failed);
+        assert_eq!(authenticate(&settings, "x509", None, &ids), AuthOutcome::Accepted(Vec::new()));
+        ids.extend(sasl_identities(&settings, "bob@R"));
+        let own = expand_acl(&settings, &[Acl::new(1, "auth", "")], &ids, 999);
         assert_eq!(own, Ok(vec![Acl::new(1, "x509", "CN=a"), Acl::new(1, "sasl", "bob@R")]));
         let is_granted =
             |scheme, id| permitted_by_pairs(&settings, &[Acl::new(1, scheme, id)], 1, &ids);
@@ -423,14 +428,14 @@ mod tests {
         assert!(
             is_granted("sasl", "bob@R") && is_granted("sasl", "all") && !is_granted("sasl", "bob")
         );
-        let admin = of_user(&settings, "super");
+        let admin = sasl_identities(&settings, "super");
         assert!(permitted_by_pairs(&settings, &[Acl::new(1, "sasl", "bob")], 1, &admin));
         assert!(!permitted_by_pairs(&settings, &[Acl::new(1, "x509", "CN=a")], 1, &admin));
         for (id, good) in
             [("a", true), ("a/b", true), ("a/b@R", true), ("a/b/c@R", false), ("a@R@S", false)]
         {
             assert_eq!(
-                fix_up(&settings, &[Acl::new(1, "sasl", id)], &ids, 999).is_ok(),
+                expand_acl(&settings, &[Acl::new(1, "sasl", id)], &ids, 999).is_ok(),
                 good,
                 "{id}"
             );

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::ids::{Client, ConnId};
+use crate::ids::{ClientHandle, ConnId};
 use crate::session::SessionTable;
 use crate::time::Now;
 
@@ -16,21 +16,21 @@ const ENDED_MAX: usize = 4096;
 
 /// The local sessions of a server.
 #[derive(Debug)]
-pub struct LocalSessions {
+pub struct LocalSessionTable {
     pub table: SessionTable,
     /// The sessions whose createSession is pending, with their clients.
-    upgrading: BTreeMap<i64, Client>,
+    upgrading: BTreeMap<i64, ClientHandle>,
     /// The global sessions that ended recently.
     ended: BTreeSet<i64>,
     /// The entries of `ended`, oldest first.
     ended_order: VecDeque<i64>,
 }
 
-impl LocalSessions {
+impl LocalSessionTable {
     /// Creates an empty table whose expiry buckets are `tick_ms` wide.
-    pub fn new(tick_ms: i32, now: Now) -> LocalSessions {
+    pub fn new(tick_ms: i32, now: Now) -> LocalSessionTable {
         let table = SessionTable::new(tick_ms, 0, now);
-        LocalSessions {
+        LocalSessionTable {
             table,
             upgrading: BTreeMap::new(),
             ended: BTreeSet::new(),
@@ -39,7 +39,7 @@ impl LocalSessions {
     }
 
     /// Returns whether a session is local or being upgraded.
-    pub fn has(&self, session: i64) -> bool {
+    pub fn contains(&self, session: i64) -> bool {
         self.table.find(session).is_some() || self.upgrading.contains_key(&session)
     }
 
@@ -50,7 +50,7 @@ impl LocalSessions {
     }
 
     /// Detaches a closed connection from its session.
-    pub fn disown(&mut self, session: i64, conn: ConnId) {
+    pub fn detach(&mut self, session: i64, conn: ConnId) {
         if let Some(session) = self.table.find_mut(session)
             && session.owner == Some(conn)
         {
@@ -59,20 +59,20 @@ impl LocalSessions {
     }
 
     /// Marks a local session as being upgraded until its createSession is applied.
-    pub fn begin_upgrade(&mut self, session: i64, client: Client) {
+    pub fn begin_upgrade(&mut self, session: i64, client: ClientHandle) {
         let local = self.table.remove(session);
         assert!(local.is_some(), "cannot upgrade session {session:#x} because it is not local");
         self.upgrading.insert(session, client);
     }
 
     /// Finishes an upgrade. Returns the client if this server was upgrading the session.
-    pub fn end_upgrade(&mut self, session: i64) -> Option<Client> {
+    pub fn end_upgrade(&mut self, session: i64) -> Option<ClientHandle> {
         self.upgrading.remove(&session)
     }
 
     /// Remembers that a global session has ended, so that its late writes are not mistaken for
     /// writes from a local session.
-    pub fn note_end(&mut self, session: i64) {
+    pub fn record_ended(&mut self, session: i64) {
         if self.ended.insert(session) {
             self.ended_order.push_back(session);
         }
@@ -101,23 +101,23 @@ mod tests {
 
     #[test]
     fn the_latest_ends_are_kept_in_mind() {
-        let mut locals = LocalSessions::new(100, Now::default());
+        let mut locals = LocalSessionTable::new(100, Now::default());
         for session in (0..ENDED_MAX as i64 + 2).chain([7]) {
-            locals.note_end(session);
+            locals.record_ended(session);
         }
         assert_eq!([0, 1, 2, 7].map(|id| locals.has_ended(id)), [false, false, true, true]);
     }
 
     #[test]
     fn a_session_on_its_way_up_is_known_until_it_has_arrived() {
-        let mut locals = LocalSessions::new(100, Now::default());
+        let mut locals = LocalSessionTable::new(100, Now::default());
         locals.table.add(7, 1000);
         locals.table.find_mut(7).unwrap().owner = Some(ConnId(3));
-        assert_eq!((locals.has(7), locals.owner(7)), (true, Some(ConnId(3))));
-        locals.begin_upgrade(7, Client { conn: ConnId(3), serial: 1 });
-        assert!(locals.table.is_empty() && locals.has(7));
+        assert_eq!((locals.contains(7), locals.owner(7)), (true, Some(ConnId(3))));
+        locals.begin_upgrade(7, ClientHandle { conn: ConnId(3), serial: 1 });
+        assert!(locals.table.is_empty() && locals.contains(7));
         assert_eq!(locals.owner(7), Some(ConnId(3)));
-        assert_eq!(locals.end_upgrade(7), Some(Client { conn: ConnId(3), serial: 1 }));
-        assert_eq!((locals.has(7), locals.end_upgrade(7)), (false, None));
+        assert_eq!(locals.end_upgrade(7), Some(ClientHandle { conn: ConnId(3), serial: 1 }));
+        assert_eq!((locals.contains(7), locals.end_upgrade(7)), (false, None));
     }
 }

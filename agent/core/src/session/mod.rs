@@ -5,5 +5,5 @@ pub mod local;
 pub mod x500;
 pub mod auth;
 
-pub use local::LocalSessions;
+pub use local::LocalSessionTable;
 pub use table::SessionTable;

@@ -11,9 +11,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::bugs::{self, Bug};
+use crate::bugs::{self, PlantedBug};
 use crate::ids::{ConnId, PeerId};
-use crate::slots::Slots;
+use crate::slots::SlotTable;
 use crate::time::Now;
 
 /// The maximum amount by which one update advances the table's clock.
@@ -30,7 +30,7 @@ pub const ENDING_TIMEOUT_MS: i32 = 0;
 
 /// The server's state for one session.
 #[derive(Clone, Debug)]
-pub struct Session {
+pub struct SessionEntry {
     pub id: i64,
     pub timeout_ms: i32,
     /// The expiry time on the table's clock, rounded up to a bucket boundary.
@@ -41,14 +41,14 @@ pub struct Session {
     pub learner: Option<PeerId>,
     /// Whether the session has been connected to this server. If so, it can move to a learner only
     /// through a REVALIDATE.
-    pub was_here: bool,
+    pub was_connected_here: bool,
     /// Whether the session is ending or has a pending closeSession.
     pub closing: bool,
     /// The learners that sent a REVALIDATE while the session was closing. They are answered only
     /// after the close commits, because a deposed leader would never commit it.
-    pub asked: Vec<PeerId>,
+    pub waiting_learners: Vec<PeerId>,
     /// Whether the session's createSession has yet to be applied here. It may never be.
-    early: bool,
+    is_provisional: bool,
     /// The session's bucket in `queue`, or `i64::MAX` if it is not queued.
     queued_ms: i64,
     touched: bool,
@@ -60,7 +60,7 @@ pub struct Session {
 #[derive(Debug)]
 pub struct SessionTable {
     /// Sessions are boxed so that growing the table moves only 8 bytes per session.
-    slots: Slots<Box<Session>>,
+    slots: SlotTable<Box<SessionEntry>>,
     by_id: BTreeMap<i64, u32>,
     /// The expiry queue of `(bucket, slot)` pairs. A session appears at most once, in a bucket no
     /// later than its deadline.
@@ -84,7 +84,7 @@ impl SessionTable {
         let stamp = ((now.wall_ms as u64) << 24) >> 8;
         let next_id = (stamp | (u64::from(tag) << 56)) as i64;
         SessionTable {
-            slots: Slots::default(),
+            slots: SlotTable::default(),
             by_id: BTreeMap::new(),
             queue: BTreeSet::new(),
             expiring: 0,
@@ -110,7 +110,8 @@ impl SessionTable {
     /// order.
     pub fn iter(&self) -> impl Iterator<Item = (i64, i32)> + '_ {
         let all = self.by_id.iter().map(|(id, slot)| (*id, &*self.slots[*slot]));
-        all.filter(|(_, session)| !session.early).map(|(id, session)| (id, session.timeout_ms))
+        all.filter(|(_, session)| !session.is_provisional)
+            .map(|(id, session)| (id, session.timeout_ms))
     }
 
     /// Advances the table's clock, limiting the effect of a stall.
@@ -121,7 +122,7 @@ impl SessionTable {
 
     /// Returns the monotonic time by which `advance` must be called again, or `None` if the table
     /// is empty.
-    pub fn reading_due_ms(&self) -> Option<i64> {
+    pub fn clock_update_due_ms(&self) -> Option<i64> {
         if self.is_empty() {
             return None;
         }
@@ -130,7 +131,7 @@ impl SessionTable {
     }
 
     /// Allocates an unused session ID.
-    pub fn fresh_id(&mut self) -> i64 {
+    pub fn allocate_id(&mut self) -> i64 {
         loop {
             let id = self.next_id;
             self.next_id = self.next_id.wrapping_add(1);
@@ -140,14 +141,14 @@ impl SessionTable {
         }
     }
 
-    fn due(&self, timeout_ms: i32) -> i64 {
+    fn expiry_bucket_ms(&self, timeout_ms: i32) -> i64 {
         let expiry_ms = self.clock_ms + i64::from(timeout_ms.max(0));
         (expiry_ms.div_euclid(self.tick_ms) + 1) * self.tick_ms
     }
 
     /// Adds or updates a session, restarts its timeout, and returns its slot.
     pub fn add(&mut self, id: i64, timeout_ms: i32) -> u32 {
-        let deadline_ms = self.due(timeout_ms);
+        let deadline_ms = self.expiry_bucket_ms(timeout_ms);
         let is_ending = timeout_ms == ENDING_TIMEOUT_MS;
         let has_changed = if is_ending { self.ending.insert(id) } else { self.ending.remove(&id) };
 
@@ -156,22 +157,22 @@ impl SessionTable {
                 self.slots[slot].closing = is_ending;
             }
             self.slots[slot].timeout_ms = timeout_ms;
-            self.slots[slot].early = false;
+            self.slots[slot].is_provisional = false;
             self.set_deadline(slot, deadline_ms);
             return slot;
         }
 
-        let session = Session {
+        let session = SessionEntry {
             id,
             timeout_ms,
             deadline_ms,
             owner: None,
             learner: None,
-            was_here: false,
+            was_connected_here: false,
             touched: false,
             closing: is_ending,
-            asked: Vec::new(),
-            early: false,
+            waiting_learners: Vec::new(),
+            is_provisional: false,
             queued_ms: deadline_ms,
             expired: false,
         };
@@ -186,13 +187,13 @@ impl SessionTable {
     /// Until its createSession is applied, a provisional session is left out of snapshots and is
     /// dropped when the server's role ends.
     pub fn renew(&mut self, id: i64, timeout_ms: i32) -> u32 {
-        let early = self.find(id).is_none_or(|session| session.early);
+        let early = self.find(id).is_none_or(|session| session.is_provisional);
         let slot = self.add(id, timeout_ms.max(ENDING_TIMEOUT_MS + 1));
-        self.slots[slot].early = early;
+        self.slots[slot].is_provisional = early;
         slot
     }
 
-    pub fn remove(&mut self, id: i64) -> Option<Session> {
+    pub fn remove(&mut self, id: i64) -> Option<SessionEntry> {
         let slot = self.by_id.remove(&id)?;
         let session = self.slots.remove(slot);
         self.queue.remove(&(session.queued_ms, slot));
@@ -206,11 +207,11 @@ impl SessionTable {
         self.ending.first().copied()
     }
 
-    pub fn find(&self, id: i64) -> Option<&Session> {
+    pub fn find(&self, id: i64) -> Option<&SessionEntry> {
         self.by_id.get(&id).map(|slot| &*self.slots[*slot])
     }
 
-    pub fn find_mut(&mut self, id: i64) -> Option<&mut Session> {
+    pub fn find_mut(&mut self, id: i64) -> Option<&mut SessionEntry> {
         self.by_id.get(&id).map(|slot| &mut *self.slots[*slot])
     }
 
@@ -223,7 +224,7 @@ impl SessionTable {
     /// that gets a reply relies on its session for a whole timeout.
     #[inline]
     pub fn touch(&mut self, slot: u32, id: i64, timeout_ms: i32) -> bool {
-        let deadline_ms = self.due(timeout_ms);
+        let deadline_ms = self.expiry_bucket_ms(timeout_ms);
         let session = self.slots.get_mut(slot);
         let Some(session) = session.filter(|session| session.id == id && !session.closing) else {
             return false;
@@ -282,10 +283,10 @@ impl SessionTable {
 
     /// Detaches all sessions from their connections and learners when the server's role ends.
     /// Pending closes are forgotten, except for sessions that are already marked as ending.
-    pub fn disown(&mut self) {
+    pub fn detach_all(&mut self) {
         self.touches = None;
         self.expiring = 0;
-        if bugs::on(Bug::EndingForgotten) {
+        if bugs::on(PlantedBug::EndingForgotten) {
             self.ending.clear();
         }
 
@@ -293,12 +294,12 @@ impl SessionTable {
             let Some(session) = self.slots.get_mut(slot) else { continue };
             session.owner = None;
             session.learner = None;
-            session.asked = Vec::new();
-            session.was_here = false;
+            session.waiting_learners = Vec::new();
+            session.was_connected_here = false;
             session.expired = false;
             session.touched = false;
             session.closing = self.ending.contains(&session.id);
-            if session.early {
+            if session.is_provisional {
                 let id = session.id;
                 self.remove(id);
             }
@@ -306,10 +307,10 @@ impl SessionTable {
     }
 
     /// Restarts the timeout of every session.
-    pub fn restart(&mut self) {
+    pub fn restart_timeouts(&mut self) {
         for slot in 0..self.slots.end() as u32 {
-            if let Some(session) = self.slots.get(slot).filter(|session| !session.early) {
-                self.set_deadline(slot, self.due(session.timeout_ms));
+            if let Some(session) = self.slots.get(slot).filter(|session| !session.is_provisional) {
+                self.set_deadline(slot, self.expiry_bucket_ms(session.timeout_ms));
             }
         }
     }
@@ -346,13 +347,13 @@ impl SessionTable {
 
     /// Returns the next batch of expired sessions. Each session is returned only once, and the
     /// caller is responsible for removing it.
-    pub fn expired(&mut self) -> Vec<i64> {
-        self.expired_until(|_| false)
+    pub fn take_expired(&mut self) -> Vec<i64> {
+        self.take_expired_until(|_| false)
     }
 
     /// Returns the next batch of expired sessions, stopping after the first one for which `is_last`
     /// returns true.
-    pub fn expired_until(&mut self, mut is_last: impl FnMut(i64) -> bool) -> Vec<i64> {
+    pub fn take_expired_until(&mut self, mut is_last: impl FnMut(i64) -> bool) -> Vec<i64> {
         let mut expired = Vec::new();
         for _ in 0..EXAMINED_MAX {
             if self.next_due_ms() != Some(0) {
@@ -386,7 +387,7 @@ impl SessionTable {
 
     /// Returns the sessions in ID order, starting at `first`, each with the milliseconds left until
     /// it expires.
-    pub fn from_id(&self, first: i64) -> impl Iterator<Item = (&Session, i64)> {
+    pub fn iter_from(&self, first: i64) -> impl Iterator<Item = (&SessionEntry, i64)> {
         let all = self.by_id.range(first..).map(|(_, slot)| &*self.slots[*slot]);
         all.map(|session| (session, session.deadline_ms - self.clock_ms))
     }
@@ -424,11 +425,11 @@ mod tests {
         assert!(table.touch(slot, 7, 250));
         for ms in (240..=490).step_by(10) {
             table.advance(at(ms));
-            assert!(table.expired().is_empty());
+            assert!(table.take_expired().is_empty());
         }
         table.advance(at(500));
-        assert_eq!(table.expired(), [7]);
-        assert!(table.expired().is_empty());
+        assert_eq!(table.take_expired(), [7]);
+        assert!(table.take_expired().is_empty());
         table.remove(7);
         assert!(!table.touch(slot, 7, 250));
     }
@@ -440,7 +441,7 @@ mod tests {
             table.add(7, timeout_ms);
         }
         run_clock(&mut table, 0, 500);
-        assert_eq!(table.expired(), [7]);
+        assert_eq!(table.take_expired(), [7]);
     }
 
     #[test]
@@ -450,7 +451,7 @@ mod tests {
         table.add(7, 100);
         table.advance(at(20));
         table.advance(at(1_000_000));
-        assert!(table.expired().is_empty());
+        assert!(table.take_expired().is_empty());
     }
 
     #[test]
@@ -459,22 +460,22 @@ mod tests {
         table.renew(7, 250);
         table.renew(7, 250);
         assert!(table.find(7).is_some() && table.iter().next().is_none());
-        table.disown();
+        table.detach_all();
         assert!(table.find(7).is_none(), "the session's createSession was never applied");
         table.renew(7, 250);
         table.add(7, 250);
         table.renew(7, 300);
-        table.disown();
+        table.detach_all();
         assert_eq!(table.iter().collect::<Vec<_>>(), [(7, 300)]);
     }
 
     #[test]
     fn ids_carry_the_tag_and_are_not_used_twice() {
         let mut table = SessionTable::new(100, 3, at(0));
-        let first = table.fresh_id();
+        let first = table.allocate_id();
         assert_eq!(first >> 56, 3);
         table.add(first + 1, 10);
-        assert_eq!(table.fresh_id(), first + 2);
+        assert_eq!(table.allocate_id(), first + 2);
     }
 
     /// Returns a table at 200 ms, when its `count` sessions are due. Each session's slot equals its
@@ -495,9 +496,9 @@ mod tests {
         let mut table = many(3 * EXPIRING_MAX as i64, |_| {});
         for _ in 0..3 {
             assert_eq!(table.next_due_ms(), Some(0));
-            let batch = table.expired();
+            let batch = table.take_expired();
             assert_eq!(batch.len(), EXPIRING_MAX);
-            assert_eq!((table.next_due_ms(), table.expired()), (None, Vec::new()));
+            assert_eq!((table.next_due_ms(), table.take_expired()), (None, Vec::new()));
             for id in batch {
                 table.remove(id);
             }
@@ -507,9 +508,9 @@ mod tests {
 
     #[test]
     fn live_sessions_change_their_bucket_in_batches() {
-        let mut table = many(3 * EXAMINED_MAX as i64, SessionTable::restart);
+        let mut table = many(3 * EXAMINED_MAX as i64, SessionTable::restart_timeouts);
         for due_ms in [0, 0, 200] {
-            assert!(table.expired().is_empty());
+            assert!(table.take_expired().is_empty());
             assert_eq!(table.next_due_ms(), Some(due_ms));
         }
     }
@@ -518,11 +519,11 @@ mod tests {
     #[test]
     fn a_session_that_was_closing_in_vain_expires_later() {
         let mut table = many(2, |table| table.find_mut(0).unwrap().closing = true);
-        assert_eq!(table.expired(), [1]);
-        table.disown();
-        table.restart();
+        assert_eq!(table.take_expired(), [1]);
+        table.detach_all();
+        table.restart_timeouts();
         run_clock(&mut table, 200, 400);
-        assert_eq!(table.expired(), [0, 1]);
+        assert_eq!(table.take_expired(), [0, 1]);
     }
 
     /// Goal: a learner, which never polls for expired sessions, retains no state for a removed
@@ -542,6 +543,6 @@ mod tests {
     #[test]
     fn a_report_touches_the_sessions_that_it_lists() {
         let mut table = many(3, |table| table.touch_reported(vec![(2, 150), (9, 150), (0, 150)]));
-        assert_eq!(table.expired(), [1]);
+        assert_eq!(table.take_expired(), [1]);
     }
 }

@@ -8,23 +8,23 @@ use std::collections::BTreeMap;
 use zk_wire::Acl;
 use zk_wire::jute::Reader;
 
-use super::permission_index::Grants;
+use super::permission_index::PermissionIndex;
 
 /// ACLs with at most this many entries are searched linearly instead of being indexed.
-pub const FEW: usize = 8;
+pub const UNINDEXED_ENTRIES_MAX: usize = 8;
 /// The table position of the open ACL.
 pub const OPEN: u32 = 0;
 
 #[derive(Debug)]
-struct Entry {
+struct InternedAcl {
     bytes: Box<[u8]>,
     list: Vec<Acl>,
-    grants: Option<Box<Grants>>,
+    grants: Option<Box<PermissionIndex>>,
     /// The number of znodes that use this ACL.
     uses: u64,
 }
 
-impl Entry {
+impl InternedAcl {
     /// Estimates the memory used by the decoded ACL and the two copies of its encoding.
     fn weight(&self) -> u64 {
         (3 * self.bytes.len() + 128 * (self.list.len() + 1)) as u64
@@ -34,7 +34,7 @@ impl Entry {
 /// A reference-counted table of distinct ACLs.
 #[derive(Debug)]
 pub struct AclTable {
-    entries: Vec<Option<Entry>>,
+    entries: Vec<Option<InternedAcl>>,
     by_bytes: BTreeMap<Box<[u8]>, u32>,
     free: Vec<u32>,
     open_bytes: Vec<u8>,
@@ -74,8 +74,9 @@ impl AclTable {
     fn insert(&mut self, bytes: &[u8]) -> u32 {
         let list = Acl::decode_list(&mut Reader::new(bytes)).expect("the ACL was validated");
         let list = list.unwrap_or_default();
-        let grants = (list.len() > FEW).then(|| Box::new(Grants::of(&list)));
-        let entry = Entry { bytes: bytes.into(), list, grants, uses: 0 };
+        let grants =
+            (list.len() > UNINDEXED_ENTRIES_MAX).then(|| Box::new(PermissionIndex::new(&list)));
+        let entry = InternedAcl { bytes: bytes.into(), list, grants, uses: 0 };
         let number = match self.free.pop() {
             Some(number) => {
                 self.entries[number as usize] = Some(entry);
@@ -90,7 +91,7 @@ impl AclTable {
         number
     }
 
-    fn entry(&self, number: u32) -> &Entry {
+    fn entry(&self, number: u32) -> &InternedAcl {
         self.entries[number as usize].as_ref().expect("the ACL is in the table")
     }
 
@@ -100,7 +101,7 @@ impl AclTable {
     }
 
     /// Returns the permission index of an ACL, or `None` if the ACL is too short to need one.
-    pub fn grants(&self, number: u32) -> Option<&Grants> {
+    pub fn grants(&self, number: u32) -> Option<&PermissionIndex> {
         self.entry(number).grants.as_deref()
     }
 
@@ -110,7 +111,7 @@ impl AclTable {
     }
 
     /// Increments the reference count of an ACL.
-    pub fn hold(&mut self, number: u32) {
+    pub fn acquire(&mut self, number: u32) {
         let entry = self.entries[number as usize].as_mut().expect("the ACL is in the table");
         if entry.uses == 0 {
             self.weight += entry.weight();

@@ -7,14 +7,14 @@
 use zk_wire::{Code, Op, StatPersisted, Zxid, path};
 
 use super::data_tree::DataTree;
-use super::digest::{crc_of, digested, node_digest};
-use super::znode::{CONTAINER_OWNER, Kind, NIL, NULL_DATA, ROOT, Znode};
+use super::digest::{crc_of, is_digested, node_digest};
+use super::znode::{CONTAINER_OWNER, NIL, NULL_DATA, ROOT, Znode, ZnodeKind};
 use crate::txn::CreateTxn;
 
 impl DataTree {
     /// Creates the tree of a new database, with the root and the three reserved znodes.
     pub fn fresh(seed: u64, emulate_353: bool) -> DataTree {
-        let mut tree = DataTree::bare(seed, emulate_353);
+        let mut tree = DataTree::empty(seed, emulate_353);
         let zero = StatPersisted::default();
         let mut config = Vec::new();
         let read = zk_wire::Acl::new(zk_wire::perms::READ, "world", "anyone");
@@ -77,7 +77,7 @@ impl DataTree {
             data_length: data.map_or(NULL_DATA, |data| data.len() as u32),
             crc: crc_of(path, data),
             generation: self.cursor.generation(),
-            ..Znode::alone(stat, parent, acl)
+            ..Znode::unlinked(stat, parent, acl)
         };
 
         let number = self.nodes.insert(&node);
@@ -85,28 +85,28 @@ impl DataTree {
             self.index.insert(self.hash(path), number);
             self.link(parent, number);
         }
-        self.enroll(number, &node, path.as_bytes());
+        self.register_znode(number, &node, path.as_bytes());
         number
     }
 
     /// Adds a znode to the tree digest, the size totals and the auxiliary tables.
     #[inline]
-    pub(super) fn enroll(&mut self, number: u32, node: &Znode, path: &[u8]) {
-        if digested(path) {
+    pub(super) fn register_znode(&mut self, number: u32, node: &Znode, path: &[u8]) {
+        if is_digested(path) {
             self.digest = self.digest.wrapping_add(node_digest(node.crc, &node.stat));
         }
-        match Kind::of(node.stat.ephemeral_owner, self.emulate_353) {
-            Kind::Persistent => {}
-            Kind::Ephemeral(session) => {
+        match ZnodeKind::from_owner(node.stat.ephemeral_owner, self.emulate_353) {
+            ZnodeKind::Persistent => {}
+            ZnodeKind::Ephemeral(session) => {
                 self.ephemerals.entry(session).or_default().add(number, 1);
                 self.ephemeral_count += 1;
             }
-            kind @ (Kind::Container | Kind::Ttl(_)) => {
-                self.ttls_seen += u64::from(matches!(kind, Kind::Ttl(_)));
+            kind @ (ZnodeKind::Container | ZnodeKind::Ttl(_)) => {
+                self.ttls_seen += u64::from(matches!(kind, ZnodeKind::Ttl(_)));
                 self.reapable.insert(number);
             }
         }
-        self.acls.hold(node.acl);
+        self.acls.acquire(node.acl);
         self.content_bytes += (path.len() + node.data_bytes()) as u64;
         self.shared_path_bytes += self.shared_path_bytes_of(node, path);
     }
@@ -144,7 +144,7 @@ impl DataTree {
 
         let ephemeral_owner = match txn.op {
             Op::CREATE_CONTAINER => CONTAINER_OWNER,
-            Op::CREATE_TTL => Kind::ttl_owner(txn.ttl_ms.clamp(1, super::znode::TTL_MAX_MS)),
+            Op::CREATE_TTL => ZnodeKind::ttl_owner(txn.ttl_ms.clamp(1, super::znode::TTL_MAX_MS)),
             _ if txn.ephemeral => session,
             _ => 0,
         };
@@ -160,12 +160,12 @@ impl DataTree {
         let name = path::name(&txn.path);
         let number = self.insert(parent, &txn.path, name, txn.data, acl, &stat);
         if txn.ephemeral {
-            self.claim_one(number, session);
+            self.reclassify_ephemeral(number, session);
         }
 
         let bytes = txn.data.map_or(0, <[u8]>::len);
         self.quota_created(&txn.path);
-        self.account(&txn.path, 1, bytes as i64);
+        self.adjust_quota_usage(&txn.path, 1, bytes as i64);
         Ok(number)
     }
 
@@ -190,16 +190,16 @@ impl DataTree {
             self.delete_descendants(number, path, zxid);
         }
 
-        self.take_image(number);
+        self.save_for_snapshot(number);
         let node = self.nodes.get(number);
-        if digested(path) {
+        if is_digested(path) {
             self.digest = self.digest.wrapping_sub(node_digest(node.crc, &node.stat));
         }
         let data_bytes = node.data_bytes();
-        match self.kind_by(number, node.stat.ephemeral_owner) {
-            Kind::Persistent => {}
-            Kind::Ephemeral(session) => self.disown(session, number),
-            Kind::Container | Kind::Ttl(_) => {
+        match self.kind_with_owner(number, node.stat.ephemeral_owner) {
+            ZnodeKind::Persistent => {}
+            ZnodeKind::Ephemeral(session) => self.disown(session, number),
+            ZnodeKind::Container | ZnodeKind::Ttl(_) => {
                 self.reapable.remove(&number);
             }
         }
@@ -211,7 +211,7 @@ impl DataTree {
 
         self.content_bytes -= (path.len() + data_bytes) as u64;
         self.shared_path_bytes -= self.shared_path_bytes_of(&node, path.as_bytes());
-        self.account(path, -1, -(data_bytes as i64));
+        self.adjust_quota_usage(path, -1, -(data_bytes as i64));
         self.quota_deleted(path);
         Ok(node.acl)
     }
@@ -258,7 +258,7 @@ impl DataTree {
             node.stat.mtime_ms = time_ms;
         });
         let bytes = data.map_or(0, <[u8]>::len);
-        self.account(path, 0, bytes as i64 - before as i64);
+        self.adjust_quota_usage(path, 0, bytes as i64 - before as i64);
         Ok(number)
     }
 

@@ -15,15 +15,15 @@ const NO_BLOCK: u32 = u32::MAX;
 
 /// A handle to a block in the arena.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Block(u32);
+pub struct BlockHandle(u32);
 
-impl Block {
+impl BlockHandle {
     /// The zero-length block, which uses no memory.
-    pub const NONE: Block = Block(NO_BLOCK);
+    pub const NONE: BlockHandle = BlockHandle(NO_BLOCK);
 }
 
 #[derive(Debug)]
-struct Chunk {
+struct ArenaChunk {
     bytes: Box<[u8]>,
     class: u16,
     /// The number of blocks in use.
@@ -38,8 +38,8 @@ struct Chunk {
 
 /// An allocator that groups blocks by size class.
 #[derive(Debug, Default)]
-pub struct Arena {
-    chunks: Vec<Chunk>,
+pub struct BlockArena {
+    chunks: Vec<ArenaChunk>,
     /// For each size class, the chunks that may have free blocks.
     available: Vec<Vec<u32>>,
     /// The indexes of the empty chunks.
@@ -63,16 +63,16 @@ fn class_of(length: usize) -> (usize, usize) {
     (128 + doubling as usize * 8 + steps, (1024 << doubling) + steps * step)
 }
 
-impl Arena {
+impl BlockArena {
     /// Returns the arena's memory usage in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// Allocates a block of at least `length` bytes. The block may contain stale data.
-    pub fn alloc(&mut self, length: usize) -> Block {
+    pub fn alloc(&mut self, length: usize) -> BlockHandle {
         if length == 0 {
-            return Block::NONE;
+            return BlockHandle::NONE;
         }
         if length > SMALL_MAX {
             return self.alloc_large(length);
@@ -105,7 +105,7 @@ impl Arena {
             chunk.is_available = false;
             self.available[class].pop();
         }
-        Block(number * CHUNK_UNITS + offset)
+        BlockHandle(number * CHUNK_UNITS + offset)
     }
 
     fn open_chunk(&mut self, class: usize) -> u32 {
@@ -127,7 +127,7 @@ impl Arena {
 
     fn add_chunk(&mut self, bytes: Box<[u8]>) -> u32 {
         self.bytes += bytes.len();
-        let chunk = Chunk {
+        let chunk = ArenaChunk {
             bytes,
             class: 0,
             live: 0,
@@ -139,13 +139,13 @@ impl Arena {
         (self.chunks.len() - 1) as u32
     }
 
-    pub(super) fn add_stock(&mut self, bytes: Vec<u8>) {
+    pub(super) fn add_preallocated(&mut self, bytes: Vec<u8>) {
         assert_eq!(bytes.len(), CHUNK_BYTES, "a preallocated chunk must be filled before use");
         let number = self.add_chunk(bytes.into());
         self.spare.push(number);
     }
 
-    pub(super) fn drop_stock(&mut self) {
+    pub(super) fn free_preallocated(&mut self) {
         for number in &self.spare {
             self.bytes -= std::mem::take(&mut self.chunks[*number as usize].bytes).len();
         }
@@ -155,7 +155,7 @@ impl Arena {
         self.chunks.len() - self.spare.len()
     }
 
-    fn alloc_large(&mut self, length: usize) -> Block {
+    fn alloc_large(&mut self, length: usize) -> BlockHandle {
         let bytes = vec![0; length].into_boxed_slice();
         self.bytes += length;
         let number = match self.large_free.pop() {
@@ -168,12 +168,12 @@ impl Arena {
                 (self.large.len() - 1) as u32
             }
         };
-        Block(number | LARGE_BIT)
+        BlockHandle(number | LARGE_BIT)
     }
 
     /// Frees a block. `length` must be in the size class that the block was allocated with.
-    pub fn free(&mut self, block: Block, length: usize) {
-        if block == Block::NONE {
+    pub fn free(&mut self, block: BlockHandle, length: usize) {
+        if block == BlockHandle::NONE {
             return;
         }
         if block.0 & LARGE_BIT != 0 {
@@ -221,10 +221,10 @@ impl Arena {
 
     /// Returns the first `length` bytes of a block.
     #[inline(always)]
-    pub fn get(&self, block: Block, length: usize) -> &[u8] {
+    pub fn get(&self, block: BlockHandle, length: usize) -> &[u8] {
         if block.0 & LARGE_BIT != 0 {
             return match block {
-                Block::NONE => &[],
+                BlockHandle::NONE => &[],
                 _ => &self.large[(block.0 & !LARGE_BIT) as usize][..length],
             };
         }
@@ -234,8 +234,8 @@ impl Arena {
 
     /// Returns the first `length` bytes of a block for writing.
     #[inline]
-    pub fn get_mut(&mut self, block: Block, length: usize) -> &mut [u8] {
-        if block == Block::NONE {
+    pub fn get_mut(&mut self, block: BlockHandle, length: usize) -> &mut [u8] {
+        if block == BlockHandle::NONE {
             return &mut [];
         }
         if block.0 & LARGE_BIT != 0 {
@@ -258,7 +258,7 @@ impl Arena {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hash::Rng;
+    use crate::hash::SeededRng;
 
     #[test]
     fn classes_hold_their_lengths() {
@@ -275,9 +275,9 @@ mod tests {
     /// Goal: blocks never overlap, regardless of the order in which they are allocated and freed.
     #[test]
     fn random_use_keeps_every_byte() {
-        let mut arena = Arena::default();
-        let mut rng = Rng::new(1);
-        let mut live: Vec<(Block, usize, u8)> = Vec::new();
+        let mut arena = BlockArena::default();
+        let mut rng = SeededRng::new(1);
+        let mut live: Vec<(BlockHandle, usize, u8)> = Vec::new();
         for round in 0..60_000u32 {
             if live.len() > 2000 || (round % 3 == 0 && !live.is_empty()) {
                 let at = rng.below(live.len() as u64) as usize;

@@ -13,7 +13,7 @@ use crate::hash::hash;
 
 /// The contents of a snapshot's first piece.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Head {
+pub struct SnapshotHeader {
     /// The last transaction that the snapshot includes.
     pub zxid: Zxid,
     digest: u64,
@@ -23,8 +23,8 @@ pub struct Head {
 
 /// The state that is needed to rebuild a tree while a snapshot is being read.
 #[derive(Debug, Default)]
-pub struct Assembly {
-    head: Option<Head>,
+pub struct SnapshotAssembler {
+    head: Option<SnapshotHeader>,
     /// The ID and timeout of each session, with timeouts in milliseconds.
     pub sessions: Vec<(i64, i32)>,
     acls: std::collections::BTreeMap<u32, u32>,
@@ -115,14 +115,14 @@ impl From<DecodeError> for AssemblyError {
     }
 }
 
-impl Assembly {
+impl SnapshotAssembler {
     /// Returns the snapshot's header, or `None` if no piece has been read yet.
-    pub fn head(&self) -> Option<Head> {
+    pub fn head(&self) -> Option<SnapshotHeader> {
         self.head
     }
 
     /// Adds the next piece to `tree`, which must start out empty. An error leaves it unusable.
-    pub fn piece(&mut self, tree: &mut DataTree, bytes: &[u8]) -> Result<(), AssemblyError> {
+    pub fn add_piece(&mut self, tree: &mut DataTree, bytes: &[u8]) -> Result<(), AssemblyError> {
         let (tag, rest) = bytes.split_first().ok_or(AssemblyError::EmptyPiece)?;
         let mut reader = Reader::new(rest);
         if self.ended || (self.head.is_none() != (*tag == b'H')) {
@@ -167,7 +167,7 @@ impl Assembly {
         if format != FORMAT {
             return Err(AssemblyError::UnsupportedFormat(format));
         }
-        let head = Head {
+        let head = SnapshotHeader {
             zxid: Zxid(reader.long("zxid")?),
             digest: reader.long("digest")? as u64,
             slots: reader.int("slots")? as u32,
@@ -211,8 +211,13 @@ impl Assembly {
 
             let block = tree.arena.alloc(bytes);
             tree.arena.get_mut(block, bytes).copy_from_slice(content);
-            let node =
-                Znode { block, name_length, data_length, crc, ..Znode::alone(&stat, parent, acl) };
+            let node = Znode {
+                block,
+                name_length,
+                data_length,
+                crc,
+                ..Znode::unlinked(&stat, parent, acl)
+            };
             if !tree.nodes.insert_at(number, &node) {
                 return Err(AssemblyError::DuplicateZnode(number));
             }
@@ -239,7 +244,7 @@ impl Assembly {
         self.attached[word] |= 1 << (number % 64);
         self.attached_count += 1;
         if number == ROOT {
-            tree.enroll(ROOT, &tree.node(ROOT), b"");
+            tree.register_znode(ROOT, &tree.node(ROOT), b"");
             return;
         }
         self.batch.push(number);
@@ -266,7 +271,7 @@ impl Assembly {
             self.path.extend_from_slice(path.as_bytes());
             self.path.push(b'/');
             self.path.extend_from_slice(tree.name_bytes(*number));
-            tree.enroll(*number, &node, &self.path);
+            tree.register_znode(*number, &node, &self.path);
             self.hashes.push(hash(tree.seed, &self.path));
         }
 
@@ -295,7 +300,7 @@ impl Assembly {
         self.link_batch(tree);
         tree.index = std::mem::take(&mut self.index).finish();
         tree.nodes.link_free();
-        tree.drop_stock();
+        tree.free_preallocated();
 
         if tree.digest != head.digest {
             return Err(AssemblyError::WrongDigest { actual: tree.digest, expected: head.digest });
@@ -344,12 +349,12 @@ mod tests {
         tree.snapshot_begin(std::iter::empty(), |piece| head.push(piece.to_vec()));
         assert!(tree.snapshot_slice(1 << 20, &mut piece));
         let loads = |piece: &[u8]| {
-            let mut copy = DataTree::bare(2, false);
-            let mut assembly = Assembly::default();
+            let mut copy = DataTree::empty(2, false);
+            let mut assembly = SnapshotAssembler::default();
             for piece in &head {
-                assembly.piece(&mut copy, piece).unwrap();
+                assembly.add_piece(&mut copy, piece).unwrap();
             }
-            assembly.piece(&mut copy, piece).is_ok()
+            assembly.add_piece(&mut copy, piece).is_ok()
         };
         assert!(loads(&piece));
         let end = piece.len();

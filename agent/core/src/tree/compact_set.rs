@@ -203,7 +203,7 @@ impl CompactSet {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hash::Rng;
+    use crate::hash::SeededRng;
     use std::collections::BTreeMap;
 
     /// Goal: the set behaves like an ordinary map at both small and large sizes.
@@ -211,7 +211,7 @@ mod tests {
     fn agrees_with_a_map() {
         for bound in [3u64, 40, 5000] {
             let (mut set, mut model) = (CompactSet::default(), BTreeMap::<u32, u32>::new());
-            let mut rng = Rng::new(bound);
+            let mut rng = SeededRng::new(bound);
             for _ in 0..60_000 {
                 let key = rng.below(bound) as u32;
                 let marks = 1 + rng.below(15) as u32;

@@ -6,21 +6,21 @@ pub(super) const SLICE_SLOTS_MAX: u32 = 1 << 16;
 
 /// The progress of the running snapshot or database transfer.
 #[derive(Debug, Default)]
-pub struct Cursor {
+pub struct SnapshotCursor {
     pub(super) generation: u8,
     /// The oldest generation that any znode can have. The next generation must not equal it.
     pub(super) oldest: u8,
     pub(super) active: bool,
     /// Whether the output is a database transfer in ZooKeeper's format.
-    pub(super) wire: bool,
-    pub(super) at: u32,
+    pub(super) is_transfer: bool,
+    pub(super) position: u32,
     pub(super) end: u32,
-    pub(super) taken: u32,
+    pub(super) znodes_written: u32,
     /// The encoded previous states of znodes that changed before the cursor reached them.
-    pub(super) images: Vec<u8>,
+    pub(super) saved_znodes: Vec<u8>,
 }
 
-impl Cursor {
+impl SnapshotCursor {
     /// Returns the generation of znodes that the running snapshot has written or must skip.
     pub fn generation(&self) -> u8 {
         self.generation
@@ -30,16 +30,16 @@ impl Cursor {
     pub(super) fn finish(&mut self) {
         self.active = false;
         self.oldest = self.generation;
-        self.images = Vec::new();
+        self.saved_znodes = Vec::new();
     }
 
     pub(super) fn begin(&mut self, end: u32, wire: bool) {
         assert!(!self.active, "a snapshot is already running");
         self.generation = self.generation.wrapping_add(1);
         self.active = true;
-        self.wire = wire;
-        self.at = 0;
+        self.is_transfer = wire;
+        self.position = 0;
         self.end = end;
-        self.taken = 0;
+        self.znodes_written = 0;
     }
 }

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use zk_wire::Zxid;
 
 use super::acl_table::AclTable;
-use super::arena::Arena;
+use super::arena::BlockArena;
 use super::compact_set::CompactSet;
-use super::cursor::Cursor;
+use super::cursor::SnapshotCursor;
 use super::index::PathIndex;
-use super::quota_table::Quotas;
-use super::slab::Slab;
+use super::quota_table::QuotaTable;
+use super::slab::ZnodeSlab;
 use super::znode::{NIL, NULL_DATA, ROOT, Znode};
 use crate::hash::hash;
 
@@ -21,9 +21,9 @@ use crate::hash::hash;
 #[derive(Debug)]
 pub struct DataTree {
     pub(super) seed: u64,
-    pub(super) nodes: Slab,
+    pub(super) nodes: ZnodeSlab,
     pub(super) index: PathIndex,
-    pub(super) arena: Arena,
+    pub(super) arena: BlockArena,
     pub acls: AclTable,
     pub(super) ephemerals: BTreeMap<i64, CompactSet>,
     pub(super) ephemeral_count: usize,
@@ -33,13 +33,13 @@ pub struct DataTree {
     pub(super) unordered: BTreeSet<u32>,
     /// The number of TTL znodes that this tree has ever contained.
     pub(super) ttls_seen: u64,
-    pub quotas: Quotas,
+    pub quotas: QuotaTable,
     pub(super) digest: u64,
     pub(super) content_bytes: u64,
     /// The part of `content_bytes` that does not count toward the weight.
     pub(super) shared_path_bytes: u64,
     pub(super) emulate_353: bool,
-    pub(super) cursor: Cursor,
+    pub(super) cursor: SnapshotCursor,
     pub(super) last_zxid: Zxid,
     /// Whether the transactions being applied may already be part of a fuzzy snapshot.
     pub replaying: bool,
@@ -47,24 +47,24 @@ pub struct DataTree {
 
 impl DataTree {
     /// Creates a tree without any znodes, not even the root, for loading a snapshot.
-    pub fn bare(seed: u64, emulate_353: bool) -> DataTree {
+    pub fn empty(seed: u64, emulate_353: bool) -> DataTree {
         DataTree {
             seed,
-            nodes: Slab::default(),
+            nodes: ZnodeSlab::default(),
             index: PathIndex::default(),
-            arena: Arena::default(),
+            arena: BlockArena::default(),
             acls: AclTable::default(),
             ephemerals: BTreeMap::new(),
             ephemeral_count: 0,
             reapable: BTreeSet::new(),
             unordered: BTreeSet::new(),
             ttls_seen: 0,
-            quotas: Quotas::default(),
+            quotas: QuotaTable::default(),
             digest: 0,
             content_bytes: 1,
             shared_path_bytes: 0,
             emulate_353,
-            cursor: Cursor::default(),
+            cursor: SnapshotCursor::default(),
             last_zxid: Zxid::ZERO,
             replaying: false,
         }
@@ -76,7 +76,7 @@ impl DataTree {
     }
 
     /// Records that a transaction has been fully applied.
-    pub fn applied(&mut self, zxid: Zxid) {
+    pub fn mark_applied(&mut self, zxid: Zxid) {
         self.last_zxid = self.last_zxid.max(zxid);
     }
 
@@ -109,7 +109,9 @@ impl DataTree {
     }
 
     /// Iterates over the ephemeral znodes, grouped by session in ascending order of session ID.
-    pub fn owners(&self) -> impl Iterator<Item = (i64, impl Iterator<Item = u32> + '_)> + '_ {
+    pub fn ephemerals_by_session(
+        &self,
+    ) -> impl Iterator<Item = (i64, impl Iterator<Item = u32> + '_)> + '_ {
         self.ephemerals
             .iter()
             .map(|(session, set)| (*session, set.iter().map(|(number, _)| number)))

@@ -13,7 +13,7 @@ static FRESH: LazyLock<Hasher> = LazyLock::new(Hasher::new);
 
 /// Returns whether the znode at `path` is included in the tree digest.
 #[inline]
-pub fn digested(path: impl AsRef<[u8]>) -> bool {
+pub fn is_digested(path: impl AsRef<[u8]>) -> bool {
     !path.as_ref().starts_with(b"/zookeeper/")
 }
 

@@ -10,11 +10,11 @@ const SLOTS_MIN: usize = 8;
 /// A map from path hashes to the numbers of znodes or watched paths.
 #[derive(Debug)]
 pub struct PathIndex {
-    shards: Vec<Shard>,
+    shards: Vec<IndexShard>,
 }
 
 #[derive(Debug, Default)]
-struct Shard {
+struct IndexShard {
     /// Each slot contains `hash << 32 | (number + 1)`, or 0 if it is empty.
     slots: Vec<u64>,
     used: usize,
@@ -28,7 +28,7 @@ fn home(slot: u64, slots: usize) -> usize {
     (((slot >> 32) * slots as u64) >> 32) as usize
 }
 
-impl Shard {
+impl IndexShard {
     fn insert(&mut self, slot: u64) {
         if (self.used + 1) * 8 > self.slots.len() * 7 {
             self.resize((self.slots.len() * 3 / 2).max(SLOTS_MIN));
@@ -79,7 +79,7 @@ impl Shard {
 impl Default for PathIndex {
     fn default() -> PathIndex {
         let mut shards = Vec::new();
-        shards.resize_with(1 << SHARD_BITS, Shard::default);
+        shards.resize_with(1 << SHARD_BITS, IndexShard::default);
         PathIndex { shards }
     }
 }
@@ -184,7 +184,7 @@ impl IndexBuilder {
         let fill = |mut slots: Vec<u64>| {
             entries.append(&mut slots);
             slots.resize(self.slots, 0);
-            let mut shard = Shard { slots, used: 0 };
+            let mut shard = IndexShard { slots, used: 0 };
             for slot in entries.drain(..) {
                 shard.insert(slot);
             }
@@ -197,7 +197,7 @@ impl IndexBuilder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hash::{Rng, hash};
+    use crate::hash::{SeededRng, hash};
     use std::collections::BTreeMap;
 
     /// Goal: a shard that gets far more than its share grows, and an empty one can be used.
@@ -222,7 +222,7 @@ mod tests {
     fn agrees_with_a_map() {
         let mut index = PathIndex::default();
         let mut model: BTreeMap<u32, u64> = BTreeMap::new();
-        let mut rng = Rng::new(3);
+        let mut rng = SeededRng::new(3);
         for _ in 0..200_000 {
             let number = rng.below(20_000) as u32;
             // Mask most of the hash to force long probe sequences.

@@ -5,23 +5,23 @@
 use std::collections::BTreeMap;
 
 use super::data_tree::DataTree;
-use super::znode::Kind;
+use super::znode::ZnodeKind;
 
 impl DataTree {
-    pub fn kind(&self, number: u32) -> Kind {
-        self.kind_by(number, self.nodes.get(number).stat.ephemeral_owner)
+    pub fn kind(&self, number: u32) -> ZnodeKind {
+        self.kind_with_owner(number, self.nodes.get(number).stat.ephemeral_owner)
     }
 
     /// Returns a znode's stat in the form that is sent to clients.
     #[inline]
     pub fn stat(&self, number: u32) -> zk_wire::Stat {
         let node = self.nodes.get(number);
-        node.stat(self.kind_by(number, node.stat.ephemeral_owner))
+        node.stat(self.kind_with_owner(number, node.stat.ephemeral_owner))
     }
 
     /// Returns whether `number` is an ephemeral znode of `session`. The slot may have been freed.
     pub fn is_ephemeral_of(&self, number: u32, session: i64) -> bool {
-        self.node(number).live && self.kind(number) == Kind::Ephemeral(session)
+        self.node(number).live && self.kind(number) == ZnodeKind::Ephemeral(session)
     }
 
     /// Returns whether the tree has contained a TTL znode at any time since it was loaded.
@@ -30,25 +30,25 @@ impl DataTree {
     }
 
     #[inline]
-    pub(super) fn kind_by(&self, number: u32, owner: i64) -> Kind {
-        match Kind::of(owner, self.emulate_353) {
-            Kind::Ttl(_) if !self.reapable.contains(&number) => Kind::Ephemeral(owner),
+    pub(super) fn kind_with_owner(&self, number: u32, owner: i64) -> ZnodeKind {
+        match ZnodeKind::from_owner(owner, self.emulate_353) {
+            ZnodeKind::Ttl(_) if !self.reapable.contains(&number) => ZnodeKind::Ephemeral(owner),
             kind => kind,
         }
     }
 
     /// Reclassifies apparent TTL znodes as ephemeral if their owner is one of `sessions`. Session
     /// IDs issued by a ZooKeeper server with ID 255 can look like an encoded TTL.
-    pub fn claim(&mut self, sessions: &BTreeMap<i64, i32>) {
+    pub fn reclassify_ephemerals(&mut self, sessions: &BTreeMap<i64, i32>) {
         let owners = self.reapable().map(|number| (number, self.node(number).stat.ephemeral_owner));
         let owned: Vec<_> = owners.filter(|(_, owner)| sessions.contains_key(owner)).collect();
         for (number, session) in owned {
-            self.claim_one(number, session);
+            self.reclassify_ephemeral(number, session);
         }
     }
 
-    pub(super) fn claim_one(&mut self, number: u32, session: i64) {
-        if let Kind::Ttl(_) = self.kind_by(number, session) {
+    pub(super) fn reclassify_ephemeral(&mut self, number: u32, session: i64) {
+        if let ZnodeKind::Ttl(_) = self.kind_with_owner(number, session) {
             self.reapable.remove(&number);
             self.ttls_seen -= 1;
             self.ephemerals.entry(session).or_default().add(number, 1);

@@ -27,6 +27,6 @@ pub mod assembly;
 pub mod watch_table;
 
 pub use data_tree::DataTree;
-pub use traversal::Warmer;
+pub use traversal::ZnodePrefetcher;
 pub use watch_table::WatchTable;
-pub use znode::Kind;
+pub use znode::ZnodeKind;

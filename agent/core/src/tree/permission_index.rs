@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use zk_wire::Acl;
 
-use crate::ip::{self, Network};
+use crate::ip::{self, IpNetwork};
 
 /// The permissions that an ACL grants to each identity and network. Both tables are sorted and have
 /// unique keys.
 #[derive(Debug)]
-pub struct Grants {
+pub struct PermissionIndex {
     /// For each identity, the index of one of its ACL entries and its combined permissions.
     ids: Vec<(u32, i32)>,
-    networks: Vec<(Network, i32)>,
+    networks: Vec<(IpNetwork, i32)>,
     /// The distinct prefix lengths of the networks.
     bits: Vec<u8>,
     /// The combined permissions of all `sasl` entries.
@@ -37,15 +37,15 @@ fn merged<T, K: Ord>(mut table: Vec<(T, i32)>, key: impl Fn(&T) -> K) -> Vec<(T,
     table
 }
 
-impl Grants {
-    pub fn of(list: &[Acl]) -> Grants {
+impl PermissionIndex {
+    pub fn new(list: &[Acl]) -> PermissionIndex {
         let of_scheme = |scheme| list.iter().filter(move |acl| acl.id.scheme() == scheme);
         let ids = (0..).zip(list).map(|(index, acl)| (index, acl.perms));
         let networks = of_scheme("ip")
             .flat_map(|acl| ip::networks_of_rule(acl.id.id()).map(|network| (network, acl.perms)));
         let networks = merged(networks.collect(), |network| *network);
         let bits: BTreeSet<u8> = networks.iter().map(|(network, _)| network.bits).collect();
-        Grants {
+        PermissionIndex {
             ids: merged(ids.collect(), |index| identity_at(list, *index)),
             networks,
             bits: bits.into_iter().collect(),

@@ -5,7 +5,7 @@
 
 use super::arena::CHUNK_BYTES;
 use super::data_tree::DataTree;
-use super::slab::{CHUNK, Slot};
+use super::slab::{CHUNK, ZnodeSlot};
 
 /// The maximum number of chunks of each kind to preallocate at once. One znode with a high number
 /// can grow the slab to its final size, after which no more slab chunks are needed.
@@ -13,19 +13,19 @@ const CHUNKS_MAX: usize = 16;
 
 /// Memory chunks for the arena and the slab, which are either all reserved or all initialized.
 #[derive(Debug, Default)]
-pub struct Stock {
+pub struct PreallocatedChunks {
     values: Vec<Vec<u8>>,
-    slots: Vec<Vec<Slot>>,
+    slots: Vec<Vec<ZnodeSlot>>,
 }
 
-impl Stock {
+impl PreallocatedChunks {
     /// Initializes every chunk, which makes the kernel allocate its pages.
     pub fn fill(&mut self) {
         for chunk in &mut self.values {
             chunk.resize(CHUNK_BYTES, 0);
         }
         for chunk in &mut self.slots {
-            chunk.resize(CHUNK, Slot::FREE);
+            chunk.resize(CHUNK, ZnodeSlot::FREE);
         }
     }
 }
@@ -33,12 +33,16 @@ impl Stock {
 impl DataTree {
     /// Moves `chunks` into the tree and runs `load`. Then reserves as many new chunks as `load`
     /// used, which the caller must fill before the next call.
-    pub fn with_stock<T>(&mut self, chunks: &mut Stock, load: impl FnOnce(&mut Self) -> T) -> T {
+    pub fn with_preallocated<T>(
+        &mut self,
+        chunks: &mut PreallocatedChunks,
+        load: impl FnOnce(&mut Self) -> T,
+    ) -> T {
         for chunk in chunks.values.drain(..) {
-            self.arena.add_stock(chunk);
+            self.arena.add_preallocated(chunk);
         }
         for chunk in chunks.slots.drain(..) {
-            self.nodes.add_stock(chunk);
+            self.nodes.add_preallocated(chunk);
         }
 
         let values_before = self.arena.chunks_in_use();
@@ -53,9 +57,9 @@ impl DataTree {
     }
 
     /// Frees the preallocated chunks that were not used.
-    pub(super) fn drop_stock(&mut self) {
-        self.arena.drop_stock();
-        self.nodes.drop_stock();
+    pub(super) fn free_preallocated(&mut self) {
+        self.arena.free_preallocated();
+        self.nodes.free_preallocated();
     }
 }
 
@@ -65,7 +69,7 @@ mod tests {
 
     use super::*;
     use crate::tree::acl_table::OPEN;
-    use crate::tree::assembly::Assembly;
+    use crate::tree::assembly::SnapshotAssembler;
 
     /// Goal: preallocation does not affect the loaded tree, and leaves no unused memory behind.
     #[test]
@@ -85,14 +89,14 @@ mod tests {
         }
         tree.snapshot_end(&mut piece);
         pieces.push(piece);
-        let mut copy = DataTree::bare(2, false);
-        let mut assembly = Assembly::default();
-        let mut stock = Stock::default();
+        let mut copy = DataTree::empty(2, false);
+        let mut assembly = SnapshotAssembler::default();
+        let mut stock = PreallocatedChunks::default();
         let mut filled = (0, 0);
         for piece in &pieces {
             stock.fill();
             filled = (filled.0 + stock.values.len(), filled.1 + stock.slots.len());
-            copy.with_stock(&mut stock, |copy| assembly.piece(copy, piece)).unwrap();
+            copy.with_preallocated(&mut stock, |copy| assembly.add_piece(copy, piece)).unwrap();
         }
         assert_eq!(filled, (tree.arena.chunks_in_use(), tree.nodes.chunks_in_use()));
         assert_eq!(copy.arena.bytes(), tree.arena.bytes());
@@ -110,14 +114,16 @@ mod tests {
         for number in 1..=count {
             tree.load(&format!("/{number}"), None, OPEN, &StatPersisted::default()).unwrap();
         }
-        let mut copy = DataTree::bare(2, false);
-        let mut assembly = Assembly::default();
-        tree.snapshot_begin(std::iter::empty(), |piece| assembly.piece(&mut copy, piece).unwrap());
+        let mut copy = DataTree::empty(2, false);
+        let mut assembly = SnapshotAssembler::default();
+        tree.snapshot_begin(std::iter::empty(), |piece| {
+            assembly.add_piece(&mut copy, piece).unwrap()
+        });
         tree.set_data(&format!("/{count}"), None, 1, Zxid(1), 0).unwrap();
-        let mut stock = Stock::default();
+        let mut stock = PreallocatedChunks::default();
         let mut piece = Vec::new();
         tree.snapshot_slice(1000, &mut piece);
-        copy.with_stock(&mut stock, |copy| assembly.piece(copy, &piece)).unwrap();
+        copy.with_preallocated(&mut stock, |copy| assembly.add_piece(copy, &piece)).unwrap();
         assert!(copy.nodes.slots() as usize > count && stock.slots.len() <= CHUNKS_MAX);
     }
 }

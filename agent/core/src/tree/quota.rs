@@ -17,13 +17,13 @@ const STATS: &str = "zookeeper_stats";
 
 /// The values in a quota's limits or stats znode. A value of -1 means unset.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Track {
+pub struct QuotaValues {
     values: BTreeMap<String, i64>,
 }
 
-impl Track {
+impl QuotaValues {
     /// Parses text such as `count=5,bytes=-1=;byteHardLimit=100`. Any key may be omitted.
-    pub fn parse(text: &[u8]) -> Track {
+    pub fn parse(text: &[u8]) -> QuotaValues {
         let text = String::from_utf8_lossy(text);
         let mut values = BTreeMap::new();
         for part in text.split([',', ';']).filter(|part| !part.is_empty()) {
@@ -32,12 +32,12 @@ impl Track {
             let value = pieces.next().unwrap_or("").parse().unwrap_or(-1);
             values.insert(key.to_owned(), value);
         }
-        Track { values }
+        QuotaValues { values }
     }
 
     /// Creates the contents of a stats znode.
-    pub fn usage(count: i64, bytes: i64) -> Track {
-        Track { values: [("count".to_owned(), count), ("bytes".to_owned(), bytes)].into() }
+    pub fn usage(count: i64, bytes: i64) -> QuotaValues {
+        QuotaValues { values: [("count".to_owned(), count), ("bytes".to_owned(), bytes)].into() }
     }
 
     /// Returns the value for `key`, or -1 if it is unset.
@@ -66,7 +66,7 @@ impl Track {
 ///
 /// A limits znode directly under the quota root causes a crash immediately and at every startup.
 /// Malformed text causes a crash on the next write to the quota's subtree.
-pub fn breaks_apache(path: &str, data: Option<&[u8]>) -> bool {
+pub fn crashes_zookeeper(path: &str, data: Option<&[u8]>) -> bool {
     let Some(rest) = path.strip_prefix(QUOTA_ROOT) else { return false };
     match split_quota_path(path) {
         Some((_, LIMITS | STATS)) => !data.is_some_and(zookeeper_can_parse),
@@ -86,7 +86,7 @@ fn zookeeper_can_parse(text: &[u8]) -> bool {
 
 /// The result of a quota check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum QuotaVerdict {
     /// The change is within all limits.
     Within,
     /// The change exceeds a soft limit, so it is allowed with a warning.
@@ -103,23 +103,26 @@ impl DataTree {
     }
 
     /// Iterates over the path, limits and usage of each quota whose path sorts after `after`.
-    pub fn quotas_after(&self, after: &str) -> impl Iterator<Item = (&str, Track, Track)> {
+    pub fn quotas_after(
+        &self,
+        after: &str,
+    ) -> impl Iterator<Item = (&str, QuotaValues, QuotaValues)> {
         let later = self.quotas.prefixes.range::<str, _>((Excluded(after), Unbounded));
         later.map(|prefix| {
             let [limits, usage] = [LIMITS, STATS].map(|kind| {
                 let data =
                     self.find_quota_znode(prefix, kind).and_then(|(_, number)| self.data(number));
-                Track::parse(data.unwrap_or(&[]))
+                QuotaValues::parse(data.unwrap_or(&[]))
             });
             (prefix.as_str(), limits, usage)
         })
     }
 
     /// Adjusts the usage of the quota that covers `path` by `count` znodes and `bytes` bytes.
-    pub(super) fn account(&mut self, path: &str, count: i64, bytes: i64) {
+    pub(super) fn adjust_quota_usage(&mut self, path: &str, count: i64, bytes: i64) {
         let Some(prefix) = self.quotas.prefix(path) else { return };
         let Some((stats, number)) = self.find_quota_znode(prefix, STATS) else { return };
-        let mut usage = Track::parse(self.data(number).unwrap_or(&[]));
+        let mut usage = QuotaValues::parse(self.data(number).unwrap_or(&[]));
         usage.add("count", count);
         usage.add("bytes", bytes);
         let text = usage.text();
@@ -156,7 +159,7 @@ impl DataTree {
             bytes += self.node(number).data_bytes() as i64;
             stack.extend(self.children(number));
         }
-        let text = Track::usage(count, bytes).text();
+        let text = QuotaValues::usage(count, bytes).text();
         self.replace_data(stats_number, &stats, Some(text.as_bytes()), |_| {});
     }
 
@@ -180,27 +183,29 @@ impl DataTree {
     }
 
     /// Returns the paths of the limits znodes that would crash a ZooKeeper server.
-    pub fn limits_that_break_apache(&self) -> Vec<String> {
+    pub fn limits_that_crash_zookeeper(&self) -> Vec<String> {
         let prefixes = std::iter::once("").chain(self.quotas.prefixes());
         let paths = prefixes.map(|prefix| format!("{QUOTA_ROOT}{prefix}/{LIMITS}"));
         let breaks = |path: &String| {
-            self.find(path).is_some_and(|number| breaks_apache(path, self.data(number)))
+            self.find(path).is_some_and(|number| crashes_zookeeper(path, self.data(number)))
         };
         paths.filter(breaks).collect()
     }
 
     /// Checks whether a change would exceed a quota. Like ZooKeeper, this ignores pending changes.
-    pub fn check_quota(&self, path: &str, count: i64, bytes: i64) -> Verdict {
-        let Some(prefix) = self.quotas.prefix(path) else { return Verdict::Within };
+    pub fn check_quota(&self, path: &str, count: i64, bytes: i64) -> QuotaVerdict {
+        let Some(prefix) = self.quotas.prefix(path) else { return QuotaVerdict::Within };
         let Some((_, limits)) = self.find_quota_znode(prefix, LIMITS) else {
-            return Verdict::Within;
+            return QuotaVerdict::Within;
         };
-        let limits = Track::parse(self.data(limits).unwrap_or(&[]));
+        let limits = QuotaValues::parse(self.data(limits).unwrap_or(&[]));
         // Without a stats znode the limits are not enforced.
-        let Some((_, stats)) = self.find_quota_znode(prefix, STATS) else { return Verdict::Within };
-        let usage = Track::parse(self.data(stats).unwrap_or(&[]));
+        let Some((_, stats)) = self.find_quota_znode(prefix, STATS) else {
+            return QuotaVerdict::Within;
+        };
+        let usage = QuotaValues::parse(self.data(stats).unwrap_or(&[]));
 
-        let mut verdict = Verdict::Within;
+        let mut verdict = QuotaVerdict::Within;
         for (delta, used, soft, hard) in [
             (count, usage.get("count"), limits.get("count"), limits.get("countHardLimit")),
             (bytes, usage.get("bytes"), limits.get("bytes"), limits.get("byteHardLimit")),
@@ -208,9 +213,9 @@ impl DataTree {
             let limit = if hard > -1 { hard } else { soft };
             if delta != 0 && limit > -1 && used.saturating_add(delta) > limit {
                 if hard > -1 {
-                    return Verdict::Hard;
+                    return QuotaVerdict::Hard;
                 }
-                verdict = Verdict::Soft;
+                verdict = QuotaVerdict::Soft;
             }
         }
         verdict
@@ -232,10 +237,10 @@ mod tests {
     #[test]
     fn text_goes_both_ways() {
         for text in ["count=5,bytes=-1", "count=5,bytes=-1=;byteHardLimit=100;countHardLimit=10"] {
-            assert_eq!(Track::parse(text.as_bytes()).text(), text);
+            assert_eq!(QuotaValues::parse(text.as_bytes()).text(), text);
         }
-        assert_eq!(Track::parse(b"garbage").get("count"), -1);
-        assert_eq!(Track::parse(b"count=,bytes=7").text(), "count=-1,bytes=7");
+        assert_eq!(QuotaValues::parse(b"garbage").get("count"), -1);
+        assert_eq!(QuotaValues::parse(b"count=,bytes=7").text(), "count=-1,bytes=7");
         assert_eq!(split_quota_path("/zookeeper/quota/a/zookeeper_limits"), Some(("/a", LIMITS)));
         assert_eq!(split_quota_path("/zookeeper/quota/zookeeper_limits"), None);
     }
@@ -244,15 +249,15 @@ mod tests {
     fn what_ends_a_server_of_apaches_is_known() {
         let limits = "/zookeeper/quota/a/zookeeper_limits";
         for text in ["", "count=5,bytes=-1", "count=5,bytes=-1=;byteHardLimit=100;", "x=1"] {
-            assert!(!breaks_apache(limits, Some(text.as_bytes())), "{text}");
+            assert!(!crashes_zookeeper(limits, Some(text.as_bytes())), "{text}");
         }
         for text in ["5", "count=", "count=5,bytes", "count=many,bytes=-1", ",count=5"] {
-            assert!(breaks_apache(limits, Some(text.as_bytes())), "{text}");
+            assert!(crashes_zookeeper(limits, Some(text.as_bytes())), "{text}");
         }
-        assert!(breaks_apache(limits, None));
-        assert!(breaks_apache("/zookeeper/quota/zookeeper_limits", Some(b"count=5,bytes=-1")));
+        assert!(crashes_zookeeper(limits, None));
+        assert!(crashes_zookeeper("/zookeeper/quota/zookeeper_limits", Some(b"count=5,bytes=-1")));
         for path in ["/a", "/zookeeper/quota", "/zookeeper/quota/a", "/zookeeper/quotas"] {
-            assert!(!breaks_apache(path, None), "{path}");
+            assert!(!crashes_zookeeper(path, None), "{path}");
         }
     }
 }

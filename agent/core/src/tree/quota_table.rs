@@ -5,11 +5,11 @@ use std::ops::Bound;
 
 /// The root paths of all subtrees that have a quota.
 #[derive(Debug, Default)]
-pub struct Quotas {
+pub struct QuotaTable {
     pub(super) prefixes: BTreeSet<String>,
 }
 
-impl Quotas {
+impl QuotaTable {
     /// Returns the deepest subtree with a quota that contains `path`. A quota on `/` is ignored.
     pub(super) fn prefix<'a>(&self, path: &'a str) -> Option<&'a str> {
         if self.prefixes.is_empty() {
@@ -48,14 +48,14 @@ mod tests {
 
     #[test]
     fn the_deepest_ancestor_with_limits_is_found() {
-        let mut rng = crate::hash::Rng::new(1);
+        let mut rng = crate::hash::SeededRng::new(1);
         let mut path = || -> String {
             (0..=rng.below(4))
                 .map(|_| ["/a", "/a-", "/ab", "/\u{e4}", "/\u{f6}"][rng.below(5) as usize])
                 .collect()
         };
         for _ in 0..300 {
-            let quotas = Quotas { prefixes: (0..30).map(|_| path()).collect() };
+            let quotas = QuotaTable { prefixes: (0..30).map(|_| path()).collect() };
             let path = path();
             let mut above = std::iter::successors(Some(&*path), |at| path::parent(at));
             assert_eq!(quotas.prefix(&path), above.find(|at| quotas.prefixes.contains(*at)));

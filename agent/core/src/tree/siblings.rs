@@ -4,7 +4,7 @@
 //! points to the last child, while the last child's `next` is `NIL`.
 
 use super::data_tree::DataTree;
-use super::slab::Slot;
+use super::slab::ZnodeSlot;
 use super::znode::NIL;
 
 impl DataTree {
@@ -26,7 +26,7 @@ impl DataTree {
     }
 
     pub(super) fn unlink(&mut self, child: u32) {
-        let Slot { parent, prev, next, .. } = *self.nodes.slot(child);
+        let ZnodeSlot { parent, prev, next, .. } = *self.nodes.slot(child);
         let wide = self.nodes.wide_mut(parent);
         wide.children -= 1;
         let first = wide.first_child;
@@ -76,9 +76,9 @@ mod tests {
     use zk_wire::{StatPersisted, Zxid};
 
     use super::*;
-    use crate::hash::Rng;
+    use crate::hash::SeededRng;
     use crate::tree::acl_table::OPEN;
-    use crate::{Config, Loader};
+    use crate::{Config, StateLoader};
 
     fn names(tree: &DataTree) -> Vec<String> {
         tree.children(tree.find("/p").unwrap()).map(|child| tree.path(child)).collect()
@@ -89,7 +89,7 @@ mod tests {
     fn children_come_oldest_first() {
         let mut tree = DataTree::fresh(1, false);
         let mut model = Vec::new();
-        let mut rng = Rng::new(1);
+        let mut rng = SeededRng::new(1);
         tree.load("/p", None, OPEN, &StatPersisted::default()).unwrap();
         for czxid in 1..600 {
             if rng.below(5) < 2 && !model.is_empty() {
@@ -103,13 +103,13 @@ mod tests {
             }
             assert_eq!(names(&tree), model);
         }
-        let mut loader = Loader::new(&Config::default());
+        let mut loader = StateLoader::new(&Config::default());
         let mut piece = Vec::new();
-        tree.snapshot_begin(std::iter::empty(), |piece| loader.piece(piece).unwrap());
+        tree.snapshot_begin(std::iter::empty(), |piece| loader.load_piece(piece).unwrap());
         assert!(tree.snapshot_slice(1 << 20, &mut piece));
-        loader.piece(&std::mem::take(&mut piece)).unwrap();
+        loader.load_piece(&std::mem::take(&mut piece)).unwrap();
         tree.snapshot_end(&mut piece);
-        loader.piece(&piece).unwrap();
+        loader.load_piece(&piece).unwrap();
         loader.snapshot_end(Zxid::ZERO).unwrap();
         assert_eq!(names(&loader.finish().tree), model);
     }

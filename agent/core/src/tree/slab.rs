@@ -6,7 +6,7 @@
 
 use zk_wire::StatPersisted;
 
-use super::arena::Block;
+use super::arena::BlockHandle;
 use super::znode::{NIL, NULL_DATA, Znode};
 
 /// The number of entries in a chunk, which makes a chunk 56 KiB.
@@ -29,7 +29,7 @@ const ACL_BITS: u32 = 32 - 2 * TIME_BITS;
 /// The packed fields of a znode. The public fields have the same meaning as in [`Znode`], whether
 /// or not the znode is wide.
 #[derive(Clone, Copy, Debug)]
-pub struct Slot {
+pub struct ZnodeSlot {
     pub czxid: i64,
     mzxid: i64,
     /// The lower halves of ctime and mtime.
@@ -39,7 +39,7 @@ pub struct Slot {
     /// its wide entry instead.
     rest: u32,
     crc: u32,
-    block: Block,
+    block: BlockHandle,
     pub parent: u32,
     /// The next sibling, or the next free slot if this slot is free.
     pub next: u32,
@@ -52,7 +52,7 @@ pub struct Slot {
 
 /// The additional fields of a znode that does not fit in a slot.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Wide {
+pub struct WideEntry {
     pzxid: i64,
     owner: i64,
     /// The upper halves of ctime and mtime.
@@ -67,17 +67,17 @@ pub struct Wide {
     pub children: u32,
 }
 
-const _: () = assert!(size_of::<Slot>() == 56 && size_of::<Wide>() == 56);
+const _: () = assert!(size_of::<ZnodeSlot>() == 56 && size_of::<WideEntry>() == 56);
 
-impl Slot {
-    pub(super) const FREE: Slot = Slot {
+impl ZnodeSlot {
+    pub(super) const FREE: ZnodeSlot = ZnodeSlot {
         czxid: 0,
         mzxid: 0,
         times: [0; 2],
         version: 0,
         rest: 0,
         crc: 0,
-        block: Block::NONE,
+        block: BlockHandle::NONE,
         parent: NIL,
         next: NIL,
         prev: NIL,
@@ -100,8 +100,8 @@ impl Slot {
 
     /// Unpacks a znode that is not wide into an equivalent wide entry.
     #[inline(always)]
-    fn widened(&self) -> Wide {
-        Wide {
+    fn widened(&self) -> WideEntry {
+        WideEntry {
             pzxid: self.czxid,
             owner: 0,
             times: [self.rest & TIME_MASK, self.rest >> TIME_BITS & TIME_MASK],
@@ -142,12 +142,12 @@ fn upper(time_ms: i64) -> u32 {
 
 /// A vector that grows one chunk at a time, so that existing entries are never copied.
 #[derive(Debug)]
-struct Chunks<T> {
+struct ChunkedVec<T> {
     chunks: Vec<Box<[T; CHUNK]>>,
     len: u32,
 }
 
-impl<T: Copy> Chunks<T> {
+impl<T: Copy> ChunkedVec<T> {
     #[inline(always)]
     fn get(&self, number: u32) -> &T {
         &self.chunks[number as usize / CHUNK][number as usize % CHUNK]
@@ -171,23 +171,23 @@ impl<T: Copy> Chunks<T> {
 
 /// The metadata of all znodes, indexed by znode number.
 #[derive(Debug)]
-pub struct Slab {
-    slots: Chunks<Slot>,
-    wides: Chunks<Wide>,
+pub struct ZnodeSlab {
+    slots: ChunkedVec<ZnodeSlot>,
+    wides: ChunkedVec<WideEntry>,
     free: u32,
     free_wide: u32,
     live: u32,
 }
 
-impl Default for Slab {
-    fn default() -> Slab {
-        let slots = Chunks { chunks: Vec::new(), len: 0 };
-        let wides = Chunks { chunks: Vec::new(), len: 0 };
-        Slab { slots, wides, free: NIL, free_wide: NIL, live: 0 }
+impl Default for ZnodeSlab {
+    fn default() -> ZnodeSlab {
+        let slots = ChunkedVec { chunks: Vec::new(), len: 0 };
+        let wides = ChunkedVec { chunks: Vec::new(), len: 0 };
+        ZnodeSlab { slots, wides, free: NIL, free_wide: NIL, live: 0 }
     }
 }
 
-impl Slab {
+impl ZnodeSlab {
     /// Returns the number of znodes.
     pub fn len(&self) -> usize {
         self.live as usize
@@ -217,23 +217,24 @@ impl Slab {
 
     /// Returns the memory usage of all slots and wide entries, including free ones.
     pub fn bytes(&self) -> usize {
-        self.slots.len as usize * size_of::<Slot>() + self.wides.len as usize * size_of::<Wide>()
+        self.slots.len as usize * size_of::<ZnodeSlot>()
+            + self.wides.len as usize * size_of::<WideEntry>()
     }
 
     /// Returns a slot, which may be free.
     #[inline(always)]
-    pub fn slot(&self, number: u32) -> &Slot {
+    pub fn slot(&self, number: u32) -> &ZnodeSlot {
         self.slots.get(number)
     }
 
     #[inline(always)]
-    pub fn slot_mut(&mut self, number: u32) -> &mut Slot {
+    pub fn slot_mut(&mut self, number: u32) -> &mut ZnodeSlot {
         self.slots.get_mut(number)
     }
 
     /// Returns a znode's block and the length of the name at the start of that block.
     #[inline(always)]
-    pub fn name(&self, number: u32) -> (Block, usize) {
+    pub fn name(&self, number: u32) -> (BlockHandle, usize) {
         let slot = self.slot(number);
         match slot.name_length {
             LONG_NAME => (slot.block, self.wides.get(slot.rest).name_length as usize),
@@ -278,12 +279,12 @@ impl Slab {
     /// Stores a znode in a slot, allocating a wide entry if necessary.
     #[inline(always)]
     pub fn put(&mut self, number: u32, node: &Znode) {
-        let Slot { form, rest, .. } = *self.slot(number);
+        let ZnodeSlot { form, rest, .. } = *self.slot(number);
         let (form, rest) = match narrow(node) {
             Some(narrow) if form != FORM_WIDE => narrow,
             _ => {
                 let entry = if form == FORM_WIDE { rest } else { self.allocate_wide() };
-                *self.wides.get_mut(entry) = Wide {
+                *self.wides.get_mut(entry) = WideEntry {
                     pzxid: node.stat.pzxid,
                     owner: node.stat.ephemeral_owner,
                     times: [upper(node.stat.ctime_ms), upper(node.stat.mtime_ms)],
@@ -298,7 +299,7 @@ impl Slab {
                 (FORM_WIDE, entry)
             }
         };
-        *self.slot_mut(number) = Slot {
+        *self.slot_mut(number) = ZnodeSlot {
             czxid: node.stat.czxid,
             mzxid: node.stat.mzxid,
             times: [node.stat.ctime_ms as u32, node.stat.mtime_ms as u32],
@@ -317,7 +318,7 @@ impl Slab {
 
     /// Returns a znode's wide entry, making the znode wide if necessary. The znode must exist.
     #[inline]
-    pub fn wide_mut(&mut self, number: u32) -> &mut Wide {
+    pub fn wide_mut(&mut self, number: u32) -> &mut WideEntry {
         if self.slot(number).form != FORM_WIDE {
             let entry = self.allocate_wide();
             let wide = self.slot(number).widened();
@@ -331,7 +332,7 @@ impl Slab {
 
     fn allocate_wide(&mut self) -> u32 {
         if self.free_wide == NIL {
-            return self.wides.grow(Wide::default());
+            return self.wides.grow(WideEntry::default());
         }
         let next = self.wides.get(self.free_wide).first_child;
         std::mem::replace(&mut self.free_wide, next)
@@ -341,7 +342,7 @@ impl Slab {
     #[inline]
     pub fn insert(&mut self, node: &Znode) -> u32 {
         let number = match self.free {
-            NIL => self.slots.grow(Slot::FREE),
+            NIL => self.slots.grow(ZnodeSlot::FREE),
             free => std::mem::replace(&mut self.free, self.slots.get(free).next),
         };
         self.put(number, node);
@@ -354,7 +355,7 @@ impl Slab {
     #[inline]
     pub fn insert_at(&mut self, number: u32, node: &Znode) -> bool {
         while self.slots() <= number {
-            self.slots.grow(Slot::FREE);
+            self.slots.grow(ZnodeSlot::FREE);
         }
         if self.slot(number).is_live() {
             return false;
@@ -364,13 +365,13 @@ impl Slab {
         true
     }
 
-    pub(super) fn add_stock(&mut self, free_slots: Vec<Slot>) {
+    pub(super) fn add_preallocated(&mut self, free_slots: Vec<ZnodeSlot>) {
         self.slots
             .chunks
             .push(Box::try_from(free_slots).expect("preallocated chunks are filled before use"));
     }
 
-    pub(super) fn drop_stock(&mut self) {
+    pub(super) fn free_preallocated(&mut self) {
         self.slots.chunks.truncate(self.chunks_in_use());
     }
 
@@ -418,9 +419,9 @@ impl Slab {
         if slot.form == FORM_WIDE {
             let next = std::mem::replace(&mut self.free_wide, slot.rest);
             *self.wides.get_mut(slot.rest) =
-                Wide { acl: FREE_WIDE, first_child: next, ..Wide::default() };
+                WideEntry { acl: FREE_WIDE, first_child: next, ..WideEntry::default() };
         }
-        *slot = Slot { next: std::mem::replace(&mut self.free, number), ..Slot::FREE };
+        *slot = ZnodeSlot { next: std::mem::replace(&mut self.free, number), ..ZnodeSlot::FREE };
         self.live -= 1;
     }
 }
@@ -428,7 +429,7 @@ impl Slab {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hash::Rng;
+    use crate::hash::SeededRng;
 
     fn usual() -> Znode {
         let czxid = 0x7_0000_0003;
@@ -437,7 +438,7 @@ mod tests {
         let mtime_ms = (1 << 42) - 1;
         let stat = StatPersisted { czxid, pzxid: czxid, mzxid, ctime_ms, mtime_ms, ..zero() };
         let stat = StatPersisted { version: -2, ..stat };
-        Znode { name_length: 254, data_length: 65_532, ..Znode::alone(&stat, 7, 4095) }
+        Znode { name_length: 254, data_length: 65_532, ..Znode::unlinked(&stat, 7, 4095) }
     }
 
     fn zero() -> StatPersisted {
@@ -445,7 +446,7 @@ mod tests {
     }
 
     /// Sets one field to a value at or next to a power of two, or to its negative.
-    fn vary(node: &mut Znode, rng: &mut Rng) {
+    fn vary(node: &mut Znode, rng: &mut SeededRng) {
         let bits = [0, 8, 12, 16, 31, 32, 42, 63][rng.below(8) as usize];
         let value = (1i64 << bits).wrapping_add(rng.below(7) as i64 - 4);
         let value = if rng.below(4) == 0 { value.wrapping_neg() } else { value };
@@ -469,7 +470,7 @@ mod tests {
 
     #[test]
     fn a_usual_znode_needs_only_its_slot() {
-        let mut slab = Slab::default();
+        let mut slab = ZnodeSlab::default();
         slab.insert(&usual());
         slab.insert(&Znode { data_length: NULL_DATA, ..usual() });
         assert_eq!(slab.bytes(), 2 * 56);
@@ -479,8 +480,8 @@ mod tests {
     /// Method: change random fields one at a time, and compare the slab with unpacked copies.
     #[test]
     fn every_value_comes_back_exactly() {
-        let mut slab = Slab::default();
-        let mut rng = Rng::new(1);
+        let mut slab = ZnodeSlab::default();
+        let mut rng = SeededRng::new(1);
         let mut copies: Vec<Znode> = vec![usual(); 3000];
         for node in &copies {
             slab.insert(node);
@@ -513,7 +514,7 @@ mod tests {
 
     #[test]
     fn skipped_slots_are_used_from_the_lowest_on() {
-        let mut slab = Slab::default();
+        let mut slab = ZnodeSlab::default();
         assert!(slab.insert_at(3, &usual()) && slab.insert_at(1, &usual()));
         assert!(!slab.insert_at(3, &usual()));
         slab.link_free();
@@ -522,14 +523,14 @@ mod tests {
 
     #[test]
     fn shrinking_keeps_the_live_znodes_and_reuses_the_gaps() {
-        let mut slab = Slab::default();
+        let mut slab = ZnodeSlab::default();
         let mut live = Vec::new();
-        let mut rng = crate::hash::Rng::new(7);
+        let mut rng = crate::hash::SeededRng::new(7);
         let mut owners = 1..;
         for kept in [2000, 1024, 1, 0, 700] {
             for ephemeral_owner in owners.by_ref().take(5000 - live.len()) {
                 let stat = StatPersisted { ephemeral_owner, ..StatPersisted::default() };
-                live.push((slab.insert(&Znode::alone(&stat, 0, 0)), stat));
+                live.push((slab.insert(&Znode::unlinked(&stat, 0, 0)), stat));
             }
             assert_eq!(slab.wide_count(), 5000);
             assert!(live.iter().all(|(number, stat)| slab.get(*number).stat == *stat));

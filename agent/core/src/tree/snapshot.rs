@@ -61,14 +61,14 @@ impl DataTree {
     }
 
     /// Returns whether a snapshot or a database transfer is in progress.
-    pub fn snapshot_runs(&self) -> bool {
+    pub fn is_snapshot_running(&self) -> bool {
         self.cursor.active
     }
 
     /// Cancels the running snapshot or database transfer.
     pub fn snapshot_abort(&mut self) {
         self.cursor.active = false;
-        self.cursor.images = Vec::new();
+        self.cursor.saved_znodes = Vec::new();
         // Znodes that the cursor did not reach keep their older generations. After 255 consecutive
         // aborts, the counter would wrap around to one of those generations, so only then do we
         // have to update every slot.
@@ -82,50 +82,50 @@ impl DataTree {
 
     /// Writes up to roughly `bytes_max` more bytes to `out`. Returns `true` for the last slice.
     pub fn snapshot_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> bool {
-        assert!(self.cursor.active && !self.cursor.wire, "no snapshot is running");
+        assert!(self.cursor.active && !self.cursor.is_transfer, "no snapshot is running");
         let start = out.len();
         out.push(b'N');
-        out.append(&mut self.cursor.images);
+        out.append(&mut self.cursor.saved_znodes);
 
         let generation = self.cursor.generation;
-        let end = self.cursor.end.min(self.cursor.at.saturating_add(SLICE_SLOTS_MAX));
-        while self.cursor.at < end && out.len() - start < bytes_max {
-            let number = self.cursor.at;
-            self.cursor.at += 1;
+        let end = self.cursor.end.min(self.cursor.position.saturating_add(SLICE_SLOTS_MAX));
+        while self.cursor.position < end && out.len() - start < bytes_max {
+            let number = self.cursor.position;
+            self.cursor.position += 1;
             let slot = self.nodes.slot(number);
             if slot.is_live() && slot.generation != generation {
                 encode(number, &self.nodes.get(number), self.content(number), out);
                 self.nodes.slot_mut(number).generation = generation;
-                self.cursor.taken += 1;
+                self.cursor.znodes_written += 1;
             }
         }
-        self.cursor.at == self.cursor.end
+        self.cursor.position == self.cursor.end
     }
 
     /// Writes the end piece. Must be called immediately after the last slice.
     pub fn snapshot_end(&mut self, out: &mut Vec<u8>) {
         assert!(
-            self.cursor.active && self.cursor.images.is_empty(),
+            self.cursor.active && self.cursor.saved_znodes.is_empty(),
             "the snapshot is not running or has unwritten znodes"
         );
         self.cursor.finish();
         out.push(b'E');
-        out.put_int(self.cursor.taken as i32);
+        out.put_int(self.cursor.znodes_written as i32);
     }
 
     /// Saves a znode's state for the running snapshot. Must be called before the znode changes.
     #[inline]
-    pub(super) fn take_image(&mut self, number: u32) {
+    pub(super) fn save_for_snapshot(&mut self, number: u32) {
         if self.cursor.active && self.nodes.slot(number).generation != self.cursor.generation {
-            let mut images = std::mem::take(&mut self.cursor.images);
-            if self.cursor.wire {
+            let mut images = std::mem::take(&mut self.cursor.saved_znodes);
+            if self.cursor.is_transfer {
                 self.put_with_parents(number, &mut images);
-                self.cursor.images = images;
+                self.cursor.saved_znodes = images;
                 return;
             }
             encode(number, &self.nodes.get(number), self.content(number), &mut images);
-            self.cursor.images = images;
-            self.cursor.taken += 1;
+            self.cursor.saved_znodes = images;
+            self.cursor.znodes_written += 1;
             self.nodes.slot_mut(number).generation = self.cursor.generation;
         }
     }
@@ -142,7 +142,7 @@ fn encode(number: u32, node: &Znode, content: &[u8], out: &mut Vec<u8>) {
 mod tests {
     use super::*;
     use crate::tree::acl_table::OPEN;
-    use crate::tree::assembly::Assembly;
+    use crate::tree::assembly::SnapshotAssembler;
 
     fn tree_of(znodes: u32) -> DataTree {
         let mut tree = DataTree::fresh(1, false);
@@ -154,9 +154,9 @@ mod tests {
 
     /// Takes a snapshot, verifies it by loading it, and returns the number of slices.
     fn round_trip(tree: &mut DataTree) -> usize {
-        let mut copy = DataTree::bare(2, false);
-        let mut assembly = Assembly::default();
-        let mut take = |piece: &[u8]| assembly.piece(&mut copy, piece).unwrap();
+        let mut copy = DataTree::empty(2, false);
+        let mut assembly = SnapshotAssembler::default();
+        let mut take = |piece: &[u8]| assembly.add_piece(&mut copy, piece).unwrap();
         tree.snapshot_begin(std::iter::empty(), &mut take);
         let mut slices = 0;
         let mut last = false;
@@ -197,7 +197,7 @@ mod tests {
         }
         assert_eq!(round_trip(&mut tree), 2);
         let mut out = Vec::new();
-        tree.wire_begin(&[], &mut out);
-        assert!(!tree.wire_slice(1 << 20, &mut out) && tree.wire_slice(1 << 20, &mut out));
+        tree.transfer_begin(&[], &mut out);
+        assert!(!tree.transfer_slice(1 << 20, &mut out) && tree.transfer_slice(1 << 20, &mut out));
     }
 }

@@ -45,7 +45,7 @@ impl DataTree {
     }
 
     /// Starts a transfer of the current state by writing the sessions and ACLs.
-    pub fn wire_begin(&mut self, sessions: &[(i64, i32)], out: &mut Vec<u8>) {
+    pub fn transfer_begin(&mut self, sessions: &[(i64, i32)], out: &mut Vec<u8>) {
         self.cursor.begin(self.nodes.slots(), true);
         self.put_tables(sessions, out);
     }
@@ -67,25 +67,25 @@ impl DataTree {
 
     /// Writes roughly `bytes_max` more bytes, including at least one znode if any remain. Returns
     /// `true` once the end marker has been written.
-    pub fn wire_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> bool {
-        assert!(self.cursor.active && self.cursor.wire, "no database transfer is running");
+    pub fn transfer_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> bool {
+        assert!(self.cursor.active && self.cursor.is_transfer, "no database transfer is running");
         let start = out.len();
-        out.append(&mut self.cursor.images);
-        let scan_limit = self.cursor.at.saturating_add(SLICE_SLOTS_MAX);
-        while self.cursor.at < self.cursor.end && out.len() - start < bytes_max {
+        out.append(&mut self.cursor.saved_znodes);
+        let scan_limit = self.cursor.position.saturating_add(SLICE_SLOTS_MAX);
+        while self.cursor.position < self.cursor.end && out.len() - start < bytes_max {
             // Never return an empty slice. The shell would not report it as sent, so the transfer
             // would stall.
-            if self.cursor.at >= scan_limit && out.len() > start {
+            if self.cursor.position >= scan_limit && out.len() > start {
                 break;
             }
-            let number = self.cursor.at;
-            self.cursor.at += 1;
+            let number = self.cursor.position;
+            self.cursor.position += 1;
             if self.nodes.slot(number).is_live() {
                 self.put_with_parents(number, out);
             }
         }
 
-        if self.cursor.at < self.cursor.end {
+        if self.cursor.position < self.cursor.end {
             return false;
         }
         self.cursor.finish();
@@ -153,7 +153,7 @@ impl DataTree {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hash::Rng;
+    use crate::hash::SeededRng;
     use crate::tree::acl_table::OPEN;
     use zk_wire::StatPersisted;
     use zk_wire::jute::Reader;
@@ -184,7 +184,7 @@ mod tests {
     /// exactly once, after its parent.
     #[test]
     fn parents_come_first_and_changes_meanwhile_do_not_show() {
-        let mut rng = Rng::new(5);
+        let mut rng = SeededRng::new(5);
         for round in 0..30 {
             let mut tree = DataTree::fresh(round, false);
             let stat = StatPersisted::default();
@@ -199,8 +199,8 @@ mod tests {
             expected.extend(["/zookeeper".into(), "/zookeeper/quota".into()]);
             expected.push("/zookeeper/config".into());
             let mut out = Vec::new();
-            tree.wire_begin(&[], &mut out);
-            while !tree.wire_slice(200, &mut out) {
+            tree.transfer_begin(&[], &mut out);
+            while !tree.transfer_slice(200, &mut out) {
                 let path = &paths[1 + rng.below(paths.len() as u64 - 1) as usize];
                 let zxid = zk_wire::Zxid(9);
                 let Some(number) = tree.find(path) else { continue };

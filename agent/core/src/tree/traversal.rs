@@ -119,7 +119,7 @@ impl DataTree {
 
 /// Loads znodes into the CPU cache in batches. Each lookup causes three dependent cache misses, but
 /// the misses of different lookups can overlap.
-pub struct Warmer<'t> {
+pub struct ZnodePrefetcher<'t> {
     tree: &'t DataTree,
     hashes: [u64; PREFETCH_BATCH],
     count: usize,
@@ -128,10 +128,10 @@ pub struct Warmer<'t> {
 /// The number of lookups in a batch. A CPU cannot keep more loads than this in flight.
 const PREFETCH_BATCH: usize = 32;
 
-impl<'t> Warmer<'t> {
+impl<'t> ZnodePrefetcher<'t> {
     /// Creates a prefetcher for `tree`. Call `finish` to process the final, partial batch.
-    pub fn new(tree: &'t DataTree) -> Warmer<'t> {
-        Warmer { tree, hashes: [0; PREFETCH_BATCH], count: 0 }
+    pub fn new(tree: &'t DataTree) -> ZnodePrefetcher<'t> {
+        ZnodePrefetcher { tree, hashes: [0; PREFETCH_BATCH], count: 0 }
     }
 
     /// Adds a path, which need not exist.
@@ -179,13 +179,13 @@ mod tests {
     use zk_wire::{StatPersisted, Zxid};
 
     use super::*;
-    use crate::hash::Rng;
+    use crate::hash::SeededRng;
     use crate::tree::acl_table::OPEN;
 
     #[test]
     fn both_ways_count_the_same_descendants() {
         let mut tree = DataTree::fresh(1, false);
-        let mut rng = Rng::new(1);
+        let mut rng = SeededRng::new(1);
         let mut paths = vec!["/zookeeper".to_owned()];
         tree.delete("/zookeeper/config", Zxid(1)).unwrap();
         tree.delete("/zookeeper/quota", Zxid(1)).unwrap();

@@ -1,16 +1,16 @@
 //! Updates a single znode in place, keeping the tree digest and any running snapshot consistent.
 
 use super::data_tree::DataTree;
-use super::digest::{crc_of, digested, node_digest};
+use super::digest::{crc_of, is_digested, node_digest};
 use super::znode::{NULL_DATA, Znode};
 
 impl DataTree {
     /// Modifies a znode's metadata and updates the tree digest. A running snapshot still gets the
     /// znode's previous state.
     pub(super) fn change(&mut self, number: u32, path: &str, change: impl FnOnce(&mut Znode)) {
-        self.take_image(number);
+        self.save_for_snapshot(number);
         let mut node = self.nodes.get(number);
-        let is_in_digest = digested(path);
+        let is_in_digest = is_digested(path);
         if is_in_digest {
             self.digest = self.digest.wrapping_sub(node_digest(node.crc, &node.stat));
         }
@@ -31,7 +31,7 @@ impl DataTree {
     ) {
         let crc = crc_of(path, data);
         let bytes = data.unwrap_or(&[]);
-        self.take_image(number);
+        self.save_for_snapshot(number);
         let node = self.nodes.get(number);
         let name_length = node.name_length as usize;
         let old = node.block;
@@ -57,10 +57,10 @@ impl DataTree {
     }
 
     pub(super) fn set_acl_number(&mut self, number: u32, acl: u32) {
-        self.take_image(number);
+        self.save_for_snapshot(number);
         let before = self.nodes.get(number);
         self.nodes.put(number, &Znode { acl, ..before });
-        self.acls.hold(acl);
+        self.acls.acquire(acl);
         self.acls.release(before.acl);
     }
 }

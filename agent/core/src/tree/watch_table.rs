@@ -8,9 +8,9 @@
 
 use super::compact_set::CompactSet;
 use super::index::PathIndex;
-use crate::hash::{Prefixes, hash};
+use crate::hash::{PrefixHasher, hash};
 use crate::ids::ConnId;
-use crate::slots::Slots;
+use crate::slots::SlotTable;
 
 /// The index is rebuilt to free memory when it drops to this many paths, provided that it once had
 /// at least eight times as many.
@@ -32,25 +32,25 @@ pub mod mark {
 }
 
 #[derive(Debug)]
-struct Entry {
+struct WatchedPath {
     path: Box<str>,
     watchers: CompactSet,
 }
 
 /// The numbers of data watches and child watches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct WatchCounts {
     pub data: usize,
     pub child: usize,
 }
 
 #[derive(Debug, Default)]
-struct Tally {
-    counts: Counts,
+struct WatchTotals {
+    counts: WatchCounts,
     recursive: usize,
 }
 
-impl Tally {
+impl WatchTotals {
     /// Updates the totals after a connection's marks on one path have changed.
     fn count(&mut self, before: u32, after: u32) {
         self.counts.data = self.counts.data + data_marks(after) - data_marks(before);
@@ -65,12 +65,12 @@ impl Tally {
 pub struct WatchTable {
     seed: u64,
     /// The watched paths. Every entry has at least one watcher.
-    entries: Slots<Entry>,
+    entries: SlotTable<WatchedPath>,
     index: PathIndex,
     /// The peak number of paths since the index was built. The index never shrinks by itself.
     paths_peak: usize,
     by_conn: Vec<CompactSet>,
-    tally: Tally,
+    tally: WatchTotals,
     /// For each connection, the last round in which it was notified.
     notified_round: Vec<u32>,
     round: u32,
@@ -92,11 +92,11 @@ impl WatchTable {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.tally.counts == Counts::default()
+        self.tally.counts == WatchCounts::default()
     }
 
     /// Returns the watch counts. A persistent watch counts as both a data and a child watch.
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> WatchCounts {
         self.tally.counts
     }
 
@@ -120,7 +120,7 @@ impl WatchTable {
     }
 
     fn insert_path(&mut self, path: &str) -> u32 {
-        let entry = Entry { path: path.into(), watchers: CompactSet::default() };
+        let entry = WatchedPath { path: path.into(), watchers: CompactSet::default() };
         let number = self.entries.insert(entry);
         self.index.insert(hash(self.seed, path.as_bytes()), number);
         self.paths_peak = self.paths_peak.max(self.entries.used());
@@ -182,7 +182,7 @@ impl WatchTable {
     }
 
     /// Starts a notification round. Within a round, `fire` returns each connection at most once.
-    pub fn begin(&mut self) {
+    pub fn begin_round(&mut self) {
         self.round = self.round.wrapping_add(1);
         if self.round == 0 {
             self.notified_round.fill(0);
@@ -203,7 +203,7 @@ impl WatchTable {
             self.consume(number, one_shot);
         }
         if ancestors && self.tally.recursive > 0 && path.len() > 1 {
-            let mut prefixes = Prefixes::new(self.seed);
+            let mut prefixes = PrefixHasher::new(self.seed);
             for (end, _) in path.match_indices('/') {
                 let ancestor = if end == 0 { "/" } else { &path[..end] };
                 let is_match = |number| *self.entries[number].path == *ancestor;
@@ -273,7 +273,7 @@ impl WatchTable {
     pub fn of_conn(&self, conn: ConnId) -> (usize, impl Iterator<Item = (&str, u32)>) {
         let set = self.by_conn.get(conn.0 as usize);
         let paths = set.into_iter().flat_map(CompactSet::iter).map(move |(number, _)| {
-            let Entry { path, watchers } = &self.entries[number];
+            let WatchedPath { path, watchers } = &self.entries[number];
             (&**path, watchers.get(conn.0))
         });
         (set.map_or(0, CompactSet::len), paths)
@@ -292,16 +292,16 @@ mod tests {
         table.add(a, "/x", mark::DATA | mark::PERSISTENT);
         table.add(a, "/", mark::RECURSIVE);
         table.add(b, "/x", mark::CHILD);
-        assert_eq!(table.counts(), Counts { data: 3, child: 2 });
-        table.begin();
+        assert_eq!(table.counts(), WatchCounts { data: 3, child: 2 });
+        table.begin_round();
         let exact = mark::DATA | mark::PERSISTENT | mark::RECURSIVE;
         assert_eq!(table.fire("/x", exact, true), [a]);
         assert_eq!(table.fire("/x", mark::CHILD | mark::PERSISTENT, false), [b]);
         assert_eq!(table.get(a, "/x"), mark::PERSISTENT);
         assert_eq!(table.get(b, "/x"), 0);
         table.drop_conn(a);
-        assert_eq!(table.counts(), Counts::default());
-        table.begin();
+        assert_eq!(table.counts(), WatchCounts::default());
+        table.begin_round();
         assert!(table.fire("/x/y", exact, true).is_empty());
         assert_eq!(table.iter().count(), 0);
     }
@@ -315,7 +315,7 @@ mod tests {
         for conn in 0..MANY {
             table.add(ConnId(conn), "/x", mark::DATA);
         }
-        table.begin();
+        table.begin_round();
         let reached = table.fire("/x", mark::DATA, false).to_vec();
         assert!(reached.len() == MANY as usize && table.is_empty());
         for conn in &reached[..reached.len() / 4] {

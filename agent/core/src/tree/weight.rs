@@ -4,7 +4,7 @@
 //! with every deletion.
 
 use super::data_tree::DataTree;
-use super::znode::{Kind, Znode};
+use super::znode::{Znode, ZnodeKind};
 
 /// The fixed cost of a znode: its slot, a wide entry, an index entry and block padding.
 const ZNODE_BYTES: u64 = 136;
@@ -38,8 +38,8 @@ impl DataTree {
     /// Returns [`shared_path_bytes`] for a stored znode. The result is constant for its lifetime.
     #[inline]
     pub(super) fn shared_path_bytes_of(&self, node: &Znode, path: &[u8]) -> u64 {
-        let kind = Kind::of(node.stat.ephemeral_owner, self.emulate_353);
-        let is_ephemeral = matches!(kind, Kind::Ephemeral(_));
+        let kind = ZnodeKind::from_owner(node.stat.ephemeral_owner, self.emulate_353);
+        let is_ephemeral = matches!(kind, ZnodeKind::Ephemeral(_));
         shared_path_bytes(path, node.name_length as usize, is_ephemeral) as u64
     }
 }

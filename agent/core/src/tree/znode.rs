@@ -5,7 +5,7 @@
 
 use zk_wire::{Stat, StatPersisted};
 
-use super::arena::Block;
+use super::arena::BlockHandle;
 
 /// The znode number of the root.
 pub const ROOT: u32 = 0;
@@ -23,7 +23,7 @@ pub const TTL_MAX_MS: i64 = (1 << 40) - 1;
 
 /// A znode's kind, which is encoded in its owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ZnodeKind {
     /// The znode exists until a client deletes it.
     Persistent,
     /// The znode is deleted when the given session ends.
@@ -34,16 +34,16 @@ pub enum Kind {
     Ttl(i64),
 }
 
-impl Kind {
+impl ZnodeKind {
     /// Decodes an owner field. With `emulate_353`, ZooKeeper 3.5.3's TTL encoding is accepted too.
-    pub fn of(owner: i64, emulate_353: bool) -> Kind {
+    pub fn from_owner(owner: i64, emulate_353: bool) -> ZnodeKind {
         let bits = owner as u64;
         match owner {
-            0 => Kind::Persistent,
-            CONTAINER_OWNER => Kind::Container,
-            _ if bits >> 40 == TTL_MARK >> 40 => Kind::Ttl((bits & 0xff_ffff_ffff) as i64),
-            _ if emulate_353 && owner < 0 => Kind::Ttl((bits & 0xff_ffff_ffff) as i64),
-            session => Kind::Ephemeral(session),
+            0 => ZnodeKind::Persistent,
+            CONTAINER_OWNER => ZnodeKind::Container,
+            _ if bits >> 40 == TTL_MARK >> 40 => ZnodeKind::Ttl((bits & 0xff_ffff_ffff) as i64),
+            _ if emulate_353 && owner < 0 => ZnodeKind::Ttl((bits & 0xff_ffff_ffff) as i64),
+            session => ZnodeKind::Ephemeral(session),
         }
     }
 
@@ -68,7 +68,7 @@ pub struct Znode {
     pub first_child: u32,
     pub children: u32,
     /// The arena block that contains the name, followed by the data.
-    pub block: Block,
+    pub block: BlockHandle,
     pub name_length: u32,
     /// The data length, or `NULL_DATA` if the data is null.
     pub data_length: u32,
@@ -82,7 +82,7 @@ pub struct Znode {
 impl Znode {
     /// Creates a znode with no name, data, siblings or children.
     #[inline]
-    pub fn alone(stat: &StatPersisted, parent: u32, acl: u32) -> Znode {
+    pub fn unlinked(stat: &StatPersisted, parent: u32, acl: u32) -> Znode {
         Znode {
             stat: *stat,
             acl,
@@ -91,7 +91,7 @@ impl Znode {
             prev: NIL,
             first_child: NIL,
             children: 0,
-            block: Block::NONE,
+            block: BlockHandle::NONE,
             name_length: 0,
             data_length: NULL_DATA,
             crc: 0,
@@ -120,16 +120,21 @@ impl Znode {
 
     /// Returns the stat in the form that is sent to clients.
     #[inline]
-    pub fn stat(&self, kind: Kind) -> Stat {
+    pub fn stat(&self, kind: ZnodeKind) -> Stat {
         client_stat(&self.stat, self.data_bytes(), self.children, kind)
     }
 }
 
 /// Converts a stored stat to the form that is sent to clients.
 #[inline]
-pub fn client_stat(stored: &StatPersisted, data_bytes: usize, children: u32, kind: Kind) -> Stat {
+pub fn client_stat(
+    stored: &StatPersisted,
+    data_bytes: usize,
+    children: u32,
+    kind: ZnodeKind,
+) -> Stat {
     let ephemeral_owner = match kind {
-        Kind::Ephemeral(session) => session,
+        ZnodeKind::Ephemeral(session) => session,
         _ => 0,
     };
     Stat {

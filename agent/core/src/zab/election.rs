@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::Zxid;
 
-use super::{Electorate, Members, Sid};
-use crate::config::EmptyDisk;
+use super::{Electorate, EnsembleMembership, Sid};
+use crate::config::EmptyDiskPolicy;
 
 use vote::ReceivedVote;
-pub use vote::{Candidate, Heard, NOBODY, State, Vote};
+pub use vote::{ElectionCandidate, ElectionState, NOBODY, Vote, VoteNotification};
 
 /// The initial delay before this server sends its vote again.
 const RESEND_MS_MIN: i64 = 200;
@@ -31,31 +31,31 @@ const WITHDRAWN_MS: i64 = RESEND_MS_MAX + 500;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionAction {
     /// Send a notification to one server.
-    To(Sid, State, Vote),
+    Send(Sid, ElectionState, Vote),
     /// Send this server's vote to every voter.
-    All(Vote),
+    Broadcast(Vote),
     /// Reconnect to every voter, because no notification has arrived recently.
     Redial,
     /// Report that this server cannot vote yet, because its disk is empty and some voters have not
     /// answered.
-    Waits,
+    ReportMissingVoters,
     /// Start leading or following, because the given server has been elected.
     Settled(Sid),
 }
 
-type StateAndVote = (State, Vote);
+type StateAndVote = (ElectionState, Vote);
 
 /// One server's state in the leader election.
 #[derive(Debug)]
-pub struct Election {
+pub struct LeaderElection {
     me: Sid,
     round: i64,
-    state: State,
+    state: ElectionState,
     /// The vote that this server reports after the election has ended.
     current: Vote,
     /// The vote with which this server starts each round.
     own: Vote,
-    candidate: Option<Candidate>,
+    candidate: Option<ElectionCandidate>,
     /// Each voter's best vote since this process started, excluding votes for non-voters.
     best_votes: BTreeMap<Sid, Vote>,
     /// The vote that this server currently supports.
@@ -79,13 +79,13 @@ pub struct Election {
     withdrawn_until_ms: Option<i64>,
 }
 
-impl Election {
+impl LeaderElection {
     /// Creates an election that waits `settle_ms` for a better vote once a quorum agrees.
-    pub fn new(me: Sid, settle_ms: i64) -> Election {
-        Election {
+    pub fn new(me: Sid, settle_ms: i64) -> LeaderElection {
+        LeaderElection {
             me,
             round: 0,
-            state: State::Looking,
+            state: ElectionState::Looking,
             current: Vote::NONE,
             own: Vote::NONE,
             candidate: None,
@@ -104,26 +104,26 @@ impl Election {
         }
     }
 
-    pub fn state(&self) -> State {
+    pub fn state(&self) -> ElectionState {
         self.state
     }
 
     /// Returns the vote that this server reports to the others.
     pub fn current(&self) -> Vote {
-        if self.state == State::Looking { self.proposal } else { self.current }
+        if self.state == ElectionState::Looking { self.proposal } else { self.current }
     }
 
     /// Starts an election. If `candidate` is `None`, this server does not stand for election.
     pub fn start(
         &mut self,
         now_ms: i64,
-        candidate: Option<Candidate>,
+        candidate: Option<ElectionCandidate>,
         electorate: &Electorate<'_>,
         out: &mut Vec<ElectionAction>,
     ) {
         // A peer can send any round number, so the counter may wrap, as it does in ZooKeeper.
         self.round = self.round.wrapping_add(1);
-        self.state = State::Looking;
+        self.state = ElectionState::Looking;
         self.candidate = candidate;
         self.trusted = false;
         self.best_votes.retain(|_, vote| !vote.is_for_non_voter(electorate));
@@ -150,7 +150,8 @@ impl Election {
         self.propose(self.proposal, out);
 
         // A voter that is a quorum by itself does not need to wait.
-        let own_ballot = ReceivedVote { state: State::Looking, vote: self.proposal, version: 0 };
+        let own_ballot =
+            ReceivedVote { state: ElectionState::Looking, vote: self.proposal, version: 0 };
         if candidate.is_some() && Self::quorum_agrees(&self.received, &own_ballot, electorate) {
             self.settle_at_ms = Some(now_ms);
         }
@@ -185,18 +186,20 @@ impl Election {
 
     /// Returns whether the sender has started a later election than the one that gave this server
     /// its role.
-    pub fn is_of_later_election(&self, notification: &Heard) -> bool {
-        notification.state == State::Looking && notification.vote.round > self.round
+    pub fn is_of_later_election(&self, notification: &VoteNotification) -> bool {
+        notification.state == ElectionState::Looking && notification.vote.round > self.round
     }
 
     /// Returns this server's initial vote.
     fn own_vote(&self, electorate: &Electorate<'_>) -> Vote {
-        let Some(Candidate { zxid, epoch, disk }) = self.candidate else { return Vote::NONE };
+        let Some(ElectionCandidate { zxid, epoch, disk }) = self.candidate else {
+            return Vote::NONE;
+        };
         let own = Vote { leader: self.me, zxid, round: 0, epoch };
-        if disk == EmptyDisk::Votes {
+        if disk == EmptyDiskPolicy::Votes {
             return own;
         }
-        if disk == EmptyDisk::Abstains || self.unheard(electorate).next().is_some() {
+        if disk == EmptyDiskPolicy::Abstains || self.missing_voters(electorate).next().is_some() {
             return Vote { zxid: Zxid::NONE, ..own };
         }
 
@@ -210,7 +213,7 @@ impl Election {
     }
 
     /// Returns the voters that have not sent a vote since this process started.
-    pub fn unheard(&self, electorate: &Electorate<'_>) -> impl Iterator<Item = Sid> {
+    pub fn missing_voters(&self, electorate: &Electorate<'_>) -> impl Iterator<Item = Sid> {
         let voters: Vec<Sid> = electorate.voters().collect();
         voters.into_iter().filter(|sid| *sid != self.me && !self.best_votes.contains_key(sid))
     }
@@ -223,14 +226,15 @@ impl Election {
     /// Returns whether this server's promise can count toward a quorum. If its disk was empty, it
     /// must have heard from every voter before it voted.
     pub fn is_trusted(&self) -> bool {
-        self.trusted || self.candidate.is_none_or(|candidate| candidate.disk == EmptyDisk::Votes)
+        self.trusted
+            || self.candidate.is_none_or(|candidate| candidate.disk == EmptyDiskPolicy::Votes)
     }
 
     /// Records a voter's vote. A server with an empty disk stops abstaining once it has heard from
     /// every voter.
     fn record_vote(
         &mut self,
-        notification: &Heard,
+        notification: &VoteNotification,
         electorate: &Electorate<'_>,
         out: &mut Vec<ElectionAction>,
     ) {
@@ -250,21 +254,21 @@ impl Election {
     }
 
     /// Records the epoch of the established leader, which this server's vote reports from now on.
-    pub fn established(&mut self, epoch: i64) {
+    pub fn on_established(&mut self, epoch: i64) {
         self.current.epoch = epoch;
     }
 
     /// Returns the monotonic time at which the next timer expires.
     pub fn deadline_ms(&self) -> i64 {
         match self.state {
-            State::Looking => self.resend_at_ms.min(self.settle_at_ms.unwrap_or(i64::MAX)),
+            ElectionState::Looking => self.resend_at_ms.min(self.settle_at_ms.unwrap_or(i64::MAX)),
             _ => i64::MAX,
         }
     }
 
     /// Ends the election or resends this server's vote if the corresponding timer has expired.
     pub fn on_time(&mut self, now_ms: i64, out: &mut Vec<ElectionAction>) {
-        if self.state != State::Looking {
+        if self.state != ElectionState::Looking {
             return;
         }
         if self.settle_at_ms.is_some_and(|at_ms| now_ms >= at_ms) {
@@ -282,9 +286,9 @@ impl Election {
                 out.push(ElectionAction::Redial);
             }
             if self.abstains() && self.own.epoch == 0 {
-                out.push(ElectionAction::Waits);
+                out.push(ElectionAction::ReportMissingVoters);
             }
-            out.push(ElectionAction::All(self.proposal));
+            out.push(ElectionAction::Broadcast(self.proposal));
             self.resend_ms = (self.resend_ms * 2).min(RESEND_MS_MAX);
             self.resend_at_ms = now_ms + self.resend_ms;
         }
@@ -317,7 +321,7 @@ impl Election {
         self.withdrawn_until_ms = None;
         // An observer corrects its state afterward by calling `observe`.
         let leads = vote.leader == self.me;
-        self.state = if leads { State::Leading } else { State::Following };
+        self.state = if leads { ElectionState::Leading } else { ElectionState::Following };
         self.received.clear();
         self.settled_votes.clear();
         out.push(ElectionAction::Settled(vote.leader));
@@ -332,15 +336,15 @@ impl Election {
 
     /// Changes this server's reported state from following to observing.
     pub fn observe(&mut self) {
-        assert_eq!(self.state, State::Following, "a leader cannot observe");
-        self.state = State::Observing;
+        assert_eq!(self.state, ElectionState::Following, "a leader cannot observe");
+        self.state = ElectionState::Observing;
     }
 
     /// Handles a notification from another server.
-    pub fn on_heard(
+    pub fn on_notification(
         &mut self,
         now_ms: i64,
-        notification: Heard,
+        notification: VoteNotification,
         electorate: &Electorate<'_>,
         out: &mut Vec<ElectionAction>,
     ) {
@@ -348,13 +352,13 @@ impl Election {
             // Observers and joining servers learn who the leader is from this answer.
             let vote = Vote { round: self.round, ..self.current() };
             if notification.from != self.me && self.should_answer(&notification, vote) {
-                out.push(ElectionAction::To(notification.from, self.state, vote));
+                out.push(ElectionAction::Send(notification.from, self.state, vote));
             }
             return;
         }
-        if self.state != State::Looking {
-            if notification.state == State::Looking && notification.from != self.me {
-                out.push(ElectionAction::To(notification.from, self.state, self.current));
+        if self.state != ElectionState::Looking {
+            if notification.state == ElectionState::Looking && notification.from != self.me {
+                out.push(ElectionAction::Send(notification.from, self.state, self.current));
             }
             return;
         }
@@ -363,14 +367,14 @@ impl Election {
         // A server under repair does not know which transactions it had, so its vote must not end
         // the wait of a server with an empty disk.
         let is_repairing = notification.vote.zxid == Zxid::NONE && notification.vote.epoch > 0;
-        if notification.state == State::Looking
+        if notification.state == ElectionState::Looking
             && !notification.vote.is_for_non_voter(electorate)
             && !is_repairing
         {
             self.record_vote(&notification, electorate, out);
         }
 
-        if notification.state == State::Looking
+        if notification.state == ElectionState::Looking
             && let Some(until_ms) = &mut self.withdrawn_until_ms
         {
             // The others may keep dialing this server for a long time, so the wait begins only now.
@@ -381,16 +385,21 @@ impl Election {
             self.end_withdrawal(notification.vote, out);
         }
 
-        if notification.state == State::Looking && notification.vote.round < self.round {
+        if notification.state == ElectionState::Looking && notification.vote.round < self.round {
             if notification.from != self.me {
-                out.push(ElectionAction::To(notification.from, State::Looking, self.proposal));
+                out.push(ElectionAction::Send(
+                    notification.from,
+                    ElectionState::Looking,
+                    self.proposal,
+                ));
             }
             return;
         }
 
         // A server that does not know yet that it is a voter votes for nobody. If its round is
         // ahead, this server must catch up, because the sender ignores votes from earlier rounds.
-        let is_ahead = notification.state == State::Looking && notification.vote.round > self.round;
+        let is_ahead =
+            notification.state == ElectionState::Looking && notification.vote.round > self.round;
         let is_unaware = is_ahead && notification.vote.leader == NOBODY;
         if !electorate.is_voter(notification.vote.leader) && !is_unaware {
             return;
@@ -398,13 +407,15 @@ impl Election {
 
         let (vote, is_outdated) = self.corrected(notification.vote);
         match notification.state {
-            State::Looking => {
-                self.on_looking(now_ms, Heard { vote, ..notification }, electorate, out)
+            ElectionState::Looking => {
+                self.on_looking(now_ms, VoteNotification { vote, ..notification }, electorate, out)
             }
             // These servers will fail to find their leader and then vote again.
-            State::Following | State::Leading if is_outdated => {}
-            State::Following | State::Leading => self.on_settled(notification, electorate, out),
-            State::Observing => {}
+            ElectionState::Following | ElectionState::Leading if is_outdated => {}
+            ElectionState::Following | ElectionState::Leading => {
+                self.on_settled(notification, electorate, out)
+            }
+            ElectionState::Observing => {}
         }
     }
 
@@ -412,7 +423,7 @@ impl Election {
     /// necessary. Other servers may remember a zxid from before a truncation.
     fn corrected(&self, vote: Vote) -> (Vote, bool) {
         match self.candidate {
-            Some(Candidate { zxid, epoch, disk: EmptyDisk::Votes })
+            Some(ElectionCandidate { zxid, epoch, disk: EmptyDiskPolicy::Votes })
                 if vote.leader == self.me && (epoch, zxid) < (vote.epoch, vote.zxid) =>
             {
                 (Vote { zxid, epoch, ..vote }, true)
@@ -425,8 +436,8 @@ impl Election {
     ///
     /// Two servers that do not both consider each other voters would reply to each other forever.
     /// An answer is therefore only repeated if the sender is looking for the leader.
-    fn should_answer(&mut self, notification: &Heard, answer: Vote) -> bool {
-        if self.state != State::Looking && notification.state == State::Looking {
+    fn should_answer(&mut self, notification: &VoteNotification, answer: Vote) -> bool {
+        if self.state != ElectionState::Looking && notification.state == ElectionState::Looking {
             return true;
         }
         if self.answered.len() >= NON_VOTERS_MAX {
@@ -443,7 +454,7 @@ impl Election {
     fn on_looking(
         &mut self,
         now_ms: i64,
-        notification: Heard,
+        notification: VoteNotification,
         electorate: &Electorate<'_>,
         out: &mut Vec<ElectionAction>,
     ) {
@@ -471,12 +482,18 @@ impl Election {
             && notification.from != self.me
         {
             // The sender may have ignored this server's vote because it was not looking yet.
-            out.push(ElectionAction::To(notification.from, State::Looking, self.proposal));
+            out.push(ElectionAction::Send(
+                notification.from,
+                ElectionState::Looking,
+                self.proposal,
+            ));
         }
 
-        let ballot = ReceivedVote { state: State::Looking, vote: notification.vote, version: 0 };
+        let ballot =
+            ReceivedVote { state: ElectionState::Looking, vote: notification.vote, version: 0 };
         self.received.insert(notification.from, ballot);
-        let expected = ReceivedVote { state: State::Looking, vote: self.proposal, version: 0 };
+        let expected =
+            ReceivedVote { state: ElectionState::Looking, vote: self.proposal, version: 0 };
         if self.settle_at_ms.is_none() && Self::quorum_agrees(&self.received, &expected, electorate)
         {
             self.settle_at_ms = Some(now_ms + self.settle_ms);
@@ -485,9 +502,9 @@ impl Election {
 
     fn propose(&mut self, vote: Vote, out: &mut Vec<ElectionAction>) {
         self.proposal = vote;
-        let own_ballot = ReceivedVote { state: State::Looking, vote, version: 0 };
+        let own_ballot = ReceivedVote { state: ElectionState::Looking, vote, version: 0 };
         self.received.insert(self.me, own_ballot);
-        out.push(ElectionAction::All(vote));
+        out.push(ElectionAction::Broadcast(vote));
     }
 
     fn quorum_agrees(
@@ -508,8 +525,9 @@ impl Election {
         expected: &ReceivedVote,
         electorate: &Electorate<'_>,
     ) -> bool {
-        let agrees =
-            |members: &Members| Self::quorum_agrees(votes, expected, &members.electorate());
+        let agrees = |members: &EnsembleMembership| {
+            Self::quorum_agrees(votes, expected, &members.electorate())
+        };
         agrees(electorate.committed) || electorate.proposed.is_some_and(agrees)
     }
 
@@ -517,16 +535,16 @@ impl Election {
         if vote.leader == self.me {
             return self.round == vote.round;
         }
-        votes.get(&vote.leader).is_some_and(|ballot| ballot.state == State::Leading)
+        votes.get(&vote.leader).is_some_and(|ballot| ballot.state == ElectionState::Leading)
     }
 
     fn on_settled(
         &mut self,
-        notification: Heard,
+        notification: VoteNotification,
         electorate: &Electorate<'_>,
         out: &mut Vec<ElectionAction>,
     ) {
-        let Heard { from, state, vote, version } = notification;
+        let VoteNotification { from, state, vote, version } = notification;
         if vote.round == self.round {
             let ballot = ReceivedVote { state, vote, version: 0 };
             self.received.insert(from, ballot);

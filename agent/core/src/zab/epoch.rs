@@ -20,12 +20,12 @@ pub fn first_zxid(epoch: i64) -> Zxid {
 
 /// Returns whether an epoch that another server has reported is plausible. `known` is the newest
 /// epoch that this server has accepted, or 0 if there is none.
-pub fn is_credible(known: i64, reported: i64) -> bool {
+pub fn is_plausible(known: i64, reported: i64) -> bool {
     reported <= if known > 0 { known + AHEAD_MAX } else { FIRST_MAX }
 }
 
 /// Returns the message that explains why a server with an implausible epoch is rejected.
-pub fn refusal(sid: i64, reported: i64, known: i64) -> String {
+pub fn rejection_message(sid: i64, reported: i64, known: i64) -> String {
     format!(
         "server {sid} reports epoch {reported}, which is implausibly far ahead of the known epoch \
          {known}; its epoch files are damaged, so empty its data directory and start it again"
@@ -38,8 +38,8 @@ mod tests {
 
     #[test]
     fn a_leap_is_refused_and_elections_are_not() {
-        assert!(is_credible(0, 0) && is_credible(0, 5_000_000) && is_credible(7, 1_000_000));
-        assert!(!is_credible(0, i64::from(i32::MAX)) && !is_credible(7, i64::from(i32::MAX)));
-        assert!(!is_credible(7, i64::MAX) && is_credible(7, -1));
+        assert!(is_plausible(0, 0) && is_plausible(0, 5_000_000) && is_plausible(7, 1_000_000));
+        assert!(!is_plausible(0, i64::from(i32::MAX)) && !is_plausible(7, i64::from(i32::MAX)));
+        assert!(!is_plausible(7, i64::MAX) && is_plausible(7, -1));
     }
 }

@@ -10,7 +10,7 @@
 //! u8       1 if the ensemble ID is agreed (only with CLUSTER)
 //! ```
 
-use crate::ids::Cluster;
+use crate::ids::EnsembleId;
 
 /// The leader pings every [`PING_MS`], regardless of `tickTime`.
 pub const PINGS: u32 = 1;
@@ -51,12 +51,12 @@ const SUPPORTED: u32 =
 const MARKER_BYTES: usize = 25;
 
 /// Appends the marker of this release.
-pub fn put(cluster: Cluster, out: &mut Vec<u8>) {
-    put_with(0, cluster, out);
+pub fn put_marker(cluster: EnsembleId, out: &mut Vec<u8>) {
+    put_marker_with(0, cluster, out);
 }
 
 /// Appends the marker of this release with additional `flags` set.
-pub fn put_with(flags: u32, cluster: Cluster, out: &mut Vec<u8>) {
+pub fn put_marker_with(flags: u32, cluster: EnsembleId, out: &mut Vec<u8>) {
     out.extend_from_slice(MAGIC);
     out.extend_from_slice(&(SUPPORTED | flags).to_be_bytes());
     put_cluster(cluster, out);
@@ -69,20 +69,20 @@ pub fn put_refusal(out: &mut Vec<u8>) {
 }
 
 /// Appends an ensemble ID to a marker or a ping.
-pub fn put_cluster(cluster: Cluster, out: &mut Vec<u8>) {
+pub fn put_cluster(cluster: EnsembleId, out: &mut Vec<u8>) {
     out.extend_from_slice(&cluster.id.to_be_bytes());
     out.push(u8::from(cluster.agreed));
 }
 
 /// Decodes an ensemble ID, or returns `None` if `bytes` is too short.
-pub fn read_cluster(bytes: &[u8]) -> Option<Cluster> {
+pub fn read_cluster(bytes: &[u8]) -> Option<EnsembleId> {
     let (id, rest) = bytes.split_first_chunk()?;
     let id = u128::from_be_bytes(*id);
-    Some(Cluster { id, agreed: *rest.first()? != 0 && id != 0 })
+    Some(EnsembleId { id, agreed: *rest.first()? != 0 && id != 0 })
 }
 
 /// Returns the ensemble ID in a marker, or `None` if the sender does not support ensemble IDs.
-pub fn cluster(marker: &[u8]) -> Option<Cluster> {
+pub fn cluster(marker: &[u8]) -> Option<EnsembleId> {
     if supported(marker) & CLUSTER == 0 {
         return None;
     }
@@ -90,7 +90,7 @@ pub fn cluster(marker: &[u8]) -> Option<Cluster> {
 }
 
 /// Returns the bytes that follow a marker, or `None` if the sender does not support [`PROVENANCE`].
-pub fn after_mark(marker: &[u8]) -> Option<&[u8]> {
+pub fn after_marker(marker: &[u8]) -> Option<&[u8]> {
     if supported(marker) & PROVENANCE == 0 {
         return None;
     }
@@ -112,8 +112,8 @@ mod tests {
     #[test]
     fn only_our_own_mark_promises_anything() {
         let mut marker = Vec::new();
-        let seven = Cluster { id: 7, agreed: true };
-        put(seven, &mut marker);
+        let seven = EnsembleId { id: 7, agreed: true };
+        put_marker(seven, &mut marker);
         assert_eq!((supported(&marker), cluster(&marker)), (SUPPORTED, Some(seven)));
         marker.extend_from_slice(b"of a later version");
         assert_eq!((supported(&marker), cluster(&marker)), (SUPPORTED, Some(seven)));

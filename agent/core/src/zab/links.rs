@@ -38,7 +38,7 @@ pub enum LinkAction {
     /// Close a connection once everything is sent.
     Close(PeerId),
     /// A server has sent this notification.
-    Heard(Sid, Vec<u8>),
+    Received(Sid, Vec<u8>),
     /// The server at the address of this member has answered a probe with this notification.
     Probed(Sid, Vec<u8>),
     /// A connection is being closed because of a protocol error.
@@ -58,7 +58,7 @@ struct ElectionLink {
 
 /// All connections of the election port.
 #[derive(Debug)]
-pub struct Links {
+pub struct ElectionLinks {
     me: Sid,
     address: String,
     links: BTreeMap<PeerId, ElectionLink>,
@@ -74,11 +74,11 @@ pub struct Links {
     last_anonymous_sid: Sid,
 }
 
-impl Links {
+impl ElectionLinks {
     /// Creates an empty set of connections. `address` is this server's election address as
     /// `host:port`.
-    pub fn new(me: Sid, address: String) -> Links {
-        Links {
+    pub fn new(me: Sid, address: String) -> ElectionLinks {
+        ElectionLinks {
             me,
             address,
             links: BTreeMap::new(),
@@ -127,7 +127,7 @@ impl Links {
     }
 
     /// Returns whether `peer` is a connection on the election port.
-    pub fn has(&self, peer: PeerId) -> bool {
+    pub fn contains(&self, peer: PeerId) -> bool {
         self.links.contains_key(&peer)
     }
 
@@ -205,7 +205,7 @@ impl Links {
         let Some(link) = self.links.get_mut(&peer) else { return };
         if link.probed.is_some() {
             let mut bytes = ANONYMOUS.to_be_bytes().to_vec();
-            bytes.put_buffer(Some(&notification::question()));
+            bytes.put_buffer(Some(&notification::probe_request()));
             out.push(LinkAction::Send(peer, bytes));
             return;
         }
@@ -293,7 +293,7 @@ impl Links {
         link.bytes.extend_from_slice(bytes);
         if link.sid.or(link.probed).is_none() {
             let mut reader = Reader::new(&link.bytes);
-            match hello(&mut reader) {
+            match decode_initial_message(&mut reader) {
                 Ok(Some((sid, addresses))) => {
                     let used = reader.position();
                     link.bytes.drain(..used);
@@ -355,7 +355,7 @@ impl Links {
                 self.on_closed(peer);
                 return;
             }
-            out.push(LinkAction::Heard(sid, payload.to_vec()));
+            out.push(LinkAction::Received(sid, payload.to_vec()));
             used += 4 + length as usize;
         }
         link.bytes.drain(..used);
@@ -363,13 +363,13 @@ impl Links {
 }
 
 /// The sender's ID and addresses from an initial message, or `None` if the message is incomplete.
-pub type Hello = Result<Option<(Sid, Vec<(String, u16)>)>, String>;
+pub type InitialMessageResult = Result<Option<(Sid, Vec<(String, u16)>)>, String>;
 
 /// Decodes the initial message of an election connection.
 ///
 /// # Errors
 /// Returns an error if the message is malformed.
-pub fn hello(reader: &mut Reader<'_>) -> Hello {
+pub fn decode_initial_message(reader: &mut Reader<'_>) -> InitialMessageResult {
     let Ok(first) = reader.long("version") else { return Ok(None) };
     if first >= 0 {
         return Ok(Some((first, Vec::new())));
@@ -406,8 +406,8 @@ mod tests {
 
     const ME: Sid = 2;
 
-    fn links() -> Links {
-        Links::new(ME, "me:3888".to_owned())
+    fn links() -> ElectionLinks {
+        ElectionLinks::new(ME, "me:3888".to_owned())
     }
 
     fn hello_of(sid: Sid) -> Vec<u8> {
@@ -459,13 +459,13 @@ mod tests {
         assert_eq!(out, [LinkAction::Close(PeerId(2)), last]);
         out.clear();
         links.on_bytes(accepted(1), b"\0\0\0\x02hi\0\0", &mut out);
-        assert_eq!(out, [LinkAction::Heard(3, b"hi".to_vec())]);
+        assert_eq!(out, [LinkAction::Received(3, b"hi".to_vec())]);
         out.clear();
         // A newer connection replaces the old one.
         links.on_accepted(accepted(2));
         links.on_bytes(accepted(2), &hello_of(3), &mut out);
         assert_eq!(out[0], LinkAction::Close(accepted(1)));
-        assert!(!links.has(accepted(1)) && links.is_up(3));
+        assert!(!links.contains(accepted(1)) && links.is_up(3));
         links.on_closed(accepted(2));
         assert!(!links.is_up(3));
     }
@@ -476,13 +476,13 @@ mod tests {
         let mut out = Vec::new();
         links.on_accepted(accepted(1));
         links.on_bytes(accepted(1), &[&hello_of(1), &b"\0\0\0\x02hi"[..]].concat(), &mut out);
-        assert_eq!(out.pop(), Some(LinkAction::Heard(1, b"hi".to_vec())));
+        assert_eq!(out.pop(), Some(LinkAction::Received(1, b"hi".to_vec())));
         links.on_closed(PeerId(2));
         assert!(!links.is_down(1));
         links.send(1, b"ho", &mut out);
         assert!(out.contains(&LinkAction::Send(accepted(1), b"\0\0\0\x02ho".to_vec())));
         links.on_connected(PeerId(4), &mut out);
-        assert!(links.is_up(1) && !links.has(accepted(1)));
+        assert!(links.is_up(1) && !links.contains(accepted(1)));
     }
 
     #[test]
@@ -501,7 +501,7 @@ mod tests {
                 matches!(&out[..], [LinkAction::Fault(..), LinkAction::Close(_)]),
                 "{bytes:?}: {out:?}"
             );
-            assert!(!links.has(accepted(1)));
+            assert!(!links.contains(accepted(1)));
         }
     }
 

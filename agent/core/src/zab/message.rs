@@ -10,15 +10,17 @@
 use zk_wire::jute::{DecodeError, Reader, Result};
 use zk_wire::{Writer, Zxid};
 
-use crate::leader_command::{Answer, Order};
+use crate::leader_command::{LeaderCommand, LeaderCommandResult};
 use crate::members::Sid;
-use crate::provenance::{Branch, Claim, Lineage, Position, ServerProcess, Verdict};
+use crate::provenance::{
+    LearnerClaim, Lineage, LineageBranch, LineagePosition, ServerProcess, SyncVerdict,
+};
 
-const VERDICTS: [Verdict; 4] =
-    [Verdict::Continues, Verdict::Database, Verdict::SetsAside, Verdict::Diverged];
+const VERDICTS: [SyncVerdict; 4] =
+    [SyncVerdict::Continues, SyncVerdict::Database, SyncVerdict::SetsAside, SyncVerdict::Diverged];
 
 /// Encodes a learner's membership version and the claim that describes its history.
-pub fn put_claim(version: i64, claim: &Claim, out: &mut Vec<u8>) {
+pub fn put_claim(version: i64, claim: &LearnerClaim, out: &mut Vec<u8>) {
     out.put_long(version);
     for position in [claim.floor, claim.last, claim.end] {
         out.put_long(position.zxid.0);
@@ -35,11 +37,11 @@ pub fn put_claim(version: i64, claim: &Claim, out: &mut Vec<u8>) {
 ///
 /// # Errors
 /// Returns an error that names the missing field.
-pub fn read_claim(bytes: &[u8]) -> Result<(i64, Claim)> {
+pub fn read_claim(bytes: &[u8]) -> Result<(i64, LearnerClaim)> {
     let mut reader = Reader::new(bytes);
     let version = reader.long("Claim.version")?;
-    let mut read_position = |field| -> Result<Position> {
-        Ok(Position { zxid: Zxid(reader.long(field)?), branch: reader.long(field)? as u64 })
+    let mut read_position = |field| -> Result<LineagePosition> {
+        Ok(LineagePosition { zxid: Zxid(reader.long(field)?), branch: reader.long(field)? as u64 })
     };
     let floor = read_position("Claim.floor")?;
     let last = read_position("Claim.last")?;
@@ -47,27 +49,27 @@ pub fn read_claim(bytes: &[u8]) -> Result<(i64, Claim)> {
     let tree = (Zxid(reader.long("Claim.applied")?), reader.long("Claim.digest")? as u64);
     let was_standalone = reader.boolean("Claim.standalone")?;
     let process = ServerProcess::decode(&mut reader);
-    Ok((version, Claim { floor, last, end, tree, was_standalone, process }))
+    Ok((version, LearnerClaim { floor, last, end, tree, was_standalone, process }))
 }
 
 /// The terms on which a learner can join, which the leader sends in reply to the learner's claim.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Terms {
+pub struct JoinTerms {
     /// The leader's decision about the learner's history.
-    pub verdict: Verdict,
+    pub verdict: SyncVerdict,
     /// The text of the leader's active membership, or `None` if each server follows its own
     /// configuration file.
-    pub list: Option<String>,
+    pub membership: Option<String>,
     /// The leader's lineage, including the epoch that it is offering.
     pub lineage: Lineage,
 }
 
-impl Terms {
+impl JoinTerms {
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.put_int(VERDICTS.iter().take_while(|verdict| **verdict != self.verdict).count() as i32);
-        out.put_ustring(self.list.as_deref());
+        out.put_ustring(self.membership.as_deref());
         out.put_int(self.lineage.branches().len() as i32);
-        for Branch { first, after, parent_epoch, id } in self.lineage.branches() {
+        for LineageBranch { first, after, parent_epoch, id } in self.lineage.branches() {
             out.put_long(first.0);
             out.put_long(after.0);
             out.put_long(*parent_epoch);
@@ -79,28 +81,32 @@ impl Terms {
     ///
     /// # Errors
     /// Returns an error that names the missing or invalid field.
-    pub fn decode(bytes: &[u8]) -> Result<Terms> {
+    pub fn decode(bytes: &[u8]) -> Result<JoinTerms> {
         let mut reader = Reader::new(bytes);
         let number = reader.int("Terms.verdict")?;
         let verdict = *VERDICTS.get(number as usize).ok_or(invalid("Terms.verdict", number))?;
-        let list = reader.ustring("Terms.list")?.map(String::from);
+        let membership = reader.ustring("Terms.list")?.map(String::from);
         let count = reader.int("Terms.branches")?;
         let branches = (0..count).map(|_| {
-            Ok(Branch {
+            Ok(LineageBranch {
                 first: Zxid(reader.long("Branch.first")?),
                 after: Zxid(reader.long("Branch.after")?),
                 parent_epoch: reader.long("Branch.parent")?,
                 id: reader.long("Branch.id")? as u64,
             })
         });
-        let lineage = Lineage::of(branches.collect::<Result<_>>()?);
-        Ok(Terms { verdict, list, lineage: lineage.ok_or(invalid("Terms.branches", count))? })
+        let lineage = Lineage::from_branches(branches.collect::<Result<_>>()?);
+        Ok(JoinTerms {
+            verdict,
+            membership,
+            lineage: lineage.ok_or(invalid("Terms.branches", count))?,
+        })
     }
 }
 
 /// The result of comparing a learner's tree digest with its leader's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Comparison {
+pub struct DigestComparison {
     /// The transaction after which the digests were compared.
     pub zxid: Zxid,
     /// The learner's digest minus the leader's. A digest is a sum over all znodes, so two learners
@@ -110,18 +116,18 @@ pub struct Comparison {
 
 /// A zk-agent extension message between a leader and a serving learner.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Message {
+pub enum ExtensionMessage {
     /// Tells the leader the membership in the learner's configuration file, and whether it is a
     /// pending edit.
     File(String, bool),
     /// Forwards a numbered operator command to the leader.
-    Order(i64, Order),
+    Order(i64, LeaderCommand),
     /// Answers the operator command with the given number.
-    Answer(i64, Answer),
+    Answer(i64, LeaderCommandResult),
     /// Asks a learner for its latest digest comparison.
     Compare,
     /// Tells the leader the latest digest comparison, and whether the learner may repair itself.
-    Compared(Comparison, bool),
+    Compared(DigestComparison, bool),
     /// Tells a learner to repair itself because a quorum has a different tree.
     Repair,
     /// Tells a learner who the next leader is, and whether a quorum has confirmed the learner's
@@ -137,28 +143,34 @@ pub enum Message {
     Active(i64, Vec<(i64, i32)>),
 }
 
-impl Message {
+impl ExtensionMessage {
     /// Encodes the payload of a MESSAGE packet, which consists of a type, a flag, a string and a
     /// sequence of numbers.
     pub fn encode(&self) -> Vec<u8> {
         let (kind, flag, text, numbers): (i32, bool, &str, Vec<i64>) = match self {
-            Message::File(text, edited) => (0, *edited, text, vec![]),
-            Message::Order(number, Order::Status) => (1, false, "", vec![*number]),
-            Message::Order(number, Order::Members { text, version }) => {
+            ExtensionMessage::File(text, edited) => (0, *edited, text, vec![]),
+            ExtensionMessage::Order(number, LeaderCommand::Status) => (1, false, "", vec![*number]),
+            ExtensionMessage::Order(number, LeaderCommand::Members { text, version }) => {
                 (2, false, text, vec![*number, *version])
             }
-            Message::Order(number, Order::Leader(sid)) => (3, false, "", vec![*number, *sid]),
-            Message::Answer(number, Ok(sids)) => (4, false, "", [&[*number], &sids[..]].concat()),
-            Message::Answer(number, Err(reason)) => (5, false, reason, vec![*number]),
-            Message::Compare => (6, false, "", vec![]),
-            Message::Compared(comparison, may_repair) => {
+            ExtensionMessage::Order(number, LeaderCommand::Leader(sid)) => {
+                (3, false, "", vec![*number, *sid])
+            }
+            ExtensionMessage::Answer(number, Ok(sids)) => {
+                (4, false, "", [&[*number], &sids[..]].concat())
+            }
+            ExtensionMessage::Answer(number, Err(reason)) => (5, false, reason, vec![*number]),
+            ExtensionMessage::Compare => (6, false, "", vec![]),
+            ExtensionMessage::Compared(comparison, may_repair) => {
                 (7, *may_repair, "", vec![comparison.zxid.0, comparison.difference as i64])
             }
-            Message::Repair => (8, false, "", vec![]),
-            Message::HandOver(sid, has_correct_tree) => (9, *has_correct_tree, "", vec![*sid]),
-            Message::Moved(session) => (10, false, "", vec![*session]),
-            Message::Confirmed(at_ms) => (11, false, "", vec![*at_ms]),
-            Message::Active(at_ms, sessions) => {
+            ExtensionMessage::Repair => (8, false, "", vec![]),
+            ExtensionMessage::HandOver(sid, has_correct_tree) => {
+                (9, *has_correct_tree, "", vec![*sid])
+            }
+            ExtensionMessage::Moved(session) => (10, false, "", vec![*session]),
+            ExtensionMessage::Confirmed(at_ms) => (11, false, "", vec![*at_ms]),
+            ExtensionMessage::Active(at_ms, sessions) => {
                 let pairs =
                     sessions.iter().flat_map(|(id, timeout_ms)| [*id, i64::from(*timeout_ms)]);
                 (12, false, "", std::iter::once(*at_ms).chain(pairs).collect())
@@ -179,7 +191,7 @@ impl Message {
     ///
     /// # Errors
     /// Returns an error that names the missing or invalid field.
-    pub fn decode(bytes: &[u8]) -> Result<Message> {
+    pub fn decode(bytes: &[u8]) -> Result<ExtensionMessage> {
         let mut reader = Reader::new(bytes);
         let kind = reader.int("Message.kind")?;
         let flag = reader.boolean("Message.flag")?;
@@ -187,22 +199,24 @@ impl Message {
         let numbers: Vec<i64> = std::iter::from_fn(|| reader.long("Message.number").ok()).collect();
 
         Ok(match (kind, &numbers[..]) {
-            (0, _) => Message::File(text, flag),
-            (1, &[number]) => Message::Order(number, Order::Status),
-            (2, &[number, version]) => Message::Order(number, Order::Members { text, version }),
-            (3, &[number, sid]) => Message::Order(number, Order::Leader(sid)),
-            (4, [number, sids @ ..]) => Message::Answer(*number, Ok(sids.to_vec())),
-            (5, &[number]) => Message::Answer(number, Err(text)),
-            (6, _) => Message::Compare,
-            (7, &[zxid, difference]) => Message::Compared(
-                Comparison { zxid: Zxid(zxid), difference: difference as u64 },
+            (0, _) => ExtensionMessage::File(text, flag),
+            (1, &[number]) => ExtensionMessage::Order(number, LeaderCommand::Status),
+            (2, &[number, version]) => {
+                ExtensionMessage::Order(number, LeaderCommand::Members { text, version })
+            }
+            (3, &[number, sid]) => ExtensionMessage::Order(number, LeaderCommand::Leader(sid)),
+            (4, [number, sids @ ..]) => ExtensionMessage::Answer(*number, Ok(sids.to_vec())),
+            (5, &[number]) => ExtensionMessage::Answer(number, Err(text)),
+            (6, _) => ExtensionMessage::Compare,
+            (7, &[zxid, difference]) => ExtensionMessage::Compared(
+                DigestComparison { zxid: Zxid(zxid), difference: difference as u64 },
                 flag,
             ),
-            (8, _) => Message::Repair,
-            (9, &[sid]) => Message::HandOver(sid, flag),
-            (10, &[session]) => Message::Moved(session),
-            (11, &[at_ms]) => Message::Confirmed(at_ms),
-            (12, [at_ms, pairs @ ..]) if pairs.len() % 2 == 0 => Message::Active(
+            (8, _) => ExtensionMessage::Repair,
+            (9, &[sid]) => ExtensionMessage::HandOver(sid, flag),
+            (10, &[session]) => ExtensionMessage::Moved(session),
+            (11, &[at_ms]) => ExtensionMessage::Confirmed(at_ms),
+            (12, [at_ms, pairs @ ..]) if pairs.len() % 2 == 0 => ExtensionMessage::Active(
                 *at_ms,
                 pairs.chunks(2).map(|pair| (pair[0], pair[1] as i32)).collect(),
             ),

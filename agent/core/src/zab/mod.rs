@@ -11,5 +11,5 @@ pub mod notification;
 pub mod links;
 pub mod snapshot_stream;
 
-pub use crate::members::{Electorate, Known, Members, Sid};
-pub use election::Election;
+pub use crate::members::{Electorate, EnsembleMembership, KnownMemberships, Sid};
+pub use election::LeaderElection;

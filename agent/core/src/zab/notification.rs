@@ -4,9 +4,9 @@ use zk_wire::jute::Reader;
 use zk_wire::{Writer, Zxid};
 
 use super::Sid;
-use super::election::{Heard, NOBODY, State, Vote};
+use super::election::{ElectionState, NOBODY, Vote, VoteNotification};
 use super::extension;
-use crate::ids::Cluster;
+use crate::ids::EnsembleId;
 use crate::provenance::ServerProcess;
 
 /// The format version of notifications that include a membership.
@@ -14,7 +14,7 @@ const VERSION: i32 = 2;
 
 /// Encodes a notification. `config` is the text of the active membership. It must not be empty,
 /// because that stops the election in some ZooKeeper versions.
-pub fn put(state: State, vote: Vote, config: &str, out: &mut Vec<u8>) {
+pub fn put(state: ElectionState, vote: Vote, config: &str, out: &mut Vec<u8>) {
     out.put_int(state.number());
     out.put_long(vote.leader);
     out.put_long(vote.zxid.0);
@@ -26,18 +26,18 @@ pub fn put(state: State, vote: Vote, config: &str, out: &mut Vec<u8>) {
 
 /// Returns a notification whose only purpose is to trigger a reply. It names no candidate and uses
 /// the ZooKeeper 3.4 format, which has no membership.
-pub fn question() -> Vec<u8> {
+pub fn probe_request() -> Vec<u8> {
     let mut out = Vec::new();
-    out.put_int(State::Looking.number());
+    out.put_int(ElectionState::Looking.number());
     out.put_long(NOBODY);
     out.resize(40, 0);
     out
 }
 
 /// Decodes a notification in any format since ZooKeeper 3.4, or returns `None` if it is malformed.
-pub fn decode(from: Sid, payload: &[u8]) -> Option<Heard> {
+pub fn decode(from: Sid, payload: &[u8]) -> Option<VoteNotification> {
     let mut reader = Reader::new(payload);
-    let state = State::from_number(reader.int("state").ok()?)?;
+    let state = ElectionState::from_number(reader.int("state").ok()?)?;
     let leader = reader.long("leader").ok()?;
     let zxid = Zxid(reader.long("zxid").ok()?);
     let round = reader.long("electionEpoch").ok()?;
@@ -48,7 +48,7 @@ pub fn decode(from: Sid, payload: &[u8]) -> Option<Heard> {
         _ => return None,
     };
     let vote = Vote { leader, zxid, round, epoch };
-    Some(Heard { from, state, vote, version })
+    Some(VoteNotification { from, state, vote, version })
 }
 
 /// Returns the text of the sender's membership, if the notification includes one.
@@ -70,14 +70,14 @@ fn config_and_rest(payload: &[u8]) -> Option<(&[u8], &[u8])> {
 
 /// The fields that zk-agent appends to a notification.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Trailer {
+pub struct NotificationTrailer {
     /// The ID of the sender's ensemble.
-    pub cluster: Cluster,
+    pub cluster: EnsembleId,
     /// The version of the sender's membership. Without `reconfigEnabled`, the membership text
     /// carries the version from the configuration file instead.
     pub version: i64,
     /// Whether the sender's membership takes precedence over each server's configuration file.
-    pub binds: bool,
+    pub is_binding: bool,
     /// The first zxid of the recovery from which the sender's membership descends, or 0 if there is
     /// none.
     pub recovery: Zxid,
@@ -87,12 +87,12 @@ pub struct Trailer {
     pub sid: Sid,
 }
 
-impl Trailer {
+impl NotificationTrailer {
     /// Appends the trailer to an encoded notification.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        extension::put(self.cluster, out);
+        extension::put_marker(self.cluster, out);
         out.put_long(self.version);
-        out.put_boolean(self.binds);
+        out.put_boolean(self.is_binding);
         out.put_long(self.recovery.0);
         self.process.encode(out);
         out.put_long(self.sid);
@@ -100,18 +100,18 @@ impl Trailer {
 
     /// Decodes the trailer of a notification. Returns `None` for ZooKeeper and earlier releases,
     /// which do not send one.
-    pub fn of(payload: &[u8]) -> Option<Trailer> {
+    pub fn decode(payload: &[u8]) -> Option<NotificationTrailer> {
         let (_, marker) = config_and_rest(payload)?;
-        let mut reader = Reader::new(extension::after_mark(marker)?);
+        let mut reader = Reader::new(extension::after_marker(marker)?);
         let version = reader.long("version").ok()?;
-        let binds = reader.boolean("binds").ok()?;
+        let is_binding = reader.boolean("binds").ok()?;
         let recovery = Zxid(reader.long("recovery").unwrap_or(0));
         let process = ServerProcess::decode(&mut reader);
         let sid = reader.long("sid").unwrap_or(0);
-        Some(Trailer {
+        Some(NotificationTrailer {
             cluster: extension::cluster(marker)?,
             version,
-            binds,
+            is_binding,
             recovery,
             process,
             sid,
@@ -129,12 +129,13 @@ mod tests {
         let vote = Vote { leader: 3, zxid: Zxid::new(5, 0x2a), round: 7, epoch: 6 };
         let mut out = Vec::new();
         let config = "server.1=h:1:2:participant\nversion=0";
-        put(State::Leading, vote, config, &mut out);
+        put(ElectionState::Leading, vote, config, &mut out);
         let golden = hex("00000002 0000000000000003 000000050000002a 0000000000000007
             0000000000000006 00000002 00000024 7365727665722e313d683a313a323a7061727469636970616e74
             0a76657273696f6e3d30");
         assert_eq!(out, golden);
-        let expected = Heard { from: 9, state: State::Leading, vote, version: 2 };
+        let expected =
+            VoteNotification { from: 9, state: ElectionState::Leading, vote, version: 2 };
         assert_eq!(decode(9, &golden), Some(expected));
         assert_eq!(super::config(&golden), Some(config));
         assert_eq!(super::config(&golden[..golden.len() - 1]), None);
@@ -145,7 +146,7 @@ mod tests {
     fn older_forms_are_read_and_what_is_none_is_not() {
         let vote = Vote { leader: 3, zxid: Zxid::new(5, 0x2a), round: 7, epoch: 6 };
         let mut out = Vec::new();
-        put(State::Looking, vote, "version=0", &mut out);
+        put(ElectionState::Looking, vote, "version=0", &mut out);
         let oldest = decode(1, &out[..28]).unwrap();
         assert_eq!((oldest.vote.epoch, oldest.version), (5, 0));
         let old = decode(1, &out[..40]).unwrap();

@@ -64,7 +64,7 @@ const AUTH_MAX: i32 = 4096;
 
 /// A decoded packet, which borrows its payload from the receive buffer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Packet<'a> {
+pub struct QuorumPacket<'a> {
     /// The packet type, which is one of the constants in the `kind` module.
     pub kind: i32,
     /// The zxid that the packet refers to, or -1 if there is none.
@@ -75,22 +75,22 @@ pub struct Packet<'a> {
     pub auth: Vec<Id>,
 }
 
-impl<'a> Packet<'a> {
+impl<'a> QuorumPacket<'a> {
     /// Decodes the packet at the start of `bytes` and returns it with its length. Returns `None` if
     /// the packet is incomplete.
     ///
     /// # Errors
     /// Returns an error if `bytes` cannot be the start of a valid packet.
-    pub fn cut(bytes: &'a [u8]) -> Result<Option<(Packet<'a>, usize)>> {
+    pub fn decode_prefix(bytes: &'a [u8]) -> Result<Option<(QuorumPacket<'a>, usize)>> {
         let mut reader = Reader::new(bytes);
-        match Packet::decode(&mut reader) {
+        match QuorumPacket::decode(&mut reader) {
             Ok(packet) => Ok(Some((packet, reader.position()))),
             Err(DecodeError::End { .. }) if bytes.len() <= BYTES_MAX => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    fn decode(reader: &mut Reader<'a>) -> Result<Packet<'a>> {
+    fn decode(reader: &mut Reader<'a>) -> Result<QuorumPacket<'a>> {
         let kind = reader.int("QuorumPacket.type")?;
         let zxid = Zxid(reader.long("QuorumPacket.zxid")?);
         // Reject an oversized payload without waiting for its bytes to arrive.
@@ -113,7 +113,7 @@ impl<'a> Packet<'a> {
             let id = reader.string("Id.id")?.into_owned();
             auth.push(Id { scheme: Some(scheme), id: Some(id) });
         }
-        Ok(Packet { kind, zxid, data, auth })
+        Ok(QuorumPacket { kind, zxid, data, auth })
     }
 }
 
@@ -165,13 +165,13 @@ pub fn put_inform(zxid: Zxid, txn: &[u8], leader: i64, out: &mut Vec<u8>) {
 }
 
 /// Writes both the proposal and the commit of a transaction that a follower has not received yet.
-pub fn put_both(zxid: Zxid, txn: &[u8], leader: i64, out: &mut Vec<u8>) {
+pub fn put_proposal_and_commit(zxid: Zxid, txn: &[u8], leader: i64, out: &mut Vec<u8>) {
     put(kind::PROPOSAL, zxid, Some(txn), out);
     put_commit(zxid, txn, leader, out);
 }
 
 /// Writes a packet with a client's identities.
-pub fn put_for(kind: i32, zxid: Zxid, data: &[u8], auth: &[Id], out: &mut Vec<u8>) {
+pub fn put_with_auth(kind: i32, zxid: Zxid, data: &[u8], auth: &[Id], out: &mut Vec<u8>) {
     out.put_int(kind);
     out.put_long(zxid.0);
     out.put_buffer(Some(data));
@@ -192,8 +192,8 @@ pub(crate) mod tests {
         digits.chunks(2).map(|pair| (pair[0] * 16 + pair[1]) as u8).collect()
     }
 
-    fn packet(kind: i32, zxid: Zxid, data: Option<&[u8]>) -> Packet<'_> {
-        Packet { kind, zxid, data, auth: Vec::new() }
+    fn packet(kind: i32, zxid: Zxid, data: Option<&[u8]>) -> QuorumPacket<'_> {
+        QuorumPacket { kind, zxid, data, auth: Vec::new() }
     }
 
     #[test]
@@ -244,9 +244,9 @@ pub(crate) mod tests {
             put(packet.kind, packet.zxid, packet.data, &mut out);
             assert_eq!(out, bytes, "{packet:?}");
             let length = bytes.len();
-            assert_eq!(Packet::cut(&bytes), Ok(Some((packet, length))));
+            assert_eq!(QuorumPacket::decode_prefix(&bytes), Ok(Some((packet, length))));
             for end in 0..length {
-                assert_eq!(Packet::cut(&bytes[..end]), Ok(None));
+                assert_eq!(QuorumPacket::decode_prefix(&bytes[..end]), Ok(None));
             }
         }
     }
@@ -274,11 +274,11 @@ pub(crate) mod tests {
     fn a_request_names_on_whose_behalf() {
         let mut out = Vec::new();
         let auth = [Id::new("ip", "127.0.0.1")];
-        put_for(kind::REQUEST, Zxid::NONE, &[1, 2], &auth, &mut out);
+        put_with_auth(kind::REQUEST, Zxid::NONE, &[1, 2], &auth, &mut out);
         let golden = "00000001 ffffffffffffffff 00000002 0102 00000001 00000002 6970 00000009
             3132372e302e302e31";
         assert_eq!(out, hex(golden));
-        let (packet, length) = Packet::cut(&out).unwrap().unwrap();
+        let (packet, length) = QuorumPacket::decode_prefix(&out).unwrap().unwrap();
         assert_eq!(
             (packet.data, &packet.auth[..], length),
             (Some(&[1, 2][..]), &auth[..], out.len())
@@ -287,8 +287,11 @@ pub(crate) mod tests {
 
     #[test]
     fn impossible_lengths_are_refused() {
-        assert!(Packet::cut(&hex("00000002 0000000100000001 fffffffe")).is_err());
-        assert!(Packet::cut(&hex("00000002 0000000100000001 7fffffff")).is_err());
-        assert!(Packet::cut(&hex("00000001 ffffffffffffffff ffffffff 7fffffff")).is_err());
+        assert!(QuorumPacket::decode_prefix(&hex("00000002 0000000100000001 fffffffe")).is_err());
+        assert!(QuorumPacket::decode_prefix(&hex("00000002 0000000100000001 7fffffff")).is_err());
+        assert!(
+            QuorumPacket::decode_prefix(&hex("00000001 ffffffffffffffff ffffffff 7fffffff"))
+                .is_err()
+        );
     }
 }

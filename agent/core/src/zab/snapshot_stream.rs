@@ -9,7 +9,7 @@ use zk_wire::StatPersisted;
 use zk_wire::jute::{DecodeError, Reader};
 use zk_wire::request::AclList;
 
-use crate::load::{Loader, Recovered};
+use crate::load::{LoadedState, StateLoader};
 use crate::tree::transfer::SIGNATURE;
 
 /// The maximum size of one record, beyond which the snapshot is rejected. ZooKeeper can send znodes
@@ -30,32 +30,36 @@ enum StreamSection {
 
 /// An incremental parser for a snapshot that is being received from the leader.
 #[derive(Debug)]
-pub struct Receiver {
+pub struct SnapshotReceiver {
     section: StreamSection,
-    loader: Loader,
+    loader: StateLoader,
     partial_record: Vec<u8>,
 }
 
 /// The state of the transfer after a chunk has been parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Progress {
+pub enum TransferProgress {
     /// The entire chunk was consumed, and more bytes are needed.
     More,
     /// The snapshot ended after this many bytes of the chunk.
     Complete(usize),
 }
 
-impl Receiver {
+impl SnapshotReceiver {
     /// Creates a receiver that fills `loader`, which must be empty.
-    pub fn new(loader: Loader) -> Receiver {
-        Receiver { section: StreamSection::SessionCount, loader, partial_record: Vec::new() }
+    pub fn new(loader: StateLoader) -> SnapshotReceiver {
+        SnapshotReceiver {
+            section: StreamSection::SessionCount,
+            loader,
+            partial_record: Vec::new(),
+        }
     }
 
     /// Parses the next chunk of the stream.
     ///
     /// # Errors
     /// Returns an error if the snapshot is malformed.
-    pub fn take(&mut self, bytes: &[u8]) -> Result<Progress, SnapshotStreamError> {
+    pub fn feed(&mut self, bytes: &[u8]) -> Result<TransferProgress, SnapshotStreamError> {
         let buffered = self.partial_record.len();
         let mut joined = std::mem::take(&mut self.partial_record);
         let input = if buffered == 0 {
@@ -75,16 +79,16 @@ impl Receiver {
                         return Err(SnapshotStreamError::RecordTooLarge);
                     }
                     self.partial_record = input[used..].to_vec();
-                    return Ok(Progress::More);
+                    return Ok(TransferProgress::More);
                 }
                 Err(error) => return Err(error),
             }
         }
-        Ok(Progress::Complete(used - buffered))
+        Ok(TransferProgress::Complete(used - buffered))
     }
 
     /// Returns the loaded state. The snapshot must be complete.
-    pub fn finish(self) -> Recovered {
+    pub fn finish(self) -> LoadedState {
         assert!(self.section == StreamSection::Done, "the snapshot is not complete");
         self.loader.finish()
     }
@@ -98,7 +102,7 @@ impl Receiver {
             StreamSection::Sessions(remaining) => {
                 let session = reader.long("snapshot.session")?;
                 let timeout_ms = reader.int("snapshot.timeout")?;
-                self.loader.session(session, timeout_ms);
+                self.loader.load_session(session, timeout_ms);
                 StreamSection::Sessions(remaining - 1)
             }
             StreamSection::AclCount => StreamSection::Acls(reader.int("snapshot.acls")?),
@@ -106,7 +110,7 @@ impl Receiver {
             StreamSection::Acls(remaining) => {
                 let number = reader.long("snapshot.acl")?;
                 let list = AclList::scan(reader)?;
-                self.loader.acl(number, list.bytes()).map_err(SnapshotStreamError::Load)?;
+                self.loader.load_acl(number, list.bytes()).map_err(SnapshotStreamError::Load)?;
                 StreamSection::Acls(remaining - 1)
             }
             StreamSection::Znodes => self.znode(reader)?,
@@ -129,7 +133,7 @@ impl Receiver {
         let data = reader.buffer("snapshot.data")?;
         let acl = reader.long("snapshot.acl")?;
         let stat = StatPersisted::decode(reader)?;
-        self.loader.znode(&path, data, acl, &stat).map_err(SnapshotStreamError::Load)?;
+        self.loader.load_znode(&path, data, acl, &stat).map_err(SnapshotStreamError::Load)?;
         Ok(StreamSection::Znodes)
     }
 }

@@ -10,9 +10,9 @@ use zk_core::tree::watch_table::mark;
 use zk_secure::certificate;
 use zk_wire::wording::REFUSED_LABEL;
 
-use crate::admin::format::building_bytes;
-use crate::net::Clients;
-use crate::net::clients::conn::Conn;
+use crate::admin::format::estimate_memory_bytes;
+use crate::net::ClientTable;
+use crate::net::clients::conn::ClientConnection;
 use crate::settings::Word;
 
 /// The approximate length of a line with a session ID.
@@ -23,10 +23,15 @@ const BRIEF_CONNECTION_BYTES: usize = 80;
 const FULL_CONNECTION_BYTES: usize = 256;
 
 /// Returns an error line if building the response would need more than `bytes_max` of memory.
-pub fn refusal(word: Word, core: &Replica, clients: &Clients, bytes_max: usize) -> Option<String> {
+pub fn refusal(
+    word: Word,
+    core: &Replica,
+    clients: &ClientTable,
+    bytes_max: usize,
+) -> Option<String> {
     let mut needed_bytes = 0;
     for line_bytes in line_lengths(word, core, clients)? {
-        needed_bytes += building_bytes(1, line_bytes);
+        needed_bytes += estimate_memory_bytes(1, line_bytes);
         if needed_bytes > bytes_max {
             return Some(format!(
                 "{REFUSED_LABEL}{word} needs more than the {} MiB of memory available for an \
@@ -43,7 +48,7 @@ pub fn refusal(word: Word, core: &Replica, clients: &Clients, bytes_max: usize) 
 fn line_lengths<'a>(
     word: Word,
     core: &'a Replica,
-    clients: &'a Clients,
+    clients: &'a ClientTable,
 ) -> Option<Box<dyn Iterator<Item = usize> + 'a>> {
     let connections = repeat_n(BRIEF_CONNECTION_BYTES, clients.count());
     let watched = core.watches().iter().filter_map(|(path, watchers)| {
@@ -58,7 +63,7 @@ fn line_lengths<'a>(
         Word::Dump => {
             let status = core.status();
             let sessions = repeat_n(SESSION_BYTES, status.sessions + status.local_sessions);
-            let ephemerals = core.tree().owners().flat_map(|(_, numbers)| numbers);
+            let ephemerals = core.tree().ephemerals_by_session().flat_map(|(_, numbers)| numbers);
             let paths = ephemerals.map(move |number| core.tree().path(number).len());
             Some(Box::new(sessions.chain(connections).chain(paths)))
         }
@@ -82,7 +87,7 @@ fn line_lengths<'a>(
     }
 }
 
-fn connection_bytes(conn: &Conn) -> usize {
-    let subject = conn.place.certificate().map(certificate::subject).and_then(Result::ok);
+fn connection_bytes(conn: &ClientConnection) -> usize {
+    let subject = conn.owner.certificate().map(certificate::subject).and_then(Result::ok);
     FULL_CONNECTION_BYTES + subject.map_or(0, |subject| subject.len())
 }

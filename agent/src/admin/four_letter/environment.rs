@@ -16,14 +16,14 @@ const NOT_AVAILABLE: &str = "<NA>";
 /// Returns the complete response to `envi`.
 pub fn text(version: &str) -> String {
     let mut out = String::from("Environment:\n");
-    for (key, value) in pairs(version) {
+    for (key, value) in properties(version) {
         let _ = writeln!(out, "{key}={value}");
     }
     out
 }
 
 /// Returns the environment properties in the order in which ZooKeeper lists them.
-pub fn pairs(version: &str) -> [(&'static str, String); 18] {
+pub fn properties(version: &str) -> [(&'static str, String); 18] {
     let host = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok());
     let kernel = uname().map(|names| names.release().to_string_lossy().into_owned());
     let variable = |name: &str| env::var(name).unwrap_or_else(|_| NOT_AVAILABLE.to_owned());

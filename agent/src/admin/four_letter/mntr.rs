@@ -8,13 +8,19 @@ use std::fmt::{Display, Write};
 use zk_core::{Now, Replica};
 
 use crate::admin::ensemble;
-use crate::admin::info::Info;
+use crate::admin::info::ServerInfo;
 use crate::metrics::readings;
-use crate::net::Clients;
+use crate::net::ClientTable;
 use crate::sys::limits;
 
 /// Returns the opening lines of the `mntr` response.
-pub fn text(version: &str, core: &Replica, clients: &Clients, info: &Info, now: Now) -> String {
+pub fn text(
+    version: &str,
+    core: &Replica,
+    clients: &ClientTable,
+    info: &ServerInfo,
+    now: Now,
+) -> String {
     let mut out = String::new();
     let mut line = |key: &str, value: &dyn Display| {
         let _ = writeln!(out, "zk_{key}\t{value}");
@@ -24,7 +30,7 @@ pub fn text(version: &str, core: &Replica, clients: &Clients, info: &Info, now: 
     let (input_bytes, output_bytes) = clients.buffered_bytes();
 
     line("version", &version);
-    line("server_state", &readings::mode(&role));
+    line("server_state", &readings::mode_name(&role));
     if let Some(state) = ensemble::peer_state(&role) {
         line("peer_state", &state);
     }
@@ -33,7 +39,7 @@ pub fn text(version: &str, core: &Replica, clients: &Clients, info: &Info, now: 
     line("agent_output_overflows", &counters.output_overflows);
     line("agent_buffered_input_bytes", &input_bytes);
     line("agent_buffered_output_bytes", &output_bytes);
-    for (name, number) in info.secured.metrics(counters.handshakes_exceeded, now) {
+    for (name, number) in info.tls_metrics.mntr_values(counters.handshakes_exceeded, now) {
         line(name, &number);
     }
     out

@@ -7,8 +7,8 @@ pub mod mntr;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use zk_core::metrics::Sizes;
-use zk_core::start::clients_znodes;
+use zk_core::metrics::SizeStats;
+use zk_core::start::count_client_znodes;
 use zk_core::tree::watch_table::mark;
 use zk_core::{ConnId, Now, Replica};
 use zk_wire::ensemble::hosts_checksum;
@@ -18,11 +18,11 @@ use zk_wire::status::{
 
 use crate::admin::ensemble::NOT_SERVING;
 use crate::admin::format::{average, connections, expiry_sets, groups, minimum, peer, session};
-use crate::admin::info::Info;
+use crate::admin::info::ServerInfo;
 use crate::metrics::readings;
-use crate::net::Clients;
-use crate::settings::{Whitelist, Word};
-use crate::sys::date::Date;
+use crate::net::ClientTable;
+use crate::settings::{CommandWhitelist, Word};
+use crate::sys::date::UtcDateTime;
 use zk_core::replica::ServerRole;
 
 /// The four-letter words that a server answers even without a quorum.
@@ -36,25 +36,25 @@ pub fn version() -> String {
         "3.9.5-zk-agent-{}-{}, built on {}",
         env!("CARGO_PKG_VERSION"),
         env!("ZK_AGENT_COMMIT"),
-        Date::from_ms(seconds * 1000).minutes()
+        UtcDateTime::from_ms(seconds * 1000).format_minutes()
     )
 }
 
 /// A four-letter word received from a client, with the context needed to answer it.
-pub struct Asked<'a> {
+pub struct FourLetterRequest<'a> {
     pub word: Word,
     /// The mask after `stmk` or the backup token after `self`, if there is one.
     pub mask: Option<i64>,
     /// The four-letter words that are enabled.
-    pub whitelist: &'a Whitelist,
+    pub whitelist: &'a CommandWhitelist,
     pub now: Now,
     /// The monotonic time of the core's last step.
-    pub stepped_ms: i64,
+    pub last_step_ms: i64,
     /// Returns the sizes of the snapshots and the transaction log in bytes. It scans directories,
     /// so it is called only when needed.
-    pub sizes: &'a dyn Fn() -> (u64, u64),
+    pub directory_sizes: &'a dyn Fn() -> (u64, u64),
     /// If disk space is low, a message that describes what the operator can remove.
-    pub obstacles: Option<&'a str>,
+    pub space_warning: Option<&'a str>,
     /// The voters that this server cannot connect to, with the cause. Only `self` reports them.
     pub unreachable: BTreeMap<i64, String>,
     /// The checksums of the users and trusted CAs. Only `self` reports them.
@@ -63,13 +63,22 @@ pub struct Asked<'a> {
 
 /// Executes a four-letter word and returns its response.
 pub fn answer(
-    request: Asked<'_>,
+    request: FourLetterRequest<'_>,
     core: &mut Replica,
-    clients: &mut Clients,
-    info: &mut Info,
+    clients: &mut ClientTable,
+    info: &mut ServerInfo,
 ) -> String {
-    let Asked { word, mask, whitelist, now, stepped_ms, sizes, obstacles, unreachable, .. } =
-        request;
+    let FourLetterRequest {
+        word,
+        mask,
+        whitelist,
+        now,
+        last_step_ms,
+        directory_sizes,
+        space_warning,
+        unreachable,
+        ..
+    } = request;
     if !whitelist.allows(word) {
         return format!("{word} {NOT_WHITELISTED}.\n");
     }
@@ -85,7 +94,7 @@ pub fn answer(
         Word::Ruok => "imok".to_owned(),
         Word::Isro if role == ServerRole::ReadOnly => "ro".to_owned(),
         Word::Isro => "rw".to_owned(),
-        Word::Conf => conf(info, clients, role, sizes()),
+        Word::Conf => conf(info, clients, role, directory_sizes()),
         Word::Cons => {
             let mut out = String::new();
             connections(&mut out, core, clients, true);
@@ -97,10 +106,10 @@ pub fn answer(
             "Connection stats reset.\n".to_owned()
         }
         Word::Dirs => {
-            let (data, log) = sizes();
+            let (data, log) = directory_sizes();
             format!("datadir_size: {data}\nlogdir_size: {log}\n")
         }
-        Word::Dump => dump(core, clients, now, stepped_ms),
+        Word::Dump => dump(core, clients, now, last_step_ms),
         Word::Envi => environment::text(&version()),
         Word::Gtmk => info.trace_mask.to_string(),
         Word::Stmk => match mask {
@@ -117,11 +126,11 @@ pub fn answer(
             clients.reset_counters();
             "Server stats reset.\n".to_owned()
         }
-        Word::Srvr => srvr(core, server_status(core, clients, info, obstacles, now)),
+        Word::Srvr => srvr(core, server_status(core, clients, info, space_warning, now)),
         Word::Stat => {
             let mut list = String::new();
             connections(&mut list, core, clients, false);
-            server_status(core, clients, info, obstacles, now).to_stat(&list)
+            server_status(core, clients, info, space_warning, now).to_stat(&list)
         }
         Word::Wchs => watch_counts(core, clients),
         Word::Wchc => watches_by_session(core),
@@ -143,13 +152,13 @@ fn not_serving(word: Word, core: &Replica) -> String {
     }
 }
 
-fn record_backup(info: &mut Info, token: Option<i64>, now: Now) {
+fn record_backup(info: &mut ServerInfo, token: Option<i64>, now: Now) {
     if info.directory.is_some_and(|directory| Some(directory.backup_token) == token) {
         info.last_backup_ms = Some(now.wall_ms);
     }
 }
 
-fn watch_counts(core: &Replica, clients: &Clients) -> String {
+fn watch_counts(core: &Replica, clients: &ClientTable) -> String {
     fn has_data_watch<T>(mut watches: impl Iterator<Item = (T, u32)>) -> bool {
         watches.any(|(_, marks)| marks & mark::ON_DATA != 0)
     }
@@ -168,7 +177,7 @@ fn watch_counts(core: &Replica, clients: &Clients) -> String {
 /// the settings of a new member.
 fn member_status(
     core: &Replica,
-    info: &Info,
+    info: &ServerInfo,
     unreachable: BTreeMap<i64, String>,
     checksums: AccessChecksums,
 ) -> MemberStatus {
@@ -200,7 +209,7 @@ fn member_status(
         mode: readings::server_mode(&core.role()),
         zxid,
         epoch,
-        znodes: clients_znodes(core.tree()) as i64,
+        znodes: count_client_znodes(core.tree()) as i64,
         id_max: *id_max,
         last_txn,
         hosts: Some(hosts),
@@ -216,12 +225,12 @@ fn member_status(
 }
 
 fn conf(
-    info: &Info,
-    clients: &Clients,
+    info: &ServerInfo,
+    clients: &ClientTable,
     role: ServerRole,
     (data_bytes, log_bytes): (u64, u64),
 ) -> String {
-    let (timeout_min_ms, timeout_max_ms) = info.timeouts_ms;
+    let (timeout_min_ms, timeout_max_ms) = info.session_timeouts_ms;
     let mut out = String::new();
     let mut line = |key: &str, value: &dyn std::fmt::Display| {
         let _ = writeln!(out, "{key}={value}");
@@ -239,7 +248,7 @@ fn conf(
     line("minSessionTimeout", &timeout_min_ms);
     line("maxSessionTimeout", &timeout_max_ms);
     line("clientPortListenBacklog", &info.backlog);
-    line("serverId", &info.ensemble.as_ref().map_or(0, |ensemble| ensemble.me));
+    line("serverId", &info.ensemble.as_ref().map_or(0, |ensemble| ensemble.my_id));
     if let Some(ensemble) = &info.ensemble {
         out.push_str(match role {
             ServerRole::ReadOnly => ensemble.conf_read_only(),
@@ -256,8 +265,8 @@ fn srvr(core: &Replica, status: ServerStatus) -> String {
 
 fn server_status(
     core: &Replica,
-    clients: &Clients,
-    info: &Info,
+    clients: &ClientTable,
+    info: &ServerInfo,
     obstacles: Option<&str>,
     now: Now,
 ) -> ServerStatus {
@@ -265,7 +274,7 @@ fn server_status(
     let stats = &status.stats;
     let proposal_bytes = match (core.role(), &info.ensemble) {
         (ServerRole::Leading(_), Some(ensemble)) => {
-            let Sizes { last, min, max } = ensemble.proposals;
+            let SizeStats { last, min, max } = ensemble.proposals;
             Some([last, min, max])
         }
         _ => None,
@@ -288,9 +297,9 @@ fn server_status(
         znodes: Some(status.znodes as u64),
         proposal_bytes,
         memory_warning: crate::service::memory::tree_warning(core),
-        is_disk_full: !status.disk_has_room,
+        is_disk_full: !status.has_disk_space,
         space_warning: obstacles.map(str::to_owned),
-        certificate_days: info.secured.certificate_days(now),
+        certificate_days: info.tls_metrics.certificate_days(now),
         trouble: None,
     }
 }
@@ -328,7 +337,7 @@ fn hash(core: &Replica) -> String {
     out
 }
 
-fn dump(core: &Replica, clients: &Clients, now: Now, stepped_ms: i64) -> String {
+fn dump(core: &Replica, clients: &ClientTable, now: Now, stepped_ms: i64) -> String {
     let mut out = String::from("SessionTracker dump:\n");
     dump_sessions(&mut out, core, now, stepped_ms);
 
@@ -376,7 +385,7 @@ fn dump_sessions(out: &mut String, core: &Replica, now: Now, stepped_ms: i64) {
 }
 
 /// Groups the connections by the time at which ZooKeeper would close them if they stayed idle.
-fn connection_sets(core: &Replica, clients: &Clients, now: Now) -> Vec<(i64, Vec<String>)> {
+fn connection_sets(core: &Replica, clients: &ClientTable, now: Now) -> Vec<(i64, Vec<String>)> {
     let bucket_ms = clients.limits().handshake_ms;
     let mut sets: BTreeMap<i64, Vec<String>> = BTreeMap::new();
     for (slot, conn) in clients.iter() {
@@ -396,7 +405,7 @@ mod tests {
     use super::*;
     use crate::admin::collect;
     use crate::metrics::apache::complete_mntr;
-    use crate::settings::{self, PortKind, Source};
+    use crate::settings::{self, PortKind, SettingsSource};
     use zk_wire::wording::is_refusal;
     use zk_wire::{StatPersisted, Zxid};
 
@@ -406,12 +415,12 @@ mod tests {
     /// Recreates the tree and sessions of the ZooKeeper server that produced the expected
     /// responses.
     fn sample(config: &zk_core::Config, now: Now) -> Replica {
-        let mut loader = zk_core::Loader::new(config);
-        loader.session(FIRST, 4000);
-        loader.session(SECOND, 4000);
+        let mut loader = zk_core::StateLoader::new(config);
+        loader.load_session(FIRST, 4000);
+        loader.load_session(SECOND, 4000);
         for (path, owner) in [("", 0), ("/a", 0), ("/e", FIRST), ("/e2", FIRST), ("/a/f", SECOND)] {
             let stat = StatPersisted { ephemeral_owner: owner, ..StatPersisted::default() };
-            loader.znode(path, None, -1, &stat).unwrap();
+            loader.load_znode(path, None, -1, &stat).unwrap();
         }
         loader.snapshot_end(Zxid(6)).unwrap();
         Replica::new(config.clone(), loader.finish(), now)
@@ -420,29 +429,30 @@ mod tests {
     fn response_to(word: Word) -> String {
         let overrides = [("dataDir", "/tmp/d"), ("tickTime", "2000"), ("maxClientCnxns", "0")];
         let overrides = overrides.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec();
-        let settings = settings::load(&Source { overrides, ..Source::default() }).unwrap();
+        let settings =
+            settings::load(&SettingsSource { overrides, ..SettingsSource::default() }).unwrap();
         let now = Now { mono_ms: 0, wall_ms: 1_795_418_330_000 };
-        let mut info = Info::new(&settings, "127.0.0.1:23811".parse().unwrap(), 0, now);
-        let mut clients = Clients::new(settings.limits.clone(), 10);
+        let mut info = ServerInfo::new(&settings, "127.0.0.1:23811".parse().unwrap(), 0, now);
+        let mut clients = ClientTable::new(settings.limits.clone(), 10);
         clients.counters.packets_received = 23;
         clients.counters.words_answered = 23;
-        let (whitelist, _) = Whitelist::parse("*");
-        let sizes = &|| (67_109_358, 67_109_358);
-        let request = Asked {
+        let (whitelist, _) = CommandWhitelist::parse("*");
+        let directory_sizes = &|| (67_109_358, 67_109_358);
+        let request = FourLetterRequest {
             word,
             mask: None,
             whitelist: &whitelist,
             now,
-            stepped_ms: 0,
-            sizes,
-            obstacles: None,
+            last_step_ms: 0,
+            directory_sizes,
+            space_warning: None,
             unreachable: BTreeMap::new(),
             checksums: AccessChecksums::default(),
         };
         let mut core = sample(&settings.core, now);
         let mut text = answer(request, &mut core, &mut clients, &mut info);
         if word == Word::Mntr {
-            complete_mntr(&mut text, &collect::of_gauges(&mut core, &clients, &info, 0));
+            complete_mntr(&mut text, &collect::gauges_only(&mut core, &clients, &info, 0));
         }
         text
     }
@@ -520,10 +530,11 @@ mod tests {
     fn cons_and_stat_are_refused_when_they_need_too_much_memory() {
         const BYTES_MAX: usize = 4 << 10;
         let overrides = vec![("dataDir".to_owned(), "/none".to_owned())];
-        let settings = settings::load(&Source { overrides, ..Source::default() }).unwrap();
+        let settings =
+            settings::load(&SettingsSource { overrides, ..SettingsSource::default() }).unwrap();
         let now = Now::default();
         let core = sample(&settings.core, now);
-        let mut clients = Clients::new(settings.limits.clone(), 100);
+        let mut clients = ClientTable::new(settings.limits.clone(), 100);
         let poll = mio::Poll::new().unwrap();
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();

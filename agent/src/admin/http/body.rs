@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead, ErrorKind, Read, Write};
 
-use super::request::{Framing, Request};
+use super::request::{BodyFraming, HttpRequest};
 
 /// The maximum length of a chunk size line or a trailer line.
 const LINE_BYTES_MAX: u64 = 1024;
@@ -10,22 +10,22 @@ const LINE_BYTES_MAX: u64 = 1024;
 const TRAILERS_MAX: usize = 32;
 
 /// A request body that is read from the connection on demand.
-pub struct Body<'a, L> {
+pub struct RequestBody<'a, L> {
     link: &'a mut L,
     /// The body's framing, or `None` if there is nothing left to read.
-    framing: Option<Framing>,
+    framing: Option<BodyFraming>,
     /// Whether the caller is waiting for `100 Continue` before it sends the body.
     expects_continue: bool,
 }
 
-impl<'a, L: BufRead + Write> Body<'a, L> {
+impl<'a, L: BufRead + Write> RequestBody<'a, L> {
     /// Prepares to read the body of `request`, whose headers have just been read from `link`.
-    pub fn of(request: &Request, link: &'a mut L) -> Body<'a, L> {
+    pub fn new(request: &HttpRequest, link: &'a mut L) -> RequestBody<'a, L> {
         let expects_continue = request
             .header("expect")
             .is_some_and(|value| value.eq_ignore_ascii_case("100-continue"));
-        let has_body = request.framing != Framing::Length(0);
-        Body { link, framing: has_body.then_some(request.framing), expects_continue }
+        let has_body = request.framing != BodyFraming::Length(0);
+        RequestBody { link, framing: has_body.then_some(request.framing), expects_continue }
     }
 
     /// Returns whether the entire body has been read, so that the connection can be reused.
@@ -40,7 +40,7 @@ impl<'a, L: BufRead + Write> Body<'a, L> {
     /// encoding is malformed. I/O errors from the connection or from `out` are passed on.
     pub fn copy_to(&mut self, out: &mut impl Write, bytes_max: u64) -> io::Result<u64> {
         let Some(framing) = self.framing else { return Ok(0) };
-        if matches!(framing, Framing::Length(length) if length > bytes_max) {
+        if matches!(framing, BodyFraming::Length(length) if length > bytes_max) {
             return Err(ErrorKind::FileTooLarge.into());
         }
 
@@ -50,8 +50,8 @@ impl<'a, L: BufRead + Write> Body<'a, L> {
         }
 
         let length = match framing {
-            Framing::Length(length) => self.copy_exactly(out, length)?,
-            Framing::Chunked => self.copy_chunks(out, bytes_max)?,
+            BodyFraming::Length(length) => self.copy_exactly(out, length)?,
+            BodyFraming::Chunked => self.copy_chunks(out, bytes_max)?,
         };
         self.framing = None;
         Ok(length)
@@ -65,7 +65,7 @@ impl<'a, L: BufRead + Write> Body<'a, L> {
     fn copy_chunks(&mut self, out: &mut impl Write, bytes_max: u64) -> io::Result<u64> {
         let mut total = 0;
         loop {
-            let line = self.line()?;
+            let line = self.read_line()?;
             let digits = line
                 .split(';')
                 .next()
@@ -78,20 +78,20 @@ impl<'a, L: BufRead + Write> Body<'a, L> {
                 }
                 Some(length) => total += self.copy_exactly(out, length)?,
             }
-            if !self.line()?.is_empty() {
+            if !self.read_line()?.is_empty() {
                 return Err(malformed());
             }
         }
 
         for _ in 0..=TRAILERS_MAX {
-            if self.line()?.is_empty() {
+            if self.read_line()?.is_empty() {
                 return Ok(total);
             }
         }
         Err(malformed())
     }
 
-    fn line(&mut self) -> io::Result<String> {
+    fn read_line(&mut self) -> io::Result<String> {
         let mut line = String::new();
         self.link.take(LINE_BYTES_MAX).read_line(&mut line)?;
         line.strip_suffix("\r\n").map(str::to_owned).ok_or_else(malformed)
@@ -107,10 +107,12 @@ mod tests {
     use super::*;
 
     fn chunked(bytes: &str, bytes_max: u64) -> Result<Vec<u8>, ErrorKind> {
-        let request = Request::parse(b"POST / HTTP/1.1\nHost: h\nTransfer-Encoding: chunked\n\n");
+        let request =
+            HttpRequest::parse(b"POST / HTTP/1.1\nHost: h\nTransfer-Encoding: chunked\n\n");
         let mut link = io::Cursor::new(bytes.as_bytes().to_vec());
         let mut out = Vec::new();
-        let copied = Body::of(&request.ok().unwrap(), &mut link).copy_to(&mut out, bytes_max);
+        let copied =
+            RequestBody::new(&request.ok().unwrap(), &mut link).copy_to(&mut out, bytes_max);
         copied.map(|_| out).map_err(|error| error.kind())
     }
 

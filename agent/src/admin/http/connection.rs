@@ -6,10 +6,10 @@ use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use zk_secure::tls::Server;
+use zk_secure::tls::TlsServer;
 
-use super::request::{HEAD_BYTES_MAX, Malformed, Request};
-use crate::net::stream::{Readiness, Stream};
+use super::request::{HEAD_BYTES_MAX, HttpRequest, MalformedRequest};
+use crate::net::stream::{SocketReadiness, SocketStream};
 
 /// The time allowed for a TLS handshake, and for receiving a request's headers after the first
 /// byte.
@@ -20,8 +20,8 @@ const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 const LINGER_BYTES_MAX: u64 = 4 << 20;
 
 /// A buffered connection to an HTTP client.
-pub struct Link {
-    pub stream: Stream,
+pub struct HttpConnection {
+    pub stream: SocketStream,
     buffer: Box<[u8]>,
     /// The part of the buffer that has not been consumed yet.
     unread: std::ops::Range<usize>,
@@ -31,10 +31,10 @@ pub struct Link {
     deadline: Option<Instant>,
 }
 
-impl Link {
+impl HttpConnection {
     /// Wraps a newly accepted stream, before any TLS handshake.
-    pub fn new(stream: Stream, idle_timeout: Duration) -> Link {
-        Link {
+    pub fn new(stream: SocketStream, idle_timeout: Duration) -> HttpConnection {
+        HttpConnection {
             stream,
             buffer: vec![0; HEAD_BYTES_MAX].into(),
             unread: 0..0,
@@ -60,13 +60,17 @@ impl Link {
     ///
     /// # Errors
     /// Returns an error if the handshake fails or times out.
-    pub fn shake_hands(&mut self, tls: &Server) -> io::Result<()> {
+    pub fn handshake(&mut self, tls: &TlsServer) -> io::Result<()> {
         self.deadline = Some(Instant::now() + HEAD_TIMEOUT);
-        self.stream.seal(Box::new(tls.open()));
+        self.stream.set_tls(Box::new(tls.open()));
         while let (socket, Some(sealed)) = self.stream.parts()
             && !sealed.shake_hands(socket)?
         {
-            self.wait(if self.stream.owes() { PollFlags::POLLOUT } else { PollFlags::POLLIN })?;
+            self.wait(if self.stream.has_tls_output() {
+                PollFlags::POLLOUT
+            } else {
+                PollFlags::POLLIN
+            })?;
         }
         self.flush()?;
         self.deadline = None;
@@ -79,7 +83,7 @@ impl Link {
     ///
     /// # Errors
     /// Fails if the headers are malformed, too large or incomplete, or do not arrive in time.
-    pub fn read_request(&mut self) -> Result<Option<Request>, Malformed> {
+    pub fn read_request(&mut self) -> Result<Option<HttpRequest>, MalformedRequest> {
         if !self.fill_buf().is_ok_and(|bytes| !bytes.is_empty()) {
             return Ok(None);
         }
@@ -109,7 +113,7 @@ impl Link {
         }
 
         self.deadline = None;
-        Request::parse(&head).map(Some)
+        HttpRequest::parse(&head).map(Some)
     }
 
     /// Closes the connection gracefully.
@@ -117,7 +121,7 @@ impl Link {
     /// Unread input is discarded first. Otherwise the kernel would reset the connection, and the
     /// client could lose the response.
     pub fn close(mut self) {
-        self.stream.end();
+        self.stream.send_close_notify();
         if self.stream.socket().shutdown(Shutdown::Write).is_ok() {
             self.deadline = Some(Instant::now() + LINGER_TIMEOUT);
             let _ = io::copy(&mut self.take(LINGER_BYTES_MAX), &mut io::sink());
@@ -138,7 +142,7 @@ impl Link {
 
     fn retry_write<T>(
         &mut self,
-        mut write: impl FnMut(&mut Stream) -> io::Result<T>,
+        mut write: impl FnMut(&mut SocketStream) -> io::Result<T>,
     ) -> io::Result<T> {
         loop {
             match write(&mut self.stream) {
@@ -151,10 +155,10 @@ impl Link {
     }
 }
 
-impl BufRead for Link {
+impl BufRead for HttpConnection {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         while self.unread.is_empty() {
-            match self.stream.read(&mut self.buffer, &mut Readiness::default())? {
+            match self.stream.read(&mut self.buffer, &mut SocketReadiness::default())? {
                 Some(0) => break,
                 Some(count) => self.unread = 0..count,
                 None => self.wait(PollFlags::POLLIN)?,
@@ -168,7 +172,7 @@ impl BufRead for Link {
     }
 }
 
-impl Read for Link {
+impl Read for HttpConnection {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let count = self.fill_buf()?.read(into)?;
         self.consume(count);
@@ -176,12 +180,12 @@ impl Read for Link {
     }
 }
 
-impl Write for Link {
+impl Write for HttpConnection {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.retry_write(|stream| stream.write(bytes))
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.retry_write(Stream::flush)
+        self.retry_write(SocketStream::flush)
     }
 }

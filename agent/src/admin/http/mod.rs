@@ -9,6 +9,6 @@ pub mod connection;
 pub mod body;
 pub mod response;
 
-pub use connection::Link;
-pub use request::Request;
-pub use response::Response;
+pub use connection::HttpConnection;
+pub use request::HttpRequest;
+pub use response::HttpResponse;

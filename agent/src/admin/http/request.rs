@@ -8,11 +8,11 @@ pub const HEAD_BYTES_MAX: usize = 8 << 10;
 const FIELDS_MAX: usize = 32;
 
 /// The HTTP status code and error message for a malformed request.
-pub type Malformed = (u16, &'static str);
+pub type MalformedRequest = (u16, &'static str);
 
 /// The way in which the end of a request body is determined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Framing {
+pub enum BodyFraming {
     /// The body has this many bytes. The length is 0 if there is no body.
     Length(u64),
     /// The body uses chunked transfer encoding.
@@ -21,7 +21,7 @@ pub enum Framing {
 
 /// A parsed HTTP request, without its body.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Request {
+pub struct HttpRequest {
     pub method: String,
     /// The percent-decoded path.
     pub path: String,
@@ -29,17 +29,17 @@ pub struct Request {
     pub query: Vec<(String, String)>,
     /// The header fields, with lowercase names.
     fields: Vec<(String, String)>,
-    pub framing: Framing,
+    pub framing: BodyFraming,
     /// Whether the connection may stay open after the response.
-    pub keeps_alive: bool,
+    pub keep_alive: bool,
 }
 
-impl Request {
+impl HttpRequest {
     /// Parses the request line and the headers, which end at the first empty line.
     ///
     /// # Errors
     /// Fails if the request is malformed or ambiguous, or has too many headers.
-    pub fn parse(head: &[u8]) -> Result<Request, Malformed> {
+    pub fn parse(head: &[u8]) -> Result<HttpRequest, MalformedRequest> {
         let text = String::from_utf8_lossy(head);
         let mut lines =
             text.lines().skip_while(|line| line.is_empty()).take_while(|line| !line.is_empty());
@@ -87,11 +87,11 @@ impl Request {
         let requests_close = |(name, value): &(String, String)| {
             name == "connection" && value.to_ascii_lowercase().contains("close")
         };
-        Ok(Request {
+        Ok(HttpRequest {
             method: method.to_owned(),
             path: percent_decode(path)?,
             query: arguments.collect::<Result<_, _>>()?,
-            keeps_alive: version == "HTTP/1.1" && !fields.iter().any(requests_close),
+            keep_alive: version == "HTTP/1.1" && !fields.iter().any(requests_close),
             fields,
             framing,
         })
@@ -108,7 +108,7 @@ impl Request {
     }
 
     /// Returns the value of a query parameter.
-    pub fn argument(&self, name: &str) -> Option<&str> {
+    pub fn query_param(&self, name: &str) -> Option<&str> {
         self.query.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
@@ -116,8 +116,8 @@ impl Request {
     ///
     /// # Errors
     /// Returns a message for the caller if the value is not a number or is out of range.
-    pub fn number<T: FromStr>(&self, name: &str, default: T) -> Result<T, String> {
-        let Some(text) = self.argument(name) else { return Ok(default) };
+    pub fn numeric_param<T: FromStr>(&self, name: &str, default: T) -> Result<T, String> {
+        let Some(text) = self.query_param(name) else { return Ok(default) };
         text.parse().map_err(|_| format!("{name}={text} is not a valid number or is out of range"))
     }
 }
@@ -130,7 +130,7 @@ fn is_token(text: &str) -> bool {
 /// Parses a header line.
 ///
 /// Folded lines and spaces before the colon are rejected, because the name must be a token.
-fn parse_field(line: &str) -> Result<(String, String), Malformed> {
+fn parse_field(line: &str) -> Result<(String, String), MalformedRequest> {
     match line.split_once(':') {
         Some((name, value))
             if is_token(name) && !value.contains(|c: char| c.is_ascii_control() && c != '\t') =>
@@ -141,32 +141,32 @@ fn parse_field(line: &str) -> Result<(String, String), Malformed> {
     }
 }
 
-fn framing(fields: &[(String, String)], version: &str) -> Result<Framing, Malformed> {
+fn framing(fields: &[(String, String)], version: &str) -> Result<BodyFraming, MalformedRequest> {
     let is_framing = |name: &str| name == "content-length" || name == "transfer-encoding";
     let mut headers = fields.iter().filter(|(name, _)| is_framing(name));
     match (headers.next(), headers.next()) {
-        (None, _) => Ok(Framing::Length(0)),
+        (None, _) => Ok(BodyFraming::Length(0)),
         (Some(_), Some(_)) => {
             Err((400, "send only one Content-Length or Transfer-Encoding header"))
         }
         (Some((name, value)), None) if name == "content-length" => {
             let is_digits = value.bytes().all(|byte| byte.is_ascii_digit());
             match value.parse::<u64>() {
-                Ok(length) if is_digits => Ok(Framing::Length(length)),
+                Ok(length) if is_digits => Ok(BodyFraming::Length(length)),
                 _ => Err((400, "Content-Length is not a number")),
             }
         }
         (Some((_, value)), None)
             if value.eq_ignore_ascii_case("chunked") && version != "HTTP/1.0" =>
         {
-            Ok(Framing::Chunked)
+            Ok(BodyFraming::Chunked)
         }
         _ => Err((400, "unsupported Transfer-Encoding; use chunked with HTTP/1.1")),
     }
 }
 
-fn percent_decode(text: &str) -> Result<String, Malformed> {
-    const INVALID_ENCODING: Malformed = (400, "the URL is not valid percent-encoded UTF-8");
+fn percent_decode(text: &str) -> Result<String, MalformedRequest> {
+    const INVALID_ENCODING: MalformedRequest = (400, "the URL is not valid percent-encoded UTF-8");
     let mut bytes = text.bytes();
     let mut out = Vec::with_capacity(text.len());
     while let Some(byte) = bytes.next() {
@@ -185,11 +185,11 @@ mod tests {
     #[test]
     fn targets_and_fields_are_decoded() {
         let head = b"\r\nGET http://h:1/a%2Fb?x=%C3%A4+%2B&y HTTP/1.1\r\nHOST: z\r\nA:  b \r\n\r\n";
-        let request = Request::parse(head).ok().unwrap();
-        assert_eq!((&*request.path, request.argument("x")), ("/a/b", Some("ä +")));
+        let request = HttpRequest::parse(head).ok().unwrap();
+        assert_eq!((&*request.path, request.query_param("x")), ("/a/b", Some("ä +")));
         assert_eq!((request.header("host"), request.header("a")), (Some("h:1"), Some("b")));
-        assert_eq!((request.argument("y"), request.keeps_alive), (Some(""), true));
-        assert!(!Request::parse(b"GET / HTTP/1.0\n\n").ok().unwrap().keeps_alive);
+        assert_eq!((request.query_param("y"), request.keep_alive), (Some(""), true));
+        assert!(!HttpRequest::parse(b"GET / HTTP/1.0\n\n").ok().unwrap().keep_alive);
     }
 
     #[test]
@@ -207,7 +207,11 @@ mod tests {
             "Host: second",
         ] {
             let head = format!("POST / HTTP/1.1\r\nHost: h\r\n{fields}\r\n\r\n");
-            assert_eq!(Request::parse(head.as_bytes()).err().map(|e| e.0), Some(400), "{fields:?}");
+            assert_eq!(
+                HttpRequest::parse(head.as_bytes()).err().map(|e| e.0),
+                Some(400),
+                "{fields:?}"
+            );
         }
     }
 }

@@ -10,7 +10,7 @@ use std::io::{self, Read, Write};
 
 use crate::json::{Json, object};
 use crate::sys::clock;
-use crate::sys::date::Date;
+use crate::sys::date::UtcDateTime;
 
 /// The content security policy, which lets the console load only its own files and call only its
 /// own server.
@@ -24,54 +24,54 @@ const CHALLENGE: &str = "ZooKeeper realm=\"zk-agent\"";
 const SINGLE_WRITE_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Debug)]
-pub enum Content {
+pub enum ResponseBody {
     Text(Cow<'static, str>),
     /// A file and the number of bytes to send, starting at its current position.
     File(File, u64),
 }
 
 #[derive(Debug)]
-pub struct Response {
+pub struct HttpResponse {
     pub status: u16,
-    pub content: Content,
+    pub content: ResponseBody,
     /// The header lines, each terminated by CRLF.
     headers: String,
 }
 
-impl Response {
-    pub fn new(status: u16, media_type: &str, content: Content) -> Response {
-        Response { status, content, headers: format!("Content-Type: {media_type}\r\n") }
+impl HttpResponse {
+    pub fn new(status: u16, media_type: &str, content: ResponseBody) -> HttpResponse {
+        HttpResponse { status, content, headers: format!("Content-Type: {media_type}\r\n") }
     }
 
     /// Creates a response with a text body of the given media type.
-    pub fn text(status: u16, media_type: &str, text: impl Into<Cow<'static, str>>) -> Response {
-        Response::new(status, media_type, Content::Text(text.into()))
+    pub fn text(status: u16, media_type: &str, text: impl Into<Cow<'static, str>>) -> HttpResponse {
+        HttpResponse::new(status, media_type, ResponseBody::Text(text.into()))
     }
 
     /// Creates a response with a compact JSON body.
-    pub fn json(status: u16, value: &Json) -> Response {
-        Response::text(status, "application/json", value.compact())
+    pub fn json(status: u16, value: &Json) -> HttpResponse {
+        HttpResponse::text(status, "application/json", value.compact())
     }
 
     /// Creates a JSON response with `reason` in its `error` field.
-    pub fn error(status: u16, reason: impl ToString) -> Response {
-        Response::json(status, &object! { "error": reason.to_string() })
+    pub fn error(status: u16, reason: impl ToString) -> HttpResponse {
+        HttpResponse::json(status, &object! { "error": reason.to_string() })
     }
 
     /// Adds a header. The name and value are not escaped, so they must not come from the request.
-    pub fn with(mut self, name: &str, value: impl std::fmt::Display) -> Response {
+    pub fn with_header(mut self, name: &str, value: impl std::fmt::Display) -> HttpResponse {
         let _ = write!(self.headers, "{name}: {value}\r\n");
         self
     }
 
     /// Returns whether the body is a file, which is the case only for backups.
     pub fn is_download(&self) -> bool {
-        matches!(self.content, Content::File(..))
+        matches!(self.content, ResponseBody::File(..))
     }
 
     /// Returns the amount of heap memory that the body uses.
     pub fn memory_bytes(&self) -> usize {
-        if let Content::Text(Cow::Owned(text)) = &self.content { text.len() } else { 0 }
+        if let ResponseBody::Text(Cow::Owned(text)) = &self.content { text.len() } else { 0 }
     }
 
     /// Writes the response to `out`. Set `has_body` to false for a `HEAD` request.
@@ -79,15 +79,16 @@ impl Response {
     /// # Errors
     /// Fails if the connection breaks or the client stops reading.
     pub fn send(self, out: &mut impl Write, has_body: bool, keeps_alive: bool) -> io::Result<()> {
-        let mut response = self.with("Date", Date::from_ms(clock::now().wall_ms).http());
+        let mut response =
+            self.with_header("Date", UtcDateTime::from_ms(clock::now().wall_ms).format_http());
         if response.status == 401 {
-            response = response.with("WWW-Authenticate", CHALLENGE);
+            response = response.with_header("WWW-Authenticate", CHALLENGE);
         }
 
-        let Response { status, content, headers } = response;
+        let HttpResponse { status, content, headers } = response;
         let length = match &content {
-            Content::Text(text) => text.len() as u64,
-            Content::File(_, length) => *length,
+            ResponseBody::Text(text) => text.len() as u64,
+            ResponseBody::File(_, length) => *length,
         };
         let head = format!(
             "HTTP/1.1 {status} {}\r\n{headers}Content-Length: {length}\r\n\
@@ -100,14 +101,14 @@ impl Response {
 
         match content {
             _ if !has_body => out.write_all(head.as_bytes())?,
-            Content::Text(text) if text.len() <= SINGLE_WRITE_BYTES_MAX => {
+            ResponseBody::Text(text) if text.len() <= SINGLE_WRITE_BYTES_MAX => {
                 out.write_all((head + &text).as_bytes())?;
             }
-            Content::Text(text) => {
+            ResponseBody::Text(text) => {
                 out.write_all(head.as_bytes())?;
                 out.write_all(text.as_bytes())?;
             }
-            Content::File(file, _) => {
+            ResponseBody::File(file, _) => {
                 out.write_all(head.as_bytes())?;
                 if io::copy(&mut file.take(length), out)? < length {
                     return Err(io::ErrorKind::UnexpectedEof.into());

@@ -8,18 +8,18 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use zk_core::ip;
-use zk_core::session::auth::of_certificate;
+use zk_core::session::auth::certificate_identities;
 use zk_core::tree::DataTree;
 use zk_core::tree::znode::ROOT;
 use zk_wire::{Id, perms};
 
 use super::login::{admits_sasl_user, digest_ids, sasl_ids};
-use super::origin::Origin;
-use super::rights::{Rights, missing_login};
-use super::shared::{Outcome, Shared};
-use crate::admin::http::{Request, Response};
-use crate::admin::queries::Unanswered;
-use crate::settings::admin::Console;
+use super::origin::CallerOrigin;
+use super::rights::{AccessRights, missing_login};
+use super::shared::{AdminState, HandlerResult};
+use crate::admin::http::{HttpRequest, HttpResponse};
+use crate::admin::queries::QueryError;
+use crate::settings::admin::ConsoleAccess;
 
 const PERMISSIONS: [i32; 5] =
     [perms::READ, perms::WRITE, perms::CREATE, perms::DELETE, perms::ADMIN];
@@ -45,13 +45,13 @@ const NOT_AUTHORIZED: &str = "Not authorized";
 pub const ZOOKEEPER_REASONS: [&str; 3] = [AUTH_MISSING, NOT_AUTHENTICATED, NOT_AUTHORIZED];
 
 /// The HTTP status code and error message for a refused request.
-pub type Refusal = (u16, String);
+pub type HttpRefusal = (u16, String);
 
 /// The sender of a request, with the identities that have been established for it.
-pub struct Caller {
-    pub origin: Origin,
+pub struct AdminCaller {
+    pub origin: CallerOrigin,
     /// The access rights that result from all of the caller's identities.
-    pub rights: Rights,
+    pub rights: AccessRights,
     /// The identities from the `Authorization` header. This is `None` if the header is absent, and
     /// empty if it was rejected.
     header_ids: Option<Vec<Id>>,
@@ -61,35 +61,39 @@ pub struct Caller {
     /// access to data.
     is_local: bool,
     /// The reason to suspect that the address belongs to a proxy, if there is one.
-    doubt: Option<String>,
+    distrust_reason: Option<String>,
     /// Whether a forwarding header confirms that the address belongs to a proxy.
     has_proxy_address: bool,
     /// The error that prevented the login from being checked against the SASL users.
-    login_error: Option<Unanswered>,
+    login_error: Option<QueryError>,
 }
 
-impl Caller {
+impl AdminCaller {
     /// Authenticates the sender of `request`.
-    pub fn of(shared: &Arc<Shared>, request: &Request, origin: &Origin) -> Caller {
+    pub fn authenticate(
+        shared: &Arc<AdminState>,
+        request: &HttpRequest,
+        origin: &CallerOrigin,
+    ) -> AdminCaller {
         let header = FORWARDING_HEADERS.iter().find(|name| request.header(name).is_some());
         let is_loopback = origin.address.ip().is_loopback();
-        let is_local = is_loopback && header.is_none() && names_this_host(shared, request);
+        let is_local = is_loopback && header.is_none() && has_local_host_header(shared, request);
         let forwarded = forwarded_address(shared, request, origin);
         let mut origin = origin.clone();
         if let Some(address) = forwarded {
             origin.address.set_ip(address);
         }
-        let doubt = if forwarded.is_some() || origin.is_socket {
+        let distrust_reason = if forwarded.is_some() || origin.is_socket {
             None
         } else if let Some(name) = header {
             Some(format!("the {name} header indicates a proxy"))
         } else {
-            origin.doubt.clone()
+            origin.distrust_reason.clone()
         };
 
         let address = Id::new("ip", &origin.address.ip().to_string());
         let subject = origin.certificate.as_deref().unwrap_or("");
-        let certificate_ids = of_certificate(&shared.config, subject);
+        let certificate_ids = certificate_identities(&shared.config, subject);
         let authorization =
             request.header("authorization").map(|text| text.split_once(' ').unwrap_or((text, "")));
         let login = match authorization {
@@ -113,7 +117,7 @@ impl Caller {
         }
 
         let is_local = origin.is_socket || is_local;
-        let is_trusted = is_local && doubt.is_none();
+        let is_trusted = is_local && distrust_reason.is_none();
         let is_private = origin.has_tls || is_local;
         let mut login_error = None;
         // A password must not substitute for a certificate that the client port requires.
@@ -130,17 +134,20 @@ impl Caller {
             }
         }
 
-        let rights =
-            if is_trusted { Rights::new(shared, ids) } else { Rights::of_untrusted(shared, ids) };
+        let rights = if is_trusted {
+            AccessRights::new(shared, ids)
+        } else {
+            AccessRights::for_untrusted(shared, ids)
+        };
         let login = login.map(str::to_owned);
-        let has_proxy_address = header.is_some() && doubt.is_some();
-        Caller {
+        let has_proxy_address = header.is_some() && distrust_reason.is_some();
+        AdminCaller {
             origin,
             rights,
             header_ids,
             login,
             is_local,
-            doubt,
+            distrust_reason,
             has_proxy_address,
             login_error,
         }
@@ -154,14 +161,14 @@ impl Caller {
     /// Returns whether the caller is a local process that runs as root, as the server's user or as
     /// one of `admin.trustedUsers`.
     fn is_trusted(&self) -> bool {
-        self.is_local && self.doubt.is_none()
+        self.is_local && self.distrust_reason.is_none()
     }
 
     /// Returns whether the caller is the superuser or the owner of the history files.
     ///
     /// A proxy may run as the same user as the server. The owner therefore qualifies only if its
     /// address already lets it browse the tree and download a snapshot.
-    pub fn may_read_history(&self) -> Result<bool, Unanswered> {
+    pub fn may_read_history(&self) -> Result<bool, QueryError> {
         if self.rights.is_super() {
             return Ok(true);
         }
@@ -174,7 +181,7 @@ impl Caller {
 
     /// Returns a refusal unless the identity in the `Authorization` header has all five permissions
     /// on `/`.
-    pub fn refusal_as_administrator(&self) -> Result<Option<Refusal>, Unanswered> {
+    pub fn refusal_as_administrator(&self) -> Result<Option<HttpRefusal>, QueryError> {
         self.refusal_without_full_access(self.header_ids.as_deref())
     }
 
@@ -183,7 +190,7 @@ impl Caller {
     /// This requires all five permissions on `/`. A browser cannot name its certificate in the
     /// `Authorization` header, so a caller with a certificate may omit the header and is checked
     /// with all of its identities.
-    pub fn refusal_for_the_log(&self) -> Result<Option<Refusal>, Unanswered> {
+    pub fn refusal_as_operator(&self) -> Result<Option<HttpRefusal>, QueryError> {
         match self.origin.certificate {
             Some(_) => self.refusal_without_full_access(Some(self.rights.ids())),
             None => self.refusal_as_administrator(),
@@ -193,7 +200,7 @@ impl Caller {
     fn refusal_without_full_access(
         &self,
         ids: Option<&[Id]>,
-    ) -> Result<Option<Refusal>, Unanswered> {
+    ) -> Result<Option<HttpRefusal>, QueryError> {
         let shared = self.rights.shared();
         if self.origin.is_socket {
             return Ok(None);
@@ -207,20 +214,22 @@ impl Caller {
         // SASL identities are ignored because a snapshot bypasses all ACLs, which an ordinary SASL
         // user cannot do on the client port.
         let ids: Vec<Id> = ids.iter().filter(|id| id.scheme() != "sasl").cloned().collect();
-        let verified_ids = ids.iter().filter(|id| id.scheme() != "ip" || self.doubt.is_none());
-        let verified = Rights::new(shared, verified_ids.cloned().collect());
-        let claimed = Rights::new(shared, ids);
-        let anonymous = Rights::new(shared, Vec::new());
+        let verified_ids =
+            ids.iter().filter(|id| id.scheme() != "ip" || self.distrust_reason.is_none());
+        let verified = AccessRights::new(shared, verified_ids.cloned().collect());
+        let claimed = AccessRights::new(shared, ids);
+        let anonymous = AccessRights::new(shared, Vec::new());
         let is_trusted =
             claimed.is_super() || self.is_trusted() || shared.settings.trusts_open_root;
-        let has_full_access = |tree: &DataTree, rights: Rights| {
-            PERMISSIONS.iter().all(|permission| rights.permit(tree, ROOT, *permission))
+        let has_full_access = |tree: &DataTree, rights: AccessRights| {
+            PERMISSIONS.iter().all(|permission| rights.permits(tree, ROOT, *permission))
         };
         let [allows_anyone, allows_claimed, allows_verified] = shared.queries.ask(move |view| {
             [anonymous, claimed, verified].map(|rights| has_full_access(view.core.tree(), rights))
         })?;
 
-        let doubt = self.doubt.as_deref().unwrap_or("the caller is not on the server's host");
+        let doubt =
+            self.distrust_reason.as_deref().unwrap_or("the caller is not on the server's host");
         let reason = if !allows_claimed {
             NOT_AUTHORIZED.to_owned()
         } else if allows_anyone && !is_trusted {
@@ -235,7 +244,7 @@ impl Caller {
 
     /// Returns a refusal if `admin.authRequired` is set and the caller lacks read permission on
     /// `/`.
-    pub fn refusal_as_reader(&self) -> Result<Option<Refusal>, Unanswered> {
+    pub fn refusal_as_reader(&self) -> Result<Option<HttpRefusal>, QueryError> {
         let shared = self.rights.shared();
         if !shared.settings.needs_read {
             return Ok(None);
@@ -243,9 +252,9 @@ impl Caller {
 
         let ids = self.rights.ids().iter();
         let own_ids = ids.filter(|id| id.scheme() != "ip" || !self.has_proxy_address);
-        let rights = Rights::new(shared, own_ids.cloned().collect());
+        let rights = AccessRights::new(shared, own_ids.cloned().collect());
         let may_read =
-            shared.queries.ask(move |view| rights.permit(view.core.tree(), ROOT, perms::READ))?;
+            shared.queries.ask(move |view| rights.permits(view.core.tree(), ROOT, perms::READ))?;
         if may_read {
             return Ok(None);
         }
@@ -258,14 +267,14 @@ impl Caller {
     }
 
     /// Rejects a login that failed, or whose password was sent over the network unencrypted.
-    pub fn check_login(&self) -> Outcome<()> {
+    pub fn check_login(&self) -> HandlerResult<()> {
         if let Some(error) = self.login_error
             && !self.rights.is_super()
         {
             return Err(error.into());
         }
         if self.header_ids.as_ref().is_some_and(Vec::is_empty) {
-            return Err(Response::error(
+            return Err(HttpResponse::error(
                 401,
                 "Not authenticated: send `digest user:password`, `ip` or `x509`",
             ));
@@ -275,18 +284,19 @@ impl Caller {
         if self.login.is_some() && !is_private {
             let reason =
                 "a password is accepted only over TLS or from this host; set admin.forceHttps=true";
-            return Err(Response::error(403, reason));
+            return Err(HttpResponse::error(403, reason));
         }
         Ok(())
     }
 
     /// Rejects the request if the console is disabled for this caller.
-    pub fn check_console(&self) -> Outcome<()> {
+    pub fn check_console(&self) -> HandlerResult<()> {
         match self.rights.shared().settings.console {
-            Console::Off if !self.origin.is_socket => {
-                Err(Response::error(403, "the console is disabled by admin.console.enabled=false"))
-            }
-            Console::Local if !self.is_local => Err(Response::error(
+            ConsoleAccess::Off if !self.origin.is_socket => Err(HttpResponse::error(
+                403,
+                "the console is disabled by admin.console.enabled=false",
+            )),
+            ConsoleAccess::Local if !self.is_local => Err(HttpResponse::error(
                 403,
                 "the console is available only on the server's host; use an SSH tunnel, or set \
                  admin.console.enabled=true",
@@ -297,20 +307,23 @@ impl Caller {
 
     /// Rejects a caller that may be on another host behind a proxy, unless the console is enabled
     /// for remote callers.
-    fn check_user(&self) -> Outcome<()> {
-        let is_public = self.rights.shared().settings.console == Console::On;
+    fn check_user(&self) -> HandlerResult<()> {
+        let is_public = self.rights.shared().settings.console == ConsoleAccess::On;
         if is_public || self.origin.certificate.is_some() {
             return Ok(());
         }
-        let Some(doubt) = &self.doubt else { return Ok(()) };
+        let Some(doubt) = &self.distrust_reason else { return Ok(()) };
         if self.login.is_some() && self.refusal_as_administrator()?.is_none() {
             return Ok(());
         }
-        Err(Response::error(403, format!("{doubt}; {REMEDY}, or set admin.console.enabled=true")))
+        Err(HttpResponse::error(
+            403,
+            format!("{doubt}; {REMEDY}, or set admin.console.enabled=true"),
+        ))
     }
 
     /// Rejects a caller that could not access the tree through the client port.
-    pub fn check_tree(&self) -> Outcome<()> {
+    pub fn check_tree(&self) -> HandlerResult<()> {
         self.check_console()?;
         self.check_user()?;
         let shared = self.rights.shared();
@@ -321,14 +334,18 @@ impl Caller {
             "a SASL user's password alone is accepted only from trusted local users"
         };
         let refusal = format!("{reason}, which also applies to the admin port; {remedy}");
-        Err(Response::error(403, refusal))
+        Err(HttpResponse::error(403, refusal))
     }
 }
 
 /// Returns the caller's address as reported by a trusted proxy.
 ///
 /// Only the last entry of `X-Forwarded-For` is used, because the caller can forge the others.
-fn forwarded_address(shared: &Shared, request: &Request, origin: &Origin) -> Option<IpAddr> {
+fn forwarded_address(
+    shared: &AdminState,
+    request: &HttpRequest,
+    origin: &CallerOrigin,
+) -> Option<IpAddr> {
     let proxy = origin.address.ip().to_string();
     shared.settings.proxies.iter().find(|rule| ip::matches(&proxy, rule))?;
     request.headers("x-forwarded-for").last()?.rsplit(',').next()?.trim().parse().ok()
@@ -337,7 +354,7 @@ fn forwarded_address(shared: &Shared, request: &Request, origin: &Origin) -> Opt
 /// Returns whether the `Host` header names a loopback address or the configured admin address.
 ///
 /// This guards against DNS rebinding, in which the header contains the name of the attacking site.
-pub fn names_this_host(shared: &Shared, request: &Request) -> bool {
+pub fn has_local_host_header(shared: &AdminState, request: &HttpRequest) -> bool {
     let Some(host) = request.header("host") else { return true };
     let name = match host.strip_prefix('[') {
         Some(rest) => rest.split(']').next(),
@@ -353,8 +370,8 @@ pub fn names_this_host(shared: &Shared, request: &Request) -> bool {
 /// Returns whether a browser sent the request on behalf of another site.
 ///
 /// Browsers omit `Sec-Fetch-Site` from plain HTTP requests to remote hosts. The check then relies
-/// on `Origin` and `Referer`, which a page can suppress.
-pub fn is_from_another_site(request: &Request) -> bool {
+/// on `CallerOrigin` and `Referer`, which a page can suppress.
+pub fn is_cross_site(request: &HttpRequest) -> bool {
     if let Some(site) = request.header("sec-fetch-site") {
         return site.ends_with("-site");
     }

@@ -14,13 +14,13 @@ use zk_core::replica::{ServerRole, ZabPhase};
 use zk_core::tree::transfer::END_BYTES;
 use zk_wire::Zxid;
 
-use super::access::{Caller, Refusal};
-use super::shared::{RateLimit, Shared};
+use super::access::{AdminCaller, HttpRefusal};
+use super::shared::{AdminState, RateLimit};
 use crate::admin::ensemble::NOT_SERVING;
-use crate::admin::http::Link;
-use crate::admin::http::body::Body;
-use crate::admin::queries::{Unanswered, lock};
-use crate::admin::view::Order;
+use crate::admin::http::HttpConnection;
+use crate::admin::http::body::RequestBody;
+use crate::admin::queries::{QueryError, lock};
+use crate::admin::view::AdminAction;
 use crate::disk::apache::export::ApacheSnapshotWriter;
 use crate::disk::directory::layout::temporary_path;
 use crate::disk::recovery::restore;
@@ -38,12 +38,12 @@ const NOT_STANDALONE: &str = "cannot restore a single member of an ensemble, bec
     diverge from the others; stop the other members, then run \
     `zkctl cluster recover HOST.. --from BACKUP` on this host with the names of all members";
 
-pub fn unanswered(error: Unanswered) -> Refusal {
+pub fn service_unavailable(error: QueryError) -> HttpRefusal {
     (503, error.to_string())
 }
 
 /// The result of the `snapshot` command.
-pub struct Taken {
+pub struct CompletedSnapshot {
     pub zxid: Zxid,
     pub bytes: u64,
     /// The snapshot's contents, if the caller asked to download them.
@@ -52,7 +52,7 @@ pub struct Taken {
 
 enum RestoreError {
     /// A failure whose message contains no client data and is safe to log.
-    Refused(Refusal),
+    Refused(HttpRefusal),
     /// The upload is not a valid snapshot. `detail` may name a znode, so it must not be logged.
     InvalidSnapshot { detail: String },
 }
@@ -65,7 +65,7 @@ impl RestoreError {
         }
     }
 
-    fn into_response(self) -> Refusal {
+    fn into_response(self) -> HttpRefusal {
         match self {
             RestoreError::Refused(refusal) => refusal,
             RestoreError::InvalidSnapshot { detail } => {
@@ -75,8 +75,8 @@ impl RestoreError {
     }
 }
 
-impl From<Refusal> for RestoreError {
-    fn from(refusal: Refusal) -> RestoreError {
+impl From<HttpRefusal> for RestoreError {
+    fn from(refusal: HttpRefusal) -> RestoreError {
         RestoreError::Refused(refusal)
     }
 }
@@ -92,9 +92,9 @@ enum BackupCommand {
 ///
 /// The returned guard prevents any other snapshot or restore from starting.
 fn begin(
-    shared: &Shared,
+    shared: &AdminState,
     command: BackupCommand,
-) -> Result<MutexGuard<'_, [RateLimit; 2]>, Refusal> {
+) -> Result<MutexGuard<'_, [RateLimit; 2]>, HttpRefusal> {
     let settings = &shared.settings;
     let (name, is_enabled, interval, counter) = match command {
         BackupCommand::Snapshot => (
@@ -121,7 +121,7 @@ fn begin(
     let running = shared.backup.try_lock();
     let mut limits =
         running.map_err(|_| rate_limited("a snapshot or restore is already running".into()))?;
-    limits[command as usize].take(interval).map_err(|remaining| {
+    limits[command as usize].try_acquire(interval).map_err(|remaining| {
         let interval_ms = interval.as_millis();
         let wait_s = remaining.as_secs() + 1;
         rate_limited(format!(
@@ -134,7 +134,11 @@ fn begin(
 
 /// Writes a snapshot to the data directory. If `is_streaming` is set, also exports one for
 /// download.
-pub fn snapshot(shared: &Shared, caller: &Caller, is_streaming: bool) -> Result<Taken, Refusal> {
+pub fn snapshot(
+    shared: &AdminState,
+    caller: &AdminCaller,
+    is_streaming: bool,
+) -> Result<CompletedSnapshot, HttpRefusal> {
     let _running = begin(shared, BackupCommand::Snapshot)?;
     let taken = match write_local_snapshot(shared) {
         Err(refusal) => Err(refusal),
@@ -159,20 +163,20 @@ pub fn snapshot(shared: &Shared, caller: &Caller, is_streaming: bool) -> Result<
 /// Requests a snapshot and waits until it is on disk with all transactions applied so far.
 ///
 /// Returns `None` if the server is in read-only mode.
-fn write_local_snapshot(shared: &Shared) -> Result<Option<Taken>, Refusal> {
+fn write_local_snapshot(shared: &AdminState) -> Result<Option<CompletedSnapshot>, HttpRefusal> {
     let result =
         shared.queries.ask(|view| (view.core.status().zxid, view.meters.snapshots.failures));
-    let (target_zxid, failures) = result.map_err(unanswered)?;
+    let (target_zxid, failures) = result.map_err(service_unavailable)?;
     let started = Instant::now();
     loop {
         let result = shared.queries.ask(move |view| {
             let snapshots = &view.meters.snapshots;
             let is_taken = snapshots.newest >= Some(target_zxid);
             let has_failed = snapshots.failures > failures;
-            view.order = (!is_taken && !has_failed).then_some(Order::Snapshot);
+            view.action = (!is_taken && !has_failed).then_some(AdminAction::Snapshot);
             (is_taken, has_failed, view.core.phase() == ZabPhase::Broadcast)
         });
-        let (is_taken, has_failed, is_writable) = result.map_err(unanswered)?;
+        let (is_taken, has_failed, is_writable) = result.map_err(service_unavailable)?;
         if is_taken {
             break;
         }
@@ -188,22 +192,22 @@ fn write_local_snapshot(shared: &Shared) -> Result<Option<Taken>, Refusal> {
         std::thread::sleep(POLL_INTERVAL);
     }
 
-    let newest = shared.newest_snapshot().map_err(unanswered)?;
+    let newest = shared.newest_snapshot().map_err(service_unavailable)?;
     let (zxid, _, bytes) = newest.ok_or((500, "the data directory cannot be read".to_owned()))?;
-    Ok(Some(Taken { zxid, bytes, file: None }))
+    Ok(Some(CompletedSnapshot { zxid, bytes, file: None }))
 }
 
 /// A guard that ends the export when dropped, including after an error.
-struct ExportGuard<'a>(&'a Shared);
+struct ExportGuard<'a>(&'a AdminState);
 
 impl Drop for ExportGuard<'_> {
     fn drop(&mut self) {
-        let _ended = self.0.queries.insist(|view| view.core.end_export());
+        let _ended = self.0.queries.ask_without_timeout(|view| view.core.end_export());
     }
 }
 
-fn export(shared: &Shared) -> Result<Taken, Refusal> {
-    let dir = shared.own_dirs().map_err(unanswered)?.0;
+fn export(shared: &AdminState) -> Result<CompletedSnapshot, HttpRefusal> {
+    let dir = shared.storage_dirs().map_err(service_unavailable)?.0;
     let write_error =
         |error: io::Error| (500, format!("cannot write to {}: {error}", dir.display()));
     let mut writer = ApacheSnapshotWriter::begin(scratch_file(&dir).map_err(write_error)?);
@@ -213,9 +217,9 @@ fn export(shared: &Shared) -> Result<Taken, Refusal> {
     let ((zxid, digest), mut bytes) = loop {
         let result = shared.queries.ask(|view| {
             let mut head = Vec::new();
-            (view.core.begin_export(&mut head), head, view.serves())
+            (view.core.begin_export(&mut head), head, view.is_serving())
         });
-        match result.map_err(unanswered)? {
+        match result.map_err(service_unavailable)? {
             (Some(state), head, _) => break (state, head),
             (None, _, true) if started.elapsed() < SNAPSHOT_TIMEOUT => {
                 std::thread::sleep(POLL_INTERVAL)
@@ -226,24 +230,24 @@ fn export(shared: &Shared) -> Result<Taken, Refusal> {
 
     let mut is_last = false;
     while !is_last {
-        writer.encoded(&bytes).map_err(write_error)?;
+        writer.write_encoded(&bytes).map_err(write_error)?;
         bytes.clear();
         let result = shared
             .queries
-            .ask_at_once(|view| (view.core.export_slice(SLICE_BYTES, &mut bytes), bytes));
-        let (end, slice) = result.map_err(unanswered)?;
+            .ask_unpaced(|view| (view.core.export_slice(SLICE_BYTES, &mut bytes), bytes));
+        let (end, slice) = result.map_err(service_unavailable)?;
         let reason = "the export was interrupted by a learner synchronization or a role change; \
             try again";
         is_last = end.ok_or((503, reason.to_owned()))?;
         bytes = slice;
     }
 
-    writer.encoded(&bytes[..bytes.len() - END_BYTES]).map_err(write_error)?;
+    writer.write_encoded(&bytes[..bytes.len() - END_BYTES]).map_err(write_error)?;
     let digest = shared.config.digest_enabled.then_some(digest as i64);
     let mut file = writer.finish(zxid, digest).map_err(write_error)?;
     let bytes = file.stream_position().map_err(write_error)?;
     file.rewind().map_err(write_error)?;
-    Ok(Taken { zxid, bytes, file: Some(file) })
+    Ok(CompletedSnapshot { zxid, bytes, file: Some(file) })
 }
 
 /// Creates an unlinked temporary file in `dir`.
@@ -256,10 +260,10 @@ fn scratch_file(dir: &Path) -> io::Result<File> {
 
 /// Replaces the state of a standalone server with the uploaded snapshot, and returns its zxid.
 pub fn restore(
-    shared: &Shared,
-    caller: &Caller,
-    body: &mut Body<'_, Link>,
-) -> Result<Zxid, Refusal> {
+    shared: &AdminState,
+    caller: &AdminCaller,
+    body: &mut RequestBody<'_, HttpConnection>,
+) -> Result<Zxid, HttpRefusal> {
     if shared.settings.restore && body.is_consumed() {
         return Err((
             400,
@@ -267,7 +271,9 @@ pub fn restore(
                 .to_owned(),
         ));
     }
-    if shared.queries.ask(|view| view.core.role()).map_err(unanswered)? != ServerRole::Standalone {
+    if shared.queries.ask(|view| view.core.role()).map_err(service_unavailable)?
+        != ServerRole::Standalone
+    {
         return Err((409, NOT_STANDALONE.to_owned()));
     }
 
@@ -288,12 +294,15 @@ pub fn restore(
     restored.map_err(RestoreError::into_response)
 }
 
-fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, RestoreError> {
+fn replace_state(
+    shared: &AdminState,
+    body: &mut RequestBody<'_, HttpConnection>,
+) -> Result<Zxid, RestoreError> {
     let location = shared
         .queries
         .ask(|view| (view.disk.dir().data().to_owned(), view.disk.dir().identity().cluster));
-    let (dir, cluster) = location.map_err(unanswered)?;
-    let write_error = |error: io::Error| -> Refusal {
+    let (dir, cluster) = location.map_err(service_unavailable)?;
+    let write_error = |error: io::Error| -> HttpRefusal {
         (500, format!("cannot write to {}: {error}", dir.display()))
     };
 
@@ -317,10 +326,13 @@ fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, Res
     restore::write_received(&mut state, &dir, cluster).map_err(write_error)?;
 
     let zxid = state.tree.last_zxid();
-    let order = Order::Restore(Box::new(state));
-    shared.queries.insist(|view| view.order = Some(order)).map_err(unanswered)?;
+    let order = AdminAction::Restore(Box::new(state));
+    shared
+        .queries
+        .ask_without_timeout(|view| view.action = Some(order))
+        .map_err(service_unavailable)?;
     // The event loop runs this second query only after the new state is installed on disk.
-    shared.queries.insist(|_| ()).map_err(unanswered)?;
+    shared.queries.ask_without_timeout(|_| ()).map_err(service_unavailable)?;
     Ok(zxid)
 }
 

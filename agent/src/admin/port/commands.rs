@@ -4,26 +4,26 @@
 
 use std::fmt::Write;
 
-use zk_core::metrics::Sizes;
+use zk_core::metrics::SizeStats;
 use zk_core::replica::ServerRole;
 
-use super::access::{Caller, Refusal};
-use super::backup::{self, unanswered};
-use super::rights::Rights;
-use super::shared::Shared;
+use super::access::{AdminCaller, HttpRefusal};
+use super::backup::{self, service_unavailable};
+use super::rights::AccessRights;
+use super::shared::AdminState;
 use super::{ensemble, lists};
 use crate::admin::collect;
 use crate::admin::ensemble::{NOT_SERVING, peer_state};
 use crate::admin::format::minimum;
 use crate::admin::four_letter::{environment, version};
-use crate::admin::http::body::Body;
-use crate::admin::http::response::Content;
-use crate::admin::http::{Link, Request, Response};
-use crate::admin::queries::{Unanswered, lock};
-use crate::admin::view::View;
+use crate::admin::http::body::RequestBody;
+use crate::admin::http::response::ResponseBody;
+use crate::admin::http::{HttpConnection, HttpRequest, HttpResponse};
+use crate::admin::queries::{QueryError, lock};
+use crate::admin::view::ServerView;
 use crate::json::{Json, object};
 use crate::metrics::apache;
-use crate::metrics::readings::{mean, mode};
+use crate::metrics::readings::{mean, mode_name};
 use crate::sys::file::dir_bytes;
 
 /// All commands in alphabetical order. Each entry has the primary name followed by its aliases.
@@ -73,7 +73,7 @@ pub fn find(requested: &str) -> Option<&'static str> {
 }
 
 /// Returns an HTML page with a link to each command.
-pub fn list(shared: &Shared) -> Response {
+pub fn list(shared: &AdminState) -> HttpResponse {
     let mut page = String::new();
     for names in COMMANDS {
         let _ = writeln!(
@@ -82,19 +82,19 @@ pub fn list(shared: &Shared) -> Response {
             shared.settings.command_path, names[0]
         );
     }
-    Response::text(200, "text/html; charset=utf-8", page)
+    HttpResponse::text(200, "text/html; charset=utf-8", page)
 }
 
-fn respond(status: u16, fields: &Json) -> Response {
-    Response::text(status, "application/json", fields.pretty())
+fn respond(status: u16, fields: &Json) -> HttpResponse {
+    HttpResponse::text(status, "application/json", fields.pretty())
 }
 
-fn failure(name: &str, (status, reason): Refusal) -> Response {
+fn failure(name: &str, (status, reason): HttpRefusal) -> HttpResponse {
     respond(status, &object! { "command": name, "error": reason })
 }
 
 /// Builds a 200 response. Adds the `command` field, and a null `error` unless one is already set.
-fn success(name: &str, fields: Json) -> Response {
+fn success(name: &str, fields: Json) -> HttpResponse {
     let has_error = match &fields {
         Json::Object(entries) => entries.first().is_some_and(|(key, _)| key == "error"),
         _ => false,
@@ -108,24 +108,24 @@ fn success(name: &str, fields: Json) -> Response {
 
 /// Authorizes and runs the requested command.
 pub fn run(
-    shared: &Shared,
-    caller: &Caller,
+    shared: &AdminState,
+    caller: &AdminCaller,
     requested: &str,
-    request: &Request,
-    body: &mut Body<'_, Link>,
-) -> Response {
+    request: &HttpRequest,
+    body: &mut RequestBody<'_, HttpConnection>,
+) -> HttpResponse {
     let Some(name) = find(requested) else {
         return failure(requested, (200, format!("Unknown command: {requested}")));
     };
     match refusal(shared, caller, name) {
         Ok(None) => {}
         Ok(Some(refusal)) => return failure(requested, refusal),
-        Err(error) => return failure(requested, unanswered(error)),
+        Err(error) => return failure(requested, service_unavailable(error)),
     }
     if POST_COMMANDS.contains(&name) != (request.method == "POST") {
         let allowed = if POST_COMMANDS.contains(&name) { "POST" } else { "GET, HEAD" };
         return failure(requested, (405, format!("this command accepts only {allowed}")))
-            .with("Allow", allowed);
+            .with_header("Allow", allowed);
     }
 
     // Large responses are built one at a time. The lock is held until formatting is complete.
@@ -138,7 +138,7 @@ pub fn run(
             backup::restore(shared, caller, body).map(|zxid| object! { "last_zxid": zxid.0 })
         }
         "shed_connections" => shed(shared, body),
-        _ => fields(&caller.rights, name, request).map_err(unanswered),
+        _ => fields(&caller.rights, name, request).map_err(service_unavailable),
     };
     match fields {
         Ok(fields) => success(name, fields),
@@ -146,10 +146,14 @@ pub fn run(
     }
 }
 
-fn refusal(shared: &Shared, caller: &Caller, name: &str) -> Result<Option<Refusal>, Unanswered> {
+fn refusal(
+    shared: &AdminState,
+    caller: &AdminCaller,
+    name: &str,
+) -> Result<Option<HttpRefusal>, QueryError> {
     if !ALWAYS_AVAILABLE.contains(&name) {
-        match shared.queries.ask(|view| view.serves()) {
-            Ok(false) | Err(Unanswered::Starting) => {
+        match shared.queries.ask(|view| view.is_serving()) {
+            Ok(false) | Err(QueryError::Starting) => {
                 return Ok(Some((200, NOT_SERVING.trim_end().to_owned())));
             }
             Ok(true) => {}
@@ -163,7 +167,7 @@ fn refusal(shared: &Shared, caller: &Caller, name: &str) -> Result<Option<Refusa
     }
 }
 
-fn fields(rights: &Rights, name: &str, request: &Request) -> Result<Json, Unanswered> {
+fn fields(rights: &AccessRights, name: &str, request: &HttpRequest) -> Result<Json, QueryError> {
     let shared = rights.shared();
     let queries = &rights.shared().queries;
     match name {
@@ -177,7 +181,7 @@ fn fields(rights: &Rights, name: &str, request: &Request) -> Result<Json, Unansw
             Ok(object! { "datadir_size": data_bytes, "logdir_size": log_bytes })
         }
         "dump" => lists::dump(rights),
-        "environment" => Ok(Json::map(environment::pairs(&version()))),
+        "environment" => Ok(Json::map(environment::properties(&version()))),
         "get_trace_mask" => queries.ask(|view| object! { "tracemask": view.info.trace_mask }),
         "hash" => {
             let digests = queries.ask(|view| view.core.digests().collect::<Vec<_>>())?;
@@ -187,7 +191,11 @@ fn fields(rights: &Rights, name: &str, request: &Request) -> Result<Json, Unansw
             Ok(object! { "digests": Json::list(entries) })
         }
         "initial_configuration" => {
-            let lines = shared.settings.given.iter().map(|(key, value)| format!("{key}={value}\n"));
+            let lines = shared
+                .settings
+                .masked_settings
+                .iter()
+                .map(|(key, value)| format!("{key}={value}\n"));
             // ZooKeeper reports the initial configuration only for a standalone server.
             let text = shared.config.ensemble.is_none().then(|| lines.collect::<String>());
             Ok(object! { "initial_configuration": text })
@@ -204,15 +212,15 @@ fn fields(rights: &Rights, name: &str, request: &Request) -> Result<Json, Unansw
         "monitor" => monitor(shared),
         "observers" => queries.ask(ensemble::observers),
         "server_stats" => server_stats(shared),
-        "set_trace_mask" => set_trace_mask(shared, request.argument("traceMask")),
+        "set_trace_mask" => set_trace_mask(shared, request.query_param("traceMask")),
         "stats" => Ok(server_stats(shared)?.and(lists::connections(rights, false)?)),
         "system_properties" => {
             let given = shared
                 .settings
-                .given
+                .masked_settings
                 .iter()
                 .map(|(key, value)| (format!("zookeeper.{key}"), value.as_str()));
-            Ok(Json::map(environment::pairs(&version())).and(Json::map(given)))
+            Ok(Json::map(environment::properties(&version())).and(Json::map(given)))
         }
         "voting_view" => queries.ask(ensemble::voting_view),
         "watch_summary" => lists::watch_summary(shared),
@@ -223,7 +231,7 @@ fn fields(rights: &Rights, name: &str, request: &Request) -> Result<Json, Unansw
     }
 }
 
-fn configuration(view: &mut View<'_>) -> Json {
+fn configuration(view: &mut ServerView<'_>) -> Json {
     let info = &*view.info;
     object! {
         "client_port": info.plain_port(),
@@ -231,14 +239,14 @@ fn configuration(view: &mut View<'_>) -> Json {
         "data_log_dir": &*info.log_dir,
         "tick_time": info.tick_ms,
         "max_client_cnxns": view.clients.limits().connections_per_ip_max,
-        "min_session_timeout": info.timeouts_ms.0,
-        "max_session_timeout": info.timeouts_ms.1,
-        "server_id": info.ensemble.as_ref().map_or(0, |ensemble| ensemble.me),
+        "min_session_timeout": info.session_timeouts_ms.0,
+        "max_session_timeout": info.session_timeouts_ms.1,
+        "server_id": info.ensemble.as_ref().map_or(0, |ensemble| ensemble.my_id),
         "client_port_listen_backlog": info.backlog,
     }
 }
 
-fn reset(shared: &Shared, name: &str) -> Result<Json, Unanswered> {
+fn reset(shared: &AdminState, name: &str) -> Result<Json, QueryError> {
     match name {
         "stat_reset" => shared.queries.ask(|view| {
             view.core.reset_stats();
@@ -254,22 +262,22 @@ fn reset(shared: &Shared, name: &str) -> Result<Json, Unanswered> {
     Ok(object! {})
 }
 
-fn directory_sizes(shared: &Shared) -> Result<(u64, u64), Unanswered> {
-    shared.own_dirs().map(|(data, log)| (dir_bytes(&data), dir_bytes(&log)))
+fn directory_sizes(shared: &AdminState) -> Result<(u64, u64), QueryError> {
+    shared.storage_dirs().map(|(data, log)| (dir_bytes(&data), dir_bytes(&log)))
 }
 
-fn monitor(shared: &Shared) -> Result<Json, Unanswered> {
+fn monitor(shared: &AdminState) -> Result<Json, QueryError> {
     let metrics = shared.metrics()?.since_reset();
-    let head = object! { "version": version(), "server_state": mode(&metrics.role) };
+    let head = object! { "version": version(), "server_state": mode_name(&metrics.role) };
     let peer = Json::map(peer_state(&metrics.role).map(|state| ("peer_state", state)));
     Ok(head.and(peer).and(apache::monitor(&metrics)))
 }
 
-fn buffer_sizes(Sizes { last, min, max }: Sizes) -> Json {
+fn buffer_sizes(SizeStats { last, min, max }: SizeStats) -> Json {
     object! { "last_buffer_size": last, "min_buffer_size": min, "max_buffer_size": max }
 }
 
-fn server_stats(shared: &Shared) -> Result<Json, Unanswered> {
+fn server_stats(shared: &AdminState) -> Result<Json, QueryError> {
     let (data_bytes, log_bytes) = directory_sizes(shared)?;
     shared.queries.ask(move |view| {
         let status = view.core.status();
@@ -283,7 +291,7 @@ fn server_stats(shared: &Shared) -> Result<Json, Unanswered> {
             "fsync_threshold_exceed_count": view.disk.slow_syncs(),
             "client_response_stats": buffer_sizes(replies),
             "provider_null": false,
-            "server_state": mode(&role),
+            "server_state": mode_name(&role),
             "outstanding_requests": status.outstanding,
             "min_latency": minimum(stats.min_latency_ms, stats.count),
             "avg_latency": mean(stats.total_latency_ms as f64, stats.count),
@@ -314,7 +322,7 @@ fn server_stats(shared: &Shared) -> Result<Json, Unanswered> {
     })
 }
 
-fn set_trace_mask(shared: &Shared, argument: Option<&str>) -> Result<Json, Unanswered> {
+fn set_trace_mask(shared: &AdminState, argument: Option<&str>) -> Result<Json, QueryError> {
     const MASK_REQUIRED: &str = "setTraceMask requires long traceMask argument";
     let Some(text) = argument else { return Ok(object! { "error": MASK_REQUIRED }) };
     let Ok(mask) = text.parse::<i64>() else {
@@ -324,20 +332,32 @@ fn set_trace_mask(shared: &Shared, argument: Option<&str>) -> Result<Json, Unans
     Ok(object! { "tracemask": mask })
 }
 
-fn snapshot(shared: &Shared, caller: &Caller, request: &Request) -> Result<Response, Refusal> {
+fn snapshot(
+    shared: &AdminState,
+    caller: &AdminCaller,
+    request: &HttpRequest,
+) -> Result<HttpResponse, HttpRefusal> {
     let is_streaming =
-        request.argument("streaming").is_none_or(|text| text.eq_ignore_ascii_case("true"));
-    let backup::Taken { zxid, bytes, file } = backup::snapshot(shared, caller, is_streaming)?;
+        request.query_param("streaming").is_none_or(|text| text.eq_ignore_ascii_case("true"));
+    let backup::CompletedSnapshot { zxid, bytes, file } =
+        backup::snapshot(shared, caller, is_streaming)?;
     let response = match file {
-        Some(file) => Response::new(200, "application/octet-stream", Content::File(file, bytes)),
+        Some(file) => {
+            HttpResponse::new(200, "application/octet-stream", ResponseBody::File(file, bytes))
+        }
         None => success("snapshot", object! {}),
     };
-    Ok(response.with("last_zxid", format_args!("{:#x}", zxid.0)).with("snapshot_size", bytes))
+    Ok(response
+        .with_header("last_zxid", format_args!("{:#x}", zxid.0))
+        .with_header("snapshot_size", bytes))
 }
 
 /// Runs the `shed_connections` command from ZooKeeper 3.10. The request body is
 /// `{"percentage": N}`.
-fn shed(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Json, Refusal> {
+fn shed(
+    shared: &AdminState,
+    body: &mut RequestBody<'_, HttpConnection>,
+) -> Result<Json, HttpRefusal> {
     let bad_request = |reason: &str| (400, reason.to_owned());
     let mut bytes = Vec::new();
     body.copy_to(&mut bytes, 1024)
@@ -351,7 +371,7 @@ fn shed(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Json, Refusal> {
     let percent = value.trim().parse::<u64>().ok().filter(|percent| *percent <= 100);
     let percent = percent.ok_or_else(|| bad_request("Percentage must be between 0 and 100"))?;
 
-    let closed = lists::shed(shared, percent).map_err(unanswered)?;
+    let closed = lists::shed(shared, percent).map_err(service_unavailable)?;
     log::warn!("admin: connections_shed count={closed} percent={percent}");
     Ok(object! { "connections_shed": closed, "percentage_requested": percent })
 }

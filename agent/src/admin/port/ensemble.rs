@@ -2,28 +2,28 @@
 
 use std::net::SocketAddr;
 
-use zk_core::replica::{Overview, ServerRole, ZabPhase};
+use zk_core::replica::{EnsembleOverview, ServerRole, ZabPhase};
 
-use crate::admin::view::View;
+use crate::admin::view::ServerView;
 use crate::json::{Json, object};
 use crate::net::resolver::HostPort;
 
 /// Formats an address as `host:port`, with brackets around an IPv6 address.
-pub fn place((host, port): &HostPort) -> String {
+pub fn format_address((host, port): &HostPort) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// Returns a member's client address from the membership. If none is listed for this server,
 /// returns `own_address`.
-fn client_address(overview: &Overview, sid: i64, own_address: SocketAddr) -> String {
+fn client_address(overview: &EnsembleOverview, sid: i64, own_address: SocketAddr) -> String {
     match overview.members.clients.get(&sid) {
-        Some(listed) => place(&(listed.host.clone(), listed.port)),
+        Some(listed) => format_address(&(listed.host.clone(), listed.port)),
         None if sid == overview.me => own_address.to_string(),
         None => String::new(),
     }
 }
 
-pub fn leader(view: &mut View<'_>) -> Json {
+pub fn leader(view: &mut ServerView<'_>) -> Json {
     let Some(overview) = view.core.overview() else {
         return object! { "error": "server is not initialized" };
     };
@@ -35,15 +35,15 @@ pub fn leader(view: &mut View<'_>) -> Json {
     }
 }
 
-pub fn voting_view(view: &mut View<'_>) -> Json {
+pub fn voting_view(view: &mut ServerView<'_>) -> Json {
     let Some(overview) = view.core.overview() else {
         return object! { "current_config": object! {} };
     };
     let voters = overview.members.servers.iter().filter(|(_, member)| !member.observer);
     let voters = voters.map(|(sid, member)| {
         let fields = object! {
-            "server_addresses": Json::list(member.quorum.iter().map(place)),
-            "election_addresses": Json::list(member.election.iter().map(place)),
+            "server_addresses": Json::list(member.quorum.iter().map(format_address)),
+            "election_addresses": Json::list(member.election.iter().map(format_address)),
             "client_address": client_address(&overview, *sid, view.info.address),
             "learner_type": "participant",
         };
@@ -52,7 +52,7 @@ pub fn voting_view(view: &mut View<'_>) -> Json {
     object! { "current_config": Json::map(voters) }
 }
 
-pub fn zabstate(view: &mut View<'_>) -> Json {
+pub fn zabstate(view: &mut ServerView<'_>) -> Json {
     let Some(overview) = view.core.overview() else {
         return object! { "voting": false, "zabstate": "" };
     };
@@ -80,8 +80,8 @@ pub fn zabstate(view: &mut View<'_>) -> Json {
 /// Returns the properties of ZooKeeper's `MultipleAddresses` class. The addresses are this server's
 /// own, so they are all reported as reachable.
 fn address_properties(hosts: &[HostPort]) -> Json {
-    let all = Json::list(hosts.iter().map(place));
-    let first = Json::from(hosts.first().map(place));
+    let all = Json::list(hosts.iter().map(format_address));
+    let first = Json::from(hosts.first().map(format_address));
     object! {
         "empty": hosts.is_empty(),
         "all_addresses": all.clone(),
@@ -96,7 +96,7 @@ fn address_properties(hosts: &[HostPort]) -> Json {
     }
 }
 
-pub fn observers(view: &mut View<'_>) -> Json {
+pub fn observers(view: &mut ServerView<'_>) -> Json {
     let learners = view.core.overview().map(|overview| overview.learners).unwrap_or_default();
     let observers = learners
         .iter()

@@ -5,13 +5,13 @@
 
 use std::time::{Duration, Instant};
 
-use super::access::Caller;
-use super::shared::{Outcome, Shared, Taken};
-use super::tree::{limit, path_of};
-use crate::admin::http::{Request, Response};
+use super::access::AdminCaller;
+use super::shared::{AdminState, HandlerResult, ResourceReservation};
+use super::tree::{limit_param, path_param};
+use crate::admin::http::{HttpRequest, HttpResponse};
 use crate::disk::directory::extent::wait_until_logged;
-use crate::history::list::{List, Query};
-use crate::history::{HistoryError, Moment, Search};
+use crate::history::list::{ChangeList, HistoryQuery};
+use crate::history::{HistoryError, HistoryMoment, HistorySearch};
 use crate::json::Json;
 use crate::sys::clock;
 
@@ -20,24 +20,28 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of JSON fields per change, used to estimate the size of the response.
 const FIELDS_PER_CHANGE: usize = 9;
 
-pub fn history(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
+pub fn history(
+    shared: &AdminState,
+    caller: &AdminCaller,
+    request: &HttpRequest,
+) -> HandlerResult<Json> {
     if !caller.may_read_history()? {
         let reason = "only the superuser can read the history; log in as the superuser (see zkctl \
             user add --super), or run sudo zkctl history on the server's host";
-        return Err(Response::error(403, reason));
+        return Err(HttpResponse::error(403, reason));
     }
 
     let query = query(request)?;
-    let Some(_permit) = Taken::of(&shared.searches, 1, 1) else {
-        let busy = Response::error(429, "another history search is running; try again");
-        return Err(busy.with("Retry-After", "5"));
+    let Some(_permit) = ResourceReservation::try_acquire(&shared.searches, 1, 1) else {
+        let busy = HttpResponse::error(429, "another history search is running; try again");
+        return Err(busy.with_header("Retry-After", "5"));
     };
 
     let (folders, through) = shared.queries.ask(|view| {
-        (view.disk.dir().folders().clone(), view.serves().then(|| view.core.tree().last_zxid()))
+        (view.disk.dir().folders().clone(), view.is_serving().then(|| view.core.tree().last_zxid()))
     })?;
     let Some(applied) = through else {
-        return Err(Response::error(
+        return Err(HttpResponse::error(
             503,
             "this server is not serving requests; ask another member",
         ));
@@ -45,29 +49,32 @@ pub fn history(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<J
     wait_until_logged(&folders, applied);
 
     let started = Instant::now();
-    let search =
-        Search { folders: &folders, through, go_on: &|_| started.elapsed() < SEARCH_TIMEOUT };
-    let list = List::of(search, &query).map_err(|error| match error {
-        HistoryError::Disk(_) => Response::error(500, error),
-        _ => Response::error(400, error),
+    let search = HistorySearch {
+        folders: &folders,
+        through,
+        should_continue: &|_| started.elapsed() < SEARCH_TIMEOUT,
+    };
+    let list = ChangeList::search(search, &query).map_err(|error| match error {
+        HistoryError::Disk(_) => HttpResponse::error(500, error),
+        _ => HttpResponse::error(400, error),
     })?;
-    caller.rights.book(FIELDS_PER_CHANGE * list.size.0, list.size.1);
+    caller.rights.reserve(FIELDS_PER_CHANGE * list.size.0, list.size.1);
     caller.rights.check_size()?;
-    Ok(list.json())
+    Ok(list.to_json())
 }
 
-fn query(request: &Request) -> Outcome<Query> {
-    let before = request.argument("before").filter(|text| !text.is_empty()).map(|text| {
-        Moment::parse(text, clock::now().wall_ms)
-            .map_err(|remedy| Response::error(400, format!("before={text:?}: {remedy}")))
+fn query(request: &HttpRequest) -> HandlerResult<HistoryQuery> {
+    let before = request.query_param("before").filter(|text| !text.is_empty()).map(|text| {
+        HistoryMoment::parse(text, clock::now().wall_ms)
+            .map_err(|remedy| HttpResponse::error(400, format!("before={text:?}: {remedy}")))
     });
-    let is_recursive = request.argument("recursive").map_or(Ok(false), str::parse);
-    Ok(Query {
-        path: path_of(request)?,
+    let is_recursive = request.query_param("recursive").map_or(Ok(false), str::parse);
+    Ok(HistoryQuery {
+        path: path_param(request)?,
         is_recursive: is_recursive
-            .map_err(|_| Response::error(400, "recursive must be true or false"))?,
+            .map_err(|_| HttpResponse::error(400, "recursive must be true or false"))?,
         before: before.transpose()?,
-        limit: limit(request)?,
-        ..Query::default()
+        limit: limit_param(request)?,
+        ..HistoryQuery::default()
     })
 }

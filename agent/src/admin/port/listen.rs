@@ -13,28 +13,28 @@ use std::time::Duration;
 use mio::net::TcpStream;
 use nix::poll::{PollFd, PollFlags, poll};
 use nix::sys::socket::{getsockopt, sockopt};
-use zk_secure::tls::Server;
+use zk_secure::tls::TlsServer;
 
-use super::origin::{self, Origin};
-use super::route::{self, COST, Offer};
-use super::shared::{CONNECTIONS_MAX, ClientRules, Shared, Taken};
-use crate::admin::http::body::Body;
-use crate::admin::http::{Link, Response};
+use super::origin::{self, CallerOrigin};
+use super::route::{self, REQUEST_COST, RouteSet};
+use super::shared::{AdminState, CONNECTIONS_MAX, ClientCertificateRules, ResourceReservation};
+use crate::admin::http::body::RequestBody;
+use crate::admin::http::{HttpConnection, HttpResponse};
 use crate::admin::queries::{self, QueryQueue, lock};
 use crate::metrics::table::Metric;
-use crate::metrics::tls::Secured;
-use crate::net::Listener;
-use crate::net::certificates::{Certificates, InUse};
+use crate::metrics::tls::TlsMetrics;
+use crate::net::PortListener;
+use crate::net::certificates::{CertificateWatcher, LoadedCertificates};
 use crate::net::listen::Ipv4Wildcard;
 use crate::net::log_limit::LogLimit;
-use crate::net::stream::Stream;
+use crate::net::stream::SocketStream;
 use crate::service::{memory, reload_result};
 use crate::settings::admin::HttpPort;
-use crate::settings::{PortKind, Settings};
+use crate::settings::{PortKind, ServerSettings};
 use crate::sys::clock;
 use crate::sys::file::lower_thread_priority;
 use crate::sys::socket_memory::limit_unsent;
-use crate::worker::Wake;
+use crate::worker::WakeFn;
 
 /// How much higher the nice value of the admin threads is than that of the event loop.
 const NICE: i32 = 10;
@@ -49,32 +49,32 @@ const MAINTENANCE_INTERVAL_MS: u16 = 2000;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(1);
 
 /// The setting name, address and I/O error for a port that could not be bound.
-pub type NotBound = (&'static str, SocketAddr, io::Error);
+pub type AdminBindError = (&'static str, SocketAddr, io::Error);
 
 /// A handle to the thread that accepts admin connections.
 ///
 /// Dropping the handle closes the listeners. Open connections end at their next query.
-pub struct Listening {
+pub struct AdminListener {
     /// The queries that the event loop has to run.
     pub queue: QueryQueue,
-    shared: Arc<Shared>,
+    shared: Arc<AdminState>,
     client_kind: PortKind,
     /// The certificates of the admin port and the metrics port, in that order.
-    certificates: [Option<Arc<Mutex<Certificates>>>; 2],
+    certificates: [Option<Arc<Mutex<CertificateWatcher>>>; 2],
     stop: Option<(UnixStream, JoinHandle<()>)>,
 }
 
-enum Socket {
+enum ListeningSocket {
     /// A TCP port. The listener is `None` while the address is in use.
-    Tcp(Box<HttpPort>, Option<Listener>),
+    Tcp(Box<HttpPort>, Option<PortListener>),
     Unix(UnixListener, PathBuf),
 }
 
 /// A listening socket with its routes, certificates and connection limit.
-struct Endpoint {
-    socket: Socket,
-    offer: Offer,
-    certificates: Option<Arc<Mutex<Certificates>>>,
+struct AdminEndpoint {
+    socket: ListeningSocket,
+    routes: RouteSet,
+    certificates: Option<Arc<Mutex<CertificateWatcher>>>,
     /// The rate limit for logging refusals. Each connection holds a clone, so the reference count
     /// also tracks the number of open connections.
     refusals: Arc<Mutex<LogLimit>>,
@@ -86,9 +86,12 @@ struct Endpoint {
 /// # Errors
 /// Fails if a standalone server cannot bind the admin port, which matches ZooKeeper. For any other
 /// TCP bind failure, the server logs the error and keeps retrying.
-pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotBound> {
+pub fn start(
+    settings: &ServerSettings,
+    wake: &WakeFn,
+) -> Result<Option<AdminListener>, AdminBindError> {
     let admin = &settings.admin;
-    let mut secured = Secured::new(settings);
+    let mut secured = TlsMetrics::new(settings);
     let mut endpoints = Vec::new();
     let mut certificates = [None, None];
     let ports =
@@ -97,9 +100,9 @@ pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotB
         let Some(port) = port else { continue };
         let is_admin_port = index == 0;
         let offer = if is_admin_port {
-            Offer::All { checks_host: port.address.ip().is_loopback() }
+            RouteSet::All { checks_host: port.address.ip().is_loopback() }
         } else {
-            Offer::Metrics
+            RouteSet::Metrics
         };
         let listener = match bind(port, offer) {
             Ok(listener) => Some(listener),
@@ -115,16 +118,16 @@ pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotB
             }
         };
 
-        let mut endpoint = Endpoint::new(
-            Socket::Tcp(Box::new(port.clone()), listener),
+        let mut endpoint = AdminEndpoint::new(
+            ListeningSocket::Tcp(Box::new(port.clone()), listener),
             offer,
             CONNECTIONS_MAX[index],
         );
-        if let Some(in_use) = InUse::for_http(port) {
+        if let Some(in_use) = LoadedCertificates::for_http(port) {
             if is_admin_port {
                 secured = secured.with_admin(Arc::clone(in_use.server.stats()));
             }
-            let watched = Certificates::new(in_use, &(Arc::new(|| ()) as Wake));
+            let watched = CertificateWatcher::new(in_use, &(Arc::new(|| ()) as WakeFn));
             certificates[index] = Some(Arc::new(Mutex::new(watched)));
             endpoint.certificates = certificates[index].clone();
         }
@@ -136,52 +139,57 @@ pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotB
     }
 
     let (queue, queries) = queries::open(wake);
-    let shared = Arc::new(Shared::new(settings, secured, queries));
+    let shared = Arc::new(AdminState::new(settings, secured, queries));
     let started = UnixStream::pair().and_then(|(stop, stopped)| {
         let shared = Arc::clone(&shared);
         Ok((stop, spawn("zk-admin", move || accept_loop(&shared, endpoints, &stopped))?))
     });
     let stop =
         started.inspect_err(|error| log::error!("admin: not_started error=\"{error}\"")).ok();
-    Ok(Some(Listening { queue, shared, client_kind: settings.client_kind, certificates, stop }))
+    Ok(Some(AdminListener { queue, shared, client_kind: settings.client_kind, certificates, stop }))
 }
 
 /// Opens the private admin socket, and the health socket that unprivileged services can use.
-fn unix_endpoints(private: Option<PathBuf>) -> impl Iterator<Item = Endpoint> {
+fn unix_endpoints(private: Option<PathBuf>) -> impl Iterator<Item = AdminEndpoint> {
     let in_runtime_dir = |name| Some(reload_result::file()?.with_file_name(name));
     let private = private.or_else(|| in_runtime_dir("admin.sock"));
     let sockets = [
-        (private, Offer::All { checks_host: false }, 0o600, " (see agent.adminSocket)"),
-        (in_runtime_dir("health.sock"), Offer::Probes, 0o666, ""),
+        (private, RouteSet::All { checks_host: false }, 0o600, " (see agent.adminSocket)"),
+        (in_runtime_dir("health.sock"), RouteSet::Probes, 0o666, ""),
     ];
     sockets.into_iter().filter_map(|(path, offer, mode, remedy)| {
         let path = path.filter(|path| !path.as_os_str().is_empty())?;
         let socket = bind_socket(&path, mode).inspect_err(|error| {
             log::warn!("admin: no_socket file={} error=\"{error}\"{remedy}", path.display());
         });
-        Some(Endpoint::new(Socket::Unix(socket.ok()?, path), offer, CONNECTIONS_MAX[2]))
+        Some(AdminEndpoint::new(
+            ListeningSocket::Unix(socket.ok()?, path),
+            offer,
+            CONNECTIONS_MAX[2],
+        ))
     })
 }
 
-impl Listening {
+impl AdminListener {
     /// Applies reloaded certificates to new connections. Returns an error message for each port
     /// whose certificates were rejected.
-    pub fn reload(&self, new: &Settings) -> Vec<String> {
+    pub fn reload(&self, new: &ServerSettings) -> Vec<String> {
         if new.secure.is_some() {
             // As on the client port, changing how IDs are derived from certificates requires a
             // restart.
-            let rules = ClientRules::of(new.secure.as_ref(), self.client_kind);
+            let rules = ClientCertificateRules::new(new.secure.as_ref(), self.client_kind);
             lock(&self.shared.clients).need_certificates = rules.need_certificates;
         }
         let ports = self.certificates.iter().zip([&new.admin.port, &new.admin.metrics_port]);
-        let replace = |(old, port): (&Option<Arc<Mutex<Certificates>>>, &Option<HttpPort>)| {
-            lock(old.as_ref()?).replace(InUse::for_http(port.as_ref()?)?).err()
-        };
+        let replace =
+            |(old, port): (&Option<Arc<Mutex<CertificateWatcher>>>, &Option<HttpPort>)| {
+                lock(old.as_ref()?).replace(LoadedCertificates::for_http(port.as_ref()?)?).err()
+            };
         ports.filter_map(replace).collect()
     }
 }
 
-impl Drop for Listening {
+impl Drop for AdminListener {
     fn drop(&mut self) {
         if let Some((stop, thread)) = self.stop.take() {
             drop(stop);
@@ -195,14 +203,14 @@ fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHan
     thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES).spawn(work)
 }
 
-fn bind(port: &HttpPort, offer: Offer) -> io::Result<Listener> {
-    let mut listener = Listener::open(port.address, Ipv4Wildcard::AlsoIpv6, None)?;
+fn bind(port: &HttpPort, offer: RouteSet) -> io::Result<PortListener> {
+    let mut listener = PortListener::open(port.address, Ipv4Wildcard::AlsoIpv6, None)?;
     if memory::limit().is_some() {
         // The port remains usable without this limit.
         let _ = limit_unsent(listener.source(), memory::SOCKET_UNSENT_BYTES_MAX);
     }
     let scheme = if port.kind == PortKind::Secure { "https" } else { "http" };
-    let page = if offer == Offer::Metrics { "metrics" } else { "console/" };
+    let page = if offer == RouteSet::Metrics { "metrics" } else { "console/" };
     log::info!("admin: listening url={scheme}://{}/{page}", listener.address());
     Ok(listener)
 }
@@ -224,15 +232,15 @@ fn bind_socket(path: &Path, mode: u32) -> io::Result<UnixListener> {
     Ok(socket)
 }
 
-fn accept_loop(shared: &Arc<Shared>, mut endpoints: Vec<Endpoint>, stopped: &UnixStream) {
+fn accept_loop(shared: &Arc<AdminState>, mut endpoints: Vec<AdminEndpoint>, stopped: &UnixStream) {
     // The connection threads inherit this priority.
     lower_thread_priority(NICE);
     loop {
         let listeners = endpoints.iter_mut().filter_map(|endpoint| match &mut endpoint.socket {
-            Socket::Tcp(_, listener) => {
+            ListeningSocket::Tcp(_, listener) => {
                 listener.as_mut().map(|listener| (*listener.source()).as_fd())
             }
-            Socket::Unix(socket, _) => Some((*socket).as_fd()),
+            ListeningSocket::Unix(socket, _) => Some((*socket).as_fd()),
         });
         let fds = [stopped.as_fd()].into_iter().chain(listeners);
         let mut fds: Vec<PollFd> = fds.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
@@ -248,36 +256,36 @@ fn accept_loop(shared: &Arc<Shared>, mut endpoints: Vec<Endpoint>, stopped: &Uni
     }
 
     for endpoint in endpoints {
-        if let Socket::Unix(_, path) = endpoint.socket {
+        if let ListeningSocket::Unix(_, path) = endpoint.socket {
             // If removal fails, the socket is replaced at the next startup.
             let _ = std::fs::remove_file(path);
         }
     }
 }
 
-impl Endpoint {
-    fn new(socket: Socket, offer: Offer, connections_max: usize) -> Endpoint {
+impl AdminEndpoint {
+    fn new(socket: ListeningSocket, routes: RouteSet, connections_max: usize) -> AdminEndpoint {
         let refusals = Arc::new(Mutex::new(LogLimit::for_clients()));
-        Endpoint { socket, offer, certificates: None, refusals, connections_max }
+        AdminEndpoint { socket, routes, certificates: None, refusals, connections_max }
     }
 
     /// Accepts a pending connection, and returns it with the peer address and the kind of port.
     fn next(&mut self, now_ms: i64) -> io::Result<Option<(TcpStream, SocketAddr, PortKind)>> {
         match &mut self.socket {
-            Socket::Tcp(port, unbound @ None) => {
-                *unbound = bind(port, self.offer).ok();
+            ListeningSocket::Tcp(port, unbound @ None) => {
+                *unbound = bind(port, self.routes).ok();
                 Ok(None)
             }
-            Socket::Tcp(port, Some(listener)) => {
+            ListeningSocket::Tcp(port, Some(listener)) => {
                 Ok(listener.accept(now_ms)?.map(|(socket, peer)| (socket, peer, port.kind)))
             }
-            Socket::Unix(listener, _) => {
+            ListeningSocket::Unix(listener, _) => {
                 let Ok((socket, _)) = listener.accept() else { return Ok(None) };
                 socket.set_nonblocking(true)?;
                 // Check the user as well, because the socket file briefly had default permissions.
                 let user = getsockopt(&socket, sockopt::PeerCredentials)?.uid();
                 let is_trusted = user == 0 || user == nix::unistd::geteuid().as_raw();
-                if !is_trusted && self.offer != Offer::Probes {
+                if !is_trusted && self.routes != RouteSet::Probes {
                     return Ok(None);
                 }
 
@@ -288,10 +296,10 @@ impl Endpoint {
         }
     }
 
-    fn accept(&mut self, shared: &Arc<Shared>) {
+    fn accept(&mut self, shared: &Arc<AdminState>) {
         let now_ms = clock::now().mono_ms;
         if let Some(certificates) = &self.certificates {
-            let _ = lock(certificates).look(now_ms);
+            let _ = lock(certificates).check_files(now_ms);
         }
 
         let next = self
@@ -300,7 +308,7 @@ impl Endpoint {
         let Ok(Some((mut socket, address, kind))) = next else { return };
         if Arc::strong_count(&self.refusals) > self.connections_max {
             lock(&self.refusals).warn("admin: refused", address, "too many connections", now_ms);
-            let refusal = Response::error(503, "this port has too many connections; try again");
+            let refusal = HttpResponse::error(503, "this port has too many connections; try again");
             if kind != PortKind::Secure {
                 // This short response always fits in the send buffer of a new socket.
                 let _ = refusal.send(&mut socket, true, false);
@@ -309,32 +317,33 @@ impl Endpoint {
             return;
         }
 
-        let (doubt, is_server_user) = match (&self.socket, self.offer) {
-            (Socket::Tcp(..), Offer::All { .. }) => match socket.local_addr() {
+        let (distrust_reason, is_server_user) = match (&self.socket, self.routes) {
+            (ListeningSocket::Tcp(..), RouteSet::All { .. }) => match socket.local_addr() {
                 Ok(local) => {
-                    let doubt = shared.trusted_users.doubt(local, address);
+                    let doubt = shared.trusted_users.distrust_reason(local, address);
                     (doubt, origin::is_server_user(local, address))
                 }
                 Err(_) => return,
             },
             _ => (None, false),
         };
-        let origin = Origin {
+        let origin = CallerOrigin {
             address,
-            doubt,
+            distrust_reason,
             is_server_user,
-            is_socket: matches!(self.socket, Socket::Unix(..)) && self.offer != Offer::Probes,
+            is_socket: matches!(self.socket, ListeningSocket::Unix(..))
+                && self.routes != RouteSet::Probes,
             has_tls: false,
             certificate: None,
         };
 
-        let connection = Connection {
-            link: Link::new(
-                Stream::new(socket, false),
+        let connection = AdminConnection {
+            link: HttpConnection::new(
+                SocketStream::new(socket, false),
                 Duration::from_millis(shared.settings.idle_ms),
             ),
             shared: Arc::clone(shared),
-            offer: self.offer,
+            routes: self.routes,
             origin,
         };
         let tls = self
@@ -353,18 +362,18 @@ impl Endpoint {
     }
 }
 
-struct Connection {
-    link: Link,
-    shared: Arc<Shared>,
-    offer: Offer,
-    origin: Origin,
+struct AdminConnection {
+    link: HttpConnection,
+    shared: Arc<AdminState>,
+    routes: RouteSet,
+    origin: CallerOrigin,
 }
 
-impl Connection {
-    fn run(mut self, kind: PortKind, tls: Option<Server>, refusals: &Mutex<LogLimit>) {
+impl AdminConnection {
+    fn run(mut self, kind: PortKind, tls: Option<TlsServer>, refusals: &Mutex<LogLimit>) {
         let Ok(has_tls) = self.link.begins_with_tls() else { return };
         let refusal = match (has_tls, tls) {
-            (true, Some(tls)) => match self.shake_hands(&tls) {
+            (true, Some(tls)) => match self.handshake(&tls) {
                 // When a browser is asked for a certificate, it disconnects and then reconnects
                 // with one.
                 Err(error) if matches!(error.kind(), UnexpectedEof | ConnectionReset) => {
@@ -376,7 +385,7 @@ impl Connection {
             (true, None) => Some("TLS is not enabled on this port; use http://".to_owned()),
             (false, _) if kind == PortKind::Secure => {
                 let reason = "this port requires TLS; use https://";
-                let _ = Response::error(400, reason).send(&mut self.link, true, false);
+                let _ = HttpResponse::error(400, reason).send(&mut self.link, true, false);
                 Some(reason.to_owned())
             }
             (false, tls) => {
@@ -399,15 +408,15 @@ impl Connection {
         self.link.close();
     }
 
-    fn shake_hands(&mut self, tls: &Server) -> io::Result<()> {
-        self.shared.probe_pace.wait(COST);
-        self.link.shake_hands(tls)?;
+    fn handshake(&mut self, tls: &TlsServer) -> io::Result<()> {
+        self.shared.probe_pacer.wait(REQUEST_COST);
+        self.link.handshake(tls)?;
         self.origin.has_tls = true;
         self.origin.certificate = self
             .link
             .stream
             .certificate()
-            .and_then(|leaf| lock(&self.shared.clients).ids.of(leaf).ok());
+            .and_then(|leaf| lock(&self.shared.clients).ids.extract_id(leaf).ok());
         Ok(())
     }
 
@@ -415,21 +424,23 @@ impl Connection {
     fn serve_request(&mut self, refusals: &Mutex<LogLimit>) -> bool {
         let (name, mut response, has_body, keeps_alive) = match self.link.read_request() {
             Ok(None) => return false,
-            Err((status, reason)) => ("other", Response::error(status, reason), true, false),
+            Err((status, reason)) => ("other", HttpResponse::error(status, reason), true, false),
             Ok(Some(request)) => {
-                let mut body = Body::of(&request, &mut self.link);
-                let (name, mut response) =
-                    route::answer(&self.shared, self.offer, &self.origin, &request, &mut body);
+                let mut body = RequestBody::new(&request, &mut self.link);
+                let (name, mut response) = route::handle_request(
+                    &self.shared,
+                    self.routes,
+                    &self.origin,
+                    &request,
+                    &mut body,
+                );
                 if self.origin.has_tls && request.header("host").is_some_and(is_host_name) {
-                    response = response
-                        .with("Strict-Transport-Security", "max-age=86400; includeSubDomains");
+                    response = response.with_header(
+                        "Strict-Transport-Security",
+                        "max-age=86400; includeSubDomains",
+                    );
                 }
-                (
-                    name,
-                    response,
-                    request.method != "HEAD",
-                    request.keeps_alive && body.is_consumed(),
-                )
+                (name, response, request.method != "HEAD", request.keep_alive && body.is_consumed())
             }
         };
 
@@ -437,13 +448,15 @@ impl Connection {
         let bytes = response.memory_bytes();
         let is_large = bytes > LARGE_RESPONSE_BYTES;
         let reservation = if is_large {
-            Taken::of(&self.shared.sending_bytes, bytes, SENDING_BYTES_MAX)
+            ResourceReservation::try_acquire(&self.shared.sending_bytes, bytes, SENDING_BYTES_MAX)
         } else {
             None
         };
         if is_large && reservation.is_none() {
-            response =
-                Response::error(503, "too many large responses are still being sent; try again");
+            response = HttpResponse::error(
+                503,
+                "too many large responses are still being sent; try again",
+            );
         }
 
         if let 401 | 403 = response.status {
@@ -465,7 +478,7 @@ impl Connection {
             let _ = self
                 .shared
                 .queries
-                .insist(|view| view.info.last_backup_ms = Some(view.now.wall_ms));
+                .ask_without_timeout(|view| view.info.last_backup_ms = Some(view.now.wall_ms));
         }
         is_sent && keeps_alive
     }

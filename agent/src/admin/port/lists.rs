@@ -10,19 +10,19 @@ use zk_core::ConnId;
 use zk_core::conn::ConnStats;
 use zk_core::replica::{ServerRole, SessionStatus};
 use zk_core::tree::watch_table::mark;
-use zk_core::tree::{DataTree, Kind};
+use zk_core::tree::{DataTree, ZnodeKind};
 
-use super::rights::Rights;
-use super::shared::Shared;
-use crate::admin::format::{interest, minimum};
-use crate::admin::queries::Unanswered;
-use crate::admin::view::View;
+use super::rights::AccessRights;
+use super::shared::AdminState;
+use crate::admin::format::{interest_ops, minimum};
+use crate::admin::queries::QueryError;
+use crate::admin::view::ServerView;
 use crate::json::{Json, object};
 
 /// The maximum number of entries that one query copies.
-pub const ITEMS_PER_PIECE: usize = 256;
+pub const ITEMS_PER_BATCH: usize = 256;
 /// The maximum number of tree slots that one query scans.
-pub const SLOTS_PER_PIECE: u32 = 2048;
+pub const SLOTS_PER_BATCH: u32 = 2048;
 /// The number of connection slots that one query considers for closing. It is small because each
 /// close needs a system call.
 const SHED_SLOTS_PER_BATCH: u32 = 16;
@@ -33,7 +33,7 @@ const CONNECTION_BYTES: usize = 512;
 /// The approximate length of a session ID in a JSON list.
 const SESSION_ID_BYTES: usize = 21;
 
-struct Connection {
+struct ConnectionRow {
     peer: SocketAddr,
     is_secure: bool,
     interest: u8,
@@ -45,16 +45,16 @@ struct Connection {
     stats: ConnStats,
 }
 
-impl Connection {
-    fn of(slot: u32, view: &View<'_>) -> Option<Connection> {
+impl ConnectionRow {
+    fn capture(slot: u32, view: &ServerView<'_>) -> Option<ConnectionRow> {
         let conn = view.clients.get(slot)?;
         let status = view.core.conn_status(ConnId(slot));
         let status = status.as_ref();
-        Some(Connection {
+        Some(ConnectionRow {
             peer: conn.peer,
-            is_secure: conn.place.tls().is_some(),
-            interest: interest(conn),
-            received: conn.received,
+            is_secure: conn.owner.tls_version().is_some(),
+            interest: interest_ops(conn),
+            received: conn.frames_received,
             established_ms: conn.accepted_wall_ms,
             session: status.map_or(0, |status| status.session),
             timeout_ms: status.map_or(0, |status| status.timeout_ms),
@@ -93,22 +93,22 @@ impl Connection {
 
 /// Returns the connection slots of the batch that starts at `first`, and the start of the next
 /// batch.
-fn slots(first: u32, view: &View<'_>) -> (std::ops::Range<u32>, Option<u32>) {
-    let end = first + ITEMS_PER_PIECE as u32;
+fn slots(first: u32, view: &ServerView<'_>) -> (std::ops::Range<u32>, Option<u32>) {
+    let end = first + ITEMS_PER_BATCH as u32;
     (first..end, (end < view.clients.slots()).then_some(end))
 }
 
 /// Returns the `connections` and `secure_connections` fields of a response.
-pub fn connections(rights: &Rights, is_full: bool) -> Result<Json, Unanswered> {
+pub fn connections(rights: &AccessRights, is_full: bool) -> Result<Json, QueryError> {
     let mut plain = Vec::new();
     let mut secure = Vec::new();
-    let next_batch = |first, view: &mut View<'_>| {
+    let next_batch = |first, view: &mut ServerView<'_>| {
         let (slots, next) = slots(first, view);
-        (slots.filter_map(|slot| Connection::of(slot, view)).collect::<Vec<_>>(), next)
+        (slots.filter_map(|slot| ConnectionRow::capture(slot, view)).collect::<Vec<_>>(), next)
     };
-    rights.shared().queries.in_pieces(0, next_batch, |batch| {
+    rights.shared().queries.ask_in_batches(0, next_batch, |batch| {
         for conn in batch {
-            if !rights.book(CONNECTION_FIELDS, CONNECTION_BYTES) {
+            if !rights.reserve(CONNECTION_FIELDS, CONNECTION_BYTES) {
                 break;
             }
             let list = if conn.is_secure { &mut secure } else { &mut plain };
@@ -119,10 +119,12 @@ pub fn connections(rights: &Rights, is_full: bool) -> Result<Json, Unanswered> {
 }
 
 /// Closes roughly the given percentage of client connections, and returns how many were closed.
-pub fn shed(shared: &Shared, percent: u64) -> Result<usize, Unanswered> {
+pub fn shed(shared: &AdminState, percent: u64) -> Result<usize, QueryError> {
     let mut closed = 0;
-    let next_batch = move |first: u32, view: &mut View<'_>| {
-        let mut rng = zk_core::hash::Rng::new(view.meters.began_us as u64 ^ u64::from(first) << 40);
+    let next_batch = move |first: u32, view: &mut ServerView<'_>| {
+        let mut rng = zk_core::hash::SeededRng::new(
+            view.meters.turn_started_us as u64 ^ u64::from(first) << 40,
+        );
         let end = first + SHED_SLOTS_PER_BATCH;
         let mut count = 0usize;
         for slot in first..end {
@@ -133,25 +135,25 @@ pub fn shed(shared: &Shared, percent: u64) -> Result<usize, Unanswered> {
         }
         (count, (end < view.clients.slots()).then_some(end))
     };
-    shared.queries.in_pieces(0, next_batch, |count| closed += count)?;
+    shared.queries.ask_in_batches(0, next_batch, |count| closed += count)?;
     Ok(closed)
 }
 
 /// Converts each session with `row` on the event loop, and passes the result to `visit`.
 ///
 /// Global sessions are visited before local sessions.
-pub fn sessions<T: Send + 'static>(
-    shared: &Shared,
-    row: fn(SessionStatus, &View<'_>) -> T,
+pub fn for_each_session<T: Send + 'static>(
+    shared: &AdminState,
+    row: fn(SessionStatus, &ServerView<'_>) -> T,
     mut visit: impl FnMut(T),
-) -> Result<(), Unanswered> {
+) -> Result<(), QueryError> {
     for is_local in [false, true] {
-        let next_batch = move |first, view: &mut View<'_>| {
+        let next_batch = move |first, view: &mut ServerView<'_>| {
             let mut remaining = view.core.sessions_from(is_local, first);
-            let rows = remaining.by_ref().take(ITEMS_PER_PIECE).map(|session| row(session, view));
+            let rows = remaining.by_ref().take(ITEMS_PER_BATCH).map(|session| row(session, view));
             (rows.collect::<Vec<T>>(), remaining.next().map(|session| session.id))
         };
-        shared.queries.in_pieces(i64::MIN, next_batch, |rows| {
+        shared.queries.ask_in_batches(i64::MIN, next_batch, |rows| {
             for session in rows {
                 visit(session);
             }
@@ -161,33 +163,33 @@ pub fn sessions<T: Send + 'static>(
 }
 
 /// Builds the response to the `dump` command.
-pub fn dump(rights: &Rights) -> Result<Json, Unanswered> {
+pub fn dump(rights: &AccessRights) -> Result<Json, QueryError> {
     let shared = rights.shared();
     let mut by_expiry = BTreeMap::<i64, Vec<i64>>::new();
     let role = shared.queries.ask(|view| view.core.role())?;
     if matches!(role, ServerRole::Standalone | ServerRole::Leading(_)) {
-        let row = |session: SessionStatus, view: &View<'_>| {
-            (view.stepped_ms + session.expires_in_ms, session.id)
+        let row = |session: SessionStatus, view: &ServerView<'_>| {
+            (view.last_step_ms + session.expires_in_ms, session.id)
         };
-        sessions(shared, row, |(expiry_ms, id)| {
+        for_each_session(shared, row, |(expiry_ms, id)| {
             let ids = by_expiry.entry(expiry_ms).or_default();
-            if rights.book(1, SESSION_ID_BYTES) {
+            if rights.reserve(1, SESSION_ID_BYTES) {
                 ids.push(id);
             }
         })?;
     }
 
     let rights = rights.clone();
-    let next_batch = move |first, view: &mut View<'_>| {
+    let next_batch = move |first, view: &mut ServerView<'_>| {
         let tree = view.core.tree();
         let mut batch = Vec::new();
-        let (numbers, next) = tree.in_slots(first, SLOTS_PER_PIECE);
+        let (numbers, next) = tree.in_slots(first, SLOTS_PER_BATCH);
         for number in numbers {
-            if batch.len() == ITEMS_PER_PIECE {
+            if batch.len() == ITEMS_PER_BATCH {
                 return (batch, Some(number));
             }
-            if let Kind::Ephemeral(owner) = tree.kind(number)
-                && let Some(path) = rights.show_znode(tree, number)
+            if let ZnodeKind::Ephemeral(owner) = tree.kind(number)
+                && let Some(path) = rights.visible_znode_path(tree, number)
             {
                 batch.push((owner, path));
             }
@@ -196,7 +198,7 @@ pub fn dump(rights: &Rights) -> Result<Json, Unanswered> {
         (batch, if is_done { None } else { next })
     };
     let mut by_owner = BTreeMap::new();
-    shared.queries.in_pieces(0, next_batch, |batch| {
+    shared.queries.ask_in_batches(0, next_batch, |batch| {
         for (owner, path) in batch {
             by_owner.entry(owner).or_insert_with(Vec::new).push(path);
         }
@@ -216,15 +218,15 @@ fn map_of_lists<K: ToString, T: Into<Json>>(map: BTreeMap<K, Vec<T>>) -> Json {
 ///
 /// `copy` converts the path on the event loop, and can return `None` to skip it.
 fn for_each_watched_path<T: Send + 'static>(
-    shared: &Shared,
+    shared: &AdminState,
     copy: impl Fn(&DataTree, &str) -> Option<T> + Clone + Send + 'static,
     mut visit: impl FnMut(T, Vec<i64>),
-) -> Result<(), Unanswered> {
-    let next_batch = move |mut entry: usize, view: &mut View<'_>| {
+) -> Result<(), QueryError> {
+    let next_batch = move |mut entry: usize, view: &mut ServerView<'_>| {
         let table = view.core.watches();
         let mut batch = Vec::new();
         let mut work = 0;
-        while entry < table.entries() && work < 4 * ITEMS_PER_PIECE {
+        while entry < table.entries() && work < 4 * ITEMS_PER_BATCH {
             let (path, watchers) = table.entry(entry);
             let on_data = watchers.filter(|(_, marks)| marks & !mark::CHILD != 0);
             let sessions: Vec<i64> = on_data
@@ -238,7 +240,7 @@ fn for_each_watched_path<T: Send + 'static>(
         }
         (batch, (entry < table.entries()).then_some(entry))
     };
-    shared.queries.in_pieces(0, next_batch, |batch| {
+    shared.queries.ask_in_batches(0, next_batch, |batch| {
         for (path, ids) in batch {
             visit(path, ids);
         }
@@ -247,18 +249,22 @@ fn for_each_watched_path<T: Send + 'static>(
 
 /// Calls `visit` for each path that has data watches and is visible to the caller.
 fn for_each_visible_watch(
-    rights: &Rights,
+    rights: &AccessRights,
     visit: impl FnMut(String, Vec<i64>),
-) -> Result<(), Unanswered> {
+) -> Result<(), QueryError> {
     let query_rights = rights.clone();
-    for_each_watched_path(rights.shared(), move |tree, path| query_rights.show(tree, path), visit)
+    for_each_watched_path(
+        rights.shared(),
+        move |tree, path| query_rights.visible_path(tree, path),
+        visit,
+    )
 }
 
 /// Builds the response to the `watches` command.
-pub fn watches(rights: &Rights) -> Result<Json, Unanswered> {
+pub fn watches(rights: &AccessRights) -> Result<Json, QueryError> {
     let mut paths = BTreeMap::<i64, Vec<String>>::new();
     for_each_visible_watch(rights, |path, ids| {
-        if rights.book(ids.len(), ids.len() * path.len()) {
+        if rights.reserve(ids.len(), ids.len() * path.len()) {
             for id in ids {
                 paths.entry(id).or_default().push(path.clone());
             }
@@ -268,10 +274,10 @@ pub fn watches(rights: &Rights) -> Result<Json, Unanswered> {
 }
 
 /// Builds the response to the `watches_by_path` command.
-pub fn watches_by_path(rights: &Rights) -> Result<Json, Unanswered> {
+pub fn watches_by_path(rights: &AccessRights) -> Result<Json, QueryError> {
     let mut sessions = BTreeMap::new();
     for_each_visible_watch(rights, |path, ids| {
-        if rights.book(ids.len(), ids.len() * SESSION_ID_BYTES) {
+        if rights.reserve(ids.len(), ids.len() * SESSION_ID_BYTES) {
             sessions.insert(path, ids);
         }
     })?;
@@ -279,7 +285,7 @@ pub fn watches_by_path(rights: &Rights) -> Result<Json, Unanswered> {
 }
 
 /// Builds the response to the `watch_summary` command.
-pub fn watch_summary(shared: &Shared) -> Result<Json, Unanswered> {
+pub fn watch_summary(shared: &AdminState) -> Result<Json, QueryError> {
     let mut sessions = BTreeSet::new();
     let mut paths = 0usize;
     let count = |(), ids| {

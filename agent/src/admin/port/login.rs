@@ -7,14 +7,14 @@
 use std::net::SocketAddr;
 
 use zk_core::Config;
-use zk_core::session::auth::{Verdict, authenticate, of_user};
+use zk_core::session::auth::{AuthOutcome, authenticate, sasl_identities};
 use zk_wire::Id;
 
 use super::rights::missing_login;
-use super::shared::Shared;
-use crate::admin::queries::{Unanswered, lock};
+use super::shared::AdminState;
+use crate::admin::queries::{QueryError, lock};
 use crate::settings::SaslSettings;
-use crate::settings::sasl::Verifier;
+use crate::settings::sasl::SaslVerifier;
 use crate::sys::clock;
 
 enum PasswordCheck {
@@ -27,26 +27,26 @@ enum PasswordCheck {
 /// Returns the identities that `addauth digest` gives a client for this `user:password`.
 pub fn digest_ids(config: &Config, login: &str) -> Vec<Id> {
     match authenticate(config, "digest", Some(login.as_bytes()), &[]) {
-        Verdict::Accepted(ids) => ids,
-        Verdict::Failed | Verdict::CloseNow => Vec::new(),
+        AuthOutcome::Accepted(ids) => ids,
+        AuthOutcome::Failed | AuthOutcome::CloseNow => Vec::new(),
     }
 }
 
 /// Returns whether the client port would serve a SASL user who also has these identities.
-pub fn admits_sasl_user(shared: &Shared, ids: &[Id]) -> bool {
+pub fn admits_sasl_user(shared: &AdminState, ids: &[Id]) -> bool {
     let mut ids = ids.to_vec();
     ids.push(Id::new("sasl", ""));
     missing_login(shared, &ids).is_none()
 }
 
 /// Returns the identities of the SASL user with this `user:password`, if there is one.
-pub fn sasl_ids(shared: &Shared, login: &str, peer: SocketAddr) -> Result<Vec<Id>, Unanswered> {
+pub fn sasl_ids(shared: &AdminState, login: &str, peer: SocketAddr) -> Result<Vec<Id>, QueryError> {
     if shared.config.sasl.is_none() {
         return Ok(Vec::new());
     }
     let login = login.to_owned();
-    match shared.queries.ask_at_once(move |view| check_password(view.sasl?, &login))? {
-        Some(PasswordCheck::Correct(id)) => return Ok(of_user(&shared.config, &id)),
+    match shared.queries.ask_unpaced(move |view| check_password(view.sasl?, &login))? {
+        Some(PasswordCheck::Correct(id)) => return Ok(sasl_identities(&shared.config, &id)),
         Some(PasswordCheck::Wrong(user)) => {
             let reason = format!("wrong password for the SASL user {}", user.escape_debug());
             let now_ms = clock::now().mono_ms;
@@ -59,7 +59,7 @@ pub fn sasl_ids(shared: &Shared, login: &str, peer: SocketAddr) -> Result<Vec<Id
 
 /// Checks a `user:password` login. Returns `None` if there is no SASL user with that name.
 fn check_password(sasl: &SaslSettings, login: &str) -> Option<PasswordCheck> {
-    let Verifier::DigestMd5(users) = &sasl.verifier else { return None };
+    let SaslVerifier::DigestMd5(users) = &sasl.verifier else { return None };
     let (user, password) = login.split_once(':')?;
     Some(if users.check_password(user, password)? {
         PasswordCheck::Correct(sasl.naming.id(user))

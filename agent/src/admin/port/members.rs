@@ -8,15 +8,15 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use zk_core::replica::{Overview, ServerRole};
+use zk_core::replica::{EnsembleOverview, ServerRole};
 use zk_wire::Zxid;
 use zk_wire::ensemble::is_wildcard;
 use zk_wire::status::{ServerMode, ServerStatus};
 
-use super::ensemble::place;
-use super::shared::{Outcome, Shared};
+use super::ensemble::format_address;
+use super::shared::{AdminState, HandlerResult};
 use crate::admin::queries::lock;
-use crate::admin::view::View;
+use crate::admin::view::ServerView;
 use crate::json::{Json, object};
 use crate::metrics::readings::{lag_ms, lag_txns, server_mode};
 use crate::net::peers::DialFailure;
@@ -100,7 +100,7 @@ impl MemberReport {
 
 /// This server's own view of the ensemble, copied from the event loop.
 struct LocalView {
-    overview: Overview,
+    overview: EnsembleOverview,
     role: ServerRole,
     zxid: Zxid,
     now_ms: i64,
@@ -110,8 +110,8 @@ struct LocalView {
     failures: Vec<(i64, OutageCause)>,
 }
 
-pub fn members(shared: &Shared) -> Outcome<Json> {
-    let mut cache = lock(&shared.members);
+pub fn members(shared: &AdminState) -> HandlerResult<Json> {
+    let mut cache = lock(&shared.members_cache);
     if let Some((_, answer)) =
         cache.as_ref().filter(|(cached_at, _)| cached_at.elapsed() < CACHE_TTL)
     {
@@ -172,7 +172,7 @@ fn rows(local: &LocalView) -> Vec<Json> {
         .find(|report| report.state == ObservedState::Running(ServerMode::Leader))
         .and_then(|leader| leader.zxid);
     let rows = members.servers.iter().zip(reports).map(|((sid, member), report)| {
-        let address = member.quorum.first().map(place).unwrap_or_default();
+        let address = member.quorum.first().map(format_address).unwrap_or_default();
         row(*sid, address, (!member.observer, *sid == local.overview.me), report, leader_zxid)
     });
     rows.collect()
@@ -207,11 +207,13 @@ fn row(
 
 impl LocalView {
     /// Copies the ensemble state from the event loop. Returns `None` for a standalone server.
-    fn capture(view: &View<'_>) -> Option<LocalView> {
+    fn capture(view: &ServerView<'_>) -> Option<LocalView> {
         let overview = view.core.overview()?;
         let failures = overview.members.servers.iter().filter_map(|(sid, member)| {
-            let failure =
-                member.election.iter().find_map(|address| view.peers?.why_unreachable(address))?;
+            let failure = member
+                .election
+                .iter()
+                .find_map(|address| view.peers?.last_dial_failure(address))?;
             Some((*sid, dial_failure_cause(failure)))
         });
         let failures = failures.collect();
@@ -244,7 +246,7 @@ impl LocalView {
         } else {
             MemberReport {
                 lag_ms: Some(lag_ms(learner, self.now_ms)),
-                ..MemberReport::running(ServerMode::Follower, Some(learner.has))
+                ..MemberReport::running(ServerMode::Follower, Some(learner.last_zxid))
             }
         })
     }

@@ -3,17 +3,17 @@
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use zk_core::Members;
-use zk_core::leader_command::{Answer, Order};
-use zk_core::replica::{Overview, ZabPhase};
-use zk_core::start::clients_znodes;
+use zk_core::EnsembleMembership;
+use zk_core::leader_command::{LeaderCommand, LeaderCommandResult};
+use zk_core::replica::{EnsembleOverview, ZabPhase};
+use zk_core::start::count_client_znodes;
 use zk_wire::ensemble::TEXT_BYTES_MAX;
 
-use super::access::Caller;
-use super::shared::{Outcome, Shared};
-use crate::admin::http::body::Body;
-use crate::admin::http::{Link, Request, Response};
-use crate::admin::view::{self, View};
+use super::access::AdminCaller;
+use super::shared::{AdminState, HandlerResult};
+use crate::admin::http::body::RequestBody;
+use crate::admin::http::{HttpConnection, HttpRequest, HttpResponse};
+use crate::admin::view::{self, ServerView};
 use crate::json::{Json, object};
 
 /// How long to wait for the leader's reply.
@@ -26,13 +26,13 @@ static NEXT_REQUEST_NUMBER: AtomicI64 = AtomicI64::new(1);
 
 /// Repeats `query` until it returns a value. Returns `None` on timeout.
 fn wait_for<T: Send + 'static>(
-    shared: &Shared,
+    shared: &AdminState,
     timeout: Duration,
-    query: impl Fn(&mut View<'_>) -> Option<T> + Clone + Send + 'static,
-) -> Outcome<Option<T>> {
+    query: impl Fn(&mut ServerView<'_>) -> Option<T> + Clone + Send + 'static,
+) -> HandlerResult<Option<T>> {
     let deadline = Instant::now() + timeout;
     loop {
-        match shared.queries.ask_at_once(query.clone())? {
+        match shared.queries.ask_unpaced(query.clone())? {
             None if Instant::now() < deadline => std::thread::sleep(POLL_INTERVAL),
             result => return Ok(result),
         }
@@ -40,16 +40,19 @@ fn wait_for<T: Send + 'static>(
 }
 
 /// Returns the ensemble state if this server is the leader or is synchronized with the leader.
-fn serving_overview(view: &mut View<'_>) -> Option<Overview> {
+fn serving_overview(view: &mut ServerView<'_>) -> Option<EnsembleOverview> {
     view.core.overview().filter(|overview| overview.phase == ZabPhase::Broadcast)
 }
 
 /// Sends a request to the leader. Returns `None` if there is no leader or it does not reply.
-fn ask_leader(shared: &Shared, order: Order) -> Outcome<Option<Answer>> {
+fn ask_leader(
+    shared: &AdminState,
+    order: LeaderCommand,
+) -> HandlerResult<Option<LeaderCommandResult>> {
     let number = NEXT_REQUEST_NUMBER.fetch_add(1, Relaxed);
-    shared
-        .queries
-        .ask_at_once(move |view| view.order = Some(view::Order::Leader(number, order)))?;
+    shared.queries.ask_unpaced(move |view| {
+        view.action = Some(view::AdminAction::ForwardToLeader(number, order))
+    })?;
     let answer = wait_for(shared, REPLY_TIMEOUT, move |view| {
         let answer = view.core.answer(number).cloned();
         // Also stop waiting if this server has lost its leader.
@@ -59,16 +62,16 @@ fn ask_leader(shared: &Shared, order: Order) -> Outcome<Option<Answer>> {
     Ok(answer?.flatten())
 }
 
-pub fn show(shared: &Shared) -> Outcome<Json> {
-    let synced = ask_leader(shared, Order::Status)?.and_then(Result::ok).map(Json::list);
-    Ok(shared.queries.ask_at_once(describe)?.and(object! { "synced": synced }))
+pub fn show(shared: &AdminState) -> HandlerResult<Json> {
+    let synced = ask_leader(shared, LeaderCommand::Status)?.and_then(Result::ok).map(Json::list);
+    Ok(shared.queries.ask_unpaced(describe)?.and(object! { "synced": synced }))
 }
 
-fn describe(view: &mut View<'_>) -> Json {
+fn describe(view: &mut ServerView<'_>) -> Json {
     let overview = view.core.overview();
     let logged = view.core.status().logged;
     let overview = overview.as_ref();
-    let members = overview.iter().flat_map(|Overview { members, .. }| {
+    let members = overview.iter().flat_map(|EnsembleOverview { members, .. }| {
         members.servers.keys().map(|&sid| {
             object! { "id": sid, "voter": members.is_voter(sid), "line": members.line(sid) }
         })
@@ -85,7 +88,7 @@ fn describe(view: &mut View<'_>) -> Json {
         "leader": serving_overview(view).and_then(|overview| overview.leader),
         "zxid": Json::hex(logged.0),
         "epoch": overview.map_or(logged.epoch(), |overview| overview.accepted_epoch),
-        "znodes": clients_znodes(view.core.tree()),
+        "znodes": count_client_znodes(view.core.tree()),
         "version": Json::hex(overview.map_or(0, |overview| overview.members.version)),
         "changing": overview.is_some_and(|overview| overview.proposed.is_some()),
         "members": Json::list(members),
@@ -97,57 +100,61 @@ fn describe(view: &mut View<'_>) -> Json {
 }
 
 pub fn change_members(
-    shared: &Shared,
-    caller: &Caller,
-    request: &Request,
-    body: &mut Body<'_, Link>,
-) -> Outcome<Json> {
+    shared: &AdminState,
+    caller: &AdminCaller,
+    request: &HttpRequest,
+    body: &mut RequestBody<'_, HttpConnection>,
+) -> HandlerResult<Json> {
     check_caller(shared, caller)?;
 
-    let malformed = |reason: String| Response::error(400, reason);
-    let argument = request.argument("version").unwrap_or("-1");
+    let malformed = |reason: String| HttpResponse::error(400, reason);
+    let argument = request.query_param("version").unwrap_or("-1");
     let version = i64::from_str_radix(argument.trim_start_matches("0x"), 16).map_err(|_| {
         malformed(format!("version={argument}: expected a hex number, as shown by /api/ensemble"))
     })?;
     let mut bytes = Vec::new();
     let copied = body.copy_to(&mut bytes, TEXT_BYTES_MAX as u64 / 2);
     copied.map_err(|error| malformed(format!("cannot read the request body: {error}")))?;
-    let requested = Members::parse(&String::from_utf8_lossy(&bytes))
+    let requested = EnsembleMembership::parse(&String::from_utf8_lossy(&bytes))
         .map_err(|error| malformed(format!("invalid membership: {error}")))?;
 
     let is_dynamic = shared.config.reconfig_enabled;
-    if let Some(Overview { members, .. }) = shared.queries.ask_at_once(serving_overview)?
+    if let Some(EnsembleOverview { members, .. }) = shared.queries.ask_unpaced(serving_overview)?
         && !is_dynamic
         && !requested.with_addresses(&members, |_| true).same_servers(&requested)
     {
         let reason = "cannot change a member's address without reconfigEnabled; edit the \
             configuration files, or give the new host a different ID";
-        return Err(Response::error(409, reason));
+        return Err(HttpResponse::error(409, reason));
     }
 
-    let order = Order::Members { text: requested.text.clone(), version };
-    apply_change(shared, order, move |Overview { members, proposed, .. }| {
+    let order = LeaderCommand::Members { text: requested.text.clone(), version };
+    apply_change(shared, order, move |EnsembleOverview { members, proposed, .. }| {
         proposed.is_none()
             && members.same_roles(&requested)
             && (!is_dynamic || members.same_servers(&requested))
     })
 }
 
-pub fn move_leader(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
+pub fn move_leader(
+    shared: &AdminState,
+    caller: &AdminCaller,
+    request: &HttpRequest,
+) -> HandlerResult<Json> {
     check_caller(shared, caller)?;
-    let sid = request.number("id", -1).map_err(|reason| Response::error(400, reason))?;
-    apply_change(shared, Order::Leader(sid), move |overview| overview.leader == Some(sid))
+    let sid = request.numeric_param("id", -1).map_err(|reason| HttpResponse::error(400, reason))?;
+    apply_change(shared, LeaderCommand::Leader(sid), move |overview| overview.leader == Some(sid))
 }
 
-fn check_caller(shared: &Shared, caller: &Caller) -> Outcome<()> {
+fn check_caller(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<()> {
     if !caller.origin.is_socket {
-        return Err(Response::error(
+        return Err(HttpResponse::error(
             403,
             "only root on this host may do this; use the unix socket",
         ));
     }
     if shared.config.ensemble.is_none() {
-        return Err(Response::error(409, "this server is standalone; run zkctl cluster init"));
+        return Err(HttpResponse::error(409, "this server is standalone; run zkctl cluster init"));
     }
     Ok(())
 }
@@ -155,18 +162,18 @@ fn check_caller(shared: &Shared, caller: &Caller) -> Outcome<()> {
 /// Asks the leader for a change and waits until `is_done` returns true. Nothing is sent if the
 /// change is already in effect.
 fn apply_change(
-    shared: &Shared,
-    order: Order,
-    is_done: impl Fn(&Overview) -> bool + Clone + Send + 'static,
-) -> Outcome<Json> {
-    let done = move |view: &mut View<'_>| serving_overview(view).filter(&is_done);
-    if shared.queries.ask_at_once(done.clone())?.is_none() {
+    shared: &AdminState,
+    order: LeaderCommand,
+    is_done: impl Fn(&EnsembleOverview) -> bool + Clone + Send + 'static,
+) -> HandlerResult<Json> {
+    let done = move |view: &mut ServerView<'_>| serving_overview(view).filter(&is_done);
+    if shared.queries.ask_unpaced(done.clone())?.is_none() {
         let unavailable = |reason| {
-            Response::error(503, format!("{reason}; see zkctl cluster status, and try again"))
+            HttpResponse::error(503, format!("{reason}; see zkctl cluster status, and try again"))
         };
         let answer =
             ask_leader(shared, order)?.ok_or_else(|| unavailable("no leader responded"))?;
-        answer.map_err(|reason| Response::error(409, reason))?;
+        answer.map_err(|reason| HttpResponse::error(409, reason))?;
         wait_for(shared, CHANGE_TIMEOUT, done)?
             .ok_or_else(|| unavailable("the change has not taken effect yet"))?;
     }

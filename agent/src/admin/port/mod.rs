@@ -23,5 +23,5 @@ mod writes;
 mod route;
 mod listen;
 
-pub use listen::{Listening, NotBound, start};
+pub use listen::{AdminBindError, AdminListener, start};
 pub use shared::DESCRIPTORS_MAX;

@@ -11,13 +11,13 @@ use crate::sys::socket_owner::{is_distinct, owner};
 
 /// The information about a caller that is known from its connection alone.
 #[derive(Clone, Debug)]
-pub struct Origin {
+pub struct CallerOrigin {
     /// The peer address, or 127.0.0.1 for a Unix socket.
     pub address: SocketAddr,
     /// Whether the caller uses the admin socket, which only root and the server's user can access.
     pub is_socket: bool,
     /// The reason why a local connection could not be attributed to a trusted user, if any.
-    pub doubt: Option<String>,
+    pub distrust_reason: Option<String>,
     /// Whether the TCP connection belongs to the user that runs the server.
     pub is_server_user: bool,
     pub has_tls: bool,
@@ -57,7 +57,7 @@ impl TrustedUsers {
     /// Returns the reason to distrust the address of the TCP connection from `peer` to `local`.
     ///
     /// Returns `None` if the connection comes from another host or belongs to a trusted user.
-    pub fn doubt(&self, local: SocketAddr, peer: SocketAddr) -> Option<String> {
+    pub fn distrust_reason(&self, local: SocketAddr, peer: SocketAddr) -> Option<String> {
         let local = SocketAddr::new(local.ip().to_canonical(), local.port());
         if !peer.ip().is_loopback() && peer.ip() != local.ip() {
             return None;

@@ -11,19 +11,19 @@ use zk_core::tree::DataTree;
 use zk_core::tree::znode::ROOT;
 use zk_wire::{Id, path, perms};
 
-use super::shared::{Outcome, Shared};
-use crate::admin::format::building_bytes;
-use crate::admin::http::Response;
+use super::shared::{AdminState, HandlerResult};
+use crate::admin::format::estimate_memory_bytes;
+use crate::admin::http::HttpResponse;
 use crate::admin::queries::lock;
 
 /// The identities and memory reservation of one request.
 ///
 /// Clones share the reservation, and can be moved into queries for the event loop.
 #[derive(Clone)]
-pub struct Rights(Arc<RightsInner>);
+pub struct AccessRights(Arc<RightsInner>);
 
 struct RightsInner {
-    shared: Arc<Shared>,
+    shared: Arc<AdminState>,
     ids: Vec<Id>,
     /// Whether the client port would reject this caller. If so, the caller cannot list any znode.
     lacks_required_login: bool,
@@ -40,7 +40,7 @@ impl Drop for RightsInner {
 }
 
 /// Describes the client port's authentication requirement if `ids` does not satisfy it.
-pub fn missing_login(shared: &Shared, ids: &[Id]) -> Option<String> {
+pub fn missing_login(shared: &AdminState, ids: &[Id]) -> Option<String> {
     let has_scheme = |scheme: &str| ids.iter().any(|id| id.scheme() == scheme);
     let enforced = &shared.config.enforced_schemes;
     if has_scheme("super") {
@@ -54,21 +54,21 @@ pub fn missing_login(shared: &Shared, ids: &[Id]) -> Option<String> {
     }
 }
 
-impl Rights {
-    pub fn new(shared: &Arc<Shared>, ids: Vec<Id>) -> Rights {
-        Rights::of(shared, ids, false)
+impl AccessRights {
+    pub fn new(shared: &Arc<AdminState>, ids: Vec<Id>) -> AccessRights {
+        AccessRights::build(shared, ids, false)
     }
 
     /// Creates the rights for a caller that may be on another host.
     ///
     /// Such a caller sees no paths unless it meets the client port's authentication requirements.
-    pub fn of_untrusted(shared: &Arc<Shared>, ids: Vec<Id>) -> Rights {
+    pub fn for_untrusted(shared: &Arc<AdminState>, ids: Vec<Id>) -> AccessRights {
         let lacks_required_login = missing_login(shared, &ids).is_some();
-        Rights::of(shared, ids, lacks_required_login)
+        AccessRights::build(shared, ids, lacks_required_login)
     }
 
-    fn of(shared: &Arc<Shared>, ids: Vec<Id>, lacks_required_login: bool) -> Rights {
-        Rights(Arc::new(RightsInner {
+    fn build(shared: &Arc<AdminState>, ids: Vec<Id>, lacks_required_login: bool) -> AccessRights {
+        AccessRights(Arc::new(RightsInner {
             shared: Arc::clone(shared),
             ids,
             lacks_required_login,
@@ -77,7 +77,7 @@ impl Rights {
         }))
     }
 
-    pub fn shared(&self) -> &Arc<Shared> {
+    pub fn shared(&self) -> &Arc<AdminState> {
         &self.0.shared
     }
 
@@ -85,15 +85,15 @@ impl Rights {
         &self.0.ids
     }
 
-    pub fn holds(&self, scheme: &str) -> bool {
+    pub fn has_scheme(&self, scheme: &str) -> bool {
         self.ids().iter().any(|id| id.scheme() == scheme)
     }
 
     pub fn is_super(&self) -> bool {
-        self.holds("super")
+        self.has_scheme("super")
     }
 
-    pub fn permit(&self, tree: &DataTree, number: u32, permission: i32) -> bool {
+    pub fn permits(&self, tree: &DataTree, number: u32, permission: i32) -> bool {
         permitted(&self.shared().config, &tree.acls, tree.node(number).acl, permission, self.ids())
     }
 
@@ -102,11 +102,11 @@ impl Rights {
         let mut ancestors = std::iter::successors(Some(number), |node| {
             (*node != ROOT).then(|| tree.node(*node).parent)
         });
-        !self.0.lacks_required_login && ancestors.all(|node| self.permit(tree, node, perms::READ))
+        !self.0.lacks_required_login && ancestors.all(|node| self.permits(tree, node, perms::READ))
     }
 
     /// Returns whether `path` may be revealed to the caller. The znode does not have to exist.
-    pub fn see(&self, tree: &DataTree, path: &str) -> bool {
+    pub fn may_see(&self, tree: &DataTree, path: &str) -> bool {
         let ancestors = std::iter::successors(Some(path), |child| {
             path::parent(child).filter(|parent| parent.len() > 1)
         });
@@ -116,26 +116,26 @@ impl Rights {
 
     /// Copies `path` for the response, if the caller may see it and it fits within the memory
     /// limit.
-    pub fn show(&self, tree: &DataTree, path: &str) -> Option<String> {
-        (self.see(tree, path) && self.book(1, path.len())).then(|| path.to_owned())
+    pub fn visible_path(&self, tree: &DataTree, path: &str) -> Option<String> {
+        (self.may_see(tree, path) && self.reserve(1, path.len())).then(|| path.to_owned())
     }
 
     /// Returns a znode's path if the caller may see it and it fits within the memory limit. The
     /// znode must not be the root.
-    pub fn show_znode(&self, tree: &DataTree, number: u32) -> Option<String> {
+    pub fn visible_znode_path(&self, tree: &DataTree, number: u32) -> Option<String> {
         if self.is_too_large() || !self.may_reach(tree, tree.node(number).parent) {
             return None;
         }
         let path = tree.path(number);
-        self.book(1, path.len()).then_some(path)
+        self.reserve(1, path.len()).then_some(path)
     }
 
     /// Reserves memory for `values` values with a total of `text_bytes` of text.
     ///
     /// Returns `false` if the limit is reached, in which case the request will fail.
-    pub fn book(&self, values: usize, text_bytes: usize) -> bool {
+    pub fn reserve(&self, values: usize, text_bytes: usize) -> bool {
         let shared = self.shared();
-        let bytes = building_bytes(values, text_bytes);
+        let bytes = estimate_memory_bytes(values, text_bytes);
         let fits =
             |used: usize| Some(used + bytes).filter(|total| *total <= shared.building_bytes_max);
         if self.is_too_large()
@@ -153,7 +153,7 @@ impl Rights {
     }
 
     /// Returns an error if the response is incomplete because it reached the memory limit.
-    pub fn check_size(&self) -> Outcome<()> {
+    pub fn check_size(&self) -> HandlerResult<()> {
         if !self.is_too_large() {
             return Ok(());
         }
@@ -163,6 +163,6 @@ impl Rights {
              watch_summary",
             self.shared().building_bytes_max >> 20
         );
-        Err(Response::error(503, reason))
+        Err(HttpResponse::error(503, reason))
     }
 }

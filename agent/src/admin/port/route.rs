@@ -3,23 +3,25 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::access::{Caller, Refusal, ZOOKEEPER_REASONS, is_from_another_site, names_this_host};
-use super::origin::Origin;
-use super::shared::{Outcome, Shared};
+use super::access::{
+    AdminCaller, HttpRefusal, ZOOKEEPER_REASONS, has_local_host_header, is_cross_site,
+};
+use super::origin::CallerOrigin;
+use super::shared::{AdminState, HandlerResult};
 use super::{commands, history, members, membership, sessions, status, tree, writes};
 use crate::admin::health;
-use crate::admin::http::body::Body;
-use crate::admin::http::{Link, Request, Response};
+use crate::admin::http::body::RequestBody;
+use crate::admin::http::{HttpConnection, HttpRequest, HttpResponse};
 use crate::admin::queries::lock;
 use crate::json::{Json, object};
-use crate::metrics::exposition::Exposition;
+use crate::metrics::exposition::PrometheusWriter;
 use crate::metrics::table::Metric;
 use crate::metrics::{apache, native};
 use crate::service::logging;
 use crate::sys::clock;
 
 /// The time that a request or TLS handshake reserves in the pacer, which allows 250 per second.
-pub const COST: Duration = Duration::from_millis(4);
+pub const REQUEST_COST: Duration = Duration::from_millis(4);
 /// The time that a metrics scrape reserves. It is higher because a scrape formats about 40 KB.
 const SCRAPE_COST: Duration = Duration::from_millis(40);
 const METHODS: &str = "GET, HEAD, POST, OPTIONS";
@@ -70,7 +72,7 @@ const CONSOLE_FILES: [(&str, &str); 12] = files!(
 
 /// The set of routes that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Offer {
+pub enum RouteSet {
     /// All routes. `checks_host` enables validation of the `Host` header on loopback listeners.
     All { checks_host: bool },
     /// Only `/metrics`. As in ZooKeeper's Prometheus provider, no authentication is required.
@@ -80,39 +82,39 @@ pub enum Offer {
 }
 
 /// Handles a request. Returns the route's label for the request counter, and the response.
-pub fn answer(
-    shared: &Arc<Shared>,
-    offer: Offer,
-    origin: &Origin,
-    request: &Request,
-    body: &mut Body<'_, Link>,
-) -> (&'static str, Response) {
+pub fn handle_request(
+    shared: &Arc<AdminState>,
+    offer: RouteSet,
+    origin: &CallerOrigin,
+    request: &HttpRequest,
+    body: &mut RequestBody<'_, HttpConnection>,
+) -> (&'static str, HttpResponse) {
     if let Some(response) = early_response(shared, offer, request) {
         return ("other", response);
     }
 
     let path = request.path.as_str();
-    let caller = Caller::of(shared, request, origin);
+    let caller = AdminCaller::authenticate(shared, request, origin);
     let command = path.strip_prefix(&shared.settings.command_path);
     let requested = command.and_then(|rest| rest.strip_prefix('/'));
     let api_name = API_PATHS.into_iter().find(|name| *name == path);
     let (name, outcome) = match (path, offer) {
-        ("/metrics", Offer::Metrics) => ("/metrics", metrics(shared, request)),
-        (_, Offer::Metrics) => {
-            ("other", Err(Response::error(404, "this port serves only /metrics")))
+        ("/metrics", RouteSet::Metrics) => ("/metrics", metrics(shared, request)),
+        (_, RouteSet::Metrics) => {
+            ("other", Err(HttpResponse::error(404, "this port serves only /metrics")))
         }
         ("/health/live", _) => ("/health/live", Ok(probe(shared, request, true))),
         ("/health/ready", _) => ("/health/ready", Ok(probe(shared, request, false))),
-        (_, Offer::Probes) => (
+        (_, RouteSet::Probes) => (
             "other",
-            Err(Response::error(404, "this socket serves only /health/live and /health/ready")),
+            Err(HttpResponse::error(404, "this socket serves only /health/live and /health/ready")),
         ),
         ("/metrics", _) => {
             ("/metrics", check_read_access(&caller).and_then(|()| metrics(shared, request)))
         }
         _ if api_name.is_some() => (
             api_name.unwrap_or("other"),
-            api(shared, &caller, request, body).map(|json| Response::json(200, &json)),
+            api(shared, &caller, request, body).map(|json| HttpResponse::json(200, &json)),
         ),
         _ if path.starts_with("/console") && requested.and_then(commands::find).is_none() => {
             ("/console", console(&caller, path))
@@ -135,66 +137,72 @@ pub fn answer(
 /// Waits for the pacer, then answers `OPTIONS` requests and rejects invalid or cross-site requests.
 ///
 /// Returns `None` if the request should go on to its handler.
-fn early_response(shared: &Shared, offer: Offer, request: &Request) -> Option<Response> {
+fn early_response(
+    shared: &AdminState,
+    offer: RouteSet,
+    request: &HttpRequest,
+) -> Option<HttpResponse> {
     let path = request.path.as_str();
     match path {
-        "/health/live" | "/health/ready" => shared.probe_pace.wait(COST),
-        "/metrics" | "/commands/monitor" | "/commands/mntr" => shared.pace.wait(SCRAPE_COST),
-        _ => shared.pace.wait(COST),
+        "/health/live" | "/health/ready" => shared.probe_pacer.wait(REQUEST_COST),
+        "/metrics" | "/commands/monitor" | "/commands/mntr" => shared.pacer.wait(SCRAPE_COST),
+        _ => shared.pacer.wait(REQUEST_COST),
     }
 
-    if offer == (Offer::All { checks_host: true }) && !names_this_host(shared, request) {
+    if offer == (RouteSet::All { checks_host: true }) && !has_local_host_header(shared, request) {
         let reason =
             "the Host header names another host; connect to localhost or a loopback address";
-        return Some(Response::error(403, reason));
+        return Some(HttpResponse::error(403, reason));
     }
     // Cross-site `GET` requests are rejected too, because some AdminServer commands change state on
     // `GET`.
-    if is_from_another_site(request) && !matches!(path, "/" | "/console" | "/console/") {
-        return Some(Response::error(
+    if is_cross_site(request) && !matches!(path, "/" | "/console" | "/console/") {
+        return Some(HttpResponse::error(
             403,
             "cross-site requests are not allowed; enter the URL directly",
         ));
     }
     match request.method.as_str() {
         "GET" | "HEAD" | "POST" => None,
-        "OPTIONS" => Some(Response::text(200, "text/plain", "").with("Allow", METHODS)),
-        _ => Some(Response::error(405, "unsupported HTTP method").with("Allow", METHODS)),
+        "OPTIONS" => Some(HttpResponse::text(200, "text/plain", "").with_header("Allow", METHODS)),
+        _ => {
+            Some(HttpResponse::error(405, "unsupported HTTP method").with_header("Allow", METHODS))
+        }
     }
 }
 
-fn not_found() -> Response {
-    Response::error(404, "no such page; see /commands, /console/, /metrics and /health/ready")
+fn not_found() -> HttpResponse {
+    HttpResponse::error(404, "no such page; see /commands, /console/, /metrics and /health/ready")
 }
 
 /// Redirects to the console. The location is relative so that it works behind a proxy that adds a
 /// path prefix.
-fn redirect_to_console() -> Response {
-    Response::text(302, "text/plain", "").with("Location", "console/")
+fn redirect_to_console() -> HttpResponse {
+    HttpResponse::text(302, "text/plain", "").with_header("Location", "console/")
 }
 
 /// Converts a refusal, if there is one, into an error response that includes a remedy.
-fn enforce(refusal: Option<Refusal>) -> Outcome<()> {
+fn enforce(refusal: Option<HttpRefusal>) -> HandlerResult<()> {
     let Some((status, reason)) = refusal else { return Ok(()) };
     let remedy = "; log in as a user with the required permissions on / (send Authorization: \
         digest USER:PASSWORD or Authorization: ip), or use the unix socket";
     let lacks_remedy = ZOOKEEPER_REASONS.contains(&reason.as_str());
-    Err(Response::error(status, if lacks_remedy { reason + remedy } else { reason }))
+    Err(HttpResponse::error(status, if lacks_remedy { reason + remedy } else { reason }))
 }
 
-fn check_read_access(caller: &Caller) -> Outcome<()> {
+fn check_read_access(caller: &AdminCaller) -> HandlerResult<()> {
     enforce(caller.refusal_as_reader()?)
 }
 
-fn probe(shared: &Shared, request: &Request, is_liveness: bool) -> Response {
+fn probe(shared: &AdminState, request: &HttpRequest, is_liveness: bool) -> HttpResponse {
     let mut checks = health::checks(&shared.queries);
     if is_liveness {
-        checks.retain(|check| check.is_vital);
+        checks.retain(|check| check.affects_liveness);
     }
     let passes = checks.iter().all(|check| check.failure.is_none());
 
     let mut text = String::new();
-    if request.argument("verbose").is_some() {
+    if request.query_param("verbose").is_some() {
         for check in &checks {
             let line = match &check.failure {
                 None => format!("[+]{} ok\n", check.name),
@@ -202,23 +210,23 @@ fn probe(shared: &Shared, request: &Request, is_liveness: bool) -> Response {
             };
             text.push_str(&line);
         }
-        if !is_liveness && let Ok(warnings) = shared.queries.ask_at_once(|view| view.warnings()) {
+        if !is_liveness && let Ok(warnings) = shared.queries.ask_unpaced(|view| view.warnings()) {
             text.extend(warnings.iter().map(|warning| format!("warning: {warning}\n")));
         }
     }
 
     let (status, verdict) = if passes { (200, "ok\n") } else { (503, "failing\n") };
-    Response::text(status, "text/plain; charset=utf-8", text + verdict)
+    HttpResponse::text(status, "text/plain; charset=utf-8", text + verdict)
 }
 
-fn metrics(shared: &Shared, request: &Request) -> Outcome {
+fn metrics(shared: &AdminState, request: &HttpRequest) -> HandlerResult {
     let metrics = shared.metrics()?;
     let snapshot = shared.newest_snapshot()?;
     let families =
         request.query.iter().filter(|(name, _)| name == "name[]").map(|(_, value)| value.clone());
-    let mut out = Exposition::of(families.collect());
+    let mut out = PrometheusWriter::new(families.collect());
     let settings = &shared.settings;
-    let mut window = lock(&shared.scrapes);
+    let mut window = lock(&shared.scrape_window);
     window.advance(&metrics.values, metrics.now_ms);
     apache::write(&mut out, &metrics, &window, settings.naming, settings.jvm_names);
     drop(window);
@@ -240,17 +248,17 @@ fn metrics(shared: &Shared, request: &Request) -> Outcome {
     }
     native::write_process(&mut out, &metrics, settings.jvm_names.then_some(settings.naming));
     shared
-        .secured
+        .tls_metrics
         .write_metrics(&mut out, metrics.overview.as_ref().map(|overview| &overview.members));
 
     out.begin(Metric::zk_agent_admin_requests_total);
     for ((command, code), count) in &lock(&shared.counts).requests {
         out.sample(&[("command", command), ("code", &code.to_string())], *count as f64);
     }
-    Ok(Response::text(200, "text/plain; version=0.0.4; charset=utf-8", out.into_text()))
+    Ok(HttpResponse::text(200, "text/plain; version=0.0.4; charset=utf-8", out.into_text()))
 }
 
-fn console(caller: &Caller, path: &str) -> Outcome {
+fn console(caller: &AdminCaller, path: &str) -> HandlerResult {
     caller.check_console()?;
     let name = match path.strip_prefix("/console/") {
         Some("") => "index.html",
@@ -265,27 +273,27 @@ fn console(caller: &Caller, path: &str) -> Outcome {
         Some("svg") => "image/svg+xml",
         _ => "text/javascript; charset=utf-8",
     };
-    Ok(Response::text(200, media_type, *text))
+    Ok(HttpResponse::text(200, media_type, *text))
 }
 
 fn api(
-    shared: &Shared,
-    caller: &Caller,
-    request: &Request,
-    body: &mut Body<'_, Link>,
-) -> Outcome<Json> {
+    shared: &AdminState,
+    caller: &AdminCaller,
+    request: &HttpRequest,
+    body: &mut RequestBody<'_, HttpConnection>,
+) -> HandlerResult<Json> {
     let name = &request.path["/api/".len()..];
     let is_mutation = matches!(name, "log-level" | "session/end" | "create" | "set" | "delete")
         || name.starts_with("ensemble/");
     if is_mutation != (request.method == "POST") {
         let allowed = if is_mutation { "POST" } else { "GET, HEAD" };
-        return Err(Response::error(405, format!("this endpoint accepts only {allowed}"))
-            .with("Allow", allowed));
+        return Err(HttpResponse::error(405, format!("this endpoint accepts only {allowed}"))
+            .with_header("Allow", allowed));
     }
     // This prevents cross-site request forgery. Another site can set a custom header only with CORS
     // permission, which this port never grants.
     if is_mutation && request.header("x-requested-with").is_none() {
-        return Err(Response::error(
+        return Err(HttpResponse::error(
             403,
             "the X-Requested-With header is missing; send it with any value",
         ));
@@ -293,7 +301,7 @@ fn api(
 
     caller.check_login()?;
     match name {
-        "log" | "log-level" | "session/end" => enforce(caller.refusal_for_the_log()?)?,
+        "log" | "log-level" | "session/end" => enforce(caller.refusal_as_operator()?)?,
         "whoami" | "history" => caller.check_console()?,
         "status" | "members" | "slow" | "top" | "settings" => check_read_access(caller)?,
         _ if name.starts_with("ensemble") => check_read_access(caller)?,

@@ -3,17 +3,17 @@
 use std::net::SocketAddr;
 
 use zk_core::replica::SessionStatus;
-use zk_core::session::auth::user_of;
+use zk_core::session::auth::user_name;
 use zk_core::tree::watch_table::mark;
 use zk_wire::tool_output::NO_SESSION;
 
-use super::access::Caller;
-use super::lists::{self, ITEMS_PER_PIECE};
+use super::access::AdminCaller;
+use super::lists::{self, ITEMS_PER_BATCH};
 use super::login::admits_sasl_user;
-use super::shared::{Outcome, Shared};
-use super::tree::limit;
-use crate::admin::http::{Request, Response};
-use crate::admin::view::View;
+use super::shared::{AdminState, HandlerResult};
+use super::tree::limit_param;
+use crate::admin::http::{HttpRequest, HttpResponse};
+use crate::admin::view::ServerView;
 use crate::json::{Json, object};
 
 /// The maximum number of ephemeral znodes, and of watches, to list for one session.
@@ -35,7 +35,7 @@ struct SessionRow {
     last_op: Option<&'static str>,
 }
 
-fn row(session: SessionStatus, view: &View<'_>) -> SessionRow {
+fn row(session: SessionStatus, view: &ServerView<'_>) -> SessionRow {
     let status = session.conn.and_then(|conn| view.core.conn_status(conn));
     SessionRow {
         session,
@@ -48,16 +48,16 @@ fn row(session: SessionStatus, view: &View<'_>) -> SessionRow {
     }
 }
 
-pub fn sessions(shared: &Shared, request: &Request) -> Outcome<Json> {
+pub fn sessions(shared: &AdminState, request: &HttpRequest) -> HandlerResult<Json> {
     let offset: usize =
-        request.number("offset", 0).map_err(|reason| Response::error(400, reason))?;
-    let limit = limit(request)?;
-    let filter = request.argument("filter").unwrap_or("").to_ascii_lowercase();
+        request.numeric_param("offset", 0).map_err(|reason| HttpResponse::error(400, reason))?;
+    let limit = limit_param(request)?;
+    let filter = request.query_param("filter").unwrap_or("").to_ascii_lowercase();
 
     let mut total = 0usize;
     let mut matched = 0usize;
     let mut rows = Vec::new();
-    lists::sessions(shared, row, |row| {
+    lists::for_each_session(shared, row, |row| {
         total += 1;
         let id = format!("{:#x}", row.session.id);
         let address = row.address.map(|address| address.to_string());
@@ -85,17 +85,24 @@ pub fn sessions(shared: &Shared, request: &Request) -> Outcome<Json> {
 }
 
 /// Parses the session ID in the `id` query parameter.
-pub fn id_of(request: &Request) -> Outcome<i64> {
-    let argument = request.argument("id").unwrap_or("");
+pub fn session_id_param(request: &HttpRequest) -> HandlerResult<i64> {
+    let argument = request.query_param("id").unwrap_or("");
     let id = argument.strip_prefix("0x").and_then(|digits| u64::from_str_radix(digits, 16).ok());
     let id = id.filter(|id| *id != 0).map(|id| id as i64);
     id.ok_or_else(|| {
-        Response::error(400, format!("id={argument}: expected a hex session ID starting with 0x"))
+        HttpResponse::error(
+            400,
+            format!("id={argument}: expected a hex session ID starting with 0x"),
+        )
     })
 }
 
-pub fn session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
-    let id = id_of(request)?;
+pub fn session(
+    shared: &AdminState,
+    caller: &AdminCaller,
+    request: &HttpRequest,
+) -> HandlerResult<Json> {
+    let id = session_id_param(request)?;
     let rights = caller.rights.clone();
     let details = shared.queries.ask(move |view| {
         let find = |is_local| {
@@ -106,20 +113,21 @@ pub fn session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<J
         let (ephemeral_count, numbers) = tree.owned_by(id);
         let ephemerals: Vec<String> = numbers
             .take(DETAILS_MAX)
-            .filter_map(|number| rights.show_znode(tree, number))
+            .filter_map(|number| rights.visible_znode_path(tree, number))
             .collect();
         let (watch_count, watches) = match session.conn {
             Some(conn) => {
                 let (count, watches) = view.core.watches().of_conn(conn);
-                let show = |(path, marks)| Some((rights.show(tree, path)?, marks));
+                let show = |(path, marks)| Some((rights.visible_path(tree, path)?, marks));
                 (count, watches.take(DETAILS_MAX).filter_map(show).collect::<Vec<_>>())
             }
             None => (0, Vec::new()),
         };
         Some((ephemeral_count, ephemerals, watch_count, watches))
     })?;
-    let (ephemeral_count, mut ephemerals, watch_count, mut watches) = details
-        .ok_or_else(|| Response::error(404, format!("{NO_SESSION} {id:#x}; it may have ended")))?;
+    let (ephemeral_count, mut ephemerals, watch_count, mut watches) = details.ok_or_else(|| {
+        HttpResponse::error(404, format!("{NO_SESSION} {id:#x}; it may have ended"))
+    })?;
 
     ephemerals.sort();
     watches.sort();
@@ -140,15 +148,15 @@ pub fn session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<J
 ///
 /// Every password yields a digest identity, so the only sign of a wrong password is that no ACL
 /// mentions the identity.
-pub fn whoami(shared: &Shared, caller: &Caller) -> Outcome<Json> {
+pub fn whoami(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
     let ids = caller.rights.ids();
     let login = ids.iter().find(|id| id.scheme() == "digest").cloned();
     let is_verified = caller.rights.is_super() || caller.sasl_user().is_some();
     let mut is_known = caller.login.as_ref().map(|_| is_verified);
     if let (Some(login), Some(is_known @ false)) = (login, &mut is_known) {
-        let next_batch = move |first: usize, view: &mut View<'_>| {
+        let next_batch = move |first: usize, view: &mut ServerView<'_>| {
             let acls = &view.core.tree().acls;
-            let next = first + ITEMS_PER_PIECE;
+            let next = first + ITEMS_PER_BATCH;
             let is_named = (first..next)
                 .map_while(|number| acls.in_use(number))
                 .flatten()
@@ -156,7 +164,7 @@ pub fn whoami(shared: &Shared, caller: &Caller) -> Outcome<Json> {
             let has_more = !is_named && acls.in_use(next).is_some();
             (is_named, has_more.then_some(next))
         };
-        shared.queries.in_pieces(0, next_batch, |is_named| *is_known |= is_named)?;
+        shared.queries.ask_in_batches(0, next_batch, |is_named| *is_known |= is_named)?;
     }
 
     let is_restricted = shared.config.sasl.is_some() && !admits_sasl_user(shared, ids);
@@ -167,7 +175,7 @@ pub fn whoami(shared: &Shared, caller: &Caller) -> Outcome<Json> {
     );
 
     let ids = ids.iter().filter(|id| id.scheme() != "super");
-    let ids = ids.map(|id| object! { "scheme": id.scheme(), "name": user_of(id) });
+    let ids = ids.map(|id| object! { "scheme": id.scheme(), "name": user_name(id) });
     let is_super = caller.rights.is_super();
     Ok(object! { "ids": Json::list(ids), "super": is_super, "known": is_known, "hint": hint })
 }

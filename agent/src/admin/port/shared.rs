@@ -8,24 +8,24 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use zk_core::Config;
 use zk_core::histogram::Histogram;
-use zk_secure::identity::ClientId;
+use zk_secure::identity::ClientIdSource;
 use zk_secure::tls::ClientCertificates;
 use zk_wire::Zxid;
 
 use super::origin::TrustedUsers;
 use crate::admin::collect;
-use crate::admin::http::Response;
-use crate::admin::queries::{Pace, QueryHandle, Unanswered, lock};
+use crate::admin::http::HttpResponse;
+use crate::admin::queries::{QueryError, QueryHandle, WorkPacer, lock};
 use crate::disk::directory::layout::list_snapshots;
 use crate::json::Json;
-use crate::metrics::readings::{Metrics, Value};
+use crate::metrics::readings::{MetricReadings, MetricValue};
 use crate::metrics::table::Metric;
-use crate::metrics::tls::Secured;
-use crate::metrics::window::Window;
+use crate::metrics::tls::TlsMetrics;
+use crate::metrics::window::QuantileWindow;
 use crate::net::log_limit::LogLimit;
 use crate::service::memory;
 use crate::settings::admin::AdminSettings;
-use crate::settings::{PortKind, SecureSettings, Settings};
+use crate::settings::{ClientTlsSettings, PortKind, ServerSettings};
 
 /// The connection limits for the admin port, the metrics port and each Unix socket, in that order.
 pub const CONNECTIONS_MAX: [usize; 3] = [64, 16, 8];
@@ -37,11 +37,11 @@ const BUILDING_BYTES_MAX: u64 = 512 << 20;
 const MEMORY_LIMIT_DIVISOR: u64 = 8;
 
 /// The result of a request handler. The error is a response that ends the request early.
-pub type Outcome<T = Response> = Result<T, Response>;
+pub type HandlerResult<T = HttpResponse> = Result<T, HttpResponse>;
 
-impl From<Unanswered> for Response {
-    fn from(error: Unanswered) -> Response {
-        Response::error(503, error)
+impl From<QueryError> for HttpResponse {
+    fn from(error: QueryError) -> HttpResponse {
+        HttpResponse::error(503, error)
     }
 }
 
@@ -51,7 +51,7 @@ pub struct RateLimit(Option<Instant>);
 
 impl RateLimit {
     /// Records an operation if it is allowed now. Otherwise, returns the time left to wait.
-    pub fn take(&mut self, interval: Duration) -> Result<(), Duration> {
+    pub fn try_acquire(&mut self, interval: Duration) -> Result<(), Duration> {
         if let Some(remaining) = self.0.and_then(|last| interval.checked_sub(last.elapsed())) {
             return Err(remaining);
         }
@@ -62,7 +62,7 @@ impl RateLimit {
 
 /// The metrics that the admin port records itself.
 #[derive(Debug, Default)]
-pub struct Counts {
+pub struct AdminCounters {
     /// The number of requests by route and status code.
     pub requests: BTreeMap<(&'static str, u16), u64>,
     /// The ZooKeeper-compatible counters, such as the number of failed snapshots.
@@ -71,65 +71,69 @@ pub struct Counts {
 }
 
 /// A reserved share of a limited resource, which is released on drop.
-pub struct Taken<'a>(&'a AtomicUsize, usize);
+pub struct ResourceReservation<'a>(&'a AtomicUsize, usize);
 
-impl<'a> Taken<'a> {
+impl<'a> ResourceReservation<'a> {
     /// Adds `amount` to `used`, or returns `None` if the total would exceed `max`.
     ///
     /// Any amount is accepted while `used` is zero, so that an oversized request can still run
     /// alone.
-    pub fn of(used: &'a AtomicUsize, amount: usize, max: usize) -> Option<Taken<'a>> {
+    pub fn try_acquire(
+        used: &'a AtomicUsize,
+        amount: usize,
+        max: usize,
+    ) -> Option<ResourceReservation<'a>> {
         let fits =
             |current: usize| (current == 0 || current + amount <= max).then_some(current + amount);
-        used.fetch_update(Relaxed, Relaxed, fits).ok().map(|_| Taken(used, amount))
+        used.fetch_update(Relaxed, Relaxed, fits).ok().map(|_| ResourceReservation(used, amount))
     }
 }
 
-impl Drop for Taken<'_> {
+impl Drop for ResourceReservation<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(self.1, Relaxed);
     }
 }
 
 /// The client port's certificate requirements, which also apply to admin callers.
-pub struct ClientRules {
+pub struct ClientCertificateRules {
     /// The part of a certificate that is used as the caller's ID.
-    pub ids: ClientId,
+    pub ids: ClientIdSource,
     /// Whether every client must present a certificate. A reload can change this.
     pub need_certificates: bool,
 }
 
-impl ClientRules {
+impl ClientCertificateRules {
     /// Derives the requirements from the TLS settings and the kind of client port. The kind changes
     /// only on restart.
-    pub fn of(secure: Option<&SecureSettings>, kind: PortKind) -> ClientRules {
+    pub fn new(secure: Option<&ClientTlsSettings>, kind: PortKind) -> ClientCertificateRules {
         let is_required =
             secure.is_some_and(|secure| secure.stores.clients == ClientCertificates::Need);
-        ClientRules {
-            ids: secure.map_or(ClientId::Subject, |secure| secure.ids.clone()),
+        ClientCertificateRules {
+            ids: secure.map_or(ClientIdSource::Subject, |secure| secure.ids.clone()),
             need_certificates: is_required && kind == PortKind::Secure,
         }
     }
 }
 
-pub struct Shared {
+pub struct AdminState {
     pub queries: QueryHandle,
     pub settings: AdminSettings,
     /// The core's configuration, with the `x509` scheme enabled even if no client port uses TLS.
     pub config: Config,
-    pub clients: Mutex<ClientRules>,
+    pub clients: Mutex<ClientCertificateRules>,
     pub trusted_users: TrustedUsers,
     /// The rate limit for warnings about wrong passwords.
     pub failed_logins: Mutex<LogLimit>,
-    pub secured: Secured,
+    pub tls_metrics: TlsMetrics,
     pub data_dir: PathBuf,
     pub log_dir: PathBuf,
     /// The pacer for ordinary requests.
-    pub pace: Pace,
+    pub pacer: WorkPacer,
     /// A separate pacer for health probes and TLS handshakes, so that other requests cannot delay
     /// them.
-    pub probe_pace: Pace,
-    pub counts: Mutex<Counts>,
+    pub probe_pacer: WorkPacer,
+    pub counts: Mutex<AdminCounters>,
     /// The memory reserved by responses that are being built.
     pub building_bytes: AtomicUsize,
     pub building_bytes_max: usize,
@@ -142,28 +146,35 @@ pub struct Shared {
     /// The rate limits for `snapshot` and `restore`. The lock is held while either command runs.
     pub backup: Mutex<[RateLimit; 2]>,
     /// The time window for the quantiles reported to Prometheus.
-    pub scrapes: Mutex<Window<Metric>>,
+    pub scrape_window: Mutex<QuantileWindow<Metric>>,
     /// The time window for the quantiles shown in the console.
-    pub glances: Mutex<Window<&'static str>>,
+    pub console_window: Mutex<QuantileWindow<&'static str>>,
     /// The cached response to `/api/members`, with the time at which it was built.
-    pub members: Mutex<Option<(Instant, Json)>>,
+    pub members_cache: Mutex<Option<(Instant, Json)>>,
 }
 
-impl Shared {
-    pub fn new(settings: &Settings, secured: Secured, queries: QueryHandle) -> Shared {
+impl AdminState {
+    pub fn new(
+        settings: &ServerSettings,
+        tls_metrics: TlsMetrics,
+        queries: QueryHandle,
+    ) -> AdminState {
         let share = memory::limit().map_or(u64::MAX, |limit| limit.bytes / MEMORY_LIMIT_DIVISOR);
-        Shared {
+        AdminState {
             queries,
             settings: settings.admin.clone(),
             config: Config { x509: true, ..settings.core.clone() },
-            clients: Mutex::new(ClientRules::of(settings.secure.as_ref(), settings.client_kind)),
+            clients: Mutex::new(ClientCertificateRules::new(
+                settings.secure.as_ref(),
+                settings.client_kind,
+            )),
             trusted_users: TrustedUsers::new(&settings.admin),
             failed_logins: Mutex::new(LogLimit::for_clients()),
-            secured,
+            tls_metrics,
             data_dir: settings.data_dir.clone(),
             log_dir: settings.log_dir.clone(),
-            pace: Pace::default(),
-            probe_pace: Pace::default(),
+            pacer: WorkPacer::default(),
+            probe_pacer: WorkPacer::default(),
             counts: Mutex::default(),
             building_bytes: AtomicUsize::new(0),
             building_bytes_max: share.min(BUILDING_BYTES_MAX) as usize,
@@ -171,9 +182,9 @@ impl Shared {
             searches: AtomicUsize::new(0),
             long_list: Mutex::default(),
             backup: Mutex::default(),
-            scrapes: Mutex::new(Window::new(60_000)),
-            glances: Mutex::new(Window::new(5_000)),
-            members: Mutex::default(),
+            scrape_window: Mutex::new(QuantileWindow::new(60_000)),
+            console_window: Mutex::new(QuantileWindow::new(5_000)),
+            members_cache: Mutex::default(),
         }
     }
 
@@ -183,26 +194,26 @@ impl Shared {
     }
 
     /// Collects the event loop's metrics and adds the admin port's own.
-    pub fn metrics(&self) -> Result<Metrics, Unanswered> {
+    pub fn metrics(&self) -> Result<MetricReadings, QueryError> {
         let mut metrics = collect::all(&self.queries)?;
         let counts = lock(&self.counts);
         metrics
             .values
-            .extend(counts.events.iter().map(|(name, count)| (*name, Value::Int(*count))));
-        metrics.values.insert(Metric::restore_time, Value::of(&counts.restore_ms));
+            .extend(counts.events.iter().map(|(name, count)| (*name, MetricValue::Int(*count))));
+        metrics.values.insert(Metric::restore_time, MetricValue::summary(&counts.restore_ms));
         Ok(metrics)
     }
 
     /// Returns zk-agent's subdirectories of `dataDir` and `dataLogDir`.
-    pub fn own_dirs(&self) -> Result<(PathBuf, PathBuf), Unanswered> {
+    pub fn storage_dirs(&self) -> Result<(PathBuf, PathBuf), QueryError> {
         self.queries
             .ask(|view| (view.disk.dir().data().to_owned(), view.disk.dir().logs().to_owned()))
     }
 
     /// Returns the zxid, modification time (in Unix seconds) and size of the newest snapshot on
     /// disk.
-    pub fn newest_snapshot(&self) -> Result<Option<(Zxid, i64, u64)>, Unanswered> {
-        let snapshots = list_snapshots(&self.own_dirs()?.0).unwrap_or_default();
+    pub fn newest_snapshot(&self) -> Result<Option<(Zxid, i64, u64)>, QueryError> {
+        let snapshots = list_snapshots(&self.storage_dirs()?.0).unwrap_or_default();
         Ok(snapshots.into_iter().max().and_then(|(zxid, path)| {
             let metadata = path.metadata().ok()?;
             let modified_s = metadata.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs();

@@ -5,24 +5,24 @@ use std::collections::BTreeMap;
 
 use zk_core::histogram::Histogram;
 
-use super::access::Caller;
-use super::rights::Rights;
-use super::shared::{Outcome, Shared};
+use super::access::AdminCaller;
+use super::rights::AccessRights;
+use super::shared::{AdminState, HandlerResult};
 use crate::admin::four_letter::version;
 use crate::admin::health;
-use crate::admin::http::{Request, Response};
+use crate::admin::http::{HttpRequest, HttpResponse};
 use crate::admin::queries::lock;
-use crate::admin::view::View;
+use crate::admin::view::ServerView;
 use crate::json::{Json, object};
-use crate::metrics::meters::hot_keys::{Hit, hottest};
-use crate::metrics::readings::{Value, mode};
+use crate::metrics::meters::hot_keys::{KeyCounts, hottest};
+use crate::metrics::readings::{MetricValue, mode_name};
 use crate::service::{logging, memory};
 use crate::sys::process;
 
 /// The maximum number of entries in each list returned by `/api/top`.
 const TOP_MAX: usize = 100;
 
-pub fn status(shared: &Shared) -> Outcome<Json> {
+pub fn status(shared: &AdminState) -> HandlerResult<Json> {
     let (fields, times, now, data_warnings) = shared.queries.ask(|view| {
         let meters = &*view.meters;
         let histograms: [(_, &Histogram); 4] = [
@@ -31,16 +31,17 @@ pub fn status(shared: &Shared) -> Outcome<Json> {
             ("sync", &meters.sync_us),
             ("turn", &meters.turn_us),
         ];
-        let times = BTreeMap::from(histograms.map(|(name, times)| (name, Value::of(times))));
+        let times =
+            BTreeMap::from(histograms.map(|(name, times)| (name, MetricValue::summary(times))));
         let mut data_warnings = view.warnings();
         data_warnings.extend(view.core.trouble().map(|(_, reason)| reason));
         (event_loop_status(view), times, view.now, data_warnings)
     })?;
 
-    let mut window = lock(&shared.glances);
+    let mut window = lock(&shared.console_window);
     window.advance(&times, now.mono_ms);
     let latencies = times.iter().map(|(name, value)| {
-        let Value::Summary(distributions, _) = value else { return (name, None) };
+        let MetricValue::Summary(distributions, _) = value else { return (name, None) };
         let recent = window.recent(name, "", &distributions[0].1);
         let ms = |quantile| recent.quantile(quantile).map(|us| us / 1000.0);
         (name, ms(0.5).map(|median| object! { "p50": median, "p99": ms(0.99), "p999": ms(0.999) }))
@@ -54,7 +55,7 @@ pub fn status(shared: &Shared) -> Outcome<Json> {
     {
         warnings.push(format!("MEMORY {percent} % of the limit"));
     }
-    warnings.extend(shared.secured.warning(now));
+    warnings.extend(shared.tls_metrics.warning(now));
     warnings.extend(data_warnings);
 
     Ok(fields.and(object! {
@@ -68,23 +69,23 @@ pub fn status(shared: &Shared) -> Outcome<Json> {
     }))
 }
 
-fn event_loop_status(view: &mut View<'_>) -> Json {
+fn event_loop_status(view: &mut ServerView<'_>) -> Json {
     let status = view.core.status();
     let writes = view.core.measures().counts.writes;
     let info = view.info.ensemble.as_ref();
     let counters = &view.clients.counters;
-    let checks = health::of_view(view).into_iter().map(|check| {
+    let checks = health::run_checks(view).into_iter().map(|check| {
         object! { "name": check.name, "ok": check.failure.is_none(), "reason": check.failure }
     });
-    let leader_id = if view.serves() {
+    let leader_id = if view.is_serving() {
         view.core.overview().and_then(|overview| overview.leader)
     } else {
         None
     };
 
     object! {
-        "id": info.map_or(0, |info| info.me),
-        "mode": mode(&view.core.role()),
+        "id": info.map_or(0, |info| info.my_id),
+        "mode": mode_name(&view.core.role()),
         "zxid": Json::hex(status.zxid.0),
         "epoch": info.map_or(0, |info| info.epoch),
         "leader_id": leader_id,
@@ -108,24 +109,25 @@ fn event_loop_status(view: &mut View<'_>) -> Json {
 }
 
 /// Returns `paths` with `None` in place of each path that is empty or hidden from the caller.
-pub fn visible(
-    shared: &Shared,
-    rights: &Rights,
+pub fn visible_paths(
+    shared: &AdminState,
+    rights: &AccessRights,
     paths: Vec<String>,
-) -> Outcome<Vec<Option<String>>> {
+) -> HandlerResult<Vec<Option<String>>> {
     let mut shown = Vec::new();
     let rights = rights.clone();
-    let next_batch = move |mut rest: std::vec::IntoIter<String>, view: &mut View<'_>| {
-        let show =
-            |path: String| rights.show(view.core.tree(), &path).filter(|path| !path.is_empty());
+    let next_batch = move |mut rest: std::vec::IntoIter<String>, view: &mut ServerView<'_>| {
+        let show = |path: String| {
+            rights.visible_path(view.core.tree(), &path).filter(|path| !path.is_empty())
+        };
         let batch: Vec<_> = rest.by_ref().take(64).map(show).collect();
         (batch, Some(rest).filter(|rest| rest.len() > 0))
     };
-    shared.queries.in_pieces(paths.into_iter(), next_batch, |batch| shown.extend(batch))?;
+    shared.queries.ask_in_batches(paths.into_iter(), next_batch, |batch| shown.extend(batch))?;
     Ok(shown)
 }
 
-pub fn slow(shared: &Shared, caller: &Caller) -> Outcome<Json> {
+pub fn slow(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
     let (requests, total) = shared.queries.ask(|view| {
         let slow = &view.meters.slow;
         (
@@ -133,7 +135,7 @@ pub fn slow(shared: &Shared, caller: &Caller) -> Outcome<Json> {
             slow.reads + view.core.measures().slow_writes,
         )
     })?;
-    let paths = visible(
+    let paths = visible_paths(
         shared,
         &caller.rights,
         requests.iter().map(|request| request.path.clone()).collect(),
@@ -154,13 +156,13 @@ pub fn slow(shared: &Shared, caller: &Caller) -> Outcome<Json> {
     Ok(object! { "threshold_ms": threshold_ms, "total": total, "requests": Json::list(rows) })
 }
 
-pub fn top(shared: &Shared, caller: &Caller) -> Outcome<Json> {
+pub fn top(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
     let ([paths, subtrees], clients, hosts, window_ms) = shared.queries.ask(|view| {
         let traffic = &view.meters.traffic;
         (
-            [traffic.paths.copy(), traffic.subtrees.copy()],
-            traffic.clients.copy(),
-            traffic.hosts.copy(),
+            [traffic.paths.entries(), traffic.subtrees.entries()],
+            traffic.clients.entries(),
+            traffic.hosts.entries(),
             traffic.window_ms(view.now.mono_ms),
         )
     })?;
@@ -169,20 +171,23 @@ pub fn top(shared: &Shared, caller: &Caller) -> Outcome<Json> {
         let rate = |count: u64| (count as f64 * 1e5 / window_ms as f64).round() / 100.0;
         object! { "reads_per_s": rate(reads), "writes_per_s": rate(writes) }
     };
-    let by_path = |hits: Vec<Hit<String>>| -> Outcome<Json> {
+    let by_path = |hits: Vec<KeyCounts<String>>| -> HandlerResult<Json> {
         let hits = hottest(hits, TOP_MAX);
-        let shown =
-            visible(shared, &caller.rights, hits.iter().map(|hit| hit.key.clone()).collect())?;
+        let shown = visible_paths(
+            shared,
+            &caller.rights,
+            hits.iter().map(|hit| hit.key.clone()).collect(),
+        )?;
         let rows = hits.iter().zip(shown);
         Ok(Json::list(
             rows.map(|(hit, path)| object! { "path": path }.and(rates(hit.reads, hit.writes))),
         ))
     };
-    let hosts = hottest(hosts, TOP_MAX).into_iter().map(|Hit { key, reads, writes }| {
+    let hosts = hottest(hosts, TOP_MAX).into_iter().map(|KeyCounts { key, reads, writes }| {
         object! { "host": key.map(|host| host.to_string()) }.and(rates(reads, writes))
     });
     let clients = hottest(clients, TOP_MAX).into_iter().map(
-        |Hit { key: (session, address), reads, writes }| {
+        |KeyCounts { key: (session, address), reads, writes }| {
             let address = address.map(|address| address.to_string());
             object! { "session": Json::hex(session), "address": address }.and(rates(reads, writes))
         },
@@ -201,14 +206,14 @@ fn level_name() -> String {
     log::max_level().as_str().to_ascii_lowercase()
 }
 
-pub fn set_log_level(caller: &Caller, request: &Request) -> Outcome<Json> {
-    let argument = request.argument("level").unwrap_or("");
+pub fn set_log_level(caller: &AdminCaller, request: &HttpRequest) -> HandlerResult<Json> {
+    let argument = request.query_param("level").unwrap_or("");
     let remedy = "use off, error, warn, info, debug or trace";
-    let level = argument
-        .parse()
-        .map_err(|_| Response::error(400, format!("level={argument}: no such level; {remedy}")))?;
+    let level = argument.parse().map_err(|_| {
+        HttpResponse::error(400, format!("level={argument}: no such level; {remedy}"))
+    })?;
     if std::env::var_os("RUST_LOG").is_some() {
-        return Err(Response::error(
+        return Err(HttpResponse::error(
             409,
             "RUST_LOG overrides the log level; restart the server without that variable",
         ));

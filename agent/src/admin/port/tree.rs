@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use zk_core::session::auth::user_of;
+use zk_core::session::auth::user_name;
 use zk_core::tree::znode::ROOT;
-use zk_core::tree::{DataTree, Kind};
+use zk_core::tree::{DataTree, ZnodeKind};
 use zk_wire::{Acl, path, perms};
 
-use super::access::Caller;
-use super::lists::{ITEMS_PER_PIECE, SLOTS_PER_PIECE};
-use super::rights::Rights;
-use super::shared::{Outcome, Shared};
-use super::status::visible;
+use super::access::AdminCaller;
+use super::lists::{ITEMS_PER_BATCH, SLOTS_PER_BATCH};
+use super::rights::AccessRights;
+use super::shared::{AdminState, HandlerResult};
+use super::status::visible_paths;
 use crate::admin::collect;
-use crate::admin::http::{Request, Response};
-use crate::admin::view::View;
+use crate::admin::http::{HttpRequest, HttpResponse};
+use crate::admin::view::ServerView;
 use crate::json::{Json, object};
 
 /// The maximum number of entries in one response.
@@ -31,56 +31,61 @@ const CHILDREN_PER_BATCH: u32 = 512;
 const UNRESERVED_NAME_BYTES_MAX: usize = 256;
 
 /// Parses and validates the `limit` query parameter.
-pub fn limit(request: &Request) -> Outcome<usize> {
-    match request.number("limit", 200) {
+pub fn limit_param(request: &HttpRequest) -> HandlerResult<usize> {
+    match request.numeric_param("limit", 200) {
         Ok(limit @ 1..=LIMIT_MAX) => Ok(limit),
-        _ => Err(Response::error(400, format!("limit must be a number from 1 to {LIMIT_MAX}"))),
+        _ => Err(HttpResponse::error(400, format!("limit must be a number from 1 to {LIMIT_MAX}"))),
     }
 }
 
 /// Returns the validated `path` query parameter.
-pub fn path_of(request: &Request) -> Outcome<String> {
-    let argument = request.argument("path").unwrap_or("");
+pub fn path_param(request: &HttpRequest) -> HandlerResult<String> {
+    let argument = request.query_param("path").unwrap_or("");
     path::check(argument)
-        .map_err(|error| Response::error(400, format!("path={argument:?}: {error}")))?;
+        .map_err(|error| HttpResponse::error(400, format!("path={argument:?}: {error}")))?;
     Ok(argument.to_owned())
 }
 
 /// Looks up the znode at `path`, and checks that the caller may see and read it.
-fn find_readable(tree: &DataTree, rights: &Rights, path: &str) -> Outcome<u32> {
-    if !rights.see(tree, path) {
-        return Err(Response::error(
+fn find_readable(tree: &DataTree, rights: &AccessRights, path: &str) -> HandlerResult<u32> {
+    if !rights.may_see(tree, path) {
+        return Err(HttpResponse::error(
             403,
             format!("no permission to list an ancestor of {path}; log in"),
         ));
     }
     match tree.find(path) {
-        None => Err(Response::error(404, format!("there is no znode {path}"))),
-        Some(number) if rights.permit(tree, number, perms::READ) => Ok(number),
-        Some(_) => {
-            Err(Response::error(403, format!("the ACL of {path} does not let you read it; log in")))
-        }
+        None => Err(HttpResponse::error(404, format!("there is no znode {path}"))),
+        Some(number) if rights.permits(tree, number, perms::READ) => Ok(number),
+        Some(_) => Err(HttpResponse::error(
+            403,
+            format!("the ACL of {path} does not let you read it; log in"),
+        )),
     }
 }
 
-pub fn znode(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
-    let path = path_of(request)?;
+pub fn znode(
+    shared: &AdminState,
+    caller: &AdminCaller,
+    request: &HttpRequest,
+) -> HandlerResult<Json> {
+    let path = path_param(request)?;
     let rights = caller.rights.clone();
     let (path, kind, stat, data, acl) = shared.queries.ask(move |view| {
         let tree = view.core.tree();
         let number = find_readable(tree, &rights, &path)?;
         let data = tree.data(number).map(<[u8]>::to_vec);
         let acl = tree.acls.list(tree.node(number).acl).to_vec();
-        Outcome::Ok((path, tree.kind(number), tree.stat(number), data, acl))
+        HandlerResult::Ok((path, tree.kind(number), tree.stat(number), data, acl))
     })??;
 
     Ok(object! {
         "path": path,
         "kind": match kind {
-            Kind::Persistent => "persistent",
-            Kind::Ephemeral(_) => "ephemeral",
-            Kind::Container => "container",
-            Kind::Ttl(_) => "ttl",
+            ZnodeKind::Persistent => "persistent",
+            ZnodeKind::Ephemeral(_) => "ephemeral",
+            ZnodeKind::Container => "container",
+            ZnodeKind::Ttl(_) => "ttl",
         },
         "stat": object! {
             "czxid": Json::hex(stat.czxid),
@@ -103,7 +108,7 @@ pub fn znode(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Jso
 /// Converts an ACL entry to JSON, with any password hash masked.
 fn acl_entry(acl: &Acl) -> Json {
     let id = if acl.id.scheme() == "digest" {
-        format!("{}:x", user_of(&acl.id))
+        format!("{}:x", user_name(&acl.id))
     } else {
         acl.id.id().to_owned()
     };
@@ -120,11 +125,15 @@ fn contains_ignore_case(name: &str, text: &str) -> bool {
 /// flag.
 type ChildEntry = (String, Option<(u32, usize, bool)>);
 
-pub fn children(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
-    let path = Arc::<str>::from(path_of(request)?);
+pub fn children(
+    shared: &AdminState,
+    caller: &AdminCaller,
+    request: &HttpRequest,
+) -> HandlerResult<Json> {
+    let path = Arc::<str>::from(path_param(request)?);
     let rights = caller.rights.clone();
-    let limit = limit(request)?;
-    let next_batch = move |first: u32, view: &mut View<'_>| {
+    let limit = limit_param(request)?;
+    let next_batch = move |first: u32, view: &mut ServerView<'_>| {
         let tree = view.core.tree();
         match find_readable(tree, &rights, &path) {
             Ok(parent) => {
@@ -135,12 +144,12 @@ pub fn children(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<
         }
     };
 
-    let [after, filter] = ["after", "filter"].map(|name| request.argument(name).unwrap_or(""));
+    let [after, filter] = ["after", "filter"].map(|name| request.query_param(name).unwrap_or(""));
     let mut total = 0usize;
     let mut matched = 0usize;
     let mut page = BTreeMap::new();
     let mut refused = None;
-    shared.queries.in_pieces(0, next_batch, |result| {
+    shared.queries.ask_in_batches(0, next_batch, |result| {
         let batch = match result {
             Ok(batch) => batch,
             Err(refusal) => {
@@ -180,47 +189,51 @@ pub fn children(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<
 /// Returns a batch of children starting at slot `first`, and the slot at which to continue.
 fn children_from(
     tree: &DataTree,
-    rights: &Rights,
+    rights: &AccessRights,
     parent: u32,
     first: u32,
 ) -> (Vec<ChildEntry>, Option<u32>) {
     let child = |number: u32| {
         let node = tree.node(number);
-        let is_ephemeral = matches!(tree.kind(number), Kind::Ephemeral(_));
+        let is_ephemeral = matches!(tree.kind(number), ZnodeKind::Ephemeral(_));
         let name = tree.name(number);
         let info = (node.children, node.data_bytes(), is_ephemeral);
-        let fits = name.len() <= UNRESERVED_NAME_BYTES_MAX || rights.book(1, name.len());
-        fits.then(|| (name.to_owned(), rights.permit(tree, number, perms::READ).then_some(info)))
+        let fits = name.len() <= UNRESERVED_NAME_BYTES_MAX || rights.reserve(1, name.len());
+        fits.then(|| (name.to_owned(), rights.permits(tree, number, perms::READ).then_some(info)))
     };
     if first == 0 && tree.node(parent).children <= CHILDREN_PER_BATCH {
         return (tree.children(parent).filter_map(child).collect(), None);
     }
 
-    let (numbers, next) = tree.in_slots(first, SLOTS_PER_PIECE);
+    let (numbers, next) = tree.in_slots(first, SLOTS_PER_BATCH);
     let mut numbers =
         numbers.filter(|number| *number != ROOT && tree.node(*number).parent == parent);
     let batch = numbers.by_ref().take(CHILDREN_PER_BATCH as usize).filter_map(child).collect();
     (batch, numbers.next().or(next))
 }
 
-pub fn search(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
-    let text = Arc::<str>::from(request.argument("text").unwrap_or(""));
-    let limit = limit(request)?;
+pub fn search(
+    shared: &AdminState,
+    caller: &AdminCaller,
+    request: &HttpRequest,
+) -> HandlerResult<Json> {
+    let text = Arc::<str>::from(request.query_param("text").unwrap_or(""));
+    let limit = limit_param(request)?;
     if text.is_empty() {
-        return Err(Response::error(
+        return Err(HttpResponse::error(
             400,
             "the text parameter is missing; specify part of a znode name",
         ));
     }
 
     let rights = caller.rights.clone();
-    let next_batch = move |(first, wanted): (u32, usize), view: &mut View<'_>| {
+    let next_batch = move |(first, wanted): (u32, usize), view: &mut ServerView<'_>| {
         let tree = view.core.tree();
-        let (numbers, next) = tree.in_slots(first, SLOTS_PER_PIECE);
+        let (numbers, next) = tree.in_slots(first, SLOTS_PER_BATCH);
         let mut numbers = numbers
             .filter(|number| *number != ROOT && contains_ignore_case(tree.name(*number), &text));
-        let shown = numbers.by_ref().filter_map(|number| rights.show_znode(tree, number));
-        let batch: Vec<String> = shown.take(wanted.min(ITEMS_PER_PIECE)).collect();
+        let shown = numbers.by_ref().filter_map(|number| rights.visible_znode_path(tree, number));
+        let batch: Vec<String> = shown.take(wanted.min(ITEMS_PER_BATCH)).collect();
         let remaining = wanted - batch.len();
         if remaining == 0 {
             return (batch, None);
@@ -229,17 +242,20 @@ pub fn search(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Js
     };
 
     let mut paths = Vec::new();
-    shared.queries.in_pieces((0, limit + 1), next_batch, |batch| paths.extend(batch))?;
+    shared.queries.ask_in_batches((0, limit + 1), next_batch, |batch| paths.extend(batch))?;
     let complete = paths.len() <= limit;
     paths.truncate(limit);
     paths.sort();
     Ok(object! { "paths": Json::list(paths), "complete": complete })
 }
 
-pub fn quotas(shared: &Shared, caller: &Caller) -> Outcome<Json> {
+pub fn quotas(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
     let quotas = collect::quotas(&shared.queries)?;
-    let paths =
-        visible(shared, &caller.rights, quotas.iter().map(|quota| quota.0.clone()).collect())?;
+    let paths = visible_paths(
+        shared,
+        &caller.rights,
+        quotas.iter().map(|quota| quota.0.clone()).collect(),
+    )?;
     let rows = quotas.iter().zip(paths).filter_map(|((_, limits, usage), path)| {
         let limit = |key: &str| Some(limits.get(key)).filter(|limit| *limit >= 0);
         Some(object! {

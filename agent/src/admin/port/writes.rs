@@ -10,21 +10,21 @@ use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
 use zk_core::Replica;
-use zk_core::audit::Audit;
+use zk_core::audit::AuditEntry;
 use zk_wire::connect::ConnectRequest;
 use zk_wire::header::{ReplyHeader, RequestHeader, xid};
 use zk_wire::request::{encode_auth, encode_create, encode_path_int, encode_set_data};
 use zk_wire::tool_output::NO_SESSION;
 use zk_wire::{Acl, Code, Op, Reader, frame, path};
 
-use super::access::Caller;
-use super::origin::Origin;
-use super::sessions::id_of;
-use super::shared::{Outcome, Shared};
-use super::tree::path_of;
-use crate::admin::http::body::Body;
-use crate::admin::http::{Link, Request, Response};
-use crate::admin::view::{CallerIdentity, Order};
+use super::access::AdminCaller;
+use super::origin::CallerOrigin;
+use super::sessions::session_id_param;
+use super::shared::{AdminState, HandlerResult};
+use super::tree::path_param;
+use crate::admin::http::body::RequestBody;
+use crate::admin::http::{HttpConnection, HttpRequest, HttpResponse};
+use crate::admin::view::{AdminAction, CallerIdentity};
 use crate::json::{Json, object};
 use crate::service::audit::AuditLog;
 
@@ -40,30 +40,31 @@ const NO_QUORUM: &str = "this server has no quorum, so it cannot make changes";
 
 /// Performs the write selected by `name`, which is `create`, `set` or `delete`.
 pub fn change(
-    shared: &Shared,
-    caller: &Caller,
+    shared: &AdminState,
+    caller: &AdminCaller,
     name: &str,
-    request: &Request,
-    body: &mut Body<'_, Link>,
-) -> Outcome<Json> {
+    request: &HttpRequest,
+    body: &mut RequestBody<'_, HttpConnection>,
+) -> HandlerResult<Json> {
     if !shared.settings.console_writes {
-        return Err(Response::error(
+        return Err(HttpResponse::error(
             403,
             "the console is read-only; set admin.console.writes=true",
         ));
     }
 
-    let version = request.number("version", -1).map_err(|reason| Response::error(400, reason))?;
-    let path = path_of(request)?;
+    let version =
+        request.numeric_param("version", -1).map_err(|reason| HttpResponse::error(400, reason))?;
+    let path = path_param(request)?;
     let mut data = Vec::new();
     let mut record = Vec::new();
     let bytes_max = shared.config.request_bytes_max.min(1 << 20).saturating_sub(path.len() + 64);
     body.copy_to(&mut data, bytes_max as u64).map_err(|error| match error.kind() {
-        io::ErrorKind::FileTooLarge => Response::error(
+        io::ErrorKind::FileTooLarge => HttpResponse::error(
             413,
             format!("the data exceeds {bytes_max} bytes; use a ZooKeeper client"),
         ),
-        _ => Response::error(400, format!("cannot read the request body: {error}")),
+        _ => HttpResponse::error(400, format!("cannot read the request body: {error}")),
     })?;
 
     let op = match name {
@@ -81,7 +82,7 @@ pub fn change(
 
     let code =
         run_in_session(&mut connect(shared, caller)?, caller, op, &record).map_err(|error| {
-            Response::error(
+            HttpResponse::error(
                 503,
                 format!("the server did not answer ({error}); check whether the change was made"),
             )
@@ -97,12 +98,16 @@ pub fn change(
         Code::NOT_EMPTY => (409, "the znode has children; delete them first".to_owned()),
         other => (409, format!("the server rejected the request: {other}")),
     };
-    Err(Response::error(status, format!("{path}: {reason}")))
+    Err(HttpResponse::error(status, format!("{path}: {reason}")))
 }
 
 /// Ends a session through any member, and records the caller and the result in the audit log.
-pub fn end_session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
-    let id = id_of(request)?;
+pub fn end_session(
+    shared: &AdminState,
+    caller: &AdminCaller,
+    request: &HttpRequest,
+) -> HandlerResult<Json> {
+    let id = session_id_param(request)?;
     let caller_ip = caller.origin.address.ip();
     let outcome = end_and_wait(shared, id);
     if shared.config.audit {
@@ -111,7 +116,7 @@ pub fn end_session(shared: &Shared, caller: &Caller, request: &Request) -> Outco
             // The digest identity of the same login would repeat the name.
             ids.retain(|id| id.scheme() != "digest");
         }
-        AuditLog::new(true).change(&Audit::end_session(id, &ids, caller_ip, outcome.is_ok()));
+        AuditLog::new(true).change(&AuditEntry::end_session(id, &ids, caller_ip, outcome.is_ok()));
     }
     outcome?;
 
@@ -122,32 +127,33 @@ pub fn end_session(shared: &Shared, caller: &Caller, request: &Request) -> Outco
 }
 
 /// Requests that a session be closed, and waits until this server has applied the change.
-fn end_and_wait(shared: &Shared, id: i64) -> Outcome<()> {
+fn end_and_wait(shared: &AdminState, id: i64) -> HandlerResult<()> {
     let exists = move |core: &Replica| {
         core.knows_session(id)
             || core.sessions_from(true, id).next().is_some_and(|session| session.id == id)
     };
-    let (serves, is_known) = shared.queries.ask(move |view| (view.serves(), exists(view.core)))?;
+    let (serves, is_known) =
+        shared.queries.ask(move |view| (view.is_serving(), exists(view.core)))?;
     if !serves {
-        return Err(Response::error(503, NO_QUORUM));
+        return Err(HttpResponse::error(503, NO_QUORUM));
     }
     if !is_known {
         let reason =
             format!("{NO_SESSION} {id:#x}; it has ended, or is a local session of another member");
-        return Err(Response::error(404, reason));
+        return Err(HttpResponse::error(404, reason));
     }
 
     let started = Instant::now();
     let mut next_attempt = started;
-    while shared.queries.ask(move |view| !view.serves() || exists(view.core))? {
+    while shared.queries.ask(move |view| !view.is_serving() || exists(view.core))? {
         if started.elapsed() > REPLY_TIMEOUT {
             let reason =
                 format!("session {id:#x} may still exist; check `zkctl health` and try again");
-            return Err(Response::error(503, reason));
+            return Err(HttpResponse::error(503, reason));
         }
         if Instant::now() >= next_attempt {
             next_attempt += END_RETRY_INTERVAL;
-            shared.queries.ask(move |view| view.order = Some(Order::EndSession(id)))?;
+            shared.queries.ask(move |view| view.action = Some(AdminAction::EndSession(id)))?;
         }
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -166,43 +172,45 @@ fn connect_request() -> ConnectRequest<'static> {
 }
 
 /// Returns the ACL of the parent of `path`, which is also used for the new znode.
-fn parent_acl(shared: &Shared, path: &str) -> Outcome<Vec<Acl>> {
+fn parent_acl(shared: &AdminState, path: &str) -> HandlerResult<Vec<Acl>> {
     let parent = path::parent(path).filter(|parent| !parent.is_empty()).unwrap_or("/").to_owned();
     let acl = shared.queries.ask(move |view| {
         let tree = view.core.tree();
         tree.find(&parent).map(|number| tree.acls.list(tree.node(number).acl).to_vec())
     })?;
     match acl {
-        None => Err(Response::error(404, format!("{path}: its parent does not exist"))),
+        None => Err(HttpResponse::error(404, format!("{path}: its parent does not exist"))),
         Some(acl) => Ok(if acl.is_empty() { Acl::open() } else { acl }),
     }
 }
 
 /// Opens an internal client connection with the caller's identity.
-fn connect(shared: &Shared, caller: &Caller) -> Outcome<UnixStream> {
+fn connect(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<UnixStream> {
     let session_error =
-        |error: io::Error| Response::error(503, format!("cannot open a session: {error}"));
+        |error: io::Error| HttpResponse::error(503, format!("cannot open a session: {error}"));
     let (client_end, server_end) = UnixStream::pair().map_err(session_error)?;
     server_end.set_nonblocking(true).map_err(session_error)?;
     client_end.set_read_timeout(Some(REPLY_TIMEOUT)).map_err(session_error)?;
     client_end.set_write_timeout(Some(REPLY_TIMEOUT)).map_err(session_error)?;
 
     let server_end = mio::net::TcpStream::from_std(OwnedFd::from(server_end).into());
-    let Origin { address, certificate, is_socket, .. } = caller.origin.clone();
+    let CallerOrigin { address, certificate, is_socket, .. } = caller.origin.clone();
     let sasl_user = caller.sasl_user().map(str::to_owned);
-    let order =
-        Order::Admit(server_end, CallerIdentity { address, certificate, sasl_user, is_socket });
+    let order = AdminAction::AdmitClient(
+        server_end,
+        CallerIdentity { address, certificate, sasl_user, is_socket },
+    );
     let is_serving = shared.queries.ask(|view| {
-        view.order = Some(order);
-        view.serves()
+        view.action = Some(order);
+        view.is_serving()
     })?;
-    if is_serving { Ok(client_end) } else { Err(Response::error(503, NO_QUORUM)) }
+    if is_serving { Ok(client_end) } else { Err(HttpResponse::error(503, NO_QUORUM)) }
 }
 
 /// Opens a session, sends one request and closes the session. Returns the request's result code.
 fn run_in_session(
     socket: &mut UnixStream,
-    caller: &Caller,
+    caller: &AdminCaller,
     op: Op,
     record: &[u8],
 ) -> io::Result<Code> {
@@ -218,7 +226,7 @@ fn run_in_session(
     };
 
     if let Some(login) = &caller.login
-        && caller.rights.holds("digest")
+        && caller.rights.has_scheme("digest")
     {
         let mut packet = Vec::new();
         encode_auth(&mut packet, "digest", login.as_bytes());

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use zk_config::client::ClientEndpoints;
 use zk_config::membership::{DynamicSearch, stored_id};
-use zk_config::source::Source;
+use zk_config::source::SettingsSource;
 use zk_config::{ServerConfig, names};
 
-use super::Variables;
-use crate::settings::keys::{self, Decides};
+use super::EnvVariables;
+use crate::settings::keys::{self, CriticalArea};
 
 /// A configuration file, and the Java options that the server itself reads.
 pub struct AppliedSettings {
@@ -17,13 +17,13 @@ pub struct AppliedSettings {
 
 impl AppliedSettings {
     /// Returns `None` for a file that the server will refuse at startup.
-    pub fn of(text: &[u8], variables: &Variables) -> Option<AppliedSettings> {
+    pub fn of(text: &[u8], variables: &EnvVariables) -> Option<AppliedSettings> {
         Some(AppliedSettings { config: ServerConfig::parse(&java_options(variables), text).ok()? })
     }
 
     /// Returns `None` for a file that is unreadable, or that the server will refuse at startup.
-    pub fn read(file: &Path, variables: &Variables) -> Option<AppliedSettings> {
-        let source = Source { file: Some(file.to_owned()), ..java_options(variables) };
+    pub fn read(file: &Path, variables: &EnvVariables) -> Option<AppliedSettings> {
+        let source = SettingsSource { file: Some(file.to_owned()), ..java_options(variables) };
         Some(AppliedSettings { config: ServerConfig::read(&source).ok()? })
     }
 
@@ -56,7 +56,7 @@ impl AppliedSettings {
     /// Returns whether `key=value` enables a security feature whose key is missing here.
     pub fn lacks(&self, key: &str, value: &str) -> bool {
         let Some(row) = keys::find(key) else { return false };
-        row.decides == Some(Decides::Access)
+        row.decides == Some(CriticalArea::Access)
             && keys::is_essential(key, value)
             && !keys::tunes_disabled_feature(key, |key| self.value(key))
             && self.value(key).is_none()
@@ -81,11 +81,11 @@ impl AppliedSettings {
     }
 }
 
-fn java_options(variables: &Variables) -> Source {
+fn java_options(variables: &EnvVariables) -> SettingsSource {
     let variable = |name: &str| variables.get(name).cloned().unwrap_or_default();
-    Source {
+    SettingsSource {
         overrides: keys::options(variable),
         shared_options: keys::shared_options(variable),
-        ..Source::default()
+        ..SettingsSource::default()
     }
 }

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use zk_config::stored_data::{DirectoryRole, StoredData};
 
-use super::images::Asked;
-use super::refused;
+use super::images::RequestedSettings;
 use super::secure::value;
+use super::variable_error;
 use super::volumes::{LAYOUTS, MountedVolumes, has_variable, variable_suffix};
 use crate::settings::paths;
 
@@ -17,7 +17,7 @@ use crate::settings::paths;
 ///
 /// # Errors
 /// Fails if a path is malformed, or if the server would start empty although data exists elsewhere.
-pub fn choose(requested: &mut Asked) -> Result<[PathBuf; 2], String> {
+pub fn choose(requested: &mut RequestedSettings) -> Result<[PathBuf; 2], String> {
     let data = choose_one(requested, DirectoryRole::Data, "/data")?;
     let log = choose_one(requested, DirectoryRole::Log, "/datalog")?;
     let [data, log] = match MountedVolumes::find() {
@@ -32,7 +32,7 @@ pub fn choose(requested: &mut Asked) -> Result<[PathBuf; 2], String> {
 
 /// Chooses one directory from the variables that can set it.
 pub fn choose_one(
-    requested: &mut Asked,
+    requested: &mut RequestedSettings,
     role: DirectoryRole,
     default: &str,
 ) -> Result<PathBuf, String> {
@@ -50,9 +50,9 @@ pub fn choose_one(
                 let reason = format!("${official} is {own}");
                 if stored(&own) == StoredData::None && stored(&other) != StoredData::None {
                     let reason = format!("it holds data, but {reason}");
-                    return Err(refused(&confluent, &other, &reason, "remove one of them"));
+                    return Err(variable_error(&confluent, &other, &reason, "remove one of them"));
                 }
-                requested.remark(&confluent, &reason);
+                requested.warn_ignored(&confluent, &reason);
                 (format!("{official}_FILE"), own)
             }
             (_, Some(other)) => (confluent, other),
@@ -60,7 +60,7 @@ pub fn choose_one(
         };
 
     let chosen = if stored(&original) > stored(&named) {
-        requested.remark(
+        requested.warn_ignored(
             &variable,
             &format!("the data is in {original}; set ${official} to use another directory"),
         );
@@ -68,7 +68,7 @@ pub fn choose_one(
     } else {
         if stored(&original) == StoredData::ZkAgent && Path::new(&original) != Path::new(&named) {
             requested
-                .remarks
+                .warnings
                 .push(format!("${variable} selects {named}, but {original} holds data too"));
         }
         named
@@ -81,13 +81,13 @@ pub fn choose_one(
         .position(|setting| setting.key == key && stored(&chosen) > stored(&setting.value));
     if let Some(option) = hides_data.map(|index| requested.settings.remove(index)) {
         requested
-            .remarks
+            .warnings
             .push(format!("${}: {key} has no effect: the data is in {chosen}", option.variable));
     }
 
-    match paths::slip(&chosen) {
+    match paths::find_mistake(&chosen) {
         Some((reason, remedy)) if !Path::new(&chosen).exists() => {
-            Err(refused(&official, &chosen, reason, remedy))
+            Err(variable_error(&official, &chosen, reason, remedy))
         }
         _ => Ok(PathBuf::from(chosen)),
     }
@@ -103,5 +103,5 @@ pub fn check_other_volumes(data: &Path, others: &[&Path]) -> Result<(), String> 
     };
     let reason = format!("not set, but {} holds data", other.display());
     let remedy = "set it to that directory, and set $ZOO_DATA_LOG_DIR to the log directory";
-    Err(refused("ZOO_DATA_DIR", "", &reason, remedy))
+    Err(variable_error("ZOO_DATA_DIR", "", &reason, remedy))
 }

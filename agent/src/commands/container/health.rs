@@ -10,8 +10,8 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::applied::AppliedSettings;
-use super::images::Asked;
-use super::{GENERATED_FILE, Variables, conf_dir, directories};
+use super::images::RequestedSettings;
+use super::{EnvVariables, GENERATED_FILE, conf_dir, directories};
 
 const SOCKET: &str = "health.sock";
 
@@ -19,7 +19,7 @@ const SOCKET: &str = "health.sock";
 pub const RUNTIME_DIRECTORY: &str = "RUNTIME_DIRECTORY";
 
 /// Replaces this process with `zkctl health`. Returns only if that fails.
-pub fn execute_health_check(variables: &Variables) -> Error {
+pub fn execute_health_check(variables: &EnvVariables) -> Error {
     let target = target_options(variables).into_iter().flatten();
     let program = match env::current_exe() {
         Ok(program) => program,
@@ -32,7 +32,7 @@ pub fn execute_health_check(variables: &Variables) -> Error {
 }
 
 /// Returns the options that select the server, or `None` to leave the choice to zkctl.
-pub fn target_options(variables: &Variables) -> Option<[String; 2]> {
+pub fn target_options(variables: &EnvVariables) -> Option<[String; 2]> {
     if ["ZKCTL_SERVERS", "ZKCTL_CONTEXT", "ZKCTL_CONFIG"]
         .iter()
         .any(|name| variables.contains_key(*name))
@@ -54,12 +54,13 @@ pub fn target_options(variables: &Variables) -> Option<[String; 2]> {
     Some(["--servers".to_owned(), server])
 }
 
-fn config_file(variables: &Variables) -> Option<PathBuf> {
+fn config_file(variables: &EnvVariables) -> Option<PathBuf> {
     let mounted = conf_dir(variables).join("zoo.cfg");
     if mounted.is_file() {
         return Some(mounted);
     }
-    let [data, _] = directories::choose(&mut Asked::by(variables, &[]).ok()?).ok()?;
+    let [data, _] =
+        directories::choose(&mut RequestedSettings::from_variables(variables, &[]).ok()?).ok()?;
     Some(data.join(GENERATED_FILE))
 }
 
@@ -69,7 +70,7 @@ fn config_file(variables: &Variables) -> Option<PathBuf> {
 /// containers of a pod share it, and would gain access to the admin socket.
 pub fn fallback_runtime_directory(
     applied: &AppliedSettings,
-    variables: &Variables,
+    variables: &EnvVariables,
 ) -> Option<PathBuf> {
     if configured_runtime_directory(variables).is_some()
         || applied.client_endpoints()?.plain.is_some()
@@ -80,6 +81,6 @@ pub fn fallback_runtime_directory(
     Some(data.join("run"))
 }
 
-fn configured_runtime_directory(variables: &Variables) -> Option<PathBuf> {
+fn configured_runtime_directory(variables: &EnvVariables) -> Option<PathBuf> {
     env::split_paths(variables.get(RUNTIME_DIRECTORY).filter(|value| !value.is_empty())?).next()
 }

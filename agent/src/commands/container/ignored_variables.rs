@@ -8,15 +8,18 @@ use std::path::Path;
 use zk_config::names;
 
 use super::applied::AppliedSettings;
-use super::images::Asked;
-use super::{Setting, Variables, membership_file, refused, secure, servers, unknown_variables};
+use super::images::RequestedSettings;
+use super::{
+    EnvVariables, VariableSetting, membership_file, secure, servers, unknown_variables,
+    variable_error,
+};
 use crate::settings::keys;
 
 /// Checks the configuration that was generated from the variables.
 ///
 /// # Errors
 /// Fails if it lacks members, a directory or a security feature that a variable requests.
-pub fn check_written(text: &str, requested: &mut Asked) -> Result<(), String> {
+pub fn check_generated(text: &str, requested: &mut RequestedSettings) -> Result<(), String> {
     let Some(applied) = AppliedSettings::of(text.as_bytes(), &requested.variables) else {
         return Ok(());
     };
@@ -26,7 +29,7 @@ pub fn check_written(text: &str, requested: &mut Asked) -> Result<(), String> {
         && !applied.requires_login()
     {
         let remedy = format!("set ${}=yes and configure users, or unset it", secure::SASL);
-        return Err(refused(
+        return Err(variable_error(
             variable,
             "",
             "it forbids anonymous clients, but no login is required",
@@ -44,7 +47,7 @@ pub fn check_written(text: &str, requested: &mut Asked) -> Result<(), String> {
     if has_admin_port && applied.value("admin.serverAddress").is_none() {
         let hint = "the admin port listens only on 127.0.0.1; to reach it from outside the \
                     container, add admin.serverAddress=0.0.0.0 to $ZOO_CFG_EXTRA";
-        requested.remarks.push(hint.to_owned());
+        requested.warnings.push(hint.to_owned());
     }
 
     if let Some(ignored) =
@@ -52,7 +55,7 @@ pub fn check_written(text: &str, requested: &mut Asked) -> Result<(), String> {
     {
         let reason = format!("it sets {}, and has no effect without $ZOOKEEPER_*", ignored.key);
         let remedy = "move that option to $JVMFLAGS, or remove it";
-        return Err(refused(&ignored.variable, "", &reason, remedy));
+        return Err(variable_error(&ignored.variable, "", &reason, remedy));
     }
     Ok(())
 }
@@ -61,10 +64,15 @@ pub fn check_written(text: &str, requested: &mut Asked) -> Result<(), String> {
 ///
 /// # Errors
 /// Fails if the file lacks members or a security feature that a variable requests.
-pub fn check_mounted(applied: &AppliedSettings, variables: &Variables) -> Result<(), String> {
+pub fn check_mounted(applied: &AppliedSettings, variables: &EnvVariables) -> Result<(), String> {
     let refusal = |variable: &str, key: &str| {
         let reason = format!("a mounted zoo.cfg is used instead, and it has no {key}");
-        Err(refused(variable, "", &reason, "add that setting to the file, or unset the variable"))
+        Err(variable_error(
+            variable,
+            "",
+            &reason,
+            "add that setting to the file, or unset the variable",
+        ))
     };
     for (switch, keys) in secure::SWITCHED_KEYS {
         if secure::is_on(variables, switch)? && !applied.enables_any(keys) {
@@ -79,12 +87,12 @@ pub fn check_mounted(applied: &AppliedSettings, variables: &Variables) -> Result
         }
     }
 
-    let requested = Asked::by(variables, &[])?;
+    let requested = RequestedSettings::from_variables(variables, &[])?;
     unknown_variables::check(&requested, applied, true)?;
     let get = |name: &str| requested.variables.get(name).map_or("", |value| value.trim());
     let extra = get("ZOO_CFG_EXTRA").split_whitespace().filter_map(|entry| entry.split_once('='));
     let extra: Vec<_> =
-        extra.map(|(key, value)| Setting::new(key, value, "ZOO_CFG_EXTRA")).collect();
+        extra.map(|(key, value)| VariableSetting::new(key, value, "ZOO_CFG_EXTRA")).collect();
     let mut all = requested.settings.iter().chain(&requested.unused).chain(&extra);
     if let Some(ignored) = all.find(|setting| applied.lacks(&setting.key, &setting.value)) {
         return refusal(&ignored.variable, &ignored.key);
@@ -114,7 +122,7 @@ pub fn check_unused_file(
     }
     let name = file.display();
     let remedy = format!("to use it, set ZOO_CONF_DIR={}", directory.display());
-    let ignored = AppliedSettings::read(&file, &Variables::new()).and_then(|unused| {
+    let ignored = AppliedSettings::read(&file, &EnvVariables::new()).and_then(|unused| {
         if unused.is_ensemble() && !applied.is_ensemble() {
             return Some("server.N");
         }

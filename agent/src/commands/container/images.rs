@@ -8,9 +8,9 @@ use std::path::Path;
 
 use super::secure::{self, is_on, value};
 use super::variables::is_service_link;
-use super::{Setting, Variables, membership_file, refused, servers};
-use crate::settings::keys::{self, Decides, key_in};
-use crate::settings::unknown_keys::names_a_server;
+use super::{EnvVariables, VariableSetting, membership_file, servers, variable_error};
+use crate::settings::keys::{self, CriticalArea, key_from_option};
+use crate::settings::unknown_keys::is_member_address;
 
 const CONFLUENT_PREFIX: &str = "ZOOKEEPER_";
 const BITNAMI_PREFIX: &str = "ZOO_CFG_";
@@ -87,35 +87,41 @@ const DEFAULTS: [(&str, &str, &str); 5] = [
 
 /// The settings that the environment variables request.
 #[derive(Debug, Default)]
-pub struct Asked {
+pub struct RequestedSettings {
     /// All variables, with the members and the server ID under their `ZOO_` names.
-    pub variables: Variables,
-    pub settings: Vec<Setting>,
+    pub variables: EnvVariables,
+    pub settings: Vec<VariableSetting>,
     /// The Confluent Java options that are ignored because no other Confluent variable is set.
-    pub unused: Vec<Setting>,
+    pub unused: Vec<VariableSetting>,
     /// The names and values of the variables that have a known prefix but are not recognized.
     pub unknown: Vec<(String, String)>,
     /// The error for an invalid `ZOO_ENABLE_ADMIN_SERVER`. It is fatal only if the port would open.
     pub admin_switch_error: Option<String>,
     /// Settings that the server has rejected, which are left out.
-    rejected: Vec<Setting>,
+    rejected: Vec<VariableSetting>,
     /// Warnings for the operator.
-    pub remarks: Vec<String>,
+    pub warnings: Vec<String>,
     /// Whether a Confluent variable is in effect, which selects that image's defaults.
     pub is_confluent: bool,
 }
 
-impl Asked {
+impl RequestedSettings {
     /// Parses the variables, except those handled by the `secure` and `directories` modules, and
     /// skips the `rejected` settings.
     ///
     /// # Errors
     /// Fails if an essential variable is invalid or contradicts another variable.
-    pub fn by(given: &Variables, rejected: &[Setting]) -> Result<Asked, String> {
+    pub fn from_variables(
+        given: &EnvVariables,
+        rejected: &[VariableSetting],
+    ) -> Result<RequestedSettings, String> {
         let mut variables = given.clone();
         variables.retain(|name, value| !value.trim().is_empty() && !is_service_link(name, value));
-        let mut requested =
-            Asked { variables: variables.clone(), rejected: rejected.to_vec(), ..Asked::default() };
+        let mut requested = RequestedSettings {
+            variables: variables.clone(),
+            rejected: rejected.to_vec(),
+            ..RequestedSettings::default()
+        };
 
         for (name, key) in OFFICIAL_KEYS.into_iter().chain(BITNAMI_KEYS) {
             if let Some(value) = requested.optional_value(name) {
@@ -132,7 +138,7 @@ impl Asked {
                 Ok(is_on) => requested.set(key, if is_on { yes } else { no }, name)?,
                 Err(refusal) if key == RECONFIG => return Err(refusal),
                 Err(refusal) => {
-                    requested.remarks.push(format!("ignoring {refusal}"));
+                    requested.warnings.push(format!("ignoring {refusal}"));
                     if key == "admin.enableServer" {
                         requested.admin_switch_error = Some(refusal);
                     }
@@ -151,7 +157,7 @@ impl Asked {
         for (name, value) in
             variables.iter().filter(|(name, _)| has_image_prefix(name) && !is_dedicated(name))
         {
-            requested.take(name, value.trim())?;
+            requested.take_generic(name, value.trim())?;
         }
 
         // Java uses the last occurrence of an option, so process them in reverse order.
@@ -162,10 +168,14 @@ impl Asked {
                 requested.take_options(name, options);
             } else {
                 requested
-                    .remarks
+                    .warnings
                     .push(format!("${name} has no effect without ${CONFLUENT_PREFIX}*"));
-                for (option, value) in keys::defined(options) {
-                    requested.unused.push(Setting::new(key_in(option), value, name));
+                for (option, value) in keys::defined_properties(options) {
+                    requested.unused.push(VariableSetting::new(
+                        key_from_option(option),
+                        value,
+                        name,
+                    ));
                 }
             }
         }
@@ -189,21 +199,21 @@ impl Asked {
     }
 
     /// Warns that a variable is ignored.
-    pub fn remark(&mut self, variable: &str, reason: &str) {
-        self.remarks.push(format!("${variable} has no effect: {reason}"));
+    pub fn warn_ignored(&mut self, variable: &str, reason: &str) {
+        self.warnings.push(format!("${variable} has no effect: {reason}"));
     }
 
     /// Adds a setting from the `secure` module, which takes precedence over the generic variables.
     ///
     /// # Errors
     /// Fails if the overridden variable requests stricter client authentication.
-    pub fn overrule(&mut self, setting: &Setting) -> Result<(), String> {
+    pub fn override_with(&mut self, setting: &VariableSetting) -> Result<(), String> {
         if let Some(index) = self.settings.iter().position(|other| other.key == setting.key) {
             let other = self.settings.remove(index);
             check_client_auth(setting, &other)?;
             if other.value != setting.value {
-                let Setting { key, variable, .. } = setting;
-                self.remarks.push(format!(
+                let VariableSetting { key, variable, .. } = setting;
+                self.warnings.push(format!(
                     "${variable} overrides the {key} setting in ${}",
                     other.variable
                 ));
@@ -214,9 +224,9 @@ impl Asked {
     }
 
     /// Returns the setting that `variable` made for `key`, if the server may start without it.
-    pub fn dispensable(&self, variable: &str, key: &str) -> Option<Setting> {
-        let is_strict =
-            OFFICIAL_KEYS.iter().any(|(name, _)| *name == variable) || secure::knows(variable);
+    pub fn dispensable(&self, variable: &str, key: &str) -> Option<VariableSetting> {
+        let is_strict = OFFICIAL_KEYS.iter().any(|(name, _)| *name == variable)
+            || secure::handles_variable(variable);
         let setting = self
             .settings
             .iter()
@@ -231,7 +241,7 @@ impl Asked {
 
     /// Adds a setting. If an earlier variable has set the key, the earlier value applies.
     fn set(&mut self, key: &str, value: &str, variable: &str) -> Result<(), String> {
-        let setting = Setting::new(key, value, variable);
+        let setting = VariableSetting::new(key, value, variable);
         if self.rejected.contains(&setting) {
             return Ok(());
         }
@@ -242,9 +252,9 @@ impl Asked {
                 check_client_auth(other, &setting)?;
                 let reason = format!("${} sets {key} to a different value", other.variable);
                 if is_indispensable(key, value) {
-                    return Err(refused(variable, "", &reason, "remove one of them"));
+                    return Err(variable_error(variable, "", &reason, "remove one of them"));
                 }
-                self.remark(variable, &reason);
+                self.warn_ignored(variable, &reason);
                 return Ok(());
             }
         }
@@ -256,7 +266,7 @@ impl Asked {
     /// Returns the value of a variable, and only warns if its `_FILE` form cannot be read.
     fn optional_value(&mut self, name: &str) -> Option<String> {
         value(&self.variables, name).unwrap_or_else(|refusal| {
-            self.remarks.push(format!("ignoring {refusal}"));
+            self.warnings.push(format!("ignoring {refusal}"));
             self.variables.remove(&format!("{name}_FILE"));
             self.variables.get(name).map(|value| value.trim().to_owned())
         })
@@ -269,12 +279,12 @@ impl Asked {
         let is_member_list = |text: &str| {
             membership_file::file(text).is_some()
                 || servers::lines(text).is_ok()
-                || text.split([' ', ',', ';']).any(names_a_server)
+                || text.split([' ', ',', ';']).any(is_member_address)
         };
         let members = match value(&self.variables, "ZOO_SERVERS")? {
             Some(own) => {
                 if self.optional_value(ALIAS).is_some_and(|other| other != own) {
-                    self.remark(ALIAS, "$ZOO_SERVERS takes precedence");
+                    self.warn_ignored(ALIAS, "$ZOO_SERVERS takes precedence");
                 }
                 Some(own)
             }
@@ -312,11 +322,11 @@ impl Asked {
 
     fn discard(&mut self, variable: &str, reason: &str) {
         self.variables.retain(|name, _| name.strip_suffix("_FILE").unwrap_or(name) != variable);
-        self.remark(variable, reason);
+        self.warn_ignored(variable, reason);
     }
 
     /// Reads a generic variable, whose key is derived from its name.
-    fn take(&mut self, name: &str, value: &str) -> Result<(), String> {
+    fn take_generic(&mut self, name: &str, value: &str) -> Result<(), String> {
         if let Some((_, key)) = LISTS.iter().find(|(list, _)| *list == name) {
             for (number, entry) in (1..).zip(value.split(';')) {
                 self.set(&format!("{key}.{number}"), entry.trim(), name)?;
@@ -327,23 +337,23 @@ impl Asked {
         let rest = name.strip_prefix(CONFLUENT_PREFIX).or(name.strip_prefix(BITNAMI_PREFIX));
         // Generic variables cannot set members or directories, which are needed earlier.
         let is_data =
-            |key: &str| keys::find(key).is_some_and(|key| key.decides == Some(Decides::Data));
+            |key: &str| keys::find(key).is_some_and(|key| key.decides == Some(CriticalArea::Data));
         let key = rest.and_then(key_of).filter(|key| !key.starts_with("server.") && !is_data(key));
         if let Some(key) = key {
             return self.set(&key, value, name);
         }
-        self.remark(name, "there is no such variable");
+        self.warn_ignored(name, "there is no such variable");
         self.unknown.push((name.to_owned(), value.to_owned()));
         Ok(())
     }
 
     /// Reads `-Dname=value` options. As in ZooKeeper, ordinary settings take precedence over them.
     fn take_options(&mut self, variable: &str, options: &str) {
-        for (name, value) in keys::defined(options).rev() {
-            let key = key_in(name);
-            let setting = Setting::new(key, value, variable);
+        for (name, value) in keys::defined_properties(options).rev() {
+            let key = key_from_option(name);
+            let setting = VariableSetting::new(key, value, variable);
             if keys::find(key).is_none() {
-                self.remarks
+                self.warnings
                     .push(format!("${variable}: -D{name} has no effect: there is no such key"));
             } else if self.value_of(key).is_none() && !self.rejected.contains(&setting) {
                 self.settings.push(setting);
@@ -353,7 +363,7 @@ impl Asked {
 }
 
 /// Refuses to replace a `clientAuth` setting with a weaker one.
-fn check_client_auth(applied: &Setting, ignored: &Setting) -> Result<(), String> {
+fn check_client_auth(applied: &VariableSetting, ignored: &VariableSetting) -> Result<(), String> {
     let strictness = |value: &str| {
         ["none", "want", "need"].iter().position(|level| level.eq_ignore_ascii_case(value))
     };
@@ -361,7 +371,7 @@ fn check_client_auth(applied: &Setting, ignored: &Setting) -> Result<(), String>
         && strictness(&ignored.value) > strictness(&applied.value)
     {
         let reason = format!("${} gives {} a stricter value", ignored.variable, ignored.key);
-        return Err(refused(&applied.variable, "", &reason, "remove one of them"));
+        return Err(variable_error(&applied.variable, "", &reason, "remove one of them"));
     }
     Ok(())
 }
@@ -391,28 +401,30 @@ fn is_dedicated(name: &str) -> bool {
         || SWITCHES.iter().any(|(variable, ..)| *variable == plain)
         || ALIASES.iter().any(|(variable, alias)| *variable == plain || *alias == plain)
         || OTHERS.contains(&name)
-        || secure::knows(name)
+        || secure::handles_variable(name)
 }
 
 /// Normalizes the name of a key or variable for comparison.
-pub fn letters(name: &str) -> String {
+pub fn normalize_name(name: &str) -> String {
     name.replace(['_', '.', '-'], "").to_ascii_uppercase()
 }
 
 /// Returns the key that corresponds to a variable name without its prefix.
 fn key_of(rest: &str) -> Option<String> {
     // Confluent's image misspells OCSP as OCPS.
-    let normalized = letters(rest).replace("OCPS", "OCSP");
+    let normalized = normalize_name(rest).replace("OCPS", "OCSP");
     let (exact_keys, key_families): (Vec<_>, Vec<_>) =
         keys::all().partition(|key| key.prefix().is_none());
     let exact = exact_keys
         .iter()
-        .find(|key| letters(key.name) == normalized)
+        .find(|key| normalize_name(key.name) == normalized)
         .map(|key| key.name.to_owned());
     exact.or_else(|| {
         // For example, `AUTH_PROVIDER_SASL` becomes `authProvider.sasl`.
         let (family, last) = rest.rsplit_once('_')?;
-        let is_family = |key: &&keys::Key| letters(key.prefix().unwrap_or("")) == letters(family);
+        let is_family = |key: &&keys::SettingKey| {
+            normalize_name(key.prefix().unwrap_or("")) == normalize_name(family)
+        };
         let prefix = key_families.iter().find(is_family)?.prefix()?.trim_end_matches('.');
         // Other families need a numeric suffix, so `SERVER_PORT` and `SUPER_USER_NAME` do not
         // match.
@@ -423,7 +435,7 @@ fn key_of(rest: &str) -> Option<String> {
 }
 
 /// Returns a warning for each variable that a mounted file overrides.
-pub fn beside_a_file(given: &Variables, file: &Path) -> Vec<String> {
+pub fn overridden_variable_warnings(given: &EnvVariables, file: &Path) -> Vec<String> {
     const STILL_APPLIED: [&str; 4] =
         ["ZOO_SERVER_ID", "ZOOKEEPER_SERVER_ID", "ZOO_MY_ID", "ZOO_CONF_DIR"];
     let is_overridden = |(name, value): &(&String, &String)| {
@@ -439,11 +451,14 @@ pub fn beside_a_file(given: &Variables, file: &Path) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::keys::Support;
+    use crate::settings::keys::SupportLevel;
 
-    fn requested(given: &str) -> Result<Asked, String> {
+    fn requested(given: &str) -> Result<RequestedSettings, String> {
         let pairs = given.split('|').filter_map(|pair| pair.trim().split_once('='));
-        Asked::by(&pairs.map(|(name, value)| (name.into(), value.into())).collect(), &[])
+        RequestedSettings::from_variables(
+            &pairs.map(|(name, value)| (name.into(), value.into())).collect(),
+            &[],
+        )
     }
 
     fn lines(given: &str) -> Vec<String> {
@@ -454,8 +469,9 @@ mod tests {
     /// Goal: every key can be set with either prefix, and no two keys share a variable name.
     #[test]
     fn every_key_has_a_variable() {
-        let is_plain =
-            |key: &keys::Key| key.prefix().is_none() && key.decides != Some(Decides::Data);
+        let is_plain = |key: &keys::SettingKey| {
+            key.prefix().is_none() && key.decides != Some(CriticalArea::Data)
+        };
         for key in keys::all().filter(is_plain) {
             let [theirs, capitals] = [key.name.to_owned(), key.name.to_ascii_uppercase()]
                 .map(|name| name.replace(['.', '-'], "_"));
@@ -471,7 +487,11 @@ mod tests {
             .map(|(_, key)| *key)
             .chain(SWITCHES.map(|(_, key, _)| key))
         {
-            assert_eq!(keys::find(key).map(|key| key.support), Some(Support::Honoured), "{key}");
+            assert_eq!(
+                keys::find(key).map(|key| key.support),
+                Some(SupportLevel::Supported),
+                "{key}"
+            );
         }
     }
 
@@ -489,7 +509,7 @@ mod tests {
         let requested = requested(given).unwrap();
         assert_eq!(requested.variables["ZOO_SERVER_ID"], "2");
         let named: Vec<_> =
-            requested.remarks.iter().flat_map(|warning| warning.split(" has").next()).collect();
+            requested.warnings.iter().flat_map(|warning| warning.split(" has").next()).collect();
         let expected =
             ["$ZOOKEEPER_LOG4J_ROOT_LOGLEVEL", "$ZOOKEEPER_SASL_ENABLED", "$KAFKA_OPTS: -Da"];
         assert_eq!(named, expected);

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 
 use super::applied::AppliedSettings;
-use crate::settings::keys::{self, key_in};
+use crate::settings::keys::{self, key_from_option};
 
 const SCRIPTS: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 const REMEDY: &str = "copy its -D options to the environment variable SERVER_JVMFLAGS";
@@ -32,8 +32,8 @@ pub fn check(directory: &Path, applied: &AppliedSettings) -> Result<Vec<String>,
         };
         let words = server_words(&String::from_utf8_lossy(&bytes));
         let mut ignored = Vec::new();
-        for (option, value) in keys::defined(&words) {
-            let key = key_in(option);
+        for (option, value) in keys::defined_properties(&words) {
+            let key = key_from_option(option);
             if applied.lacks(key, value) {
                 return Err(format!(
                     "{name} sets {key}, but the container does not run this script; {REMEDY}"

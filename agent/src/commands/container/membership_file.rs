@@ -14,7 +14,9 @@ use std::time::Duration;
 use nix::sys::signal::{SigSet, SigmaskHow, Signal, kill};
 use nix::unistd::Pid;
 
-use super::{HEADING, Host, member, read, refused, servers, write_settings};
+use super::{
+    ContainerHost, HEADING, parse_member, read_text_file, servers, variable_error, write_settings,
+};
 use crate::disk::directory::provenance::MEMBERS;
 use crate::settings::load::load_bytes;
 
@@ -32,15 +34,15 @@ pub(super) fn file(value: &str) -> Option<&Path> {
 
 fn lines_of_file(file: &Path) -> Result<Vec<String>, String> {
     let refuse = |reason: &str, remedy| {
-        refused("ZOO_SERVERS", &format!("@{}", file.display()), reason, remedy)
+        variable_error("ZOO_SERVERS", &format!("@{}", file.display()), reason, remedy)
     };
-    let text = read(file)
+    let text = read_text_file(file)
         .ok_or_else(|| refuse("not a readable text file", "mount the server list there"))?;
     servers::lines(&text).map_err(|error| refuse(&error.to_string(), servers::FORMAT_HINT))
 }
 
 fn lines_of_settings(settings: &str) -> Vec<String> {
-    settings.lines().filter(|line| member(line).is_some()).map(str::to_owned).collect()
+    settings.lines().filter(|line| parse_member(line).is_some()).map(str::to_owned).collect()
 }
 
 /// Returns whether the text of a configuration file describes an ensemble member.
@@ -49,11 +51,11 @@ pub(super) fn is_member(settings: &str) -> bool {
 }
 
 /// Returns whether `list` includes this server, matching by ID if known and otherwise by host.
-fn includes_server(list: &[String], id: Option<i64>, host: &Host) -> bool {
-    let mut members = list.iter().filter_map(|line| member(line));
+fn includes_server(list: &[String], id: Option<i64>, host: &ContainerHost) -> bool {
+    let mut members = list.iter().filter_map(|line| parse_member(line));
     members.any(|member| match id {
         Some(id) => id == member.id,
-        None => host.is(&member.host),
+        None => host.matches(&member.host),
     })
 }
 
@@ -64,18 +66,19 @@ fn stored_id(config: &Path) -> Option<i64> {
 
 /// Returns the server list to use at startup. If `file` omits this server, falls back to the list
 /// in the previously generated configuration.
-pub(super) fn at_start(
+pub(super) fn initial_servers(
     file: &Path,
     config: &Path,
     id: Option<i64>,
-    host: &Host,
+    host: &ContainerHost,
 ) -> Result<Vec<String>, String> {
-    let lists = [lines_of_file(file)?, lines_of_settings(&read(config).unwrap_or_default())];
+    let lists =
+        [lines_of_file(file)?, lines_of_settings(&read_text_file(config).unwrap_or_default())];
     let id = id.or_else(|| stored_id(config));
     lists.into_iter().find(|list| includes_server(list, id, host)).ok_or_else(|| {
         let reason = format!("no server in {} matches host {}", file.display(), host.name);
         let remedy = "add it there; with the Helm chart, change replicas using helm upgrade";
-        refused("ZOO_SERVERS", "", &reason, remedy)
+        variable_error("ZOO_SERVERS", "", &reason, remedy)
     })
 }
 
@@ -87,7 +90,10 @@ fn update_config(file: &Path, config: &Path) -> Result<Option<Signal>, String> {
     let old = lines_of_settings(&previous);
     let new = lines_of_file(file)?;
     // A configuration without server lines uses a dynamic file, which only a reconfig changes.
-    if old.is_empty() || old == new || !includes_server(&new, stored_id(config), &Host::default()) {
+    if old.is_empty()
+        || old == new
+        || !includes_server(&new, stored_id(config), &ContainerHost::default())
+    {
         return Ok(None);
     }
     // A single-member ensemble must store its membership first. Otherwise it would treat the new
@@ -99,7 +105,7 @@ fn update_config(file: &Path, config: &Path) -> Result<Option<Signal>, String> {
 
     let config_with = |list: &[String]| -> String {
         let is_kept =
-            |line: &&str| member(line).is_none() && !line.starts_with("standaloneEnabled=");
+            |line: &&str| parse_member(line).is_none() && !line.starts_with("standaloneEnabled=");
         let lines = previous.lines().filter(is_kept).chain([ENSEMBLE_MODE]);
         lines.chain(list.iter().map(String::as_str)).flat_map(|line| [line, "\n"]).collect()
     };
@@ -115,7 +121,7 @@ fn update_config(file: &Path, config: &Path) -> Result<Option<Signal>, String> {
 
 fn watch_file(file: &Path, config: &Path) {
     let mut last_error = String::new();
-    while !restarts() {
+    while !is_restart_requested() {
         std::thread::sleep(POLL_INTERVAL);
         match update_config(file, config) {
             Ok(None) => last_error.clear(),
@@ -138,10 +144,10 @@ fn watch_file(file: &Path, config: &Path) {
 ///
 /// # Errors
 /// Fails if the thread cannot be started.
-pub fn follow_list(config: PathBuf) -> io::Result<()> {
+pub fn watch_membership_file(config: PathBuf) -> io::Result<()> {
     let value = std::env::var("ZOO_SERVERS").unwrap_or_default();
     let Some(file) = file(&value).map(Path::to_owned) else { return Ok(()) };
-    let is_generated = read(&config).is_some_and(|text| text.starts_with(HEADING));
+    let is_generated = read_text_file(&config).is_some_and(|text| text.starts_with(HEADING));
     if !is_generated {
         return Ok(());
     }
@@ -155,6 +161,6 @@ pub fn follow_list(config: PathBuf) -> io::Result<()> {
 }
 
 /// Returns whether the server was stopped in order to be restarted.
-pub fn restarts() -> bool {
+pub fn is_restart_requested() -> bool {
     RESTART_REQUESTED.load(Ordering::SeqCst)
 }

@@ -32,24 +32,24 @@ use std::path::{Path, PathBuf};
 
 use zk_config::membership::stored_id;
 use zk_config::stored_data::AGENT_SUBDIRECTORY;
-use zk_core::members::LENIENT;
-use zk_wire::ensemble::Server;
-use zk_wire::properties::Document;
+use zk_core::members::LENIENT_RULES;
+use zk_wire::ensemble::MemberSpec;
+use zk_wire::properties::PropertiesDocument;
 
 use crate::disk::files::{self, create_dirs, io_error};
-use crate::settings::files::without_mark;
+use crate::settings::files::strip_byte_order_mark;
 use crate::settings::keys;
 use crate::settings::load::load_bytes;
-use crate::settings::values::{Origin, Refusal};
+use crate::settings::values::{SettingError, SettingOrigin};
 use applied::AppliedSettings;
 pub use health::execute_health_check;
-use images::Asked;
-pub use membership_file::{follow_list, restarts};
+use images::RequestedSettings;
+pub use membership_file::{is_restart_requested, watch_membership_file};
 pub use reexec::{adjust_environment, execute_again};
-pub use voters::await_list;
+pub use voters::await_membership;
 
 /// Environment variable values, keyed by name.
-pub type Variables = BTreeMap<String, String>;
+pub type EnvVariables = BTreeMap<String, String>;
 
 /// The default directory of a mounted configuration file.
 const CONF_DIR: &str = "/conf";
@@ -74,37 +74,37 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The configuration that has been prepared for starting the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Prepared {
+pub struct PreparedConfig {
     /// The path of the configuration file.
     pub config: PathBuf,
     /// Warnings for the operator.
-    pub remarks: Vec<String>,
+    pub warnings: Vec<String>,
     /// The directory for the server's sockets, if it must be added to the environment.
     runtime_directory: Option<PathBuf>,
 }
 
-impl Prepared {
-    fn new(config: PathBuf, remarks: Vec<String>) -> Prepared {
-        Prepared { config, remarks, runtime_directory: None }
+impl PreparedConfig {
+    fn new(config: PathBuf, warnings: Vec<String>) -> PreparedConfig {
+        PreparedConfig { config, warnings, runtime_directory: None }
     }
 
-    fn with_remark(mut self, remark: String) -> Prepared {
-        self.remarks.push(remark);
+    fn with_warning(mut self, remark: String) -> PreparedConfig {
+        self.warnings.push(remark);
         self
     }
 }
 
 /// The host name and addresses that are used to find this server in the membership.
 #[derive(Clone, Debug, Default)]
-pub struct Host {
+pub struct ContainerHost {
     pub name: String,
     /// The host's addresses, excluding loopback addresses.
     pub addresses: Vec<std::net::IpAddr>,
 }
 
-impl Host {
+impl ContainerHost {
     /// Returns the name and addresses of the local host.
-    pub fn here() -> Host {
+    pub fn current() -> ContainerHost {
         let name = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
         let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
         let addresses = interfaces.filter_map(|interface| {
@@ -113,7 +113,7 @@ impl Host {
             v4.or_else(|| address.as_sockaddr_in6().map(|socket| std::net::IpAddr::V6(socket.ip())))
         });
         let addresses = addresses.filter(|ip| !ip.is_loopback()).collect();
-        Host { name, addresses }
+        ContainerHost { name, addresses }
     }
 
     /// Returns the StatefulSet ordinal, which is the number after the last dash in a pod's name.
@@ -125,7 +125,7 @@ impl Host {
     }
 
     /// Returns whether `host` refers to this host, by address or by the first label of its name.
-    fn is(&self, host: &str) -> bool {
+    fn matches(&self, host: &str) -> bool {
         match host.parse::<std::net::IpAddr>() {
             Ok(ip) => self.addresses.contains(&ip),
             Err(_) => {
@@ -139,29 +139,33 @@ impl Host {
 
 /// A key, its value, and the variable that it comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Setting {
+struct VariableSetting {
     key: String,
     value: String,
     variable: String,
 }
 
-impl Setting {
-    fn new(key: &str, value: &str, variable: &str) -> Setting {
-        Setting { key: key.to_owned(), value: value.to_owned(), variable: variable.to_owned() }
+impl VariableSetting {
+    fn new(key: &str, value: &str, variable: &str) -> VariableSetting {
+        VariableSetting {
+            key: key.to_owned(),
+            value: value.to_owned(),
+            variable: variable.to_owned(),
+        }
     }
 }
 
 /// The lines of the generated file, each paired with the variable that it came from.
-struct Lines(Vec<(String, String)>);
+struct ConfigLines(Vec<(String, String)>);
 
-impl Lines {
+impl ConfigLines {
     /// Adds a line verbatim.
     fn add(&mut self, line: &str, variable: &str) {
         self.0.push((line.to_owned(), variable.to_owned()));
     }
 
     fn set(&mut self, key: &str, value: &str, variable: &str) {
-        let mut line = Document::default();
+        let mut line = PropertiesDocument::default();
         line.set(key, value);
         self.add(String::from_utf8_lossy(&line.bytes()).trim_end(), variable);
     }
@@ -178,55 +182,55 @@ impl Lines {
 }
 
 /// The ID, host and client port from a `server.N` line.
-struct Member {
+struct ListedMember {
     id: i64,
     /// Empty if the line is invalid. The error is reported later, when the settings are loaded.
     host: String,
     client_port: Option<u16>,
 }
 
-fn member(line: &str) -> Option<Member> {
+fn parse_member(line: &str) -> Option<ListedMember> {
     let (id, rest) = line.strip_prefix("server.")?.split_once('=')?;
-    let server = Server::parse(rest, &LENIENT).ok();
-    Some(Member {
+    let server = MemberSpec::parse(rest, &LENIENT_RULES).ok();
+    Some(ListedMember {
         id: id.trim().parse().ok()?,
         host: server.as_ref().map_or(String::new(), |server| server.addresses[0].host.clone()),
         client_port: server.and_then(|server| Some(server.client?.port)),
     })
 }
 
-fn refused(variable: &str, value: &str, reason: &str, remedy: &str) -> String {
+fn variable_error(variable: &str, value: &str, reason: &str, remedy: &str) -> String {
     let given = if value.is_empty() { String::new() } else { format!("={value}") };
     format!("${variable}{given}: {reason}; {remedy}")
 }
 
-fn failed(path: &Path, variable: &str, error: &std::io::Error) -> String {
+fn path_error(path: &Path, variable: &str, error: &std::io::Error) -> String {
     let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
     let for_owner = if is_denied { ownership::remedy(path) } else { None };
     let remedy = for_owner
         .as_deref()
         .unwrap_or("mount a volume there that the container's user can write to");
-    refused(variable, "", &format!("{}: {error}", path.display()), remedy)
+    variable_error(variable, "", &format!("{}: {error}", path.display()), remedy)
 }
 
 /// Reads a text file. Returns `None` if it is unreadable, too large or not UTF-8.
-fn read(path: &Path) -> Option<String> {
+fn read_text_file(path: &Path) -> Option<String> {
     let length = fs::metadata(path).ok()?.len();
     if length > FILE_BYTES_MAX {
         return None;
     }
     let bytes = fs::read(path).ok()?;
-    String::from_utf8(without_mark(&bytes).ok()?.to_owned()).ok()
+    String::from_utf8(strip_byte_order_mark(&bytes).ok()?.to_owned()).ok()
 }
 
 /// Writes the configuration file and `myid`, and checks that no essential variable is ignored.
-pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
+pub fn prepare(variables: &EnvVariables, host: &ContainerHost) -> Result<PreparedConfig, String> {
     let directory = conf_dir(variables);
     let mounted = directory.join("zoo.cfg");
     let is_mounted = mounted.is_file();
     let mut prepared = if is_mounted {
-        let remarks = images::beside_a_file(variables, &mounted);
-        Prepared::new(mounted, remarks)
+        let remarks = images::overridden_variable_warnings(variables, &mounted);
+        PreparedConfig::new(mounted, remarks)
     } else {
         generate(variables, host, &[])?
     };
@@ -239,42 +243,46 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
         ignored_variables::check_mounted(&applied, variables)?;
     } else {
         prepared
-            .remarks
+            .warnings
             .extend(ignored_variables::check_unused_file(Path::new(BITNAMI_CONF_DIR), &applied)?);
     }
     for scripts in BTreeSet::from([directory, Path::new(BITNAMI_CONF_DIR)]) {
-        prepared.remarks.extend(java_env::check(scripts, &applied)?);
+        prepared.warnings.extend(java_env::check(scripts, &applied)?);
     }
 
     let Some([data, log]) = applied.directories() else { return Ok(prepared) };
     for used in BTreeSet::from([&data, &log]) {
         ownership::check(used)?;
-        prepared.remarks.extend(volumes::missing_volume_warning(used));
+        prepared.warnings.extend(volumes::missing_volume_warning(used));
     }
     if is_mounted {
-        prepared.remarks.extend(write_first_id(&data, variables).err());
+        prepared.warnings.extend(write_first_id(&data, variables).err());
     }
 
     if let Some(runtime) = health::fallback_runtime_directory(&applied, variables) {
         match create_dirs(&runtime) {
             Ok(()) => prepared.runtime_directory = Some(runtime),
             Err(error) => {
-                prepared.remarks.push(failed(&runtime, health::RUNTIME_DIRECTORY, &error))
+                prepared.warnings.push(path_error(&runtime, health::RUNTIME_DIRECTORY, &error))
             }
         }
     }
     Ok(prepared)
 }
 
-fn conf_dir(variables: &Variables) -> &Path {
+fn conf_dir(variables: &EnvVariables) -> &Path {
     let named =
         variables.get("ZOO_CONF_DIR").map(|value| value.trim()).filter(|value| !value.is_empty());
     Path::new(named.unwrap_or(CONF_DIR))
 }
 
 /// Generates the configuration file from the variables, without the `rejected` settings.
-fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prepared, String> {
-    let mut requested = Asked::by(given, rejected)?;
+fn generate(
+    given: &EnvVariables,
+    host: &ContainerHost,
+    rejected: &[VariableSetting],
+) -> Result<PreparedConfig, String> {
+    let mut requested = RequestedSettings::from_variables(given, rejected)?;
     let variables = &requested.variables.clone();
     let get = |name: &str| variables.get(name).map(|value| value.trim());
     let [data, log] = directories::choose(&mut requested)?;
@@ -282,7 +290,7 @@ fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prep
         let mut reduced = given.clone();
         reduced.remove(CONFLUENT_ID);
         let remark = format!("${CONFLUENT_ID} has no effect: {reason}");
-        return generate(&reduced, host, rejected).map(|prepared| prepared.with_remark(remark));
+        return generate(&reduced, host, rejected).map(|prepared| prepared.with_warning(remark));
     }
 
     let extra = extra_members(&requested);
@@ -296,23 +304,23 @@ fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prep
     let conf = data.join("conf");
     let config = data.join(GENERATED_FILE);
     let servers = match membership_file::file(&list) {
-        Some(file) => membership_file::at_start(file, &config, given_id, host)?,
+        Some(file) => membership_file::initial_servers(file, &config, given_id, host)?,
         None => server_lines(&list)?,
     };
 
-    let mut secure = secure::from(variables, &conf)?;
+    let mut secure = secure::from_variables(variables, &conf)?;
     for setting in &secure.settings {
-        requested.overrule(setting)?;
+        requested.override_with(setting)?;
     }
     secure.hide_passwords(&mut requested.settings, &conf);
-    fs::create_dir_all(&conf).map_err(|error| failed(&conf, "ZOO_DATA_DIR", &error))?;
-    fs::create_dir_all(&log).map_err(|error| failed(&log, "ZOO_DATA_LOG_DIR", &error))?;
+    fs::create_dir_all(&conf).map_err(|error| path_error(&conf, "ZOO_DATA_DIR", &error))?;
+    fs::create_dir_all(&log).map_err(|error| path_error(&log, "ZOO_DATA_LOG_DIR", &error))?;
 
     let id = determine_id(given_id, &servers, &data, host)?;
-    let previous = read(&config);
-    let lines = lines(&requested, &servers, [&data, &log], id, previous.as_deref());
+    let previous = read_text_file(&config);
+    let lines = config_lines(&requested, &servers, [&data, &log], id, previous.as_deref());
     let text = lines.text();
-    ignored_variables::check_written(&text, &mut requested)?;
+    ignored_variables::check_generated(&text, &mut requested)?;
 
     // Loading the settings needs these files. They are removed again if the settings are refused.
     secure.write(&conf)?;
@@ -320,23 +328,23 @@ fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prep
     let is_new_id = !path.exists();
     if is_new_id {
         write_text(&path, &format!("{id}\n"))
-            .map_err(|error| failed(&path, "ZOO_DATA_DIR", &error))?;
+            .map_err(|error| path_error(&path, "ZOO_DATA_DIR", &error))?;
     }
 
     // The server itself waits for a name that does not resolve yet.
     if let Err(refusal) = load_bytes(&config, text.as_bytes())
-        && !refusal.may_pass
+        && !refusal.is_transient
     {
-        secure::forget(&conf)?;
+        secure::remove_password_files(&conf)?;
         if is_new_id {
-            fs::remove_file(&path).map_err(|error| failed(&path, "ZOO_DATA_DIR", &error))?;
+            fs::remove_file(&path).map_err(|error| path_error(&path, "ZOO_DATA_DIR", &error))?;
         }
         let refusal = attribute_to_variable(refusal, &lines);
-        if let Origin::Environment(variable) = &refusal.origin
+        if let SettingOrigin::Environment(variable) = &refusal.origin
             && let Some(setting) = requested.dispensable(variable, refusal.key())
         {
             return match generate(given, host, &[rejected, &[setting]].concat()) {
-                Ok(prepared) => Ok(prepared.with_remark(format!("ignoring {refusal}"))),
+                Ok(prepared) => Ok(prepared.with_warning(format!("ignoring {refusal}"))),
                 Err(next) => Err(format!("{refusal}; without that setting: {next}")),
             };
         }
@@ -346,18 +354,18 @@ fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prep
     if previous.as_deref() != Some(&text) {
         write_settings(&config, &text)?;
     }
-    Ok(Prepared::new(config, [requested.remarks, secure.remarks].concat()))
+    Ok(PreparedConfig::new(config, [requested.warnings, secure.warnings].concat()))
 }
 
 /// Returns whether to open a plaintext client port. Confluent's image opens only the ports that are
 /// explicitly configured.
-fn has_plain_port(requested: &Asked) -> bool {
+fn has_plain_port(requested: &RequestedSettings) -> bool {
     let is_named = |key| requested.value_of(key).is_some();
     !requested.is_confluent || is_named("clientPort") || !is_named("secureClientPort")
 }
 
 /// Returns the `server.N` lines in `ZOO_CFG_EXTRA`.
-fn extra_members(requested: &Asked) -> Vec<&str> {
+fn extra_members(requested: &RequestedSettings) -> Vec<&str> {
     let extra = requested.variables.get("ZOO_CFG_EXTRA").map_or("", String::as_str);
     extra.split_whitespace().filter(|entry| entry.starts_with("server.")).collect()
 }
@@ -366,7 +374,11 @@ fn extra_members(requested: &Asked) -> Vec<&str> {
 ///
 /// With Confluent's member list, a mismatch remains an error. It means that an older image ignored
 /// both variables and ran each member as a separate standalone server.
-fn unusable_confluent_id(given: &Variables, requested: &Asked, data: &Path) -> Option<String> {
+fn unusable_confluent_id(
+    given: &EnvVariables,
+    requested: &RequestedSettings,
+    data: &Path,
+) -> Option<String> {
     let id = requested.variables.get(CONFLUENT_ID)?.trim().parse::<i64>();
     let members = requested.variables.get("ZOO_SERVERS");
     let is_ensemble =
@@ -380,7 +392,7 @@ fn unusable_confluent_id(given: &Variables, requested: &Asked, data: &Path) -> O
 }
 
 /// Creates `myid` in a new data directory when `zoo.cfg` is mounted, as the official image does.
-fn write_first_id(data: &Path, variables: &Variables) -> Result<(), String> {
+fn write_first_id(data: &Path, variables: &EnvVariables) -> Result<(), String> {
     let path = data.join("myid");
     if path.exists() || data.join(AGENT_SUBDIRECTORY).exists() {
         return Ok(());
@@ -391,17 +403,18 @@ fn write_first_id(data: &Path, variables: &Variables) -> Result<(), String> {
     let other = get("ZOO_SERVER_ID").or(get(CONFLUENT_ID));
     let Some(id) = variables::id(get("ZOO_MY_ID"), other)? else { return Ok(()) };
     let written = create_dirs(data).and_then(|()| write_text(&path, &format!("{id}\n")));
-    written.map_err(|error| failed(&path, "ZOO_MY_ID", &error))
+    written.map_err(|error| path_error(&path, "ZOO_MY_ID", &error))
 }
 
 fn server_lines(list: &str) -> Result<Vec<String>, String> {
-    servers::lines(list)
-        .map_err(|error| refused("ZOO_SERVERS", "", &error.to_string(), servers::FORMAT_HINT))
+    servers::lines(list).map_err(|error| {
+        variable_error("ZOO_SERVERS", "", &error.to_string(), servers::FORMAT_HINT)
+    })
 }
 
 /// Writes the configuration file durably, because the next startup may need its membership.
 fn write_settings(config: &Path, text: &str) -> Result<(), String> {
-    write_text(config, text).map_err(|error| failed(config, "ZOO_DATA_DIR", &error))
+    write_text(config, text).map_err(|error| path_error(config, "ZOO_DATA_DIR", &error))
 }
 
 fn write_text(path: &Path, text: &str) -> io::Result<()> {
@@ -415,13 +428,13 @@ fn write_text(path: &Path, text: &str) -> io::Result<()> {
 }
 
 /// Makes an error point to the responsible variable instead of a line in the generated file.
-fn attribute_to_variable(refusal: Refusal, lines: &Lines) -> Refusal {
+fn attribute_to_variable(refusal: SettingError, lines: &ConfigLines) -> SettingError {
     let origin = match &refusal.origin {
-        Origin::File(_, line) => lines.variable(*line).map(Origin::Environment),
+        SettingOrigin::File(_, line) => lines.variable(*line).map(SettingOrigin::Environment),
         _ => None,
     };
     let origin = origin.unwrap_or(refusal.origin.clone());
-    Refusal { origin, ..refusal }
+    SettingError { origin, ..refusal }
 }
 
 /// Determines this server's ID. The sources, in order of precedence, are `myid` on the volume,
@@ -431,13 +444,18 @@ fn determine_id(
     given: Option<i64>,
     servers: &[String],
     data: &Path,
-    host: &Host,
+    host: &ContainerHost,
 ) -> Result<i64, String> {
     let path = data.join("myid");
     if path.exists() {
         let stored = stored_id(data).ok_or_else(|| {
             let remedy = "write this server's ID to the file, or remove it";
-            refused("ZOO_DATA_DIR", "", &format!("{}: not a whole number", path.display()), remedy)
+            variable_error(
+                "ZOO_DATA_DIR",
+                "",
+                &format!("{}: not a whole number", path.display()),
+                remedy,
+            )
         })?;
         return match given {
             Some(id) if id != stored => {
@@ -446,7 +464,7 @@ fn determine_id(
                     path.display()
                 );
                 let remedy = "mount this member's volume, or correct the ID";
-                Err(refused("ZOO_MY_ID", &id.to_string(), &reason, remedy))
+                Err(variable_error("ZOO_MY_ID", &id.to_string(), &reason, remedy))
             }
             _ => Ok(stored),
         };
@@ -455,11 +473,11 @@ fn determine_id(
         return Ok(id);
     }
 
-    let members: Vec<Member> = servers.iter().filter_map(|line| member(line)).collect();
+    let members: Vec<ListedMember> = servers.iter().filter_map(|line| parse_member(line)).collect();
     if let [only] = &members[..] {
         return Ok(only.id);
     }
-    let mut matching = members.iter().filter(|member| host.is(&member.host));
+    let mut matching = members.iter().filter(|member| host.matches(&member.host));
     if let (Some(member), None) = (matching.next(), matching.next()) {
         return Ok(member.id);
     }
@@ -470,20 +488,25 @@ fn determine_id(
         None => {
             let reason =
                 format!("not set, and no server in $ZOO_SERVERS matches host {}", host.name);
-            Err(refused("ZOO_MY_ID", "", &reason, "set it to the N of this server's server.N line"))
+            Err(variable_error(
+                "ZOO_MY_ID",
+                "",
+                &reason,
+                "set it to the N of this server's server.N line",
+            ))
         }
     }
 }
 
-fn lines(
-    requested: &Asked,
+fn config_lines(
+    requested: &RequestedSettings,
     servers: &[String],
     [data, log]: [&Path; 2],
     id: i64,
     previous: Option<&str>,
-) -> Lines {
+) -> ConfigLines {
     let get = |name: &str| requested.variables.get(name).map(|value| value.trim());
-    let mut lines = Lines(Vec::new());
+    let mut lines = ConfigLines(Vec::new());
     lines.set("dataDir", &data.to_string_lossy(), "ZOO_DATA_DIR");
     lines.set("dataLogDir", &log.to_string_lossy(), "ZOO_DATA_LOG_DIR");
 
@@ -502,8 +525,8 @@ fn lines(
     let is_dynamic =
         value_of("reconfigEnabled").is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let reconfigured = if is_dynamic { kept_members(previous) } else { None };
-    for Setting { key, value, variable } in &requested.settings {
-        if in_extra(key).is_none() && !(reconfigured.is_some() && keys::is_server_list_key(key)) {
+    for VariableSetting { key, value, variable } in &requested.settings {
+        if in_extra(key).is_none() && !(reconfigured.is_some() && keys::is_membership_key(key)) {
             lines.set(key, value, variable);
         }
     }
@@ -517,7 +540,8 @@ fn lines(
             }
         }
         None => {
-            let me = servers.iter().filter_map(|line| member(line)).find(|member| member.id == id);
+            let me =
+                servers.iter().filter_map(|line| parse_member(line)).find(|member| member.id == id);
             let has_client_port = me.is_some_and(|member| member.client_port.is_some());
             if !has_client_port && value_of("clientPort").is_none() && has_plain_port(requested) {
                 lines.set("clientPort", &CLIENT_PORT.to_string(), "ZOO_PORT");
@@ -537,7 +561,7 @@ fn lines(
 
 /// Returns the settings from the previous file that preserve a reconfigured membership.
 fn kept_members(previous: Option<&str>) -> Option<Vec<(&'static str, String)>> {
-    let previous = Document::parse(previous?.as_bytes()).ok()?;
+    let previous = PropertiesDocument::parse(previous?.as_bytes()).ok()?;
     let dynamic_file = previous.path("dynamicConfigFile")?;
     if !Path::new(&dynamic_file).is_file() {
         return None;

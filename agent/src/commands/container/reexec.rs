@@ -12,11 +12,11 @@ use std::process::Command;
 use zk_wire::properties::is_secret;
 
 use super::health::RUNTIME_DIRECTORY;
-use super::{Prepared, Variables};
+use super::{EnvVariables, PreparedConfig};
 
 /// Re-executes this program if its environment has to change. Returns `None` if no change is
 /// needed, or the error if `exec` fails.
-pub fn adjust_environment(variables: &Variables, prepared: &Prepared) -> Option<Error> {
+pub fn adjust_environment(variables: &EnvVariables, prepared: &PreparedConfig) -> Option<Error> {
     let names = secrets(variables);
     if names.is_empty() && prepared.runtime_directory.is_none() {
         return None;
@@ -50,7 +50,7 @@ fn server_command(config: &Path) -> Result<Command, Error> {
 }
 
 /// Returns the names of the variables whose name or value suggests that they contain a password.
-fn secrets(variables: &Variables) -> Vec<&str> {
+fn secrets(variables: &EnvVariables) -> Vec<&str> {
     // `ZOO_SERVERS` is exempt, because the path of a membership file may contain the word "secret".
     let is_image_variable =
         |name: &str| name.starts_with("ZOO") || ["KAFKA_OPTS", "EXTRA_ARGS"].contains(&name);

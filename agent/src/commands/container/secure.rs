@@ -7,7 +7,7 @@ use std::fs;
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-use super::{Setting, Variables, failed, read, refused};
+use super::{EnvVariables, VariableSetting, path_error, read_text_file, variable_error};
 use crate::disk::files::{io_error, write_with_mode};
 
 pub const TLS: &str = "ZOO_TLS_CLIENT_ENABLE";
@@ -38,7 +38,7 @@ const QUORUM_USERS: &str = "ZOO_QUORUM_SERVER_USERS";
 const QUORUM_PASSWORDS: &str = "ZOO_QUORUM_SERVER_PASSWORDS";
 
 /// Each switch, with the variables that apply only when it is on.
-const DETAILS: [(&str, &[&str]); 4] = [
+const DEPENDENT_VARIABLES: [(&str, &[&str]); 4] = [
     (TLS, &[TLS_PORT, TLS_AUTH, KEY_STORE, KEY_PASSWORD, TRUST_STORE, TRUST_PASSWORD]),
     (PEER_TLS, &[PEER_AUTH, PEER_STORES[0], PEER_STORES[1], PEER_STORES[2], PEER_STORES[3]]),
     (SASL, &[USERS, PASSWORDS]),
@@ -80,20 +80,22 @@ const QUORUM_SECRET: &str = "quorum-jaas";
 const DEFAULT_TLS_PORT: &str = "3181";
 
 /// Returns whether this module handles the variable `name`, which may be in its `_FILE` form.
-pub fn knows(name: &str) -> bool {
+pub fn handles_variable(name: &str) -> bool {
     let is_known = |name: &str| {
         UNUSED.contains(&name)
-            || DETAILS.iter().any(|(switch, names)| *switch == name || names.contains(&name))
+            || DEPENDENT_VARIABLES
+                .iter()
+                .any(|(switch, names)| *switch == name || names.contains(&name))
     };
     is_known(name) || name.strip_suffix("_FILE").is_some_and(is_known)
 }
 
 /// The TLS and SASL settings derived from the variables.
 #[derive(Default)]
-pub struct Secure {
-    pub settings: Vec<Setting>,
+pub struct SecuritySettings {
+    pub settings: Vec<VariableSetting>,
     /// Warnings for the operator.
-    pub remarks: Vec<String>,
+    pub warnings: Vec<String>,
     /// The names and contents of the password files to write.
     secrets: Vec<(&'static str, String)>,
 }
@@ -102,9 +104,9 @@ pub struct Secure {
 ///
 /// # Errors
 /// Fails if a variable is missing or inconsistent. The message never contains a password.
-pub fn from(variables: &Variables, conf: &Path) -> Result<Secure, String> {
-    let mut secure = Secure::default();
-    for (switch, details) in DETAILS {
+pub fn from_variables(variables: &EnvVariables, conf: &Path) -> Result<SecuritySettings, String> {
+    let mut secure = SecuritySettings::default();
+    for (switch, details) in DEPENDENT_VARIABLES {
         let is_on = is_on(variables, switch)?;
         match switch {
             TLS if is_on => secure.add_tls(variables)?,
@@ -114,20 +116,20 @@ pub fn from(variables: &Variables, conf: &Path) -> Result<Secure, String> {
             _ => {
                 let given = details.iter().find(|name| file_or_text(variables, name).is_some());
                 let remark = |name| format!("${name} has no effect: ${switch} is not yes");
-                secure.remarks.extend(given.map(remark));
+                secure.warnings.extend(given.map(remark));
             }
         }
     }
     Ok(secure)
 }
 
-fn forbids_anonymous(variables: &Variables) -> Result<bool, String> {
+fn forbids_anonymous(variables: &EnvVariables) -> Result<bool, String> {
     Ok(value(variables, ANONYMOUS)?.is_some() && !is_on(variables, ANONYMOUS)?)
 }
 
 /// Returns the variable that makes authentication mandatory, if any, and whether the configuration
 /// file may override it.
-pub fn requires_login(variables: &Variables) -> Result<Option<(&'static str, bool)>, String> {
+pub fn requires_login(variables: &EnvVariables) -> Result<Option<(&'static str, bool)>, String> {
     let is_strict = forbids_anonymous(variables)?;
     let has_sasl = is_on(variables, SASL)?;
     if is_strict {
@@ -136,12 +138,12 @@ pub fn requires_login(variables: &Variables) -> Result<Option<(&'static str, boo
     Ok(has_sasl.then_some((SASL, true)))
 }
 
-impl Secure {
+impl SecuritySettings {
     fn add(&mut self, key: &str, value: &str, variable: &str) {
-        self.settings.push(Setting::new(key, value, variable));
+        self.settings.push(VariableSetting::new(key, value, variable));
     }
 
-    fn add_tls(&mut self, variables: &Variables) -> Result<(), String> {
+    fn add_tls(&mut self, variables: &EnvVariables) -> Result<(), String> {
         self.add(
             "secureClientPort",
             value(variables, TLS_PORT)?.as_deref().unwrap_or(DEFAULT_TLS_PORT),
@@ -150,14 +152,14 @@ impl Secure {
         self.add_stores(variables, "ssl.", TLS_AUTH, STORES)
     }
 
-    fn add_peer_tls(&mut self, variables: &Variables) -> Result<(), String> {
+    fn add_peer_tls(&mut self, variables: &EnvVariables) -> Result<(), String> {
         self.add("sslQuorum", "true", PEER_TLS);
         self.add_stores(variables, "ssl.quorum.", PEER_AUTH, PEER_STORES)
     }
 
     fn add_stores(
         &mut self,
-        variables: &Variables,
+        variables: &EnvVariables,
         family: &str,
         auth: &str,
         [key, key_password, trust, trust_password]: [&str; 4],
@@ -170,10 +172,10 @@ impl Secure {
             self.add(&format!("{family}{name}.location"), &path, store);
             let key = format!("{family}{name}.password");
             match file_or_text(variables, password) {
-                Some(Given::File(path)) => {
+                Some(ValueSource::File(path)) => {
                     self.add(&format!("{key}Path"), &path.to_string_lossy(), password);
                 }
-                Some(Given::Text(text)) => self.add(&key, text, password),
+                Some(ValueSource::Text(text)) => self.add(&key, text, password),
                 None => {}
             }
             Ok::<bool, String>(true)
@@ -181,7 +183,7 @@ impl Secure {
 
         if !store("keyStore", key, key_password)? {
             let remedy = "set it to the file that contains the server's certificate and key";
-            return Err(refused(key, "", "not set, but TLS requires it", remedy));
+            return Err(variable_error(key, "", "not set, but TLS requires it", remedy));
         }
         let needs_trust = auth == PEER_AUTH || !client_auth.eq_ignore_ascii_case("none");
         if !store("trustStore", trust, trust_password)? && needs_trust {
@@ -190,13 +192,13 @@ impl Secure {
                 if auth == TLS_AUTH { ", or set $ZOO_TLS_CLIENT_AUTH=none" } else { "" };
             let remedy =
                 format!("set it to the file that contains the CA certificates{alternative}");
-            return Err(refused(trust, "", reason, &remedy));
+            return Err(variable_error(trust, "", reason, &remedy));
         }
         Ok(())
     }
 
     /// Replaces the key store and trust store passwords in `settings` with paths to password files.
-    pub fn hide_passwords(&mut self, settings: &mut [Setting], conf: &Path) {
+    pub fn hide_passwords(&mut self, settings: &mut [VariableSetting], conf: &Path) {
         for setting in settings {
             if let Some((_, name)) = STORE_SECRETS.iter().find(|(key, _)| *key == setting.key) {
                 let path = conf.join(name).display().to_string();
@@ -206,7 +208,7 @@ impl Secure {
         }
     }
 
-    fn add_sasl(&mut self, variables: &Variables, conf: &Path) -> Result<(), String> {
+    fn add_sasl(&mut self, variables: &EnvVariables, conf: &Path) -> Result<(), String> {
         let users = users(variables, [USERS, PASSWORDS], "client")?;
         let lines = users.iter().map(|(name, password)| format!("{name}:{password}\n"));
         self.secrets.push((USERS_SECRET, lines.collect()));
@@ -220,11 +222,11 @@ impl Secure {
     }
 
     /// Configures SASL between servers, and makes it mandatory in both directions.
-    fn add_quorum(&mut self, variables: &Variables, conf: &Path) -> Result<(), String> {
+    fn add_quorum(&mut self, variables: &EnvVariables, conf: &Path) -> Result<(), String> {
         let required = |name, description: &str| {
             let remedy =
                 format!("set it to {description} that this server uses to log in to its peers");
-            value(variables, name)?.ok_or_else(|| refused(name, "", "not set", &remedy))
+            value(variables, name)?.ok_or_else(|| variable_error(name, "", "not set", &remedy))
         };
         let user = required(OWN_USER, "the user")?;
         let password = required(OWN_PASSWORD, "the password")?;
@@ -234,7 +236,12 @@ impl Secure {
         for (name, password) in passwords {
             if password.contains("${") {
                 let remedy = "choose a password without those characters";
-                return Err(refused(name, "", "JAAS treats ${ as a property reference", remedy));
+                return Err(variable_error(
+                    name,
+                    "",
+                    "JAAS treats ${ as a property reference",
+                    remedy,
+                ));
             }
         }
 
@@ -268,11 +275,11 @@ impl Secure {
     /// # Errors
     /// Fails if the directory is not writable.
     pub fn write(&self, conf: &Path) -> Result<(), String> {
-        forget(conf)?;
+        remove_password_files(conf)?;
         for (name, text) in &self.secrets {
             let path = conf.join(name);
             let written = write_with_mode(&path, 0o600, |file| file.write_all(text.as_bytes()));
-            written.map_err(|error| failed(&path, "ZOO_DATA_DIR", &io_error(error)))?;
+            written.map_err(|error| path_error(&path, "ZOO_DATA_DIR", &io_error(error)))?;
         }
         Ok(())
     }
@@ -282,12 +289,12 @@ impl Secure {
 ///
 /// # Errors
 /// Fails if an existing file cannot be removed.
-pub fn forget(conf: &Path) -> Result<(), String> {
+pub fn remove_password_files(conf: &Path) -> Result<(), String> {
     let names = STORE_SECRETS.iter().map(|(_, name)| *name).chain([USERS_SECRET, QUORUM_SECRET]);
     for path in names.map(|name| conf.join(name)) {
         match fs::remove_file(&path) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
-                return Err(failed(&path, "ZOO_DATA_DIR", &error));
+                return Err(path_error(&path, "ZOO_DATA_DIR", &error));
             }
             _ => {}
         }
@@ -296,22 +303,23 @@ pub fn forget(conf: &Path) -> Result<(), String> {
 }
 
 /// The source of a variable's value.
-enum Given<'a> {
+enum ValueSource<'a> {
     /// The file named by the variable's `_FILE` form, which takes precedence as in Bitnami's image.
     File(PathBuf),
     Text(&'a str),
 }
 
-fn file_or_text<'a>(variables: &'a Variables, name: &str) -> Option<Given<'a>> {
+fn file_or_text<'a>(variables: &'a EnvVariables, name: &str) -> Option<ValueSource<'a>> {
     let get = |name: &str| variables.get(name).map(String::as_str).filter(|text| !text.is_empty());
-    let file = get(&format!("{name}_FILE")).map(|path| Given::File(PathBuf::from(path.trim())));
-    file.or_else(|| get(name).map(Given::Text))
+    let file =
+        get(&format!("{name}_FILE")).map(|path| ValueSource::File(PathBuf::from(path.trim())));
+    file.or_else(|| get(name).map(ValueSource::Text))
 }
 
 /// Pairs the users and passwords from two variables, whose entries are separated by commas,
 /// semicolons or whitespace. `role` is "client" or "server", and appears in error messages.
 fn users(
-    variables: &Variables,
+    variables: &EnvVariables,
     [users_variable, passwords_variable]: [&str; 2],
     role: &str,
 ) -> Result<Vec<(String, String)>, String> {
@@ -327,16 +335,16 @@ fn users(
         let remedy =
             format!("set it to a comma-separated user list, and set ${passwords_variable}");
         let reason = format!("not set, so no {role} could authenticate");
-        return Err(refused(users_variable, "", &reason, &remedy));
+        return Err(variable_error(users_variable, "", &reason, &remedy));
     }
     if users.len() != passwords.len() {
         let reason = format!("{} passwords for {} users", passwords.len(), users.len());
         let remedy = "provide one password per user, separated by commas, semicolons or spaces";
-        return Err(refused(passwords_variable, "", &reason, remedy));
+        return Err(variable_error(passwords_variable, "", &reason, remedy));
     }
     if let Some(invalid) = users.iter().find(|name| name.contains(':') || name.starts_with('#')) {
         let remedy = "remove any colon or leading #";
-        return Err(refused(
+        return Err(variable_error(
             users_variable,
             "",
             &format!("{invalid} cannot be a user name"),
@@ -352,14 +360,19 @@ fn quoted(word: &str) -> String {
 }
 
 /// Returns the trimmed value of a variable or its `_FILE` form, or `None` if it is unset or empty.
-pub fn value(variables: &Variables, name: &str) -> Result<Option<String>, String> {
+pub fn value(variables: &EnvVariables, name: &str) -> Result<Option<String>, String> {
     let text = match file_or_text(variables, name) {
         None => return Ok(None),
-        Some(Given::Text(text)) => text.to_owned(),
-        Some(Given::File(path)) => read(&path).ok_or_else(|| {
+        Some(ValueSource::Text(text)) => text.to_owned(),
+        Some(ValueSource::File(path)) => read_text_file(&path).ok_or_else(|| {
             let name = format!("{name}_FILE");
             let path = path.display().to_string();
-            refused(&name, &path, "not a readable text file", "check the path and its permissions")
+            variable_error(
+                &name,
+                &path,
+                "not a readable text file",
+                "check the path and its permissions",
+            )
         })?,
     };
     Ok(Some(text.trim().to_owned()).filter(|text| !text.is_empty()))
@@ -367,9 +380,10 @@ pub fn value(variables: &Variables, name: &str) -> Result<Option<String>, String
 
 /// Returns whether a switch is on. An unrecognized value is an error, so that a typo cannot disable
 /// a security feature.
-pub fn is_on(variables: &Variables, name: &str) -> Result<bool, String> {
+pub fn is_on(variables: &EnvVariables, name: &str) -> Result<bool, String> {
     let text = value(variables, name)?.unwrap_or_default();
-    parse_switch(&text).ok_or_else(|| refused(name, &text, "not a boolean", "set it to yes or no"))
+    parse_switch(&text)
+        .ok_or_else(|| variable_error(name, &text, "not a boolean", "set it to yes or no"))
 }
 
 /// Parses the value of a switch. An empty value means off.
@@ -387,12 +401,12 @@ mod tests {
 
     use super::*;
 
-    fn variables(given: &[(&str, &str)]) -> Variables {
+    fn variables(given: &[(&str, &str)]) -> EnvVariables {
         given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }
 
     fn generated_lines(given: &[(&str, &str)]) -> Result<Vec<String>, String> {
-        let mut secure = from(&variables(given), Path::new("/d/conf"))?;
+        let mut secure = from_variables(&variables(given), Path::new("/d/conf"))?;
         let mut settings = std::mem::take(&mut secure.settings);
         secure.hide_passwords(&mut settings, Path::new("/d/conf"));
         Ok(settings.iter().map(|setting| format!("{}={}", setting.key, setting.value)).collect())
@@ -445,9 +459,9 @@ mod tests {
             let error = generated_lines(&given).unwrap_err();
             assert!(error.starts_with(prefix) && !error.contains("hidden"), "{given:?}: {error}");
         }
-        let off = from(&variables(&[users, (SASL, "no")]), Path::new("/d")).unwrap();
+        let off = from_variables(&variables(&[users, (SASL, "no")]), Path::new("/d")).unwrap();
         assert!(off.settings.is_empty());
-        assert_eq!(off.remarks, ["$ZOO_SERVER_USERS has no effect: $ZOO_ENABLE_AUTH is not yes"]);
+        assert_eq!(off.warnings, ["$ZOO_SERVER_USERS has no effect: $ZOO_ENABLE_AUTH is not yes"]);
     }
 
     #[test]
@@ -457,14 +471,14 @@ mod tests {
         let file = conf.join("given").display().to_string();
         fs::write(&file, "one;two\n").unwrap();
         let given = [(SASL, "yes"), (USERS, "ann, bob"), ("ZOO_SERVER_PASSWORDS_FILE", &file)];
-        let secure = from(&variables(&given), conf).unwrap();
+        let secure = from_variables(&variables(&given), conf).unwrap();
         let kept = conf.join(USERS_SECRET);
         // A file left by an earlier startup may be readable by other users.
         fs::write(&kept, "old").unwrap();
         secure.write(conf).unwrap();
         assert_eq!(fs::read_to_string(&kept).unwrap(), "ann:one\nbob:two\n");
         assert_eq!(fs::metadata(&kept).unwrap().permissions().mode() & 0o777, 0o600);
-        Secure::default().write(conf).unwrap();
+        SecuritySettings::default().write(conf).unwrap();
         assert!(!kept.exists());
     }
 
@@ -477,7 +491,7 @@ mod tests {
             (QUORUM_USERS, "zk,old"),
             (QUORUM_PASSWORDS, "hid\"den other"),
         ];
-        let secure = from(&variables(&given), Path::new("/d/conf")).unwrap();
+        let secure = from_variables(&variables(&given), Path::new("/d/conf")).unwrap();
         let [(QUORUM_SECRET, jaas)] = &secure.secrets[..] else { panic!("one file") };
         let file = zk_secure::sasl::jaas::parse(jaas, &|_| None).unwrap();
         assert_eq!(file.warnings, [""; 0]);
@@ -505,10 +519,10 @@ mod tests {
     #[test]
     fn names_of_these_variables() {
         for name in [TLS, KEY_STORE, "ZOO_TLS_CLIENT_KEYSTORE_FILE_FILE", "ZOO_ENABLE_AUTH_FILE"] {
-            assert!(knows(name), "{name}");
+            assert!(handles_variable(name), "{name}");
         }
         for name in ["ZOO_TLS_CLIENT_KEYSTORE", "ZOO_FILE"] {
-            assert!(!knows(name), "{name}");
+            assert!(!handles_variable(name), "{name}");
         }
     }
 }

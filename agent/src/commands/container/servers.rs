@@ -11,8 +11,8 @@
 
 use std::fmt;
 
-use crate::settings::hosts::odd_character;
-use crate::settings::unknown_keys::names_a_server;
+use crate::settings::hosts::invalid_character;
+use crate::settings::unknown_keys::is_member_address;
 
 /// The default quorum and election ports.
 const DEFAULT_PORTS: &str = "2888:3888";
@@ -98,14 +98,14 @@ fn parse_entry(text: &str) -> Option<ServerEntry> {
     }
     if let Some((address, id)) = text.rsplit_once("::")
         && let Ok(id) = id.parse()
-        && names_a_server(address)
+        && is_member_address(address)
     {
         return Some((Some(id), address.to_owned()));
     }
-    if names_a_server(text) && !text.contains('=') {
+    if is_member_address(text) && !text.contains('=') {
         return Some((None, text.to_owned()));
     }
-    let is_host_name = !text.contains([':', '=']) && odd_character(text).is_none();
+    let is_host_name = !text.contains([':', '=']) && invalid_character(text).is_none();
     is_host_name.then(|| (None, format!("{text}:{DEFAULT_PORTS}")))
 }
 

@@ -14,8 +14,8 @@ impl TestVolume {
         TestVolume(tempfile::tempdir().unwrap())
     }
 
-    fn prepare(&self, given: &[(&str, &str)], host: &str) -> Result<Prepared, String> {
-        let mut variables: Variables =
+    fn prepare(&self, given: &[(&str, &str)], host: &str) -> Result<PreparedConfig, String> {
+        let mut variables: EnvVariables =
             given.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
         for (name, subdirectory) in
             [("ZOO_CONF_DIR", "c"), ("ZOO_DATA_DIR", "d"), ("ZOO_DATA_LOG_DIR", "l")]
@@ -23,12 +23,13 @@ impl TestVolume {
             variables
                 .insert(name.to_owned(), self.0.path().join(subdirectory).display().to_string());
         }
-        let host = Host { name: host.to_owned(), addresses: vec!["10.0.0.7".parse().unwrap()] };
+        let host =
+            ContainerHost { name: host.to_owned(), addresses: vec!["10.0.0.7".parse().unwrap()] };
         prepare(&variables, &host)
     }
 
     /// Prepares a server from variables in the form `NAME=value|NAME=value`.
-    fn prepare_from(&self, given: &str) -> Result<Prepared, String> {
+    fn prepare_from(&self, given: &str) -> Result<PreparedConfig, String> {
         let pairs: Vec<_> = given.split('|').filter_map(|pair| pair.split_once('=')).collect();
         self.prepare(&pairs, "zk-0")
     }
@@ -52,7 +53,7 @@ impl TestVolume {
 fn without_variables_it_stands_alone() {
     let volume = TestVolume::new();
     let prepared = volume.prepare(&[], "box").unwrap();
-    assert!(prepared.remarks.is_empty(), "{prepared:?}");
+    assert!(prepared.warnings.is_empty(), "{prepared:?}");
     let text = volume.settings();
     for line in ["tickTime=2000", "initLimit=5", "syncLimit=2", "maxClientCnxns=60"] {
         assert!(text.contains(&format!("\n{line}\n")), "{line}: {text}");
@@ -118,7 +119,7 @@ fn no_variable_for_members_or_protection_is_lost() {
         ("ZOOKEEPER_SSL_QUORUM", "false"),
         ("ZOO_SERVERS", "server.1=a:1:2"),
     ];
-    let remarks = volume.prepare(&harmless, "box").unwrap().remarks.concat();
+    let remarks = volume.prepare(&harmless, "box").unwrap().warnings.concat();
     assert!(harmless.iter().all(|(name, _)| remarks.contains(name)), "{remarks}");
     volume.prepare(&[("KAFKA_OPTS", OPTION), ("JVMFLAGS", OPTION)], "box").unwrap();
 }
@@ -135,7 +136,7 @@ fn variables_become_settings_and_extra_ones_stand_last() {
         ("ZOO_TICKTIME", "1"),
     ];
     let prepared = volume.prepare(&given, "box").unwrap();
-    assert_eq!(prepared.remarks, ["$ZOO_TICKTIME has no effect: there is no such variable"]);
+    assert_eq!(prepared.warnings, ["$ZOO_TICKTIME has no effect: there is no such variable"]);
     let text = volume.settings();
     assert!(text.contains("tickTime=500\n") && text.contains("whitelist=srvr, mntr\n"), "{text}");
     assert!(text.ends_with("snapCount=5000\nsyncLimit=9\n"), "{text}");
@@ -207,7 +208,7 @@ fn a_file_goes_before_variables() {
     assert_eq!(prepared.config, volume.0.path().join("c/zoo.cfg"));
     assert!(!volume.0.path().join("d").exists());
     assert!(
-        prepared.remarks.iter().any(|warning| warning.starts_with("$ZOO_TICK_TIME has no effect"))
+        prepared.warnings.iter().any(|warning| warning.starts_with("$ZOO_TICK_TIME has no effect"))
     );
     let options = "-Djava.security.auth.login.config=/j -Dzookeeper.enforce.auth.enabled=true";
     let login = [("ZOO_ENABLE_AUTH", "yes"), ("JVMFLAGS", options)];
@@ -230,9 +231,9 @@ fn confluents_port_with_tls_stays_the_only_one() {
         "{error}"
     );
     let given = given.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    let requested = Asked::by(&given.into(), &[]).unwrap();
+    let requested = RequestedSettings::from_variables(&given.into(), &[]).unwrap();
     let servers = server_lines("localhost").unwrap();
-    let text = lines(&requested, &servers, [Path::new("/d"); 2], 1, None).text();
+    let text = config_lines(&requested, &servers, [Path::new("/d"); 2], 1, None).text();
     assert!(!text.contains("\nclientPort") && !text.contains("2181"), "{text}");
 }
 
@@ -370,7 +371,7 @@ fn harmless_variables_cause_a_warning_and_change_nothing() {
             "KAFKA_OPTS=-Djava.security.auth.login.config=/kafka -Dzookeeper.ssl.protocol=TLSv1.3",
         ] {
             let remarks =
-                volume.prepare_from(&format!("{base}|{variable}")).unwrap().remarks.concat();
+                volume.prepare_from(&format!("{base}|{variable}")).unwrap().warnings.concat();
             assert!(remarks.contains(variable.split('=').next().unwrap()), "{variable}: {remarks}");
             assert!(!remarks.contains("hidden"), "{remarks}");
             assert_eq!(volume.settings(), expected, "{variable}");
@@ -424,9 +425,9 @@ fn confluents_directories_never_hide_existing_data() {
         let [default, named] = ["default", "named"].map(|name| volume.0.path().join(name));
         let choose = || {
             let variables = [(format!("ZOOKEEPER_{suffix}"), named.display().to_string())];
-            let mut requested = Asked::by(&variables.into(), &[]).unwrap();
+            let mut requested = RequestedSettings::from_variables(&variables.into(), &[]).unwrap();
             let chosen = directories::choose_one(&mut requested, role, default.to_str().unwrap());
-            (chosen.unwrap(), requested.remarks.len())
+            (chosen.unwrap(), requested.warnings.len())
         };
         assert_eq!(choose(), (named.clone(), 0));
         volume.store(&format!("default/zk-agent/{file}"));
@@ -449,7 +450,8 @@ fn javas_log_levels_are_translated() {
 #[test]
 fn an_admin_port_on_loopback_comes_with_a_hint() {
     for switch in ["ZOO_ADMINSERVER_ENABLED=true", "ZOO_ENABLE_ADMIN_SERVER=yes"] {
-        let remarks = |given: &str| TestVolume::new().prepare_from(given).unwrap().remarks.concat();
+        let remarks =
+            |given: &str| TestVolume::new().prepare_from(given).unwrap().warnings.concat();
         assert!(remarks(switch).contains("admin.serverAddress=0.0.0.0"));
         assert_eq!(remarks(&format!("{switch}|ZOO_CFG_EXTRA=admin.serverAddress=127.0.0.1")), "");
     }
@@ -504,7 +506,7 @@ fn java_env_stops_the_start_only_for_a_missing_protection() {
     volume.store("c/java.env");
     let script = volume.0.path().join("c/java.env");
     fs::write(&script, format!("JVMFLAGS=-Xmx1g # {LOGIN}\nCLIENT_JVMFLAGS='{LOGIN}'\n")).unwrap();
-    assert!(volume.prepare(&[], "box").unwrap().remarks[0].contains("java.env has no effect"));
+    assert!(volume.prepare(&[], "box").unwrap().warnings[0].contains("java.env has no effect"));
     fs::write(&script, format!("export SERVER_JVMFLAGS=\"{LOGIN}\"\n")).unwrap();
     assert!(volume.prepare(&[], "box").unwrap_err().contains("java.env sets sessionRequire"));
     volume.prepare(&[("SERVER_JVMFLAGS", LOGIN)], "box").unwrap();
@@ -513,7 +515,7 @@ fn java_env_stops_the_start_only_for_a_missing_protection() {
 #[test]
 fn an_unused_file_stops_the_start_only_for_members_or_a_protection() {
     let volume = TestVolume::new();
-    let applied = AppliedSettings::of(b"dataDir=/d\n", &Variables::new()).unwrap();
+    let applied = AppliedSettings::of(b"dataDir=/d\n", &EnvVariables::new()).unwrap();
     let check = |text: &str| {
         fs::write(volume.0.path().join("zoo.cfg"), text).unwrap();
         ignored_variables::check_unused_file(volume.0.path(), &applied)
@@ -526,7 +528,7 @@ fn an_unused_file_stops_the_start_only_for_members_or_a_protection() {
 #[test]
 fn the_health_check_follows_the_configured_port() {
     let volume = TestVolume::new();
-    let mut variables = Variables::new();
+    let mut variables = EnvVariables::new();
     for (name, directory) in [("ZOO_CONF_DIR", "c"), ("ZOO_DATA_DIR", "d")] {
         variables.insert(name.to_owned(), volume.0.path().join(directory).display().to_string());
     }

@@ -10,10 +10,10 @@ use zk_config::names;
 use zk_config::stored_data::{DirectoryRole, StoredData};
 
 use super::applied::AppliedSettings;
-use super::images::{Asked, letters};
-use super::{refused, secure};
-use crate::settings::keys::{self, distance};
-use crate::settings::unknown_keys::names_a_server;
+use super::images::{RequestedSettings, normalize_name};
+use super::{secure, variable_error};
+use crate::settings::keys::{self, edit_distance};
+use crate::settings::unknown_keys::is_member_address;
 
 const PREFIXES: [&str; 3] = ["ZOO_CFG_", "ZOO_", "ZOOKEEPER_"];
 
@@ -28,7 +28,11 @@ const RELAXING_WORDS: &str = "SKIP ALLOW DISABLE DISABLED INSECURE NO DEBUG";
 ///
 /// # Errors
 /// Fails if a variable cannot safely be ignored. The message never includes its value.
-pub fn check(requested: &Asked, applied: &AppliedSettings, is_mounted: bool) -> Result<(), String> {
+pub fn check(
+    requested: &RequestedSettings,
+    applied: &AppliedSettings,
+    is_mounted: bool,
+) -> Result<(), String> {
     let data_dir = Path::new(applied.value("dataDir").unwrap_or_default());
     let is_new = StoredData::of(DirectoryRole::Data, data_dir) == StoredData::None;
     let has_members = if is_mounted {
@@ -61,7 +65,7 @@ pub fn check(requested: &Asked, applied: &AppliedSettings, is_mounted: bool) -> 
         } else {
             continue;
         };
-        return Err(refused(name, "", &reason, &format!("{remedy}, or unset it")));
+        return Err(variable_error(name, "", &reason, &format!("{remedy}, or unset it")));
     }
     Ok(())
 }
@@ -74,13 +78,13 @@ struct UnknownVariable<'a> {
 impl UnknownVariable<'_> {
     /// Returns the essential variable that this one is probably a misspelling of. That variable
     /// must be unset, have almost the same name, and accept this value.
-    fn misspells(&self, requested: &Asked) -> Option<&'static str> {
+    fn misspells(&self, requested: &RequestedSettings) -> Option<&'static str> {
         let candidates = [
             ("ZOO_ENABLE_AUTH", self.is_on()),
             ("ZOO_MY_ID", self.value.parse::<i64>().is_ok()),
             (
                 "ZOO_SERVERS",
-                super::servers::lines(self.value).is_ok() || self.entries().any(names_a_server),
+                super::servers::lines(self.value).is_ok() || self.entries().any(is_member_address),
             ),
             ("ZOO_DATA_DIR", true),
             ("ZOO_DATA_LOG_DIR", true),
@@ -97,12 +101,13 @@ impl UnknownVariable<'_> {
     fn names_an_ensemble(&self, is_new: bool) -> bool {
         let is_server_line = self.name.to_ascii_uppercase().starts_with("ZOO_CFG_SERVER_");
         (is_server_line || self.has_word(MEMBER_WORDS))
-            && (self.entries().any(names_a_server) || is_new && self.entries().count() > 1)
+            && (self.entries().any(is_member_address) || is_new && self.entries().count() > 1)
     }
 
     fn names_another_directory(&self, applied: &AppliedSettings) -> bool {
-        let is_lost =
-            |key| self.key_letters() == letters(key) && applied.value(key) != Some(self.value);
+        let is_lost = |key| {
+            self.key_letters() == normalize_name(key) && applied.value(key) != Some(self.value)
+        };
         (is_lost("dataDir") || is_lost("dataLogDir")) && self.has_word("DATADIR DATALOGDIR")
     }
 
@@ -120,7 +125,9 @@ impl UnknownVariable<'_> {
         };
 
         let wanted = self.key_letters();
-        if let Some(key) = keys::all().find(|key| distance(&wanted, &letters(key.name)) <= 1) {
+        if let Some(key) =
+            keys::all().find(|key| edit_distance(&wanted, &normalize_name(key.name)) <= 1)
+        {
             return applied.lacks(key.name, self.value).then_some(key.name);
         }
         if self.has_word("CRL CRLFILE") && !self.has_word(RELAXING_WORDS) {
@@ -141,7 +148,7 @@ impl UnknownVariable<'_> {
     }
 
     fn resembles(&self, known: &str) -> bool {
-        distance(&letters(self.name), &letters(known)) <= 1
+        edit_distance(&normalize_name(self.name), &normalize_name(known)) <= 1
     }
 
     fn entries(&self) -> impl Iterator<Item = &str> {
@@ -169,7 +176,7 @@ impl UnknownVariable<'_> {
     }
 
     fn key_letters(&self) -> String {
-        letters(
+        normalize_name(
             PREFIXES.iter().find_map(|prefix| self.name.strip_prefix(prefix)).unwrap_or(self.name),
         )
     }

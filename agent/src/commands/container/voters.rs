@@ -8,7 +8,7 @@ use std::io::{Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
-use super::{CLIENT_PORT, member, server_lines};
+use super::{CLIENT_PORT, parse_member, server_lines};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: u64 = 1 << 20;
@@ -22,7 +22,7 @@ const CONSECUTIVE_POLLS: usize = 3;
 ///
 /// # Errors
 /// Fails if the list is empty or malformed.
-pub fn await_list(list: &str, leaving: Option<&str>, report: fn(&str)) -> Result<(), String> {
+pub fn await_membership(list: &str, leaving: Option<&str>, report: fn(&str)) -> Result<(), String> {
     let lines = server_lines(list)?;
     if lines.is_empty() {
         return Err("$ZOO_SERVERS: not set; set it to the membership to wait for".to_owned());
@@ -66,7 +66,7 @@ fn is_done(voters: &[Option<usize>], leaving_exists: Option<bool>) -> bool {
 
 /// Returns the voter count reported by the server in a `server.N` line, if it is serving.
 fn voters_at(line: &str) -> Option<usize> {
-    let member = member(line)?;
+    let member = parse_member(line)?;
     let mut addresses =
         (member.host, member.client_port.unwrap_or(CLIENT_PORT)).to_socket_addrs().ok()?;
     let mut socket =

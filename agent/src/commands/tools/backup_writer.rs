@@ -9,15 +9,15 @@ use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use zk_core::{Config, Recovered};
+use zk_core::{Config, LoadedState};
 use zk_wire::Zxid;
 
 use super::state::{load_snapshot, write_state};
-use super::stored_state::{self, PREFIX, Stored, is_backup};
-use crate::disk::apache::export::Export;
-use crate::disk::directory::folders::{Folders, dated};
-use crate::disk::directory::identity::Identity;
-use crate::disk::error::{Context, DiskError, Result};
+use super::stored_state::{self, BACKUP_PREFIX, StoredState, is_backup_name};
+use crate::disk::apache::export::ExportDirectory;
+use crate::disk::directory::folders::{DataPaths, timestamped_name};
+use crate::disk::directory::identity::DirectoryIdentity;
+use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::files::create_dirs;
 use crate::disk::recovery::restore;
 use crate::sys::file::{space, sync_dir};
@@ -31,7 +31,7 @@ const PAST_PREFIX: &str = "past-";
 
 /// The source, destination and retention settings of a backup.
 #[derive(Clone, Debug)]
-pub struct Wanted<'a> {
+pub struct BackupOptions<'a> {
     pub data_dir: &'a Path,
     pub log_dir: &'a Path,
     /// The last transaction that is known to be committed, or `None` to copy the entire log.
@@ -46,7 +46,7 @@ pub struct Wanted<'a> {
 
 /// A summary of a completed backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Backup {
+pub struct BackupSummary {
     /// The backup's directory, which can be used as a `dataDir`.
     pub path: PathBuf,
     /// The last transaction in the backup.
@@ -55,7 +55,7 @@ pub struct Backup {
     /// Older backups that were removed.
     pub removed: Vec<PathBuf>,
     /// The server ID, if the server was a member of an ensemble.
-    pub member: Option<i64>,
+    pub member_id: Option<i64>,
 }
 
 /// Backs up the latest state, or `past` if it is given, and then removes the oldest backups in
@@ -64,14 +64,18 @@ pub struct Backup {
 /// # Errors
 /// Fails if the source is unreadable or inconsistent, or if the copy cannot be written and read
 /// back. Older backups are kept in that case.
-pub fn backup(options: &Wanted<'_>, past: Option<Stored>, config: &Config) -> Result<Backup> {
-    let prefix = if past.is_some() { PAST_PREFIX } else { PREFIX };
-    let (Stored { recovered, txn, .. }, member) = load_source(options, past, config)?;
+pub fn write_backup(
+    options: &BackupOptions<'_>,
+    past: Option<StoredState>,
+    config: &Config,
+) -> Result<BackupSummary> {
+    let prefix = if past.is_some() { PAST_PREFIX } else { BACKUP_PREFIX };
+    let (StoredState { recovered, last_txn, .. }, member_id) = load_source(options, past, config)?;
     let zxid = recovered.tree.last_zxid();
     create_dirs(options.to).context("create", options.to)?;
     clear_unfinished(options.to);
 
-    let name = format!("{}-{:x}", dated(prefix, options.now_ms), zxid.0);
+    let name = format!("{}-{:x}", timestamped_name(prefix, options.now_ms), zxid.0);
     let path = options.to.join(&name);
     let znodes = recovered.tree.len();
     if path.is_dir() {
@@ -81,10 +85,10 @@ pub fn backup(options: &Wanted<'_>, past: Option<Stored>, config: &Config) -> Re
         check_space(options, &recovered)?;
         let staging = options.to.join(format!("{UNFINISHED_PREFIX}{}-{name}", std::process::id()));
         let _cleanup = UnfinishedBackup(&staging);
-        let export = Export::create(&staging, zxid).context("write", &staging)?;
+        let export = ExportDirectory::create(&staging, zxid).context("write", &staging)?;
         let file = export.snapshot_file().context("write", &staging)?;
         write_state(&recovered, false, &file).context("write", &staging)?;
-        let finished = export.finish(&file, txn.as_deref(), recovered.epochs, member);
+        let finished = export.finish(&file, last_txn.as_deref(), recovered.epochs, member_id);
         finished.context("write", &staging)?;
         check_copy(&staging, recovered, || load_snapshot(&staging, config))?;
         fs::rename(&staging, &path).context("rename the new backup to", &path)?;
@@ -95,7 +99,7 @@ pub fn backup(options: &Wanted<'_>, past: Option<Stored>, config: &Config) -> Re
         Some(keep) => prune(options.to, keep, &name)?,
         None => Vec::new(),
     };
-    Ok(Backup { path, zxid, znodes, removed, member })
+    Ok(BackupSummary { path, zxid, znodes, removed, member_id })
 }
 
 /// A guard that removes the staging directory if the backup fails before it is renamed.
@@ -123,7 +127,7 @@ impl Write for ByteCounter {
 
 /// Rejects a backup that would fill the server's own volume, because the server would then purge
 /// its history to free disk space.
-fn check_space(options: &Wanted<'_>, state: &Recovered) -> Result<()> {
+fn check_space(options: &BackupOptions<'_>, state: &LoadedState) -> Result<()> {
     let device = |dir: &Path| dir.metadata().ok().map(|metadata| metadata.dev());
     if ![options.data_dir, options.log_dir].map(device).contains(&device(options.to)) {
         return Ok(());
@@ -146,13 +150,13 @@ fn check_space(options: &Wanted<'_>, state: &Recovered) -> Result<()> {
 
 /// Writes a backup to `out` as a single file, in the same format as `zkctl backup`. The backup is
 /// verified in memory before anything is written.
-pub fn stream(
-    options: &Wanted<'_>,
-    past: Option<Stored>,
+pub fn stream_backup(
+    options: &BackupOptions<'_>,
+    past: Option<StoredState>,
     config: &Config,
     out: &mut dyn Write,
-) -> Result<Backup> {
-    let (Stored { recovered, .. }, member) = load_source(options, past, config)?;
+) -> Result<BackupSummary> {
+    let (StoredState { recovered, .. }, member_id) = load_source(options, past, config)?;
     let zxid = recovered.tree.last_zxid();
     let znodes = recovered.tree.len();
     let path = options.to;
@@ -162,17 +166,18 @@ pub fn stream(
     check_copy(path, recovered, || restore::load(&bytes[..], config).map_err(refuse))?;
 
     out.write_all(&bytes).and_then(|()| out.flush()).context("write the backup to", path)?;
-    Ok(Backup { path: path.to_owned(), zxid, znodes, removed: Vec::new(), member })
+    Ok(BackupSummary { path: path.to_owned(), zxid, znodes, removed: Vec::new(), member_id })
 }
 
 /// Loads the backup with `load`, and checks that it matches `original`.
 fn check_copy(
     dir: &Path,
-    original: Recovered,
-    load: impl FnOnce() -> Result<Recovered>,
+    original: LoadedState,
+    load: impl FnOnce() -> Result<LoadedState>,
 ) -> Result<()> {
     // The closure consumes each state, so that only one tree is in memory at a time.
-    let summary = |state: Recovered| (state.tree.digest(), state.tree.len(), state.sessions.len());
+    let summary =
+        |state: LoadedState| (state.tree.digest(), state.tree.len(), state.sessions.len());
     let expected = summary(original);
     if summary(load()?) != expected {
         return Err(refusal(
@@ -189,12 +194,12 @@ fn refusal(detail: String, remedy: &str) -> DiskError {
 
 /// Returns the state to back up, and the server's ID if it is an ensemble member.
 fn load_source(
-    options: &Wanted<'_>,
-    past: Option<Stored>,
+    options: &BackupOptions<'_>,
+    past: Option<StoredState>,
     config: &Config,
-) -> Result<(Stored, Option<i64>)> {
-    let folders = Folders::new(options.data_dir, Some(options.log_dir));
-    let Some(identity) = Identity::load(&folders.identity_path())? else {
+) -> Result<(StoredState, Option<i64>)> {
+    let folders = DataPaths::new(options.data_dir, Some(options.log_dir));
+    let Some(identity) = DirectoryIdentity::load(&folders.identity_path())? else {
         return Err(refusal(
             format!("{} contains no zk-agent data", options.data_dir.display()),
             "specify the configuration file of a server that has been started before",
@@ -202,7 +207,9 @@ fn load_source(
     };
     let stored = match past {
         Some(past) => past,
-        None => stored_state::of_folders(&folders, options.through, config)?.whole()?,
+        None => {
+            stored_state::load_directories(&folders, options.through, config)?.require_complete()?
+        }
     };
     Ok((stored, (identity.server_id > 0).then_some(identity.server_id)))
 }
@@ -219,7 +226,7 @@ fn names(dir: &Path) -> io::Result<Vec<String>> {
 /// Removes all but the newest `keep` backups. `new_backup` is never removed.
 fn prune(dir: &Path, keep: usize, new_backup: &str) -> Result<Vec<PathBuf>> {
     let all = names(dir).context("list", dir)?;
-    let backups: Vec<&String> = all.iter().filter(|name| is_backup(name)).collect();
+    let backups: Vec<&String> = all.iter().filter(|name| is_backup_name(name)).collect();
     let mut removed = Vec::new();
     for name in &backups[..backups.len().saturating_sub(keep.max(1))] {
         if *name == new_backup {
@@ -255,11 +262,11 @@ mod tests {
 
     #[test]
     fn only_backups_look_like_one() {
-        assert!(is_backup("zk-20260706T100101Z-700000003"));
+        assert!(is_backup_name("zk-20260706T100101Z-700000003"));
         for other in
             ["zk-20260706T100101Z-", "zk-2026", "zk-20260706T100101Z", "version-2", "zk-agent"]
         {
-            assert!(!is_backup(other), "{other}");
+            assert!(!is_backup_name(other), "{other}");
         }
     }
 

@@ -5,9 +5,9 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use crate::disk::directory::extent::WAS_CUT;
-use crate::disk::directory::identity::replace;
+use crate::disk::directory::identity::replace_file;
 use crate::disk::directory::layout::list_segments;
-use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::files::copy;
 use crate::disk::log::cursor::SegmentFile;
 use crate::disk::log::segment::RECORDS_START;
@@ -40,7 +40,7 @@ pub fn cut(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
     };
 
     // Without this marker file, the server would reject the shortened log at startup.
-    let write_marker = || replace(&dir.join(WAS_CUT), b"");
+    let write_marker = || replace_file(&dir.join(WAS_CUT), b"");
     let mut moved = Vec::new();
     let mut to_move = &segments[index..];
     if offset != 0 {

@@ -9,53 +9,53 @@ use zk_core::txn::Txn;
 use zk_wire::Zxid;
 use zk_wire::path::is_inside;
 
-use super::txn_format::{Data, json_line, text_line};
+use super::txn_format::{DataDisplay, json_line, text_line};
 use crate::disk::apache::file_names::ApacheFiles;
-use crate::disk::apache::log::{LogReader, Next};
+use crate::disk::apache::log::{ApacheLogReader, NextRecord};
 use crate::disk::directory::layout::list_segments;
-use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::log::segment_set::{ListedSegment, LogItem, SegmentSet};
 use crate::disk::source::MappedFile;
-use crate::history::{Moment, changes};
+use crate::history::{HistoryMoment, changes};
 
 /// The selection and output format of the transactions to print.
 #[derive(Clone, Debug)]
 pub struct DumpOptions {
     /// Whether to print JSON objects instead of text.
     pub json: bool,
-    pub data: Data,
+    pub data: DataDisplay,
     /// The first zxid to show.
     pub from: Zxid,
     /// The last zxid to show.
     pub to: Zxid,
-    pub filter: Filter,
+    pub filter: TxnFilter,
 }
 
 /// A filter that selects transactions by path and time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Filter {
+pub struct TxnFilter {
     /// If set, only transactions that change this znode or one of its descendants match.
     pub path: Option<String>,
-    pub since: Option<Moment>,
-    pub before: Option<Moment>,
+    pub since: Option<HistoryMoment>,
+    pub before: Option<HistoryMoment>,
 }
 
-impl Filter {
+impl TxnFilter {
     /// Returns whether a transaction matches. One that cannot be decoded always matches, so that
     /// the error is reported.
-    fn passes(&self, zxid: Zxid, bytes: &[u8]) -> bool {
-        if *self == Filter::default() {
+    fn matches(&self, zxid: Zxid, bytes: &[u8]) -> bool {
+        if *self == TxnFilter::default() {
             return true;
         }
         let Ok(txn) = Txn::decode(bytes) else { return true };
-        let is_reached = |moment: Moment| moment.is_reached(zxid, txn.header.time_ms);
+        let is_reached = |moment: HistoryMoment| moment.is_reached(zxid, txn.header.time_ms);
         // Check every transaction individually, because timestamps in a log can go backward.
         if self.before.is_some_and(is_reached) || !self.since.is_none_or(is_reached) {
             return false;
         }
         let mut matches = self.path.is_none();
         if let Some(root) = &self.path {
-            changes::each(&txn, |path, _| matches |= is_inside(root, path));
+            changes::for_each_change(&txn, |path, _| matches |= is_inside(root, path));
         }
         matches
     }
@@ -65,16 +65,16 @@ impl Default for DumpOptions {
     fn default() -> DumpOptions {
         DumpOptions {
             json: false,
-            data: Data::Length,
+            data: DataDisplay::Length,
             from: Zxid(i64::MIN),
             to: Zxid(i64::MAX),
-            filter: Filter::default(),
+            filter: TxnFilter::default(),
         }
     }
 }
 
 /// A progress callback, which receives the bytes processed so far and the total bytes.
-pub type Progress<'p> = dyn FnMut(u64, u64) + 'p;
+pub type ProgressFn<'p> = dyn FnMut(u64, u64) + 'p;
 
 /// Prints the transactions of a log to `out`, and returns how many were printed.
 ///
@@ -89,7 +89,7 @@ pub fn dump(
     path: &Path,
     options: &DumpOptions,
     out: &mut dyn Write,
-    progress: &mut Progress<'_>,
+    progress: &mut ProgressFn<'_>,
 ) -> Result<u64> {
     let (is_native, files) = find_log_files(path)?;
     let mut total_bytes = 0;
@@ -160,7 +160,7 @@ fn is_native_segment(path: &Path) -> io::Result<bool> {
 struct LogPrinter<'d> {
     options: &'d DumpOptions,
     out: &'d mut dyn Write,
-    progress: &'d mut Progress<'d>,
+    progress: &'d mut ProgressFn<'d>,
     total_bytes: u64,
     finished_bytes: u64,
     shown: u64,
@@ -169,7 +169,7 @@ struct LogPrinter<'d> {
 impl LogPrinter<'_> {
     fn show(&mut self, offset: u64, zxid: Zxid, txn: &[u8]) -> io::Result<()> {
         (self.progress)(self.finished_bytes + offset, self.total_bytes);
-        if !self.options.filter.passes(zxid, txn)
+        if !self.options.filter.matches(zxid, txn)
             || zxid < self.options.from
             || zxid > self.options.to
         {
@@ -184,7 +184,7 @@ impl LogPrinter<'_> {
     /// range, if any.
     fn print_segments(&mut self, set: &SegmentSet) -> Result<()> {
         let mut from = self.options.from;
-        if let Some(Moment::Zxid(since)) = self.options.filter.since {
+        if let Some(HistoryMoment::Zxid(since)) = self.options.filter.since {
             from = from.max(since);
         }
         let base = Zxid(from.0.saturating_sub(1));
@@ -230,7 +230,7 @@ impl LogPrinter<'_> {
             detail: detail.to_owned(),
         };
         let mut last = Zxid::ZERO;
-        let reader = LogReader::new(&file).context("read", path)?;
+        let reader = ApacheLogReader::new(&file).context("read", path)?;
         let is_named_log =
             path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("log"));
         let mut reader = match reader {
@@ -244,13 +244,13 @@ impl LogPrinter<'_> {
         loop {
             let offset = reader.progress().0;
             match reader.next_record().context("read", path)? {
-                Next::Record(record) => {
+                NextRecord::Record(record) => {
                     last = record.zxid;
                     let shown = self.show(record.offset, record.zxid, record.txn);
                     shown.context("print the transactions in", path)?;
                 }
-                Next::End => break,
-                Next::Bad(detail) => return Err(corrupt(offset, last, detail)),
+                NextRecord::End => break,
+                NextRecord::Invalid(detail) => return Err(corrupt(offset, last, detail)),
             }
         }
         self.finished_bytes += size;

@@ -4,12 +4,12 @@ use std::io::{self, IsTerminal, Write};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use zk_core::tree::{DataTree, Kind};
+use zk_core::tree::{DataTree, ZnodeKind};
 use zk_wire::wording::printable;
 use zk_wire::{Acl, perms};
 
 use crate::json::{Json, object};
-use crate::service::logging::say;
+use crate::service::logging::print_message;
 
 /// Ends a failed export with the same error line as `zkctl export`, so that importing the partial
 /// output fails.
@@ -37,10 +37,10 @@ pub fn write_subtree(tree: &DataTree, root: u32, out: &mut dyn Write) -> io::Res
 /// Writes one znode, unless it is ephemeral.
 pub fn write_znode(tree: &DataTree, number: u32, out: &mut dyn Write) -> io::Result<()> {
     let mode = match tree.kind(number) {
-        Kind::Ephemeral(_) => return Ok(()),
-        Kind::Persistent => object! {},
-        Kind::Container => object! { "mode": "container" },
-        Kind::Ttl(ms) => object! { "mode": "ttl", "ttl": ms },
+        ZnodeKind::Ephemeral(_) => return Ok(()),
+        ZnodeKind::Persistent => object! {},
+        ZnodeKind::Container => object! { "mode": "container" },
+        ZnodeKind::Ttl(ms) => object! { "mode": "ttl", "ttl": ms },
     };
     let data = match tree.data(number) {
         None => object! { "data": None::<&str> },
@@ -59,7 +59,9 @@ pub fn write_znode(tree: &DataTree, number: u32, out: &mut dyn Write) -> io::Res
     let stat = tree.node(number).persisted();
     if stat.cversion < 0 {
         let path = printable(&tree.path(number));
-        say(&format!("warning: the sequence counter of {path} has overflowed and is left out"));
+        print_message(&format!(
+            "warning: the sequence counter of {path} has overflowed and is left out"
+        ));
     }
     let numbers = [("version", stat.version), ("counter", stat.cversion.max(0))];
     let numbers = Json::map(numbers.into_iter().filter(|(_, number)| *number != 0));

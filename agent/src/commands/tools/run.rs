@@ -9,13 +9,15 @@ use zk_wire::Zxid;
 use zk_wire::tool_output::{EXPORTED_ZXID, VERIFIED_GOOD};
 
 use super::cut::cut;
-use super::dump::{DumpOptions, Filter, dump};
+use super::dump::{DumpOptions, TxnFilter, dump};
 use super::json_lines::write_subtree;
-use super::state::{Exported, Show, Source, Ttls, export, load_snapshot, show};
+use super::state::{
+    ExportSource, ExportSummary, SnapshotView, TtlPolicy, export, load_snapshot, print_state,
+};
 use super::stored_state;
-use super::txn_format::Data;
-use super::verify::{Verdict, verify};
-use crate::disk::directory::folders::Folders;
+use super::txn_format::DataDisplay;
+use super::verify::{FileVerdict, verify};
+use crate::disk::directory::folders::DataPaths;
 use crate::disk::error::DiskError;
 use crate::history::HistoryError;
 
@@ -51,62 +53,62 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// An error that ends a command.
 #[derive(Debug)]
-pub enum Failure {
+pub enum ToolError {
     /// The arguments are invalid.
     Usage(String),
     /// A data file cannot be read, written or used.
     Disk(DiskError),
     /// `verify` found damage and has printed it.
-    Found,
+    DamageFound,
     /// A history search failed.
     History(HistoryError),
     /// The requested znode does not exist.
     NoZnode(String),
 }
 
-impl Failure {
+impl ToolError {
     pub fn exit_code(&self) -> i32 {
         match self {
             // The server exits with code 1 if the directory is locked, so that systemd restarts it.
             // A tool does not need that.
-            Failure::Usage(_) | Failure::Disk(DiskError::Locked { .. }) => {
+            ToolError::Usage(_) | ToolError::Disk(DiskError::Locked { .. }) => {
                 crate::disk::EXIT_REFUSED
             }
-            Failure::Disk(error) => error.exit_code(),
-            Failure::History(error) if error.is_denied() => 6,
-            Failure::Found | Failure::History(_) => 1,
-            Failure::NoZnode(_) => 3,
+            ToolError::Disk(error) => error.exit_code(),
+            ToolError::History(error) if error.is_denied() => 6,
+            ToolError::DamageFound | ToolError::History(_) => 1,
+            ToolError::NoZnode(_) => 3,
         }
     }
 }
 
-impl std::fmt::Display for Failure {
+impl std::fmt::Display for ToolError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Failure::Usage(line) => write!(f, "{line}; see --help"),
-            Failure::Disk(error) => write!(f, "{error}"),
-            Failure::Found => write!(f, "damage was found"),
-            Failure::History(error) => write!(f, "{error}"),
-            Failure::NoZnode(line) => f.write_str(line),
+            ToolError::Usage(line) => write!(f, "{line}; see --help"),
+            ToolError::Disk(error) => write!(f, "{error}"),
+            ToolError::DamageFound => write!(f, "damage was found"),
+            ToolError::History(error) => write!(f, "{error}"),
+            ToolError::NoZnode(line) => f.write_str(line),
         }
     }
 }
 
-impl From<DiskError> for Failure {
-    fn from(error: DiskError) -> Failure {
-        Failure::Disk(error)
+impl From<DiskError> for ToolError {
+    fn from(error: DiskError) -> ToolError {
+        ToolError::Disk(error)
     }
 }
 
-impl From<HistoryError> for Failure {
-    fn from(error: HistoryError) -> Failure {
-        Failure::History(error)
+impl From<HistoryError> for ToolError {
+    fn from(error: HistoryError) -> ToolError {
+        ToolError::History(error)
     }
 }
 
 /// A command that works directly on data files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tool {
+pub enum FileTool {
     /// Writes the data in ZooKeeper's format.
     Export,
     /// Prints the transaction log.
@@ -119,12 +121,12 @@ pub enum Tool {
 
 /// The command-line options of a file tool. See [`HELP`] for their meaning.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Arguments {
+pub struct ToolArguments {
     pub config: Option<PathBuf>,
     pub json: bool,
     pub tree: bool,
     pub export: bool,
-    pub filter: Filter,
+    pub filter: TxnFilter,
     pub data: bool,
     pub extended_types: bool,
     pub strict: bool,
@@ -142,23 +144,23 @@ pub struct Arguments {
 /// `default_dir` is the data directory to use if the options do not specify one. The result is
 /// written to `out`, while progress and warnings are passed to `print_notice`.
 pub fn run(
-    tool: Tool,
-    arguments: Arguments,
+    tool: FileTool,
+    arguments: ToolArguments,
     default_dir: Option<PathBuf>,
     out: &mut dyn Write,
     print_notice: &mut dyn FnMut(&str),
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     if arguments.help {
         return write_output(out, HELP);
     }
 
-    let usage = |line: &str| Failure::Usage(line.to_owned());
-    let data = if arguments.data { Data::Hex } else { Data::Length };
+    let usage = |line: &str| ToolError::Usage(line.to_owned());
+    let data = if arguments.data { DataDisplay::Hex } else { DataDisplay::Length };
     let path = arguments.path.clone().or(default_dir.clone());
     let input = path.ok_or_else(|| usage("no data directory was specified"));
     let config = Config::default();
     match tool {
-        Tool::Log => match arguments.cut {
+        FileTool::Log => match arguments.cut {
             Some(offset) => {
                 let file =
                     arguments.path.ok_or_else(|| usage("--cut needs the path of a log segment"))?;
@@ -182,10 +184,10 @@ pub fn run(
                 Ok(())
             }
         },
-        Tool::Snapshot if arguments.export => {
+        FileTool::Snapshot if arguments.export => {
             let input = stored_state::newest_backup(&input?);
             let tree = load_snapshot(&input, &config)?.tree;
-            if Folders::named(&input, None).identity_path().exists() {
+            if DataPaths::for_reading(&input, None).identity_path().exists() {
                 let remedy = "zk-agent history PATH --before 0s --export prints the newest state";
                 print_notice(&format!(
                     "warning: this snapshot ends at {}; {remedy}",
@@ -193,60 +195,63 @@ pub fn run(
                 ));
             }
             let path = arguments.filter.path.as_deref().unwrap_or("/");
-            let missing = || Failure::NoZnode(format!("{path} is not in this snapshot"));
+            let missing = || ToolError::NoZnode(format!("{path} is not in this snapshot"));
             let root = tree.find(path).ok_or_else(missing)?;
             write_subtree(&tree, root, &mut BufWriter::new(out))
                 .map_err(|error| write_error(&error))
         }
-        Tool::Snapshot => {
+        FileTool::Snapshot => {
             let view = if arguments.json {
-                Show::Json
+                SnapshotView::Json
             } else if arguments.tree {
-                Show::Tree
+                SnapshotView::Tree
             } else {
-                Show::Summary
+                SnapshotView::Summary
             };
             let input = input?;
             let state = load_snapshot(&input, &config)?;
-            show(&state, view, data, &mut BufWriter::new(out)).map_err(|error| write_error(&error))
+            print_state(&state, view, data, &mut BufWriter::new(out))
+                .map_err(|error| write_error(&error))
         }
-        Tool::Verify if arguments.path.as_deref().is_some_and(is_file) => {
+        FileTool::Verify if arguments.path.as_deref().is_some_and(is_file) => {
             verify_file(&input?, &config, out)
         }
-        Tool::Verify => {
+        FileTool::Verify => {
             run_verify(&stored_state::newest_backup(&input?), &arguments, out, print_notice)
         }
-        Tool::Export => run_export(arguments, default_dir, &config, out, print_notice),
+        FileTool::Export => run_export(arguments, default_dir, &config, out, print_notice),
     }
 }
 
 fn run_export(
-    arguments: Arguments,
+    arguments: ToolArguments,
     default_dir: Option<PathBuf>,
     config: &Config,
     out: &mut dyn Write,
     print_notice: &mut dyn FnMut(&str),
-) -> Result<(), Failure> {
-    let usage = |line: &str| Failure::Usage(line.to_owned());
+) -> Result<(), ToolError> {
+    let usage = |line: &str| ToolError::Usage(line.to_owned());
     let target = arguments.path.ok_or_else(|| usage("export needs a directory to write to"))?;
     // Exporting a configured server is a rollback, which must not lose any znodes. An export with
     // `--data-dir` may be meant only for inspection, so a warning is enough.
     let ttls = match (arguments.extended_types, &arguments.data_dir) {
-        (true, _) => Ttls::Known,
-        (false, Some(_)) => Ttls::Named,
-        (false, None) => Ttls::Refused,
+        (true, _) => TtlPolicy::Allow,
+        (false, Some(_)) => TtlPolicy::Warn,
+        (false, None) => TtlPolicy::Reject,
     };
     let from = arguments.data_dir.or(default_dir);
     let from = from.ok_or_else(|| usage("no data directory was specified"))?;
-    let source = Source { data_dir: &from, log_dir: arguments.log_dir.as_deref(), ttls };
-    let Exported { zxid, znodes, sessions, member, ttls } = export(source, config, &target)?;
+    let source =
+        ExportSource { data_dir: &from, log_dir: arguments.log_dir.as_deref(), ttl_policy: ttls };
+    let ExportSummary { zxid, znodes, sessions, member_id, ttl_warning: ttls } =
+        export(source, config, &target)?;
 
     if let Some(ttls) = ttls {
         print_notice(&format!(
             "warning: {ttls}; start ZooKeeper with -Dzookeeper.extendedTypesEnabled=true"
         ));
     }
-    if let Some(member) = member {
+    if let Some(member) = member_id {
         print_notice(&uncommitted_warning(member, zxid));
     }
     let target = target.display();
@@ -272,11 +277,11 @@ fn is_file(path: &Path) -> bool {
 
 /// Formats one result of `verify`. Scripts depend on the labels in piped output, so only a terminal
 /// gets the more readable labels.
-fn format_finding(verdict: Verdict, text: &str, summary: Option<&str>) -> String {
+fn format_finding(verdict: FileVerdict, text: &str, summary: Option<&str>) -> String {
     let (for_scripts, for_people) = match verdict {
-        Verdict::Good => (VERIFIED_GOOD, "ok"),
-        Verdict::PassedOver => ("skip", "skipped"),
-        Verdict::Bad => ("BAD", "failed"),
+        FileVerdict::Good => (VERIFIED_GOOD, "ok"),
+        FileVerdict::Skipped => ("skip", "skipped"),
+        FileVerdict::Bad => ("BAD", "failed"),
     };
     if std::io::IsTerminal::is_terminal(&std::io::stdout()) && !cfg!(test) {
         format!("{for_people:7} {}\n", summary.unwrap_or(text))
@@ -285,17 +290,17 @@ fn format_finding(verdict: Verdict, text: &str, summary: Option<&str>) -> String
     }
 }
 
-fn verify_file(path: &Path, config: &Config, out: &mut dyn Write) -> Result<(), Failure> {
-    match stored_state::of_file(path, config) {
+fn verify_file(path: &Path, config: &Config, out: &mut dyn Write) -> Result<(), ToolError> {
+    match stored_state::load_file(path, config) {
         Ok(state) => {
             let tree = &state.tree;
             let text =
                 format!("{}: {} znodes up to {}", path.display(), tree.len(), tree.last_zxid());
-            write_output(out, &format_finding(Verdict::Good, &text, None))
+            write_output(out, &format_finding(FileVerdict::Good, &text, None))
         }
         Err(error @ DiskError::Replay { .. }) => {
-            write_output(out, &format_finding(Verdict::Bad, &error.to_string(), None))?;
-            Err(Failure::Found)
+            write_output(out, &format_finding(FileVerdict::Bad, &error.to_string(), None))?;
+            Err(ToolError::DamageFound)
         }
         Err(error) => Err(error.into()),
     }
@@ -303,14 +308,14 @@ fn verify_file(path: &Path, config: &Config, out: &mut dyn Write) -> Result<(), 
 
 fn run_verify(
     dir: &Path,
-    arguments: &Arguments,
+    arguments: &ToolArguments,
     out: &mut dyn Write,
     print_notice: &mut dyn FnMut(&str),
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     let mut lines = Vec::new();
     let mut has_damage = false;
-    let mut on_finding = |finding: super::verify::Finding| {
-        has_damage |= finding.verdict == Verdict::PassedOver;
+    let mut on_finding = |finding: super::verify::VerifyFinding| {
+        has_damage |= finding.verdict == FileVerdict::Skipped;
         lines.push(format_finding(finding.verdict, &finding.line, finding.summary.as_deref()));
     };
     let good = verify(
@@ -322,10 +327,13 @@ fn run_verify(
 
     if lines.is_empty() {
         let remedy = "specify a dataDir or a backup, or use --config";
-        return Err(Failure::Usage(format!("{} holds nothing to verify; {remedy}", dir.display())));
+        return Err(ToolError::Usage(format!(
+            "{} holds nothing to verify; {remedy}",
+            dir.display()
+        )));
     }
     write_output(out, &lines.concat())?;
-    if good && !(arguments.strict && has_damage) { Ok(()) } else { Err(Failure::Found) }
+    if good && !(arguments.strict && has_damage) { Ok(()) } else { Err(ToolError::DamageFound) }
 }
 
 /// Returns a callback that prints the progress every few seconds.
@@ -339,10 +347,10 @@ fn progress_reporter<'s>(print_notice: &'s mut dyn FnMut(&str)) -> impl FnMut(u6
     }
 }
 
-fn write_output(out: &mut dyn Write, text: &str) -> Result<(), Failure> {
+fn write_output(out: &mut dyn Write, text: &str) -> Result<(), ToolError> {
     out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(|error| write_error(&error))
 }
 
-fn write_error(error: &std::io::Error) -> Failure {
-    Failure::Usage(format!("cannot write the output: {error}"))
+fn write_error(error: &std::io::Error) -> ToolError {
+    ToolError::Usage(format!("cannot write the output: {error}"))
 }

@@ -6,22 +6,22 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use zk_core::tree::znode::ROOT;
-use zk_core::tree::{DataTree, Kind};
-use zk_core::{Config, Recovered};
+use zk_core::tree::{DataTree, ZnodeKind};
+use zk_core::{Config, LoadedState};
 use zk_wire::Zxid;
 
-use super::txn_format::{Data, acl_json, hex_digits, utc};
-use crate::disk::apache::export::{ApacheSnapshotWriter, Export};
-use crate::disk::apache::file_names::{ApacheFiles, Packing};
+use super::txn_format::{DataDisplay, acl_json, format_utc, hex_digits};
+use crate::disk::apache::export::{ApacheSnapshotWriter, ExportDirectory};
+use crate::disk::apache::file_names::{ApacheFiles, SnapshotCompression};
 use crate::disk::apache::snapshot::read_snapshot;
-use crate::disk::directory::identity::Identity;
+use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::layout::{DataDir, list_snapshots};
-use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::log::segment_set::{LogItem, SegmentSet};
-use crate::disk::recovery::loader_adapter::Loading;
+use crate::disk::recovery::loader_adapter::LoaderAdapter;
 use crate::disk::recovery::recover::recover;
-use crate::disk::replay::Replay;
-use crate::disk::snapshots::read_ahead::each_piece;
+use crate::disk::replay::ReplayTarget;
+use crate::disk::snapshots::read_ahead::replay_pieces;
 use crate::disk::snapshots::snapshot::SnapshotReader;
 use crate::disk::source::MappedFile;
 use crate::json::object;
@@ -31,12 +31,12 @@ const TTL_PATHS_MAX: usize = 10;
 
 /// Loads a zk-agent or ZooKeeper snapshot. If `path` is a directory, loads its newest snapshot,
 /// preferring zk-agent's format.
-pub fn load_snapshot(path: &Path, config: &Config) -> Result<Recovered> {
+pub fn load_snapshot(path: &Path, config: &Config) -> Result<LoadedState> {
     if path.is_dir() {
         return load_snapshot(&newest_snapshot(path)?, config);
     }
-    let mut load = Loading::new(config, None);
-    let loaded = match packing_of(path)? {
+    let mut load = LoaderAdapter::new(config, None);
+    let loaded = match detect_compression(path)? {
         None => load_native(path, &mut load),
         Some(packing) => {
             let name = path.file_name().map(|name| name.to_string_lossy().into_owned());
@@ -53,26 +53,26 @@ pub fn load_snapshot(path: &Path, config: &Config) -> Result<Recovered> {
 }
 
 /// Detects the compression of a ZooKeeper snapshot. Returns `None` for a zk-agent snapshot.
-pub(super) fn packing_of(path: &Path) -> Result<Option<Packing>> {
+pub(super) fn detect_compression(path: &Path) -> Result<Option<SnapshotCompression>> {
     // A pipe can be read only once, so its magic bytes cannot be inspected in advance.
     if !path.metadata().context("open", path)?.is_file() {
-        return Ok(Some(Packing::Plain));
+        return Ok(Some(SnapshotCompression::Plain));
     }
     let mut magic = [0u8; 8];
     let count = File::open(path).context("open", path)?.read(&mut magic).context("read", path)?;
     Ok(match &magic[..count] {
         b"zkag.snp" => None,
-        [0x1f, 0x8b, ..] => Some(Packing::Gzip),
-        [0x82, b'S', ..] => Some(Packing::Snappy),
-        _ => Some(Packing::Plain),
+        [0x1f, 0x8b, ..] => Some(SnapshotCompression::Gzip),
+        [0x82, b'S', ..] => Some(SnapshotCompression::Snappy),
+        _ => Some(SnapshotCompression::Plain),
     })
 }
 
-fn load_native(path: &Path, load: &mut Loading<'_>) -> std::result::Result<(), String> {
+fn load_native(path: &Path, load: &mut LoaderAdapter<'_>) -> std::result::Result<(), String> {
     let file = MappedFile::open(path).map_err(|error| error.to_string())?;
     let reader = SnapshotReader::new(file).map_err(|error| error.to_string())?;
     let zxid = reader.zxid();
-    each_piece(reader, load).map_err(|error| error.to_string())?;
+    replay_pieces(reader, load).map_err(|error| error.to_string())?;
     load.snapshot_end(zxid)
 }
 
@@ -99,7 +99,7 @@ fn newest_snapshot(dir: &Path) -> Result<std::path::PathBuf> {
 
 /// The output format of `zk-agent snapshot`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Show {
+pub enum SnapshotView {
     Summary,
     /// An indented tree of znode names and data sizes.
     Tree,
@@ -108,9 +108,14 @@ pub enum Show {
 }
 
 /// Prints `state` to `out`, with sibling znodes sorted by name.
-pub fn show(state: &Recovered, view: Show, data: Data, out: &mut dyn Write) -> io::Result<()> {
+pub fn print_state(
+    state: &LoadedState,
+    view: SnapshotView,
+    data: DataDisplay,
+    out: &mut dyn Write,
+) -> io::Result<()> {
     let tree = &state.tree;
-    if view == Show::Summary {
+    if view == SnapshotView::Summary {
         writeln!(out, "zxid={}", tree.last_zxid())?;
         writeln!(out, "znodes={}", tree.len())?;
         writeln!(out, "ephemerals={}", tree.ephemeral_count())?;
@@ -121,7 +126,7 @@ pub fn show(state: &Recovered, view: Show, data: Data, out: &mut dyn Write) -> i
         return out.flush();
     }
     walk(tree, &mut |number, depth| {
-        let line = if view == Show::Json {
+        let line = if view == SnapshotView::Json {
             znode_json(tree, number, data)
         } else {
             let name = if number == ROOT { "/" } else { tree.name(number) };
@@ -146,12 +151,12 @@ fn walk(tree: &DataTree, visit: &mut dyn FnMut(u32, usize) -> io::Result<()>) ->
     Ok(())
 }
 
-fn znode_json(tree: &DataTree, number: u32, data: Data) -> String {
+fn znode_json(tree: &DataTree, number: u32, data: DataDisplay) -> String {
     let stat = tree.node(number).persisted();
     let bytes = tree.data(number);
     let path = object! { "path": tree.path(number) };
     let contents = match (bytes, data) {
-        (Some(bytes), Data::Hex) => object! { "data": hex_digits(bytes) },
+        (Some(bytes), DataDisplay::Hex) => object! { "data": hex_digits(bytes) },
         _ => object! { "data_bytes": bytes.map(<[u8]>::len) },
     };
     let metadata = object! {
@@ -159,54 +164,54 @@ fn znode_json(tree: &DataTree, number: u32, data: Data) -> String {
         "czxid": Zxid(stat.czxid).to_string(),
         "mzxid": Zxid(stat.mzxid).to_string(),
         "pzxid": Zxid(stat.pzxid).to_string(),
-        "ctime": utc(stat.ctime_ms),
-        "mtime": utc(stat.mtime_ms),
+        "ctime": format_utc(stat.ctime_ms),
+        "mtime": format_utc(stat.mtime_ms),
         "version": stat.version,
         "cversion": stat.cversion,
         "aversion": stat.aversion,
         "children": tree.children(number).count(),
     };
     let kind = match tree.kind(number) {
-        Kind::Persistent => object! {},
-        Kind::Ephemeral(session) => object! { "ephemeral_owner": format!("{session:#018x}") },
-        Kind::Container => object! { "container": true },
-        Kind::Ttl(ttl_ms) => object! { "ttl_ms": ttl_ms },
+        ZnodeKind::Persistent => object! {},
+        ZnodeKind::Ephemeral(session) => object! { "ephemeral_owner": format!("{session:#018x}") },
+        ZnodeKind::Container => object! { "container": true },
+        ZnodeKind::Ttl(ttl_ms) => object! { "ttl_ms": ttl_ms },
     };
     path.and(contents).and(metadata).and(kind).compact()
 }
 
 /// A summary of a completed export.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Exported {
+pub struct ExportSummary {
     /// The last transaction in the export.
     pub zxid: Zxid,
     pub znodes: usize,
     pub sessions: usize,
     /// The server ID, if the server was an ensemble member. A member's latest transactions may not
     /// be committed.
-    pub member: Option<i64>,
+    pub member_id: Option<i64>,
     /// A warning that lists the TTL znodes that ZooKeeper would delete.
-    pub ttls: Option<String>,
+    pub ttl_warning: Option<String>,
 }
 
 /// The way in which an export handles TTL znodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ttls {
+pub enum TtlPolicy {
     /// Export TTL znodes, because ZooKeeper will run with `zookeeper.extendedTypesEnabled=true`.
-    Known,
+    Allow,
     /// Export TTL znodes, but list them in a warning.
-    Named,
+    Warn,
     /// Fail if there are any TTL znodes.
-    Refused,
+    Reject,
 }
 
 /// The source directories and the TTL policy of an export.
 #[derive(Clone, Copy, Debug)]
-pub struct Source<'a> {
+pub struct ExportSource<'a> {
     pub data_dir: &'a Path,
     /// The `dataLogDir`, if it differs from the data directory.
     pub log_dir: Option<&'a Path>,
-    pub ttls: Ttls,
+    pub ttl_policy: TtlPolicy,
 }
 
 /// Exports a stopped server's data to `out/version-2`, from which ZooKeeper can start. That
@@ -215,12 +220,12 @@ pub struct Source<'a> {
 /// An unfinished batch at the end of the source log is wiped, as it would be at startup.
 ///
 /// # Errors
-/// Returns [`DiskError::Locked`] if a server is running, and [`DiskError::Refused`] if ZooKeeper
+/// Returns [`DiskError::Locked`] if a server is running, and [`DiskError::Reject`] if ZooKeeper
 /// would delete some of the data or could not run with it. Recovery and write errors are passed on.
-pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exported> {
-    let Source { data_dir, log_dir, ttls } = source;
+pub fn export(source: ExportSource<'_>, config: &Config, out: &Path) -> Result<ExportSummary> {
+    let ExportSource { data_dir, log_dir, ttl_policy } = source;
     let identity = data_dir.join("zk-agent/identity");
-    let Some(identity) = Identity::load(&identity)? else {
+    let Some(identity) = DirectoryIdentity::load(&identity)? else {
         return Err(DiskError::Refused {
             detail: format!("{} contains no zk-agent data", data_dir.display()),
             remedy: "specify the dataDir of a server that has been started before".into(),
@@ -228,12 +233,13 @@ pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exporte
     };
 
     let mut dir = DataDir::open(data_dir, log_dir, identity.server_id, identity.created_ms)?;
-    let mut load = Loading::new(config, None);
+    let mut load = LoaderAdapter::new(config, None);
     let recovery = recover(&mut dir, &mut load)?;
     let state = load.loader.finish();
 
-    let ttl_warning = if ttls == Ttls::Known { None } else { describe_ttl_znodes(&state.tree) };
-    if let (Ttls::Refused, Some(detail)) = (ttls, ttl_warning.as_ref()) {
+    let ttl_warning =
+        if ttl_policy == TtlPolicy::Allow { None } else { describe_ttl_znodes(&state.tree) };
+    if let (TtlPolicy::Reject, Some(detail)) = (ttl_policy, ttl_warning.as_ref()) {
         return Err(DiskError::Refused {
             detail: format!("nothing was exported: {detail}"),
             remedy: "run ZooKeeper with -Dzookeeper.extendedTypesEnabled=true and confirm this \
@@ -241,7 +247,7 @@ pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exporte
                 .into(),
         });
     }
-    let limits = state.tree.limits_that_break_apache();
+    let limits = state.tree.limits_that_crash_zookeeper();
     if !limits.is_empty() {
         return Err(DiskError::Refused {
             detail: format!(
@@ -257,7 +263,7 @@ pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exporte
 
     let zxid = recovery.last;
     let txn = find_txn(dir.logs(), zxid)?;
-    let target = Export::create(out, zxid).context("export to", out)?;
+    let target = ExportDirectory::create(out, zxid).context("export to", out)?;
     let file = target.snapshot_file().context("create a snapshot in", out)?;
     write_state(&state, false, &file).context("write a snapshot in", out)?;
     let server_id = (identity.server_id > 0).then_some(identity.server_id);
@@ -265,7 +271,7 @@ pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exporte
     finished.context("export to", out)?;
     let znodes = state.tree.len();
     let sessions = state.sessions.len();
-    Ok(Exported { zxid, znodes, sessions, member: server_id, ttls: ttl_warning })
+    Ok(ExportSummary { zxid, znodes, sessions, member_id: server_id, ttl_warning })
 }
 
 /// Returns a message that lists the TTL znodes, if there are any.
@@ -273,7 +279,7 @@ pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exporte
 /// By default, ZooKeeper interprets the owner field of a TTL znode as a session ID. It finds no
 /// such session, and deletes the znode.
 fn describe_ttl_znodes(tree: &DataTree) -> Option<String> {
-    let has_ttl = |number: &u32| matches!(tree.kind(*number), Kind::Ttl(_));
+    let has_ttl = |number: &u32| matches!(tree.kind(*number), ZnodeKind::Ttl(_));
     let mut paths: Vec<String> =
         tree.reapable().filter(has_ttl).map(|number| tree.path(number)).collect();
     if paths.is_empty() {
@@ -309,7 +315,7 @@ fn find_txn(logs: &Path, zxid: Zxid) -> Result<Option<Vec<u8>>> {
 /// `zookeeper.digest.enabled=false` cannot read these sections, whereas any server can start
 /// without them.
 pub(super) fn write_state(
-    state: &Recovered,
+    state: &LoadedState,
     with_digest: bool,
     file: impl Write,
 ) -> io::Result<()> {
@@ -317,7 +323,7 @@ pub(super) fn write_state(
     let sessions: Vec<_> =
         state.sessions.iter().map(|(id, timeout_ms)| (*id, *timeout_ms)).collect();
     let mut writer = ApacheSnapshotWriter::begin(BufWriter::new(file));
-    tree.export(&sessions, |bytes| writer.encoded(bytes))?;
+    tree.export(&sessions, |bytes| writer.write_encoded(bytes))?;
     writer.finish(tree.last_zxid(), with_digest.then_some(tree.digest() as i64))?;
     Ok(())
 }

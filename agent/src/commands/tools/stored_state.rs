@@ -3,38 +3,38 @@
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
-use zk_core::{Config, Epochs, Recovered};
+use zk_core::{Config, LoadedState, StoredEpochs};
 use zk_wire::Zxid;
 
-use super::state::{load_snapshot, packing_of};
+use super::state::{detect_compression, load_snapshot};
 use crate::disk::apache::stream::open;
 use crate::disk::directory::completeness;
-use crate::disk::directory::folders::Folders;
+use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::identity::load_epochs;
-use crate::disk::error::{Context, DiskError, Result};
-use crate::disk::recovery::loader_adapter::Loading;
+use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::recovery::loader_adapter::LoaderAdapter;
 use crate::disk::recovery::{recover, restore, salvage};
-use crate::service::logging::say;
+use crate::service::logging::print_message;
 
 /// The prefix of a backup's directory name.
-pub const PREFIX: &str = "zk-";
+pub const BACKUP_PREFIX: &str = "zk-";
 /// How many times to try reading files that a running server may be changing.
 const ATTEMPTS_MAX: u32 = 5;
 
 /// A server state that was loaded from disk.
-pub struct Stored {
+pub struct StoredState {
     /// The tree, sessions and epochs.
-    pub recovered: Recovered,
+    pub recovered: LoadedState,
     /// The last transaction in encoded form, if it is still in the log.
-    pub txn: Option<Vec<u8>>,
+    pub last_txn: Option<Vec<u8>>,
     /// The error that the server would report at startup because of missing or damaged files.
-    pub lack: Option<DiskError>,
+    pub startup_error: Option<DiskError>,
 }
 
-impl Stored {
+impl StoredState {
     /// Returns the state if it is complete, and an error if any stored data is missing.
-    pub(crate) fn whole(mut self) -> Result<Stored> {
-        match self.lack.take() {
+    pub(crate) fn require_complete(mut self) -> Result<StoredState> {
+        match self.startup_error.take() {
             Some(error) => Err(error),
             None => Ok(self),
         }
@@ -46,7 +46,11 @@ impl Stored {
 ///
 /// # Errors
 /// Fails if the files are unreadable or inconsistent.
-pub fn of_folders(folders: &Folders, through: Option<Zxid>, config: &Config) -> Result<Stored> {
+pub fn load_directories(
+    folders: &DataPaths,
+    through: Option<Zxid>,
+    config: &Config,
+) -> Result<StoredState> {
     let initial_zxid = completeness::stored_zxid(folders)?;
     let mut end = through;
     for _ in 1..ATTEMPTS_MAX {
@@ -55,7 +59,7 @@ pub fn of_folders(folders: &Folders, through: Option<Zxid>, config: &Config) -> 
         }
         // The tail of a log that is being written can look damaged. If the log has grown, the next
         // attempt stops at the last durable transaction.
-        std::thread::sleep(crate::disk::log::writer::IDLE);
+        std::thread::sleep(crate::disk::log::writer::IDLE_MARK_DELAY);
         let stored_zxid = completeness::stored_zxid(folders)?;
         if through.is_none() {
             end = if stored_zxid == initial_zxid { None } else { Some(stored_zxid) };
@@ -69,12 +73,15 @@ pub fn of_folders(folders: &Folders, through: Option<Zxid>, config: &Config) -> 
 ///
 /// # Errors
 /// Fails if the files are unreadable or contain no complete state.
-pub fn last_complete(folders: &Folders, config: &Config) -> Result<Stored> {
-    let refusal = match of_folders(folders, None, config) {
-        Err(error) if error.is_damage() || matches!(error, DiskError::Identity { .. }) => error,
+pub fn load_last_complete(folders: &DataPaths, config: &Config) -> Result<StoredState> {
+    let refusal = match load_directories(folders, None, config) {
+        Err(error) if error.is_damage() || matches!(error, DiskError::InvalidMetadata { .. }) => {
+            error
+        }
         other => return other,
     };
-    let mut load = Loading { newest_txn: Some(Vec::new()), ..Loading::new(config, None) };
+    let mut load =
+        LoaderAdapter { newest_txn: Some(Vec::new()), ..LoaderAdapter::new(config, None) };
     salvage::salvage(folders, &mut load)?;
     // The epoch file is optional here, because recovery chooses an epoch far above that of the last
     // transaction anyway.
@@ -82,13 +89,14 @@ pub fn last_complete(folders: &Folders, config: &Config) -> Result<Stored> {
     finish(load, epochs, Some(refusal))
 }
 
-fn read(folders: &Folders, through: Option<Zxid>, config: &Config) -> Result<Stored> {
+fn read(folders: &DataPaths, through: Option<Zxid>, config: &Config) -> Result<StoredState> {
     let stored = completeness::stored_zxid(folders)?;
-    let mut load = Loading { newest_txn: Some(Vec::new()), ..Loading::new(config, None) };
+    let mut load =
+        LoaderAdapter { newest_txn: Some(Vec::new()), ..LoaderAdapter::new(config, None) };
     let (zxid, epochs) = recover::read(folders, through, &mut load)?;
     // The first zxid of an epoch has no transaction, so the log may end before it.
     if through.is_some_and(|through| zxid < through && through.counter() != 0) {
-        return Err(DiskError::History {
+        return Err(DiskError::Inconsistent {
             detail: format!(
                 "the log ends at {zxid}, before the server's last committed transaction"
             ),
@@ -97,22 +105,30 @@ fn read(folders: &Folders, through: Option<Zxid>, config: &Config) -> Result<Sto
     }
 
     let needed = if through.is_some_and(|through| stored > through) { zxid } else { stored };
-    let lack = completeness::check_folders(folders)
+    let lack = completeness::check_directories(folders)
         .and_then(|()| completeness::check_end(folders, zxid, needed, false));
     finish(load, epochs, lack.err())
 }
 
-fn finish(load: Loading<'_>, epochs: Epochs, lack: Option<DiskError>) -> Result<Stored> {
-    let recovered = Recovered { epochs, ..load.loader.finish() };
+fn finish(
+    load: LoaderAdapter<'_>,
+    epochs: StoredEpochs,
+    startup_error: Option<DiskError>,
+) -> Result<StoredState> {
+    let recovered = LoadedState { epochs, ..load.loader.finish() };
     if let Some((first, count)) = recovered.mismatches {
-        return Err(DiskError::History {
+        return Err(DiskError::Inconsistent {
             detail: format!(
                 "the digests of {count} transactions do not match the tree, starting at {first}"
             ),
             remedy: "this data is damaged; use another server's data or a backup".into(),
         });
     }
-    Ok(Stored { recovered, txn: load.newest_txn.filter(|txn| !txn.is_empty()), lack })
+    Ok(StoredState {
+        recovered,
+        last_txn: load.newest_txn.filter(|txn| !txn.is_empty()),
+        startup_error,
+    })
 }
 
 /// Loads a snapshot file in any supported format. If `path` is `-`, reads the output of `zkctl
@@ -120,9 +136,9 @@ fn finish(load: Loading<'_>, epochs: Epochs, lack: Option<DiskError>) -> Result<
 ///
 /// # Errors
 /// Returns [`DiskError::Replay`] if the input is not a complete snapshot.
-pub fn of_file(path: &Path, config: &Config) -> Result<Recovered> {
+pub fn load_file(path: &Path, config: &Config) -> Result<LoadedState> {
     let loaded = if path != Path::new("-") {
-        let Some(packing) = packing_of(path)? else { return load_snapshot(path, config) };
+        let Some(packing) = detect_compression(path)? else { return load_snapshot(path, config) };
         restore::load(open(path, packing).context("open", path)?, config)
     } else if io::stdin().is_terminal() {
         Err("standard input is a terminal; redirect a backup to it".into())
@@ -134,12 +150,12 @@ pub fn of_file(path: &Path, config: &Config) -> Result<Recovered> {
 
 /// Returns the newest backup if `path` is a directory of backups, and `path` itself otherwise.
 pub fn newest_backup(path: &Path) -> PathBuf {
-    let paths = Folders::new(path, None);
+    let paths = DataPaths::new(path, None);
     let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
-    let names = Vec::from_iter(names.filter(|name| is_backup(name)));
+    let names = Vec::from_iter(names.filter(|name| is_backup_name(name)));
     let Some(newest) = names.iter().max() else { return path.to_owned() };
-    if paths.data.exists() || paths.apache_data.exists() {
+    if paths.data.exists() || paths.zookeeper_data.exists() {
         return path.to_owned();
     }
 
@@ -148,7 +164,7 @@ pub fn newest_backup(path: &Path) -> PathBuf {
     let zxid_of = |name: &str| u64::from_str_radix(name.rsplit('-').next()?, 16).ok();
     let higher = names.iter().filter(|name| zxid_of(name) > zxid_of(newest));
     if let Some(higher) = higher.max_by_key(|name| zxid_of(name)) {
-        say(&format!(
+        print_message(&format!(
             "warning: using {newest}, but {higher} has a higher zxid; specify its path to use it \
              instead"
         ));
@@ -157,8 +173,9 @@ pub fn newest_backup(path: &Path) -> PathBuf {
 }
 
 /// Returns whether `name` has the form of a backup name, such as `zk-20260706T100101Z-700000003`.
-pub(super) fn is_backup(name: &str) -> bool {
-    let Some((timestamp, zxid)) = name.strip_prefix(PREFIX).and_then(|name| name.split_once('-'))
+pub(super) fn is_backup_name(name: &str) -> bool {
+    let Some((timestamp, zxid)) =
+        name.strip_prefix(BACKUP_PREFIX).and_then(|name| name.split_once('-'))
     else {
         return false;
     };

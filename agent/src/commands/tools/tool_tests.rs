@@ -7,22 +7,22 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use tempfile::TempDir;
-use zk_core::tree::Kind;
+use zk_core::tree::ZnodeKind;
 use zk_wire::{StatPersisted, Writer, Zxid};
 
-use super::backup_writer::{Wanted, backup};
+use super::backup_writer::{BackupOptions, write_backup};
 use super::cut::cut;
 use super::dump::{DumpOptions, dump};
-use super::verify::{Verdict, verify};
-use crate::commands::args::{Command, parse};
+use super::verify::{FileVerdict, verify};
+use crate::commands::args::{AgentCommand, parse};
 use crate::disk::apache::export::ApacheSnapshotWriter;
-use crate::disk::directory::folders::Folders;
+use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::layout::{list_segments, segment_path};
-use crate::disk::log::allocator::Release;
+use crate::disk::log::allocator::LogAllowance;
 use crate::disk::recover;
 use crate::disk::recovery::salvage::salvage;
 use crate::disk::snapshots::snapshot::SnapshotFile;
-use crate::disk::testing::{Collect, Log, no_wake, recover_all};
+use crate::disk::testing::{CollectedState, TestLog, no_wake, recover_all};
 use crate::disk::{DataDir, DiskError, LogPosition, LogWriter, apache};
 
 fn session_txn(zxid: i64) -> Vec<u8> {
@@ -42,7 +42,7 @@ fn populated_dir() -> TempDir {
     let test = tempfile::tempdir().unwrap();
     for ten in 0..3 {
         let (_dir, recovery, _) = recover_all(test.path()).unwrap();
-        let mut log = Log::start_at(LogPosition { current: None, ..recovery.log });
+        let mut log = TestLog::start_at(LogPosition { current: None, ..recovery.log });
         for zxid in ten * 10 + 1..=ten * 10 + 10 {
             log.writer.append(Zxid(zxid), &session_txn(zxid));
         }
@@ -51,7 +51,7 @@ fn populated_dir() -> TempDir {
     let (dir, ..) = recover_all(test.path()).unwrap();
     let cluster = dir.identity().cluster;
     let mut file = SnapshotFile::create(dir.data(), Zxid(10), cluster).unwrap();
-    file.piece(b"state").unwrap();
+    file.write_piece(b"state").unwrap();
     file.finish().unwrap();
     test
 }
@@ -74,7 +74,7 @@ fn findings(test: &TempDir) -> (bool, Vec<String>) {
         test.path(),
         None,
         &mut |finding| {
-            if finding.verdict == Verdict::Bad {
+            if finding.verdict == FileVerdict::Bad {
                 lines.push(finding.line);
             }
         },
@@ -217,7 +217,7 @@ fn run_with_notices(
     let mut print_notice = |line: &str| notices.push(line.to_owned());
     let words = [tool].into_iter().chain(line.split_whitespace()).map(Into::into);
     let parsed = parse(words).map_err(|error| format!("78 {error}"))?;
-    let Command::Tool(tool, arguments) = parsed else { panic!("{parsed:?}") };
+    let AgentCommand::Tool(tool, arguments) = parsed else { panic!("{parsed:?}") };
     match super::run::run(tool, arguments, default_dir, &mut out, &mut print_notice) {
         Ok(()) => Ok(String::from_utf8(out).unwrap()),
         Err(failure) => Err(format!("{} {failure}", failure.exit_code())),
@@ -251,7 +251,7 @@ fn a_state_is_shown_and_exported_as_it_was_read() {
     let again = run("export", &format!("--data-dir {dir} {dir}/out")).unwrap_err();
     assert!(again.contains("not empty"), "{again}");
     let read = |bytes: &[u8]| {
-        let mut state = Collect::default();
+        let mut state = CollectedState::default();
         let summary = apache::snapshot::read_stream(bytes, &mut state).unwrap();
         state.znodes.sort_by(|a, b| a.0.cmp(&b.0));
         state.acls.sort();
@@ -278,12 +278,12 @@ fn znodes_with_a_ttl_are_exported_only_for_a_server_that_knows_them() {
     let version2 = test.path().join("version-2");
     fs::create_dir_all(&version2).unwrap();
     let mut writer = ApacheSnapshotWriter::new(Vec::new(), [].into_iter()).unwrap();
-    writer.acls([].into_iter()).unwrap();
-    writer.znode("", Some(b""), -1, &StatPersisted::default()).unwrap();
+    writer.write_acls([].into_iter()).unwrap();
+    writer.write_znode("", Some(b""), -1, &StatPersisted::default()).unwrap();
     for number in 0..12 {
-        let owner = Kind::ttl_owner(1_000_000);
+        let owner = ZnodeKind::ttl_owner(1_000_000);
         let stat = StatPersisted { ephemeral_owner: owner, ..StatPersisted::default() };
-        writer.znode(&format!("/t{number:02}"), None, -1, &stat).unwrap();
+        writer.write_znode(&format!("/t{number:02}"), None, -1, &stat).unwrap();
     }
     fs::write(version2.join("snapshot.5"), writer.finish(Zxid(5), None).unwrap()).unwrap();
     drop(recover_all(test.path()).unwrap());
@@ -315,9 +315,9 @@ fn quotas_that_end_apaches_server_are_not_exported() {
     let version2 = test.path().join("version-2");
     fs::create_dir_all(&version2).unwrap();
     let mut writer = ApacheSnapshotWriter::new(Vec::new(), [].into_iter()).unwrap();
-    writer.acls([].into_iter()).unwrap();
+    writer.write_acls([].into_iter()).unwrap();
     let mut znode = |path: &str, data: &str| {
-        writer.znode(path, Some(data.as_bytes()), -1, &StatPersisted::default()).unwrap();
+        writer.write_znode(path, Some(data.as_bytes()), -1, &StatPersisted::default()).unwrap();
     };
     znode("", "");
     znode("/zookeeper", "");
@@ -344,7 +344,7 @@ fn a_member_is_exported_with_a_warning() {
     for (server_id, lines) in [(0, 0), (3, 1)] {
         let test = tempfile::tempdir().unwrap();
         let mut dir = DataDir::open(test.path(), None, server_id, 0).unwrap();
-        let found = recover(&mut dir, &mut Collect::default()).unwrap();
+        let found = recover(&mut dir, &mut CollectedState::default()).unwrap();
         LogWriter::start(found.log, true, no_wake()).unwrap().close().unwrap();
         drop(dir);
         let dir = test.path().display();
@@ -390,14 +390,14 @@ fn arguments_are_verified_and_verify_tells_by_its_exit_code() {
 fn a_repeated_backup_is_checked_and_removes_old_ones() {
     let test = tempfile::tempdir().unwrap();
     let (_dir, recovery, _) = recover_all(test.path()).unwrap();
-    let mut log = Log::start_at(LogPosition { current: None, ..recovery.log });
+    let mut log = TestLog::start_at(LogPosition { current: None, ..recovery.log });
     log.writer.append(Zxid(1), &session_txn(1));
     log.writer.close().unwrap();
     let dir = test.path();
     let to = &test.path().join("backups");
     let make = |now_ms, keep| {
-        let wanted = Wanted { data_dir: dir, log_dir: dir, through: None, to, keep, now_ms };
-        backup(&wanted, None, &zk_core::Config::default())
+        let wanted = BackupOptions { data_dir: dir, log_dir: dir, through: None, to, keep, now_ms };
+        write_backup(&wanted, None, &zk_core::Config::default())
     };
     let [oldest, older, newest] = [1000, 2000, 3000].map(|ms| make(ms, None).unwrap().path);
     let again = make(3500, Some(2)).unwrap();
@@ -435,11 +435,11 @@ fn harm_that_is_older_than_the_snapshot_is_passed_over() {
         let Ok((_dir, recovery, state)) = started else { continue };
         assert!(output.contains("not needed") && !output.contains("--cut"), "{output}");
         assert!(state.txns.iter().map(|txn| txn.0.0).eq(zxid + 1..=30));
-        let log = Log::start(recovery);
-        log.writer.purge(Release { through: Zxid(zxid), ..Release::default() });
+        let log = TestLog::start(recovery);
+        log.writer.purge(LogAllowance { through: Zxid(zxid), ..LogAllowance::default() });
         let began = std::time::Instant::now();
         while segment(&test, 1).exists() || segment(&test, 2).exists() {
-            assert!(began.elapsed() < crate::testing::PATIENCE, "the old files are not purged");
+            assert!(began.elapsed() < crate::testing::TEST_TIMEOUT, "the old files are not purged");
             std::thread::sleep(std::time::Duration::from_millis(1));
         }
     }
@@ -452,11 +452,11 @@ fn harm_that_is_older_than_the_snapshot_is_passed_over() {
 fn verify_and_a_start_agree_on_damaged_directories() {
     let model = populated_dir();
     let foreign = populated_dir();
-    let names = crate::disk::files::names(&model.path().join("zk-agent")).unwrap();
+    let names = crate::disk::files::file_names(&model.path().join("zk-agent")).unwrap();
     let mut refusals = 0;
     let seeds = crate::search_size::search_size(12, 60);
     for seed in 0..seeds {
-        let mut rng = zk_core::hash::Rng::new(seed);
+        let mut rng = zk_core::hash::SeededRng::new(seed);
         let test = tempfile::tempdir().unwrap();
         let path = |dir: &TempDir, name: &str| dir.path().join("zk-agent").join(name);
         fs::create_dir(path(&test, "")).unwrap();
@@ -475,8 +475,8 @@ fn verify_and_a_start_agree_on_damaged_directories() {
             fs::write(path(&test, name), bytes).unwrap();
         }
         let (is_good, lines) = findings(&test);
-        let mut salvaged = Collect::default();
-        let last = salvage(&Folders::new(test.path(), None), &mut salvaged).ok();
+        let mut salvaged = CollectedState::default();
+        let last = salvage(&DataPaths::new(test.path(), None), &mut salvaged).ok();
         let base = salvaged.snapshot.unwrap_or_default();
         assert!(
             salvaged.txns.iter().map(|txn| txn.0.0).eq(base.0 + 1..=last.unwrap_or(base).0),

@@ -1,15 +1,15 @@
 //! Formats transactions as text or JSON.
 
-use zk_core::txn::{Body, CreateTxn, Txn};
+use zk_core::txn::{CreateTxn, Txn, TxnBody};
 use zk_wire::wording::printable;
 use zk_wire::{Acl, Op, Zxid};
 
 use crate::json::{Json, object, quoted};
-use crate::sys::date::Date;
+use crate::sys::date::UtcDateTime;
 
 /// The way in which znode data, which may be confidential, is displayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Data {
+pub enum DataDisplay {
     /// Show only the length.
     Length,
     /// Show the bytes in hexadecimal.
@@ -17,7 +17,7 @@ pub enum Data {
 }
 
 /// Formats a transaction as one line of text, without a trailing newline.
-pub fn text_line(zxid: Zxid, bytes: &[u8], data: Data) -> String {
+pub fn text_line(zxid: Zxid, bytes: &[u8], data: DataDisplay) -> String {
     let txn = match Txn::decode(bytes) {
         Ok(txn) => txn,
         Err(error) => return format!("{zxid} cannot be decoded: {error}"),
@@ -25,7 +25,7 @@ pub fn text_line(zxid: Zxid, bytes: &[u8], data: Data) -> String {
     let header = &txn.header;
     let mut line = format!(
         "{} session={:#018x} cxid={:#x} zxid={} {}",
-        utc(header.time_ms),
+        format_utc(header.time_ms),
         header.session,
         header.cxid,
         zxid,
@@ -49,7 +49,7 @@ pub fn text_line(zxid: Zxid, bytes: &[u8], data: Data) -> String {
 }
 
 /// Formats a transaction as a JSON object, without a trailing newline.
-pub fn json_line(zxid: Zxid, bytes: &[u8], data: Data) -> String {
+pub fn json_line(zxid: Zxid, bytes: &[u8], data: DataDisplay) -> String {
     let txn = match Txn::decode(bytes) {
         Ok(txn) => txn,
         Err(error) => {
@@ -78,41 +78,41 @@ fn op_name(op: Op) -> &'static str {
     op.name().unwrap_or("unknown")
 }
 
-fn body_json(op: Op, body: &Body<'_>, data: Data) -> Json {
+fn body_json(op: Op, body: &TxnBody<'_>, data: DataDisplay) -> Json {
     let json = object! { "type": op_name(op) };
     json.and(Json::map(fields(body, data)))
 }
 
-fn fields(body: &Body<'_>, data: Data) -> Vec<(&'static str, Json)> {
+fn fields(body: &TxnBody<'_>, data: DataDisplay) -> Vec<(&'static str, Json)> {
     let path_field = |path: &str| ("path", Json::from(path));
     match body {
-        Body::CreateSession(timeout_ms) => vec![("timeout_ms", Json::from(*timeout_ms))],
-        Body::CloseSession(None) => vec![],
-        Body::CloseSession(Some(paths)) => {
+        TxnBody::CreateSession(timeout_ms) => vec![("timeout_ms", Json::from(*timeout_ms))],
+        TxnBody::CloseSession(None) => vec![],
+        TxnBody::CloseSession(Some(paths)) => {
             vec![("paths", Json::list(paths.iter().map(ToString::to_string)))]
         }
-        Body::Error(code) => {
+        TxnBody::Error(code) => {
             let text = code.name().map_or_else(|| code.0.to_string(), str::to_owned);
             vec![("code", Json::Text(text))]
         }
-        Body::Create(create) => create_fields(create, data),
-        Body::Delete(path) | Body::Check(path) => vec![path_field(path)],
-        Body::SetData(path, bytes, version) => {
+        TxnBody::Create(create) => create_fields(create, data),
+        TxnBody::Delete(path) | TxnBody::Check(path) => vec![path_field(path)],
+        TxnBody::SetData(path, bytes, version) => {
             vec![path_field(path), data_field(*bytes, data), ("version", Json::from(*version))]
         }
-        Body::SetAcl(path, acl, version) => vec![
+        TxnBody::SetAcl(path, acl, version) => vec![
             path_field(path),
             ("acl", acl_json(&acl.decode())),
             ("version", Json::from(*version)),
         ],
-        Body::Multi(operations) => {
+        TxnBody::Multi(operations) => {
             let txns = operations.iter().map(|(op, body)| body_json(*op, body, data));
             vec![("txns", Json::list(txns))]
         }
     }
 }
 
-fn create_fields(create: &CreateTxn<'_>, data: Data) -> Vec<(&'static str, Json)> {
+fn create_fields(create: &CreateTxn<'_>, data: DataDisplay) -> Vec<(&'static str, Json)> {
     let mut fields = vec![
         ("path", Json::Text(create.path.to_string())),
         data_field(create.data, data),
@@ -126,10 +126,10 @@ fn create_fields(create: &CreateTxn<'_>, data: Data) -> Vec<(&'static str, Json)
     fields
 }
 
-fn data_field(bytes: Option<&[u8]>, data: Data) -> (&'static str, Json) {
+fn data_field(bytes: Option<&[u8]>, data: DataDisplay) -> (&'static str, Json) {
     match data {
-        Data::Length => ("data_bytes", Json::from(bytes.map(<[u8]>::len))),
-        Data::Hex => ("data", Json::from(bytes.map(hex_digits))),
+        DataDisplay::Length => ("data_bytes", Json::from(bytes.map(<[u8]>::len))),
+        DataDisplay::Hex => ("data", Json::from(bytes.map(hex_digits))),
     }
 }
 
@@ -145,8 +145,10 @@ pub fn acl_json(entries: &[Acl]) -> Json {
 }
 
 /// Formats a Unix time in the form `2026-11-23T07:38:34.912Z`.
-pub fn utc(time_ms: i64) -> String {
-    Date::from_ms(time_ms).seconds().replace('Z', &format!(".{:03}Z", time_ms.rem_euclid(1000)))
+pub fn format_utc(time_ms: i64) -> String {
+    UtcDateTime::from_ms(time_ms)
+        .format_rfc3339()
+        .replace('Z', &format!(".{:03}Z", time_ms.rem_euclid(1000)))
 }
 
 #[cfg(test)]
@@ -166,20 +168,22 @@ mod tests {
     fn a_create_in_words_and_as_json() {
         let zxid = Zxid::new(1, 2);
         assert_eq!(
-            text_line(zxid, &create(), Data::Length),
+            text_line(zxid, &create(), DataDisplay::Length),
             "2023-11-14T22:13:20.001Z session=0x0100000000000001 cxid=0x1 zxid=0x100000002 create \
              path=/a data_bytes=1 acl=[{\"perms\":31,\"scheme\":\"world\",\"id\":\"anyone\"}] \
              ephemeral=true parent_cversion=1 digest=0x19c98d1c4"
         );
         assert_eq!(
-            json_line(zxid, &create(), Data::Hex),
+            json_line(zxid, &create(), DataDisplay::Hex),
             "{\"zxid\":\"0x100000002\",\"session\":\"0x0100000000000001\",\"cxid\":1,\
              \"time_ms\":1700000000001,\"type\":\"create\",\"path\":\"/a\",\"data\":\"78\",\
              \"acl\":[{\"perms\":31,\"scheme\":\"world\",\"id\":\"anyone\"}],\"ephemeral\":true,\
              \"parent_cversion\":1,\"digest\":\"0x19c98d1c4\"}"
         );
-        assert!(text_line(zxid, &create()[..40], Data::Length).contains("cannot be decoded"));
-        assert!(json_line(zxid, &create()[..40], Data::Length).contains("\"error\""));
+        assert!(
+            text_line(zxid, &create()[..40], DataDisplay::Length).contains("cannot be decoded")
+        );
+        assert!(json_line(zxid, &create()[..40], DataDisplay::Length).contains("\"error\""));
     }
 
     #[test]
@@ -192,9 +196,9 @@ mod tests {
             (-1, "1969-12-31T23:59:59.999Z"),
             (1_709_164_800_000, "2024-02-29T00:00:00.000Z"),
         ] {
-            assert_eq!(utc(time_ms), expected);
+            assert_eq!(format_utc(time_ms), expected);
         }
-        assert!(utc(i64::MAX).ends_with('Z'));
-        assert!(utc(i64::MIN).ends_with('Z'));
+        assert!(format_utc(i64::MAX).ends_with('Z'));
+        assert!(format_utc(i64::MIN).ends_with('Z'));
     }
 }

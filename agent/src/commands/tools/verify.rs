@@ -6,22 +6,24 @@ use std::path::{Path, PathBuf};
 use zk_wire::Zxid;
 use zk_wire::tool_output::HISTORY_END;
 
-use super::dump::Progress;
+use super::dump::ProgressFn;
 use crate::disk::apache::import;
-use crate::disk::apache::log::{LogReader, Next};
+use crate::disk::apache::log::{ApacheLogReader, NextRecord};
 use crate::disk::apache::snapshot::read_snapshot;
-use crate::disk::directory::completeness::{check_end, check_folders, if_lost, stored_zxid};
+use crate::disk::directory::completeness::{
+    check_directories, check_end, lost_files_remedy, stored_zxid,
+};
 use crate::disk::directory::extent::WAS_CUT;
-use crate::disk::directory::folders::{Folders, LOCK};
-use crate::disk::directory::identity::{Identity, load_epochs};
+use crate::disk::directory::folders::{DataPaths, LOCK};
+use crate::disk::directory::identity::{DirectoryIdentity, load_epochs};
 use crate::disk::directory::layout::{list_segments, list_snapshots};
 use crate::disk::directory::past::list_past;
 use crate::disk::directory::provenance;
-use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::log::segment_set::{LogItem, SegmentSet};
-use crate::disk::log::writer::IDLE;
+use crate::disk::log::writer::IDLE_MARK_DELAY;
 use crate::disk::recovery::{lost_files, recover};
-use crate::disk::replay::Replay;
+use crate::disk::replay::ReplayTarget;
 use crate::disk::snapshots::snapshot::{SnapshotError, SnapshotReader};
 use crate::disk::source::MappedFile;
 use crate::sys::file::is_locked;
@@ -31,19 +33,19 @@ const ATTEMPTS_MAX: u32 = 10;
 
 /// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum FileVerdict {
     /// The file is intact.
     Good,
     /// The file is damaged, but the server skips it because other files contain the same data.
-    PassedOver,
+    Skipped,
     /// The file is damaged, and the server cannot start without it.
     Bad,
 }
 
 /// The result of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
-    pub verdict: Verdict,
+pub struct VerifyFinding {
+    pub verdict: FileVerdict,
     /// A one-line description that includes the file name.
     pub line: String,
     /// A shorter form for a terminal, if `line` repeats the verdict.
@@ -61,12 +63,12 @@ pub struct Finding {
 pub fn verify(
     data_dir: &Path,
     log_dir: Option<&Path>,
-    on_finding: &mut dyn FnMut(Finding),
-    progress: &mut Progress<'_>,
+    on_finding: &mut dyn FnMut(VerifyFinding),
+    progress: &mut ProgressFn<'_>,
 ) -> Result<bool> {
     let mut verifier =
         DirectoryVerifier { on_finding, progress, total_bytes: 0, done_bytes: 0, is_good: true };
-    let dirs = Folders::named(data_dir, log_dir);
+    let dirs = DataPaths::for_reading(data_dir, log_dir);
     let needs_zookeeper_files = verifier.check_native_files(&dirs)?;
     verifier.check_zookeeper_files(&dirs, needs_zookeeper_files)?;
     (verifier.progress)(verifier.total_bytes, verifier.total_bytes);
@@ -74,8 +76,8 @@ pub fn verify(
 }
 
 struct DirectoryVerifier<'c> {
-    on_finding: &'c mut dyn FnMut(Finding),
-    progress: &'c mut Progress<'c>,
+    on_finding: &'c mut dyn FnMut(VerifyFinding),
+    progress: &'c mut ProgressFn<'c>,
     total_bytes: u64,
     done_bytes: u64,
     is_good: bool,
@@ -84,8 +86,8 @@ struct DirectoryVerifier<'c> {
 impl DirectoryVerifier<'_> {
     fn report(&mut self, is_good: bool, line: String) {
         self.is_good &= is_good;
-        let verdict = if is_good { Verdict::Good } else { Verdict::Bad };
-        (self.on_finding)(Finding { verdict, line, summary: None });
+        let verdict = if is_good { FileVerdict::Good } else { FileVerdict::Bad };
+        (self.on_finding)(VerifyFinding { verdict, line, summary: None });
     }
 
     /// Reports an intact file, and optionally what it contains.
@@ -95,7 +97,11 @@ impl DirectoryVerifier<'_> {
             Some(contents) => (format!("{path}: good, {contents}"), format!("{path}: {contents}")),
             None => (format!("{path}: good"), path.to_string()),
         };
-        (self.on_finding)(Finding { verdict: Verdict::Good, line, summary: Some(summary) });
+        (self.on_finding)(VerifyFinding {
+            verdict: FileVerdict::Good,
+            line,
+            summary: Some(summary),
+        });
     }
 
     /// Reports damaged files. They count as failures only if they are `needed` at startup.
@@ -105,7 +111,11 @@ impl DirectoryVerifier<'_> {
                 self.report(false, line);
             } else {
                 let line = format!("{line}; not needed, and skipped at startup");
-                (self.on_finding)(Finding { verdict: Verdict::PassedOver, line, summary: None });
+                (self.on_finding)(VerifyFinding {
+                    verdict: FileVerdict::Skipped,
+                    line,
+                    summary: None,
+                });
             }
         }
     }
@@ -124,7 +134,7 @@ impl DirectoryVerifier<'_> {
 
     /// Checks the zk-agent files. Returns whether the server would also read ZooKeeper's files at
     /// startup.
-    fn check_native_files(&mut self, dirs: &Folders) -> Result<bool> {
+    fn check_native_files(&mut self, dirs: &DataPaths) -> Result<bool> {
         if !dirs.data.is_dir() && list_segments(&dirs.logs)?.is_empty() {
             return Ok(true);
         }
@@ -135,7 +145,7 @@ impl DirectoryVerifier<'_> {
         let mut damaged = Vec::new();
         for past in list_past(dirs)? {
             self.check_snapshots(&past.snapshots, identity.cluster, &mut damaged);
-            self.check_segments(&SegmentSet::of_files(&past.segments)?, &mut damaged)?;
+            self.check_segments(&SegmentSet::from_files(&past.segments)?, &mut damaged)?;
         }
         let set = SegmentSet::list(&dirs.logs)?;
         let snapshots = list_snapshots(&dirs.data)?;
@@ -156,7 +166,7 @@ impl DirectoryVerifier<'_> {
             return Ok(false);
         }
 
-        if let (Some(began), Some((oldest, _))) = (set.began(), snapshots.first()) {
+        if let (Some(began), Some((oldest, _))) = (set.base_zxid(), snapshots.first()) {
             let is_from_start = began == identity.imported_zxid.unwrap_or(Zxid::ZERO);
             match set.index_above(*oldest) {
                 None => damaged.push(format!("the log from {oldest} to {began} is missing")),
@@ -175,15 +185,15 @@ impl DirectoryVerifier<'_> {
         if let Some(base) = newest {
             self.report(true, format!("the log continues from the snapshot at {base}"));
         }
-        let is_unused = snapshots.is_empty() && set.began().is_none();
+        let is_unused = snapshots.is_empty() && set.base_zxid().is_none();
         Ok(newest.is_none() && (identity.imported_zxid.is_some() || is_unused))
     }
 
-    fn check_metadata_files(&mut self, dirs: &Folders) {
+    fn check_metadata_files(&mut self, dirs: &DataPaths) {
         let identity = dirs.identity_path();
         let epochs = dirs.epochs_path();
         for (path, exists) in [
-            (&identity, Identity::load(&identity).map(|loaded| loaded.is_some())),
+            (&identity, DirectoryIdentity::load(&identity).map(|loaded| loaded.is_some())),
             (&epochs, load_epochs(&epochs).map(|loaded| loaded.is_some())),
         ] {
             match exists {
@@ -256,8 +266,8 @@ impl DirectoryVerifier<'_> {
         Ok(())
     }
 
-    fn check_zookeeper_files(&mut self, dirs: &Folders, needed: bool) -> Result<()> {
-        let files = import::list(&dirs.apache_data, &dirs.apache_logs)?;
+    fn check_zookeeper_files(&mut self, dirs: &DataPaths, needed: bool) -> Result<()> {
+        let files = import::list(&dirs.zookeeper_data, &dirs.zookeeper_logs)?;
         if files.is_empty() {
             return Ok(());
         }
@@ -284,7 +294,7 @@ impl DirectoryVerifier<'_> {
             self.file_done(path);
         }
 
-        match import::import(&dirs.apache_data, &dirs.apache_logs, &mut DiscardingReplay) {
+        match import::import(&dirs.zookeeper_data, &dirs.zookeeper_logs, &mut DiscardingReplay) {
             Ok(imported) => {
                 self.report_damaged(false, damaged);
                 let Some(imported) = imported else { return Ok(()) };
@@ -304,7 +314,7 @@ impl DirectoryVerifier<'_> {
 
     fn check_zookeeper_log(&mut self, path: &Path) -> Result<(bool, String)> {
         let file = MappedFile::open(path).context("open", path)?;
-        let mut reader = match LogReader::new(&file).context("read", path)? {
+        let mut reader = match ApacheLogReader::new(&file).context("read", path)? {
             Ok(reader) => reader,
             Err(detail) => return Ok((false, detail.to_owned())),
         };
@@ -313,9 +323,11 @@ impl DirectoryVerifier<'_> {
             let offset = reader.progress().0;
             (self.progress)(self.done_bytes + offset, self.total_bytes);
             match reader.next_record().context("read", path)? {
-                Next::Record(_) => txns += 1,
-                Next::End => return Ok((true, format!("{txns} transactions"))),
-                Next::Bad(detail) => return Ok((false, format!("offset {offset}: {detail}"))),
+                NextRecord::Record(_) => txns += 1,
+                NextRecord::End => return Ok((true, format!("{txns} transactions"))),
+                NextRecord::Invalid(detail) => {
+                    return Ok((false, format!("offset {offset}: {detail}")));
+                }
             }
         }
     }
@@ -327,29 +339,29 @@ fn is_purged(path: &Path) -> bool {
 
 /// Returns the error that the server would report for these files at startup, if any. If the server
 /// is running, only the durable part of its log is checked.
-fn startup_error(dirs: &Folders) -> Result<Option<DiskError>> {
+fn startup_error(dirs: &DataPaths) -> Result<Option<DiskError>> {
     let mut attempts = 0;
     loop {
         attempts += 1;
         let is_running = is_locked(&dirs.data.join(LOCK));
         match load_as_at_startup(dirs, is_running) {
-            Err(_) if is_running && attempts < ATTEMPTS_MAX => std::thread::sleep(IDLE),
+            Err(_) if is_running && attempts < ATTEMPTS_MAX => std::thread::sleep(IDLE_MARK_DELAY),
             Err(error @ DiskError::Io { .. }) => return Err(error),
             result => return Ok(result.err()),
         }
     }
 }
 
-fn load_as_at_startup(dirs: &Folders, is_running: bool) -> Result<()> {
+fn load_as_at_startup(dirs: &DataPaths, is_running: bool) -> Result<()> {
     let committed = provenance::load(&dirs.data)?.provenance.unwrap_or_default().floor;
     let stored = stored_zxid(dirs)?;
     let through = is_running.then_some(stored.max(committed));
     let (last, _) = recover::read(dirs, through, &mut DiscardingReplay)?;
-    check_folders(dirs)?;
+    check_directories(dirs)?;
     check_end(dirs, last, stored, false)?;
     if last < committed && !dirs.logs.join(WAS_CUT).exists() {
         let detail = format!("the data ends at {last}, but {committed} was committed");
-        return Err(DiskError::Damaged { detail, remedy: if_lost(dirs) });
+        return Err(DiskError::Damaged { detail, remedy: lost_files_remedy(dirs) });
     }
     Ok(())
 }
@@ -357,7 +369,7 @@ fn load_as_at_startup(dirs: &Folders, is_running: bool) -> Result<()> {
 /// A replay target that checks that each transaction can be decoded, and then discards it.
 struct DiscardingReplay;
 
-impl Replay for DiscardingReplay {
+impl ReplayTarget for DiscardingReplay {
     fn txn(&mut self, _: Zxid, bytes: &[u8]) -> std::result::Result<(), String> {
         zk_core::txn::Txn::decode(bytes).map(|_| ()).map_err(|error| error.to_string())
     }

@@ -11,7 +11,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use simd_adler32::Adler32;
-use zk_core::Epochs;
+use zk_core::StoredEpochs;
 use zk_wire::{StatPersisted, Writer, Zxid};
 
 use super::log::{put_header, put_record};
@@ -59,14 +59,14 @@ impl<W: Write> ApacheSnapshotWriter<W> {
     }
 
     /// Writes bytes that are already encoded in the snapshot format.
-    pub fn encoded(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub fn write_encoded(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.buffer.extend_from_slice(bytes);
         self.flush_if_full()
     }
 
     /// Writes the ACL table. Each entry is a positive ID and a jute `vector<ACL>`. The open ACL
     /// (`world:anyone` with all permissions) has ID -1 and is not part of the table.
-    pub fn acls<'a>(
+    pub fn write_acls<'a>(
         &mut self,
         lists: impl ExactSizeIterator<Item = (i64, &'a [u8])>,
     ) -> io::Result<()> {
@@ -81,7 +81,7 @@ impl<W: Write> ApacheSnapshotWriter<W> {
 
     /// Writes a znode. Parents must precede their children, starting with the root, whose path is
     /// empty.
-    pub fn znode(
+    pub fn write_znode(
         &mut self,
         path: &str,
         data: Option<&[u8]>,
@@ -141,25 +141,25 @@ fn table_length(entries: usize) -> i32 {
 
 /// A directory being exported. If the export is dropped unfinished, its files are removed.
 #[derive(Debug)]
-pub struct Export {
+pub struct ExportDirectory {
     dir: PathBuf,
     zxid: Zxid,
     is_finished: bool,
 }
 
-impl Export {
+impl ExportDirectory {
     /// Creates the directory `dir/version-2`.
     ///
     /// # Errors
     /// Returns `AlreadyExists` if the directory exists and is not empty.
-    pub fn create(dir: &Path, zxid: Zxid) -> io::Result<Export> {
+    pub fn create(dir: &Path, zxid: Zxid) -> io::Result<ExportDirectory> {
         let dir = dir.join("version-2");
         create_dirs(&dir)?;
         if fs::read_dir(&dir)?.next().is_some() {
             let error = format!("{} is not empty; choose another directory", dir.display());
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, error));
         }
-        Ok(Export { dir, zxid, is_finished: false })
+        Ok(ExportDirectory { dir, zxid, is_finished: false })
     }
 
     /// Creates the temporary file to which the caller writes the snapshot.
@@ -182,7 +182,7 @@ impl Export {
         mut self,
         snapshot: &File,
         txn: Option<&[u8]>,
-        epochs: Epochs,
+        epochs: StoredEpochs,
         server_id: Option<i64>,
     ) -> io::Result<()> {
         if let Some(txn) = txn {
@@ -207,13 +207,13 @@ impl Export {
     }
 }
 
-impl Drop for Export {
+impl Drop for ExportDirectory {
     fn drop(&mut self) {
         if self.is_finished {
             return;
         }
         // The directory was empty when the export began.
-        for name in files::names(&self.dir).unwrap_or_default() {
+        for name in files::file_names(&self.dir).unwrap_or_default() {
             // Ignore cleanup errors, so that the original error is reported.
             let _ = fs::remove_file(self.dir.join(name));
         }
@@ -236,9 +236,9 @@ mod tests {
     fn a_failed_export_leaves_no_files() {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("myid")).unwrap();
-        let export = Export::create(dir.path(), Zxid(1)).unwrap();
+        let export = ExportDirectory::create(dir.path(), Zxid(1)).unwrap();
         let snapshot = export.snapshot_file().unwrap();
-        export.finish(&snapshot, None, Epochs::default(), Some(1)).unwrap_err();
-        assert!(files::names(&dir.path().join("version-2")).unwrap().is_empty());
+        export.finish(&snapshot, None, StoredEpochs::default(), Some(1)).unwrap_err();
+        assert!(files::file_names(&dir.path().join("version-2")).unwrap().is_empty());
     }
 }

@@ -12,7 +12,7 @@ use zk_wire::Zxid;
 
 /// The compression format of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Packing {
+pub enum SnapshotCompression {
     Plain,
     Gzip,
     /// The stream format of snappy-java.
@@ -25,17 +25,17 @@ pub struct ApacheFiles {
     /// The transaction logs, each with the zxid of its first record.
     pub logs: Vec<(Zxid, PathBuf)>,
     /// The snapshots, each with the zxid at which it was started.
-    pub snapshots: Vec<(Zxid, PathBuf, Packing)>,
+    pub snapshots: Vec<(Zxid, PathBuf, SnapshotCompression)>,
     /// Files with nonstandard names, which ZooKeeper would read but zk-agent ignores.
-    pub strange: Vec<PathBuf>,
+    pub nonstandard: Vec<PathBuf>,
 }
 
 /// The type of a file, as indicated by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ParsedFileName {
     Log(Zxid),
-    Snapshot(Zxid, Packing),
-    Strange,
+    Snapshot(Zxid, SnapshotCompression),
+    Nonstandard,
     Other,
 }
 
@@ -56,13 +56,13 @@ impl ApacheFiles {
                 ParsedFileName::Snapshot(zxid, packing) => {
                     files.snapshots.push((zxid, path, packing))
                 }
-                ParsedFileName::Strange => files.strange.push(path),
+                ParsedFileName::Nonstandard => files.nonstandard.push(path),
                 ParsedFileName::Other => {}
             }
         }
         files.logs.sort();
         files.snapshots.sort();
-        files.strange.sort();
+        files.nonstandard.sort();
         Ok(files)
     }
 
@@ -72,7 +72,7 @@ impl ApacheFiles {
     }
 
     /// Returns the highest zxid in any file name.
-    pub fn newest_name(&self) -> Option<Zxid> {
+    pub fn highest_zxid(&self) -> Option<Zxid> {
         let log = self.logs.last().map(|log| log.0);
         log.max(self.snapshots.last().map(|snapshot| snapshot.0))
     }
@@ -93,11 +93,13 @@ fn parse(name: &str) -> ParsedFileName {
     match (kind, parts.next(), parts.next()) {
         ("log", None, _) if is_lowercase_hex(digits) => ParsedFileName::Log(zxid),
         ("snapshot", None, _) if is_lowercase_hex(digits) => {
-            ParsedFileName::Snapshot(zxid, Packing::Plain)
+            ParsedFileName::Snapshot(zxid, SnapshotCompression::Plain)
         }
-        ("snapshot", Some("gz"), None) => ParsedFileName::Snapshot(zxid, Packing::Gzip),
-        ("snapshot", Some("snappy"), None) => ParsedFileName::Snapshot(zxid, Packing::Snappy),
-        _ => ParsedFileName::Strange,
+        ("snapshot", Some("gz"), None) => ParsedFileName::Snapshot(zxid, SnapshotCompression::Gzip),
+        ("snapshot", Some("snappy"), None) => {
+            ParsedFileName::Snapshot(zxid, SnapshotCompression::Snappy)
+        }
+        _ => ParsedFileName::Nonstandard,
     }
 }
 
@@ -110,16 +112,19 @@ mod tests {
         let zxid = Zxid(0x1_0000_0002);
         for (name, expected) in [
             ("log.100000002", ParsedFileName::Log(zxid)),
-            ("snapshot.100000002", ParsedFileName::Snapshot(zxid, Packing::Plain)),
-            ("snapshot.100000002.gz", ParsedFileName::Snapshot(zxid, Packing::Gzip)),
-            ("snapshot.100000002.snappy", ParsedFileName::Snapshot(zxid, Packing::Snappy)),
-            ("log.100000002.bak", ParsedFileName::Strange),
-            ("snapshot.100000002.tmp", ParsedFileName::Strange),
-            ("log.1A", ParsedFileName::Strange),
+            ("snapshot.100000002", ParsedFileName::Snapshot(zxid, SnapshotCompression::Plain)),
+            ("snapshot.100000002.gz", ParsedFileName::Snapshot(zxid, SnapshotCompression::Gzip)),
+            (
+                "snapshot.100000002.snappy",
+                ParsedFileName::Snapshot(zxid, SnapshotCompression::Snappy),
+            ),
+            ("log.100000002.bak", ParsedFileName::Nonstandard),
+            ("snapshot.100000002.tmp", ParsedFileName::Nonstandard),
+            ("log.1A", ParsedFileName::Nonstandard),
             ("log.xyz", ParsedFileName::Other),
             ("log", ParsedFileName::Other),
             ("acceptedEpoch", ParsedFileName::Other),
-            ("snapshot.100000002.gz.old", ParsedFileName::Strange),
+            ("snapshot.100000002.gz.old", ParsedFileName::Nonstandard),
         ] {
             assert_eq!(parse(name), expected, "{name}");
         }

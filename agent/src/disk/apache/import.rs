@@ -9,16 +9,16 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use zk_core::Epochs;
+use zk_core::StoredEpochs;
 use zk_wire::Zxid;
 use zk_wire::tool_output::SNAPSHOT_SKIPPED;
 
 use super::super::directory::identity::check_epoch;
-use super::super::error::{Context, DiskError, Result};
-use super::super::replay::Replay;
-use super::super::source::{MappedFile, Source};
+use super::super::error::{DiskError, IoContext, Result};
+use super::super::replay::ReplayTarget;
+use super::super::source::{ByteSource, MappedFile};
 use super::file_names::ApacheFiles;
-use super::log::{HEADER_BYTES, LogReader, LogRecord, Next};
+use super::log::{ApacheLogReader, ApacheLogRecord, HEADER_BYTES, NextRecord};
 use super::snapshot::{looks_complete, read_snapshot};
 
 /// The maximum number of snapshots to try, which is the same as in ZooKeeper.
@@ -33,7 +33,7 @@ const MULTI_TYPE: i32 = 14;
 
 /// A summary of a completed import.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Imported {
+pub struct ImportSummary {
     /// The last transaction that was imported.
     pub last: Zxid,
     /// The snapshot that was loaded, or `None` if the log starts at the very first transaction.
@@ -41,7 +41,7 @@ pub struct Imported {
     /// The number of transactions replayed from the logs.
     pub txns: u64,
     /// The epochs from the epoch files, raised if a transaction has a higher epoch.
-    pub epochs: Epochs,
+    pub epochs: StoredEpochs,
     /// Messages to log for the operator.
     pub notes: Vec<String>,
 }
@@ -53,14 +53,18 @@ pub struct Imported {
 ///
 /// # Errors
 /// Fails if files exist but do not contain a complete state.
-pub fn import(data: &Path, logs: &Path, replay: &mut dyn Replay) -> Result<Option<Imported>> {
+pub fn import(
+    data: &Path,
+    logs: &Path,
+    replay: &mut dyn ReplayTarget,
+) -> Result<Option<ImportSummary>> {
     let files = list(data, logs)?;
     if files.is_empty() {
         return Ok(None);
     }
 
     let mut notes = Vec::new();
-    for path in &files.strange {
+    for path in &files.nonstandard {
         notes.push(format!(
             "{} is ignored because of its name, although ZooKeeper would read it",
             path.display()
@@ -102,7 +106,7 @@ pub fn import(data: &Path, logs: &Path, replay: &mut dyn Replay) -> Result<Optio
         );
     }
     let epochs = import_epochs(data, last, &mut notes)?;
-    Ok(Some(Imported { last, snapshot, txns, epochs, notes }))
+    Ok(Some(ImportSummary { last, snapshot, txns, epochs, notes }))
 }
 
 /// Fails if the files in one directory show that the other directory is missing or empty. A single
@@ -138,7 +142,7 @@ fn check_complete(
         }
         _ => return Ok(()),
     };
-    Err(DiskError::History {
+    Err(DiskError::Inconsistent {
         detail: format!(
             "{} holds no {description}, but the other ZooKeeper files require one",
             incomplete_dir.display()
@@ -170,11 +174,11 @@ pub fn list(data: &Path, logs: &Path) -> Result<ApacheFiles> {
         (None, Some((_, path, _))) => (path, "a snapshot in the log directory"),
         (None, None) => {
             files.logs = log_dir_files.logs;
-            files.strange.append(&mut log_dir_files.strange);
+            files.nonstandard.append(&mut log_dir_files.nonstandard);
             return Ok(files);
         }
     };
-    Err(DiskError::History {
+    Err(DiskError::Inconsistent {
         detail: format!("{} is {description}", misplaced.display()),
         remedy: "set dataDir and dataLogDir to the paths that ZooKeeper used".into(),
     })
@@ -182,7 +186,7 @@ pub fn list(data: &Path, logs: &Path) -> Result<ApacheFiles> {
 
 fn load_snapshot(
     files: &ApacheFiles,
-    replay: &mut dyn Replay,
+    replay: &mut dyn ReplayTarget,
     notes: &mut Vec<String>,
 ) -> Result<Option<Zxid>> {
     for (zxid, path, packing) in files.snapshots.iter().rev().take(SNAPSHOT_ATTEMPTS_MAX) {
@@ -215,7 +219,7 @@ fn load_snapshot(
     if files.snapshots.is_empty() && (starts_at_first_txn || files.logs.is_empty()) {
         return Ok(None);
     }
-    Err(DiskError::History {
+    Err(DiskError::Inconsistent {
         detail: format!(
             "none of the {} ZooKeeper snapshots can be read{}",
             files.snapshots.len(),
@@ -226,7 +230,7 @@ fn load_snapshot(
 }
 
 struct LogImporter<'r> {
-    replay: &'r mut dyn Replay,
+    replay: &'r mut dyn ReplayTarget,
     notes: Vec<String>,
     last: Zxid,
     txns: u64,
@@ -267,16 +271,16 @@ impl LogImporter<'_> {
             return Ok(());
         }
 
-        let mut reader = LogReader::new(&file).context("read", path)?.map_err(|detail| {
+        let mut reader = ApacheLogReader::new(&file).context("read", path)?.map_err(|detail| {
             let last_good = self.last;
             let detail = detail.to_owned();
             DiskError::Corrupt { path: path.to_owned(), offset: 0, last_good, detail }
         })?;
         loop {
             match reader.next_record().context("read", path)? {
-                Next::Record(record) => self.replay_record(path, &record)?,
-                Next::End => return Ok(()),
-                Next::Bad(detail) => {
+                NextRecord::Record(record) => self.replay_record(path, &record)?,
+                NextRecord::End => return Ok(()),
+                NextRecord::Invalid(detail) => {
                     let (offset, _) = reader.progress();
                     return self.on_invalid_record(path, offset, is_newest, detail, &mut reader);
                 }
@@ -292,9 +296,9 @@ impl LogImporter<'_> {
         offset: u64,
         is_newest: bool,
         detail: &str,
-        reader: &mut LogReader<'_>,
+        reader: &mut ApacheLogReader<'_>,
     ) -> Result<()> {
-        let later = reader.find_later().context("read", path)?;
+        let later = reader.find_next_valid().context("read", path)?;
         if is_newest && later.is_none() {
             self.notes.push(format!(
                 "{} ends at offset {offset} in an unfinished record ({detail}), which is left out",
@@ -317,14 +321,14 @@ impl LogImporter<'_> {
         })
     }
 
-    fn replay_record(&mut self, path: &Path, record: &LogRecord<'_>) -> Result<()> {
-        let LogRecord { offset, zxid, txn } = *record;
+    fn replay_record(&mut self, path: &Path, record: &ApacheLogRecord<'_>) -> Result<()> {
+        let ApacheLogRecord { offset, zxid, txn } = *record;
         let kind = i32::from_be_bytes(txn[28..32].try_into().expect("a record includes a header"));
         if zxid <= self.last {
             return self.on_repeated_zxid(path, record, kind);
         }
         if self.last.next() != Some(zxid) && zxid.epoch() <= self.last.epoch() {
-            return Err(DiskError::History {
+            return Err(DiskError::Inconsistent {
                 detail: format!(
                     "{}, offset {offset}: transaction {zxid} follows {}; the transactions in \
                      between are missing",
@@ -356,11 +360,16 @@ impl LogImporter<'_> {
     }
 
     /// Handles a record whose zxid has already been replayed or is covered by the snapshot.
-    fn on_repeated_zxid(&mut self, path: &Path, record: &LogRecord<'_>, kind: i32) -> Result<()> {
+    fn on_repeated_zxid(
+        &mut self,
+        path: &Path,
+        record: &ApacheLogRecord<'_>,
+        kind: i32,
+    ) -> Result<()> {
         if self.txns == 0 {
             return Ok(());
         }
-        let LogRecord { offset, zxid, txn } = *record;
+        let ApacheLogRecord { offset, zxid, txn } = *record;
         // Up to ZooKeeper 3.8.3, a follower logs transactions twice if it restarts synchronization.
         // Since 3.9.0, a leader reuses the previous zxid for the error transaction of a malformed
         // request.
@@ -391,7 +400,7 @@ fn lacks_header(file: &MappedFile, size: u64) -> io::Result<bool> {
 
 /// Reads `acceptedEpoch` and `currentEpoch` using ZooKeeper's rules. If ZooKeeper would reject the
 /// values, the epoch of the last transaction is used instead.
-fn import_epochs(data: &Path, last: Zxid, notes: &mut Vec<String>) -> Result<Epochs> {
+fn import_epochs(data: &Path, last: Zxid, notes: &mut Vec<String>) -> Result<StoredEpochs> {
     let txn_epoch = last.epoch();
     let accepted = read_epoch(&data.join("acceptedEpoch"))?;
     let mut current = read_epoch(&data.join("currentEpoch"))?.unwrap_or(txn_epoch);
@@ -408,7 +417,7 @@ fn import_epochs(data: &Path, last: Zxid, notes: &mut Vec<String>) -> Result<Epo
         notes.push(format!("currentEpoch raised from {current} to {raised} to match the log"));
         current = raised;
     }
-    Ok(Epochs { accepted: accepted.unwrap_or(current).max(current), current })
+    Ok(StoredEpochs { accepted: accepted.unwrap_or(current).max(current), current })
 }
 
 /// Reads an epoch file. Returns `None` if the file is missing or empty.
@@ -424,7 +433,7 @@ pub(crate) fn read_epoch(path: &Path) -> Result<Option<i64>> {
         return Ok(None);
     }
     let epoch = line.parse().map_err(|_| format!("{line:?} is not a number")).and_then(check_epoch);
-    epoch.map(Some).map_err(|detail| DiskError::Identity {
+    epoch.map(Some).map_err(|detail| DiskError::InvalidMetadata {
         path: path.to_owned(),
         detail: format!(
             "{detail}; write the epoch of the last transaction into the file, or remove the file"

@@ -5,12 +5,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
-use zk_core::Epochs;
+use zk_core::StoredEpochs;
 use zk_wire::{Writer, Zxid};
 
 use super::super::DiskError;
-use super::super::testing::{Collect, Log, recover_all};
-use super::import::{Imported, import};
+use super::super::testing::{CollectedState, TestLog, recover_all};
+use super::import::{ImportSummary, import};
 use super::log::{put_header, put_record};
 use super::snapshot::tests::golden;
 
@@ -41,8 +41,8 @@ impl ZooKeeperDir {
         path
     }
 
-    fn import(&self) -> Result<(Imported, Collect), DiskError> {
-        let mut state = Collect::default();
+    fn import(&self) -> Result<(ImportSummary, CollectedState), DiskError> {
+        let mut state = CollectedState::default();
         let imported = import(&self.dir, &self.dir, &mut state)?;
         Ok((imported.unwrap(), state))
     }
@@ -75,14 +75,14 @@ pub fn typed(zxid: i64, kind: i32, body: i32) -> Vec<u8> {
     out
 }
 
-fn zxids(state: &Collect) -> Vec<i64> {
+fn zxids(state: &CollectedState) -> Vec<i64> {
     state.txns.iter().map(|(zxid, _)| zxid.0 - START).collect()
 }
 
 #[test]
 fn nothing_is_nothing_and_a_snapshot_with_its_logs_is_read() {
     let empty = ZooKeeperDir::new();
-    let mut state = Collect::default();
+    let mut state = CollectedState::default();
     assert_eq!(import(&empty.dir, &empty.dir, &mut state).unwrap(), None);
     let fixture = ZooKeeperDir::with_snapshot();
     fixture.log(START - 5, &[txn(START - 5), txn(START - 4)]);
@@ -94,7 +94,7 @@ fn nothing_is_nothing_and_a_snapshot_with_its_logs_is_read() {
     assert_eq!(zxids(&state), [1, 2, 3, 0x2_0000_0001 - START]);
     assert_eq!((imported.snapshot, state.snapshot), (Some(Zxid(START)), Some(Zxid(START))));
     assert_eq!(state.digest, Some(Zxid(START)));
-    assert_eq!(imported.epochs, Epochs { accepted: 2, current: 2 });
+    assert_eq!(imported.epochs, StoredEpochs { accepted: 2, current: 2 });
     assert_eq!(imported.notes.len(), 1, "{:?}", imported.notes);
 }
 
@@ -111,7 +111,7 @@ fn an_older_snapshot_is_taken_when_the_newest_cannot_be_read() {
     assert_eq!(state.znodes.len(), 5);
     assert_eq!(imported.notes.len(), 2, "{:?}", imported.notes);
     fs::remove_file(fixture.dir.join(format!("snapshot.{START:x}"))).unwrap();
-    assert!(matches!(fixture.import(), Err(DiskError::History { .. })));
+    assert!(matches!(fixture.import(), Err(DiskError::Inconsistent { .. })));
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn a_history_from_the_first_txn_needs_no_snapshot() {
     assert_eq!((imported.last, imported.snapshot, imported.txns), (Zxid(2), None, 2));
     let late = ZooKeeperDir::new();
     late.log(5, &[txn(5)]);
-    assert!(matches!(late.import(), Err(DiskError::History { .. })));
+    assert!(matches!(late.import(), Err(DiskError::Inconsistent { .. })));
 }
 
 #[test]
@@ -188,15 +188,15 @@ fn epochs_are_raised_only_by_proof() {
     let write = |name: &str, text: &str| fs::write(fixture.dir.join(name), text).unwrap();
     write("acceptedEpoch", "5");
     write("currentEpoch", "4\n");
-    assert_eq!(fixture.import().unwrap().0.epochs, Epochs { accepted: 5, current: 4 });
+    assert_eq!(fixture.import().unwrap().0.epochs, StoredEpochs { accepted: 5, current: 4 });
     write("currentEpoch", "0");
-    assert_eq!(fixture.import().unwrap().0.epochs, Epochs { accepted: 5, current: 1 });
+    assert_eq!(fixture.import().unwrap().0.epochs, StoredEpochs { accepted: 5, current: 1 });
     write("currentEpoch.tmp", "3");
-    assert_eq!(fixture.import().unwrap().0.epochs, Epochs { accepted: 5, current: 3 });
+    assert_eq!(fixture.import().unwrap().0.epochs, StoredEpochs { accepted: 5, current: 3 });
     write("acceptedEpoch", "");
-    assert_eq!(fixture.import().unwrap().0.epochs, Epochs { accepted: 3, current: 3 });
+    assert_eq!(fixture.import().unwrap().0.epochs, StoredEpochs { accepted: 3, current: 3 });
     write("acceptedEpoch", "five");
-    assert!(matches!(fixture.import(), Err(DiskError::Identity { .. })));
+    assert!(matches!(fixture.import(), Err(DiskError::InvalidMetadata { .. })));
 }
 
 #[test]
@@ -204,9 +204,9 @@ fn files_in_the_wrong_directory_are_refused() {
     let data = ZooKeeperDir::with_snapshot();
     let logs = ZooKeeperDir::new();
     logs.log(START + 1, &[txn(START + 1)]);
-    let run = |data: &Path, logs: &Path| import(data, logs, &mut Collect::default());
+    let run = |data: &Path, logs: &Path| import(data, logs, &mut CollectedState::default());
     assert_eq!(run(&data.dir, &logs.dir).unwrap().unwrap().last, Zxid(START + 1));
-    assert!(matches!(run(&logs.dir, &data.dir), Err(DiskError::History { .. })));
+    assert!(matches!(run(&logs.dir, &data.dir), Err(DiskError::Inconsistent { .. })));
 }
 
 /// Goal: ZooKeeper's files are read at every startup until zk-agent has written its own snapshot,
@@ -218,7 +218,7 @@ fn a_first_start_reads_apaches_files_and_the_log_goes_on_from_there() {
     let (dir, recovery, state) = recover_all(fixture.test.path()).unwrap();
     assert!(recovery.wants_snapshot);
     assert_eq!((recovery.last, state.znodes.len()), (Zxid(START + 1), 5));
-    let mut log = Log::start(recovery);
+    let mut log = TestLog::start(recovery);
     log.write(START + 2..=START + 4, 50);
     drop((log, dir));
     let (dir, recovery, state) = recover_all(fixture.test.path()).unwrap();
@@ -236,7 +236,7 @@ fn a_first_start_reads_apaches_files_and_the_log_goes_on_from_there() {
         cluster,
     )
     .unwrap();
-    file.piece(b"all of it").unwrap();
+    file.write_piece(b"all of it").unwrap();
     file.finish().unwrap();
     let (_dir, recovery, state) = recover_all(fixture.test.path()).unwrap();
     assert_eq!((recovery.snapshot, state.txns.len()), (Some(Zxid(START + 4)), 0));
@@ -257,7 +257,7 @@ fn files_that_need_their_other_folder_are_refused() {
 /// top of either.
 #[test]
 fn a_replaced_history_never_falls_back_on_the_import() {
-    use crate::disk::recovery::rewrite::{received_path, replace_history};
+    use crate::disk::recovery::rewrite::{received_path, replace_data};
     let fixture = ZooKeeperDir::with_snapshot();
     let (mut dir, ..) = recover_all(fixture.test.path()).unwrap();
     let received = received_path(dir.data());
@@ -266,7 +266,7 @@ fn a_replaced_history_never_falls_back_on_the_import() {
         .unwrap()
         .finish()
         .unwrap();
-    Log::start_at(replace_history(&mut dir, Zxid(START), None).unwrap())
+    TestLog::start_at(replace_data(&mut dir, Zxid(START), None).unwrap())
         .write(START + 1..=START + 1, 100);
     fs::write(crate::disk::directory::layout::snapshot_path(dir.data(), Zxid(START)), "damaged")
         .unwrap();

@@ -11,7 +11,7 @@ use std::io;
 
 use zk_wire::{Writer, Zxid};
 
-use super::super::source::{Source, Window};
+use super::super::source::{ByteSource, ReadWindow};
 
 pub const HEADER_BYTES: u64 = 16;
 
@@ -23,7 +23,7 @@ const RECORD_END: u8 = 0x42;
 const TXN_BYTES_MIN: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LogRecord<'a> {
+pub struct ApacheLogRecord<'a> {
     /// The record's offset in the file.
     pub offset: u64,
     /// The zxid from the transaction header.
@@ -34,25 +34,27 @@ pub struct LogRecord<'a> {
 
 /// The result of reading at a record boundary.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Next<'a> {
-    Record(LogRecord<'a>),
+pub enum NextRecord<'a> {
+    Record(ApacheLogRecord<'a>),
     /// The end of the file, or the start of its zero padding.
     End,
     /// An invalid record, with the reason.
-    Bad(&'static str),
+    Invalid(&'static str),
 }
 
 /// A reader for a single ZooKeeper log file.
-pub struct LogReader<'a> {
-    window: Window<'a>,
+pub struct ApacheLogReader<'a> {
+    window: ReadWindow<'a>,
     position: u64,
 }
 
-impl<'a> LogReader<'a> {
+impl<'a> ApacheLogReader<'a> {
     /// Creates a reader and validates the file header. The outer error is an I/O failure, and the
     /// inner error describes an invalid header.
-    pub fn new(source: &'a dyn Source) -> io::Result<Result<LogReader<'a>, &'static str>> {
-        let mut window = Window::new(source)?;
+    pub fn new(
+        source: &'a dyn ByteSource,
+    ) -> io::Result<Result<ApacheLogReader<'a>, &'static str>> {
+        let mut window = ReadWindow::new(source)?;
         match window.view(0, HEADER_BYTES as usize)? {
             None => return Ok(Err("the file is too short for a header")),
             Some(header) if &header[..4] != MAGIC => {
@@ -60,7 +62,7 @@ impl<'a> LogReader<'a> {
             }
             Some(_) => {}
         }
-        Ok(Ok(LogReader { window, position: HEADER_BYTES }))
+        Ok(Ok(ApacheLogReader { window, position: HEADER_BYTES }))
     }
 
     /// Returns the offset of the next record and the file size.
@@ -69,38 +71,38 @@ impl<'a> LogReader<'a> {
     }
 
     /// Reads the next record. The position advances only if the record is valid.
-    pub fn next_record(&mut self) -> io::Result<Next<'_>> {
+    pub fn next_record(&mut self) -> io::Result<NextRecord<'_>> {
         let offset = self.position;
         let (sum, length) = match self.window.view(offset, RECORD_HEAD_BYTES)? {
-            None => return Ok(Next::End),
+            None => return Ok(NextRecord::End),
             Some(head) => decode_record_header(head),
         };
         if length == 0 {
-            return Ok(Next::End);
+            return Ok(NextRecord::End);
         }
 
         let Some(bytes) = usize::try_from(length).ok().filter(|length| *length >= TXN_BYTES_MIN)
         else {
-            return Ok(Next::Bad("the length of the record is invalid"));
+            return Ok(NextRecord::Invalid("the length of the record is invalid"));
         };
         let Some(record) = self.window.view(offset, RECORD_HEAD_BYTES + bytes + 1)? else {
-            return Ok(Next::Bad("the file ends inside the record"));
+            return Ok(NextRecord::Invalid("the file ends inside the record"));
         };
         let txn = &record[RECORD_HEAD_BYTES..RECORD_HEAD_BYTES + bytes];
         if record[RECORD_HEAD_BYTES + bytes] != RECORD_END {
-            return Ok(Next::Bad("the record has no end marker"));
+            return Ok(NextRecord::Invalid("the record has no end marker"));
         }
         if sum != checksum(txn) {
-            return Ok(Next::Bad("the checksum of the record does not match"));
+            return Ok(NextRecord::Invalid("the checksum of the record does not match"));
         }
 
         self.position = offset + record.len() as u64;
-        Ok(Next::Record(LogRecord { offset, zxid: zxid_of(txn), txn }))
+        Ok(NextRecord::Record(ApacheLogRecord { offset, zxid: zxid_of(txn), txn }))
     }
 
     /// Searches the rest of the file for a valid record after an invalid one, and returns its
     /// offset and zxid.
-    pub fn find_later(&mut self) -> io::Result<Option<(u64, Zxid)>> {
+    pub fn find_next_valid(&mut self) -> io::Result<Option<(u64, Zxid)>> {
         let start = self.position;
         let mut position = start + 1;
         while let Some(head) = self.window.view(position, RECORD_HEAD_BYTES)? {
@@ -110,7 +112,7 @@ impl<'a> LogReader<'a> {
             if length >= TXN_BYTES_MIN as i32 && sum > 0 && sum <= i64::from(u32::MAX) {
                 self.position = position;
                 let found = match self.next_record()? {
-                    Next::Record(record) => Some((record.offset, record.zxid)),
+                    NextRecord::Record(record) => Some((record.offset, record.zxid)),
                     _ => None,
                 };
                 self.position = start;
@@ -173,13 +175,13 @@ mod tests {
         00000001 00000002 2f61 00000002 00000000b9a74ca4 42";
 
     fn records(bytes: &Vec<u8>) -> Result<Vec<(Zxid, Vec<u8>)>, &'static str> {
-        let mut reader = LogReader::new(bytes).unwrap()?;
+        let mut reader = ApacheLogReader::new(bytes).unwrap()?;
         let mut decoded = Vec::new();
         loop {
             match reader.next_record().unwrap() {
-                Next::Record(record) => decoded.push((record.zxid, record.txn.to_vec())),
-                Next::End => return Ok(decoded),
-                Next::Bad(reason) => return Err(reason),
+                NextRecord::Record(record) => decoded.push((record.zxid, record.txn.to_vec())),
+                NextRecord::End => return Ok(decoded),
+                NextRecord::Invalid(reason) => return Err(reason),
             }
         }
     }
@@ -223,12 +225,12 @@ mod tests {
         let mut bytes = unhex(GOLDEN);
         bytes[40] ^= 1;
         bytes.resize(4096, 0);
-        let mut reader = LogReader::new(&bytes).unwrap().unwrap();
-        assert!(matches!(reader.next_record().unwrap(), Next::Bad(_)));
-        assert_eq!(reader.find_later().unwrap(), Some((77, Zxid::new(1, 2))));
+        let mut reader = ApacheLogReader::new(&bytes).unwrap().unwrap();
+        assert!(matches!(reader.next_record().unwrap(), NextRecord::Invalid(_)));
+        assert_eq!(reader.find_next_valid().unwrap(), Some((77, Zxid::new(1, 2))));
         drop(reader);
         bytes.truncate(100);
-        let mut reader = LogReader::new(&bytes).unwrap().unwrap();
-        assert_eq!(reader.find_later().unwrap(), None);
+        let mut reader = ApacheLogReader::new(&bytes).unwrap().unwrap();
+        assert_eq!(reader.find_next_valid().unwrap(), None);
     }
 }

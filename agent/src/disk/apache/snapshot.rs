@@ -19,9 +19,9 @@ use std::path::Path;
 use zk_wire::jute::text;
 use zk_wire::{Reader, StatPersisted, Zxid};
 
-use super::super::replay::Replay;
-use super::file_names::Packing;
-use super::stream::{Stream, invalid, open};
+use super::super::replay::ReplayTarget;
+use super::file_names::SnapshotCompression;
+use super::stream::{JuteStream, invalid_data, open};
 
 /// The final bytes of every complete, uncompressed snapshot.
 pub const LAST_BYTES: [u8; 5] = [0, 0, 0, 1, b'/'];
@@ -36,7 +36,7 @@ const ACL_BYTES_MAX: usize = 16 << 20;
 
 /// A summary of a snapshot's contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub struct Summary {
+pub struct SnapshotSummary {
     pub sessions: u64,
     /// The number of entries in the ACL table.
     pub acls: u64,
@@ -48,8 +48,8 @@ pub struct Summary {
 }
 
 /// Performs the same quick completeness check that ZooKeeper makes before loading a snapshot.
-pub fn looks_complete(path: &Path, packing: Packing) -> io::Result<bool> {
-    if packing != Packing::Plain {
+pub fn looks_complete(path: &Path, packing: SnapshotCompression) -> io::Result<bool> {
+    if packing != SnapshotCompression::Plain {
         return Ok(open(path, packing).is_ok());
     }
     let file = File::open(path)?;
@@ -68,17 +68,20 @@ pub fn looks_complete(path: &Path, packing: Packing) -> io::Result<bool> {
 /// Returns a message that includes the offset in the decompressed stream.
 pub fn read_snapshot(
     path: &Path,
-    packing: Packing,
-    replay: &mut dyn Replay,
-) -> Result<Summary, String> {
+    packing: SnapshotCompression,
+    replay: &mut dyn ReplayTarget,
+) -> Result<SnapshotSummary, String> {
     let reader = open(path, packing).map_err(|error| error.to_string())?;
     read_stream(reader, replay)
 }
 
 /// Reads an uncompressed snapshot from any stream. See [`read_snapshot`] for error handling.
-pub fn read_stream(reader: impl Read, replay: &mut dyn Replay) -> Result<Summary, String> {
-    let mut decoder = SnapshotDecoder { stream: Stream::new(reader), replay, data: Vec::new() };
-    let mut summary = Summary::default();
+pub fn read_stream(
+    reader: impl Read,
+    replay: &mut dyn ReplayTarget,
+) -> Result<SnapshotSummary, String> {
+    let mut decoder = SnapshotDecoder { stream: JuteStream::new(reader), replay, data: Vec::new() };
+    let mut summary = SnapshotSummary::default();
     decoder.read(&mut summary).map_err(|error| {
         let offset = decoder.stream.position();
         match error.kind() {
@@ -92,15 +95,17 @@ pub fn read_stream(reader: impl Read, replay: &mut dyn Replay) -> Result<Summary
 }
 
 struct SnapshotDecoder<'r, R> {
-    stream: Stream<R>,
-    replay: &'r mut dyn Replay,
+    stream: JuteStream<R>,
+    replay: &'r mut dyn ReplayTarget,
     data: Vec<u8>,
 }
 
 impl<R: Read> SnapshotDecoder<'_, R> {
-    fn read(&mut self, summary: &mut Summary) -> io::Result<()> {
+    fn read(&mut self, summary: &mut SnapshotSummary) -> io::Result<()> {
         if self.stream.take(4)? != MAGIC {
-            return Err(invalid("this is not a snapshot: the first four bytes are wrong".into()));
+            return Err(invalid_data(
+                "this is not a snapshot: the first four bytes are wrong".into(),
+            ));
         }
         self.stream.take(12)?;
 
@@ -125,7 +130,7 @@ impl<R: Read> SnapshotDecoder<'_, R> {
         let id = self.stream.long()?;
         let count = self.stream.int()?;
         if count == -1 {
-            return Err(invalid(format!("ACL {id} is null")));
+            return Err(invalid_data(format!("ACL {id} is null")));
         }
         let mut list = count.max(0).to_be_bytes().to_vec();
         for _ in 0..count {
@@ -137,23 +142,23 @@ impl<R: Read> SnapshotDecoder<'_, R> {
                 list.extend_from_slice(field.unwrap_or_default());
             }
             if list.len() > ACL_BYTES_MAX {
-                return Err(invalid(format!("ACL {id} has more than {ACL_BYTES_MAX} bytes")));
+                return Err(invalid_data(format!("ACL {id} has more than {ACL_BYTES_MAX} bytes")));
             }
         }
-        self.replay.acl(id, &list).map_err(invalid)
+        self.replay.acl(id, &list).map_err(invalid_data)
     }
 
     /// Reads one znode. Returns `false` at the end marker.
     fn read_znode(&mut self) -> io::Result<bool> {
         let Some(path) = self.stream.field()? else {
-            return Err(invalid("a znode has no path".into()));
+            return Err(invalid_data("a znode has no path".into()));
         };
         if path == b"/" {
             return Ok(false);
         }
 
         let path = text(path).into_owned();
-        let bad_stat = |_| invalid(format!("znode {path} has an invalid stat"));
+        let bad_stat = |_| invalid_data(format!("znode {path} has an invalid stat"));
         self.data.clear();
         let data = self.stream.field()?;
         let has_data = data.is_some();
@@ -162,34 +167,34 @@ impl<R: Read> SnapshotDecoder<'_, R> {
         let stat = self.stream.take(StatPersisted::BYTES)?;
         let stat = StatPersisted::decode(&mut Reader::new(stat)).map_err(bad_stat)?;
         let data = has_data.then_some(&self.data[..]);
-        self.replay.znode(&path, data, acl_id, &stat).map_err(invalid)?;
+        self.replay.znode(&path, data, acl_id, &stat).map_err(invalid_data)?;
         Ok(true)
     }
 
     fn check_seal(&mut self, location: &str) -> io::Result<()> {
-        let expected = self.stream.sum();
+        let expected = self.stream.checksum();
         let actual = self.stream.long()?;
         let marker = self.stream.field()?;
         if actual != expected || marker != Some(b"/") {
-            return Err(invalid(format!("the checksum {location} does not match")));
+            return Err(invalid_data(format!("the checksum {location} does not match")));
         }
         Ok(())
     }
 
     /// Reads the optional trailing sections. They have no tags, so the remaining length determines
     /// which of them are present.
-    fn read_sections(&mut self, summary: &mut Summary) -> io::Result<()> {
+    fn read_sections(&mut self, summary: &mut SnapshotSummary) -> io::Result<()> {
         const DIGEST: usize = DIGEST_BYTES + SEAL_BYTES;
         const LAST: usize = LAST_ZXID_BYTES + SEAL_BYTES;
         const BOTH: usize = DIGEST + LAST;
-        let remaining = self.stream.rest(BOTH)?.len();
+        let remaining = self.stream.peek_rest(BOTH)?.len();
         let (has_digest, has_last_zxid) = match remaining {
             0 => (false, false),
             LAST => (false, true),
             DIGEST => (true, false),
             BOTH => (true, true),
             _ => {
-                return Err(invalid(format!(
+                return Err(invalid_data(format!(
                     "{remaining} bytes after the znodes are not a known section"
                 )));
             }
@@ -215,7 +220,7 @@ impl<R: Read> SnapshotDecoder<'_, R> {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use super::super::super::testing::Collect;
+    use super::super::super::testing::CollectedState;
     use super::super::export::ApacheSnapshotWriter;
     use super::super::stream::tests::{gzip, snappy};
     use super::*;
@@ -229,7 +234,7 @@ pub(crate) mod tests {
         let mut all = Vec::new();
         zk_wire::Acl::encode_list(&[zk_wire::Acl::new(1, "world", "anyone")], &mut read);
         zk_wire::Acl::encode_list(&[zk_wire::Acl::new(31, "world", "anyone")], &mut all);
-        writer.acls([(1, &read[..]), (2, &all[..])].into_iter()).unwrap();
+        writer.write_acls([(1, &read[..]), (2, &all[..])].into_iter()).unwrap();
         let zxid = Zxid::new(1, 2);
         let zero = StatPersisted::default();
         let root = StatPersisted { cversion: 1, pzxid: zxid.0, ..zero };
@@ -243,13 +248,13 @@ pub(crate) mod tests {
             pzxid: zxid.0,
             ..zero
         };
-        writer.znode("", Some(b""), -1, &root).unwrap();
-        writer.znode("/a", Some(b"x"), 2, &a).unwrap();
-        writer.znode("/zookeeper", Some(b""), -1, &zero).unwrap();
+        writer.write_znode("", Some(b""), -1, &root).unwrap();
+        writer.write_znode("/a", Some(b"x"), 2, &a).unwrap();
+        writer.write_znode("/zookeeper", Some(b""), -1, &zero).unwrap();
         // ZooKeeper sets this ACL with version -1, and stores that value as the aversion.
         let config = StatPersisted { aversion: -1, ..zero };
-        writer.znode("/zookeeper/config", Some(b""), 1, &config).unwrap();
-        writer.znode("/zookeeper/quota", Some(b""), -1, &zero).unwrap();
+        writer.write_znode("/zookeeper/config", Some(b""), 1, &config).unwrap();
+        writer.write_znode("/zookeeper/quota", Some(b""), -1, &zero).unwrap();
         let mut bytes = writer.finish(zxid, Some(0x1_9c98_d1c4)).unwrap();
         if !last_zxid {
             bytes.truncate(bytes.len() - LAST_ZXID_BYTES - SEAL_BYTES);
@@ -257,8 +262,8 @@ pub(crate) mod tests {
         bytes
     }
 
-    fn read(bytes: &[u8]) -> Result<(Summary, Collect), String> {
-        let mut state = Collect::default();
+    fn read(bytes: &[u8]) -> Result<(SnapshotSummary, CollectedState), String> {
+        let mut state = CollectedState::default();
         Ok((read_stream(bytes, &mut state)?, state))
     }
 
@@ -293,17 +298,19 @@ pub(crate) mod tests {
         assert_eq!((none.digest, none.last_zxid), (None, None));
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("snapshot");
-        for (packing, packed) in [(Packing::Gzip, gzip(&both)), (Packing::Snappy, snappy(&both))] {
+        for (packing, packed) in
+            [(SnapshotCompression::Gzip, gzip(&both)), (SnapshotCompression::Snappy, snappy(&both))]
+        {
             std::fs::write(&path, packed).unwrap();
             assert!(looks_complete(&path, packing).unwrap());
-            let mut unpacked = Collect::default();
+            let mut unpacked = CollectedState::default();
             assert_eq!(read_snapshot(&path, packing, &mut unpacked), Ok(summary));
             assert_eq!(unpacked, state);
         }
         std::fs::write(&path, &both).unwrap();
-        assert!(looks_complete(&path, Packing::Plain).unwrap());
-        assert!(!looks_complete(&path, Packing::Gzip).unwrap());
-        assert!(!looks_complete(&path, Packing::Snappy).unwrap());
+        assert!(looks_complete(&path, SnapshotCompression::Plain).unwrap());
+        assert!(!looks_complete(&path, SnapshotCompression::Gzip).unwrap());
+        assert!(!looks_complete(&path, SnapshotCompression::Snappy).unwrap());
     }
 
     #[test]

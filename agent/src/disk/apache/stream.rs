@@ -9,7 +9,7 @@ use std::path::Path;
 
 use simd_adler32::Adler32;
 
-use super::file_names::Packing;
+use super::file_names::SnapshotCompression;
 
 /// The number of bytes to read at a time.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -22,7 +22,7 @@ const SNAPPY_MAGIC: &[u8; 8] = b"\x82SNAPPY\0";
 const GZIP_MAGIC: &[u8; 2] = b"\x1f\x8b";
 
 /// A reader of jute fields that maintains a running checksum.
-pub struct Stream<R> {
+pub struct JuteStream<R> {
     inner: R,
     buffer: Vec<u8>,
     offset: usize,
@@ -31,10 +31,17 @@ pub struct Stream<R> {
     consumed: u64,
 }
 
-impl<R: Read> Stream<R> {
-    pub fn new(inner: R) -> Stream<R> {
+impl<R: Read> JuteStream<R> {
+    pub fn new(inner: R) -> JuteStream<R> {
         let adler = Adler32::new();
-        Stream { inner, buffer: Vec::new(), offset: 0, checksummed_bytes: 0, adler, consumed: 0 }
+        JuteStream {
+            inner,
+            buffer: Vec::new(),
+            offset: 0,
+            checksummed_bytes: 0,
+            adler,
+            consumed: 0,
+        }
     }
 
     /// Returns the number of decompressed bytes consumed so far.
@@ -43,7 +50,7 @@ impl<R: Read> Stream<R> {
     }
 
     /// Returns the Adler-32 checksum of all bytes consumed so far.
-    pub fn sum(&mut self) -> i64 {
+    pub fn checksum(&mut self) -> i64 {
         self.adler.write(&self.buffer[self.checksummed_bytes..self.offset]);
         self.checksummed_bytes = self.offset;
         i64::from(self.adler.finish())
@@ -68,7 +75,7 @@ impl<R: Read> Stream<R> {
     /// however large `wanted` is.
     fn fill(&mut self, wanted: usize) -> io::Result<usize> {
         if self.offset == self.buffer.len() || self.buffer.len() >= CHUNK_BYTES {
-            self.sum();
+            self.checksum();
             self.buffer.drain(..self.offset);
             self.offset = 0;
             self.checksummed_bytes = 0;
@@ -98,7 +105,7 @@ impl<R: Read> Stream<R> {
             length => {
                 match usize::try_from(length).ok().filter(|bytes| *bytes <= FIELD_BYTES_MAX) {
                     Some(bytes) => self.take(bytes).map(Some),
-                    None => Err(invalid(format!("a length of {length} is out of range"))),
+                    None => Err(invalid_data(format!("a length of {length} is out of range"))),
                 }
             }
         }
@@ -108,19 +115,19 @@ impl<R: Read> Stream<R> {
     ///
     /// # Errors
     /// Returns `InvalidData` if more than `max` bytes remain.
-    pub fn rest(&mut self, max: usize) -> io::Result<Vec<u8>> {
+    pub fn peek_rest(&mut self, max: usize) -> io::Result<Vec<u8>> {
         while self.buffer.len() - self.offset <= max {
             if self.fill(max)? == 0 {
                 let rest = self.buffer[self.offset..].to_vec();
                 return Ok(rest);
             }
         }
-        Err(invalid(format!("more than {max} bytes follow the end marker")))
+        Err(invalid_data(format!("more than {max} bytes follow the end marker")))
     }
 }
 
 /// Creates an `InvalidData` error.
-pub fn invalid(detail: String) -> io::Error {
+pub fn invalid_data(detail: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, detail)
 }
 
@@ -128,19 +135,19 @@ pub fn invalid(detail: String) -> io::Error {
 ///
 /// # Errors
 /// Returns `InvalidData` if the file is not in the expected compression format.
-pub fn open(path: &Path, packing: Packing) -> io::Result<Box<dyn Read>> {
+pub fn open(path: &Path, packing: SnapshotCompression) -> io::Result<Box<dyn Read>> {
     let file = File::open(path)?;
-    crate::sys::file::will_read_on(&file);
+    crate::sys::file::advise_sequential(&file);
     match packing {
-        Packing::Plain => Ok(Box::new(file)),
-        Packing::Gzip => {
+        SnapshotCompression::Plain => Ok(Box::new(file)),
+        SnapshotCompression::Gzip => {
             let mut reader = BufReader::with_capacity(CHUNK_BYTES / 4, file);
             if !io::BufRead::fill_buf(&mut reader)?.starts_with(GZIP_MAGIC) {
-                return Err(invalid("the file is not in gzip format".into()));
+                return Err(invalid_data("the file is not in gzip format".into()));
             }
             Ok(Box::new(flate2::bufread::MultiGzDecoder::new(reader)))
         }
-        Packing::Snappy => Ok(Box::new(SnappyBlocks::new(BufReader::new(file))?)),
+        SnapshotCompression::Snappy => Ok(Box::new(SnappyBlocks::new(BufReader::new(file))?)),
     }
 }
 
@@ -158,7 +165,7 @@ impl<R: Read> SnappyBlocks<R> {
         let mut header = [0u8; 16];
         inner.read_exact(&mut header)?;
         if &header[..8] != SNAPPY_MAGIC {
-            return Err(invalid("the file is not in snappy-java format".into()));
+            return Err(invalid_data("the file is not in snappy-java format".into()));
         }
         Ok(SnappyBlocks { inner, compressed: Vec::new(), block: Vec::new(), offset: 0 })
     }
@@ -181,7 +188,9 @@ impl<R: Read> SnappyBlocks<R> {
         // Snappy cannot expand a block to much more than 21 times its size, so a larger declared
         // length is invalid.
         if bytes > BLOCK_BYTES_MAX || bytes > self.compressed.len().saturating_mul(32) {
-            return Err(invalid(format!("a Snappy block has an invalid size of {bytes} bytes")));
+            return Err(invalid_data(format!(
+                "a Snappy block has an invalid size of {bytes} bytes"
+            )));
         }
         self.block.resize(bytes, 0);
         snap::raw::Decoder::new().decompress(&self.compressed, &mut self.block)?;
@@ -242,18 +251,18 @@ pub(super) mod tests {
     #[test]
     fn the_sum_covers_what_was_read_and_no_more() {
         let bytes: Vec<u8> = (0..3_000_000u32).map(|i| (i % 253) as u8).collect();
-        let mut stream = Stream::new(&bytes[..]);
+        let mut stream = JuteStream::new(&bytes[..]);
         let mut offset = 0;
         for step in [4, 1 << 20, 77, 1_500_000, 12] {
             assert_eq!(stream.take(step).unwrap(), &bytes[offset..offset + step]);
             offset += step;
             let mut adler = Adler32::new();
             adler.write(&bytes[..offset]);
-            assert_eq!(stream.sum(), i64::from(adler.finish()));
+            assert_eq!(stream.checksum(), i64::from(adler.finish()));
             assert_eq!(stream.position(), offset as u64);
         }
         let left = bytes.len() - offset;
-        assert!(stream.rest(left - 1).is_err());
-        assert_eq!(stream.rest(left).unwrap(), &bytes[offset..]);
+        assert!(stream.peek_rest(left - 1).is_err());
+        assert_eq!(stream.peek_rest(left).unwrap(), &bytes[offset..]);
     }
 }

@@ -7,11 +7,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::extent::{Extent, generation_of};
-use super::folders::{APACHES, Folders, LOCK, LOG_PREFIX, OURS, dated};
-use super::identity::{Fields, read, replace, seal};
-use crate::disk::error::{Context, Result};
-use crate::disk::files::{exists, make_dir, move_all, names, remove};
+use super::extent::{LogExtent, generation_of};
+use super::folders::{AGENT_DIR, DataPaths, LOCK, LOG_PREFIX, ZOOKEEPER_DIR, timestamped_name};
+use super::identity::{MetadataFields, append_checksum, read_metadata_file, replace_file};
+use crate::disk::error::{IoContext, Result};
+use crate::disk::files::{exists, file_names, make_dir, move_all, remove};
 
 const PREFIX: &str = "aside-";
 const INTENT: &str = "set-aside";
@@ -29,17 +29,17 @@ const REMEDY: &str = "remove the file, and repeat the command that was interrupt
 /// Returns [`DiskError::Locked`](crate::disk::DiskError::Locked) if the directory is in use, even
 /// by this process.
 pub fn set_aside(data_dir: &Path, log_dir: Option<&Path>, wall_ms: i64) -> Result<Option<PathBuf>> {
-    let folders = Folders::new(data_dir, log_dir);
+    let folders = DataPaths::new(data_dir, log_dir);
     let _locks = folders.lock()?;
     let earlier = finish(&folders)?;
-    Ok(exchange(&folders, wall_ms, |_| Ok(()))?.or(earlier))
+    Ok(swap_data(&folders, wall_ms, |_| Ok(()))?.or(earlier))
 }
 
 /// Sets the data aside and installs the files that `prepare` writes to the given staging directory.
 ///
 /// The caller must have locked the directories and finished any earlier operation.
-pub(crate) fn exchange(
-    folders: &Folders,
+pub(crate) fn swap_data(
+    folders: &DataPaths,
     wall_ms: i64,
     prepare: impl FnOnce(&Path) -> Result<()>,
 ) -> Result<Option<PathBuf>> {
@@ -50,37 +50,41 @@ pub(crate) fn exchange(
     }
     make_dir(&prepared)?;
     prepare(&prepared)?;
-    save_intent(folders, folders.free_time(PREFIX, wall_ms), "out")?;
+    save_intent(folders, folders.unused_timestamp(PREFIX, wall_ms), "out")?;
     finish(folders)
 }
 
-fn save_intent(folders: &Folders, time_ms: i64, step: &str) -> Result<()> {
-    replace(&folders.data.join(INTENT), &seal(format!("{TITLE}\ntime_ms={time_ms}\nstep={step}\n")))
+fn save_intent(folders: &DataPaths, time_ms: i64, step: &str) -> Result<()> {
+    replace_file(
+        &folders.data.join(INTENT),
+        &append_checksum(format!("{TITLE}\ntime_ms={time_ms}\nstep={step}\n")),
+    )
 }
 
 /// Returns whether an operation to set the data aside was interrupted.
-pub fn is_unfinished(folders: &Folders) -> Result<bool> {
+pub fn is_unfinished(folders: &DataPaths) -> Result<bool> {
     exists(&folders.data.join(INTENT))
 }
 
 /// Carries out the saved intent, if any, and returns the directory that received the old files. The
 /// caller must have locked the directories.
-pub(crate) fn finish(folders: &Folders) -> Result<Option<PathBuf>> {
+pub(crate) fn finish(folders: &DataPaths) -> Result<Option<PathBuf>> {
     let path = folders.data.join(INTENT);
-    let Some(text) = read(&path)? else { return Ok(None) };
-    let fields = Fields::parse(&path, &text, TITLE, REMEDY)?;
+    let Some(text) = read_metadata_file(&path)? else { return Ok(None) };
+    let fields = MetadataFields::parse(&path, &text, TITLE, REMEDY)?;
     let time_ms = fields.number("time_ms", 10)?;
-    let [data, logs] = [&folders.data, &folders.logs].map(|dir| dir.join(dated(PREFIX, time_ms)));
+    let [data, logs] =
+        [&folders.data, &folders.logs].map(|dir| dir.join(timestamped_name(PREFIX, time_ms)));
 
     if fields.get("step") == Some("out") {
         for (agent_dir, zookeeper_dir, aside) in [
-            (&folders.logs, &folders.apache_logs, &logs),
-            (&folders.data, &folders.apache_data, &data),
+            (&folders.logs, &folders.zookeeper_logs, &logs),
+            (&folders.data, &folders.zookeeper_data, &data),
         ] {
-            if !names(zookeeper_dir)?.is_empty() {
+            if !file_names(zookeeper_dir)?.is_empty() {
                 make_dir(aside)?;
             }
-            move_all(zookeeper_dir, &aside.join(APACHES), |_| true)?;
+            move_all(zookeeper_dir, &aside.join(ZOOKEEPER_DIR), |_| true)?;
             // A mount point cannot be removed, but an empty one is harmless.
             let _ = fs::remove_dir(zookeeper_dir);
             move_all(agent_dir, aside, |name| name != LOCK && name != INTENT)?;
@@ -101,12 +105,12 @@ pub(crate) fn finish(folders: &Folders) -> Result<Option<PathBuf>> {
 
 /// Finds the separate log directory that belongs to a data directory or an `aside-TIME` directory.
 pub fn log_dir_of(dir: &Path) -> Option<PathBuf> {
-    let data = Folders::named(dir, None).data.canonicalize().ok()?;
-    if names(&data).ok()?.iter().any(|name| name.starts_with(LOG_PREFIX)) {
+    let data = DataPaths::for_reading(dir, None).data.canonicalize().ok()?;
+    if file_names(&data).ok()?.iter().any(|name| name.starts_with(LOG_PREFIX)) {
         return None;
     }
-    let extent = Extent::load(&data).ok()??;
-    let logs = extent.log_dir?.join(OURS);
+    let extent = LogExtent::load(&data).ok()??;
+    let logs = extent.log_dir?.join(AGENT_DIR);
     let has_same_generation =
         |dir: &PathBuf| generation_of(dir).ok() == Some(Some(extent.generation));
     [logs.join(data.file_name()?), logs].into_iter().find(has_same_generation)

@@ -8,11 +8,11 @@ use std::path::Path;
 
 use zk_wire::Zxid;
 
-use super::extent::{EXTENT, Extent, GENERATION, WAS_CUT, generation_of, mount_depth};
-use super::folders::{EPOCHS, Folders, IDENTITY, LOCK, LOG_PREFIX, REWRITE, SNAPSHOT_PREFIX};
-use super::identity::Identity;
+use super::extent::{EXTENT, GENERATION, LogExtent, WAS_CUT, generation_of, mount_depth};
+use super::folders::{DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, REWRITE, SNAPSHOT_PREFIX};
+use super::identity::DirectoryIdentity;
 use crate::disk::error::{DiskError, Result};
-use crate::disk::files::{exists, names};
+use crate::disk::files::{exists, file_names};
 
 /// The name of the marker file that exists in every affected directory during a move.
 pub const MOVING: &str = "moving";
@@ -24,11 +24,11 @@ fn has_prefix(names: &[String], prefix: &str) -> bool {
 }
 
 fn refuse(detail: String, remedy: String) -> Result<()> {
-    Err(DiskError::History { detail, remedy })
+    Err(DiskError::Inconsistent { detail, remedy })
 }
 
 /// Fails if a move into or out of these directories is unfinished.
-pub(crate) fn check_no_move(folders: &Folders) -> Result<()> {
+pub(crate) fn check_no_move(folders: &DataPaths) -> Result<()> {
     if !exists(&folders.data.join(MOVING))? && !exists(&folders.logs.join(MOVING))? {
         return Ok(());
     }
@@ -42,13 +42,13 @@ pub(crate) fn check_no_move(folders: &Folders) -> Result<()> {
 }
 
 /// Checks that neither directory is missing, unexpectedly empty, outdated or from another server.
-pub fn check_folders(folders: &Folders) -> Result<()> {
+pub fn check_directories(folders: &DataPaths) -> Result<()> {
     check_no_move(folders)?;
-    let data = names(&folders.data)?;
-    let logs = names(&folders.logs)?;
-    let extent = Extent::load(&folders.data)?;
-    let is_split = folders.is_split();
-    let Some(identity) = Identity::load(&folders.identity_path())? else {
+    let data = file_names(&folders.data)?;
+    let logs = file_names(&folders.logs)?;
+    let extent = LogExtent::load(&folders.data)?;
+    let is_split = folders.has_separate_log();
+    let Some(identity) = DirectoryIdentity::load(&folders.identity_path())? else {
         let was_used = [SNAPSHOT_PREFIX, LOG_PREFIX].iter().any(|prefix| has_prefix(&data, prefix))
             || [LOG_PREFIX, IDENTITY].iter().any(|prefix| has_prefix(&logs, prefix))
             || extent.is_some_and(|extent| extent.has_log);
@@ -57,11 +57,11 @@ pub fn check_folders(folders: &Folders) -> Result<()> {
 
     let path = folders.logs.join(IDENTITY);
     if is_split
-        && Identity::load(&path)?
+        && DirectoryIdentity::load(&path)?
             .is_some_and(|log_identity| log_identity.cluster != identity.cluster)
     {
         let detail = "these logs belong to another data directory; set the right dataLogDir".into();
-        return Err(DiskError::Identity { path, detail });
+        return Err(DiskError::InvalidMetadata { path, detail });
     }
 
     let has_data_files =
@@ -86,7 +86,7 @@ pub fn check_folders(folders: &Folders) -> Result<()> {
         None => {
             has_data_files(&data)
                 || identity.imported_zxid.is_some()
-                || names(&folders.apache_data)?.is_empty()
+                || file_names(&folders.zookeeper_data)?.is_empty()
         }
     };
     if had_log && !has_prefix(&logs, LOG_PREFIX) && !has_prefix(&logs, WAS_CUT) {
@@ -109,7 +109,7 @@ pub fn check_folders(folders: &Folders) -> Result<()> {
                 ),
                 format!(
                     "set dataDir and dataLogDir to the values used at the last startup; {}",
-                    if_lost(folders)
+                    lost_files_remedy(folders)
                 ),
             )
         }
@@ -119,25 +119,27 @@ pub fn check_folders(folders: &Folders) -> Result<()> {
 
 /// Returns whether the only problem is an empty `dataLogDir` at its usual path, which happens when
 /// the log disk is replaced.
-pub fn has_new_log_disk(folders: &Folders) -> Result<bool> {
-    let extent = Extent::load(&folders.data)?.unwrap_or_default();
+pub fn has_new_log_disk(folders: &DataPaths) -> Result<bool> {
+    let extent = LogExtent::load(&folders.data)?.unwrap_or_default();
     if !extent.has_log {
         return Ok(false);
     }
     let Some(recorded) = extent.log_dir else { return Ok(false) };
-    let Some(identity) = Identity::load(&folders.identity_path())? else { return Ok(false) };
+    let Some(identity) = DirectoryIdentity::load(&folders.identity_path())? else {
+        return Ok(false);
+    };
     // An interrupted repair may already have written the identity file to the new disk.
-    let log_identity = Identity::load(&folders.logs.join(IDENTITY))?;
+    let log_identity = DirectoryIdentity::load(&folders.logs.join(IDENTITY))?;
     Ok(std::path::absolute(&folders.log_dir).is_ok_and(|path| path == recorded)
         && mount_depth(&recorded) >= extent.mount_depth
-        && names(&folders.logs)?.iter().all(|name| name == LOCK || name == IDENTITY)
+        && file_names(&folders.logs)?.iter().all(|name| name == LOCK || name == IDENTITY)
         && log_identity.is_none_or(|log_identity| log_identity.cluster == identity.cluster)
         && !exists(&folders.data.join(MOVING))?)
 }
 
 /// Fails if `dataDir` points to the `zk-agent` subdirectory instead of its parent.
-fn check_not_inner_dir(folders: &Folders) -> Result<()> {
-    if !matches!(Identity::load(&folders.data_dir.join(IDENTITY)), Ok(Some(_))) {
+fn check_not_inner_dir(folders: &DataPaths) -> Result<()> {
+    if !matches!(DirectoryIdentity::load(&folders.data_dir.join(IDENTITY)), Ok(Some(_))) {
         return Ok(());
     }
     refuse(
@@ -149,7 +151,7 @@ fn check_not_inner_dir(folders: &Folders) -> Result<()> {
     )
 }
 
-fn refuse_missing_data(folders: &Folders) -> Result<()> {
+fn refuse_missing_data(folders: &DataPaths) -> Result<()> {
     refuse(
         format!(
             "the identity or extent file is missing from {}, but {} contains files from an \
@@ -160,12 +162,12 @@ fn refuse_missing_data(folders: &Folders) -> Result<()> {
         format!(
             "mount or correct dataDir; if you changed that setting, run {MOVE} --from \
              OLD_DATADIR`; to start without any data, run `zk-agent set-aside --config FILE`; {}",
-            if_lost(folders)
+            lost_files_remedy(folders)
         ),
     )
 }
 
-fn refuse_missing_log(folders: &Folders, previous_dir: Option<&Path>) -> Result<()> {
+fn refuse_missing_log(folders: &DataPaths, previous_dir: Option<&Path>) -> Result<()> {
     let (place, option) = match previous_dir {
         Some(previous_dir) => (format!(" in {}", previous_dir.display()), ""),
         None => (String::new(), " --from-log OLD_DATALOGDIR"),
@@ -174,13 +176,13 @@ fn refuse_missing_log(folders: &Folders, previous_dir: Option<&Path>) -> Result<
         format!("{} holds no log, but this server had one{place}", folders.logs.display()),
         format!(
             "mount or correct dataLogDir; if you changed that setting, run {MOVE}{option}`; {}",
-            if_lost(folders)
+            lost_files_remedy(folders)
         ),
     )
 }
 
 /// Returns the advice for an operator who cannot restore the missing files.
-pub fn if_lost(folders: &Folders) -> String {
+pub fn lost_files_remedy(folders: &DataPaths) -> String {
     format!(
         "if the files are lost, run `zkctl cluster replace` on a member, or continue with only \
          this server's remaining data: `zk-agent recover --config FILE --from {}`",
@@ -190,17 +192,17 @@ pub fn if_lost(folders: &Folders) -> String {
 
 /// Returns the zxid that the stored data must reach. If the server is running, call this before
 /// reading the log.
-pub fn stored_zxid(folders: &Folders) -> Result<Zxid> {
+pub fn stored_zxid(folders: &DataPaths) -> Result<Zxid> {
     if exists(&folders.logs.join(WAS_CUT))? || exists(&folders.data.join(REWRITE))? {
         return Ok(Zxid::ZERO);
     }
-    Ok(Extent::load(&folders.data)?.unwrap_or_default().zxid)
+    Ok(LogExtent::load(&folders.data)?.unwrap_or_default().zxid)
 }
 
 /// Checks that the loaded data, which ends at `last`, reaches the [`stored_zxid`].
 ///
 /// `saw_damage` means that the missing transactions may have been in a damaged record or snapshot.
-pub fn check_end(folders: &Folders, last: Zxid, stored: Zxid, saw_damage: bool) -> Result<()> {
+pub fn check_end(folders: &DataPaths, last: Zxid, stored: Zxid, saw_damage: bool) -> Result<()> {
     if last >= stored {
         return Ok(());
     }
@@ -218,7 +220,7 @@ pub fn check_end(folders: &Folders, last: Zxid, stored: Zxid, saw_damage: bool) 
     let remedy = format!(
         "restore the correct files, or correct dataLogDir; if an earlier release has run here \
          after a downgrade, remove only the files extent and generation; {}",
-        if_lost(folders)
+        lost_files_remedy(folders)
     );
     if saw_damage { Err(DiskError::Damaged { detail, remedy }) } else { refuse(detail, remedy) }
 }
@@ -230,16 +232,16 @@ mod tests {
     #[test]
     fn an_unmounted_log_disk_is_not_a_new_one() {
         let home = tempfile::tempdir().unwrap();
-        let folders = Folders::new(&home.path().join("data"), Some(&home.path().join("log")));
+        let folders = DataPaths::new(&home.path().join("data"), Some(&home.path().join("log")));
         for dir in [&folders.data, &folders.logs] {
             std::fs::create_dir_all(dir).unwrap();
         }
-        Identity::draw(1, 0).unwrap().save(&folders.identity_path()).unwrap();
-        Extent::renew(&folders, Zxid(1), true).unwrap();
+        DirectoryIdentity::generate(1, 0).unwrap().save(&folders.identity_path()).unwrap();
+        LogExtent::start_generation(&folders, Zxid(1), true).unwrap();
         std::fs::remove_dir_all(&folders.logs).unwrap();
         assert!(has_new_log_disk(&folders).unwrap());
 
-        let mut extent = Extent::load(&folders.data).unwrap().unwrap();
+        let mut extent = LogExtent::load(&folders.data).unwrap().unwrap();
         extent.mount_depth += 1;
         extent.save(&folders.data).unwrap();
         assert!(!has_new_log_disk(&folders).unwrap());

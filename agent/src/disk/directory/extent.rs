@@ -23,12 +23,12 @@ use std::time::{Duration, Instant};
 
 use zk_wire::Zxid;
 
-use super::folders::Folders;
-use super::identity::{Fields, read, replace, seal};
-use crate::disk::error::{Context, Result};
+use super::folders::DataPaths;
+use super::identity::{MetadataFields, append_checksum, read_metadata_file, replace_file};
+use crate::disk::error::{IoContext, Result};
 use crate::disk::files::{exists, remove};
 use crate::sys::file::random_u64;
-use crate::worker::{Task, Wake, Worker};
+use crate::worker::{WakeFn, WorkerTask, WorkerThread};
 
 /// The name of the extent file, which is stored with the snapshots.
 pub const EXTENT: &str = "extent";
@@ -50,7 +50,7 @@ const PATH_BYTES_MAX: usize = 384;
 
 /// The contents of the `extent` file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Extent {
+pub struct LogExtent {
     /// A random ID that distinguishes the log from copies made before it was last rewritten.
     pub generation: u64,
     /// A lower bound for the last durable transaction.
@@ -64,11 +64,11 @@ pub struct Extent {
     pub mount_depth: usize,
 }
 
-impl Extent {
+impl LogExtent {
     /// Reads the extent file in `data`. Returns `None` if the file is missing or damaged.
-    pub fn load(data: &Path) -> Result<Option<Extent>> {
+    pub fn load(data: &Path) -> Result<Option<LogExtent>> {
         let path = data.join(EXTENT);
-        Ok(read(&path)?.and_then(|text| Extent::decode(&path, &text)))
+        Ok(read_metadata_file(&path)?.and_then(|text| LogExtent::decode(&path, &text)))
     }
 
     /// Durably writes the extent file in `data`.
@@ -77,9 +77,12 @@ impl Extent {
     }
 
     /// Records the log's current location, and durably writes the extent and generation files.
-    pub(crate) fn save_in(&mut self, folders: &Folders) -> Result<()> {
-        self.log_dir =
-            if folders.is_split() { std::path::absolute(&folders.log_dir).ok() } else { None };
+    pub(crate) fn save_in(&mut self, folders: &DataPaths) -> Result<()> {
+        self.log_dir = if folders.has_separate_log() {
+            std::path::absolute(&folders.log_dir).ok()
+        } else {
+            None
+        };
         self.mount_depth = self.log_dir.as_deref().map_or(0, mount_depth);
         self.save(&folders.data)?;
         if generation_of(&folders.logs)? == Some(self.generation) {
@@ -89,14 +92,14 @@ impl Extent {
     }
 
     /// Starts a new generation whose last transaction is `zxid`.
-    pub(crate) fn renew(folders: &Folders, zxid: Zxid, has_log: bool) -> Result<()> {
+    pub(crate) fn start_generation(folders: &DataPaths, zxid: Zxid, has_log: bool) -> Result<()> {
         let generation = random_u64().context("generate an ID for", &folders.logs)?;
-        Extent { generation, zxid, has_log, ..Extent::default() }.save_in(folders)
+        LogExtent { generation, zxid, has_log, ..LogExtent::default() }.save_in(folders)
     }
 
-    fn decode(path: &Path, text: &str) -> Option<Extent> {
-        let fields = Fields::parse(path, text, TITLE, "").ok()?;
-        Some(Extent {
+    fn decode(path: &Path, text: &str) -> Option<LogExtent> {
+        let fields = MetadataFields::parse(path, text, TITLE, "").ok()?;
+        Some(LogExtent {
             generation: fields.number("generation", 16).ok()?,
             zxid: Zxid(fields.number("zxid", 16).ok()?),
             has_log: fields.get("has_log")? == "1",
@@ -129,9 +132,10 @@ pub(super) fn mount_depth(path: &Path) -> usize {
 ///
 /// A member may reply to a write before the write has reached its own disk. If the wait times out,
 /// the missing transactions are reported when the log is read.
-pub fn wait_until_logged(folders: &Folders, applied: Zxid) {
+pub fn wait_until_logged(folders: &DataPaths, applied: Zxid) {
     let began = Instant::now();
-    let lags = || matches!(Extent::load(&folders.data), Ok(Some(extent)) if extent.zxid < applied);
+    let lags =
+        || matches!(LogExtent::load(&folders.data), Ok(Some(extent)) if extent.zxid < applied);
     // No transaction has a counter of 0, so there is nothing to wait for in that case.
     while applied.counter() != 0 && lags() && began.elapsed() < LOG_WAIT_MAX {
         std::thread::sleep(RECORD_EVERY / 2);
@@ -142,13 +146,13 @@ pub fn wait_until_logged(folders: &Folders, applied: Zxid) {
 /// damaged.
 pub(crate) fn generation_of(logs: &Path) -> Result<Option<u64>> {
     let path = logs.join(GENERATION);
-    let Some(text) = read(&path)? else { return Ok(None) };
-    let fields = Fields::parse(&path, &text, TITLE, "");
+    let Some(text) = read_metadata_file(&path)? else { return Ok(None) };
+    let fields = MetadataFields::parse(&path, &text, TITLE, "");
     Ok(fields.and_then(|fields| fields.number("generation", 16)).ok())
 }
 
 fn encode_sector(generation: u64, lines: &str) -> Vec<u8> {
-    let mut bytes = seal(format!("{TITLE}\ngeneration={generation:016x}\n{lines}"));
+    let mut bytes = append_checksum(format!("{TITLE}\ngeneration={generation:016x}\n{lines}"));
     assert!(bytes.len() < SECTOR_BYTES, "{} bytes do not fit in one sector", bytes.len());
     bytes.resize(SECTOR_BYTES - 1, b' ');
     bytes.push(b'\n');
@@ -161,7 +165,7 @@ fn open(path: &Path) -> io::Result<File> {
 
 fn overwrite(path: &Path, sector: &[u8]) -> Result<()> {
     if !path.symlink_metadata().is_ok_and(|metadata| metadata.len() == SECTOR_BYTES as u64) {
-        return replace(path, sector);
+        return replace_file(path, sector);
     }
     let file = open(path).context("open", path)?;
     file.write_all_at(sector, 0).and_then(|()| file.sync_data()).context("write", path)
@@ -169,8 +173,8 @@ fn overwrite(path: &Path, sector: &[u8]) -> Result<()> {
 
 /// Updates the extent file as the log grows. It uses its own thread so that the log writer never
 /// waits for the snapshot disk.
-pub(crate) struct Recorder {
-    worker: Worker<ExtentTask>,
+pub(crate) struct ExtentRecorder {
+    worker: WorkerThread<ExtentTask>,
     progress: Arc<DurableProgress>,
 }
 
@@ -186,20 +190,23 @@ enum ExtentCommand {
 }
 
 struct ExtentTask {
-    folders: Folders,
-    extent: Extent,
+    folders: DataPaths,
+    extent: LogExtent,
     file: File,
     progress: Arc<DurableProgress>,
     next_write_at: Option<Instant>,
     has_failed: bool,
 }
 
-impl Recorder {
+impl ExtentRecorder {
     /// Records that the log has a segment and ends at `zxid`, and starts the thread. Returns `None`
     /// if the disk is full, which must not prevent the server from starting.
-    pub(crate) fn start(folders: &Folders, zxid: Zxid) -> Result<Option<Recorder>> {
-        let mut extent =
-            Extent { zxid, has_log: true, ..Extent::load(&folders.data)?.unwrap_or_default() };
+    pub(crate) fn start(folders: &DataPaths, zxid: Zxid) -> Result<Option<ExtentRecorder>> {
+        let mut extent = LogExtent {
+            zxid,
+            has_log: true,
+            ..LogExtent::load(&folders.data)?.unwrap_or_default()
+        };
         match extent.save_in(folders) {
             Err(error) if error.is_full() => {
                 log::warn!("disk: extent_not_saved error=\"{error}\"");
@@ -220,8 +227,8 @@ impl Recorder {
             next_write_at: None,
             has_failed: false,
         };
-        let worker = Worker::start("zk-extent", task, &(Arc::new(|| ()) as Wake));
-        Ok(Some(Recorder { worker: worker.context("start a thread for", &path)?, progress }))
+        let worker = WorkerThread::start("zk-extent", task, &(Arc::new(|| ()) as WakeFn));
+        Ok(Some(ExtentRecorder { worker: worker.context("start a thread for", &path)?, progress }))
     }
 
     /// Schedules a durable zxid to be recorded. Dropping the recorder flushes the last value.
@@ -229,17 +236,17 @@ impl Recorder {
         if self.progress.zxid.swap(zxid.0, SeqCst) != zxid.0
             && !self.progress.is_awake.swap(true, SeqCst)
         {
-            self.worker.order(ExtentCommand::Record);
+            self.worker.submit(ExtentCommand::Record);
         }
     }
 
     /// Recreates the extent and generation files if another program has removed either of them.
     pub(crate) fn restore_removed_files(&self) {
-        self.worker.order(ExtentCommand::Restore);
+        self.worker.submit(ExtentCommand::Restore);
     }
 }
 
-impl Task for ExtentTask {
+impl WorkerTask for ExtentTask {
     type Order = ExtentCommand;
     type Report = ();
 

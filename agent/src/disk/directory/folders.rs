@@ -5,15 +5,15 @@ use std::path::{Path, PathBuf};
 
 use zk_config::stored_data;
 
-use crate::disk::error::{Context, DiskError, Result};
-use crate::disk::files::{make_dir, names, own_like};
-use crate::sys::date::Date;
+use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::files::{copy_owner, file_names, make_dir};
+use crate::sys::date::UtcDateTime;
 use crate::sys::file::{FileLock, try_lock};
 
 /// The name of zk-agent's subdirectory in both `dataDir` and `dataLogDir`.
-pub const OURS: &str = stored_data::AGENT_SUBDIRECTORY;
+pub const AGENT_DIR: &str = stored_data::AGENT_SUBDIRECTORY;
 /// The name of ZooKeeper's subdirectory.
-pub const APACHES: &str = stored_data::ZOOKEEPER_SUBDIRECTORY;
+pub const ZOOKEEPER_DIR: &str = stored_data::ZOOKEEPER_SUBDIRECTORY;
 /// The file name prefix of log segments.
 pub const LOG_PREFIX: &str = stored_data::AGENT_LOG_PREFIX;
 /// The file name prefix of snapshots.
@@ -31,7 +31,7 @@ pub const RECEIVED: &str = "received";
 
 /// The directories that contain one server's files.
 #[derive(Clone, Debug)]
-pub struct Folders {
+pub struct DataPaths {
     /// The configured `dataDir`.
     pub data_dir: PathBuf,
     /// The configured `dataLogDir`, which defaults to `dataDir`.
@@ -41,37 +41,37 @@ pub struct Folders {
     /// The directory for zk-agent's log segments.
     pub logs: PathBuf,
     /// The directory for ZooKeeper's snapshots and epoch files.
-    pub apache_data: PathBuf,
+    pub zookeeper_data: PathBuf,
     /// The directory for ZooKeeper's transaction logs.
-    pub apache_logs: PathBuf,
+    pub zookeeper_logs: PathBuf,
 }
 
-impl Folders {
+impl DataPaths {
     /// Derives the paths from a server's settings. `log_dir` defaults to `data_dir`.
-    pub fn new(data_dir: &Path, log_dir: Option<&Path>) -> Folders {
+    pub fn new(data_dir: &Path, log_dir: Option<&Path>) -> DataPaths {
         let log_dir = log_dir.unwrap_or(data_dir);
-        Folders {
+        DataPaths {
             data_dir: data_dir.to_owned(),
             log_dir: log_dir.to_owned(),
-            data: data_dir.join(OURS),
-            logs: log_dir.join(OURS),
-            apache_data: data_dir.join(APACHES),
-            apache_logs: log_dir.join(APACHES),
+            data: data_dir.join(AGENT_DIR),
+            logs: log_dir.join(AGENT_DIR),
+            zookeeper_data: data_dir.join(ZOOKEEPER_DIR),
+            zookeeper_logs: log_dir.join(ZOOKEEPER_DIR),
         }
     }
 
     /// Derives the paths for read-only tools. Unlike [`Self::new`], this also accepts a directory
     /// that contains the files directly, such as an `aside-TIME` directory.
-    pub fn named(data_dir: &Path, log_dir: Option<&Path>) -> Folders {
-        let mut paths = Folders::new(data_dir, log_dir);
+    pub fn for_reading(data_dir: &Path, log_dir: Option<&Path>) -> DataPaths {
+        let mut paths = DataPaths::new(data_dir, log_dir);
         for (dir, agent_dir, zookeeper_dir) in [
-            (&paths.data_dir, &mut paths.data, &mut paths.apache_data),
-            (&paths.log_dir, &mut paths.logs, &mut paths.apache_logs),
+            (&paths.data_dir, &mut paths.data, &mut paths.zookeeper_data),
+            (&paths.log_dir, &mut paths.logs, &mut paths.zookeeper_logs),
         ] {
             if !agent_dir.is_dir() && contains_data_files(dir) {
                 agent_dir.clone_from(dir);
             }
-            if dir.ends_with(APACHES) && !zookeeper_dir.is_dir() {
+            if dir.ends_with(ZOOKEEPER_DIR) && !zookeeper_dir.is_dir() {
                 zookeeper_dir.clone_from(dir);
             }
         }
@@ -88,8 +88,8 @@ impl Folders {
     }
 
     /// Returns whether the log and the snapshots are in different directories.
-    pub fn is_split(&self) -> bool {
-        !is_same(&self.data, &self.logs)
+    pub fn has_separate_log(&self) -> bool {
+        !is_same_dir(&self.data, &self.logs)
     }
 
     /// Locks zk-agent's directories, creating them if necessary.
@@ -98,10 +98,10 @@ impl Folders {
     /// Returns [`DiskError::Locked`] without waiting if another process holds either lock.
     pub fn lock(&self) -> Result<Vec<FileLock>> {
         let mut locks = vec![lock(&self.data)?];
-        if self.is_split() {
+        if self.has_separate_log() {
             if !self.logs.is_dir() {
                 make_dir(&self.logs)?;
-                own_like(&self.logs, &self.data)?;
+                copy_owner(&self.logs, &self.data)?;
             }
             locks.push(lock(&self.logs)?);
         }
@@ -110,8 +110,11 @@ impl Folders {
 
     /// Returns the first time at or after `wall_ms` whose [`timestamped_name`] is unused in both
     /// directories.
-    pub fn free_time(&self, prefix: &str, mut wall_ms: i64) -> i64 {
-        while [&self.data, &self.logs].iter().any(|dir| dir.join(dated(prefix, wall_ms)).exists()) {
+    pub fn unused_timestamp(&self, prefix: &str, mut wall_ms: i64) -> i64 {
+        while [&self.data, &self.logs]
+            .iter()
+            .any(|dir| dir.join(timestamped_name(prefix, wall_ms)).exists())
+        {
             wall_ms += 1000;
         }
         wall_ms
@@ -119,24 +122,26 @@ impl Folders {
 }
 
 /// Parses the number in a file name that consists of `prefix` and 16 hex digits.
-pub fn number_in(name: &str, prefix: &str) -> Option<u64> {
+pub fn parse_file_number(name: &str, prefix: &str) -> Option<u64> {
     let digits = name.strip_prefix(prefix).filter(|digits| digits.len() == 16)?;
     u64::from_str_radix(digits, 16).ok()
 }
 
 fn contains_data_files(dir: &Path) -> bool {
-    let is_data_file =
-        |name: &String| number_in(name, LOG_PREFIX).or(number_in(name, SNAPSHOT_PREFIX)).is_some();
-    dir.join(IDENTITY).is_file() || names(dir).is_ok_and(|names| names.iter().any(is_data_file))
+    let is_data_file = |name: &String| {
+        parse_file_number(name, LOG_PREFIX).or(parse_file_number(name, SNAPSHOT_PREFIX)).is_some()
+    };
+    dir.join(IDENTITY).is_file()
+        || file_names(dir).is_ok_and(|names| names.iter().any(is_data_file))
 }
 
 /// Returns a name such as `damaged-20260706T100101Z`.
-pub fn dated(prefix: &str, wall_ms: i64) -> String {
-    format!("{prefix}{}", Date::from_ms(wall_ms).seconds().replace(['-', ':'], ""))
+pub fn timestamped_name(prefix: &str, wall_ms: i64) -> String {
+    format!("{prefix}{}", UtcDateTime::from_ms(wall_ms).format_rfc3339().replace(['-', ':'], ""))
 }
 
 /// Returns whether two paths refer to the same directory, possibly through links or mounts.
-pub fn is_same(a: &Path, b: &Path) -> bool {
+pub fn is_same_dir(a: &Path, b: &Path) -> bool {
     let id = |path: &Path| path.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()));
     a == b || id(a).is_some_and(|a| Some(a) == id(b))
 }
@@ -148,6 +153,6 @@ pub(crate) fn lock(dir: &Path) -> Result<FileLock> {
     let Some(lock) = try_lock(&path).context("lock", &path)? else {
         return Err(DiskError::Locked { path });
     };
-    own_like(&path, dir)?;
+    copy_owner(&path, dir)?;
     Ok(lock)
 }

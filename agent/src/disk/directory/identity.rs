@@ -21,10 +21,10 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
 
-use zk_core::Epochs;
+use zk_core::StoredEpochs;
 use zk_wire::Zxid;
 
-use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::error::{DiskError, IoContext, Result};
 use crate::sys::file::random_u64;
 
 /// The only format this version writes and reads.
@@ -45,7 +45,7 @@ pub const EPOCH_MAX: i64 = i32::MAX as i64 - 1;
 
 /// The contents of the `identity` file, which ties a data directory to a server and an ensemble.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Identity {
+pub struct DirectoryIdentity {
     /// The directory's random ID, which distinguishes its files from another directory's files.
     pub cluster: u128,
     /// The ensemble ID and whether all voters have stored it, or `None` if the server has never
@@ -64,23 +64,23 @@ pub struct Identity {
     pub recovered_epoch: Option<i64>,
 }
 
-impl Identity {
+impl DirectoryIdentity {
     /// Creates an identity with a random directory ID.
     ///
     /// # Errors
     /// Fails if the kernel cannot provide random bytes.
-    pub fn draw(server_id: i64, created_ms: i64) -> io::Result<Identity> {
+    pub fn generate(server_id: i64, created_ms: i64) -> io::Result<DirectoryIdentity> {
         let cluster = (u128::from(random_u64()?) << 64) | u128::from(random_u64()?);
-        Ok(Identity { cluster, server_id, created_ms, ..Identity::default() })
+        Ok(DirectoryIdentity { cluster, server_id, created_ms, ..DirectoryIdentity::default() })
     }
 
     /// Reads the identity file, or returns `None` if it does not exist.
     ///
     /// # Errors
     /// Fails if the file is unreadable, damaged or in an unsupported format.
-    pub fn load(path: &Path) -> Result<Option<Identity>> {
-        let Some(text) = read(path)? else { return Ok(None) };
-        let fields = Fields::parse(path, &text, IDENTITY_TITLE, IDENTITY_REMEDY)?;
+    pub fn load(path: &Path) -> Result<Option<DirectoryIdentity>> {
+        let Some(text) = read_metadata_file(path)? else { return Ok(None) };
+        let fields = MetadataFields::parse(path, &text, IDENTITY_TITLE, IDENTITY_REMEDY)?;
         let format: u32 = fields.number("format", 10)?;
         if format != FORMAT {
             return Err(fields.error(format!(
@@ -90,7 +90,7 @@ impl Identity {
         }
 
         let ensemble_id = fields.optional_number("ensemble", 16)?;
-        Ok(Some(Identity {
+        Ok(Some(DirectoryIdentity {
             ensemble: ensemble_id.map(|id| (id, fields.get("agreed").is_some())),
             cluster: fields.number("cluster", 16)?,
             server_id: fields.number("server", 10)?,
@@ -120,7 +120,7 @@ impl Identity {
         if let Some(epoch) = self.recovered_epoch {
             text.push_str(&format!("recovered_epoch={epoch}\n"));
         }
-        replace(path, &seal(text))
+        replace_file(path, &append_checksum(text))
     }
 }
 
@@ -128,19 +128,22 @@ impl Identity {
 ///
 /// # Errors
 /// Fails if the file cannot be read or is damaged.
-pub fn load_epochs(path: &Path) -> Result<Option<Epochs>> {
-    let Some(text) = read(path)? else { return Ok(None) };
-    let fields = Fields::parse(path, &text, EPOCHS_TITLE, EPOCHS_REMEDY)?;
+pub fn load_epochs(path: &Path) -> Result<Option<StoredEpochs>> {
+    let Some(text) = read_metadata_file(path)? else { return Ok(None) };
+    let fields = MetadataFields::parse(path, &text, EPOCHS_TITLE, EPOCHS_REMEDY)?;
     let epoch = |key: &str| {
         let epoch = fields.number(key, 10)?;
         check_epoch(epoch).map_err(|detail| fields.damaged(&format!("{key}={detail}")))
     };
-    Ok(Some(Epochs { accepted: epoch("accepted")?, current: epoch("current")? }))
+    Ok(Some(StoredEpochs { accepted: epoch("accepted")?, current: epoch("current")? }))
 }
 
 /// Replaces the epochs file durably.
-pub fn save_epochs(path: &Path, Epochs { accepted, current }: Epochs) -> Result<()> {
-    replace(path, &seal(format!("{EPOCHS_TITLE}\naccepted={accepted}\ncurrent={current}\n")))
+pub fn save_epochs(path: &Path, StoredEpochs { accepted, current }: StoredEpochs) -> Result<()> {
+    replace_file(
+        path,
+        &append_checksum(format!("{EPOCHS_TITLE}\naccepted={accepted}\ncurrent={current}\n")),
+    )
 }
 
 /// Returns the epoch if it is in the valid range.
@@ -155,22 +158,22 @@ pub fn check_epoch(epoch: i64) -> std::result::Result<i64, String> {
 }
 
 /// The `key=value` lines of a metadata file.
-pub(crate) struct Fields<'a> {
+pub(crate) struct MetadataFields<'a> {
     path: &'a Path,
     lines: Vec<(&'a str, &'a str)>,
     /// The fix to suggest if the file is damaged.
     remedy: &'static str,
 }
 
-impl<'a> Fields<'a> {
+impl<'a> MetadataFields<'a> {
     /// Parses `text`, which was read from `path`, after checking its CRC and title line.
     pub(crate) fn parse(
         path: &'a Path,
         text: &'a str,
         title: &str,
         remedy: &'static str,
-    ) -> Result<Fields<'a>> {
-        let mut fields = Fields { path, lines: Vec::new(), remedy };
+    ) -> Result<MetadataFields<'a>> {
+        let mut fields = MetadataFields { path, lines: Vec::new(), remedy };
         let Some((body, crc)) = text.rsplit_once("crc=") else {
             return Err(fields.damaged("the file has no crc line"));
         };
@@ -218,7 +221,7 @@ impl<'a> Fields<'a> {
 
     /// Returns an error that names this file.
     pub(crate) fn error(&self, detail: String) -> DiskError {
-        DiskError::Identity { path: self.path.to_owned(), detail }
+        DiskError::InvalidMetadata { path: self.path.to_owned(), detail }
     }
 
     /// Returns an error that names this file and suggests how to fix it.
@@ -233,13 +236,13 @@ impl<'a> Fields<'a> {
 }
 
 /// Appends the `crc=` line that ends every metadata file.
-pub(crate) fn seal(mut text: String) -> Vec<u8> {
+pub(crate) fn append_checksum(mut text: String) -> Vec<u8> {
     text.push_str(&format!("crc={:08x}\n", crc32c::crc32c(text.as_bytes())));
     text.into_bytes()
 }
 
 /// Reads a metadata file, or returns `None` if it does not exist.
-pub(crate) fn read(path: &Path) -> Result<Option<String>> {
+pub(crate) fn read_metadata_file(path: &Path) -> Result<Option<String>> {
     let file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -251,7 +254,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<String>> {
 }
 
 /// Replaces a file durably.
-pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
+pub(crate) fn replace_file(path: &Path, bytes: &[u8]) -> Result<()> {
     crate::disk::files::write(path, |file| file.write_all(bytes))
 }
 
@@ -263,33 +266,33 @@ mod tests {
     fn what_is_saved_is_loaded_and_every_flipped_bit_is_seen() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("identity");
-        let mut identity = Identity::draw(3, 1_700_000_000_000).unwrap();
+        let mut identity = DirectoryIdentity::generate(3, 1_700_000_000_000).unwrap();
         identity.imported_zxid = Some(Zxid::new(5, 0x2a));
         identity.ended_import = Some(Zxid(7));
         identity.recovered_epoch = Some(1005);
         identity.ensemble = Some((0x1234, true));
         identity.save(&path).unwrap();
-        assert_eq!(Identity::load(&path).unwrap(), Some(identity.clone()));
+        assert_eq!(DirectoryIdentity::load(&path).unwrap(), Some(identity.clone()));
         let good = std::fs::read(&path).unwrap();
         for bit in 0..good.len() * 8 {
             let mut bad = good.clone();
             bad[bit / 8] ^= 1 << (bit % 8);
             std::fs::write(&path, &bad).unwrap();
             // Only the last newline can change without an error.
-            match Identity::load(&path) {
+            match DirectoryIdentity::load(&path) {
                 Ok(read) => assert_eq!(read, Some(identity.clone()), "bit {bit}"),
                 Err(error) => assert_eq!(error.exit_code(), crate::disk::EXIT_REFUSED),
             }
         }
         std::fs::remove_file(&path).unwrap();
-        assert_eq!(Identity::load(&path).unwrap(), None);
+        assert_eq!(DirectoryIdentity::load(&path).unwrap(), None);
     }
 
     #[test]
     fn epochs_survive_and_an_empty_file_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("epochs");
-        let epochs = Epochs { accepted: 7, current: 6 };
+        let epochs = StoredEpochs { accepted: 7, current: 6 };
         save_epochs(&path, epochs).unwrap();
         assert_eq!(load_epochs(&path).unwrap(), Some(epochs));
         std::fs::write(&path, b"").unwrap();
@@ -302,13 +305,13 @@ mod tests {
     fn values_that_cannot_be_are_refused_with_file_value_and_remedy() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
-        let highest = Epochs { accepted: EPOCH_MAX, current: 0 };
+        let highest = StoredEpochs { accepted: EPOCH_MAX, current: 0 };
         save_epochs(&path, highest).unwrap();
         assert_eq!(load_epochs(&path).unwrap(), Some(highest));
         for value in ["2147483647", "-1", "x", "", "9223372036854775808"] {
             for (accepted, current) in [(value, "1"), ("1", value)] {
                 let text = format!("{EPOCHS_TITLE}\naccepted={accepted}\ncurrent={current}\n");
-                std::fs::write(&path, seal(text)).unwrap();
+                std::fs::write(&path, append_checksum(text)).unwrap();
                 let error = load_epochs(&path).unwrap_err().to_string();
                 let file = path.display().to_string();
                 for part in [&file, &format!("={value} is no"), "remove it"] {
@@ -323,8 +326,8 @@ mod tests {
             let good = format!("{IDENTITY_TITLE}\nformat=1\ncluster=1\nserver=1\ncreated_ms=1\n");
             let lines = good.lines().map(|old| if old.starts_with(key) { line } else { old });
             let text: String = lines.map(|line| format!("{line}\n")).collect();
-            std::fs::write(&path, seal(text)).unwrap();
-            let error = Identity::load(&path).unwrap_err().to_string();
+            std::fs::write(&path, append_checksum(text)).unwrap();
+            let error = DirectoryIdentity::load(&path).unwrap_err().to_string();
             assert!(error.contains(line) && error.contains("from a copy"), "{error}");
         }
     }

@@ -24,12 +24,14 @@ use std::time::Duration;
 use zk_wire::Zxid;
 
 use super::aside;
-use super::completeness::{check_folders, has_new_log_disk};
-use super::extent::{Extent, WAS_CUT};
-use super::folders::{Folders, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, lock, number_in};
-use super::identity::Identity;
+use super::completeness::{check_directories, has_new_log_disk};
+use super::extent::{LogExtent, WAS_CUT};
+use super::folders::{
+    DataPaths, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, lock, parse_file_number,
+};
+use super::identity::DirectoryIdentity;
 use super::provenance::PROVENANCE;
-use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::error::{DiskError, IoContext, Result};
 pub use crate::disk::files::temporary_path;
 use crate::disk::files::{TEMPORARY_PREFIX, exists, remove};
 use crate::sys::file::FileLock;
@@ -45,8 +47,8 @@ pub const LOCK_PAUSE: Duration = Duration::from_millis(100);
 /// The directories of one server, locked for this process.
 #[derive(Debug)]
 pub struct DataDir {
-    folders: Folders,
-    identity: Identity,
+    folders: DataPaths,
+    identity: DirectoryIdentity,
     locks: Vec<FileLock>,
 }
 
@@ -65,37 +67,42 @@ impl DataDir {
         server_id: i64,
         wall_ms: i64,
     ) -> Result<DataDir> {
-        DataDir::open_checked(Folders::new(data_dir, log_dir), server_id, wall_ms, check_folders)
+        DataDir::open_checked(
+            DataPaths::new(data_dir, log_dir),
+            server_id,
+            wall_ms,
+            check_directories,
+        )
     }
 
     /// Like [`DataDir::open`], but accepts a [new log disk](has_new_log_disk). In that case the
     /// caller must not load the data, and may only replace it with a copy from the leader.
-    pub fn open_for_repair(folders: Folders, server_id: i64, wall_ms: i64) -> Result<DataDir> {
+    pub fn open_for_repair(folders: DataPaths, server_id: i64, wall_ms: i64) -> Result<DataDir> {
         DataDir::open_checked(folders, server_id, wall_ms, |folders| {
-            if has_new_log_disk(folders)? { Ok(()) } else { check_folders(folders) }
+            if has_new_log_disk(folders)? { Ok(()) } else { check_directories(folders) }
         })
     }
 
     fn open_checked(
-        folders: Folders,
+        folders: DataPaths,
         server_id: i64,
         wall_ms: i64,
-        check: impl Fn(&Folders) -> Result<()>,
+        check: impl Fn(&DataPaths) -> Result<()>,
     ) -> Result<DataDir> {
         let locks = folders.lock()?;
         aside::finish(&folders)?;
         check(&folders)?;
 
-        let Folders { data, logs, .. } = &folders;
+        let DataPaths { data, logs, .. } = &folders;
         let path = data.join(IDENTITY);
-        let mut identity = match Identity::load(&path)? {
+        let mut identity = match DirectoryIdentity::load(&path)? {
             Some(identity) => identity,
             None => {
-                let identity =
-                    Identity::draw(server_id, wall_ms).context("generate an ID for", &path)?;
+                let identity = DirectoryIdentity::generate(server_id, wall_ms)
+                    .context("generate an ID for", &path)?;
                 // Save the extent first. An identity without an extent would look like the
                 // directory of an older release, which must contain a log.
-                Extent::default().save(data)?;
+                LogExtent::default().save(data)?;
                 identity.save(&path)?;
                 identity
             }
@@ -114,10 +121,10 @@ impl DataDir {
                  others, and then start them",
                 identity.server_id
             );
-            return Err(DiskError::Identity { path, detail });
+            return Err(DiskError::InvalidMetadata { path, detail });
         }
 
-        if folders.is_split() && !exists(&logs.join(IDENTITY))? {
+        if folders.has_separate_log() && !exists(&logs.join(IDENTITY))? {
             identity.save(&logs.join(IDENTITY))?;
         }
         if exists(&logs.join(WAS_CUT))? {
@@ -139,12 +146,13 @@ impl DataDir {
         log_dir: Option<&Path>,
         server_id: i64,
         wall_ms: i64,
-        prepare: impl Fn(&Folders) -> Result<()>,
+        prepare: impl Fn(&DataPaths) -> Result<()>,
         mut pause: impl FnMut(),
     ) -> Result<DataDir> {
-        let check = |folders: &Folders| prepare(folders).and_then(|()| check_folders(folders));
+        let check =
+            |folders: &DataPaths| prepare(folders).and_then(|()| check_directories(folders));
         let open =
-            || DataDir::open_checked(Folders::new(data_dir, log_dir), server_id, wall_ms, check);
+            || DataDir::open_checked(DataPaths::new(data_dir, log_dir), server_id, wall_ms, check);
         for attempt in 1..LOCK_ATTEMPTS {
             match open() {
                 Err(DiskError::Locked { path }) => {
@@ -159,7 +167,7 @@ impl DataDir {
         open()
     }
 
-    pub fn folders(&self) -> &Folders {
+    pub fn folders(&self) -> &DataPaths {
         &self.folders
     }
 
@@ -174,22 +182,22 @@ impl DataDir {
     }
 
     /// Returns the directory for ZooKeeper's snapshots and epoch files, which may not exist.
-    pub fn apache_data(&self) -> &Path {
-        &self.folders.apache_data
+    pub fn zookeeper_data(&self) -> &Path {
+        &self.folders.zookeeper_data
     }
 
     /// Returns the directory for ZooKeeper's transaction logs, which may not exist.
-    pub fn apache_logs(&self) -> &Path {
-        &self.folders.apache_logs
+    pub fn zookeeper_logs(&self) -> &Path {
+        &self.folders.zookeeper_logs
     }
 
-    pub fn identity(&self) -> &Identity {
+    pub fn identity(&self) -> &DirectoryIdentity {
         &self.identity
     }
 
     /// Durably records the last zxid that was imported from ZooKeeper's files.
     pub fn save_imported(&mut self, zxid: Zxid) -> Result<()> {
-        self.save(Identity { imported_zxid: Some(zxid), ..self.identity.clone() })
+        self.save(DirectoryIdentity { imported_zxid: Some(zxid), ..self.identity.clone() })
     }
 
     /// Durably records that the current data is no longer based on ZooKeeper's files.
@@ -198,15 +206,15 @@ impl DataDir {
         if ended_import.is_none() {
             return Ok(());
         }
-        self.save(Identity { imported_zxid: None, ended_import, ..self.identity.clone() })
+        self.save(DirectoryIdentity { imported_zxid: None, ended_import, ..self.identity.clone() })
     }
 
     /// Durably records the ensemble ID. `agreed` means that all voters have stored it.
     pub fn save_ensemble(&mut self, id: u128, agreed: bool) -> Result<()> {
-        self.save(Identity { ensemble: Some((id, agreed)), ..self.identity.clone() })
+        self.save(DirectoryIdentity { ensemble: Some((id, agreed)), ..self.identity.clone() })
     }
 
-    fn save(&mut self, identity: Identity) -> Result<()> {
+    fn save(&mut self, identity: DirectoryIdentity) -> Result<()> {
         identity.save(&self.folders.identity_path())?;
         self.identity = identity;
         Ok(())
@@ -269,7 +277,9 @@ pub(super) fn list(dir: &Path, prefix: &str) -> Result<Vec<(u64, PathBuf)>> {
     let mut files = Vec::new();
     for entry in entries {
         let entry = entry.context("list", dir)?;
-        if let Some(number) = entry.file_name().to_str().and_then(|name| number_in(name, prefix)) {
+        if let Some(number) =
+            entry.file_name().to_str().and_then(|name| parse_file_number(name, prefix))
+        {
             files.push((number, entry.path()));
         }
     }

@@ -16,14 +16,16 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::aside;
-use super::completeness::{MOVING, check_folders};
-use super::extent::{EXTENT, Extent, GENERATION, WAS_CUT};
-use super::folders::{EPOCHS, Folders, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, is_same, lock};
-use super::identity::{Identity, replace};
+use super::completeness::{MOVING, check_directories};
+use super::extent::{EXTENT, GENERATION, LogExtent, WAS_CUT};
+use super::folders::{
+    DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, is_same_dir, lock,
+};
+use super::identity::{DirectoryIdentity, replace_file};
 use super::layout::{SPARE_PREFIX, list_segments, list_snapshots, remove_temporaries};
-use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::files::{
-    TEMPORARY_PREFIX, copy, exists, make_dir, move_all, names, own_like, remove,
+    TEMPORARY_PREFIX, copy, copy_owner, exists, file_names, make_dir, move_all, remove,
 };
 use crate::sys::file::{space, sync_dir};
 
@@ -37,10 +39,10 @@ use crate::sys::file::{space, sync_dir};
 /// Fails if a server is running, the old directories are incomplete, or the new directories contain
 /// other data.
 pub fn move_data(
-    new: &Folders,
+    new: &DataPaths,
     data_dir: Option<&Path>,
     log_dir: Option<&Path>,
-) -> Result<Option<Folders>> {
+) -> Result<Option<DataPaths>> {
     let unfinished = find_interrupted_move(new, data_dir, log_dir)?;
     let old = match unfinished.clone() {
         Some((old, _)) => old,
@@ -62,15 +64,15 @@ pub fn move_data(
     let mut locked_dirs: Vec<&Path> = Vec::new();
     let mut locks = Vec::new();
     for dir in [&new.data, &new.logs, &old.data, &old.logs] {
-        if !locked_dirs.iter().any(|other| is_same(other, dir)) {
+        if !locked_dirs.iter().any(|other| is_same_dir(other, dir)) {
             locks.push(lock(dir)?);
             locked_dirs.push(dir);
         }
     }
     // A failed attempt to start the server as root may have created the new directories.
     for dir in [&new.data, &new.logs] {
-        own_like(dir, &old.data)?;
-        own_like(&dir.join(LOCK), dir)?;
+        copy_owner(dir, &old.data)?;
+        copy_owner(&dir.join(LOCK), dir)?;
     }
 
     let intent = encode_marker(&old, new)?;
@@ -98,10 +100,10 @@ pub fn move_data(
 }
 
 /// Records where the log is, so that a server with the old settings notices that it is gone.
-fn record_extent(old: &Folders) -> Result<()> {
-    let stored = Extent::load(&old.data)?;
+fn record_extent(old: &DataPaths) -> Result<()> {
+    let stored = LogExtent::load(&old.data)?;
     let was_recorded = stored.is_some();
-    match stored.unwrap_or(Extent { has_log: true, ..Extent::default() }).save_in(old) {
+    match stored.unwrap_or(LogExtent { has_log: true, ..LogExtent::default() }).save_in(old) {
         // A copy-on-write file system needs space even to overwrite a sector.
         Err(error) if error.is_full() && was_recorded => Ok(()),
         saved => saved,
@@ -112,7 +114,7 @@ fn record_extent(old: &Folders) -> Result<()> {
 fn write_markers(dirs: &[&Path], intent: &[u8]) -> Result<()> {
     let mut full = Vec::new();
     for dir in dirs {
-        match replace(&dir.join(MOVING), intent) {
+        match replace_file(&dir.join(MOVING), intent) {
             Err(error) if error.is_full() && full.len() + 1 < dirs.len() => full.push(dir),
             written => written?,
         }
@@ -129,7 +131,7 @@ fn write_markers(dirs: &[&Path], intent: &[u8]) -> Result<()> {
 }
 
 /// Returns the path and contents of the marker that describes an interrupted move, if any.
-fn read_marker(new: &Folders, named: &Folders) -> Result<Option<(PathBuf, Vec<u8>)>> {
+fn read_marker(new: &DataPaths, named: &DataPaths) -> Result<Option<(PathBuf, Vec<u8>)>> {
     if !exists(&new.data.join(MOVING))? && !exists(&new.logs.join(MOVING))? {
         return Ok(None);
     }
@@ -156,7 +158,7 @@ fn refuse<T>(detail: String, remedy: &str) -> Result<T> {
 }
 
 /// Encodes the old and new directories as four NUL-separated paths.
-fn encode_marker(old: &Folders, new: &Folders) -> Result<Vec<u8>> {
+fn encode_marker(old: &DataPaths, new: &DataPaths) -> Result<Vec<u8>> {
     let mut paths = Vec::new();
     for dir in [&old.data_dir, &old.log_dir, &new.data_dir, &new.log_dir] {
         paths.push(dir.canonicalize().context("find", dir)?.as_os_str().as_bytes().to_vec());
@@ -167,11 +169,11 @@ fn encode_marker(old: &Folders, new: &Folders) -> Result<Vec<u8>> {
 /// Looks for an interrupted move. Returns the directories to move from, and whether that reverts
 /// the original move.
 fn find_interrupted_move(
-    new: &Folders,
+    new: &DataPaths,
     data_dir: Option<&Path>,
     log_dir: Option<&Path>,
-) -> Result<Option<(Folders, bool)>> {
-    let named = Folders::new(data_dir.unwrap_or(&new.data_dir), log_dir);
+) -> Result<Option<(DataPaths, bool)>> {
+    let named = DataPaths::new(data_dir.unwrap_or(&new.data_dir), log_dir);
     let Some((path, bytes)) = read_marker(new, &named)? else { return Ok(None) };
 
     let dirs: Vec<PathBuf> =
@@ -179,12 +181,15 @@ fn find_interrupted_move(
     let [old_data, old_logs, data, logs] = &dirs[..] else {
         return refuse(format!("{} is damaged", path.display()), "copy it from the old directory");
     };
-    let from = Folders::new(old_data, Some(old_logs));
-    let to = Folders::new(data, Some(logs));
+    let from = DataPaths::new(old_data, Some(old_logs));
+    let to = DataPaths::new(data, Some(logs));
     let is_mounted =
         [&from.data, &from.logs, &to.data, &to.logs].iter().all(|dir| dir.join(LOCK).exists());
     for (source, target, is_revert) in [(&from, &to, false), (&to, &from, true)] {
-        if is_mounted && is_same(&target.data, &new.data) && is_same(&target.logs, &new.logs) {
+        if is_mounted
+            && is_same_dir(&target.data, &new.data)
+            && is_same_dir(&target.logs, &new.logs)
+        {
             return Ok(Some((source.clone(), is_revert)));
         }
     }
@@ -199,38 +204,46 @@ fn find_interrupted_move(
 }
 
 /// Returns the old directories, or `None` if the files are already in the new ones.
-fn find_source(new: &Folders, data_dir: &Path, log_dir: Option<&Path>) -> Result<Option<Folders>> {
+fn find_source(
+    new: &DataPaths,
+    data_dir: &Path,
+    log_dir: Option<&Path>,
+) -> Result<Option<DataPaths>> {
     const REMEDY: &str =
         "specify the old dataDir with --from, and the old dataLogDir with --from-log";
-    let data = Folders::new(data_dir, None).data;
+    let data = DataPaths::new(data_dir, None).data;
     let source_id = directory_id(&data)?;
     if source_id.is_none() {
         return refuse(format!("{} contains no zk-agent data", data_dir.display()), REMEDY);
     }
 
-    let recorded = Extent::load(&data)?.and_then(|extent| extent.log_dir);
+    let recorded = LogExtent::load(&data)?.and_then(|extent| extent.log_dir);
     // Older releases do not record the log's location. If the log is not in dataDir, assume that
     // dataLogDir has not changed.
     let log_is_in_place = list_segments(&data)?.is_empty() && !exists(&data.join(EXTENT))?;
     let fallback = log_is_in_place.then_some(new.log_dir.as_path());
-    let old = Folders::new(data_dir, log_dir.or(recorded.as_deref()).or(fallback));
+    let old = DataPaths::new(data_dir, log_dir.or(recorded.as_deref()).or(fallback));
     if aside::is_unfinished(&old)? {
         return refuse(
             format!("a command that sets aside the data in {} was interrupted", data_dir.display()),
             "repeat that command first",
         );
     }
-    match check_folders(&old) {
-        Ok(()) if is_same(&old.data, &new.data) && is_same(&old.logs, &new.logs) => Ok(None),
+    match check_directories(&old) {
+        Ok(()) if is_same_dir(&old.data, &new.data) && is_same_dir(&old.logs, &new.logs) => {
+            Ok(None)
+        }
         Ok(()) => Ok(Some(old)),
         Err(error @ DiskError::Io { .. }) => Err(error),
-        Err(_) if directory_id(&new.data)? == source_id && check_folders(new).is_ok() => Ok(None),
+        Err(_) if directory_id(&new.data)? == source_id && check_directories(new).is_ok() => {
+            Ok(None)
+        }
         Err(error) => refuse(error.cause(), REMEDY),
     }
 }
 
 fn directory_id(dir: &Path) -> Result<Option<u128>> {
-    Ok(Identity::load(&dir.join(IDENTITY))?.map(|identity| identity.cluster))
+    Ok(DirectoryIdentity::load(&dir.join(IDENTITY))?.map(|identity| identity.cluster))
 }
 
 /// Creates `dir` with the same owner and permissions as `model`, unless it already exists.
@@ -239,13 +252,13 @@ fn make_like(dir: &Path, model: &Path) -> Result<()> {
         return Ok(());
     }
     make_dir(dir)?;
-    own_like(dir, model)?;
+    copy_owner(dir, model)?;
     let mode = model.metadata().context("find", model)?.permissions();
     fs::set_permissions(dir, mode).context("change the mode of", dir)
 }
 
 /// Checks that the move would neither overwrite files nor mix the data of two servers.
-fn check_target(old: &Folders, new: &Folders) -> Result<()> {
+fn check_target(old: &DataPaths, new: &DataPaths) -> Result<()> {
     const REMEDY: &str = "choose an empty directory; if a server has started there by mistake, \
                           run `zk-agent set-aside` with the new settings first";
     let source_id = directory_id(&old.data)?;
@@ -254,8 +267,8 @@ fn check_target(old: &Folders, new: &Folders) -> Result<()> {
         (&old.logs, &new.logs, &[LOG_PREFIX, MOVING]),
     ] {
         let is_foreign = directory_id(to)?.is_some_and(|id| Some(id) != source_id);
-        let has_data = names(to)?.iter().any(|name| has_any_prefix(name, prefixes));
-        if !is_same(from, to) && (is_foreign || has_data) {
+        let has_data = file_names(to)?.iter().any(|name| has_any_prefix(name, prefixes));
+        if !is_same_dir(from, to) && (is_foreign || has_data) {
             return refuse(format!("{} already contains data", to.display()), REMEDY);
         }
     }
@@ -270,14 +283,14 @@ fn check_target(old: &Folders, new: &Folders) -> Result<()> {
 }
 
 /// Checks that the destination filesystems have enough free space.
-fn check_space(old: &Folders, new: &Folders) -> Result<()> {
+fn check_space(old: &DataPaths, new: &DataPaths) -> Result<()> {
     let device = |dir: &Path| dir.metadata().map(|metadata| metadata.dev()).context("find", dir);
     let mut needed = BTreeMap::new();
     for (from, to, is_log) in [(&old.logs, &new.logs, true), (&old.data, &new.data, false)] {
         if device(from)? == device(to)? {
             continue;
         }
-        let files = names(from)?.into_iter().filter(|name| is_log_file(name) == is_log);
+        let files = file_names(from)?.into_iter().filter(|name| is_log_file(name) == is_log);
         let bytes: &mut u64 = needed.entry(device(to)?).or_default();
         *bytes +=
             files.filter_map(|name| Some(from.join(name).metadata().ok()?.len())).sum::<u64>();
@@ -294,15 +307,15 @@ fn check_space(old: &Folders, new: &Folders) -> Result<()> {
     Ok(())
 }
 
-fn needs_zookeeper_files(old: &Folders) -> Result<bool> {
+fn needs_zookeeper_files(old: &DataPaths) -> Result<bool> {
     if !list_snapshots(&old.data)?.is_empty() {
         return Ok(false);
     }
-    let identity = Identity::load(&old.identity_path())?;
+    let identity = DirectoryIdentity::load(&old.identity_path())?;
     if identity.is_some_and(|identity| identity.imported_zxid.is_some()) {
         return Ok(true);
     }
-    Ok(list_segments(&old.logs)?.is_empty() && !names(&old.apache_data)?.is_empty())
+    Ok(list_segments(&old.logs)?.is_empty() && !file_names(&old.zookeeper_data)?.is_empty())
 }
 
 fn has_any_prefix(name: &str, prefixes: &[&str]) -> bool {
@@ -314,24 +327,24 @@ fn is_log_file(name: &str) -> bool {
     has_any_prefix(name, &[LOG_PREFIX, SPARE_PREFIX, "cut-log-", "tail-", GENERATION, WAS_CUT])
 }
 
-fn move_files(old: &Folders, new: &Folders) -> Result<()> {
-    if !is_same(&old.logs, &new.logs) {
+fn move_files(old: &DataPaths, new: &DataPaths) -> Result<()> {
+    if !is_same_dir(&old.logs, &new.logs) {
         if !exists(&new.logs.join(IDENTITY))? {
             copy(&old.identity_path(), &new.logs.join(IDENTITY))?;
         }
         move_all(&old.logs, &new.logs, is_log_file)?;
     }
-    if !is_same(&old.data, &new.data) {
+    if !is_same_dir(&old.data, &new.data) {
         copy(&old.identity_path(), &new.identity_path())?;
         let [myid, new_myid] = [old, new].map(|folders| folders.data_dir.join("myid"));
         if exists(&myid)? && !exists(&new_myid)? {
             copy(&myid, &new_myid)?;
-            own_like(&new_myid, &myid)?;
+            copy_owner(&new_myid, &myid)?;
         }
         let stays = |name: &str| has_any_prefix(name, &[LOCK, MOVING, IDENTITY, TEMPORARY_PREFIX]);
         move_all(&old.data, &new.data, |name| !is_log_file(name) && !stays(name))?;
     }
-    if let Some(mut extent) = Extent::load(&new.data)? {
+    if let Some(mut extent) = LogExtent::load(&new.data)? {
         extent.save_in(new)?;
     }
     Ok(())

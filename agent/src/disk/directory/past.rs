@@ -14,10 +14,10 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
 
-use super::folders::{Folders, LOG_PREFIX, SNAPSHOT_PREFIX};
+use super::folders::{DataPaths, LOG_PREFIX, SNAPSHOT_PREFIX};
 use super::layout::list;
-use crate::disk::error::{Context, Result};
-use crate::disk::files::{names, remove};
+use crate::disk::error::{IoContext, Result};
+use crate::disk::files::{file_names, remove};
 
 const PREFIX: &str = "past-";
 
@@ -42,8 +42,8 @@ pub fn parse_name(name: &str) -> Option<(Zxid, &str)> {
 }
 
 /// Lists the groups of past files, oldest first.
-pub fn list_past(folders: &Folders) -> Result<Vec<PastFiles>> {
-    let all = [names(&folders.data)?, names(&folders.logs)?].concat();
+pub fn list_past(folders: &DataPaths) -> Result<Vec<PastFiles>> {
+    let all = [file_names(&folders.data)?, file_names(&folders.logs)?].concat();
     let ends: BTreeSet<Zxid> = all.iter().filter_map(|name| Some(parse_name(name)?.0)).collect();
     let files_of = |through| {
         let snapshots = list(&folders.data, &(prefix(through) + SNAPSHOT_PREFIX))?;
@@ -61,7 +61,7 @@ pub(crate) fn keep_as_past(path: &Path, through: Zxid) -> Result<()> {
 }
 
 /// Removes all past files. Call this when the current data no longer descends from them.
-pub(crate) fn remove_past(folders: &Folders) -> Result<()> {
+pub(crate) fn remove_past(folders: &DataPaths) -> Result<()> {
     for PastFiles { snapshots, segments, .. } in list_past(folders)? {
         for (_, path) in snapshots {
             remove(&path)?;

@@ -20,13 +20,13 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use zk_core::Members;
-use zk_core::provenance::{Branch, Lineage, Provenance, Repair, StoredList};
-use zk_core::start::Stored;
+use zk_core::EnsembleMembership;
+use zk_core::provenance::{Lineage, LineageBranch, Provenance, RepairPhase, StoredMembership};
+use zk_core::start::StoredMetadata;
 use zk_wire::Zxid;
 
-use super::identity::{Fields, replace, seal};
-use crate::disk::error::{Context, Result};
+use super::identity::{MetadataFields, append_checksum, replace_file};
+use crate::disk::error::{IoContext, Result};
 
 /// The name of the file that stores the lineage and the commit floor.
 pub const PROVENANCE: &str = "provenance";
@@ -36,38 +36,42 @@ pub const MEMBERS: &str = "members";
 const FORMAT: u32 = 1;
 const REMEDY: &str =
     "on a member run `zkctl cluster replace`; on a standalone server remove the file";
-const REPAIRS: [(Repair, &str); 3] = [
-    (Repair::Waiting, "waiting"),
-    (Repair::Fetching, "fetching"),
-    (Repair::CatchingUp, "catching_up"),
+const REPAIRS: [(RepairPhase, &str); 3] = [
+    (RepairPhase::Waiting, "waiting"),
+    (RepairPhase::Fetching, "fetching"),
+    (RepairPhase::CatchingUp, "catching_up"),
 ];
 
 /// A file's name and its contents.
-pub type Encoded = (&'static str, Vec<u8>);
+pub type EncodedFile = (&'static str, Vec<u8>);
 
 /// Reads the `provenance` and `members` files in `dir`.
 ///
 /// # Errors
 /// Fails if either file is unreadable, damaged or in an unsupported format.
-pub fn load(dir: &Path) -> Result<Stored> {
+pub fn load(dir: &Path) -> Result<StoredMetadata> {
     let provenance = read(dir, PROVENANCE, decode_provenance)?;
-    Ok(Stored { provenance, list: read(dir, MEMBERS, decode_membership)? })
+    Ok(StoredMetadata { provenance, list: read(dir, MEMBERS, decode_membership)? })
 }
 
 /// Writes the `provenance` file and blocks until it is durable.
 pub fn save(dir: &Path, provenance: &Provenance) -> Result<()> {
     let (name, bytes) = encode_provenance(provenance);
-    replace(&dir.join(name), &bytes)
+    replace_file(&dir.join(name), &bytes)
 }
 
-fn read<T>(dir: &Path, name: &str, decode: fn(&Fields<'_>) -> Result<T>) -> Result<Option<T>> {
+fn read<T>(
+    dir: &Path,
+    name: &str,
+    decode: fn(&MetadataFields<'_>) -> Result<T>,
+) -> Result<Option<T>> {
     let path = dir.join(name);
     let bytes = match std::fs::read(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         other => other.context("read", &path)?,
     };
     let text = String::from_utf8_lossy(&bytes);
-    let fields = Fields::parse(&path, &text, &format!("zk-agent {name}"), REMEDY)?;
+    let fields = MetadataFields::parse(&path, &text, &format!("zk-agent {name}"), REMEDY)?;
     let format: u32 = fields.number("format", 10)?;
     if format != FORMAT {
         return Err(fields.error(format!(
@@ -77,14 +81,17 @@ fn read<T>(dir: &Path, name: &str, decode: fn(&Fields<'_>) -> Result<T>) -> Resu
     decode(&fields).map(Some)
 }
 
-fn encode(name: &'static str, fields: &[(&str, Option<String>)]) -> Encoded {
+fn encode(name: &'static str, fields: &[(&str, Option<String>)]) -> EncodedFile {
     let lines =
         fields.iter().filter_map(|(key, value)| Some(format!("{key}={}\n", value.as_ref()?)));
-    (name, seal(format!("zk-agent {name}\nformat={FORMAT}\n{}", String::from_iter(lines))))
+    (
+        name,
+        append_checksum(format!("zk-agent {name}\nformat={FORMAT}\n{}", String::from_iter(lines))),
+    )
 }
 
 fn optional<T>(
-    fields: &Fields<'_>,
+    fields: &MetadataFields<'_>,
     key: &str,
     parse: impl Fn(&str) -> Option<T>,
 ) -> Result<Option<T>> {
@@ -97,11 +104,12 @@ fn parse_hex(text: &str) -> Option<i64> {
     u64::from_str_radix(text.trim_start_matches("0x"), 16).ok().map(|number| number as i64)
 }
 
-pub fn encode_provenance(provenance: &Provenance) -> Encoded {
-    let branches =
-        provenance.lineage.branches().iter().map(|Branch { first, after, parent_epoch, id }| {
+pub fn encode_provenance(provenance: &Provenance) -> EncodedFile {
+    let branches = provenance.lineage.branches().iter().map(
+        |LineageBranch { first, after, parent_epoch, id }| {
             format!("{:x}:{:x}:{parent_epoch:x}:{id:x}", first.0, after.0)
-        });
+        },
+    );
     let repair = REPAIRS.iter().find(|(step, _)| Some(*step) == provenance.repair);
     let fields = [
         ("floor", Some(provenance.floor.to_string())),
@@ -114,14 +122,15 @@ pub fn encode_provenance(provenance: &Provenance) -> Encoded {
     encode(PROVENANCE, &fields)
 }
 
-fn decode_provenance(fields: &Fields<'_>) -> Result<Provenance> {
+fn decode_provenance(fields: &MetadataFields<'_>) -> Result<Provenance> {
     let branch = |text: &str| {
         let numbers: Vec<i64> = text.split(':').map(parse_hex).collect::<Option<_>>()?;
         let [first, after, parent_epoch, id] = numbers[..] else { return None };
-        Some(Branch { first: Zxid(first), after: Zxid(after), parent_epoch, id: id as u64 })
+        Some(LineageBranch { first: Zxid(first), after: Zxid(after), parent_epoch, id: id as u64 })
     };
-    let lineage =
-        |text: &str| Lineage::of(text.split_whitespace().map(branch).collect::<Option<_>>()?);
+    let lineage = |text: &str| {
+        Lineage::from_branches(text.split_whitespace().map(branch).collect::<Option<_>>()?)
+    };
     let repair = |text: &str| Some(REPAIRS.iter().find(|(_, name)| *name == text)?.0);
     Ok(Provenance {
         lineage: optional(fields, "lineage", lineage)?.unwrap_or_default(),
@@ -133,8 +142,8 @@ fn decode_provenance(fields: &Fields<'_>) -> Result<Provenance> {
     })
 }
 
-pub fn encode_list(list: &StoredList) -> Encoded {
-    let lines = |members: &Members| members.text.replace('\n', "\t");
+pub fn encode_membership(list: &StoredMembership) -> EncodedFile {
+    let lines = |members: &EnsembleMembership| members.text.replace('\n', "\t");
     let without_list = Vec::from_iter(list.without_list.iter().map(i64::to_string));
     let fields = [
         ("in_force", Some(lines(&list.committed))),
@@ -148,11 +157,13 @@ pub fn encode_list(list: &StoredList) -> Encoded {
     encode(MEMBERS, &fields)
 }
 
-fn decode_membership(fields: &Fields<'_>) -> Result<StoredList> {
-    let list = |key| optional(fields, key, |text| Members::parse(&text.replace('\t', "\n")).ok());
+fn decode_membership(fields: &MetadataFields<'_>) -> Result<StoredMembership> {
+    let list = |key| {
+        optional(fields, key, |text| EnsembleMembership::parse(&text.replace('\t', "\n")).ok())
+    };
     let required = |key| list(key)?.ok_or_else(|| fields.missing(key));
     let sids = |text: &str| text.split_whitespace().map(|sid| sid.parse().ok()).collect();
-    Ok(StoredList {
+    Ok(StoredMembership {
         committed: required("in_force")?,
         proposed: list("proposed")?,
         file: required("file")?,
@@ -178,17 +189,21 @@ mod tests {
             "in_force={list}5\nfile={list}0\nproposed={list}9\nedited=1\nwithout_list=2 3\n\
              required=0x5\ntemplate={list}0\n"
         );
-        let files = [(PROVENANCE, provenance), (MEMBERS, &members)]
-            .map(|(name, text)| (name, seal(format!("zk-agent {name}\nformat=1\n{text}"))));
+        let files = [(PROVENANCE, provenance), (MEMBERS, &members)].map(|(name, text)| {
+            (name, append_checksum(format!("zk-agent {name}\nformat=1\n{text}")))
+        });
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(load(dir.path()).unwrap(), Stored::default());
+        assert_eq!(load(dir.path()).unwrap(), StoredMetadata::default());
         for (name, bytes) in &files {
             std::fs::write(dir.path().join(name), &bytes[1..]).unwrap();
             let error = load(dir.path()).unwrap_err().to_string();
             assert!(error.contains(name) && error.contains(REMEDY), "{error}");
             std::fs::write(dir.path().join(name), bytes).unwrap();
         }
-        let Stored { provenance, list } = load(dir.path()).unwrap();
-        assert_eq!([encode_provenance(&provenance.unwrap()), encode_list(&list.unwrap())], files);
+        let StoredMetadata { provenance, list } = load(dir.path()).unwrap();
+        assert_eq!(
+            [encode_provenance(&provenance.unwrap()), encode_membership(&list.unwrap())],
+            files
+        );
     }
 }

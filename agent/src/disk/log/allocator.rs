@@ -17,29 +17,31 @@ use zk_wire::Zxid;
 
 use super::cursor::SegmentFile;
 use super::log_file::LogFile;
-use super::segment::{Header, RECORDS_START, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SegmentInfo};
-use super::zero_fill::{Pace, fill};
+use super::segment::{
+    RECORDS_START, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SegmentHeader, SegmentInfo,
+};
+use super::zero_fill::{ZeroFillPace, create_zeroed};
 use crate::disk::directory::layout::{segment_path, spare_path, temporary_path};
-use crate::disk::error::Context;
+use crate::disk::error::IoContext;
 use crate::disk::files::remove;
 use crate::log_events::{DISK_FULL, DISK_HAS_SPACE, FILES_REMOVED};
 use crate::sys::file::{is_full, random_u64, space, sync_dir};
-use crate::worker::{Task, Wake, Worker};
+use crate::worker::{WakeFn, WorkerTask, WorkerThread};
 
 /// The delay between attempts to write to a full disk.
-pub const RETRY: Duration = Duration::from_secs(1);
+pub const DISK_FULL_RETRY: Duration = Duration::from_secs(1);
 
 /// A segment that is durable under its final name but has no records yet.
 #[derive(Debug)]
 pub struct EmptySegment {
     pub path: PathBuf,
     pub file: LogFile,
-    pub header: Header,
+    pub header: SegmentHeader,
 }
 
 /// The limits that the space budget imposes on the log after a purge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Release {
+pub struct LogAllowance {
     /// Segments that contain no transaction after this zxid may be released.
     pub through: Zxid,
     /// Whether another purge could free space. If so, the disk is not reported as full yet.
@@ -54,9 +56,9 @@ pub struct Release {
     pub stops_at_reserve: bool,
 }
 
-impl Default for Release {
-    fn default() -> Release {
-        Release {
+impl Default for LogAllowance {
+    fn default() -> LogAllowance {
+        LogAllowance {
             through: Zxid::ZERO,
             has_surplus: false,
             spare_bytes: 2 * SEGMENT_BYTES_MAX,
@@ -79,11 +81,11 @@ pub struct SegmentDir {
 
 impl SegmentDir {
     /// Creates a segment of at least `size` bytes. The temporary file is removed on failure.
-    pub fn make(&self, serial: u64, size: u64, pace: &Pace) -> io::Result<EmptySegment> {
+    pub fn create(&self, serial: u64, size: u64, pace: &ZeroFillPace) -> io::Result<EmptySegment> {
         let path = segment_path(&self.dir, serial);
         let temporary = temporary_path(&path);
         let header = self.header(serial, size.next_multiple_of(RECORDS_START))?;
-        let created = fill(&temporary, &header, pace).and_then(|zeros_end| {
+        let created = create_zeroed(&temporary, &header, pace).and_then(|zeros_end| {
             let mut file = LogFile::open(&temporary, self.force_sync)?;
             // Override the detected offset, because compressing filesystems report zeros as holes.
             file.unwritten_from = zeros_end;
@@ -102,13 +104,13 @@ impl SegmentDir {
 
     /// Creates the first segment of a new log. If the disk is full, this recycles a spare instead,
     /// because spares are not deleted until the log is open.
-    pub fn begin(
+    pub fn create_first(
         &self,
         serial: u64,
         size: u64,
         spares: &mut Vec<PathBuf>,
     ) -> io::Result<EmptySegment> {
-        self.recycle_if_full(self.make(serial, size, &Pace::default()), serial, spares)
+        self.recycle_if_full(self.create(serial, size, &ZeroFillPace::default()), serial, spares)
     }
 
     fn recycle_if_full(
@@ -151,16 +153,16 @@ impl SegmentDir {
         Ok(EmptySegment { path, file, header })
     }
 
-    fn header(&self, serial: u64, size: u64) -> io::Result<Header> {
+    fn header(&self, serial: u64, size: u64) -> io::Result<SegmentHeader> {
         // The low half of the salt is the record tag. A tag of 0 would match unused space.
         let salt = random_u64()? | 1;
-        Ok(Header { serial, salt, size, cluster: self.cluster })
+        Ok(SegmentHeader { serial, salt, size, cluster: self.cluster })
     }
 }
 
 /// A handle to the allocator thread, shared by the event loop and the log thread.
 pub struct SegmentAllocator {
-    worker: Worker<AllocatorTask>,
+    worker: WorkerThread<AllocatorTask>,
     flags: Arc<AllocatorFlags>,
 }
 
@@ -168,7 +170,7 @@ pub struct SegmentAllocator {
 struct AllocatorFlags {
     full: AtomicBool,
     needs_space: AtomicBool,
-    pace: Pace,
+    pace: ZeroFillPace,
 }
 
 #[derive(Clone, Copy)]
@@ -185,7 +187,7 @@ enum AllocatorCommand {
     /// The log writer has switched to this segment.
     InUse(SegmentInfo),
     SetBase(Zxid),
-    Release(Release),
+    Release(LogAllowance),
     Close,
 }
 
@@ -196,7 +198,7 @@ impl SegmentAllocator {
         segment_dir: SegmentDir,
         segments: Vec<SegmentInfo>,
         spares: Vec<PathBuf>,
-        wake: &Wake,
+        wake: &WakeFn,
     ) -> io::Result<SegmentAllocator> {
         let flags = Arc::<AllocatorFlags>::default();
         let task = AllocatorTask {
@@ -205,11 +207,11 @@ impl SegmentAllocator {
             spares,
             flags: flags.clone(),
             retry: None,
-            allowed: Release::default(),
+            allowed: LogAllowance::default(),
             expects_snapshot: false,
             closing: false,
         };
-        Ok(SegmentAllocator { worker: Worker::start("zk-log-next", task, wake)?, flags })
+        Ok(SegmentAllocator { worker: WorkerThread::start("zk-log-next", task, wake)?, flags })
     }
 
     /// Returns whether the last attempt to create the next segment failed.
@@ -218,20 +220,20 @@ impl SegmentAllocator {
     }
 
     /// Returns whether the log needs a purge to free disk space, and clears the request.
-    pub fn take_need_for_room(&self) -> bool {
+    pub fn take_space_request(&self) -> bool {
         let flag = &self.flags.needs_space;
         flag.load(Ordering::Relaxed) && flag.swap(false, Ordering::Relaxed)
     }
 
     /// Requests a purge because a log write ran out of disk space.
-    pub fn want_room(&self) {
+    pub fn request_space(&self) {
         self.flags.needs_space.store(true, Ordering::Relaxed);
     }
 
     /// Requests the next segment. Call this once before each [`SegmentAllocator::take`].
     pub fn request(&self, serial: u64, size: u64) {
         let min_bytes = size.min(SEGMENT_BYTES_MIN);
-        self.worker.order(AllocatorCommand::Create(SegmentRequest {
+        self.worker.submit(AllocatorCommand::Create(SegmentRequest {
             serial,
             preferred_bytes: size,
             min_bytes,
@@ -241,11 +243,11 @@ impl SegmentAllocator {
     /// Sets whether an upcoming snapshot will release old segments. If so, the allocator waits for
     /// the snapshot instead of using its reserved space or reporting a full disk.
     pub fn expect_snapshot(&self, is_expected: bool) {
-        self.worker.order(AllocatorCommand::ExpectSnapshot(is_expected));
+        self.worker.submit(AllocatorCommand::ExpectSnapshot(is_expected));
     }
 
     /// Returns the shared state that throttles zero-filling.
-    pub fn pace(&self) -> &Pace {
+    pub fn pace(&self) -> &ZeroFillPace {
         &self.flags.pace
     }
 
@@ -263,7 +265,7 @@ impl SegmentAllocator {
             } else if segment.header.size >= size {
                 let size = segment.header.size;
                 let path = segment.path.clone();
-                self.worker.order(AllocatorCommand::InUse(SegmentInfo {
+                self.worker.submit(AllocatorCommand::InUse(SegmentInfo {
                     serial,
                     after: None,
                     size,
@@ -275,7 +277,7 @@ impl SegmentAllocator {
             // The segment is too small or was removed, so create another one with the same name.
             let preferred_bytes = segment.header.size;
             drop(segment);
-            self.worker.order(AllocatorCommand::Create(SegmentRequest {
+            self.worker.submit(AllocatorCommand::Create(SegmentRequest {
                 serial,
                 preferred_bytes,
                 min_bytes: size,
@@ -284,19 +286,19 @@ impl SegmentAllocator {
     }
 
     /// Records the zxid that precedes the first transaction of the current segment.
-    pub fn note_first(&self, zxid: Zxid) {
-        self.worker.order(AllocatorCommand::SetBase(zxid));
+    pub fn set_segment_base(&self, zxid: Zxid) {
+        self.worker.submit(AllocatorCommand::SetBase(zxid));
     }
 
     /// Recycles or removes old segments.
-    pub fn release(&self, release: Release) {
-        self.worker.order(AllocatorCommand::Release(release));
+    pub fn release(&self, release: LogAllowance) {
+        self.worker.submit(AllocatorCommand::Release(release));
     }
 
     /// Stops [`SegmentAllocator::take`] from waiting for free space, so that the log can close.
     pub fn close(&self) {
         self.pace().close();
-        self.worker.order(AllocatorCommand::Close);
+        self.worker.submit(AllocatorCommand::Close);
     }
 }
 
@@ -308,12 +310,12 @@ struct AllocatorTask {
     flags: Arc<AllocatorFlags>,
     /// A request that failed, and the time at which to retry it.
     retry: Option<(Instant, SegmentRequest)>,
-    allowed: Release,
+    allowed: LogAllowance,
     expects_snapshot: bool,
     closing: bool,
 }
 
-impl Task for AllocatorTask {
+impl WorkerTask for AllocatorTask {
     type Order = AllocatorCommand;
     /// The requested segment, or `None` if the log is closing and the disk is full.
     type Report = Option<EmptySegment>;
@@ -358,7 +360,7 @@ impl AllocatorTask {
     ///
     /// Segments are removed durably and oldest first, so that the serial numbers never have a gap.
     /// After a failure, the remaining segments are kept until the next call.
-    fn release(&mut self, release: Release) {
+    fn release(&mut self, release: LogAllowance) {
         self.allowed = release;
         let mut spare_bytes = 0;
         self.spares.retain(|spare| {
@@ -406,7 +408,7 @@ impl AllocatorTask {
             log::info!("{DISK_HAS_SPACE} for the next log segment again");
         }
         if created.is_none() && !self.closing {
-            self.retry = Some((Instant::now() + RETRY, request));
+            self.retry = Some((Instant::now() + DISK_FULL_RETRY, request));
             return None;
         }
         Some(created)
@@ -421,7 +423,7 @@ impl AllocatorTask {
         let created = if self.allowed.stops_at_reserve && self.would_take_reserve(size) {
             Err(io::Error::from_raw_os_error(libc::ENOSPC))
         } else {
-            self.segment_dir.make(serial, size, &self.flags.pace)
+            self.segment_dir.create(serial, size, &self.flags.pace)
         };
         let error = match created {
             Ok(segment) => return Some(segment),
@@ -513,7 +515,7 @@ mod tests {
         )
         .unwrap();
         for through in [Zxid(3), Zxid(5)] {
-            allocator.release(Release { through, ..Release::default() });
+            allocator.release(LogAllowance { through, ..LogAllowance::default() });
         }
         allocator.request(7, 1 << 19);
         allocator.take(7, 1 << 19).unwrap();
@@ -524,7 +526,7 @@ mod tests {
     fn a_segment_is_made_grown_and_recycled() {
         let dir = tempfile::tempdir().unwrap();
         let segment_dir = segment_dir(&dir);
-        let first = segment_dir.make(1, 1 << 20, &Pace::default()).unwrap();
+        let first = segment_dir.create(1, 1 << 20, &ZeroFillPace::default()).unwrap();
         assert_eq!(SegmentFile::open(&first.path).unwrap().unwrap().header, first.header);
         let info = SegmentInfo { serial: 1, after: Some(Zxid(0)), size: 1 << 20, path: first.path };
         let allocator =
@@ -533,13 +535,13 @@ mod tests {
         allocator.request(2, 1 << 20);
         let second = allocator.take(2, 3 << 20).unwrap();
         assert_eq!(second.header.size, 3 << 20);
-        allocator.note_first(Zxid(8));
-        allocator.release(Release { through: Zxid(7), ..Release::default() });
+        allocator.set_segment_base(Zxid(8));
+        allocator.release(LogAllowance { through: Zxid(7), ..LogAllowance::default() });
         allocator.request(3, 1 << 19);
         let third = allocator.take(3, 1 << 19).unwrap();
         assert_ne!(third.header.size, 1 << 20, "segment 1 holds txn 8 and must stay");
-        allocator.note_first(Zxid(9));
-        allocator.release(Release { through: Zxid(9), ..Release::default() });
+        allocator.set_segment_base(Zxid(9));
+        allocator.release(LogAllowance { through: Zxid(9), ..LogAllowance::default() });
         // The thread handles the release first, so it recycles one of the two released segments.
         allocator.request(4, 1 << 19);
         let fourth = allocator.take(4, 1 << 19).unwrap();
@@ -553,7 +555,7 @@ mod tests {
     fn a_segment_that_is_left_in_its_place_is_the_next_one() {
         let dir = tempfile::tempdir().unwrap();
         let segment_dir = segment_dir(&dir);
-        let created = segment_dir.make(2, 1 << 20, &Pace::default()).unwrap();
+        let created = segment_dir.create(2, 1 << 20, &ZeroFillPace::default()).unwrap();
         let allocator =
             SegmentAllocator::start(segment_dir.clone(), Vec::new(), Vec::new(), &no_wake())
                 .unwrap();
@@ -572,7 +574,7 @@ mod tests {
     fn a_history_begins_on_a_full_disk_in_a_segment_that_was_used_up() {
         let dir = tempfile::tempdir().unwrap();
         let segment_dir = segment_dir(&dir);
-        let used = segment_dir.make(3, 1 << 20, &Pace::default()).unwrap();
+        let used = segment_dir.create(3, 1 << 20, &ZeroFillPace::default()).unwrap();
         let spare = spare_path(&segment_dir.dir, 3);
         fs::rename(&used.path, &spare).unwrap();
         let failed = |code| Err(io::Error::from_raw_os_error(code));
@@ -592,7 +594,7 @@ mod tests {
     fn a_segment_that_does_not_fit_leaves_nothing_behind() {
         let dir = tempfile::tempdir().unwrap();
         let segment_dir = segment_dir(&dir);
-        assert!(segment_dir.make(1, 1 << 60, &Pace::default()).is_err());
+        assert!(segment_dir.create(1, 1 << 60, &ZeroFillPace::default()).is_err());
         assert_eq!(fs::read_dir(&segment_dir.dir).unwrap().count(), 0);
     }
 
@@ -601,7 +603,10 @@ mod tests {
         for (spare_bytes, spares) in [(2 << 16, 2), (1 << 16, 1)] {
             let dir = tempfile::tempdir().unwrap();
             let segments = (1..=5).map(|serial| {
-                let path = segment_dir(&dir).make(serial, 1 << 16, &Pace::default()).unwrap().path;
+                let path = segment_dir(&dir)
+                    .create(serial, 1 << 16, &ZeroFillPace::default())
+                    .unwrap()
+                    .path;
                 SegmentInfo { serial, after: Some(Zxid(serial as i64 - 1)), size: 1 << 16, path }
             });
             let allocator = SegmentAllocator::start(
@@ -611,7 +616,11 @@ mod tests {
                 &no_wake(),
             )
             .unwrap();
-            allocator.release(Release { through: Zxid(5), spare_bytes, ..Release::default() });
+            allocator.release(LogAllowance {
+                through: Zxid(5),
+                spare_bytes,
+                ..LogAllowance::default()
+            });
             // This waits for the release, and renames one of the spares.
             allocator.request(6, 1 << 16);
             allocator.take(6, 1 << 16).unwrap();

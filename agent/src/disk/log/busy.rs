@@ -5,16 +5,16 @@ use std::time::Instant;
 
 /// Measures the duration of a thread's current operation.
 #[derive(Debug)]
-pub struct Busy {
+pub struct BusyTimer {
     started: Instant,
     /// The operation's start time in microseconds after `started`, or 0 while the thread is idle or
     /// waiting for disk space.
     since_us: AtomicU64,
 }
 
-impl Busy {
-    pub fn idle() -> Busy {
-        Busy { started: Instant::now(), since_us: AtomicU64::new(0) }
+impl BusyTimer {
+    pub fn idle() -> BusyTimer {
+        BusyTimer { started: Instant::now(), since_us: AtomicU64::new(0) }
     }
 
     /// Marks the start of an operation.
@@ -29,7 +29,7 @@ impl Busy {
     }
 
     /// Returns how long the current operation has been running, or 0 if there is none.
-    pub fn ms(&self) -> i64 {
+    pub fn elapsed_ms(&self) -> i64 {
         match self.since_us.load(Ordering::Relaxed) {
             0 => 0,
             since => {
@@ -46,18 +46,18 @@ mod tests {
 
     #[test]
     fn who_is_at_work_is_busy_until_it_ends() {
-        let busy = Busy::idle();
-        assert_eq!(busy.ms(), 0);
+        let busy = BusyTimer::idle();
+        assert_eq!(busy.elapsed_ms(), 0);
         busy.begin();
         std::thread::sleep(std::time::Duration::from_millis(20));
-        assert!(busy.ms() >= 20);
+        assert!(busy.elapsed_ms() >= 20);
         let before = Instant::now();
         busy.begin();
         assert!(
-            busy.ms() <= before.elapsed().as_millis() as i64 + 1,
+            busy.elapsed_ms() <= before.elapsed().as_millis() as i64 + 1,
             "each operation restarts the timer"
         );
         busy.end();
-        assert_eq!(busy.ms(), 0);
+        assert_eq!(busy.elapsed_ms(), 0);
     }
 }

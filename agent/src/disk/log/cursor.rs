@@ -8,10 +8,10 @@ use std::path::Path;
 
 use zk_wire::Zxid;
 
-use super::record::{HEAD_BYTES, Kind, Record, claimed_bytes, parse};
-use super::segment::{Header, HeaderError, RECORDS_START};
-use crate::disk::error::{Context, Result};
-use crate::disk::source::{MappedFile, Source, Window};
+use super::record::{HEAD_BYTES, RecordKind, SegmentRecord, claimed_bytes, parse};
+use super::segment::{HeaderError, RECORDS_START, SegmentHeader};
+use crate::disk::error::{IoContext, Result};
+use crate::disk::source::{ByteSource, MappedFile, ReadWindow};
 
 /// The chunk size for searching for intact records after a damaged one.
 const SEARCH_BYTES: u64 = 256 << 10;
@@ -20,30 +20,30 @@ const SINGLE_RECORD_READ_BYTES: usize = 4096;
 
 /// A borrowed, read-only view of an open segment.
 #[derive(Clone, Copy)]
-pub struct Part<'a> {
+pub struct SegmentView<'a> {
     /// The path to show in error messages.
     pub path: &'a Path,
     /// The header, which has already been validated.
-    pub header: Header,
-    pub source: &'a dyn Source,
+    pub header: SegmentHeader,
+    pub source: &'a dyn ByteSource,
 }
 
 /// A segment file with a valid header.
 pub struct SegmentFile {
     pub source: MappedFile,
-    pub header: Header,
+    pub header: SegmentHeader,
 }
 
 impl SegmentFile {
     /// Opens a segment for reading. The inner error describes an invalid header.
     pub fn open(path: &Path) -> Result<std::result::Result<SegmentFile, HeaderError>> {
         let source = MappedFile::open(path).context("open", path)?;
-        let header = Header::read(&source).context("read", path)?;
+        let header = SegmentHeader::read(&source).context("read", path)?;
         Ok(header.map(|header| SegmentFile { source, header }))
     }
 
-    pub fn part(&self) -> Part<'_> {
-        Part { path: &self.source.path, header: self.header, source: &self.source }
+    pub fn view(&self) -> SegmentView<'_> {
+        SegmentView { path: &self.source.path, header: self.header, source: &self.source }
     }
 }
 
@@ -53,7 +53,7 @@ pub struct RecordHead {
     pub offset: u64,
     /// The offset of the next record.
     pub end: u64,
-    pub kind: Kind,
+    pub kind: RecordKind,
     pub zxid: Zxid,
     /// The last durable zxid when the record was written. In a segment's first record, this is
     /// exactly the zxid that precedes the segment.
@@ -61,8 +61,8 @@ pub struct RecordHead {
 }
 
 impl RecordHead {
-    fn of(record: &Record<'_>, offset: u64) -> RecordHead {
-        let Record { kind, zxid, watermark, .. } = *record;
+    fn of(record: &SegmentRecord<'_>, offset: u64) -> RecordHead {
+        let SegmentRecord { kind, zxid, watermark, .. } = *record;
         RecordHead { offset, end: offset + record.bytes() as u64, kind, zxid, watermark }
     }
 
@@ -70,8 +70,8 @@ impl RecordHead {
     /// epoch, only the watermark can reveal missing transactions.
     pub fn follows(&self, last: Zxid) -> bool {
         let is_next = match self.kind {
-            Kind::Txn => last.next() == Some(self.zxid) || self.zxid.epoch() > last.epoch(),
-            Kind::Mark => self.zxid == last,
+            RecordKind::Txn => last.next() == Some(self.zxid) || self.zxid.epoch() > last.epoch(),
+            RecordKind::Mark => self.zxid == last,
         };
         is_next && self.watermark <= last
     }
@@ -128,14 +128,18 @@ impl LogCursor {
     }
 
     /// Visits consecutive transactions and advances past them. Errors from `visit` are passed on.
-    pub fn read_run(&mut self, segment: &Part<'_>, visit: &mut VisitTxn<'_>) -> Result<RunEnd> {
-        let mut window = Window::new(segment.source).context("read", segment.path)?;
+    pub fn read_run(
+        &mut self,
+        segment: &SegmentView<'_>,
+        visit: &mut VisitTxn<'_>,
+    ) -> Result<RunEnd> {
+        let mut window = ReadWindow::new(segment.source).context("read", segment.path)?;
         while let Some(record) = record_at(&mut window, segment, self.offset)? {
             let head = RecordHead::of(&record, self.offset);
             if self.last.is_some_and(|last| !head.follows(last)) {
                 return Ok(RunEnd::Discontinuity(head));
             }
-            if head.kind == Kind::Txn && visit(&head, record.txn)?.is_break() {
+            if head.kind == RecordKind::Txn && visit(&head, record.txn)?.is_break() {
                 return Ok(RunEnd::Declined);
             }
             self.last = Some(head.zxid);
@@ -167,17 +171,17 @@ impl LaterRecords {
     }
 }
 
-impl Part<'_> {
+impl SegmentView<'_> {
     /// Returns the header of the record at `offset`, if the record is intact.
     pub fn head_at(&self, offset: u64) -> Result<Option<RecordHead>> {
-        let mut window = Window::with_chunks(self.source, SINGLE_RECORD_READ_BYTES)
+        let mut window = ReadWindow::with_chunks(self.source, SINGLE_RECORD_READ_BYTES)
             .context("read", self.path)?;
         Ok(record_at(&mut window, self, offset)?.map(|record| RecordHead::of(&record, offset)))
     }
 
     /// Finds the intact records from an offset to the end of the file.
     pub fn search_from(&self, mut offset: u64) -> Result<LaterRecords> {
-        let mut window = Window::new(self.source).context("read", self.path)?;
+        let mut window = ReadWindow::new(self.source).context("read", self.path)?;
         let head = window.view(offset, HEAD_BYTES).context("read", self.path)?;
         let is_torn = head.is_some_and(|head| claimed_bytes(head, self.header.salt).is_some());
         let mut later = LaterRecords { is_torn, ..LaterRecords::default() };
@@ -207,10 +211,10 @@ impl Part<'_> {
 
 /// Returns the record at `offset`, if it is intact.
 fn record_at<'w>(
-    window: &'w mut Window<'_>,
-    segment: &Part<'_>,
+    window: &'w mut ReadWindow<'_>,
+    segment: &SegmentView<'_>,
     offset: u64,
-) -> Result<Option<Record<'w>>> {
+) -> Result<Option<SegmentRecord<'w>>> {
     let salt = segment.header.salt;
     let head = window.view(offset, HEAD_BYTES).context("read", segment.path)?;
     let Some(bytes) = head.and_then(|head| claimed_bytes(head, salt)) else { return Ok(None) };

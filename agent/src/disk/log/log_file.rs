@@ -13,7 +13,8 @@ use std::sync::Once;
 
 use crate::disk::files::temporary_path;
 use crate::sys::file::{
-    drop_cache, first_hole, lacks_entry, leave_direct, never_read_ahead, sync_dir, write_in_place,
+    disable_copy_on_write, disable_direct_io, disable_readahead, drop_cache, first_hole,
+    lacks_entry, sync_dir,
 };
 
 /// The alignment of direct writes, both in memory and in the file. It is a multiple of all common
@@ -46,7 +47,7 @@ impl LogFile {
         }
 
         let (file, direct) = match options.custom_flags(libc::O_DSYNC | libc::O_DIRECT).open(path) {
-            Err(error) if is_refusal(&error) => {
+            Err(error) if is_direct_io_unsupported(&error) => {
                 log_cache_fallback(&error);
                 (options.custom_flags(libc::O_DSYNC).open(path)?, false)
             }
@@ -68,10 +69,10 @@ impl LogFile {
         let mut result = self.file.write_all_at(bytes, offset);
         if let Err(error) = &result
             && self.direct
-            && is_refusal(error)
+            && is_direct_io_unsupported(error)
         {
             log_cache_fallback(error);
-            leave_direct(&self.file)?;
+            disable_direct_io(&self.file)?;
             self.direct = false;
             // Repeat the entire write, because it is unknown how much of it succeeded.
             result = self.file.write_all_at(bytes, offset);
@@ -109,7 +110,7 @@ impl LogFile {
     pub fn was_truncated(&self, path: &Path, size: u64) -> bool {
         let mut first = [0; 8];
         let read = File::open(path).and_then(|file| {
-            never_read_ahead(&file);
+            disable_readahead(&file);
             file.read_exact_at(&mut first, 0)
         });
         let lacks_header = read.is_ok() && first == [0; 8];
@@ -119,13 +120,13 @@ impl LogFile {
     /// Durably copies a removed file back to `path` and switches to the copy. This can be retried
     /// after an error.
     pub fn restore(&mut self, path: &Path) -> io::Result<()> {
-        leave_direct(&self.file)?;
+        disable_direct_io(&self.file)?;
         self.direct = false;
         self.file.rewind()?;
 
         let temporary = temporary_path(path);
         let mut copy = File::create(&temporary)?;
-        write_in_place(&copy);
+        disable_copy_on_write(&copy);
         if let Err(error) = io::copy(&mut self.file, &mut copy).and_then(|_| copy.sync_all()) {
             let _ = std::fs::remove_file(&temporary);
             return Err(error);
@@ -162,7 +163,7 @@ impl LogFile {
 
 /// Returns whether the error means that direct writes are unsupported, at least with this
 /// alignment.
-pub fn is_refusal(error: &io::Error) -> bool {
+pub fn is_direct_io_unsupported(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EOPNOTSUPP))
 }
 

@@ -15,7 +15,7 @@ use super::cursor::{LogCursor, RunEnd, SegmentFile};
 use super::segment_set::{ListedSegment, SegmentSet};
 use crate::disk::directory::layout::segment_path;
 use crate::disk::error::{DiskError, Result};
-use crate::worker::Task;
+use crate::worker::WorkerTask;
 
 /// The maximum number of cached read positions. The least recently used one is evicted first.
 const CURSORS_MAX: usize = 8;
@@ -24,7 +24,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A request for a piece of the log.
 #[derive(Clone, Copy, Debug)]
-pub struct Ask {
+pub struct LogReadRequest {
     /// The learner that needs the transactions.
     pub peer: PeerId,
     /// The zxid after which to start reading.
@@ -38,7 +38,7 @@ pub struct Ask {
 }
 
 #[derive(Debug)]
-pub struct Answer {
+pub struct LogReadResult {
     pub peer: PeerId,
     /// The `after` value from the request.
     pub after: Zxid,
@@ -59,7 +59,7 @@ impl CatchUpReader {
         CatchUpReader { dir, cursors: Vec::new(), idle_at: None }
     }
 
-    fn read(&mut self, request: &Ask) -> Result<LogPiece> {
+    fn read(&mut self, request: &LogReadRequest) -> Result<LogPiece> {
         let CatchUpReader { dir, cursors, .. } = self;
         let continues = |(peer, cursor): &(_, ReadPosition)| {
             *peer == request.peer && cursor.position.last == Some(request.after)
@@ -79,23 +79,27 @@ impl CatchUpReader {
     }
 }
 
-impl Task for CatchUpReader {
-    type Order = Ask;
-    type Report = Answer;
+impl WorkerTask for CatchUpReader {
+    type Order = LogReadRequest;
+    type Report = LogReadResult;
 
-    fn on_order(&mut self, request: Ask) -> Option<Answer> {
+    fn on_order(&mut self, request: LogReadRequest) -> Option<LogReadResult> {
         let read = self.read(&request).inspect_err(|error| {
             log::warn!("disk: log_not_read after={} error=\"{error}\"", request.after);
         });
         self.idle_at = Some(Instant::now() + IDLE_TIMEOUT);
-        Some(Answer { peer: request.peer, after: request.after, piece: read.ok().map(Box::new) })
+        Some(LogReadResult {
+            peer: request.peer,
+            after: request.after,
+            piece: read.ok().map(Box::new),
+        })
     }
 
     fn deadline(&self) -> Option<Instant> {
         self.idle_at
     }
 
-    fn on_deadline(&mut self) -> Option<Answer> {
+    fn on_deadline(&mut self) -> Option<LogReadResult> {
         self.cursors.clear();
         self.idle_at = None;
         None
@@ -127,7 +131,7 @@ impl ReadPosition {
         if listed.first.is_some_and(|first| after.next() == Some(first.zxid)) {
             position.last = Some(after);
         }
-        position.read_run(&segment.part(), &mut |head, _| {
+        position.read_run(&segment.view(), &mut |head, _| {
             Ok(if head.zxid > after { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         })?;
 
@@ -140,7 +144,7 @@ impl ReadPosition {
     fn read(
         mut self,
         dir: &Path,
-        request: &Ask,
+        request: &LogReadRequest,
         bytes_above: u64,
     ) -> Result<(LogPiece, ReadPosition)> {
         let mut piece = LogPiece::new(self.position.last, bytes_above);
@@ -160,15 +164,15 @@ impl ReadPosition {
     fn next_segment(&self, dir: &Path) -> Result<Option<SegmentFile>> {
         let serial = self.segment.header.serial + 1;
         let SegmentSet { segments, .. } =
-            SegmentSet::of_files(&[(serial, segment_path(dir, serial))])?;
+            SegmentSet::from_files(&[(serial, segment_path(dir, serial))])?;
         let next = segments.first().filter(|next| next.first.is_some() || next.header.is_err());
         next.map(ListedSegment::open).transpose()
     }
 
     /// Appends transactions from the current segment to `piece`. Returns whether the segment is
     /// exhausted.
-    fn read_segment(&mut self, request: &Ask, piece: &mut LogPiece) -> Result<bool> {
-        let run_end = self.position.read_run(&self.segment.part(), &mut |head, txn| {
+    fn read_segment(&mut self, request: &LogReadRequest, piece: &mut LogPiece) -> Result<bool> {
+        let run_end = self.position.read_run(&self.segment.view(), &mut |head, txn| {
             if piece.bytes() >= request.bytes_max || head.zxid > request.through {
                 return Ok(ControlFlow::Break(()));
             }
@@ -191,29 +195,35 @@ mod tests {
 
     use super::*;
     use crate::disk::directory::layout::list_segments;
-    use crate::disk::log::allocator::Release;
+    use crate::disk::log::allocator::LogAllowance;
     use crate::disk::log::record::bytes_for;
     use crate::disk::log::segment::RECORDS_START;
     use crate::disk::log::writer::LogPosition;
-    use crate::disk::testing::{Log, no_wake, recover_all, txn};
-    use crate::testing::PATIENCE;
-    use crate::worker::Worker;
+    use crate::disk::testing::{TestLog, no_wake, recover_all, txn};
+    use crate::testing::TEST_TIMEOUT;
+    use crate::worker::WorkerThread;
 
     const TXN_BYTES: usize = 1000;
 
-    struct TestReader(Worker<CatchUpReader>);
+    struct TestReader(WorkerThread<CatchUpReader>);
 
     impl TestReader {
         fn start(temp: &TempDir) -> TestReader {
             let reader = CatchUpReader::new(temp.path().join("zk-agent"));
-            TestReader(Worker::start("reader", reader, &no_wake()).unwrap())
+            TestReader(WorkerThread::start("reader", reader, &no_wake()).unwrap())
         }
 
         fn ask(&self, after: i64, through: i64) -> Option<Box<LogPiece>> {
             let after = Zxid(after);
             let through = Zxid(through);
-            let ask = Ask { peer: PeerId(1), after, through, bytes_max: 50_000, free_bytes: 0 };
-            self.0.order(ask);
+            let ask = LogReadRequest {
+                peer: PeerId(1),
+                after,
+                through,
+                bytes_max: 50_000,
+                free_bytes: 0,
+            };
+            self.0.submit(ask);
             self.0.wait_for_report().piece
         }
     }
@@ -227,7 +237,7 @@ mod tests {
     fn pieces_follow_each_other_while_the_log_is_written() {
         let temp = tempfile::tempdir().unwrap();
         let (_dir, recovery, _) = recover_all(temp.path()).unwrap();
-        let mut log = Log::start(recovery);
+        let mut log = TestLog::start(recovery);
         log.write(1..=4000, TXN_BYTES);
         assert!(list_segments(&temp.path().join("zk-agent")).unwrap().len() >= 3);
         let reader = TestReader::start(&temp);
@@ -267,7 +277,7 @@ mod tests {
     fn what_stands_before_a_piece_is_told() {
         let temp = tempfile::tempdir().unwrap();
         let (_dir, recovery, _) = recover_all(temp.path()).unwrap();
-        let mut log = Log::start(recovery);
+        let mut log = TestLog::start(recovery);
         let second = Zxid::new(1, 1).0;
         log.write(5..=9, TXN_BYTES);
         log.write(second..=second + 1, TXN_BYTES);
@@ -287,13 +297,13 @@ mod tests {
     fn a_log_that_is_let_go_cannot_be_read_on() {
         let temp = tempfile::tempdir().unwrap();
         let (_dir, recovery, _) = recover_all(temp.path()).unwrap();
-        let mut log = Log::start(recovery);
+        let mut log = TestLog::start(recovery);
         log.write(1..=6000, TXN_BYTES);
         let reader = TestReader::start(&temp);
         assert_eq!(zxids(&reader.ask(1, 6000).unwrap())[0], 2);
-        log.writer.purge(Release { through: Zxid(5500), ..Release::default() });
+        log.writer.purge(LogAllowance { through: Zxid(5500), ..LogAllowance::default() });
         let dir = temp.path().join("zk-agent");
-        let deadline = std::time::Instant::now() + PATIENCE;
+        let deadline = std::time::Instant::now() + TEST_TIMEOUT;
         while list_segments(&dir).unwrap()[0].0 == 1 {
             assert!(std::time::Instant::now() < deadline, "the first segment was not purged");
             std::thread::sleep(Duration::from_millis(5));
@@ -325,7 +335,8 @@ mod tests {
         let all = [1, 2, 3, 4, Zxid::new(1, 1).0, Zxid::new(1, 2).0];
         for range in [all[0]..=all[3], all[4]..=all[5]] {
             let (_dir, recovery, _) = recover_all(temp.path()).unwrap();
-            Log::start_at(LogPosition { current: None, ..recovery.log }).write(range, TXN_BYTES);
+            TestLog::start_at(LogPosition { current: None, ..recovery.log })
+                .write(range, TXN_BYTES);
         }
         let path = segment_path(&temp.path().join("zk-agent"), 1);
         let file = std::fs::File::options().write(true).open(path).unwrap();

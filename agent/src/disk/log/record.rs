@@ -26,25 +26,25 @@ pub const TXN_BYTES_MAX: usize = 0x7fff_ff00;
 const END_MARK: u64 = 0x646e_652e_6761_6b7a;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum RecordKind {
     Txn,
     /// A record without a transaction, which proves that all earlier records were durable.
     Mark,
 }
 
-impl Kind {
+impl RecordKind {
     fn code(self) -> u32 {
         match self {
-            Kind::Txn => 1,
-            Kind::Mark => 2,
+            RecordKind::Txn => 1,
+            RecordKind::Mark => 2,
         }
     }
 }
 
 /// A decoded record whose CRC has been verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Record<'a> {
-    pub kind: Kind,
+pub struct SegmentRecord<'a> {
+    pub kind: RecordKind,
     /// The transaction's zxid. A mark repeats the zxid of the preceding transaction.
     pub zxid: Zxid,
     /// The last zxid that was known to be durable when the record was written.
@@ -53,7 +53,7 @@ pub struct Record<'a> {
     pub txn: &'a [u8],
 }
 
-impl Record<'_> {
+impl SegmentRecord<'_> {
     /// Returns the record's size in the segment.
     pub fn bytes(&self) -> usize {
         bytes_for(self.txn.len())
@@ -70,7 +70,7 @@ pub fn bytes_for(txn_bytes: usize) -> usize {
 ///
 /// # Panics
 /// Panics if the transaction is larger than [`TXN_BYTES_MAX`].
-pub fn draft(out: &mut Vec<u8>, kind: Kind, zxid: Zxid, txn: &[u8]) {
+pub fn draft(out: &mut Vec<u8>, kind: RecordKind, zxid: Zxid, txn: &[u8]) {
     assert!(txn.len() <= TXN_BYTES_MAX, "a transaction of {} bytes is too large", txn.len());
     let mut head = [0u8; HEAD_BYTES];
     head[4..8].copy_from_slice(&(txn.len() as u32).to_le_bytes());
@@ -113,7 +113,7 @@ pub fn claimed_bytes(head: &[u8], salt: u64) -> Option<usize> {
 
 /// Decodes a record, or returns `None` if it is damaged. `record` must have exactly the size that
 /// [`claimed_bytes`] returned.
-pub fn parse(record: &[u8], salt: u64, offset: u64) -> Option<Record<'_>> {
+pub fn parse(record: &[u8], salt: u64, offset: u64) -> Option<SegmentRecord<'_>> {
     if u32_at(record, 0) != crc_of(record, salt, offset) {
         return None;
     }
@@ -121,8 +121,8 @@ pub fn parse(record: &[u8], salt: u64, offset: u64) -> Option<Record<'_>> {
     if u64_at(record, record.len() - 8) != END_MARK {
         return None;
     }
-    Some(Record {
-        kind: if u32_at(record, 12) == 1 { Kind::Txn } else { Kind::Mark },
+    Some(SegmentRecord {
+        kind: if u32_at(record, 12) == 1 { RecordKind::Txn } else { RecordKind::Mark },
         zxid: Zxid(u64_at(record, 16) as i64),
         watermark: Zxid(u64_at(record, 24) as i64),
         txn: &record[HEAD_BYTES..HEAD_BYTES + txn_bytes],
@@ -152,7 +152,7 @@ mod tests {
 
     fn sealed() -> Vec<u8> {
         let mut out = Vec::new();
-        draft(&mut out, Kind::Txn, Zxid::new(1, 2), b"a txn");
+        draft(&mut out, RecordKind::Txn, Zxid::new(1, 2), b"a txn");
         seal(&mut out, SALT, 4096, Zxid::new(1, 1));
         out
     }
@@ -180,7 +180,7 @@ mod tests {
         assert_eq!(drafted_bytes(&bytes), bytes.len());
         assert_eq!(claimed_bytes(&bytes, SALT), Some(bytes.len()));
         let record = parse(&bytes, SALT, 4096).unwrap();
-        assert_eq!((record.kind, record.txn), (Kind::Txn, &b"a txn"[..]));
+        assert_eq!((record.kind, record.txn), (RecordKind::Txn, &b"a txn"[..]));
         assert_eq!((record.zxid, record.watermark), (Zxid::new(1, 2), Zxid::new(1, 1)));
         assert_eq!(parse(&bytes, SALT, 4104), None);
         assert_eq!(parse(&bytes, SALT ^ (1 << 63), 4096), None);

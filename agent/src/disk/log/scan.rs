@@ -20,17 +20,18 @@ use std::path::Path;
 
 use zk_wire::Zxid;
 
-use super::cursor::{LaterRecords, LogCursor, Part, RecordHead, RunEnd};
+use super::cursor::{LaterRecords, LogCursor, RecordHead, RunEnd, SegmentView};
 use super::segment::RECORDS_START;
 use crate::disk::error::{DiskError, Result};
 
 /// A callback that receives the path, offset, zxid and bytes of each transaction. An error stops
 /// the scan.
-pub type Visit<'v> = dyn FnMut(&Path, u64, Zxid, &[u8]) -> std::result::Result<(), String> + 'v;
+pub type ScanVisitor<'v> =
+    dyn FnMut(&Path, u64, Zxid, &[u8]) -> std::result::Result<(), String> + 'v;
 
 /// The position at which the log ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct End {
+pub struct LogEnd {
     /// The index of the segment that contains the end.
     pub index: usize,
     /// The offset at which to write the next record.
@@ -44,13 +45,13 @@ pub struct End {
 
 /// The result of scanning the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Outcome {
+pub struct ScanOutcome {
     /// The zxid of the last valid transaction, if any.
     pub last: Option<Zxid>,
     /// The number of transactions visited, which excludes those in the snapshot.
     pub txns: u64,
     /// The end of the log, or `None` if the log has no records.
-    pub end: Option<End>,
+    pub end: Option<LogEnd>,
     /// Whether any segment has an invalid record after the end.
     pub is_broken: bool,
     /// The segment index and offset of the first gap that was skipped because the snapshot covers
@@ -67,22 +68,22 @@ pub struct Outcome {
 /// Returns [`DiskError::Corrupt`] if durable data is damaged, and [`DiskError::Replay`] if `visit`
 /// fails.
 pub fn scan_log<'p>(
-    segments: &[Part<'p>],
+    segments: &[SegmentView<'p>],
     base: Option<Zxid>,
-    visit: &mut Visit<'_>,
-) -> Result<Outcome> {
+    visit: &mut ScanVisitor<'_>,
+) -> Result<ScanOutcome> {
     scan_through(segments, base, None, visit)
 }
 
 /// Like [`scan_log`], for a log that is being truncated after `through`. Later records are to be
 /// wiped, so only damage before that point is an error.
 pub fn scan_through<'p>(
-    segments: &[Part<'p>],
+    segments: &[SegmentView<'p>],
     base: Option<Zxid>,
     through: Option<Zxid>,
-    visit: &mut Visit<'_>,
-) -> Result<Outcome> {
-    let outcome = Outcome { last: None, txns: 0, end: None, is_broken: false, skipped: None };
+    visit: &mut ScanVisitor<'_>,
+) -> Result<ScanOutcome> {
+    let outcome = ScanOutcome { last: None, txns: 0, end: None, is_broken: false, skipped: None };
     let mut scan = LogScan { base, through, above_cut: false, outcome, broken: None };
     for (index, segment) in segments.iter().enumerate() {
         let (from, later) = if scan.broken.is_some() {
@@ -92,7 +93,7 @@ pub fn scan_through<'p>(
         };
         scan.verify_rest(index, segment, from, &later)?;
     }
-    Ok(Outcome { is_broken: scan.broken.is_some(), ..scan.outcome })
+    Ok(ScanOutcome { is_broken: scan.broken.is_some(), ..scan.outcome })
 }
 
 struct LogScan<'p> {
@@ -101,7 +102,7 @@ struct LogScan<'p> {
     /// Whether the scan stopped at an intact record after `through`. That record marks the
     /// truncation point even if `through` itself is not in the log.
     above_cut: bool,
-    outcome: Outcome,
+    outcome: ScanOutcome,
     /// The position where the log ended, if leftover data follows it. No later record can be valid.
     broken: Option<(&'p Path, u64)>,
 }
@@ -112,8 +113,8 @@ impl<'p> LogScan<'p> {
     fn walk(
         &mut self,
         index: usize,
-        segment: &Part<'_>,
-        visit: &mut Visit<'_>,
+        segment: &SegmentView<'_>,
+        visit: &mut ScanVisitor<'_>,
     ) -> Result<(u64, LaterRecords)> {
         let mut cursor = LogCursor::after(self.outcome.last);
         loop {
@@ -122,7 +123,7 @@ impl<'p> LogScan<'p> {
             if cursor.offset > RECORDS_START {
                 self.outcome.last = cursor.last.or(self.base);
                 self.outcome.end =
-                    Some(End { index, offset: cursor.offset, dirty: false, dropped: 0 });
+                    Some(LogEnd { index, offset: cursor.offset, dirty: false, dropped: 0 });
             }
             let later = segment.search_from(cursor.offset)?;
             if run_end != RunEnd::Declined
@@ -141,10 +142,10 @@ impl<'p> LogScan<'p> {
 
     fn on_txn(
         &mut self,
-        segment: &Part<'_>,
+        segment: &SegmentView<'_>,
         head: &RecordHead,
         txn: &[u8],
-        visit: &mut Visit<'_>,
+        visit: &mut ScanVisitor<'_>,
     ) -> Result<ControlFlow<()>> {
         let RecordHead { zxid, offset, .. } = *head;
         if let (None, Some(base)) = (self.outcome.last, self.base)
@@ -181,7 +182,7 @@ impl<'p> LogScan<'p> {
     /// all transactions up to that point have been read.
     fn on_discontinuity(
         &self,
-        segment: &Part<'_>,
+        segment: &SegmentView<'_>,
         next: &RecordHead,
         last_good: Zxid,
     ) -> Result<()> {
@@ -207,7 +208,7 @@ impl<'p> LogScan<'p> {
     fn verify_rest(
         &mut self,
         index: usize,
-        segment: &Part<'p>,
+        segment: &SegmentView<'p>,
         from: u64,
         rest: &LaterRecords,
     ) -> Result<()> {
@@ -231,7 +232,7 @@ impl<'p> LogScan<'p> {
         }
 
         if self.outcome.end.is_none() && index == 0 {
-            self.outcome.end = Some(End { index, offset: from, dirty: true, dropped: 0 });
+            self.outcome.end = Some(LogEnd { index, offset: from, dirty: true, dropped: 0 });
         }
         if let Some(end) = &mut self.outcome.end {
             end.dirty |= end.index == index;
@@ -244,21 +245,21 @@ impl<'p> LogScan<'p> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::record::{Kind, draft, seal};
-    use super::super::segment::{HEADER_BYTES, Header};
+    use super::super::record::{RecordKind, draft, seal};
+    use super::super::segment::{HEADER_BYTES, SegmentHeader};
     use super::*;
 
     const SIZE: u64 = 16 << 10;
 
     /// Builds an in-memory segment with one record for each `(zxid, watermark)` pair.
-    fn image(serial: u64, records: &[(i64, i64)]) -> (Header, Vec<u8>) {
-        let header = Header { serial, salt: 0xabcd_0000 + serial, size: SIZE, cluster: 1 };
+    fn image(serial: u64, records: &[(i64, i64)]) -> (SegmentHeader, Vec<u8>) {
+        let header = SegmentHeader { serial, salt: 0xabcd_0000 + serial, size: SIZE, cluster: 1 };
         let mut bytes = vec![0u8; SIZE as usize];
         bytes[..HEADER_BYTES].copy_from_slice(&header.encode());
         let mut offset = RECORDS_START as usize;
         for (zxid, watermark) in records {
             let mut record = Vec::new();
-            draft(&mut record, Kind::Txn, Zxid(*zxid), format!("txn {zxid}").as_bytes());
+            draft(&mut record, RecordKind::Txn, Zxid(*zxid), format!("txn {zxid}").as_bytes());
             seal(&mut record, header.salt, offset as u64, Zxid(*watermark));
             bytes[offset..offset + record.len()].copy_from_slice(&record);
             offset += record.len();
@@ -266,10 +267,10 @@ mod tests {
         (header, bytes)
     }
 
-    fn scan(images: &[(Header, Vec<u8>)], base: i64) -> Result<(Outcome, Vec<i64>)> {
-        let parts: Vec<Part<'_>> = images
+    fn scan(images: &[(SegmentHeader, Vec<u8>)], base: i64) -> Result<(ScanOutcome, Vec<i64>)> {
+        let parts: Vec<SegmentView<'_>> = images
             .iter()
-            .map(|(header, source)| Part { path: Path::new("log"), header: *header, source })
+            .map(|(header, source)| SegmentView { path: Path::new("log"), header: *header, source })
             .collect();
         let mut seen = Vec::new();
         let outcome = scan_log(&parts, Some(Zxid(base)), &mut |_, _, zxid, _| {
@@ -279,7 +280,7 @@ mod tests {
         Ok((outcome, seen))
     }
 
-    fn corrupt_record(image: &mut (Header, Vec<u8>), record: usize) {
+    fn corrupt_record(image: &mut (SegmentHeader, Vec<u8>), record: usize) {
         let offset = RECORDS_START as usize + record * 48;
         image.1[offset + 33] ^= 1;
     }
@@ -292,7 +293,7 @@ mod tests {
         let (outcome, seen) = scan(&images, 1).unwrap();
         assert_eq!((outcome.last, seen), (Some(Zxid(3)), vec![2, 3]));
         let offset = RECORDS_START + 48;
-        assert_eq!(outcome.end, Some(End { index: 1, offset, dirty: false, dropped: 0 }));
+        assert_eq!(outcome.end, Some(LogEnd { index: 1, offset, dirty: false, dropped: 0 }));
     }
 
     #[test]
@@ -302,7 +303,7 @@ mod tests {
         let (outcome, seen) = scan(&[torn], 0).unwrap();
         assert_eq!(seen, [1]);
         let offset = RECORDS_START + 48;
-        assert_eq!(outcome.end, Some(End { index: 0, offset, dirty: true, dropped: 2 }));
+        assert_eq!(outcome.end, Some(LogEnd { index: 0, offset, dirty: true, dropped: 2 }));
         let mut damaged = image(1, &[(1, 0), (2, 1), (3, 1), (4, 2)]);
         corrupt_record(&mut damaged, 1);
         let error = scan(&[damaged], 0).unwrap_err();

@@ -24,7 +24,7 @@ use zk_wire::Zxid;
 
 use super::log_file::{BLOCK_BYTES, LogFile};
 use super::record::{u32_at, u64_at};
-use crate::disk::source::Source;
+use crate::disk::source::ByteSource;
 
 /// The offset of the first record.
 pub const RECORDS_START: u64 = 4096;
@@ -46,7 +46,7 @@ const FORMAT: u32 = 1;
 const BUFFER_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Header {
+pub struct SegmentHeader {
     /// The segment's sequence number in the log.
     pub serial: u64,
     /// A random value that is included in every record's CRC. Its low half is never 0.
@@ -98,7 +98,7 @@ impl std::fmt::Display for HeaderError {
     }
 }
 
-impl Header {
+impl SegmentHeader {
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
         assert_ne!(self.salt as u32, 0, "the tag of a segment is never 0");
         let mut out = [0u8; HEADER_BYTES];
@@ -114,7 +114,7 @@ impl Header {
     }
 
     /// Reads and validates the header. The inner error describes an invalid header.
-    pub fn read(source: &dyn Source) -> io::Result<Result<Header, HeaderError>> {
+    pub fn read(source: &dyn ByteSource) -> io::Result<Result<SegmentHeader, HeaderError>> {
         let size = source.size()?;
         if size < RECORDS_START {
             return Ok(Err(HeaderError::TooShort { size }));
@@ -132,7 +132,7 @@ impl Header {
             return Ok(Err(HeaderError::UnknownFormat(format)));
         }
 
-        let header = Header {
+        let header = SegmentHeader {
             serial: u64_at(&bytes, 16),
             salt: u64_at(&bytes, 24),
             size: u64_at(&bytes, 32),
@@ -163,8 +163,8 @@ pub struct SegmentInfo {
 /// a batch needs only one write. That write contains the block's existing bytes, the new records,
 /// and zero padding up to the next block boundary.
 #[derive(Debug)]
-pub struct Segment {
-    pub header: Header,
+pub struct ActiveSegment {
+    pub header: SegmentHeader,
     pub path: PathBuf,
     pub(super) file: LogFile,
     buffer: Vec<u8>,
@@ -178,12 +178,17 @@ pub struct Segment {
     pending: bool,
 }
 
-impl Segment {
+impl ActiveSegment {
     /// Prepares to append records to a segment, starting at `offset`.
     ///
     /// # Errors
     /// Fails if the block that contains `offset` cannot be read.
-    pub fn open(path: PathBuf, file: LogFile, header: Header, offset: u64) -> io::Result<Segment> {
+    pub fn open(
+        path: PathBuf,
+        file: LogFile,
+        header: SegmentHeader,
+        offset: u64,
+    ) -> io::Result<ActiveSegment> {
         assert!(
             offset >= RECORDS_START && offset <= header.size,
             "offset {offset} is outside the records of a {}-byte segment",
@@ -198,11 +203,11 @@ impl Segment {
         if filled > 0 {
             File::open(&path)?.read_exact_at(&mut buffer[aligned..aligned + filled], start)?;
         }
-        Ok(Segment { header, path, file, buffer, aligned, start, filled, pending: false })
+        Ok(ActiveSegment { header, path, file, buffer, aligned, start, filled, pending: false })
     }
 
     /// Switches to the start of another segment, reusing the buffer.
-    pub fn change(&mut self, path: PathBuf, file: LogFile, header: Header) {
+    pub fn switch_to(&mut self, path: PathBuf, file: LogFile, header: SegmentHeader) {
         assert!(!self.pending, "buffered records must be written before switching segments");
         self.path = path;
         self.file = file;
@@ -212,12 +217,12 @@ impl Segment {
     }
 
     /// Returns the file offset of the next record.
-    pub fn at(&self) -> u64 {
+    pub fn next_offset(&self) -> u64 {
         self.start + self.filled as u64
     }
 
     pub fn free_bytes(&self) -> u64 {
-        self.header.size - self.at()
+        self.header.size - self.next_offset()
     }
 
     /// Copies sealed records into the buffer, and returns how many bytes fit. Call [`Self::write`]
@@ -288,7 +293,7 @@ mod tests {
     use super::*;
     use crate::disk::log::allocator::SegmentDir;
 
-    fn append(segment: &mut Segment, mut records: &[u8]) {
+    fn append(segment: &mut ActiveSegment, mut records: &[u8]) {
         while !records.is_empty() {
             match segment.append(records) {
                 0 => segment.write().unwrap(),
@@ -305,7 +310,7 @@ mod tests {
         for force_sync in [true, false] {
             let temp = tempfile::tempdir().unwrap();
             let segment_dir = SegmentDir { dir: temp.path().to_owned(), cluster: 1, force_sync };
-            let created = segment_dir.make(1, SIZE as u64, &Default::default()).unwrap();
+            let created = segment_dir.create(1, SIZE as u64, &Default::default()).unwrap();
             let old = vec![0xee; SIZE - RECORDS_START as usize];
             let former = File::options().write(true).open(&created.path).unwrap();
             former.write_all_at(&old, RECORDS_START).unwrap();
@@ -314,10 +319,10 @@ mod tests {
             let path = created.path.clone();
             let header = created.header;
             let mut segment =
-                Segment::open(created.path, created.file, header, RECORDS_START).unwrap();
+                ActiveSegment::open(created.path, created.file, header, RECORDS_START).unwrap();
             let sizes = [8, 4080, 8, 8, 4096, 5000, BUFFER_BYTES, BUFFER_BYTES + 8, 3 * 4096, 96];
             for (round, bytes) in sizes.into_iter().enumerate() {
-                let at = segment.at() as usize;
+                let at = segment.next_offset() as usize;
                 let records = vec![round as u8 + 1; bytes];
                 let (first, second) = records.split_at(bytes / 16 * 8);
                 append(&mut segment, first);
@@ -329,17 +334,17 @@ mod tests {
                 image[at..at + bytes].copy_from_slice(&records);
                 image[at + bytes..(at + bytes).next_multiple_of(BLOCK_BYTES)].fill(0);
                 assert!(std::fs::read(&path).unwrap() == image, "round {round}");
-                assert_eq!(segment.at() as usize, at + bytes);
+                assert_eq!(segment.next_offset() as usize, at + bytes);
                 if round % 3 == 2 {
                     let file = LogFile::open(&path, force_sync).unwrap();
-                    let at = segment.at();
-                    segment = Segment::open(path.clone(), file, header, at).unwrap();
+                    let at = segment.next_offset();
+                    segment = ActiveSegment::open(path.clone(), file, header, at).unwrap();
                 }
             }
             let rest = vec![0xff; segment.free_bytes() as usize];
             append(&mut segment, &rest);
             segment.sync().unwrap();
-            assert_eq!((segment.free_bytes(), segment.at() as usize), (0, SIZE));
+            assert_eq!((segment.free_bytes(), segment.next_offset() as usize), (0, SIZE));
             assert!(std::fs::read(&path).unwrap().ends_with(&rest));
             assert_eq!(std::fs::metadata(&path).unwrap().len() as usize, SIZE);
         }
@@ -347,18 +352,18 @@ mod tests {
 
     #[test]
     fn a_header_is_read_back_and_every_flipped_bit_is_seen() {
-        let header = Header { serial: 7, salt: 0x1_0000_0001, size: 8192, cluster: 9 };
+        let header = SegmentHeader { serial: 7, salt: 0x1_0000_0001, size: 8192, cluster: 9 };
         let mut image = vec![0u8; 8192];
         image[..HEADER_BYTES].copy_from_slice(&header.encode());
-        assert_eq!(Header::read(&image).unwrap(), Ok(header));
+        assert_eq!(SegmentHeader::read(&image).unwrap(), Ok(header));
         for bit in 0..HEADER_BYTES * 8 {
             image[bit / 8] ^= 1 << (bit % 8);
-            assert!(Header::read(&image).unwrap().is_err(), "bit {bit}");
+            assert!(SegmentHeader::read(&image).unwrap().is_err(), "bit {bit}");
             image[bit / 8] ^= 1 << (bit % 8);
         }
         image.truncate(4096);
-        assert!(Header::read(&image).unwrap().unwrap_err().to_string().contains("8192"));
-        assert!(Header::read(&Vec::new()).unwrap().is_err());
+        assert!(SegmentHeader::read(&image).unwrap().unwrap_err().to_string().contains("8192"));
+        assert!(SegmentHeader::read(&Vec::new()).unwrap().is_err());
     }
 
     #[test]
@@ -366,10 +371,10 @@ mod tests {
         const KIB: u64 = 1024;
         let temp = crate::disk::testing::dir_on_disk();
         let segment_dir = SegmentDir { dir: temp.path().to_owned(), cluster: 1, force_sync: true };
-        let mut created = segment_dir.make(1, 2048 * KIB, &Default::default()).unwrap();
+        let mut created = segment_dir.create(1, 2048 * KIB, &Default::default()).unwrap();
         created.file.unwritten_from = RECORDS_START;
         let mut segment =
-            Segment::open(created.path, created.file, created.header, RECORDS_START).unwrap();
+            ActiveSegment::open(created.path, created.file, created.header, RECORDS_START).unwrap();
         let mut expected = Vec::new();
         for (kib, end_kib) in [(301, 308), (1, 308), (10, 1328), (1000, 1328), (20, 2048)] {
             let records = vec![kib as u8; (kib * KIB) as usize];

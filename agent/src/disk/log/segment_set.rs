@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use zk_wire::Zxid;
 
 use super::cursor::{LogCursor, RecordHead, RunEnd, SegmentFile};
-use super::segment::{Header, HeaderError, RECORDS_START, SegmentInfo};
+use super::segment::{HeaderError, RECORDS_START, SegmentHeader, SegmentInfo};
 use crate::disk::directory::layout::list_segments;
-use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::error::{DiskError, IoContext, Result};
 
 /// A place where transactions are missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl From<LogGap> for DiskError {
             },
             LogGap::BadHeader { path, error: error @ HeaderError::UnknownFormat(_) } => {
                 let detail = format!("{error}; start the version that wrote it");
-                DiskError::Identity { path, detail }
+                DiskError::InvalidMetadata { path, detail }
             }
             LogGap::BadHeader { path, error } => {
                 let detail = error.to_string();
@@ -78,7 +78,7 @@ pub struct ListedSegment {
     pub serial: u64,
     pub path: PathBuf,
     pub size: u64,
-    pub header: std::result::Result<Header, HeaderError>,
+    pub header: std::result::Result<SegmentHeader, HeaderError>,
     /// The first record, or `None` if the segment is unused or that record is damaged.
     pub first: Option<RecordHead>,
 }
@@ -91,7 +91,7 @@ impl ListedSegment {
             Ok(file) if serial.is_some_and(|serial| serial != file.header.serial) => {
                 (Err(HeaderError::WrongSerial), None)
             }
-            Ok(file) => (Ok(file.header), file.part().head_at(RECORDS_START)?),
+            Ok(file) => (Ok(file.header), file.view().head_at(RECORDS_START)?),
             Err(error) => (Err(error), None),
         };
         Ok(ListedSegment {
@@ -137,7 +137,7 @@ impl ListedSegment {
         let mut file = self.open()?;
         // Megabytes of read-ahead would delay the syncs of a running server.
         file.source.limit_read_ahead();
-        let part = file.part();
+        let part = file.view();
         let mut cursor = LogCursor::after(None);
         loop {
             let run_end =
@@ -189,11 +189,11 @@ pub struct SegmentSet {
 impl SegmentSet {
     /// Lists the segments in `dir`.
     pub fn list(dir: &Path) -> Result<SegmentSet> {
-        SegmentSet::of_files(&list_segments(dir)?)
+        SegmentSet::from_files(&list_segments(dir)?)
     }
 
     /// Builds a set from the given serial numbers and paths, skipping files that no longer exist.
-    pub fn of_files(files: &[(u64, PathBuf)]) -> Result<SegmentSet> {
+    pub fn from_files(files: &[(u64, PathBuf)]) -> Result<SegmentSet> {
         let mut segments: Vec<ListedSegment> = Vec::new();
         // Read the newest first. A concurrent purge starts with the oldest segment, so it cannot be
         // mistaken for a gap.
@@ -218,7 +218,10 @@ impl SegmentSet {
                 Ok(header) if header.cluster != cluster => {
                     let detail = "this segment belongs elsewhere: its header has the ID of \
                                   another data directory";
-                    return Err(DiskError::Identity { path: path.clone(), detail: detail.into() });
+                    return Err(DiskError::InvalidMetadata {
+                        path: path.clone(),
+                        detail: detail.into(),
+                    });
                 }
                 Err(error @ HeaderError::UnknownFormat(_)) => {
                     return Err(LogGap::BadHeader { path: path.clone(), error }.into());
@@ -230,7 +233,7 @@ impl SegmentSet {
     }
 
     /// Returns the zxid that precedes the oldest transaction in the log.
-    pub fn began(&self) -> Option<Zxid> {
+    pub fn base_zxid(&self) -> Option<Zxid> {
         self.segments.iter().find_map(ListedSegment::after)
     }
 
@@ -276,7 +279,7 @@ impl SegmentSet {
             // If this segment got its first record after it was listed, the previous segment may
             // have grown too.
             let is_new =
-                segment.first.is_none() && segment.open()?.part().head_at(RECORDS_START)?.is_some();
+                segment.first.is_none() && segment.open()?.view().head_at(RECORDS_START)?.is_some();
             if is_new || segment.visit(next.and_then(ListedSegment::after), visit)?.is_break() {
                 return Ok(ControlFlow::Break(()));
             }

@@ -8,13 +8,13 @@ use std::ops::ControlFlow;
 
 use zk_wire::Zxid;
 
-use super::record::{self, Kind};
-use super::segment::{HEADER_BYTES, Header, RECORDS_START};
+use super::record::{self, RecordKind};
+use super::segment::{HEADER_BYTES, RECORDS_START, SegmentHeader};
 use super::segment_set::{LogItem, SegmentSet};
-use crate::disk::directory::identity::replace;
+use crate::disk::directory::identity::replace_file;
 use crate::disk::directory::layout::DataDir;
 use crate::disk::error::Result;
-use crate::disk::files::{exists, names, remove, temporary_path};
+use crate::disk::files::{exists, file_names, remove, temporary_path};
 
 const PREFIX: &str = "tail-";
 /// The size at which further transactions are omitted. The oldest are saved because they are the
@@ -47,7 +47,7 @@ fn try_save(dir: &DataDir, after: Zxid) -> Result<()> {
             LogItem::Txn(head, txn) if head.zxid > after => {
                 first.get_or_insert(head.zxid);
                 txns += 1;
-                record::draft(&mut bytes, Kind::Txn, head.zxid, txn);
+                record::draft(&mut bytes, RecordKind::Txn, head.zxid, txn);
                 record::seal(&mut bytes[offset..], SALT, offset as u64, after);
             }
             LogItem::Gap(gap) if first.is_some() => return Err(gap.into()),
@@ -63,14 +63,18 @@ fn try_save(dir: &DataDir, after: Zxid) -> Result<()> {
         return Ok(());
     }
 
-    let older = names(dir.logs())?.into_iter().filter(|name| name.starts_with(PREFIX));
+    let older = file_names(dir.logs())?.into_iter().filter(|name| name.starts_with(PREFIX));
     for name in older.rev().skip(TAILS_MAX - 1) {
         remove(&dir.logs().join(name))?;
     }
-    let header =
-        Header { serial: 0, salt: SALT, size: bytes.len() as u64, cluster: dir.identity().cluster };
+    let header = SegmentHeader {
+        serial: 0,
+        salt: SALT,
+        size: bytes.len() as u64,
+        cluster: dir.identity().cluster,
+    };
     bytes[..HEADER_BYTES].copy_from_slice(&header.encode());
-    if let Err(error) = replace(&path, &bytes) {
+    if let Err(error) = replace_file(&path, &bytes) {
         remove(&temporary_path(&path))?;
         return Err(error);
     }

@@ -13,17 +13,17 @@ use std::time::Duration;
 
 use zk_wire::Zxid;
 
-use super::allocator::{EmptySegment, Release, SegmentAllocator, SegmentDir};
+use super::allocator::{EmptySegment, LogAllowance, SegmentAllocator, SegmentDir};
 use super::log_file::LogFile;
-use super::record::{self, Kind};
-use super::report::Report;
-use super::segment::{Header, SEGMENT_BYTES_MIN, Segment, SegmentInfo};
-pub use super::writer_thread::IDLE;
+use super::record::{self, RecordKind};
+use super::report::LogReport;
+use super::segment::{ActiveSegment, SEGMENT_BYTES_MIN, SegmentHeader, SegmentInfo};
+pub use super::writer_thread::IDLE_MARK_DELAY;
 use super::writer_thread::{LogThread, SharedLogState, next_size};
-use crate::disk::directory::extent::Recorder;
-use crate::disk::directory::folders::Folders;
-use crate::disk::error::{Context, Result};
-use crate::worker::Wake;
+use crate::disk::directory::extent::ExtentRecorder;
+use crate::disk::directory::folders::DataPaths;
+use crate::disk::error::{IoContext, Result};
+use crate::worker::WakeFn;
 
 const STACK_BYTES: usize = 128 << 10;
 
@@ -31,15 +31,15 @@ const STACK_BYTES: usize = 128 << 10;
 #[derive(Debug)]
 pub struct LogPosition {
     /// The directories in which to record the log's extent, if any.
-    pub folders: Option<Folders>,
-    pub site: SegmentDir,
+    pub folders: Option<DataPaths>,
+    pub segment_dir: SegmentDir,
     /// The zxid of the state that was loaded before the log was replayed, usually from a snapshot.
     pub base: Zxid,
     /// The newest transaction in the log or snapshot. All transactions up to it are durable.
     pub last: Zxid,
     /// The path, header and next record offset of the segment to append to, or `None` to start a
     /// new segment.
-    pub current: Option<(PathBuf, Header, u64)>,
+    pub current: Option<(PathBuf, SegmentHeader, u64)>,
     /// All existing segments in order, ending with the current one.
     pub segments: Vec<SegmentInfo>,
     /// Obsolete segments that are available for reuse.
@@ -76,10 +76,10 @@ impl LogWriter {
     ///
     /// # Errors
     /// Fails if the segment cannot be opened or created, or if a thread cannot be started.
-    pub fn start(position: LogPosition, force_sync: bool, wake: Wake) -> Result<LogWriter> {
+    pub fn start(position: LogPosition, force_sync: bool, wake: WakeFn) -> Result<LogWriter> {
         let LogPosition {
             folders,
-            site: mut segment_dir,
+            mut segment_dir,
             last,
             current,
             mut segments,
@@ -91,22 +91,23 @@ impl LogWriter {
         let segment = match current {
             Some((path, header, offset)) => {
                 let file = LogFile::open(&path, force_sync).context("open", &path)?;
-                Segment::open(path, file, header, offset).context("read the log in", &dir)?
+                ActiveSegment::open(path, file, header, offset).context("read the log in", &dir)?
             }
             None => {
                 let serial = segments.last().map_or(1, |segment| segment.serial + 1);
-                let created = segment_dir.begin(serial, SEGMENT_BYTES_MIN, &mut spares);
+                let created = segment_dir.create_first(serial, SEGMENT_BYTES_MIN, &mut spares);
                 let EmptySegment { path, file, header } =
                     created.context("create a segment in", &dir)?;
                 let size = header.size;
                 segments.push(SegmentInfo { serial, after: None, size, path: path.clone() });
                 let offset = super::segment::RECORDS_START;
-                Segment::open(path, file, header, offset).context("open a segment in", &dir)?
+                ActiveSegment::open(path, file, header, offset)
+                    .context("open a segment in", &dir)?
             }
         };
 
         let recorder = match folders {
-            Some(folders) => Recorder::start(&folders, last)?,
+            Some(folders) => ExtentRecorder::start(&folders, last)?,
             None => None,
         };
         let has_records = segments.last().is_some_and(|segment| segment.after.is_some());
@@ -155,7 +156,7 @@ impl LogWriter {
     pub fn append(&mut self, zxid: Zxid, txn: &[u8]) {
         assert!(zxid > self.appended, "zxid {zxid} must be greater than {}", self.appended);
         self.appended = zxid;
-        record::draft(&mut self.draft, Kind::Txn, zxid, txn);
+        record::draft(&mut self.draft, RecordKind::Txn, zxid, txn);
     }
 
     /// Passes this turn's batch to the log thread, unless it is empty.
@@ -204,26 +205,26 @@ impl LogWriter {
     }
 
     /// Appends all new reports to `reports`, oldest first.
-    pub fn take_reports(&mut self, reports: &mut Vec<Report>) {
+    pub fn take_reports(&mut self, reports: &mut Vec<LogReport>) {
         let durable = Zxid(self.shared.durable.load(Ordering::Acquire));
         if durable > self.reported {
             self.reported = durable;
-            reports.push(Report::Durable(durable));
+            reports.push(LogReport::Durable(durable));
         }
         let space = self.has_space();
         if space != self.space {
             self.space = space;
-            reports.push(Report::Space(space));
+            reports.push(LogReport::Space(space));
         }
         if self.shared.failed.load(Ordering::Acquire) && !self.failure_reported {
             self.failure_reported = true;
             let error = self.shared.lock().error.clone().unwrap_or_default();
-            reports.push(Report::Failed { error });
+            reports.push(LogReport::Failed { error });
         }
     }
 
     /// Recycles or removes old segments, in the background.
-    pub fn purge(&self, release: Release) {
+    pub fn purge(&self, release: LogAllowance) {
         self.allocator.release(release);
     }
 
@@ -252,8 +253,8 @@ impl LogWriter {
     }
 
     /// Returns whether the log needs a purge to free disk space, and clears the request.
-    pub fn take_need_for_room(&self) -> bool {
-        self.allocator.take_need_for_room()
+    pub fn take_space_request(&self) -> bool {
+        self.allocator.take_space_request()
     }
 
     /// Returns the unused space in the current segment.
@@ -264,7 +265,7 @@ impl LogWriter {
     /// Returns the duration of the current write, or 0 if the thread is idle or waiting for disk
     /// space.
     pub fn busy_ms(&self) -> i64 {
-        self.shared.busy.ms()
+        self.shared.busy.elapsed_ms()
     }
 
     pub fn stats(&self) -> LogStats {

@@ -8,18 +8,18 @@ use std::time::{Duration, Instant};
 
 use zk_wire::Zxid;
 
-use super::allocator::{EmptySegment, RETRY, SegmentAllocator};
-use super::busy::Busy;
+use super::allocator::{DISK_FULL_RETRY, EmptySegment, SegmentAllocator};
+use super::busy::BusyTimer;
 use super::log_file::LogFile;
-use super::record::{self, Kind};
-use super::segment::{Header, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, Segment};
-use crate::disk::directory::extent::Recorder;
+use super::record::{self, RecordKind};
+use super::segment::{ActiveSegment, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SegmentHeader};
+use crate::disk::directory::extent::ExtentRecorder;
 use crate::log_events::{DISK_FULL, DISK_HAS_SPACE, FILES_REMOVED};
 use crate::sys::file::is_full;
-use crate::worker::Wake;
+use crate::worker::WakeFn;
 
 /// The idle time after which a mark record is written.
-pub const IDLE: Duration = Duration::from_millis(50);
+pub const IDLE_MARK_DELAY: Duration = Duration::from_millis(50);
 /// If the next segment cannot be created, writes are rejected once the current segment has less
 /// free space than this.
 const RESERVE_BYTES: u64 = 4 << 20;
@@ -46,7 +46,7 @@ pub(super) struct SharedLogState {
     pub reserve_bytes: AtomicU64,
     pub syncs: AtomicU64,
     pub sync_us: AtomicU64,
-    pub busy: Busy,
+    pub busy: BusyTimer,
 }
 
 #[derive(Debug, Default)]
@@ -59,7 +59,7 @@ pub(super) struct BatchQueue {
 }
 
 impl SharedLogState {
-    pub fn new(last: Zxid, segment: &Segment) -> SharedLogState {
+    pub fn new(last: Zxid, segment: &ActiveSegment) -> SharedLogState {
         SharedLogState {
             state: Mutex::default(),
             work: Condvar::new(),
@@ -73,7 +73,7 @@ impl SharedLogState {
             reserve_bytes: AtomicU64::new(reserve(&segment.header)),
             syncs: AtomicU64::new(0),
             sync_us: AtomicU64::new(0),
-            busy: Busy::idle(),
+            busy: BusyTimer::idle(),
         }
     }
 
@@ -82,7 +82,7 @@ impl SharedLogState {
     }
 }
 
-fn reserve(header: &Header) -> u64 {
+fn reserve(header: &SegmentHeader) -> u64 {
     RESERVE_BYTES.min(header.size / 2)
 }
 
@@ -95,8 +95,8 @@ pub(super) fn next_size(size: u64) -> u64 {
 pub(super) struct LogThread {
     pub shared: Arc<SharedLogState>,
     pub allocator: Arc<SegmentAllocator>,
-    pub wake: Wake,
-    pub segment: Segment,
+    pub wake: WakeFn,
+    pub segment: ActiveSegment,
     pub force_sync: bool,
     /// Whether the current segment has a transaction, in which case the allocator knows its base
     /// zxid.
@@ -107,7 +107,7 @@ pub(super) struct LogThread {
     pub synced: Zxid,
     /// The last transaction that is already followed by a mark or was recovered at startup.
     pub marked: Zxid,
-    pub recorder: Option<Recorder>,
+    pub recorder: Option<ExtentRecorder>,
     /// The time that the current sync has spent waiting for disk space.
     pub waited: Duration,
 }
@@ -138,7 +138,7 @@ impl LogThread {
             let mut bytes = 0;
             for mut batch in batches.drain(..) {
                 bytes += batch.len() as u64;
-                let used_percent = self.segment.at() * 100 / self.segment.header.size;
+                let used_percent = self.segment.next_offset() * 100 / self.segment.header.size;
                 self.allocator.pace().on_write(
                     bytes as usize,
                     self.segment.file.is_direct(),
@@ -199,7 +199,7 @@ impl LogThread {
                 let waited = self
                     .shared
                     .work
-                    .wait_timeout_while(state, IDLE, |state| state.idle && !state.stop);
+                    .wait_timeout_while(state, IDLE_MARK_DELAY, |state| state.idle && !state.stop);
                 state = waited.expect("the lock is not poisoned").0;
                 break;
             }
@@ -227,11 +227,11 @@ impl LogThread {
             }
             let record = &mut batch[end..end + bytes];
             self.copied = record::drafted_zxid(record);
-            let offset = self.segment.at() + pending;
+            let offset = self.segment.next_offset() + pending;
             record::seal(record, self.segment.header.salt, offset, self.synced);
             if !self.has_records {
                 self.has_records = true;
-                self.allocator.note_first(self.synced);
+                self.allocator.set_segment_base(self.synced);
             }
             end += bytes;
         }
@@ -316,7 +316,7 @@ impl LogThread {
 
     fn wait_for_space(&mut self, error: &std::io::Error) -> Result<(), ExitReason> {
         if is_full(error) {
-            self.allocator.want_room();
+            self.allocator.request_space();
         }
         if !self.shared.is_out_of_space.swap(true, Ordering::AcqRel) {
             let path = self.segment.path.display();
@@ -330,7 +330,12 @@ impl LogThread {
             return Err(ExitReason::Stopped);
         }
         let start = Instant::now();
-        drop(self.shared.work.wait_timeout(state, RETRY).expect("the lock is not poisoned"));
+        drop(
+            self.shared
+                .work
+                .wait_timeout(state, DISK_FULL_RETRY)
+                .expect("the lock is not poisoned"),
+        );
         self.waited += start.elapsed();
         self.shared.busy.begin();
         Ok(())
@@ -353,7 +358,7 @@ impl LogThread {
         self.shared.busy.begin();
 
         let EmptySegment { path, file, header } = next;
-        self.segment.change(path, file, header);
+        self.segment.switch_to(path, file, header);
         self.has_records = false;
         self.allocator.request(header.serial + 1, next_size(header.size * 2));
         self.shared.reserve_bytes.store(reserve(&header), Ordering::Release);
@@ -388,10 +393,10 @@ impl LogThread {
     /// durable.
     fn write_mark(&mut self) -> Result<(), ExitReason> {
         let mut mark = Vec::new();
-        record::draft(&mut mark, Kind::Mark, self.synced, &[]);
+        record::draft(&mut mark, RecordKind::Mark, self.synced, &[]);
         let fits = mark.len() as u64 <= self.segment.free_bytes();
         if fits && self.synced > self.marked && self.has_records {
-            let offset = self.segment.at();
+            let offset = self.segment.next_offset();
             record::seal(&mut mark, self.segment.header.salt, offset, self.synced);
             self.append(&mark)?;
             self.write()?;

@@ -1,15 +1,15 @@
 //! Loads the core's state from a data directory, and logs the result.
 
-use zk_core::{Config, Loader, Recovered};
+use zk_core::{Config, LoadedState, StateLoader};
 
-use super::loader_adapter::Loading;
+use super::loader_adapter::LoaderAdapter;
 use super::recover::recover;
 use crate::disk::directory::identity::load_epochs;
 use crate::disk::directory::layout::DataDir;
 use crate::disk::error::DiskError;
 use crate::disk::log::writer::LogPosition;
 use crate::log_events::{DISK_RECOVERED, STORED_DIGEST_MISMATCH};
-use crate::service::systemd::Systemd;
+use crate::service::systemd::SystemdNotifier;
 use crate::sys::clock;
 
 /// The server takes a snapshot after startup if it replayed more than this many bytes of
@@ -18,7 +18,7 @@ const REPLAYED_BYTES_MAX: u64 = 16 << 20;
 
 /// Statistics from loading a data directory.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Loaded {
+pub struct LoadSummary {
     /// Whether a snapshot should be taken soon.
     pub wants_snapshot: bool,
     /// The total loading time.
@@ -37,11 +37,11 @@ pub struct Loaded {
 pub fn load(
     dir: &mut DataDir,
     config: &Config,
-) -> Result<(Recovered, LogPosition, Loaded), DiskError> {
+) -> Result<(LoadedState, LogPosition, LoadSummary), DiskError> {
     let began_ms = clock::now().mono_ms;
-    let systemd = Systemd::from_environment();
+    let systemd = SystemdNotifier::from_environment();
     let mut progress = systemd.progress(began_ms);
-    let mut loading = Loading::new(config, Some(Box::new(move |bytes| progress.add(bytes))));
+    let mut loading = LoaderAdapter::new(config, Some(Box::new(move |bytes| progress.add(bytes))));
     let recovery = recover(dir, &mut loading)?;
     for note in &recovery.notes {
         log::warn!("disk: {note}");
@@ -77,12 +77,12 @@ pub fn load(
     Ok((
         recovered,
         recovery.log,
-        Loaded { wants_snapshot, took_ms, snapshot_ms, txns: recovery.txns },
+        LoadSummary { wants_snapshot, took_ms, snapshot_ms, txns: recovery.txns },
     ))
 }
 
 /// Returns an empty state with the stored epochs, for a member whose log or snapshots are damaged.
-pub fn without_data(dir: &DataDir, config: &Config) -> Result<Recovered, DiskError> {
+pub fn without_data(dir: &DataDir, config: &Config) -> Result<LoadedState, DiskError> {
     let epochs = load_epochs(&dir.epochs_path())?.unwrap_or_default();
-    Ok(Recovered { epochs, ..Loader::new(config).finish() })
+    Ok(LoadedState { epochs, ..StateLoader::new(config).finish() })
 }

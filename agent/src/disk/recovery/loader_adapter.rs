@@ -1,15 +1,15 @@
 //! Connects recovery to the core's loader. Both the server and the tools load all snapshots and
 //! logs through this adapter.
 
-use zk_core::{Config, Loader};
+use zk_core::{Config, StateLoader};
 use zk_wire::{StatPersisted, Zxid};
 
-use crate::disk::replay::{Batch, Replay};
+use crate::disk::replay::{ReplayTarget, SnapshotBatch};
 use crate::sys::clock;
 
 /// Implements [`ReplayTarget`] for the core's loader.
-pub struct Loading<'a> {
-    pub loader: Loader,
+pub struct LoaderAdapter<'a> {
+    pub loader: StateLoader,
     /// A callback that receives the size of each batch, znode and transaction.
     pub progress: Option<Box<dyn FnMut(usize) + 'a>>,
     /// The total size of the replayed transactions.
@@ -20,10 +20,10 @@ pub struct Loading<'a> {
     pub newest_txn: Option<Vec<u8>>,
 }
 
-impl<'a> Loading<'a> {
-    pub fn new(config: &Config, progress: Option<Box<dyn FnMut(usize) + 'a>>) -> Loading<'a> {
-        Loading {
-            loader: Loader::new(config),
+impl<'a> LoaderAdapter<'a> {
+    pub fn new(config: &Config, progress: Option<Box<dyn FnMut(usize) + 'a>>) -> LoaderAdapter<'a> {
+        LoaderAdapter {
+            loader: StateLoader::new(config),
             progress,
             replayed_bytes: 0,
             snapshot_end_ms: None,
@@ -38,18 +38,21 @@ impl<'a> Loading<'a> {
     }
 }
 
-impl Replay for Loading<'_> {
-    fn pieces(&mut self, Batch { bytes, pieces, stock }: &mut Batch) -> Result<(), String> {
+impl ReplayTarget for LoaderAdapter<'_> {
+    fn pieces(
+        &mut self,
+        SnapshotBatch { bytes, pieces, stock }: &mut SnapshotBatch,
+    ) -> Result<(), String> {
         self.report_progress(bytes.len());
-        self.loader.pieces(pieces.iter().map(|piece| &bytes[piece.clone()]), stock)
+        self.loader.load_pieces(pieces.iter().map(|piece| &bytes[piece.clone()]), stock)
     }
 
     fn session(&mut self, id: i64, timeout_ms: i32) {
-        self.loader.session(id, timeout_ms);
+        self.loader.load_session(id, timeout_ms);
     }
 
     fn acl(&mut self, id: i64, list: &[u8]) -> Result<(), String> {
-        self.loader.acl(id, list)
+        self.loader.load_acl(id, list)
     }
 
     fn znode(
@@ -60,7 +63,7 @@ impl Replay for Loading<'_> {
         stat: &StatPersisted,
     ) -> Result<(), String> {
         self.report_progress(path.len() + data.map_or(0, <[u8]>::len));
-        self.loader.znode(path, data, acl_id, stat)
+        self.loader.load_znode(path, data, acl_id, stat)
     }
 
     fn compare_digests_from(&mut self, zxid: Zxid) {
@@ -82,6 +85,6 @@ impl Replay for Loading<'_> {
         if let Some(newest) = &mut self.newest_txn {
             bytes.clone_into(newest);
         }
-        self.loader.txn(zxid, bytes)
+        self.loader.replay_txn(zxid, bytes)
     }
 }

@@ -6,9 +6,9 @@
 use zk_core::Config;
 use zk_wire::Zxid;
 
-use crate::disk::directory::extent::{EXTENT, Extent, generation_of};
-use crate::disk::directory::folders::Folders;
-use crate::disk::directory::identity::Identity;
+use crate::disk::directory::extent::{EXTENT, LogExtent, generation_of};
+use crate::disk::directory::folders::DataPaths;
+use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::layout::list_snapshots;
 use crate::disk::directory::{completeness, provenance};
 use crate::disk::error::Result;
@@ -22,8 +22,8 @@ use crate::sys::clock;
 ///
 /// # Errors
 /// Fails if a file cannot be read, or the stored identity is damaged.
-pub fn identity(folders: &Folders) -> Result<Identity> {
-    match Identity::load(&folders.identity_path())? {
+pub fn identity(folders: &DataPaths) -> Result<DirectoryIdentity> {
+    match DirectoryIdentity::load(&folders.identity_path())? {
         Some(identity) => Ok(identity),
         None => Ok(implied_identity(folders)?.unwrap_or_default()),
     }
@@ -31,17 +31,17 @@ pub fn identity(folders: &Folders) -> Result<Identity> {
 
 /// Builds an identity from the directory ID in the newest snapshot or segment. Returns `None` if no
 /// header is readable.
-pub(super) fn implied_identity(folders: &Folders) -> Result<Option<Identity>> {
+pub(super) fn implied_identity(folders: &DataPaths) -> Result<Option<DirectoryIdentity>> {
     let snapshot_id = list_snapshots(&folders.data)?.iter().rev().find_map(|(_, path)| {
         Some(SnapshotReader::new(MappedFile::open(path).ok()?).ok()?.cluster())
     });
     let SegmentSet { segments, .. } = SegmentSet::list(&folders.logs)?;
     let log_id = segments.iter().rev().find_map(|segment| Some(segment.header.ok()?.cluster));
     let created_ms = clock::now().wall_ms;
-    Ok(snapshot_id.or(log_id).map(|cluster| Identity {
+    Ok(snapshot_id.or(log_id).map(|cluster| DirectoryIdentity {
         cluster,
         created_ms,
-        ..Identity::default()
+        ..DirectoryIdentity::default()
     }))
 }
 
@@ -51,7 +51,7 @@ pub(super) fn implied_identity(folders: &Folders) -> Result<Option<Identity>> {
 /// Without `epochs` or `extent`, a member does not know what it has promised or acknowledged, so it
 /// does not vote until it has caught up. A standalone server without `extent` cannot tell whether
 /// its log is complete, so the operator must decide how to proceed.
-pub fn replace(folders: &Folders, config: &Config) -> Result<()> {
+pub fn recreate(folders: &DataPaths, config: &Config) -> Result<()> {
     completeness::check_no_move(folders)?;
     let identity_path = folders.identity_path();
     let lacks_identity = !exists(&identity_path)?;
@@ -67,7 +67,7 @@ pub fn replace(folders: &Folders, config: &Config) -> Result<()> {
     let snapshot = list_snapshots(&folders.data)?.pop().map(|(zxid, _)| zxid);
     let SegmentSet { segments, .. } = SegmentSet::list(&folders.logs)?;
     let may_be_unmounted =
-        lacks_identity && lacks_extent && folders.is_split() && snapshot.is_none();
+        lacks_identity && lacks_extent && folders.has_separate_log() && snapshot.is_none();
     if segments.is_empty() || may_be_unmounted {
         return Ok(());
     }
@@ -82,7 +82,7 @@ pub fn replace(folders: &Folders, config: &Config) -> Result<()> {
             return Ok(());
         }
         let generation = generation.unwrap_or_default();
-        Extent { generation, has_log: true, ..Extent::default() }.save_in(folders)?;
+        LogExtent { generation, has_log: true, ..LogExtent::default() }.save_in(folders)?;
     }
     if lacks_identity && let Some(identity) = implied_identity(folders)? {
         identity.save(&identity_path)?;
@@ -97,7 +97,7 @@ pub fn replace(folders: &Folders, config: &Config) -> Result<()> {
 
 /// Durably stops this member from voting until it has caught up. Returns `false` if that does not
 /// apply to this server.
-fn abstain(folders: &Folders, config: &Config) -> Result<bool> {
+fn abstain(folders: &DataPaths, config: &Config) -> Result<bool> {
     let mut stored = provenance::load(&folders.data)?;
     let Some(abstaining) = stored.on_records_lost(config) else { return Ok(false) };
     provenance::save(&folders.data, abstaining)?;

@@ -9,9 +9,9 @@ use std::path::Path;
 
 use zk_wire::Zxid;
 
-use crate::disk::directory::folders::Folders;
+use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::layout::list_snapshots;
-use crate::disk::error::{Context, Result};
+use crate::disk::error::{IoContext, Result};
 use crate::disk::log::segment_set::SegmentSet;
 
 const READ_BYTES: usize = 256 << 10;
@@ -23,7 +23,7 @@ const READ_BYTES: usize = 256 << 10;
 ///
 /// # Errors
 /// Fails if a file is unreadable or is purged concurrently.
-pub fn preload(folders: &Folders, pending_snapshot: Option<Zxid>) -> Result<()> {
+pub fn preload(folders: &DataPaths, pending_snapshot: Option<Zxid>) -> Result<()> {
     let newest = list_snapshots(&folders.data)?.pop();
     let snapshot = if pending_snapshot.is_none() { newest } else { None };
     let base = pending_snapshot.or(snapshot.as_ref().map(|(zxid, _)| *zxid));

@@ -8,31 +8,31 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use zk_core::Epochs;
+use zk_core::StoredEpochs;
 use zk_wire::Zxid;
 
 use super::lost_files;
-use super::rewrite::{Rewrite, received_path};
+use super::rewrite::{RewriteIntent, received_path};
 use crate::disk::apache::file_names::ApacheFiles;
 use crate::disk::apache::import::import;
 use crate::disk::directory::completeness::{check_end, stored_zxid};
-use crate::disk::directory::extent::Extent;
-use crate::disk::directory::folders::Folders;
-use crate::disk::directory::identity::{Identity, check_epoch, load_epochs, save_epochs};
+use crate::disk::directory::extent::LogExtent;
+use crate::disk::directory::folders::DataPaths;
+use crate::disk::directory::identity::{DirectoryIdentity, check_epoch, load_epochs, save_epochs};
 use crate::disk::directory::layout::{
     DataDir, list_snapshots, list_spares, snapshot_path, spare_path,
 };
-use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::files::{exists, remove};
 use crate::disk::log::allocator::SegmentDir;
 use crate::disk::log::cursor::SegmentFile;
-use crate::disk::log::scan::{End, Outcome, scan_through};
+use crate::disk::log::scan::{LogEnd, ScanOutcome, scan_through};
 use crate::disk::log::segment::RECORDS_START;
 use crate::disk::log::segment_set::{ListedSegment, LogGap, SegmentSet};
 use crate::disk::log::tail;
 use crate::disk::log::writer::LogPosition;
-use crate::disk::replay::Replay;
-use crate::disk::snapshots::read_ahead::each_piece;
+use crate::disk::replay::ReplayTarget;
+use crate::disk::snapshots::read_ahead::replay_pieces;
 use crate::disk::snapshots::snapshot::{SnapshotError, SnapshotReader};
 use crate::sys::file::{is_full, sync_dir};
 
@@ -40,11 +40,11 @@ const ONLY_HISTORY_LOST: &str = "the current state is complete, but the history 
 
 /// The result of a successful recovery.
 #[derive(Debug)]
-pub struct Recovery {
+pub struct RecoveryOutcome {
     /// The last recovered transaction. All transactions up to it are applied and durable.
     pub last: Zxid,
     /// The stored epochs, raised if the log contains a later epoch.
-    pub epochs: Epochs,
+    pub epochs: StoredEpochs,
     /// The position at which the log writer resumes.
     pub log: LogPosition,
     /// The snapshot that was loaded, if there was one.
@@ -61,14 +61,14 @@ pub struct Recovery {
 ///
 /// # Errors
 /// Fails if the files are unreadable, damaged or incomplete. Rejected files are left unchanged.
-pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
+pub fn recover(dir: &mut DataDir, replay: &mut dyn ReplayTarget) -> Result<RecoveryOutcome> {
     let mut notes = Vec::new();
-    let rewrite = Rewrite::load(dir)?;
+    let rewrite = RewriteIntent::load(dir)?;
     let stored = load_epochs(&dir.epochs_path())?;
     if let Some(rewrite) = rewrite {
         rewrite.perform(dir)?;
     }
-    let cut = rewrite.and_then(Rewrite::cut);
+    let cut = rewrite.and_then(RewriteIntent::cut);
 
     let folders = dir.folders();
     let set = SegmentSet::list(&folders.logs)?;
@@ -92,7 +92,7 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
     check_end(folders, last, stored_zxid(folders)?, is_torn || has_skipped)?;
     if let Some(cut) = cut {
         if last > cut {
-            return Err(DiskError::History {
+            return Err(DiskError::Inconsistent {
                 detail: format!("the log cannot be truncated to {cut}: the oldest state is {last}"),
                 remedy: "move the data directory away so that the server fetches its data from \
                          the leader"
@@ -106,7 +106,7 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
     let epochs = proven_epochs(dir, last, stored.unwrap_or(epochs), &mut notes)?;
 
     // All checks have passed, so it is now safe to modify files.
-    Rewrite::forget_received(dir)?;
+    RewriteIntent::remove_received(dir)?;
     if let Some(path) = &unfinished {
         remove(path)?;
     }
@@ -115,17 +115,25 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
     }
     if cut.is_some() {
         tail::save(dir, last);
-        Extent::renew(dir.folders(), last, !segments.is_empty())?;
+        LogExtent::start_generation(dir.folders(), last, !segments.is_empty())?;
     }
     let mut log = prepare_log(dir, segments, &outcome, base, cut, &mut notes)?;
     log.segments.splice(..0, older.iter().map(ListedSegment::info));
-    if Some(epochs) != stored && epochs != Epochs::default() {
+    if Some(epochs) != stored && epochs != StoredEpochs::default() {
         save_epochs(&dir.epochs_path(), epochs)?;
     }
     if let Some(rewrite) = rewrite {
         rewrite.finish(dir)?;
     }
-    Ok(Recovery { last, epochs, log, snapshot: loaded, txns: outcome.txns, wants_snapshot, notes })
+    Ok(RecoveryOutcome {
+        last,
+        epochs,
+        log,
+        snapshot: loaded,
+        txns: outcome.txns,
+        wants_snapshot,
+        notes,
+    })
 }
 
 /// Reads the state that the server would load at startup, without locking or modifying any file.
@@ -136,22 +144,22 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
 /// # Errors
 /// Fails in the same cases as [`recover`], and may fail spuriously while a server is running.
 pub fn read(
-    dir: &Folders,
+    dir: &DataPaths,
     through: Option<Zxid>,
-    replay: &mut dyn Replay,
-) -> Result<(Zxid, Epochs)> {
+    replay: &mut dyn ReplayTarget,
+) -> Result<(Zxid, StoredEpochs)> {
     let identity = &lost_files::identity(dir)?;
     let stored = load_epochs(&dir.epochs_path())?;
-    let rewrite = Rewrite::load_in(&dir.data)?;
-    if let Some(Rewrite::Replace(zxid) | Rewrite::Repair(zxid, _)) = rewrite {
+    let rewrite = RewriteIntent::load_in(&dir.data)?;
+    if let Some(RewriteIntent::Replace(zxid) | RewriteIntent::Repair(zxid, _)) = rewrite {
         let received = received_path(&dir.data);
         let path = if exists(&received)? { received } else { snapshot_path(&dir.data, zxid) };
-        let loaded = load_one(&path, zxid, identity.cluster, replay);
+        let loaded = load_snapshot(&path, zxid, identity.cluster, replay);
         loaded.map_err(|error| DiskError::Replay { path, detail: error.to_string() })?;
         return Ok((zxid, stored.unwrap_or_default()));
     }
 
-    let cut = rewrite.and_then(Rewrite::cut);
+    let cut = rewrite.and_then(RewriteIntent::cut);
     let set = SegmentSet::list(&dir.logs)?;
     let replayed = replay_files(dir, identity, set, cut, through, replay, &mut Vec::new())?;
     Ok((replayed.last, stored.unwrap_or(replayed.base.epochs)))
@@ -166,17 +174,17 @@ struct ReplayedFiles {
     /// The zxid of the zk-agent snapshot that was loaded, if any.
     loaded: Option<Zxid>,
     base: BaseState,
-    outcome: Outcome,
+    outcome: ScanOutcome,
     last: Zxid,
 }
 
 fn replay_files(
-    dir: &Folders,
-    identity: &Identity,
+    dir: &DataPaths,
+    identity: &DirectoryIdentity,
     mut set: SegmentSet,
     cut: Option<Zxid>,
     through: Option<Zxid>,
-    replay: &mut dyn Replay,
+    replay: &mut dyn ReplayTarget,
     notes: &mut Vec<String>,
 ) -> Result<ReplayedFiles> {
     set.check_owner(identity.cluster)?;
@@ -191,12 +199,12 @@ fn replay_files(
 /// Loads the state on top of which the log is replayed. The returned zxid is set if that state came
 /// from a zk-agent snapshot.
 pub(super) fn load_base(
-    dir: &Folders,
-    identity: &Identity,
+    dir: &DataPaths,
+    identity: &DirectoryIdentity,
     set: &SegmentSet,
     gap: Option<LogGap>,
     cut: Option<Zxid>,
-    replay: &mut dyn Replay,
+    replay: &mut dyn ReplayTarget,
     notes: &mut Vec<String>,
 ) -> Result<(Option<Zxid>, BaseState)> {
     let mut read_error = None;
@@ -208,9 +216,9 @@ pub(super) fn load_base(
         notes.push(format!("{}; {ONLY_HISTORY_LOST}", gap.cause()));
     }
     let base = match loaded {
-        Some(base) => BaseState { base, wants_snapshot: false, epochs: Epochs::default() },
+        Some(base) => BaseState { base, wants_snapshot: false, epochs: StoredEpochs::default() },
         // Prefer to report a read error, because the data may be intact and a restart may succeed.
-        None => load_initial_state(dir, identity, set.began(), replay, notes)
+        None => load_initial_state(dir, identity, set.base_zxid(), replay, notes)
             .map_err(|refused| read_error.unwrap_or(refused))?,
     };
     Ok((loaded, base))
@@ -226,7 +234,7 @@ fn load_newest(
     data: &Path,
     cluster: u128,
     through: Option<Zxid>,
-    replay: &mut dyn Replay,
+    replay: &mut dyn ReplayTarget,
     notes: &mut Vec<String>,
     read_error: &mut Option<DiskError>,
 ) -> Result<Option<Zxid>> {
@@ -234,7 +242,7 @@ fn load_newest(
     snapshots.retain(|(zxid, _)| through.is_none_or(|through| *zxid <= through));
     let mut damaged = None;
     for (zxid, path) in snapshots.iter().rev() {
-        match load_one(path, *zxid, cluster, replay) {
+        match load_snapshot(path, *zxid, cluster, replay) {
             Ok(()) => return Ok(Some(*zxid)),
             Err(detail) => {
                 notes.push(format!("snapshot {} is skipped: {detail}", path.display()));
@@ -257,14 +265,14 @@ fn load_newest(
 }
 
 /// Loads a snapshot after checking that it has the given zxid and directory ID.
-pub(crate) fn load_one(
+pub(crate) fn load_snapshot(
     path: &Path,
     zxid: Zxid,
     cluster: u128,
-    replay: &mut dyn Replay,
+    replay: &mut dyn ReplayTarget,
 ) -> std::result::Result<(), SnapshotError> {
     let reader = SnapshotReader::open(path, zxid, cluster)?;
-    each_piece(reader, replay)?;
+    replay_pieces(reader, replay)?;
     replay.snapshot_end(zxid).map_err(SnapshotError::Refused)
 }
 
@@ -273,29 +281,29 @@ pub(super) struct BaseState {
     pub base: Zxid,
     wants_snapshot: bool,
     /// The epochs that were imported from ZooKeeper's files, if any.
-    epochs: Epochs,
+    epochs: StoredEpochs,
 }
 
 /// Loads the base state when there is no usable snapshot. That state is either empty or imported
 /// from ZooKeeper, and the log must start directly after it.
 fn load_initial_state(
-    dir: &Folders,
-    identity: &Identity,
+    dir: &DataPaths,
+    identity: &DirectoryIdentity,
     began: Option<Zxid>,
-    replay: &mut dyn Replay,
+    replay: &mut dyn ReplayTarget,
     notes: &mut Vec<String>,
 ) -> Result<BaseState> {
     let has_snapshots = !list_snapshots(&dir.data)?.is_empty();
     let has_own_data = began.is_some() || has_snapshots || identity.ended_import.is_some();
     let imported = identity.imported_zxid;
     let mut state =
-        BaseState { base: Zxid::ZERO, wants_snapshot: false, epochs: Epochs::default() };
+        BaseState { base: Zxid::ZERO, wants_snapshot: false, epochs: StoredEpochs::default() };
     if imported.is_some() || !has_own_data {
-        if let Some(summary) = import(&dir.apache_data, &dir.apache_logs, replay)? {
+        if let Some(summary) = import(&dir.zookeeper_data, &dir.zookeeper_logs, replay)? {
             notes.push(format!(
                 "imported ZooKeeper's files from {} snapshot={} txns={} last={}; the originals \
                  are unchanged",
-                dir.apache_data.display(),
+                dir.zookeeper_data.display(),
                 summary.snapshot.unwrap_or(Zxid::ZERO),
                 summary.txns,
                 summary.last
@@ -307,11 +315,11 @@ fn load_initial_state(
             None => {}
             Some(zxid) if zxid == state.base => {}
             Some(zxid) => {
-                return Err(DiskError::History {
+                return Err(DiskError::Inconsistent {
                     detail: format!(
                         "{} was imported up to {zxid}, but now it ends at {}, and zk-agent has \
                          not written a snapshot yet",
-                        dir.apache_data.display(),
+                        dir.zookeeper_data.display(),
                         state.base
                     ),
                     remedy: format!(
@@ -337,7 +345,7 @@ fn load_initial_state(
         return Err(if has_snapshots {
             DiskError::Damaged { detail, remedy }
         } else {
-            DiskError::History { detail, remedy }
+            DiskError::Inconsistent { detail, remedy }
         });
     }
     Ok(state)
@@ -346,12 +354,12 @@ fn load_initial_state(
 /// Returns a warning if unused ZooKeeper files are present. After a migration, jobs that back up or
 /// remove ZooKeeper's directory no longer affect the live data.
 fn zookeeper_files_warning(dir: &DataDir) -> Option<String> {
-    let newest = [dir.apache_data(), dir.apache_logs()]
+    let newest = [dir.zookeeper_data(), dir.zookeeper_logs()]
         .into_iter()
-        .filter_map(|path| ApacheFiles::list(path).ok()?.newest_name())
+        .filter_map(|path| ApacheFiles::list(path).ok()?.highest_zxid())
         .max();
     let imported = dir.identity().imported_zxid.or(dir.identity().ended_import);
-    let zookeeper_dir = dir.apache_data().display();
+    let zookeeper_dir = dir.zookeeper_data().display();
     let agent_dir = dir.data().display();
     if newest > imported {
         return Some(format!(
@@ -379,12 +387,12 @@ fn replay_log(
     set: &SegmentSet,
     base: Zxid,
     cut: Option<Zxid>,
-    replay: &mut dyn Replay,
+    replay: &mut dyn ReplayTarget,
     notes: &mut Vec<String>,
-) -> Result<Outcome> {
+) -> Result<ScanOutcome> {
     let from = set.index_above(base).unwrap_or(0);
     let files = set.segments[from..].iter().map(ListedSegment::open).collect::<Result<Vec<_>>>()?;
-    let parts = Vec::from_iter(files.iter().map(SegmentFile::part));
+    let parts = Vec::from_iter(files.iter().map(SegmentFile::view));
     let mut visit = |_: &Path, _: u64, zxid: Zxid, bytes: &[u8]| replay.txn(zxid, bytes);
     let mut outcome = scan_through(&parts, Some(base), cut, &mut visit)?;
     if let Some((index, offset)) = outcome.skipped {
@@ -392,7 +400,7 @@ fn replay_log(
         notes.push(format!("{path} is damaged at offset {offset}; {ONLY_HISTORY_LOST}"));
     }
     // If there are no records, writing starts in the first scanned segment.
-    let fresh = End { index: 0, offset: RECORDS_START, dirty: false, dropped: 0 };
+    let fresh = LogEnd { index: 0, offset: RECORDS_START, dirty: false, dropped: 0 };
     outcome.end.get_or_insert(fresh).index += from;
     Ok(outcome)
 }
@@ -402,7 +410,7 @@ fn replay_log(
 fn prepare_log(
     dir: &DataDir,
     mut segments: Vec<ListedSegment>,
-    outcome: &Outcome,
+    outcome: &ScanOutcome,
     base: Zxid,
     cut: Option<Zxid>,
     notes: &mut Vec<String>,
@@ -460,7 +468,7 @@ fn prepare_log(
     let spares = list_spares(dir.logs())?;
     Ok(LogPosition {
         folders: Some(dir.folders().clone()),
-        site: segment_dir,
+        segment_dir,
         base,
         last,
         current,
@@ -473,7 +481,7 @@ fn prepare_log(
 /// lets recovery distinguish an interrupted truncation from damage.
 fn wipe_after(segment: &ListedSegment, offset: u64) -> Result<()> {
     let ListedSegment { path, size, .. } = segment;
-    let record_end = segment.open()?.part().head_at(offset)?.map_or(offset, |record| record.end);
+    let record_end = segment.open()?.view().head_at(offset)?.map_or(offset, |record| record.end);
     let file = open_for_writing(path)?;
     wipe(&file, record_end, *size).context("wipe the end of", path)?;
     wipe(&file, offset, record_end).context("wipe the end of", path)
@@ -496,18 +504,18 @@ pub(crate) fn wipe(file: &File, from: u64, size: u64) -> std::io::Result<()> {
 fn proven_epochs(
     dir: &DataDir,
     last: Zxid,
-    saved: Epochs,
+    saved: StoredEpochs,
     notes: &mut Vec<String>,
-) -> Result<Epochs> {
+) -> Result<StoredEpochs> {
     // A new member that was stopped while catching up must not vote as if it had all the data.
     let was_catching_up = saved.current == 0 && saved.accepted >= last.epoch();
     let current = if was_catching_up { 0 } else { saved.current.max(last.epoch()) };
-    let epochs = Epochs { accepted: saved.accepted.max(current), current };
-    check_epoch(epochs.accepted).map_err(|detail| DiskError::History {
+    let epochs = StoredEpochs { accepted: saved.accepted.max(current), current };
+    check_epoch(epochs.accepted).map_err(|detail| DiskError::Inconsistent {
         detail: format!("the newest transaction is {last}: {detail}"),
         remedy: format!("restore {} from a copy", dir.data().display()),
     })?;
-    if saved != Epochs::default() && saved != epochs {
+    if saved != StoredEpochs::default() && saved != epochs {
         notes.push(format!(
             "epochs raised from accepted={} current={} to accepted={} current={} to match the log",
             saved.accepted, saved.current, epochs.accepted, epochs.current

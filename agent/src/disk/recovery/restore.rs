@@ -7,10 +7,10 @@
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use zk_core::{Config, Recovered};
+use zk_core::{Config, LoadedState};
 use zk_wire::Zxid;
 
-use super::loader_adapter::Loading;
+use super::loader_adapter::LoaderAdapter;
 use super::rewrite::received_path;
 use crate::disk::apache::snapshot::read_stream;
 use crate::disk::snapshots::snapshot::SnapshotFile;
@@ -22,9 +22,9 @@ const PIECE_BYTES: usize = 64 << 10;
 ///
 /// # Errors
 /// Returns a one-line message if the snapshot is invalid.
-pub fn load(snapshot: impl Read, config: &Config) -> Result<Recovered, String> {
+pub fn load(snapshot: impl Read, config: &Config) -> Result<LoadedState, String> {
     let seed = crate::sys::file::random_u64().map_err(|error| error.to_string())?;
-    let mut loading = Loading::new(&Config { seed, ..config.clone() }, None);
+    let mut loading = LoaderAdapter::new(&Config { seed, ..config.clone() }, None);
     let summary = read_stream(snapshot, &mut loading)?;
     if let Some(path) = loading.loader.without_acl().first() {
         return Err(format!("the ACL of {path:?} is missing"));
@@ -42,18 +42,18 @@ pub fn load(snapshot: impl Read, config: &Config) -> Result<Recovered, String> {
     if last < Zxid::ZERO || last.0 > i64::MAX / 2 {
         return Err(format!("its zxid {last} is out of range"));
     }
-    state.tree.applied(last);
+    state.tree.mark_applied(last);
     Ok(state)
 }
 
 /// Durably writes `state` to the `received` file in `dir`. The partial file is removed on failure.
-pub fn write_received(state: &mut Recovered, dir: &Path, cluster: u128) -> io::Result<()> {
+pub fn write_received(state: &mut LoadedState, dir: &Path, cluster: u128) -> io::Result<()> {
     write_snapshot(state, received_path(dir), cluster)
 }
 
 /// Durably writes `state` as a snapshot at `path`.
 pub(crate) fn write_snapshot(
-    state: &mut Recovered,
+    state: &mut LoadedState,
     path: PathBuf,
     cluster: u128,
 ) -> io::Result<()> {
@@ -63,7 +63,7 @@ pub(crate) fn write_snapshot(
     let mut is_last = false;
     let mut put = |bytes: &[u8]| {
         if written.is_ok() {
-            written = file.piece(bytes);
+            written = file.write_piece(bytes);
         }
     };
 

@@ -10,17 +10,19 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
 
-use crate::disk::directory::extent::Extent;
+use crate::disk::directory::extent::LogExtent;
 use crate::disk::directory::folders::{
-    EPOCHS, IDENTITY, LOG_PREFIX, RECEIVED, REWRITE, SNAPSHOT_PREFIX, dated,
+    EPOCHS, IDENTITY, LOG_PREFIX, RECEIVED, REWRITE, SNAPSHOT_PREFIX, timestamped_name,
 };
-use crate::disk::directory::identity::{Fields, read, replace, seal};
+use crate::disk::directory::identity::{
+    MetadataFields, append_checksum, read_metadata_file, replace_file,
+};
 use crate::disk::directory::layout::{
     DataDir, list_segments, list_snapshots, list_spares, snapshot_path, spare_path,
 };
 use crate::disk::directory::past::{keep_as_past, list_past, remove_past};
 use crate::disk::directory::provenance::{MEMBERS, PROVENANCE};
-use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::files::{copy, exists, make_dir, move_all, remove};
 use crate::disk::log::allocator::SegmentDir;
 use crate::disk::log::segment_set::SegmentSet;
@@ -35,7 +37,7 @@ const REMEDY: &str = "restore the file from a copy, or remove it to start with t
 
 /// A pending change to the stored data, as recorded in the `rewrite` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rewrite {
+pub enum RewriteIntent {
     /// Removes all transactions after this zxid.
     Cut(Zxid),
     /// Replaces all data with the snapshot at [`received_path`], which has this zxid.
@@ -54,25 +56,25 @@ pub fn received_path(dir: &Path) -> PathBuf {
     dir.join(RECEIVED)
 }
 
-impl Rewrite {
+impl RewriteIntent {
     /// Reads the saved intent, or returns `None` if no change is pending.
     ///
     /// # Errors
     /// Fails if the file cannot be read or is damaged.
-    pub fn load(dir: &DataDir) -> Result<Option<Rewrite>> {
-        Rewrite::load_in(dir.data())
+    pub fn load(dir: &DataDir) -> Result<Option<RewriteIntent>> {
+        RewriteIntent::load_in(dir.data())
     }
 
     /// Like [`Self::load`], but does not require a locked directory.
-    pub(super) fn load_in(data: &Path) -> Result<Option<Rewrite>> {
+    pub(super) fn load_in(data: &Path) -> Result<Option<RewriteIntent>> {
         let path = data.join(REWRITE);
-        let Some(text) = read(&path)? else { return Ok(None) };
-        let fields = Fields::parse(&path, &text, TITLE, REMEDY)?;
+        let Some(text) = read_metadata_file(&path)? else { return Ok(None) };
+        let fields = MetadataFields::parse(&path, &text, TITLE, REMEDY)?;
         let zxid = Zxid(fields.number("zxid", 16)?);
         match fields.get("kind") {
-            Some("cut") => Ok(Some(Rewrite::Cut(zxid))),
-            Some("replace") => Ok(Some(Rewrite::Replace(zxid))),
-            Some("repair") => Ok(Some(Rewrite::Repair(zxid, fields.number("time_ms", 10)?))),
+            Some("cut") => Ok(Some(RewriteIntent::Cut(zxid))),
+            Some("replace") => Ok(Some(RewriteIntent::Replace(zxid))),
+            Some("repair") => Ok(Some(RewriteIntent::Repair(zxid, fields.number("time_ms", 10)?))),
             other => Err(fields.damaged(&format!("kind={other:?} is not known"))),
         }
     }
@@ -87,24 +89,24 @@ impl Rewrite {
             return Ok(false);
         }
         let base = dir.identity().imported_zxid.unwrap_or(Zxid::ZERO);
-        Ok(SegmentSet::list(dir.logs())?.began().is_some_and(|began| began <= base))
+        Ok(SegmentSet::list(dir.logs())?.base_zxid().is_some_and(|began| began <= base))
     }
 
     /// Saves the intent durably.
     pub fn save(self, dir: &DataDir) -> Result<()> {
         let fields = match self {
-            Rewrite::Cut(zxid) => format!("kind=cut\nzxid={zxid}"),
-            Rewrite::Replace(zxid) => format!("kind=replace\nzxid={zxid}"),
-            Rewrite::Repair(zxid, ms) => format!("kind=repair\nzxid={zxid}\ntime_ms={ms}"),
+            RewriteIntent::Cut(zxid) => format!("kind=cut\nzxid={zxid}"),
+            RewriteIntent::Replace(zxid) => format!("kind=replace\nzxid={zxid}"),
+            RewriteIntent::Repair(zxid, ms) => format!("kind=repair\nzxid={zxid}\ntime_ms={ms}"),
         };
-        replace(&path(dir), &seal(format!("{TITLE}\n{fields}\n")))
+        replace_file(&path(dir), &append_checksum(format!("{TITLE}\n{fields}\n")))
     }
 
     /// Returns the last zxid to keep, if this is a truncation.
     pub fn cut(self) -> Option<Zxid> {
         match self {
-            Rewrite::Cut(zxid) => Some(zxid),
-            Rewrite::Replace(_) | Rewrite::Repair(..) => None,
+            RewriteIntent::Cut(zxid) => Some(zxid),
+            RewriteIntent::Replace(_) | RewriteIntent::Repair(..) => None,
         }
     }
 
@@ -121,13 +123,15 @@ impl Rewrite {
 
     /// Like [`Self::perform`], but keeps the history up to the transaction `committed`.
     fn perform_keeping(self, dir: &mut DataDir, committed: Option<Zxid>) -> Result<()> {
-        let (Rewrite::Replace(zxid) | Rewrite::Repair(zxid, _)) = self else { return Ok(()) };
+        let (RewriteIntent::Replace(zxid) | RewriteIntent::Repair(zxid, _)) = self else {
+            return Ok(());
+        };
         let received = received_path(dir.data());
         let destination = snapshot_path(dir.data(), zxid);
         // An interrupted attempt may already have renamed the file.
         let replacement = if exists(&received)? { &received } else { &destination };
         if !looks_complete(replacement) {
-            return Err(DiskError::History {
+            return Err(DiskError::Inconsistent {
                 detail: format!(
                     "the snapshot {}, which should replace this server's data, is missing or not \
                      complete",
@@ -140,15 +144,15 @@ impl Rewrite {
             });
         }
 
-        Extent::renew(dir.folders(), zxid, false)?;
+        LogExtent::start_generation(dir.folders(), zxid, false)?;
         if *replacement == received {
             if let Some(committed) = committed {
                 self.keep_history(dir, committed.min(zxid))?;
             }
             // Do this before the rename, because an old snapshot may have the same name as the new
             // one.
-            if let Rewrite::Repair(_, time_ms) = self {
-                keep_damaged(dir, &dated(DAMAGED_PREFIX, time_ms))?;
+            if let RewriteIntent::Repair(_, time_ms) = self {
+                keep_damaged(dir, &timestamped_name(DAMAGED_PREFIX, time_ms))?;
             }
             fs::rename(&received, &destination).context("rename", &received)?;
             sync_dir(dir.data()).context("sync", dir.data())?;
@@ -168,7 +172,7 @@ impl Rewrite {
     fn keep_history(self, dir: &DataDir, mut through: Zxid) -> Result<()> {
         let set = SegmentSet::list(dir.logs())?;
         let snapshots = list_snapshots(dir.data())?;
-        if let Rewrite::Repair(..) = self {
+        if let RewriteIntent::Repair(..) = self {
             let Some((needed, _)) = snapshots.iter().nth_back(KEEP_MIN - 1) else { return Ok(()) };
             let before_needed = set.above(*needed).first().and_then(|segment| segment.after());
             through = through.min(before_needed.unwrap_or(Zxid::ZERO));
@@ -199,7 +203,7 @@ impl Rewrite {
     }
 
     /// Removes a received snapshot that was never installed.
-    pub fn forget_received(dir: &DataDir) -> Result<()> {
+    pub fn remove_received(dir: &DataDir) -> Result<()> {
         remove(&received_path(dir.data()))
     }
 }
@@ -236,12 +240,8 @@ fn remove_snapshots(dir: &DataDir, should_remove: impl Fn(Zxid) -> bool) -> Resu
 ///
 /// # Errors
 /// After an I/O error, the next startup resumes the operation.
-pub fn replace_history(
-    dir: &mut DataDir,
-    zxid: Zxid,
-    committed: Option<Zxid>,
-) -> Result<LogPosition> {
-    install(dir, Rewrite::Replace(zxid), zxid, committed)
+pub fn replace_data(dir: &mut DataDir, zxid: Zxid, committed: Option<Zxid>) -> Result<LogPosition> {
+    install(dir, RewriteIntent::Replace(zxid), zxid, committed)
 }
 
 /// Like [`replace_data`], but sets the old files aside and also returns their directory. Segments
@@ -254,17 +254,17 @@ pub fn replace_and_set_aside(
     zxid: Zxid,
     committed: Option<Zxid>,
 ) -> Result<(LogPosition, PathBuf)> {
-    let time_ms = match Rewrite::load(dir)? {
-        Some(Rewrite::Repair(begun, time_ms)) if begun == zxid => time_ms,
-        _ => dir.folders().free_time(DAMAGED_PREFIX, crate::sys::clock::now().wall_ms),
+    let time_ms = match RewriteIntent::load(dir)? {
+        Some(RewriteIntent::Repair(begun, time_ms)) if begun == zxid => time_ms,
+        _ => dir.folders().unused_timestamp(DAMAGED_PREFIX, crate::sys::clock::now().wall_ms),
     };
-    let position = install(dir, Rewrite::Repair(zxid, time_ms), zxid, committed)?;
-    Ok((position, dir.data().join(dated(DAMAGED_PREFIX, time_ms))))
+    let position = install(dir, RewriteIntent::Repair(zxid, time_ms), zxid, committed)?;
+    Ok((position, dir.data().join(timestamped_name(DAMAGED_PREFIX, time_ms))))
 }
 
 fn install(
     dir: &mut DataDir,
-    rewrite: Rewrite,
+    rewrite: RewriteIntent,
     zxid: Zxid,
     committed: Option<Zxid>,
 ) -> Result<LogPosition> {
@@ -278,7 +278,7 @@ fn install(
     let spares = list_spares(dir.logs())?;
     Ok(LogPosition {
         folders: Some(dir.folders().clone()),
-        site: SegmentDir { dir: dir.logs().to_owned(), cluster, force_sync: true },
+        segment_dir: SegmentDir { dir: dir.logs().to_owned(), cluster, force_sync: true },
         base: zxid,
         last: zxid,
         current: None,
@@ -294,10 +294,10 @@ mod tests {
     use super::*;
     use crate::disk::log::cursor::SegmentFile;
     use crate::disk::log::scan::scan_log;
-    use crate::disk::log::writer::IDLE;
+    use crate::disk::log::writer::IDLE_MARK_DELAY;
     use crate::disk::snapshots::snapshot::SnapshotFile;
-    use crate::disk::testing::{Collect, Log, assert_txns, recover_all};
-    use crate::testing::PATIENCE;
+    use crate::disk::testing::{CollectedState, TestLog, assert_txns, recover_all};
+    use crate::testing::TEST_TIMEOUT;
 
     fn snapshot_zxids(dir: &DataDir) -> Vec<i64> {
         list_snapshots(dir.data()).unwrap().into_iter().map(|(zxid, _)| zxid.0).collect()
@@ -312,10 +312,10 @@ mod tests {
         for damaged in 0..12 {
             let test = tempfile::tempdir().unwrap();
             let (dir, recovery, _) = recover_all(test.path()).unwrap();
-            let mut log = Log::start(recovery);
+            let mut log = TestLog::start(recovery);
             log.write(1..=20, 5_000);
             drop(log);
-            Rewrite::Cut(Zxid(8)).save(&dir).unwrap();
+            RewriteIntent::Cut(Zxid(8)).save(&dir).unwrap();
             let (_, path) = list_segments(dir.logs()).unwrap().remove(0);
             if damaged > 0 {
                 let file = fs::File::options().write(true).open(&path).unwrap();
@@ -326,8 +326,8 @@ mod tests {
             let (dir, recovery, state) = recover_all(test.path()).unwrap();
             assert_eq!(recovery.last, Zxid(8), "damaged at {damaged}");
             assert_txns(&state, 1..=8, 5_000);
-            assert_eq!(Rewrite::load(&dir).unwrap(), None);
-            let mut log = Log::start(recovery);
+            assert_eq!(RewriteIntent::load(&dir).unwrap(), None);
+            let mut log = TestLog::start(recovery);
             log.write(9..=30, 100);
             drop(log);
             drop(dir);
@@ -353,7 +353,7 @@ mod tests {
     fn offset_of(segment: &Path, wanted: Zxid) -> u64 {
         let segment = SegmentFile::open(segment).unwrap().unwrap();
         let mut found = None;
-        scan_log(&[segment.part()], None, &mut |_, offset, zxid, _| {
+        scan_log(&[segment.view()], None, &mut |_, offset, zxid, _| {
             found = found.or((zxid == wanted).then_some(offset));
             Ok(())
         })
@@ -369,14 +369,14 @@ mod tests {
         for damaged in 1..8 {
             let test = tempfile::tempdir().unwrap();
             let (dir, recovery, _) = recover_all(test.path()).unwrap();
-            let mut log = Log::start(recovery);
+            let mut log = TestLog::start(recovery);
             log.write(1..=20, 5_000);
             drop(log);
             let cluster = dir.identity().cluster;
             SnapshotFile::create(dir.data(), Zxid(15), cluster).unwrap().finish().unwrap();
             let (_, path) = list_segments(dir.logs()).unwrap().remove(0);
             overwrite(&path, 4096 + damaged * 5_040 + 100, &[0xff; 3]);
-            Rewrite::Cut(Zxid(8)).save(&dir).unwrap();
+            RewriteIntent::Cut(Zxid(8)).save(&dir).unwrap();
             let before = files(dir.logs());
             drop(dir);
             for _ in 0..2 {
@@ -398,16 +398,16 @@ mod tests {
         for step in 0..5 {
             let test = tempfile::tempdir().unwrap();
             let (dir, recovery, _) = recover_all(test.path()).unwrap();
-            let mut log = Log::start(recovery);
+            let mut log = TestLog::start(recovery);
             log.write(1..=8, 5_000);
             // An idle log gets a mark record, which shifts the first record to be removed.
-            std::thread::sleep(IDLE * 2 * (step as u32 % 2));
+            std::thread::sleep(IDLE_MARK_DELAY * 2 * (step as u32 % 2));
             for first in (0..400).step_by(100) {
                 log.write(epoch + first..=epoch + first + 99, 5_000);
             }
             drop(log);
             let cut = Zxid::new(1, 3);
-            Rewrite::Cut(cut).save(&dir).unwrap();
+            RewriteIntent::Cut(cut).save(&dir).unwrap();
             let mut segments = list_segments(dir.logs()).unwrap();
             assert!(segments.len() > 2, "{}", segments.len());
             let (_, first) = segments.remove(0);
@@ -432,11 +432,11 @@ mod tests {
             if step == 0 {
                 let tail =
                     SegmentFile::open(&dir.logs().join("tail-0000000200000001")).unwrap().unwrap();
-                let saved = scan_log(&[tail.part()], None, &mut |_, _, _, _| Ok(()));
+                let saved = scan_log(&[tail.view()], None, &mut |_, _, _, _| Ok(()));
                 assert_eq!(saved.unwrap().txns, 400);
             }
             assert_txns(&state, 1..=8, 5_000);
-            assert_eq!(Rewrite::load(&dir).unwrap(), None);
+            assert_eq!(RewriteIntent::load(&dir).unwrap(), None);
             let (_, path) = list_segments(dir.logs()).unwrap().remove(0);
             assert!(fs::read(path).unwrap()[record as usize..].iter().all(|byte| *byte == 0));
         }
@@ -448,7 +448,7 @@ mod tests {
         for cut_off in [false, true] {
             let test = tempfile::tempdir().unwrap();
             let (dir, recovery, _) = recover_all(test.path()).unwrap();
-            let mut log = Log::start(recovery);
+            let mut log = TestLog::start(recovery);
             log.write(1..=20, 100);
             drop(log);
             let received = received_path(dir.data());
@@ -459,7 +459,7 @@ mod tests {
                 let bytes = fs::read(&received).unwrap();
                 fs::write(&received, &bytes[..bytes.len() - 8]).unwrap();
             }
-            Rewrite::Replace(Zxid(30)).save(&dir).unwrap();
+            RewriteIntent::Replace(Zxid(30)).save(&dir).unwrap();
             let note = path(&dir);
             drop(dir);
             let error = recover_all(test.path()).unwrap_err().to_string();
@@ -479,14 +479,14 @@ mod tests {
             let (mut dir, recovery, _) = recover_all(test.path()).unwrap();
             let cluster = dir.identity().cluster;
             SnapshotFile::create(dir.data(), Zxid(15), cluster).unwrap().finish().unwrap();
-            let mut log = Log::start(recovery);
+            let mut log = TestLog::start(recovery);
             log.write(1..=20, 100);
             drop(log);
             let zxid = Zxid::new(2, 0);
             let received = received_path(dir.data());
             let file = SnapshotFile::create_as(received, zxid, cluster).unwrap();
             file.finish().unwrap();
-            let rewrite = Rewrite::Replace(zxid);
+            let rewrite = RewriteIntent::Replace(zxid);
             match step {
                 0 => {}
                 1 => rewrite.save(&dir).unwrap(),
@@ -499,8 +499,8 @@ mod tests {
                     rewrite.perform(&mut dir).unwrap();
                 }
                 _ => {
-                    let position = replace_history(&mut dir, zxid, Some(Zxid(18))).unwrap();
-                    let mut log = Log::start_at(position);
+                    let position = replace_data(&mut dir, zxid, Some(Zxid(18))).unwrap();
+                    let mut log = TestLog::start_at(position);
                     log.write(zxid.0 + 1..=zxid.0 + 4, 100);
                 }
             }
@@ -529,34 +529,34 @@ mod tests {
         for step in 0..4 {
             let test = tempfile::tempdir().unwrap();
             let (mut dir, recovery, _) = recover_all(test.path()).unwrap();
-            let mut log = Log::start(recovery);
+            let mut log = TestLog::start(recovery);
             log.write(1..=20, 100);
             // Wait for the next segment, which might not be created if the log closes first.
             let begun = Instant::now();
             while list_segments(dir.logs()).unwrap().len() < 2 {
-                assert!(begun.elapsed() < PATIENCE, "no next segment");
+                assert!(begun.elapsed() < TEST_TIMEOUT, "no next segment");
                 std::thread::sleep(Duration::from_millis(1));
             }
             drop(log);
             let zxid = Zxid(20);
-            let name = dated(DAMAGED_PREFIX, 0);
+            let name = timestamped_name(DAMAGED_PREFIX, 0);
             fs::write(snapshot_path(dir.data(), zxid), "damaged").unwrap();
             overwrite(&list_segments(dir.logs()).unwrap()[0].1, 4400, &[0xff; 3]);
             let before = files(dir.data());
-            let error = crate::disk::recover(&mut dir, &mut Collect::default()).unwrap_err();
+            let error = crate::disk::recover(&mut dir, &mut CollectedState::default()).unwrap_err();
             assert!(error.is_damage() && !error.cause().contains("--cut"), "{error}");
             assert!(files(dir.data()) == before);
             let received = received_path(dir.data());
             let cluster = dir.identity().cluster;
             SnapshotFile::create_as(received, zxid, cluster).unwrap().finish().unwrap();
-            Rewrite::Repair(zxid, 0).save(&dir).unwrap();
+            RewriteIntent::Repair(zxid, 0).save(&dir).unwrap();
             match step {
                 0 => {}
                 1 => {
-                    Extent::renew(dir.folders(), zxid, false).unwrap();
+                    LogExtent::start_generation(dir.folders(), zxid, false).unwrap();
                     keep_damaged(&dir, &name).unwrap();
                 }
-                2 => Rewrite::Repair(zxid, 0).perform(&mut dir).unwrap(),
+                2 => RewriteIntent::Repair(zxid, 0).perform(&mut dir).unwrap(),
                 _ => {
                     assert!(replace_and_set_aside(&mut dir, zxid, None).unwrap().1.ends_with(&name))
                 }

@@ -9,17 +9,17 @@ use zk_wire::Zxid;
 
 use super::lost_files::{identity, implied_identity};
 use super::recover::load_base;
-use crate::disk::directory::folders::Folders;
+use crate::disk::directory::folders::DataPaths;
 use crate::disk::error::{DiskError, Result};
 use crate::disk::log::segment_set::{LogItem, SegmentSet};
-use crate::disk::replay::Replay;
+use crate::disk::replay::ReplayTarget;
 
 /// Loads the newest intact snapshot, and replays the log up to the first missing transaction.
 /// Returns the zxid of the resulting state.
 ///
 /// # Errors
 /// Fails if there is no base state from which to replay the log, or if a file cannot be read.
-pub fn salvage(folders: &Folders, replay: &mut dyn Replay) -> Result<Zxid> {
+pub fn salvage(folders: &DataPaths, replay: &mut dyn ReplayTarget) -> Result<Zxid> {
     let identity = identity(folders).or_else(|error| implied_identity(folders)?.ok_or(error))?;
     let set = SegmentSet::list(&folders.logs)?;
     set.check_owner(identity.cluster)?;

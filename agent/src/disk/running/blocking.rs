@@ -5,22 +5,22 @@ use std::time::Instant;
 
 use zk_core::provenance::Provenance;
 use zk_core::zab::epoch::first_zxid;
-use zk_core::{Cluster, Recovered};
+use zk_core::{EnsembleId, LoadedState};
 use zk_wire::Zxid;
 
 use super::snapshotter::SnapshotWriter;
-use super::{BlockingTask, Disk, DiskReport, LogState};
+use super::{BlockingTask, DiskReport, DiskService, LogState};
 use crate::disk::directory::provenance;
-use crate::disk::error::{Context, DiskError};
-use crate::disk::log::allocator::RETRY;
+use crate::disk::error::{DiskError, IoContext};
+use crate::disk::log::allocator::DISK_FULL_RETRY;
 use crate::disk::log::tail;
 use crate::disk::recovery::load::{load, without_data};
-use crate::disk::recovery::rewrite::{Rewrite, replace_and_set_aside, replace_history};
+use crate::disk::recovery::rewrite::{RewriteIntent, replace_and_set_aside, replace_data};
 
-impl Disk {
+impl DiskService {
     /// Saves the ensemble ID. Blocking is acceptable because this happens only when the ID is first
     /// established.
-    pub fn save_cluster(&mut self, cluster: Cluster) {
+    pub fn save_cluster(&mut self, cluster: EnsembleId) {
         // The new ID supersedes any ID that is still waiting for disk space.
         self.retries.retain(|(task, _)| !matches!(task, BlockingTask::Cluster(_)));
         self.perform(BlockingTask::Cluster(cluster), false);
@@ -102,7 +102,7 @@ impl Disk {
                         task.name()
                     );
                 }
-                self.retries.push_back((task, Instant::now() + RETRY));
+                self.retries.push_back((task, Instant::now() + DISK_FULL_RETRY));
                 None
             }
             Err(error) => {
@@ -142,7 +142,7 @@ impl Disk {
             if let Some(committed) = committed {
                 tail::save(&self.dir, committed);
             }
-            replace_history(&mut self.dir, zxid, committed)?
+            replace_data(&mut self.dir, zxid, committed)?
         };
         self.open_log(position)
     }
@@ -156,15 +156,15 @@ impl Disk {
         Ok(())
     }
 
-    fn reload_state(&mut self, cut: Option<Zxid>) -> Result<Recovered, DiskError> {
+    fn reload_state(&mut self, cut: Option<Zxid>) -> Result<LoadedState, DiskError> {
         self.end_snapshots()?;
         if matches!(self.log, LogState::Damaged) {
             return without_data(&self.dir, &self.config);
         }
         if let Some(cut) = cut
-            && Rewrite::can_cut(&self.dir, cut)?
+            && RewriteIntent::can_cut(&self.dir, cut)?
         {
-            Rewrite::Cut(cut).save(&self.dir)?;
+            RewriteIntent::Cut(cut).save(&self.dir)?;
         }
         let (recovered, position, _) = load(&mut self.dir, &self.config)?;
         self.open_log(position)?;

@@ -7,31 +7,31 @@
 use std::path::PathBuf;
 use std::time::Instant;
 
-use zk_core::Epochs;
+use zk_core::StoredEpochs;
 
 use crate::disk::directory::identity::{load_epochs, save_epochs};
 use crate::disk::error::{DiskError, Result};
-use crate::disk::log::allocator::RETRY;
-use crate::worker::{Pool, Wake};
+use crate::disk::log::allocator::DISK_FULL_RETRY;
+use crate::worker::{ThreadPool, WakeFn};
 
 /// The event loop's handle to the thread that saves the epochs.
 pub struct EpochWriter {
     path: PathBuf,
-    pool: Pool<(Epochs, Result<()>)>,
+    pool: ThreadPool<(StoredEpochs, Result<()>)>,
     /// The result of a write that ran on the event loop because no thread could be started.
-    inline: Option<(Epochs, Result<()>)>,
-    wake: Wake,
+    inline: Option<(StoredEpochs, Result<()>)>,
+    wake: WakeFn,
     /// The epochs that are waiting for disk space, and the time of the next attempt.
-    waiting: Option<(Epochs, Instant)>,
+    waiting: Option<(StoredEpochs, Instant)>,
     has_logged_full_disk: bool,
     /// The file's current contents, or `None` during a write.
-    saved: Option<Epochs>,
+    saved: Option<StoredEpochs>,
 }
 
 impl EpochWriter {
     /// Creates a writer for the file at `path`. `wake` is called when a report is available.
-    pub fn new(path: PathBuf, wake: Wake) -> Result<EpochWriter> {
-        let pool = Pool::new("zk-epochs", 1, &wake);
+    pub fn new(path: PathBuf, wake: WakeFn) -> Result<EpochWriter> {
+        let pool = ThreadPool::new("zk-epochs", 1, &wake);
         let saved = load_epochs(&path)?;
         Ok(EpochWriter {
             saved,
@@ -45,7 +45,7 @@ impl EpochWriter {
     }
 
     /// Starts saving the epochs. Only one save may be in progress at a time.
-    pub fn save(&mut self, epochs: Epochs) {
+    pub fn save(&mut self, epochs: StoredEpochs) {
         self.saved = None;
         let path = self.path.clone();
         let save = move || (epochs, save_epochs(&path, epochs));
@@ -57,7 +57,7 @@ impl EpochWriter {
 
     /// Returns the result of the save once it has finished. Call this at least once per second,
     /// because it also drives the retries on a full disk.
-    pub fn next_report(&mut self) -> Option<Result<Epochs>> {
+    pub fn next_report(&mut self) -> Option<Result<StoredEpochs>> {
         if let Some((epochs, _)) = self.waiting.take_if(|(_, retry_at)| *retry_at <= Instant::now())
         {
             self.save(epochs);
@@ -86,7 +86,7 @@ impl EpochWriter {
         }
     }
 
-    fn wait_for_space(&mut self, epochs: Epochs, error: &DiskError) {
+    fn wait_for_space(&mut self, epochs: StoredEpochs, error: &DiskError) {
         if !std::mem::replace(&mut self.has_logged_full_disk, true) {
             log::error!(
                 "disk: waits_for_room for=epochs accepted={} current={} error=\"{error}\" (this \
@@ -95,7 +95,7 @@ impl EpochWriter {
                 epochs.current
             );
         }
-        self.waiting = Some((epochs, Instant::now() + RETRY));
+        self.waiting = Some((epochs, Instant::now() + DISK_FULL_RETRY));
     }
 }
 
@@ -106,10 +106,10 @@ mod tests {
 
     use super::*;
     use crate::disk::directory::identity::load_epochs;
-    use crate::testing::PATIENCE;
+    use crate::testing::TEST_TIMEOUT;
 
-    fn wait(writer: &mut EpochWriter) -> Result<Epochs> {
-        let deadline = Instant::now() + PATIENCE;
+    fn wait(writer: &mut EpochWriter) -> Result<StoredEpochs> {
+        let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
             if let Some(report) = writer.next_report() {
                 return report;
@@ -127,9 +127,9 @@ mod tests {
         let temporary = test.path().join("tmp-epochs");
         std::os::unix::fs::symlink("/dev/full", &temporary).unwrap();
         let mut writer = EpochWriter::new(test.path().join("epochs"), Arc::new(|| ())).unwrap();
-        let epochs = Epochs { accepted: 7, current: 6 };
+        let epochs = StoredEpochs { accepted: 7, current: 6 };
         writer.save(epochs);
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TEST_TIMEOUT;
         while writer.waiting.is_none() {
             assert!(
                 writer.next_report().is_none(),
@@ -148,7 +148,7 @@ mod tests {
         let test = tempfile::tempdir().unwrap();
         let mut writer =
             EpochWriter::new(test.path().join("missing/epochs"), Arc::new(|| ())).unwrap();
-        writer.save(Epochs { accepted: 1, current: 1 });
+        writer.save(StoredEpochs { accepted: 1, current: 1 });
         assert!(wait(&mut writer).is_err());
     }
 }

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use zk_core::Now;
 
 use crate::disk::directory::extent::{EXTENT, GENERATION};
-use crate::disk::directory::folders::{EPOCHS, Folders, IDENTITY, LOCK};
+use crate::disk::directory::folders::{DataPaths, EPOCHS, IDENTITY, LOCK};
 use crate::disk::directory::provenance::{MEMBERS, PROVENANCE};
-use crate::disk::snapshots::purge::{Kept, Retention, Room};
+use crate::disk::snapshots::purge::{FreeSpace, PurgeOutcome, RetentionPolicy};
 use crate::log_events::{FILES_REMOVED, HISTORY_SHORTENED};
 use crate::sys::clock;
 
@@ -43,29 +43,29 @@ impl SteadyClock {
 
 /// Purges the data directory, and remembers earlier results to avoid repeating warnings.
 #[derive(Clone, Debug)]
-pub struct Housekeeping {
-    pub retention: Retention,
+pub struct DirectoryHousekeeper {
+    pub retention: RetentionPolicy,
     clock: SteadyClock,
     metadata_files: BTreeSet<PathBuf>,
     /// The metadata files that have existed at some point since startup.
     seen: BTreeSet<PathBuf>,
-    last_purge: Kept,
+    last_purge: PurgeOutcome,
     has_failed: bool,
     lacked_files: bool,
     warn_at_ms: i64,
 }
 
-impl Housekeeping {
-    pub fn new(folders: &Folders, retention: Retention) -> Housekeeping {
+impl DirectoryHousekeeper {
+    pub fn new(folders: &DataPaths, retention: RetentionPolicy) -> DirectoryHousekeeper {
         let data_files = [IDENTITY, EPOCHS, LOCK, EXTENT, PROVENANCE, MEMBERS]
             .map(|name| folders.data.join(name));
         let log_files = [IDENTITY, LOCK, GENERATION].map(|name| folders.logs.join(name));
-        Housekeeping {
+        DirectoryHousekeeper {
             retention,
             clock: SteadyClock::new(clock::now()),
             metadata_files: data_files.into_iter().chain(log_files).collect(),
             seen: BTreeSet::new(),
-            last_purge: Kept::default(),
+            last_purge: PurgeOutcome::default(),
             has_failed: false,
             lacked_files: false,
             warn_at_ms: i64::MIN,
@@ -73,7 +73,7 @@ impl Housekeeping {
     }
 
     /// Purges old files, and logs any problems that are new since the previous purge.
-    pub fn purge(&mut self, free_space: Room) -> Kept {
+    pub fn purge(&mut self, free_space: FreeSpace) -> PurgeOutcome {
         let now = clock::now();
         let wall_ms = self.clock.wall_ms(now, self.retention.history.age_ms);
         let purged = self.retention.purge(free_space, wall_ms);

@@ -17,41 +17,41 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-use zk_core::provenance::{Provenance, StoredList};
-use zk_core::{Cluster, Config, Epochs, PeerId, Recovered};
+use zk_core::provenance::{Provenance, StoredMembership};
+use zk_core::{Config, EnsembleId, LoadedState, PeerId, StoredEpochs};
 use zk_wire::Zxid;
 
 use super::directory::layout::DataDir;
-use super::directory::provenance::{Encoded, encode_list, encode_provenance};
-use super::error::{Context, DiskError};
-use super::log::reader::{Answer, Ask, CatchUpReader};
+use super::directory::provenance::{EncodedFile, encode_membership, encode_provenance};
+use super::error::{DiskError, IoContext};
+use super::log::reader::{CatchUpReader, LogReadRequest, LogReadResult};
 use super::log::record::bytes_for;
-use super::log::report::Report;
+use super::log::report::LogReport;
 use super::log::writer::{LogPosition, LogStats, LogWriter};
 use super::recovery::preload::preload;
 use super::running::epoch_writer::EpochWriter;
-use super::running::housekeeping::Housekeeping;
+use super::running::housekeeping::DirectoryHousekeeper;
 use super::running::provenance_writer::ProvenanceWriter;
 use super::running::schedule::SnapshotSchedule;
-use super::running::snapshotter::{SnapshotEnd, SnapshotOptions, SnapshotWriter};
-use super::snapshots::purge::{Retention, SnapshotsKept};
+use super::running::snapshotter::{SnapshotOptions, SnapshotOutcome, SnapshotWriter};
+use super::snapshots::purge::{RetentionPolicy, SnapshotsKept};
 use crate::log_events::SLOW_SYNC;
-use crate::settings::Settings;
+use crate::settings::ServerSettings;
 use crate::sys::file::dir_bytes;
-use crate::worker::{Pool, Wake, Worker};
+use crate::worker::{ThreadPool, WakeFn, WorkerThread};
 
 /// A result that the storage layer reports to the event loop.
 #[derive(Debug)]
 pub enum DiskReport {
     /// A report from the log writer. Its `Failed` variant is also used for all other fatal disk
     /// errors.
-    Log(Report),
+    Log(LogReport),
     /// The epochs are on disk.
-    EpochsSaved(Epochs),
+    EpochsSaved(StoredEpochs),
     /// The state has been reloaded from disk.
-    Reloaded(Box<Recovered>),
+    Reloaded(Box<LoadedState>),
     /// A log read for a learner has finished.
-    LogRead(Answer),
+    LogRead(LogReadResult),
     /// The current snapshot is complete and durable.
     SnapshotTaken(Zxid),
     /// The current snapshot could not be written.
@@ -82,7 +82,7 @@ impl LogState {
 #[derive(Clone, Copy, Debug)]
 enum BlockingTask {
     /// Saves the ensemble ID, which this server holds only in memory until then.
-    Cluster(Cluster),
+    Cluster(EnsembleId),
     /// Reloads the state, after truncating the log if a zxid is given.
     Reload(Option<Zxid>),
     /// Replaces all data with the received snapshot.
@@ -100,7 +100,7 @@ impl BlockingTask {
 }
 
 /// Owns a running server's data directory and storage threads.
-pub struct Disk {
+pub struct DiskService {
     dir: DataDir,
     log: LogState,
     pub snapshots: SnapshotWriter,
@@ -119,13 +119,13 @@ pub struct Disk {
     /// Whether new transactions and epochs are kept in memory instead of being passed to their
     /// writers.
     defers_writes: bool,
-    deferred_epochs: Option<Epochs>,
+    deferred_epochs: Option<StoredEpochs>,
     /// The thread that reads the log for learners, started on the first request.
-    reader: Option<Worker<CatchUpReader>>,
+    reader: Option<WorkerThread<CatchUpReader>>,
     /// The thread that warms the page cache before a restart.
-    preloader: Pool<Result<(), DiskError>>,
+    preloader: ThreadPool<Result<(), DiskError>>,
     /// Log writer reports that the event loop has not taken yet, oldest first.
-    reports: Vec<Report>,
+    reports: Vec<LogReport>,
     /// The log's statistics at the last check.
     last_stats: LogStats,
     /// The total sync time between two checks above which a warning is logged.
@@ -138,11 +138,11 @@ pub struct Disk {
     retries: VecDeque<(BlockingTask, Instant)>,
     options: SnapshotOptions,
     force_sync: bool,
-    wake: Wake,
+    wake: WakeFn,
     config: Config,
 }
 
-impl Disk {
+impl DiskService {
     /// Starts the storage threads. `position` comes from recovery, and is `None` if the data is
     /// damaged.
     ///
@@ -151,10 +151,10 @@ impl Disk {
     pub fn start(
         dir: DataDir,
         position: Option<LogPosition>,
-        settings: &Settings,
+        settings: &ServerSettings,
         config: Config,
-        wake: &Wake,
-    ) -> Result<Disk, DiskError> {
+        wake: &WakeFn,
+    ) -> Result<DiskService, DiskError> {
         let kept = match settings.disk.snapshots_kept {
             Some(count) if settings.disk.has_retain_count => {
                 SnapshotsKept::Configured(count as usize)
@@ -162,17 +162,17 @@ impl Disk {
             Some(_) => SnapshotsKept::Default,
             None => SnapshotsKept::All,
         };
-        let retention = Retention::new(&dir, kept, settings.disk.history);
+        let retention = RetentionPolicy::new(&dir, kept, settings.disk.history);
         let txns_max =
             (!settings.disk.has_snap_count).then_some(settings.core.snapshot_txns.into());
         let options = SnapshotOptions {
             dir: dir.data().to_owned(),
             cluster: dir.identity().cluster,
-            housekeeping: Housekeeping::new(dir.folders(), retention),
+            housekeeping: DirectoryHousekeeper::new(dir.folders(), retention),
         };
         let snapshots = SnapshotWriter::start(options.clone(), wake);
 
-        let mut disk = Disk {
+        let mut disk = DiskService {
             snapshots: snapshots.context("start a thread for", dir.data())?,
             epochs: EpochWriter::new(dir.epochs_path(), Arc::clone(wake))?,
             provenance: ProvenanceWriter::new(dir.data().to_owned(), Arc::clone(wake))?,
@@ -186,7 +186,7 @@ impl Disk {
             defers_writes: false,
             deferred_epochs: None,
             reader: None,
-            preloader: Pool::new("zk-preload", 1, wake),
+            preloader: ThreadPool::new("zk-preload", 1, wake),
             reports: Vec::new(),
             last_stats: LogStats::default(),
             slow_sync_us: (settings.disk.sync_warning_ms as u64).saturating_mul(1000),
@@ -247,11 +247,11 @@ impl Disk {
     }
 
     /// Saves the membership. Later transactions and epochs wait until it is durable.
-    pub fn save_list(&mut self, list: &StoredList) {
-        self.save_first(encode_list(list), true);
+    pub fn save_membership(&mut self, list: &StoredMembership) {
+        self.save_first(encode_membership(list), true);
     }
 
-    fn save_first(&mut self, file: Encoded, is_urgent: bool) {
+    fn save_first(&mut self, file: EncodedFile, is_urgent: bool) {
         self.submit();
         self.provenance.save(file, is_urgent);
         self.submit();
@@ -260,7 +260,7 @@ impl Disk {
     /// Defers or resumes the writing of new transactions and epochs. This is used while a file that
     /// must be written before them is waiting for disk space. Earlier transactions are not
     /// affected.
-    pub fn hold(&mut self, defer: bool) {
+    pub fn defer_writes(&mut self, defer: bool) {
         self.submit();
         self.defers_writes = defer;
         self.submit();
@@ -284,14 +284,14 @@ impl Disk {
         // Check again, because a fatal error may have occurred while fetching the report.
         match &mut self.log {
             LogState::Failed(reason) => {
-                reason.take().map(|error| DiskReport::Log(Report::Failed { error }))
+                reason.take().map(|error| DiskReport::Log(LogReport::Failed { error }))
             }
             _ => report,
         }
     }
 
     /// Starts saving the epochs. Completion is reported with [`DiskReport::EpochsSaved`].
-    pub fn save_epochs(&mut self, epochs: Epochs) {
+    pub fn save_epochs(&mut self, epochs: StoredEpochs) {
         if self.are_writes_deferred() {
             self.deferred_epochs = Some(epochs);
         } else {
@@ -304,7 +304,7 @@ impl Disk {
     pub fn read_log(&mut self, peer: PeerId, after: Zxid, through: Zxid, bytes_max: usize) {
         if self.reader.is_none() {
             let task = CatchUpReader::new(self.dir.logs().to_owned());
-            match Worker::start("zk-log-read", task, &self.wake) {
+            match WorkerThread::start("zk-log-read", task, &self.wake) {
                 Ok(reader) => self.reader = Some(reader),
                 Err(error) => log::error!("disk: log_not_read error=\"{error}\""),
             }
@@ -312,10 +312,10 @@ impl Disk {
         match &self.reader {
             Some(reader) => {
                 let free_bytes = self.log.writer().map_or(0, LogWriter::free_bytes);
-                reader.order(Ask { peer, after, through, bytes_max, free_bytes });
+                reader.submit(LogReadRequest { peer, after, through, bytes_max, free_bytes });
             }
             None => {
-                self.local_reports.push_back(DiskReport::LogRead(Answer {
+                self.local_reports.push_back(DiskReport::LogRead(LogReadResult {
                     peer,
                     after,
                     piece: None,
@@ -395,21 +395,21 @@ impl Disk {
                 }
             };
         }
-        if let Some(answer) = self.reader.as_ref().and_then(Worker::next_report) {
+        if let Some(answer) = self.reader.as_ref().and_then(WorkerThread::next_report) {
             return Some(DiskReport::LogRead(answer));
         }
 
         let log_report = if self.reports.is_empty() { None } else { Some(self.reports.remove(0)) };
         let failure = match log_report {
-            Some(Report::Failed { error }) => error,
+            Some(LogReport::Failed { error }) => error,
             Some(report) => return Some(DiskReport::Log(report)),
-            None => match self.snapshots.next_end(self.log.writer())? {
-                SnapshotEnd::Failed(error) => return Some(DiskReport::SnapshotFailed(error)),
-                SnapshotEnd::Taken(zxid) => {
+            None => match self.snapshots.next_outcome(self.log.writer())? {
+                SnapshotOutcome::Failed(error) => return Some(DiskReport::SnapshotFailed(error)),
+                SnapshotOutcome::Taken(zxid) => {
                     self.log.writer()?;
                     return Some(DiskReport::SnapshotTaken(zxid));
                 }
-                SnapshotEnd::Received(zxid) => match self.close_log() {
+                SnapshotOutcome::Received(zxid) => match self.close_log() {
                     Ok(()) => return self.perform(BlockingTask::Replace(zxid), false),
                     Err(error) => error,
                 },
@@ -466,7 +466,7 @@ impl Disk {
     }
 }
 
-impl Drop for Disk {
+impl Drop for DiskService {
     fn drop(&mut self) {
         if let LogState::Open(writer) = std::mem::replace(&mut self.log, LogState::Closed)
             && let Err(error) = self.close_writer(writer)

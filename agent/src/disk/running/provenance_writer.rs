@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Instant;
 
-use crate::disk::directory::identity::replace;
-use crate::disk::directory::provenance::{Encoded, MEMBERS, PROVENANCE};
-use crate::disk::error::{Context, Result};
+use crate::disk::directory::identity::replace_file;
+use crate::disk::directory::provenance::{EncodedFile, MEMBERS, PROVENANCE};
+use crate::disk::error::{IoContext, Result};
 use crate::disk::files::exists;
-use crate::disk::log::allocator::RETRY;
-use crate::worker::{Task, Wake, Worker};
+use crate::disk::log::allocator::DISK_FULL_RETRY;
+use crate::worker::{WakeFn, WorkerTask, WorkerThread};
 
 /// The files to write, each with its latest contents.
 #[derive(Clone, Default)]
@@ -25,11 +25,11 @@ struct ProvenanceTask(PathBuf);
 
 impl ProvenanceTask {
     fn write(&self, files: &PendingFiles) -> Result<()> {
-        files.contents.iter().try_for_each(|(name, bytes)| replace(&self.0.join(name), bytes))
+        files.contents.iter().try_for_each(|(name, bytes)| replace_file(&self.0.join(name), bytes))
     }
 }
 
-impl Task for ProvenanceTask {
+impl WorkerTask for ProvenanceTask {
     type Order = PendingFiles;
     type Report = Result<()>;
 
@@ -42,8 +42,8 @@ impl Task for ProvenanceTask {
 pub struct ProvenanceWriter {
     task: ProvenanceTask,
     /// The worker thread, started on the first write.
-    thread: Option<Worker<ProvenanceTask>>,
-    wake: Wake,
+    thread: Option<WorkerThread<ProvenanceTask>>,
+    wake: WakeFn,
     running: Option<PendingFiles>,
     waiting: Option<PendingFiles>,
     /// The newest contents of both files, in case they are removed.
@@ -54,7 +54,7 @@ pub struct ProvenanceWriter {
 
 impl ProvenanceWriter {
     /// Creates a writer for the files in `dir`. `wake` is called when a write has finished.
-    pub fn new(dir: PathBuf, wake: Wake) -> Result<ProvenanceWriter> {
+    pub fn new(dir: PathBuf, wake: WakeFn) -> Result<ProvenanceWriter> {
         let mut newest = BTreeMap::new();
         for name in [PROVENANCE, MEMBERS] {
             let path = dir.join(name);
@@ -79,7 +79,7 @@ impl ProvenanceWriter {
     }
 
     /// Queues a file for the next [`Self::advance`].
-    pub fn save(&mut self, (name, bytes): Encoded, is_urgent: bool) {
+    pub fn save(&mut self, (name, bytes): EncodedFile, is_urgent: bool) {
         let files = self.waiting.get_or_insert_default();
         self.newest.insert(name, bytes.clone());
         files.contents.insert(name, bytes);
@@ -103,7 +103,7 @@ impl ProvenanceWriter {
     /// # Errors
     /// Returns any I/O error other than a full disk.
     pub fn advance(&mut self) -> Result<()> {
-        if let Some(result) = self.thread.as_ref().and_then(Worker::next_report)
+        if let Some(result) = self.thread.as_ref().and_then(WorkerThread::next_report)
             && let Err(error) = self.on_written(result)
             && !error.is_full()
         {
@@ -115,10 +115,10 @@ impl ProvenanceWriter {
         if is_due && let Some(files) = self.waiting.take() {
             let thread = match self.thread.take() {
                 Some(thread) => thread,
-                None => Worker::start("zk-provenance", self.task.clone(), &self.wake)
+                None => WorkerThread::start("zk-provenance", self.task.clone(), &self.wake)
                     .context("start a thread for", &self.task.0)?,
             };
-            thread.order(files.clone());
+            thread.submit(files.clone());
             self.thread = Some(thread);
             self.running = Some(files);
         }
@@ -151,7 +151,7 @@ impl ProvenanceWriter {
                 files.contents.extend(newer.contents);
                 files.is_urgent |= newer.is_urgent;
                 self.waiting = Some(files);
-                self.retry_at = Some(Instant::now() + RETRY);
+                self.retry_at = Some(Instant::now() + DISK_FULL_RETRY);
             }
         }
         result

@@ -4,9 +4,9 @@
 //! A snapshot is due if the log has used up its share of the volume, if files have been removed, or
 //! if replaying the log would take too long.
 
-use zk_core::hash::Rng;
+use zk_core::hash::SeededRng;
 
-use crate::disk::snapshots::purge::Kept;
+use crate::disk::snapshots::purge::PurgeOutcome;
 
 /// Once the transaction limit is reached, a snapshot is delayed until the log has grown by at least
 /// this size and half the last snapshot's size. A busy server would otherwise write mostly
@@ -43,12 +43,12 @@ pub struct SnapshotSchedule {
     began_ms: i64,
     /// The time of the first failure since the last successful snapshot.
     fails_since_ms: Option<i64>,
-    rng: Rng,
+    rng: SeededRng,
 }
 
 impl SnapshotSchedule {
     pub fn new(txns_max: Option<u64>, seed: u64) -> SnapshotSchedule {
-        let mut rng = Rng::new(seed);
+        let mut rng = SeededRng::new(seed);
         SnapshotSchedule {
             txns_max,
             txns: 0,
@@ -94,7 +94,7 @@ impl SnapshotSchedule {
     /// Returns the reason for taking a snapshot now, if any. Do not call this while a snapshot is
     /// in progress.
     #[inline]
-    pub fn due(&mut self, last_purge: &Kept, now_ms: i64) -> Option<SnapshotReason> {
+    pub fn due(&mut self, last_purge: &PurgeOutcome, now_ms: i64) -> Option<SnapshotReason> {
         if self.is_failing() {
             return None;
         }
@@ -111,7 +111,7 @@ impl SnapshotSchedule {
     }
 }
 
-fn draw_percent(rng: &mut Rng) -> u64 {
+fn draw_percent(rng: &mut SeededRng) -> u64 {
     50 + rng.below(50)
 }
 
@@ -129,8 +129,11 @@ mod tests {
             (20, 10, 0, 10, true),
         ] {
             let snapshot_interval_bytes = Some(interval_mib << 20);
-            let last_purge =
-                Kept { snapshot_bytes: 200 << 20, snapshot_interval_bytes, ..Kept::default() };
+            let last_purge = PurgeOutcome {
+                snapshot_bytes: 200 << 20,
+                snapshot_interval_bytes,
+                ..PurgeOutcome::default()
+            };
             let mut schedule = SnapshotSchedule::new(Some(100_000), 1);
             schedule.on_logged(txns, log_mib << 20);
             schedule.due(&last_purge, 0);

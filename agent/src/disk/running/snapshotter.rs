@@ -10,15 +10,15 @@ use std::path::PathBuf;
 
 use zk_wire::Zxid;
 
-use super::housekeeping::Housekeeping;
+use super::housekeeping::DirectoryHousekeeper;
 use crate::disk::directory::layout::snapshot_path;
 use crate::disk::log::writer::LogWriter;
 use crate::disk::recovery::rewrite::received_path;
-use crate::disk::snapshots::purge::{Kept, Room};
+use crate::disk::snapshots::purge::{FreeSpace, PurgeOutcome};
 use crate::disk::snapshots::snapshot::SnapshotFile;
 use crate::settings::HistoryLimits;
 use crate::sys::file::{is_full, lower_thread_priority};
-use crate::worker::{Task, Wake, Worker};
+use crate::worker::{WakeFn, WorkerTask, WorkerThread};
 
 /// The maximum total size of the pieces that are waiting to be written.
 pub const QUEUE_BYTES_MAX: usize = 1 << 20;
@@ -39,11 +39,11 @@ pub struct SnapshotOptions {
     pub dir: PathBuf,
     /// The data directory's ID, which is written to every snapshot header.
     pub cluster: u128,
-    pub housekeeping: Housekeeping,
+    pub housekeeping: DirectoryHousekeeper,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum SnapshotEnd {
+pub enum SnapshotOutcome {
     /// The snapshot is complete and durable.
     Taken(Zxid),
     /// A snapshot from the leader is durable in the `received` file.
@@ -64,7 +64,7 @@ enum SnapshotStage {
 
 /// The event loop's handle to the snapshot thread. Dropping it abandons an unfinished snapshot.
 pub struct SnapshotWriter {
-    worker: Worker<SnapshotTask>,
+    worker: WorkerThread<SnapshotTask>,
     stage: SnapshotStage,
     /// The zxid of the most recently started snapshot.
     zxid: Zxid,
@@ -74,7 +74,7 @@ pub struct SnapshotWriter {
     queued_bytes: usize,
     pool: Vec<Vec<u8>>,
     /// The result of the last purge.
-    kept: Kept,
+    last_purge: PurgeOutcome,
     /// The limits for a requested purge that has not been sent to the thread yet.
     pending_limits: Option<HistoryLimits>,
     check_at_ms: i64,
@@ -110,17 +110,17 @@ struct SnapshotReport {
     /// The buffer of a written piece, returned for reuse.
     buffer: Option<Vec<u8>>,
     /// The sequence number and outcome of a snapshot that has ended.
-    end: Option<(u64, SnapshotEnd)>,
+    end: Option<(u64, SnapshotOutcome)>,
     /// The result of the purge, if one ran.
-    kept: Option<Kept>,
+    kept: Option<PurgeOutcome>,
     /// The result of the check for removed files, if one ran.
     lacks_metadata_files: Option<bool>,
 }
 
 impl SnapshotWriter {
-    pub fn start(options: SnapshotOptions, wake: &Wake) -> io::Result<SnapshotWriter> {
+    pub fn start(options: SnapshotOptions, wake: &WakeFn) -> io::Result<SnapshotWriter> {
         let task = SnapshotTask { options, file: None, number: 0 };
-        let worker = Worker::start("zk-snapshot", task, wake)?;
+        let worker = WorkerThread::start("zk-snapshot", task, wake)?;
         Ok(SnapshotWriter {
             worker,
             stage: SnapshotStage::Idle,
@@ -128,7 +128,7 @@ impl SnapshotWriter {
             number: 0,
             queued_bytes: 0,
             pool: Vec::new(),
-            kept: Kept::default(),
+            last_purge: PurgeOutcome::default(),
             pending_limits: None,
             check_at_ms: i64::MIN,
             is_checking: false,
@@ -159,7 +159,7 @@ impl SnapshotWriter {
         self.stage = SnapshotStage::Writing;
         self.zxid = zxid;
         self.number += 1;
-        self.worker.order(SnapshotCommand::Begin { zxid, received, number: self.number });
+        self.worker.submit(SnapshotCommand::Begin { zxid, received, number: self.number });
     }
 
     /// Queues a piece. After the `last` piece, [`Self::next_outcome`] eventually returns the
@@ -168,10 +168,10 @@ impl SnapshotWriter {
         self.queued_bytes += bytes.len();
         let mut buffer = self.pool.pop().unwrap_or_default();
         buffer.extend_from_slice(bytes);
-        self.worker.order(SnapshotCommand::Piece { buffer, yields: self.yields });
+        self.worker.submit(SnapshotCommand::Piece { buffer, yields: self.yields });
         if last && self.stage == SnapshotStage::Writing {
             self.stage = SnapshotStage::Finishing;
-            self.worker.order(SnapshotCommand::Finish);
+            self.worker.submit(SnapshotCommand::Finish);
         }
     }
 
@@ -179,22 +179,22 @@ impl SnapshotWriter {
     pub fn abandon(&mut self) {
         self.stage = SnapshotStage::Idle;
         self.number += 1;
-        self.worker.order(SnapshotCommand::Abandon);
+        self.worker.submit(SnapshotCommand::Abandon);
     }
 
     #[inline]
-    pub fn kept(&self) -> &Kept {
-        &self.kept
+    pub fn last_purge(&self) -> &PurgeOutcome {
+        &self.last_purge
     }
 
     /// Returns the time of the oldest state on disk, in milliseconds since the Unix epoch.
     pub fn history_begins_ms(&self) -> Option<i64> {
-        self.kept.begins_ms
+        self.last_purge.begins_ms
     }
 
     /// Protects the loaded state from being purged until the next snapshot is taken.
     pub fn keep(&self, loaded: Zxid) {
-        self.worker.order(SnapshotCommand::Keep(loaded));
+        self.worker.submit(SnapshotCommand::Keep(loaded));
     }
 
     /// Requests a purge after the files or the limits have changed.
@@ -209,18 +209,18 @@ impl SnapshotWriter {
         if self.stage == SnapshotStage::Finishing {
             return;
         }
-        self.kept.is_incomplete |= self.kept.newest < log.lost_through();
+        self.last_purge.is_incomplete |= self.last_purge.newest < log.lost_through();
         if let Some(limits) = self.pending_limits.take() {
-            self.worker.order(SnapshotCommand::Purge(limits));
+            self.worker.submit(SnapshotCommand::Purge(limits));
         }
         // Rate-limit these purges, because each result makes the log retry immediately.
-        if now_ms >= self.free_space_at_ms && log.take_need_for_room() {
+        if now_ms >= self.free_space_at_ms && log.take_space_request() {
             self.free_space_at_ms = now_ms + FREE_SPACE_PAUSE_MS;
-            self.worker.order(SnapshotCommand::FreeSpace);
+            self.worker.submit(SnapshotCommand::FreeSpace);
         } else if now_ms >= self.check_at_ms && !self.is_checking {
             self.check_at_ms = now_ms + CHECK_MS;
             self.is_checking = true;
-            self.worker.order(SnapshotCommand::Check);
+            self.worker.submit(SnapshotCommand::Check);
         }
     }
 
@@ -232,7 +232,7 @@ impl SnapshotWriter {
 
     /// Processes the thread's reports, and returns the outcome of the current snapshot once it has
     /// ended. This also reclaims buffers and passes purge results on to the log.
-    pub fn next_end(&mut self, log: Option<&LogWriter>) -> Option<SnapshotEnd> {
+    pub fn next_outcome(&mut self, log: Option<&LogWriter>) -> Option<SnapshotOutcome> {
         loop {
             let SnapshotReport { buffer, end, kept, lacks_metadata_files } =
                 self.worker.next_report()?;
@@ -244,15 +244,15 @@ impl SnapshotWriter {
                 }
             }
             if let (Some(kept), Some(log)) = (kept, log) {
-                if kept.log.through != self.kept.log.through
-                    || kept.log.spare_bytes < self.kept.log.spare_bytes / 2
+                if kept.log.through != self.last_purge.log.through
+                    || kept.log.spare_bytes < self.last_purge.log.spare_bytes / 2
                 {
                     log.hurry();
                 }
                 // The log is not rolled over here, because that would leave its segment partly
                 // unused.
                 log.purge(kept.log);
-                self.kept = kept;
+                self.last_purge = kept;
             }
 
             if let Some(mut buffer) = buffer {
@@ -279,24 +279,24 @@ struct SnapshotTask {
     number: u64,
 }
 
-impl Task for SnapshotTask {
+impl WorkerTask for SnapshotTask {
     type Order = SnapshotCommand;
     type Report = SnapshotReport;
 
     fn on_order(&mut self, order: SnapshotCommand) -> Option<SnapshotReport> {
         let written = self.write(&order);
         let free_space = match (&order, &written) {
-            (SnapshotCommand::FreeSpace, _) => Some(Room::None),
-            (_, Err(error)) if is_full(error) => Some(Room::None),
+            (SnapshotCommand::FreeSpace, _) => Some(FreeSpace::Exhausted),
+            (_, Err(error)) if is_full(error) => Some(FreeSpace::Exhausted),
             (SnapshotCommand::Purge(_) | SnapshotCommand::Check, _)
-            | (_, Ok(Some(SnapshotEnd::Taken(_)))) => Some(Room::Reported),
+            | (_, Ok(Some(SnapshotOutcome::Taken(_)))) => Some(FreeSpace::Reported),
             _ => None,
         };
 
         let end = written.unwrap_or_else(|error| {
             self.discard();
             let dir = self.options.dir.display();
-            Some(SnapshotEnd::Failed(format!("cannot write a snapshot in {dir}: {error}")))
+            Some(SnapshotOutcome::Failed(format!("cannot write a snapshot in {dir}: {error}")))
         });
         let housekeeping = &mut self.options.housekeeping;
         Some(SnapshotReport {
@@ -314,7 +314,7 @@ impl Task for SnapshotTask {
 }
 
 impl SnapshotTask {
-    fn write(&mut self, order: &SnapshotCommand) -> io::Result<Option<SnapshotEnd>> {
+    fn write(&mut self, order: &SnapshotCommand) -> io::Result<Option<SnapshotOutcome>> {
         match *order {
             SnapshotCommand::Begin { zxid, received, number } => {
                 // Priority changes are cumulative, so lower the priority only once.
@@ -330,7 +330,7 @@ impl SnapshotTask {
             SnapshotCommand::Piece { ref buffer, yields } => {
                 if let Some((file, _, received)) = &mut self.file {
                     file.yields = yields && !*received;
-                    file.piece(buffer)?;
+                    file.write_piece(buffer)?;
                 }
             }
             SnapshotCommand::Finish => return self.finish(),
@@ -342,14 +342,14 @@ impl SnapshotTask {
         Ok(None)
     }
 
-    fn finish(&mut self) -> io::Result<Option<SnapshotEnd>> {
+    fn finish(&mut self) -> io::Result<Option<SnapshotOutcome>> {
         let Some((file, zxid, received)) = self.file.take() else { return Ok(None) };
         file.finish()?;
         if received {
-            return Ok(Some(SnapshotEnd::Received(zxid)));
+            return Ok(Some(SnapshotOutcome::Received(zxid)));
         }
         self.options.housekeeping.retention.trust(zxid);
-        Ok(Some(SnapshotEnd::Taken(zxid)))
+        Ok(Some(SnapshotOutcome::Taken(zxid)))
     }
 
     fn discard(&mut self) {
@@ -369,15 +369,15 @@ impl Drop for SnapshotTask {
 mod tests {
     use super::*;
     use crate::disk::directory::layout::{DataDir, list_snapshots};
-    use crate::disk::snapshots::purge::{Retention, SnapshotsKept};
+    use crate::disk::snapshots::purge::{RetentionPolicy, SnapshotsKept};
     use crate::disk::snapshots::snapshot::SnapshotReader;
     use crate::disk::source::MappedFile;
     use crate::disk::testing::no_wake;
-    use crate::testing::PATIENCE;
+    use crate::testing::TEST_TIMEOUT;
     use std::time::{Duration, Instant};
 
     fn wait<T>(mut poll: impl FnMut() -> Option<T>) -> T {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
             if let Some(result) = poll() {
                 return result;
@@ -391,16 +391,19 @@ mod tests {
     fn a_snapshot_is_taken_within_the_queue_bound_and_a_failed_one_is_reported() {
         let test = tempfile::tempdir().unwrap();
         let dir = DataDir::open(test.path(), None, 1, 0).unwrap();
-        let retention = Retention::new(&dir, SnapshotsKept::Default, HistoryLimits::default());
-        let housekeeping = Housekeeping::new(dir.folders(), retention);
+        let retention =
+            RetentionPolicy::new(&dir, SnapshotsKept::Default, HistoryLimits::default());
+        let housekeeping = DirectoryHousekeeper::new(dir.folders(), retention);
         let options = SnapshotOptions { dir: dir.data().to_owned(), cluster: 1, housekeeping };
         let mut writer = SnapshotWriter::start(options, &no_wake()).unwrap();
         writer.begin(Zxid(4), false);
         for number in 1..=100 {
-            wait(|| (writer.next_end(None).is_none() && writer.wanted_bytes() > 0).then_some(()));
+            wait(|| {
+                (writer.next_outcome(None).is_none() && writer.wanted_bytes() > 0).then_some(())
+            });
             writer.piece(&[3u8; 64 << 10], number == 100);
         }
-        assert_eq!(wait(|| writer.next_end(None)), SnapshotEnd::Taken(Zxid(4)));
+        assert_eq!(wait(|| writer.next_outcome(None)), SnapshotOutcome::Taken(Zxid(4)));
         assert_eq!(writer.wanted_bytes(), 0);
         let file = MappedFile::open(&snapshot_path(dir.data(), Zxid(4))).unwrap();
         let mut reader = SnapshotReader::new(&file).unwrap();
@@ -410,7 +413,7 @@ mod tests {
         writer.abandon();
         writer.begin(Zxid(6), false);
         writer.piece(b"", true);
-        assert!(matches!(wait(|| writer.next_end(None)), SnapshotEnd::Taken(Zxid(6))));
+        assert!(matches!(wait(|| writer.next_outcome(None)), SnapshotOutcome::Taken(Zxid(6))));
         let kept: Vec<i64> = list_snapshots(dir.data()).unwrap().iter().map(|s| s.0.0).collect();
         assert_eq!(kept, [4, 6], "the abandoned one is gone");
         // Snapshot 8 may already be on disk when it is abandoned, but it must not be reported.
@@ -418,9 +421,9 @@ mod tests {
         writer.piece(b"", true);
         writer.begin(Zxid(9), true);
         writer.piece(b"", true);
-        assert_eq!(wait(|| writer.next_end(None)), SnapshotEnd::Received(Zxid(9)));
+        assert_eq!(wait(|| writer.next_outcome(None)), SnapshotOutcome::Received(Zxid(9)));
         std::fs::remove_dir_all(test.path()).unwrap();
         writer.begin(Zxid(7), false);
-        assert!(matches!(wait(|| writer.next_end(None)), SnapshotEnd::Failed(_)));
+        assert!(matches!(wait(|| writer.next_outcome(None)), SnapshotOutcome::Failed(_)));
     }
 }

@@ -1,10 +1,10 @@
 //! Periodic maintenance that keeps the data directory complete and within its space budget.
 
-use super::{Disk, LogState};
+use super::{DiskService, LogState};
 use crate::disk::log::zero_fill::ACTIVE_AFTER_WRITE;
 use crate::settings::HistoryLimits;
 
-impl Disk {
+impl DiskService {
     /// Applies new history limits and requests a purge.
     pub fn limit_history(&mut self, limits: HistoryLimits) {
         self.options.housekeeping.retention.history = limits;
@@ -34,7 +34,8 @@ impl Disk {
     /// space.
     #[inline]
     pub fn expect_snapshot(&mut self, is_coming: bool) {
-        let is_expected = is_coming && self.snapshots.kept().snapshot_interval_bytes.is_some();
+        let is_expected =
+            is_coming && self.snapshots.last_purge().snapshot_interval_bytes.is_some();
         if is_expected != self.expects_snapshot
             && let LogState::Open(log) = &self.log
         {

@@ -13,7 +13,7 @@ pub const PARTS: u32 = 4;
 
 /// A snapshot, or the empty tree before the first transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Base {
+pub struct ReplayBase {
     pub zxid: Zxid,
     pub time_ms: i64,
     pub file_bytes: u64,
@@ -25,7 +25,12 @@ pub struct Base {
 
 /// Returns the bases in `older` that should be kept, oldest first. `needed_ms` is the time of the
 /// oldest snapshot that is kept for recovery.
-pub fn choose(older: &[Base], needed_ms: i64, limits: HistoryLimits, now_ms: i64) -> Vec<Base> {
+pub fn choose(
+    older: &[ReplayBase],
+    needed_ms: i64,
+    limits: HistoryLimits,
+    now_ms: i64,
+) -> Vec<ReplayBase> {
     if limits.age_ms == 0 || limits.bytes_max == 0 {
         return Vec::new();
     }
@@ -39,18 +44,18 @@ pub fn choose(older: &[Base], needed_ms: i64, limits: HistoryLimits, now_ms: i64
 
 /// Returns the time at which the first base expires, which is when its successor reaches the age
 /// limit.
-fn expiry_ms(bases: &[Base], needed_ms: i64, limits: HistoryLimits) -> i64 {
+fn expiry_ms(bases: &[ReplayBase], needed_ms: i64, limits: HistoryLimits) -> i64 {
     bases.get(1).map_or(needed_ms, |next| next.time_ms).saturating_add(limits.age_ms)
 }
 
 /// Returns the disk space used by these bases and their log segments.
-pub fn bytes(bases: &[Base]) -> u64 {
+pub fn bytes(bases: &[ReplayBase]) -> u64 {
     let snapshot_bytes: u64 = bases.iter().map(|base| base.file_bytes).sum();
     snapshot_bytes + bases.first().map_or(0, |oldest| oldest.log_bytes)
 }
 
 /// Drops each base that is too close to its predecessor in both time and log size.
-fn thin_out(all: &[Base], limits: HistoryLimits) -> Vec<Base> {
+fn thin_out(all: &[ReplayBase], limits: HistoryLimits) -> Vec<ReplayBase> {
     let mut kept = all.to_vec();
     kept.dedup_by(|next, last| {
         !next.follows_gap
@@ -62,7 +67,7 @@ fn thin_out(all: &[Base], limits: HistoryLimits) -> Vec<Base> {
 
 #[cfg(test)]
 mod tests {
-    use zk_core::hash::Rng;
+    use zk_core::hash::SeededRng;
 
     use super::*;
 
@@ -72,13 +77,13 @@ mod tests {
     fn the_history_stays_within_its_limits_and_reaches_one_of_them() {
         let limits = HistoryLimits { age_ms: 1000, bytes_max: 1000 };
         for seed in 0..200 {
-            let mut rng = Rng::new(seed);
-            let mut bases: Vec<Base> = Vec::new();
+            let mut rng = SeededRng::new(seed);
+            let mut bases: Vec<ReplayBase> = Vec::new();
             let mut now_ms = 0;
             let step_ms = 10 + rng.below(40);
             let step_bytes = rng.below(50);
             for zxid in 0..500 {
-                bases.push(Base {
+                bases.push(ReplayBase {
                     zxid: Zxid(zxid),
                     time_ms: now_ms,
                     file_bytes: 5,

@@ -23,21 +23,21 @@ const FREE_BYTES_MIN: u64 = 10 << 30;
 const AMPLIFICATION_MAX: u64 = 8;
 
 #[derive(Clone, Copy, Debug)]
-pub struct Volume {
+pub struct VolumeSpace {
     pub free_bytes: u64,
     pub size_bytes: u64,
 }
 
 /// The disk space used by a set of snapshots and segments.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Usage {
+pub struct DiskUsage {
     pub snapshot_bytes: u64,
     pub log_bytes: u64,
 }
 
 /// The amount of disk space that must stay free.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Margin {
+pub enum SpaceMargin {
     /// Only the reserve. Surplus snapshots are removed to maintain this margin.
     Reserve,
     /// The reserve or the share for other programs, whichever is larger. Spares and the history are
@@ -48,11 +48,11 @@ pub enum Margin {
 /// The measurements from which the size limits for the log and the history are derived.
 #[derive(Clone, Copy, Debug)]
 pub struct SpaceBudget {
-    pub log_volume: Volume,
+    pub log_volume: VolumeSpace,
     /// The snapshot volume, or `None` if the snapshots are on the log's volume.
-    pub data_volume: Option<Volume>,
+    pub data_volume: Option<VolumeSpace>,
     /// The size of all existing snapshots and segments, including spares and unfinished files.
-    pub used: Usage,
+    pub used: DiskUsage,
     /// The size of the newest snapshot.
     pub snapshot_bytes: u64,
     /// The number of snapshots to keep, if the operator has configured it.
@@ -109,10 +109,12 @@ impl SpaceBudget {
 
     /// Returns the space beyond `margin` that the log's volume would have if only `kept` were
     /// retained. Returns `None` if either volume would fall short of the margin.
-    pub fn slack(&self, kept: Usage, margin: Margin) -> Option<u64> {
-        let free_min = |volume: Volume, reserve: u64| match margin {
-            Margin::Reserve => reserve,
-            Margin::Generous => reserve.max(FREE_BYTES_MIN.min(volume.size_bytes / FREE_PART_MIN)),
+    pub fn slack(&self, kept: DiskUsage, margin: SpaceMargin) -> Option<u64> {
+        let free_min = |volume: VolumeSpace, reserve: u64| match margin {
+            SpaceMargin::Reserve => reserve,
+            SpaceMargin::Generous => {
+                reserve.max(FREE_BYTES_MIN.min(volume.size_bytes / FREE_PART_MIN))
+            }
         };
         if let Some(volume) = self.data_volume {
             let capacity = volume.free_bytes.saturating_add(self.used.snapshot_bytes);
@@ -131,9 +133,9 @@ mod tests {
 
     fn budget(size_bytes: u64, snapshot_bytes: u64) -> SpaceBudget {
         SpaceBudget {
-            log_volume: Volume { free_bytes: size_bytes, size_bytes },
+            log_volume: VolumeSpace { free_bytes: size_bytes, size_bytes },
             data_volume: None,
-            used: Usage::default(),
+            used: DiskUsage::default(),
             snapshot_bytes,
             snapshots_required: None,
         }
@@ -146,7 +148,7 @@ mod tests {
         for snapshot_bytes in (10..36).flat_map(|bits| [2 << bits, 3 << bits]) {
             let budget = budget((64 << 20) + 4 * snapshot_bytes, snapshot_bytes);
             let log_bytes = 2 * budget.snapshot_interval_bytes() + 3 * budget.segment_bytes();
-            let slack = budget.slack(Usage { snapshot_bytes, log_bytes }, Margin::Reserve);
+            let slack = budget.slack(DiskUsage { snapshot_bytes, log_bytes }, SpaceMargin::Reserve);
             assert!(slack.is_some(), "{budget:?}");
         }
     }
@@ -160,11 +162,11 @@ mod tests {
 
     #[test]
     fn a_separate_data_volume_limits_only_the_snapshots() {
-        let data_volume = Some(Volume { free_bytes: 400 << 20, size_bytes: 400 << 20 });
+        let data_volume = Some(VolumeSpace { free_bytes: 400 << 20, size_bytes: 400 << 20 });
         let budget = SpaceBudget { data_volume, ..budget(64 << 20, 100 << 20) };
         let fits = |snapshots: u64| {
-            let kept = Usage { snapshot_bytes: snapshots * (100 << 20), log_bytes: 32 << 20 };
-            budget.slack(kept, Margin::Reserve).is_some()
+            let kept = DiskUsage { snapshot_bytes: snapshots * (100 << 20), log_bytes: 32 << 20 };
+            budget.slack(kept, SpaceMargin::Reserve).is_some()
         };
         assert_eq!((fits(2), fits(3), budget.log_share()), (true, false, 64 << 20));
     }

@@ -4,14 +4,16 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
 
-use super::bases::Base;
-use super::budget::Usage;
+use super::bases::ReplayBase;
+use super::budget::DiskUsage;
 use super::snapshot::looks_complete;
-use crate::disk::directory::folders::{Folders, LOG_PREFIX, RECEIVED, SNAPSHOT_PREFIX, number_in};
+use crate::disk::directory::folders::{
+    DataPaths, LOG_PREFIX, RECEIVED, SNAPSHOT_PREFIX, parse_file_number,
+};
 use crate::disk::directory::layout::{SPARE_PREFIX, list_segments, list_snapshots};
 use crate::disk::directory::past::{list_past, parse_name};
 use crate::disk::error::Result;
-use crate::disk::files::{TEMPORARY_PREFIX, names};
+use crate::disk::files::{TEMPORARY_PREFIX, file_names};
 use crate::disk::log::segment_set::{ListedSegment, SegmentSet};
 use crate::sys::file::modified_ms;
 
@@ -22,7 +24,7 @@ pub struct FileChain {
     through: Option<Zxid>,
     pub snapshots: Vec<(Zxid, PathBuf)>,
     /// The snapshots that look complete.
-    pub states: Vec<Base>,
+    pub states: Vec<ReplayBase>,
     pub log: SegmentSet,
 }
 
@@ -37,14 +39,14 @@ impl FileChain {
             .iter()
             .filter_map(|(serial, path)| ListedSegment::read(path, Some(*serial)).ok());
         let log = SegmentSet { segments: readable.collect(), unfinished: None };
-        let mut states: Vec<Base> = Vec::new();
+        let mut states: Vec<ReplayBase> = Vec::new();
         for (zxid, path) in snapshots.iter().filter(|(_, path)| looks_complete(path)) {
             let Ok(file) = path.metadata() else { continue };
             // Keep the times in order even if the clock was set back between snapshots.
             let time_ms =
                 modified_ms(&file).max(states.last().map_or(i64::MIN, |previous| previous.time_ms));
-            let follows_gap = states.is_empty() && log.began() != Some(Zxid::ZERO);
-            states.push(Base {
+            let follows_gap = states.is_empty() && log.base_zxid() != Some(Zxid::ZERO);
+            states.push(ReplayBase {
                 zxid: *zxid,
                 time_ms,
                 file_bytes: file.len(),
@@ -86,21 +88,21 @@ impl FileChain {
 
 /// A cached listing of a server's snapshots and segments.
 #[derive(Clone, Debug, Default)]
-pub struct Inventory {
+pub struct FileInventory {
     /// The names of the snapshots, segments and spares, with their sizes.
     files: Vec<(String, u64)>,
-    pub used: Usage,
+    pub used: DiskUsage,
     pub past: Vec<FileChain>,
     pub current: FileChain,
 }
 
-impl Inventory {
+impl FileInventory {
     /// Measures the files, and reads their headers again if any has changed.
-    pub fn refresh(&mut self, folders: &Folders) -> Result<()> {
+    pub fn refresh(&mut self, folders: &DataPaths) -> Result<()> {
         let snapshots = measure(&folders.data, &[SNAPSHOT_PREFIX, RECEIVED])?;
         let segments = measure(&folders.logs, &[LOG_PREFIX, SPARE_PREFIX])?;
         let total = |files: &[(String, u64)]| files.iter().map(|(_, size)| size).sum();
-        self.used = Usage { snapshot_bytes: total(&snapshots), log_bytes: total(&segments) };
+        self.used = DiskUsage { snapshot_bytes: total(&snapshots), log_bytes: total(&segments) };
         let files = [snapshots, segments].concat();
         if files != self.files {
             let past = list_past(folders)?.into_iter();
@@ -133,8 +135,8 @@ fn measure(dir: &Path, prefixes: &[&str]) -> Result<Vec<(String, u64)>> {
     let is_own = |name: &String| {
         let name = name.strip_prefix(TEMPORARY_PREFIX).unwrap_or(name);
         let name = parse_name(name).map_or(name, |(_, former)| former);
-        prefixes.iter().any(|prefix| name == *prefix || number_in(name, prefix).is_some())
+        prefixes.iter().any(|prefix| name == *prefix || parse_file_number(name, prefix).is_some())
     };
     let with_size = |name: String| dir.join(&name).metadata().ok().map(|file| (name, file.len()));
-    Ok(names(dir)?.into_iter().filter(is_own).filter_map(with_size).collect())
+    Ok(file_names(dir)?.into_iter().filter(is_own).filter_map(with_size).collect())
 }

@@ -11,14 +11,14 @@ use std::path::Path;
 
 use zk_wire::Zxid;
 
-use super::bases::{self, Base};
-use super::budget::{KEEP_MIN, Margin, SpaceBudget, Usage, Volume};
-use super::inventory::Inventory;
-use crate::disk::directory::folders::Folders;
+use super::bases::{self, ReplayBase};
+use super::budget::{DiskUsage, KEEP_MIN, SpaceBudget, SpaceMargin, VolumeSpace};
+use super::inventory::FileInventory;
+use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::layout::DataDir;
 use crate::disk::error::Result;
 use crate::disk::files::remove;
-use crate::disk::log::allocator::Release;
+use crate::disk::log::allocator::LogAllowance;
 use crate::settings::HistoryLimits;
 use crate::sys::file::{dir_bytes, space};
 
@@ -40,8 +40,8 @@ pub enum SnapshotsKept {
 
 /// Decides which of a server's files to keep, and removes the rest.
 #[derive(Clone, Debug)]
-pub struct Retention {
-    folders: Folders,
+pub struct RetentionPolicy {
+    folders: DataPaths,
     created_ms: i64,
     /// The zxid from which the log starts while there is no snapshot.
     origin: Zxid,
@@ -50,23 +50,23 @@ pub struct Retention {
     /// The zxid of the state that the server last loaded or wrote. Any newer snapshot failed to
     /// load, even if it looks complete.
     trusted: Option<Zxid>,
-    inventory: Inventory,
+    inventory: FileInventory,
 }
 
 /// The assumption that a purge makes about free disk space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Room {
+pub enum FreeSpace {
     /// The free space that the filesystems report is accurate.
     Reported,
     /// A write ran out of space, possibly because of a quota that the filesystem does not report.
-    None,
+    Exhausted,
 }
 
 /// A summary of the data directory after a purge.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Kept {
+pub struct PurgeOutcome {
     /// The resulting limits for the log.
-    pub log: Release,
+    pub log: LogAllowance,
     /// The time of the oldest state, in milliseconds since the Unix epoch.
     pub begins_ms: Option<i64>,
     /// Whether a base or snapshot was discarded early to free space.
@@ -75,7 +75,7 @@ pub struct Kept {
     pub newest: Zxid,
     /// The size of the newest snapshot.
     pub snapshot_bytes: u64,
-    /// The amount of log growth after which a snapshot is needed to free space, or `None` if
+    /// The amount of log growth after which a snapshot is needed to free space, or `Exhausted` if
     /// purging is disabled.
     pub snapshot_interval_bytes: Option<u64>,
     /// The total size of the full segments written since the newest snapshot.
@@ -87,16 +87,16 @@ pub struct Kept {
     pub obstacles: Option<String>,
 }
 
-impl Retention {
-    pub fn new(dir: &DataDir, snapshots: SnapshotsKept, history: HistoryLimits) -> Retention {
-        Retention {
+impl RetentionPolicy {
+    pub fn new(dir: &DataDir, snapshots: SnapshotsKept, history: HistoryLimits) -> RetentionPolicy {
+        RetentionPolicy {
             folders: dir.folders().clone(),
             created_ms: dir.identity().created_ms,
             origin: dir.identity().imported_zxid.unwrap_or(Zxid::ZERO),
             snapshots,
             history,
             trusted: None,
-            inventory: Inventory::default(),
+            inventory: FileInventory::default(),
         }
     }
 
@@ -104,7 +104,7 @@ impl Retention {
     /// newer one.
     pub fn trust(&mut self, state: Zxid) {
         self.trusted = Some(state);
-        self.inventory = Inventory::default();
+        self.inventory = FileInventory::default();
     }
 
     /// Removes the snapshots that neither recovery nor the history needs, and any that exceed the
@@ -112,13 +112,14 @@ impl Retention {
     ///
     /// # Errors
     /// Fails if a directory cannot be read or synced, or if a file cannot be removed.
-    pub fn purge(&mut self, free_space: Room, now_ms: i64) -> Result<Kept> {
+    pub fn purge(&mut self, free_space: FreeSpace, now_ms: i64) -> Result<PurgeOutcome> {
         self.inventory.refresh(&self.folders)?;
         let budget = self.budget(free_space);
         let (wanted, history_count, required_from) = self.wanted_states(&budget, now_ms);
-        let mut first = if free_space == Room::None { history_count } else { 0 };
+        let mut first = if free_space == FreeSpace::Exhausted { history_count } else { 0 };
         while first < required_from {
-            let margin = if first < history_count { Margin::Generous } else { Margin::Reserve };
+            let margin =
+                if first < history_count { SpaceMargin::Generous } else { SpaceMargin::Reserve };
             if budget.slack(self.usage(&wanted[first..]), margin).is_some() {
                 break;
             }
@@ -136,12 +137,12 @@ impl Retention {
 
         let current = &self.inventory.current;
         let newest = current.states.last().map_or(self.origin, |state| state.zxid);
-        let is_short = budget.slack(self.usage(kept), Margin::Reserve).is_none();
+        let is_short = budget.slack(self.usage(kept), SpaceMargin::Reserve).is_none();
         let purges = self.snapshots != SnapshotsKept::All;
-        Ok(Kept {
-            log: Release {
+        Ok(PurgeOutcome {
+            log: LogAllowance {
                 through,
-                has_surplus: free_space == Room::Reported && first < required_from,
+                has_surplus: free_space == FreeSpace::Reported && first < required_from,
                 spare_bytes: self.spare_bytes(&budget, kept, history),
                 segment_bytes_max: budget.segment_bytes(),
                 snapshot_reserve_bytes: budget.snapshot_reserve_bytes(),
@@ -158,13 +159,16 @@ impl Retention {
         })
     }
 
-    fn budget(&self, free_space: Room) -> SpaceBudget {
-        let Folders { data, logs, .. } = &self.folders;
+    fn budget(&self, free_space: FreeSpace) -> SpaceBudget {
+        let DataPaths { data, logs, .. } = &self.folders;
         let volume = |dir: &Path| {
             // Some filesystems do not report a size. Treat them as unlimited until a write fails.
             let reported = space(dir).ok().filter(|(_, size_bytes)| *size_bytes > 0);
             let (free_bytes, size_bytes) = reported.unwrap_or((u64::MAX, u64::MAX));
-            Volume { free_bytes: if free_space == Room::None { 0 } else { free_bytes }, size_bytes }
+            VolumeSpace {
+                free_bytes: if free_space == FreeSpace::Exhausted { 0 } else { free_bytes },
+                size_bytes,
+            }
         };
         let device = |dir: &Path| dir.metadata().ok().map(|metadata| metadata.dev());
         SpaceBudget {
@@ -187,17 +191,23 @@ impl Retention {
     /// Returns the states to keep if space allows, oldest first. Also returns how many of them are
     /// needed only for the history, and the index of the first state that must be kept regardless
     /// of space.
-    fn wanted_states(&self, budget: &SpaceBudget, now_ms: i64) -> (Vec<Base>, usize, usize) {
+    fn wanted_states(&self, budget: &SpaceBudget, now_ms: i64) -> (Vec<ReplayBase>, usize, usize) {
         let inventory = &self.inventory;
         let mut states =
             Vec::from_iter(inventory.chains().flat_map(|chain| chain.states.iter().copied()));
         let mut current_count = inventory.current.states.len();
-        let began = inventory.chains().find_map(|chain| chain.log.began());
+        let began = inventory.chains().find_map(|chain| chain.log.base_zxid());
         if began.map_or(states.is_empty(), |began| began == Zxid::ZERO) {
             let time_ms = self.created_ms;
             states.insert(
                 0,
-                Base { zxid: Zxid::ZERO, time_ms, file_bytes: 0, log_bytes: 0, follows_gap: false },
+                ReplayBase {
+                    zxid: Zxid::ZERO,
+                    time_ms,
+                    file_bytes: 0,
+                    log_bytes: 0,
+                    follows_gap: false,
+                },
             );
             current_count += usize::from(inventory.past.is_empty());
         }
@@ -208,7 +218,8 @@ impl Retention {
             SnapshotsKept::Default => (KEEP_MIN, 1),
             SnapshotsKept::Configured(count) => (count, count),
         };
-        let is_trusted = |state: &Base| self.trusted.is_none_or(|trusted| state.zxid <= trusted);
+        let is_trusted =
+            |state: &ReplayBase| self.trusted.is_none_or(|trusted| state.zxid <= trusted);
         let Some(trusted) = states.iter().rposition(is_trusted) else { return (Vec::new(), 0, 0) };
         let newest_from = |count: usize| trusted.min(states.len() - count.min(current_count));
         let surplus_count = newest_from(required_count) - newest_from(wanted_count);
@@ -228,8 +239,8 @@ impl Retention {
         (wanted, history_count, history_count + surplus_count)
     }
 
-    fn usage(&self, kept: &[Base]) -> Usage {
-        Usage {
+    fn usage(&self, kept: &[ReplayBase]) -> DiskUsage {
+        DiskUsage {
             snapshot_bytes: kept.iter().map(|state| state.file_bytes).sum(),
             log_bytes: self
                 .inventory
@@ -237,7 +248,12 @@ impl Retention {
         }
     }
 
-    fn spare_bytes(&self, budget: &SpaceBudget, kept: &[Base], history: &[Base]) -> u64 {
+    fn spare_bytes(
+        &self,
+        budget: &SpaceBudget,
+        kept: &[ReplayBase],
+        history: &[ReplayBase],
+    ) -> u64 {
         let slack = |margin| budget.slack(self.usage(kept), margin).unwrap_or(0);
         let mut wanted = SPARES_MAX * budget.segment_bytes();
         if !history.is_empty() {
@@ -246,8 +262,8 @@ impl Retention {
             let bytes_max = self.history.bytes_max;
             wanted += (bytes_max - bases::bytes(history)).min(bytes_max / u64::from(bases::PARTS));
         }
-        let one_spare = budget.segment_bytes().min(slack(Margin::Reserve));
-        wanted.min(slack(Margin::Generous)).max(one_spare)
+        let one_spare = budget.segment_bytes().min(slack(SpaceMargin::Reserve));
+        wanted.min(slack(SpaceMargin::Generous)).max(one_spare)
     }
 
     /// Removes obsolete snapshots and past segments. The allocator removes the segments of the
@@ -268,7 +284,7 @@ impl Retention {
     }
 
     fn obstacles(&self) -> Option<String> {
-        let Folders { data, logs, apache_data, apache_logs, .. } = &self.folders;
+        let DataPaths { data, logs, zookeeper_data, zookeeper_logs, .. } = &self.folders;
         let entries = [data, logs].into_iter().flat_map(fs::read_dir).flatten().flatten();
         let set_aside = entries.filter(|entry| {
             SET_ASIDE_PREFIXES
@@ -277,7 +293,7 @@ impl Retention {
         });
         let mut paths: BTreeSet<_> = set_aside.map(|entry| entry.path()).collect();
         if !self.inventory.current.states.is_empty() {
-            paths.extend([apache_data.clone(), apache_logs.clone()]);
+            paths.extend([zookeeper_data.clone(), zookeeper_logs.clone()]);
         }
 
         let mut obstacles = Vec::new();
@@ -308,7 +324,7 @@ mod tests {
     /// Writes a snapshot whose modification time, in seconds, equals its zxid.
     fn write_snapshot(dir: &DataDir, zxid: i64) {
         let mut file = SnapshotFile::create(dir.data(), Zxid(zxid), 1).unwrap();
-        file.piece(b"state").unwrap();
+        file.write_piece(b"state").unwrap();
         file.finish().unwrap();
         let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(zxid as u64);
         fs::File::open(snapshot_path(dir.data(), Zxid(zxid))).unwrap().set_modified(time).unwrap();
@@ -322,8 +338,9 @@ mod tests {
     fn the_newest_complete_ones_stay() {
         let temp = tempfile::tempdir().unwrap();
         let dir = DataDir::open(temp.path(), None, 1, 0).unwrap();
-        let mut retention = Retention::new(&dir, SnapshotsKept::Default, HistoryLimits::default());
-        let mut purge = || retention.purge(Room::Reported, 0).unwrap().log.through;
+        let mut retention =
+            RetentionPolicy::new(&dir, SnapshotsKept::Default, HistoryLimits::default());
+        let mut purge = || retention.purge(FreeSpace::Reported, 0).unwrap().log.through;
         for zxid in 1..=6 {
             write_snapshot(&dir, zxid);
             assert_eq!(purge(), Zxid(if zxid < 3 { 1 } else { zxid - 2 }));
@@ -342,12 +359,12 @@ mod tests {
             write_snapshot(&dir, zxid);
         }
         for (room, now_ms, expected) in [
-            (Room::Reported, 13_000, &[1, 4, 7, 10, 13, 14, 15][..]),
-            (Room::Reported, 15_999, &[1, 4, 7, 10, 13, 14, 15]),
-            (Room::Reported, 16_000, &[4, 7, 10, 13, 14, 15]),
-            (Room::None, 16_000, &[13, 14, 15]),
+            (FreeSpace::Reported, 13_000, &[1, 4, 7, 10, 13, 14, 15][..]),
+            (FreeSpace::Reported, 15_999, &[1, 4, 7, 10, 13, 14, 15]),
+            (FreeSpace::Reported, 16_000, &[4, 7, 10, 13, 14, 15]),
+            (FreeSpace::Exhausted, 16_000, &[13, 14, 15]),
         ] {
-            let kept = Retention::new(&dir, SnapshotsKept::Configured(3), limits)
+            let kept = RetentionPolicy::new(&dir, SnapshotsKept::Configured(3), limits)
                 .purge(room, now_ms)
                 .unwrap();
             assert_eq!(snapshot_zxids(&dir), expected);
@@ -356,7 +373,7 @@ mod tests {
                 (expected[0], Some(expected[0] * 1000))
             );
             assert_eq!(kept.log.has_surplus, expected.len() > 3);
-            assert_eq!(kept.is_shortened, room != Room::Reported);
+            assert_eq!(kept.is_shortened, room != FreeSpace::Reported);
         }
     }
 
@@ -373,8 +390,8 @@ mod tests {
             (SnapshotsKept::Configured(3), 3, "snapRetainCount"),
             (SnapshotsKept::Default, 1, "cut-log-1"),
         ] {
-            let kept =
-                Retention::new(&dir, snapshots, HistoryLimits::default()).purge(Room::None, 0);
+            let kept = RetentionPolicy::new(&dir, snapshots, HistoryLimits::default())
+                .purge(FreeSpace::Exhausted, 0);
             assert!(kept.unwrap().obstacles.unwrap().contains(obstacle), "{snapshots:?}");
             assert_eq!((snapshot_zxids(&dir).len(), snapshot_zxids(&dir).pop()), (count, Some(6)));
         }
@@ -388,10 +405,13 @@ mod tests {
             write_snapshot(&dir, zxid);
         }
         let mut retention =
-            Retention::new(&dir, SnapshotsKept::Configured(3), HistoryLimits::default());
+            RetentionPolicy::new(&dir, SnapshotsKept::Configured(3), HistoryLimits::default());
         for (loaded, through) in [(0, 0), (2, 2), (6, 4)] {
             retention.trust(Zxid(loaded));
-            assert_eq!(retention.purge(Room::None, 0).unwrap().log.through, Zxid(through));
+            assert_eq!(
+                retention.purge(FreeSpace::Exhausted, 0).unwrap().log.through,
+                Zxid(through)
+            );
             assert_eq!(snapshot_zxids(&dir)[0], through.max(1));
         }
     }

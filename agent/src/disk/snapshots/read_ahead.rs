@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use super::snapshot::{SnapshotError, SnapshotReader};
-use crate::disk::replay::{Batch, Replay};
-use crate::worker::{Task, Wake, Worker};
+use crate::disk::replay::{ReplayTarget, SnapshotBatch};
+use crate::worker::{WakeFn, WorkerTask, WorkerThread};
 
 /// The number of batches that circulate between the two threads, which bounds memory use.
 const BATCHES: usize = 4;
@@ -16,34 +16,37 @@ const BATCH_BYTES: usize = 768 << 10;
 ///
 /// # Errors
 /// Returns the first error from `replay` or the reader.
-pub fn each_piece(
+pub fn replay_pieces(
     reader: SnapshotReader<'static>,
-    replay: &mut dyn Replay,
+    replay: &mut dyn ReplayTarget,
 ) -> Result<(), SnapshotError> {
-    let wake: Wake = Arc::new(|| ());
-    let worker = Worker::start("zk-snap-read", reader, &wake)?;
+    let wake: WakeFn = Arc::new(|| ());
+    let worker = WorkerThread::start("zk-snap-read", reader, &wake)?;
     for _ in 0..BATCHES {
-        worker.order(Batch::default());
+        worker.submit(SnapshotBatch::default());
     }
     while let Some(mut batch) = worker.wait_for_report()? {
         replay.pieces(&mut batch).map_err(SnapshotError::Refused)?;
-        worker.order(batch);
+        worker.submit(batch);
     }
     Ok(())
 }
 
-impl Task for SnapshotReader<'static> {
+impl WorkerTask for SnapshotReader<'static> {
     /// A batch to fill.
-    type Order = Batch;
+    type Order = SnapshotBatch;
     /// The filled batch, or `None` at the end of the snapshot.
-    type Report = Result<Option<Batch>, SnapshotError>;
+    type Report = Result<Option<SnapshotBatch>, SnapshotError>;
 
-    fn on_order(&mut self, batch: Batch) -> Option<Self::Report> {
+    fn on_order(&mut self, batch: SnapshotBatch) -> Option<Self::Report> {
         Some(fill(self, batch))
     }
 }
 
-fn fill(reader: &mut SnapshotReader<'_>, mut batch: Batch) -> Result<Option<Batch>, SnapshotError> {
+fn fill(
+    reader: &mut SnapshotReader<'_>,
+    mut batch: SnapshotBatch,
+) -> Result<Option<SnapshotBatch>, SnapshotError> {
     batch.bytes.clear();
     batch.pieces.clear();
     while batch.bytes.len() < BATCH_BYTES

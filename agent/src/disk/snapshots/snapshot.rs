@@ -22,7 +22,7 @@ use zk_wire::Zxid;
 use crate::disk::directory::layout::{snapshot_path, temporary_path};
 use crate::disk::log::record::{u32_at, u64_at};
 use crate::disk::log::zero_fill::YIELDING_BYTES;
-use crate::disk::source::{MappedFile, Source, Window};
+use crate::disk::source::{ByteSource, MappedFile, ReadWindow};
 use crate::sys::file::{finish_writeback, random_u64, start_writeback, sync_dir};
 
 /// The maximum uncompressed size of a piece.
@@ -95,7 +95,7 @@ impl SnapshotFile {
     ///
     /// # Panics
     /// Panics if the piece is larger than [`PIECE_BYTES_MAX`].
-    pub fn piece(&mut self, raw: &[u8]) -> io::Result<()> {
+    pub fn write_piece(&mut self, raw: &[u8]) -> io::Result<()> {
         assert!(raw.len() <= PIECE_BYTES_MAX, "a block of {} bytes is too large", raw.len());
         if raw.is_empty() {
             return Ok(());
@@ -187,7 +187,7 @@ fn crc_of(salt: u64, index: u64, lengths: &[u8], bytes: &[u8]) -> u32 {
 pub enum SnapshotError {
     Io(io::Error),
     /// The file is damaged or incomplete.
-    Bad {
+    Corrupt {
         /// The offset of the damage.
         offset: u64,
         detail: String,
@@ -200,7 +200,7 @@ impl std::fmt::Display for SnapshotError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             SnapshotError::Io(error) => write!(f, "cannot be read: {error}"),
-            SnapshotError::Bad { offset, detail } => write!(f, "offset {offset}: {detail}"),
+            SnapshotError::Corrupt { offset, detail } => write!(f, "offset {offset}: {detail}"),
             SnapshotError::Refused(detail) => f.write_str(detail),
         }
     }
@@ -216,7 +216,7 @@ impl From<io::Error> for SnapshotError {
 
 /// Reads a snapshot sequentially and verifies all of its checksums.
 pub struct SnapshotReader<'a> {
-    window: Window<'a>,
+    window: ReadWindow<'a>,
     zxid: Zxid,
     salt: u64,
     cluster: u128,
@@ -230,9 +230,10 @@ pub struct SnapshotReader<'a> {
 
 impl<'a> SnapshotReader<'a> {
     /// Reads and validates the snapshot header.
-    pub fn new(source: impl Source + 'a) -> Result<SnapshotReader<'a>, SnapshotError> {
-        let mut window = Window::new(source)?;
-        let corrupt = |detail: &str| SnapshotError::Bad { offset: 0, detail: detail.to_owned() };
+    pub fn new(source: impl ByteSource + 'a) -> Result<SnapshotReader<'a>, SnapshotError> {
+        let mut window = ReadWindow::new(source)?;
+        let corrupt =
+            |detail: &str| SnapshotError::Corrupt { offset: 0, detail: detail.to_owned() };
         let header = window
             .view(0, HEADER_BYTES)?
             .ok_or_else(|| corrupt("the file is too short for a header"))?;
@@ -305,7 +306,7 @@ impl<'a> SnapshotReader<'a> {
         }
 
         let offset = self.offset;
-        let corrupt = |detail: String| SnapshotError::Bad { offset, detail };
+        let corrupt = |detail: String| SnapshotError::Corrupt { offset, detail };
         let truncated = || corrupt("the file ends too early".to_owned());
         let head = self.window.view(offset, PIECE_HEAD_BYTES)?.ok_or_else(truncated)?;
         let stored = u32_at(head, 0);
@@ -376,7 +377,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut file = SnapshotFile::create(dir.path(), Zxid::new(1, 5), 3).unwrap();
         for piece in pieces {
-            file.piece(piece).unwrap();
+            file.write_piece(piece).unwrap();
         }
         file.finish().unwrap();
         let path = snapshot_path(dir.path(), Zxid::new(1, 5));

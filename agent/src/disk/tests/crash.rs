@@ -17,12 +17,12 @@ use zk_wire::Zxid;
 
 use crate::disk::DiskError;
 use crate::disk::log::allocator::SegmentDir;
-use crate::disk::log::cursor::Part;
-use crate::disk::log::record::{Kind, draft, seal};
-use crate::disk::log::scan::{End, Outcome, scan_log};
-use crate::disk::log::segment::{Header, RECORDS_START};
+use crate::disk::log::cursor::SegmentView;
+use crate::disk::log::record::{RecordKind, draft, seal};
+use crate::disk::log::scan::{LogEnd, ScanOutcome, scan_log};
+use crate::disk::log::segment::{RECORDS_START, SegmentHeader};
 use crate::disk::log::writer::{LogPosition, LogWriter};
-use crate::disk::testing::{Log, txn};
+use crate::disk::testing::{TestLog, txn};
 use crate::search_size::search_size;
 
 const PAGE: usize = 4096;
@@ -39,17 +39,17 @@ type TxnList = Vec<(i64, Vec<u8>)>;
 /// beginning, after each batch, and after closing the log.
 fn write_new_segment(size: u64, batches: &[BatchSpec]) -> Vec<Vec<u8>> {
     let test = tempfile::tempdir().unwrap();
-    let segment = segment_dir(&test).make(1, size, &Default::default()).unwrap();
+    let segment = segment_dir(&test).create(1, size, &Default::default()).unwrap();
     record_images(&test, (segment.path, segment.header), batches)
 }
 
 /// Works like `write_new_segment`, but uses a recycled segment that is full of old records.
 fn write_recycled_segment(size: u64, batches: &[BatchSpec]) -> Vec<Vec<u8>> {
     let test = tempfile::tempdir().unwrap();
-    let segment = segment_dir(&test).make(1, size, &Default::default()).unwrap();
+    let segment = segment_dir(&test).create(1, size, &Default::default()).unwrap();
     let count = ((size - RECORDS_START) / 160) as i64;
     record_images(&test, (segment.path.clone(), segment.header), &[(1, count, |_| 120)]);
-    let header = Header { salt: segment.header.salt ^ 0x5_0000_0006, ..segment.header };
+    let header = SegmentHeader { salt: segment.header.salt ^ 0x5_0000_0006, ..segment.header };
     let file = fs::File::options().write(true).open(&segment.path).unwrap();
     file.write_all_at(&header.encode(), 0).unwrap();
     file.sync_all().unwrap();
@@ -62,21 +62,21 @@ fn segment_dir(test: &TempDir) -> SegmentDir {
 
 fn record_images(
     test: &TempDir,
-    segment: (PathBuf, Header),
+    segment: (PathBuf, SegmentHeader),
     batches: &[BatchSpec],
 ) -> Vec<Vec<u8>> {
     let path = segment.0.clone();
     let current = Some((segment.0, segment.1, RECORDS_START));
     let position = LogPosition {
         folders: None,
-        site: segment_dir(test),
+        segment_dir: segment_dir(test),
         base: Zxid::ZERO,
         last: Zxid::ZERO,
         current,
         segments: Vec::new(),
         spares: Vec::new(),
     };
-    let mut log = Log::start_at(position);
+    let mut log = TestLog::start_at(position);
 
     let mut images = vec![fs::read(&path).unwrap()];
     for (first, last, bytes) in batches {
@@ -93,9 +93,9 @@ fn record_images(
 }
 
 /// Scans a segment image, and returns its transactions and the position where the log ends.
-fn scan(image: &Vec<u8>) -> Result<(TxnList, Outcome), String> {
-    let header = Header::read(image).unwrap().map_err(|error| error.to_string())?;
-    let part = Part { path: Path::new("log"), header, source: image };
+fn scan(image: &Vec<u8>) -> Result<(TxnList, ScanOutcome), String> {
+    let header = SegmentHeader::read(image).unwrap().map_err(|error| error.to_string())?;
+    let part = SegmentView { path: Path::new("log"), header, source: image };
     let mut recovered = Vec::new();
     let outcome = scan_log(&[part], Some(Zxid::ZERO), &mut |_, _, zxid, bytes| {
         recovered.push((zxid.0, bytes.to_vec()));
@@ -121,18 +121,18 @@ fn check(recovered: &[(i64, Vec<u8>)], acked: i64, written: i64, bytes: fn(i64) 
 
 /// Wipes a torn tail as recovery does, appends a transaction, and checks that no old record
 /// reappears after it.
-fn check_append(mut image: Vec<u8>, outcome: &Outcome, recovered: usize) {
-    let fresh = End { index: 0, offset: RECORDS_START, dirty: false, dropped: 0 };
+fn check_append(mut image: Vec<u8>, outcome: &ScanOutcome, recovered: usize) {
+    let fresh = LogEnd { index: 0, offset: RECORDS_START, dirty: false, dropped: 0 };
     let end = outcome.end.unwrap_or(fresh);
     let offset = end.offset as usize;
     if end.dirty {
         image[offset..].fill(0);
     }
 
-    let header = Header::read(&image).unwrap().unwrap();
+    let header = SegmentHeader::read(&image).unwrap().unwrap();
     let last = outcome.last.unwrap_or(Zxid::ZERO);
     let mut record = Vec::new();
-    draft(&mut record, Kind::Txn, last.next().unwrap(), b"after the cut");
+    draft(&mut record, RecordKind::Txn, last.next().unwrap(), b"after the cut");
     seal(&mut record, header.salt, end.offset, last);
     image[offset..offset + record.len()].copy_from_slice(&record);
 

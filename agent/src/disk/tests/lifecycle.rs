@@ -12,16 +12,16 @@ use tempfile::TempDir;
 use zk_wire::Zxid;
 
 use crate::disk::directory::layout::{list_segments, list_snapshots, list_spares};
-use crate::disk::snapshots::purge::{Retention, Room, SnapshotsKept};
+use crate::disk::snapshots::purge::{FreeSpace, RetentionPolicy, SnapshotsKept};
 use crate::disk::snapshots::snapshot::SnapshotFile;
-use crate::disk::testing::{Log, assert_txns, recover_all, txn};
-use crate::disk::{DiskError, Report};
-use crate::testing::PATIENCE;
+use crate::disk::testing::{TestLog, assert_txns, recover_all, txn};
+use crate::disk::{DiskError, LogReport};
+use crate::testing::TEST_TIMEOUT;
 
 fn take_snapshot(path: &std::path::Path, zxid: i64, cluster: u128) {
     let dir = path.join("zk-agent");
     let mut file = SnapshotFile::create(&dir, Zxid(zxid), cluster).unwrap();
-    file.piece(format!("state at {zxid}").as_bytes()).unwrap();
+    file.write_piece(format!("state at {zxid}").as_bytes()).unwrap();
     file.finish().unwrap();
 }
 
@@ -30,7 +30,7 @@ fn a_log_grows_over_segments_and_comes_back() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_eq!((recovery.last, state.txns.len()), (Zxid::ZERO, 0));
-    let mut log = Log::start(recovery);
+    let mut log = TestLog::start(recovery);
     for batch in 0..50 {
         log.write(batch * 100 + 1..=batch * 100 + 100, 1000);
     }
@@ -43,7 +43,7 @@ fn a_log_grows_over_segments_and_comes_back() {
     let (dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_txns(&state, 1..=5000, 1000);
     assert_eq!(recovery.last, Zxid(5000));
-    let mut log = Log::start(recovery);
+    let mut log = TestLog::start(recovery);
     log.write(5001..=5001, 1000);
     drop(log);
     drop(dir);
@@ -57,11 +57,11 @@ fn a_log_grows_over_segments_and_comes_back() {
 fn a_txn_larger_than_a_segment_gets_one_of_its_own_size() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
-    let mut log = Log::start(recovery);
+    let mut log = TestLog::start(recovery);
     log.writer.append(Zxid(1), &txn(1, 9 << 20));
     log.writer.append(Zxid(2), &txn(2, 100));
     log.writer.submit();
-    log.wait(|report| *report == Report::Durable(Zxid(2)));
+    log.wait(|report| *report == LogReport::Durable(Zxid(2)));
     log.writer.close().unwrap();
     drop(dir);
     let (_dir, _, state) = recover_all(test.path()).unwrap();
@@ -73,17 +73,17 @@ fn a_snapshot_cuts_the_log_short_and_old_segments_are_cleared() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
     let cluster = dir.identity().cluster;
-    let mut log = Log::start(recovery);
+    let mut log = TestLog::start(recovery);
     for round in 0..8i64 {
         log.write(round * 100 + 1..=round * 100 + 100, 8000);
         take_snapshot(test.path(), round * 100 + 100, cluster);
-        let kept = Retention::new(&dir, SnapshotsKept::Default, Default::default())
-            .purge(Room::Reported, 0)
+        let kept = RetentionPolicy::new(&dir, SnapshotsKept::Default, Default::default())
+            .purge(FreeSpace::Reported, 0)
             .unwrap();
         log.writer.purge(kept.log);
     }
     log.write(801..=801, 8000);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TEST_TIMEOUT;
     while list_segments(dir.logs()).unwrap()[0].0 <= 2 {
         assert!(Instant::now() < deadline, "the first two segments hold only txns below 600");
         std::thread::sleep(Duration::from_millis(2));
@@ -109,7 +109,7 @@ fn a_snapshot_cuts_the_log_short_and_old_segments_are_cleared() {
 fn a_torn_tail_is_wiped_and_the_log_goes_on() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
-    let mut log = Log::start(recovery);
+    let mut log = TestLog::start(recovery);
     log.write(1..=10, 200);
     log.write(11..=20, 200);
     drop(log);
@@ -125,12 +125,14 @@ fn a_torn_tail_is_wiped_and_the_log_goes_on() {
     let mark = crate::disk::log::segment::RECORDS_START + 20 * record;
     file.write_all_at(&[0; 40], mark).unwrap();
     // With the mark erased and the extent reset, the files look like a crash before the sync.
-    crate::disk::directory::extent::Extent::default().save(&test.path().join("zk-agent")).unwrap();
+    crate::disk::directory::extent::LogExtent::default()
+        .save(&test.path().join("zk-agent"))
+        .unwrap();
 
     let (dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_txns(&state, 1..=14, 200);
     assert!(recovery.notes[0].contains("wiped records=5"), "{:?}", recovery.notes);
-    let mut log = Log::start(recovery);
+    let mut log = TestLog::start(recovery);
     log.write(15..=15, 200);
     drop((log, dir));
     let (_dir, _, state) = recover_all(test.path()).unwrap();
@@ -141,7 +143,7 @@ fn a_torn_tail_is_wiped_and_the_log_goes_on() {
 fn a_missing_segment_or_foreign_file_is_refused_and_an_empty_one_is_not() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
-    let mut log = Log::start(recovery);
+    let mut log = TestLog::start(recovery);
     for batch in 0..5 {
         log.write(batch * 1000 + 1..=batch * 1000 + 1000, 1000);
     }
@@ -175,7 +177,7 @@ fn snapshots_without_any_good_one_and_without_the_whole_log_are_refused() {
     drop((dir, recovery));
     take_snapshot(test.path(), 50, cluster);
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
-    let mut log = Log::start(recovery);
+    let mut log = TestLog::start(recovery);
     log.write(51..=60, 100);
     drop((log, dir));
     let path = list_snapshots(&test.path().join("zk-agent")).unwrap()[0].1.clone();
@@ -197,9 +199,9 @@ fn snapshots_without_any_good_one_and_without_the_whole_log_are_refused() {
 fn a_full_disk_refuses_early_and_recovers_by_itself() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
-    let mut log = Log::start(recovery);
+    let mut log = TestLog::start(recovery);
     let agent_dir = test.path().join("zk-agent");
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TEST_TIMEOUT;
     while list_segments(&agent_dir).unwrap().len() < 2 {
         assert!(Instant::now() < deadline, "the next segment was not preallocated");
         std::thread::sleep(Duration::from_millis(2));
@@ -208,7 +210,7 @@ fn a_full_disk_refuses_early_and_recovers_by_itself() {
 
     let mut last = 0;
     let mut reports = Vec::new();
-    while !reports.contains(&Report::Space(false)) {
+    while !reports.contains(&LogReport::Space(false)) {
         assert!(last < 4000, "writes should be refused before the segments are full");
         reports.clear();
         for _ in 0..10 {
@@ -224,7 +226,7 @@ fn a_full_disk_refuses_early_and_recovers_by_itself() {
     log.write(last + 1..=last + 50, 1000);
 
     fs::remove_dir(obstacle).unwrap();
-    log.wait(|report| *report == Report::Space(true));
+    log.wait(|report| *report == LogReport::Space(true));
     log.write(last + 51..=last + 3000, 1000);
     log.writer.close().unwrap();
     drop(dir);
@@ -237,15 +239,15 @@ fn a_full_disk_refuses_early_and_recovers_by_itself() {
 fn what_was_handed_over_waits_for_room() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
-    let mut log = Log::start(recovery);
+    let mut log = TestLog::start(recovery);
     log.write(1..=1, 10);
     let obstacle = block_third_segment(&test);
     for zxid in 2..=8000 {
         log.writer.append(Zxid(zxid), &txn(zxid, 1000));
     }
     log.writer.submit();
-    let report = log.wait(|report| *report == Report::Space(false));
-    assert_eq!(report, Report::Space(false));
+    let report = log.wait(|report| *report == LogReport::Space(false));
+    assert_eq!(report, LogReport::Space(false));
     assert!(log.writer.queued_bytes() > 4 << 20);
     fs::remove_dir(obstacle).unwrap();
     log.wait_durable(8000);
@@ -258,13 +260,13 @@ fn what_was_handed_over_waits_for_room() {
 fn closing_without_room_says_what_is_not_written() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
-    let mut log = Log::start(recovery);
+    let mut log = TestLog::start(recovery);
     let obstacle = block_third_segment(&test);
     for zxid in 1..=8000 {
         log.writer.append(Zxid(zxid), &txn(zxid, 1000));
     }
     log.writer.submit();
-    log.wait(|report| *report == Report::Space(false));
+    log.wait(|report| *report == LogReport::Space(false));
     let error = log.writer.close().unwrap_err();
     assert!(error.contains("no free space"), "{error}");
     fs::remove_dir(obstacle).unwrap();
@@ -282,8 +284,8 @@ fn a_failed_write_is_the_end() {
     let mut log = log_in(&test, "/proc/self/mem");
     log.writer.append(Zxid(1), &txn(1, 100));
     log.writer.submit();
-    let report = log.wait(|report| !matches!(report, Report::Space(_)));
-    let Report::Failed { error } = report else { panic!("{report:?}") };
+    let report = log.wait(|report| !matches!(report, LogReport::Space(_)));
+    let LogReport::Failed { error } = report else { panic!("{report:?}") };
     assert!(error.contains("cannot write") && error.contains("os error 5"), "{error}");
     log.writer.append(Zxid(2), &txn(2, 100));
     assert!(log.writer.close().is_err());
@@ -298,7 +300,7 @@ fn a_write_without_room_waits_and_refuses_the_next_ones() {
     let mut log = log_in(&test, "/dev/full");
     log.writer.append(Zxid(1), &txn(1, 100));
     log.writer.submit();
-    assert_eq!(log.wait(|_| true), Report::Space(false));
+    assert_eq!(log.wait(|_| true), LogReport::Space(false));
     assert!(!log.writer.has_space());
     let error = log.writer.close().unwrap_err();
     assert!(error.contains("no free space on the disk for the transactions after 0x0"), "{error}");
@@ -311,14 +313,14 @@ fn block_third_segment(test: &TempDir) -> std::path::PathBuf {
 }
 
 /// Starts a log whose first segment is a symbolic link to `file`.
-fn log_in(test: &TempDir, file: &str) -> Log {
+fn log_in(test: &TempDir, file: &str) -> TestLog {
     let (_dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut position = recovery.log;
-    let segment = position.site.make(1, 1 << 20, &Default::default()).unwrap();
+    let segment = position.segment_dir.create(1, 1 << 20, &Default::default()).unwrap();
     let path = test.path().join("other");
     std::os::unix::fs::symlink(file, &path).unwrap();
     position.current = Some((path, segment.header, crate::disk::log::segment::RECORDS_START));
-    Log::start_at(position)
+    TestLog::start_at(position)
 }
 
 #[test]
@@ -326,10 +328,10 @@ fn the_log_proves_the_epoch_unless_an_empty_member_was_catching_up() {
     for (accepted, current, expected) in [(5, 0, 0), (4, 0, 5), (5, 4, 5)] {
         let test = tempfile::tempdir().unwrap();
         let (dir, recovery, _) = recover_all(test.path()).unwrap();
-        Log::start(recovery).write(Zxid::new(5, 1).0..=Zxid::new(5, 1).0, 10);
+        TestLog::start(recovery).write(Zxid::new(5, 1).0..=Zxid::new(5, 1).0, 10);
         crate::disk::directory::identity::save_epochs(
             &dir.epochs_path(),
-            zk_core::Epochs { accepted, current },
+            zk_core::StoredEpochs { accepted, current },
         )
         .unwrap();
         drop(dir);
@@ -342,9 +344,9 @@ fn no_txn_is_acknowledged_into_a_removed_segment() {
     for removed in [&[1][..], &[2], &[1, 2]] {
         let test = tempfile::tempdir().unwrap();
         let (dir, recovery, _) = recover_all(test.path()).unwrap();
-        let mut log = Log::start(recovery);
+        let mut log = TestLog::start(recovery);
         log.write(1..=10, 1000);
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TEST_TIMEOUT;
         while list_segments(dir.logs()).unwrap().len() < 2 {
             assert!(Instant::now() < deadline, "the next segment was not preallocated");
             std::thread::sleep(Duration::from_millis(2));
@@ -363,7 +365,7 @@ fn no_txn_is_acknowledged_into_a_removed_segment() {
 fn the_log_returns_to_its_path_after_its_directory_was_exchanged() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
-    let mut log = Log::start(recovery);
+    let mut log = TestLog::start(recovery);
     log.write(1..=10, 1000);
     let old = test.path().join("old");
     fs::rename(dir.logs(), &old).unwrap();
@@ -380,7 +382,7 @@ fn the_log_returns_to_its_path_after_its_directory_was_exchanged() {
 fn a_snapshot_makes_up_for_a_truncated_segment() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
-    let mut log = Log::start(recovery);
+    let mut log = TestLog::start(recovery);
     log.write(1..=10, 1000);
     for (_, path) in list_segments(dir.logs()).unwrap() {
         fs::write(path, "").unwrap();
@@ -400,10 +402,10 @@ fn a_snapshot_makes_up_for_a_truncated_segment() {
 fn a_new_epoch_may_continue_a_snapshot_that_is_ahead_of_the_log() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
-    Log::start(recovery).write(1..=10, 100);
+    TestLog::start(recovery).write(1..=10, 100);
     take_snapshot(test.path(), 20, dir.identity().cluster);
     drop(dir);
     let first = Zxid::new(1, 1).0;
-    Log::start(recover_all(test.path()).unwrap().1).write(first..=first + 2, 100);
+    TestLog::start(recover_all(test.path()).unwrap().1).write(first..=first + 2, 100);
     assert_txns(&recover_all(test.path()).unwrap().2, first..=first + 2, 100);
 }

@@ -14,31 +14,31 @@ use zk_wire::Zxid;
 
 use crate::disk::apache::import_tests::{log_of, typed};
 use crate::disk::directory::extent::{EXTENT, GENERATION};
-use crate::disk::directory::folders::Folders;
+use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::layout::{list_segments, list_snapshots, snapshot_path};
 use crate::disk::directory::moving::move_data;
-use crate::disk::files::names;
+use crate::disk::files::file_names;
 use crate::disk::recover;
-use crate::disk::recovery::rewrite::{Rewrite, received_path, replace_history};
+use crate::disk::recovery::rewrite::{RewriteIntent, received_path, replace_data};
 use crate::disk::snapshots::snapshot::SnapshotFile;
-use crate::disk::testing::{Collect, Log};
-use crate::disk::{DataDir, DiskError, LogPosition, Recovery};
+use crate::disk::testing::{CollectedState, TestLog};
+use crate::disk::{DataDir, DiskError, LogPosition, RecoveryOutcome};
 use crate::search_size::search_size;
 
 struct OperatorScenario {
     top: tempfile::TempDir,
     random: u64,
-    folders: Folders,
+    folders: DataPaths,
     /// One byte per acknowledged transaction, so the length equals the last zxid.
     acknowledged: Vec<u8>,
-    copies: Vec<Folders>,
+    copies: Vec<DataPaths>,
     /// Enables a planted bug in which replaced data is still marked as imported from ZooKeeper.
     keeps_import: bool,
 }
 
-fn start(folders: &Folders) -> Result<(DataDir, Recovery, Vec<u8>), DiskError> {
+fn start(folders: &DataPaths) -> Result<(DataDir, RecoveryOutcome, Vec<u8>), DiskError> {
     let mut dir = DataDir::open(&folders.data_dir, Some(&folders.log_dir), 0, 0)?;
-    let mut state = Collect::default();
+    let mut state = CollectedState::default();
     let recovery = recover(&mut dir, &mut state)?;
     let txns = state.txns.into_iter().map(|(_, txn)| txn[txn.len() - 1]);
     Ok((dir, recovery, state.pieces.into_iter().flatten().chain(txns).collect()))
@@ -46,21 +46,21 @@ fn start(folders: &Folders) -> Result<(DataDir, Recovery, Vec<u8>), DiskError> {
 
 /// Writes a ZooKeeper log with one createSession transaction for each byte in `txns`. Each
 /// transaction ends with its byte.
-fn write_apache_log(folders: &Folders, txns: &[u8]) {
+fn write_apache_log(folders: &DataPaths, txns: &[u8]) {
     let txns = (1..).zip(txns).map(|(zxid, last)| typed(zxid, -10, (*last).into()));
     let log = log_of(&txns.collect::<Vec<_>>());
-    fs::create_dir_all(&folders.apache_logs).unwrap();
-    fs::write(folders.apache_logs.join("log.1"), log).unwrap();
+    fs::create_dir_all(&folders.zookeeper_logs).unwrap();
+    fs::write(folders.zookeeper_logs.join("log.1"), log).unwrap();
 }
 
 fn remove_all(dir: &Path, prefix: &str) {
-    for name in names(dir).unwrap().iter().filter(|name| name.starts_with(prefix)) {
+    for name in file_names(dir).unwrap().iter().filter(|name| name.starts_with(prefix)) {
         fs::remove_file(dir.join(name)).unwrap();
     }
 }
 
-fn listing(folders: &Folders) -> Vec<String> {
-    let all = [&folders.data, &folders.logs].into_iter().flat_map(|dir| names(dir).unwrap());
+fn listing(folders: &DataPaths) -> Vec<String> {
+    let all = [&folders.data, &folders.logs].into_iter().flat_map(|dir| file_names(dir).unwrap());
     all.filter(|name| name != "lock").collect()
 }
 
@@ -70,18 +70,26 @@ impl OperatorScenario {
         (self.random >> 33) as usize % below
     }
 
-    fn empty(&self) -> PathBuf {
+    fn empty_dir(&self) -> PathBuf {
         tempfile::tempdir_in(&self.top).unwrap().keep()
     }
 
-    fn copy(&self, from: &Folders) -> Folders {
-        let to = Folders::new(&self.empty(), from.is_split().then(|| self.empty()).as_deref());
+    fn copy(&self, from: &DataPaths) -> DataPaths {
+        let to = DataPaths::new(
+            &self.empty_dir(),
+            from.has_separate_log().then(|| self.empty_dir()).as_deref(),
+        );
         let ours = [(&from.data, &to.data), (&from.logs, &to.logs)];
-        let apache = [(&from.apache_data, &to.apache_data), (&from.apache_logs, &to.apache_logs)];
+        let apache = [
+            (&from.zookeeper_data, &to.zookeeper_data),
+            (&from.zookeeper_logs, &to.zookeeper_logs),
+        ];
         let existing = apache.into_iter().filter(|(source, _)| source.exists());
         for (from, to) in ours.into_iter().chain(existing) {
             if fs::create_dir(to).is_ok() {
-                for name in names(from).unwrap().iter().filter(|name| !name.starts_with("spare-")) {
+                for name in
+                    file_names(from).unwrap().iter().filter(|name| !name.starts_with("spare-"))
+                {
                     fs::copy(from.join(name), to.join(name)).unwrap();
                 }
             }
@@ -91,7 +99,7 @@ impl OperatorScenario {
 
     fn snapshot(&self, dir: &DataDir, path: PathBuf) {
         let mut file = SnapshotFile::create_as(path, self.last(), dir.identity().cluster).unwrap();
-        file.piece(&self.acknowledged).unwrap();
+        file.write_piece(&self.acknowledged).unwrap();
         file.finish().unwrap();
     }
 
@@ -116,23 +124,23 @@ impl OperatorScenario {
                 let last = imported.map_or(1 + self.draw(6), |zxid| zxid.0 as usize + self.draw(2));
                 self.acknowledged = (0..last).map(|_| self.draw(256) as u8).collect();
                 self.snapshot(&dir, received_path(dir.data()));
-                position = replace_history(&mut dir, self.last(), None).unwrap();
+                position = replace_data(&mut dir, self.last(), None).unwrap();
                 if self.keeps_import
                     && let Some(zxid) = imported
                 {
                     dir.save_imported(zxid).unwrap();
                 }
             }
-            1 if before.0 > 0 && Rewrite::can_cut(&dir, before).unwrap() => {
+            1 if before.0 > 0 && RewriteIntent::can_cut(&dir, before).unwrap() => {
                 self.acknowledged.pop();
-                Rewrite::Cut(before).save(&dir).unwrap();
-                position = recover(&mut dir, &mut Collect::default()).unwrap().log;
+                RewriteIntent::Cut(before).save(&dir).unwrap();
+                position = recover(&mut dir, &mut CollectedState::default()).unwrap().log;
             }
             2 | 3 => position = LogPosition { current: None, ..position },
             _ => {}
         }
 
-        let mut log = Log::start_at(position);
+        let mut log = TestLog::start_at(position);
         for _ in 0..self.draw(4) {
             let txn = self.draw(256) as u8;
             self.acknowledged.push(txn);
@@ -147,12 +155,13 @@ impl OperatorScenario {
     /// Moves the directories manually or with `move-data`, possibly back to an earlier location.
     fn relocate(&mut self) {
         let old = self.folders.clone();
-        let places = [old.data_dir.clone(), old.log_dir.clone(), self.empty(), self.empty()];
+        let places =
+            [old.data_dir.clone(), old.log_dir.clone(), self.empty_dir(), self.empty_dir()];
         if self.draw(4) == 0 {
             self.folders = self.copy(&old);
             return;
         }
-        self.folders = Folders::new(&places[self.draw(4)], Some(&places[self.draw(4)]));
+        self.folders = DataPaths::new(&places[self.draw(4)], Some(&places[self.draw(4)]));
         if self.draw(3) == 0 && self.fail_to_move(&old) {
             move_data(&old, None, None).unwrap();
             self.verify(&self.copy(&self.folders), "the settings of a move that was taken back");
@@ -166,14 +175,14 @@ impl OperatorScenario {
 
     /// Interrupts a move by creating a directory at one file's destination. Returns false if there
     /// is no file to block.
-    fn fail_to_move(&mut self, old: &Folders) -> bool {
+    fn fail_to_move(&mut self, old: &DataPaths) -> bool {
         let new = self.folders.clone();
         let (from, to, prefix) = match self.draw(2) {
             0 => (&old.logs, &new.logs, "log-"),
             _ => (&old.data, &new.data, "snapshot-"),
         };
         let files = Vec::from_iter(
-            names(from).unwrap().into_iter().filter(|name| name.starts_with(prefix)),
+            file_names(from).unwrap().into_iter().filter(|name| name.starts_with(prefix)),
         );
         if from == to || files.is_empty() {
             return false;
@@ -186,23 +195,23 @@ impl OperatorScenario {
         true
     }
 
-    fn blunder(&mut self) {
+    fn make_mistake(&mut self) {
         let earlier = self.draw(self.copies.len());
         let kind = self.draw(9);
         let current = &self.folders;
         let old = &self.copies[earlier];
         let (data, logs, mistake) = match kind {
-            0 => (&current.data_dir, &self.empty(), "an empty dataLogDir"),
+            0 => (&current.data_dir, &self.empty_dir(), "an empty dataLogDir"),
             1 => (&current.data_dir, &current.data_dir, "no dataLogDir"),
             2 => (&current.log_dir, &current.data_dir, "swapped"),
-            3 => (&self.empty(), &current.log_dir, "an empty dataDir"),
+            3 => (&self.empty_dir(), &current.log_dir, "an empty dataDir"),
             4 => (&current.log_dir, &current.log_dir, "the log as dataDir"),
             5 => (&current.data_dir, &old.log_dir, "an old log"),
             6 => (&old.data_dir, &current.log_dir, "an old dataDir"),
             _ => (&current.data_dir, &current.log_dir, "files gone"),
         };
 
-        let wrong = self.copy(&Folders::new(data, Some(logs)));
+        let wrong = self.copy(&DataPaths::new(data, Some(logs)));
         match kind {
             // Remove the metadata files that older releases do not write.
             0..=3 if self.draw(2) == 0 => {
@@ -238,7 +247,7 @@ impl OperatorScenario {
         }
     }
 
-    fn verify(&self, folders: &Folders, mistake: &str) {
+    fn verify(&self, folders: &DataPaths, mistake: &str) {
         let before = listing(folders);
         match start(folders) {
             Ok((.., recovered)) => assert_eq!(recovered, self.acknowledged, "{mistake}"),
@@ -256,7 +265,7 @@ impl OperatorScenario {
 fn search(seed: u64, keeps_import: bool) {
     println!("seed {seed}");
     let top = tempfile::tempdir().unwrap();
-    let folders = Folders::new(&top.path().join("data"), None);
+    let folders = DataPaths::new(&top.path().join("data"), None);
     let mut scenario = OperatorScenario {
         top,
         random: seed,
@@ -274,7 +283,7 @@ fn search(seed: u64, keeps_import: bool) {
         scenario.damage_snapshot();
         scenario.copies.push(scenario.copy(&scenario.folders));
         for _ in 0..8 {
-            scenario.blunder();
+            scenario.make_mistake();
         }
         scenario.relocate();
     }
@@ -301,13 +310,13 @@ fn the_search_finds_a_restore_that_is_undone() {
 fn a_move_to_a_disk_without_room_moves_nothing() {
     let top = tempfile::tempdir().unwrap();
     let small = tempfile::tempdir_in("/dev/shm").unwrap();
-    let old = Folders::new(top.path(), None);
+    let old = DataPaths::new(top.path(), None);
     let (dir, recovery, _) = start(&old).unwrap();
-    Log::start(recovery).write(1..=1, 100);
+    TestLog::start(recovery).write(1..=1, 100);
     drop(dir);
     let sparse = old.logs.join("tail-0000000000000009");
     fs::File::create(&sparse).unwrap().set_len(1 << 42).unwrap();
-    let error = move_data(&Folders::new(top.path(), Some(small.path())), None, None).unwrap_err();
+    let error = move_data(&DataPaths::new(top.path(), Some(small.path())), None, None).unwrap_err();
     assert!(error.cause().contains("bytes free"), "{error}");
     assert_eq!(start(&old).unwrap().1.last, Zxid(1));
 }
@@ -316,11 +325,11 @@ fn a_move_to_a_disk_without_room_moves_nothing() {
 /// Method: repeatedly damage a copy of an open log until the idle mark makes the scan fail.
 #[test]
 fn an_idle_log_gets_a_mark() {
-    use crate::disk::log::cursor::{Part, SegmentFile};
+    use crate::disk::log::cursor::{SegmentFile, SegmentView};
     use crate::disk::log::scan::scan_log;
     let top = tempfile::tempdir().unwrap();
-    let (dir, recovery, _) = start(&Folders::new(top.path(), None)).unwrap();
-    let mut log = Log::start(recovery);
+    let (dir, recovery, _) = start(&DataPaths::new(top.path(), None)).unwrap();
+    let mut log = TestLog::start(recovery);
     log.write(1..=1, 100);
     let path = &list_segments(dir.logs()).unwrap()[0].1;
     let header = SegmentFile::open(path).unwrap().unwrap().header;
@@ -329,13 +338,18 @@ fn an_idle_log_gets_a_mark() {
         let mut bytes = fs::read(path).unwrap();
         bytes[4096 + 50] ^= 1;
         let scanned =
-            scan_log(&[Part { path, header, source: &bytes }], None, &mut |_, _, _, _| Ok(()));
+            scan_log(&[SegmentView { path, header, source: &bytes }], None, &mut |_, _, _, _| {
+                Ok(())
+            });
         if scanned.is_err()
             && crate::disk::directory::completeness::stored_zxid(dir.folders()).unwrap() == Zxid(1)
         {
             return;
         }
-        assert!(began.elapsed() < crate::testing::PATIENCE, "the mark or extent was not written");
-        std::thread::sleep(crate::disk::log::writer::IDLE);
+        assert!(
+            began.elapsed() < crate::testing::TEST_TIMEOUT,
+            "the mark or extent was not written"
+        );
+        std::thread::sleep(crate::disk::log::writer::IDLE_MARK_DELAY);
     }
 }

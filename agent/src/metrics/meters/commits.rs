@@ -22,7 +22,7 @@ struct TimedBatch {
 
 /// The numbers of logged and committed transactions.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Txns {
+pub struct TxnCounts {
     /// The number of transactions that were proposed or received as proposals.
     pub logged: u64,
     /// The number of transactions that were applied to the tree.
@@ -31,7 +31,7 @@ pub struct Txns {
 
 /// Commit latencies by stage. They are recorded only while the server is serving clients.
 #[derive(Debug, Default)]
-pub struct Commits {
+pub struct CommitMeter {
     /// The current turn's batch, which moves to `batches` when the turn ends.
     open: TimedBatch,
     /// The batches that have not been applied yet, oldest first.
@@ -41,9 +41,9 @@ pub struct Commits {
     /// The server's role, or `None` while it is not serving.
     role: Option<ServerRole>,
     /// The transactions that this server handled as the leader.
-    pub led: Txns,
+    pub as_leader: TxnCounts,
     /// The transactions that this server handled as a follower or observer.
-    pub learned: Txns,
+    pub as_learner: TxnCounts,
     /// The time until a transaction is durable on this server.
     pub log_us: Histogram,
     /// The time from when a transaction is durable until it is applied.
@@ -51,12 +51,12 @@ pub struct Commits {
     /// The time from when a transaction is logged until it is applied.
     pub total_us: Histogram,
     /// The samples of `total_us` that were recorded while this server was the leader.
-    pub led_us: Histogram,
+    pub leader_total_us: Histogram,
     /// The number of transactions that became durable at the same time.
     pub batch_txns: Histogram,
 }
 
-impl Commits {
+impl CommitMeter {
     /// Records a role change and discards the pending batches, which may never be applied.
     pub fn set_role(&mut self, role: ServerRole, serves: bool) {
         self.role = serves.then_some(role);
@@ -67,7 +67,7 @@ impl Commits {
 
     /// Returns whether any transaction is currently being timed.
     #[inline]
-    pub fn are_pending(&self) -> bool {
+    pub fn has_pending(&self) -> bool {
         self.open.txns > 0 || !self.batches.is_empty()
     }
 
@@ -129,7 +129,7 @@ impl Commits {
             self.quorum_us.add_times(now_us - durable_us, txns);
             self.total_us.add_times(now_us - logged_us, txns);
             if matches!(self.role, Some(ServerRole::Leading(_))) {
-                self.led_us.add_times(now_us - logged_us, txns);
+                self.leader_total_us.add_times(now_us - logged_us, txns);
             }
             if let Some(counts) = self.counts_for_role() {
                 counts.committed += txns;
@@ -148,10 +148,10 @@ impl Commits {
         Some((batch.logged_us, durable_us))
     }
 
-    fn counts_for_role(&mut self) -> Option<&mut Txns> {
+    fn counts_for_role(&mut self) -> Option<&mut TxnCounts> {
         match self.role? {
-            ServerRole::Leading(_) => Some(&mut self.led),
-            ServerRole::Following | ServerRole::Observing => Some(&mut self.learned),
+            ServerRole::Leading(_) => Some(&mut self.as_leader),
+            ServerRole::Following | ServerRole::Observing => Some(&mut self.as_learner),
             _ => None,
         }
     }
@@ -163,10 +163,10 @@ mod tests {
 
     #[test]
     fn each_txn_is_timed_by_stage_however_many_wait() {
-        let mut commits = Commits::default();
+        let mut commits = CommitMeter::default();
         commits.on_logged(Zxid(1), 0);
         commits.on_applied(Zxid(0), 10);
-        assert!(!commits.are_pending(), "transactions must not be timed during synchronization");
+        assert!(!commits.has_pending(), "transactions must not be timed during synchronization");
         commits.set_role(ServerRole::Following, true);
         commits.on_logged(Zxid(2), 100);
         commits.on_logged(Zxid(3), 100);
@@ -182,6 +182,6 @@ mod tests {
         assert_eq!(commits.batches.len(), BATCHES_MAX);
         commits.on_durable(Zxid(5003), 9000);
         commits.on_applied(Zxid(5003), 9000);
-        assert_eq!((commits.learned.committed, commits.led.committed), (5002, 0));
+        assert_eq!((commits.as_learner.committed, commits.as_leader.committed), (5002, 0));
     }
 }

@@ -9,7 +9,7 @@ const KEYS_MAX: usize = 256;
 
 /// The read and write counts for one key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Hit<K> {
+pub struct KeyCounts<K> {
     pub key: K,
     pub reads: u64,
     pub writes: u64,
@@ -22,24 +22,24 @@ struct PeriodTable<K> {
     ranks: Vec<(u64, u64)>,
     /// The counts for each entry of `ranks`. Any extra entries are unused, and are kept so that
     /// their allocations can be reused.
-    hits: Vec<Hit<K>>,
+    hits: Vec<KeyCounts<K>>,
 }
 
 /// The most frequent keys of the current and previous periods.
 #[derive(Debug, Default)]
-pub struct Hot<K> {
+pub struct HotKeys<K> {
     current: PeriodTable<K>,
     previous: PeriodTable<K>,
 }
 
-impl<K: Clone + Default> Hot<K> {
+impl<K: Clone + Default> HotKeys<K> {
     /// Counts `weight` requests for the key with this hash. `store` writes the key if it is new.
     pub fn add(&mut self, hash: u64, is_write: bool, weight: u64, store: impl FnOnce(&mut K)) {
         let PeriodTable { ranks, hits } = &mut self.current;
         let index = ranks.iter().position(|(key_hash, _)| *key_hash == hash).unwrap_or_else(|| {
             if ranks.len() < KEYS_MAX {
                 ranks.push((hash, 0));
-                hits.resize_with(hits.len().max(ranks.len()), Hit::default);
+                hits.resize_with(hits.len().max(ranks.len()), KeyCounts::default);
             }
             let index = ranks
                 .iter()
@@ -67,14 +67,14 @@ impl<K: Clone + Default> Hot<K> {
     }
 
     /// Returns the entries of both periods, so a key may appear twice.
-    pub fn copy(&self) -> Vec<Hit<K>> {
+    pub fn entries(&self) -> Vec<KeyCounts<K>> {
         let periods = [&self.previous, &self.current].into_iter();
         periods.flat_map(|period| &period.hits[..period.ranks.len()]).cloned().collect()
     }
 }
 
 /// Merges duplicate keys and returns the `count` most frequent ones in descending order.
-pub fn hottest<K: Ord>(mut hits: Vec<Hit<K>>, count: usize) -> Vec<Hit<K>> {
+pub fn hottest<K: Ord>(mut hits: Vec<KeyCounts<K>>, count: usize) -> Vec<KeyCounts<K>> {
     hits.sort_by(|a, b| a.key.cmp(&b.key));
     hits.dedup_by(|later, first| {
         let is_same = later.key == first.key;
@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn a_hot_key_is_found_among_many_others_and_is_forgotten_after_two_periods() {
-        let mut hot = Hot::<u64>::default();
+        let mut hot = HotKeys::<u64>::default();
         for number in 1..=100_000 {
             let key = if number % 100 == 0 { 0 } else { number };
             hot.add(key, number % 200 == 0, 1, |stored| *stored = key);
@@ -103,10 +103,10 @@ mod tests {
                 hot.rotate();
             }
         }
-        assert_eq!(hot.copy().len(), 2 * KEYS_MAX);
-        assert_eq!(hottest(hot.copy(), 1), [Hit { key: 0, reads: 500, writes: 500 }]);
+        assert_eq!(hot.entries().len(), 2 * KEYS_MAX);
+        assert_eq!(hottest(hot.entries(), 1), [KeyCounts { key: 0, reads: 500, writes: 500 }]);
         hot.rotate();
         hot.rotate();
-        assert_eq!(hot.copy(), []);
+        assert_eq!(hot.entries(), []);
     }
 }

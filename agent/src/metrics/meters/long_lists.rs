@@ -5,13 +5,13 @@
 //! time.
 
 use zk_core::config::APACHE_REQUEST_BYTES_MAX;
-use zk_core::metrics::{MULTI_PATHS_MAX, shortened};
+use zk_core::metrics::{MULTI_PATHS_MAX, truncate_path};
 use zk_core::tree::DataTree;
 use zk_wire::header::RequestHeader;
 use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::{Op, Reader, path};
 
-use super::traffic::path_of;
+use super::traffic::read_request_path;
 
 /// The warning threshold, which is three quarters of the default `jute.maxbuffer`. Clients keep
 /// that default even if the server's limit is raised.
@@ -27,22 +27,22 @@ const WARNINGS_MAX: usize = 32;
 
 /// The state for counting and rate-limiting warnings about long child lists.
 #[derive(Debug, Default)]
-pub struct LongLists {
+pub struct LongListMonitor {
     /// The znode number and time of each recent warning.
     recent_warnings: Vec<(u32, i64)>,
     pub warnings: u64,
 }
 
-impl LongLists {
+impl LongListMonitor {
     /// Checks the size of the child list that a request reads or adds to.
-    pub fn look(&mut self, frame: &[u8], tree: &DataTree, now_ms: i64) {
+    pub fn check_request(&mut self, frame: &[u8], tree: &DataTree, now_ms: i64) {
         let mut body = Reader::new(frame);
         let Ok(RequestHeader { op, .. }) = RequestHeader::decode(&mut body) else { return };
         let create;
         let parent = match op {
-            Op::GET_CHILDREN | Op::GET_CHILDREN2 => path_of(op, &mut body),
+            Op::GET_CHILDREN | Op::GET_CHILDREN2 => read_request_path(op, &mut body),
             Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL => {
-                path_of(op, &mut body).and_then(path::parent)
+                read_request_path(op, &mut body).and_then(path::parent)
             }
             Op::MULTI => {
                 let mut requests = SubRequests::new(body);
@@ -72,7 +72,7 @@ impl LongLists {
                 "server: long_list path={:?} children={children} bytes={bytes} (most clients \
                  cannot list more than 1 MB; delete children, or raise jute.maxbuffer on the \
                  clients)",
-                shortened(path)
+                truncate_path(path)
             );
         }
     }

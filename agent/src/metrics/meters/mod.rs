@@ -18,17 +18,17 @@ use zk_core::{Now, Replica};
 use zk_wire::Zxid;
 
 use crate::disk::log::writer::LogStats;
-use crate::disk::recovery::load::Loaded;
-use crate::net::Clients;
+use crate::disk::recovery::load::LoadSummary;
+use crate::net::ClientTable;
 use crate::sys::clock;
-use commits::Commits;
-use phases::Phases;
+use commits::CommitMeter;
+use phases::PhaseMeter;
 use slow_requests::{SlowLog, SlowRequest};
-use traffic::Traffic;
+use traffic::TrafficMeter;
 
 /// Statistics for the snapshots that are written to disk.
 #[derive(Debug, Default)]
-pub struct Snapshots {
+pub struct SnapshotMeter {
     /// The monotonic time at which the current snapshot started.
     pub began_ms: i64,
     /// The durations of completed snapshots.
@@ -41,17 +41,17 @@ pub struct Snapshots {
 
 /// All measurements taken by the event loop.
 #[derive(Debug, Default)]
-pub struct Meters {
+pub struct LoopMeters {
     /// Request counts by operation, path and client.
-    pub traffic: Traffic,
-    pub long_lists: long_lists::LongLists,
-    pub commits: Commits,
+    pub traffic: TrafficMeter,
+    pub long_lists: long_lists::LongListMonitor,
+    pub commits: CommitMeter,
     /// The durations of elections and of periods without a leader.
-    pub phases: Phases,
+    pub phases: PhaseMeter,
     pub slow: SlowLog,
-    pub snapshots: Snapshots,
+    pub snapshots: SnapshotMeter,
     /// The time taken to load the data at startup.
-    pub started: Loaded,
+    pub startup: LoadSummary,
     /// The duration of each turn, measured from when polling returns.
     pub turn_us: Histogram,
     /// The latency of each read. This is the duration of its turn, by the end of which the reply
@@ -64,7 +64,7 @@ pub struct Meters {
     /// The delay of each turn that started much later than scheduled.
     pub stall_ms: Histogram,
     /// The monotonic time at which the current turn started.
-    pub began_us: i64,
+    pub turn_started_us: i64,
     /// The number of client frames received in the current turn.
     pub frames: u64,
     /// The number of reads since startup.
@@ -74,15 +74,15 @@ pub struct Meters {
     log: LogStats,
 }
 
-impl Meters {
+impl LoopMeters {
     /// Creates the meters once the server has loaded its data.
-    pub fn new(started: Loaded) -> Meters {
-        Meters { started, ..Meters::default() }
+    pub fn new(startup: LoadSummary) -> LoopMeters {
+        LoopMeters { startup, ..LoopMeters::default() }
     }
 
     /// Records that the transaction log is durable up to and including `zxid`.
     pub fn on_durable(&mut self, zxid: Zxid, log: LogStats) {
-        self.commits.on_durable(zxid, self.began_us);
+        self.commits.on_durable(zxid, self.turn_started_us);
         let before = std::mem::replace(&mut self.log, log);
         // The log's counters restart from zero when it is reopened.
         if log.syncs > before.syncs && log.sync_us >= before.sync_us {
@@ -93,9 +93,9 @@ impl Meters {
 
     /// Records the measurements for the turn that is ending.
     #[inline]
-    pub fn end_turn(&mut self, core: &mut Replica, clients: &Clients, now: Now) {
+    pub fn end_turn(&mut self, core: &mut Replica, clients: &ClientTable, now: Now) {
         let ended_us = clock::mono_us();
-        self.turn_us.add(ended_us - self.began_us);
+        self.turn_us.add(ended_us - self.turn_started_us);
 
         let counts = &core.measures().counts;
         let non_reads = counts.writes + counts.connects;
@@ -104,7 +104,7 @@ impl Meters {
         let reads = std::mem::take(&mut self.frames).saturating_sub(new_non_reads);
         if reads > 0 {
             self.reads += reads;
-            self.read_us.add_times(ended_us - self.began_us, reads);
+            self.read_us.add_times(ended_us - self.turn_started_us, reads);
         }
         if let Some(write) = core.measures().slowest.take() {
             self.add_slow_write(write, core, clients, now);
@@ -115,12 +115,12 @@ impl Meters {
             self.phases.enter(phase, core.role(), now.mono_ms);
             self.commits.set_role(core.role(), phase == ZabPhase::Broadcast);
         }
-        if self.commits.are_pending() {
+        if self.commits.has_pending() {
             self.commits.on_applied(core.tree().last_zxid(), ended_us);
         }
 
-        self.traffic.pass_time(now.mono_ms);
-        self.traffic.take_written(&mut core.measures().written);
+        self.traffic.advance_time(now.mono_ms);
+        self.traffic.drain_write_samples(&mut core.measures().written);
     }
 
     #[cold]
@@ -128,18 +128,18 @@ impl Meters {
         &mut self,
         write: SlowWrite,
         core: &mut Replica,
-        clients: &Clients,
+        clients: &ClientTable,
         now: Now,
     ) {
         let arrived_us = write.arrived_ms * 1000;
-        let now_us = self.began_us;
+        let now_us = self.turn_started_us;
         let (logged_us, durable_us) = self.commits.times_of(write.zxid).unwrap_or((now_us, now_us));
         let stages_us = [
             ("leader", logged_us - arrived_us),
             ("log", durable_us - logged_us),
             ("quorum", now_us - durable_us),
         ];
-        let request = SlowRequest::of(write.conn, write.op, core, clients, now);
+        let request = SlowRequest::new(write.conn, write.op, core, clients, now);
         self.slow.add(request, &core.measures().slowest_path, &stages_us, now.mono_ms);
     }
 }

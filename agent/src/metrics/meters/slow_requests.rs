@@ -5,12 +5,12 @@
 use std::collections::VecDeque;
 use std::fmt::Write;
 
-use zk_core::metrics::shortened;
+use zk_core::metrics::truncate_path;
 use zk_core::{ConnId, Now, Replica};
 use zk_wire::Op;
 
-use super::traffic::Client;
-use crate::net::Clients;
+use super::traffic::ClientKey;
+use crate::net::ClientTable;
 
 /// The maximum number of requests to keep. The oldest is discarded first.
 const REQUESTS_MAX: usize = 128;
@@ -23,7 +23,7 @@ pub struct SlowRequest {
     /// The Unix time at which the request was answered.
     pub at_ms: i64,
     pub op: Op,
-    pub client: Client,
+    pub client: ClientKey,
     /// The znode path, or an empty string if the request has none.
     pub path: String,
     /// The time that the request spent in each stage.
@@ -33,7 +33,13 @@ pub struct SlowRequest {
 impl SlowRequest {
     /// Creates an entry for a request on `conn`. The path and stages are filled in when it is added
     /// to the log.
-    pub fn of(conn: ConnId, op: Op, core: &Replica, clients: &Clients, now: Now) -> SlowRequest {
+    pub fn new(
+        conn: ConnId,
+        op: Op,
+        core: &Replica,
+        clients: &ClientTable,
+        now: Now,
+    ) -> SlowRequest {
         let client = client_of(conn, core, clients);
         SlowRequest { at_ms: now.wall_ms, op, client, path: String::new(), stages_us: Vec::new() }
     }
@@ -45,7 +51,7 @@ impl SlowRequest {
 }
 
 /// Returns the session ID and peer address of a connection.
-pub fn client_of(conn: ConnId, core: &Replica, clients: &Clients) -> Client {
+pub fn client_of(conn: ConnId, core: &Replica, clients: &ClientTable) -> ClientKey {
     let session = core.conn_status(conn).map_or(0, |status| status.session);
     (session, clients.get(conn.0).map(|conn| conn.peer))
 }
@@ -76,7 +82,7 @@ impl SlowLog {
             request.path = oldest.path;
             request.stages_us = oldest.stages_us;
         }
-        shortened(path).clone_into(&mut request.path);
+        truncate_path(path).clone_into(&mut request.path);
         request.stages_us.clear();
         request.stages_us.extend(stages_us.iter().map(|(stage, us)| (*stage, (*us).max(0))));
 

@@ -7,16 +7,16 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
-use zk_core::hash::{Rng, hash};
+use zk_core::hash::{SeededRng, hash};
 use zk_core::histogram::Histogram;
-use zk_core::metrics::{MULTI_PATHS_MAX, Written, by_namespace, shortened};
+use zk_core::metrics::{MULTI_PATHS_MAX, WriteSampler, by_namespace, truncate_path};
 use zk_core::replica::is_write;
 use zk_core::tree::DataTree;
 use zk_wire::header::RequestHeader;
 use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::{Op, Reader, path};
 
-use super::hot_keys::Hot;
+use super::hot_keys::HotKeys;
 
 /// The highest number of operations per second at which every operation is sampled.
 const EXACT_OPS_MAX: u64 = 2000;
@@ -34,11 +34,11 @@ const SUBTREE_DEPTH_MAX: usize = 3;
 const STAT_BYTES: usize = 68;
 
 /// A client's session ID and address.
-pub type Client = (i64, Option<SocketAddr>);
+pub type ClientKey = (i64, Option<SocketAddr>);
 
 /// Statistics for the requests from this server's clients.
 #[derive(Debug)]
-pub struct Traffic {
+pub struct TrafficMeter {
     /// The request counts, indexed by the low byte of the opcode.
     ops: [u64; 256],
     /// The number of requests until the next sample.
@@ -53,22 +53,22 @@ pub struct Traffic {
     second_end_ms: i64,
     previous_period_start_ms: i64,
     period_start_ms: i64,
-    rng: Rng,
-    pub paths: Hot<String>,
-    pub clients: Hot<Client>,
+    rng: SeededRng,
+    pub paths: HotKeys<String>,
+    pub clients: HotKeys<ClientKey>,
     /// The busiest subtrees. A request counts toward the ancestors of its znode.
-    pub subtrees: Hot<String>,
+    pub subtrees: HotKeys<String>,
     /// The busiest client hosts.
-    pub hosts: Hot<Option<IpAddr>>,
+    pub hosts: HotKeys<Option<IpAddr>>,
     /// The sizes of reads, by namespace.
     pub read_bytes: BTreeMap<String, Histogram>,
     /// The sizes of successful writes, by namespace.
     pub write_bytes: BTreeMap<String, Histogram>,
 }
 
-impl Default for Traffic {
-    fn default() -> Traffic {
-        Traffic {
+impl Default for TrafficMeter {
+    fn default() -> TrafficMeter {
+        TrafficMeter {
             ops: [0; 256],
             countdown: 1,
             sample_interval: 1,
@@ -77,18 +77,18 @@ impl Default for Traffic {
             second_end_ms: 0,
             previous_period_start_ms: 0,
             period_start_ms: 0,
-            rng: Rng::new(1),
-            paths: Hot::default(),
-            clients: Hot::default(),
-            subtrees: Hot::default(),
-            hosts: Hot::default(),
+            rng: SeededRng::new(1),
+            paths: HotKeys::default(),
+            clients: HotKeys::default(),
+            subtrees: HotKeys::default(),
+            hosts: HotKeys::default(),
             read_bytes: BTreeMap::new(),
             write_bytes: BTreeMap::new(),
         }
     }
 }
 
-impl Traffic {
+impl TrafficMeter {
     /// Counts a request. Returns true if it should be sampled or may have traversed the entire
     /// tree.
     #[inline]
@@ -101,7 +101,7 @@ impl Traffic {
     }
 
     /// Returns the number of requests received for `op`.
-    pub fn of(&self, op: Op) -> u64 {
+    pub fn request_count(&self, op: Op) -> u64 {
         self.ops[usize::from(op.0 as u8)]
     }
 
@@ -111,7 +111,7 @@ impl Traffic {
     }
 
     /// Samples the most recently counted request, if a sample is due.
-    pub fn sample(&mut self, frame: &[u8], client: Client, tree: &DataTree) {
+    pub fn sample(&mut self, frame: &[u8], client: ClientKey, tree: &DataTree) {
         if self.countdown > 0 {
             return;
         }
@@ -128,7 +128,13 @@ impl Traffic {
     }
 
     /// Adds a sampled request to the tables, and returns how many of its operations were counted.
-    fn add_request(&mut self, frame: &[u8], client: Client, weight: u64, tree: &DataTree) -> u64 {
+    fn add_request(
+        &mut self,
+        frame: &[u8],
+        client: ClientKey,
+        weight: u64,
+        tree: &DataTree,
+    ) -> u64 {
         let mut body = Reader::new(frame);
         let Ok(RequestHeader { op, .. }) = RequestHeader::decode(&mut body) else { return 0 };
         if op == Op::PING || client.0 == 0 {
@@ -145,12 +151,12 @@ impl Traffic {
         self.hosts.add(host_hash, is_write(op), weight, |key| *key = host);
 
         let mut add = |path: Option<&str>| {
-            if let Some(path) = path.filter(|path| path::check(shortened(path)).is_ok()) {
+            if let Some(path) = path.filter(|path| path::check(truncate_path(path)).is_ok()) {
                 self.add_path(path, is_write(op), weight, tree);
             }
         };
         if !matches!(op, Op::MULTI | Op::MULTI_READ) {
-            add(path_of(op, &mut body));
+            add(read_request_path(op, &mut body));
             return 1;
         }
 
@@ -166,7 +172,7 @@ impl Traffic {
     }
 
     fn add_path(&mut self, path: &str, is_write: bool, weight: u64, tree: &DataTree) {
-        let short_path = shortened(path);
+        let short_path = truncate_path(path);
         let store = |key: &mut String| short_path.clone_into(key);
         self.paths.add(hash(0, short_path.as_bytes()), is_write, weight, store);
         let slashes = short_path.bytes().enumerate().skip(1).filter(|(_, byte)| *byte == b'/');
@@ -189,8 +195,8 @@ impl Traffic {
     /// The core samples writes because only it knows whether they succeed. A failed write must not
     /// take up one of the limited namespace entries.
     #[inline]
-    pub fn take_written(&mut self, written: &mut Written) {
-        written.set_distance(self.sample_interval);
+    pub fn drain_write_samples(&mut self, written: &mut WriteSampler) {
+        written.set_interval(self.sample_interval);
         while let Some((path, bytes, weight)) = written.samples.pop() {
             if let Some(sizes) = by_namespace(&mut self.write_bytes, &path) {
                 sizes.add_times(bytes as i64, weight);
@@ -200,7 +206,7 @@ impl Traffic {
 
     /// Adjusts the sampling interval once per second, and rotates the tables once per period.
     #[inline]
-    pub fn pass_time(&mut self, now_ms: i64) {
+    pub fn advance_time(&mut self, now_ms: i64) {
         if now_ms >= self.second_end_ms {
             self.begin_second(now_ms);
         }
@@ -238,7 +244,7 @@ impl Traffic {
 }
 
 /// Reads the path at the start of a request body. Returns `None` if the operation has no path.
-pub fn path_of<'a>(op: Op, body: &mut Reader<'a>) -> Option<&'a str> {
+pub fn read_request_path<'a>(op: Op, body: &mut Reader<'a>) -> Option<&'a str> {
     // These opcodes are `create` to `sync`, `getChildren2`, `create2`, and `checkWatches` to
     // `createTTL`.
     let has_path = matches!(op.0, 1..=9 | 12 | 15 | 17..=21)
@@ -261,19 +267,19 @@ mod tests {
             zk_wire::request::encode_path_watch(&mut frame, path, false);
             frame
         });
-        let mut traffic = Traffic::default();
+        let mut traffic = TrafficMeter::default();
         let mut samples = 0;
         for number in 0..2_000_000 {
-            traffic.pass_time(1 + number as i64 / 400);
+            traffic.advance_time(1 + number as i64 / 400);
             let frame = &frames[number % 4];
             if traffic.count(frame) {
                 traffic.sample(frame, (7, None), &tree);
                 samples += 1;
             }
         }
-        assert_eq!(traffic.of(Op::GET_DATA), 2_000_000);
+        assert_eq!(traffic.request_count(Op::GET_DATA), 2_000_000);
         assert!(samples < 5_500, "{samples} samples in five seconds");
-        let hot = hottest(traffic.paths.copy(), 9);
+        let hot = hottest(traffic.paths.entries(), 9);
         let shares: Vec<_> =
             hot.iter().map(|hit| (&*hit.key, (hit.reads + 50_000) / 100_000)).collect();
         assert_eq!(shares, [("/a", 15), ("/b", 5)]);
@@ -285,14 +291,14 @@ mod tests {
         let mut frame = Vec::new();
         RequestHeader { xid: 1, op: Op::SET_DATA }.encode(&mut frame);
         zk_wire::request::encode_set_data(&mut frame, "/a", None, -1);
-        let mut traffic = Traffic::default();
+        let mut traffic = TrafficMeter::default();
         let mut before = 0;
         let mut second = 0;
-        let mut written = Written::default();
+        let mut written = WriteSampler::default();
         let counted = [2000, 100_000, 100_000, 1000, 2000].map(|requests| {
             second += 1;
-            traffic.pass_time(second * 1000);
-            traffic.take_written(&mut written);
+            traffic.advance_time(second * 1000);
+            traffic.drain_write_samples(&mut written);
             for _ in 0..requests {
                 if traffic.count(&frame) {
                     traffic.sample(&frame, (7, None), &tree);
@@ -300,7 +306,7 @@ mod tests {
                 if written.is_due() {
                     written.add("/a", 0);
                 }
-                traffic.take_written(&mut written);
+                traffic.drain_write_samples(&mut written);
             }
             let count = traffic.write_bytes["a"].distribution().count;
             count - std::mem::replace(&mut before, count)

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use zk_core::Now;
 use zk_secure::certificate;
-use zk_secure::tls::Stats;
+use zk_secure::tls::TlsStats;
 
 use crate::net::certificates::days_left;
-use crate::settings::Settings;
+use crate::settings::ServerSettings;
 
 pub use prometheus::count_sasl;
 
@@ -21,25 +21,25 @@ const WARNING_DAYS: i64 = 30;
 
 /// The TLS statistics of each of this server's ports.
 #[derive(Clone, Debug, Default)]
-pub struct Secured {
+pub struct TlsMetrics {
     /// The statistics for client connections.
-    clients: Option<Arc<Stats>>,
+    clients: Option<Arc<TlsStats>>,
     /// The statistics for connections between members.
-    servers: Option<Arc<Stats>>,
+    servers: Option<Arc<TlsStats>>,
     /// The statistics for the admin port, which are reported only to Prometheus.
-    admin: Option<Arc<Stats>>,
+    admin: Option<Arc<TlsStats>>,
     /// This server's ID, or `None` for a standalone server.
     me: Option<i64>,
     /// Whether clients can use SASL.
     has_sasl: bool,
 }
 
-impl Secured {
+impl TlsMetrics {
     /// Obtains the statistics from the TLS configurations that were loaded with the settings.
-    pub fn new(settings: &Settings) -> Secured {
+    pub fn new(settings: &ServerSettings) -> TlsMetrics {
         let clients = settings.secure.as_ref().and_then(|secure| secure.opened.as_ref());
         let servers = settings.peers.as_ref().and_then(|peers| peers.tls.as_ref()?.opened.as_ref());
-        Secured {
+        TlsMetrics {
             clients: clients.map(|(server, _)| Arc::clone(server.stats())),
             servers: servers.map(|(ends, _)| Arc::clone(ends.server.stats())),
             admin: None,
@@ -49,8 +49,8 @@ impl Secured {
     }
 
     /// Adds the admin port's TLS statistics.
-    pub fn with_admin(self, stats: Arc<Stats>) -> Secured {
-        Secured { admin: Some(stats), ..self }
+    pub fn with_admin(self, stats: Arc<TlsStats>) -> TlsMetrics {
+        TlsMetrics { admin: Some(stats), ..self }
     }
 
     /// Returns the checksums of the active client and quorum trust stores, in that order.
@@ -67,15 +67,15 @@ impl Secured {
     ///
     /// `exceeded` is the number of clients that were refused because too many handshakes were in
     /// progress.
-    pub fn metrics(&self, exceeded: u64, now: Now) -> Vec<(&'static str, i64)> {
+    pub fn mntr_values(&self, exceeded: u64, now: Now) -> Vec<(&'static str, i64)> {
         let mut out = Vec::new();
-        let mut add_port = |stats: &Option<Arc<Stats>>, names: [&'static str; 3]| {
+        let mut add_port = |stats: &Option<Arc<TlsStats>>, names: [&'static str; 3]| {
             let Some(stats) = stats else { return };
             let days = stats
                 .expires_s()
                 .map(|expires_s| (names[0], days_left(expires_s, now.wall_ms / 1000)));
             out.extend(days);
-            out.extend([(names[1], stats.done() as i64), (names[2], stats.failed() as i64)]);
+            out.extend([(names[1], stats.succeeded() as i64), (names[2], stats.failed() as i64)]);
         };
 
         // The names `unsuccessful_handshake` and `tls_handshake_exceeded` come from ZooKeeper.
@@ -118,7 +118,7 @@ impl Secured {
     /// certificate files were rejected. The earliest expiry takes precedence.
     pub fn warning(&self, now: Now) -> Option<String> {
         let (purpose, expires_s) = self.certificates().min_by_key(|(_, expires_s)| *expires_s)?;
-        let day = certificate::day(expires_s);
+        let day = certificate::format_date(expires_s);
         match days_left(expires_s, now.wall_ms / 1000) {
             ..0 => Some(format!("CERTIFICATE for {purpose} expired on {day}")),
             0..=WARNING_DAYS => Some(format!("CERTIFICATE for {purpose} expires on {day}")),
@@ -146,8 +146,8 @@ mod tests {
     const DAY_S: i64 = 86_400;
 
     /// Returns statistics for a certificate that expires at the given Unix time.
-    fn expiring_at(expires_s: i64) -> Option<Arc<Stats>> {
-        let stats = Stats::default();
+    fn expiring_at(expires_s: i64) -> Option<Arc<TlsStats>> {
+        let stats = TlsStats::default();
         stats.set_expires_s(Some(expires_s));
         Some(Arc::new(stats))
     }
@@ -158,10 +158,10 @@ mod tests {
 
     #[test]
     fn the_certificate_that_ends_first_is_named() {
-        let secured = Secured {
+        let secured = TlsMetrics {
             clients: expiring_at(100 * DAY_S),
             servers: expiring_at(90 * DAY_S),
-            ..Secured::default()
+            ..TlsMetrics::default()
         };
         assert_eq!(secured.warning(at_day(59)), None);
         let soon = "CERTIFICATE for servers expires on 1970-04-01";
@@ -175,11 +175,11 @@ mod tests {
 
     #[test]
     fn without_tls_nothing_is_told() {
-        let secured = Secured::default();
-        assert!(secured.metrics(0, at_day(0)).is_empty());
+        let secured = TlsMetrics::default();
+        assert!(secured.mntr_values(0, at_day(0)).is_empty());
         assert!(secured.certificate_days(at_day(0)).is_empty());
-        let secured = Secured { clients: expiring_at(DAY_S), ..Secured::default() };
-        let metrics = secured.metrics(3, at_day(0));
+        let secured = TlsMetrics { clients: expiring_at(DAY_S), ..TlsMetrics::default() };
+        let metrics = secured.mntr_values(3, at_day(0));
         assert_eq!(metrics[0], ("tls_certificate_days", 1));
         assert_eq!(metrics[3..], [("tls_handshake_exceeded", 3), ("tls_files_refused", 0)]);
     }

@@ -5,13 +5,13 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use zk_core::{Members, is_named};
-use zk_secure::tls::{Outcome, Stats};
+use zk_core::{EnsembleMembership, host_matches_name};
+use zk_secure::tls::{Outcome, TlsStats};
 
-use super::Secured;
-use crate::metrics::exposition::Exposition;
+use super::TlsMetrics;
+use crate::metrics::exposition::PrometheusWriter;
 use crate::metrics::table::Metric;
-use crate::settings::sasl::Verifier;
+use crate::settings::sasl::SaslVerifier;
 
 /// The values of the `mechanism` label. `none` is used if the server has no SASL users.
 const MECHANISMS: [&str; 3] = ["DIGEST-MD5", "GSSAPI", "none"];
@@ -20,10 +20,10 @@ const MECHANISMS: [&str; 3] = ["DIGEST-MD5", "GSSAPI", "none"];
 static EXCHANGES: [[AtomicU64; 2]; 3] = [const { [const { AtomicU64::new(0) }; 2] }; 3];
 
 /// Records the result of a client's SASL exchange.
-pub fn count_sasl(verifier: Option<&Verifier>, is_ok: bool) {
+pub fn count_sasl(verifier: Option<&SaslVerifier>, is_ok: bool) {
     let mechanism = match verifier {
-        Some(Verifier::DigestMd5(_)) => 0,
-        Some(Verifier::Gssapi(_)) => 1,
+        Some(SaslVerifier::DigestMd5(_)) => 0,
+        Some(SaslVerifier::Gssapi(_)) => 1,
         _ => 2,
     };
     let [succeeded, failed] = &EXCHANGES[mechanism];
@@ -31,13 +31,13 @@ pub fn count_sasl(verifier: Option<&Verifier>, is_ok: bool) {
     counter.fetch_add(1, Relaxed);
 }
 
-impl Secured {
+impl TlsMetrics {
     /// Writes the `zk_agent_tls_*` metrics if any port uses TLS, and `zk_agent_sasl_total` if
     /// clients can use SASL. `members` is the active membership.
-    pub fn write_metrics(&self, out: &mut Exposition, members: Option<&Members>) {
+    pub fn write_metrics(&self, out: &mut PrometheusWriter, members: Option<&EnsembleMembership>) {
         let all_ports =
             [("client", &self.clients), ("quorum", &self.servers), ("admin", &self.admin)];
-        let ports: Vec<(&str, &Stats)> = all_ports
+        let ports: Vec<(&str, &TlsStats)> = all_ports
             .into_iter()
             .filter_map(|(port, stats)| Some((port, stats.as_deref()?)))
             .collect();
@@ -54,7 +54,7 @@ impl Secured {
     }
 }
 
-fn write_certificates(out: &mut Exposition, ports: &[(&str, &Stats)]) {
+fn write_certificates(out: &mut PrometheusWriter, ports: &[(&str, &TlsStats)]) {
     out.begin(Metric::zk_agent_tls_certificate_expiry_seconds);
     for (port, stats) in ports {
         let [issuer, trust] = stats.authorities_expire_s();
@@ -77,7 +77,7 @@ fn write_certificates(out: &mut Exposition, ports: &[(&str, &Stats)]) {
     }
 }
 
-fn write_handshakes(out: &mut Exposition, ports: &[(&str, &Stats)]) {
+fn write_handshakes(out: &mut PrometheusWriter, ports: &[(&str, &TlsStats)]) {
     out.begin(Metric::zk_agent_tls_handshakes_total);
     for (port, stats) in ports {
         for (outcome, result) in Outcome::ALL {
@@ -98,12 +98,17 @@ fn write_handshakes(out: &mut Exposition, ports: &[(&str, &Stats)]) {
 ///
 /// Certificates are matched by host name, so members that share a name are all reported with the
 /// latest certificate for that name.
-fn write_peers(out: &mut Exposition, stats: &Stats, members: &Members, me: Option<i64>) {
+fn write_peers(
+    out: &mut PrometheusWriter,
+    stats: &TlsStats,
+    members: &EnsembleMembership,
+    me: Option<i64>,
+) {
     out.begin(Metric::zk_agent_tls_peer_certificate_expiry_seconds);
     let presented = stats.peers();
     for (sid, member) in members.servers.iter().filter(|(sid, _)| Some(**sid) != me) {
         let matches_member =
-            |name: &String| member.quorum.iter().any(|(host, _)| is_named(host, name));
+            |name: &String| member.quorum.iter().any(|(host, _)| host_matches_name(host, name));
         if let Some((_, expires_s)) =
             presented.iter().rev().find(|(names, _)| names.iter().any(matches_member))
         {
@@ -112,7 +117,7 @@ fn write_peers(out: &mut Exposition, stats: &Stats, members: &Members, me: Optio
     }
 }
 
-fn write_sasl(out: &mut Exposition) {
+fn write_sasl(out: &mut PrometheusWriter) {
     out.begin(Metric::zk_agent_sasl_total);
     for (mechanism, counts) in MECHANISMS.into_iter().zip(&EXCHANGES) {
         for (result, count) in ["ok", "refused"].into_iter().zip(counts) {
@@ -128,19 +133,19 @@ mod tests {
 
     use super::*;
 
-    fn text(secured: &Secured, members: Option<&Members>) -> String {
-        let mut out = Exposition::default();
+    fn text(secured: &TlsMetrics, members: Option<&EnsembleMembership>) -> String {
+        let mut out = PrometheusWriter::default();
         secured.write_metrics(&mut out, members);
         out.into_text()
     }
 
     #[test]
     fn only_ports_with_tls_have_metrics() {
-        assert_eq!(text(&Secured::default(), None), "");
-        let stats = Arc::new(Stats::default());
+        assert_eq!(text(&TlsMetrics::default(), None), "");
+        let stats = Arc::new(TlsStats::default());
         stats.count_plain_text();
         stats.count_reload(false);
-        let text = text(&Secured::default().with_admin(stats), None);
+        let text = text(&TlsMetrics::default().with_admin(stats), None);
         for line in [
             r#"_handshakes_total{port="admin",version="none",result="plain_text"} 1.0"#,
             r#"_handshakes_total{port="admin",version="TLSv1.3",result="ok"} 0.0"#,
@@ -155,12 +160,12 @@ mod tests {
     #[test]
     fn each_other_member_has_the_last_certificate_that_names_it() {
         let list = "server.1=a:1:2\nserver.2=b.x:1:2\nserver.3=c:1:2\nserver.4=d:1:2\nversion=1";
-        let stats = Arc::new(Stats::default());
+        let stats = Arc::new(TlsStats::default());
         for (name, expires_s) in [("a", 1), ("b.x", 9), ("c", 8), ("*.x", 2), ("c", 3), ("e", 5)] {
-            stats.note_peer(vec![name.to_owned()], expires_s);
+            stats.record_peer(vec![name.to_owned()], expires_s);
         }
-        let secured = Secured { servers: Some(stats), me: Some(1), ..Secured::default() };
-        let text = text(&secured, Some(&Members::parse(list).unwrap()));
+        let secured = TlsMetrics { servers: Some(stats), me: Some(1), ..TlsMetrics::default() };
+        let text = text(&secured, Some(&EnsembleMembership::parse(list).unwrap()));
         let family = "zk_agent_tls_peer_certificate_expiry_seconds";
         let samples: Vec<&str> =
             text.lines().filter_map(|line| line.strip_prefix(family)).collect();

@@ -8,11 +8,11 @@ use std::cmp::Reverse;
 use std::os::fd::AsFd;
 
 use nix::sys::socket::{setsockopt, sockopt};
-use zk_core::refusal::Cause;
+use zk_core::refusal::RefusalCause;
 
-use super::Clients;
+use super::ClientTable;
 use super::io_thread::ClientId;
-use super::threads::find;
+use super::threads::find_connection;
 use crate::service::memory::{SOCKET_UNSENT_BYTES_MAX, SocketBounds};
 use crate::sys::socket_memory;
 
@@ -62,7 +62,7 @@ struct TrackedClient {
 }
 
 impl OutputBudget {
-    /// Returns when [`Clients::check_budget`] is due.
+    /// Returns when [`ClientTable::check_budget`] is due.
     pub fn deadline_ms(&self) -> Option<i64> {
         self.is_exhausted.then_some(self.next_check_ms)
     }
@@ -83,7 +83,7 @@ impl OutputBudget {
     }
 }
 
-impl Clients {
+impl ClientTable {
     /// Applies a new memory limit. Sockets on network threads keep their buffer sizes.
     pub fn bound_sockets(&mut self, mut bounds: Option<SocketBounds>) {
         if let Some(bounds) = &mut bounds
@@ -96,7 +96,7 @@ impl Clients {
         }
         self.budget.bounds = bounds;
         self.budget.is_exhausted = false;
-        for stream in self.slots.iter_mut().flatten().filter_map(|conn| conn.place.stream()) {
+        for stream in self.slots.iter_mut().flatten().filter_map(|conn| conn.owner.stream()) {
             self.budget.limit_buffers(stream.socket());
         }
     }
@@ -158,7 +158,7 @@ impl Clients {
         let (_, queued_bytes) = self.buffered_bytes();
         let budget = &mut self.budget;
         budget.tracked.retain_mut(|client| {
-            let Some(conn) = find(&mut self.slots, client.id) else { return false };
+            let Some(conn) = find_connection(&mut self.slots, client.id) else { return false };
             client.queued_bytes = conn.unsent();
             client.kernel_bytes = socket_memory::send_queue_bytes(conn.raw_socket).unwrap_or(0);
             if !conn.has_unsent() {
@@ -201,7 +201,7 @@ impl Clients {
                 "it has not read {bytes} bytes of replies, and unread replies have used up their \
                  share of the memory limit"
             );
-            self.note_refusal(slot, Cause::Overflow, reason);
+            self.note_refusal(slot, RefusalCause::Overflow, reason);
             self.discard_output_on_close(slot);
             self.drop_now(slot);
         }
@@ -218,16 +218,17 @@ mod tests {
     use std::net::{TcpListener, TcpStream};
 
     use super::*;
-    use crate::settings::{PortKind, Source, load};
+    use crate::settings::{PortKind, SettingsSource, load};
 
     const BOUNDS: SocketBounds = SocketBounds { unread_bytes: 1 << 20, receive_buffer_bytes: None };
     const REPLY_BYTES: usize = 64 << 10;
 
     /// Returns a table of 24 clients, and their ends of the connections.
-    fn connect(bounds: Option<SocketBounds>) -> (Clients, Vec<TcpStream>) {
+    fn connect(bounds: Option<SocketBounds>) -> (ClientTable, Vec<TcpStream>) {
         let overrides = vec![("dataDir".to_owned(), "/none".to_owned())];
-        let limits = load(&Source { overrides, ..Source::default() }).unwrap().limits;
-        let mut clients = Clients::new(limits, 100);
+        let limits =
+            load(&SettingsSource { overrides, ..SettingsSource::default() }).unwrap().limits;
+        let mut clients = ClientTable::new(limits, 100);
         clients.bound_sockets(bounds);
         let poll = mio::Poll::new().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -246,14 +247,14 @@ mod tests {
     }
 
     /// Sends replies that fit into the sockets, so that only kernel memory exceeds the budget.
-    fn fill_sockets(clients: &mut Clients) {
+    fn fill_sockets(clients: &mut ClientTable) {
         for slot in 0..20 {
             clients.send_now(slot, &vec![0; REPLY_BYTES]);
         }
         assert!(!clients.has_output());
     }
 
-    fn run_checks(clients: &mut Clients) {
+    fn run_checks(clients: &mut ClientTable) {
         for check in 0..2 * i64::from(CHECKS_MAX) {
             clients.check_budget(check * CHECK_INTERVAL_MS);
         }

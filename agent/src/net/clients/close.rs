@@ -2,23 +2,23 @@
 
 use std::net::SocketAddr;
 
-use zk_core::refusal::Cause;
+use zk_core::refusal::RefusalCause;
 
-use super::Clients;
-use crate::net::clients::conn::{Conn, Place};
-use crate::net::clients::io_thread::Order;
+use super::ClientTable;
+use crate::net::clients::conn::{ClientConnection, SocketOwner};
+use crate::net::clients::io_thread::ThreadCommand;
 use crate::net::clients::pause::PauseReason;
 use crate::net::stream::reset_on_close;
 
 /// The number of hangups handled in one turn. Handling thousands at once would delay other clients.
-const PARTING_PER_TURN: usize = 64;
+const HANGUPS_PER_TURN: usize = 64;
 
-impl Clients {
+impl ClientTable {
     /// Moves a limited number of clients that have hung up to the ready queue. The limit grows by
     /// the number `accepted` in this turn, so that connections are closed as fast as they arrive.
-    pub fn ready_parting(&mut self, accepted: usize) {
-        let count = self.parting.len().min(PARTING_PER_TURN + accepted);
-        self.ready.extend(self.parting.drain(..count));
+    pub fn schedule_hangups(&mut self, accepted: usize) {
+        let count = self.hung_up.len().min(HANGUPS_PER_TURN + accepted);
+        self.ready.extend(self.hung_up.drain(..count));
     }
 
     /// Closes a connection after its output has been sent, or after a timeout if the client does
@@ -31,9 +31,9 @@ impl Clients {
         }
 
         conn.pause.insert(PauseReason::Closing);
-        let is_sent = conn.queue.is_empty() && !conn.place.owes() && !conn.io.blocked;
+        let is_sent = conn.queue.is_empty() && !conn.owner.has_tls_output() && !conn.io.blocked;
         // Only the network thread knows whether a handed-off socket's send buffer is full.
-        if !is_sent || conn.place.is_handed_off() {
+        if !is_sent || conn.owner.is_handed_off() {
             conn.flush_until_ms = deadline;
             let generation = conn.generation;
             self.deadlines.push_back((deadline, slot, generation));
@@ -41,43 +41,45 @@ impl Clients {
 
         // Closing through the flush queue spreads the work over several turns. This matters when a
         // server loses its leader and disconnects all clients.
-        self.make_dirty(slot);
+        self.schedule_flush(slot);
     }
 
     /// Prevents the kernel from keeping a client's unread output for minutes after the close.
     pub(super) fn discard_output_on_close(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
-        if let Some(stream) = conn.place.stream() {
+        if let Some(stream) = conn.owner.stream() {
             reset_on_close(stream.socket());
         } else if let Some(threads) = &mut self.threads {
-            threads.order(slot, Order::ResetOnClose);
+            threads.queue_command(slot, ThreadCommand::ResetOnClose);
         }
     }
 
     /// Closes a connection immediately and discards its queued output.
     pub fn drop_now(&mut self, slot: u32) {
-        if self.budget.is_limited() && self.get(slot).is_some_and(Conn::has_unsent) {
+        if self.budget.is_limited() && self.get(slot).is_some_and(ClientConnection::has_unsent) {
             self.discard_output_on_close(slot);
         }
         let Some(mut conn) = self.slots.get_mut(slot as usize).and_then(Option::take) else {
             return;
         };
-        match (&mut conn.place, &mut self.threads) {
-            (Place::Loop(stream), _) => {
-                let buffer = self.shared.last_mut().map_or(&mut [][..], Vec::as_mut_slice);
-                stream.leave(conn.pause.is_closing(), buffer, &mut conn.io);
+        match (&mut conn.owner, &mut self.threads) {
+            (SocketOwner::EventLoop(stream), _) => {
+                let buffer = self.read_buffers.last_mut().map_or(&mut [][..], Vec::as_mut_slice);
+                stream.prepare_close(conn.pause.is_closing(), buffer, &mut conn.io);
             }
-            (Place::Thread(_), Some(threads)) => {
-                threads.order(slot, Order::Drop);
+            (SocketOwner::NetworkThread(_), Some(threads)) => {
+                threads.queue_command(slot, ThreadCommand::Drop);
             }
-            (Place::Thread(_), None) => unreachable!("slot {slot} is handed off without a thread"),
+            (SocketOwner::NetworkThread(_), None) => {
+                unreachable!("slot {slot} is handed off without a thread")
+            }
         }
 
         self.forget_handshake(&conn);
-        self.input_bytes -= conn.partial.len();
+        self.input_bytes -= conn.input.len();
         self.output_bytes -= conn.queue.len();
         self.large_bytes -= conn.large_bytes;
-        self.live -= 1;
+        self.open_count -= 1;
         let ip = conn.peer.ip();
         if let Some(count) = self.per_ip.get_mut(&ip) {
             *count -= 1;
@@ -85,18 +87,18 @@ impl Clients {
                 self.per_ip.remove(&ip);
             }
         }
-        self.gone.push((slot, (!conn.pause.is_closing()).then_some(conn.peer)));
+        self.closed.push((slot, (!conn.pause.is_closing()).then_some(conn.peer)));
     }
 
     /// Takes the next closed connection that has not been reported to the core. Returns its slot
     /// and, unless the server closed it gracefully, the client's address.
-    pub fn pop_gone(&mut self) -> Option<(u32, Option<SocketAddr>)> {
-        self.gone.pop()
+    pub fn pop_closed(&mut self) -> Option<(u32, Option<SocketAddr>)> {
+        self.closed.pop()
     }
 
     /// Returns whether a closed connection has yet to be reported to the core.
-    pub fn has_gone(&self) -> bool {
-        !self.gone.is_empty()
+    pub fn has_closed(&self) -> bool {
+        !self.closed.is_empty()
     }
 
     /// Makes a slot available for reuse. The core must already know that its client has
@@ -119,23 +121,23 @@ impl Clients {
             let is_overdue = if conn.pause.is_closing() {
                 deadline >= conn.flush_until_ms
             } else {
-                !conn.framing.is_greeted()
+                !conn.framing.has_connected()
             };
             if conn.generation == generation && is_overdue {
                 if !conn.pause.is_closing() {
                     self.counters.handshake_late += 1;
                     let reason = "no session was requested within nio.sessionlessCnxnTimeout";
-                    self.note_refusal(slot, Cause::Late, reason);
+                    self.note_refusal(slot, RefusalCause::Late, reason);
                 }
                 self.drop_now(slot);
             }
         }
     }
 
-    /// Returns the monotonic time at which [`Clients::expire`], [`Clients::check_liveness`] or
-    /// [`Clients::check_budget`] must next be called.
+    /// Returns the monotonic time at which [`ClientTable::expire`], [`ClientTable::check_liveness`] or
+    /// [`ClientTable::check_budget`] must next be called.
     pub fn deadline_ms(&self) -> Option<i64> {
         let expiry = self.deadlines.front().map(|&(deadline, ..)| deadline);
-        [expiry, self.held.deadline_ms(), self.budget.deadline_ms()].into_iter().flatten().min()
+        [expiry, self.liveness.deadline_ms(), self.budget.deadline_ms()].into_iter().flatten().min()
     }
 }

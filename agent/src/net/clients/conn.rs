@@ -9,11 +9,11 @@ use std::os::fd::{AsRawFd, RawFd};
 
 use mio::net::TcpStream;
 
-use crate::net::clients::framing::Framing;
+use crate::net::clients::framing::FrameDecoder;
 use crate::net::clients::io_thread::SENT_BYTES_MIN;
 use crate::net::clients::pause::{PauseReason, PauseReasons};
-use crate::net::clients::queue::Queue;
-use crate::net::stream::{Readiness, Stream};
+use crate::net::clients::queue::OutputQueue;
+use crate::net::stream::{SocketReadiness, SocketStream};
 
 /// The server stops reading a client's requests when its queued output exceeds this size.
 pub const OUTPUT_SOFT_BYTES: usize = 1 << 20;
@@ -25,11 +25,11 @@ pub const READ_DIRECT_BYTES: usize = 16 << 10;
 
 /// The progress of a connection's TLS handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Entry {
+pub enum HandshakeStage {
     /// Waiting for the first byte, which shows whether the client uses TLS.
-    Undecided,
+    Detecting,
     /// Waiting for the client to continue the handshake.
-    Shaking,
+    Handshaking,
     /// The socket is ready, and the connection is queued for its next handshake step.
     Queued,
     /// A worker thread is running a handshake step or resolving the names in the certificate.
@@ -41,74 +41,79 @@ pub enum Entry {
 /// The thread that performs a socket's I/O. The socket is registered with that thread's poll for
 /// edge-triggered read and write events.
 #[derive(Debug)]
-pub enum Place {
-    Loop(Stream),
-    Thread(HandedOff),
+pub enum SocketOwner {
+    EventLoop(SocketStream),
+    NetworkThread(HandedOffSocket),
 }
 
 /// The event loop's record of a socket that it has handed off to a network thread.
 #[derive(Debug)]
-pub struct HandedOff {
+pub struct HandedOffSocket {
     /// The number of bytes that the thread has read since it last received credit.
     pub uncredited: usize,
     /// The number of bytes passed to the thread that it has not yet reported as sent.
     pub unsent: usize,
-    tls: Option<Box<Tls>>,
+    tls: Option<Box<HandedOffTls>>,
 }
 
 /// A copy of a handed-off socket's TLS details, for status reports.
 #[derive(Debug)]
-struct Tls {
+struct HandedOffTls {
     protocol: &'static str,
     certificate: Option<Vec<u8>>,
 }
 
-impl HandedOff {
+impl HandedOffSocket {
     /// Creates the record for a stream that is about to be handed off.
-    pub fn of(stream: &Stream) -> HandedOff {
+    pub fn new(stream: &SocketStream) -> HandedOffSocket {
         let certificate = stream.certificate().map(<[u8]>::to_vec);
-        let tls =
-            stream.sealed().map(|tls| Box::new(Tls { protocol: tls.protocol(), certificate }));
-        HandedOff { uncredited: 0, unsent: 0, tls }
+        let tls = stream
+            .tls()
+            .map(|tls| Box::new(HandedOffTls { protocol: tls.protocol(), certificate }));
+        HandedOffSocket { uncredited: 0, unsent: 0, tls }
     }
 }
 
-impl Place {
+impl SocketOwner {
     /// Returns the stream if the event loop owns it, which is always the case during a handshake.
     #[inline]
-    pub fn stream(&mut self) -> Option<&mut Stream> {
+    pub fn stream(&mut self) -> Option<&mut SocketStream> {
         match self {
-            Place::Loop(stream) => Some(stream),
-            Place::Thread(_) => None,
+            SocketOwner::EventLoop(stream) => Some(stream),
+            SocketOwner::NetworkThread(_) => None,
         }
     }
 
     /// Returns whether a network thread owns the socket.
     pub fn is_handed_off(&self) -> bool {
-        matches!(self, Place::Thread(_))
+        matches!(self, SocketOwner::NetworkThread(_))
     }
 
     /// Returns whether the TLS layer has buffered output that the event loop must flush.
     #[inline]
-    pub fn owes(&self) -> bool {
-        matches!(self, Place::Loop(stream) if stream.owes())
+    pub fn has_tls_output(&self) -> bool {
+        matches!(self, SocketOwner::EventLoop(stream) if stream.has_tls_output())
     }
 
     /// Returns the TLS version, or `None` without TLS. The version is empty during the handshake.
-    pub fn tls(&self) -> Option<&'static str> {
+    pub fn tls_version(&self) -> Option<&'static str> {
         match self {
-            Place::Loop(stream) => {
-                stream.sealed().map(|tls| if tls.is_open() { tls.protocol() } else { "" })
+            SocketOwner::EventLoop(stream) => {
+                stream.tls().map(|tls| if tls.is_open() { tls.protocol() } else { "" })
             }
-            Place::Thread(handed_off) => handed_off.tls.as_ref().map(|tls| tls.protocol),
+            SocketOwner::NetworkThread(handed_off) => {
+                handed_off.tls.as_ref().map(|tls| tls.protocol)
+            }
         }
     }
 
     /// Returns the client's leaf certificate, if it presented one.
     pub fn certificate(&self) -> Option<&[u8]> {
         match self {
-            Place::Loop(stream) => stream.certificate(),
-            Place::Thread(handed_off) => handed_off.tls.as_ref()?.certificate.as_deref(),
+            SocketOwner::EventLoop(stream) => stream.certificate(),
+            SocketOwner::NetworkThread(handed_off) => {
+                handed_off.tls.as_ref()?.certificate.as_deref()
+            }
         }
     }
 }
@@ -133,33 +138,33 @@ pub struct LivenessState {
 
 /// A client connection and its buffers.
 #[derive(Debug)]
-pub struct Conn {
-    pub place: Place,
-    pub entry: Entry,
+pub struct ClientConnection {
+    pub owner: SocketOwner,
+    pub stage: HandshakeStage,
     /// The client's address. An IPv4-mapped IPv6 address is stored as IPv4.
     pub peer: SocketAddr,
     /// Distinguishes this connection from an earlier one in the same slot.
     pub generation: u32,
-    pub framing: Framing,
+    pub framing: FrameDecoder,
     /// Unprocessed input, which is an incomplete frame or a backlog of complete frames.
-    pub partial: Vec<u8>,
+    pub input: Vec<u8>,
     /// Output that has not been written to the socket yet.
-    pub queue: Queue,
+    pub queue: OutputQueue,
     /// The number of frames received.
-    pub received: u64,
+    pub frames_received: u64,
     /// The wall-clock time at which the connection was accepted.
     pub accepted_wall_ms: i64,
     /// The bytes that this client's incomplete request has reserved under `largeRequestMaxBytes`.
     pub large_bytes: usize,
     /// The socket's readiness. A handed-off socket is marked readable only after end of stream.
-    pub io: Readiness,
+    pub io: SocketReadiness,
     pub pause: PauseReasons,
     pub flush: FlushState,
     pub liveness: LivenessState,
     /// The monotonic time by which a closing connection must have sent its remaining output.
     pub flush_until_ms: i64,
     /// Whether `input` may contain complete frames.
-    pub backlog: bool,
+    pub has_backlog: bool,
     /// Whether the client is one of the admin port's threads.
     pub is_internal: bool,
     /// The size of the largest reply queued since the output was last within the soft limit.
@@ -172,7 +177,7 @@ pub struct Conn {
     pub unread_estimate_bytes: u16,
 }
 
-impl Conn {
+impl ClientConnection {
     /// Creates the state for a newly accepted socket.
     pub fn new(
         socket: TcpStream,
@@ -180,25 +185,25 @@ impl Conn {
         generation: u32,
         wall_ms: i64,
         keepalive: bool,
-    ) -> Conn {
-        Conn {
+    ) -> ClientConnection {
+        ClientConnection {
             raw_socket: socket.as_raw_fd(),
-            place: Place::Loop(Stream::new(socket, keepalive)),
-            entry: Entry::Done,
+            owner: SocketOwner::EventLoop(SocketStream::new(socket, keepalive)),
+            stage: HandshakeStage::Done,
             peer,
             generation,
-            framing: Framing::default(),
-            partial: Vec::new(),
-            queue: Queue::default(),
-            received: 0,
+            framing: FrameDecoder::default(),
+            input: Vec::new(),
+            queue: OutputQueue::default(),
+            frames_received: 0,
             accepted_wall_ms: wall_ms,
             large_bytes: 0,
-            io: Readiness::default(),
+            io: SocketReadiness::default(),
             pause: PauseReasons::default(),
             flush: FlushState::default(),
             liveness: LivenessState::default(),
             flush_until_ms: i64::MIN,
-            backlog: false,
+            has_backlog: false,
             is_internal: false,
             largest_bytes: 0,
             unread_estimate_bytes: 0,
@@ -213,14 +218,14 @@ impl Conn {
 
     /// Returns whether a request after the connect request has been partially received.
     #[inline]
-    pub fn is_within_frame(&self) -> bool {
-        self.framing.is_greeted() && !(self.partial.is_empty() && self.framing.is_at_frame())
+    pub fn has_partial_request(&self) -> bool {
+        self.framing.has_connected() && !(self.input.is_empty() && self.framing.is_at_frame())
     }
 
     /// Records that the output has grown by `bytes` to a total of `unsent`. Returns whether the
     /// client is now paused because it has too much output.
     #[inline]
-    pub fn note_output(&mut self, bytes: usize, unsent: usize) -> bool {
+    pub fn record_output(&mut self, bytes: usize, unsent: usize) -> bool {
         let was_full = self.pause.contains(PauseReason::OutputFull);
         let previous = if was_full { self.largest_bytes } else { 0 };
         self.largest_bytes = previous.max(u32::try_from(bytes).unwrap_or(u32::MAX));
@@ -237,16 +242,18 @@ impl Conn {
     /// Returns whether the client may have requests that can be handled now.
     #[inline]
     pub fn has_work(&self) -> bool {
-        self.is_served() && self.entry == Entry::Done && (self.io.readable || self.backlog)
+        self.is_served()
+            && self.stage == HandshakeStage::Done
+            && (self.io.readable || self.has_backlog)
     }
 
     /// Returns the number of bytes not yet written to the socket. For a handed-off socket, the
     /// result may be too high by up to [`SENT_BYTES_MIN`].
     #[inline]
     pub fn unsent(&self) -> usize {
-        match &self.place {
-            Place::Loop(_) => self.queue.len(),
-            Place::Thread(handed_off) => self.queue.len() + handed_off.unsent,
+        match &self.owner {
+            SocketOwner::EventLoop(_) => self.queue.len(),
+            SocketOwner::NetworkThread(handed_off) => self.queue.len() + handed_off.unsent,
         }
     }
 
@@ -263,6 +270,6 @@ mod tests {
 
     #[test]
     fn an_idle_connection_is_small() {
-        assert!(size_of::<Conn>() <= 200, "{}", size_of::<Conn>());
+        assert!(size_of::<ClientConnection>() <= 200, "{}", size_of::<ClientConnection>());
     }
 }

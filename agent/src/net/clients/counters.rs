@@ -2,7 +2,7 @@
 
 /// Client connection statistics since startup or since the last reset.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Counters {
+pub struct ConnectionCounters {
     /// Connections refused immediately or during the handshake.
     pub rejected: u64,
     /// Connections closed by the client or by a network failure.

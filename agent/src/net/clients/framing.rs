@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use zk_wire::frame::{Cut, cut};
+use zk_wire::frame::{FrameStatus, peek};
 
 use crate::settings::four_letter::{Word, four_letter};
 
@@ -20,27 +20,27 @@ const OVERSIZED_HEAD_BYTES_MAX: usize = 4096;
 
 /// The state of one connection's frame decoder.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Framing {
+pub struct FrameDecoder {
     /// Whether the connect request has been received.
-    greeted: bool,
+    has_connected: bool,
     /// The number of bytes of an oversized frame that remain to be discarded.
     skip: u32,
 }
 
-impl Framing {
+impl FrameDecoder {
     /// The state between two frames of an established session.
-    pub const GREETED: Framing = Framing { greeted: true, skip: 0 };
+    pub const CONNECTED: FrameDecoder = FrameDecoder { has_connected: true, skip: 0 };
 
     /// Returns whether the next byte starts a frame of an established session.
     #[inline]
     pub fn is_at_frame(&self) -> bool {
-        self.greeted && self.skip == 0
+        self.has_connected && self.skip == 0
     }
 }
 
 /// The result of decoding the next part of a client's input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Item<'a> {
+pub enum ClientInput<'a> {
     /// The body of a complete frame.
     Frame(&'a [u8]),
     /// The first bytes and the length of an oversized frame. The rest is discarded as it arrives.
@@ -48,18 +48,18 @@ pub enum Item<'a> {
     /// A four-letter word and its mask, if it has one.
     Word(Word, Option<i64>),
     /// The input is incomplete, and at least this many more bytes are needed.
-    Wait(usize),
+    Incomplete(usize),
     /// The stream is invalid, and must be closed.
-    Refused(BadLength),
+    Refused(InvalidFrameLength),
 }
 
 /// An invalid frame length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BadLength {
+pub struct InvalidFrameLength {
     pub length: i32,
 }
 
-impl BadLength {
+impl InvalidFrameLength {
     /// Returns whether the length is actually the start of a TLS handshake.
     pub fn is_tls(self) -> bool {
         self.length >> 16 == 0x1603
@@ -68,9 +68,9 @@ impl BadLength {
 
 /// The TLS `protocol_version` alert, which is sent to a client that attempts TLS on a plaintext
 /// port. It lets the client report a more useful error than a closed connection.
-pub const NO_TLS: [u8; 7] = [0x15, 3, 1, 0, 2, 2, 70];
+pub const NO_TLS_ALERT: [u8; 7] = [0x15, 3, 1, 0, 2, 2, 70];
 
-impl fmt::Display for BadLength {
+impl fmt::Display for InvalidFrameLength {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_tls() {
             return f
@@ -85,64 +85,64 @@ impl fmt::Display for BadLength {
     }
 }
 
-impl Framing {
+impl FrameDecoder {
     /// Returns whether the first frame has been received.
-    pub fn is_greeted(&self) -> bool {
-        self.greeted
+    pub fn has_connected(&self) -> bool {
+        self.has_connected
     }
 
     /// Decodes the item at the start of `bytes`, and returns it with the number of bytes consumed.
     #[inline]
-    pub fn next<'a>(&mut self, bytes: &'a [u8], length_max: usize) -> (Item<'a>, usize) {
+    pub fn next<'a>(&mut self, bytes: &'a [u8], length_max: usize) -> (ClientInput<'a>, usize) {
         if self.skip > 0 {
             return self.skip_rest(bytes, length_max);
         }
-        if !self.greeted
+        if !self.has_connected
             && bytes.len() >= 4
             && let Some(word) = four_letter(&bytes[..4])
         {
             let mask = bytes[4..].first_chunk().map(|mask| i64::from_be_bytes(*mask));
             let mask = if matches!(word, Word::Stmk | Word::Itself) { mask } else { None };
-            return (Item::Word(word, mask), bytes.len());
+            return (ClientInput::Word(word, mask), bytes.len());
         }
-        match cut(bytes, length_max) {
-            Cut::Frame { length } => {
-                self.greeted = true;
-                (Item::Frame(&bytes[4..4 + length]), 4 + length)
+        match peek(bytes, length_max) {
+            FrameStatus::Complete { length } => {
+                self.has_connected = true;
+                (ClientInput::Frame(&bytes[4..4 + length]), 4 + length)
             }
-            Cut::Wait { missing } => (Item::Wait(missing), 0),
-            Cut::TooLong { length } => self.too_long(bytes, length),
+            FrameStatus::Incomplete { missing } => (ClientInput::Incomplete(missing), 0),
+            FrameStatus::TooLong { length } => self.too_long(bytes, length),
         }
     }
 
     #[cold]
-    fn skip_rest<'a>(&mut self, bytes: &'a [u8], length_max: usize) -> (Item<'a>, usize) {
+    fn skip_rest<'a>(&mut self, bytes: &'a [u8], length_max: usize) -> (ClientInput<'a>, usize) {
         let skipped = bytes.len().min(self.skip as usize);
         self.skip -= skipped as u32;
         if self.skip > 0 {
-            return (Item::Wait(1), skipped);
+            return (ClientInput::Incomplete(1), skipped);
         }
         let (item, consumed) = self.next(&bytes[skipped..], length_max);
         (item, skipped + consumed)
     }
 
     #[cold]
-    fn too_long<'a>(&mut self, bytes: &'a [u8], length: i32) -> (Item<'a>, usize) {
+    fn too_long<'a>(&mut self, bytes: &'a [u8], length: i32) -> (ClientInput<'a>, usize) {
         let fits = usize::try_from(length).is_ok_and(|count| count <= OVERSIZED_BYTES_MAX);
-        if !fits || !self.greeted {
-            return (Item::Refused(BadLength { length }), bytes.len());
+        if !fits || !self.has_connected {
+            return (ClientInput::Refused(InvalidFrameLength { length }), bytes.len());
         }
         let end = bytes.len().min(4 + length as usize);
         if end < 4 + OVERSIZED_HEAD_BYTES {
-            return (Item::Wait(4 + OVERSIZED_HEAD_BYTES - end), 0);
+            return (ClientInput::Incomplete(4 + OVERSIZED_HEAD_BYTES - end), 0);
         }
         self.skip = length as u32 - (end - 4) as u32;
-        (Item::Oversized(&bytes[4..end.min(4 + OVERSIZED_HEAD_BYTES_MAX)], length), end)
+        (ClientInput::Oversized(&bytes[4..end.min(4 + OVERSIZED_HEAD_BYTES_MAX)], length), end)
     }
 }
 
 /// Returns whether a `ConnectRequest` frame asks to resume an existing session.
-pub fn renews(frame: &[u8]) -> bool {
+pub fn resumes_session(frame: &[u8]) -> bool {
     frame.get(16..24).is_some_and(|session_id| session_id != [0; 8])
 }
 
@@ -152,8 +152,8 @@ mod tests {
 
     const MAX: usize = 100;
 
-    fn greeted() -> Framing {
-        Framing { greeted: true, skip: 0 }
+    fn greeted() -> FrameDecoder {
+        FrameDecoder { has_connected: true, skip: 0 }
     }
 
     fn frame(length: i32, body: &[u8]) -> Vec<u8> {
@@ -162,62 +162,63 @@ mod tests {
 
     #[test]
     fn words_come_before_the_handshake_only() {
-        let mut framing = Framing::default();
-        assert_eq!(framing.next(b"ruo", MAX), (Item::Wait(1), 0));
-        assert_eq!(framing.next(b"ruok\r\n", MAX), (Item::Word(Word::Ruok, None), 6));
-        assert!(!framing.is_greeted());
-        let refused = Item::Refused(BadLength { length: i32::from_be_bytes(*b"ruok") });
+        let mut framing = FrameDecoder::default();
+        assert_eq!(framing.next(b"ruo", MAX), (ClientInput::Incomplete(1), 0));
+        assert_eq!(framing.next(b"ruok\r\n", MAX), (ClientInput::Word(Word::Ruok, None), 6));
+        assert!(!framing.has_connected());
+        let refused =
+            ClientInput::Refused(InvalidFrameLength { length: i32::from_be_bytes(*b"ruok") });
         assert_eq!(greeted().next(b"ruok", MAX), (refused, 4));
     }
 
     #[test]
     fn stmk_takes_its_mask_from_the_same_read() {
-        let mut framing = Framing::default();
+        let mut framing = FrameDecoder::default();
         let bytes = [&b"stmk"[..], &258i64.to_be_bytes()].concat();
-        assert_eq!(framing.next(&bytes, MAX), (Item::Word(Word::Stmk, Some(258)), 12));
-        assert_eq!(framing.next(&bytes[..11], MAX), (Item::Word(Word::Stmk, None), 11));
+        assert_eq!(framing.next(&bytes, MAX), (ClientInput::Word(Word::Stmk, Some(258)), 12));
+        assert_eq!(framing.next(&bytes[..11], MAX), (ClientInput::Word(Word::Stmk, None), 11));
         let gtmk = [&b"gtmk"[..], &[0; 8]].concat();
-        assert_eq!(framing.next(&gtmk, MAX), (Item::Word(Word::Gtmk, None), 12));
+        assert_eq!(framing.next(&gtmk, MAX), (ClientInput::Word(Word::Gtmk, None), 12));
     }
 
     #[test]
     fn frames_follow_each_other() {
-        let mut framing = Framing::default();
+        let mut framing = FrameDecoder::default();
         let bytes = [frame(3, b"abc"), frame(0, b""), frame(2, b"d")].concat();
-        assert_eq!(framing.next(&bytes, MAX), (Item::Frame(b"abc"), 7));
-        assert!(framing.is_greeted());
-        assert_eq!(framing.next(&bytes[7..], MAX), (Item::Frame(b""), 4));
-        assert_eq!(framing.next(&bytes[11..], MAX), (Item::Wait(1), 0));
+        assert_eq!(framing.next(&bytes, MAX), (ClientInput::Frame(b"abc"), 7));
+        assert!(framing.has_connected());
+        assert_eq!(framing.next(&bytes[7..], MAX), (ClientInput::Frame(b""), 4));
+        assert_eq!(framing.next(&bytes[11..], MAX), (ClientInput::Incomplete(1), 0));
     }
 
     #[test]
     fn impossible_lengths_end_the_stream() {
         for length in [-1, i32::MIN, i32::MAX, OVERSIZED_BYTES_MAX as i32 + 1] {
-            let refused = Item::Refused(BadLength { length });
+            let refused = ClientInput::Refused(InvalidFrameLength { length });
             assert_eq!(greeted().next(&frame(length, b"1234"), MAX), (refused, 8));
         }
-        let refused = Item::Refused(BadLength { length: 101 });
-        assert_eq!(Framing::default().next(&frame(101, b""), MAX), (refused, 4));
+        let refused = ClientInput::Refused(InvalidFrameLength { length: 101 });
+        assert_eq!(FrameDecoder::default().next(&frame(101, b""), MAX), (refused, 4));
     }
 
     #[test]
     fn an_oversized_frame_is_shown_and_skipped() {
         let mut framing = greeted();
         let start = frame(200, b"1234567");
-        assert_eq!(framing.next(&start, MAX), (Item::Wait(1), 0));
+        assert_eq!(framing.next(&start, MAX), (ClientInput::Incomplete(1), 0));
         let start = frame(200, b"123456789");
-        assert_eq!(framing.next(&start, MAX), (Item::Oversized(b"123456789", 200), 13));
-        assert_eq!(framing.next(&[7; 190], MAX), (Item::Wait(1), 190));
+        assert_eq!(framing.next(&start, MAX), (ClientInput::Oversized(b"123456789", 200), 13));
+        assert_eq!(framing.next(&[7; 190], MAX), (ClientInput::Incomplete(1), 190));
         let rest = [&[7][..], &frame(1, b"x")].concat();
-        assert_eq!(framing.next(&rest, MAX), (Item::Frame(b"x"), 6));
+        assert_eq!(framing.next(&rest, MAX), (ClientInput::Frame(b"x"), 6));
     }
 
     #[test]
     fn an_oversized_frame_may_come_whole() {
         let mut framing = greeted();
         let bytes = [frame(101, &[9; 101]), frame(1, b"x")].concat();
-        assert_eq!(framing.next(&bytes, MAX), (Item::Oversized(&[9; 101], 101), 105));
-        assert_eq!(framing.next(&bytes[105..], MAX), (Item::Frame(b"x"), 5));
+        assert_eq!(framing.next(&bytes, MAX), (ClientInput::Oversized(&[9; 101], 101), 105));
+        assert_eq!(framing.next(&bytes[105..], MAX), (ClientInput::Frame(b"x"), 5));
     }
 
     /// Goal: the decoded items do not depend on how the stream is split into reads.
@@ -255,9 +256,11 @@ mod tests {
                 let (item, consumed) = framing.next(&stream[start..end], MAX);
                 start += consumed;
                 match item {
-                    Item::Frame(body) => bodies.push(body.to_vec()),
-                    Item::Oversized(head, _) => bodies.push(head[..OVERSIZED_HEAD_BYTES].to_vec()),
-                    Item::Wait(missing) => {
+                    ClientInput::Frame(body) => bodies.push(body.to_vec()),
+                    ClientInput::Oversized(head, _) => {
+                        bodies.push(head[..OVERSIZED_HEAD_BYTES].to_vec())
+                    }
+                    ClientInput::Incomplete(missing) => {
                         assert!(missing > 0);
                         break;
                     }
@@ -271,9 +274,9 @@ mod tests {
     #[test]
     fn a_renewal_is_told_by_its_session_id() {
         let mut request = vec![0; 45];
-        assert!(!renews(&request));
+        assert!(!resumes_session(&request));
         request[23] = 1;
-        assert!(renews(&request));
-        assert!(!renews(&request[..20]));
+        assert!(resumes_session(&request));
+        assert!(!resumes_session(&request[..20]));
     }
 }

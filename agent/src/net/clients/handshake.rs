@@ -9,19 +9,19 @@ use std::collections::VecDeque;
 use std::io::{ErrorKind, Write};
 use std::net::{IpAddr, SocketAddr};
 
-use zk_core::refusal::Cause;
-use zk_secure::identity::ClientId;
-use zk_secure::tls::{Outcome, Server};
+use zk_core::refusal::RefusalCause;
+use zk_secure::identity::ClientIdSource;
+use zk_secure::tls::{Outcome, TlsServer};
 
-use super::Clients;
-use super::hostname_verification::{Origins, Verdict};
-use crate::net::certificates::InUse;
-use crate::net::clients::conn::{Conn, Entry};
-use crate::net::clients::framing::{BadLength, NO_TLS};
+use super::ClientTable;
+use super::hostname_verification::{HostnameVerdict, HostnameVerifier};
+use crate::net::certificates::LoadedCertificates;
+use crate::net::clients::conn::{ClientConnection, HandshakeStage};
+use crate::net::clients::framing::{InvalidFrameLength, NO_TLS_ALERT};
 use crate::net::log_limit::LogLimit;
-use crate::net::stream::{Shaken, Stream, reset_on_close};
-use crate::settings::{PortKind, SecureSettings};
-use crate::worker::{Pool, Wake};
+use crate::net::stream::{HandshakeStepResult, SocketStream, reset_on_close};
+use crate::settings::{ClientTlsSettings, PortKind};
+use crate::worker::{ThreadPool, WakeFn};
 
 /// The maximum number of handshake threads. One CPU is always left for the event loop.
 const THREADS_MAX: usize = 4;
@@ -31,7 +31,7 @@ const STEPS_MAX: usize = 32;
 
 /// A client whose handshake is complete.
 #[derive(Debug)]
-pub struct Opened {
+pub struct OpenedClient {
     pub slot: u32,
     pub peer: IpAddr,
     /// The client's `x509` identity, if it presented a certificate that contains one.
@@ -40,40 +40,40 @@ pub struct Opened {
 
 /// The state of TLS handshakes with clients.
 #[derive(Debug)]
-pub struct Handshakes {
-    tls: Server,
+pub struct ClientHandshakes {
+    tls: TlsServer,
     /// The part of a certificate that is used as the client's identity.
-    ids: ClientId,
+    ids: ClientIdSource,
     /// The maximum number of concurrent handshakes.
     handshakes_max: usize,
     /// The number of handshakes in progress.
-    shaking: usize,
+    in_progress: usize,
     /// Whether to refuse handshakes while the server is not serving clients.
     drops_early: bool,
     /// Whether handshakes are currently being refused.
-    shut: bool,
+    is_refusing: bool,
     /// The slot and generation of each client that is ready for its next handshake step.
-    knocking: VecDeque<(u32, u32)>,
+    ready: VecDeque<(u32, u32)>,
     /// The handshake threads. Each result includes the slot and generation of its connection.
-    helpers: Pool<(u32, u32, Shaken)>,
-    origins: Origins,
-    opened: Vec<Opened>,
+    workers: ThreadPool<(u32, u32, HandshakeStepResult)>,
+    hostname_verifier: HostnameVerifier,
+    opened: Vec<OpenedClient>,
     log_limit: LogLimit,
 }
 
-impl Handshakes {
-    pub fn new(secure: &SecureSettings, tls: Server, wake: &Wake) -> Handshakes {
+impl ClientHandshakes {
+    pub fn new(secure: &ClientTlsSettings, tls: TlsServer, wake: &WakeFn) -> ClientHandshakes {
         let cpus = std::thread::available_parallelism().map_or(1, usize::from);
-        Handshakes {
+        ClientHandshakes {
             tls,
             ids: secure.ids.clone(),
             handshakes_max: secure.handshakes_max.unwrap_or(usize::MAX),
-            shaking: 0,
+            in_progress: 0,
             drops_early: secure.drops_early,
-            shut: false,
-            knocking: VecDeque::new(),
-            origins: Origins::new(secure.stores.checks_hosts, wake),
-            helpers: Pool::new("handshakes", (cpus - 1).clamp(1, THREADS_MAX), wake),
+            is_refusing: false,
+            ready: VecDeque::new(),
+            hostname_verifier: HostnameVerifier::new(secure.stores.checks_hosts, wake),
+            workers: ThreadPool::new("handshakes", (cpus - 1).clamp(1, THREADS_MAX), wake),
             opened: Vec::new(),
             log_limit: LogLimit::for_clients(),
         }
@@ -81,21 +81,21 @@ impl Handshakes {
 
     /// Returns whether a client is waiting and the workers have capacity for another step.
     fn has_work(&self) -> bool {
-        !self.knocking.is_empty() && self.helpers.pending() < STEPS_MAX
+        !self.ready.is_empty() && self.workers.pending() < STEPS_MAX
     }
 
     /// Returns the `x509` identity of a client that has completed its handshake.
     ///
     /// # Errors
     /// Fails if the client's certificate is malformed.
-    fn id_of(&mut self, conn: &Conn, now_ms: i64) -> Result<Option<String>, String> {
-        let Some(leaf) = conn.place.certificate() else { return Ok(None) };
-        match (self.ids.of(leaf), &self.ids) {
+    fn id_of(&mut self, conn: &ClientConnection, now_ms: i64) -> Result<Option<String>, String> {
+        let Some(leaf) = conn.owner.certificate() else { return Ok(None) };
+        match (self.ids.extract_id(leaf), &self.ids) {
             (Ok(id), _) => Ok(Some(id)),
-            (Err(reason), ClientId::Subject) => {
+            (Err(reason), ClientIdSource::Subject) => {
                 Err(format!("cannot read the client's certificate: {reason}"))
             }
-            (Err(reason), ClientId::Alternative(_)) => {
+            (Err(reason), ClientIdSource::AltName(_)) => {
                 self.log_limit.warn("net: client_without_id", conn.peer, reason, now_ms);
                 Ok(None)
             }
@@ -103,24 +103,24 @@ impl Handshakes {
     }
 }
 
-impl Clients {
+impl ClientTable {
     /// Enables TLS for clients.
-    pub fn enable_tls(&mut self, tls: Handshakes) {
+    pub fn enable_tls(&mut self, tls: ClientHandshakes) {
         self.tls = Some(Box::new(tls));
     }
 
     /// Replaces the certificates used for new connections.
-    pub fn show_certificates(&mut self, new: &InUse) {
+    pub fn set_certificates(&mut self, new: &LoadedCertificates) {
         if let Some(tls) = &mut self.tls {
             tls.tls = new.server.clone();
-            tls.origins.is_enabled = new.stores.checks_hosts;
+            tls.hostname_verifier.is_enabled = new.stores.checks_hosts;
         }
     }
 
     /// Records whether the server is currently serving clients.
-    pub fn set_served(&mut self, is_serving: bool) {
+    pub fn set_serving(&mut self, is_serving: bool) {
         if let Some(tls) = &mut self.tls {
-            tls.shut = tls.drops_early && !is_serving;
+            tls.is_refusing = tls.drops_early && !is_serving;
         }
     }
 
@@ -131,83 +131,89 @@ impl Clients {
             return true;
         }
         let Some(tls) = &mut self.tls else { return false };
-        if tls.shut && kind == PortKind::Secure {
-            self.refusals.add(peer, Cause::Unavailable, "this server has no quorum");
+        if tls.is_refusing && kind == PortKind::Secure {
+            self.refusals.add(peer, RefusalCause::Unavailable, "this server has no quorum");
             return false;
         }
 
-        let admitted = tls.shaking < tls.handshakes_max;
+        let admitted = tls.in_progress < tls.handshakes_max;
         if admitted {
-            tls.shaking += 1;
+            tls.in_progress += 1;
         } else {
             self.counters.handshakes_exceeded += 1;
             let reason = "too many TLS handshakes are in progress; see \
                           netty.server.outstandingHandshake.limit";
-            self.refusals.add(peer, Cause::Connections, reason);
+            self.refusals.add(peer, RefusalCause::Connections, reason);
         }
         admitted
     }
 
     /// Logs an invalid frame length. If the client attempted a TLS handshake, also sends it an
     /// alert.
-    pub fn refuse_stream(&mut self, slot: u32, error: BadLength, is_first: bool) {
+    pub fn refuse_stream(&mut self, slot: u32, error: InvalidFrameLength, is_first: bool) {
         let is_tls = is_first && error.is_tls();
-        self.note_refusal(slot, if is_tls { Cause::Tls } else { Cause::Malformed }, error);
+        self.note_refusal(
+            slot,
+            if is_tls { RefusalCause::Tls } else { RefusalCause::Malformed },
+            error,
+        );
         if is_tls {
-            self.send_now(slot, &NO_TLS);
+            self.send_now(slot, &NO_TLS_ALERT);
         }
     }
 
     /// Updates the handshake count if a connection was closed during its handshake.
-    pub(super) fn forget_handshake(&mut self, conn: &Conn) {
-        if conn.entry != Entry::Done
+    pub(super) fn forget_handshake(&mut self, conn: &ClientConnection) {
+        if conn.stage != HandshakeStage::Done
             && let Some(tls) = &mut self.tls
         {
-            tls.shaking -= 1;
+            tls.in_progress -= 1;
         }
     }
 
     /// Returns the number of handshakes in progress.
     pub fn handshakes(&self) -> usize {
-        self.tls.as_ref().map_or(0, |tls| tls.shaking)
+        self.tls.as_ref().map_or(0, |tls| tls.in_progress)
     }
 
-    /// Returns whether [`Clients::advance_handshakes`] has work to do without waiting for an event.
+    /// Returns whether [`ClientTable::advance_handshakes`] has work to do without waiting for an event.
     pub fn has_handshakes(&self) -> bool {
-        self.tls.as_deref().is_some_and(Handshakes::has_work)
+        self.tls.as_deref().is_some_and(ClientHandshakes::has_work)
     }
 
     /// Processes the workers' results, and starts the next step for a limited number of handshakes.
-    pub fn shake_hands(&mut self, now_ms: i64) {
-        while let Some(step_result) = self.tls.as_mut().and_then(|tls| tls.helpers.next_result()) {
-            self.take_back(step_result, now_ms);
+    pub fn advance_handshakes(&mut self, now_ms: i64) {
+        while let Some(step_result) = self.tls.as_mut().and_then(|tls| tls.workers.next_result()) {
+            self.on_handshake_step(step_result, now_ms);
         }
-        while let Some(verdict) = self.tls.as_mut().and_then(|tls| tls.origins.next_verdict()) {
-            self.decide(verdict, now_ms);
+        while let Some(verdict) =
+            self.tls.as_mut().and_then(|tls| tls.hostname_verifier.next_verdict())
+        {
+            self.finish_handshake(verdict, now_ms);
         }
 
         for _ in 0..STEPS_MAX {
             let tls = self.tls.as_mut().filter(|tls| tls.has_work());
-            let Some(client) = tls.and_then(|tls| tls.knocking.pop_front()) else {
+            let Some(client) = tls.and_then(|tls| tls.ready.pop_front()) else {
                 break;
             };
-            self.hear(client, now_ms);
+            self.read_handshake(client, now_ms);
         }
     }
 
     /// Takes the next client that has completed its handshake.
-    pub fn next_opened(&mut self) -> Option<Opened> {
+    pub fn next_opened(&mut self) -> Option<OpenedClient> {
         self.tls.as_mut()?.opened.pop()
     }
 
     /// Handles a socket that has become readable or writable during its handshake.
-    pub(super) fn knock(&mut self, slot: u32) {
+    pub(super) fn on_handshake_ready(&mut self, slot: u32) {
         let Some(tls) = &mut self.tls else { return };
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
-        let Some(stream) = conn.place.stream() else { return };
-        if conn.entry == Entry::Undecided {
+        let Some(stream) = conn.owner.stream() else { return };
+        if conn.stage == HandshakeStage::Detecting {
             match stream.begins_with_tls() {
-                Ok(Some(true)) => conn.entry = Entry::Shaking,
+                Ok(Some(true)) => conn.stage = HandshakeStage::Handshaking,
                 Ok(Some(false)) => {
                     if conn.peer.ip().is_loopback() {
                         self.counters.plain_local += 1;
@@ -225,45 +231,45 @@ impl Clients {
             }
         }
 
-        if conn.entry == Entry::Shaking {
-            conn.entry = Entry::Queued;
-            match stream.sealed() {
-                Some(_) => tls.knocking.push_front((slot, conn.generation)),
-                None => tls.knocking.push_back((slot, conn.generation)),
+        if conn.stage == HandshakeStage::Handshaking {
+            conn.stage = HandshakeStage::Queued;
+            match stream.tls() {
+                Some(_) => tls.ready.push_front((slot, conn.generation)),
+                None => tls.ready.push_back((slot, conn.generation)),
             }
         }
     }
 
     /// Reads a client's handshake data and passes it to a worker.
-    fn hear(&mut self, client @ (slot, _): (u32, u32), now_ms: i64) {
+    fn read_handshake(&mut self, client @ (slot, _): (u32, u32), now_ms: i64) {
         let Some(tls) = &mut self.tls else { return };
-        let Some(conn) = super::threads::find(&mut self.slots, client) else { return };
-        conn.entry = Entry::Shaking;
-        let Some(stream) = conn.place.stream() else { return };
-        if stream.sealed().is_none() {
-            stream.seal(Box::new(tls.tls.open_on_probation()));
+        let Some(conn) = super::threads::find_connection(&mut self.slots, client) else { return };
+        conn.stage = HandshakeStage::Handshaking;
+        let Some(stream) = conn.owner.stream() else { return };
+        if stream.tls().is_none() {
+            stream.set_tls(Box::new(tls.tls.open_with_deferred_outcome()));
         }
 
         let (socket, Some(tls_stream)) = stream.parts() else { return };
         let received = tls_stream.flush(socket).and_then(|()| tls_stream.fetch(socket));
         match received {
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                conn.io.blocked = stream.owes();
+                conn.io.blocked = stream.has_tls_output();
             }
-            Ok(1..) => self.compute(slot, now_ms),
+            Ok(1..) => self.start_handshake_step(slot, now_ms),
             _ => self.drop_now(slot),
         }
     }
 
     /// Runs the next handshake step on a worker thread.
-    fn compute(&mut self, slot: u32, now_ms: i64) {
+    fn start_handshake_step(&mut self, slot: u32, now_ms: i64) {
         let Some(tls) = &mut self.tls else { return };
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
-        let Some(stream) = conn.place.stream() else { return };
+        let Some(stream) = conn.owner.stream() else { return };
         let Some(step) = stream.take_handshake_step() else { return };
-        conn.entry = Entry::Computing;
+        conn.stage = HandshakeStage::Computing;
         let generation = conn.generation;
-        if let Err(error) = tls.helpers.run(move || (slot, generation, step())) {
+        if let Err(error) = tls.workers.run(move || (slot, generation, step())) {
             log::error!("net: no_helper error=\"{error}\" at_ms={now_ms}");
             reset_on_close(stream.socket());
             self.drop_now(slot);
@@ -271,39 +277,46 @@ impl Clients {
     }
 
     /// Handles the result of a handshake step.
-    fn take_back(&mut self, step_result: (u32, u32, Shaken), now_ms: i64) {
+    fn on_handshake_step(&mut self, step_result: (u32, u32, HandshakeStepResult), now_ms: i64) {
         let (slot, generation, (tls_stream, result)) = step_result;
         let Some(tls) = &mut self.tls else { return };
         let conn = self.slots.get_mut(slot as usize).and_then(Option::as_mut);
         let Some(conn) = conn.filter(|conn| conn.generation == generation) else { return };
-        let Some(stream) = conn.place.stream() else { return };
+        let Some(stream) = conn.owner.stream() else { return };
 
-        stream.seal(tls_stream);
-        conn.entry = Entry::Shaking;
+        stream.set_tls(tls_stream);
+        conn.stage = HandshakeStage::Handshaking;
         // If the send buffer is full, the remaining bytes are sent after the next writable event.
         conn.io.blocked = stream.flush().is_err();
 
         let checked = match result {
             Ok(false) => {
-                self.knock(slot);
+                self.on_handshake_ready(slot);
                 return;
             }
-            Ok(true) => tls.origins.check(slot, conn),
+            Ok(true) => tls.hostname_verifier.check(slot, conn),
             Err(error) => Err(error.to_string()),
         };
         match checked {
-            Ok(false) => conn.entry = Entry::Computing,
-            checked => self.decide(Verdict { slot, generation, result: checked.map(drop) }, now_ms),
+            Ok(false) => conn.stage = HandshakeStage::Computing,
+            checked => self.finish_handshake(
+                HostnameVerdict { slot, generation, result: checked.map(drop) },
+                now_ms,
+            ),
         }
     }
 
     /// Admits or refuses a client whose handshake is complete.
-    fn decide(&mut self, Verdict { slot, generation, result }: Verdict, now_ms: i64) {
+    fn finish_handshake(
+        &mut self,
+        HostnameVerdict { slot, generation, result }: HostnameVerdict,
+        now_ms: i64,
+    ) {
         let Some(tls) = &mut self.tls else { return };
         let conn = self.slots.get_mut(slot as usize).and_then(Option::as_mut);
         let Some(conn) = conn.filter(|conn| conn.generation == generation) else { return };
         let result = result.and_then(|()| tls.id_of(conn, now_ms));
-        if let Some((_, Some(tls_stream))) = conn.place.stream().map(Stream::parts) {
+        if let Some((_, Some(tls_stream))) = conn.owner.stream().map(SocketStream::parts) {
             // If the TLS layer rejected the handshake, it has already counted the failure.
             tls_stream.count_as(if result.is_ok() { Outcome::Ok } else { Outcome::Name });
         }
@@ -311,7 +324,7 @@ impl Clients {
         match result {
             Ok(id) => self.open(slot, id),
             Err(reason) => {
-                self.refusals.add(conn.peer, Cause::Tls, reason);
+                self.refusals.add(conn.peer, RefusalCause::Tls, reason);
                 self.drop_now(slot);
             }
         }
@@ -321,12 +334,12 @@ impl Clients {
     fn open(&mut self, slot: u32, certificate: Option<String>) {
         let Some(tls) = &mut self.tls else { return };
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
-        tls.shaking -= 1;
-        tls.opened.push(Opened { slot, peer: conn.peer.ip(), certificate });
-        conn.entry = Entry::Done;
+        tls.in_progress -= 1;
+        tls.opened.push(OpenedClient { slot, peer: conn.peer.ip(), certificate });
+        conn.stage = HandshakeStage::Done;
         // Data that arrived together with the last handshake message will not trigger another
         // event.
         conn.io.readable = true;
-        self.make_ready(slot);
+        self.schedule_read(slot);
     }
 }

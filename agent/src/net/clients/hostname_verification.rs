@@ -9,9 +9,9 @@ use std::net::IpAddr;
 
 use zk_secure::certificate::{self, printable};
 
-use crate::net::clients::conn::Conn;
+use crate::net::clients::conn::ClientConnection;
 use crate::settings::hosts;
-use crate::worker::{Pool, Wake};
+use crate::worker::{ThreadPool, WakeFn};
 
 const THREADS: usize = 4;
 /// The maximum number of names resolved for one certificate. Additional names are ignored.
@@ -21,7 +21,7 @@ const WAITING_MAX: usize = 1024;
 
 /// The result of verifying one client's host name.
 #[derive(Debug)]
-pub(super) struct Verdict {
+pub(super) struct HostnameVerdict {
     pub slot: u32,
     pub generation: u32,
     pub result: Result<(), String>,
@@ -29,14 +29,14 @@ pub(super) struct Verdict {
 
 /// Verifies clients' host names on a thread pool.
 #[derive(Debug)]
-pub(super) struct Origins {
+pub(super) struct HostnameVerifier {
     pub is_enabled: bool,
-    helpers: Pool<Verdict>,
+    workers: ThreadPool<HostnameVerdict>,
 }
 
-impl Origins {
-    pub fn new(is_enabled: bool, wake: &Wake) -> Origins {
-        Origins { is_enabled, helpers: Pool::new("client-names", THREADS, wake) }
+impl HostnameVerifier {
+    pub fn new(is_enabled: bool, wake: &WakeFn) -> HostnameVerifier {
+        HostnameVerifier { is_enabled, workers: ThreadPool::new("client-names", THREADS, wake) }
     }
 
     /// Starts verifying a client. Returns `true` if it can be admitted immediately, or `false` if
@@ -44,11 +44,11 @@ impl Origins {
     ///
     /// # Errors
     /// Returns the reason for refusing the client.
-    pub fn check(&mut self, slot: u32, conn: &Conn) -> Result<bool, String> {
+    pub fn check(&mut self, slot: u32, conn: &ClientConnection) -> Result<bool, String> {
         if !self.is_enabled {
             return Ok(true);
         }
-        let Some(leaf) = conn.place.certificate() else { return Ok(true) };
+        let Some(leaf) = conn.owner.certificate() else { return Ok(true) };
         let info = certificate::read(leaf)
             .map_err(|error| format!("cannot read the client's certificate: {error}"))?;
         let client_ip = conn.peer.ip();
@@ -57,27 +57,28 @@ impl Origins {
             return Ok(true);
         }
 
-        if self.helpers.pending() >= WAITING_MAX {
+        if self.workers.pending() >= WAITING_MAX {
             return Err(format!(
                 "{WAITING_MAX} clients are already waiting for DNS lookups; add IP addresses to \
                  their certificates"
             ));
         }
-        let work = move || Verdict { slot, generation, result: verify_names(&info, client_ip) };
-        match self.helpers.run(work) {
+        let work =
+            move || HostnameVerdict { slot, generation, result: verify_names(&info, client_ip) };
+        match self.workers.run(work) {
             Ok(()) => Ok(false),
             Err(error) => Err(format!("cannot start a thread to verify the host name: {error}")),
         }
     }
 
-    pub fn next_verdict(&mut self) -> Option<Verdict> {
-        self.helpers.next_result()
+    pub fn next_verdict(&mut self) -> Option<HostnameVerdict> {
+        self.workers.next_result()
     }
 }
 
-fn verify_names(info: &certificate::Info, client_ip: IpAddr) -> Result<(), String> {
-    let names = certificate::hosts_named(info);
-    let usable = names.iter().filter(|name| hosts::odd_character(name).is_none());
+fn verify_names(info: &certificate::CertificateInfo, client_ip: IpAddr) -> Result<(), String> {
+    let names = certificate::host_names(info);
+    let usable = names.iter().filter(|name| hosts::invalid_character(name).is_none());
     if usable.take(NAMES_MAX).any(|name| hosts::addresses(name).contains(&client_ip)) {
         return Ok(());
     }

@@ -20,10 +20,10 @@ use std::time::Duration;
 
 use mio::{Events, Interest, Poll, Token, Waker};
 
-use crate::net::clients::mailbox::{Bell, Mail, Mailbox};
-use crate::net::clients::queue::{Queue, Sent};
-use crate::net::stream::{Readiness, Stream, reset_on_close};
-use crate::worker::wake_of;
+use crate::net::clients::mailbox::{BatchMailbox, MessageBatch, PollWakeup};
+use crate::net::clients::queue::{OutputQueue, SendOutcome};
+use crate::net::stream::{SocketReadiness, SocketStream, reset_on_close};
+use crate::worker::wake_fn;
 
 /// The maximum amount of a client's input that is read ahead of the event loop.
 pub const WINDOW_BYTES: usize = 64 << 10;
@@ -41,10 +41,10 @@ const WAKER: Token = Token(usize::MAX);
 ///
 /// A *seat* is a socket's index in the thread's table. A command for an empty seat is ignored,
 /// because the thread has already reported that the socket is closed.
-pub enum Order {
+pub enum ThreadCommand {
     /// Take over a socket. `readable` means that the TLS layer or the kernel may have buffered
     /// input that will not trigger an event.
-    Adopt { seat: u32, client: ClientId, stream: Stream, readable: bool },
+    Adopt { seat: u32, client: ClientId, stream: SocketStream, readable: bool },
     /// Send this many bytes from the batch's payload. They consist of complete frames.
     Send(u32, usize),
     /// Allow this many more bytes to be read, because the event loop has consumed earlier input.
@@ -60,18 +60,18 @@ pub enum Order {
     /// Wake the event loop whenever output has been sent, because the server is shutting down.
     Stopping,
     /// Exit the thread and return its sockets.
-    End,
+    Exit,
 }
 
 /// A connection's slot in the client table, and its generation.
 pub type ClientId = (u32, u32);
 
 /// The sockets that a thread returns when it exits, with their unsent output.
-pub type Returned = Vec<(ClientId, Stream, Queue)>;
+pub type ReturnedSockets = Vec<(ClientId, SocketStream, OutputQueue)>;
 
 /// A report from a network thread to the event loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Report {
+pub enum ThreadReport {
     /// The client has sent this many bytes, which are in the batch's payload.
     Input(ClientId, usize),
     /// The client's stream has ended, and all of its input has been reported.
@@ -79,26 +79,26 @@ pub enum Report {
     /// This many more bytes have been written to the socket.
     Sent(ClientId, usize),
     /// The socket was closed, either on request or because a write failed.
-    Gone(ClientId),
+    Closed(ClientId),
     /// All sockets have been read since [`ThreadCommand::CatchUp`].
     CaughtUp,
 }
 
 /// The state shared between the event loop and one network thread.
-pub struct Post {
-    pub commands: Mailbox<Order>,
-    pub reports: Mailbox<Report>,
+pub struct ThreadChannels {
+    pub commands: BatchMailbox<ThreadCommand>,
+    pub reports: BatchMailbox<ThreadReport>,
     /// Wakes the network thread.
-    pub wakeup: Bell,
+    pub wakeup: PollWakeup,
     /// The amount of output posted by the event loop that has not been sent or discarded yet.
     pub unsent_bytes: AtomicUsize,
 }
 
-struct Socket {
+struct ThreadSocket {
     client: ClientId,
-    stream: Stream,
-    io: Readiness,
-    queue: Queue,
+    stream: SocketStream,
+    io: SocketReadiness,
+    queue: OutputQueue,
     /// The number of bytes that may still be read, or 0 after the end of the stream.
     credit: usize,
     /// The number of bytes sent since the last report.
@@ -109,16 +109,16 @@ struct Socket {
 
 /// The private state of one network thread.
 pub struct IoThread {
-    channels: Arc<Post>,
-    loop_wakeup: Arc<Bell>,
+    channels: Arc<ThreadChannels>,
+    loop_wakeup: Arc<PollWakeup>,
     poll: Poll,
-    seats: Vec<Option<Box<Socket>>>,
+    seats: Vec<Option<Box<ThreadSocket>>>,
     /// The seats with pending input. Each entry includes the client, because seats are reused.
     ready: VecDeque<(u32, ClientId)>,
-    reports: Mail<Report>,
+    reports: MessageBatch<ThreadReport>,
     /// Sockets to close after the reports have been posted. This order means that a client which
     /// reconnects immediately is usually not counted twice toward `maxClientCnxns`.
-    gone: Vec<Stream>,
+    pending_close: Vec<SocketStream>,
     buffer: Vec<u8>,
     /// The amount of output sent or discarded in this round.
     released: usize,
@@ -143,13 +143,13 @@ impl IoThread {
     /// Fails if a file descriptor or the thread cannot be created.
     pub fn start(
         name: String,
-        loop_wakeup: Arc<Bell>,
-    ) -> io::Result<(Arc<Post>, JoinHandle<Returned>)> {
+        loop_wakeup: Arc<PollWakeup>,
+    ) -> io::Result<(Arc<ThreadChannels>, JoinHandle<ReturnedSockets>)> {
         let poll = Poll::new()?;
-        let channels = Arc::new(Post {
-            commands: Mailbox::default(),
-            reports: Mailbox::default(),
-            wakeup: Bell::new(wake_of(Waker::new(poll.registry(), WAKER)?)),
+        let channels = Arc::new(ThreadChannels {
+            commands: BatchMailbox::default(),
+            reports: BatchMailbox::default(),
+            wakeup: PollWakeup::new(wake_fn(Waker::new(poll.registry(), WAKER)?)),
             unsent_bytes: AtomicUsize::new(0),
         });
         let state = IoThread {
@@ -158,8 +158,8 @@ impl IoThread {
             poll,
             seats: Vec::new(),
             ready: VecDeque::new(),
-            reports: Mail::default(),
-            gone: Vec::new(),
+            reports: MessageBatch::default(),
+            pending_close: Vec::new(),
             buffer: Vec::new(),
             released: 0,
             catch_up: None,
@@ -170,13 +170,13 @@ impl IoThread {
         Ok((channels, builder.spawn(move || state.run())?))
     }
 
-    fn run(mut self) -> Returned {
+    fn run(mut self) -> ReturnedSockets {
         let mut events = Events::with_capacity(EVENTS_MAX);
-        let mut commands = Mail::default();
+        let mut commands = MessageBatch::default();
         while !self.has_ended {
             self.wait(&mut events);
             self.channels.commands.take(&mut commands);
-            self.carry_out(&mut commands);
+            self.execute(&mut commands);
             self.read_clients();
             self.report();
         }
@@ -218,18 +218,18 @@ impl IoThread {
             if event.is_writable() && std::mem::take(&mut socket.io.blocked) {
                 self.send(seat, &[]);
             }
-            self.make_ready(seat);
+            self.schedule_read(seat);
         }
         if matches!(self.catch_up, Some(CatchUp::Polling)) && events.iter().count() < EVENTS_MAX {
             self.catch_up = Some(CatchUp::Reading(self.ready.len()));
         }
     }
 
-    fn socket(&mut self, seat: u32) -> Option<&mut Socket> {
+    fn socket(&mut self, seat: u32) -> Option<&mut ThreadSocket> {
         self.seats.get_mut(seat as usize)?.as_deref_mut()
     }
 
-    fn make_ready(&mut self, seat: u32) {
+    fn schedule_read(&mut self, seat: u32) {
         let Some(socket) = self.socket(seat) else { return };
         if socket.io.readable && socket.credit > 0 && !socket.closing && socket.io.enter_ready() {
             let client = socket.client;
@@ -237,55 +237,55 @@ impl IoThread {
         }
     }
 
-    fn carry_out(&mut self, commands: &mut Mail<Order>) {
+    fn execute(&mut self, commands: &mut MessageBatch<ThreadCommand>) {
         let mut bytes = &commands.bytes[..];
         for command in commands.items.drain(..) {
             match command {
-                Order::Adopt { seat, client, stream, readable } => {
+                ThreadCommand::Adopt { seat, client, stream, readable } => {
                     self.adopt(seat, client, stream, readable);
                 }
-                Order::Send(seat, length) => {
+                ThreadCommand::Send(seat, length) => {
                     let (frames, rest) = bytes.split_at(length);
                     bytes = rest;
                     self.send(seat, frames);
                 }
-                Order::Credit(seat, count) => {
+                ThreadCommand::Credit(seat, count) => {
                     if let Some(socket) = self.socket(seat).filter(|socket| !socket.has_ended) {
                         socket.credit += count;
-                        self.make_ready(seat);
+                        self.schedule_read(seat);
                     }
                 }
-                Order::Close(seat) => {
+                ThreadCommand::Close(seat) => {
                     if let Some(socket) = self.socket(seat) {
                         socket.closing = true;
                         self.send(seat, &[]);
                     }
                 }
-                Order::ResetOnClose(seat) => {
+                ThreadCommand::ResetOnClose(seat) => {
                     if let Some(socket) = self.socket(seat) {
                         reset_on_close(socket.stream.socket());
                     }
                 }
-                Order::Drop(seat) => {
+                ThreadCommand::Drop(seat) => {
                     self.remove(seat);
                 }
-                Order::CatchUp => self.catch_up = Some(CatchUp::Polling),
-                Order::Stopping => {
+                ThreadCommand::CatchUp => self.catch_up = Some(CatchUp::Polling),
+                ThreadCommand::Stopping => {
                     // The last output may have been sent just before this command arrived.
                     self.is_stopping = true;
-                    self.loop_wakeup.ring();
+                    self.loop_wakeup.notify();
                 }
-                Order::End => self.has_ended = true,
+                ThreadCommand::Exit => self.has_ended = true,
             }
         }
         commands.clear();
     }
 
-    fn adopt(&mut self, seat: u32, client: ClientId, mut stream: Stream, readable: bool) {
+    fn adopt(&mut self, seat: u32, client: ClientId, mut stream: SocketStream, readable: bool) {
         let token = Token(seat as usize);
         let interests = Interest::READABLE | Interest::WRITABLE;
         if self.poll.registry().register(stream.socket(), token, interests).is_err() {
-            self.reports.items.push(Report::Gone(client));
+            self.reports.items.push(ThreadReport::Closed(client));
             return;
         }
 
@@ -294,18 +294,18 @@ impl IoThread {
         }
         // Allocate the buffer here, so that a thread without clients does not need one.
         self.buffer.resize(WINDOW_BYTES, 0);
-        let before = self.seats[seat as usize].replace(Box::new(Socket {
+        let before = self.seats[seat as usize].replace(Box::new(ThreadSocket {
             client,
             stream,
-            io: Readiness { readable, ..Readiness::default() },
-            queue: Queue::default(),
+            io: SocketReadiness { readable, ..SocketReadiness::default() },
+            queue: OutputQueue::default(),
             credit: WINDOW_BYTES,
             sent: 0,
             has_ended: false,
             closing: false,
         }));
         assert!(before.is_none(), "seat {seat} of a network thread is already in use");
-        self.make_ready(seat);
+        self.schedule_read(seat);
     }
 
     /// Writes the queued output followed by `frames`, and queues whatever the socket cannot accept.
@@ -315,13 +315,13 @@ impl IoThread {
             return;
         };
 
-        let Socket { stream, io, queue, .. } = &mut **socket;
+        let ThreadSocket { stream, io, queue, .. } = &mut **socket;
         let before = queue.len() + frames.len();
         let sent = if queue.is_empty() && !io.blocked {
             queue.send_now(frames, stream, io)
         } else {
             queue.push(frames);
-            if io.blocked { Sent::Blocked } else { queue.flush(stream, io) }
+            if io.blocked { SendOutcome::Blocked } else { queue.flush(stream, io) }
         };
 
         let released = before - queue.len();
@@ -331,20 +331,22 @@ impl IoThread {
         self.released += released;
         socket.sent += released;
 
-        if sent == Sent::Broken || (sent == Sent::All && socket.closing) {
+        if sent == SendOutcome::Broken || (sent == SendOutcome::All && socket.closing) {
             if let Some(client) = self.remove(seat) {
-                self.reports.items.push(Report::Gone(client));
+                self.reports.items.push(ThreadReport::Closed(client));
             }
         } else if socket.sent >= SENT_BYTES_MIN {
-            self.reports.items.push(Report::Sent(socket.client, std::mem::take(&mut socket.sent)));
+            self.reports
+                .items
+                .push(ThreadReport::Sent(socket.client, std::mem::take(&mut socket.sent)));
         }
     }
 
     fn remove(&mut self, seat: u32) -> Option<ClientId> {
         let mut socket = self.seats.get_mut(seat as usize)?.take()?;
-        socket.stream.leave(socket.closing, &mut self.buffer, &mut socket.io);
+        socket.stream.prepare_close(socket.closing, &mut self.buffer, &mut socket.io);
         self.released += socket.queue.len();
-        self.gone.push(socket.stream);
+        self.pending_close.push(socket.stream);
         Some(socket.client)
     }
 
@@ -360,7 +362,7 @@ impl IoThread {
             }
         }
         if self.catch_up.take_if(|state| matches!(state, CatchUp::Reading(0))).is_some() {
-            self.reports.items.push(Report::CaughtUp);
+            self.reports.items.push(ThreadReport::CaughtUp);
         }
     }
 
@@ -377,19 +379,19 @@ impl IoThread {
             Ok(Some(0)) | Err(_) => {
                 socket.has_ended = true;
                 socket.credit = 0;
-                self.reports.items.push(Report::Ended(socket.client));
+                self.reports.items.push(ThreadReport::Ended(socket.client));
             }
             Ok(Some(count)) => {
                 socket.credit -= count;
-                self.reports.items.push(Report::Input(socket.client, count));
+                self.reports.items.push(ThreadReport::Input(socket.client, count));
                 self.reports.bytes.extend_from_slice(&self.buffer[..count]);
             }
         }
 
-        if socket.stream.owes() {
+        if socket.stream.has_tls_output() {
             self.send(seat, &[]);
         }
-        self.make_ready(seat);
+        self.schedule_read(seat);
     }
 
     fn report(&mut self) {
@@ -402,8 +404,8 @@ impl IoThread {
             self.channels.reports.post(&mut self.reports);
         }
         if has_reports || (self.is_stopping && released > 0) {
-            self.loop_wakeup.ring();
+            self.loop_wakeup.notify();
         }
-        self.gone.clear();
+        self.pending_close.clear();
     }
 }

@@ -6,8 +6,8 @@
 //!
 //! A client with too much output counts as alive only if it reads some output or sends more data.
 
-use super::Clients;
-use super::threads::find;
+use super::ClientTable;
+use super::threads::find_connection;
 use crate::net::clients::io_thread::ClientId;
 use crate::net::clients::pause::PauseReason;
 
@@ -19,36 +19,37 @@ const UNKNOWN_AFTER_MS: i64 = 1000;
 
 /// The clients that need liveness checks, and the schedule for those checks.
 #[derive(Debug, Default)]
-pub(super) struct Held {
+pub(super) struct LivenessMonitor {
     clients: Vec<ClientId>,
     next_check_ms: i64,
     /// The time at which the event loop stopped reading from all clients, if it has stopped.
-    declined_ms: Option<i64>,
+    reading_stopped_ms: Option<i64>,
 }
 
-impl Held {
+impl LivenessMonitor {
     pub fn deadline_ms(&self) -> Option<i64> {
-        (!self.clients.is_empty() || self.declined_ms.is_some()).then_some(self.next_check_ms)
+        (!self.clients.is_empty() || self.reading_stopped_ms.is_some())
+            .then_some(self.next_check_ms)
     }
 }
 
-impl Clients {
+impl ClientTable {
     /// Includes a client in the liveness checks until it is resumed and has no incomplete request.
-    pub(super) fn hold(&mut self, slot: u32) {
+    pub(super) fn monitor_liveness(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
         if !std::mem::replace(&mut conn.liveness.is_monitored, true) {
             let generation = conn.generation;
-            self.held.clients.push((slot, generation));
+            self.liveness.clients.push((slot, generation));
         }
     }
 
     /// Pauses a client that repeatedly sends oversized requests. Some clients, such as Kafka, retry
     /// as soon as they receive the error.
-    pub fn slow_down(&mut self, slot: u32) {
+    pub fn on_oversized_request(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
         conn.pause.on_oversized_request();
         if conn.pause.contains(PauseReason::Oversized) {
-            self.hold(slot);
+            self.monitor_liveness(slot);
         }
     }
 
@@ -57,36 +58,36 @@ impl Clients {
     ///
     /// `is_reading` is whether the event loop reads from clients in this turn.
     #[inline]
-    pub fn take_unread(&mut self, now_ms: i64, is_reading: bool) -> Vec<u32> {
-        let monitor = &mut self.held;
+    pub fn check_liveness(&mut self, now_ms: i64, is_reading: bool) -> Vec<u32> {
+        let monitor = &mut self.liveness;
         if is_reading {
-            monitor.declined_ms = None;
-        } else if monitor.declined_ms.is_none() {
-            monitor.declined_ms = Some(now_ms);
+            monitor.reading_stopped_ms = None;
+        } else if monitor.reading_stopped_ms.is_none() {
+            monitor.reading_stopped_ms = Some(now_ms);
         }
         if monitor.deadline_ms().is_none_or(|due_ms| now_ms < due_ms) {
             return Vec::new();
         }
 
         monitor.next_check_ms = now_ms + CHECK_INTERVAL_MS;
-        let mut alive = self.check_held();
-        if let Some(since_ms) = self.held.declined_ms {
+        let mut alive = self.check_monitored();
+        if let Some(since_ms) = self.liveness.reading_stopped_ms {
             let is_unknown = now_ms - since_ms >= UNKNOWN_AFTER_MS;
             let waiting = self.iter().filter(|(_, conn)| {
-                !conn.io.hung_up && (conn.has_work() || is_unknown && conn.place.is_handed_off())
+                !conn.io.hung_up && (conn.has_work() || is_unknown && conn.owner.is_handed_off())
             });
             alive.extend(waiting.map(|(slot, _)| slot));
         }
         alive
     }
 
-    fn check_held(&mut self) -> Vec<u32> {
+    fn check_monitored(&mut self) -> Vec<u32> {
         let mut alive = Vec::new();
-        for client @ (slot, _) in std::mem::take(&mut self.held.clients) {
-            let Some(conn) = find(&mut self.slots, client) else { continue };
+        for client @ (slot, _) in std::mem::take(&mut self.liveness.clients) {
+            let Some(conn) = find_connection(&mut self.slots, client) else { continue };
             let has_waiting_input = !conn.pause.contains(PauseReason::OutputFull)
                 && !conn.is_served()
-                && (conn.io.readable || conn.backlog);
+                && (conn.io.readable || conn.has_backlog);
             if (std::mem::take(&mut conn.liveness.was_active) || has_waiting_input)
                 && !conn.io.hung_up
             {
@@ -95,11 +96,11 @@ impl Clients {
 
             conn.pause.on_liveness_check();
             conn.liveness.is_monitored =
-                !conn.pause.is_closing() && (!conn.is_served() || conn.is_within_frame());
+                !conn.pause.is_closing() && (!conn.is_served() || conn.has_partial_request());
             if conn.liveness.is_monitored {
-                self.held.clients.push(client);
+                self.liveness.clients.push(client);
             }
-            self.make_ready(slot);
+            self.schedule_read(slot);
         }
         alive
     }

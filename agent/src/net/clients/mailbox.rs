@@ -7,24 +7,24 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard};
 
-use crate::worker::Wake;
+use crate::worker::WakeFn;
 
 /// An empty batch frees its buffers if their capacity exceeds this size.
 const KEPT_BYTES_MAX: usize = 256 << 10;
 
 /// A sequence of messages, whose payloads are concatenated in `bytes`.
-pub struct Mail<T> {
+pub struct MessageBatch<T> {
     pub items: Vec<T>,
     pub bytes: Vec<u8>,
 }
 
-impl<T> Default for Mail<T> {
+impl<T> Default for MessageBatch<T> {
     fn default() -> Self {
-        Mail { items: Vec::new(), bytes: Vec::new() }
+        MessageBatch { items: Vec::new(), bytes: Vec::new() }
     }
 }
 
-impl<T> Mail<T> {
+impl<T> MessageBatch<T> {
     /// Returns the size of the messages and their payloads in bytes.
     pub fn size(&self) -> usize {
         size_of_val(&self.items[..]) + self.bytes.len()
@@ -35,25 +35,25 @@ impl<T> Mail<T> {
         self.items.clear();
         self.bytes.clear();
         if self.bytes.capacity() + self.items.capacity() * size_of::<T>() > KEPT_BYTES_MAX {
-            *self = Mail::default();
+            *self = MessageBatch::default();
         }
     }
 }
 
 /// The messages that have been posted but not yet received.
-pub struct Mailbox<T> {
-    batch: Mutex<Mail<T>>,
+pub struct BatchMailbox<T> {
+    batch: Mutex<MessageBatch<T>>,
     /// The size of `batch`, which can be read without taking the lock.
     size: AtomicUsize,
 }
 
-impl<T> Default for Mailbox<T> {
+impl<T> Default for BatchMailbox<T> {
     fn default() -> Self {
-        Mailbox { batch: Mutex::default(), size: AtomicUsize::new(0) }
+        BatchMailbox { batch: Mutex::default(), size: AtomicUsize::new(0) }
     }
 }
 
-impl<T> Mailbox<T> {
+impl<T> BatchMailbox<T> {
     /// Returns the size of the pending messages in bytes, or 0 if the mailbox is empty.
     #[inline]
     pub fn size(&self) -> usize {
@@ -61,7 +61,7 @@ impl<T> Mailbox<T> {
     }
 
     /// Moves the messages from `batch` to the end of the mailbox.
-    pub fn post(&self, batch: &mut Mail<T>) {
+    pub fn post(&self, batch: &mut MessageBatch<T>) {
         let mut waiting = self.lock();
         if waiting.items.is_empty() {
             std::mem::swap(&mut *waiting, batch);
@@ -75,7 +75,7 @@ impl<T> Mailbox<T> {
     }
 
     /// Moves all pending messages into `empty`.
-    pub fn take(&self, empty: &mut Mail<T>) {
+    pub fn take(&self, empty: &mut MessageBatch<T>) {
         debug_assert!(empty.items.is_empty() && empty.bytes.is_empty());
         if self.size() > 0 {
             let mut waiting = self.lock();
@@ -84,7 +84,7 @@ impl<T> Mailbox<T> {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Mail<T>> {
+    fn lock(&self) -> MutexGuard<'_, MessageBatch<T>> {
         self.batch.lock().expect("no thread panics while it holds this lock")
     }
 }
@@ -94,15 +94,15 @@ impl<T> Mailbox<T> {
 /// The receiver calls [`PollWakeup::set_asleep`] and then checks for work. The sender provides work
 /// and then calls [`PollWakeup::notify`]. All of these accesses are sequentially consistent, so at
 /// least one thread sees the other's update and no wakeup is lost.
-pub struct Bell {
+pub struct PollWakeup {
     is_asleep: AtomicBool,
-    wake: Wake,
+    wake: WakeFn,
 }
 
-impl Bell {
+impl PollWakeup {
     /// Creates a wakeup that calls `wake` to interrupt the thread's poll.
-    pub fn new(wake: Wake) -> Bell {
-        Bell { is_asleep: AtomicBool::new(false), wake }
+    pub fn new(wake: WakeFn) -> PollWakeup {
+        PollWakeup { is_asleep: AtomicBool::new(false), wake }
     }
 
     /// Records that the thread is about to sleep, or has woken.
@@ -112,7 +112,7 @@ impl Bell {
     }
 
     /// Wakes the thread if it is asleep and has not already been notified.
-    pub fn ring(&self) {
+    pub fn notify(&self) {
         if self.is_asleep.swap(false, SeqCst) {
             (self.wake)();
         }
@@ -127,10 +127,10 @@ mod tests {
 
     #[test]
     fn mail_keeps_its_order_across_posts() {
-        let mailbox = Mailbox::default();
-        let mut taken = Mail::default();
+        let mailbox = BatchMailbox::default();
+        let mut taken = MessageBatch::default();
         for number in [1u8, 2] {
-            let mut batch = Mail { items: vec![number], bytes: vec![number; 2] };
+            let mut batch = MessageBatch { items: vec![number], bytes: vec![number; 2] };
             mailbox.post(&mut batch);
             assert_eq!(batch.size(), 0);
         }
@@ -143,12 +143,12 @@ mod tests {
     fn only_a_sleeper_is_woken_and_only_once() {
         let wake_count = Arc::new(AtomicUsize::new(0));
         let counted = Arc::clone(&wake_count);
-        let wakeup = Bell::new(Arc::new(move || _ = counted.fetch_add(1, SeqCst)));
-        wakeup.ring();
+        let wakeup = PollWakeup::new(Arc::new(move || _ = counted.fetch_add(1, SeqCst)));
+        wakeup.notify();
         assert_eq!(wake_count.load(SeqCst), 0);
         wakeup.set_asleep(true);
-        wakeup.ring();
-        wakeup.ring();
+        wakeup.notify();
+        wakeup.notify();
         assert_eq!(wake_count.load(SeqCst), 1);
     }
 }

@@ -1,7 +1,7 @@
 //! Manages the table of client connections, and schedules them for reading and flushing.
 //!
 //! A client is identified by its slot in the table. The slot of a closed connection is reused only
-//! after [`Clients::release`], so the core never confuses two clients. Queue entries can outlive a
+//! after [`ClientTable::release`], so the core never confuses two clients. Queue entries can outlive a
 //! connection, so they contain its generation as well as its slot.
 
 pub mod framing;
@@ -25,24 +25,24 @@ mod restart;
 
 use std::collections::{HashMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
-use zk_core::refusal::Cause;
+use zk_core::refusal::RefusalCause;
 
 use mio::event::Event;
 use mio::{Interest, Registry, Token};
 
-use crate::net::clients::batch::Batch;
-use crate::net::clients::conn::{Conn, Entry, Place, READ_DIRECT_BYTES};
+use crate::net::clients::batch::ReadBatch;
+use crate::net::clients::conn::{ClientConnection, HandshakeStage, READ_DIRECT_BYTES, SocketOwner};
 use crate::net::clients::io_thread::ClientId;
 use crate::net::clients::pause::PauseReason;
-use crate::net::clients::queue::Spares;
-use crate::net::clients::refusals::Refusals;
-use crate::net::ports::Arrival;
+use crate::net::clients::queue::BufferPool;
+use crate::net::clients::refusals::RefusalLog;
+use crate::net::ports::AcceptedClient;
 use crate::net::stream::reset_on_close;
 use crate::settings::{ClientLimits, PortKind};
 
-pub use counters::Counters;
-pub use handshake::{Handshakes, Opened};
-pub use threads::Threads;
+pub use counters::ConnectionCounters;
+pub use handshake::{ClientHandshakes, OpenedClient};
+pub use threads::NetworkThreads;
 
 /// The limit on the total output of all clients. While it is exceeded, clients above the soft limit
 /// are disconnected.
@@ -54,93 +54,93 @@ pub const REQUESTS_PER_TURN_MAX: usize = 1024;
 /// The maximum number of clients that are read before their requests are handled.
 pub const BATCHES_MAX: usize = 16;
 /// The size of each shared read buffer.
-const SHARED_BYTES: usize = 64 << 10;
+const READ_BUFFER_BYTES: usize = 64 << 10;
 
 /// The table of all client connections.
 #[derive(Debug)]
-pub struct Clients {
+pub struct ClientTable {
     limits: ClientLimits,
     output_total_max: usize,
     input_total_max: usize,
     /// The number of connections that the open file limit allows.
     descriptors_max: usize,
     /// The connections are boxed so that growing the table is cheap and a free slot takes 8 bytes.
-    slots: Vec<Option<Box<Conn>>>,
+    slots: Vec<Option<Box<ClientConnection>>>,
     free: Vec<u32>,
-    live: usize,
+    open_count: usize,
     generation: u32,
     per_ip: HashMap<IpAddr, u32>,
     ready: VecDeque<ClientId>,
     /// Clients that have hung up and are waiting to be moved to `ready`.
-    parting: VecDeque<ClientId>,
+    hung_up: VecDeque<ClientId>,
     /// Clients that are waiting for a queued reply. They are flushed first.
     dirty: Vec<ClientId>,
     /// The low-priority flush queue, for clients that have other output or are being closed.
-    later: VecDeque<ClientId>,
-    held: liveness::Held,
+    deferred: VecDeque<ClientId>,
+    liveness: liveness::LivenessMonitor,
     budget: budget::OutputBudget,
     /// Closed connections that have not been reported to the core. An entry includes the client's
     /// address if the connection ended before the core closed it.
-    gone: Vec<(u32, Option<SocketAddr>)>,
+    closed: Vec<(u32, Option<SocketAddr>)>,
     /// The deadlines for handshakes and final flushes, as `(time, slot, generation)`. The queue is
     /// sorted because all entries use the same timeout.
     deadlines: VecDeque<(i64, u32, u32)>,
     /// A stack of read buffers, one for each batch that can exist at the same time.
-    shared: Vec<Vec<u8>>,
-    spares: Spares,
+    read_buffers: Vec<Vec<u8>>,
+    buffer_pool: BufferPool,
     input_bytes: usize,
     /// The total size of the connections' output queues, excluding output on network threads.
     output_bytes: usize,
     large_bytes: usize,
     /// The TLS handshake state, or `None` if no port accepts TLS.
-    tls: Option<Box<Handshakes>>,
-    pub refusals: Refusals,
+    tls: Option<Box<ClientHandshakes>>,
+    pub refusals: RefusalLog,
     /// The network threads, or `None` if the event loop performs all socket I/O.
-    pub threads: Option<Box<Threads>>,
-    pub counters: Counters,
+    pub threads: Option<Box<NetworkThreads>>,
+    pub counters: ConnectionCounters,
     /// The connection throttle's current drop probability, from 0 to 1, for use in metrics.
     pub drop_probability: f64,
 }
 
-impl Clients {
+impl ClientTable {
     /// Creates an empty table. `descriptors_max` is the number of connections that the open file
     /// limit allows.
-    pub fn new(limits: ClientLimits, descriptors_max: usize) -> Clients {
-        Clients {
+    pub fn new(limits: ClientLimits, descriptors_max: usize) -> ClientTable {
+        ClientTable {
             limits,
             output_total_max: OUTPUT_TOTAL_BYTES,
             input_total_max: INPUT_TOTAL_BYTES,
             descriptors_max,
             slots: Vec::new(),
             free: Vec::new(),
-            live: 0,
+            open_count: 0,
             generation: 0,
             per_ip: HashMap::new(),
             ready: VecDeque::new(),
-            parting: VecDeque::new(),
+            hung_up: VecDeque::new(),
             dirty: Vec::new(),
-            later: VecDeque::new(),
-            held: liveness::Held::default(),
+            deferred: VecDeque::new(),
+            liveness: liveness::LivenessMonitor::default(),
             budget: budget::OutputBudget::default(),
-            gone: Vec::new(),
+            closed: Vec::new(),
             deadlines: VecDeque::new(),
             // The kernel allocates pages on first use, so these buffers cost an idle server no
             // memory.
-            shared: (0..BATCHES_MAX).map(|_| vec![0; SHARED_BYTES]).collect(),
-            spares: Spares::default(),
+            read_buffers: (0..BATCHES_MAX).map(|_| vec![0; READ_BUFFER_BYTES]).collect(),
+            buffer_pool: BufferPool::default(),
             input_bytes: 0,
             output_bytes: 0,
             large_bytes: 0,
             tls: None,
             threads: None,
-            refusals: Refusals::default(),
-            counters: Counters::default(),
+            refusals: RefusalLog::default(),
+            counters: ConnectionCounters::default(),
             drop_probability: 0.0,
         }
     }
 
     /// Sets the limits on the total queued output and the total incomplete input of all clients.
-    pub fn bound(&mut self, output_bytes: usize, input_bytes: usize) {
+    pub fn set_buffer_limits(&mut self, output_bytes: usize, input_bytes: usize) {
         self.output_total_max = output_bytes;
         self.input_total_max = input_bytes;
     }
@@ -156,7 +156,7 @@ impl Clients {
 
     /// Returns the number of open connections.
     pub fn count(&self) -> usize {
-        self.live
+        self.open_count
     }
 
     /// Returns the number of slots, including free ones.
@@ -165,16 +165,16 @@ impl Clients {
     }
 
     /// Returns the connection in `slot`, if it is open.
-    pub fn get(&self, slot: u32) -> Option<&Conn> {
+    pub fn get(&self, slot: u32) -> Option<&ClientConnection> {
         self.slots.get(slot as usize)?.as_deref()
     }
 
-    fn get_mut(&mut self, slot: u32) -> Option<&mut Conn> {
+    fn get_mut(&mut self, slot: u32) -> Option<&mut ClientConnection> {
         self.slots.get_mut(slot as usize)?.as_deref_mut()
     }
 
     /// Iterates over the open connections and their slots.
-    pub fn iter(&self) -> impl Iterator<Item = (u32, &Conn)> {
+    pub fn iter(&self) -> impl Iterator<Item = (u32, &ClientConnection)> {
         let slots = self.slots.iter().enumerate();
         slots.filter_map(|(slot, conn)| Some((slot as u32, conn.as_deref()?)))
     }
@@ -182,19 +182,19 @@ impl Clients {
     /// Adds an accepted connection to the table, or resets it if it exceeds a limit.
     ///
     /// Returns the slot if the client connected to a plaintext port. On a port that accepts TLS,
-    /// [`Clients::next_opened`] returns the slot after the handshake.
+    /// [`ClientTable::next_opened`] returns the slot after the handshake.
     pub fn admit(
         &mut self,
-        (mut socket, peer, kind): Arrival,
+        (mut socket, peer, kind): AcceptedClient,
         registry: &Registry,
         now: zk_core::Now,
         token_base: usize,
     ) -> Option<u32> {
         let host_connections = self.per_ip.get(&peer.ip()).copied().unwrap_or(0);
         let is_at_limit = |max: u32, count: usize| max > 0 && count >= max as usize;
-        let limit = if self.live >= self.descriptors_max {
+        let limit = if self.open_count >= self.descriptors_max {
             Some("the server has run out of file descriptors; raise its open file limit")
-        } else if is_at_limit(self.limits.connections_max, self.live) {
+        } else if is_at_limit(self.limits.connections_max, self.open_count) {
             Some("the server has reached maxCnxns connections; raise that limit")
         } else if is_at_limit(self.limits.connections_per_ip_max, host_connections as usize) {
             Some(
@@ -205,7 +205,7 @@ impl Clients {
             None
         };
         if let Some(reason) = limit {
-            self.refusals.add(peer, Cause::Connections, reason);
+            self.refusals.add(peer, RefusalCause::Connections, reason);
         }
         if limit.is_some() || !self.admits_handshake(kind, peer) {
             self.counters.rejected += 1;
@@ -219,7 +219,7 @@ impl Clients {
             registry.register(&mut socket, Token(token_base + slot as usize), interests)
         {
             let reason = format_args!("cannot poll the socket: {error}");
-            self.refusals.add(peer, Cause::Connections, reason);
+            self.refusals.add(peer, RefusalCause::Connections, reason);
             self.counters.rejected += 1;
             if (slot as usize) < self.slots.len() {
                 self.free.push(slot);
@@ -230,11 +230,11 @@ impl Clients {
         self.generation = self.generation.wrapping_add(1);
         self.budget.limit_buffers(&socket);
         let keepalive = self.limits.tcp_keepalive;
-        let mut conn = Conn::new(socket, peer, self.generation, now.wall_ms, keepalive);
-        conn.entry = match kind {
-            PortKind::Plain => Entry::Done,
-            PortKind::Either => Entry::Undecided,
-            PortKind::Secure => Entry::Shaking,
+        let mut conn = ClientConnection::new(socket, peer, self.generation, now.wall_ms, keepalive);
+        conn.stage = match kind {
+            PortKind::Plain => HandshakeStage::Done,
+            PortKind::Either => HandshakeStage::Detecting,
+            PortKind::Secure => HandshakeStage::Handshaking,
         };
         self.deadlines.push_back((now.mono_ms + self.limits.handshake_ms, slot, conn.generation));
 
@@ -242,7 +242,7 @@ impl Clients {
             self.slots.push(None);
         }
         self.slots[slot as usize] = Some(Box::new(conn));
-        self.live += 1;
+        self.open_count += 1;
         *self.per_ip.entry(peer.ip()).or_insert(0) += 1;
         (kind == PortKind::Plain).then_some(slot)
     }
@@ -251,16 +251,16 @@ impl Clients {
     pub fn on_event(&mut self, slot: u32, event: &Event) {
         let Some(conn) = self.get_mut(slot) else { return };
         if conn.io.on_event(event) {
-            if conn.entry != Entry::Done {
-                self.knock(slot);
+            if conn.stage != HandshakeStage::Done {
+                self.on_handshake_ready(slot);
                 return;
             }
             conn.liveness.was_active = true;
             if conn.io.hung_up && conn.io.enter_ready() {
                 let generation = conn.generation;
-                self.parting.push_back((slot, generation));
+                self.hung_up.push_back((slot, generation));
             }
-            self.make_ready(slot);
+            self.schedule_read(slot);
         }
         if event.is_writable() {
             self.on_writable(slot);
@@ -270,14 +270,14 @@ impl Clients {
     fn on_writable(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
         if std::mem::take(&mut conn.io.blocked) {
-            match conn.entry {
-                Entry::Done => self.make_dirty(slot),
-                _ => self.knock(slot),
+            match conn.stage {
+                HandshakeStage::Done => self.schedule_flush(slot),
+                _ => self.on_handshake_ready(slot),
             }
         }
     }
 
-    fn make_ready(&mut self, slot: u32) {
+    fn schedule_read(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
         if conn.has_work() && conn.io.enter_ready() {
             let generation = conn.generation;
@@ -288,7 +288,7 @@ impl Clients {
     /// Returns the number of clients waiting to be served. All clients that have hung up count as
     /// one.
     pub fn ready_count(&self) -> usize {
-        self.ready.len() + usize::from(!self.parting.is_empty())
+        self.ready.len() + usize::from(!self.hung_up.is_empty())
     }
 
     /// Takes the next client to serve from the ready queue.
@@ -298,7 +298,7 @@ impl Clients {
             if let Some(threads) = &mut self.threads {
                 threads.unserved = threads.unserved.saturating_sub(1);
             }
-            if let Some(conn) = threads::find(&mut self.slots, client) {
+            if let Some(conn) = threads::find_connection(&mut self.slots, client) {
                 conn.io.in_ready = false;
                 return Some(client.0);
             }
@@ -307,41 +307,42 @@ impl Clients {
 
     /// Performs one read from a client. Returns `None` if it is disconnected, paused or has no
     /// input.
-    pub fn receive(&mut self, slot: u32) -> Option<Batch> {
+    pub fn receive(&mut self, slot: u32) -> Option<ReadBatch> {
         let conn = self.slots.get_mut(slot as usize)?.as_mut()?;
         if !conn.has_work() {
             return None;
         }
 
         // Handle the backlog before reading more, or it could grow with every turn.
-        let has_backlog = conn.backlog;
-        let own = has_backlog || conn.partial.len() >= READ_DIRECT_BYTES;
-        let (mut bytes, start) = if own {
+        let has_backlog = conn.has_backlog;
+        let owns_buffer = has_backlog || conn.input.len() >= READ_DIRECT_BYTES;
+        let (mut bytes, start) = if owns_buffer {
             // At most double the buffer, so that a false frame length cannot cause a large
             // allocation.
-            let start = conn.partial.len();
-            let mut bytes = std::mem::take(&mut conn.partial);
+            let start = conn.input.len();
+            let mut bytes = std::mem::take(&mut conn.input);
             if !has_backlog {
-                bytes.resize(start + start.min(SHARED_BYTES), 0);
+                bytes.resize(start + start.min(READ_BUFFER_BYTES), 0);
             }
             (bytes, start)
         } else {
-            let mut bytes = self.shared.pop().expect("there is a shared buffer for every batch");
-            let start = conn.partial.len();
-            bytes[..start].copy_from_slice(&conn.partial);
-            conn.partial = Vec::new();
+            let mut bytes =
+                self.read_buffers.pop().expect("there is a shared buffer for every batch");
+            let start = conn.input.len();
+            bytes[..start].copy_from_slice(&conn.input);
+            conn.input = Vec::new();
             (bytes, start)
         };
         self.input_bytes -= start;
-        conn.backlog = false;
+        conn.has_backlog = false;
         conn.flush.awaits_reply = true;
 
         let mut end = start;
         let mut ended = false;
         if conn.io.readable && !has_backlog {
-            let read = match &mut conn.place {
-                Place::Loop(stream) => stream.read(&mut bytes[start..], &mut conn.io),
-                Place::Thread(_) => Ok(Some(0)),
+            let read = match &mut conn.owner {
+                SocketOwner::EventLoop(stream) => stream.read(&mut bytes[start..], &mut conn.io),
+                SocketOwner::NetworkThread(_) => Ok(Some(0)),
             };
             match read {
                 Ok(Some(0)) | Err(_) => ended = true,
@@ -351,33 +352,43 @@ impl Clients {
         }
 
         let framing = conn.framing;
-        let is_handed_off = conn.place.is_handed_off();
+        let is_handed_off = conn.owner.is_handed_off();
         self.counters.bytes_received += (end - start) as u64;
-        Some(Batch { bytes, at: 0, end, own, framing, frames: 0, missing: 0, ended, is_handed_off })
+        Some(ReadBatch {
+            bytes,
+            position: 0,
+            end,
+            owns_buffer,
+            framing,
+            frames: 0,
+            missing: 0,
+            ended,
+            is_handed_off,
+        })
     }
 
     /// Finishes a batch, and stores its unprocessed bytes in the connection for the next turn.
-    pub fn finish(&mut self, slot: u32, mut batch: Batch) {
-        let unprocessed = batch.end - batch.at;
+    pub fn finish(&mut self, slot: u32, mut batch: ReadBatch) {
+        let unprocessed = batch.end - batch.position;
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else {
-            self.give_back(batch);
+            self.recycle_batch(batch);
             return;
         };
         conn.framing = batch.framing;
-        conn.received += batch.frames as u64;
+        conn.frames_received += batch.frames as u64;
         self.counters.packets_received += batch.frames as u64;
         if batch.frames > 0 {
             self.large_bytes -= std::mem::take(&mut conn.large_bytes);
         }
 
-        conn.backlog = unprocessed > 0 && batch.missing == 0;
+        conn.has_backlog = unprocessed > 0 && batch.missing == 0;
         if unprocessed > 0 {
-            if batch.own {
+            if batch.owns_buffer {
                 batch.bytes.truncate(batch.end);
-                batch.bytes.drain(..batch.at);
-                conn.partial = std::mem::take(&mut batch.bytes);
+                batch.bytes.drain(..batch.position);
+                conn.input = std::mem::take(&mut batch.bytes);
             } else {
-                conn.partial = batch.bytes[batch.at..batch.end].to_vec();
+                conn.input = batch.bytes[batch.position..batch.end].to_vec();
             }
         }
         self.input_bytes += unprocessed;
@@ -385,32 +396,34 @@ impl Clients {
         if let Some(threads) = &mut self.threads
             && !batch.ended
         {
-            match &mut conn.place {
-                Place::Loop(_) => threads.hand_off(slot, conn),
-                Place::Thread(handed_off) if !conn.backlog => threads.credit(slot, handed_off),
-                Place::Thread(_) => {}
+            match &mut conn.owner {
+                SocketOwner::EventLoop(_) => threads.hand_off(slot, conn),
+                SocketOwner::NetworkThread(handed_off) if !conn.has_backlog => {
+                    threads.credit(slot, handed_off)
+                }
+                SocketOwner::NetworkThread(_) => {}
             }
         }
 
         let ended = batch.ended;
         let missing = batch.missing;
-        let has_tls_output = conn.place.owes();
-        if conn.is_within_frame() && !conn.backlog {
-            self.hold(slot);
+        let has_tls_output = conn.owner.has_tls_output();
+        if conn.has_partial_request() && !conn.has_backlog {
+            self.monitor_liveness(slot);
         }
-        self.give_back(batch);
+        self.recycle_batch(batch);
 
         if ended {
             self.counters.dropped += 1;
             self.drop_now(slot);
-        } else if unprocessed > 0 && missing > 0 && !self.input_is_affordable(slot) {
+        } else if unprocessed > 0 && missing > 0 && !self.reserve_input(slot) {
             self.refuse_large(slot);
             self.drop_now(slot);
         } else {
             if has_tls_output {
-                self.make_dirty(slot);
+                self.schedule_flush(slot);
             }
-            self.make_ready(slot);
+            self.schedule_read(slot);
         }
     }
 
@@ -434,27 +447,27 @@ impl Clients {
         self.counters.large_rejected += 1;
         let reason = "partially received large requests are using too much memory; check \
                       largeRequestMaxBytes and the memory limit";
-        self.note_refusal(slot, Cause::TooLarge, reason);
+        self.note_refusal(slot, RefusalCause::TooLarge, reason);
     }
 
     /// Counts and logs the refusal of a client, without closing its connection.
-    pub fn note_refusal(&mut self, slot: u32, cause: Cause, reason: impl std::fmt::Display) {
+    pub fn note_refusal(&mut self, slot: u32, cause: RefusalCause, reason: impl std::fmt::Display) {
         if let Some(peer) = self.get(slot).map(|conn| conn.peer) {
             self.refusals.add(peer, cause, reason);
         }
     }
 
-    fn give_back(&mut self, batch: Batch) {
-        if batch.own {
-            self.spares.keep(batch.bytes);
+    fn recycle_batch(&mut self, batch: ReadBatch) {
+        if batch.owns_buffer {
+            self.buffer_pool.recycle(batch.bytes);
         } else {
-            self.shared.push(batch.bytes);
+            self.read_buffers.push(batch.bytes);
         }
     }
 
     /// Reserves memory for a client's incomplete frame. Returns `false` if that would exceed a
     /// limit that all clients share.
-    fn input_is_affordable(&mut self, slot: u32) -> bool {
+    fn reserve_input(&mut self, slot: u32) -> bool {
         if self.input_bytes > self.input_total_max {
             return false;
         }
@@ -463,9 +476,9 @@ impl Clients {
         let limit = self.limits.large_requests_bytes_max;
         let reserved = self.large_bytes;
         let Some(conn) = self.get_mut(slot) else { return true };
-        let Some(length) = conn.partial.first_chunk() else { return true };
+        let Some(length) = conn.input.first_chunk() else { return true };
         let length = u32::from_be_bytes(*length) as usize;
-        if length <= threshold || conn.large_bytes > 0 || !conn.framing.is_greeted() {
+        if length <= threshold || conn.large_bytes > 0 || !conn.framing.has_connected() {
             return true;
         }
         if reserved + length > limit {
@@ -482,7 +495,7 @@ impl Clients {
         self.counters.packets_received += 1;
         self.counters.words_answered += 1;
         if let Some(conn) = self.get_mut(slot) {
-            conn.received += 1;
+            conn.frames_received += 1;
             conn.pause.insert(PauseReason::Requested);
         }
     }
@@ -490,7 +503,7 @@ impl Clients {
     /// Resets the packet count of each client.
     pub fn reset_received(&mut self) {
         for conn in self.slots.iter_mut().flatten() {
-            conn.received = 0;
+            conn.frames_received = 0;
         }
     }
 
@@ -507,24 +520,24 @@ impl Clients {
         let Some(conn) = self.get_mut(slot) else { return };
         if paused {
             conn.pause.insert(PauseReason::Requested);
-            self.hold(slot);
+            self.monitor_liveness(slot);
         } else {
             conn.pause.remove(PauseReason::Requested);
-            self.make_ready(slot);
+            self.schedule_read(slot);
         }
     }
 
     /// Returns whether a client's requests may be handled now.
     #[inline]
     pub fn is_served(&self, slot: u32) -> bool {
-        !self.is_budget_exhausted() && self.get(slot).is_some_and(Conn::is_served)
+        !self.is_budget_exhausted() && self.get(slot).is_some_and(ClientConnection::is_served)
     }
 
     /// Frees the spare capacity left behind by clients that have disconnected.
     pub fn shrink(&mut self) {
         self.per_ip.shrink_to_fit();
         self.deadlines.shrink_to_fit();
-        self.spares = Spares::default();
+        self.buffer_pool = BufferPool::default();
     }
 
     /// Returns whether any client has unsent output.
@@ -534,7 +547,7 @@ impl Clients {
 
     /// Returns the total size of unprocessed input and the total size of unsent output.
     pub fn buffered_bytes(&self) -> (usize, usize) {
-        let handed_off = self.threads.as_deref().map_or(0, Threads::count_unsent);
+        let handed_off = self.threads.as_deref().map_or(0, NetworkThreads::count_unsent);
         (self.input_bytes, self.output_bytes + handed_off)
     }
 }
@@ -542,14 +555,15 @@ impl Clients {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::{Source, load};
+    use crate::settings::{SettingsSource, load};
 
     /// Goal: a queue entry for a closed connection does not affect the next client in its slot.
     #[test]
     fn a_client_in_a_used_slot_has_one_turn() {
         let overrides = vec![("dataDir".to_owned(), "/none".to_owned())];
-        let limits = load(&Source { overrides, ..Source::default() }).unwrap().limits;
-        let mut clients = Clients::new(limits, 9);
+        let limits =
+            load(&SettingsSource { overrides, ..SettingsSource::default() }).unwrap().limits;
+        let mut clients = ClientTable::new(limits, 9);
         let poll = mio::Poll::new().unwrap();
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
@@ -558,7 +572,7 @@ mod tests {
                 (mio::net::TcpStream::connect(address).unwrap(), address, PortKind::Plain);
             assert_eq!(clients.admit(arrival, poll.registry(), Default::default(), 0), Some(0));
             clients.get_mut(0).unwrap().io.readable = true;
-            clients.make_ready(0);
+            clients.schedule_read(0);
             if is_dropped {
                 clients.drop_now(0);
                 clients.release(0);

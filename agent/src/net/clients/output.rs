@@ -1,22 +1,22 @@
 //! Sends output to clients, either immediately or through queues that are flushed at the end of the
 //! turn.
 
-use zk_core::refusal::Cause;
+use zk_core::refusal::RefusalCause;
 
-use super::threads::find;
-use super::{Clients, Threads};
-use crate::net::clients::conn::{OUTPUT_HARD_BYTES, OUTPUT_SOFT_BYTES, Place};
-use crate::net::clients::io_thread::Order;
+use super::threads::find_connection;
+use super::{ClientTable, NetworkThreads};
+use crate::net::clients::conn::{OUTPUT_HARD_BYTES, OUTPUT_SOFT_BYTES, SocketOwner};
+use crate::net::clients::io_thread::ThreadCommand;
 use crate::net::clients::pause::PauseReason;
-use crate::net::clients::queue::Sent;
+use crate::net::clients::queue::SendOutcome;
 
 /// The maximum number of low-priority connections flushed or closed in one turn. This spreads an
 /// event for 50,000 watchers over many turns, so that other clients are still served.
 const DEFERRED_PER_TURN_MAX: usize = 128;
 
-impl Clients {
+impl ClientTable {
     /// Schedules a client to be flushed, unless its socket's send buffer is full.
-    pub(super) fn make_dirty(&mut self, slot: u32) {
+    pub(super) fn schedule_flush(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
         let client = (slot, conn.generation);
         if conn.flush.awaits_reply {
@@ -24,7 +24,7 @@ impl Clients {
                 self.dirty.push(client);
             }
         } else if !conn.io.blocked && !std::mem::replace(&mut conn.flush.is_deferred, true) {
-            self.later.push_back(client);
+            self.deferred.push_back(client);
         }
     }
 
@@ -34,7 +34,7 @@ impl Clients {
     pub fn send_now(&mut self, slot: u32, bytes: &[u8]) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         let can_write = conn.queue.is_empty() && !conn.pause.is_closing();
-        let stream = match conn.place.stream() {
+        let stream = match conn.owner.stream() {
             Some(stream) if can_write => stream,
             _ => {
                 self.send(slot, bytes);
@@ -44,14 +44,14 @@ impl Clients {
 
         self.counters.bytes_sent += bytes.len() as u64;
         match conn.queue.send_now(bytes, stream, &mut conn.io) {
-            Sent::All => conn.flush.awaits_reply = false,
-            Sent::Blocked => {
+            SendOutcome::All => conn.flush.awaits_reply = false,
+            SendOutcome::Blocked => {
                 self.output_bytes += conn.queue.len();
-                if conn.note_output(bytes.len(), conn.queue.len()) {
-                    self.hold(slot);
+                if conn.record_output(bytes.len(), conn.queue.len()) {
+                    self.monitor_liveness(slot);
                 }
             }
-            Sent::Broken => {
+            SendOutcome::Broken => {
                 self.counters.dropped += 1;
                 self.drop_now(slot);
             }
@@ -59,7 +59,7 @@ impl Clients {
         self.charge_output(slot, bytes.len());
     }
 
-    /// Queues bytes for a client, to be sent by [`Clients::flush_dirty`].
+    /// Queues bytes for a client, to be sent by [`ClientTable::flush_dirty`].
     pub fn send(&mut self, slot: u32, bytes: &[u8]) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         if conn.pause.is_closing() {
@@ -67,25 +67,25 @@ impl Clients {
         }
 
         let queued = conn.unsent();
-        let handed_off = self.threads.as_deref().map_or(0, Threads::unsent_bytes);
+        let handed_off = self.threads.as_deref().map_or(0, NetworkThreads::unsent_bytes);
         let is_total_exceeded = self.output_bytes + handed_off > self.output_total_max;
         let backlog_bytes = queued.saturating_sub(conn.largest_bytes as usize);
         if backlog_bytes > OUTPUT_HARD_BYTES || (is_total_exceeded && queued > OUTPUT_SOFT_BYTES) {
             self.counters.output_overflows += 1;
             let reason = format_args!("it has not read {queued} bytes of replies");
-            self.refusals.add(conn.peer, Cause::Overflow, reason);
+            self.refusals.add(conn.peer, RefusalCause::Overflow, reason);
             self.drop_now(slot);
             return;
         }
 
-        conn.queue.borrow_buffer(&mut self.spares);
+        conn.queue.borrow_buffer(&mut self.buffer_pool);
         conn.queue.push(bytes);
-        if conn.note_output(bytes.len(), queued + bytes.len()) {
-            self.hold(slot);
+        if conn.record_output(bytes.len(), queued + bytes.len()) {
+            self.monitor_liveness(slot);
         }
         self.counters.bytes_sent += bytes.len() as u64;
         self.output_bytes += bytes.len();
-        self.make_dirty(slot);
+        self.schedule_flush(slot);
         self.charge_output(slot, bytes.len());
     }
 
@@ -99,7 +99,7 @@ impl Clients {
 
     /// Returns the number of clients waiting to be flushed.
     pub fn dirty_count(&self) -> usize {
-        self.dirty.len() + self.later.len()
+        self.dirty.len() + self.deferred.len()
     }
 
     /// Flushes every client that is waiting for a reply, and then a limited number of other
@@ -107,7 +107,7 @@ impl Clients {
     pub fn flush_dirty(&mut self) {
         let mut dirty = std::mem::take(&mut self.dirty);
         for &client in &dirty {
-            if let Some(conn) = find(&mut self.slots, client) {
+            if let Some(conn) = find_connection(&mut self.slots, client) {
                 conn.io.in_dirty = false;
                 self.flush(client.0);
             }
@@ -118,8 +118,8 @@ impl Clients {
         self.dirty = dirty;
 
         for _ in 0..DEFERRED_PER_TURN_MAX {
-            let Some(client) = self.later.pop_front() else { break };
-            if let Some(conn) = find(&mut self.slots, client) {
+            let Some(client) = self.deferred.pop_front() else { break };
+            if let Some(conn) = find_connection(&mut self.slots, client) {
                 conn.flush.is_deferred = false;
                 self.flush(client.0);
             }
@@ -141,42 +141,44 @@ impl Clients {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         conn.flush.awaits_reply = false;
         let queued_before = conn.queue.len();
-        let sent = match (&mut conn.place, &mut self.threads) {
-            (Place::Loop(stream), _) => conn.queue.flush(stream, &mut conn.io),
-            (Place::Thread(handed_off), Some(threads)) => {
+        let sent = match (&mut conn.owner, &mut self.threads) {
+            (SocketOwner::EventLoop(stream), _) => conn.queue.flush(stream, &mut conn.io),
+            (SocketOwner::NetworkThread(handed_off), Some(threads)) => {
                 if queued_before > 0 {
-                    threads.send(slot, handed_off, conn.queue.rest());
-                    self.spares.keep(conn.queue.clear());
+                    threads.send(slot, handed_off, conn.queue.unsent());
+                    self.buffer_pool.recycle(conn.queue.clear());
                     self.output_bytes -= queued_before;
                 }
                 if conn.pause.is_closing() {
-                    threads.order(slot, Order::Close);
+                    threads.queue_command(slot, ThreadCommand::Close);
                 }
                 return;
             }
-            (Place::Thread(_), None) => unreachable!("slot {slot} is handed off without a thread"),
+            (SocketOwner::NetworkThread(_), None) => {
+                unreachable!("slot {slot} is handed off without a thread")
+            }
         };
 
         self.output_bytes -= queued_before - conn.queue.len();
         conn.liveness.was_active |=
             conn.pause.contains(PauseReason::OutputFull) && conn.queue.len() < queued_before;
         match sent {
-            Sent::All => {
-                self.spares.keep(conn.queue.clear());
+            SendOutcome::All => {
+                self.buffer_pool.recycle(conn.queue.clear());
                 if conn.pause.is_closing() {
                     self.drop_now(slot);
                     return;
                 }
                 conn.pause.remove(PauseReason::OutputFull);
-                self.make_ready(slot);
+                self.schedule_read(slot);
             }
-            Sent::Blocked => {
+            SendOutcome::Blocked => {
                 if conn.queue.len() < OUTPUT_SOFT_BYTES / 2 {
                     conn.pause.remove(PauseReason::OutputFull);
-                    self.make_ready(slot);
+                    self.schedule_read(slot);
                 }
             }
-            Sent::Broken => {
+            SendOutcome::Broken => {
                 self.counters.dropped += 1;
                 self.drop_now(slot);
             }

@@ -2,7 +2,7 @@
 
 use std::io::{self, ErrorKind, Write};
 
-use crate::net::stream::{Readiness, Stream};
+use crate::net::stream::{SocketReadiness, SocketStream};
 
 /// The pool's limits on the number of buffers, the size of each buffer and their total size.
 const BUFFERS_MAX: usize = 1024;
@@ -11,14 +11,14 @@ const POOL_BYTES_MAX: usize = 4 << 20;
 
 /// The frames waiting to be written to a socket. The first one may have been partially written.
 #[derive(Debug, Default)]
-pub struct Queue {
+pub struct OutputQueue {
     bytes: Vec<u8>,
     start: usize,
 }
 
 /// The result of an attempt to send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sent {
+pub enum SendOutcome {
     /// All output has been written to the socket.
     All,
     /// The send buffer is full. A writable event will follow.
@@ -27,7 +27,7 @@ pub enum Sent {
     Broken,
 }
 
-impl Queue {
+impl OutputQueue {
     /// Returns the number of unsent bytes.
     pub fn len(&self) -> usize {
         self.bytes.len() - self.start
@@ -38,7 +38,7 @@ impl Queue {
     }
 
     /// Returns the unsent bytes.
-    pub fn rest(&self) -> &[u8] {
+    pub fn unsent(&self) -> &[u8] {
         &self.bytes[self.start..]
     }
 
@@ -52,7 +52,7 @@ impl Queue {
     }
 
     /// Takes a buffer from the pool if the queue does not have one.
-    pub fn borrow_buffer(&mut self, pool: &mut Spares) {
+    pub fn borrow_buffer(&mut self, pool: &mut BufferPool) {
         if self.bytes.capacity() == 0 {
             self.bytes = pool.take();
         }
@@ -66,25 +66,35 @@ impl Queue {
     /// Writes `bytes` immediately and queues whatever the socket cannot accept. The queue must be
     /// empty.
     #[inline]
-    pub fn send_now(&mut self, bytes: &[u8], stream: &mut Stream, io: &mut Readiness) -> Sent {
+    pub fn send_now(
+        &mut self,
+        bytes: &[u8],
+        stream: &mut SocketStream,
+        io: &mut SocketReadiness,
+    ) -> SendOutcome {
         debug_assert!(self.is_empty());
         let mut start = 0;
         let sent = write(bytes, &mut start, stream, io);
-        if sent == Sent::Blocked {
+        if sent == SendOutcome::Blocked {
             self.push(&bytes[start..]);
         }
         sent
     }
 
     /// Writes as much queued output as the socket accepts.
-    pub fn flush(&mut self, stream: &mut Stream, io: &mut Readiness) -> Sent {
+    pub fn flush(&mut self, stream: &mut SocketStream, io: &mut SocketReadiness) -> SendOutcome {
         write(&self.bytes, &mut self.start, stream, io)
     }
 }
 
 /// Writes `bytes[*start..]` and then flushes the TLS layer. Advances `start` by the amount written.
 #[inline]
-fn write(bytes: &[u8], start: &mut usize, stream: &mut Stream, io: &mut Readiness) -> Sent {
+fn write(
+    bytes: &[u8],
+    start: &mut usize,
+    stream: &mut SocketStream,
+    io: &mut SocketReadiness,
+) -> SendOutcome {
     let mut write_all = || -> io::Result<()> {
         while *start < bytes.len() {
             *start += stream.write_frames(&bytes[*start..])?;
@@ -92,25 +102,25 @@ fn write(bytes: &[u8], start: &mut usize, stream: &mut Stream, io: &mut Readines
         stream.flush()
     };
     match write_all() {
-        Ok(()) => Sent::All,
+        Ok(()) => SendOutcome::All,
         Err(error) if error.kind() == ErrorKind::WouldBlock => {
             io.blocked = true;
-            Sent::Blocked
+            SendOutcome::Blocked
         }
-        Err(_) => Sent::Broken,
+        Err(_) => SendOutcome::Broken,
     }
 }
 
 /// A pool of empty buffers, which lets busy connections avoid allocations without idle connections
 /// having to keep a buffer.
 #[derive(Debug, Default)]
-pub struct Spares {
+pub struct BufferPool {
     buffers: Vec<Vec<u8>>,
     /// The total capacity of the buffers.
     bytes: usize,
 }
 
-impl Spares {
+impl BufferPool {
     /// Returns an empty buffer, from the pool if possible.
     #[inline]
     pub fn take(&mut self) -> Vec<u8> {
@@ -121,7 +131,7 @@ impl Spares {
 
     /// Returns a buffer to the pool, or frees it if that would exceed a limit.
     #[inline]
-    pub fn keep(&mut self, mut buffer: Vec<u8>) {
+    pub fn recycle(&mut self, mut buffer: Vec<u8>) {
         let bytes = buffer.capacity();
         let has_capacity = self.buffers.len() < BUFFERS_MAX && self.bytes + bytes <= POOL_BYTES_MAX;
         if has_capacity && (1..=BUFFER_BYTES_MAX).contains(&bytes) {
@@ -138,7 +148,7 @@ mod tests {
 
     #[test]
     fn a_queue_forgets_what_was_sent() {
-        let mut queue = Queue::default();
+        let mut queue = OutputQueue::default();
         queue.push(&[1; 100]);
         queue.start = 90;
         queue.push(&[2; 5]);
@@ -148,11 +158,11 @@ mod tests {
 
     #[test]
     fn spare_buffers_are_bounded() {
-        let mut pool = Spares::default();
-        pool.keep(vec![1; BUFFER_BYTES_MAX + 1]);
+        let mut pool = BufferPool::default();
+        pool.recycle(vec![1; BUFFER_BYTES_MAX + 1]);
         assert_eq!(pool.take().capacity(), 0);
         for _ in 0..100 {
-            pool.keep(vec![1; BUFFER_BYTES_MAX]);
+            pool.recycle(vec![1; BUFFER_BYTES_MAX]);
         }
         assert_eq!((pool.buffers.len(), pool.bytes), (64, POOL_BYTES_MAX));
         assert!(pool.take().is_empty());

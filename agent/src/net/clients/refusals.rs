@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::net::SocketAddr;
 
 use log::Level;
-use zk_core::refusal::Cause;
+use zk_core::refusal::RefusalCause;
 
 use crate::log_events::OUTPUT_OVERFLOW;
 use crate::net::log_limit::LogLimit;
@@ -13,36 +13,38 @@ use crate::sys::clock;
 
 /// The number of refusals since startup, and the rate limit for logging them.
 #[derive(Debug)]
-pub struct Refusals {
-    counts: BTreeMap<Cause, u64>,
+pub struct RefusalLog {
+    counts: BTreeMap<RefusalCause, u64>,
     log_limit: LogLimit,
 }
 
-impl Default for Refusals {
-    fn default() -> Refusals {
-        Refusals {
-            counts: Cause::ALL.map(|cause| (cause, 0)).into(),
+impl Default for RefusalLog {
+    fn default() -> RefusalLog {
+        RefusalLog {
+            counts: RefusalCause::ALL.map(|cause| (cause, 0)).into(),
             log_limit: LogLimit::for_clients(),
         }
     }
 }
 
-impl Refusals {
+impl RefusalLog {
     /// Counts and logs a refusal. `reason` may contain text supplied by the client.
     #[cold]
-    pub fn add(&mut self, peer: SocketAddr, cause: Cause, reason: impl Display) {
+    pub fn add(&mut self, peer: SocketAddr, cause: RefusalCause, reason: impl Display) {
         *self.counts.entry(cause).or_default() += 1;
         let reason = reason.to_string();
         let key = rate_limit_key(cause, &reason);
         let level = match self.log_limit.level(peer.ip(), &key, clock::now().mono_ms) {
             // These refusals are expected during every election and at startup.
-            Level::Warn if matches!(cause, Cause::Ahead | Cause::Unavailable) => Level::Info,
+            Level::Warn if matches!(cause, RefusalCause::Ahead | RefusalCause::Unavailable) => {
+                Level::Info
+            }
             level => level,
         };
         let event = match cause {
-            Cause::Sasl => "sasl: client_refused",
-            Cause::LoginRequired => "client: login_required",
-            Cause::Overflow => OUTPUT_OVERFLOW,
+            RefusalCause::Sasl => "sasl: client_refused",
+            RefusalCause::LoginRequired => "client: login_required",
+            RefusalCause::Overflow => OUTPUT_OVERFLOW,
             _ => "net: client_refused",
         };
         log::log!(level, "{event} peer={peer} reason=\"{reason}\"");
@@ -56,14 +58,16 @@ impl Refusals {
 
 /// Returns the fixed part of a reason, so that a client cannot bypass the log rate limit by varying
 /// the names or numbers in it.
-fn rate_limit_key(cause: Cause, reason: &str) -> String {
+fn rate_limit_key(cause: RefusalCause, reason: &str) -> String {
     let starts_client_text = |character: char| {
-        character == '"' || character.is_ascii_digit() || (character == ':' && cause == Cause::Sasl)
+        character == '"'
+            || character.is_ascii_digit()
+            || (character == ':' && cause == RefusalCause::Sasl)
     };
     let prefix = reason.split(starts_client_text).next().unwrap_or("");
     // In a certificate error, the cause follows the quoted subjects.
     let suffix = match reason.rsplit_once('"') {
-        Some((_, after_quote)) if cause != Cause::Sasl => after_quote,
+        Some((_, after_quote)) if cause != RefusalCause::Sasl => after_quote,
         _ => "",
     };
     let mut suffix_parts =
@@ -77,11 +81,11 @@ mod tests {
 
     #[test]
     fn causes_are_told_apart_and_names_are_not() {
-        let key = |reason| rate_limit_key(Cause::Sasl, reason);
+        let key = |reason| rate_limit_key(RefusalCause::Sasl, reason);
         assert_eq!(key("wrong password: ann"), key("wrong password: \"bob"));
         assert_ne!(key("wrong password: ann"), key("no such user: ann"));
         let key = |name, problem| {
-            rate_limit_key(Cause::Late, &format!("the certificate of \"{name}\" {problem}"))
+            rate_limit_key(RefusalCause::Late, &format!("the certificate of \"{name}\" {problem}"))
         };
         assert_eq!(key("ann", "expired on 2020"), key("b\"ob", "expired on 2021"));
         assert_ne!(key("ann", "is revoked"), key("ann", "has an unknown issuer"));

@@ -3,28 +3,28 @@
 
 use std::os::fd::OwnedFd;
 
-use super::Clients;
-use super::conn::{Conn, OUTPUT_SOFT_BYTES, Place};
-use super::framing::Framing;
+use super::ClientTable;
+use super::conn::{ClientConnection, OUTPUT_SOFT_BYTES, SocketOwner};
+use super::framing::FrameDecoder;
 
-impl Clients {
+impl ClientTable {
     /// Returns whether any external client is connected without TLS.
     pub fn has_plain_clients(&self) -> bool {
-        self.iter().any(|(_, conn)| conn.place.tls().is_none() && !conn.is_internal)
+        self.iter().any(|(_, conn)| conn.owner.tls_version().is_none() && !conn.is_internal)
     }
 
     /// Returns the reason why a connection's socket cannot be handed over to another process, if
     /// any.
-    pub fn obstacle(&self, slot: u32) -> Option<&'static str> {
+    pub fn handover_obstacle(&self, slot: u32) -> Option<&'static str> {
         let conn = self.get(slot)?;
-        if conn.place.tls().is_some() {
+        if conn.owner.tls_version().is_some() {
             // rustls cannot export the state of a connection.
             Some("the connection uses TLS")
         } else if conn.is_internal {
             Some("the connection belongs to the admin port")
         } else if conn.pause.is_closing() {
             Some("the connection is closing")
-        } else if conn.place.is_handed_off() {
+        } else if conn.owner.is_handed_off() {
             Some("a network thread still owns the connection")
         } else if !conn.framing.is_at_frame() {
             Some("a request is still in progress")
@@ -37,25 +37,32 @@ impl Clients {
 
     /// Removes a connection, and returns its socket, unprocessed input and unsent output.
     ///
-    /// Check [`Clients::handover_obstacle`] first. The table's totals are not updated, so it must
+    /// Check [`ClientTable::handover_obstacle`] first. The table's totals are not updated, so it must
     /// not serve clients afterward.
-    pub fn take_out(&mut self, slot: u32) -> Option<(OwnedFd, Vec<u8>, Vec<u8>)> {
-        let Conn { place, partial, queue, .. } = *self.slots.get_mut(slot as usize)?.take()?;
-        let Place::Loop(stream) = place else { return None };
-        Some((stream.into_socket().into(), partial, queue.rest().to_vec()))
+    pub fn take_for_handover(&mut self, slot: u32) -> Option<(OwnedFd, Vec<u8>, Vec<u8>)> {
+        let ClientConnection { owner, input, queue, .. } =
+            *self.slots.get_mut(slot as usize)?.take()?;
+        let SocketOwner::EventLoop(stream) = owner else { return None };
+        Some((stream.into_socket().into(), input, queue.unsent().to_vec()))
     }
 
     /// Restores the state that a newly admitted connection had in the previous process. `counts`
     /// contains the time at which it was accepted and the number of frames received.
-    pub fn continue_at(&mut self, slot: u32, input: Vec<u8>, output: &[u8], counts: (i64, u64)) {
+    pub fn restore_connection(
+        &mut self,
+        slot: u32,
+        input: Vec<u8>,
+        output: &[u8],
+        counts: (i64, u64),
+    ) {
         self.input_bytes += input.len();
         let conn = self.get_mut(slot).expect("the connection has just been admitted");
-        (conn.accepted_wall_ms, conn.received) = counts;
-        conn.framing = Framing::GREETED;
-        conn.backlog = !input.is_empty();
-        conn.partial = input;
+        (conn.accepted_wall_ms, conn.frames_received) = counts;
+        conn.framing = FrameDecoder::CONNECTED;
+        conn.has_backlog = !input.is_empty();
+        conn.input = input;
 
-        self.make_ready(slot);
+        self.schedule_read(slot);
         if !output.is_empty() {
             self.send(slot, output);
         }

@@ -12,15 +12,18 @@ use std::{fmt, io};
 
 use mio::Registry;
 
-use super::Clients;
-use crate::net::clients::conn::{Conn, HandedOff, OUTPUT_SOFT_BYTES, Place};
-use crate::net::clients::io_thread::{
-    ClientId, IoThread, Order, Post, REPORTS_BYTES_MAX, Report, Returned, WINDOW_BYTES,
+use super::ClientTable;
+use crate::net::clients::conn::{
+    ClientConnection, HandedOffSocket, OUTPUT_SOFT_BYTES, SocketOwner,
 };
-use crate::net::clients::mailbox::{Bell, Mail};
+use crate::net::clients::io_thread::{
+    ClientId, IoThread, REPORTS_BYTES_MAX, ReturnedSockets, ThreadChannels, ThreadCommand,
+    ThreadReport, WINDOW_BYTES,
+};
+use crate::net::clients::mailbox::{MessageBatch, PollWakeup};
 use crate::net::clients::pause::PauseReason;
 use crate::settings::IoThreads;
-use crate::worker::Wake;
+use crate::worker::WakeFn;
 
 /// With `ioThreads=auto`, sockets are handed off only when at least this many clients are ready. A
 /// network thread adds two wakeups to each request, which is worthwhile only under load.
@@ -30,14 +33,14 @@ const WAITING_MIN: usize = 8;
 const CATCH_UP_MS_MAX: i64 = 250;
 
 /// The event loop's interface to all network threads.
-pub struct Threads {
-    threads: Vec<Thread>,
+pub struct NetworkThreads {
+    threads: Vec<IoThreadHandle>,
     /// Wakes the event loop.
-    wakeup: Arc<Bell>,
+    wakeup: Arc<PollWakeup>,
     /// The registry of the event loop's poll.
     registry: Registry,
     /// A reusable buffer for reports, which is empty between turns.
-    reports: Mail<Report>,
+    reports: MessageBatch<ThreadReport>,
     is_auto: bool,
     /// Whether to hand off the sockets of the clients served in this turn.
     hands_off: bool,
@@ -50,15 +53,15 @@ pub struct Threads {
     catch_up_by_ms: i64,
 }
 
-struct Thread {
-    channels: Arc<Post>,
+struct IoThreadHandle {
+    channels: Arc<ThreadChannels>,
     /// The commands collected during this turn.
-    commands: Mail<Order>,
+    commands: MessageBatch<ThreadCommand>,
     is_catching_up: bool,
-    handle: Option<JoinHandle<Returned>>,
+    handle: Option<JoinHandle<ReturnedSockets>>,
 }
 
-impl Threads {
+impl NetworkThreads {
     /// Returns the number of file descriptors that the configured threads need.
     pub fn descriptors(setting: IoThreads) -> u64 {
         if setting.count() > 1 { 2 * setting.count() as u64 + 1 } else { 0 }
@@ -66,7 +69,11 @@ impl Threads {
 
     /// Queues a command for the socket in `slot`, and returns the buffer for its payload. `command`
     /// is called with the socket's seat.
-    pub(super) fn order(&mut self, slot: u32, command: impl FnOnce(u32) -> Order) -> &mut Vec<u8> {
+    pub(super) fn queue_command(
+        &mut self,
+        slot: u32,
+        command: impl FnOnce(u32) -> ThreadCommand,
+    ) -> &mut Vec<u8> {
         let count = self.threads.len() as u32;
         let commands = &mut self.threads[(slot % count) as usize].commands;
         commands.items.push(command(slot / count));
@@ -75,8 +82,9 @@ impl Threads {
 
     /// Queues frames for the socket's thread to send.
     #[inline]
-    pub(super) fn send(&mut self, slot: u32, handed_off: &mut HandedOff, frames: &[u8]) {
-        self.order(slot, |seat| Order::Send(seat, frames.len())).extend_from_slice(frames);
+    pub(super) fn send(&mut self, slot: u32, handed_off: &mut HandedOffSocket, frames: &[u8]) {
+        self.queue_command(slot, |seat| ThreadCommand::Send(seat, frames.len()))
+            .extend_from_slice(frames);
         handed_off.unsent += frames.len();
         self.unsent_bytes += frames.len();
     }
@@ -84,42 +92,47 @@ impl Threads {
     /// Allows the thread to read more from a client once half of its window has been used. Call
     /// this only when the client has no complete frames left.
     #[inline]
-    pub(super) fn credit(&mut self, slot: u32, handed_off: &mut HandedOff) {
+    pub(super) fn credit(&mut self, slot: u32, handed_off: &mut HandedOffSocket) {
         if handed_off.uncredited >= WINDOW_BYTES / 2 {
             let count = std::mem::take(&mut handed_off.uncredited);
-            self.order(slot, |seat| Order::Credit(seat, count));
+            self.queue_command(slot, |seat| ThreadCommand::Credit(seat, count));
         }
     }
 
     /// Moves a socket to its thread if handoffs are enabled for this turn and it has no pending
     /// output.
     #[inline]
-    pub(super) fn hand_off(&mut self, slot: u32, conn: &mut Conn) {
-        let Place::Loop(stream) = &mut conn.place else { return };
-        let is_quiet = conn.queue.is_empty() && !stream.owes() && !conn.io.blocked;
-        let is_open = conn.framing.is_greeted() && !conn.pause.is_closing() && !conn.io.hung_up;
+    pub(super) fn hand_off(&mut self, slot: u32, conn: &mut ClientConnection) {
+        let SocketOwner::EventLoop(stream) = &mut conn.owner else { return };
+        let is_quiet = conn.queue.is_empty() && !stream.has_tls_output() && !conn.io.blocked;
+        let is_open = conn.framing.has_connected() && !conn.pause.is_closing() && !conn.io.hung_up;
         if !(self.hands_off && is_quiet && is_open)
             || self.registry.deregister(stream.socket()).is_err()
         {
             return;
         }
 
-        let handed_off = Place::Thread(HandedOff::of(stream));
-        if let Place::Loop(stream) = std::mem::replace(&mut conn.place, handed_off) {
+        let handed_off = SocketOwner::NetworkThread(HandedOffSocket::new(stream));
+        if let SocketOwner::EventLoop(stream) = std::mem::replace(&mut conn.owner, handed_off) {
             let client = (slot, conn.generation);
             let readable = conn.io.readable;
             conn.io.readable = false;
-            self.order(slot, |seat| Order::Adopt { seat, client, stream, readable });
+            self.queue_command(slot, |seat| ThreadCommand::Adopt {
+                seat,
+                client,
+                stream,
+                readable,
+            });
         }
     }
 
     /// Delivers the commands collected during this turn.
     pub(super) fn post(&mut self) {
-        for Thread { channels, commands, .. } in &mut self.threads {
+        for IoThreadHandle { channels, commands, .. } in &mut self.threads {
             if !commands.items.is_empty() {
                 channels.unsent_bytes.fetch_add(commands.bytes.len(), SeqCst);
                 channels.commands.post(commands);
-                channels.wakeup.ring();
+                channels.wakeup.notify();
             }
         }
     }
@@ -132,7 +145,7 @@ impl Threads {
 
     /// Returns the exact size of the threads' unsent output.
     pub(super) fn count_unsent(&self) -> usize {
-        let unsent_bytes = |thread: &Thread| {
+        let unsent_bytes = |thread: &IoThreadHandle| {
             thread.channels.unsent_bytes.load(SeqCst) + thread.commands.bytes.len()
         };
         self.threads.iter().map(unsent_bytes).sum()
@@ -142,7 +155,7 @@ impl Threads {
     /// there are commands to post, or if `takes_reports` is set and reports are pending.
     pub fn may_sleep(&self, takes_reports: bool) -> bool {
         self.wakeup.set_asleep(true);
-        let has_work = |Thread { channels, commands, .. }: &Thread| {
+        let has_work = |IoThreadHandle { channels, commands, .. }: &IoThreadHandle| {
             !commands.items.is_empty() || (takes_reports && channels.reports.size() > 0)
         };
         !self.threads.iter().any(has_work)
@@ -158,7 +171,7 @@ impl Threads {
         self.catch_up_by_ms = now_ms + CATCH_UP_MS_MAX;
         for thread in &mut self.threads {
             thread.is_catching_up = true;
-            thread.commands.items.push(Order::CatchUp);
+            thread.commands.items.push(ThreadCommand::CatchUp);
         }
     }
 
@@ -170,14 +183,14 @@ impl Threads {
     /// Tells the threads that the server is shutting down and waiting for their output to be sent.
     pub fn on_stopping(&mut self) {
         for thread in &mut self.threads {
-            thread.commands.items.push(Order::Stopping);
+            thread.commands.items.push(ThreadCommand::Stopping);
         }
     }
 
     /// Stops the threads after they have executed all earlier commands, and returns their sockets.
-    fn end(&mut self) -> Returned {
+    fn stop(&mut self) -> ReturnedSockets {
         for thread in &mut self.threads {
-            thread.commands.items.push(Order::End);
+            thread.commands.items.push(ThreadCommand::Exit);
         }
         self.post();
 
@@ -193,34 +206,34 @@ impl Threads {
     }
 }
 
-impl Drop for Threads {
+impl Drop for NetworkThreads {
     fn drop(&mut self) {
-        self.end();
+        self.stop();
     }
 }
 
-impl fmt::Debug for Threads {
+impl fmt::Debug for NetworkThreads {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Threads({})", self.threads.len())
     }
 }
 
-impl Clients {
+impl ClientTable {
     /// Starts the network threads if `ioThreads` is greater than one.
     ///
     /// # Errors
     /// Fails if a file descriptor or a thread cannot be created.
-    pub fn start_threads(&mut self, registry: &Registry, wake: &Wake) -> io::Result<()> {
+    pub fn start_threads(&mut self, registry: &Registry, wake: &WakeFn) -> io::Result<()> {
         let setting = self.limits.io_threads;
         if setting.count() == 1 {
             return Ok(());
         }
 
-        let threads = self.threads.insert(Box::new(Threads {
+        let threads = self.threads.insert(Box::new(NetworkThreads {
             threads: Vec::new(),
-            wakeup: Arc::new(Bell::new(Arc::clone(wake))),
+            wakeup: Arc::new(PollWakeup::new(Arc::clone(wake))),
             registry: registry.try_clone()?,
-            reports: Mail::default(),
+            reports: MessageBatch::default(),
             is_auto: setting.is_auto(),
             hands_off: false,
             unserved: 0,
@@ -230,9 +243,9 @@ impl Clients {
         for number in 1..=setting.count() {
             let (channels, handle) =
                 IoThread::start(format!("io-{number}"), Arc::clone(&threads.wakeup))?;
-            threads.threads.push(Thread {
+            threads.threads.push(IoThreadHandle {
                 channels,
-                commands: Mail::default(),
+                commands: MessageBatch::default(),
                 is_catching_up: false,
                 handle: Some(handle),
             });
@@ -242,17 +255,17 @@ impl Clients {
     }
 
     /// Stops the threads and takes back their sockets, including any buffered input and output.
-    pub fn end_threads(&mut self) {
+    pub fn stop_threads(&mut self) {
         let Some(threads) = &mut self.threads else { return };
-        let sockets = threads.end();
+        let sockets = threads.stop();
         threads.unserved = 0;
         self.take_reports();
 
         for (client, stream, mut queue) in sockets {
-            let Some(conn) = find(&mut self.slots, client) else { continue };
+            let Some(conn) = find_connection(&mut self.slots, client) else { continue };
             self.output_bytes += queue.len();
-            queue.push(conn.queue.rest());
-            conn.place = Place::Loop(stream);
+            queue.push(conn.queue.unsent());
+            conn.owner = SocketOwner::EventLoop(stream);
             conn.queue = queue;
         }
     }
@@ -271,7 +284,7 @@ impl Clients {
             let thread = &mut threads.threads[index];
             thread.channels.reports.take(&mut reports);
             if reports.size() >= REPORTS_BYTES_MAX {
-                thread.channels.wakeup.ring();
+                thread.channels.wakeup.notify();
             }
             let mut bytes = &reports.bytes[..];
             for report in &reports.items {
@@ -290,50 +303,50 @@ impl Clients {
 
     /// Handles one report, and consumes its payload from the start of `bytes`.
     #[inline]
-    fn on_report(&mut self, thread: usize, report: Report, bytes: &mut &[u8]) {
+    fn on_report(&mut self, thread: usize, report: ThreadReport, bytes: &mut &[u8]) {
         match report {
-            Report::Input(client, length) => {
+            ThreadReport::Input(client, length) => {
                 let input;
                 (input, *bytes) = bytes.split_at(length);
-                let Some(conn) = find(&mut self.slots, client) else { return };
-                let Place::Thread(handed_off) = &mut conn.place else { return };
+                let Some(conn) = find_connection(&mut self.slots, client) else { return };
+                let SocketOwner::NetworkThread(handed_off) = &mut conn.owner else { return };
                 handed_off.uncredited += length;
-                if conn.partial.capacity() == 0 {
-                    conn.partial = self.spares.take();
+                if conn.input.capacity() == 0 {
+                    conn.input = self.buffer_pool.take();
                 }
-                conn.partial.extend_from_slice(input);
-                conn.backlog = true;
+                conn.input.extend_from_slice(input);
+                conn.has_backlog = true;
                 conn.liveness.was_active = true;
                 self.input_bytes += length;
                 self.counters.bytes_received += length as u64;
-                self.make_ready(client.0);
+                self.schedule_read(client.0);
             }
-            Report::Ended(client) => {
-                let Some(conn) = find(&mut self.slots, client) else { return };
+            ThreadReport::Ended(client) => {
+                let Some(conn) = find_connection(&mut self.slots, client) else { return };
                 conn.io.readable = true;
                 conn.io.hung_up = true;
                 if conn.io.enter_ready() {
-                    self.parting.push_back(client);
+                    self.hung_up.push_back(client);
                 }
             }
-            Report::Sent(client, count) => {
-                let Some(conn) = find(&mut self.slots, client) else { return };
-                let Place::Thread(handed_off) = &mut conn.place else { return };
+            ThreadReport::Sent(client, count) => {
+                let Some(conn) = find_connection(&mut self.slots, client) else { return };
+                let SocketOwner::NetworkThread(handed_off) = &mut conn.owner else { return };
                 handed_off.unsent -= count;
                 conn.liveness.was_active |= conn.pause.contains(PauseReason::OutputFull);
                 if conn.unsent() < OUTPUT_SOFT_BYTES / 2 {
                     conn.pause.remove(PauseReason::OutputFull);
-                    self.make_ready(client.0);
+                    self.schedule_read(client.0);
                 }
             }
-            Report::Gone(client) => {
-                let Some(conn) = find(&mut self.slots, client) else { return };
+            ThreadReport::Closed(client) => {
+                let Some(conn) = find_connection(&mut self.slots, client) else { return };
                 if !conn.pause.is_closing() {
                     self.counters.dropped += 1;
                 }
                 self.drop_now(client.0);
             }
-            Report::CaughtUp => {
+            ThreadReport::CaughtUp => {
                 if let Some(threads) = &mut self.threads {
                     threads.threads[thread].is_catching_up = false;
                 }
@@ -344,9 +357,9 @@ impl Clients {
 
 /// Returns the connection with the given slot and generation, or `None` if it has been closed.
 #[inline]
-pub(super) fn find(
-    slots: &mut [Option<Box<Conn>>],
+pub(super) fn find_connection(
+    slots: &mut [Option<Box<ClientConnection>>],
     (slot, generation): ClientId,
-) -> Option<&mut Conn> {
+) -> Option<&mut ClientConnection> {
     slots.get_mut(slot as usize)?.as_deref_mut().filter(|conn| conn.generation == generation)
 }

@@ -7,7 +7,7 @@ use crate::settings::ThrottleSettings;
 
 /// A token bucket that also drops requests at random under sustained load.
 #[derive(Debug)]
-pub struct Throttle {
+pub struct ConnectionThrottle {
     settings: ThrottleSettings,
     tokens: i64,
     filled_ms: i64,
@@ -15,11 +15,17 @@ pub struct Throttle {
     updated_ms: i64,
 }
 
-impl Throttle {
+impl ConnectionThrottle {
     /// Creates a throttle with a full bucket.
-    pub fn new(settings: ThrottleSettings, now_ms: i64) -> Throttle {
+    pub fn new(settings: ThrottleSettings, now_ms: i64) -> ConnectionThrottle {
         let tokens = settings.tokens;
-        Throttle { settings, tokens, filled_ms: now_ms, drop_probability: 0.0, updated_ms: now_ms }
+        ConnectionThrottle {
+            settings,
+            tokens,
+            filled_ms: now_ms,
+            drop_probability: 0.0,
+            updated_ms: now_ms,
+        }
     }
 
     /// Returns whether a connect request may proceed. `renewal` is whether it resumes an existing
@@ -91,13 +97,13 @@ mod tests {
 
     #[test]
     fn without_tokens_there_is_no_throttle() {
-        let mut throttle = Throttle::new(settings(0), 0);
+        let mut throttle = ConnectionThrottle::new(settings(0), 0);
         assert!((0..1000).all(|_| throttle.admits(false, 0, 0.0)));
     }
 
     #[test]
     fn tokens_are_spent_and_come_back() {
-        let mut throttle = Throttle::new(settings(6), 0);
+        let mut throttle = ConnectionThrottle::new(settings(6), 0);
         assert!(throttle.admits(false, 0, 0.9));
         assert!(throttle.admits(true, 0, 0.9));
         assert!(!throttle.admits(true, 10, 0.9), "only one token is left before the refill");
@@ -107,7 +113,8 @@ mod tests {
 
     #[test]
     fn an_empty_bucket_raises_the_odds_of_a_drop() {
-        let mut throttle = Throttle::new(ThrottleSettings { freeze_ms: 0, ..settings(3) }, 0);
+        let mut throttle =
+            ConnectionThrottle::new(ThrottleSettings { freeze_ms: 0, ..settings(3) }, 0);
         assert!(throttle.admits(false, 0, 0.9));
         assert!(!throttle.admits(false, 1, 0.9), "the bucket should be empty");
         assert_eq!(throttle.drop_probability(), 0.5);

@@ -7,18 +7,20 @@
 //!
 //! Worker threads read files and contact the KDC, so the event loop never blocks.
 
-use zk_core::{Members, PeerId, Port};
+use zk_core::{EnsembleMembership, PeerId, PeerPort};
 
-use super::exchange::{self, Action, Packet, Party, may_begin, opening_length};
-use super::hosts::Hosts;
-use super::link::{Authentication, Link, Phase};
-use super::tls::why_no_tls;
-use super::{FIRST_BYTE_MS, PeerCertificate, PeerEvent, Peers, token_of};
+use super::exchange::{
+    self, ExchangeAction, PeerSaslExchange, SaslPacket, could_start_packet, initial_message_length,
+};
+use super::hosts::MemberHosts;
+use super::link::{LinkAuthentication, LinkPhase, PeerLink};
+use super::tls::unexpected_tls_reason;
+use super::{FIRST_BYTE_MS, PeerCertificate, PeerConnections, PeerEvent, token_of};
 use crate::log_events::SETTINGS_RELOADED;
 use crate::settings::QuorumSasl;
-use crate::settings::quorum_sasl::Logins;
+use crate::settings::quorum_sasl::QuorumCredentials;
 use crate::sys::clock;
-use crate::worker::{Pool, Wake};
+use crate::worker::{ThreadPool, WakeFn};
 
 /// The reply timeout on an outgoing connection. It allows for a ZooKeeper server that is still
 /// starting.
@@ -38,48 +40,48 @@ const NO_SASL: &str = "the peer connects without SASL; set quorum.auth.enableSas
 
 /// The SASL settings and worker threads shared by all peer connections.
 #[derive(Debug)]
-pub(super) struct Authenticator {
+pub(super) struct PeerAuthenticator {
     /// Whether this server authenticates to the servers that it dials.
     pub dials: bool,
-    insists: bool,
-    logins: Logins,
-    hosts: Hosts,
-    helpers: Pool<(PeerId, Party, Action)>,
+    is_required: bool,
+    logins: QuorumCredentials,
+    hosts: MemberHosts,
+    workers: ThreadPool<(PeerId, PeerSaslExchange, ExchangeAction)>,
 }
 
-impl Authenticator {
+impl PeerAuthenticator {
     /// Returns `None` if SASL between servers is disabled.
-    pub fn new(sasl: Option<&QuorumSasl>, wake: &Wake) -> Option<Box<Authenticator>> {
+    pub fn new(sasl: Option<&QuorumSasl>, wake: &WakeFn) -> Option<Box<PeerAuthenticator>> {
         let sasl = sasl?;
-        Some(Box::new(Authenticator {
-            dials: sasl.dials,
-            insists: sasl.insists,
+        Some(Box::new(PeerAuthenticator {
+            dials: sasl.authenticates_outgoing,
+            is_required: sasl.requires_incoming,
             logins: sasl.logins.clone().expect("the JAAS file is read before the server starts"),
-            hosts: Hosts::new(&sasl.members.0, sasl.members.1.as_ref()),
-            helpers: Pool::new("peers-sasl", THREADS, wake),
+            hosts: MemberHosts::new(&sasl.members.0, sasl.members.1.as_ref()),
+            workers: ThreadPool::new("peers-sasl", THREADS, wake),
         }))
     }
 }
 
-impl Authentication {
+impl LinkAuthentication {
     /// Returns whether the peer has yet to start the exchange.
     fn is_undecided(&self) -> bool {
-        self.party.is_none() && !self.is_helped
+        self.exchange.is_none() && !self.is_on_worker
     }
 }
 
 /// The result of parsing a peer's input during authentication.
-enum Seen {
+enum SaslInput {
     /// More input is needed.
-    Part,
-    Packet(Packet),
+    Incomplete,
+    Packet(SaslPacket),
     /// The peer does not use SASL.
     Plain,
 }
 
-impl Peers {
+impl PeerConnections {
     /// Records an active or proposed membership, so that its members can authenticate.
-    pub fn know_members(&mut self, members: &Members, is_active: bool) {
+    pub fn update_members(&mut self, members: &EnsembleMembership, is_active: bool) {
         if let Some(sasl) = &mut self.sasl {
             if is_active {
                 sasl.hosts.activate(members);
@@ -91,7 +93,7 @@ impl Peers {
 
     /// Applies reloaded users and passwords to future exchanges. Returns a description of the
     /// change, if there is one.
-    pub fn take_logins(&mut self, new: Option<QuorumSasl>) -> Option<String> {
+    pub fn reload_logins(&mut self, new: Option<QuorumSasl>) -> Option<String> {
         let sasl = self.sasl.as_mut()?;
         let new = new?.logins?;
         let is_unchanged = sasl.logins.has_same_passwords(&new);
@@ -116,18 +118,19 @@ impl Peers {
         certificate: Option<PeerCertificate>,
     ) {
         let (Some(sasl), Some(link)) = (&self.sasl, self.links.get_mut(&peer)) else { return };
-        link.phase = Phase::Authenticating;
-        let auth =
-            link.auth.insert(Box::new(Authentication { certificate, ..Authentication::default() }));
+        link.phase = LinkPhase::Authenticating;
+        let auth = link
+            .auth
+            .insert(Box::new(LinkAuthentication { certificate, ..LinkAuthentication::default() }));
         if link.accepted {
-            self.give_time(peer, SILENCE_MS);
-            self.go_on_authenticating(peer);
+            self.set_timeout(peer, SILENCE_MS);
+            self.continue_authentication(peer);
             return;
         }
 
         match link.port {
-            Port::Quorum => auth.opening = Some(Vec::new()),
-            Port::Election => {
+            PeerPort::Quorum => auth.initial_message = Some(Vec::new()),
+            PeerPort::Election => {
                 // Report the connection now, because the core's initial message must be sent first.
                 link.is_known = true;
                 if let Some(certificate) = auth.certificate.take() {
@@ -138,13 +141,15 @@ impl Peers {
         }
 
         let host = link.dialing.names.first().map_or("", |(host, _)| host);
-        match Party::dialling(&sasl.logins, host) {
-            Ok(party) => self.step(peer, party, None),
-            Err(error) => self.give_up(peer, &format!("cannot generate a SASL nonce: {error}")),
+        match PeerSaslExchange::dialing(&sasl.logins, host) {
+            Ok(party) => self.run_sasl_step(peer, party, None),
+            Err(error) => {
+                self.fail_connection(peer, &format!("cannot generate a SASL nonce: {error}"))
+            }
         }
     }
 
-    fn give_time(&mut self, peer: PeerId, timeout_ms: i64) {
+    fn set_timeout(&mut self, peer: PeerId, timeout_ms: i64) {
         let due_ms = clock::now().mono_ms + timeout_ms;
         if let Some(link) = self.links.get_mut(&peer) {
             link.due_ms = due_ms;
@@ -153,63 +158,68 @@ impl Peers {
     }
 
     /// Runs this server's next step of the exchange, on a worker thread if the step may block.
-    fn step(&mut self, peer: PeerId, mut party: Party, packet: Option<Packet>) {
+    fn run_sasl_step(
+        &mut self,
+        peer: PeerId,
+        mut party: PeerSaslExchange,
+        packet: Option<SaslPacket>,
+    ) {
         let (Some(sasl), Some(link)) = (&mut self.sasl, self.links.get_mut(&peer)) else {
             return;
         };
-        let step = move |party: &mut Party, hosts: &Hosts| match &packet {
-            Some(packet) => party.take(packet, hosts),
+        let step = move |party: &mut PeerSaslExchange, hosts: &MemberHosts| match &packet {
+            Some(packet) => party.on_packet(packet, hosts),
             None => party.begin(),
         };
-        if !party.is_slow() {
+        if !party.may_block() {
             let action = step(&mut party, &sasl.hosts);
-            self.take_action(peer, party, action);
+            self.apply_sasl_action(peer, party, action);
             return;
         }
 
-        link.auth.as_mut().expect("authentication is in progress").is_helped = true;
+        link.auth.as_mut().expect("authentication is in progress").is_on_worker = true;
         let hosts = sasl.hosts.clone();
         let work = move || {
             let action = step(&mut party, &hosts);
             (peer, party, action)
         };
-        match sasl.helpers.run(work) {
-            Ok(()) => self.give_time(peer, WORKER_TIMEOUT_MS),
+        match sasl.workers.run(work) {
+            Ok(()) => self.set_timeout(peer, WORKER_TIMEOUT_MS),
             Err(error) => {
-                self.give_up(peer, &format!("cannot start a thread for Kerberos: {error}"))
+                self.fail_connection(peer, &format!("cannot start a thread for Kerberos: {error}"))
             }
         }
     }
 
     /// Continues the exchanges for which a worker has finished a step.
     pub(super) fn take_sasl_results(&mut self) {
-        while let Some(result) = self.sasl.as_mut().and_then(|sasl| sasl.helpers.next_result()) {
+        while let Some(result) = self.sasl.as_mut().and_then(|sasl| sasl.workers.next_result()) {
             let (peer, party, action) = result;
-            self.take_action(peer, party, action);
+            self.apply_sasl_action(peer, party, action);
         }
     }
 
-    fn take_action(&mut self, peer: PeerId, party: Party, action: Action) {
+    fn apply_sasl_action(&mut self, peer: PeerId, party: PeerSaslExchange, action: ExchangeAction) {
         // The connection may have timed out, or the core may have closed it.
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(auth) = &mut link.auth else { return };
-        auth.is_helped = false;
+        auth.is_on_worker = false;
         match action {
-            Action::Sends(packet) => {
-                auth.party = Some(party);
+            ExchangeAction::Send(packet) => {
+                auth.exchange = Some(party);
                 auth.packet = packet;
                 let timeout_ms = if link.accepted { SILENCE_MS } else { REPLY_TIMEOUT_MS };
-                self.give_time(peer, timeout_ms);
+                self.set_timeout(peer, timeout_ms);
                 self.send_packet(peer);
-                self.go_on_authenticating(peer);
+                self.continue_authentication(peer);
             }
-            Action::Agrees(packet) => {
+            ExchangeAction::Accept(packet) => {
                 if !packet.is_empty() {
                     link.output.push(&packet);
                 }
                 self.end_authentication(peer);
             }
-            Action::Refuses(packet, reason) => self.refuse(peer, &packet, &reason),
+            ExchangeAction::Refuse(packet, reason) => self.refuse(peer, &packet, &reason),
         }
     }
 
@@ -222,7 +232,7 @@ impl Peers {
             // If this write fails, the peer still notices that the connection has closed.
             let _ = link.send(&self.registry, token_of(peer));
         }
-        self.give_up(peer, reason);
+        self.fail_connection(peer, reason);
     }
 
     /// Sends the pending packet, unless it has to wait for this server's initial message.
@@ -232,7 +242,7 @@ impl Peers {
             return;
         };
         if !link.accepted {
-            let Some(opening) = auth.opening.as_mut() else { return };
+            let Some(opening) = auth.initial_message.as_mut() else { return };
             if !opening.is_empty() {
                 link.output.push(&std::mem::take(opening));
             }
@@ -244,39 +254,39 @@ impl Peers {
 
     /// Buffers the core's output until the exchange is complete. Only the initial message is sent
     /// before the exchange.
-    pub(super) fn hold(&mut self, peer: PeerId, mut bytes: &[u8]) {
+    pub(super) fn buffer_until_authenticated(&mut self, peer: PeerId, mut bytes: &[u8]) {
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let Some(auth) = link.auth.as_mut().filter(|auth| !auth.closes) else { return };
-        if auth.opening.is_none() {
-            let length = opening_length(bytes, link.port).ok().flatten();
+        let Some(auth) = link.auth.as_mut().filter(|auth| !auth.close_requested) else { return };
+        if auth.initial_message.is_none() {
+            let length = initial_message_length(bytes, link.port).ok().flatten();
             let length = length.expect("the core first sends a complete initial message");
             let (opening, rest) = bytes.split_at(length);
-            auth.opening = Some(opening.to_vec());
+            auth.initial_message = Some(opening.to_vec());
             bytes = rest;
         }
-        link.owes_drained = true;
+        link.needs_drained_event = true;
         if !bytes.is_empty() {
-            auth.held.push(bytes);
+            auth.buffered_output.push(bytes);
         }
         self.send_packet(peer);
     }
 
     /// Continues the exchange after the socket has become readable or writable.
-    pub(super) fn go_on_authenticating(&mut self, peer: PeerId) {
+    pub(super) fn continue_authentication(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         // A broken connection is detected by the read below.
         let _ = link.send(&self.registry, token_of(peer));
         loop {
-            let authenticates = |link: &&mut Link| link.phase == Phase::Authenticating;
+            let authenticates = |link: &&mut PeerLink| link.phase == LinkPhase::Authenticating;
             let Some(link) = self.links.get_mut(&peer).filter(authenticates) else { return };
             let auth = link.auth.as_mut().expect("authentication is in progress");
-            if auth.is_helped {
+            if auth.is_on_worker {
                 return;
             }
-            match self.look(peer) {
-                Ok(Seen::Packet(packet)) => self.take_packet(peer, packet),
-                Ok(Seen::Plain) => self.go_on_plain(peer),
-                Ok(Seen::Part) => {
+            match self.parse_sasl_input(peer) {
+                Ok(SaslInput::Packet(packet)) => self.on_sasl_packet(peer, packet),
+                Ok(SaslInput::Plain) => self.continue_without_sasl(peer),
+                Ok(SaslInput::Incomplete) => {
                     if self.read_sasl_input(peer) {
                         continue;
                     }
@@ -304,78 +314,80 @@ impl Peers {
         }
     }
 
-    fn take_packet(&mut self, peer: PeerId, packet: Packet) {
+    fn on_sasl_packet(&mut self, peer: PeerId, packet: SaslPacket) {
         let (Some(sasl), Some(link)) = (&self.sasl, self.links.get_mut(&peer)) else { return };
-        let party = match link.auth.as_mut().and_then(|auth| auth.party.take()) {
+        let party = match link.auth.as_mut().and_then(|auth| auth.exchange.take()) {
             Some(party) => Ok(party),
-            None => Party::accepting(&sasl.logins),
+            None => PeerSaslExchange::accepting(&sasl.logins),
         };
         match party {
-            Ok(party) => self.step(peer, party, Some(packet)),
-            Err(error) => self.give_up(peer, &format!("cannot generate a SASL nonce: {error}")),
+            Ok(party) => self.run_sasl_step(peer, party, Some(packet)),
+            Err(error) => {
+                self.fail_connection(peer, &format!("cannot generate a SASL nonce: {error}"))
+            }
         }
     }
 
     /// Parses the buffered input. An error contains the final packet for the peer and the reason
     /// for refusing it.
-    fn look(&mut self, peer: PeerId) -> Result<Seen, (Vec<u8>, String)> {
+    fn parse_sasl_input(&mut self, peer: PeerId) -> Result<SaslInput, (Vec<u8>, String)> {
         let (Some(sasl), Some(link)) = (&self.sasl, self.links.get_mut(&peer)) else {
-            return Ok(Seen::Part);
+            return Ok(SaslInput::Incomplete);
         };
         let auth = link.auth.as_mut().expect("authentication is in progress");
         if auth.input.is_empty() {
-            return Ok(Seen::Part);
+            return Ok(SaslInput::Incomplete);
         }
 
-        if link.accepted && auth.opening.is_none() {
-            if let Some(reason) = why_no_tls(&link.stream, &auth.input) {
+        if link.accepted && auth.initial_message.is_none() {
+            if let Some(reason) = unexpected_tls_reason(&link.stream, &auth.input) {
                 return Err((Vec::new(), reason.to_owned()));
             }
-            let length =
-                opening_length(&auth.input, link.port).map_err(|reason| (Vec::new(), reason))?;
-            let Some(length) = length else { return Ok(Seen::Part) };
-            auth.opening = Some(auth.input.drain(..length).collect());
-            if !sasl.insists && link.port == Port::Election && auth.input.is_empty() {
-                self.introduce(peer);
-                return Ok(Seen::Part);
+            let length = initial_message_length(&auth.input, link.port)
+                .map_err(|reason| (Vec::new(), reason))?;
+            let Some(length) = length else { return Ok(SaslInput::Incomplete) };
+            auth.initial_message = Some(auth.input.drain(..length).collect());
+            if !sasl.is_required && link.port == PeerPort::Election && auth.input.is_empty() {
+                self.deliver_initial_message(peer);
+                return Ok(SaslInput::Incomplete);
             }
         }
 
-        if link.accepted && auth.is_undecided() && !may_begin(&auth.input) {
-            if sasl.insists {
+        if link.accepted && auth.is_undecided() && !could_start_packet(&auth.input) {
+            if sasl.is_required {
                 return Err((Vec::new(), NO_SASL.to_owned()));
             }
-            return Ok(Seen::Plain);
+            return Ok(SaslInput::Plain);
         }
 
-        match Packet::take(&mut auth.input) {
-            Ok(Some(packet)) => Ok(Seen::Packet(packet)),
-            Ok(None) => Ok(Seen::Part),
-            Err(reason) if link.accepted => Err((exchange::refusal(), reason)),
+        match SaslPacket::take(&mut auth.input) {
+            Ok(Some(packet)) => Ok(SaslInput::Packet(packet)),
+            Ok(None) => Ok(SaslInput::Incomplete),
+            Err(reason) if link.accepted => Err((exchange::refusal_packet(), reason)),
             Err(reason) => Err((Vec::new(), reason)),
         }
     }
 
     /// Passes a peer's initial message to the core early. This is needed when SASL is optional,
     /// because the peer might send nothing else.
-    fn introduce(&mut self, peer: PeerId) {
+    fn deliver_initial_message(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(auth) = &mut link.auth else { return };
-        link.early.extend_from_slice(auth.opening.as_deref().unwrap_or_default());
+        link.early_input.extend_from_slice(auth.initial_message.as_deref().unwrap_or_default());
         link.is_known = true;
         if let Some(certificate) = auth.certificate.take() {
             self.events.push_back(PeerEvent::Certified(peer, certificate));
         }
         self.events.push_back(PeerEvent::Accepted(peer, link.port));
-        self.make_ready(peer);
-        self.give_time(peer, QUIET_MS);
+        self.schedule_read(peer);
+        self.set_timeout(peer, QUIET_MS);
     }
 
     /// Accepts a peer without authentication. This is logged because requiring SASL would lock the
     /// peer out.
-    fn go_on_plain(&mut self, peer: PeerId) {
+    fn continue_without_sasl(&mut self, peer: PeerId) {
         if let Some(address) = self.links.get(&peer).and_then(|link| link.address)
-            && self.lines.is_due(address.ip(), "without_sasl", clock::now().mono_ms)
+            && self.log_limit.is_due(address.ip(), "without_sasl", clock::now().mono_ms)
         {
             log::info!(
                 "peers: without_sasl address={address} (quorum.auth.serverRequireSasl=true would \
@@ -389,22 +401,29 @@ impl Peers {
     fn end_authentication(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(auth) = link.auth.take() else { return };
-        let Authentication { opening, input, held, certificate, closes, .. } = *auth;
+        let LinkAuthentication {
+            initial_message,
+            input,
+            buffered_output,
+            certificate,
+            close_requested,
+            ..
+        } = *auth;
         let was_known = link.is_known;
         if link.accepted && !was_known {
-            link.early.extend(opening.unwrap_or_default());
+            link.early_input.extend(initial_message.unwrap_or_default());
         }
-        link.early.extend(input);
-        link.output.append(held);
+        link.early_input.extend(input);
+        link.output.append(buffered_output);
         self.unreachable.forget(&std::mem::take(&mut link.dialing.names));
 
         self.open(peer, certificate);
         if was_known {
             self.links.get_mut(&peer).expect("the link has just been opened").due_ms = i64::MAX;
         } else if self.links.get(&peer).is_some_and(|link| link.accepted) {
-            self.give_time(peer, FIRST_BYTE_MS);
+            self.set_timeout(peer, FIRST_BYTE_MS);
         }
-        if closes {
+        if close_requested {
             self.close(peer, clock::now().mono_ms);
         }
     }
@@ -416,8 +435,8 @@ impl Peers {
             return false;
         };
         match &mut link.auth {
-            Some(auth) if auth.opening.is_some() => {
-                auth.closes = true;
+            Some(auth) if auth.initial_message.is_some() => {
+                auth.close_requested = true;
                 true
             }
             _ => false,
@@ -428,17 +447,17 @@ impl Peers {
     fn on_end_while_authenticating(&mut self, peer: PeerId) {
         if self.is_plain_so_far(peer) {
             // The next read detects the end of the stream again.
-            self.go_on_plain(peer);
+            self.continue_without_sasl(peer);
             return;
         }
 
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let fault = link.tls_fault();
+        let fault = link.tls_error();
         let auth = link.auth.as_ref().expect("authentication is in progress");
         let reason = match fault {
             Some(fault) => fault,
             None if link.accepted && auth.is_undecided() => {
-                self.on_silence(peer);
+                self.on_sasl_timeout(peer);
                 return;
             }
             None if link.accepted => {
@@ -449,7 +468,7 @@ impl Peers {
                      quorum.auth.enableSasl=true there if it does not accept SASL yet"
                 .to_owned(),
         };
-        self.give_up(peer, &reason);
+        self.fail_connection(peer, &reason);
     }
 
     /// Returns whether the peer has sent only its initial message, which the core has received.
@@ -460,24 +479,24 @@ impl Peers {
     }
 
     /// Handles a timeout during authentication.
-    pub(super) fn on_silence(&mut self, peer: PeerId) {
+    pub(super) fn on_sasl_timeout(&mut self, peer: PeerId) {
         if self.is_plain_so_far(peer) {
-            self.go_on_plain(peer);
+            self.continue_without_sasl(peer);
             return;
         }
         let Some(link) = self.links.get(&peer) else { return };
         let auth = link.auth.as_ref().expect("authentication is in progress");
         if !link.accepted || !auth.is_undecided() {
-            self.give_up(peer, "the SASL exchange took too long");
+            self.fail_connection(peer, "the SASL exchange took too long");
             return;
         }
 
-        let has_begun = auth.opening.as_ref().is_some_and(|opening| !opening.is_empty());
+        let has_begun = auth.initial_message.as_ref().is_some_and(|opening| !opening.is_empty());
         if has_begun || !auth.input.is_empty() {
-            self.give_up(peer, NO_SASL);
+            self.fail_connection(peer, NO_SASL);
         } else {
             // A host that connects without sending anything is not worth logging.
-            self.forget(peer);
+            self.remove_link(peer);
         }
     }
 }

@@ -3,13 +3,13 @@
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
-use zk_core::Port;
+use zk_core::PeerPort;
 
 use super::LISTENERS_MAX;
 use crate::log_events::BIND_FAILED;
 use crate::net::resolver::HostPort;
 use crate::net::socket_activation::{self, PassedSockets};
-use crate::net::{Listener, resolver};
+use crate::net::{PortListener, resolver};
 use crate::settings::PeerSettings;
 
 /// The interval between attempts to bind a port.
@@ -25,17 +25,17 @@ const RETRY_INTERVAL_MS: u64 = 1000;
 pub fn bind(
     settings: &mut PeerSettings,
     passed: &mut PassedSockets,
-) -> Result<Vec<(Port, Listener)>, String> {
+) -> Result<Vec<(PeerPort, PortListener)>, String> {
     let PeerSettings { election, quorum, listen_on_all, bind_attempts, .. } = settings;
     let mut listeners = Vec::new();
-    for (port, names) in [(Port::Election, election), (Port::Quorum, quorum)] {
+    for (port, names) in [(PeerPort::Election, election), (PeerPort::Quorum, quorum)] {
         let mut bound = Vec::new();
         for attempt in 1.. {
             let Err((address, reason)) = bind_all(port, names, *listen_on_all, passed, &mut bound)
             else {
                 break;
             };
-            let port = socket_activation::name_of(port);
+            let port = socket_activation::port_name(port);
             if bind_attempts.is_some_and(|attempts_max| attempt >= attempts_max) {
                 return Err(format!(
                     "cannot listen on the {port} port {address} after {attempt} attempts: \
@@ -54,7 +54,7 @@ pub fn bind(
 
 /// Returns the addresses to listen on. When listening on all interfaces, only the first address for
 /// each port number is needed.
-pub(super) fn places(
+pub(super) fn listen_endpoints(
     names: &[(String, u16)],
     listen_on_all: bool,
 ) -> impl Iterator<Item = &(String, u16)> {
@@ -67,14 +67,14 @@ pub(super) fn places(
 
 /// Binds the addresses that are not in `bound` yet. An error contains the address and the reason.
 fn bind_all(
-    port: Port,
+    port: PeerPort,
     names: &[HostPort],
     listen_on_all: bool,
     passed: &mut PassedSockets,
-    bound: &mut Vec<(HostPort, Listener)>,
+    bound: &mut Vec<(HostPort, PortListener)>,
 ) -> Result<(), (String, String)> {
     let mut missing = None;
-    for name in places(names, listen_on_all) {
+    for name in listen_endpoints(names, listen_on_all) {
         if bound.iter().any(|(known, _)| known == name) {
             continue;
         }
@@ -94,23 +94,27 @@ fn bind_all(
     }
 }
 
-fn open(port: Port, address: SocketAddr, passed: &mut PassedSockets) -> io::Result<Listener> {
-    let name = socket_activation::name_of(port);
+fn open(
+    port: PeerPort,
+    address: SocketAddr,
+    passed: &mut PassedSockets,
+) -> io::Result<PortListener> {
+    let name = socket_activation::port_name(port);
     match passed.from_unit(name, address)? {
         Some(listener) => Ok(listener),
-        None => passed.own(name, address, None),
+        None => passed.reuse_or_bind(name, address, None),
     }
 }
 
 /// Returns the address to bind. This blocks on the system resolver, which is acceptable at startup.
 fn address_of(name: &(String, u16), listen_on_all: bool) -> Option<SocketAddr> {
     if listen_on_all {
-        Some(all_addresses(name.1))
+        Some(wildcard_address(name.1))
     } else {
         resolver::look_up(std::slice::from_ref(name)).first().copied()
     }
 }
 
-pub(super) fn all_addresses(port: u16) -> SocketAddr {
+pub(super) fn wildcard_address(port: u16) -> SocketAddr {
     SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), port)
 }

@@ -10,13 +10,13 @@ use std::net::SocketAddr;
 use log::Level;
 use mio::Interest;
 use mio::net::TcpStream;
-use zk_core::{PeerId, Port};
+use zk_core::{PeerId, PeerPort};
 
-use super::link::{Dialing, Link, Phase};
+use super::link::{DialState, LinkPhase, PeerLink};
 use super::unreachable::DialFailure;
-use super::{Lookup, Peers, token_of};
+use super::{LookupPurpose, PeerConnections, token_of};
 use crate::log_events::PEER_NOT_REACHED;
-use crate::net::stream::Stream;
+use crate::net::stream::SocketStream;
 use crate::net::{resolver, socket_activation};
 use crate::sys::clock;
 
@@ -37,28 +37,28 @@ pub(super) struct DialedHost {
     pub addresses: Vec<SocketAddr>,
 }
 
-impl Dialing {
+impl DialState {
     fn add(&mut self, addresses: &[SocketAddr], port: u16) {
         for mut address in addresses.iter().copied() {
             address.set_port(port);
             if !self.seen.contains(&address) {
                 self.seen.push(address);
-                self.rest.push_back(address);
+                self.untried.push_back(address);
             }
         }
     }
 }
 
-impl Peers {
+impl PeerConnections {
     /// Connects to a server over whichever of its addresses answers first.
-    pub fn dial(&mut self, peer: PeerId, names: Vec<(String, u16)>, port: Port, now_ms: i64) {
+    pub fn dial(&mut self, peer: PeerId, names: Vec<(String, u16)>, port: PeerPort, now_ms: i64) {
         let due_ms = now_ms + self.connect_ms;
-        self.links.insert(peer, Link::dialed(port, due_ms));
+        self.links.insert(peer, PeerLink::dialed(port, due_ms));
         self.wake_by(due_ms);
 
-        let mut dialing = Dialing { names: names.clone(), ..Dialing::default() };
+        let mut dialing = DialState { names: names.clone(), ..DialState::default() };
         for name in names {
-            if let Some(addresses) = resolver::literals(std::slice::from_ref(&name)) {
+            if let Some(addresses) = resolver::parse_literals(std::slice::from_ref(&name)) {
                 dialing.add(&addresses, name.1);
             } else {
                 match self.resolve(&name.0) {
@@ -75,22 +75,22 @@ impl Peers {
         if let Some(link) = self.links.get_mut(&peer) {
             link.dialing = dialing;
         }
-        self.try_on(peer);
+        self.start_attempts(peer);
     }
 
     /// Returns the error from the last attempt to connect to this address, if it failed.
-    pub fn why_unreachable(&self, endpoint: &(String, u16)) -> Option<&DialFailure> {
-        self.unreachable.why(endpoint)
+    pub fn last_dial_failure(&self, endpoint: &(String, u16)) -> Option<&DialFailure> {
+        self.unreachable.last_failure(endpoint)
     }
 
     /// Records and logs a failed dial.
-    pub(super) fn note_unreachable(&mut self, peer: PeerId, failure: &DialFailure) {
+    pub(super) fn record_dial_failure(&mut self, peer: PeerId, failure: &DialFailure) {
         let Some(link) = self.links.get(&peer) else { return };
         let now_ms = clock::now().mono_ms;
         for endpoint in &link.dialing.names {
-            if let Some(outage_ms) = self.unreachable.note(endpoint, failure, now_ms) {
+            if let Some(outage_ms) = self.unreachable.record(endpoint, failure, now_ms) {
                 let (host, port_number) = endpoint;
-                let port = socket_activation::name_of(link.port);
+                let port = socket_activation::port_name(link.port);
                 let level = if outage_ms < OUTAGE_WARNING_MS { Level::Info } else { Level::Warn };
                 log::log!(
                     level,
@@ -105,7 +105,8 @@ impl Peers {
     fn resolve(&mut self, host: &str) -> io::Result<()> {
         let known = self.dialed_hosts.entry(host.to_owned()).or_default();
         if !known.is_resolving {
-            self.resolver.ask(Lookup::Peer(host.to_owned()), (host.to_owned(), 0))?;
+            self.resolver
+                .start_lookup(LookupPurpose::Peer(host.to_owned()), (host.to_owned(), 0))?;
             known.is_resolving = true;
         }
         Ok(())
@@ -113,7 +114,7 @@ impl Peers {
 
     fn dials_with_lookups(&self) -> Vec<PeerId> {
         let is_waiting =
-            |link: &Link| link.phase == Phase::Dialing && !link.dialing.lookups.is_empty();
+            |link: &PeerLink| link.phase == LinkPhase::Dialing && !link.dialing.lookups.is_empty();
         self.links.iter().filter(|(_, link)| is_waiting(link)).map(|(peer, _)| *peer).collect()
     }
 
@@ -128,7 +129,7 @@ impl Peers {
         }
 
         for peer in self.dials_with_lookups() {
-            let Some(Link { dialing, .. }) = self.links.get_mut(&peer) else { continue };
+            let Some(PeerLink { dialing, .. }) = self.links.get_mut(&peer) else { continue };
             for (name, port) in std::mem::take(&mut dialing.lookups) {
                 if name == host {
                     dialing.add(addresses, port);
@@ -136,14 +137,14 @@ impl Peers {
                     dialing.lookups.push((name, port));
                 }
             }
-            self.try_on(peer);
+            self.start_attempts(peer);
         }
     }
 
     /// Tries the last known addresses for each dial whose lookup is taking too long.
     pub(super) fn bypass_slow_lookups(&mut self, now_ms: i64) {
         for peer in self.dials_with_lookups() {
-            let Some(Link { dialing, .. }) = self.links.get_mut(&peer) else { continue };
+            let Some(PeerLink { dialing, .. }) = self.links.get_mut(&peer) else { continue };
             let Some(fallback_ms) = dialing.fallback_ms else { continue };
             if now_ms < fallback_ms {
                 self.wake_by(fallback_ms);
@@ -153,17 +154,17 @@ impl Peers {
             for (host, port) in dialing.lookups.clone() {
                 dialing.add(&self.dialed_hosts[&host].addresses, port);
             }
-            self.try_on(peer);
+            self.start_attempts(peer);
         }
     }
 
     /// Starts as many connection attempts as allowed. The dial fails if there is nothing left to
     /// try.
-    fn try_on(&mut self, peer: PeerId) {
+    fn start_attempts(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let dialing = &mut link.dialing;
-        while dialing.tries.len() < ATTEMPTS_MAX
-            && let Some(address) = dialing.rest.pop_front()
+        while dialing.attempts.len() < ATTEMPTS_MAX
+            && let Some(address) = dialing.untried.pop_front()
         {
             let mut socket = match TcpStream::connect(address) {
                 Ok(socket) => socket,
@@ -175,24 +176,24 @@ impl Peers {
             let interests = Interest::READABLE | Interest::WRITABLE;
             // All attempts share one token, so each event requires checking all of them.
             if self.registry.register(&mut socket, token_of(peer), interests).is_ok() {
-                dialing.tries.push((address, socket));
+                dialing.attempts.push((address, socket));
             }
         }
 
-        if dialing.tries.is_empty() && dialing.lookups.is_empty() {
+        if dialing.attempts.is_empty() && dialing.lookups.is_empty() {
             let failure =
                 dialing.failed.map_or(DialFailure::UnknownHost, DialFailure::from_connect_error);
-            self.note_unreachable(peer, &failure);
+            self.record_dial_failure(peer, &failure);
             self.drop_link(peer);
         }
     }
 
     /// Checks whether an attempt has succeeded or failed.
-    pub(super) fn look_if_connected(&mut self, peer: PeerId) {
+    pub(super) fn check_attempts(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let dialing = &mut link.dialing;
         let failed = &mut dialing.failed;
-        dialing.tries.retain(|(_, socket)| match state_of(socket) {
+        dialing.attempts.retain(|(_, socket)| match state_of(socket) {
             AttemptState::Failed(failure) => {
                 *failed = Some(failure);
                 false
@@ -200,23 +201,23 @@ impl Peers {
             _ => true,
         });
         let connected = dialing
-            .tries
+            .attempts
             .iter()
             .position(|(_, socket)| state_of(socket) == AttemptState::Connected);
         let Some(index) = connected else {
-            self.try_on(peer);
+            self.start_attempts(peer);
             return;
         };
 
-        let (address, socket) = dialing.tries.swap_remove(index);
+        let (address, socket) = dialing.attempts.swap_remove(index);
         // Dropping the dial state closes the sockets of the other attempts.
         let dialed = std::mem::take(&mut link.dialing);
-        link.stream = Some(Stream::new(socket, self.keepalive));
+        link.stream = Some(SocketStream::new(socket, self.keepalive));
         link.awaits_writable = true;
         link.address = Some(address);
         link.set_timeout(self.connect_ms);
 
-        let uses_tls = self.secure.as_ref().is_some_and(|secure| secure.dials);
+        let uses_tls = self.tls.as_ref().is_some_and(|secure| secure.dials);
         if uses_tls || self.sasl.as_ref().is_some_and(|sasl| sasl.dials) {
             link.dialing.names = dialed.names;
         } else {
@@ -225,7 +226,7 @@ impl Peers {
         if uses_tls {
             self.begin_handshake(peer);
         } else {
-            self.let_in(peer, None);
+            self.authenticate_or_open(peer, None);
         }
     }
 }

@@ -11,15 +11,15 @@ use std::fmt;
 use std::io;
 use std::sync::Arc;
 
-use zk_core::Port;
+use zk_core::PeerPort;
 use zk_core::zab::links;
-use zk_secure::sasl::digest::{self, QUORUM, Users};
-use zk_secure::sasl::{ClientStep, Step, gssapi};
+use zk_secure::sasl::digest::{self, DigestUsers, QUORUM};
+use zk_secure::sasl::{ClientStep, ServerStep, gssapi};
 use zk_wire::Writer;
 use zk_wire::jute::Reader;
 
-use super::hosts::Hosts;
-use crate::settings::quorum_sasl::{Logins, Others, Own};
+use super::hosts::MemberHosts;
+use crate::settings::quorum_sasl::{OutgoingCredentials, QuorumCredentials, QuorumSaslVerifier};
 use crate::sys::file::random_bytes;
 
 /// The first bytes of every packet.
@@ -37,13 +37,13 @@ const REFUSED: i32 = -1;
 
 /// A SASL packet received from the peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Packet {
+pub struct SaslPacket {
     status: i32,
     token: Vec<u8>,
 }
 
-impl Packet {
-    fn bytes(status: i32, token: Option<&[u8]>) -> Vec<u8> {
+impl SaslPacket {
+    fn encode(status: i32, token: Option<&[u8]>) -> Vec<u8> {
         let mut bytes = MAGIC.to_vec();
         bytes.put_int(status);
         bytes.put_buffer(token);
@@ -54,8 +54,8 @@ impl Packet {
     ///
     /// # Errors
     /// Fails if the input is not a valid packet.
-    pub fn take(input: &mut Vec<u8>) -> Result<Option<Packet>, String> {
-        if !may_begin(input) {
+    pub fn take(input: &mut Vec<u8>) -> Result<Option<SaslPacket>, String> {
+        if !could_start_packet(input) {
             return Err("the peer sent data that is not a SASL packet".to_owned());
         }
         let Some((head, rest)) = input.split_first_chunk::<HEADER_BYTES>() else { return Ok(None) };
@@ -70,19 +70,19 @@ impl Packet {
         };
         let Some(token) = rest.get(..length).map(<[u8]>::to_vec) else { return Ok(None) };
         input.drain(..HEADER_BYTES + length);
-        Ok(Some(Packet { status, token }))
+        Ok(Some(SaslPacket { status, token }))
     }
 }
 
 /// Returns whether the input could be the start of a SASL packet.
-pub fn may_begin(input: &[u8]) -> bool {
+pub fn could_start_packet(input: &[u8]) -> bool {
     let length = input.len().min(MAGIC.len());
     input[..length] == MAGIC[..length]
 }
 
 /// Returns whether the first bytes of a connection contain a SASL packet.
-pub fn is_in(bytes: &[u8], port: Port) -> bool {
-    let Ok(Some(length)) = opening_length(bytes, port) else { return false };
+pub fn contains_packet(bytes: &[u8], port: PeerPort) -> bool {
+    let Ok(Some(length)) = initial_message_length(bytes, port) else { return false };
     bytes.get(length..).is_some_and(|rest| rest.starts_with(&MAGIC))
 }
 
@@ -91,33 +91,33 @@ pub fn is_in(bytes: &[u8], port: Port) -> bool {
 ///
 /// # Errors
 /// Fails if the initial message is invalid.
-pub fn opening_length(input: &[u8], port: Port) -> Result<Option<usize>, String> {
-    if port == Port::Quorum {
+pub fn initial_message_length(input: &[u8], port: PeerPort) -> Result<Option<usize>, String> {
+    if port == PeerPort::Quorum {
         return Ok(Some(0));
     }
     let mut reader = Reader::new(input);
-    Ok(links::hello(&mut reader)?.map(|_| reader.position()))
+    Ok(links::decode_initial_message(&mut reader)?.map(|_| reader.position()))
 }
 
 /// Returns the packet that refuses a peer. As in ZooKeeper, its token is empty rather than null.
-pub fn refusal() -> Vec<u8> {
-    Packet::bytes(REFUSED, Some(b""))
+pub fn refusal_packet() -> Vec<u8> {
+    SaslPacket::encode(REFUSED, Some(b""))
 }
 
 /// This server's side of a SASL exchange.
-pub struct Party {
+pub struct PeerSaslExchange {
     role: ExchangeRole,
     packets: u32,
 }
 
 enum ExchangeRole {
-    VerifiesPassword(digest::Server, Arc<Users>),
-    VerifiesTicket(Box<gssapi::Server>),
-    HasPassword(digest::Client),
-    HasTicket(Box<gssapi::Client>),
+    VerifiesPassword(digest::DigestServer, Arc<DigestUsers>),
+    VerifiesTicket(Box<gssapi::GssapiServer>),
+    HasPassword(digest::DigestClient),
+    HasTicket(Box<gssapi::GssapiClient>),
 }
 
-impl fmt::Debug for Party {
+impl fmt::Debug for PeerSaslExchange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Party({} packets)", self.packets)
     }
@@ -125,60 +125,61 @@ impl fmt::Debug for Party {
 
 /// The action to take after a step of the exchange.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Action {
+pub enum ExchangeAction {
     /// Send this packet and wait for the peer's reply.
-    Sends(Vec<u8>),
+    Send(Vec<u8>),
     /// Authentication has succeeded. Send this final packet unless it is empty.
-    Agrees(Vec<u8>),
+    Accept(Vec<u8>),
     /// Send this packet unless it is empty, and close the connection for the given reason.
-    Refuses(Vec<u8>, String),
+    Refuse(Vec<u8>, String),
 }
 
-impl Party {
+impl PeerSaslExchange {
     /// Creates an exchange that authenticates a connecting peer.
     ///
     /// # Errors
     /// Fails if the system cannot provide random bytes.
-    pub fn accepting(logins: &Logins) -> io::Result<Party> {
-        let role = match &logins.others {
-            Others::DigestMd5(users) => ExchangeRole::VerifiesPassword(
-                digest::Server::quorum(random_bytes()?),
+    pub fn accepting(logins: &QuorumCredentials) -> io::Result<PeerSaslExchange> {
+        let role = match &logins.incoming {
+            QuorumSaslVerifier::DigestMd5(users) => ExchangeRole::VerifiesPassword(
+                digest::DigestServer::quorum(random_bytes()?),
                 Arc::clone(users),
             ),
-            Others::Gssapi(acceptor) => ExchangeRole::VerifiesTicket(Box::new(acceptor.open())),
+            QuorumSaslVerifier::Gssapi(acceptor) => {
+                ExchangeRole::VerifiesTicket(Box::new(acceptor.open()))
+            }
         };
-        Ok(Party { role, packets: 0 })
+        Ok(PeerSaslExchange { role, packets: 0 })
     }
 
     /// Creates an exchange in which this server authenticates to the peer on `host`.
     ///
     /// # Errors
     /// Fails if the system cannot provide random bytes.
-    pub fn dialling(logins: &Logins, host: &str) -> io::Result<Party> {
-        let role = match &logins.own {
-            Own::DigestMd5(user, password) => ExchangeRole::HasPassword(digest::Client::new(
-                user,
-                password,
-                random_bytes()?,
-                QUORUM,
-            )),
-            Own::Gssapi(tickets) => ExchangeRole::HasTicket(Box::new(tickets.to(host).open())),
+    pub fn dialing(logins: &QuorumCredentials, host: &str) -> io::Result<PeerSaslExchange> {
+        let role = match &logins.outgoing {
+            OutgoingCredentials::DigestMd5(user, password) => ExchangeRole::HasPassword(
+                digest::DigestClient::new(user, password, random_bytes()?, QUORUM),
+            ),
+            OutgoingCredentials::Gssapi(tickets) => {
+                ExchangeRole::HasTicket(Box::new(tickets.initiator_for(host).open()))
+            }
         };
-        Ok(Party { role, packets: 0 })
+        Ok(PeerSaslExchange { role, packets: 0 })
     }
 
     /// Returns whether a step may read files or contact a KDC, and so must run on a worker thread.
-    pub fn is_slow(&self) -> bool {
+    pub fn may_block(&self) -> bool {
         matches!(self.role, ExchangeRole::VerifiesTicket(_) | ExchangeRole::HasTicket(_))
     }
 
     /// Starts the exchange on the connecting side.
-    pub fn begin(&mut self) -> Action {
-        self.answer(&Packet { status: IN_PROGRESS, token: Vec::new() }, &Hosts::default())
+    pub fn begin(&mut self) -> ExchangeAction {
+        self.answer(&SaslPacket { status: IN_PROGRESS, token: Vec::new() }, &MemberHosts::default())
     }
 
     /// Handles a packet from the peer. A Kerberos principal must name one of `hosts`.
-    pub fn take(&mut self, packet: &Packet, hosts: &Hosts) -> Action {
+    pub fn on_packet(&mut self, packet: &SaslPacket, hosts: &MemberHosts) -> ExchangeAction {
         self.packets += 1;
         if self.packets > PACKETS_MAX {
             return self.refuse(format!("the peer sent more than {PACKETS_MAX} SASL packets"));
@@ -186,13 +187,13 @@ impl Party {
         self.answer(packet, hosts)
     }
 
-    fn answer(&mut self, packet: &Packet, hosts: &Hosts) -> Action {
+    fn answer(&mut self, packet: &SaslPacket, hosts: &MemberHosts) -> ExchangeAction {
         let verified = match &mut self.role {
             ExchangeRole::VerifiesPassword(server, users) => server.step(users, &packet.token),
             ExchangeRole::VerifiesTicket(server) => match server.step(&packet.token) {
-                Step::Done { token, id } => match hosts.check(&id) {
-                    Ok(()) => Step::Done { token, id },
-                    Err(reason) => Step::Refused(reason),
+                ServerStep::Done { token, id } => match hosts.check(&id) {
+                    Ok(()) => ServerStep::Done { token, id },
+                    Err(reason) => ServerStep::Refused(reason),
                 },
                 step => step,
             },
@@ -204,24 +205,30 @@ impl Party {
             }
         };
         match verified {
-            Step::Continue(token) => Action::Sends(Packet::bytes(IN_PROGRESS, Some(&token))),
-            Step::Done { token, .. } => Action::Agrees(Packet::bytes(DONE, token.as_deref())),
-            Step::Refused(reason) => self.refuse(reason),
+            ServerStep::Continue(token) => {
+                ExchangeAction::Send(SaslPacket::encode(IN_PROGRESS, Some(&token)))
+            }
+            ServerStep::Done { token, .. } => {
+                ExchangeAction::Accept(SaslPacket::encode(DONE, token.as_deref()))
+            }
+            ServerStep::Refused(reason) => self.refuse(reason),
         }
     }
 
-    fn refuse(&self, reason: String) -> Action {
+    fn refuse(&self, reason: String) -> ExchangeAction {
         let bytes = match self.role {
-            ExchangeRole::VerifiesPassword(..) | ExchangeRole::VerifiesTicket(_) => refusal(),
+            ExchangeRole::VerifiesPassword(..) | ExchangeRole::VerifiesTicket(_) => {
+                refusal_packet()
+            }
             ExchangeRole::HasPassword(_) | ExchangeRole::HasTicket(_) => Vec::new(),
         };
-        Action::Refuses(bytes, reason)
+        ExchangeAction::Refuse(bytes, reason)
     }
 }
 
 /// Handles a packet on the connecting side.
-fn client_step(packet: &Packet, step: impl FnOnce(&[u8]) -> ClientStep) -> Action {
-    let refuse = |reason: &str| Action::Refuses(Vec::new(), reason.to_owned());
+fn client_step(packet: &SaslPacket, step: impl FnOnce(&[u8]) -> ClientStep) -> ExchangeAction {
+    let refuse = |reason: &str| ExchangeAction::Refuse(Vec::new(), reason.to_owned());
     if packet.status != IN_PROGRESS && packet.status != DONE {
         return refuse(
             "the peer rejected this server's password or ticket; its log has the reason; correct \
@@ -230,10 +237,10 @@ fn client_step(packet: &Packet, step: impl FnOnce(&[u8]) -> ClientStep) -> Actio
     }
     match (step(&packet.token), packet.status) {
         (ClientStep::Continue(token), IN_PROGRESS) => {
-            Action::Sends(Packet::bytes(IN_PROGRESS, Some(&token)))
+            ExchangeAction::Send(SaslPacket::encode(IN_PROGRESS, Some(&token)))
         }
-        (ClientStep::Done, DONE) => Action::Agrees(Vec::new()),
-        (ClientStep::Refused(reason), _) => Action::Refuses(Vec::new(), reason),
+        (ClientStep::Done, DONE) => ExchangeAction::Accept(Vec::new()),
+        (ClientStep::Refused(reason), _) => ExchangeAction::Refuse(Vec::new(), reason),
         _ => refuse("the peer did not end the SASL exchange at the expected step"),
     }
 }
@@ -284,31 +291,34 @@ mod tests {
         bytes.try_into().unwrap()
     }
 
-    fn verify(user: &str) -> Party {
-        let mut users = Users::default();
+    fn verify(user: &str) -> PeerSaslExchange {
+        let mut users = DigestUsers::default();
         users.add_lines(&format!("{user}:quorumsecret")).unwrap();
-        let server = digest::Server::quorum(decode_nonce(NONCE));
-        Party { role: ExchangeRole::VerifiesPassword(server, Arc::new(users)), packets: 0 }
+        let server = digest::DigestServer::quorum(decode_nonce(NONCE));
+        PeerSaslExchange {
+            role: ExchangeRole::VerifiesPassword(server, Arc::new(users)),
+            packets: 0,
+        }
     }
 
-    fn take(party: &mut Party, bytes: &[u8]) -> Action {
+    fn take(party: &mut PeerSaslExchange, bytes: &[u8]) -> ExchangeAction {
         let mut input = bytes.to_vec();
-        let packet = Packet::take(&mut input).unwrap().unwrap();
+        let packet = SaslPacket::take(&mut input).unwrap().unwrap();
         assert_eq!(input, b"");
-        party.take(&packet, &Hosts::default())
+        party.on_packet(&packet, &MemberHosts::default())
     }
 
     #[test]
     fn both_sides_send_what_apaches_servers_send() {
         let [learner, leader] = recorded();
-        let client = digest::Client::new("zk", "quorumsecret", decode_nonce(CNONCE), QUORUM);
-        let mut own = Party { role: ExchangeRole::HasPassword(client), packets: 0 };
-        assert_eq!(own.begin(), Action::Sends(learner[0].clone()));
-        assert_eq!(take(&mut own, &leader[0]), Action::Sends(learner[1].clone()));
-        assert_eq!(take(&mut own, &leader[1]), Action::Agrees(Vec::new()));
+        let client = digest::DigestClient::new("zk", "quorumsecret", decode_nonce(CNONCE), QUORUM);
+        let mut own = PeerSaslExchange { role: ExchangeRole::HasPassword(client), packets: 0 };
+        assert_eq!(own.begin(), ExchangeAction::Send(learner[0].clone()));
+        assert_eq!(take(&mut own, &leader[0]), ExchangeAction::Send(learner[1].clone()));
+        assert_eq!(take(&mut own, &leader[1]), ExchangeAction::Accept(Vec::new()));
         let mut other = verify("zk");
-        assert_eq!(take(&mut other, &learner[0]), Action::Sends(leader[0].clone()));
-        assert_eq!(take(&mut other, &learner[1]), Action::Agrees(leader[1].clone()));
+        assert_eq!(take(&mut other, &learner[0]), ExchangeAction::Send(leader[0].clone()));
+        assert_eq!(take(&mut other, &learner[1]), ExchangeAction::Accept(leader[1].clone()));
     }
 
     #[test]
@@ -318,17 +328,17 @@ mod tests {
         take(&mut other, &learner[0]);
         let refusal = packet("5f2435013501edccffffffff00000000", "");
         let reason = "no such user: zk".to_owned();
-        assert_eq!(take(&mut other, &learner[1]), Action::Refuses(refusal.clone(), reason));
-        let client = digest::Client::new("zk", "other", decode_nonce(CNONCE), QUORUM);
-        let mut own = Party { role: ExchangeRole::HasPassword(client), packets: 0 };
+        assert_eq!(take(&mut other, &learner[1]), ExchangeAction::Refuse(refusal.clone(), reason));
+        let client = digest::DigestClient::new("zk", "other", decode_nonce(CNONCE), QUORUM);
+        let mut own = PeerSaslExchange { role: ExchangeRole::HasPassword(client), packets: 0 };
         own.begin();
         take(&mut own, &leader[0]);
-        let Action::Refuses(last, reason) = take(&mut own, &refusal) else {
+        let ExchangeAction::Refuse(last, reason) = take(&mut own, &refusal) else {
             panic!("the exchange should have been refused")
         };
         assert!(last.is_empty() && reason.contains("its log has the reason"), "{reason}");
-        let mut long = Party { packets: PACKETS_MAX, ..verify("zk") };
-        assert!(matches!(take(&mut long, &learner[0]), Action::Refuses(..)));
+        let mut long = PeerSaslExchange { packets: PACKETS_MAX, ..verify("zk") };
+        assert!(matches!(take(&mut long, &learner[0]), ExchangeAction::Refuse(..)));
     }
 
     #[test]
@@ -336,20 +346,25 @@ mod tests {
         let [[_, response], _] = recorded();
         for cut in 0..response.len() {
             let mut input = response[..cut].to_vec();
-            assert_eq!(Packet::take(&mut input), Ok(None), "{cut}");
+            assert_eq!(SaslPacket::take(&mut input), Ok(None), "{cut}");
             assert_eq!(input.len(), cut);
         }
         let null = packet("5f2435013501edcc00000001ffffffff", "next");
         let mut input = null.clone();
         let token = Vec::new();
-        assert_eq!(Packet::take(&mut input), Ok(Some(Packet { status: DONE, token })));
+        assert_eq!(SaslPacket::take(&mut input), Ok(Some(SaslPacket { status: DONE, token })));
         assert_eq!(input, b"next");
         for bad in ["5f2435013501edcc0000000000010001", "5f2435013501edcc00000000fffffffe", "00"] {
-            assert!(Packet::take(&mut packet(bad, "")).is_err(), "{bad}");
+            assert!(SaslPacket::take(&mut packet(bad, "")).is_err(), "{bad}");
         }
         let opening = packet("ffffffffffff0000000000000000000200000008", "zk1:3888");
         let both = [&opening[..], &null].concat();
-        assert!(is_in(&both, Port::Election) && is_in(&null, Port::Quorum));
-        assert!(!is_in(&opening, Port::Election) && !is_in(b"", Port::Quorum));
+        assert!(
+            contains_packet(&both, PeerPort::Election) && contains_packet(&null, PeerPort::Quorum)
+        );
+        assert!(
+            !contains_packet(&opening, PeerPort::Election)
+                && !contains_packet(b"", PeerPort::Quorum)
+        );
     }
 }

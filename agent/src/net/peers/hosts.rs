@@ -6,28 +6,31 @@
 
 use std::collections::BTreeSet;
 
-use zk_core::Members;
+use zk_core::EnsembleMembership;
 
 /// The hosts in the active and proposed memberships.
 #[derive(Clone, Debug, Default)]
-pub struct Hosts {
+pub struct MemberHosts {
     active: BTreeSet<String>,
     proposed: BTreeSet<String>,
 }
 
-impl Hosts {
-    pub fn new(active: &Members, proposed: Option<&Members>) -> Hosts {
-        Hosts { active: host_names(active), proposed: proposed.map(host_names).unwrap_or_default() }
+impl MemberHosts {
+    pub fn new(active: &EnsembleMembership, proposed: Option<&EnsembleMembership>) -> MemberHosts {
+        MemberHosts {
+            active: host_names(active),
+            proposed: proposed.map(host_names).unwrap_or_default(),
+        }
     }
 
     /// Accepts the hosts of a proposed membership in addition to the active ones.
-    pub fn propose(&mut self, members: &Members) {
+    pub fn propose(&mut self, members: &EnsembleMembership) {
         self.proposed = host_names(members);
     }
 
     /// Replaces all hosts with those of a membership that has just taken effect.
-    pub fn activate(&mut self, members: &Members) {
-        *self = Hosts::new(members, None);
+    pub fn activate(&mut self, members: &EnsembleMembership) {
+        *self = MemberHosts::new(members, None);
     }
 
     /// Checks that a principal belongs to a member.
@@ -61,7 +64,7 @@ impl Hosts {
     }
 }
 
-fn host_names(members: &Members) -> BTreeSet<String> {
+fn host_names(members: &EnsembleMembership) -> BTreeSet<String> {
     let endpoints =
         members.servers.values().flat_map(|member| member.quorum.iter().chain(&member.election));
     endpoints.map(|(host, _)| host.clone()).collect()
@@ -77,9 +80,10 @@ mod tests {
     fn a_principal_must_name_a_host_of_the_list() {
         let list = |hosts: [&str; 2]| {
             let [a, b] = hosts;
-            Members::parse(&format!("server.1={a}:1:2\nserver.2={b}:1:2\nversion=1")).unwrap()
+            EnsembleMembership::parse(&format!("server.1={a}:1:2\nserver.2={b}:1:2\nversion=1"))
+                .unwrap()
         };
-        let mut hosts = Hosts::new(&list(["zk1", "10.0.0.2"]), None);
+        let mut hosts = MemberHosts::new(&list(["zk1", "10.0.0.2"]), None);
         for good in ["zkquorum/zk1@EXAMPLE.COM", "any/10.0.0.2@R"] {
             assert_eq!(hosts.check(good), Ok(()), "{good}");
         }

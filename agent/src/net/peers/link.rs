@@ -7,22 +7,22 @@ use std::net::{Shutdown, SocketAddr};
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use nix::sys::socket::{setsockopt, sockopt};
-use zk_core::Port;
+use zk_core::PeerPort;
 
-use crate::net::peers::exchange::Party;
-use crate::net::peers::output::Output;
-use crate::net::stream::{Readiness, Stream};
+use crate::net::peers::exchange::PeerSaslExchange;
+use crate::net::peers::output::PeerOutput;
+use crate::net::stream::{SocketReadiness, SocketStream};
 
 /// The lifecycle phase of a peer connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Phase {
+pub enum LinkPhase {
     /// The peer's addresses are being resolved and tried.
     Dialing,
     /// An incoming connection is waiting for its first byte, which shows whether it uses TLS. It
     /// has not been reported to the core yet.
-    Undecided,
+    Detecting,
     /// The TLS handshake is waiting for the peer.
-    Shaking,
+    Handshaking,
     /// A worker thread is running a step of the TLS handshake.
     Computing,
     /// The SASL exchange is in progress.
@@ -35,13 +35,13 @@ pub enum Phase {
 
 /// The attempts to establish a connection.
 #[derive(Debug, Default)]
-pub struct Dialing {
+pub struct DialState {
     /// The host names that are still being resolved.
     pub lookups: Vec<(String, u16)>,
     /// The time at which to fall back to the last known addresses of the unresolved hosts.
     pub fallback_ms: Option<i64>,
-    pub tries: Vec<(SocketAddr, TcpStream)>,
-    pub rest: VecDeque<SocketAddr>,
+    pub attempts: Vec<(SocketAddr, TcpStream)>,
+    pub untried: VecDeque<SocketAddr>,
     pub seen: Vec<SocketAddr>,
     /// The endpoints being dialed. With TLS they are kept until the first data arrives, because the
     /// peer can still reject this server's certificate before then.
@@ -61,91 +61,96 @@ pub struct PeerCertificate {
 
 /// The state of a connection during SASL authentication.
 #[derive(Debug, Default)]
-pub(super) struct Authentication {
+pub(super) struct LinkAuthentication {
     /// The exchange, or `None` if it has not started or is on a worker thread.
-    pub party: Option<Party>,
-    pub is_helped: bool,
+    pub exchange: Option<PeerSaslExchange>,
+    pub is_on_worker: bool,
     /// The connecting server's initial message, or `None` until it is complete.
-    pub opening: Option<Vec<u8>>,
+    pub initial_message: Option<Vec<u8>>,
     /// Input that has not been parsed yet.
     pub input: Vec<u8>,
     /// An outgoing packet that must be sent after this server's initial message.
     pub packet: Vec<u8>,
     /// The core's output, which is buffered until authentication succeeds.
-    pub held: Output,
+    pub buffered_output: PeerOutput,
     /// The peer's certificate, if it has not been reported to the core yet.
     pub certificate: Option<PeerCertificate>,
     /// Whether the core has asked to close the connection after its output has been sent.
-    pub closes: bool,
+    pub close_requested: bool,
 }
 
 /// A connection to another server.
 #[derive(Debug)]
-pub struct Link {
+pub struct PeerLink {
     /// The socket, which is registered for edge-triggered events. It is `None` while dialing.
-    pub stream: Option<Stream>,
+    pub stream: Option<SocketStream>,
     /// The peer's address, for log messages.
     pub address: Option<SocketAddr>,
-    pub port: Port,
+    pub port: PeerPort,
     /// Whether the peer initiated the connection.
     pub accepted: bool,
-    pub phase: Phase,
+    pub phase: LinkPhase,
     /// The authentication state, while a SASL exchange is in progress.
-    pub(super) auth: Option<Box<Authentication>>,
+    pub(super) auth: Option<Box<LinkAuthentication>>,
     /// Whether the connection has been reported to the core even though it is not open yet.
     pub is_known: bool,
     /// Input for the core that arrived before the connection was open.
-    pub early: Vec<u8>,
-    pub dialing: Dialing,
-    pub output: Output,
+    pub early_input: Vec<u8>,
+    pub dialing: DialState,
+    pub output: PeerOutput,
     /// The monotonic time at which the current phase times out.
     pub due_ms: i64,
-    pub io: Readiness,
+    pub io: SocketReadiness,
     /// Whether a write has failed. The remaining input is read before the connection is closed.
     pub broken: bool,
     /// Whether the socket is registered for writable events. They are enabled only while the send
     /// buffer is full, because they would otherwise cause unnecessary turns.
     pub awaits_writable: bool,
     /// Whether the sending side of the socket has been shut down.
-    pub shut: bool,
+    pub is_shut_down: bool,
     /// Whether output has been queued since the connection was last reported as drained.
-    pub owes_drained: bool,
+    pub needs_drained_event: bool,
     /// The number of times that the core has queued output, for status reports.
     pub sends: u64,
 }
 
-impl Link {
+impl PeerLink {
     /// Creates an outgoing connection that does not have a socket yet.
-    pub fn dialed(port: Port, due_ms: i64) -> Link {
-        Link {
+    pub fn dialed(port: PeerPort, due_ms: i64) -> PeerLink {
+        PeerLink {
             stream: None,
             address: None,
             port,
             accepted: false,
-            phase: Phase::Dialing,
+            phase: LinkPhase::Dialing,
             auth: None,
             is_known: false,
-            early: Vec::new(),
-            dialing: Dialing::default(),
-            output: Output::default(),
+            early_input: Vec::new(),
+            dialing: DialState::default(),
+            output: PeerOutput::default(),
             due_ms,
-            io: Readiness::default(),
+            io: SocketReadiness::default(),
             broken: false,
             awaits_writable: false,
-            shut: false,
-            owes_drained: false,
+            is_shut_down: false,
+            needs_drained_event: false,
             sends: 0,
         }
     }
 
     /// Creates an incoming connection. The peer must send its first bytes by `due_ms`.
-    pub fn accepted(stream: Stream, address: SocketAddr, port: Port, due_ms: i64) -> Link {
-        Link {
+    pub fn accepted(
+        stream: SocketStream,
+        address: SocketAddr,
+        port: PeerPort,
+        due_ms: i64,
+    ) -> PeerLink {
+        PeerLink {
             stream: Some(stream),
             address: Some(address),
             accepted: true,
-            phase: Phase::Undecided,
-            ..Link::dialed(port, due_ms)
+            phase: LinkPhase::Detecting,
+            ..PeerLink::dialed(port, due_ms)
         }
     }
 
@@ -153,7 +158,7 @@ impl Link {
     /// are normally idle, so a dead peer would otherwise be detected only after minutes of
     /// retransmissions.
     pub fn set_timeout(&mut self, timeout_ms: i64) {
-        if let (Some(stream), Port::Election) = (&mut self.stream, self.port) {
+        if let (Some(stream), PeerPort::Election) = (&mut self.stream, self.port) {
             let _ = setsockopt(stream.socket(), sockopt::TcpUserTimeout, &(timeout_ms as u32));
         }
     }
@@ -202,21 +207,21 @@ impl Link {
 
     /// Returns the amount of output that has not been written to the socket yet.
     pub fn queued_bytes(&self) -> usize {
-        self.output.len() + self.auth.as_ref().map_or(0, |auth| auth.held.len())
+        self.output.len() + self.auth.as_ref().map_or(0, |auth| auth.buffered_output.len())
     }
 
     /// Moves early input into `buffer`. Returns the number of bytes moved, or `None` if there are
     /// none.
     pub fn take_early(&mut self, buffer: &mut [u8]) -> Option<usize> {
-        let count = self.early.len().min(buffer.len());
-        buffer[..count].copy_from_slice(&self.early[..count]);
-        self.early.drain(..count);
+        let count = self.early_input.len().min(buffer.len());
+        buffer[..count].copy_from_slice(&self.early_input[..count]);
+        self.early_input.drain(..count);
         (count > 0).then_some(count)
     }
 
     /// Returns the TLS error that ended the connection, if any. With TLS 1.3, the peer can reject
     /// this server's certificate after the handshake.
-    pub fn tls_fault(&mut self) -> Option<String> {
+    pub fn tls_error(&mut self) -> Option<String> {
         let (socket, tls) = self.stream.as_mut()?.parts();
         let tls = tls?;
         // Send any pending alert.
@@ -225,17 +230,17 @@ impl Link {
     }
 
     /// Shuts down the sending side of the connection.
-    pub fn end(&mut self) {
+    pub fn shut_down(&mut self) {
         if let Some(stream) = &mut self.stream {
-            stream.end();
+            stream.send_close_notify();
             // The peer may already have disconnected.
             let _ = stream.socket().shutdown(Shutdown::Write);
         }
     }
 
     /// Returns whether the connection is still dialing, in its TLS handshake, or authenticating.
-    pub fn is_arriving(&self) -> bool {
-        !matches!(self.phase, Phase::Open | Phase::Closing)
+    pub fn is_connecting(&self) -> bool {
+        !matches!(self.phase, LinkPhase::Open | LinkPhase::Closing)
     }
 
     /// Returns whether the connection has been reported to the core.
@@ -245,6 +250,6 @@ impl Link {
 
     /// Returns whether the connection's input is passed to the core.
     pub fn is_open(&self) -> bool {
-        self.phase == Phase::Open
+        self.phase == LinkPhase::Open
     }
 }

@@ -23,27 +23,27 @@ use std::os::fd::BorrowedFd;
 
 use mio::event::Event;
 use mio::{Interest, Registry, Token};
-use zk_core::{PeerId, Port};
+use zk_core::{PeerId, PeerPort};
 
-use crate::net::Listener;
+use crate::net::PortListener;
 use crate::net::log_limit::LogLimit;
-use crate::net::resolver::Resolver;
-use crate::net::stream::{Stream, reset_on_close};
+use crate::net::resolver::NameResolver;
+use crate::net::stream::{SocketStream, reset_on_close};
 use crate::settings::PeerSettings;
-use crate::worker::Wake;
-use authenticate::Authenticator;
+use crate::worker::WakeFn;
+use authenticate::PeerAuthenticator;
 pub use authenticate::SILENCE_MS;
 pub use bind::bind;
 pub use link::PeerCertificate;
-use link::{Link, Phase};
+use link::{LinkPhase, PeerLink};
 use reachability::ReachabilityChecks;
-use rebind::Moves;
-use tls::Secure;
+use rebind::RebindState;
+use tls::PeerTls;
 pub use unreachable::DialFailure;
-use unreachable::Unreachable;
+use unreachable::UnreachablePeers;
 
 /// The first poll token for peers. Clients use lower tokens.
-pub const TOKENS: usize = 1 << 40;
+pub const FIRST_PEER_TOKEN: usize = 1 << 40;
 /// The maximum number of listening sockets.
 const LISTENERS_MAX: usize = 64;
 /// A peer's connection is closed if its queued output would exceed this size.
@@ -67,7 +67,7 @@ pub enum PeerEvent<'a> {
     /// The peer has presented this certificate. `Accepted` or `Connected` follows.
     Certified(PeerId, PeerCertificate),
     /// An incoming connection was accepted on this port.
-    Accepted(PeerId, Port),
+    Accepted(PeerId, PeerPort),
     /// An outgoing connection was established.
     Connected(PeerId),
     /// Bytes were received.
@@ -78,17 +78,17 @@ pub enum PeerEvent<'a> {
 
 /// All connections to other servers.
 #[derive(Debug)]
-pub struct Peers {
+pub struct PeerConnections {
     registry: Registry,
-    listeners: Vec<(Port, Listener)>,
+    listeners: Vec<(PeerPort, PortListener)>,
     /// The state for rebinding the listeners when this server's addresses change.
-    moves: Moves,
-    links: BTreeMap<PeerId, Link>,
+    rebind: RebindState,
+    links: BTreeMap<PeerId, PeerLink>,
     accepted: usize,
     next_accepted: u64,
     /// Whether reaching [`ACCEPTED_MAX`] has already been logged.
     full: bool,
-    resolver: Resolver<Lookup>,
+    resolver: NameResolver<LookupPurpose>,
     dialed_hosts: BTreeMap<String, dial::DialedHost>,
     connect_ms: i64,
     keepalive: bool,
@@ -103,33 +103,33 @@ pub struct Peers {
     /// The earliest deadline of any connection or listener, in monotonic time.
     due_ms: i64,
     /// The addresses whose last dial failed, and why.
-    unreachable: Unreachable,
+    unreachable: UnreachablePeers,
     /// The periodic checks that the other voters accept connections.
     pub reachability: ReachabilityChecks,
     /// The rate limit for log messages about incoming connections.
-    lines: LogLimit,
+    log_limit: LogLimit,
     /// The TLS state, or `None` if all connections use plaintext.
-    secure: Option<Box<Secure>>,
+    tls: Option<Box<PeerTls>>,
     /// The SASL state, or `None` if SASL between servers is disabled.
-    sasl: Option<Box<Authenticator>>,
+    sasl: Option<Box<PeerAuthenticator>>,
 }
 
 /// The purpose of a name lookup.
 #[derive(Debug)]
-enum Lookup {
+enum LookupPurpose {
     /// Resolving a peer's host in order to connect to it.
     Peer(String),
     /// Resolving one of this server's addresses in order to listen on it.
-    Listen(Port, (String, u16)),
+    Listen(PeerPort, (String, u16)),
 }
 
 /// Returns a connection's poll token. Rotating the ID's highest bit to the lowest position keeps
 /// the tokens of incoming connections small.
 fn token_of(peer: PeerId) -> Token {
-    Token(TOKENS + LISTENERS_MAX + peer.0.rotate_left(1) as usize)
+    Token(FIRST_PEER_TOKEN + LISTENERS_MAX + peer.0.rotate_left(1) as usize)
 }
 
-impl Peers {
+impl PeerConnections {
     /// Creates an empty connection table and registers the listeners. `wake` must interrupt the
     /// poll that `registry` belongs to.
     ///
@@ -137,24 +137,28 @@ impl Peers {
     /// Fails if a listener cannot be registered or the registry cannot be cloned.
     pub fn new(
         settings: &PeerSettings,
-        mut listeners: Vec<(Port, Listener)>,
+        mut listeners: Vec<(PeerPort, PortListener)>,
         registry: &Registry,
-        wake: &Wake,
-    ) -> io::Result<Peers> {
+        wake: &WakeFn,
+    ) -> io::Result<PeerConnections> {
         for (index, (_, listener)) in listeners.iter_mut().enumerate() {
-            registry.register(listener.source(), Token(TOKENS + index), Interest::READABLE)?;
+            registry.register(
+                listener.source(),
+                Token(FIRST_PEER_TOKEN + index),
+                Interest::READABLE,
+            )?;
         }
-        Ok(Peers {
+        Ok(PeerConnections {
             registry: registry.try_clone()?,
             listeners,
-            moves: Moves::new(settings),
+            rebind: RebindState::new(settings),
             links: BTreeMap::new(),
             accepted: 0,
             next_accepted: PeerId::ACCEPTED,
             full: false,
-            secure: Secure::new(settings.tls.as_ref(), wake),
-            sasl: Authenticator::new(settings.sasl.as_ref(), wake),
-            resolver: Resolver::new(wake),
+            tls: PeerTls::new(settings.tls.as_ref(), wake),
+            sasl: PeerAuthenticator::new(settings.sasl.as_ref(), wake),
+            resolver: NameResolver::new(wake),
             dialed_hosts: BTreeMap::new(),
             connect_ms: settings.connect_timeout_ms,
             keepalive: settings.tcp_keepalive,
@@ -166,21 +170,21 @@ impl Peers {
             buffer: vec![0; BUFFER_BYTES],
             reads_left: 0,
             due_ms: i64::MAX,
-            unreachable: Unreachable::default(),
+            unreachable: UnreachablePeers::default(),
             reachability: ReachabilityChecks::new(wake),
-            lines: LogLimit::new(LOGGED_LINES_MAX),
+            log_limit: LogLimit::new(LOGGED_LINES_MAX),
         })
     }
 
     /// Sets the output limit for each peer, up to [`OUTPUT_BYTES_MAX`].
-    pub fn bound(&mut self, output_bytes: usize) {
+    pub fn set_output_limit(&mut self, output_bytes: usize) {
         self.output_bytes_max = output_bytes.min(OUTPUT_BYTES_MAX);
     }
 
     /// Returns the amount of output that this server has queued for its leader.
     pub fn bytes_for_leader(&self) -> usize {
-        let to_leader = |link: &&Link| !link.accepted && link.port == Port::Quorum;
-        self.links.values().filter(to_leader).map(Link::queued_bytes).sum()
+        let to_leader = |link: &&PeerLink| !link.accepted && link.port == PeerPort::Quorum;
+        self.links.values().filter(to_leader).map(PeerLink::queued_bytes).sum()
     }
 
     /// Returns the number of connections, including those still being established.
@@ -190,7 +194,7 @@ impl Peers {
 
     /// Handles a readiness event for a peer connection or listener.
     pub fn on_event(&mut self, token: usize, event: &Event) {
-        let index = token - TOKENS;
+        let index = token - FIRST_PEER_TOKEN;
         if index < LISTENERS_MAX {
             if let Some((_, listener)) = self.listeners.get_mut(index) {
                 listener.on_ready();
@@ -201,28 +205,30 @@ impl Peers {
         let peer = PeerId(((index - LISTENERS_MAX) as u64).rotate_right(1));
         let Some(link) = self.links.get_mut(&peer) else { return };
         match link.phase {
-            Phase::Dialing => self.look_if_connected(peer),
-            Phase::Undecided | Phase::Shaking | Phase::Computing => self.go_on(peer),
-            Phase::Authenticating => self.go_on_authenticating(peer),
-            Phase::Open | Phase::Closing => {
+            LinkPhase::Dialing => self.check_attempts(peer),
+            LinkPhase::Detecting | LinkPhase::Handshaking | LinkPhase::Computing => {
+                self.continue_handshake(peer)
+            }
+            LinkPhase::Authenticating => self.continue_authentication(peer),
+            LinkPhase::Open | LinkPhase::Closing => {
                 let unblocked = event.is_writable() && std::mem::take(&mut link.io.blocked);
                 if link.io.on_event(event) {
-                    self.make_ready(peer);
+                    self.schedule_read(peer);
                 }
                 if unblocked {
-                    self.make_dirty(peer);
+                    self.schedule_flush(peer);
                 }
             }
         }
     }
 
-    fn make_ready(&mut self, peer: PeerId) {
+    fn schedule_read(&mut self, peer: PeerId) {
         if self.links.get_mut(&peer).is_some_and(|link| link.io.enter_ready()) {
             self.ready.push_back(peer);
         }
     }
 
-    fn make_dirty(&mut self, peer: PeerId) {
+    fn schedule_flush(&mut self, peer: PeerId) {
         if self.links.get_mut(&peer).is_some_and(|link| link.io.enter_dirty()) {
             self.dirty.push(peer);
         }
@@ -232,7 +238,7 @@ impl Peers {
         self.due_ms = self.due_ms.min(due_ms);
     }
 
-    fn forget(&mut self, peer: PeerId) {
+    fn remove_link(&mut self, peer: PeerId) {
         if self.links.remove(&peer).is_some_and(|link| link.accepted) {
             self.accepted -= 1;
             self.full = false;
@@ -241,14 +247,14 @@ impl Peers {
 
     /// Removes a connection and reports it to the core as closed.
     fn drop_link(&mut self, peer: PeerId) {
-        self.forget(peer);
+        self.remove_link(peer);
         self.events.push_back(PeerEvent::Closed(peer));
     }
 
     /// Queues bytes for a peer, to be sent by [`PeerConnections::flush`].
     pub fn send(&mut self, peer: PeerId, bytes: &[u8]) {
         let Some(link) = self.links.get_mut(&peer) else { return };
-        if link.phase == Phase::Closing || link.broken || bytes.is_empty() {
+        if link.phase == LinkPhase::Closing || link.broken || bytes.is_empty() {
             return;
         }
 
@@ -260,14 +266,14 @@ impl Peers {
             return;
         }
 
-        if link.phase == Phase::Authenticating {
-            self.hold(peer, bytes);
+        if link.phase == LinkPhase::Authenticating {
+            self.buffer_until_authenticated(peer, bytes);
             return;
         }
         link.output.push(bytes);
         link.sends += 1;
-        link.owes_drained = true;
-        self.make_dirty(peer);
+        link.needs_drained_event = true;
+        self.schedule_flush(peer);
     }
 
     /// Returns a connection's remote address, its number of queued bytes and its number of sends.
@@ -287,13 +293,13 @@ impl Peers {
         }
         let Some(link) = self.links.get_mut(&peer) else { return };
         match link.phase {
-            Phase::Closing => {}
-            Phase::Open => {
-                link.phase = Phase::Closing;
-                link.early.clear();
+            LinkPhase::Closing => {}
+            LinkPhase::Open => {
+                link.phase = LinkPhase::Closing;
+                link.early_input.clear();
                 link.due_ms = now_ms + FLUSH_MS;
                 self.wake_by(now_ms + FLUSH_MS);
-                self.make_dirty(peer);
+                self.schedule_flush(peer);
             }
             _ => self.drop_link(peer),
         }
@@ -301,20 +307,20 @@ impl Peers {
 
     /// Starts a turn by processing worker results, accepting connections and handling timeouts.
     pub fn begin_turn(&mut self, now_ms: i64) {
-        while let Some((lookup, addresses)) = self.resolver.next_found() {
+        while let Some((lookup, addresses)) = self.resolver.next_result() {
             match lookup {
-                Lookup::Peer(host) => self.on_resolved(&host, &addresses),
-                Lookup::Listen(port, endpoint) => {
-                    self.on_place_found(port, endpoint, &addresses, now_ms);
+                LookupPurpose::Peer(host) => self.on_resolved(&host, &addresses),
+                LookupPurpose::Listen(port, endpoint) => {
+                    self.on_listen_address_resolved(port, endpoint, &addresses, now_ms);
                 }
             }
         }
-        if self.secure.is_some() {
-            self.shake_hands(now_ms);
+        if self.tls.is_some() {
+            self.advance_handshakes(now_ms);
         }
         self.take_sasl_results();
 
-        self.bind_moved(now_ms);
+        self.rebind_listeners(now_ms);
         for index in 0..self.listeners.len() {
             self.accept(index, now_ms);
         }
@@ -352,14 +358,14 @@ impl Peers {
                 continue;
             }
 
-            let stream = Stream::new(socket, self.keepalive);
-            let mut link = Link::accepted(stream, address, port, now_ms + FIRST_BYTE_MS);
+            let stream = SocketStream::new(socket, self.keepalive);
+            let mut link = PeerLink::accepted(stream, address, port, now_ms + FIRST_BYTE_MS);
             link.set_timeout(self.connect_ms);
             self.links.insert(peer, link);
             self.accepted += 1;
             self.wake_by(now_ms + FIRST_BYTE_MS);
-            if self.secure.is_none() {
-                self.let_in(peer, None);
+            if self.tls.is_none() {
+                self.authenticate_or_open(peer, None);
             }
         }
     }
@@ -368,15 +374,15 @@ impl Peers {
         let overdue = self.links.iter().filter(|(_, link)| link.due_ms <= now_ms);
         let expired: Vec<PeerId> = overdue.map(|(peer, _)| *peer).collect();
         for peer in expired {
-            if self.links.get(&peer).is_some_and(Link::is_arriving) {
-                self.give_up_late(peer);
+            if self.links.get(&peer).is_some_and(PeerLink::is_connecting) {
+                self.on_connect_timeout(peer);
             } else {
                 self.drop_link(peer);
             }
         }
 
         let due_ms = self.links.values().map(|link| link.due_ms).min().unwrap_or(i64::MAX);
-        self.due_ms = due_ms.min(self.moves_due_ms());
+        self.due_ms = due_ms.min(self.rebind_due_ms());
         self.bypass_slow_lookups(now_ms);
     }
 
@@ -385,7 +391,7 @@ impl Peers {
     pub fn next(&mut self, is_paused: bool) -> Option<PeerEvent<'_>> {
         while let Some(event) = self.events.pop_front() {
             // The core may have closed an outgoing connection since its event was queued.
-            let is_known = |peer| self.links.get(peer).is_some_and(Link::is_known_to_core);
+            let is_known = |peer| self.links.get(peer).is_some_and(PeerLink::is_known_to_core);
             if !matches!(&event, PeerEvent::Connected(peer) if !is_known(peer)) {
                 return Some(event);
             }
@@ -400,24 +406,25 @@ impl Peers {
                 if link.is_open() {
                     link.due_ms = i64::MAX;
                 }
-                self.make_ready(peer);
+                self.schedule_read(peer);
                 return Some(PeerEvent::Bytes(peer, &self.buffer[..count]));
             }
-            if link.phase == Phase::Authenticating {
+            if link.phase == LinkPhase::Authenticating {
                 continue;
             }
 
             let Some(count) = link.read(&mut self.buffer) else {
-                self.note_end(peer);
-                self.forget(peer);
+                self.log_late_tls_error(peer);
+                self.remove_link(peer);
                 return Some(PeerEvent::Closed(peer));
             };
             if link.accepted && link.is_open() && count > 0 {
                 if link.due_ms != i64::MAX
-                    && let Some(reason) = tls::why_unexpected(link, &self.buffer[..count])
+                    && let Some(reason) =
+                        tls::unexpected_protocol_reason(link, &self.buffer[..count])
                 {
-                    self.note_refused(peer, reason);
-                    self.forget(peer);
+                    self.log_refusal(peer, reason);
+                    self.remove_link(peer);
                     return Some(PeerEvent::Closed(peer));
                 }
                 link.due_ms = i64::MAX;
@@ -428,7 +435,7 @@ impl Peers {
 
             let is_open = link.is_open();
             if link.io.readable {
-                self.make_ready(peer);
+                self.schedule_read(peer);
             }
             if is_open && count > 0 {
                 return Some(PeerEvent::Bytes(peer, &self.buffer[..count]));
@@ -451,21 +458,21 @@ impl Peers {
     fn flush_one(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.io.in_dirty = false;
-        if link.broken || link.is_arriving() {
+        if link.broken || link.is_connecting() {
             return;
         }
         match link.send(&self.registry, token_of(peer)) {
-            Ok(true) if link.phase == Phase::Closing => {
+            Ok(true) if link.phase == LinkPhase::Closing => {
                 // Closing a socket with unread input sends a reset, which would discard the output.
                 // Keep reading until the peer closes its side.
-                if !std::mem::replace(&mut link.shut, true) {
-                    link.end();
+                if !std::mem::replace(&mut link.is_shut_down, true) {
+                    link.shut_down();
                     link.io.readable = true;
-                    self.make_ready(peer);
+                    self.schedule_read(peer);
                 }
             }
             Ok(true) => {
-                if std::mem::take(&mut link.owes_drained) {
+                if std::mem::take(&mut link.needs_drained_event) {
                     self.drained.push(peer);
                 }
             }
@@ -474,7 +481,7 @@ impl Peers {
                 link.broken = true;
                 link.io.readable = true;
                 link.output.clear();
-                self.make_ready(peer);
+                self.schedule_read(peer);
             }
         }
     }
@@ -483,7 +490,7 @@ impl Peers {
     pub fn pop_drained(&mut self) -> Option<PeerId> {
         loop {
             let peer = self.drained.pop()?;
-            if self.links.get(&peer).is_some_and(Link::is_open) {
+            if self.links.get(&peer).is_some_and(PeerLink::is_open) {
                 return Some(peer);
             }
         }
@@ -502,12 +509,12 @@ impl Peers {
     /// Returns the monotonic time by which the next turn must start.
     pub fn deadline_ms(&self) -> i64 {
         let accepts = self.listeners.iter().filter_map(|(_, listener)| listener.deadline_ms());
-        let secure = self.secure.as_ref().map(|secure| secure.deadline_ms());
+        let secure = self.tls.as_ref().map(|secure| secure.deadline_ms());
         accepts.chain(secure).fold(self.due_ms, i64::min)
     }
 
     /// Returns a port's listening sockets for the service manager to keep, excluding socket units.
-    pub fn own_fds(&self, port: Port) -> impl Iterator<Item = BorrowedFd<'_>> {
+    pub fn own_fds(&self, port: PeerPort) -> impl Iterator<Item = BorrowedFd<'_>> {
         let listeners =
             self.listeners.iter().filter(move |(listener_port, _)| *listener_port == port);
         listeners.filter_map(|(_, listener)| listener.own_fd())
@@ -515,11 +522,11 @@ impl Peers {
 
     /// Returns whether a listener has been opened or closed since the last call.
     pub fn take_moved(&mut self) -> bool {
-        self.moves.take_moved()
+        self.rebind.take_moved()
     }
 
     /// Returns the address of each listener.
-    pub fn addresses(&self) -> impl Iterator<Item = (Port, SocketAddr)> + '_ {
+    pub fn addresses(&self) -> impl Iterator<Item = (PeerPort, SocketAddr)> + '_ {
         self.listeners.iter().map(|(port, listener)| (*port, listener.address()))
     }
 }

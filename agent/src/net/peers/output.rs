@@ -13,14 +13,14 @@ const SLICES_MAX: usize = 32;
 
 /// The bytes waiting to be written to a peer's socket.
 #[derive(Debug, Default)]
-pub struct Output {
+pub struct PeerOutput {
     chunks: VecDeque<Vec<u8>>,
     /// The number of bytes in the first chunk that have already been sent.
     start: usize,
     len: usize,
 }
 
-impl Output {
+impl PeerOutput {
     /// Returns the number of unsent bytes.
     pub fn len(&self) -> usize {
         self.len
@@ -40,7 +40,7 @@ impl Output {
     }
 
     /// Appends another queue, which must not have been partially sent.
-    pub fn append(&mut self, mut other: Output) {
+    pub fn append(&mut self, mut other: PeerOutput) {
         assert!(other.start == 0, "{} bytes of the appended queue were already sent", other.start);
         if self.len == 0 {
             *self = other;
@@ -52,7 +52,7 @@ impl Output {
 
     /// Discards all queued output.
     pub fn clear(&mut self) {
-        *self = Output::default();
+        *self = PeerOutput::default();
     }
 
     /// Writes as much as the socket accepts, and returns whether the queue is now empty.
@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn whatever_the_kernel_takes_the_order_stays() {
-        let mut output = Output::default();
+        let mut output = PeerOutput::default();
         let mut sent = Vec::new();
         let mut socket = LimitedWriter { written: Vec::new(), capacity: 0 };
         for round in 0..400usize {
@@ -148,12 +148,12 @@ mod tests {
 
     #[test]
     fn queues_are_joined_in_order() {
-        let mut first = Output::default();
-        let mut second = Output::default();
+        let mut first = PeerOutput::default();
+        let mut second = PeerOutput::default();
         first.push(b"ab");
         second.push(b"cd");
         first.append(second);
-        first.append(Output::default());
+        first.append(PeerOutput::default());
         first.push(b"e");
         let mut socket = LimitedWriter { written: Vec::new(), capacity: usize::MAX };
         assert!(first.flush(&mut socket).unwrap());
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn an_emptied_queue_keeps_one_chunk_unless_it_is_huge() {
-        let mut output = Output::default();
+        let mut output = PeerOutput::default();
         output.push(&[1; 10]);
         output.push(&vec![2; KEPT_BYTES_MAX + 1]);
         let mut socket = LimitedWriter { written: Vec::new(), capacity: usize::MAX };

@@ -13,7 +13,7 @@ use zk_core::replica::PeerPorts;
 
 use super::unreachable::DialFailure;
 use crate::net::resolver::{self, HostPort};
-use crate::worker::{Pool, Wake};
+use crate::worker::{ThreadPool, WakeFn};
 
 /// The interval between rounds of checks.
 const CHECK_INTERVAL_MS: i64 = 3_000;
@@ -26,14 +26,14 @@ type CheckResult = (PeerPorts, Option<String>);
 /// The periodic reachability checks, and the latest result for each voter.
 #[derive(Debug)]
 pub struct ReachabilityChecks {
-    worker: Pool<CheckResult>,
+    worker: ThreadPool<CheckResult>,
     results: BTreeMap<i64, CheckResult>,
     due_ms: i64,
 }
 
 impl ReachabilityChecks {
-    pub(super) fn new(wake: &Wake) -> ReachabilityChecks {
-        let worker = Pool::new("reachability", 1, wake);
+    pub(super) fn new(wake: &WakeFn) -> ReachabilityChecks {
+        let worker = ThreadPool::new("reachability", 1, wake);
         ReachabilityChecks { worker, results: BTreeMap::new(), due_ms: i64::MIN }
     }
 

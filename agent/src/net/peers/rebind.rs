@@ -8,14 +8,14 @@ use std::io;
 use std::net::SocketAddr;
 
 use mio::{Interest, Token};
-use zk_core::Port;
+use zk_core::PeerPort;
 
-use super::bind::{all_addresses, places};
-use super::unreachable::{DialFailure, Unreachable};
-use super::{LISTENERS_MAX, Lookup, Peers, TOKENS};
+use super::bind::{listen_endpoints, wildcard_address};
+use super::unreachable::{DialFailure, UnreachablePeers};
+use super::{FIRST_PEER_TOKEN, LISTENERS_MAX, LookupPurpose, PeerConnections};
 use crate::log_events::BIND_FAILED;
 use crate::net::resolver::HostPort;
-use crate::net::{Listener, resolver, socket_activation};
+use crate::net::{PortListener, resolver, socket_activation};
 use crate::settings::PeerSettings;
 
 /// The interval between attempts to bind a port.
@@ -25,35 +25,35 @@ const LOOKUP_INTERVAL_MS: i64 = 5000;
 
 /// The current and the desired addresses of the listeners.
 #[derive(Debug)]
-pub(super) struct Moves {
+pub(super) struct RebindState {
     listen_on_all: bool,
     /// The configured address of each listener, in the same order as the listeners.
-    places: Vec<HostPort>,
-    wanted: Vec<(Port, HostPort)>,
+    endpoints: Vec<HostPort>,
+    wanted: Vec<(PeerPort, HostPort)>,
     /// The addresses whose host names are being resolved.
-    resolving: Vec<(Port, HostPort)>,
+    resolving: Vec<(PeerPort, HostPort)>,
     /// The time at which to resolve and bind the desired addresses again.
     due_ms: Option<i64>,
     /// Whether a listener has been opened or closed since this flag was last taken.
     moved: bool,
     /// The recent bind failures, used to rate-limit their log messages.
-    failures: Unreachable,
+    failures: UnreachablePeers,
 }
 
-impl Moves {
+impl RebindState {
     /// Creates the state for the listeners that were bound at startup.
-    pub fn new(settings: &PeerSettings) -> Moves {
+    pub fn new(settings: &PeerSettings) -> RebindState {
         let listen_on_all = settings.listen_on_all;
-        let places = places(&settings.election, listen_on_all)
-            .chain(places(&settings.quorum, listen_on_all));
-        Moves {
+        let places = listen_endpoints(&settings.election, listen_on_all)
+            .chain(listen_endpoints(&settings.quorum, listen_on_all));
+        RebindState {
             listen_on_all,
-            places: places.cloned().collect(),
+            endpoints: places.cloned().collect(),
             wanted: Vec::new(),
             resolving: Vec::new(),
             due_ms: None,
             moved: false,
-            failures: Unreachable::default(),
+            failures: UnreachablePeers::default(),
         }
     }
 
@@ -70,79 +70,89 @@ impl Moves {
 /// Returns whether a listener's host name now resolves to different addresses. During a DNS outage,
 /// the local host name may resolve to nothing or to a loopback address, so those results are
 /// ignored.
-fn has_moved(listener: &Listener, addresses: &[SocketAddr]) -> bool {
+fn has_moved(listener: &PortListener, addresses: &[SocketAddr]) -> bool {
     let bound = listener.address().ip().to_canonical();
     let is_usable = |new: &SocketAddr| bound.is_loopback() || !new.ip().is_loopback();
-    !listener.is_passed()
+    !listener.is_from_socket_unit()
         && !bound.is_unspecified()
         && addresses.first().is_some_and(is_usable)
         && addresses.iter().all(|address| address.ip().to_canonical() != bound)
 }
 
-impl Peers {
+impl PeerConnections {
     /// Switches the listeners to these addresses as soon as they can be bound.
     pub fn listen_at(&mut self, election: &[HostPort], quorum: &[HostPort]) {
-        let listen_on_all = self.moves.listen_on_all;
-        let endpoints_for = |port, names: &[HostPort]| -> Vec<(Port, HostPort)> {
-            places(names, listen_on_all).map(|endpoint| (port, endpoint.clone())).collect()
+        let listen_on_all = self.rebind.listen_on_all;
+        let endpoints_for = |port, names: &[HostPort]| -> Vec<(PeerPort, HostPort)> {
+            listen_endpoints(names, listen_on_all)
+                .map(|endpoint| (port, endpoint.clone()))
+                .collect()
         };
-        self.moves.wanted = endpoints_for(Port::Election, election);
-        self.moves.wanted.extend(endpoints_for(Port::Quorum, quorum));
-        self.moves.due_ms = Some(0);
+        self.rebind.wanted = endpoints_for(PeerPort::Election, election);
+        self.rebind.wanted.extend(endpoints_for(PeerPort::Quorum, quorum));
+        self.rebind.due_ms = Some(0);
         self.wake_by(0);
     }
 
     /// Binds any missing listeners, and closes the listeners that they replace.
-    pub(super) fn bind_moved(&mut self, now_ms: i64) {
-        if self.moves.due_ms.is_none_or(|due_ms| due_ms > now_ms) {
+    pub(super) fn rebind_listeners(&mut self, now_ms: i64) {
+        if self.rebind.due_ms.is_none_or(|due_ms| due_ms > now_ms) {
             return;
         }
-        self.moves.due_ms = None;
-        for (port, endpoint) in self.moves.wanted.clone() {
-            if self.moves.resolving.contains(&(port, endpoint.clone())) {
+        self.rebind.due_ms = None;
+        for (port, endpoint) in self.rebind.wanted.clone() {
+            if self.rebind.resolving.contains(&(port, endpoint.clone())) {
                 continue;
             }
-            if self.moves.listen_on_all {
-                self.try_at(port, endpoint.clone(), &[all_addresses(endpoint.1)], now_ms);
-            } else if let Some(literal) = resolver::literals(std::slice::from_ref(&endpoint)) {
-                self.try_at(port, endpoint, &literal, now_ms);
+            if self.rebind.listen_on_all {
+                self.ensure_listening(
+                    port,
+                    endpoint.clone(),
+                    &[wildcard_address(endpoint.1)],
+                    now_ms,
+                );
+            } else if let Some(literal) = resolver::parse_literals(std::slice::from_ref(&endpoint))
+            {
+                self.ensure_listening(port, endpoint, &literal, now_ms);
             } else {
-                let lookup = Lookup::Listen(port, endpoint.clone());
-                match self.resolver.ask(lookup, endpoint.clone()) {
-                    Ok(()) => self.moves.resolving.push((port, endpoint)),
-                    Err(error) => self.try_later(port, &endpoint, &error.to_string(), now_ms),
+                let lookup = LookupPurpose::Listen(port, endpoint.clone());
+                match self.resolver.start_lookup(lookup, endpoint.clone()) {
+                    Ok(()) => self.rebind.resolving.push((port, endpoint)),
+                    Err(error) => {
+                        self.retry_bind_later(port, &endpoint, &error.to_string(), now_ms)
+                    }
                 }
             }
         }
     }
 
     /// Handles the result of resolving an address that this server should listen on.
-    pub(super) fn on_place_found(
+    pub(super) fn on_listen_address_resolved(
         &mut self,
-        port: Port,
+        port: PeerPort,
         endpoint: HostPort,
         addresses: &[SocketAddr],
         now_ms: i64,
     ) {
         let resolved = (port, endpoint);
-        self.moves.resolving.retain(|resolving| *resolving != resolved);
+        self.rebind.resolving.retain(|resolving| *resolving != resolved);
         // The desired addresses may have changed during the lookup.
-        if self.moves.wanted.contains(&resolved) {
-            self.try_at(port, resolved.1, addresses, now_ms);
-            self.look_again_by(now_ms + LOOKUP_INTERVAL_MS);
+        if self.rebind.wanted.contains(&resolved) {
+            self.ensure_listening(port, resolved.1, addresses, now_ms);
+            self.schedule_rebind(now_ms + LOOKUP_INTERVAL_MS);
         }
     }
 
-    fn look_again_by(&mut self, due_ms: i64) {
-        self.moves.due_ms = Some(self.moves_due_ms().min(due_ms));
+    fn schedule_rebind(&mut self, due_ms: i64) {
+        self.rebind.due_ms = Some(self.rebind_due_ms().min(due_ms));
         self.wake_by(due_ms);
     }
 
-    fn listener_at(&self, port: Port, endpoint: &HostPort) -> Option<usize> {
-        let mut open = self.moves.places.iter().zip(&self.listeners);
+    fn listener_at(&self, port: PeerPort, endpoint: &HostPort) -> Option<usize> {
+        let mut open = self.rebind.endpoints.iter().zip(&self.listeners);
         open.position(|(bound, (listener_port, listener))| {
             *listener_port == port
-                && self.moves.is_same_endpoint(bound, endpoint)
+                && self.rebind.is_same_endpoint(bound, endpoint)
                 && !listener.is_closed()
         })
     }
@@ -150,17 +160,17 @@ impl Peers {
     fn close_listener(&mut self, index: usize) {
         let (port, listener) = &mut self.listeners[index];
         log::info!("peers: closed port={port:?} address={}", listener.address());
-        listener.leave(&self.registry);
-        self.moves.moved = true;
+        listener.deregister_and_close(&self.registry);
+        self.rebind.moved = true;
     }
 
-    fn close_unwanted(&mut self, should_close: impl Fn(Port, &Listener) -> bool) {
+    fn close_unwanted(&mut self, should_close: impl Fn(PeerPort, &PortListener) -> bool) {
         for index in 0..self.listeners.len() {
             let (port, listener) = &self.listeners[index];
             let mut wanted =
-                self.moves.wanted.iter().filter(|(listener_port, _)| listener_port == port);
+                self.rebind.wanted.iter().filter(|(listener_port, _)| listener_port == port);
             let is_wanted = wanted.any(|(_, endpoint)| {
-                self.moves.is_same_endpoint(endpoint, &self.moves.places[index])
+                self.rebind.is_same_endpoint(endpoint, &self.rebind.endpoints[index])
             });
             if !is_wanted && !listener.is_closed() && should_close(*port, listener) {
                 self.close_listener(index);
@@ -169,7 +179,13 @@ impl Peers {
     }
 
     /// Ensures that the server listens on one of the `addresses` that `endpoint` resolves to.
-    fn try_at(&mut self, port: Port, endpoint: HostPort, addresses: &[SocketAddr], now_ms: i64) {
+    fn ensure_listening(
+        &mut self,
+        port: PeerPort,
+        endpoint: HostPort,
+        addresses: &[SocketAddr],
+        now_ms: i64,
+    ) {
         let old = self.listener_at(port, &endpoint);
         if old.is_none_or(|index| has_moved(&self.listeners[index].1, addresses)) {
             let bound = match addresses.first() {
@@ -177,7 +193,7 @@ impl Peers {
                 None => Err("no such host".to_owned()),
             };
             if let Err(reason) = bound {
-                self.try_later(port, &endpoint, &reason, now_ms);
+                self.retry_bind_later(port, &endpoint, &reason, now_ms);
                 return;
             }
             if let Some(index) = old {
@@ -187,22 +203,22 @@ impl Peers {
         self.close_unwanted(|listener_port, _| listener_port == port);
     }
 
-    fn try_later(&mut self, port: Port, endpoint: &HostPort, reason: &str, now_ms: i64) {
+    fn retry_bind_later(&mut self, port: PeerPort, endpoint: &HostPort, reason: &str, now_ms: i64) {
         let failure = DialFailure::Other(reason.to_owned());
-        if self.moves.failures.note(endpoint, &failure, now_ms).is_some() {
+        if self.rebind.failures.record(endpoint, &failure, now_ms).is_some() {
             let (host, port_number) = endpoint;
-            let port = socket_activation::name_of(port);
+            let port = socket_activation::port_name(port);
             log::error!(
                 "{BIND_FAILED} port={port} address={host}:{port_number} error=\"{reason}\" \
                  (retrying every second)"
             );
         }
-        self.look_again_by(now_ms + RETRY_INTERVAL_MS);
+        self.schedule_rebind(now_ms + RETRY_INTERVAL_MS);
     }
 
     fn bind_at(
         &mut self,
-        port: Port,
+        port: PeerPort,
         endpoint: &HostPort,
         address: SocketAddr,
     ) -> Result<(), String> {
@@ -212,30 +228,33 @@ impl Peers {
             return Err("too many listening addresses".to_owned());
         }
 
-        let mut bound = Listener::bind(address, None);
+        let mut bound = PortListener::bind(address, None);
         if bound.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse) {
             self.close_unwanted(|_, old| old.address().port() == address.port());
-            bound = Listener::bind(address, None);
+            bound = PortListener::bind(address, None);
         }
         let mut listener = bound.map_err(|error| error.to_string())?;
-        let registered =
-            self.registry.register(listener.source(), Token(TOKENS + index), Interest::READABLE);
+        let registered = self.registry.register(
+            listener.source(),
+            Token(FIRST_PEER_TOKEN + index),
+            Interest::READABLE,
+        );
         registered.map_err(|error| error.to_string())?;
 
         log::info!("peers: listening port={port:?} address={}", listener.address());
-        self.moves.moved = true;
+        self.rebind.moved = true;
         if index == self.listeners.len() {
             self.listeners.push((port, listener));
-            self.moves.places.push(endpoint.clone());
+            self.rebind.endpoints.push(endpoint.clone());
         } else {
             self.listeners[index] = (port, listener);
-            self.moves.places[index] = endpoint.clone();
+            self.rebind.endpoints[index] = endpoint.clone();
         }
         Ok(())
     }
 
     /// Returns the time of the next attempt to bind a port.
-    pub(super) fn moves_due_ms(&self) -> i64 {
-        self.moves.due_ms.unwrap_or(i64::MAX)
+    pub(super) fn rebind_due_ms(&self) -> i64 {
+        self.rebind.due_ms.unwrap_or(i64::MAX)
     }
 }

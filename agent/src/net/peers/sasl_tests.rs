@@ -5,14 +5,14 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Instant;
 
-use zk_core::{Members, PeerId, Port};
-use zk_secure::sasl::digest::Users;
+use zk_core::{EnsembleMembership, PeerId, PeerPort};
+use zk_secure::sasl::digest::DigestUsers;
 
-use super::tests::{Seen, Side, until};
+use super::tests::{ObservedEvent, TestPeer, until};
 use crate::settings::QuorumSasl;
-use crate::settings::quorum_sasl::{Logins, Others, Own};
+use crate::settings::quorum_sasl::{OutgoingCredentials, QuorumCredentials, QuorumSaslVerifier};
 use crate::sys::clock;
-use crate::testing::PATIENCE;
+use crate::testing::TEST_TIMEOUT;
 
 const ACCEPTED: PeerId = PeerId(PeerId::ACCEPTED);
 const DIALED: PeerId = PeerId(2);
@@ -21,21 +21,24 @@ const OPENING: &[u8] = b"\xff\xff\xff\xff\xff\xff\0\0\0\0\0\0\0\0\0\x02\0\0\0\x0
 const MAGIC: &[u8] = b"\x5f\x24\x35\x01\x35\x01\xed\xcc";
 
 /// Creates a server that authenticates with `password` and accepts the password `secret`.
-fn server(dials: bool, insists: bool, password: &str) -> Side {
-    let mut users = Users::default();
+fn server(authenticates_outgoing: bool, requires_incoming: bool, password: &str) -> TestPeer {
+    let mut users = DigestUsers::default();
     users.add_lines("zk:secret").unwrap();
-    let own = Own::DigestMd5("zk".to_owned(), password.to_owned());
-    let logins = Some(Logins { own, others: Others::DigestMd5(Arc::new(users)) });
-    let members = (Members::default(), None);
-    Side::with(Some(QuorumSasl { dials, insists, logins, members }))
+    let outgoing = OutgoingCredentials::DigestMd5("zk".to_owned(), password.to_owned());
+    let logins = Some(QuorumCredentials {
+        outgoing,
+        incoming: QuorumSaslVerifier::DigestMd5(Arc::new(users)),
+    });
+    let members = (EnsembleMembership::default(), None);
+    TestPeer::with(Some(QuorumSasl { authenticates_outgoing, requires_incoming, logins, members }))
 }
 
 /// Connects `local` to `remote`. On the election port, also sends an initial message and a vote.
-fn dial(local: &mut Side, remote: &Side, port: Port) {
+fn dial(local: &mut TestPeer, remote: &TestPeer, port: PeerPort) {
     let endpoint = remote.port(port);
     local.dial(DIALED.0, &[endpoint], port);
-    if port == Port::Election {
-        local.until("connecting", |server| server.saw(&Seen::Connected(DIALED)));
+    if port == PeerPort::Election {
+        local.until("connecting", |server| server.saw(&ObservedEvent::Connected(DIALED)));
         local.peers.send(DIALED, OPENING);
         local.peers.send(DIALED, b"vote");
     }
@@ -43,15 +46,16 @@ fn dial(local: &mut Side, remote: &Side, port: Port) {
 
 #[test]
 fn who_knows_the_password_is_let_in_on_both_ports() {
-    for port in [Port::Election, Port::Quorum] {
+    for port in [PeerPort::Election, PeerPort::Quorum] {
         let mut local = server(true, true, "secret");
         let mut remote = server(true, true, "secret");
         dial(&mut local, &remote, port);
         until(&mut local, &mut remote, |local, remote| {
-            local.saw(&Seen::Connected(DIALED)) && remote.saw(&Seen::Accepted(ACCEPTED, port))
+            local.saw(&ObservedEvent::Connected(DIALED))
+                && remote.saw(&ObservedEvent::Accepted(ACCEPTED, port))
         });
         let mut expected = Vec::new();
-        if port == Port::Election {
+        if port == PeerPort::Election {
             expected = [OPENING, b"vote"].concat();
         }
         local.peers.send(DIALED, b"more");
@@ -61,22 +65,22 @@ fn who_knows_the_password_is_let_in_on_both_ports() {
             local.bytes == b"answer" && remote.bytes.len() >= expected.len()
         });
         assert_eq!(remote.bytes, expected);
-        assert_eq!(remote.seen[0], Seen::Accepted(ACCEPTED, port));
+        assert_eq!(remote.seen[0], ObservedEvent::Accepted(ACCEPTED, port));
     }
 }
 
 #[test]
 fn a_wrong_password_is_refused_and_the_core_of_the_other_hears_nothing() {
     for insists in [true, false] {
-        for port in [Port::Election, Port::Quorum] {
+        for port in [PeerPort::Election, PeerPort::Quorum] {
             let mut local = server(true, true, "wrong");
             let mut remote = server(true, insists, "secret");
             dial(&mut local, &remote, port);
-            until(&mut local, &mut remote, |local, _| local.saw(&Seen::Closed(DIALED)));
+            until(&mut local, &mut remote, |local, _| local.saw(&ObservedEvent::Closed(DIALED)));
             let endpoint = remote.port(port);
             let reason = local
                 .peers
-                .why_unreachable(&endpoint)
+                .last_dial_failure(&endpoint)
                 .expect("the failure is recorded")
                 .to_string();
             assert!(
@@ -94,9 +98,9 @@ fn a_wrong_password_is_refused_and_the_core_of_the_other_hears_nothing() {
 fn where_nobody_insists_others_come_in_without() {
     let mut local = server(false, false, "");
     let mut remote = server(false, false, "");
-    let endpoint = remote.port(Port::Election);
-    local.dial(DIALED.0, &[endpoint], Port::Election);
-    local.until("connecting", |server| server.saw(&Seen::Connected(DIALED)));
+    let endpoint = remote.port(PeerPort::Election);
+    local.dial(DIALED.0, &[endpoint], PeerPort::Election);
+    local.until("connecting", |server| server.saw(&ObservedEvent::Connected(DIALED)));
     local.peers.send(DIALED, OPENING);
     until(&mut local, &mut remote, |_, remote| remote.bytes == OPENING);
     remote.peers.send(ACCEPTED, b"answer");
@@ -106,8 +110,8 @@ fn where_nobody_insists_others_come_in_without() {
 
     let mut local = server(false, false, "");
     let mut remote = server(false, false, "");
-    dial(&mut local, &remote, Port::Quorum);
-    local.until("connecting", |server| server.saw(&Seen::Connected(DIALED)));
+    dial(&mut local, &remote, PeerPort::Quorum);
+    local.until("connecting", |server| server.saw(&ObservedEvent::Connected(DIALED)));
     local.peers.send(DIALED, b"packet");
     until(&mut local, &mut remote, |_, remote| remote.bytes == b"packet");
 }
@@ -119,28 +123,29 @@ fn a_knock_is_heard() {
     for insists in [true, false] {
         let mut local = server(true, true, "secret");
         let mut remote = server(true, insists, "secret");
-        let endpoint = remote.port(Port::Election);
-        local.dial(DIALED.0, &[endpoint], Port::Election);
-        local.until("connecting", |server| server.saw(&Seen::Connected(DIALED)));
+        let endpoint = remote.port(PeerPort::Election);
+        local.dial(DIALED.0, &[endpoint], PeerPort::Election);
+        local.until("connecting", |server| server.saw(&ObservedEvent::Connected(DIALED)));
         local.peers.send(DIALED, OPENING);
         let now_ms = local.now_ms;
         local.peers.close(DIALED, now_ms);
         until(&mut local, &mut remote, |local, remote| {
-            local.saw(&Seen::Closed(DIALED)) && remote.saw(&Seen::Closed(ACCEPTED))
+            local.saw(&ObservedEvent::Closed(DIALED))
+                && remote.saw(&ObservedEvent::Closed(ACCEPTED))
         });
         assert_eq!(remote.bytes, OPENING);
-        assert_eq!(local.peers.why_unreachable(&remote.port(Port::Election)), None);
+        assert_eq!(local.peers.last_dial_failure(&remote.port(PeerPort::Election)), None);
     }
 }
 
 /// Sends `bytes` to a port, and returns everything received until the connection is closed.
-fn answer(remote: &mut Side, port: Port, bytes: &[u8]) -> Vec<u8> {
+fn answer(remote: &mut TestPeer, port: PeerPort, bytes: &[u8]) -> Vec<u8> {
     let endpoint = remote.port(port);
     let mut outsider = TcpStream::connect((endpoint.0.as_str(), endpoint.1)).unwrap();
     outsider.write_all(bytes).unwrap();
     outsider.set_nonblocking(true).unwrap();
     let mut answer = Vec::new();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TEST_TIMEOUT;
     loop {
         assert!(Instant::now() < deadline, "the connection was not closed");
         remote.turn();
@@ -157,16 +162,16 @@ fn answer(remote: &mut Side, port: Port, bytes: &[u8]) -> Vec<u8> {
 #[test]
 fn outsiders_are_closed_and_hold_nobody_up() {
     let mut remote = server(true, true, "secret");
-    let silent = remote.port(Port::Quorum);
+    let silent = remote.port(PeerPort::Quorum);
     let _silent = TcpStream::connect((silent.0.as_str(), silent.1)).unwrap();
     let refused = [MAGIC, b"\xff\xff\xff\xff\0\0\0\0"].concat();
     let too_long = [MAGIC, b"\0\0\0\0\x7f\xff\xff\xff"].concat();
     for (port, bytes, expected) in [
-        (Port::Quorum, b"\0\0\0\x0b packet".to_vec(), Vec::new()),
-        (Port::Election, [OPENING, b"\0\0\0\x04vote"].concat(), Vec::new()),
-        (Port::Quorum, b"\x16\x03\x01".to_vec(), Vec::new()),
-        (Port::Quorum, too_long.clone(), refused.clone()),
-        (Port::Election, [OPENING, &too_long].concat(), refused),
+        (PeerPort::Quorum, b"\0\0\0\x0b packet".to_vec(), Vec::new()),
+        (PeerPort::Election, [OPENING, b"\0\0\0\x04vote"].concat(), Vec::new()),
+        (PeerPort::Quorum, b"\x16\x03\x01".to_vec(), Vec::new()),
+        (PeerPort::Quorum, too_long.clone(), refused.clone()),
+        (PeerPort::Election, [OPENING, &too_long].concat(), refused),
     ] {
         assert_eq!(answer(&mut remote, port, &bytes), expected, "{bytes:?}");
     }

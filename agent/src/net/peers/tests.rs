@@ -13,37 +13,37 @@ use super::*;
 use crate::net::socket_activation::PassedSockets;
 use crate::settings::QuorumSasl;
 use crate::sys::clock;
-use crate::testing::{PATIENCE, UNKNOWN_HOST, reserve_port};
+use crate::testing::{TEST_TIMEOUT, UNKNOWN_HOST, reserve_port};
 
 /// An event that a test server has observed. For received data, only the length is recorded.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Seen {
-    Accepted(PeerId, Port),
+pub(super) enum ObservedEvent {
+    Accepted(PeerId, PeerPort),
     Connected(PeerId),
     Bytes(PeerId, usize),
     Drained(PeerId),
     Closed(PeerId),
 }
 
-pub(super) struct Side {
+pub(super) struct TestPeer {
     poll: Poll,
-    pub peers: Peers,
-    pub seen: Vec<Seen>,
+    pub peers: PeerConnections,
+    pub seen: Vec<ObservedEvent>,
     pub bytes: Vec<u8>,
     pub now_ms: i64,
     is_paused: bool,
 }
 
-const ELECTION: Port = Port::Election;
+const ELECTION: PeerPort = PeerPort::Election;
 /// The connection timeout. It must outlast the test, because the kernel enforces it in real time.
 const CONNECT_MS: i64 = 120_000;
 
-impl Side {
-    fn new() -> Side {
-        Side::with(None)
+impl TestPeer {
+    fn new() -> TestPeer {
+        TestPeer::with(None)
     }
 
-    pub fn with(sasl: Option<QuorumSasl>) -> Side {
+    pub fn with(sasl: Option<QuorumSasl>) -> TestPeer {
         let settings = PeerSettings {
             election: vec![("127.0.0.1".to_owned(), 0)],
             quorum: vec![("localhost".to_owned(), 0)],
@@ -55,14 +55,14 @@ impl Side {
             sasl,
         };
         let poll = Poll::new().unwrap();
-        let wake = crate::worker::wake_of(mio::Waker::new(poll.registry(), Token(2)).unwrap());
+        let wake = crate::worker::wake_fn(mio::Waker::new(poll.registry(), Token(2)).unwrap());
         let listeners = bind(&mut settings.clone(), &mut PassedSockets::default()).unwrap();
-        let peers = Peers::new(&settings, listeners, poll.registry(), &wake).unwrap();
+        let peers = PeerConnections::new(&settings, listeners, poll.registry(), &wake).unwrap();
         let now_ms = clock::now().mono_ms;
-        Side { poll, peers, seen: Vec::new(), bytes: Vec::new(), now_ms, is_paused: false }
+        TestPeer { poll, peers, seen: Vec::new(), bytes: Vec::new(), now_ms, is_paused: false }
     }
 
-    pub fn port(&self, port: Port) -> (String, u16) {
+    pub fn port(&self, port: PeerPort) -> (String, u16) {
         let address = self.peers.addresses().find(|(other, _)| *other == port).unwrap().1;
         (address.ip().to_string(), address.port())
     }
@@ -73,39 +73,39 @@ impl Side {
         let busy = self.peers.has_work(self.now_ms, self.is_paused);
         let wait_ms = (self.peers.deadline_ms() - self.now_ms).clamp(0, if busy { 0 } else { 5 });
         self.poll.poll(&mut events, Some(Duration::from_millis(wait_ms as u64))).unwrap();
-        for event in events.iter().filter(|event| event.token().0 >= TOKENS) {
+        for event in events.iter().filter(|event| event.token().0 >= FIRST_PEER_TOKEN) {
             self.peers.on_event(event.token().0, event);
         }
         self.peers.begin_turn(self.now_ms);
         while let Some(event) = self.peers.next(self.is_paused) {
             let seen = match event {
                 PeerEvent::Certified(..) => panic!("these settings have no TLS"),
-                PeerEvent::Accepted(peer, port) => Seen::Accepted(peer, port),
-                PeerEvent::Connected(peer) => Seen::Connected(peer),
-                PeerEvent::Closed(peer) => Seen::Closed(peer),
+                PeerEvent::Accepted(peer, port) => ObservedEvent::Accepted(peer, port),
+                PeerEvent::Connected(peer) => ObservedEvent::Connected(peer),
+                PeerEvent::Closed(peer) => ObservedEvent::Closed(peer),
                 PeerEvent::Bytes(peer, bytes) => {
                     assert!(bytes.len() <= BUFFER_BYTES && !bytes.is_empty());
                     self.bytes.extend_from_slice(bytes);
-                    Seen::Bytes(peer, bytes.len())
+                    ObservedEvent::Bytes(peer, bytes.len())
                 }
             };
             self.seen.push(seen);
         }
         self.peers.flush();
         while let Some(peer) = self.peers.pop_drained() {
-            self.seen.push(Seen::Drained(peer));
+            self.seen.push(ObservedEvent::Drained(peer));
         }
     }
 
-    pub fn until(&mut self, what: &str, done: impl Fn(&Side) -> bool) {
-        let deadline = Instant::now() + PATIENCE;
+    pub fn until(&mut self, what: &str, done: impl Fn(&TestPeer) -> bool) {
+        let deadline = Instant::now() + TEST_TIMEOUT;
         while !done(self) {
             assert!(Instant::now() < deadline, "{what} did not happen: {:?}", self.seen);
             self.turn();
         }
     }
 
-    pub fn dial(&mut self, number: u64, endpoints: &[(String, u16)], port: Port) -> PeerId {
+    pub fn dial(&mut self, number: u64, endpoints: &[(String, u16)], port: PeerPort) -> PeerId {
         let peer = PeerId(number);
         self.peers.dial(peer, endpoints.to_vec(), port, self.now_ms);
         peer
@@ -114,19 +114,23 @@ impl Side {
     fn assert_closes_after(&mut self, peer: PeerId, timeout_ms: i64) {
         self.now_ms += timeout_ms - 1;
         self.turn();
-        assert!(!self.saw(&Seen::Closed(peer)), "closed before the timeout");
+        assert!(!self.saw(&ObservedEvent::Closed(peer)), "closed before the timeout");
         self.now_ms += 1;
-        self.until("the end", |server| server.saw(&Seen::Closed(peer)));
+        self.until("the end", |server| server.saw(&ObservedEvent::Closed(peer)));
     }
 
-    pub fn saw(&self, expected: &Seen) -> bool {
+    pub fn saw(&self, expected: &ObservedEvent) -> bool {
         self.seen.contains(expected)
     }
 }
 
 /// Runs both servers until `done` returns true.
-pub(super) fn until(local: &mut Side, remote: &mut Side, done: impl Fn(&Side, &Side) -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+pub(super) fn until(
+    local: &mut TestPeer,
+    remote: &mut TestPeer,
+    done: impl Fn(&TestPeer, &TestPeer) -> bool,
+) {
+    let deadline = Instant::now() + TEST_TIMEOUT;
     while !done(local, remote) {
         assert!(
             Instant::now() < deadline,
@@ -140,22 +144,22 @@ pub(super) fn until(local: &mut Side, remote: &mut Side, done: impl Fn(&Side, &S
 }
 
 /// Connects two servers. Returns both servers and the connection's ID on each of them.
-fn pair() -> (Side, Side, PeerId, PeerId) {
-    let mut local = Side::new();
-    let mut remote = Side::new();
+fn pair() -> (TestPeer, TestPeer, PeerId, PeerId) {
+    let mut local = TestPeer::new();
+    let mut remote = TestPeer::new();
     let endpoint = remote.port(ELECTION);
     let peer = local.dial(2, &[endpoint], ELECTION);
-    local.until("connecting", |server| server.saw(&Seen::Connected(peer)));
+    local.until("connecting", |server| server.saw(&ObservedEvent::Connected(peer)));
     remote.until("accepting", |server| !server.seen.is_empty());
     let accepted = PeerId(PeerId::ACCEPTED);
-    assert_eq!(remote.seen, [Seen::Accepted(accepted, ELECTION)]);
+    assert_eq!(remote.seen, [ObservedEvent::Accepted(accepted, ELECTION)]);
     (local, remote, peer, accepted)
 }
 
 #[test]
 fn tokens_and_numbers_are_one_to_one() {
     for number in [0, 1, 2, 77, PeerId::ACCEPTED, PeerId::ACCEPTED + 9] {
-        let index = token_of(PeerId(number)).0 - TOKENS - LISTENERS_MAX;
+        let index = token_of(PeerId(number)).0 - FIRST_PEER_TOKEN - LISTENERS_MAX;
         assert_eq!((index as u64).rotate_right(1), number);
         assert!(index < 1 << 20);
     }
@@ -173,12 +177,15 @@ fn many_bytes_leave_in_parts_and_are_drained_once() {
     for _ in 0..3 {
         local.turn();
     }
-    assert!(!local.saw(&Seen::Drained(peer)), "the data should not fit in the socket buffers");
+    assert!(
+        !local.saw(&ObservedEvent::Drained(peer)),
+        "the data should not fit in the socket buffers"
+    );
     until(&mut local, &mut remote, |local, remote| {
-        remote.bytes.len() >= sent.len() && local.saw(&Seen::Drained(peer))
+        remote.bytes.len() >= sent.len() && local.saw(&ObservedEvent::Drained(peer))
     });
     assert!(remote.bytes == sent, "the received data differs from the sent data");
-    assert_eq!(local.seen, [Seen::Connected(peer), Seen::Drained(peer)]);
+    assert_eq!(local.seen, [ObservedEvent::Connected(peer), ObservedEvent::Drained(peer)]);
     remote.peers.send(accepted, b"thanks");
     remote.turn();
     local.until("the answer", |server| server.bytes == b"thanks");
@@ -189,7 +196,7 @@ fn while_held_nobody_is_read_and_nothing_is_lost() {
     let (mut local, mut remote, peer, accepted) = pair();
     remote.is_paused = true;
     local.peers.send(peer, b"later");
-    local.until("sending", |server| server.saw(&Seen::Drained(peer)));
+    local.until("sending", |server| server.saw(&ObservedEvent::Drained(peer)));
     for _ in 0..5 {
         remote.turn();
     }
@@ -197,40 +204,40 @@ fn while_held_nobody_is_read_and_nothing_is_lost() {
     assert!(!remote.peers.has_work(remote.now_ms, true), "the loop would spin");
     remote.is_paused = false;
     remote.until("reading", |server| server.bytes == b"later");
-    assert!(remote.saw(&Seen::Bytes(accepted, 5)));
+    assert!(remote.saw(&ObservedEvent::Bytes(accepted, 5)));
 }
 
 #[test]
 fn a_dial_that_fails_is_closed_once() {
-    let mut local = Side::new();
+    let mut local = TestPeer::new();
     let (_reserved, refusing) = reserve_port();
-    let peer = local.dial(2, &[("127.0.0.1".to_owned(), refusing.port())], Port::Quorum);
-    local.until("the end", |server| server.saw(&Seen::Closed(peer)));
-    let nameless = local.dial(4, &[(UNKNOWN_HOST.to_owned(), 1)], Port::Quorum);
-    local.until("the end", |server| server.saw(&Seen::Closed(nameless)));
+    let peer = local.dial(2, &[("127.0.0.1".to_owned(), refusing.port())], PeerPort::Quorum);
+    local.until("the end", |server| server.saw(&ObservedEvent::Closed(peer)));
+    let nameless = local.dial(4, &[(UNKNOWN_HOST.to_owned(), 1)], PeerPort::Quorum);
+    local.until("the end", |server| server.saw(&ObservedEvent::Closed(nameless)));
     for _ in 0..5 {
         local.turn();
     }
-    assert_eq!(local.seen, [Seen::Closed(peer), Seen::Closed(nameless)]);
+    assert_eq!(local.seen, [ObservedEvent::Closed(peer), ObservedEvent::Closed(nameless)]);
     assert_eq!(local.peers.count(), 0);
 }
 
 #[test]
 fn the_next_address_is_tried_and_names_are_looked_up() {
-    let mut local = Side::new();
-    let remote = Side::new();
+    let mut local = TestPeer::new();
+    let remote = TestPeer::new();
     let (_reserved, refusing) = reserve_port();
     let endpoints = [
         ("127.0.0.1".to_owned(), refusing.port()),
         ("localhost".to_owned(), remote.port(ELECTION).1),
     ];
     let peer = local.dial(2, &endpoints, ELECTION);
-    local.until("connecting", |server| server.saw(&Seen::Connected(peer)));
+    local.until("connecting", |server| server.saw(&ObservedEvent::Connected(peer)));
 }
 
 /// Creates a listener that never answers. Its accept queue is full, so new connections are dropped.
-fn unresponsive_listener() -> (Listener, Vec<BlockingStream>) {
-    let silent = Listener::bind("127.0.0.1:0".parse().unwrap(), Some(1)).unwrap();
+fn unresponsive_listener() -> (PortListener, Vec<BlockingStream>) {
+    let silent = PortListener::bind("127.0.0.1:0".parse().unwrap(), Some(1)).unwrap();
     // Linux queues one connection more than the backlog.
     let filling = (0..2).map(|_| BlockingStream::connect(silent.address()).unwrap()).collect();
     (silent, filling)
@@ -240,17 +247,17 @@ fn unresponsive_listener() -> (Listener, Vec<BlockingStream>) {
 /// also has a working address.
 #[test]
 fn the_first_address_that_answers_is_the_connection() {
-    let mut local = Side::new();
-    let mut remote = Side::new();
+    let mut local = TestPeer::new();
+    let mut remote = TestPeer::new();
     let (silent, _filling) = unresponsive_listener();
     let (_reserved, refusing) = reserve_port();
     let mut endpoints =
         vec![(UNKNOWN_HOST.to_owned(), 1), ("127.0.0.1".to_owned(), refusing.port())];
     endpoints.extend([("127.0.0.1".to_owned(), silent.address().port()), remote.port(ELECTION)]);
     let peer = local.dial(2, &endpoints, ELECTION);
-    local.until("connecting", |server| server.saw(&Seen::Connected(peer)));
+    local.until("connecting", |server| server.saw(&ObservedEvent::Connected(peer)));
     let accepted = PeerId(PeerId::ACCEPTED);
-    remote.until("accepting", |server| server.saw(&Seen::Accepted(accepted, ELECTION)));
+    remote.until("accepting", |server| server.saw(&ObservedEvent::Accepted(accepted, ELECTION)));
     local.peers.send(peer, b"over the last one");
     until(&mut local, &mut remote, |_, remote| remote.bytes == b"over the last one");
     assert_eq!(local.peers.count(), 1, "only one connection should remain");
@@ -258,21 +265,21 @@ fn the_first_address_that_answers_is_the_connection() {
 
 #[test]
 fn a_dial_tries_the_last_known_address_if_its_lookup_is_slow() {
-    let mut local = Side::new();
-    let remote = Side::new();
+    let mut local = TestPeer::new();
+    let remote = TestPeer::new();
     local.peers.on_resolved(UNKNOWN_HOST, &["127.0.0.1:0".parse().unwrap()]);
     local.peers.dialed_hosts.get_mut(UNKNOWN_HOST).unwrap().is_resolving = true;
     let peer = local.dial(2, &[(UNKNOWN_HOST.to_owned(), remote.port(ELECTION).1)], ELECTION);
     local.turn();
-    assert!(local.seen.is_empty() && local.peers.links[&peer].dialing.tries.is_empty());
+    assert!(local.seen.is_empty() && local.peers.links[&peer].dialing.attempts.is_empty());
     local.now_ms += dial::SLOW_LOOKUP_MS;
-    local.until("connecting", |server| server.saw(&Seen::Connected(peer)));
+    local.until("connecting", |server| server.saw(&ObservedEvent::Connected(peer)));
 }
 
 /// Goal: a dial that gets no answer ends after the connect timeout.
 #[test]
 fn a_dial_into_the_void_ends_in_time() {
-    let mut local = Side::new();
+    let mut local = TestPeer::new();
     let (silent, _filling) = unresponsive_listener();
     let address = silent.address();
     let peer = local.dial(2, &[("127.0.0.1".to_owned(), address.port())], ELECTION);
@@ -290,10 +297,10 @@ fn a_close_flushes_what_was_sent_before_and_nothing_after() {
     local.peers.close(peer, now_ms);
     local.peers.send(peer, b"too late");
     until(&mut local, &mut remote, |local, remote| {
-        remote.saw(&Seen::Closed(accepted)) && local.saw(&Seen::Closed(peer))
+        remote.saw(&ObservedEvent::Closed(accepted)) && local.saw(&ObservedEvent::Closed(peer))
     });
     assert_eq!(remote.bytes.len(), 3_000_000);
-    assert_eq!(local.seen, [Seen::Connected(peer), Seen::Closed(peer)]);
+    assert_eq!(local.seen, [ObservedEvent::Connected(peer), ObservedEvent::Closed(peer)]);
 }
 
 #[test]
@@ -308,21 +315,21 @@ fn a_close_does_not_wait_for_ever() {
 
 #[test]
 fn the_other_sides_end_is_told_behind_its_last_bytes() {
-    let mut local = Side::new();
-    let endpoint = local.port(Port::Quorum);
+    let mut local = TestPeer::new();
+    let endpoint = local.port(PeerPort::Quorum);
     let mut outsider = BlockingStream::connect((endpoint.0.as_str(), endpoint.1)).unwrap();
     outsider.write_all(b"last words").unwrap();
     drop(outsider);
     let peer = PeerId(PeerId::ACCEPTED);
-    local.until("the end", |server| server.saw(&Seen::Closed(peer)));
-    let accepted = Seen::Accepted(peer, Port::Quorum);
-    assert_eq!(local.seen, [accepted, Seen::Bytes(peer, 10), Seen::Closed(peer)]);
+    local.until("the end", |server| server.saw(&ObservedEvent::Closed(peer)));
+    let accepted = ObservedEvent::Accepted(peer, PeerPort::Quorum);
+    assert_eq!(local.seen, [accepted, ObservedEvent::Bytes(peer, 10), ObservedEvent::Closed(peer)]);
     assert_eq!(local.bytes, b"last words");
 }
 
 #[test]
 fn too_many_outsiders_are_reset_and_there_is_room_again() {
-    let mut local = Side::new();
+    let mut local = TestPeer::new();
     let endpoint = local.port(ELECTION);
     let connect = || BlockingStream::connect((endpoint.0.as_str(), endpoint.1)).unwrap();
     let mut outsiders = Vec::new();
@@ -332,7 +339,7 @@ fn too_many_outsiders_are_reset_and_there_is_room_again() {
     }
     local.until("accepting", |server| server.peers.count() == ACCEPTED_MAX);
     let mut refused = connect();
-    refused.set_read_timeout(Some(PATIENCE)).unwrap();
+    refused.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     local.turn();
     assert_eq!(refused.read(&mut [0; 8]).unwrap_err().kind(), ErrorKind::ConnectionReset);
     outsiders.pop();
@@ -358,7 +365,7 @@ fn an_endless_queue_is_cut() {
         local.peers.send(peer, &piece);
     }
     local.turn();
-    assert_eq!(local.seen, [Seen::Connected(peer), Seen::Closed(peer)]);
+    assert_eq!(local.seen, [ObservedEvent::Connected(peer), ObservedEvent::Closed(peer)]);
 }
 
 #[test]
@@ -399,8 +406,8 @@ fn a_taken_port_stops_the_start_and_a_missing_address_need_not() {
 /// name is retried without blocking the event loop, until another address replaces it.
 #[test]
 fn a_port_that_moves_waits_for_its_name_alone() {
-    let mut local = Side::new();
-    let listens = |server: &Side, port: u16| {
+    let mut local = TestPeer::new();
+    let listens = |server: &TestPeer, port: u16| {
         server.peers.addresses().any(|(_, address)| address.port() == port)
     };
     let reserved = [reserve_port(), reserve_port()];
@@ -414,24 +421,29 @@ fn a_port_that_moves_waits_for_its_name_alone() {
     local.until("listening at the other", |server| {
         listens(server, election) && listens(server, quorum)
     });
-    let mut remote = Side::new();
-    let peer = remote.dial(3, &endpoints("127.0.0.1", quorum), Port::Quorum);
-    remote.until("reaching the place", |server| server.saw(&Seen::Connected(peer)));
+    let mut remote = TestPeer::new();
+    let peer = remote.dial(3, &endpoints("127.0.0.1", quorum), PeerPort::Quorum);
+    remote.until("reaching the place", |server| server.saw(&ObservedEvent::Connected(peer)));
 }
 
 /// Method: the test supplies the DNS results.
 #[test]
 fn a_listener_follows_its_name_to_a_new_address() {
-    let mut local = Side::new();
+    let mut local = TestPeer::new();
     let name = ("localhost".to_owned(), 0);
     local.peers.listen_at(&[], std::slice::from_ref(&name));
     let mut listens_after = |resolved: &[SocketAddr]| {
-        local.peers.on_place_found(Port::Quorum, name.clone(), resolved, local.now_ms);
+        local.peers.on_listen_address_resolved(
+            PeerPort::Quorum,
+            name.clone(),
+            resolved,
+            local.now_ms,
+        );
         let open = local
             .peers
             .listeners
             .iter()
-            .filter(|(port, listener)| *port == Port::Quorum && !listener.is_closed());
+            .filter(|(port, listener)| *port == PeerPort::Quorum && !listener.is_closed());
         Vec::from_iter(open.map(|(_, listener)| listener.address().ip().to_string()))
     };
     assert_eq!(listens_after(&[]), ["127.0.0.1"]);

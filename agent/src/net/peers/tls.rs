@@ -12,40 +12,40 @@ use zk_core::PeerId;
 use zk_secure::certificate;
 
 use super::exchange;
-use super::link::{Link, PeerCertificate, Phase};
+use super::link::{LinkPhase, PeerCertificate, PeerLink};
 use super::unreachable::DialFailure;
-use super::{PeerEvent, Peers, token_of};
-use crate::net::certificates::{Certificates, InUse};
+use super::{PeerConnections, PeerEvent, token_of};
+use crate::net::certificates::{CertificateWatcher, LoadedCertificates};
 use crate::net::socket_activation;
-use crate::net::stream::{Shaken, Stream, TLS_FIRST_BYTE};
+use crate::net::stream::{HandshakeStepResult, SocketStream, TLS_FIRST_BYTE};
 use crate::settings::{PortKind, QuorumTls};
 use crate::sys::clock;
-use crate::worker::{Pool, Wake};
+use crate::worker::{ThreadPool, WakeFn};
 
 /// The number of handshake threads, which is small because an ensemble has few connections.
 const THREADS: usize = 2;
 
 /// The TLS settings and worker threads shared by all peer connections.
 #[derive(Debug)]
-pub(super) struct Secure {
+pub(super) struct PeerTls {
     /// Whether outgoing connections use TLS.
     pub dials: bool,
     accepts: PortKind,
-    certificates: Certificates,
-    helpers: Pool<(PeerId, Shaken)>,
+    certificates: CertificateWatcher,
+    workers: ThreadPool<(PeerId, HandshakeStepResult)>,
 }
 
-impl Secure {
+impl PeerTls {
     /// Returns `None` if TLS between servers is disabled.
-    pub fn new(tls: Option<&QuorumTls>, wake: &Wake) -> Option<Box<Secure>> {
+    pub fn new(tls: Option<&QuorumTls>, wake: &WakeFn) -> Option<Box<PeerTls>> {
         let tls = tls?;
-        let in_use =
-            InUse::between_servers(tls).expect("the stores are loaded before the server starts");
-        Some(Box::new(Secure {
+        let in_use = LoadedCertificates::for_peers(tls)
+            .expect("the stores are loaded before the server starts");
+        Some(Box::new(PeerTls {
             dials: tls.dials,
             accepts: tls.accepts,
-            certificates: Certificates::new(in_use, wake),
-            helpers: Pool::new("peers-tls", THREADS, wake),
+            certificates: CertificateWatcher::new(in_use, wake),
+            workers: ThreadPool::new("peers-tls", THREADS, wake),
         }))
     }
 
@@ -57,32 +57,38 @@ impl Secure {
 
 /// Returns the reason for refusing a peer that starts TLS or SASL when this server does not expect
 /// it.
-pub(super) fn why_unexpected(link: &Link, first_bytes: &[u8]) -> Option<&'static str> {
-    if let Some(reason) = why_no_tls(&link.stream, first_bytes) {
+pub(super) fn unexpected_protocol_reason(
+    link: &PeerLink,
+    first_bytes: &[u8],
+) -> Option<&'static str> {
+    if let Some(reason) = unexpected_tls_reason(&link.stream, first_bytes) {
         return Some(reason);
     }
-    exchange::is_in(first_bytes, link.port).then_some(
+    exchange::contains_packet(first_bytes, link.port).then_some(
         "the peer uses SASL, which is disabled on this server; set quorum.auth.enableSasl=true \
          here",
     )
 }
 
 /// Returns the reason for refusing a peer that starts a TLS handshake on a plaintext connection.
-pub(super) fn why_no_tls(stream: &Option<Stream>, first_bytes: &[u8]) -> Option<&'static str> {
-    let is_plain = stream.as_ref().is_some_and(|stream| stream.sealed().is_none());
+pub(super) fn unexpected_tls_reason(
+    stream: &Option<SocketStream>,
+    first_bytes: &[u8],
+) -> Option<&'static str> {
+    let is_plain = stream.as_ref().is_some_and(|stream| stream.tls().is_none());
     (is_plain && first_bytes.first() == Some(&TLS_FIRST_BYTE)).then_some(
         "the peer uses TLS, which is disabled on this server; set portUnification=true here, \
          together with ssl.quorum.keyStore.location and ssl.quorum.trustStore.location",
     )
 }
 
-impl Peers {
+impl PeerConnections {
     /// Replaces the certificates used for new connections.
     ///
     /// # Errors
     /// Fails if the new certificate has expired. The current certificates then stay in use.
-    pub fn show_certificates(&mut self, new: InUse) -> Result<(), String> {
-        match &mut self.secure {
+    pub fn set_certificates(&mut self, new: LoadedCertificates) -> Result<(), String> {
+        match &mut self.tls {
             Some(secure) => secure.certificates.replace(new),
             None => Ok(()),
         }
@@ -90,66 +96,64 @@ impl Peers {
 
     /// Checks for new certificates, and continues the handshakes for which a worker has finished a
     /// step.
-    pub(super) fn shake_hands(&mut self, now_ms: i64) {
-        if let Some(secure) = &mut self.secure {
+    pub(super) fn advance_handshakes(&mut self, now_ms: i64) {
+        if let Some(secure) = &mut self.tls {
             // The result is not needed, because each new connection fetches the current
             // certificates.
-            secure.certificates.look(now_ms);
+            secure.certificates.check_files(now_ms);
         }
-        while let Some(result) =
-            self.secure.as_mut().and_then(|secure| secure.helpers.next_result())
-        {
-            self.take_back(result);
+        while let Some(result) = self.tls.as_mut().and_then(|secure| secure.workers.next_result()) {
+            self.on_handshake_step(result);
         }
     }
 
     /// Starts the TLS handshake on an outgoing connection.
     pub(super) fn begin_handshake(&mut self, peer: PeerId) {
-        let (Some(secure), Some(link)) = (&self.secure, self.links.get_mut(&peer)) else { return };
+        let (Some(secure), Some(link)) = (&self.tls, self.links.get_mut(&peer)) else { return };
         let host = link.dialing.names.first().map_or("", |(host, _)| host);
         let client = secure.certificates.in_use().client.as_ref();
         let tls_stream = client.expect("quorum TLS always has a client configuration").open(host);
         match (tls_stream, &mut link.stream) {
-            (Ok(tls_stream), Some(stream)) => stream.seal(Box::new(tls_stream)),
+            (Ok(tls_stream), Some(stream)) => stream.set_tls(Box::new(tls_stream)),
             (Err(error), _) => {
-                self.give_up(peer, &error.to_string());
+                self.fail_connection(peer, &error.to_string());
                 return;
             }
             (_, None) => return,
         }
-        link.phase = Phase::Shaking;
-        self.go_on(peer);
+        link.phase = LinkPhase::Handshaking;
+        self.continue_handshake(peer);
     }
 
     /// Continues the handshake after the socket has become readable or writable.
-    pub(super) fn go_on(&mut self, peer: PeerId) {
-        let (Some(secure), Some(link)) = (&self.secure, self.links.get_mut(&peer)) else { return };
+    pub(super) fn continue_handshake(&mut self, peer: PeerId) {
+        let (Some(secure), Some(link)) = (&self.tls, self.links.get_mut(&peer)) else { return };
         let Some(stream) = &mut link.stream else { return };
-        if link.phase == Phase::Undecided {
+        if link.phase == LinkPhase::Detecting {
             match stream.begins_with_tls() {
                 Ok(Some(true)) => {
-                    stream.seal(Box::new(secure.certificates.in_use().server.open()));
-                    link.phase = Phase::Shaking;
+                    stream.set_tls(Box::new(secure.certificates.in_use().server.open()));
+                    link.phase = LinkPhase::Handshaking;
                 }
                 Ok(Some(false)) if secure.accepts == PortKind::Either => {
-                    self.let_in(peer, None);
+                    self.authenticate_or_open(peer, None);
                     return;
                 }
                 Ok(Some(false)) => {
                     secure.certificates.in_use().server.stats().count_plain_text();
                     let reason = "it connects without TLS; set sslQuorum=true there, or \
                                   portUnification=true here until it has TLS";
-                    self.give_up(peer, reason);
+                    self.fail_connection(peer, reason);
                     return;
                 }
                 Ok(None) => return,
                 Err(_) => {
-                    self.forget(peer);
+                    self.remove_link(peer);
                     return;
                 }
             }
         }
-        if link.phase != Phase::Shaking {
+        if link.phase != LinkPhase::Handshaking {
             return;
         }
 
@@ -160,40 +164,43 @@ impl Peers {
         };
         match sent.and_then(|_| tls_stream.fetch(socket)) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-            Ok(1..) => self.compute(peer),
+            Ok(1..) => self.start_handshake_step(peer),
             _ => {
                 let reason = "the connection ended during the TLS handshake; check the peer's log, \
                               and set portUnification=true there if it does not accept TLS yet";
-                self.give_up(peer, reason);
+                self.fail_connection(peer, reason);
             }
         }
     }
 
     /// Runs the next handshake step on a worker thread.
-    fn compute(&mut self, peer: PeerId) {
-        let (Some(secure), Some(link)) = (&mut self.secure, self.links.get_mut(&peer)) else {
+    fn start_handshake_step(&mut self, peer: PeerId) {
+        let (Some(secure), Some(link)) = (&mut self.tls, self.links.get_mut(&peer)) else {
             return;
         };
-        let Some(step) = link.stream.as_mut().and_then(Stream::take_handshake_step) else {
+        let Some(step) = link.stream.as_mut().and_then(SocketStream::take_handshake_step) else {
             return;
         };
-        link.phase = Phase::Computing;
-        if let Err(error) = secure.helpers.run(move || (peer, step())) {
-            self.give_up(peer, &format!("cannot start a thread for the TLS handshake: {error}"));
+        link.phase = LinkPhase::Computing;
+        if let Err(error) = secure.workers.run(move || (peer, step())) {
+            self.fail_connection(
+                peer,
+                &format!("cannot start a thread for the TLS handshake: {error}"),
+            );
         }
     }
 
     /// Handles the result of a handshake step.
-    fn take_back(&mut self, (peer, (tls_stream, result)): (PeerId, Shaken)) {
+    fn on_handshake_step(&mut self, (peer, (tls_stream, result)): (PeerId, HandshakeStepResult)) {
         // The connection may have timed out, or the core may have closed it.
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let (Some(stream), Some(secure)) = (&mut link.stream, &mut self.secure) else { return };
-        stream.seal(tls_stream);
-        link.phase = Phase::Shaking;
+        let (Some(stream), Some(secure)) = (&mut link.stream, &mut self.tls) else { return };
+        stream.set_tls(tls_stream);
+        link.phase = LinkPhase::Handshaking;
 
         let certificate = match result {
             Ok(false) => {
-                self.go_on(peer);
+                self.continue_handshake(peer);
                 return;
             }
             Ok(true) => peer_certificate(stream, link.address, &mut secure.certificates),
@@ -205,14 +212,18 @@ impl Peers {
             }
         };
         match certificate {
-            Ok(certificate) => self.let_in(peer, certificate),
-            Err(reason) => self.give_up(peer, &reason),
+            Ok(certificate) => self.authenticate_or_open(peer, certificate),
+            Err(reason) => self.fail_connection(peer, &reason),
         }
     }
 
     /// Starts SASL if it is needed, and otherwise opens the connection. Any TLS handshake must be
     /// complete.
-    pub(super) fn let_in(&mut self, peer: PeerId, certificate: Option<PeerCertificate>) {
+    pub(super) fn authenticate_or_open(
+        &mut self,
+        peer: PeerId,
+        certificate: Option<PeerCertificate>,
+    ) {
         if self.needs_authentication(peer) {
             self.begin_authentication(peer, certificate);
         } else {
@@ -223,7 +234,7 @@ impl Peers {
     /// Marks a connection as open, and reports it to the core if that has not happened yet.
     pub(super) fn open(&mut self, peer: PeerId, certificate: Option<PeerCertificate>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
-        link.phase = Phase::Open;
+        link.phase = LinkPhase::Open;
         // Data that arrived together with the last handshake message will not trigger another
         // event.
         link.io.readable = true;
@@ -241,62 +252,62 @@ impl Peers {
                 self.events.push_back(PeerEvent::Connected(peer));
             }
         }
-        self.make_ready(peer);
-        self.make_dirty(peer);
+        self.schedule_read(peer);
+        self.schedule_flush(peer);
     }
 
     /// Closes a connection that could not be established, and logs the reason.
-    pub(super) fn give_up(&mut self, peer: PeerId, reason: &str) {
+    pub(super) fn fail_connection(&mut self, peer: PeerId, reason: &str) {
         let Some(link) = self.links.get(&peer) else { return };
         if !link.accepted {
-            self.note_unreachable(peer, &DialFailure::Other(reason.to_owned()));
+            self.record_dial_failure(peer, &DialFailure::Other(reason.to_owned()));
             self.drop_link(peer);
             return;
         }
 
         let is_known = link.is_known;
-        self.note_refused(peer, reason);
+        self.log_refusal(peer, reason);
         if is_known {
             self.drop_link(peer);
         } else {
-            self.forget(peer);
+            self.remove_link(peer);
         }
     }
 
     /// Handles a connection that was not established in time.
-    pub(super) fn give_up_late(&mut self, peer: PeerId) {
+    pub(super) fn on_connect_timeout(&mut self, peer: PeerId) {
         let Some(link) = self.links.get(&peer) else { return };
         match link.phase {
             // A host that connects without sending anything is not worth logging.
-            Phase::Undecided => self.forget(peer),
-            Phase::Dialing => {
-                self.note_unreachable(peer, &DialFailure::Timeout);
+            LinkPhase::Detecting => self.remove_link(peer),
+            LinkPhase::Dialing => {
+                self.record_dial_failure(peer, &DialFailure::Timeout);
                 self.drop_link(peer);
             }
-            Phase::Authenticating => self.on_silence(peer),
-            _ => self.give_up(peer, "the TLS handshake took too long"),
+            LinkPhase::Authenticating => self.on_sasl_timeout(peer),
+            _ => self.fail_connection(peer, "the TLS handshake took too long"),
         }
     }
 
     /// Logs a refused connection. A recently logged message is repeated only at the debug level.
-    pub(super) fn note_refused(&mut self, peer: PeerId, reason: &str) {
+    pub(super) fn log_refusal(&mut self, peer: PeerId, reason: &str) {
         let Some(link) = self.links.get(&peer) else { return };
         let Some(address) = link.address else { return };
-        let port = socket_activation::name_of(link.port);
-        let level = self.lines.level(address.ip(), reason, clock::now().mono_ms);
+        let port = socket_activation::port_name(link.port);
+        let level = self.log_limit.level(address.ip(), reason, clock::now().mono_ms);
         log::log!(level, "peers: refused port={port} address={address} reason=\"{reason}\"");
     }
 
     /// Logs the TLS error, if any, that ended an established connection. With TLS 1.3, the peer can
     /// reject this server's certificate after the handshake.
-    pub(super) fn note_end(&mut self, peer: PeerId) {
+    pub(super) fn log_late_tls_error(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
-        if link.stream.as_ref().is_none_or(|stream| stream.sealed().is_none()) {
+        if link.stream.as_ref().is_none_or(|stream| stream.tls().is_none()) {
             return;
         }
-        match link.tls_fault() {
-            Some(fault) if link.dialing.names.is_empty() => self.note_refused(peer, &fault),
-            Some(fault) => self.note_unreachable(peer, &DialFailure::Other(fault)),
+        match link.tls_error() {
+            Some(fault) if link.dialing.names.is_empty() => self.log_refusal(peer, &fault),
+            Some(fault) => self.record_dial_failure(peer, &DialFailure::Other(fault)),
             None => self.unreachable.forget(&link.dialing.names),
         }
     }
@@ -305,15 +316,15 @@ impl Peers {
 /// Returns the identity in the peer's certificate, or `None` if it presented no certificate. The
 /// settings allow that only if certificates are not used to verify membership.
 fn peer_certificate(
-    stream: &Stream,
+    stream: &SocketStream,
     peer_address: Option<SocketAddr>,
-    watcher: &mut Certificates,
+    watcher: &mut CertificateWatcher,
 ) -> Result<Option<PeerCertificate>, String> {
     let Some(leaf) = stream.certificate() else { return Ok(None) };
     let info = certificate::read(leaf)
         .map_err(|error| format!("cannot read the peer's certificate: {error}"))?;
-    watcher.watch_other(&info);
-    let names = certificate::hosts_named(&info);
+    watcher.watch_peer(&info);
+    let names = certificate::host_names(&info);
     let subject = match peer_address {
         Some(address) => format!("{} from {}", info.subject, address.ip().to_canonical()),
         None => info.subject,

@@ -66,7 +66,7 @@ impl fmt::Display for DialFailure {
 
 /// The addresses whose last dial failed.
 #[derive(Debug, Default)]
-pub struct Unreachable {
+pub struct UnreachablePeers {
     endpoints: BTreeMap<HostPort, OutageRecord>,
 }
 
@@ -79,15 +79,15 @@ struct OutageRecord {
     log_interval_ms: i64,
 }
 
-impl Unreachable {
+impl UnreachablePeers {
     /// Returns the error from the last attempt to reach an address, if it failed.
-    pub fn why(&self, endpoint: &HostPort) -> Option<&DialFailure> {
+    pub fn last_failure(&self, endpoint: &HostPort) -> Option<&DialFailure> {
         self.endpoints.get(endpoint).map(|failure| &failure.cause)
     }
 
     /// Records a failed dial. If it should be logged, returns the number of milliseconds for which
     /// the address has been unreachable.
-    pub fn note(&mut self, endpoint: &HostPort, cause: &DialFailure, now_ms: i64) -> Option<i64> {
+    pub fn record(&mut self, endpoint: &HostPort, cause: &DialFailure, now_ms: i64) -> Option<i64> {
         if self.endpoints.len() >= ENDPOINTS_MAX {
             self.endpoints.clear();
         }
@@ -131,22 +131,22 @@ mod tests {
 
     #[test]
     fn lines_come_at_growing_intervals_and_at_once_for_another_reason() {
-        let mut unreachable = Unreachable::default();
+        let mut unreachable = UnreachablePeers::default();
         let endpoint = ("h2".to_owned(), 3888);
         let mut lines = Vec::new();
         for now_ms in (0..100_000).step_by(100) {
             let cause =
                 if now_ms < 50_000 { DialFailure::Refused } else { DialFailure::UnknownHost };
-            if unreachable.note(&endpoint, &cause, now_ms).is_some() {
+            if unreachable.record(&endpoint, &cause, now_ms).is_some() {
                 lines.push(now_ms);
             }
         }
         assert_eq!(lines, [0, 5_000, 15_000, 35_000, 50_000, 55_000, 65_000, 85_000]);
-        assert_eq!(unreachable.why(&endpoint), Some(&DialFailure::UnknownHost));
+        assert_eq!(unreachable.last_failure(&endpoint), Some(&DialFailure::UnknownHost));
         unreachable.forget(std::slice::from_ref(&endpoint));
-        assert_eq!(unreachable.why(&endpoint), None);
+        assert_eq!(unreachable.last_failure(&endpoint), None);
         assert_eq!(
-            [0, 13_000].map(|now_ms| unreachable.note(&endpoint, &DialFailure::Refused, now_ms)),
+            [0, 13_000].map(|now_ms| unreachable.record(&endpoint, &DialFailure::Refused, now_ms)),
             [Some(0); 2]
         );
     }

@@ -6,48 +6,61 @@
 mod users;
 
 use crate::log_events::{NEEDS_RESTART, RELOAD_REFUSED, SETTINGS_RELOADED};
-use crate::server::sasl::Sasl;
+use crate::server::sasl::SaslAuthenticator;
 use crate::service::logging;
-use crate::service::reload_result::{self, Outcome};
-use crate::service::systemd::Systemd;
-use crate::settings::admission::Admission;
-use crate::settings::effective::{Change, Effective};
-use crate::settings::keys::Part;
-use crate::settings::{self, Settings, Source};
-use crate::worker::{Pool, Wake};
-use users::UsersWatch;
+use crate::service::reload_result::{self, ReloadOutcome};
+use crate::service::systemd::SystemdNotifier;
+use crate::settings::admission::AdmissionFingerprint;
+use crate::settings::effective::{EffectiveSettings, SettingChange};
+use crate::settings::keys::ServerComponent;
+use crate::settings::{self, ServerSettings, SettingsSource};
+use crate::worker::{ThreadPool, WakeFn};
+use users::UsersFileWatcher;
 
 /// The new settings, or the reason why they were rejected.
-type Reloaded = Result<Box<Settings>, String>;
+type SettingsLoadResult = Result<Box<ServerSettings>, String>;
 
 /// The keys that a reconfig removes from the configuration file. The last two are removed only if
 /// this server's membership entry includes a client address.
 const MEMBERSHIP_KEYS: [&str; 3] = ["peerType", "clientPort", "clientPortAddress"];
 
 /// Reads new settings in the background and tracks how they differ from the active ones.
-pub struct Reloader {
-    source: Source,
+pub struct SettingsReloader {
+    source: SettingsSource,
     /// The most recently read settings, formatted as text.
     current: String,
-    in_force: InForce,
-    admission: Admission,
-    pool: Pool<Reloaded>,
+    active: ActiveSettings,
+    admission: AdmissionFingerprint,
+    pool: ThreadPool<SettingsLoadResult>,
     /// Whether another reload was requested while one was running.
-    again: bool,
+    is_reload_queued: bool,
     count: u64,
-    users: UsersWatch,
+    users: UsersFileWatcher,
 }
 
-impl Reloader {
+impl SettingsReloader {
     /// Creates the reloader for a server that started with `settings`, read from `source`.
-    pub fn new(source: Source, settings: &Settings, wake: &Wake) -> Reloader {
+    pub fn new(
+        source: SettingsSource,
+        settings: &ServerSettings,
+        wake: &WakeFn,
+    ) -> SettingsReloader {
         let source = settings.source_for_reloads(source);
-        let pool = Pool::new("reload", 1, wake);
-        let users = UsersWatch::new(source.clone(), wake);
+        let pool = ThreadPool::new("reload", 1, wake);
+        let users = UsersFileWatcher::new(source.clone(), wake);
         let current = settings.to_string();
-        let in_force = InForce::of(settings);
-        let admission = Admission::of(settings);
-        Reloader { users, source, current, in_force, admission, pool, again: false, count: 0 }
+        let active = ActiveSettings::of(settings);
+        let admission = AdmissionFingerprint::of(settings);
+        SettingsReloader {
+            users,
+            source,
+            current,
+            active,
+            admission,
+            pool,
+            is_reload_queued: false,
+            count: 0,
+        }
     }
 
     /// Returns the most recently read settings, formatted as text.
@@ -56,7 +69,7 @@ impl Reloader {
     }
 
     /// Returns the fingerprint of the settings under which the current connections were admitted.
-    pub(super) fn admission(&self) -> &Admission {
+    pub(super) fn admission(&self) -> &AdmissionFingerprint {
         &self.admission
     }
 
@@ -64,9 +77,9 @@ impl Reloader {
     ///
     /// # Errors
     /// Fails if the worker thread cannot be started.
-    pub(super) fn begin(&mut self, systemd: &Systemd) -> Result<(), String> {
-        self.again = self.pool.pending() > 0;
-        if self.again {
+    pub(super) fn begin(&mut self, systemd: &SystemdNotifier) -> Result<(), String> {
+        self.is_reload_queued = self.pool.pending() > 0;
+        if self.is_reload_queued {
             return Ok(());
         }
         systemd.reloading();
@@ -78,15 +91,19 @@ impl Reloader {
     /// Returns the result of a finished reload, and applies any changed users to `sasl`. Call this
     /// once per turn.
     #[inline]
-    pub(super) fn next(&mut self, sasl: &mut Sasl, now_ms: i64) -> Option<Reloaded> {
-        self.users.look(sasl, &self.in_force.keys, now_ms);
+    pub(super) fn next(
+        &mut self,
+        sasl: &mut SaslAuthenticator,
+        now_ms: i64,
+    ) -> Option<SettingsLoadResult> {
+        self.users.poll(sasl, &self.active.keys, now_ms);
         self.pool.next_result()
     }
 
     /// Records `new` as the active settings, and returns a description of each change.
-    pub(super) fn adopt(&mut self, new: &Settings) -> Vec<String> {
-        let changes = self.in_force.reload(new).into_iter().map(logged).collect();
-        self.admission.on_reloaded(&Admission::of(new));
+    pub(super) fn adopt(&mut self, new: &ServerSettings) -> Vec<String> {
+        let changes = self.active.reload(new).into_iter().map(log_change).collect();
+        self.admission.on_reloaded(&AdmissionFingerprint::of(new));
         logging::set_level(new.log_level);
         self.current = new.to_string();
         changes
@@ -94,11 +111,16 @@ impl Reloader {
 
     /// Reports the outcome of a reload. If another reload was requested in the meantime, returns
     /// true instead, so that only the last outcome is reported.
-    pub(super) fn finish(&mut self, outcome: &Outcome, systemd: &mut Systemd, now_ms: i64) -> bool {
+    pub(super) fn finish(
+        &mut self,
+        outcome: &ReloadOutcome,
+        systemd: &mut SystemdNotifier,
+        now_ms: i64,
+    ) -> bool {
         if let Err(error) = outcome {
             log::error!("{RELOAD_REFUSED} reason=\"{error}\"");
         }
-        if self.again {
+        if self.is_reload_queued {
             systemd.ready();
             return true;
         }
@@ -110,7 +132,7 @@ impl Reloader {
 }
 
 /// Logs a change and returns its description for the operator.
-fn logged(Change { text, is_applied }: Change) -> String {
+fn log_change(SettingChange { text, is_applied }: SettingChange) -> String {
     if is_applied {
         log::info!("{SETTINGS_RELOADED} {text}");
         return text;
@@ -120,20 +142,20 @@ fn logged(Change { text, is_applied }: Change) -> String {
 }
 
 /// The settings of the running server.
-struct InForce {
-    keys: Effective,
+struct ActiveSettings {
+    keys: EffectiveSettings,
     /// The most recently read membership entries.
-    list: Vec<String>,
+    members: Vec<String>,
 }
 
-impl InForce {
-    fn of(settings: &Settings) -> InForce {
-        InForce { keys: settings.effective.clone(), list: settings.list() }
+impl ActiveSettings {
+    fn of(settings: &ServerSettings) -> ActiveSettings {
+        ActiveSettings { keys: settings.effective.clone(), members: settings.membership_lines() }
     }
 
     /// Returns the differences from `new`, and adopts the values that do not require a restart.
-    fn reload(&mut self, new: &Settings) -> Vec<Change> {
-        let stays_member = self.keys.has(Part::Ensemble) && new.peers.is_some();
+    fn reload(&mut self, new: &ServerSettings) -> Vec<SettingChange> {
+        let stays_member = self.keys.has(ServerComponent::Ensemble) && new.peers.is_some();
         let is_dynamic = stays_member && new.core.reconfig_enabled;
         let lists_client = new
             .core
@@ -152,21 +174,21 @@ impl InForce {
         let mut changes = self.keys.reload(&new.effective, ignored_keys);
 
         // A section in the JAAS file can enable or disable SASL even if no key has changed.
-        if self.keys.has(Part::Sasl) != new.sasl.is_some() {
+        if self.keys.has(ServerComponent::Sasl) != new.sasl.is_some() {
             let text = if new.sasl.is_some() { "SASL" } else { "no SASL" }.to_owned();
-            changes.push(Change { text, is_applied: false });
+            changes.push(SettingChange { text, is_applied: false });
         }
 
-        let previous = std::mem::replace(&mut self.list, new.list());
+        let previous = std::mem::replace(&mut self.members, new.membership_lines());
         let own_prefix =
             new.core.ensemble.as_ref().map(|ensemble| format!("server.{}=", ensemble.me));
         let own_prefix = own_prefix.filter(|own_prefix| {
             stays_member && previous.iter().any(|line| line.starts_with(own_prefix))
         });
-        for line in self.list.iter().filter(|line| !is_dynamic && !previous.contains(line)) {
+        for line in self.members.iter().filter(|line| !is_dynamic && !previous.contains(line)) {
             let is_applied =
                 own_prefix.as_ref().is_some_and(|own_prefix| !line.starts_with(own_prefix));
-            changes.push(Change { text: line.clone(), is_applied });
+            changes.push(SettingChange { text: line.clone(), is_applied });
         }
         changes
     }

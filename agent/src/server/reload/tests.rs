@@ -4,8 +4,8 @@
 use std::fs;
 
 use super::*;
-use crate::settings::keys::{self, Key, Support, ValueType};
-use crate::settings::values::Scope;
+use crate::settings::keys::{self, SettingKey, SupportLevel, ValueType};
+use crate::settings::values::ErrorScope;
 
 const STANDALONE: &str = "dataDir=HERE\nclientPort=1\n";
 /// A member configuration whose key stores do not exist, so it is loaded in check-only mode.
@@ -29,17 +29,22 @@ impl ConfigDirectory {
         host
     }
 
-    fn load(&self, text: &str) -> Option<Settings> {
+    fn load(&self, text: &str) -> Option<ServerSettings> {
         let file = self.0.path().join("zoo.cfg");
         fs::write(&file, text.replace("HERE", self.0.path().to_str().unwrap())).unwrap();
-        let only_checks = Some(Scope::Anywhere);
-        settings::load(&Source { file: Some(file), only_checks, ..Source::default() }).ok()
+        let check_scope = Some(ErrorScope::Anywhere);
+        settings::load(&SettingsSource {
+            file: Some(file),
+            check_scope,
+            ..SettingsSource::default()
+        })
+        .ok()
     }
 }
 
 /// Returns sample values, at least one of which is valid and differs from the default. None of them
 /// causes a DNS lookup.
-fn samples(key: &Key) -> &'static [&'static str] {
+fn samples(key: &SettingKey) -> &'static [&'static str] {
     match (key.name.rsplit('.').next().unwrap(), key.value_type) {
         _ if key.is_boolean() => &["true", "false"],
         (_, ValueType::Int { .. }) => &["7", "7000", "1"],
@@ -67,9 +72,9 @@ fn samples(key: &Key) -> &'static [&'static str] {
 #[test]
 fn no_key_changes_in_silence() {
     // `electionAlg` has only one valid value, and the membership is tested separately.
-    let is_tested = |key: &Key| {
-        let is_list = keys::is_server_list_key(key.name) || key.name == "dynamicConfigFile";
-        key.support == Support::Honoured && key.name != "electionAlg" && !is_list
+    let is_tested = |key: &SettingKey| {
+        let is_list = keys::is_membership_key(key.name) || key.name == "dynamicConfigFile";
+        key.support == SupportLevel::Supported && key.name != "electionAlg" && !is_list
     };
     let host = ConfigDirectory::new();
     let dynamic = format!("{MEMBER}reconfigEnabled=true\n");
@@ -82,14 +87,15 @@ fn no_key_changes_in_silence() {
             bases.iter().flat_map(|base| samples(&key).iter().map(move |value| (base, value)))
         {
             let Some(after) = host.load(&format!("{text}{name}={value}")) else { continue };
-            let change = |from: &Settings, to| {
-                let changes = InForce::of(from).reload(to);
+            let change = |from: &ServerSettings, to| {
+                let changes = ActiveSettings::of(from).reload(to);
                 changes.into_iter().find(|change| change.text.split('=').next() == Some(&name))
             };
             let (Some(set), Some(unset)) = (change(before, &after), change(&after, before)) else {
                 continue;
             };
-            let has_part = before.effective.has(key.part) && after.effective.has(key.part);
+            let has_part =
+                before.effective.has(key.component) && after.effective.has(key.component);
             assert_eq!([set.is_applied, unset.is_applied], [key.reloads && has_part; 2], "{name}");
             assert_ne!(before.to_string(), after.to_string(), "{name}");
             let shown = format!("{after}{}", set.text);
@@ -106,10 +112,10 @@ fn no_key_changes_in_silence() {
 #[test]
 fn what_needs_a_restart_is_named_until_it_is_undone() {
     let host = ConfigDirectory::new();
-    let mut in_force = InForce::of(&host.load(STANDALONE).unwrap());
+    let mut in_force = ActiveSettings::of(&host.load(STANDALONE).unwrap());
     let mut reload = |more: &str| -> Vec<String> {
         let changes = in_force.reload(&host.load(&format!("{STANDALONE}{more}")).unwrap());
-        changes.into_iter().map(logged).collect()
+        changes.into_iter().map(log_change).collect()
     };
     let both = "skipACL=yes\nmaxCnxns=7";
     let needs_restart = "skipACL=yes (needs a restart)";
@@ -124,7 +130,7 @@ fn what_needs_a_restart_is_named_until_it_is_undone() {
 fn only_the_own_line_of_the_list_needs_a_restart() {
     let host = ConfigDirectory::new();
     let moved = host.load(&MEMBER.replace(":3:4", ":3:11").replace(":5:6", ":5:12")).unwrap();
-    let changes = InForce::of(&host.load(MEMBER).unwrap()).reload(&moved);
+    let changes = ActiveSettings::of(&host.load(MEMBER).unwrap()).reload(&moved);
     let applied: Vec<_> =
         changes.iter().map(|change| (&change.text[..8], change.is_applied)).collect();
     assert_eq!(applied, [("server.1", false), ("server.2", true)]);
@@ -139,8 +145,8 @@ fn beside_a_dynamic_file_only_ports_of_the_list_change_without_a_word() {
         let text = "dataDir=HERE\ninitLimit=5\nsyncLimit=5\nreconfigEnabled=true\n";
         host.load(&format!("{text}dynamicConfigFile=HERE/list\n{more}")).unwrap()
     };
-    let reported_changes = |old: Settings, new: Settings| -> Vec<String> {
-        InForce::of(&old).reload(&new).into_iter().map(logged).collect()
+    let reported_changes = |old: ServerSettings, new: ServerSettings| -> Vec<String> {
+        ActiveSettings::of(&old).reload(&new).into_iter().map(log_change).collect()
     };
     assert_eq!(reported_changes(load(";7", ""), load(";8", "")), [""; 0]);
     let edited = reported_changes(load("", "clientPort=7"), load("", "clientPort=8"));

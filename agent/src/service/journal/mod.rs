@@ -34,36 +34,36 @@ pub fn set_server_id(id: i64) {
 }
 
 #[derive(Debug)]
-pub struct Journal {
+pub struct JournalSocket {
     socket: UnixDatagram,
     path: PathBuf,
 }
 
-impl Journal {
+impl JournalSocket {
     /// Connects to the journal if stderr is connected to it.
-    pub fn of_stderr() -> Option<Journal> {
+    pub fn from_stderr() -> Option<JournalSocket> {
         let stream = std::env::var("JOURNAL_STREAM").ok()?;
         if !is_stderr(&stream) {
             return None;
         }
-        Journal::at(Path::new(SOCKET_PATH)).ok()
+        JournalSocket::connect(Path::new(SOCKET_PATH)).ok()
     }
 
     /// Connects to the journal socket at `path`.
     ///
     /// # Errors
     /// Fails if a socket cannot be created or nothing is listening at `path`.
-    pub fn at(path: &Path) -> io::Result<Journal> {
+    pub fn connect(path: &Path) -> io::Result<JournalSocket> {
         let socket = UnixDatagram::unbound()?;
         socket.set_nonblocking(true)?;
-        let journal = Journal { socket, path: path.to_owned() };
+        let journal = JournalSocket { socket, path: path.to_owned() };
         // Probe the socket with an empty entry, which the journal ignores.
         journal.socket.send_to(b"", path)?;
         Ok(journal)
     }
 
     /// Sends an entry and returns whether the journal accepted it.
-    pub fn put(&self, entry: &[u8]) -> bool {
+    pub fn try_send(&self, entry: &[u8]) -> bool {
         // Use the path for every send, because the journal may have been restarted.
         self.socket.send_to(entry, &self.path).is_ok()
     }
@@ -78,7 +78,7 @@ fn is_stderr(stream: &str) -> bool {
 
 /// Encodes a log record as a journal entry. `line` is the record's text, which must not contain
 /// control characters other than tabs.
-pub fn entry(record: &Record<'_>, line: &str, priority: u8) -> Vec<u8> {
+pub fn encode_entry(record: &Record<'_>, line: &str, priority: u8) -> Vec<u8> {
     let line = truncate(line, LINE_BYTES_MAX);
     let mut out = String::with_capacity(line.len() + 256);
     let mut field = |name: &str, value: &str| {
@@ -173,7 +173,7 @@ mod tests {
     fn fields(target: &str, text: &str) -> Vec<String> {
         let mut builder = Record::builder();
         builder.target(target).level(Level::Info).file(Some("agent/src/x.rs")).line(Some(7));
-        let entry = entry(&builder.build(), text, 6);
+        let entry = encode_entry(&builder.build(), text, 6);
         String::from_utf8(entry).unwrap().lines().map(str::to_owned).collect()
     }
 
@@ -228,16 +228,16 @@ mod tests {
     fn a_full_journal_keeps_nobody_waiting() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("socket");
-        assert!(Journal::at(&path).is_err(), "nothing is listening yet");
+        assert!(JournalSocket::connect(&path).is_err(), "nothing is listening yet");
         let listener = UnixDatagram::bind(&path).unwrap();
-        let journal = Journal::at(&path).unwrap();
+        let journal = JournalSocket::connect(&path).unwrap();
         let entry = [b'x'; LINE_BYTES_MAX + 1024];
-        let accepted = (0..10_000).take_while(|_| journal.put(&entry)).count();
+        let accepted = (0..10_000).take_while(|_| journal.try_send(&entry)).count();
         assert!((1..10_000).contains(&accepted), "{accepted} entries fit");
         let mut buffer = [0; 64];
         assert_eq!(listener.recv(&mut buffer).unwrap(), 0, "the empty probe comes first");
         assert_eq!(listener.recv(&mut buffer).unwrap(), buffer.len(), "the entry is truncated");
-        assert!(journal.put(b"MESSAGE=x\n"), "the socket has space again");
+        assert!(journal.try_send(b"MESSAGE=x\n"), "the socket has space again");
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! A setting that cannot be applied stops the server only if ignoring it could lose data, split the
 //! ensemble or drop a protection. Any other setting causes a warning.
 
-use super::key::{Decides, Support};
+use super::key::{CriticalArea, SupportLevel};
 
 const METRICS_HOST: &str = "metricsProvider.httpHost";
 
@@ -33,7 +33,7 @@ const FEATURE_SWITCHES: [(&str, &[&str]); 8] = [
 /// Returns whether ignoring `name=value` could lose data, split the ensemble or drop a protection.
 pub fn is_essential(name: &str, value: &str) -> bool {
     let Some(key) = super::find(name) else { return false };
-    if value.is_empty() || key.defaults_to(value) || key.support != Support::Honoured {
+    if value.is_empty() || key.defaults_to(value) || key.support != SupportLevel::Supported {
         return false;
     }
     let is_number = |text: &str| text.trim().parse::<i64>().is_ok();
@@ -48,8 +48,8 @@ pub fn is_essential(name: &str, value: &str) -> bool {
         // A negative number is an attempt to close the plaintext port.
         (_, "clientPort") => value.starts_with('-'),
         (_, "admin.console.enabled") => !value.eq_ignore_ascii_case("true"),
-        (Some(Decides::Access), _) => !key.is_permissive,
-        (Some(Decides::Members | Decides::Data), _) => true,
+        (Some(CriticalArea::Access), _) => !key.is_permissive,
+        (Some(CriticalArea::Members | CriticalArea::Data), _) => true,
     }
 }
 

@@ -36,7 +36,7 @@ pub enum ValueType {
 
 /// The default value of a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Preset {
+pub enum DefaultValue {
     None,
     /// A fixed value, written as it would appear in the configuration file.
     Value(&'static str),
@@ -47,19 +47,19 @@ pub enum Preset {
 
 /// The extent to which zk-agent supports a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Support {
+pub enum SupportLevel {
     /// The setting is applied, with the same meaning as in ZooKeeper if it exists there.
-    Honoured,
+    Supported,
     /// The setting does not apply to zk-agent. The text explains why, and appears in a warning.
     NoEffect(&'static str),
     /// The feature is not implemented. The text appears in a warning.
-    Later(&'static str),
+    NotImplemented(&'static str),
 }
 
 /// The critical aspect of the server that a setting controls, and that ignoring it would put at
 /// risk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Decides {
+pub enum CriticalArea {
     /// Authentication and access control.
     Access,
     /// The membership of the ensemble.
@@ -70,7 +70,7 @@ pub enum Decides {
 
 /// The component that a setting belongs to. Components can only be enabled at startup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum ServerComponent {
     /// The base server, which is always enabled.
     Server,
     Ensemble,
@@ -105,17 +105,17 @@ pub enum ZooKeeperSource {
 
 /// The definition of one setting.
 #[derive(Clone, Copy, Debug)]
-pub struct Key {
+pub struct SettingKey {
     /// The name used in the configuration file. The Java property has the same name, usually with
     /// the prefix `zookeeper.`. A trailing `*` matches any suffix.
     pub name: &'static str,
     pub value_type: ValueType,
-    pub preset: Preset,
-    pub support: Support,
-    pub part: Part,
+    pub preset: DefaultValue,
+    pub support: SupportLevel,
+    pub component: ServerComponent,
     /// Whether a reload applies the setting, provided that its component was enabled at startup.
     pub reloads: bool,
-    pub decides: Option<Decides>,
+    pub decides: Option<CriticalArea>,
     /// Marks an access control key that is safe to ignore. Such a key either grants access, has the
     /// strictest value as its default, or supplies credentials that another key has to require.
     pub is_permissive: bool,
@@ -128,131 +128,131 @@ pub struct Key {
     pub is_strict: bool,
     /// Whether `check-config` prints the setting even if it is not configured, provided that its
     /// component is enabled.
-    pub is_usual: bool,
+    pub is_always_printed: bool,
     /// Whether the setting exists only in zk-agent.
-    pub is_ours: bool,
+    pub is_extension: bool,
     /// The description shown in the manual.
-    pub about: &'static str,
+    pub description: &'static str,
 }
 
-const fn key(name: &'static str, value_type: ValueType, preset: Preset) -> Key {
-    Key {
+const fn key(name: &'static str, value_type: ValueType, preset: DefaultValue) -> SettingKey {
+    SettingKey {
         name,
         value_type,
         preset,
-        support: Support::Honoured,
-        part: Part::Server,
+        support: SupportLevel::Supported,
+        component: ServerComponent::Server,
         reloads: false,
         decides: None,
         is_permissive: false,
         zookeeper_source: ZooKeeperSource::FileOrOption,
         binds_connections: false,
         is_strict: false,
-        is_usual: false,
-        is_ours: false,
-        about: "",
+        is_always_printed: false,
+        is_extension: false,
+        description: "",
     }
 }
 
-pub const fn text(name: &'static str) -> Key {
-    key(name, ValueType::Text, Preset::None)
+pub const fn text(name: &'static str) -> SettingKey {
+    key(name, ValueType::Text, DefaultValue::None)
 }
 
-pub const fn secret(name: &'static str) -> Key {
-    key(name, ValueType::Secret, Preset::None)
+pub const fn secret(name: &'static str) -> SettingKey {
+    key(name, ValueType::Secret, DefaultValue::None)
 }
 
-pub const fn int(name: &'static str, range: RangeInclusive<i64>) -> Key {
+pub const fn int(name: &'static str, range: RangeInclusive<i64>) -> SettingKey {
     let min = *range.start();
     let max = *range.end();
-    key(name, ValueType::Int { min, max, floor: min }, Preset::None)
+    key(name, ValueType::Int { min, max, floor: min }, DefaultValue::None)
 }
 
-pub const fn long(name: &'static str) -> Key {
+pub const fn long(name: &'static str) -> SettingKey {
     int(name, LONGS)
 }
 
-pub const fn decimal(name: &'static str) -> Key {
-    key(name, ValueType::Decimal, Preset::None)
+pub const fn decimal(name: &'static str) -> SettingKey {
+    key(name, ValueType::Decimal, DefaultValue::None)
 }
 
-pub const fn fraction(name: &'static str) -> Key {
-    key(name, ValueType::Fraction, Preset::None)
+pub const fn fraction(name: &'static str) -> SettingKey {
+    key(name, ValueType::Fraction, DefaultValue::None)
 }
 
-pub const fn flag(name: &'static str) -> Key {
-    key(name, ValueType::Flag, Preset::Value("false"))
+pub const fn flag(name: &'static str) -> SettingKey {
+    key(name, ValueType::Flag, DefaultValue::Value("false"))
 }
 
-pub const fn switch(name: &'static str) -> Key {
-    key(name, ValueType::Switch, Preset::Value("false"))
+pub const fn switch(name: &'static str) -> SettingKey {
+    key(name, ValueType::Switch, DefaultValue::Value("false"))
 }
 
-pub const fn guard(name: &'static str) -> Key {
-    key(name, ValueType::Guard, Preset::Value("false"))
+pub const fn guard(name: &'static str) -> SettingKey {
+    key(name, ValueType::Guard, DefaultValue::Value("false"))
 }
 
-impl Key {
-    pub(super) const fn at_least(self, floor: i64) -> Key {
+impl SettingKey {
+    pub(super) const fn at_least(self, floor: i64) -> SettingKey {
         let ValueType::Int { min, max, .. } = self.value_type else { panic!("not a number") };
-        Key { value_type: ValueType::Int { min, max, floor }, ..self }
+        SettingKey { value_type: ValueType::Int { min, max, floor }, ..self }
     }
 
-    pub(super) const fn default(self, value: &'static str) -> Key {
-        Key { preset: Preset::Value(value), ..self }
+    pub(super) const fn default(self, value: &'static str) -> SettingKey {
+        SettingKey { preset: DefaultValue::Value(value), ..self }
     }
 
-    pub(super) const fn derived(self, description: &'static str) -> Key {
-        Key { preset: Preset::Derived(description), ..self }
+    pub(super) const fn derived(self, description: &'static str) -> SettingKey {
+        SettingKey { preset: DefaultValue::Derived(description), ..self }
     }
 
-    pub(super) const fn no_effect(self, reason: &'static str) -> Key {
-        Key { support: Support::NoEffect(reason), ..self }
+    pub(super) const fn no_effect(self, reason: &'static str) -> SettingKey {
+        SettingKey { support: SupportLevel::NoEffect(reason), ..self }
     }
 
-    pub(super) const fn reloads(self) -> Key {
-        Key { reloads: true, ..self }
+    pub(super) const fn reloads(self) -> SettingKey {
+        SettingKey { reloads: true, ..self }
     }
 
-    pub(super) const fn decides(self, concern: Decides) -> Key {
-        Key {
+    pub(super) const fn decides(self, concern: CriticalArea) -> SettingKey {
+        SettingKey {
             decides: Some(concern),
-            binds_connections: matches!(concern, Decides::Access),
+            binds_connections: matches!(concern, CriticalArea::Access),
             ..self
         }
     }
 
     /// Overrides the value implied by [`Self::decides`], so it must be called after that method.
-    pub(super) const fn binds_connections(self, binds_connections: bool) -> Key {
-        Key { binds_connections, ..self }
+    pub(super) const fn binds_connections(self, binds_connections: bool) -> SettingKey {
+        SettingKey { binds_connections, ..self }
     }
 
-    pub(super) const fn permissive(self) -> Key {
-        Key { is_permissive: true, ..self }
+    pub(super) const fn permissive(self) -> SettingKey {
+        SettingKey { is_permissive: true, ..self }
     }
 
-    pub(super) const fn file_only(self) -> Key {
-        Key { zookeeper_source: ZooKeeperSource::FileOnly, ..self }
+    pub(super) const fn file_only(self) -> SettingKey {
+        SettingKey { zookeeper_source: ZooKeeperSource::FileOnly, ..self }
     }
 
-    pub(super) const fn option_only(self) -> Key {
-        Key { zookeeper_source: ZooKeeperSource::OptionOnly, ..self }
+    pub(super) const fn option_only(self) -> SettingKey {
+        SettingKey { zookeeper_source: ZooKeeperSource::OptionOnly, ..self }
     }
 
-    pub(super) const fn strict(self) -> Key {
-        Key { is_strict: true, ..self }
+    pub(super) const fn strict(self) -> SettingKey {
+        SettingKey { is_strict: true, ..self }
     }
 
-    pub(super) const fn usual(self) -> Key {
-        Key { is_usual: true, ..self }
+    pub(super) const fn always_printed(self) -> SettingKey {
+        SettingKey { is_always_printed: true, ..self }
     }
 
-    pub(super) const fn ours(self) -> Key {
-        Key { is_ours: true, ..self }
+    pub(super) const fn extension(self) -> SettingKey {
+        SettingKey { is_extension: true, ..self }
     }
 
-    pub(super) const fn does(self, about: &'static str) -> Key {
-        Key { about, ..self }
+    pub(super) const fn help(self, description: &'static str) -> SettingKey {
+        SettingKey { description, ..self }
     }
 
     pub fn is_boolean(&self) -> bool {
@@ -276,6 +276,6 @@ impl Key {
 
     /// Returns the default value, unless there is none or it is derived.
     pub fn default_value(&self) -> Option<&'static str> {
-        if let Preset::Value(value) = self.preset { Some(value) } else { None }
+        if let DefaultValue::Value(value) = self.preset { Some(value) } else { None }
     }
 }

@@ -16,73 +16,80 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 pub use essential::{is_essential, tunes_disabled_feature};
-pub use key::{Decides, Key, Part, Preset, Support, ValueType, ZooKeeperSource};
-pub use options::{OPTION_VARIABLES, defined, key_in, options, shared_options};
+pub use key::{
+    CriticalArea, DefaultValue, ServerComponent, SettingKey, SupportLevel, ValueType,
+    ZooKeeperSource,
+};
+pub use options::{OPTION_VARIABLES, defined_properties, key_from_option, options, shared_options};
 
 /// The supported settings, grouped by their heading in the manual.
-pub const SECTIONS: &[(&str, Part, &[Key])] = &[
-    ("Data", Part::Server, server::DATA),
-    ("Clients", Part::Server, server::CLIENTS),
-    ("Throttles", Part::Server, server::THROTTLE),
-    ("Members", Part::Ensemble, server::ENSEMBLE),
-    ("Access control", Part::Server, access::ACCESS),
-    ("SASL", Part::Logins, access::LOGINS),
-    ("SASL", Part::Sasl, access::SASL),
-    ("SASL", Part::PeerSasl, access::PEER_SASL),
-    ("TLS", Part::ClientTls, access::CLIENT_TLS),
-    ("TLS", Part::PeerTls, access::PEER_TLS),
-    ("TLS", Part::ClientStores, access::CLIENT_STORES),
-    ("TLS", Part::PeerStores, access::PEER_STORES),
-    ("The admin port", Part::Admin, http::ADMIN),
-    ("Metrics", Part::Metrics, http::METRICS),
-    ("Metrics", Part::MetricsStores, access::METRICS_STORES),
+pub const SECTIONS: &[(&str, ServerComponent, &[SettingKey])] = &[
+    ("Data", ServerComponent::Server, server::DATA),
+    ("Clients", ServerComponent::Server, server::CLIENTS),
+    ("Throttles", ServerComponent::Server, server::THROTTLE),
+    ("Members", ServerComponent::Ensemble, server::ENSEMBLE),
+    ("Access control", ServerComponent::Server, access::ACCESS),
+    ("SASL", ServerComponent::Logins, access::LOGINS),
+    ("SASL", ServerComponent::Sasl, access::SASL),
+    ("SASL", ServerComponent::PeerSasl, access::PEER_SASL),
+    ("TLS", ServerComponent::ClientTls, access::CLIENT_TLS),
+    ("TLS", ServerComponent::PeerTls, access::PEER_TLS),
+    ("TLS", ServerComponent::ClientStores, access::CLIENT_STORES),
+    ("TLS", ServerComponent::PeerStores, access::PEER_STORES),
+    ("The admin port", ServerComponent::Admin, http::ADMIN),
+    ("Metrics", ServerComponent::Metrics, http::METRICS),
+    ("Metrics", ServerComponent::MetricsStores, access::METRICS_STORES),
 ];
 
 /// The prefixes by which ZooKeeper recognizes the keys that define the membership.
-pub const LIST_PREFIXES: [&str; 3] = ["server.", "group", "weight"];
+pub const MEMBERSHIP_PREFIXES: [&str; 3] = ["server.", "group", "weight"];
 
-static ALL_KEYS: LazyLock<Vec<Key>> = LazyLock::new(build_table);
-static KEYS_BY_NAME: LazyLock<BTreeMap<&'static str, &'static Key>> =
+static ALL_KEYS: LazyLock<Vec<SettingKey>> = LazyLock::new(build_table);
+static KEYS_BY_NAME: LazyLock<BTreeMap<&'static str, &'static SettingKey>> =
     LazyLock::new(|| ALL_KEYS.iter().map(|key| (key.name, key)).collect());
 /// The keys whose names end in `*`, each with the prefix that it matches.
-static WILDCARD_KEYS: LazyLock<Vec<(&'static str, &'static Key)>> =
+static WILDCARD_KEYS: LazyLock<Vec<(&'static str, &'static SettingKey)>> =
     LazyLock::new(|| ALL_KEYS.iter().filter_map(|key| Some((key.prefix()?, key))).collect());
 
 /// Returns the keys in [`SECTIONS`], followed by the remaining keys, which have no effect.
-pub fn all() -> impl Iterator<Item = Key> {
+pub fn all() -> impl Iterator<Item = SettingKey> {
     ALL_KEYS.iter().copied()
 }
 
 /// Looks up a key by name. An exact match takes precedence over a wildcard such as `server.*`.
-pub fn find(name: &str) -> Option<Key> {
+pub fn find(name: &str) -> Option<SettingKey> {
     if let Some(&key) = KEYS_BY_NAME.get(name) {
         return Some(*key);
     }
     WILDCARD_KEYS.iter().find(|&&(prefix, _)| name.starts_with(prefix)).map(|&(_, key)| *key)
 }
 
-fn build_table() -> Vec<Key> {
+fn build_table() -> Vec<SettingKey> {
     let mut table = Vec::new();
-    for &(_, part, keys) in SECTIONS {
+    for &(_, component, keys) in SECTIONS {
         for &key in keys {
-            let key = match part {
+            let key = match component {
                 // A reload rebuilds the TLS configuration from all keys with the same prefix.
-                Part::ClientStores | Part::PeerStores => key.reloads().decides(Decides::Access),
-                Part::MetricsStores => key.reloads().decides(Decides::Access).file_only(),
+                ServerComponent::ClientStores | ServerComponent::PeerStores => {
+                    key.reloads().decides(CriticalArea::Access)
+                }
+                ServerComponent::MetricsStores => {
+                    key.reloads().decides(CriticalArea::Access).file_only()
+                }
                 _ => key,
             };
-            table.push(Key { part, ..key });
+            table.push(SettingKey { component, ..key });
         }
     }
     for &(support, keys) in unused::UNUSED {
-        table.extend(keys.iter().map(|&key| Key { support, ..key }));
+        table.extend(keys.iter().map(|&key| SettingKey { support, ..key }));
     }
     table
 }
 
 /// Returns whether `name` defines a server, a group or a weight.
-pub fn is_server_list_key(name: &str) -> bool {
-    LIST_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+pub fn is_membership_key(name: &str) -> bool {
+    MEMBERSHIP_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Returns the known key that was probably intended, if `name` looks like a typo.
@@ -90,7 +97,7 @@ pub fn nearest(name: &str) -> Option<String> {
     let known = all().filter(|key| key.prefix().is_none());
     let lowercase = name.to_ascii_lowercase();
     let candidates =
-        known.map(|key| (distance(&lowercase, &key.name.to_ascii_lowercase()), key.name));
+        known.map(|key| (edit_distance(&lowercase, &key.name.to_ascii_lowercase()), key.name));
     let (distance, key) = candidates.min()?;
     // A short name is close to many keys, so at most a quarter of the letters may differ.
     let distance_max = (name.chars().count() / 4).min(2);
@@ -99,7 +106,7 @@ pub fn nearest(name: &str) -> Option<String> {
 
 /// Returns the number of insertions, deletions, substitutions and adjacent swaps needed to turn `a`
 /// into `b`, or `usize::MAX` if their lengths differ by more than two.
-pub fn distance(a: &str, b: &str) -> usize {
+pub fn edit_distance(a: &str, b: &str) -> usize {
     let a: Vec<char> = a.chars().collect();
     let b: Vec<char> = b.chars().collect();
     if a.len().abs_diff(b.len()) > 2 {
@@ -125,7 +132,7 @@ pub fn distance(a: &str, b: &str) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::Support::{Honoured, NoEffect};
+    use super::SupportLevel::{NoEffect, Supported};
     use super::*;
 
     #[test]
@@ -158,7 +165,7 @@ mod tests {
             "ssl.quorum.clientAuth",
             "ssl.quorum.members",
         ] {
-            assert_eq!(find(name).unwrap().support, Honoured, "{name}");
+            assert_eq!(find(name).unwrap().support, Supported, "{name}");
         }
         for name in ["ssl.nope", "datadir", "foo", ""] {
             assert!(find(name).is_none(), "{name}");

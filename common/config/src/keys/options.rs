@@ -26,12 +26,12 @@ const SERVER_PROPERTY_PREFIXES: [&str; 6] = [
 const CLIENT_PROPERTIES: [&str; 2] = ["zookeeper.server.principal", "zookeeper.server.realm"];
 
 /// Returns the key that a Java option sets.
-pub fn key_in(option: &str) -> &str {
+pub fn key_from_option(option: &str) -> &str {
     option.strip_prefix("zookeeper.").unwrap_or(option)
 }
 
 /// Returns the name and value of each `-Dname=value` option in `flags`, in order.
-pub fn defined(flags: &str) -> impl DoubleEndedIterator<Item = (&str, &str)> {
+pub fn defined_properties(flags: &str) -> impl DoubleEndedIterator<Item = (&str, &str)> {
     flags.split_whitespace().filter_map(|flag| flag.strip_prefix("-D")?.split_once('='))
 }
 
@@ -44,7 +44,7 @@ pub fn options(variable: impl Fn(&str) -> String) -> Vec<(String, String)> {
         let is_for_server = |name: &str| {
             !is_shared || SERVER_PROPERTY_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
         };
-        let server_options = defined(&flags)
+        let server_options = defined_properties(&flags)
             .filter(|(name, _)| is_for_server(name) && !CLIENT_PROPERTIES.contains(name));
         all.extend(server_options.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }

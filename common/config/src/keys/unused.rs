@@ -1,12 +1,12 @@
 //! Declares the ZooKeeper settings that have no effect in zk-agent, grouped by reason.
 
-use super::key::Support::{self, Later, NoEffect};
-use super::key::{Key, decimal, flag, long, switch, text};
+use super::key::SupportLevel::{self, NoEffect, NotImplemented};
+use super::key::{SettingKey, decimal, flag, long, switch, text};
 
 pub const JVM: &str = "specific to ZooKeeper's Java implementation";
 
 #[rustfmt::skip]
-pub const UNUSED: &[(Support, &[Key])] = &[
+pub const UNUSED: &[(SupportLevel, &[SettingKey])] = &[
     (NoEffect("transaction log files are preallocated automatically, from 1 MiB to 64 MiB \
                depending on the load"), &[
         long("preAllocSize")]),
@@ -27,7 +27,7 @@ pub const UNUSED: &[(Support, &[Key])] = &[
     (NoEffect("if there is no snapshot, the server always requires the log to start at the \
                first transaction, so that no data is missing"), &[
         switch("snapshot.trust.empty")]),
-    (Later("permissions are checked by the leader"), &[switch("enableEagerACLCheck")]),
+    (NotImplemented("permissions are checked by the leader"), &[switch("enableEagerACLCheck")]),
     (NoEffect("zk-agent has a single watch implementation, which needs no tuning"), &[
         text("watchManagerName"), long("watcherCleanThreadsNum"), long("watcherCleanThreshold"),
         long("watcherCleanIntervalInSeconds"), long("maxInProcessingDeadWatchers"),
@@ -59,7 +59,7 @@ pub const UNUSED: &[(Support, &[Key])] = &[
         long("fastleader.minNotificationInterval"), long("fastleader.maxNotificationInterval"),
         long("observer.reconnectDelayMs"), long("observer.election.DelayMs"),
         long("leaderConnectDelayDuringRetryMs")]),
-    (Later("observers always connect directly to the leader"), &[
+    (NotImplemented("observers always connect directly to the leader"), &[
         long("observerMasterPort"), long("observerMaster.sizeLimit")]),
     (NoEffect("all addresses of a server are always tried in parallel"), &[
         flag("multiAddress.reachabilityCheckEnabled"),
@@ -79,7 +79,7 @@ pub const UNUSED: &[(Support, &[Key])] = &[
     (NoEffect("used only by ZooKeeper's own tests"), &[
         switch("forceSnapshotSync"), switch("test.allowDiscontinuousProposals"),
         long("testingonly.initialZxid"), long("controllerPort")]),
-    (Later("messages between servers are not tracked"), &[
+    (NotImplemented("messages between servers are not tracked"), &[
         switch("messageTracker.Enabled"), long("messageTracker.BufferSize")]),
     (NoEffect("used only by clients"), &[switch("sasl.client"), switch("client.secure")]),
     (NoEffect("host names are used exactly as configured"), &[

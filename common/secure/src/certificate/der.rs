@@ -3,12 +3,12 @@
 //! The reader borrows its input and only moves forward. Lengths must be definite and must fit
 //! within the input, so a length field alone never causes an allocation.
 
-use super::Malformed;
+use super::MalformedField;
 
 pub const BOOLEAN: u8 = 0x01;
 pub const INTEGER: u8 = 0x02;
-pub const BITS: u8 = 0x03;
-pub const OCTETS: u8 = 0x04;
+pub const BIT_STRING: u8 = 0x03;
+pub const OCTET_STRING: u8 = 0x04;
 pub const NULL: u8 = 0x05;
 pub const OID: u8 = 0x06;
 pub const SEQUENCE: u8 = 0x30;
@@ -20,25 +20,25 @@ pub const fn context(number: u8) -> u8 {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Element<'a> {
+pub struct DerElement<'a> {
     pub tag: u8,
     /// The content, without the tag and length.
     pub body: &'a [u8],
     /// The complete encoding, including the tag and length.
-    pub whole: &'a [u8],
+    pub encoded: &'a [u8],
 }
 
 /// A cursor over consecutive DER elements.
 ///
 /// The `field` argument of each method describes the element in error messages.
 #[derive(Clone, Debug)]
-pub struct Reader<'a> {
+pub struct DerReader<'a> {
     rest: &'a [u8],
 }
 
-impl<'a> Reader<'a> {
-    pub fn new(bytes: &'a [u8]) -> Reader<'a> {
-        Reader { rest: bytes }
+impl<'a> DerReader<'a> {
+    pub fn new(bytes: &'a [u8]) -> DerReader<'a> {
+        DerReader { rest: bytes }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -51,8 +51,8 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads the next element, regardless of its tag.
-    pub fn any(&mut self, field: &'static str) -> Result<Element<'a>, Malformed> {
-        let malformed = Malformed { field };
+    pub fn next_element(&mut self, field: &'static str) -> Result<DerElement<'a>, MalformedField> {
+        let malformed = MalformedField { field };
         let [tag, first, rest @ ..] = self.rest else { return Err(malformed) };
         // Tag numbers above 30 take several bytes, but none of the fields we read uses one.
         if tag & 0x1f == 0x1f {
@@ -70,30 +70,37 @@ impl<'a> Reader<'a> {
         };
 
         let (body, after) = rest.split_at_checked(length).ok_or(malformed)?;
-        let whole = &self.rest[..self.rest.len() - after.len()];
+        let encoded = &self.rest[..self.rest.len() - after.len()];
         self.rest = after;
-        Ok(Element { tag: *tag, body, whole })
+        Ok(DerElement { tag: *tag, body, encoded })
     }
 
     /// Reads all remaining elements.
-    pub fn all(mut self, field: &'static str) -> Result<Vec<Element<'a>>, Malformed> {
+    pub fn remaining_elements(
+        mut self,
+        field: &'static str,
+    ) -> Result<Vec<DerElement<'a>>, MalformedField> {
         let mut elements = Vec::new();
         while !self.is_empty() {
-            elements.push(self.any(field)?);
+            elements.push(self.next_element(field)?);
         }
         Ok(elements)
     }
 
     /// Reads the next element, which must have the given tag.
-    pub fn element(&mut self, tag: u8, field: &'static str) -> Result<Element<'a>, Malformed> {
+    pub fn element(
+        &mut self,
+        tag: u8,
+        field: &'static str,
+    ) -> Result<DerElement<'a>, MalformedField> {
         if self.next_tag() != Some(tag) {
-            return Err(Malformed { field });
+            return Err(MalformedField { field });
         }
-        self.any(field)
+        self.next_element(field)
     }
 
     /// Reads the next element, which must have the given tag, and returns its body.
-    pub fn body(&mut self, tag: u8, field: &'static str) -> Result<&'a [u8], Malformed> {
+    pub fn body(&mut self, tag: u8, field: &'static str) -> Result<&'a [u8], MalformedField> {
         Ok(self.element(tag, field)?.body)
     }
 
@@ -102,32 +109,36 @@ impl<'a> Reader<'a> {
         &mut self,
         tag: u8,
         field: &'static str,
-    ) -> Result<Option<&'a [u8]>, Malformed> {
+    ) -> Result<Option<&'a [u8]>, MalformedField> {
         match self.next_tag() {
-            Some(next) if next == tag => Ok(Some(self.any(field)?.body)),
+            Some(next) if next == tag => Ok(Some(self.next_element(field)?.body)),
             _ => Ok(None),
         }
     }
 
     /// Reads the next element, which must have the given tag, and returns a reader for its body.
-    pub fn inside(&mut self, tag: u8, field: &'static str) -> Result<Reader<'a>, Malformed> {
-        Ok(Reader::new(self.body(tag, field)?))
+    pub fn nested(
+        &mut self,
+        tag: u8,
+        field: &'static str,
+    ) -> Result<DerReader<'a>, MalformedField> {
+        Ok(DerReader::new(self.body(tag, field)?))
     }
 
     /// Reads an integer between 0 and 2^63 - 1.
-    pub fn number(&mut self, field: &'static str) -> Result<u64, Malformed> {
+    pub fn integer(&mut self, field: &'static str) -> Result<u64, MalformedField> {
         let body = self.body(INTEGER, field)?;
         if body.is_empty() || body.len() > 8 || body[0] & 0x80 != 0 {
-            return Err(Malformed { field });
+            return Err(MalformedField { field });
         }
         Ok(body.iter().fold(0, |sum, digit| sum << 8 | u64::from(*digit)))
     }
 
     /// Reads a bit string that has no unused bits, and returns its bytes.
-    pub fn bits(&mut self, field: &'static str) -> Result<&'a [u8], Malformed> {
-        match self.body(BITS, field)? {
+    pub fn bit_string(&mut self, field: &'static str) -> Result<&'a [u8], MalformedField> {
+        match self.body(BIT_STRING, field)? {
             [0, bytes @ ..] => Ok(bytes),
-            _ => Err(Malformed { field }),
+            _ => Err(MalformedField { field }),
         }
     }
 }
@@ -151,8 +162,8 @@ pub fn write(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
 }
 
 /// Formats the body of an object identifier in dotted notation, such as `2.5.4.3`.
-pub fn dotted(body: &[u8]) -> Result<String, Malformed> {
-    const MALFORMED: Malformed = Malformed { field: "object identifier" };
+pub fn format_oid(body: &[u8]) -> Result<String, MalformedField> {
+    const MALFORMED: MalformedField = MalformedField { field: "object identifier" };
     let mut out = String::new();
     let mut arc: u128 = 0;
     if body.last().is_none_or(|last| last & 0x80 != 0) {

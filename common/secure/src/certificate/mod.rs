@@ -13,31 +13,31 @@ use std::fmt;
 use std::net::IpAddr;
 
 use crate::calendar::{days_since_1970, year_month_day};
-use der::Reader;
+use der::DerReader;
 pub(crate) use name::has_keyword;
 pub use name::print as name;
-pub use unsupported::Problem;
+pub use unsupported::UnsupportedAlgorithm;
 
 /// The length at which text from a certificate is truncated for logging.
 const PRINTABLE_CHARS_MAX: usize = 200;
 
 /// An encoding error in a field of a certificate or key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Malformed {
+pub struct MalformedField {
     pub field: &'static str,
 }
 
-impl fmt::Display for Malformed {
+impl fmt::Display for MalformedField {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "the {} is damaged; reissue the certificate or export it again", self.field)
     }
 }
 
-impl std::error::Error for Malformed {}
+impl std::error::Error for MalformedField {}
 
 /// The decoded contents of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Info {
+pub struct CertificateInfo {
     /// The subject, formatted as an `x509` ACL ID. Empty if the certificate has no subject.
     pub subject: String,
     /// The issuer, in the same format as the subject.
@@ -61,38 +61,38 @@ pub struct Info {
     /// The DER-encoded SubjectPublicKeyInfo.
     pub key: Vec<u8>,
     /// Whether the basic constraints mark this as a CA certificate.
-    pub is_authority: bool,
+    pub is_ca: bool,
     pub subject_der: Vec<u8>,
     pub issuer_der: Vec<u8>,
     /// The unsupported algorithm, if any, that prevents a server or client from using this
     /// certificate.
-    pub problem: Option<Problem>,
+    pub problem: Option<UnsupportedAlgorithm>,
 }
 
 /// Returns a certificate's subject as an `x509` ACL ID, formatted exactly as in Java.
-pub fn subject(der: &[u8]) -> Result<String, Malformed> {
-    name(fields(der)?.subject.whole)
+pub fn subject(der: &[u8]) -> Result<String, MalformedField> {
+    name(fields(der)?.subject.encoded)
 }
 
 /// Parses a DER-encoded certificate.
-pub fn read(der: &[u8]) -> Result<Info, Malformed> {
+pub fn read(der: &[u8]) -> Result<CertificateInfo, MalformedField> {
     let fields = fields(der)?;
-    let mut dates = Reader::new(fields.validity.body);
-    let mut info = Info {
-        subject: name(fields.subject.whole)?,
-        issuer: name(fields.issuer.whole)?,
+    let mut dates = DerReader::new(fields.validity.body);
+    let mut info = CertificateInfo {
+        subject: name(fields.subject.encoded)?,
+        issuer: name(fields.issuer.encoded)?,
         serial: hex(fields.serial),
-        not_before: date(dates.any("notBefore date")?, "notBefore date")?,
-        not_after: date(dates.any("notAfter date")?, "notAfter date")?,
+        not_before: parse_time(dates.next_element("notBefore date")?, "notBefore date")?,
+        not_after: parse_time(dates.next_element("notAfter date")?, "notAfter date")?,
         dns_names: Vec::new(),
         addresses: Vec::new(),
         emails: Vec::new(),
         uris: Vec::new(),
         version: fields.version,
-        key: fields.key.whole.to_vec(),
-        is_authority: false,
-        subject_der: fields.subject.whole.to_vec(),
-        issuer_der: fields.issuer.whole.to_vec(),
+        key: fields.key.encoded.to_vec(),
+        is_ca: false,
+        subject_der: fields.subject.encoded.to_vec(),
+        issuer_der: fields.issuer.encoded.to_vec(),
         problem: unsupported::find(fields.key.body, fields.algorithm)?,
     };
     if let Some(extensions) = fields.extensions {
@@ -102,38 +102,38 @@ pub fn read(der: &[u8]) -> Result<Info, Malformed> {
 }
 
 /// Returns the `nextUpdate` time of a revocation list, in seconds since the Unix epoch.
-pub fn next_update(list: &[u8]) -> Result<i64, Malformed> {
+pub fn next_update(list: &[u8]) -> Result<i64, MalformedField> {
     const FIELD: &str = "certificate revocation list";
     let mut reader =
-        Reader::new(list).inside(der::SEQUENCE, FIELD)?.inside(der::SEQUENCE, FIELD)?;
+        DerReader::new(list).nested(der::SEQUENCE, FIELD)?.nested(der::SEQUENCE, FIELD)?;
     reader.optional(der::INTEGER, "version")?;
     for field in ["signature algorithm", "issuer", "thisUpdate date"] {
-        reader.any(field)?;
+        reader.next_element(field)?;
     }
-    date(reader.any("nextUpdate date")?, "nextUpdate date")
+    parse_time(reader.next_element("nextUpdate date")?, "nextUpdate date")
 }
 
 /// The undecoded fields of a certificate, in the order in which they are encoded.
-pub(crate) struct Fields<'a> {
+pub(crate) struct CertificateFields<'a> {
     version: u8,
     pub serial: &'a [u8],
     /// The body of the signature's AlgorithmIdentifier.
     pub algorithm: &'a [u8],
-    issuer: der::Element<'a>,
-    validity: der::Element<'a>,
-    subject: der::Element<'a>,
-    key: der::Element<'a>,
+    issuer: der::DerElement<'a>,
+    validity: der::DerElement<'a>,
+    subject: der::DerElement<'a>,
+    key: der::DerElement<'a>,
     pub extensions: Option<&'a [u8]>,
 }
 
-pub(crate) fn fields(der: &[u8]) -> Result<Fields<'_>, Malformed> {
-    let mut certificate = Reader::new(der).inside(der::SEQUENCE, "certificate")?;
-    let mut reader = certificate.inside(der::SEQUENCE, "certificate's content")?;
+pub(crate) fn fields(der: &[u8]) -> Result<CertificateFields<'_>, MalformedField> {
+    let mut certificate = DerReader::new(der).nested(der::SEQUENCE, "certificate")?;
+    let mut reader = certificate.nested(der::SEQUENCE, "certificate's content")?;
     let version = match reader.optional(der::context(0), "version")? {
         None => 1,
-        Some(version) => match Reader::new(version).number("version")? {
+        Some(version) => match DerReader::new(version).integer("version")? {
             version @ 0..=2 => version as u8 + 1,
-            _ => return Err(Malformed { field: "version" }),
+            _ => return Err(MalformedField { field: "version" }),
         },
     };
 
@@ -149,48 +149,49 @@ pub(crate) fn fields(der: &[u8]) -> Result<Fields<'_>, Malformed> {
     reader.optional(0x82, "subject's unique identifier")?;
     let extensions = reader.optional(der::context(3), "extensions")?;
     if !reader.is_empty() {
-        return Err(Malformed { field: "certificate's content" });
+        return Err(MalformedField { field: "certificate's content" });
     }
-    Ok(Fields { version, serial, algorithm, issuer, validity, subject, key, extensions })
+    Ok(CertificateFields { version, serial, algorithm, issuer, validity, subject, key, extensions })
 }
 
 /// An undecoded extension of a certificate or revocation list.
-pub(crate) struct Extension<'a> {
+pub(crate) struct RawExtension<'a> {
     pub oid: &'a [u8],
     pub is_critical: bool,
     pub value: &'a [u8],
 }
 
 /// Splits a DER sequence into its extensions.
-pub(crate) fn extensions(list: &[u8]) -> Result<Vec<Extension<'_>>, Malformed> {
+pub(crate) fn extensions(list: &[u8]) -> Result<Vec<RawExtension<'_>>, MalformedField> {
     const FIELD: &str = "extension";
     let read = |body| {
-        let mut parts = Reader::new(body);
+        let mut parts = DerReader::new(body);
         let oid = parts.body(der::OID, FIELD)?;
         let is_critical = parts.optional(der::BOOLEAN, FIELD)?.is_some_and(|flag| flag != [0]);
-        Ok(Extension { oid, is_critical, value: parts.body(der::OCTETS, FIELD)? })
+        Ok(RawExtension { oid, is_critical, value: parts.body(der::OCTET_STRING, FIELD)? })
     };
-    let elements = Reader::new(list).inside(der::SEQUENCE, "extensions")?.all(FIELD)?;
+    let elements =
+        DerReader::new(list).nested(der::SEQUENCE, "extensions")?.remaining_elements(FIELD)?;
     elements.iter().map(|element| read(element.body)).collect()
 }
 
-fn read_extensions(list: &[u8], info: &mut Info) -> Result<(), Malformed> {
+fn read_extensions(list: &[u8], info: &mut CertificateInfo) -> Result<(), MalformedField> {
     const SUBJECT_ALTERNATIVE_NAME: &[u8] = &[85, 29, 17];
     const BASIC_CONSTRAINTS: &[u8] = &[85, 29, 19];
 
-    for Extension { oid, value, .. } in extensions(list)? {
-        let mut value = Reader::new(value);
+    for RawExtension { oid, value, .. } in extensions(list)? {
+        let mut value = DerReader::new(value);
         match oid {
             SUBJECT_ALTERNATIVE_NAME => {
-                let mut names = value.inside(der::SEQUENCE, "alternative names")?;
+                let mut names = value.nested(der::SEQUENCE, "alternative names")?;
                 while !names.is_empty() {
-                    read_alternative_name(names.any("alternative name")?, info);
+                    read_alternative_name(names.next_element("alternative name")?, info);
                 }
             }
             BASIC_CONSTRAINTS => {
-                let mut constraints = value.inside(der::SEQUENCE, "basic constraints")?;
+                let mut constraints = value.nested(der::SEQUENCE, "basic constraints")?;
                 let authority = constraints.optional(der::BOOLEAN, "basic constraints")?;
-                info.is_authority = authority.is_some_and(|value| value != [0]);
+                info.is_ca = authority.is_some_and(|value| value != [0]);
             }
             _ => {}
         }
@@ -199,7 +200,7 @@ fn read_extensions(list: &[u8], info: &mut Info) -> Result<(), Malformed> {
 }
 
 /// Adds a subject alternative name to `info`, unless its encoding is invalid for its type.
-fn read_alternative_name(name: der::Element<'_>, info: &mut Info) {
+fn read_alternative_name(name: der::DerElement<'_>, info: &mut CertificateInfo) {
     let texts = match name.tag {
         0x81 => &mut info.emails,
         0x82 => &mut info.dns_names,
@@ -219,8 +220,11 @@ fn read_alternative_name(name: der::Element<'_>, info: &mut Info) {
 
 /// Converts a UTCTime (two-digit year) or GeneralizedTime (four-digit year) to seconds since the
 /// Unix epoch.
-pub fn date(element: der::Element<'_>, field: &'static str) -> Result<i64, Malformed> {
-    let malformed = Malformed { field };
+pub fn parse_time(
+    element: der::DerElement<'_>,
+    field: &'static str,
+) -> Result<i64, MalformedField> {
+    let malformed = MalformedField { field };
     let (year_digits, body) = match element.tag {
         0x17 => (2, element.body),
         0x18 => (4, element.body),
@@ -251,7 +255,7 @@ pub fn date(element: der::Element<'_>, field: &'static str) -> Result<i64, Malfo
 }
 
 /// Formats a Unix timestamp as a UTC date, such as `2026-11-02`.
-pub fn day(unix_s: i64) -> String {
+pub fn format_date(unix_s: i64) -> String {
     let (year, month, day) = year_month_day(unix_s.div_euclid(86_400));
     // Certificates cannot represent other years, so fall back to the raw timestamp.
     if !(0..=9999).contains(&year) {
@@ -263,7 +267,7 @@ pub fn day(unix_s: i64) -> String {
 /// Returns whether a subject alternative name matches `host`, which is a host name or IP address.
 ///
 /// The common name is ignored. A leading `*` wildcard matches exactly one label.
-pub fn named(info: &Info, host: &str) -> bool {
+pub fn matches_host(info: &CertificateInfo, host: &str) -> bool {
     if let Ok(address) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
         return info.addresses.contains(&address);
     }
@@ -283,7 +287,7 @@ pub fn named(info: &Info, host: &str) -> bool {
 ///
 /// Falls back to the common name if there are no such alternative names, as is often the case in
 /// Java key stores.
-pub fn hosts_named(info: &Info) -> Vec<String> {
+pub fn host_names(info: &CertificateInfo) -> Vec<String> {
     let addresses = info.addresses.iter().map(ToString::to_string);
     let names: Vec<String> = info.dns_names.iter().cloned().chain(addresses).collect();
     if !names.is_empty() {

@@ -4,8 +4,8 @@
 //! reproduced. Components appear in reverse order, only a few attributes have a keyword, and string
 //! values are decoded as UTF-8 regardless of their type.
 
-use super::Malformed;
-use super::der::{self, Reader};
+use super::MalformedField;
+use super::der::{self, DerReader};
 
 /// The object identifiers and keywords of the attributes that Java prints by keyword.
 const KEYWORDS: &[(&[u8], &str)] = &[
@@ -30,14 +30,14 @@ pub fn has_keyword(oid: &[u8]) -> bool {
 }
 
 /// Formats a DER-encoded name as Java does. An empty name produces an empty string.
-pub fn print(name: &[u8]) -> Result<String, Malformed> {
+pub fn print(name: &[u8]) -> Result<String, MalformedField> {
     let mut parts = Vec::new();
-    let mut sequence = Reader::new(name).inside(der::SEQUENCE, "name")?;
+    let mut sequence = DerReader::new(name).nested(der::SEQUENCE, "name")?;
     while !sequence.is_empty() {
-        let mut set = sequence.inside(der::SET, "name component")?;
+        let mut set = sequence.nested(der::SET, "name component")?;
         let mut attributes = Vec::new();
         while !set.is_empty() {
-            attributes.push(format_attribute(set.inside(der::SEQUENCE, "name attribute")?)?);
+            attributes.push(format_attribute(set.nested(der::SEQUENCE, "name attribute")?)?);
         }
         parts.push(attributes.join("+"));
     }
@@ -45,16 +45,16 @@ pub fn print(name: &[u8]) -> Result<String, Malformed> {
     Ok(parts.join(","))
 }
 
-fn format_attribute(mut reader: Reader<'_>) -> Result<String, Malformed> {
+fn format_attribute(mut reader: DerReader<'_>) -> Result<String, MalformedField> {
     let oid = reader.body(der::OID, "name attribute type")?;
-    let value = reader.any("name attribute value")?;
+    let value = reader.next_element("name attribute value")?;
     let keyword = KEYWORDS.iter().find(|(known, _)| *known == oid).map(|(_, keyword)| *keyword);
     match keyword {
         Some(keyword) if STRING_TAGS.contains(&value.tag) => {
             Ok(format!("{keyword}={}", escape(&decode_utf8_like_java(value.body))))
         }
-        Some(keyword) => Ok(format!("{keyword}=#{}", super::hex(value.whole))),
-        None => Ok(format!("{}=#{}", der::dotted(oid)?, super::hex(value.whole))),
+        Some(keyword) => Ok(format!("{keyword}=#{}", super::hex(value.encoded))),
+        None => Ok(format!("{}=#{}", der::format_oid(oid)?, super::hex(value.encoded))),
     }
 }
 

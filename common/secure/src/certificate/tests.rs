@@ -44,11 +44,11 @@ fn a_subject_is_printed_as_java_prints_it() {
 
 #[test]
 fn object_identifiers_have_large_numbers_and_ends() {
-    assert_eq!(der::dotted(&[0x88, 0x37]).unwrap(), "2.999");
-    assert_eq!(der::dotted(&[0x2a, 3]).unwrap(), "1.2.3");
-    assert!(der::dotted(&[]).is_err());
-    assert!(der::dotted(&[0x2a, 0x83]).is_err());
-    assert!(der::dotted(&[0xff; 40]).is_err());
+    assert_eq!(der::format_oid(&[0x88, 0x37]).unwrap(), "2.999");
+    assert_eq!(der::format_oid(&[0x2a, 3]).unwrap(), "1.2.3");
+    assert!(der::format_oid(&[]).is_err());
+    assert!(der::format_oid(&[0x2a, 0x83]).is_err());
+    assert!(der::format_oid(&[0xff; 40]).is_err());
 }
 
 #[test]
@@ -66,10 +66,10 @@ fn a_certificate_states_its_names_and_dates() {
 
     assert_eq!(info.subject, "O=Example,CN=rcgen self signed cert");
     assert_eq!(info.subject, subject(certificate.der()).unwrap());
-    assert_eq!(day(info.not_before), "2026-02-28");
-    assert_eq!(day(info.not_after), "2056-12-31");
+    assert_eq!(format_date(info.not_before), "2026-02-28");
+    assert_eq!(format_date(info.not_after), "2056-12-31");
     assert_eq!(info.uris, ["spiffe://example/zk1"]);
-    assert_eq!((info.version, info.problem, info.is_authority), (3, None, false));
+    assert_eq!((info.version, info.problem, info.is_ca), (3, None, false));
     for (host, expected) in [
         ("zk1.example", true),
         ("ZK1.example.", true),
@@ -85,7 +85,7 @@ fn a_certificate_states_its_names_and_dates() {
         ("", false),
         ("rcgen self signed cert", false),
     ] {
-        assert_eq!(named(&info, host), expected, "{host}");
+        assert_eq!(matches_host(&info, host), expected, "{host}");
     }
 }
 
@@ -102,14 +102,14 @@ fn days_are_those_of_the_calendar() {
         (i64::MAX, "9223372036854775807 s"),
         (i64::MIN, "-9223372036854775808 s"),
     ] {
-        assert_eq!(day(unix_s), printed);
+        assert_eq!(format_date(unix_s), printed);
     }
     let parse_date = |text: &str| {
         let parts: Vec<i64> = text.split('-').map(|part| part.parse().unwrap()).collect();
         days_since_1970(parts[0], parts[1], parts[2])
     };
     for days in 0..100_000 {
-        assert_eq!(parse_date(&day(days * 86_400 + 5)), days);
+        assert_eq!(parse_date(&format_date(days * 86_400 + 5)), days);
     }
 }
 
@@ -140,7 +140,7 @@ fn damaged_certificates_are_errors() {
 
 #[test]
 fn a_common_name_counts_alone_and_cannot_be_made_up_in_another_part() {
-    let info_with = |subject: &str, dns_names: &[&str]| Info {
+    let info_with = |subject: &str, dns_names: &[&str]| CertificateInfo {
         subject: subject.to_owned(),
         issuer: String::new(),
         serial: String::new(),
@@ -152,7 +152,7 @@ fn a_common_name_counts_alone_and_cannot_be_made_up_in_another_part() {
         uris: Vec::new(),
         version: 3,
         key: Vec::new(),
-        is_authority: false,
+        is_ca: false,
         subject_der: Vec::new(),
         issuer_der: Vec::new(),
         problem: None,
@@ -164,6 +164,6 @@ fn a_common_name_counts_alone_and_cannot_be_made_up_in_another_part() {
         (r"O=a\,CN\=zk1", &[], &[]),
         ("O=Example", &[], &[]),
     ] {
-        assert_eq!(hosts_named(&info_with(subject, dns_names)), named, "{subject}");
+        assert_eq!(host_names(&info_with(subject, dns_names)), named, "{subject}");
     }
 }

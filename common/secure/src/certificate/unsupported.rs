@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use super::Malformed;
-use super::der::{self, Reader};
+use super::MalformedField;
+use super::der::{self, DerReader};
 use super::oid;
 
 /// The object identifiers of MD5 with RSA, and of SHA-1 with RSA, DSA and ECDSA.
@@ -18,7 +18,7 @@ const RSA_BITS_MIN: usize = 2048;
 
 /// An algorithm that makes a certificate unusable. The `Display` output suggests a fix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Problem {
+pub enum UnsupportedAlgorithm {
     /// The signature uses SHA-1 or MD5.
     WeakSignature,
     /// An RSA key with fewer than 2048 bits.
@@ -28,31 +28,31 @@ pub enum Problem {
     /// An elliptic curve key with an unsupported curve or encoding, which the string describes.
     Curve(&'static str),
     /// A key type other than RSA, ECDSA and Ed25519.
-    KeyKind,
+    KeyType,
 }
 
-impl Problem {
+impl UnsupportedAlgorithm {
     /// Returns whether the key itself is unsupported, which also makes every certificate that it
     /// signed unusable.
-    pub fn is_of_key(self) -> bool {
-        self != Problem::WeakSignature
+    pub fn affects_key(self) -> bool {
+        self != UnsupportedAlgorithm::WeakSignature
     }
 }
 
-impl fmt::Display for Problem {
+impl fmt::Display for UnsupportedAlgorithm {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let cause = match self {
-            Problem::WeakSignature => {
+            UnsupportedAlgorithm::WeakSignature => {
                 return write!(
                     out,
                     "the certificate is signed with SHA-1 or MD5, which are not accepted; \
                      reissue it with SHA-256 (openssl x509 -req -sha256)"
                 );
             }
-            Problem::RsaBits(bits) => &format!("an RSA key of only {bits} bits"),
-            Problem::RsaPss => "an RSASSA-PSS key",
-            Problem::Curve(curve) => &format!("an EC key {curve}"),
-            Problem::KeyKind => "a key type other than RSA, ECDSA and Ed25519",
+            UnsupportedAlgorithm::RsaBits(bits) => &format!("an RSA key of only {bits} bits"),
+            UnsupportedAlgorithm::RsaPss => "an RSASSA-PSS key",
+            UnsupportedAlgorithm::Curve(curve) => &format!("an EC key {curve}"),
+            UnsupportedAlgorithm::KeyType => "a key type other than RSA, ECDSA and Ed25519",
         };
         write!(
             out,
@@ -65,43 +65,45 @@ impl fmt::Display for Problem {
 /// Checks a certificate's key and then its signature algorithm, and returns the first problem.
 ///
 /// The arguments are the bodies of the SubjectPublicKeyInfo and the AlgorithmIdentifier.
-pub fn find(key: &[u8], algorithm: &[u8]) -> Result<Option<Problem>, Malformed> {
-    let signature = Reader::new(algorithm).body(der::OID, "signature algorithm")?;
+pub fn find(key: &[u8], algorithm: &[u8]) -> Result<Option<UnsupportedAlgorithm>, MalformedField> {
+    let signature = DerReader::new(algorithm).body(der::OID, "signature algorithm")?;
     let problem = key_problem(key)?;
     if problem.is_none() && WEAK_SIGNATURES.contains(&signature) {
-        return Ok(Some(Problem::WeakSignature));
+        return Ok(Some(UnsupportedAlgorithm::WeakSignature));
     }
     Ok(problem)
 }
 
-fn key_problem(key: &[u8]) -> Result<Option<Problem>, Malformed> {
+fn key_problem(key: &[u8]) -> Result<Option<UnsupportedAlgorithm>, MalformedField> {
     const FIELD: &str = "public key";
-    let mut reader = Reader::new(key);
-    let mut algorithm = reader.inside(der::SEQUENCE, FIELD)?;
+    let mut reader = DerReader::new(key);
+    let mut algorithm = reader.nested(der::SEQUENCE, FIELD)?;
     let kind = algorithm.body(der::OID, FIELD)?;
-    let bits = reader.bits(FIELD)?;
+    let bits = reader.bit_string(FIELD)?;
 
     Ok(match kind {
         oid::RSA => {
-            let mut numbers = Reader::new(bits).inside(der::SEQUENCE, FIELD)?;
+            let mut numbers = DerReader::new(bits).nested(der::SEQUENCE, FIELD)?;
             let modulus = numbers.body(der::INTEGER, FIELD)?;
             let zero_bytes = modulus.iter().take_while(|byte| **byte == 0).count();
             let zero_bits = modulus.get(zero_bytes).map_or(0, |byte| byte.leading_zeros() as usize);
             let size = (modulus.len() - zero_bytes) * 8 - zero_bits;
-            (size < RSA_BITS_MIN).then_some(Problem::RsaBits(size))
+            (size < RSA_BITS_MIN).then_some(UnsupportedAlgorithm::RsaBits(size))
         }
-        oid::EC => match algorithm.any(FIELD)? {
+        oid::EC => match algorithm.next_element(FIELD)? {
             curve if curve.tag != der::OID => {
-                Some(Problem::Curve("with explicit curve parameters"))
+                Some(UnsupportedAlgorithm::Curve("with explicit curve parameters"))
             }
             curve if ![oid::P256, oid::P384, oid::P521].contains(&curve.body) => {
-                Some(Problem::Curve("on a curve other than P-256, P-384 and P-521"))
+                Some(UnsupportedAlgorithm::Curve("on a curve other than P-256, P-384 and P-521"))
             }
-            _ if bits.first() != Some(&4) => Some(Problem::Curve("in compressed form")),
+            _ if bits.first() != Some(&4) => {
+                Some(UnsupportedAlgorithm::Curve("in compressed form"))
+            }
             _ => None,
         },
         oid::ED25519 => None,
-        oid::RSA_PSS => Some(Problem::RsaPss),
-        _ => Some(Problem::KeyKind),
+        oid::RSA_PSS => Some(UnsupportedAlgorithm::RsaPss),
+        _ => Some(UnsupportedAlgorithm::KeyType),
     })
 }

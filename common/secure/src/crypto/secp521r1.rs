@@ -12,8 +12,8 @@ use rustls::sign::{Signer, SigningKey, public_key_to_spki};
 use rustls::{Error, NamedGroup, PeerMisbehaved, SignatureAlgorithm, SignatureScheme};
 
 use super::verification::hash_to_field;
-use crate::certificate::Malformed;
-use crate::certificate::der::{self, Reader};
+use crate::certificate::MalformedField;
+use crate::certificate::der::{self, DerReader};
 
 const FIELD: &str = "P-521 key";
 
@@ -23,16 +23,16 @@ pub struct P521Key(SecretKey);
 
 impl P521Key {
     /// Parses a PKCS#8 key. Fails if it is malformed or is not a P-521 key.
-    pub fn from_pkcs8(pkcs8: &[u8]) -> Result<P521Key, Malformed> {
-        let mut outer = Reader::new(pkcs8).inside(der::SEQUENCE, FIELD)?;
-        outer.number(FIELD)?;
+    pub fn from_pkcs8(pkcs8: &[u8]) -> Result<P521Key, MalformedField> {
+        let mut outer = DerReader::new(pkcs8).nested(der::SEQUENCE, FIELD)?;
+        outer.integer(FIELD)?;
         if *outer.body(der::SEQUENCE, FIELD)? != *alg_id::ECDSA_P521 {
-            return Err(Malformed { field: FIELD });
+            return Err(MalformedField { field: FIELD });
         }
-        let mut inner = outer.inside(der::OCTETS, FIELD)?.inside(der::SEQUENCE, FIELD)?;
-        inner.number(FIELD)?;
-        let secret = SecretKey::from_slice(inner.body(der::OCTETS, FIELD)?);
-        secret.map(P521Key).map_err(|_| Malformed { field: FIELD })
+        let mut inner = outer.nested(der::OCTET_STRING, FIELD)?.nested(der::SEQUENCE, FIELD)?;
+        inner.integer(FIELD)?;
+        let secret = SecretKey::from_slice(inner.body(der::OCTET_STRING, FIELD)?);
+        secret.map(P521Key).map_err(|_| MalformedField { field: FIELD })
     }
 }
 
@@ -112,8 +112,8 @@ impl ActiveKeyExchange for P521Exchange {
 
 /// Returns whether a SubjectPublicKeyInfo contains a P-521 key.
 pub fn is_p521(public_key: &[u8]) -> bool {
-    Reader::new(public_key)
-        .inside(der::SEQUENCE, FIELD)
+    DerReader::new(public_key)
+        .nested(der::SEQUENCE, FIELD)
         .and_then(|mut fields| fields.body(der::SEQUENCE, FIELD))
         .is_ok_and(|algorithm| *algorithm == *alg_id::ECDSA_P521)
 }

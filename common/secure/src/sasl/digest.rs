@@ -20,8 +20,8 @@ use std::fmt;
 use base64::Engine;
 use md5::{Digest, Md5};
 
-use super::fields::{FieldError, Fields};
-use super::{ClientStep, Step, jaas, shown};
+use super::fields::{FieldError, TokenFields};
+use super::{ClientStep, ServerStep, jaas, sanitize};
 
 /// The user whose password `SASLAuthenticationProvider.superPassword` sets.
 const SUPER: &str = "super";
@@ -31,7 +31,7 @@ const NONCE_COUNT: &str = "00000001";
 /// The service that a client authenticates to. It is part of the hash, so both sides must agree on
 /// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Service<'a> {
+pub struct DigestService<'a> {
     /// The protocol name, which is the first part of `digest-uri`.
     pub name: &'a str,
     /// The host part of `digest-uri`. ZooKeeper uses a constant, which also serves as the realm.
@@ -39,12 +39,13 @@ pub struct Service<'a> {
 }
 
 /// The service for client connections.
-pub const CLIENTS: Service<'static> = Service { name: "zookeeper", host: "zk-sasl-md5" };
+pub const CLIENTS: DigestService<'static> =
+    DigestService { name: "zookeeper", host: "zk-sasl-md5" };
 /// The service for connections between servers.
-pub const QUORUM: Service<'static> =
-    Service { name: "zookeeper-quorum", host: "zk-quorum-sasl-md5" };
+pub const QUORUM: DigestService<'static> =
+    DigestService { name: "zookeeper-quorum", host: "zk-quorum-sasl-md5" };
 
-impl Service<'_> {
+impl DigestService<'_> {
     fn uri(&self) -> String {
         format!("{}/{}", self.name, self.host)
     }
@@ -52,25 +53,25 @@ impl Service<'_> {
 
 /// The users that may authenticate, with their passwords.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Users {
+pub struct DigestUsers {
     passwords: BTreeMap<String, String>,
 }
 
 /// Prints only the user names, so that passwords never reach a log.
-impl fmt::Debug for Users {
+impl fmt::Debug for DigestUsers {
     fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
         out.debug_set().entries(self.passwords.keys()).finish()
     }
 }
 
-impl Users {
+impl DigestUsers {
     /// Collects the `user_NAME=password` options from all modules of a JAAS section.
-    pub fn from_section(section: &jaas::Section) -> Users {
+    pub fn from_section(section: &jaas::JaasSection) -> DigestUsers {
         let options = section.modules.iter().flat_map(|module| &module.options);
         let users = options.filter_map(|(key, password)| {
             Some((key.strip_prefix("user_")?.to_string(), password.clone()))
         });
-        Users { passwords: users.collect() }
+        DigestUsers { passwords: users.collect() }
     }
 
     /// Iterates over pairs of user name and password.
@@ -164,10 +165,10 @@ impl fmt::Display for DigestError {
             DigestError::Field(error) => write!(f, "{error}"),
             DigestError::UnsupportedCharset => f.write_str("the response's charset is not utf-8"),
             DigestError::InvalidUtf8(field) => write!(f, "the {field} is not valid UTF-8"),
-            DigestError::UnknownUser(user) => write!(f, "no such user: {}", shown(user)),
-            DigestError::WrongPassword(user) => write!(f, "wrong password: {}", shown(user)),
+            DigestError::UnknownUser(user) => write!(f, "no such user: {}", sanitize(user)),
+            DigestError::WrongPassword(user) => write!(f, "wrong password: {}", sanitize(user)),
             DigestError::Impersonation(user) => {
-                write!(f, "{} tried to act as another user", shown(user))
+                write!(f, "{} tried to act as another user", sanitize(user))
             }
             DigestError::NoChallenge => {
                 f.write_str("the server sent no challenge, so it does not offer DIGEST-MD5")
@@ -180,54 +181,54 @@ impl fmt::Display for DigestError {
     }
 }
 
-enum ServerState {
+enum DigestServerState {
     Start,
     AwaitingResponse,
     Finished,
 }
 
 /// The server side of a single DIGEST-MD5 exchange.
-pub struct Server {
-    service: Service<'static>,
+pub struct DigestServer {
+    service: DigestService<'static>,
     /// The base64-encoded nonce, as it appears in the challenge.
     nonce: String,
-    state: ServerState,
+    state: DigestServerState,
 }
 
-impl Server {
+impl DigestServer {
     /// Starts an exchange with a client. The nonce must be random.
-    pub fn new(nonce: [u8; 30]) -> Server {
-        Server::for_service(CLIENTS, nonce)
+    pub fn new(nonce: [u8; 30]) -> DigestServer {
+        DigestServer::for_service(CLIENTS, nonce)
     }
 
     /// Starts an exchange with another server, using the quorum realm.
     ///
     /// The peer's authorization ID must equal its user name, whereas a client's is ignored.
-    pub fn quorum(nonce: [u8; 30]) -> Server {
-        Server::for_service(QUORUM, nonce)
+    pub fn quorum(nonce: [u8; 30]) -> DigestServer {
+        DigestServer::for_service(QUORUM, nonce)
     }
 
-    fn for_service(service: Service<'static>, nonce: [u8; 30]) -> Server {
+    fn for_service(service: DigestService<'static>, nonce: [u8; 30]) -> DigestServer {
         let nonce = base64::engine::general_purpose::STANDARD.encode(nonce);
-        Server { service, nonce, state: ServerState::Start }
+        DigestServer { service, nonce, state: DigestServerState::Start }
     }
 
     /// Processes the client's next token.
-    pub fn step(&mut self, users: &Users, token: &[u8]) -> Step {
-        match std::mem::replace(&mut self.state, ServerState::Finished) {
-            ServerState::Start => {
-                self.state = ServerState::AwaitingResponse;
+    pub fn step(&mut self, users: &DigestUsers, token: &[u8]) -> ServerStep {
+        match std::mem::replace(&mut self.state, DigestServerState::Finished) {
+            DigestServerState::Start => {
+                self.state = DigestServerState::AwaitingResponse;
                 let realm = self.service.host;
                 let nonce = &self.nonce;
                 let text =
                     format!("realm=\"{realm}\",nonce=\"{nonce}\",charset=utf-8,algorithm=md5-sess");
-                Step::Continue(text.into_bytes())
+                ServerStep::Continue(text.into_bytes())
             }
-            ServerState::AwaitingResponse => match self.verify(users, token) {
-                Ok((answer, id)) => Step::Done { token: Some(answer.into_bytes()), id },
-                Err(error) => Step::Refused(error.to_string()),
+            DigestServerState::AwaitingResponse => match self.verify(users, token) {
+                Ok((answer, id)) => ServerStep::Done { token: Some(answer.into_bytes()), id },
+                Err(error) => ServerStep::Refused(error.to_string()),
             },
-            ServerState::Finished => Step::Refused(
+            DigestServerState::Finished => ServerStep::Refused(
                 "the client sent another token after authentication had ended; it must connect \
                  again"
                     .to_string(),
@@ -236,26 +237,26 @@ impl Server {
     }
 
     /// Verifies the client's response, and returns the `rspauth` token and the user name.
-    fn verify(&self, users: &Users, token: &[u8]) -> Result<(String, String), DigestError> {
-        let fields = Fields::parse(token)?;
+    fn verify(&self, users: &DigestUsers, token: &[u8]) -> Result<(String, String), DigestError> {
+        let fields = TokenFields::parse(token)?;
         let uri = self.service.uri();
         let utf8 = match fields.get("charset") {
             None => false,
             Some(name) if name.eq_ignore_ascii_case(b"utf-8") => true,
             Some(_) => return Err(DigestError::UnsupportedCharset),
         };
-        let user = decode(fields.need("username")?, utf8)
+        let user = decode(fields.require("username")?, utf8)
             .ok_or(DigestError::InvalidUtf8("response's username"))?;
-        fields.expect("realm", self.service.host)?;
-        fields.expect("nonce", &self.nonce)?;
-        fields.expect("nc", NONCE_COUNT)?;
-        fields.expect("digest-uri", &uri)?;
+        fields.check_value("realm", self.service.host)?;
+        fields.check_value("nonce", &self.nonce)?;
+        fields.check_value("nc", NONCE_COUNT)?;
+        fields.check_value("digest-uri", &uri)?;
         if fields.get("qop").is_some() {
-            fields.expect("qop", "auth")?;
+            fields.check_value("qop", "auth")?;
         }
         let authzid = fields.get("authzid");
-        let cnonce = fields.need("cnonce")?;
-        let response = fields.need("response")?;
+        let cnonce = fields.require("cnonce")?;
+        let response = fields.require("response")?;
 
         // Hash a dummy password for an unknown user, so that the rejection takes just as long. The
         // dummy password is never accepted.
@@ -268,11 +269,11 @@ impl Server {
             let secret = secret(&encode(&user), &encode(self.service.host), &encode(password));
             let a1 = a1(&secret, self.nonce.as_bytes(), cnonce, authzid);
             let is_correct = constant_time_eq(
-                answer_of(&a1, &self.nonce, cnonce, "AUTHENTICATE:", &uri),
+                response_hash(&a1, &self.nonce, cnonce, "AUTHENTICATE:", &uri),
                 response,
             );
             if is_correct && stored_password.is_some() {
-                answer = Some(answer_of(&a1, &self.nonce, cnonce, ":", &uri));
+                answer = Some(response_hash(&a1, &self.nonce, cnonce, ":", &uri));
             }
         }
 
@@ -290,7 +291,7 @@ impl Server {
     }
 }
 
-enum ClientState {
+enum DigestClientState {
     Start,
     AwaitingChallenge,
     /// The response has been sent, and the server must reply with this `rspauth` value.
@@ -299,45 +300,50 @@ enum ClientState {
 }
 
 /// The client side of a single DIGEST-MD5 exchange. It sends the same tokens as Java's client.
-pub struct Client {
+pub struct DigestClient {
     service_name: String,
     service_host: String,
     user: String,
     password: String,
     cnonce: String,
-    state: ClientState,
+    state: DigestClientState,
 }
 
-impl Client {
+impl DigestClient {
     /// Starts an exchange for `service`, which is [`CLIENTS`] or [`QUORUM`]. The `cnonce` must be
     /// random.
-    pub fn new(user: &str, password: &str, cnonce: [u8; 30], service: Service) -> Client {
-        Client {
+    pub fn new(
+        user: &str,
+        password: &str,
+        cnonce: [u8; 30],
+        service: DigestService,
+    ) -> DigestClient {
+        DigestClient {
             service_name: service.name.to_string(),
             service_host: service.host.to_string(),
             user: user.to_string(),
             password: password.to_string(),
             cnonce: base64::engine::general_purpose::STANDARD.encode(cnonce),
-            state: ClientState::Start,
+            state: DigestClientState::Start,
         }
     }
 
     /// Processes the server's next token. Pass an empty token on the first call.
     pub fn step(&mut self, token: &[u8]) -> ClientStep {
-        match std::mem::replace(&mut self.state, ClientState::Finished) {
-            ClientState::Start => {
-                self.state = ClientState::AwaitingChallenge;
+        match std::mem::replace(&mut self.state, DigestClientState::Finished) {
+            DigestClientState::Start => {
+                self.state = DigestClientState::AwaitingChallenge;
                 ClientStep::Continue(Vec::new())
             }
-            ClientState::AwaitingChallenge => match self.respond(token) {
+            DigestClientState::AwaitingChallenge => match self.respond(token) {
                 Ok((response, expected)) => {
-                    self.state = ClientState::AwaitingProof(expected);
+                    self.state = DigestClientState::AwaitingProof(expected);
                     ClientStep::Continue(response)
                 }
                 Err(error) => ClientStep::Refused(error.to_string()),
             },
-            ClientState::AwaitingProof(expected) => {
-                let answer = Fields::parse(token);
+            DigestClientState::AwaitingProof(expected) => {
+                let answer = TokenFields::parse(token);
                 let answer = answer.as_ref().ok().and_then(|fields| fields.get("rspauth"));
                 match answer {
                     Some(answer) if constant_time_eq(expected, answer) => ClientStep::Done,
@@ -346,11 +352,11 @@ impl Client {
                     ),
                     None => ClientStep::Refused(format!(
                         "the server refused user {}; check the user name and password",
-                        shown(&self.user)
+                        sanitize(&self.user)
                     )),
                 }
             }
-            ClientState::Finished => ClientStep::Refused(
+            DigestClientState::Finished => ClientStep::Refused(
                 "the server sent another token after authentication had ended".to_string(),
             ),
         }
@@ -361,9 +367,9 @@ impl Client {
         if token.is_empty() {
             return Err(DigestError::NoChallenge);
         }
-        let fields = Fields::parse(token)?;
-        fields.expect("algorithm", "md5-sess")?;
-        let nonce = fields.need("nonce")?;
+        let fields = TokenFields::parse(token)?;
+        fields.check_value("algorithm", "md5-sess")?;
+        let nonce = fields.require("nonce")?;
         let nonce =
             std::str::from_utf8(nonce).map_err(|_| DigestError::InvalidUtf8("server's nonce"))?;
         let offers_auth = |qop: &[u8]| {
@@ -382,18 +388,18 @@ impl Client {
         let secret =
             secret(&java_bytes(&self.user), &java_bytes(&realm), &java_bytes(&self.password));
         let cnonce = &self.cnonce;
-        let user = quoted(&self.user);
+        let user = escape_quotes(&self.user);
         let a1 = a1(&secret, nonce.as_bytes(), cnonce.as_bytes(), Some(self.user.as_bytes()));
-        let response = answer_of(&a1, nonce, cnonce.as_bytes(), "AUTHENTICATE:", &uri);
-        let expected = answer_of(&a1, nonce, cnonce.as_bytes(), ":", &uri);
+        let response = response_hash(&a1, nonce, cnonce.as_bytes(), "AUTHENTICATE:", &uri);
+        let expected = response_hash(&a1, nonce, cnonce.as_bytes(), ":", &uri);
 
         let charset = if utf8 { "charset=utf-8," } else { "" };
         let text = format!(
             "{charset}username=\"{user}\",realm=\"{}\",nonce=\"{}\",nc={NONCE_COUNT},\
              cnonce=\"{cnonce}\",digest-uri=\"{uri}\",maxbuf=65536,response={response},qop=auth,\
              authzid=\"{user}\"",
-            quoted(&realm),
-            quoted(nonce),
+            escape_quotes(&realm),
+            escape_quotes(nonce),
         );
         Ok((text.into_bytes(), expected))
     }
@@ -412,7 +418,7 @@ fn a1(secret: &[u8; 16], nonce: &[u8], cnonce: &[u8], authzid: Option<&[u8]>) ->
 
 /// Computes the client's `response` (method `AUTHENTICATE:`) or the server's `rspauth` (method
 /// `:`).
-fn answer_of(a1: &str, nonce: &str, cnonce: &[u8], method: &str, uri: &str) -> String {
+fn response_hash(a1: &str, nonce: &str, cnonce: &[u8], method: &str, uri: &str) -> String {
     let a2 = hex(hash(&[method.as_bytes(), uri.as_bytes()]));
     let a1 = a1.as_bytes();
     let nonce = nonce.as_bytes();
@@ -462,7 +468,7 @@ fn decode(bytes: &[u8], utf8: bool) -> Option<Cow<'_, str>> {
     Some(bytes.iter().map(|byte| char::from(*byte)).collect())
 }
 
-fn quoted(text: &str) -> Cow<'_, str> {
+fn escape_quotes(text: &str) -> Cow<'_, str> {
     if !text.contains(['"', '\\']) {
         return Cow::Borrowed(text);
     }

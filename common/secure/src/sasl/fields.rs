@@ -50,13 +50,13 @@ impl fmt::Display for FieldError {
 impl std::error::Error for FieldError {}
 
 /// The recognized fields of one token.
-pub struct Fields<'a> {
+pub struct TokenFields<'a> {
     values: [Option<Cow<'a, [u8]>>; KEYS.len()],
 }
 
-impl<'a> Fields<'a> {
-    pub fn parse(token: &'a [u8]) -> Result<Fields<'a>, FieldError> {
-        let mut fields = Fields { values: Default::default() };
+impl<'a> TokenFields<'a> {
+    pub fn parse(token: &'a [u8]) -> Result<TokenFields<'a>, FieldError> {
+        let mut fields = TokenFields { values: Default::default() };
         let mut rest = token;
         loop {
             rest = skip_while(rest, |byte| is_whitespace(byte) || byte == b',');
@@ -103,13 +103,13 @@ impl<'a> Fields<'a> {
     }
 
     /// Returns the value of a required key.
-    pub fn need(&self, key: &'static str) -> Result<&[u8], FieldError> {
+    pub fn require(&self, key: &'static str) -> Result<&[u8], FieldError> {
         self.get(key).ok_or(FieldError::Missing(key))
     }
 
     /// Checks that a key is present and has the given value.
-    pub fn expect(&self, key: &'static str, value: &str) -> Result<(), FieldError> {
-        if self.need(key)? == value.as_bytes() {
+    pub fn check_value(&self, key: &'static str, value: &str) -> Result<(), FieldError> {
+        if self.require(key)? == value.as_bytes() {
             return Ok(());
         }
         Err(FieldError::WrongValue { key, expected: value.to_owned() })

@@ -13,8 +13,8 @@
 //! authenticated ID is always the ticket's principal. Environment variables for the library, such
 //! as `KRB5_CONFIG`, must be set before the process starts any threads.
 
-use super::{ClientStep, Step, shown};
-use crate::sys::gss::{self, Context, Credential, Name};
+use super::{ClientStep, ServerStep, sanitize};
+use crate::sys::gss::{self, GssCredential, GssName, SecurityContext};
 
 /// The flag for "no security layer" in the first byte of the two negotiation messages.
 const NO_LAYER: u8 = 1;
@@ -23,18 +23,18 @@ const LAYER_CHOICE: [u8; 4] = [NO_LAYER, 0, 0, 0];
 
 /// A handle to the system's Kerberos library.
 #[derive(Clone, Copy)]
-pub struct Library {
-    gss: gss::Library,
+pub struct KerberosLibrary {
+    gss: gss::GssLibrary,
 }
 
-impl Library {
+impl KerberosLibrary {
     /// Loads the library. If it is missing, the error names the package to install.
-    pub fn load() -> Result<Library, String> {
-        let gss = gss::Library::load().map_err(|error| {
+    pub fn load() -> Result<KerberosLibrary, String> {
+        let gss = gss::GssLibrary::load().map_err(|error| {
             let packages = "libgssapi-krb5-2 (Debian, Ubuntu) or krb5-libs (Fedora, Red Hat)";
             format!("the Kerberos library is missing: install {packages}; {error}")
         })?;
-        Ok(Library { gss })
+        Ok(KerberosLibrary { gss })
     }
 
     /// Returns the realm that `krb5.conf` specifies for principals without an explicit realm.
@@ -47,19 +47,19 @@ impl Library {
 
 /// The keytab and principal that a server uses to authenticate its clients.
 #[derive(Clone)]
-pub struct Acceptor {
-    library: Library,
+pub struct GssapiAcceptor {
+    library: KerberosLibrary,
     keytab: String,
     principal: String,
     is_quorum: bool,
 }
 
-impl Acceptor {
+impl GssapiAcceptor {
     /// Creates an acceptor for clients. A principal without a realm belongs to the default realm.
     ///
     /// The keytab is read for each connection, so keys can be rotated without a restart.
-    pub fn new(library: Library, keytab: &str, principal: &str) -> Acceptor {
-        Acceptor {
+    pub fn new(library: KerberosLibrary, keytab: &str, principal: &str) -> GssapiAcceptor {
+        GssapiAcceptor {
             library,
             keytab: keytab.to_string(),
             principal: principal.to_string(),
@@ -68,14 +68,14 @@ impl Acceptor {
     }
 
     /// Returns the keytab path and the server's principal.
-    pub fn names(&self) -> (&str, &str) {
+    pub fn keytab_and_principal(&self) -> (&str, &str) {
         (&self.keytab, &self.principal)
     }
 
     /// Creates an acceptor for other servers. Their authorization ID must match their principal,
     /// whereas a client's is ignored.
-    pub fn quorum(library: Library, keytab: &str, principal: &str) -> Acceptor {
-        Acceptor { is_quorum: true, ..Acceptor::new(library, keytab, principal) }
+    pub fn quorum(library: KerberosLibrary, keytab: &str, principal: &str) -> GssapiAcceptor {
+        GssapiAcceptor { is_quorum: true, ..GssapiAcceptor::new(library, keytab, principal) }
     }
 
     /// Checks that the keytab is usable, so that errors can be reported before any client connects.
@@ -84,11 +84,11 @@ impl Acceptor {
     }
 
     /// Starts the server side of an exchange.
-    pub fn open(&self) -> Server {
-        Server { acceptor: self.clone(), state: ServerState::Start }
+    pub fn open(&self) -> GssapiServer {
+        GssapiServer { acceptor: self.clone(), state: GssapiServerState::Start }
     }
 
-    fn credential(&self) -> Result<Credential, String> {
+    fn credential(&self) -> Result<GssCredential, String> {
         let gss = self.library.gss;
         let credential =
             gss.principal(&self.principal).and_then(|name| gss.acceptor(Some(&name), &self.keytab));
@@ -98,47 +98,51 @@ impl Acceptor {
     }
 }
 
-enum ServerState {
+enum GssapiServerState {
     Start,
     /// The handshake needs more tokens.
-    Handshaking(Context, Credential),
+    Handshaking(SecurityContext, GssCredential),
     /// The final handshake token has been sent, and the client will reply with an empty token.
-    Accepted(Context),
-    LayerOffered(Context),
+    Accepted(SecurityContext),
+    LayerOffered(SecurityContext),
     Finished,
 }
 
 /// The server side of a single GSSAPI exchange.
-pub struct Server {
-    acceptor: Acceptor,
-    state: ServerState,
+pub struct GssapiServer {
+    acceptor: GssapiAcceptor,
+    state: GssapiServerState,
 }
 
-impl Server {
+impl GssapiServer {
     /// Processes the client's next token. On success, the ID is the full principal from its ticket.
-    pub fn step(&mut self, token: &[u8]) -> Step {
-        let state = std::mem::replace(&mut self.state, ServerState::Finished);
+    pub fn step(&mut self, token: &[u8]) -> ServerStep {
+        let state = std::mem::replace(&mut self.state, GssapiServerState::Finished);
         let (state, step) = self
             .advance(state, token)
-            .unwrap_or_else(|reason| (ServerState::Finished, Step::Refused(reason)));
+            .unwrap_or_else(|reason| (GssapiServerState::Finished, ServerStep::Refused(reason)));
         self.state = state;
         step
     }
 
-    fn advance(&self, state: ServerState, token: &[u8]) -> Result<(ServerState, Step), String> {
+    fn advance(
+        &self,
+        state: GssapiServerState,
+        token: &[u8],
+    ) -> Result<(GssapiServerState, ServerStep), String> {
         let (mut context, credential) = match state {
-            ServerState::Start if token.is_empty() => {
+            GssapiServerState::Start if token.is_empty() => {
                 return Err("the client sent no ticket: it is not set up for Kerberos".to_string());
             }
-            ServerState::Start => {
-                (Context::new(self.acceptor.library.gss), self.acceptor.credential()?)
+            GssapiServerState::Start => {
+                (SecurityContext::new(self.acceptor.library.gss), self.acceptor.credential()?)
             }
-            ServerState::Handshaking(context, credential) => (context, credential),
-            ServerState::Accepted(context) => return offer(context),
-            ServerState::LayerOffered(context) => {
-                return Ok((ServerState::Finished, self.finish(context, token)?));
+            GssapiServerState::Handshaking(context, credential) => (context, credential),
+            GssapiServerState::Accepted(context) => return offer(context),
+            GssapiServerState::LayerOffered(context) => {
+                return Ok((GssapiServerState::Finished, self.finish(context, token)?));
             }
-            ServerState::Finished => {
+            GssapiServerState::Finished => {
                 let reason = "the client sent another token after authentication had ended; it \
                      must connect again";
                 return Err(reason.to_string());
@@ -150,23 +154,23 @@ impl Server {
             handshake.map_err(|error| format!("cannot accept the client's ticket: {error}"))?;
         if !handshake.is_complete {
             return Ok((
-                ServerState::Handshaking(context, credential),
-                Step::Continue(handshake.token),
+                GssapiServerState::Handshaking(context, credential),
+                ServerStep::Continue(handshake.token),
             ));
         }
         if handshake.token.is_empty() {
             return offer(context);
         }
-        Ok((ServerState::Accepted(context), Step::Continue(handshake.token)))
+        Ok((GssapiServerState::Accepted(context), ServerStep::Continue(handshake.token)))
     }
 
-    fn finish(&self, mut context: Context, token: &[u8]) -> Result<Step, String> {
+    fn finish(&self, mut context: SecurityContext, token: &[u8]) -> Result<ServerStep, String> {
         let choice = context.unwrap(token).map_err(|error| {
             format!("cannot verify the client's choice of security layer: {error}")
         })?;
         let id = context.initiator()?;
         check_choice(&choice, &id, self.acceptor.is_quorum)?;
-        Ok(Step::Done { token: None, id })
+        Ok(ServerStep::Done { token: None, id })
     }
 }
 
@@ -174,32 +178,32 @@ impl Server {
 /// message size and the authorization ID.
 fn check_choice(choice: &[u8], id: &str, is_quorum: bool) -> Result<(), String> {
     let Some((&[layer, ..], name)) = choice.split_first_chunk::<4>() else {
-        return Err(format!("{} sent a security layer token that is too short", shown(id)));
+        return Err(format!("{} sent a security layer token that is too short", sanitize(id)));
     };
     if layer != NO_LAYER {
-        return Err(format!("{} requested a security layer, which is not offered", shown(id)));
+        return Err(format!("{} requested a security layer, which is not offered", sanitize(id)));
     }
     if is_quorum && !name.is_empty() && name != id.as_bytes() {
-        return Err(format!("{} tried to act as another principal", shown(id)));
+        return Err(format!("{} tried to act as another principal", sanitize(id)));
     }
     Ok(())
 }
 
-fn offer(mut context: Context) -> Result<(ServerState, Step), String> {
+fn offer(mut context: SecurityContext) -> Result<(GssapiServerState, ServerStep), String> {
     let offer = context.wrap(&LAYER_OFFER)?;
-    Ok((ServerState::LayerOffered(context), Step::Continue(offer)))
+    Ok((GssapiServerState::LayerOffered(context), ServerStep::Continue(offer)))
 }
 
 /// The target service and the source of credentials that a client uses to authenticate.
 #[derive(Clone)]
-pub struct Initiator {
-    library: Library,
+pub struct GssapiInitiator {
+    library: KerberosLibrary,
     service: String,
     keytab: Option<String>,
     principal: Option<String>,
 }
 
-impl Initiator {
+impl GssapiInitiator {
     /// Creates an initiator for a `service` of the form `zookeeper/host`.
     ///
     /// The host is first tried as written, in lowercase, and then in the canonical form that
@@ -208,12 +212,12 @@ impl Initiator {
     /// With a keytab, the library obtains tickets on demand. Otherwise, they come from the ticket
     /// cache that `kinit` fills. `principal` defaults to the first one in the keytab or cache.
     pub fn new(
-        library: Library,
+        library: KerberosLibrary,
         service: &str,
         keytab: Option<&str>,
         principal: Option<&str>,
-    ) -> Initiator {
-        Initiator {
+    ) -> GssapiInitiator {
+        GssapiInitiator {
             library,
             service: service.to_string(),
             keytab: keytab.map(str::to_string),
@@ -227,11 +231,11 @@ impl Initiator {
     }
 
     /// Starts the client side of an exchange.
-    pub fn open(&self) -> Client {
-        Client { initiator: self.clone(), state: ClientState::Start }
+    pub fn open(&self) -> GssapiClient {
+        GssapiClient { initiator: self.clone(), state: GssapiClientState::Start }
     }
 
-    fn credential(&self) -> Result<Credential, String> {
+    fn credential(&self) -> Result<GssCredential, String> {
         let gss = self.library.gss;
         let keytab = self.keytab.as_deref();
         let principal = self.principal.as_deref();
@@ -253,35 +257,36 @@ impl Initiator {
     }
 
     /// Gets a ticket for the service, and returns the first token of the handshake.
-    fn start(&self) -> Result<(ClientState, ClientStep), String> {
+    fn start(&self) -> Result<(GssapiClientState, ClientStep), String> {
         let gss = self.library.gss;
-        let as_written = self.handshake(Context::new(gss), self.credential()?, self.target()?, &[]);
+        let as_written =
+            self.handshake(SecurityContext::new(gss), self.credential()?, self.target()?, &[]);
         as_written.or_else(|reason| self.start_with_canonical_host().ok_or(reason))
     }
 
     /// Handles a host that is an alias. Errors are dropped, because the caller reports the error
     /// for the name that the user wrote.
-    fn start_with_canonical_host(&self) -> Option<(ClientState, ClientStep)> {
+    fn start_with_canonical_host(&self) -> Option<(GssapiClientState, ClientStep)> {
         let gss = self.library.gss;
         let (service, host) = self.service_and_host()?;
         let canonical = gss.host_based_service(service, host).ok()?;
-        self.handshake(Context::new(gss), self.credential().ok()?, canonical, &[]).ok()
+        self.handshake(SecurityContext::new(gss), self.credential().ok()?, canonical, &[]).ok()
     }
 
     fn handshake(
         &self,
-        mut context: Context,
-        credential: Credential,
-        service: Name,
+        mut context: SecurityContext,
+        credential: GssCredential,
+        service: GssName,
         token: &[u8],
-    ) -> Result<(ClientState, ClientStep), String> {
+    ) -> Result<(GssapiClientState, ClientStep), String> {
         let handshake = context.initiate(&credential, &service, token).map_err(|error| {
-            format!("the Kerberos handshake with {} failed: {error}", shown(&self.service))
+            format!("the Kerberos handshake with {} failed: {error}", sanitize(&self.service))
         })?;
         let state = if handshake.is_complete {
-            ClientState::Accepted(context)
+            GssapiClientState::Accepted(context)
         } else {
-            ClientState::Handshaking(context, credential, service)
+            GssapiClientState::Handshaking(context, credential, service)
         };
         Ok((state, ClientStep::Continue(handshake.token)))
     }
@@ -291,7 +296,7 @@ impl Initiator {
         self.service.split_once('/').filter(|(_, host)| !host.contains('@'))
     }
 
-    fn target(&self) -> Result<Name, String> {
+    fn target(&self) -> Result<GssName, String> {
         let gss = self.library.gss;
         let name = match self.service_and_host() {
             Some((service, host)) => {
@@ -303,55 +308,56 @@ impl Initiator {
             None => gss.principal(&self.service),
         };
         name.map_err(|error| {
-            format!("cannot resolve the service principal {}: {error}", shown(&self.service))
+            format!("cannot resolve the service principal {}: {error}", sanitize(&self.service))
         })
     }
 }
 
-enum ClientState {
+enum GssapiClientState {
     Start,
     /// The handshake needs more tokens.
-    Handshaking(Context, Credential, Name),
+    Handshaking(SecurityContext, GssCredential, GssName),
     /// The handshake is complete, and the server will offer its security layers next.
-    Accepted(Context),
+    Accepted(SecurityContext),
     LayerChosen,
     Finished,
 }
 
 /// The client side of a single GSSAPI exchange.
-pub struct Client {
-    initiator: Initiator,
-    state: ClientState,
+pub struct GssapiClient {
+    initiator: GssapiInitiator,
+    state: GssapiClientState,
 }
 
-impl Client {
+impl GssapiClient {
     /// Processes the server's next token. Pass an empty token on the first call.
     pub fn step(&mut self, token: &[u8]) -> ClientStep {
-        let state = std::mem::replace(&mut self.state, ClientState::Finished);
+        let state = std::mem::replace(&mut self.state, GssapiClientState::Finished);
         let (state, step) = self
             .advance(state, token)
-            .unwrap_or_else(|reason| (ClientState::Finished, ClientStep::Refused(reason)));
+            .unwrap_or_else(|reason| (GssapiClientState::Finished, ClientStep::Refused(reason)));
         self.state = state;
         step
     }
 
     fn advance(
         &self,
-        state: ClientState,
+        state: GssapiClientState,
         token: &[u8],
-    ) -> Result<(ClientState, ClientStep), String> {
+    ) -> Result<(GssapiClientState, ClientStep), String> {
         match state {
-            ClientState::Start => self.initiator.start(),
-            ClientState::Handshaking(context, credential, service) => {
+            GssapiClientState::Start => self.initiator.start(),
+            GssapiClientState::Handshaking(context, credential, service) => {
                 self.initiator.handshake(context, credential, service, token)
             }
-            ClientState::Accepted(context) => {
-                Ok((ClientState::LayerChosen, ClientStep::Continue(choose_layer(context, token)?)))
+            GssapiClientState::Accepted(context) => Ok((
+                GssapiClientState::LayerChosen,
+                ClientStep::Continue(choose_layer(context, token)?),
+            )),
+            GssapiClientState::LayerChosen if token.is_empty() => {
+                Ok((GssapiClientState::Finished, ClientStep::Done))
             }
-            ClientState::LayerChosen if token.is_empty() => {
-                Ok((ClientState::Finished, ClientStep::Done))
-            }
-            ClientState::LayerChosen | ClientState::Finished => {
+            GssapiClientState::LayerChosen | GssapiClientState::Finished => {
                 Err("the server sent another token after authentication had ended".to_string())
             }
         }
@@ -360,7 +366,7 @@ impl Client {
 
 /// Answers the server's offer by choosing no security layer, with the client's principal as the
 /// authorization ID.
-fn choose_layer(mut context: Context, token: &[u8]) -> Result<Vec<u8>, String> {
+fn choose_layer(mut context: SecurityContext, token: &[u8]) -> Result<Vec<u8>, String> {
     if token.is_empty() {
         return Err("the server refused the ticket; its log has the reason".to_string());
     }

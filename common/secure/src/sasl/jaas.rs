@@ -20,44 +20,44 @@ const WARNINGS_MAX: usize = 20;
 
 /// A parsed JAAS file.
 #[derive(Clone, Debug, Default)]
-pub struct File {
+pub struct JaasFile {
     /// The sections in file order. Their names are unique.
-    pub sections: Vec<Section>,
+    pub sections: Vec<JaasSection>,
     /// Warnings about syntax that Java would reject or misread, each with its position and a fix.
     pub warnings: Vec<String>,
 }
 
-impl File {
-    pub fn section(&self, name: &str) -> Option<&Section> {
+impl JaasFile {
+    pub fn section(&self, name: &str) -> Option<&JaasSection> {
         self.sections.iter().find(|section| section.name == name)
     }
 }
 
 /// One login configuration, such as `Server`.
 #[derive(Clone, Debug)]
-pub struct Section {
+pub struct JaasSection {
     pub name: String,
-    pub modules: Vec<Module>,
+    pub modules: Vec<LoginModule>,
 }
 
 /// The SASL mechanism that a section configures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mechanism {
+pub enum SaslMechanism {
     DigestMd5,
     Gssapi,
 }
 
-impl Section {
+impl JaasSection {
     /// Returns the mechanism of the first recognized login module.
     ///
     /// ZooKeeper ignores the class name, so any other module with passwords, such as Kafka's
     /// `PlainLoginModule`, implies DIGEST-MD5.
-    pub fn mechanism(&self) -> Option<Mechanism> {
+    pub fn mechanism(&self) -> Option<SaslMechanism> {
         let mut keys = self.modules.iter().flat_map(|module| &module.options).map(|(key, _)| key);
         let has_passwords = keys.any(|key| key.starts_with("user_") || key == "password");
-        let known = self.modules.iter().find_map(Module::mechanism);
+        let known = self.modules.iter().find_map(LoginModule::mechanism);
         match known {
-            None if has_passwords => Some(Mechanism::DigestMd5),
+            None if has_passwords => Some(SaslMechanism::DigestMd5),
             mechanism => mechanism,
         }
     }
@@ -97,28 +97,28 @@ fn is_invisible(char: char) -> bool {
 
 /// A login module within a section. Its `Debug` output omits the option values.
 #[derive(Clone)]
-pub struct Module {
+pub struct LoginModule {
     /// The fully qualified Java class name.
     pub class: String,
     /// The options as key-value pairs with unique keys.
     pub options: Vec<(String, String)>,
 }
 
-impl Module {
+impl LoginModule {
     pub fn option(&self, key: &str) -> Option<&str> {
         self.options.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
     }
 
-    fn mechanism(&self) -> Option<Mechanism> {
+    fn mechanism(&self) -> Option<SaslMechanism> {
         match self.class.rsplit('.').next()? {
-            "DigestLoginModule" => Some(Mechanism::DigestMd5),
-            "Krb5LoginModule" => Some(Mechanism::Gssapi),
+            "DigestLoginModule" => Some(SaslMechanism::DigestMd5),
+            "Krb5LoginModule" => Some(SaslMechanism::Gssapi),
             _ => None,
         }
     }
 }
 
-impl fmt::Debug for Module {
+impl fmt::Debug for LoginModule {
     fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
         let keys: Vec<&str> = self.options.iter().map(|(key, _)| key.as_str()).collect();
         out.debug_struct("Module").field("class", &self.class).field("options", &keys).finish()
@@ -127,28 +127,28 @@ impl fmt::Debug for Module {
 
 /// An error in a JAAS file. The caller adds the file name when reporting it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
+pub struct JaasError {
     /// The line number, starting at 1.
     pub line: usize,
     /// The column in characters, starting at 1.
     pub column: usize,
     /// A description of the problem and how to fix it.
-    pub what: String,
+    pub message: String,
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for JaasError {
     fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
-        write!(out, "line {}, column {}: {}", self.line, self.column, self.what)
+        write!(out, "line {}, column {}: {}", self.line, self.column, self.message)
     }
 }
 
-impl std::error::Error for Fault {}
+impl std::error::Error for JaasError {}
 
 /// Parses a JAAS file. `property` resolves `${name}` references, which Java looks up in its system
 /// properties.
-pub fn parse(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<File, Fault> {
+pub fn parse(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<JaasFile, JaasError> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    read(text, property, Reading::Java).or_else(|_| read(text, property, Reading::Intended))
+    read(text, property, ParseMode::Java).or_else(|_| read(text, property, ParseMode::Lenient))
 }
 
 /// The way in which the parser interprets typos.
@@ -156,98 +156,98 @@ pub fn parse(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<Fi
 /// Java accepts some typos, but gives them a meaning that the author did not intend. Java's
 /// interpretation takes precedence if the entire file can be parsed that way.
 #[derive(Clone, Copy, PartialEq)]
-enum Reading {
+enum ParseMode {
     Java,
-    Intended,
+    Lenient,
 }
 
 fn read(
     text: &str,
     property: &dyn Fn(&str) -> Option<String>,
-    mode: Reading,
-) -> Result<File, Fault> {
-    let mut parser = Parser {
+    mode: ParseMode,
+) -> Result<JaasFile, JaasError> {
+    let mut parser = JaasParser {
         mode,
         rest: text,
-        position: Position { line: 1, column: 1 },
-        token: Token::End,
-        token_position: Position { line: 1, column: 1 },
+        position: SourcePosition { line: 1, column: 1 },
+        token: JaasToken::End,
+        token_position: SourcePosition { line: 1, column: 1 },
         warnings: Vec::new(),
         property,
     };
 
-    parser.next(Wanted::Any)?;
-    let mut sections: Vec<Section> = Vec::new();
-    while parser.token != Token::End {
+    parser.next(ExpectedToken::Any)?;
+    let mut sections: Vec<JaasSection> = Vec::new();
+    while parser.token != JaasToken::End {
         let position = parser.token_position;
         let section = parser.section()?;
         if sections.iter().any(|known| known.name == section.name) {
-            let name = super::shown(&section.name);
-            return Err(position.fault(format!("section {name} appears twice; remove one of them")));
+            let name = super::sanitize(&section.name);
+            return Err(position.error(format!("section {name} appears twice; remove one of them")));
         }
         sections.push(section);
     }
-    Ok(File { sections, warnings: parser.warnings })
+    Ok(JaasFile { sections, warnings: parser.warnings })
 }
 
 #[derive(Clone, Copy)]
-struct Position {
+struct SourcePosition {
     line: usize,
     column: usize,
 }
 
-impl Position {
-    fn fault(self, message: impl Into<String>) -> Fault {
-        Fault { line: self.line, column: self.column, what: message.into() }
+impl SourcePosition {
+    fn error(self, message: impl Into<String>) -> JaasError {
+        JaasError { line: self.line, column: self.column, message: message.into() }
     }
 }
 
 #[derive(Clone, PartialEq)]
-enum Token {
+enum JaasToken {
     Word(String),
     /// One of `{ } ; = ,`.
-    Mark(char),
+    Symbol(char),
     End,
 }
 
 /// The kind of token that the parser expects next.
 #[derive(Clone, Copy, PartialEq)]
-enum Wanted {
+enum ExpectedToken {
     Any,
     /// An option value. A leading slash starts a path here, as in `keyTab=/etc/zookeeper.keytab`,
     /// although it starts a comment everywhere else.
     Value,
 }
 
-struct Parser<'a> {
-    mode: Reading,
+struct JaasParser<'a> {
+    mode: ParseMode,
     rest: &'a str,
-    position: Position,
+    position: SourcePosition,
     /// The current token, not yet consumed.
-    token: Token,
-    token_position: Position,
+    token: JaasToken,
+    token_position: SourcePosition,
     warnings: Vec<String>,
     property: &'a dyn Fn(&str) -> Option<String>,
 }
 
-impl Parser<'_> {
-    fn section(&mut self) -> Result<Section, Fault> {
-        if let (Token::Mark(mark), Reading::Java) = (&self.token, self.mode) {
-            self.token = Token::Word(mark.to_string());
+impl JaasParser<'_> {
+    fn section(&mut self) -> Result<JaasSection, JaasError> {
+        if let (JaasToken::Symbol(mark), ParseMode::Java) = (&self.token, self.mode) {
+            self.token = JaasToken::Word(mark.to_string());
             self.warn(self.token_position, "this section has no name; give it one");
         }
         let name = self.word("the name of a section")?;
-        self.mark('{', "after the name of a section")?;
+        self.symbol('{', "after the name of a section")?;
         let mut modules = Vec::new();
-        while self.token != Token::Mark('}') {
+        while self.token != JaasToken::Symbol('}') {
             modules.push(self.module()?);
         }
-        self.next(Wanted::Any)?;
-        self.semicolon("after the } of a section", |token| matches!(token, Token::Word(_)))?;
-        Ok(Section { name, modules })
+        self.next(ExpectedToken::Any)?;
+        self.semicolon("after the } of a section", |token| matches!(token, JaasToken::Word(_)))?;
+        Ok(JaasSection { name, modules })
     }
 
-    fn module(&mut self) -> Result<Module, Fault> {
+    fn module(&mut self) -> Result<LoginModule, JaasError> {
         let class = self.word("the class of a module, or }")?;
         let position = self.token_position;
         if class.is_empty() {
@@ -257,7 +257,7 @@ impl Parser<'_> {
         if !matches!(&*flag, "required" | "requisite" | "sufficient" | "optional") {
             let message =
                 "the module class must be followed by required, requisite, sufficient or optional";
-            return Err(position.fault(message));
+            return Err(position.error(message));
         }
 
         let mut options: Vec<(String, String)> = Vec::new();
@@ -265,7 +265,7 @@ impl Parser<'_> {
         let mut indices = HashMap::new();
         loop {
             match &self.token {
-                Token::Word(_) => {
+                JaasToken::Word(_) => {
                     let position = self.token_position;
                     let (key, value) = self.option()?;
                     let index = *indices.entry(key.clone()).or_insert(options.len());
@@ -273,38 +273,44 @@ impl Parser<'_> {
                         options.push((key, value));
                     } else {
                         options[index].1 = value;
-                        let key = super::shown(&key);
+                        let key = super::sanitize(&key);
                         self.warn(position, format!("{key} appears twice; the last value applies"));
                     }
                 }
-                Token::Mark(',') => {
+                JaasToken::Symbol(',') => {
                     self.warn(
                         self.token_position,
                         "Java does not allow a comma between options; remove it",
                     );
-                    self.next(Wanted::Any)?;
+                    self.next(ExpectedToken::Any)?;
                 }
                 _ => break,
             }
         }
 
-        self.semicolon("after the last option of a module", |token| *token == Token::Mark('}'))?;
-        Ok(Module { class, options })
+        self.semicolon("after the last option of a module", |token| {
+            *token == JaasToken::Symbol('}')
+        })?;
+        Ok(LoginModule { class, options })
     }
 
-    fn option(&mut self) -> Result<(String, String), Fault> {
+    fn option(&mut self) -> Result<(String, String), JaasError> {
         let key = self.word("the name of an option")?;
-        if self.token != Token::Mark('=') {
+        if self.token != JaasToken::Symbol('=') {
             // Do not show the key: it may be the rest of a password that contains a space.
             let message = "expected = after the option name; a value with spaces needs double \
                  quotes, and a module ends with ;";
-            return Err(self.token_position.fault(message));
+            return Err(self.token_position.error(message));
         }
 
-        self.next(if self.mode == Reading::Java { Wanted::Any } else { Wanted::Value })?;
+        self.next(if self.mode == ParseMode::Java {
+            ExpectedToken::Any
+        } else {
+            ExpectedToken::Value
+        })?;
         let position = self.token_position;
         let value = self.word("the value of an option, in double quotes")?;
-        let expanded = self.expand(&key, &value).map_err(|message| position.fault(message))?;
+        let expanded = self.expand(&key, &value).map_err(|message| position.error(message))?;
         if expanded.is_empty() && !value.is_empty() {
             self.warn(
                 position,
@@ -336,7 +342,7 @@ impl Parser<'_> {
                     "the value contains a ${…} reference to a property that is not set".to_string()
                 );
             } else {
-                let name = super::shown(name);
+                let name = super::sanitize(name);
                 return Err(format!(
                     "${{{name}}} is not set; set this property or write its value"
                 ));
@@ -348,110 +354,116 @@ impl Parser<'_> {
     }
 
     /// Consumes a word. `expected` describes it in the error if a different token is found.
-    fn word(&mut self, expected: &str) -> Result<String, Fault> {
-        if !matches!(self.token, Token::Word(_)) {
+    fn word(&mut self, expected: &str) -> Result<String, JaasError> {
+        if !matches!(self.token, JaasToken::Word(_)) {
             return Err(self.unexpected(expected));
         }
-        let token = std::mem::replace(&mut self.token, Token::End);
-        self.next(Wanted::Any)?;
+        let token = std::mem::replace(&mut self.token, JaasToken::End);
+        self.next(ExpectedToken::Any)?;
         match token {
-            Token::Word(word) => Ok(word),
+            JaasToken::Word(word) => Ok(word),
             _ => unreachable!("the token was just checked to be a word"),
         }
     }
 
-    fn mark(&mut self, mark: char, place: &str) -> Result<(), Fault> {
-        if self.token != Token::Mark(mark) {
+    fn symbol(&mut self, mark: char, place: &str) -> Result<(), JaasError> {
+        if self.token != JaasToken::Symbol(mark) {
             return Err(self.unexpected(&format!("{mark} {place}")));
         }
-        self.next(Wanted::Any)
+        self.next(ExpectedToken::Any)
     }
 
     /// Consumes a semicolon. In lenient mode, it may be omitted at the end of the file or before a
     /// token that `can_follow` accepts.
-    fn semicolon(&mut self, place: &str, can_follow: fn(&Token) -> bool) -> Result<(), Fault> {
-        if self.token == Token::Mark(';') {
-            return self.next(Wanted::Any);
+    fn semicolon(
+        &mut self,
+        place: &str,
+        can_follow: fn(&JaasToken) -> bool,
+    ) -> Result<(), JaasError> {
+        if self.token == JaasToken::Symbol(';') {
+            return self.next(ExpectedToken::Any);
         }
-        if self.mode == Reading::Java || (self.token != Token::End && !can_follow(&self.token)) {
+        if self.mode == ParseMode::Java
+            || (self.token != JaasToken::End && !can_follow(&self.token))
+        {
             return Err(self.unexpected(&format!("; {place}")));
         }
         self.warn(self.token_position, format!("Java requires a semicolon {place}; add it"));
         Ok(())
     }
 
-    fn unexpected(&self, expected: &str) -> Fault {
+    fn unexpected(&self, expected: &str) -> JaasError {
         let found = match self.token {
-            Token::Word(_) => "a word".to_string(),
-            Token::Mark(mark) => mark.to_string(),
-            Token::End => "the end of the file".to_string(),
+            JaasToken::Word(_) => "a word".to_string(),
+            JaasToken::Symbol(mark) => mark.to_string(),
+            JaasToken::End => "the end of the file".to_string(),
         };
-        self.token_position.fault(format!("found {found} instead of {expected}"))
+        self.token_position.error(format!("found {found} instead of {expected}"))
     }
 
-    fn warn(&mut self, position: Position, message: impl Into<String>) {
+    fn warn(&mut self, position: SourcePosition, message: impl Into<String>) {
         if self.warnings.len() < WARNINGS_MAX {
-            self.warnings.push(position.fault(message).to_string());
+            self.warnings.push(position.error(message).to_string());
         }
     }
 
     /// Advances to the next token.
-    fn next(&mut self, expected: Wanted) -> Result<(), Fault> {
+    fn next(&mut self, expected: ExpectedToken) -> Result<(), JaasError> {
         self.skip(expected)?;
         self.token_position = self.position;
         let Some(first) = self.rest.chars().next() else {
-            self.token = Token::End;
+            self.token = JaasToken::End;
             return Ok(());
         };
         self.token = match first {
             '{' | '}' | ';' | '=' | ',' => {
                 self.advance();
-                Token::Mark(first)
+                JaasToken::Symbol(first)
             }
-            '"' => Token::Word(self.quoted()?),
+            '"' => JaasToken::Word(self.quoted()?),
             '\'' => {
                 return Err(self
                     .position
-                    .fault("single quotes are not supported; use double quotes"));
+                    .error("single quotes are not supported; use double quotes"));
             }
-            '#' => return Err(self.position.fault("a value with # needs double quotes")),
-            _ => Token::Word(self.bare(expected)?),
+            '#' => return Err(self.position.error("a value with # needs double quotes")),
+            _ => JaasToken::Word(self.bare(expected)?),
         };
         Ok(())
     }
 
     /// Skips whitespace and comments.
-    fn skip(&mut self, expected: Wanted) -> Result<(), Fault> {
+    fn skip(&mut self, expected: ExpectedToken) -> Result<(), JaasError> {
         loop {
             let start = self.position;
             if self.rest.starts_with("/*") {
                 let end = self.rest[2..].find("*/").map(|end| end + 4);
                 if end.is_none() {
                     let message = "unterminated comment; add */";
-                    if self.mode == Reading::Intended {
-                        return Err(start.fault(message));
+                    if self.mode == ParseMode::Lenient {
+                        return Err(start.error(message));
                     }
                     self.warn(start, message);
                 }
                 self.advance_by(end.unwrap_or(self.rest.len()));
             } else if self.rest.starts_with("//") {
                 self.skip_line();
-            } else if self.rest.starts_with('/') && expected != Wanted::Value {
+            } else if self.rest.starts_with('/') && expected != ExpectedToken::Value {
                 self.warn(start, "a slash outside double quotes begins a comment, as in Java");
-                if self.mode == Reading::Java {
+                if self.mode == ParseMode::Java {
                     // Java skips the next character, even if it is a line break.
                     self.advance();
                     self.advance();
                 }
                 self.skip_line();
-            } else if self.rest.starts_with('#') && self.token != Token::Mark('=') {
+            } else if self.rest.starts_with('#') && self.token != JaasToken::Symbol('=') {
                 self.warn(start, "Java does not allow # comments; use // instead");
                 self.skip_line();
             } else if self.rest.starts_with(|char| char <= ' ') {
                 self.advance();
             } else if let Some(char) = self.rest.chars().next().filter(|char| is_invisible(*char))
-                && self.mode == Reading::Intended
-                && expected != Wanted::Value
+                && self.mode == ParseMode::Lenient
+                && expected != ExpectedToken::Value
             {
                 self.warn_of_invisible(start, char);
                 self.advance_by(
@@ -463,7 +475,7 @@ impl Parser<'_> {
         }
     }
 
-    fn warn_of_invisible(&mut self, position: Position, char: char) {
+    fn warn_of_invisible(&mut self, position: SourcePosition, char: char) {
         let name = if char == '\u{a0}' { "no-break space" } else { "invisible character" };
         let message = format!(
             "Java reads the {name} U+{:04X} as a letter, which can hide a user or an option; \
@@ -478,16 +490,16 @@ impl Parser<'_> {
     }
 
     /// Reads an unquoted word. Java allows only letters, digits and `. _ - $ *` in such a word.
-    fn bare(&mut self, expected: Wanted) -> Result<String, Fault> {
+    fn bare(&mut self, expected: ExpectedToken) -> Result<String, JaasError> {
         let start = self.position;
-        let is_path = expected == Wanted::Value && self.rest.starts_with('/');
+        let is_path = expected == ExpectedToken::Value && self.rest.starts_with('/');
         let is_end =
             |char: char| char <= ' ' || "{};=,\"'#".contains(char) || (char == '/' && !is_path);
         let end = self.rest.find(is_end).unwrap_or(self.rest.len());
         let word = self.rest[..end].to_string();
         self.advance_by(end);
         if self.rest.starts_with(['#', '\'']) {
-            return Err(self.position.fault("a word with # or a single quote needs double quotes"));
+            return Err(self.position.error("a word with # or a single quote needs double quotes"));
         }
 
         let is_java =
@@ -509,7 +521,7 @@ impl Parser<'_> {
     }
 
     /// Reads a double-quoted word, decoding the same escapes as Java's `StreamTokenizer`.
-    fn quoted(&mut self) -> Result<String, Fault> {
+    fn quoted(&mut self) -> Result<String, JaasError> {
         let start = self.position;
         self.advance();
         let mut word = String::new();
@@ -518,10 +530,10 @@ impl Parser<'_> {
                 Some('"') => return Ok(word),
                 Some('\\') => match self.advance() {
                     Some(char) => word.push(self.escaped(char)),
-                    None => return Err(start.fault(UNCLOSED)),
+                    None => return Err(start.error(UNCLOSED)),
                 },
                 Some('\n' | '\r')
-                    if self.mode == Reading::Java || !word.trim_end().ends_with([';', '}']) =>
+                    if self.mode == ParseMode::Java || !word.trim_end().ends_with([';', '}']) =>
                 {
                     self.warn(
                         start,
@@ -529,7 +541,7 @@ impl Parser<'_> {
                     );
                     return Ok(word);
                 }
-                None | Some('\n' | '\r') => return Err(start.fault(UNCLOSED)),
+                None | Some('\n' | '\r') => return Err(start.error(UNCLOSED)),
                 Some(char) => word.push(char),
             }
         }
@@ -572,7 +584,7 @@ impl Parser<'_> {
         let char = chars.next()?;
         self.rest = chars.as_str();
         match char {
-            '\n' => self.position = Position { line: self.position.line + 1, column: 1 },
+            '\n' => self.position = SourcePosition { line: self.position.line + 1, column: 1 },
             _ => self.position.column += 1,
         }
         Some(char)

@@ -12,7 +12,7 @@ pub mod gssapi;
 
 /// The server's next action after it has processed a client token.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum ServerStep {
     /// The server sends this token and waits for the next one.
     Continue(Vec<u8>),
     /// The client has authenticated as `id`. The server sends `token`, or a null token for `None`.
@@ -36,7 +36,7 @@ pub enum ClientStep {
 }
 
 /// Makes untrusted text safe to log by truncating it and escaping control characters.
-fn shown(text: &str) -> String {
+fn sanitize(text: &str) -> String {
     const CHARS_MAX: usize = 80;
     let mut shown = String::new();
     for char in text.chars().take(CHARS_MAX) {
@@ -55,7 +55,7 @@ fn shown(text: &str) -> String {
 mod tests {
     #[test]
     fn text_of_others_cannot_break_or_fill_a_line_of_the_log() {
-        assert_eq!(super::shown("o'neil\\é\n\u{202e}"), "o'neil\\é\\n\\u{202e}");
-        assert_eq!(super::shown(&"a".repeat(1000)).chars().count(), 81);
+        assert_eq!(super::sanitize("o'neil\\é\n\u{202e}"), "o'neil\\é\\n\\u{202e}");
+        assert_eq!(super::sanitize(&"a".repeat(1000)).chars().count(), 81);
     }
 }

@@ -17,8 +17,8 @@
 //! component. If no rule matches, or the result is not a simple name, the ID is the full principal,
 //! which cannot collide with the ID of another principal.
 
-use super::shown;
-use crate::pattern::{Pattern, is_one_line};
+use super::sanitize;
+use crate::pattern::{JavaRegex, is_one_line};
 
 /// The maximum length of a principal that the rules are applied to. This bounds the matching time,
 /// and real principals are much shorter.
@@ -26,22 +26,22 @@ const PRINCIPAL_CHARS_MAX: usize = 256;
 
 /// The components of a Kerberos principal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Principal<'a> {
+pub struct KerberosPrincipal<'a> {
     /// The user or service name.
     pub name: &'a str,
     pub host: Option<&'a str>,
     pub realm: Option<&'a str>,
 }
 
-impl<'a> Principal<'a> {
+impl<'a> KerberosPrincipal<'a> {
     /// Parses a principal. Text without an `@` is treated as a bare name.
     ///
     /// Returns `None` if the name is empty, or if more than two components precede the realm. Line
     /// terminators are rejected too, as are escaped characters, which could be mistaken for
     /// separators.
-    pub fn parse(text: &'a str) -> Option<Principal<'a>> {
+    pub fn parse(text: &'a str) -> Option<KerberosPrincipal<'a>> {
         let Some((name, realm)) = text.split_once('@') else {
-            return Some(Principal { name: text, host: None, realm: None });
+            return Some(KerberosPrincipal { name: text, host: None, realm: None });
         };
         let (name, host) = match name.split_once('/') {
             Some((name, host)) => (name, Some(host)),
@@ -56,45 +56,45 @@ impl<'a> Principal<'a> {
         if is_ambiguous {
             return None;
         }
-        Some(Principal { name, host, realm: Some(realm) })
+        Some(KerberosPrincipal { name, host, realm: Some(realm) })
     }
 }
 
 /// The parsed rules of `security.auth_to_local`, which map principals to short names.
 #[derive(Clone, Debug)]
-pub struct Rules {
-    rules: Vec<Rule>,
+pub struct AuthToLocalRules {
+    rules: Vec<MappingRule>,
     default_realm: String,
 }
 
 #[derive(Clone, Debug)]
-enum Rule {
+enum MappingRule {
     /// Maps a principal in the default realm to its first component.
     Default,
     Custom {
         parts: usize,
         /// The name template, whose references are to the components of the principal.
-        format: Vec<Piece>,
-        condition: Option<Pattern>,
-        replace: Option<Box<Replace>>,
+        format: Vec<TemplatePart>,
+        condition: Option<JavaRegex>,
+        replace: Option<Box<RuleSubstitution>>,
     },
 }
 
 #[derive(Clone, Debug)]
-struct Replace {
-    from: Pattern,
+struct RuleSubstitution {
+    from: JavaRegex,
     /// The replacement template, whose references are to capture groups.
-    to: Vec<Piece>,
+    to: Vec<TemplatePart>,
     is_global: bool,
 }
 
 #[derive(Clone, Debug)]
-enum Piece {
+enum TemplatePart {
     Char(char),
-    Number(usize),
+    Reference(usize),
 }
 
-impl Rules {
+impl AuthToLocalRules {
     /// Returns the default Kerberos realm, or an empty string if it is unknown.
     pub fn default_realm(&self) -> &str {
         &self.default_realm
@@ -104,7 +104,7 @@ impl Rules {
     ///
     /// Java's default is the single rule `DEFAULT`, which matches no Kerberos principal unless
     /// there is a default realm.
-    pub fn parse(text: &str, default_realm: Option<&str>) -> Result<Rules, String> {
+    pub fn parse(text: &str, default_realm: Option<&str>) -> Result<AuthToLocalRules, String> {
         let mut rules = Vec::new();
         let mut rest = text.trim();
         while !rest.is_empty() {
@@ -112,25 +112,25 @@ impl Rules {
             let parsed = match rest.strip_prefix("DEFAULT") {
                 Some(after) => {
                     rest = after;
-                    Ok(Rule::Default)
+                    Ok(MappingRule::Default)
                 }
-                None => Rule::parse(&mut rest),
+                None => MappingRule::parse(&mut rest),
             };
             let label = rule.split_whitespace().next().unwrap_or_default();
-            rules.push(parsed.map_err(|error| format!("rule {}: {error}", shown(label)))?);
+            rules.push(parsed.map_err(|error| format!("rule {}: {error}", sanitize(label)))?);
             rest = rest.trim_start();
         }
-        Ok(Rules { rules, default_realm: default_realm.unwrap_or_default().to_string() })
+        Ok(AuthToLocalRules { rules, default_realm: default_realm.unwrap_or_default().to_string() })
     }
 
     /// Returns the short name of a principal, or the full principal if no rule yields a simple
     /// name.
-    pub fn short(&self, principal: &str) -> String {
-        let parts = Principal::parse(principal);
+    pub fn short_name(&self, principal: &str) -> String {
+        let parts = KerberosPrincipal::parse(principal);
         parts.and_then(|parts| self.apply(&parts)).unwrap_or_else(|| principal.to_string())
     }
 
-    fn apply(&self, principal: &Principal) -> Option<String> {
+    fn apply(&self, principal: &KerberosPrincipal) -> Option<String> {
         let Some(realm) = principal.realm else { return Some(principal.name.to_string()) };
         let host = principal.host.unwrap_or_default();
         if realm.len() + principal.name.len() + host.len() > PRINCIPAL_CHARS_MAX {
@@ -138,8 +138,10 @@ impl Rules {
         }
 
         let short = self.rules.iter().find_map(|rule| match rule {
-            Rule::Default => (realm == self.default_realm).then(|| principal.name.to_string()),
-            Rule::Custom { parts, format, condition, replace } => {
+            MappingRule::Default => {
+                (realm == self.default_realm).then(|| principal.name.to_string())
+            }
+            MappingRule::Custom { parts, format, condition, replace } => {
                 let part_count = if principal.host.is_some() { 2 } else { 1 };
                 if *parts != part_count {
                     return None;
@@ -161,9 +163,9 @@ impl Rules {
     }
 }
 
-impl Rule {
+impl MappingRule {
     /// Parses and consumes one `RULE:` entry from the start of `rest`.
-    fn parse(rest: &mut &str) -> Result<Rule, String> {
+    fn parse(rest: &mut &str) -> Result<MappingRule, String> {
         let usage = "write DEFAULT or RULE:[parts:format](match)s/from/to/";
         let after = rest.strip_prefix("RULE:[").ok_or(usage)?;
         let (parts, after) = after.split_once(':').ok_or(usage)?;
@@ -177,7 +179,8 @@ impl Rule {
         if let Some(after) = rest.strip_prefix('(') {
             let (pattern, after) =
                 after.split_once(')').ok_or("the match pattern has no closing parenthesis")?;
-            condition = Some(Pattern::parse(pattern).map_err(|error| format!("in (…): {error}"))?);
+            condition =
+                Some(JavaRegex::parse(pattern).map_err(|error| format!("in (…): {error}"))?);
             *rest = after;
         }
 
@@ -188,17 +191,17 @@ impl Rule {
             else {
                 return Err("s/from/to/ needs three slashes".to_string());
             };
-            let from = Pattern::parse(from).map_err(|error| format!("in s/…/: {error}"))?;
+            let from = JavaRegex::parse(from).map_err(|error| format!("in s/…/: {error}"))?;
             let to = parse_template(to, Some(&from), from.groups()).map_err(|error| {
                 format!("{error} in s/from/to/; write \\$ for a literal dollar sign")
             })?;
             for piece in &to {
-                let Piece::Number(group) = piece else { continue };
+                let TemplatePart::Reference(group) = piece else { continue };
                 from.check_group(*group)
                     .map_err(|error| format!("{error}; use the outer group"))?;
             }
             let is_global = after.starts_with('g');
-            replace = Some(Box::new(Replace { from, to, is_global }));
+            replace = Some(Box::new(RuleSubstitution { from, to, is_global }));
             *rest = after.strip_prefix('g').unwrap_or(after);
         }
 
@@ -207,11 +210,11 @@ impl Rule {
         if !ends && !rest.starts_with("RULE:[") && !rest.starts_with("DEFAULT") {
             return Err("unexpected text at the end of the rule".to_string());
         }
-        Ok(Rule::Custom { parts, format, condition, replace })
+        Ok(MappingRule::Custom { parts, format, condition, replace })
     }
 }
 
-impl Replace {
+impl RuleSubstitution {
     fn apply(&self, text: &str) -> String {
         let mut replaced = String::new();
         let mut copied = 0;
@@ -236,12 +239,12 @@ impl Replace {
     }
 }
 
-fn fill<'a>(pieces: &[Piece], value: impl Fn(usize) -> &'a str) -> String {
+fn fill<'a>(pieces: &[TemplatePart], value: impl Fn(usize) -> &'a str) -> String {
     let mut filled = String::new();
     for piece in pieces {
         match piece {
-            Piece::Char(char) => filled.push(*char),
-            Piece::Number(number) => filled += value(*number),
+            TemplatePart::Char(char) => filled.push(*char),
+            TemplatePart::Reference(number) => filled += value(*number),
         }
     }
     filled
@@ -254,19 +257,19 @@ fn fill<'a>(pieces: &[Piece], value: impl Fn(usize) -> &'a str) -> String {
 /// before any digit that would put it out of range.
 fn parse_template(
     text: &str,
-    pattern: Option<&Pattern>,
+    pattern: Option<&JavaRegex>,
     number_max: usize,
-) -> Result<Vec<Piece>, String> {
+) -> Result<Vec<TemplatePart>, String> {
     let is_replacement = pattern.is_some();
     let mut pieces = Vec::new();
     let mut chars = text.chars().peekable();
     while let Some(char) = chars.next() {
         if char == '\\' && is_replacement {
-            pieces.push(Piece::Char(chars.next().ok_or("trailing backslash")?));
+            pieces.push(TemplatePart::Char(chars.next().ok_or("trailing backslash")?));
             continue;
         }
         if char != '$' {
-            pieces.push(Piece::Char(char));
+            pieces.push(TemplatePart::Char(char));
             continue;
         }
         if let Some(pattern) = pattern
@@ -274,7 +277,7 @@ fn parse_template(
         {
             let name: String = std::iter::from_fn(|| chars.next_if(|next| *next != '}')).collect();
             let number = chars.next().and(pattern.group_named(&name));
-            pieces.push(Piece::Number(number.ok_or("${…} names no group")?));
+            pieces.push(TemplatePart::Reference(number.ok_or("${…} names no group")?));
             continue;
         }
 
@@ -291,25 +294,25 @@ fn parse_template(
         if number > number_max {
             return Err(format!("${number} does not exist"));
         }
-        pieces.push(Piece::Number(number));
+        pieces.push(TemplatePart::Reference(number));
     }
     Ok(pieces)
 }
 
 /// The settings that map principals to IDs.
 #[derive(Clone, Debug)]
-pub struct Naming {
-    pub rules: Rules,
+pub struct PrincipalMapper {
+    pub rules: AuthToLocalRules,
     /// The value of `kerberos.removeHostFromPrincipal`.
     pub remove_host: bool,
     /// The value of `kerberos.removeRealmFromPrincipal`.
     pub remove_realm: bool,
 }
 
-impl Naming {
+impl PrincipalMapper {
     /// Returns the ID for a Kerberos principal, or for a DIGEST-MD5 user, who has no host or realm.
     pub fn id(&self, principal: &str) -> String {
-        let Some(parts) = Principal::parse(principal) else { return principal.to_string() };
+        let Some(parts) = KerberosPrincipal::parse(principal) else { return principal.to_string() };
         let Some(mut id) = self.rules.apply(&parts) else { return principal.to_string() };
         if !self.remove_host
             && let Some(host) = parts.host
@@ -330,8 +333,8 @@ mod tests {
     use super::*;
 
     fn id(rules: &str, remove_host: bool, remove_realm: bool, principal: &str) -> String {
-        let rules = Rules::parse(rules, Some("EXAMPLE.COM")).unwrap();
-        Naming { rules, remove_host, remove_realm }.id(principal)
+        let rules = AuthToLocalRules::parse(rules, Some("EXAMPLE.COM")).unwrap();
+        PrincipalMapper { rules, remove_host, remove_realm }.id(principal)
     }
 
     #[test]
@@ -394,12 +397,12 @@ mod tests {
             ("RULE:[3:$3]RULE:[1:$1]DEFAULT", "bob/h@EXAMPLE.COM", "bob"),
             ("RULE:[1:$1 x](.* x)s/ x/y/", "a@b", "ay"),
         ] {
-            let rules = Rules::parse(rule, Some("EXAMPLE.COM")).unwrap();
-            assert_eq!(rules.short(principal), short, "{rule}");
+            let rules = AuthToLocalRules::parse(rule, Some("EXAMPLE.COM")).unwrap();
+            assert_eq!(rules.short_name(principal), short, "{rule}");
         }
         let long = format!("{}@EXAMPLE.COM", "a".repeat(PRINCIPAL_CHARS_MAX));
         assert_eq!(id("DEFAULT", true, true, &long), long);
-        assert_eq!(Rules::parse("DEFAULT", None).unwrap().short("a@R"), "a@R");
+        assert_eq!(AuthToLocalRules::parse("DEFAULT", None).unwrap().short_name("a@R"), "a@R");
     }
 
     #[test]
@@ -428,7 +431,8 @@ mod tests {
             ),
             ("RULE:[1:$1]s/a/b/L", "unexpected text at the end of the rule"),
         ] {
-            let fault = Rules::parse(&format!("DEFAULT {rule} DEFAULT"), None).unwrap_err();
+            let fault =
+                AuthToLocalRules::parse(&format!("DEFAULT {rule} DEFAULT"), None).unwrap_err();
             assert_eq!(fault, format!("rule {rule}: {reason}"));
         }
     }

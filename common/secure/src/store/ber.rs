@@ -4,8 +4,8 @@
 //! the content. They may also split octet strings into chunks. The DER reader supports neither
 //! form.
 
-use crate::certificate::Malformed;
-use crate::certificate::der::{self, Reader};
+use crate::certificate::MalformedField;
+use crate::certificate::der::{self, DerReader};
 
 /// The maximum nesting depth of elements. Real key stores have fewer than ten levels.
 const DEPTH_MAX: usize = 24;
@@ -14,21 +14,21 @@ const CONSTRUCTED: u8 = 0x20;
 /// The length byte of an element that is terminated by an end-of-contents marker.
 const INDEFINITE_LENGTH: u8 = 0x80;
 const END_OF_CONTENTS: &[u8] = &[0, 0];
-const MALFORMED: Malformed = Malformed { field: "key store" };
+const MALFORMED: MalformedField = MalformedField { field: "key store" };
 
 /// Converts the first element of `bytes` to DER.
-pub fn definite(mut bytes: &[u8]) -> Result<Vec<u8>, Malformed> {
+pub fn to_der(mut bytes: &[u8]) -> Result<Vec<u8>, MalformedField> {
     let mut out = Vec::with_capacity(bytes.len());
     convert_element(&mut bytes, DEPTH_MAX, &mut out)?;
     Ok(out)
 }
 
 /// Concatenates consecutive octet strings.
-pub fn joined(pieces: &[u8]) -> Result<Vec<u8>, Malformed> {
-    let mut reader = Reader::new(pieces);
+pub fn join_octet_strings(pieces: &[u8]) -> Result<Vec<u8>, MalformedField> {
+    let mut reader = DerReader::new(pieces);
     let mut out = Vec::with_capacity(pieces.len());
     while !reader.is_empty() {
-        out.extend_from_slice(reader.body(der::OCTETS, MALFORMED.field)?);
+        out.extend_from_slice(reader.body(der::OCTET_STRING, MALFORMED.field)?);
     }
     Ok(out)
 }
@@ -38,7 +38,7 @@ fn convert_element(
     rest: &mut &[u8],
     depth_left: usize,
     out: &mut Vec<u8>,
-) -> Result<(), Malformed> {
+) -> Result<(), MalformedField> {
     let depth_left = depth_left.checked_sub(1).ok_or(MALFORMED)?;
     let tag = *rest.first().ok_or(MALFORMED)?;
     let mut content = Vec::new();
@@ -49,11 +49,11 @@ fn convert_element(
         }
         *rest = &rest[END_OF_CONTENTS.len()..];
     } else {
-        let mut reader = Reader::new(rest);
-        let element = reader.any(MALFORMED.field)?;
-        *rest = &rest[element.whole.len()..];
+        let mut reader = DerReader::new(rest);
+        let element = reader.next_element(MALFORMED.field)?;
+        *rest = &rest[element.encoded.len()..];
         if tag & CONSTRUCTED == 0 {
-            out.extend_from_slice(element.whole);
+            out.extend_from_slice(element.encoded);
             return Ok(());
         }
         let mut inner = element.body;
@@ -62,8 +62,8 @@ fn convert_element(
         }
     }
 
-    if tag == der::OCTETS | CONSTRUCTED {
-        out.extend(der::write(der::OCTETS, &[&joined(&content)?]));
+    if tag == der::OCTET_STRING | CONSTRUCTED {
+        out.extend(der::write(der::OCTET_STRING, &[&join_octet_strings(&content)?]));
     } else {
         out.extend(der::write(tag, &[&content]));
     }

@@ -11,8 +11,8 @@ use md5::{Digest, Md5};
 use ring::{digest, hmac, pbkdf2};
 
 use super::{KeyError, StoreError, ber};
-use crate::certificate::Malformed;
-use crate::certificate::der::{self, Reader};
+use crate::certificate::MalformedField;
+use crate::certificate::der::{self, DerReader};
 
 const FIELD: &str = "encryption header";
 
@@ -36,26 +36,27 @@ const SHA2: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2];
 
 /// The remaining number of password hashing rounds that may be spent on one store.
 #[derive(Debug)]
-pub struct Budget {
+pub struct HashingBudget {
     rounds_left: u64,
 }
 
-impl Budget {
-    pub fn new(rounds_max: u64) -> Budget {
-        Budget { rounds_left: rounds_max }
+impl HashingBudget {
+    pub fn new(rounds_max: u64) -> HashingBudget {
+        HashingBudget { rounds_left: rounds_max }
     }
 
     fn spend(&mut self, rounds: u64) -> Result<NonZeroU32, StoreError> {
-        self.rounds_left = self.rounds_left.checked_sub(rounds).ok_or(KeyError::Rounds(rounds))?;
+        self.rounds_left =
+            self.rounds_left.checked_sub(rounds).ok_or(KeyError::TooManyRounds(rounds))?;
         let rounds = u32::try_from(rounds).ok().and_then(NonZeroU32::new);
-        rounds.ok_or_else(|| Malformed { field: "number of rounds" }.into())
+        rounds.ok_or_else(|| MalformedField { field: "number of rounds" }.into())
     }
 }
 
 fn unsupported(oid: &[u8]) -> StoreError {
     let name = match oid {
         SCRYPT => "scrypt".to_owned(),
-        oid => der::dotted(oid).unwrap_or_else(|_| "with a malformed identifier".to_owned()),
+        oid => der::format_oid(oid).unwrap_or_else(|_| "with a malformed identifier".to_owned()),
     };
     KeyError::Encryption(name).into()
 }
@@ -65,21 +66,21 @@ fn unsupported(oid: &[u8]) -> StoreError {
 /// Keys and store contents are always encoded as a SEQUENCE, so any other result means that the
 /// password is wrong.
 pub fn decrypt(
-    mut algorithm: Reader<'_>,
+    mut algorithm: DerReader<'_>,
     data: &[u8],
     password: &str,
-    budget: &mut Budget,
+    budget: &mut HashingBudget,
 ) -> Result<Vec<u8>, StoreError> {
     let oid = algorithm.body(der::OID, FIELD)?;
     if oid == PBES2 {
-        let plaintext = pbes2(algorithm.inside(der::SEQUENCE, FIELD)?, data, password, budget)?;
+        let plaintext = pbes2(algorithm.nested(der::SEQUENCE, FIELD)?, data, password, budget)?;
         return plaintext
             .filter(|plaintext| is_sequence(plaintext))
             .ok_or(StoreError::WrongPassword);
     }
     if let Some([scheme @ (3 | 6 | 10 | 11)]) = oid.strip_prefix(PBES1) {
         let plaintext =
-            pbes1(*scheme, algorithm.inside(der::SEQUENCE, FIELD)?, data, password, budget)?;
+            pbes1(*scheme, algorithm.nested(der::SEQUENCE, FIELD)?, data, password, budget)?;
         return plaintext
             .filter(|plaintext| is_sequence(plaintext))
             .ok_or(StoreError::WrongPassword);
@@ -92,9 +93,9 @@ pub fn decrypt(
         6 => (5, 8),
         _ => return Err(unsupported(oid)),
     };
-    let mut parameters = algorithm.inside(der::SEQUENCE, FIELD)?;
-    let salt = parameters.body(der::OCTETS, FIELD)?;
-    let rounds = parameters.number(FIELD)?;
+    let mut parameters = algorithm.nested(der::SEQUENCE, FIELD)?;
+    let salt = parameters.body(der::OCTET_STRING, FIELD)?;
+    let rounds = parameters.integer(FIELD)?;
 
     for password in password_forms(password) {
         let rounds = budget.spend(rounds)?;
@@ -102,7 +103,7 @@ pub fn decrypt(
         let key = pkcs12_key(hash, KeyUse::Key, &password, salt, rounds, key_bytes);
         let iv = pkcs12_key(hash, KeyUse::Iv, &password, salt, rounds, iv_bytes);
         let plaintext = match cipher {
-            3 | 4 => block_cipher(Family::Des, &key, &iv, data),
+            3 | 4 => block_cipher(CipherFamily::Des, &key, &iv, data),
             _ => decrypt_cbc(&rc2::Rc2::new_with_eff_key_len(&key, key.len() * 8), &iv, data),
         };
         if let Some(plaintext) = plaintext.filter(|plaintext| is_sequence(plaintext)) {
@@ -113,7 +114,7 @@ pub fn decrypt(
 }
 
 fn is_sequence(plaintext: &[u8]) -> bool {
-    plaintext.first() == Some(&der::SEQUENCE) && ber::definite(plaintext).is_ok()
+    plaintext.first() == Some(&der::SEQUENCE) && ber::to_der(plaintext).is_ok()
 }
 
 /// Decrypts with PBES1 (RFC 8018, section 6.1). `scheme` is the last arc of the OID.
@@ -122,13 +123,13 @@ fn is_sequence(plaintext: &[u8]) -> bool {
 /// while 6 and 11 use RC2.
 fn pbes1(
     scheme: u8,
-    mut parameters: Reader<'_>,
+    mut parameters: DerReader<'_>,
     data: &[u8],
     password: &str,
-    budget: &mut Budget,
+    budget: &mut HashingBudget,
 ) -> Result<Option<Vec<u8>>, StoreError> {
-    let mut derived = [password.as_bytes(), parameters.body(der::OCTETS, FIELD)?].concat();
-    for _ in 0..budget.spend(parameters.number(FIELD)?)?.get() {
+    let mut derived = [password.as_bytes(), parameters.body(der::OCTET_STRING, FIELD)?].concat();
+    for _ in 0..budget.spend(parameters.integer(FIELD)?)?.get() {
         derived = match scheme {
             3 | 6 => Md5::digest(&derived).to_vec(),
             _ => sha1::Sha1::digest(&derived).to_vec(),
@@ -137,7 +138,7 @@ fn pbes1(
     let key = &derived[..8];
     let iv = &derived[8..16];
     Ok(match scheme {
-        3 | 10 => block_cipher(Family::Des, key, iv, data),
+        3 | 10 => block_cipher(CipherFamily::Des, key, iv, data),
         _ => decrypt_cbc(&rc2::Rc2::new_with_eff_key_len(key, 64), iv, data),
     })
 }
@@ -148,19 +149,19 @@ fn pbes1(
 /// Each block of the encryption key is the MD5 hash of the previous block, the password and the
 /// first eight bytes of the IV.
 pub fn decrypt_pem(info: &str, data: &[u8], password: &str) -> Result<Vec<u8>, StoreError> {
-    let (name, iv) = info.split_once(',').ok_or(Malformed { field: FIELD })?;
+    let (name, iv) = info.split_once(',').ok_or(MalformedField { field: FIELD })?;
     let (family, key_bytes) = match &*name.to_ascii_uppercase() {
-        "DES-CBC" => (Family::Des, 8),
-        "DES-EDE3-CBC" => (Family::Des, 24),
-        "AES-128-CBC" => (Family::Aes, 16),
-        "AES-192-CBC" => (Family::Aes, 24),
-        "AES-256-CBC" => (Family::Aes, 32),
+        "DES-CBC" => (CipherFamily::Des, 8),
+        "DES-EDE3-CBC" => (CipherFamily::Des, 24),
+        "AES-128-CBC" => (CipherFamily::Aes, 16),
+        "AES-192-CBC" => (CipherFamily::Aes, 24),
+        "AES-256-CBC" => (CipherFamily::Aes, 32),
         _ => return Err(KeyError::Encryption(name.to_owned()).into()),
     };
 
     let byte = |index| u8::from_str_radix(iv.get(index..index + 2)?, 16).ok();
     let iv: Option<Vec<u8>> = (0..iv.len()).step_by(2).map(byte).collect();
-    let iv = iv.filter(|iv| iv.len() >= 8).ok_or(Malformed { field: FIELD })?;
+    let iv = iv.filter(|iv| iv.len() >= 8).ok_or(MalformedField { field: FIELD })?;
 
     let next_block =
         |previous: &[u8]| Md5::digest([previous, password.as_bytes(), &iv[..8]].concat());
@@ -172,31 +173,31 @@ pub fn decrypt_pem(info: &str, data: &[u8], password: &str) -> Result<Vec<u8>, S
 
 /// A group of related ciphers that are distinguished by their key length.
 #[derive(Clone, Copy)]
-enum Family {
+enum CipherFamily {
     Des,
     Aes,
 }
 
 /// Decrypts `data` in CBC mode. The key length selects the cipher within the family.
-fn block_cipher(family: Family, key: &[u8], iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
+fn block_cipher(family: CipherFamily, key: &[u8], iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
     match (family, key.len()) {
-        (Family::Des, 8) => decrypt_cbc(&des::Des::new(key.into()), iv, data),
-        (Family::Des, 16) => decrypt_cbc(&des::TdesEde2::new(key.into()), iv, data),
-        (Family::Des, _) => decrypt_cbc(&des::TdesEde3::new(key.into()), iv, data),
-        (Family::Aes, 16) => decrypt_cbc(&aes::Aes128::new(key.into()), iv, data),
-        (Family::Aes, 24) => decrypt_cbc(&aes::Aes192::new(key.into()), iv, data),
-        (Family::Aes, _) => decrypt_cbc(&aes::Aes256::new(key.into()), iv, data),
+        (CipherFamily::Des, 8) => decrypt_cbc(&des::Des::new(key.into()), iv, data),
+        (CipherFamily::Des, 16) => decrypt_cbc(&des::TdesEde2::new(key.into()), iv, data),
+        (CipherFamily::Des, _) => decrypt_cbc(&des::TdesEde3::new(key.into()), iv, data),
+        (CipherFamily::Aes, 16) => decrypt_cbc(&aes::Aes128::new(key.into()), iv, data),
+        (CipherFamily::Aes, 24) => decrypt_cbc(&aes::Aes192::new(key.into()), iv, data),
+        (CipherFamily::Aes, _) => decrypt_cbc(&aes::Aes256::new(key.into()), iv, data),
     }
 }
 
 fn pbes2(
-    mut parameters: Reader<'_>,
+    mut parameters: DerReader<'_>,
     data: &[u8],
     password: &str,
-    budget: &mut Budget,
+    budget: &mut HashingBudget,
 ) -> Result<Option<Vec<u8>>, StoreError> {
-    let key_derivation = parameters.inside(der::SEQUENCE, FIELD)?;
-    let mut cipher = parameters.inside(der::SEQUENCE, FIELD)?;
+    let key_derivation = parameters.nested(der::SEQUENCE, FIELD)?;
+    let mut cipher = parameters.nested(der::SEQUENCE, FIELD)?;
     let oid = cipher.body(der::OID, FIELD)?;
     let key_bytes = match (oid, oid.strip_prefix(AES)) {
         (_, Some([2])) => 16,
@@ -205,36 +206,36 @@ fn pbes2(
         _ => return Err(unsupported(oid)),
     };
 
-    let iv = cipher.body(der::OCTETS, FIELD)?;
+    let iv = cipher.body(der::OCTET_STRING, FIELD)?;
     let (key, _) = pbkdf2_key(key_derivation, Some(key_bytes), password, budget)?;
-    let family = if oid == DES_EDE3_CBC { Family::Des } else { Family::Aes };
+    let family = if oid == DES_EDE3_CBC { CipherFamily::Des } else { CipherFamily::Aes };
     Ok(block_cipher(family, &key, iv, data))
 }
 
 /// Derives a key with PBKDF2, and returns it together with the hash algorithm. If `key_bytes` is
 /// `None`, the key length is read from the parameters.
 fn pbkdf2_key(
-    mut algorithm: Reader<'_>,
+    mut algorithm: DerReader<'_>,
     key_bytes: Option<usize>,
     password: &str,
-    budget: &mut Budget,
+    budget: &mut HashingBudget,
 ) -> Result<(Vec<u8>, pbkdf2::Algorithm), StoreError> {
     let oid = algorithm.body(der::OID, FIELD)?;
     if oid != PBKDF2 {
         return Err(unsupported(oid));
     }
 
-    let mut parameters = algorithm.inside(der::SEQUENCE, FIELD)?;
-    let salt = parameters.body(der::OCTETS, FIELD)?;
-    let rounds = budget.spend(parameters.number(FIELD)?)?;
+    let mut parameters = algorithm.nested(der::SEQUENCE, FIELD)?;
+    let salt = parameters.body(der::OCTET_STRING, FIELD)?;
+    let rounds = budget.spend(parameters.integer(FIELD)?)?;
     let mut declared_length = None;
     if parameters.next_tag() == Some(der::INTEGER) {
-        declared_length = usize::try_from(parameters.number(FIELD)?).ok();
+        declared_length = usize::try_from(parameters.integer(FIELD)?).ok();
     }
     let hash = match parameters.optional(der::SEQUENCE, FIELD)? {
         None => pbkdf2::PBKDF2_HMAC_SHA1,
         Some(hash) => {
-            let oid = Reader::new(hash).body(der::OID, FIELD)?;
+            let oid = DerReader::new(hash).body(der::OID, FIELD)?;
             match oid.strip_prefix(HMAC) {
                 Some([7]) => pbkdf2::PBKDF2_HMAC_SHA1,
                 Some([9]) => pbkdf2::PBKDF2_HMAC_SHA256,
@@ -247,7 +248,7 @@ fn pbkdf2_key(
 
     // None of the supported algorithms needs a key longer than 64 bytes.
     let length = key_bytes.or(declared_length).filter(|length| (1..=64).contains(length));
-    let mut key = vec![0; length.ok_or(Malformed { field: FIELD })?];
+    let mut key = vec![0; length.ok_or(MalformedField { field: FIELD })?];
     pbkdf2::derive(hash, rounds, salt, password.as_bytes(), &mut key);
     Ok((key, hash))
 }
@@ -340,24 +341,24 @@ fn pkcs12_key(
 
 /// Verifies the content of a PKCS#12 store against its MacData.
 pub fn check_mac(
-    mut mac: Reader<'_>,
+    mut mac: DerReader<'_>,
     content: &[u8],
     password: &str,
-    budget: &mut Budget,
+    budget: &mut HashingBudget,
 ) -> Result<(), StoreError> {
-    let mut digest_info = mac.inside(der::SEQUENCE, FIELD)?;
-    let mut algorithm = digest_info.inside(der::SEQUENCE, FIELD)?;
-    let expected = digest_info.body(der::OCTETS, FIELD)?;
-    let salt = mac.body(der::OCTETS, FIELD)?;
-    let rounds = if mac.is_empty() { 1 } else { mac.number(FIELD)? };
+    let mut digest_info = mac.nested(der::SEQUENCE, FIELD)?;
+    let mut algorithm = digest_info.nested(der::SEQUENCE, FIELD)?;
+    let expected = digest_info.body(der::OCTET_STRING, FIELD)?;
+    let salt = mac.body(der::OCTET_STRING, FIELD)?;
+    let rounds = if mac.is_empty() { 1 } else { mac.integer(FIELD)? };
     let oid = algorithm.body(der::OID, FIELD)?;
     let is_valid =
         |hash, key: &[u8]| hmac::verify(&hmac::Key::new(hash, key), content, expected).is_ok();
 
     if oid == PBMAC1 {
-        let mut parameters = algorithm.inside(der::SEQUENCE, FIELD)?;
-        let key_derivation = parameters.inside(der::SEQUENCE, FIELD)?;
-        let oid = parameters.inside(der::SEQUENCE, FIELD)?.body(der::OID, FIELD)?;
+        let mut parameters = algorithm.nested(der::SEQUENCE, FIELD)?;
+        let key_derivation = parameters.nested(der::SEQUENCE, FIELD)?;
+        let oid = parameters.nested(der::SEQUENCE, FIELD)?.body(der::OID, FIELD)?;
         let hash = match oid.strip_prefix(HMAC) {
             Some([9]) => hmac::HMAC_SHA256,
             Some([10]) => hmac::HMAC_SHA384,

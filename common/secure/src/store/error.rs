@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use crate::certificate::{Malformed, Problem, printable};
+use crate::certificate::{MalformedField, UnsupportedAlgorithm, printable};
 
 /// An error from loading a key store, trust store or revocation list.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub enum StoreError {
     /// The password is wrong, or the store is corrupt. The two cases cannot be distinguished.
     WrongPassword,
     /// A field has an invalid encoding.
-    Damaged(Malformed),
+    Damaged(MalformedField),
     /// The PEM block that starts at `line` is unterminated or is not valid base64.
     DamagedBlock { kind: String, line: usize },
     /// The key store contains no private key.
@@ -31,9 +31,9 @@ pub enum StoreError {
     /// The trust store contains no trusted certificate.
     NothingTrusted,
     /// The file contains no revocation list.
-    NothingRevoked,
+    NoRevocationList,
     /// The key's certificate uses an unsupported algorithm.
-    Certificate { subject: String, problem: Problem },
+    Certificate { subject: String, problem: UnsupportedAlgorithm },
     /// The private key cannot be read or used.
     Key(KeyError),
 }
@@ -44,19 +44,19 @@ pub enum KeyError {
     /// The key is encrypted, but no password was given.
     NoPassword,
     /// The key has a different password than the store that contains it.
-    PasswordOfItsOwn,
+    DifferentPassword,
     /// The encryption scheme with this name or object identifier is not supported.
     Encryption(String),
     /// This number of password hashing rounds would exceed the limit.
-    Rounds(u64),
+    TooManyRounds(u64),
     /// The key does not match the certificate with this subject.
-    OfAnother { subject: String },
+    CertificateMismatch { subject: String },
     /// The key's type or size is not supported.
     Unsupported(String),
 }
 
-impl From<Malformed> for StoreError {
-    fn from(malformed: Malformed) -> StoreError {
+impl From<MalformedField> for StoreError {
+    fn from(malformed: MalformedField) -> StoreError {
         StoreError::Damaged(malformed)
     }
 }
@@ -105,7 +105,7 @@ impl fmt::Display for StoreError {
             StoreError::WrongPassword => {
                 out.write_str("the password is wrong, or the file is damaged; check the password")
             }
-            StoreError::Damaged(Malformed { field }) => {
+            StoreError::Damaged(MalformedField { field }) => {
                 write!(out, "the {field} is damaged; copy or create the file again")
             }
             StoreError::DamagedBlock { kind, line } => write!(
@@ -124,7 +124,7 @@ impl fmt::Display for StoreError {
             StoreError::NothingTrusted => out.write_str(
                 "no trusted certificate found; add the CA certificate (keytool -importcert)",
             ),
-            StoreError::NothingRevoked => out.write_str(
+            StoreError::NoRevocationList => out.write_str(
                 "no PEM-encoded revocation list found; convert it: openssl crl -inform der -in \
                  OLD -out NEW.pem",
             ),
@@ -142,7 +142,7 @@ impl fmt::Display for KeyError {
             KeyError::NoPassword => {
                 out.write_str("the private key is encrypted; set the password of the key store")
             }
-            KeyError::PasswordOfItsOwn => out.write_str(
+            KeyError::DifferentPassword => out.write_str(
                 "the password opens the store but not the private key in it; give both the same \
                  password: keytool -keypasswd, or keytool -importkeystore into a new store",
             ),
@@ -152,13 +152,13 @@ impl fmt::Display for KeyError {
                  -topk8 -in OLD -out NEW.pem; to convert a store: {CONVERT}",
                 printable(name)
             ),
-            KeyError::Rounds(rounds) => write!(
+            KeyError::TooManyRounds(rounds) => write!(
                 out,
                 "{rounds} rounds of password hashing exceed the limit ({}); export the store \
                  again with fewer rounds: openssl pkcs12 -export -iter 100000",
                 super::ROUNDS_MAX
             ),
-            KeyError::OfAnother { subject } => write!(
+            KeyError::CertificateMismatch { subject } => write!(
                 out,
                 "the private key does not belong to the certificate of {}; put the key's \
                  certificate first, or add the matching key to the store",

@@ -6,22 +6,25 @@
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 
 use super::{KeyError, StoreError};
-use crate::certificate::der::{self, Reader};
-use crate::certificate::{Info, Malformed, oid};
+use crate::certificate::der::{self, DerReader};
+use crate::certificate::{CertificateInfo, MalformedField, oid};
 use crate::crypto::signing_key;
 
 const FIELD: &str = "private key";
 
 /// Re-encodes a key for ring. Fails if the key does not match the certificate, or if either one is
 /// unsupported.
-pub fn fitted(key: &PrivateKeyDer<'_>, leaf: &Info) -> Result<PrivateKeyDer<'static>, StoreError> {
+pub fn convert_and_check(
+    key: &PrivateKeyDer<'_>,
+    leaf: &CertificateInfo,
+) -> Result<PrivateKeyDer<'static>, StoreError> {
     if let Some(problem) = leaf.problem {
         return Err(StoreError::Certificate { subject: leaf.subject.clone(), problem });
     }
 
     let public = PublicKey::read(&leaf.key)?;
-    let mismatch = || KeyError::OfAnother { subject: leaf.subject.clone() };
-    let Rewritten { kind, pkcs8 } = to_pkcs8(key, &public)?.ok_or_else(mismatch)?;
+    let mismatch = || KeyError::CertificateMismatch { subject: leaf.subject.clone() };
+    let ConvertedKey { kind, pkcs8 } = to_pkcs8(key, &public)?.ok_or_else(mismatch)?;
     let converted = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(pkcs8));
     let signer = match signing_key(&converted) {
         Ok(signer) => signer,
@@ -32,7 +35,7 @@ pub fn fitted(key: &PrivateKeyDer<'_>, leaf: &Info) -> Result<PrivateKeyDer<'sta
     };
 
     // Compare only the key type and bits, because the parameters may be encoded differently.
-    let derived = signer.public_key().ok_or(Malformed { field: FIELD })?;
+    let derived = signer.public_key().ok_or(MalformedField { field: FIELD })?;
     let derived = PublicKey::read(&derived)?;
     if derived.kind != public.kind || derived.bits != public.bits {
         return Err(mismatch().into());
@@ -59,17 +62,17 @@ struct PublicKey<'a> {
 }
 
 impl<'a> PublicKey<'a> {
-    fn read(der: &'a [u8]) -> Result<PublicKey<'a>, Malformed> {
-        let mut reader = Reader::new(der).inside(der::SEQUENCE, "public key")?;
-        let mut algorithm = reader.inside(der::SEQUENCE, "public key")?;
+    fn read(der: &'a [u8]) -> Result<PublicKey<'a>, MalformedField> {
+        let mut reader = DerReader::new(der).nested(der::SEQUENCE, "public key")?;
+        let mut algorithm = reader.nested(der::SEQUENCE, "public key")?;
         let kind = algorithm.body(der::OID, "public key")?;
         let curve = algorithm.optional(der::OID, "public key")?.unwrap_or_default();
-        Ok(PublicKey { kind, curve, bits: reader.bits("public key")? })
+        Ok(PublicKey { kind, curve, bits: reader.bit_string("public key")? })
     }
 }
 
 /// A key in the form that ring accepts.
-struct Rewritten<'a> {
+struct ConvertedKey<'a> {
     /// The object identifier of the key type.
     kind: &'a [u8],
     pkcs8: Vec<u8>,
@@ -80,23 +83,23 @@ struct Rewritten<'a> {
 fn to_pkcs8<'a>(
     key: &'a PrivateKeyDer<'_>,
     public: &PublicKey<'_>,
-) -> Result<Option<Rewritten<'a>>, StoreError> {
+) -> Result<Option<ConvertedKey<'a>>, StoreError> {
     let mut reader = match key {
         PrivateKeyDer::Pkcs1(key) => {
             let pkcs8 = pkcs8(oid::RSA, &NULL, key.secret_pkcs1_der());
-            return Ok(Some(Rewritten { kind: oid::RSA, pkcs8 }));
+            return Ok(Some(ConvertedKey { kind: oid::RSA, pkcs8 }));
         }
         PrivateKeyDer::Sec1(key) => {
             let converted = ec_to_pkcs8(key.secret_sec1_der(), None, public)?;
-            return Ok(converted.map(|pkcs8| Rewritten { kind: oid::EC, pkcs8 }));
+            return Ok(converted.map(|pkcs8| ConvertedKey { kind: oid::EC, pkcs8 }));
         }
-        key => Reader::new(key.secret_der()).inside(der::SEQUENCE, FIELD)?,
+        key => DerReader::new(key.secret_der()).nested(der::SEQUENCE, FIELD)?,
     };
 
-    reader.number(FIELD)?;
-    let mut algorithm = reader.inside(der::SEQUENCE, FIELD)?;
+    reader.integer(FIELD)?;
+    let mut algorithm = reader.nested(der::SEQUENCE, FIELD)?;
     let kind = algorithm.body(der::OID, FIELD)?;
-    let content = reader.body(der::OCTETS, FIELD)?;
+    let content = reader.body(der::OCTET_STRING, FIELD)?;
     let converted = match kind {
         oid::RSA => Some(pkcs8(kind, &NULL, content)),
         oid::EC => {
@@ -107,7 +110,7 @@ fn to_pkcs8<'a>(
         oid::RSA_PSS => return Err(unsupported("has the type RSASSA-PSS")),
         _ => return Err(unsupported("has a type other than RSA, ECDSA and Ed25519")),
     };
-    Ok(converted.map(|pkcs8| Rewritten { kind, pkcs8 }))
+    Ok(converted.map(|pkcs8| ConvertedKey { kind, pkcs8 }))
 }
 
 const NULL: [u8; 2] = [der::NULL, 0];
@@ -122,15 +125,15 @@ fn ec_to_pkcs8(
     curve: Option<&[u8]>,
     public: &PublicKey<'_>,
 ) -> Result<Option<Vec<u8>>, StoreError> {
-    let mut reader = Reader::new(content).inside(der::SEQUENCE, FIELD)?;
-    reader.number(FIELD)?;
-    let secret = reader.body(der::OCTETS, FIELD)?;
+    let mut reader = DerReader::new(content).nested(der::SEQUENCE, FIELD)?;
+    reader.integer(FIELD)?;
+    let secret = reader.body(der::OCTET_STRING, FIELD)?;
     let named_curve = match reader.optional(der::context(0), FIELD)? {
-        Some(parameters) => Reader::new(parameters).optional(der::OID, FIELD)?,
+        Some(parameters) => DerReader::new(parameters).optional(der::OID, FIELD)?,
         None => None,
     };
     let embedded_public = match reader.optional(der::context(1), FIELD)? {
-        Some(bits) => Some(Reader::new(bits).bits(FIELD)?),
+        Some(bits) => Some(DerReader::new(bits).bit_string(FIELD)?),
         None => None,
     };
 
@@ -147,9 +150,9 @@ fn ec_to_pkcs8(
 
     // Some programs omit leading zeros and others add one, so normalize the length.
     let secret = &secret[secret.iter().take_while(|byte| **byte == 0).count()..];
-    let zeros = size.checked_sub(secret.len()).ok_or(Malformed { field: FIELD })?;
-    let secret = der::write(der::OCTETS, &[&vec![0; zeros], secret]);
-    let bits = der::write(der::BITS, &[&[0], embedded_public.unwrap_or(public.bits)]);
+    let zeros = size.checked_sub(secret.len()).ok_or(MalformedField { field: FIELD })?;
+    let secret = der::write(der::OCTET_STRING, &[&vec![0; zeros], secret]);
+    let bits = der::write(der::BIT_STRING, &[&[0], embedded_public.unwrap_or(public.bits)]);
     let version = [der::INTEGER, 1, 1];
     let content =
         der::write(der::SEQUENCE, &[&version, &secret, &der::write(der::context(1), &[&bits])]);
@@ -159,5 +162,5 @@ fn ec_to_pkcs8(
 fn pkcs8(kind: &[u8], parameters: &[u8], content: &[u8]) -> Vec<u8> {
     let algorithm = der::write(der::SEQUENCE, &[&der::write(der::OID, &[kind]), parameters]);
     let version = [der::INTEGER, 1, 0];
-    der::write(der::SEQUENCE, &[&version, &algorithm, &der::write(der::OCTETS, &[content])])
+    der::write(der::SEQUENCE, &[&version, &algorithm, &der::write(der::OCTET_STRING, &[content])])
 }

@@ -23,17 +23,17 @@ use rustls::pki_types::{
     PrivatePkcs8KeyDer, PrivateSec1KeyDer, UnixTime,
 };
 
-use crate::certificate::{self, Info, Problem, der, printable};
+use crate::certificate::{self, CertificateInfo, UnsupportedAlgorithm, der, printable};
 use crate::crypto::is_p521;
-use crate::trust::Trust;
-use cipher::Budget;
+use crate::trust::TrustStore;
+use cipher::HashingBudget;
 pub use error::{KeyError, StoreError};
 
 /// The maximum size of a store file.
 pub const BYTES_MAX: usize = 4 << 20;
 /// The warning for a PKCS#12 trust store that was written by OpenSSL. Every release of
 /// `zkctl migrate` searches for this text, so it must not change.
-pub const UNMARKED: &str = "Java would trust none of its certificates, but they are trusted here; \
+pub const NO_TRUST_ATTRIBUTE_WARNING: &str = "Java would trust none of its certificates, but they are trusted here; \
     import the intended certificates with keytool -importcert, or use a PEM file";
 
 /// The maximum number of password hashing rounds per store, which amounts to a few seconds of CPU
@@ -48,20 +48,20 @@ const CANDIDATES_MAX: usize = 64;
 const KEYS_MAX: usize = 16;
 
 /// The certificate and key of a server or client.
-pub struct Identity {
+pub struct TlsIdentity {
     /// The leaf certificate, followed by as many of its issuers as the store contains.
     pub chain: Vec<CertificateDer<'static>>,
     /// The key, in a form that ring accepts.
     pub key: PrivateKeyDer<'static>,
 }
 
-impl Clone for Identity {
-    fn clone(&self) -> Identity {
-        Identity { chain: self.chain.clone(), key: self.key.clone_key() }
+impl Clone for TlsIdentity {
+    fn clone(&self) -> TlsIdentity {
+        TlsIdentity { chain: self.chain.clone(), key: self.key.clone_key() }
     }
 }
 
-impl fmt::Debug for Identity {
+impl fmt::Debug for TlsIdentity {
     /// Omits the private key, because the output may be logged.
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = self.chain.first().and_then(|leaf| certificate::subject(leaf).ok());
@@ -71,20 +71,20 @@ impl fmt::Debug for Identity {
 
 /// The contents of a store, together with any single-line warnings from loading it.
 #[derive(Clone, Debug)]
-pub struct Loaded<T> {
+pub struct LoadedStore<T> {
     pub value: T,
     pub warnings: Vec<String>,
     /// The subset of `warnings` about certificates that were left out of a trust store.
     pub skipped: Vec<String>,
 }
 
-enum Kind {
+enum StoreFormat {
     Jks,
     Pkcs12,
     Pem,
 }
 
-fn detect_format(bytes: &[u8]) -> Result<Kind, StoreError> {
+fn detect_format(bytes: &[u8]) -> Result<StoreFormat, StoreError> {
     if bytes.len() > BYTES_MAX {
         return Err(StoreError::TooLarge(bytes.len()));
     }
@@ -96,11 +96,11 @@ fn detect_format(bytes: &[u8]) -> Result<Kind, StoreError> {
         _ => None,
     };
     match (bytes, content.unwrap_or_default()) {
-        ([0xfe, 0xed, 0xfe, 0xed, ..], _) => Ok(Kind::Jks),
+        ([0xfe, 0xed, 0xfe, 0xed, ..], _) => Ok(StoreFormat::Jks),
         ([0xce, 0xce, 0xce, 0xce, ..], _) => Err(StoreError::Jceks),
-        (_, [der::INTEGER, 1, 3, ..]) => Ok(Kind::Pkcs12),
+        (_, [der::INTEGER, 1, 3, ..]) => Ok(StoreFormat::Pkcs12),
         // A PEM file may begin with the character `0`, which is also the tag of a sequence.
-        _ if pem::is_pem(bytes) => Ok(Kind::Pem),
+        _ if pem::is_pem(bytes) => Ok(StoreFormat::Pem),
         _ if certificate::subject(bytes).is_ok() => Err(StoreError::BareCertificate),
         (_, [der::SEQUENCE, ..]) => Err(StoreError::Bcfks),
         _ => Err(StoreError::UnknownFormat),
@@ -108,27 +108,27 @@ fn detect_format(bytes: &[u8]) -> Result<Kind, StoreError> {
 }
 
 /// Reads the certificate and key from a key store.
-pub fn identity(bytes: &[u8], password: &str) -> Result<Loaded<Identity>, StoreError> {
+pub fn load_identity(bytes: &[u8], password: &str) -> Result<LoadedStore<TlsIdentity>, StoreError> {
     identity_within(bytes, password, ROUNDS_MAX)
 }
 
 /// Reads the trusted certificates from a trust store, removing duplicates.
-pub fn trusted(
+pub fn load_trusted(
     bytes: &[u8],
     password: &str,
-) -> Result<Loaded<Vec<CertificateDer<'static>>>, StoreError> {
+) -> Result<LoadedStore<Vec<CertificateDer<'static>>>, StoreError> {
     trusted_within(bytes, password, ROUNDS_MAX)
 }
 
 /// Reads the revocation lists from a PEM file.
-pub fn revoked(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>>, StoreError> {
+pub fn load_crls(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>>, StoreError> {
     if bytes.len() > BYTES_MAX {
         return Err(StoreError::TooLarge(bytes.len()));
     }
-    let blocks = pem::blocks(bytes).into_iter().filter(|block| block.kind == "X509 CRL");
+    let blocks = pem::blocks(bytes).into_iter().filter(|block| block.label == "X509 CRL");
     let lists = blocks.map(|block| block.decode().map(CertificateRevocationListDer::from));
     let lists: Vec<_> = lists.collect::<Result<_, _>>()?;
-    if lists.is_empty() { Err(StoreError::NothingRevoked) } else { Ok(lists) }
+    if lists.is_empty() { Err(StoreError::NoRevocationList) } else { Ok(lists) }
 }
 
 /// Runs every store parser on the input. This is the entry point for fuzzing.
@@ -137,16 +137,16 @@ pub fn revoked(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>
 /// because mutated input would otherwise never reach the parser.
 pub fn read_any(bytes: &[u8], password: &str) {
     const FEW_ROUNDS: u64 = 5000;
-    let content = &bytes[..bytes.len().saturating_sub(jks::SEAL_BYTES)];
+    let content = &bytes[..bytes.len().saturating_sub(jks::CHECKSUM_BYTES)];
     let input = match detect_format(bytes) {
-        Ok(Kind::Jks) => [content, &jks::seal(content, password)].concat(),
+        Ok(StoreFormat::Jks) => [content, &jks::store_checksum(content, password)].concat(),
         _ => bytes.to_vec(),
     };
 
     let identity = identity_within(&input, password, FEW_ROUNDS);
     let trusted = trusted_within(&input, password, FEW_ROUNDS);
     // Operators see these errors, so exercise their formatting too.
-    let errors = [identity.err(), trusted.err(), revoked(bytes).err()];
+    let errors = [identity.err(), trusted.err(), load_crls(bytes).err()];
     for error in errors.iter().flatten() {
         assert!(!error.to_string().contains('\n'));
     }
@@ -156,13 +156,13 @@ fn identity_within(
     bytes: &[u8],
     password: &str,
     rounds_max: u64,
-) -> Result<Loaded<Identity>, StoreError> {
-    let mut budget = Budget::new(rounds_max);
+) -> Result<LoadedStore<TlsIdentity>, StoreError> {
+    let mut budget = HashingBudget::new(rounds_max);
     match detect_format(bytes)? {
-        Kind::Jks => {
+        StoreFormat::Jks => {
             let store = jks::read(bytes, password)?;
             choose_key(&store.keys, |key| {
-                let secret = PrivatePkcs8KeyDer::from(key.open(password)?).into();
+                let secret = PrivatePkcs8KeyDer::from(key.decrypt(password)?).into();
                 build_identity(
                     &secret,
                     &key.chain,
@@ -170,13 +170,13 @@ fn identity_within(
                 )
             })
         }
-        Kind::Pkcs12 => {
+        StoreFormat::Pkcs12 => {
             let store = pkcs12::read(bytes, password, &mut budget)?;
             choose_key(&store.keys, |key| {
-                let secret = store.open(key, password, &mut budget)?;
+                let secret = store.private_key(key, password, &mut budget)?;
                 let secret = PrivatePkcs8KeyDer::from(secret).into();
                 let id = key.attributes.key_id.as_ref();
-                let has_key_id = |attributes: &pkcs12::Attributes| {
+                let has_key_id = |attributes: &pkcs12::BagAttributes| {
                     id.is_some() && attributes.key_id.as_ref() == id
                 };
 
@@ -194,7 +194,7 @@ fn identity_within(
                 )
             })
         }
-        Kind::Pem => {
+        StoreFormat::Pem => {
             let blocks = pem::blocks(bytes);
             let (secret, warnings) = pem_key(&blocks, password, &mut budget)?;
             let certificates = pem_certificates(&blocks)?;
@@ -215,7 +215,7 @@ enum KeyRank {
 }
 
 impl KeyRank {
-    fn of(identity: &Identity) -> KeyRank {
+    fn of(identity: &TlsIdentity) -> KeyRank {
         let now_s = UnixTime::now().as_secs() as i64;
         match certificate::read(&identity.chain[0]) {
             Ok(leaf) if !(leaf.not_before..=leaf.not_after).contains(&now_s) => {
@@ -231,8 +231,8 @@ impl KeyRank {
 /// Returns the first key of the best rank. If no key is usable, returns the first key's error.
 fn choose_key<Key>(
     keys: &[Key],
-    open: impl FnMut(&Key) -> Result<Loaded<Identity>, StoreError>,
-) -> Result<Loaded<Identity>, StoreError> {
+    open: impl FnMut(&Key) -> Result<LoadedStore<TlsIdentity>, StoreError>,
+) -> Result<LoadedStore<TlsIdentity>, StoreError> {
     let mut fallbacks = Vec::new();
     for opened in keys.iter().take(KEYS_MAX).map(open) {
         match opened.as_ref().map_or(KeyRank::Unusable, |loaded| KeyRank::of(&loaded.value)) {
@@ -253,13 +253,13 @@ fn multiple_keys_warning(keys: usize, name: &str) -> Vec<String> {
 
 /// Returns the first private key in a PEM file, together with any warnings.
 fn pem_key(
-    blocks: &[pem::Block<'_>],
+    blocks: &[pem::PemBlock<'_>],
     password: &str,
-    budget: &mut Budget,
+    budget: &mut HashingBudget,
 ) -> Result<(PrivateKeyDer<'static>, Vec<String>), StoreError> {
-    let block = blocks.iter().find(|block| block.kind.ends_with("PRIVATE KEY"));
+    let block = blocks.iter().find(|block| block.label.ends_with("PRIVATE KEY"));
     let block = block.ok_or(StoreError::NoKey)?;
-    let is_encrypted = block.cipher().is_some() || block.kind == "ENCRYPTED PRIVATE KEY";
+    let is_encrypted = block.cipher().is_some() || block.label == "ENCRYPTED PRIVATE KEY";
     let mut der = block.decode()?;
     if is_encrypted && password.is_empty() {
         return Err(KeyError::NoPassword.into());
@@ -268,7 +268,7 @@ fn pem_key(
         der = cipher::decrypt_pem(info, &der, password)?;
     }
 
-    let key = match block.kind {
+    let key = match block.label {
         "PRIVATE KEY" => PrivatePkcs8KeyDer::from(der).into(),
         "RSA PRIVATE KEY" => PrivatePkcs1KeyDer::from(der).into(),
         "EC PRIVATE KEY" => PrivateSec1KeyDer::from(der).into(),
@@ -286,16 +286,17 @@ fn pem_key(
     Ok((key, warnings))
 }
 
-fn pem_certificates(blocks: &[pem::Block<'_>]) -> Result<Vec<Vec<u8>>, StoreError> {
+fn pem_certificates(blocks: &[pem::PemBlock<'_>]) -> Result<Vec<Vec<u8>>, StoreError> {
     let mut certificates = Vec::new();
     for block in blocks {
-        match block.kind {
+        match block.label {
             "CERTIFICATE" | "X509 CERTIFICATE" => certificates.push(block.decode()?),
             // OpenSSL appends its trust settings to the certificate, so strip them.
             "TRUSTED CERTIFICATE" => {
                 let der = block.decode()?;
-                let certificate = der::Reader::new(&der).element(der::SEQUENCE, "certificate")?;
-                certificates.push(certificate.whole.to_vec());
+                let certificate =
+                    der::DerReader::new(&der).element(der::SEQUENCE, "certificate")?;
+                certificates.push(certificate.encoded.to_vec());
             }
             _ => {}
         }
@@ -305,8 +306,9 @@ fn pem_certificates(blocks: &[pem::Block<'_>]) -> Result<Vec<Vec<u8>>, StoreErro
 
 /// Moves the certificate that matches the key to the front, if there is one.
 fn move_leaf_first(key: &PrivateKeyDer<'_>, certificates: &mut [&[u8]]) {
-    let matches_key =
-        |der: &&[u8]| certificate::read(der).is_ok_and(|info| key::fitted(key, &info).is_ok());
+    let matches_key = |der: &&[u8]| {
+        certificate::read(der).is_ok_and(|info| key::convert_and_check(key, &info).is_ok())
+    };
     if let Some(index) = certificates.iter().take(CANDIDATES_MAX).position(matches_key) {
         certificates[..=index].rotate_right(1);
     }
@@ -317,12 +319,12 @@ fn build_identity(
     key: &PrivateKeyDer<'_>,
     certificates: &[&[u8]],
     mut warnings: Vec<String>,
-) -> Result<Loaded<Identity>, StoreError> {
+) -> Result<LoadedStore<TlsIdentity>, StoreError> {
     let (leaf, others) = certificates.split_first().ok_or(StoreError::NoCertificate)?;
     let mut last = certificate::read(leaf)?;
-    let key = key::fitted(key, &last)?;
+    let key = key::convert_and_check(key, &last)?;
 
-    let mut others: Vec<(&[u8], Info)> =
+    let mut others: Vec<(&[u8], CertificateInfo)> =
         others.iter().filter_map(|der| Some((*der, certificate::read(der).ok()?))).collect();
     let mut chain = vec![CertificateDer::from(leaf.to_vec())];
     // TLS requires each certificate to be followed by its issuer's certificate.
@@ -336,33 +338,35 @@ fn build_identity(
         chain.push(CertificateDer::from(der.to_vec()));
         last = info;
     }
-    Ok(Loaded { value: Identity { chain, key }, warnings, skipped: Vec::new() })
+    Ok(LoadedStore { value: TlsIdentity { chain, key }, warnings, skipped: Vec::new() })
 }
 
 /// Returns the problem, if any, that invalidates every chain through this CA. A root's signature
 /// algorithm is irrelevant, because its key is trusted directly.
-fn authority_problem(authority: &Info) -> Option<Problem> {
+fn authority_problem(authority: &CertificateInfo) -> Option<UnsupportedAlgorithm> {
     let is_root = authority.issuer_der == authority.subject_der;
-    authority.problem.filter(|problem| problem.is_of_key() || !is_root)
+    authority.problem.filter(|problem| problem.affects_key() || !is_root)
 }
 
 fn trusted_within(
     bytes: &[u8],
     password: &str,
     rounds_max: u64,
-) -> Result<Loaded<Vec<CertificateDer<'static>>>, StoreError> {
+) -> Result<LoadedStore<Vec<CertificateDer<'static>>>, StoreError> {
     let mut warnings = Vec::new();
     let certificates = match detect_format(bytes)? {
-        Kind::Jks => jks::read(bytes, password)?.trusted.into_iter().map(<[u8]>::to_vec).collect(),
-        Kind::Pkcs12 => {
-            let store = pkcs12::read(bytes, password, &mut Budget::new(rounds_max))?;
+        StoreFormat::Jks => {
+            jks::read(bytes, password)?.trusted.into_iter().map(<[u8]>::to_vec).collect()
+        }
+        StoreFormat::Pkcs12 => {
+            let store = pkcs12::read(bytes, password, &mut HashingBudget::new(rounds_max))?;
             let is_marked = store.certificates.iter().any(|(_, attributes)| attributes.is_trusted);
             if !is_marked {
-                warnings.push(UNMARKED.to_owned());
+                warnings.push(NO_TRUST_ATTRIBUTE_WARNING.to_owned());
             }
             pkcs12_trusted(store, is_marked)
         }
-        Kind::Pem => pem_certificates(&pem::blocks(bytes))?,
+        StoreFormat::Pem => pem_certificates(&pem::blocks(bytes))?,
     };
 
     let mut seen = HashSet::new();
@@ -373,7 +377,7 @@ fn trusted_within(
             continue;
         }
         let certificate = CertificateDer::from(der);
-        match Trust::default().add(&certificate) {
+        match TrustStore::default().add(&certificate) {
             Ok(info) => {
                 if let Some(problem) = authority_problem(info) {
                     warnings.push(format!("{}: {problem}", printable(&info.subject)));
@@ -393,22 +397,22 @@ fn trusted_within(
     if value.is_empty() {
         return Err(StoreError::NothingTrusted);
     }
-    Ok(Loaded { value, warnings, skipped })
+    Ok(LoadedStore { value, warnings, skipped })
 }
 
 /// Returns the certificates that have Java's trust attribute.
 ///
 /// Stores written by OpenSSL lack that attribute. In that case, all certificates that do not belong
 /// to a private key are trusted.
-fn pkcs12_trusted(store: pkcs12::Pkcs12, is_marked: bool) -> Vec<Vec<u8>> {
+fn pkcs12_trusted(store: pkcs12::Pkcs12Store, is_marked: bool) -> Vec<Vec<u8>> {
     let ids: HashSet<_> = store.keys.iter().map(|key| key.attributes.key_id.clone()).collect();
-    let is_trusted = |(der, attributes): &(Vec<u8>, pkcs12::Attributes)| {
+    let is_trusted = |(der, attributes): &(Vec<u8>, pkcs12::BagAttributes)| {
         if is_marked {
             return attributes.is_trusted;
         }
         // A key without an ID is assumed to belong to any certificate that is not a CA.
         let belongs_to_key = attributes.key_id.is_some() && ids.contains(&attributes.key_id);
-        let is_authority = || certificate::read(der).is_ok_and(|info| info.is_authority);
+        let is_authority = || certificate::read(der).is_ok_and(|info| info.is_ca);
         !belongs_to_key && (!ids.contains(&None) || is_authority())
     };
     store.certificates.into_iter().filter(is_trusted).map(|(der, _)| der).collect()

@@ -23,16 +23,16 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
         .with_decode_allow_trailing_bits(true),
 );
 
-pub struct Block<'a> {
+pub struct PemBlock<'a> {
     /// The label from the BEGIN line, such as `CERTIFICATE`.
-    pub kind: &'a str,
+    pub label: &'a str,
     body: &'a [u8],
     /// The number of the BEGIN line, starting at 1.
     line: usize,
     is_terminated: bool,
 }
 
-impl Block<'_> {
+impl PemBlock<'_> {
     /// Returns the value of the `DEK-Info` header and the data after it. Only keys that use
     /// OpenSSL's legacy encryption have this header.
     fn encryption(&self) -> Option<(&str, &[u8])> {
@@ -49,7 +49,7 @@ impl Block<'_> {
 
     /// Decodes the block's base64 content.
     pub fn decode(&self) -> Result<Vec<u8>, StoreError> {
-        let damaged = || StoreError::DamagedBlock { kind: self.kind.to_owned(), line: self.line };
+        let damaged = || StoreError::DamagedBlock { kind: self.label.to_owned(), line: self.line };
         let body = self.encryption().map_or(self.body, |(_, rest)| rest);
         let text: Vec<u8> =
             body.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).collect();
@@ -66,22 +66,22 @@ pub fn is_pem(bytes: &[u8]) -> bool {
 }
 
 /// Returns all blocks in file order.
-pub fn blocks(bytes: &[u8]) -> Vec<Block<'_>> {
+pub fn blocks(bytes: &[u8]) -> Vec<PemBlock<'_>> {
     let mut blocks = Vec::new();
     let mut rest = bytes;
     let mut line = 1;
     while let Some(start) = find(rest, BEGIN) {
         line += count_lines(&rest[..start]);
         rest = &rest[start + BEGIN.len()..];
-        let Some((kind, after)) = split_label(rest) else { continue };
+        let Some((label, after)) = split_label(rest) else { continue };
         // Base64 contains no dashes, so the next run of dashes should start the END line.
         let length = find(after, DASHES).unwrap_or(after.len());
         let (body, end) = after.split_at(length);
         let is_terminated = end
             .strip_prefix(b"-----END ")
-            .and_then(|end| end.strip_prefix(kind.as_bytes()))
+            .and_then(|end| end.strip_prefix(label.as_bytes()))
             .is_some_and(|end| end.starts_with(DASHES));
-        blocks.push(Block { kind, body, line, is_terminated });
+        blocks.push(PemBlock { label, body, line, is_terminated });
         line += count_lines(body);
         rest = end;
     }

@@ -23,14 +23,14 @@ fn parameters(name: &str) -> CertificateParams {
 }
 
 /// A root CA, an intermediate CA, and a leaf certificate with its key, all PEM-encoded.
-struct Pems {
+struct PemChain {
     root: String,
     middle: String,
     leaf: String,
     key: String,
 }
 
-fn pems() -> Pems {
+fn pems() -> PemChain {
     let authority = |name| {
         let mut parameters = parameters(name);
         parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -42,21 +42,21 @@ fn pems() -> Pems {
     let middle = CertifiedIssuer::signed_by(authority("middle"), key, &root).unwrap();
     let key = KeyPair::generate().unwrap();
     let leaf = parameters("leaf").signed_by(&key, &middle).unwrap();
-    Pems { root: root.pem(), middle: middle.pem(), leaf: leaf.pem(), key: key.serialize_pem() }
+    PemChain { root: root.pem(), middle: middle.pem(), leaf: leaf.pem(), key: key.serialize_pem() }
 }
 
 #[test]
 fn stores_of_java_are_read() {
     for sample in SAMPLES {
         let store = bytes(sample);
-        let identity = identity(&store, PASSWORD).unwrap();
+        let identity = load_identity(&store, PASSWORD).unwrap();
         assert_eq!(subjects(&identity.value.chain)[0], "CN=zk1");
         assert!(identity.warnings.is_empty());
-        let trusted = trusted(&store, PASSWORD).unwrap();
+        let trusted = load_trusted(&store, PASSWORD).unwrap();
         assert_eq!(subjects(&trusted.value), ["CN=CA"]);
         for wrong in ["", "Secret", "secret "] {
-            assert_eq!(super::identity(&store, wrong).unwrap_err(), StoreError::WrongPassword);
-            assert_eq!(super::trusted(&store, wrong).unwrap_err(), StoreError::WrongPassword);
+            assert_eq!(super::load_identity(&store, wrong).unwrap_err(), StoreError::WrongPassword);
+            assert_eq!(super::load_trusted(&store, wrong).unwrap_err(), StoreError::WrongPassword);
         }
     }
 }
@@ -64,22 +64,23 @@ fn stores_of_java_are_read() {
 #[test]
 fn a_store_whose_lengths_are_not_announced_is_read() {
     /// Re-encodes elements with indefinite lengths, and splits each octet string into two chunks.
-    fn write_ber(mut rest: der::Reader<'_>, out: &mut Vec<u8>) {
+    fn write_ber(mut rest: der::DerReader<'_>, out: &mut Vec<u8>) {
         while !rest.is_empty() {
-            let element = rest.any("element").unwrap();
+            let element = rest.next_element("element").unwrap();
             let (first, second) = element.body.split_at(element.body.len() / 2);
             match element.tag {
-                der::OCTETS => {
-                    let pieces = [first, second].map(|piece| der::write(der::OCTETS, &[piece]));
-                    out.extend([der::OCTETS | 0x20, 0x80]);
+                der::OCTET_STRING => {
+                    let pieces =
+                        [first, second].map(|piece| der::write(der::OCTET_STRING, &[piece]));
+                    out.extend([der::OCTET_STRING | 0x20, 0x80]);
                     out.extend(pieces.concat());
                 }
                 tag if tag & 0x20 != 0 => {
                     out.extend([tag, 0x80]);
-                    write_ber(der::Reader::new(element.body), out);
+                    write_ber(der::DerReader::new(element.body), out);
                 }
                 _ => {
-                    out.extend(element.whole);
+                    out.extend(element.encoded);
                     continue;
                 }
             }
@@ -88,28 +89,28 @@ fn a_store_whose_lengths_are_not_announced_is_read() {
     }
     for sample in [samples::PKCS12, samples::PKCS12_OLD] {
         let mut store = Vec::new();
-        write_ber(der::Reader::new(&bytes(sample)), &mut store);
-        assert_eq!(subjects(&trusted(&store, PASSWORD).unwrap().value), ["CN=CA"]);
-        assert!(identity(&store, PASSWORD).is_ok());
+        write_ber(der::DerReader::new(&bytes(sample)), &mut store);
+        assert_eq!(subjects(&load_trusted(&store, PASSWORD).unwrap().value), ["CN=CA"]);
+        assert!(load_identity(&store, PASSWORD).is_ok());
     }
 }
 
 #[test]
 fn pem_is_read_whatever_stands_around_it() {
-    let Pems { root, middle, leaf, key } = pems();
+    let PemChain { root, middle, leaf, key } = pems();
     let plain = format!("{leaf}{root}{middle}{key}");
     let windows = format!("\u{feff}{}", plain.replace('\n', "  \r\n"));
     let text =
         format!("0 s:CN=leaf\n{key}\nBag Attributes: <none>\n{leaf}-----BEGIN \n{middle}{root}");
     let glued = format!("{}{}{middle}{root}", leaf.trim_end(), key.trim_end());
     for file in [&plain, &windows, &text, &glued] {
-        let identity = identity(file.as_bytes(), "").unwrap();
+        let identity = load_identity(file.as_bytes(), "").unwrap();
         // Each certificate is followed by its issuer's, whatever the order in the file.
         assert_eq!(subjects(&identity.value.chain), ["CN=leaf", "CN=middle", "CN=root"]);
         assert!(identity.warnings.is_empty());
-        assert_eq!(trusted(file.as_bytes(), "").unwrap().value.len(), 3);
+        assert_eq!(load_trusted(file.as_bytes(), "").unwrap().value.len(), 3);
     }
-    assert_eq!(identity(plain.as_bytes(), "x").unwrap().warnings.len(), 1);
+    assert_eq!(load_identity(plain.as_bytes(), "x").unwrap().warnings.len(), 1);
 }
 
 #[test]
@@ -118,15 +119,15 @@ fn a_key_that_does_not_belong_to_its_certificate_is_refused() {
     let other = pems();
     let rsa = "-----BEGIN RSA PRIVATE KEY-----\nMAA=\n-----END RSA PRIVATE KEY-----\n";
     for file in [one.leaf.clone() + &other.key, one.middle + &one.leaf + &one.key] {
-        let error = identity(file.as_bytes(), "").unwrap_err();
-        assert!(matches!(error, StoreError::Key(KeyError::OfAnother { .. })), "{error}");
+        let error = load_identity(file.as_bytes(), "").unwrap_err();
+        assert!(matches!(error, StoreError::Key(KeyError::CertificateMismatch { .. })), "{error}");
     }
-    assert!(identity((one.leaf + rsa).as_bytes(), "").is_err());
+    assert!(load_identity((one.leaf + rsa).as_bytes(), "").is_err());
 }
 
 #[test]
 fn what_cannot_be_used_is_named() {
-    let Pems { root, leaf, key, .. } = pems();
+    let PemChain { root, leaf, key, .. } = pems();
     let headers = "KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: IDEA-CBC,0011223344556677\n\n";
     let old_key = key.replacen("KEY-----\n", headers, 1);
     let truncated = &leaf[..leaf.len() / 2];
@@ -145,23 +146,23 @@ fn what_cannot_be_used_is_named() {
         (format!("{key}{truncated}").as_bytes(), &damaged),
         (&vec![b' '; BYTES_MAX + 1], "exceeds the limit"),
     ] {
-        let message = identity(file, "").unwrap_err().to_string();
+        let message = load_identity(file, "").unwrap_err().to_string();
         assert!(message.contains(error), "{message}");
         assert!(!message.contains('\n') && !message.ends_with('.'), "{message}");
     }
-    let unknown = identity((leaf + &old_key).as_bytes(), "secret").unwrap_err();
+    let unknown = load_identity((leaf + &old_key).as_bytes(), "secret").unwrap_err();
     assert_eq!(unknown, KeyError::Encryption("IDEA-CBC".to_owned()).into());
-    assert_eq!(trusted(key.as_bytes(), "").unwrap_err(), StoreError::NothingTrusted);
-    assert_eq!(revoked(key.as_bytes()).unwrap_err(), StoreError::NothingRevoked);
+    assert_eq!(load_trusted(key.as_bytes(), "").unwrap_err(), StoreError::NothingTrusted);
+    assert_eq!(load_crls(key.as_bytes()).unwrap_err(), StoreError::NoRevocationList);
 }
 
 #[test]
 fn a_store_that_repeats_itself_costs_no_more_than_its_size() {
-    let Pems { root, leaf, middle, key } = pems();
+    let PemChain { root, leaf, middle, key } = pems();
     let repeated = BYTES_MAX / (root.len() + middle.len()) - 2;
     let file = key + &leaf + &(middle + &root).repeat(repeated);
-    assert_eq!(trusted(file.as_bytes(), "").unwrap().value.len(), 3);
-    assert_eq!(identity(file.as_bytes(), "").unwrap().value.chain.len(), 3);
+    assert_eq!(load_trusted(file.as_bytes(), "").unwrap().value.len(), 3);
+    assert_eq!(load_identity(file.as_bytes(), "").unwrap().value.chain.len(), 3);
 }
 
 #[test]
@@ -170,21 +171,24 @@ fn rounds_of_hashing_are_bounded() {
     // The MAC, the certificates and the key take 50 rounds each.
     assert!(identity_within(&store, PASSWORD, 150).is_ok());
     let error = identity_within(&store, PASSWORD, 149).unwrap_err();
-    assert_eq!(error, KeyError::Rounds(50).into());
+    assert_eq!(error, KeyError::TooManyRounds(50).into());
     // The last integer in the file is the MAC's round count.
-    let mut reader = der::Reader::new(&store).inside(der::SEQUENCE, "store").unwrap();
-    let [version, content, mac] = [(); 3].map(|()| reader.any("part").unwrap());
+    let mut reader = der::DerReader::new(&store).nested(der::SEQUENCE, "store").unwrap();
+    let [version, content, mac] = [(); 3].map(|()| reader.next_element("part").unwrap());
     let mac = mac.body.strip_suffix(&[der::INTEGER, 1, 50]).unwrap();
     let mac = der::write(der::SEQUENCE, &[mac, &[der::INTEGER, 4, 0x7f, 0xff, 0xff, 0xff]]);
-    let costly = der::write(der::SEQUENCE, &[version.whole, content.whole, &mac]);
-    assert_eq!(identity(&costly, PASSWORD).unwrap_err(), KeyError::Rounds(0x7fff_ffff).into());
+    let costly = der::write(der::SEQUENCE, &[version.encoded, content.encoded, &mac]);
+    assert_eq!(
+        load_identity(&costly, PASSWORD).unwrap_err(),
+        KeyError::TooManyRounds(0x7fff_ffff).into()
+    );
 }
 
 /// Goal: a corrupt store never causes a panic. Method: randomly change, remove and repeat bytes in
 /// valid stores, using a fixed seed.
 #[test]
 fn damaged_stores_are_errors() {
-    let Pems { root, leaf, key, .. } = pems();
+    let PemChain { root, leaf, key, .. } = pems();
     let mut stores: Vec<Vec<u8>> = SAMPLES.iter().map(|sample| bytes(sample)).collect();
     stores.push(format!("{root}{leaf}{key}").into_bytes());
     let mut state: u64 = 0x5eed;

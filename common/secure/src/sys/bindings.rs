@@ -2,20 +2,20 @@
 
 use std::ffi::{CStr, c_char, c_int, c_void};
 
-use super::realms::Realms;
+use super::realms::RealmFunctions;
 
 const LIBRARY: &CStr = c"libgssapi_krb5.so.2";
 
-pub type Handle = *mut c_void;
+pub type GssHandle = *mut c_void;
 
 #[repr(C)]
-pub struct Buffer {
+pub struct GssBuffer {
     pub length: usize,
     pub value: *mut c_void,
 }
 
 #[repr(C)]
-pub struct Oid {
+pub struct GssOid {
     pub length: u32,
     pub elements: *const c_void,
 }
@@ -23,105 +23,108 @@ pub struct Oid {
 #[repr(C)]
 pub struct OidSet {
     pub count: usize,
-    pub elements: *const Oid,
+    pub elements: *const GssOid,
 }
 
 #[repr(C)]
-pub struct Pair {
+pub struct KeyValuePair {
     pub key: *const c_char,
     pub value: *const c_char,
 }
 
 #[repr(C)]
-pub struct Pairs {
+pub struct KeyValueSet {
     pub count: u32,
-    pub elements: *const Pair,
+    pub elements: *const KeyValuePair,
 }
 
 /// The library's functions, with the signatures from its C header. Each one writes the minor
 /// (mechanism-specific) status to its first parameter.
-pub struct Functions {
+pub struct GssFunctions {
     pub accept: unsafe extern "C" fn(
         *mut u32,
-        *mut Handle,
-        Handle,
-        *const Buffer,
+        *mut GssHandle,
+        GssHandle,
+        *const GssBuffer,
         *const c_void,
-        *mut Handle,
-        *mut *const Oid,
-        *mut Buffer,
+        *mut GssHandle,
+        *mut *const GssOid,
+        *mut GssBuffer,
         *mut u32,
         *mut u32,
-        *mut Handle,
+        *mut GssHandle,
     ) -> u32,
     pub initiate: unsafe extern "C" fn(
         *mut u32,
-        Handle,
-        *mut Handle,
-        Handle,
-        *const Oid,
+        GssHandle,
+        *mut GssHandle,
+        GssHandle,
+        *const GssOid,
         u32,
         u32,
         *const c_void,
-        *const Buffer,
-        *mut *const Oid,
-        *mut Buffer,
+        *const GssBuffer,
+        *mut *const GssOid,
+        *mut GssBuffer,
         *mut u32,
         *mut u32,
     ) -> u32,
     pub inquire: unsafe extern "C" fn(
         *mut u32,
-        Handle,
-        *mut Handle,
-        *mut Handle,
+        GssHandle,
+        *mut GssHandle,
+        *mut GssHandle,
         *mut u32,
-        *mut *const Oid,
+        *mut *const GssOid,
         *mut u32,
         *mut c_int,
         *mut c_int,
     ) -> u32,
     pub wrap: unsafe extern "C" fn(
         *mut u32,
-        Handle,
+        GssHandle,
         c_int,
         u32,
-        *const Buffer,
+        *const GssBuffer,
         *mut c_int,
-        *mut Buffer,
+        *mut GssBuffer,
     ) -> u32,
     pub unwrap: unsafe extern "C" fn(
         *mut u32,
-        Handle,
-        *const Buffer,
-        *mut Buffer,
+        GssHandle,
+        *const GssBuffer,
+        *mut GssBuffer,
         *mut c_int,
         *mut u32,
     ) -> u32,
     pub acquire: unsafe extern "C" fn(
         *mut u32,
-        Handle,
+        GssHandle,
         u32,
         *const OidSet,
         c_int,
-        *const Pairs,
-        *mut Handle,
+        *const KeyValueSet,
+        *mut GssHandle,
         *mut *mut c_void,
         *mut u32,
     ) -> u32,
-    pub import: unsafe extern "C" fn(*mut u32, *const Buffer, *const Oid, *mut Handle) -> u32,
-    pub canonicalize: unsafe extern "C" fn(*mut u32, Handle, *const Oid, *mut Handle) -> u32,
-    pub display: unsafe extern "C" fn(*mut u32, Handle, *mut Buffer, *mut *const Oid) -> u32,
+    pub import:
+        unsafe extern "C" fn(*mut u32, *const GssBuffer, *const GssOid, *mut GssHandle) -> u32,
+    pub canonicalize:
+        unsafe extern "C" fn(*mut u32, GssHandle, *const GssOid, *mut GssHandle) -> u32,
+    pub display:
+        unsafe extern "C" fn(*mut u32, GssHandle, *mut GssBuffer, *mut *const GssOid) -> u32,
     pub status:
-        unsafe extern "C" fn(*mut u32, u32, c_int, *const Oid, *mut u32, *mut Buffer) -> u32,
-    pub release_buffer: unsafe extern "C" fn(*mut u32, *mut Buffer) -> u32,
-    pub release_name: unsafe extern "C" fn(*mut u32, *mut Handle) -> u32,
-    pub release_credential: unsafe extern "C" fn(*mut u32, *mut Handle) -> u32,
-    pub delete_context: unsafe extern "C" fn(*mut u32, *mut Handle, *mut Buffer) -> u32,
-    pub realms: Realms,
+        unsafe extern "C" fn(*mut u32, u32, c_int, *const GssOid, *mut u32, *mut GssBuffer) -> u32,
+    pub release_buffer: unsafe extern "C" fn(*mut u32, *mut GssBuffer) -> u32,
+    pub release_name: unsafe extern "C" fn(*mut u32, *mut GssHandle) -> u32,
+    pub release_credential: unsafe extern "C" fn(*mut u32, *mut GssHandle) -> u32,
+    pub delete_context: unsafe extern "C" fn(*mut u32, *mut GssHandle, *mut GssBuffer) -> u32,
+    pub realms: RealmFunctions,
 }
 
-impl Functions {
-    pub fn load() -> Result<Functions, String> {
+impl GssFunctions {
+    pub fn load() -> Result<GssFunctions, String> {
         // SAFETY: the name is null-terminated, and the library's initializers have no
         // preconditions.
         let library = unsafe { libc::dlopen(LIBRARY.as_ptr(), libc::RTLD_NOW | libc::RTLD_LOCAL) };
@@ -137,7 +140,7 @@ impl Functions {
 
         // SAFETY: each field's type matches the function's declaration in the library's header.
         unsafe {
-            Ok(Functions {
+            Ok(GssFunctions {
                 accept: symbol(library, c"gss_accept_sec_context")?,
                 initiate: symbol(library, c"gss_init_sec_context")?,
                 inquire: symbol(library, c"gss_inquire_context")?,
@@ -152,7 +155,7 @@ impl Functions {
                 release_name: symbol(library, c"gss_release_name")?,
                 release_credential: symbol(library, c"gss_release_cred")?,
                 delete_context: symbol(library, c"gss_delete_sec_context")?,
-                realms: Realms {
+                realms: RealmFunctions {
                     open: symbol(library, c"krb5_init_context")?,
                     close: symbol(library, c"krb5_free_context")?,
                     find: symbol(library, c"krb5_get_host_realm")?,
@@ -167,8 +170,8 @@ impl Functions {
 ///
 /// # Safety
 /// `F` must be a function pointer type that matches the function's actual signature.
-unsafe fn symbol<F: Copy>(library: Handle, name: &CStr) -> Result<F, String> {
-    const { assert!(size_of::<F>() == size_of::<Handle>()) };
+unsafe fn symbol<F: Copy>(library: GssHandle, name: &CStr) -> Result<F, String> {
+    const { assert!(size_of::<F>() == size_of::<GssHandle>()) };
     // SAFETY: the library is loaded, and the name is null-terminated.
     let address = unsafe { libc::dlsym(library, name.as_ptr()) };
     if address.is_null() {

@@ -9,7 +9,9 @@ use std::ffi::{CStr, CString, c_int};
 use std::ptr::{null, null_mut};
 use std::sync::OnceLock;
 
-use super::bindings::{Buffer, Functions, Handle, Oid, OidSet, Pair, Pairs};
+use super::bindings::{
+    GssBuffer, GssFunctions, GssHandle, GssOid, KeyValuePair, KeyValueSet, OidSet,
+};
 
 /// The OID of Kerberos 5, the only mechanism in use (1.2.840.113554.1.2.2).
 const KERBEROS: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";
@@ -34,35 +36,35 @@ const STATUS_LINES_MAX: usize = 8;
 
 /// A handle to the loaded GSSAPI library.
 #[derive(Clone, Copy)]
-pub struct Library {
-    functions: &'static Functions,
+pub struct GssLibrary {
+    functions: &'static GssFunctions,
 }
 
-impl Library {
+impl GssLibrary {
     /// Loads the library unless it is already loaded. Errors come from the dynamic loader.
-    pub fn load() -> Result<Library, String> {
-        static FUNCTIONS: OnceLock<Functions> = OnceLock::new();
+    pub fn load() -> Result<GssLibrary, String> {
+        static FUNCTIONS: OnceLock<GssFunctions> = OnceLock::new();
         if let Some(functions) = FUNCTIONS.get() {
-            return Ok(Library { functions });
+            return Ok(GssLibrary { functions });
         }
-        let functions = Functions::load()?;
-        Ok(Library { functions: FUNCTIONS.get_or_init(|| functions) })
+        let functions = GssFunctions::load()?;
+        Ok(GssLibrary { functions: FUNCTIONS.get_or_init(|| functions) })
     }
 
     /// Imports a name of the form `service/host@REALM`. If the realm is omitted, the default
     /// applies.
-    pub fn principal(self, text: &str) -> Result<Name, String> {
+    pub fn principal(self, text: &str) -> Result<GssName, String> {
         self.import_name(text, PRINCIPAL)
     }
 
     /// Imports the name of a service on a host. The library canonicalizes the host as `krb5.conf`
     /// specifies, which may involve DNS lookups.
-    pub fn host_based_service(self, service: &str, host: &str) -> Result<Name, String> {
+    pub fn host_based_service(self, service: &str, host: &str) -> Result<GssName, String> {
         self.import_name(&format!("{service}@{host}"), HOST_BASED)
     }
 
-    fn import_name(self, text: &str, kind: &[u8]) -> Result<Name, String> {
-        let mut name = Name { library: self, raw: null_mut() };
+    fn import_name(self, text: &str, kind: &[u8]) -> Result<GssName, String> {
+        let mut name = GssName { library: self, raw: null_mut() };
         let mut minor = 0;
         // SAFETY: `text` and `kind` outlive the call, which only reads them. `name` takes ownership
         // of the result.
@@ -75,7 +77,7 @@ impl Library {
     /// Looks up a host in the `[domain_realm]` section of `krb5.conf`. Returns an empty string if
     /// there is no mapping.
     pub fn realm_of(self, host: &str) -> Result<String, String> {
-        self.functions.realms.of(host)
+        self.functions.realms.host_realm(host)
     }
 
     /// Acquires a credential for accepting clients. It uses the keytab's entries for `name`, or all
@@ -83,7 +85,7 @@ impl Library {
     ///
     /// The replay cache is kept in memory, which requires MIT Kerberos 1.18 or later. Older
     /// versions use their default cache file.
-    pub fn acceptor(self, name: Option<&Name>, keytab: &str) -> Result<Credential, String> {
+    pub fn acceptor(self, name: Option<&GssName>, keytab: &str) -> Result<GssCredential, String> {
         let keytab = (c"keytab", keytab);
         if let Some(cache) = super::replay_cache::cache()
             && let Ok(credential) = self.credential(name, ACCEPT, &[keytab, (c"rcache", cache)])
@@ -97,10 +99,10 @@ impl Library {
     /// with a keytab are stored in the in-memory cache named `cache`.
     pub fn initiator(
         self,
-        name: Option<&Name>,
+        name: Option<&GssName>,
         keytab: Option<&str>,
         cache: &str,
-    ) -> Result<Credential, String> {
+    ) -> Result<GssCredential, String> {
         match keytab {
             None => self.credential(name, INITIATE, &[]),
             Some(keytab) => {
@@ -112,24 +114,24 @@ impl Library {
 
     fn credential(
         self,
-        name: Option<&Name>,
+        name: Option<&GssName>,
         usage: c_int,
         store: &[(&CStr, &str)],
-    ) -> Result<Credential, String> {
+    ) -> Result<GssCredential, String> {
         let values: Result<Vec<CString>, _> =
             store.iter().map(|(_, value)| CString::new(*value)).collect();
         let values = values.map_err(|_| "a file name contains a null byte")?;
         let pairs = store.iter().zip(&values);
-        let pairs: Vec<Pair> = pairs
-            .map(|((key, _), value)| Pair { key: key.as_ptr(), value: value.as_ptr() })
+        let pairs: Vec<KeyValuePair> = pairs
+            .map(|((key, _), value)| KeyValuePair { key: key.as_ptr(), value: value.as_ptr() })
             .collect();
-        let store = Pairs { count: pairs.len() as u32, elements: pairs.as_ptr() };
+        let store = KeyValueSet { count: pairs.len() as u32, elements: pairs.as_ptr() };
         let store = if pairs.is_empty() { null() } else { &raw const store };
 
         let kerberos = oid(KERBEROS);
         let mechanisms = OidSet { count: 1, elements: &kerberos };
         let name = name.map_or(null_mut(), |name| name.raw);
-        let mut credential = Credential { library: self, raw: null_mut() };
+        let mut credential = GssCredential { library: self, raw: null_mut() };
         let mut minor = 0;
         // SAFETY: `name`, `mechanisms` and `store` outlive the call, which only reads them. The
         // last two outputs are optional and may be null. `credential` takes ownership of the
@@ -152,8 +154,8 @@ impl Library {
 
     /// Runs a call that allocates an output buffer, and returns its status and a copy of the
     /// output. The buffer is then released.
-    fn output(self, call: impl FnOnce(&mut Buffer) -> u32) -> (u32, Vec<u8>) {
-        let mut buffer = Buffer { length: 0, value: null_mut() };
+    fn output(self, call: impl FnOnce(&mut GssBuffer) -> u32) -> (u32, Vec<u8>) {
+        let mut buffer = GssBuffer { length: 0, value: null_mut() };
         let major = call(&mut buffer);
         let mut bytes = Vec::new();
         if !buffer.value.is_null() {
@@ -204,28 +206,28 @@ impl Library {
 }
 
 /// Wraps a slice in a buffer descriptor. The library must only read from it.
-fn input(bytes: &[u8]) -> Buffer {
-    Buffer { length: bytes.len(), value: bytes.as_ptr().cast_mut().cast() }
+fn input(bytes: &[u8]) -> GssBuffer {
+    GssBuffer { length: bytes.len(), value: bytes.as_ptr().cast_mut().cast() }
 }
 
-fn oid(elements: &[u8]) -> Oid {
-    Oid { length: elements.len() as u32, elements: elements.as_ptr().cast() }
+fn oid(elements: &[u8]) -> GssOid {
+    GssOid { length: elements.len() as u32, elements: elements.as_ptr().cast() }
 }
 
 /// The name of a user or a service.
-pub struct Name {
-    library: Library,
-    raw: Handle,
+pub struct GssName {
+    library: GssLibrary,
+    raw: GssHandle,
 }
 
 // SAFETY: GSSAPI objects are not tied to the thread that created them.
-unsafe impl Send for Name {}
+unsafe impl Send for GssName {}
 
-impl Name {
+impl GssName {
     /// Returns the full principal, including the realm.
     pub fn text(&self) -> Result<String, String> {
         let functions = self.library.functions;
-        let mut full = Name { library: self.library, raw: null_mut() };
+        let mut full = GssName { library: self.library, raw: null_mut() };
         let mut minor = 0;
         // SAFETY: both names and the mechanism outlive the call. `full` takes ownership of the
         // result.
@@ -235,7 +237,7 @@ impl Name {
         self.library.check(major, minor)?;
 
         // SAFETY: `full` is a valid name that outlives the call. The name type output may be null.
-        let call = |text: &mut Buffer| unsafe {
+        let call = |text: &mut GssBuffer| unsafe {
             (functions.display)(&mut minor, full.raw, text, null_mut())
         };
         let (major, text) = self.library.output(call);
@@ -244,7 +246,7 @@ impl Name {
     }
 }
 
-impl Drop for Name {
+impl Drop for GssName {
     fn drop(&mut self) {
         // SAFETY: the handle is either owned by this value or null, which the library allows.
         unsafe { (self.library.functions.release_name)(&mut 0, &mut self.raw) };
@@ -252,15 +254,15 @@ impl Drop for Name {
 }
 
 /// A handle to a server's keys or a client's tickets.
-pub struct Credential {
-    library: Library,
-    raw: Handle,
+pub struct GssCredential {
+    library: GssLibrary,
+    raw: GssHandle,
 }
 
 // SAFETY: GSSAPI objects are not tied to the thread that created them.
-unsafe impl Send for Credential {}
+unsafe impl Send for GssCredential {}
 
-impl Drop for Credential {
+impl Drop for GssCredential {
     fn drop(&mut self) {
         // SAFETY: the handle is either owned by this value or null, which the library allows.
         unsafe { (self.library.functions.release_credential)(&mut 0, &mut self.raw) };
@@ -268,35 +270,39 @@ impl Drop for Credential {
 }
 
 /// The GSSAPI security context for one side of a connection.
-pub struct Context {
-    library: Library,
-    raw: Handle,
+pub struct SecurityContext {
+    library: GssLibrary,
+    raw: GssHandle,
 }
 
 // SAFETY: GSSAPI objects are not tied to the thread that created them, and every call that modifies
 // the context requires `&mut`.
-unsafe impl Send for Context {}
+unsafe impl Send for SecurityContext {}
 
 /// The result of one handshake step.
-pub struct Handshake {
+pub struct HandshakeStep {
     /// The token to send to the peer, which may be empty.
     pub token: Vec<u8>,
     /// Whether the handshake is complete, so that no further token is needed from the peer.
     pub is_complete: bool,
 }
 
-impl Context {
+impl SecurityContext {
     /// Creates an empty context, which the first handshake step initializes.
-    pub fn new(library: Library) -> Context {
-        Context { library, raw: null_mut() }
+    pub fn new(library: GssLibrary) -> SecurityContext {
+        SecurityContext { library, raw: null_mut() }
     }
 
     /// Processes a handshake token from a client.
-    pub fn accept(&mut self, credential: &Credential, token: &[u8]) -> Result<Handshake, String> {
+    pub fn accept(
+        &mut self,
+        credential: &GssCredential,
+        token: &[u8],
+    ) -> Result<HandshakeStep, String> {
         let mut minor = 0;
         // SAFETY: the call only reads the token. The context handle is owned by `self`, and is null
         // before the first call. All other null arguments are optional.
-        let call = |output: &mut Buffer| unsafe {
+        let call = |output: &mut GssBuffer| unsafe {
             (self.library.functions.accept)(
                 &mut minor,
                 &mut self.raw,
@@ -313,20 +319,20 @@ impl Context {
         };
         let (major, token) = self.library.output(call);
         self.library.check(major, minor)?;
-        Ok(Handshake { token, is_complete: major & CONTINUE_NEEDED == 0 })
+        Ok(HandshakeStep { token, is_complete: major & CONTINUE_NEEDED == 0 })
     }
 
     /// Starts a handshake with a service, or continues it with the service's token.
     pub fn initiate(
         &mut self,
-        credential: &Credential,
-        service: &Name,
+        credential: &GssCredential,
+        service: &GssName,
         token: &[u8],
-    ) -> Result<Handshake, String> {
+    ) -> Result<HandshakeStep, String> {
         let mut minor = 0;
         // SAFETY: the call only reads the token and the service name. The context handle is owned
         // by `self`, and is null before the first call. All other null arguments are optional.
-        let call = |output: &mut Buffer| unsafe {
+        let call = |output: &mut GssBuffer| unsafe {
             (self.library.functions.initiate)(
                 &mut minor,
                 credential.raw,
@@ -345,12 +351,12 @@ impl Context {
         };
         let (major, token) = self.library.output(call);
         self.library.check(major, minor)?;
-        Ok(Handshake { token, is_complete: major & CONTINUE_NEEDED == 0 })
+        Ok(HandshakeStep { token, is_complete: major & CONTINUE_NEEDED == 0 })
     }
 
     /// Returns the client's principal once the handshake is complete.
     pub fn initiator(&self) -> Result<String, String> {
-        let mut name = Name { library: self.library, raw: null_mut() };
+        let mut name = GssName { library: self.library, raw: null_mut() };
         let mut minor = 0;
         self.check_open()?;
         // SAFETY: the context is initialized, and `name` takes ownership of the result. The other
@@ -378,7 +384,7 @@ impl Context {
         let mut minor = 0;
         // SAFETY: the context is open, the message is only read, and the result is released by
         // `output`.
-        let call = |output: &mut Buffer| unsafe {
+        let call = |output: &mut GssBuffer| unsafe {
             (self.library.functions.wrap)(
                 &mut minor,
                 self.raw,
@@ -399,7 +405,7 @@ impl Context {
         let mut minor = 0;
         // SAFETY: the context is open, the token is only read, and the result is released by
         // `output`.
-        let call = |output: &mut Buffer| unsafe {
+        let call = |output: &mut GssBuffer| unsafe {
             (self.library.functions.unwrap)(
                 &mut minor,
                 self.raw,
@@ -427,7 +433,7 @@ impl Context {
     }
 }
 
-impl Drop for Context {
+impl Drop for SecurityContext {
     fn drop(&mut self) {
         if !self.raw.is_null() {
             // SAFETY: this value owns the context, and the output token may be null.

@@ -5,22 +5,22 @@
 use std::ffi::{CStr, CString, c_char, c_void};
 use std::ptr::null_mut;
 
-type Context = *mut c_void;
+type Krb5Context = *mut c_void;
 /// A null-terminated array of C strings.
-type List = *mut *mut c_char;
+type RealmList = *mut *mut c_char;
 
 /// The library's realm lookup functions, with the signatures from its C header. A return value of 0
 /// means success.
-pub struct Realms {
-    pub open: unsafe extern "C" fn(*mut Context) -> i32,
-    pub close: unsafe extern "C" fn(Context),
-    pub find: unsafe extern "C" fn(Context, *const c_char, *mut List) -> i32,
-    pub release: unsafe extern "C" fn(Context, List) -> i32,
+pub struct RealmFunctions {
+    pub open: unsafe extern "C" fn(*mut Krb5Context) -> i32,
+    pub close: unsafe extern "C" fn(Krb5Context),
+    pub find: unsafe extern "C" fn(Krb5Context, *const c_char, *mut RealmList) -> i32,
+    pub release: unsafe extern "C" fn(Krb5Context, RealmList) -> i32,
 }
 
-impl Realms {
+impl RealmFunctions {
     /// Returns the realm that `krb5.conf` maps the host to, or an empty string if there is none.
-    pub fn of(&self, host: &str) -> Result<String, String> {
+    pub fn host_realm(&self, host: &str) -> Result<String, String> {
         let host = CString::new(host).map_err(|_| "the host name contains a null byte")?;
         let mut context = null_mut();
         let mut list = null_mut();

@@ -16,14 +16,14 @@ use sha2::{Digest, Sha256};
 
 use crate::certificate;
 use crate::crypto::{P521Group, signature_algorithms, signing_key};
-use crate::trust::{List, Trust};
+use crate::trust::{RevocationList, TrustStore};
 
-use super::engine::Engine;
+use super::engine::RecordEngine;
 use super::error::quoted;
-use super::settings::{ClientCertificates, Names, Settings};
-use super::stats::{Handshake, Stats};
+use super::settings::{ClientCertificates, HostnameVerification, TlsConfig};
+use super::stats::{HandshakeTracker, TlsStats};
 use super::stream::TlsStream;
-use super::verify::Verifier;
+use super::verify::PeerVerifier;
 
 /// The capacity of a client's session resumption cache.
 const SESSIONS_MAX: usize = 64;
@@ -33,7 +33,7 @@ const HINT_BYTES_MAX: usize = 30_000;
 
 /// An error caused by unusable TLS settings or an invalid server name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum TlsConfigError {
     /// A server has no certificate or no private key.
     NoCertificate,
     /// Peer certificates must be verified, but no certificate is trusted.
@@ -52,66 +52,66 @@ pub enum Refusal {
     Other(String),
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for TlsConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Refusal::NoCertificate => f.write_str(
+            TlsConfigError::NoCertificate => f.write_str(
                 "the server has no certificate with a private key; configure a key store",
             ),
-            Refusal::NothingTrusted => f.write_str(
+            TlsConfigError::NothingTrusted => f.write_str(
                 "no trusted certificates are available to verify the peer; configure a trust store",
             ),
-            Refusal::Certificate { subject, cause } => {
+            TlsConfigError::Certificate { subject, cause } => {
                 write!(f, "the certificate of {subject} cannot be used: {cause}")
             }
-            Refusal::Trusted { subject, cause } => write!(
+            TlsConfigError::Trusted { subject, cause } => write!(
                 f,
                 "the trusted certificate of {subject} cannot be read ({cause}); remove it or \
                  export it again"
             ),
-            Refusal::Revoked { cause } => write!(
+            TlsConfigError::Revoked { cause } => write!(
                 f,
                 "the certificate revocation list cannot be read ({cause}); get it from the CA \
                  again"
             ),
-            Refusal::NoCiphers => f.write_str(
+            TlsConfigError::NoCiphers => f.write_str(
                 "no supported cipher suite is configured for TLSv1.2; add a suite such as \
                  TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, or enable only TLSv1.3",
             ),
-            Refusal::Name(name) => {
+            TlsConfigError::Name(name) => {
                 write!(f, "{name:?} is neither a host name nor an address; correct it")
             }
-            Refusal::Other(cause) => write!(f, "cannot set up TLS: {cause}"),
+            TlsConfigError::Other(cause) => write!(f, "cannot set up TLS: {cause}"),
         }
     }
 }
 
-impl std::error::Error for Refusal {}
+impl std::error::Error for TlsConfigError {}
 
 /// A TLS server endpoint. Clones are cheap and share all state.
 ///
 /// Each endpoint has its own session ticket keys. After a reload, clients therefore cannot resume
 /// sessions that only the old certificate or trust store allowed.
 #[derive(Clone, Debug)]
-pub struct Server {
+pub struct TlsServer {
     config: Arc<ServerConfig>,
-    verifier: Option<Arc<Verifier>>,
-    stats: Arc<Stats>,
+    verifier: Option<Arc<PeerVerifier>>,
+    stats: Arc<TlsStats>,
 }
 
-impl Server {
+impl TlsServer {
     /// Validates the settings and builds a server endpoint from them.
-    pub fn new(settings: &Settings) -> Result<Server, Refusal> {
+    pub fn new(settings: &TlsConfig) -> Result<TlsServer, TlsConfigError> {
         let key = match &settings.key {
             Some(key) if !settings.chain.is_empty() => key,
-            _ => return Err(Refusal::NoCertificate),
+            _ => return Err(TlsConfigError::NoCertificate),
         };
 
         let provider = provider(settings, false);
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions(settings)?)
             .map_err(setup_failure)?;
-        let verifier = if settings.clients == ClientCertificates::None {
+        let verifier = if settings.client_certificates == ClientCertificates::None {
             None
         } else {
             Some(verifier(settings, &provider)?)
@@ -127,7 +127,7 @@ impl Server {
         // Clients need only one ticket, and each extra one costs an encryption and 1 KB of traffic.
         config.send_tls13_tickets = 1;
 
-        let stats = Stats::default();
+        let stats = TlsStats::default();
         let dates = settings.revoked.iter().filter_map(|list| certificate::next_update(list).ok());
         stats.set_revoked_until_s(dates.min());
         stats.set_trust_checksum(checksum(&settings.trusted));
@@ -135,48 +135,48 @@ impl Server {
             earliest_expiry_s(&settings.chain[1..]),
             earliest_expiry_s(&settings.trusted),
         ]);
-        Ok(Server { config: Arc::new(config), verifier, stats: Arc::new(stats) })
+        Ok(TlsServer { config: Arc::new(config), verifier, stats: Arc::new(stats) })
     }
 
     /// Creates the stream for an accepted connection.
     pub fn open(&self) -> TlsStream {
         TlsStream::new(
-            Engine::server(self.config.clone()),
+            RecordEngine::server(self.config.clone()),
             self.verifier.clone(),
-            Handshake::new(&self.stats, false),
+            HandshakeTracker::new(&self.stats, false),
         )
     }
 
     /// Creates a stream like [`Self::open`], for callers that run further checks on the client. A
     /// completed handshake is not counted until they call [`TlsStream::count_as`].
-    pub fn open_on_probation(&self) -> TlsStream {
-        let mut handshake = Handshake::new(&self.stats, false);
-        handshake.is_on_probation = true;
-        TlsStream::new(Engine::server(self.config.clone()), self.verifier.clone(), handshake)
+    pub fn open_with_deferred_outcome(&self) -> TlsStream {
+        let mut handshake = HandshakeTracker::new(&self.stats, false);
+        handshake.is_outcome_deferred = true;
+        TlsStream::new(RecordEngine::server(self.config.clone()), self.verifier.clone(), handshake)
     }
 
     /// Returns the statistics in which this endpoint counts its handshakes.
-    pub fn stats(&self) -> &Arc<Stats> {
+    pub fn stats(&self) -> &Arc<TlsStats> {
         &self.stats
     }
 
     /// Counts handshakes in `stats` from now on.
-    pub fn count_by(&mut self, stats: &Arc<Stats>) {
+    pub fn set_stats(&mut self, stats: &Arc<TlsStats>) {
         self.stats = Arc::clone(stats);
     }
 }
 
 /// A TLS client endpoint. Clones are cheap and share all state, including the session cache.
 #[derive(Clone, Debug)]
-pub struct Client {
+pub struct TlsClient {
     config: Arc<ClientConfig>,
-    verifier: Arc<Verifier>,
-    stats: Arc<Stats>,
+    verifier: Arc<PeerVerifier>,
+    stats: Arc<TlsStats>,
 }
 
-impl Client {
+impl TlsClient {
     /// Validates the settings and builds a client endpoint from them.
-    pub fn new(settings: &Settings) -> Result<Client, Refusal> {
+    pub fn new(settings: &TlsConfig) -> Result<TlsClient, TlsConfigError> {
         let provider = provider(settings, true);
         let verifier = verifier(settings, &provider)?;
         let builder = ClientConfig::builder_with_provider(provider.clone())
@@ -191,26 +191,30 @@ impl Client {
             _ => builder.with_no_client_auth(),
         };
         config.resumption = Resumption::in_memory_sessions(SESSIONS_MAX);
-        Ok(Client { config: Arc::new(config), verifier, stats: Arc::default() })
+        Ok(TlsClient { config: Arc::new(config), verifier, stats: Arc::default() })
     }
 
     /// Creates a stream to the server with the given host name or IP address. The ClientHello is
     /// queued until [`TlsStream::flush`] is called.
-    pub fn open(&self, name: &str) -> Result<TlsStream, Refusal> {
+    pub fn open(&self, name: &str) -> Result<TlsStream, TlsConfigError> {
         let server = match ServerName::try_from(name) {
             Ok(server) => server.to_owned(),
             // Use a placeholder address. It is never verified, and addresses are not sent in SNI.
-            Err(_) if self.verifier.names == Names::Unchecked => {
+            Err(_) if self.verifier.names == HostnameVerification::Unchecked => {
                 ServerName::from(std::net::IpAddr::from([0, 0, 0, 0]))
             }
-            Err(_) => return Err(Refusal::Name(name.to_owned())),
+            Err(_) => return Err(TlsConfigError::Name(name.to_owned())),
         };
-        let engine = Engine::client(self.config.clone(), server).map_err(setup_failure)?;
-        Ok(TlsStream::new(engine, Some(self.verifier.clone()), Handshake::new(&self.stats, true)))
+        let engine = RecordEngine::client(self.config.clone(), server).map_err(setup_failure)?;
+        Ok(TlsStream::new(
+            engine,
+            Some(self.verifier.clone()),
+            HandshakeTracker::new(&self.stats, true),
+        ))
     }
 
     /// Counts handshakes in `stats` from now on.
-    pub fn count_by(&mut self, stats: &Arc<Stats>) {
+    pub fn set_stats(&mut self, stats: &Arc<TlsStats>) {
         self.stats = Arc::clone(stats);
     }
 }
@@ -218,7 +222,7 @@ impl Client {
 /// Returns a ring-based provider with the configured cipher suites. It is passed explicitly to
 /// every builder, because another crate may have changed the process-wide default.
 #[allow(deprecated, reason = "post-quantum key exchange would need another library")]
-fn provider(settings: &Settings, is_client: bool) -> Arc<CryptoProvider> {
+fn provider(settings: &TlsConfig, is_client: bool) -> Arc<CryptoProvider> {
     let mut provider = ring::default_provider();
     provider.signature_verification_algorithms = signature_algorithms();
     provider.cipher_suites = settings.ciphers.suites.clone();
@@ -232,7 +236,9 @@ fn provider(settings: &Settings, is_client: bool) -> Arc<CryptoProvider> {
     Arc::new(provider)
 }
 
-fn versions(settings: &Settings) -> Result<Vec<&'static SupportedProtocolVersion>, Refusal> {
+fn versions(
+    settings: &TlsConfig,
+) -> Result<Vec<&'static SupportedProtocolVersion>, TlsConfigError> {
     let protocols = settings.protocols;
     let ciphers = &settings.ciphers;
     let mut versions = Vec::new();
@@ -242,20 +248,23 @@ fn versions(settings: &Settings) -> Result<Vec<&'static SupportedProtocolVersion
     if protocols.tls12 && ciphers.has_tls12() {
         versions.push(&TLS12);
     } else if protocols.tls12 && (ciphers.lost_tls12 || !protocols.tls13) {
-        return Err(Refusal::NoCiphers);
+        return Err(TlsConfigError::NoCiphers);
     }
     Ok(versions)
 }
 
-fn verifier(settings: &Settings, provider: &CryptoProvider) -> Result<Arc<Verifier>, Refusal> {
+fn verifier(
+    settings: &TlsConfig,
+    provider: &CryptoProvider,
+) -> Result<Arc<PeerVerifier>, TlsConfigError> {
     if settings.trusted.is_empty() {
-        return Err(Refusal::NothingTrusted);
+        return Err(TlsConfigError::NothingTrusted);
     }
 
-    let mut trust = Trust::default();
+    let mut trust = TrustStore::default();
     let mut hints = Vec::new();
     for trusted in &settings.trusted {
-        let info = trust.add(trusted).map_err(|error| Refusal::Trusted {
+        let info = trust.add(trusted).map_err(|error| TlsConfigError::Trusted {
             subject: subject(trusted),
             cause: format!("the {} is damaged", error.field),
         })?;
@@ -265,18 +274,20 @@ fn verifier(settings: &Settings, provider: &CryptoProvider) -> Result<Arc<Verifi
         trust.treat_clients_as_hosts();
     }
     for list in &settings.revoked {
-        trust.revoke(List::read(list).map_err(|cause| Refusal::Revoked { cause })?);
+        trust.add_crl(
+            RevocationList::read(list).map_err(|cause| TlsConfigError::Revoked { cause })?,
+        );
     }
 
     if hints.iter().map(|subject| subject.len() + 2).sum::<usize>() > HINT_BYTES_MAX {
         hints.clear();
     }
-    Ok(Arc::new(Verifier {
+    Ok(Arc::new(PeerVerifier {
         trust,
         algorithms: provider.signature_verification_algorithms,
         hints: hints.into_iter().map(Into::into).collect(),
-        clients: settings.clients,
-        names: settings.names,
+        clients: settings.client_certificates,
+        names: settings.hostname_verification,
     }))
 }
 
@@ -285,8 +296,8 @@ fn verifier(settings: &Settings, provider: &CryptoProvider) -> Result<Arc<Verifi
 fn certified_key(
     chain: &[CertificateDer<'static>],
     key: &PrivateKeyDer<'static>,
-) -> Result<Arc<SingleCertAndKey>, Refusal> {
-    let refuse = |cause: String| Refusal::Certificate { subject: subject(&chain[0]), cause };
+) -> Result<Arc<SingleCertAndKey>, TlsConfigError> {
+    let refuse = |cause: String| TlsConfigError::Certificate { subject: subject(&chain[0]), cause };
     let info = certificate::read(&chain[0]).map_err(|error| refuse(error.to_string()))?;
     if let Some(problem) = info.problem {
         return Err(refuse(problem.to_string()));
@@ -320,25 +331,25 @@ fn subject(certificate: &CertificateDer<'_>) -> String {
     quoted(&certificate::subject(certificate).unwrap_or_default())
 }
 
-fn setup_failure(cause: RustlsError) -> Refusal {
-    Refusal::Other(cause.to_string())
+fn setup_failure(cause: RustlsError) -> TlsConfigError {
+    TlsConfigError::Other(cause.to_string())
 }
 
 #[cfg(test)]
 mod tests {
     use rustls::pki_types::CertificateRevocationListDer;
 
-    use super::super::settings::Ciphers;
+    use super::super::settings::CipherSuites;
     use super::*;
 
-    fn good() -> Settings {
+    fn good() -> TlsConfig {
         let generated = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
         let certificate = generated.cert.der().clone();
-        Settings {
+        TlsConfig {
             chain: vec![certificate.clone()],
             key: Some(PrivateKeyDer::Pkcs8(generated.signing_key.serialize_der().into())),
             trusted: vec![certificate],
-            ..Settings::default()
+            ..TlsConfig::default()
         }
     }
 
@@ -346,20 +357,23 @@ mod tests {
     /// fix.
     #[test]
     fn settings_that_cannot_work_are_refused() {
-        assert!(Server::new(&good()).is_ok() && Client::new(&good()).is_ok());
+        assert!(TlsServer::new(&good()).is_ok() && TlsClient::new(&good()).is_ok());
         let noise = CertificateDer::from(vec![1, 2, 3]);
         let list = CertificateRevocationListDer::from(vec![1, 2, 3]);
         let suites = "TLS_AES_128_GCM_SHA256,TLS_RSA_WITH_AES_128_CBC_SHA";
-        let ciphers = Ciphers::parse(suites).unwrap().0;
+        let ciphers = CipherSuites::parse(suites).unwrap().0;
         for (settings, remedy) in [
-            (Settings { key: None, ..good() }, "configure a key store"),
-            (Settings { trusted: Vec::new(), ..good() }, "configure a trust store"),
-            (Settings { key: good().key, ..good() }, "belongs to another certificate"),
-            (Settings { revoked: vec![list], ..good() }, "get it from the CA again"),
-            (Settings { trusted: vec![noise], ..good() }, "remove it or export it again"),
-            (Settings { ciphers, ..good() }, "no supported cipher suite is configured for TLSv1.2"),
+            (TlsConfig { key: None, ..good() }, "configure a key store"),
+            (TlsConfig { trusted: Vec::new(), ..good() }, "configure a trust store"),
+            (TlsConfig { key: good().key, ..good() }, "belongs to another certificate"),
+            (TlsConfig { revoked: vec![list], ..good() }, "get it from the CA again"),
+            (TlsConfig { trusted: vec![noise], ..good() }, "remove it or export it again"),
+            (
+                TlsConfig { ciphers, ..good() },
+                "no supported cipher suite is configured for TLSv1.2",
+            ),
         ] {
-            let refusal = Server::new(&settings).unwrap_err().to_string();
+            let refusal = TlsServer::new(&settings).unwrap_err().to_string();
             assert!(refusal.contains(remedy), "{refusal}");
         }
     }

@@ -11,43 +11,43 @@ use rustls::unbuffered::{
 };
 use rustls::{ClientConfig, CommonState, Error as RustlsError, ServerConfig};
 
-use super::queue::Queue;
+use super::queue::ByteQueue;
 
 /// A rustls connection, which has different types for servers and clients.
-pub(super) enum Engine {
+pub(super) enum RecordEngine {
     Server(Box<UnbufferedServerConnection>),
     Client(Box<UnbufferedClientConnection>),
 }
 
 /// The destination for decrypted data. Whatever does not fit in the caller's buffer goes into the
 /// connection's queue.
-pub(super) struct Plain<'a> {
-    pub to: &'a mut [u8],
+pub(super) struct PlaintextSink<'a> {
+    pub buffer: &'a mut [u8],
     pub filled: usize,
-    pub rest: &'a mut Queue,
+    pub overflow: &'a mut ByteQueue,
 }
 
-impl Plain<'_> {
+impl PlaintextSink<'_> {
     fn put(&mut self, bytes: &[u8]) {
-        let count = bytes.len().min(self.to.len() - self.filled);
-        self.to[self.filled..self.filled + count].copy_from_slice(&bytes[..count]);
+        let count = bytes.len().min(self.buffer.len() - self.filled);
+        self.buffer[self.filled..self.filled + count].copy_from_slice(&bytes[..count]);
         self.filled += count;
         if count < bytes.len() {
-            self.rest.push(&bytes[count..]);
+            self.overflow.push(&bytes[count..]);
         }
     }
 
     fn is_full(&self) -> bool {
-        !self.rest.is_empty() || (self.filled > 0 && self.filled == self.to.len())
+        !self.overflow.is_empty() || (self.filled > 0 && self.filled == self.buffer.len())
     }
 }
 
 /// The reason why the engine stopped processing records.
-pub(super) enum Halt {
+pub(super) enum StopReason {
     /// All complete records have been processed.
-    Settled,
+    NeedsInput,
     /// The caller's buffer is full.
-    Full,
+    BufferFull,
     /// The peer sent `close_notify`.
     Ended,
     /// The connection failed. The output queue may contain an alert for the peer.
@@ -55,7 +55,7 @@ pub(super) enum Halt {
 }
 
 /// The content to encrypt.
-pub(super) enum Outgoing<'a> {
+pub(super) enum OutgoingData<'a> {
     Data(&'a [u8]),
     /// Complete length-prefixed frames, which must not share a record with each other.
     Frames(&'a [u8]),
@@ -69,11 +69,11 @@ pub(super) fn frame_bytes(bytes: &[u8]) -> usize {
     (length as usize).saturating_add(4).min(bytes.len())
 }
 
-impl Engine {
-    pub fn server(config: Arc<ServerConfig>) -> Engine {
+impl RecordEngine {
+    pub fn server(config: Arc<ServerConfig>) -> RecordEngine {
         let connection = UnbufferedServerConnection::new(config);
         // This fails only for an invalid maximum record size, and we never set one.
-        Engine::Server(Box::new(
+        RecordEngine::Server(Box::new(
             connection.expect("the server configuration sets no record size limit"),
         ))
     }
@@ -81,14 +81,14 @@ impl Engine {
     pub fn client(
         config: Arc<ClientConfig>,
         server: ServerName<'static>,
-    ) -> Result<Engine, RustlsError> {
-        Ok(Engine::Client(Box::new(UnbufferedClientConnection::new(config, server)?)))
+    ) -> Result<RecordEngine, RustlsError> {
+        Ok(RecordEngine::Client(Box::new(UnbufferedClientConnection::new(config, server)?)))
     }
 
     pub fn state(&self) -> &CommonState {
         match self {
-            Engine::Server(connection) => connection,
-            Engine::Client(connection) => connection,
+            RecordEngine::Server(connection) => connection,
+            RecordEngine::Client(connection) => connection,
         }
     }
 
@@ -97,12 +97,12 @@ impl Engine {
     pub fn run(
         &mut self,
         records: &mut [u8],
-        plaintext: &mut Plain<'_>,
-        out: &mut Queue,
-    ) -> (usize, Halt) {
+        plaintext: &mut PlaintextSink<'_>,
+        out: &mut ByteQueue,
+    ) -> (usize, StopReason) {
         match self {
-            Engine::Server(connection) => run(&mut ***connection, records, plaintext, out),
-            Engine::Client(connection) => run(&mut ***connection, records, plaintext, out),
+            RecordEngine::Server(connection) => run(&mut ***connection, records, plaintext, out),
+            RecordEngine::Client(connection) => run(&mut ***connection, records, plaintext, out),
         }
     }
 
@@ -111,18 +111,18 @@ impl Engine {
     ///
     /// `leftover` is the incomplete input that [`Self::run`] left unconsumed when it last ran out
     /// of records.
-    pub fn seal(
+    pub fn encrypt(
         &mut self,
-        outgoing: &Outgoing<'_>,
+        outgoing: &OutgoingData<'_>,
         leftover: &mut [u8],
         ciphertext: &mut Vec<u8>,
-        out: &mut Queue,
+        out: &mut ByteQueue,
     ) -> Result<usize, RustlsError> {
         match self {
-            Engine::Server(connection) => {
+            RecordEngine::Server(connection) => {
                 seal(&mut ***connection, outgoing, leftover, ciphertext, out)
             }
-            Engine::Client(connection) => {
+            RecordEngine::Client(connection) => {
                 seal(&mut ***connection, outgoing, leftover, ciphertext, out)
             }
         }
@@ -130,13 +130,13 @@ impl Engine {
 }
 
 /// The operations of both connection types, for which rustls has no common trait.
-trait Connection {
+trait UnbufferedConnection {
     type Data;
     fn step<'c, 'i>(&'c mut self, records: &'i mut [u8]) -> UnbufferedStatus<'c, 'i, Self::Data>;
     fn has_records(&self) -> bool;
 }
 
-impl Connection for UnbufferedConnectionCommon<ServerConnectionData> {
+impl UnbufferedConnection for UnbufferedConnectionCommon<ServerConnectionData> {
     type Data = ServerConnectionData;
 
     fn step<'c, 'i>(&'c mut self, records: &'i mut [u8]) -> UnbufferedStatus<'c, 'i, Self::Data> {
@@ -148,7 +148,7 @@ impl Connection for UnbufferedConnectionCommon<ServerConnectionData> {
     }
 }
 
-impl Connection for UnbufferedConnectionCommon<ClientConnectionData> {
+impl UnbufferedConnection for UnbufferedConnectionCommon<ClientConnectionData> {
     type Data = ClientConnectionData;
 
     fn step<'c, 'i>(&'c mut self, records: &'i mut [u8]) -> UnbufferedStatus<'c, 'i, Self::Data> {
@@ -160,16 +160,16 @@ impl Connection for UnbufferedConnectionCommon<ClientConnectionData> {
     }
 }
 
-fn run<C: Connection>(
+fn run<C: UnbufferedConnection>(
     connection: &mut C,
     records: &mut [u8],
-    plaintext: &mut Plain<'_>,
-    out: &mut Queue,
-) -> (usize, Halt) {
+    plaintext: &mut PlaintextSink<'_>,
+    out: &mut ByteQueue,
+) -> (usize, StopReason) {
     let mut consumed = 0;
     loop {
         if plaintext.is_full() {
-            return (consumed, Halt::Full);
+            return (consumed, StopReason::BufferFull);
         }
         let UnbufferedStatus { discard, state, .. } = connection.step(&mut records[consumed..]);
         let mut halt = None;
@@ -182,14 +182,16 @@ fn run<C: Connection>(
             }
             Ok(ConnectionState::EncodeTlsData(data)) => encode(data, out),
             Ok(ConnectionState::TransmitTlsData(sent)) => sent.done(),
-            Ok(ConnectionState::PeerClosed | ConnectionState::Closed) => halt = Some(Halt::Ended),
+            Ok(ConnectionState::PeerClosed | ConnectionState::Closed) => {
+                halt = Some(StopReason::Ended)
+            }
             // Early data cannot occur, because it is disabled.
-            Ok(_) => halt = Some(Halt::Settled),
-            Err(cause) => halt = Some(Halt::Failed(cause)),
+            Ok(_) => halt = Some(StopReason::NeedsInput),
+            Err(cause) => halt = Some(StopReason::Failed(cause)),
         }
         consumed += discard;
         if let Some(halt) = halt {
-            if matches!(halt, Halt::Failed(_)) {
+            if matches!(halt, StopReason::Failed(_)) {
                 take_alerts(connection, out);
             }
             return (consumed, halt);
@@ -199,7 +201,7 @@ fn run<C: Connection>(
 
 /// Queues the alerts that rustls generated for an error. The records that caused the error must not
 /// be passed to rustls again.
-fn take_alerts<C: Connection>(connection: &mut C, out: &mut Queue) {
+fn take_alerts<C: UnbufferedConnection>(connection: &mut C, out: &mut ByteQueue) {
     while connection.has_records() {
         match connection.step(&mut []).state {
             Ok(ConnectionState::EncodeTlsData(data)) => encode(data, out),
@@ -208,18 +210,18 @@ fn take_alerts<C: Connection>(connection: &mut C, out: &mut Queue) {
     }
 }
 
-fn encode<Data>(mut data: EncodeTlsData<'_, Data>, out: &mut Queue) {
+fn encode<Data>(mut data: EncodeTlsData<'_, Data>, out: &mut ByteQueue) {
     // Encoding into an empty buffer always fails, and the error reports the required size.
     let Err(EncodeError::InsufficientSize(size)) = data.encode(&mut []) else { return };
     out.push_with(size.required_size, |buffer| data.encode(buffer).unwrap_or(0));
 }
 
-fn seal<C: Connection>(
+fn seal<C: UnbufferedConnection>(
     connection: &mut C,
-    outgoing: &Outgoing<'_>,
+    outgoing: &OutgoingData<'_>,
     leftover: &mut [u8],
     ciphertext: &mut Vec<u8>,
-    out: &mut Queue,
+    out: &mut ByteQueue,
 ) -> Result<usize, RustlsError> {
     loop {
         match connection.step(leftover).state? {
@@ -241,19 +243,22 @@ fn seal<C: Connection>(
 /// reached their usage limit.
 fn encrypt<Data>(
     traffic: &mut WriteTraffic<'_, Data>,
-    outgoing: &Outgoing<'_>,
+    outgoing: &OutgoingData<'_>,
     ciphertext: &mut Vec<u8>,
 ) -> Option<usize> {
     let mut rest = match outgoing {
-        Outgoing::Data(bytes) | Outgoing::Frames(bytes) => *bytes,
-        Outgoing::CloseNotify => &[],
+        OutgoingData::Data(bytes) | OutgoingData::Frames(bytes) => *bytes,
+        OutgoingData::CloseNotify => &[],
     };
     let mut length = 0;
     loop {
-        let count =
-            if matches!(outgoing, Outgoing::Frames(_)) { frame_bytes(rest) } else { rest.len() };
+        let count = if matches!(outgoing, OutgoingData::Frames(_)) {
+            frame_bytes(rest)
+        } else {
+            rest.len()
+        };
         let result = match outgoing {
-            Outgoing::CloseNotify => traffic.queue_close_notify(ciphertext),
+            OutgoingData::CloseNotify => traffic.queue_close_notify(ciphertext),
             _ => traffic.encrypt(&rest[..count], &mut ciphertext[length..]),
         };
         match result {

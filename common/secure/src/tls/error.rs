@@ -5,8 +5,8 @@ use std::{fmt, io};
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, PeerIncompatible};
 
-use crate::certificate::{Info, printable};
-use crate::trust::{Fault, Kind};
+use crate::certificate::{CertificateInfo, printable};
+use crate::trust::{ChainError, ChainErrorKind};
 
 use super::outcome::Outcome;
 
@@ -49,13 +49,13 @@ impl Error {
 
     /// Returns whether the ClientHello lacked the signature algorithms extension, which was
     /// introduced in TLS 1.2.
-    pub(super) fn is_old_greeting(error: &rustls::Error) -> bool {
+    pub(super) fn is_legacy_client_hello(error: &rustls::Error) -> bool {
         let reason = PeerIncompatible::SignatureAlgorithmsExtensionRequired;
         matches!(error, rustls::Error::PeerIncompatible(actual) if *actual == reason)
     }
 
     /// Converts a rustls error, adding advice for the operator.
-    pub(super) fn of(error: &rustls::Error) -> Error {
+    pub(super) fn from_rustls(error: &rustls::Error) -> Error {
         use rustls::Error as RustlsError;
         let text = match error {
             RustlsError::InvalidCertificate(CertificateError::Other(inner)) => {
@@ -89,11 +89,11 @@ impl Error {
             error => format!("TLS failed: {error}; see the peer's log"),
         };
         let keys_exhausted = matches!(error, rustls::Error::EncryptError);
-        Error { text, outcome: Outcome::of(error), keys_exhausted }
+        Error { text, outcome: Outcome::from_rustls(error), keys_exhausted }
     }
 
     /// Creates the error for a server certificate that does not match the requested name.
-    pub(super) fn of_name(info: &Info, server_name: &str) -> Error {
+    pub(super) fn name_mismatch(info: &CertificateInfo, server_name: &str) -> Error {
         let subject = quoted(&info.subject);
         let server_name = quoted(server_name);
         let names = names_text(info);
@@ -112,7 +112,7 @@ pub(super) fn seconds(time: UnixTime) -> i64 {
 }
 
 /// Describes the names in a server's certificate, and suggests how to fix the mismatch.
-fn names_text(info: &Info) -> String {
+fn names_text(info: &CertificateInfo) -> String {
     const NAMES_MAX: usize = 8;
     let addresses = info.addresses.iter().map(ToString::to_string);
     let names: Vec<String> = info.dns_names.iter().cloned().chain(addresses).collect();
@@ -191,12 +191,12 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Error {}
 
-impl From<Fault> for Error {
-    fn from(fault: Fault) -> Error {
+impl From<ChainError> for Error {
+    fn from(fault: ChainError) -> Error {
         let outcome = match fault.kind {
-            Kind::Untrusted => Outcome::UnknownCa,
-            Kind::Dates => Outcome::Expired,
-            Kind::Usage => Outcome::Usage,
+            ChainErrorKind::Untrusted => Outcome::UnknownCa,
+            ChainErrorKind::Dates => Outcome::Expired,
+            ChainErrorKind::Usage => Outcome::Usage,
         };
         Error::with_outcome(fault.to_string(), outcome)
     }

@@ -19,10 +19,12 @@ mod stream;
 mod endpoint;
 mod trial;
 
-pub use endpoint::{Client, Refusal, Server};
+pub use endpoint::{TlsClient, TlsConfigError, TlsServer};
 pub use error::Error;
 pub use outcome::Outcome;
-pub use settings::{Ciphers, ClientCertificates, Names, Protocols, Settings};
-pub use stats::Stats;
+pub use settings::{
+    CipherSuites, ClientCertificates, HostnameVerification, TlsConfig, TlsVersions,
+};
+pub use stats::TlsStats;
 pub use stream::TlsStream;
 pub use trial::trial;

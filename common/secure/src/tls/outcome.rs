@@ -41,7 +41,7 @@ impl Outcome {
     ];
 
     /// Classifies a rustls error.
-    pub(super) fn of(error: &RustlsError) -> Outcome {
+    pub(super) fn from_rustls(error: &RustlsError) -> Outcome {
         match error {
             RustlsError::NoCertificatesPresented => Outcome::NoCertificate,
             RustlsError::InvalidCertificate(_) => Outcome::UnknownCa,

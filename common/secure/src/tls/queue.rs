@@ -2,12 +2,12 @@
 
 /// A byte buffer that can be consumed from the front without moving the remaining bytes.
 #[derive(Default)]
-pub(super) struct Queue {
+pub(super) struct ByteQueue {
     bytes: Vec<u8>,
     consumed: usize,
 }
 
-impl Queue {
+impl ByteQueue {
     pub fn len(&self) -> usize {
         self.bytes.len() - self.consumed
     }
@@ -16,11 +16,11 @@ impl Queue {
         self.len() == 0
     }
 
-    pub fn rest(&self) -> &[u8] {
+    pub fn as_slice(&self) -> &[u8] {
         &self.bytes[self.consumed..]
     }
 
-    pub fn rest_mut(&mut self) -> &mut [u8] {
+    pub fn as_mut_slice(&mut self) -> &mut [u8] {
         &mut self.bytes[self.consumed..]
     }
 
@@ -60,7 +60,7 @@ impl Queue {
     /// Moves as many bytes as fit into `buffer`, and returns their number.
     pub fn take(&mut self, buffer: &mut [u8]) -> usize {
         let count = self.len().min(buffer.len());
-        buffer[..count].copy_from_slice(&self.rest()[..count]);
+        buffer[..count].copy_from_slice(&self.as_slice()[..count]);
         self.advance(count);
         count
     }

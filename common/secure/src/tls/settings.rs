@@ -7,7 +7,7 @@ use rustls::{CipherSuite, SupportedCipherSuite};
 
 /// The configuration of a TLS server or client endpoint.
 #[derive(Debug, Default)]
-pub struct Settings {
+pub struct TlsConfig {
     /// Our own certificate, followed by its issuers. The chain may be empty for a client.
     pub chain: Vec<CertificateDer<'static>>,
     /// The private key of the first certificate.
@@ -16,16 +16,16 @@ pub struct Settings {
     pub trusted: Vec<CertificateDer<'static>>,
     /// The certificate revocation lists. Expired lists still apply.
     pub revoked: Vec<CertificateRevocationListDer<'static>>,
-    pub protocols: Protocols,
+    pub protocols: TlsVersions,
     /// The cipher suites that are offered and accepted.
-    pub ciphers: Ciphers,
+    pub ciphers: CipherSuites,
     /// Whether a server asks its clients for certificates.
-    pub clients: ClientCertificates,
+    pub client_certificates: ClientCertificates,
     /// Whether a server treats its clients' certificates as host identities, as it does for
     /// ensemble members.
     pub clients_are_hosts: bool,
     /// Whether a client verifies the server's host name.
-    pub names: Names,
+    pub hostname_verification: HostnameVerification,
 }
 
 /// A server's policy for requesting client certificates.
@@ -43,7 +43,7 @@ pub enum ClientCertificates {
 
 /// A client's policy for checking that the server's certificate matches the name it connected to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Names {
+pub enum HostnameVerification {
     /// The certificate must match the server's host name or address.
     #[default]
     Checked,
@@ -53,23 +53,23 @@ pub enum Names {
 
 /// The enabled TLS versions. Both 1.2 and 1.3 are enabled by default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Protocols {
+pub struct TlsVersions {
     pub(super) tls12: bool,
     pub(super) tls13: bool,
 }
 
-impl Default for Protocols {
-    fn default() -> Protocols {
-        Protocols { tls12: true, tls13: true }
+impl Default for TlsVersions {
+    fn default() -> TlsVersions {
+        TlsVersions { tls12: true, tls13: true }
     }
 }
 
-impl Protocols {
+impl TlsVersions {
     /// Parses a comma-separated list such as `TLSv1.3,TLSv1.2`, and also returns any warnings.
     ///
     /// Unsupported protocols are ignored with a warning. Fails if no supported protocol remains.
-    pub fn parse(text: &str) -> Result<(Protocols, Vec<String>), String> {
-        let mut protocols = Protocols { tls12: false, tls13: false };
+    pub fn parse(text: &str) -> Result<(TlsVersions, Vec<String>), String> {
+        let mut protocols = TlsVersions { tls12: false, tls13: false };
         let mut warnings = Vec::new();
         for name in names(text) {
             match name {
@@ -90,26 +90,26 @@ impl Protocols {
 
 /// The cipher suites that are offered and accepted. All supported suites are enabled by default.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Ciphers {
+pub struct CipherSuites {
     pub(super) suites: Vec<SupportedCipherSuite>,
     /// Whether TLS 1.2 suites were configured, but all of them are unsupported.
     pub(super) lost_tls12: bool,
 }
 
-impl Default for Ciphers {
-    fn default() -> Ciphers {
+impl Default for CipherSuites {
+    fn default() -> CipherSuites {
         let suites = SUITES.iter().map(|(_, suite)| *suite).collect();
-        Ciphers { suites, lost_tls12: false }
+        CipherSuites { suites, lost_tls12: false }
     }
 }
 
-impl Ciphers {
+impl CipherSuites {
     /// Parses a comma-separated list of Java cipher suite names, and also returns any warnings.
     ///
     /// Unsupported suites (CBC, static RSA and DHE) are ignored with a warning. A list without any
     /// TLS 1.3 suite probably predates that version, so the default TLS 1.3 suites are added.
-    pub fn parse(text: &str) -> Result<(Ciphers, Vec<String>), String> {
-        let mut ciphers = Ciphers { suites: Vec::new(), lost_tls12: false };
+    pub fn parse(text: &str) -> Result<(CipherSuites, Vec<String>), String> {
+        let mut ciphers = CipherSuites { suites: Vec::new(), lost_tls12: false };
         let mut warnings = Vec::new();
         for name in names(text) {
             match SUITES.iter().find(|(known, _)| *known == name) {
@@ -196,20 +196,20 @@ mod tests {
 
     #[test]
     fn old_protocols_are_left_out_with_a_warning() {
-        let (both, warnings) = Protocols::parse(" TLSv1.3 ,TLSv1.2,,TLSv1.1").unwrap();
-        assert_eq!(both, Protocols::default());
+        let (both, warnings) = TlsVersions::parse(" TLSv1.3 ,TLSv1.2,,TLSv1.1").unwrap();
+        assert_eq!(both, TlsVersions::default());
         assert_eq!(warnings.len(), 1);
         assert!(warnings[0].contains("\"TLSv1.1\" is not supported"));
-        assert!(!Protocols::parse("TLSv1.3").unwrap().0.tls12);
-        assert!(Protocols::parse("SSLv3").unwrap_err().contains("no supported protocol"));
-        assert!(Protocols::parse("").is_err());
+        assert!(!TlsVersions::parse("TLSv1.3").unwrap().0.tls12);
+        assert!(TlsVersions::parse("SSLv3").unwrap_err().contains("no supported protocol"));
+        assert!(TlsVersions::parse("").is_err());
     }
 
     /// Goal: a list that predates TLS 1.3 does not disable that version, and a list whose TLS 1.2
     /// suites are all unsupported is detected.
     #[test]
     fn lists_of_cipher_suites_keep_what_they_can() {
-        let parse = |text: &str| Ciphers::parse(text).unwrap();
+        let parse = |text: &str| CipherSuites::parse(text).unwrap();
         let gcm = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256";
         let (ciphers, warnings) = parse(gcm);
         assert_eq!((ciphers.suites.len(), warnings.len()), (4, 1));
@@ -223,7 +223,7 @@ mod tests {
         let (ciphers, warnings) = parse("TLS_AES_256_GCM_SHA384");
         assert!(!ciphers.lost_tls12 && warnings[0].contains("only TLSv1.3 is used"));
         assert!(parse("TLS_AES_256_GCM_SHA384,TLS_RSA_WITH_AES_128_CBC_SHA").0.lost_tls12);
-        assert!(Ciphers::parse("TLS_RSA_WITH_AES_128_CBC_SHA").is_err());
+        assert!(CipherSuites::parse("TLS_RSA_WITH_AES_128_CBC_SHA").is_err());
     }
 
     #[test]

@@ -23,14 +23,14 @@ const PEERS_MAX: usize = 256;
 /// Cumulative statistics for one or more TLS endpoints. Timestamps are in seconds since the Unix
 /// epoch.
 #[derive(Debug, Default)]
-pub struct Stats {
+pub struct TlsStats {
     handshakes: [[AtomicU64; VERSIONS.len()]; Outcome::ALL.len()],
     /// A histogram of the durations of successful handshakes. The last bucket is unbounded.
     durations: [AtomicU64; BOUNDS_MS.len() + 1],
     durations_us: AtomicU64,
-    expires_s: Date,
-    authorities_expire_s: [Date; 2],
-    revoked_until_s: Date,
+    expires_s: AtomicTimestamp,
+    authorities_expire_s: [AtomicTimestamp; 2],
+    revoked_until_s: AtomicTimestamp,
     trust_checksum: AtomicU64,
     reloads_accepted: AtomicU64,
     reloads_refused: AtomicU64,
@@ -38,9 +38,9 @@ pub struct Stats {
     peers: Mutex<Vec<(Vec<String>, i64)>>,
 }
 
-impl Stats {
+impl TlsStats {
     /// Returns the number of successful handshakes.
-    pub fn done(&self) -> u64 {
+    pub fn succeeded(&self) -> u64 {
         self.handshakes(Outcome::Ok).map(|(_, count)| count).sum()
     }
 
@@ -88,7 +88,7 @@ impl Stats {
     /// Returns the earliest expiry time among the key store's issuers, followed by the earliest in
     /// the trust store.
     pub fn authorities_expire_s(&self) -> [Option<i64>; 2] {
-        self.authorities_expire_s.each_ref().map(Date::get)
+        self.authorities_expire_s.each_ref().map(AtomicTimestamp::get)
     }
 
     /// Records the earliest CA expiry times of a newly loaded key store and trust store.
@@ -149,7 +149,7 @@ impl Stats {
     }
 
     /// Records another server's certificate, replacing any entry for the same hosts.
-    pub fn note_peer(&self, hosts: Vec<String>, expires_s: i64) {
+    pub fn record_peer(&self, hosts: Vec<String>, expires_s: i64) {
         let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
         peers.retain(|(known, _)| *known != hosts);
         if peers.len() == PEERS_MAX {
@@ -176,15 +176,15 @@ impl Stats {
 
 /// An optional Unix timestamp that can be updated atomically.
 #[derive(Debug)]
-struct Date(AtomicI64);
+struct AtomicTimestamp(AtomicI64);
 
-impl Default for Date {
-    fn default() -> Date {
-        Date(AtomicI64::new(UNKNOWN_TIME))
+impl Default for AtomicTimestamp {
+    fn default() -> AtomicTimestamp {
+        AtomicTimestamp(AtomicI64::new(UNKNOWN_TIME))
     }
 }
 
-impl Date {
+impl AtomicTimestamp {
     fn get(&self) -> Option<i64> {
         match self.0.load(Relaxed) {
             UNKNOWN_TIME => None,
@@ -198,29 +198,29 @@ impl Date {
 }
 
 /// A guard that counts a handshake exactly once. Dropping it early records a failure.
-pub(super) struct Handshake {
-    stats: Option<Arc<Stats>>,
+pub(super) struct HandshakeTracker {
+    stats: Option<Arc<TlsStats>>,
     started: Instant,
     /// The number of handshake bytes received from the peer.
     pub bytes: usize,
     pub version: Option<ProtocolVersion>,
     /// Whether the peer closed the connection.
-    pub is_cut: bool,
+    pub peer_closed: bool,
     /// Whether the caller reports the outcome itself, after running further checks.
-    pub is_on_probation: bool,
+    pub is_outcome_deferred: bool,
     is_client: bool,
 }
 
-impl Handshake {
+impl HandshakeTracker {
     /// Starts timing a handshake. `is_client` is true if this side initiates it.
-    pub fn new(stats: &Arc<Stats>, is_client: bool) -> Handshake {
-        Handshake {
+    pub fn new(stats: &Arc<TlsStats>, is_client: bool) -> HandshakeTracker {
+        HandshakeTracker {
             stats: Some(Arc::clone(stats)),
             started: Instant::now(),
             bytes: 0,
             version: None,
-            is_cut: false,
-            is_on_probation: false,
+            peer_closed: false,
+            is_outcome_deferred: false,
             is_client,
         }
     }
@@ -235,11 +235,11 @@ impl Handshake {
     }
 }
 
-impl Drop for Handshake {
+impl Drop for HandshakeTracker {
     fn drop(&mut self) {
         // Health probes connect and send nothing; they do not count as failures.
         if self.is_client || self.bytes > 0 {
-            self.end(if self.is_cut { Outcome::Protocol } else { Outcome::Timeout });
+            self.end(if self.peer_closed { Outcome::Protocol } else { Outcome::Timeout });
         }
     }
 }
@@ -250,7 +250,7 @@ mod tests {
 
     #[test]
     fn a_bucket_holds_its_bound_and_all_below() {
-        let stats = Stats::default();
+        let stats = TlsStats::default();
         for duration_us in [1000, 1001, 10_997_999] {
             stats.count_duration(duration_us);
         }

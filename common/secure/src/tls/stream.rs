@@ -12,14 +12,14 @@ use std::{fmt, mem};
 use rustls::pki_types::CertificateDer;
 use rustls::{HandshakeKind, ProtocolVersion};
 
-use super::engine::{Engine, Halt, Outgoing, Plain, frame_bytes};
+use super::engine::{OutgoingData, PlaintextSink, RecordEngine, StopReason, frame_bytes};
 use super::error::Error;
 use super::outcome::Outcome;
-use super::queue::Queue;
+use super::queue::ByteQueue;
 use super::settings::suite_name;
-use super::stats::Handshake;
-use super::verify::Verifier;
-use crate::trust::Role;
+use super::stats::HandshakeTracker;
+use super::verify::PeerVerifier;
+use crate::trust::PeerRole;
 
 /// A record that contains alert 70 (`protocol_version`), for clients that use TLS 1.1 or older.
 /// rustls would send alert 40 because their ClientHello lacks a TLS 1.2 extension, and they would
@@ -71,20 +71,20 @@ enum ReadState {
 /// Any call that reads may generate handshake messages or alerts for the peer. After such a call,
 /// check [`TlsStream::owed`] to see whether you need to call [`TlsStream::flush`].
 pub struct TlsStream {
-    engine: Engine,
+    engine: RecordEngine,
     /// The peer verifier, or `None` on a server that does not request client certificates.
-    verifier: Option<Arc<Verifier>>,
+    verifier: Option<Arc<PeerVerifier>>,
     /// Ciphertext that has been received but not yet consumed.
-    received: Queue,
+    received: ByteQueue,
     /// Whether more data must arrive before anything in `received` can be processed.
     needs_input: bool,
     /// Decrypted data that the caller has not read yet.
-    plaintext: Queue,
+    plaintext: ByteQueue,
     /// Ciphertext that the socket has not accepted yet.
-    unsent: Queue,
+    unsent: ByteQueue,
     /// The number of unwritten bytes in a frame that was too long for a single call.
     frame_bytes_left: usize,
-    handshake: Handshake,
+    handshake: HandshakeTracker,
     read_state: ReadState,
     /// Whether the connection has ended or failed without the caller having been told yet.
     has_unreported_end: bool,
@@ -94,17 +94,17 @@ pub struct TlsStream {
 
 impl TlsStream {
     pub(super) fn new(
-        engine: Engine,
-        verifier: Option<Arc<Verifier>>,
-        handshake: Handshake,
+        engine: RecordEngine,
+        verifier: Option<Arc<PeerVerifier>>,
+        handshake: HandshakeTracker,
     ) -> TlsStream {
         let mut stream = TlsStream {
             engine,
             verifier,
-            received: Queue::default(),
+            received: ByteQueue::default(),
             needs_input: true,
-            plaintext: Queue::default(),
-            unsent: Queue::default(),
+            plaintext: ByteQueue::default(),
+            unsent: ByteQueue::default(),
             frame_bytes_left: 0,
             handshake,
             read_state: ReadState::Open,
@@ -177,7 +177,7 @@ impl TlsStream {
     /// `BrokenPipe` after [`TlsStream::end`]. Socket errors are passed on.
     pub fn write(&mut self, socket: &mut impl Write, data: &[u8]) -> io::Result<usize> {
         let data = &data[..data.len().min(WRITE_BYTES_MAX)];
-        self.send(socket, &Outgoing::Data(data)).map(|()| data.len())
+        self.send(socket, &OutgoingData::Data(data)).map(|()| data.len())
     }
 
     /// Writes like [`TlsStream::write`], but ends a TLS record after each frame.
@@ -200,10 +200,10 @@ impl TlsStream {
         while end < data.len() && end + frame_bytes(&data[end..]) <= WRITE_BYTES_MAX {
             end += frame_bytes(&data[end..]);
         }
-        self.send(socket, &Outgoing::Frames(&data[..end])).map(|()| end)
+        self.send(socket, &OutgoingData::Frames(&data[..end])).map(|()| end)
     }
 
-    fn send(&mut self, socket: &mut impl Write, outgoing: &Outgoing<'_>) -> io::Result<()> {
+    fn send(&mut self, socket: &mut impl Write, outgoing: &OutgoingData<'_>) -> io::Result<()> {
         if self.has_closed {
             return Err(ErrorKind::BrokenPipe.into());
         }
@@ -214,7 +214,7 @@ impl TlsStream {
         if !self.is_open() {
             return Err(ErrorKind::WouldBlock.into());
         }
-        if matches!(outgoing, Outgoing::Data([])) {
+        if matches!(outgoing, OutgoingData::Data([])) {
             return Ok(());
         }
 
@@ -235,8 +235,8 @@ impl TlsStream {
 
     /// Writes buffered ciphertext to the socket. Returns `WouldBlock` if some of it remains.
     pub fn flush(&mut self, socket: &mut impl Write) -> io::Result<()> {
-        let written = write_some(socket, self.unsent.rest());
-        let written = written.inspect_err(|_| self.handshake.is_cut = true)?;
+        let written = write_some(socket, self.unsent.as_slice());
+        let written = written.inspect_err(|_| self.handshake.peer_closed = true)?;
         self.unsent.advance(written);
         if self.unsent.is_empty() { Ok(()) } else { Err(ErrorKind::WouldBlock.into()) }
     }
@@ -323,7 +323,7 @@ impl TlsStream {
     /// Returns whether plaintext, a complete record or the end of the stream is waiting to be read.
     /// The socket produces no readiness event for these.
     pub fn has_more(&self) -> bool {
-        let has_record = || match self.received.rest() {
+        let has_record = || match self.received.as_slice() {
             [_, _, _, high, low, body @ ..] => {
                 body.len() >= usize::from(u16::from_be_bytes([*high, *low]))
             }
@@ -349,14 +349,14 @@ impl TlsStream {
 
         let mut record = Vec::new();
         // This fails if the keys are exhausted, and then close_notify is already queued.
-        if let Ok(length) = self.seal(&Outgoing::CloseNotify, &mut record) {
+        if let Ok(length) = self.seal(&OutgoingData::CloseNotify, &mut record) {
             self.unsent.push(&record[..length]);
         }
         // Stop passing records to rustls. A corrupt record would trigger an alert, and rustls
         // asserts in debug builds that no alert follows close_notify.
         self.has_closed = true;
-        self.received = Queue::default();
-        self.plaintext = Queue::default();
+        self.received = ByteQueue::default();
+        self.plaintext = ByteQueue::default();
     }
 
     /// Returns the peer's certificate chain, leaf first, or `None` if it presented no certificate.
@@ -404,7 +404,7 @@ impl TlsStream {
             if self.has_closed {
                 return (read, 0);
             }
-            shared[..buffered].copy_from_slice(self.received.rest());
+            shared[..buffered].copy_from_slice(self.received.as_slice());
             let records = &mut shared[..buffered + read];
             let (consumed, filled) = self.process(records, buffer);
             self.received.replace(&records[consumed..]);
@@ -424,10 +424,11 @@ impl TlsStream {
             }
         };
         self.is_drained = !matches!(read, Ok(length) if length == buffer.len());
-        let read = read
-            .inspect_err(|error| self.handshake.is_cut |= error.kind() != ErrorKind::WouldBlock)?;
+        let read = read.inspect_err(|error| {
+            self.handshake.peer_closed |= error.kind() != ErrorKind::WouldBlock
+        })?;
         if read == 0 {
-            self.handshake.is_cut = true;
+            self.handshake.peer_closed = true;
             self.read_state = ReadState::Ended;
         }
         if !self.is_open() {
@@ -439,7 +440,7 @@ impl TlsStream {
     /// Processes the buffered records in place. Returns the number of bytes written to `buffer`.
     fn process_received(&mut self, buffer: &mut [u8]) -> usize {
         let mut received = mem::take(&mut self.received);
-        let (consumed, filled) = self.process(received.rest_mut(), buffer);
+        let (consumed, filled) = self.process(received.as_mut_slice(), buffer);
         received.advance(consumed);
         self.received = received;
         self.check_bounds();
@@ -458,36 +459,36 @@ impl TlsStream {
         }
 
         let was_open = self.is_open();
-        let mut plaintext = Plain { to: buffer, filled: 0, rest: &mut self.plaintext };
+        let mut plaintext = PlaintextSink { buffer, filled: 0, overflow: &mut self.plaintext };
         let (consumed, halt) = self.engine.run(records, &mut plaintext, &mut self.unsent);
         let filled = plaintext.filled;
         self.handshake.version = self.engine.state().protocol_version();
-        self.needs_input = matches!(halt, Halt::Settled);
+        self.needs_input = matches!(halt, StopReason::NeedsInput);
 
         match halt {
-            Halt::Settled | Halt::Full => {
+            StopReason::NeedsInput | StopReason::BufferFull => {
                 let leftover = if self.needs_input { &mut records[consumed..] } else { &mut [] };
                 if !was_open && self.is_open() {
                     if self.close_if_expired(leftover) {
                         return (records.len(), 0);
                     }
-                    if !self.handshake.is_on_probation {
+                    if !self.handshake.is_outcome_deferred {
                         self.handshake.end(Outcome::Ok);
                     }
                 }
                 (consumed, filled)
             }
-            Halt::Ended => {
-                self.handshake.is_cut = true;
+            StopReason::Ended => {
+                self.handshake.peer_closed = true;
                 self.read_state = ReadState::Ended;
                 self.has_unreported_end = true;
                 (records.len(), filled)
             }
-            Halt::Failed(cause) => {
-                if Error::is_old_greeting(&cause) {
+            StopReason::Failed(cause) => {
+                if Error::is_legacy_client_hello(&cause) {
                     self.unsent.replace(&PROTOCOL_ALERT);
                 }
-                self.fail(Error::of(&cause));
+                self.fail(Error::from_rustls(&cause));
                 (records.len(), filled)
             }
         }
@@ -503,17 +504,20 @@ impl TlsStream {
         }
         let Some(verifier) = &self.verifier else { return false };
         let Some(chain) = self.certificates() else { return false };
-        let role =
-            if matches!(self.engine, Engine::Server(_)) { Role::Client } else { Role::Server };
-        let Err(error) = verifier.check_again(chain, role) else { return false };
+        let role = if matches!(self.engine, RecordEngine::Server(_)) {
+            PeerRole::Client
+        } else {
+            PeerRole::Server
+        };
+        let Err(error) = verifier.check_resumed(chain, role) else { return false };
 
         let mut record = Vec::new();
         if let Ok(length) =
-            self.engine.seal(&Outgoing::CloseNotify, leftover, &mut record, &mut self.unsent)
+            self.engine.encrypt(&OutgoingData::CloseNotify, leftover, &mut record, &mut self.unsent)
         {
             self.unsent.push(&record[..length]);
         }
-        self.plaintext = Queue::default();
+        self.plaintext = ByteQueue::default();
         self.fail(error);
         true
     }
@@ -538,16 +542,16 @@ impl TlsStream {
         self.handshake.end(error.outcome);
         self.read_state = ReadState::Failed(error);
         self.has_unreported_end = true;
-        self.received = Queue::default();
+        self.received = ByteQueue::default();
     }
 
-    fn seal(&mut self, outgoing: &Outgoing<'_>, buffer: &mut Vec<u8>) -> io::Result<usize> {
+    fn seal(&mut self, outgoing: &OutgoingData<'_>, buffer: &mut Vec<u8>) -> io::Result<usize> {
         // rustls panics unless it is given its unconsumed partial message again. Complete records
         // that are still buffered must not be processed here. They are only left behind after a
         // data record, so no partial message can precede them.
-        let leftover = if self.needs_input { self.received.rest_mut() } else { &mut [] };
-        self.engine.seal(outgoing, leftover, buffer, &mut self.unsent).map_err(|cause| {
-            let error = Error::of(&cause);
+        let leftover = if self.needs_input { self.received.as_mut_slice() } else { &mut [] };
+        self.engine.encrypt(outgoing, leftover, buffer, &mut self.unsent).map_err(|cause| {
+            let error = Error::from_rustls(&cause);
             self.fail(error.clone());
             error.into()
         })

@@ -1,7 +1,7 @@
 //! Runs an in-memory handshake to check certificates before any real connection depends on them.
 
-use super::endpoint::{Client, Server};
-use super::settings::Settings;
+use super::endpoint::{TlsClient, TlsServer};
+use super::settings::TlsConfig;
 use super::stream::TlsStream;
 
 /// The number of message flights per side that is enough for any handshake, including TLS 1.2.
@@ -15,13 +15,13 @@ const FLIGHTS: usize = 3;
 /// # Errors
 ///
 /// Returns the message that the rejecting side would log.
-pub fn trial(settings: &Settings) -> Result<(), String> {
+pub fn trial(settings: &TlsConfig) -> Result<(), String> {
     connect(settings).map(drop)
 }
 
-fn connect(settings: &Settings) -> Result<(TlsStream, TlsStream), String> {
-    let mut server = Server::new(settings).map_err(|refusal| refusal.to_string())?.open();
-    let client = Client::new(settings).and_then(|client| client.open(""));
+fn connect(settings: &TlsConfig) -> Result<(TlsStream, TlsStream), String> {
+    let mut server = TlsServer::new(settings).map_err(|refusal| refusal.to_string())?.open();
+    let client = TlsClient::new(settings).and_then(|client| client.open(""));
     let mut client = client.map_err(|refusal| refusal.to_string())?;
     for _ in 0..FLIGHTS {
         transfer(&mut client, &mut server)?;
@@ -49,9 +49,9 @@ mod tests {
     use rustls::pki_types::PrivateKeyDer;
 
     use super::*;
-    use crate::tls::{Names, Outcome, Protocols, Stats};
+    use crate::tls::{HostnameVerification, Outcome, TlsStats, TlsVersions};
 
-    fn settings(usages: &[ExtendedKeyUsagePurpose]) -> Settings {
+    fn settings(usages: &[ExtendedKeyUsagePurpose]) -> TlsConfig {
         let mut params = rcgen::CertificateParams::new(["zk1".to_owned()]).unwrap();
         params.extended_key_usages = usages.to_vec();
         issued(&params)
@@ -59,19 +59,19 @@ mod tests {
 
     /// Returns settings with a certificate from a new CA. A self-signed one would not do, because
     /// key usages are not checked for a directly trusted certificate.
-    fn issued(params: &rcgen::CertificateParams) -> Settings {
+    fn issued(params: &rcgen::CertificateParams) -> TlsConfig {
         let [key, ca_key] = [(); 2].map(|()| rcgen::KeyPair::generate().unwrap());
         let mut ca = rcgen::CertificateParams::default();
         ca.distinguished_name.push(rcgen::DnType::CommonName, "CA");
         ca.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
         let trusted = vec![ca.self_signed(&ca_key).unwrap().der().clone()];
         let leaf = params.signed_by(&key, &rcgen::Issuer::new(ca, ca_key)).unwrap();
-        Settings {
+        TlsConfig {
             trusted,
             chain: vec![leaf.der().clone()],
             key: Some(PrivateKeyDer::Pkcs8(key.serialize_der().into())),
-            names: Names::Unchecked,
-            ..Settings::default()
+            hostname_verification: HostnameVerification::Unchecked,
+            ..TlsConfig::default()
         }
     }
 
@@ -80,7 +80,7 @@ mod tests {
         assert_eq!(trial(&settings(&[ServerAuth, ClientAuth])), Ok(()));
         assert!(trial(&settings(&[ServerAuth])).is_err());
         assert!(trial(&settings(&[ClientAuth])).is_err());
-        assert!(trial(&Settings { trusted: settings(&[]).trusted, ..settings(&[]) }).is_err());
+        assert!(trial(&TlsConfig { trusted: settings(&[]).trusted, ..settings(&[]) }).is_err());
     }
 
     /// Goal: every frame boundary is a record boundary, even after frames that take several calls
@@ -117,7 +117,7 @@ mod tests {
     }
 
     /// Returns a `result version` string for each counted handshake.
-    fn counted(stats: &Stats) -> Vec<String> {
+    fn counted(stats: &TlsStats) -> Vec<String> {
         let mut labels = Vec::new();
         for (outcome, name) in Outcome::ALL {
             for (version, count) in stats.handshakes(outcome) {
@@ -129,16 +129,16 @@ mod tests {
 
     /// Runs one handshake, and returns the outcomes that the server and the client recorded. The
     /// server trusts the client's CA if `is_trusted` is set.
-    fn outcomes(mut client: Settings, is_trusted: bool) -> [Vec<String>; 2] {
+    fn outcomes(mut client: TlsConfig, is_trusted: bool) -> [Vec<String>; 2] {
         let mut server = settings(&[]);
         if is_trusted {
             server.trusted.extend(client.trusted.iter().cloned());
         }
         client.trusted = server.chain.clone();
-        let server = Server::new(&server).unwrap();
-        let mut client = Client::new(&client).unwrap();
+        let server = TlsServer::new(&server).unwrap();
+        let mut client = TlsClient::new(&client).unwrap();
         let stats = Arc::default();
-        client.count_by(&stats);
+        client.set_stats(&stats);
         let mut accepted = server.open();
         let mut dialed = client.open("zk2").unwrap();
         for _ in 0..FLIGHTS {
@@ -153,18 +153,19 @@ mod tests {
     fn each_handshake_is_counted_once_by_its_outcome() {
         let mut expired = rcgen::CertificateParams::new(["zk1".to_owned()]).unwrap();
         expired.not_after = rcgen::date_time_ymd(2001, 1, 1);
-        let tls12 = Protocols { tls13: false, tls12: true };
+        let tls12 = TlsVersions { tls13: false, tls12: true };
         for (client, is_trusted, expected) in [
             (settings(&[]), true, "ok TLSv1.3"),
-            (Settings { protocols: tls12, ..settings(&[]) }, true, "ok TLSv1.2"),
-            (Settings { key: None, ..settings(&[]) }, true, "no_certificate TLSv1.3"),
+            (TlsConfig { protocols: tls12, ..settings(&[]) }, true, "ok TLSv1.2"),
+            (TlsConfig { key: None, ..settings(&[]) }, true, "no_certificate TLSv1.3"),
             (settings(&[]), false, "unknown_ca TLSv1.3"),
             (issued(&expired), true, "expired TLSv1.3"),
             (settings(&[ServerAuth]), true, "usage TLSv1.3"),
         ] {
             assert_eq!(outcomes(client, is_trusted)[0], [expected]);
         }
-        let checks_names = Settings { names: Names::default(), ..settings(&[]) };
+        let checks_names =
+            TlsConfig { hostname_verification: HostnameVerification::default(), ..settings(&[]) };
         assert_eq!(outcomes(checks_names, true)[1], ["name TLSv1.3"]);
     }
 
@@ -177,7 +178,7 @@ mod tests {
             (partial_record, false, &["timeout none"][..]),
             (partial_record, true, &["protocol none"][..]),
         ] {
-            let server = Server::new(&settings(&[])).unwrap();
+            let server = TlsServer::new(&settings(&[])).unwrap();
             let mut stream = server.open();
             let reads = if is_closed { 2 } else { 1 };
             for _ in 0..reads {
@@ -214,16 +215,17 @@ mod tests {
         let [brief, lasting] = [now + Duration::from_secs(4), now * 2].map(|expiry| {
             let middle = issue("middle", expiry, Some(&root.1));
             let leaf = issue("leaf", now * 2, Some(&middle.1));
-            Settings {
+            TlsConfig {
                 chain: vec![leaf.0, middle.0, old.0.clone()],
                 key: Some(leaf.1.key().serialize_der().try_into().unwrap()),
                 trusted: vec![root.0.clone()],
-                ..Settings::default()
+                ..TlsConfig::default()
             }
         });
 
-        let ends = |client, server| (Client::new(client).unwrap(), Server::new(server).unwrap());
-        let handshake = |(client, server): &(Client, Server)| {
+        let ends =
+            |client, server| (TlsClient::new(client).unwrap(), TlsServer::new(server).unwrap());
+        let handshake = |(client, server): &(TlsClient, TlsServer)| {
             let mut client = client.open("leaf").unwrap();
             let mut server = server.open();
             let result = transfer(&mut client, &mut server)

@@ -14,19 +14,19 @@ use rustls::{
 };
 
 use super::error::{Error, seconds};
-use super::settings::{ClientCertificates, Names};
-use crate::certificate::{self, Info};
-use crate::trust::{Role, Trust, is_signed};
+use super::settings::{ClientCertificates, HostnameVerification};
+use crate::certificate::{self, CertificateInfo};
+use crate::trust::{PeerRole, TrustStore, is_valid_signature};
 
 /// A verifier for both client and server certificates.
 #[derive(Debug)]
-pub(super) struct Verifier {
-    pub trust: Trust,
+pub(super) struct PeerVerifier {
+    pub trust: TrustStore,
     pub algorithms: WebPkiSupportedAlgorithms,
     /// The server sends these subjects, so that a client can choose its certificate.
     pub hints: Vec<DistinguishedName>,
     pub clients: ClientCertificates,
-    pub names: Names,
+    pub names: HostnameVerification,
 }
 
 type SignatureResult = Result<HandshakeSignatureValid, RustlsError>;
@@ -39,10 +39,10 @@ fn public_key(leaf: &CertificateDer<'_>) -> Result<Vec<u8>, RustlsError> {
     Ok(certificate::read(leaf).map_err(|_| CertificateError::BadEncoding)?.key)
 }
 
-impl Verifier {
+impl PeerVerifier {
     /// Revalidates the chain of a resumed session, which rustls does not do. Each resumption issues
     /// a new ticket, so a session could otherwise outlive its certificates indefinitely.
-    pub fn check_again(&self, chain: &[CertificateDer<'_>], role: Role) -> Result<(), Error> {
+    pub fn check_resumed(&self, chain: &[CertificateDer<'_>], role: PeerRole) -> Result<(), Error> {
         let now_s = seconds(UnixTime::now());
         let has_expired = |der: &CertificateDer<'_>| {
             certificate::read(der).is_ok_and(|info| info.not_after < now_s)
@@ -59,9 +59,9 @@ impl Verifier {
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        role: Role,
+        role: PeerRole,
         now: UnixTime,
-    ) -> Result<Info, RustlsError> {
+    ) -> Result<CertificateInfo, RustlsError> {
         self.trust
             .check(leaf, intermediates, role, seconds(now))
             .map_err(|fault| refuse(fault.into()))
@@ -78,7 +78,9 @@ impl Verifier {
         let key = public_key(leaf)?;
         let entry = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
         match entry {
-            Some((_, algorithms)) if is_signed(algorithms, &key, message, signed.signature()) => {
+            Some((_, algorithms))
+                if is_valid_signature(algorithms, &key, message, signed.signature()) =>
+            {
                 Ok(HandshakeSignatureValid::assertion())
             }
             _ => Err(CertificateError::BadSignature.into()),
@@ -100,7 +102,7 @@ impl Verifier {
     }
 }
 
-impl ClientCertVerifier for Verifier {
+impl ClientCertVerifier for PeerVerifier {
     fn client_auth_mandatory(&self) -> bool {
         self.clients == ClientCertificates::Need
     }
@@ -115,7 +117,8 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, RustlsError> {
-        self.check(leaf, intermediates, Role::Client, now).map(|_| ClientCertVerified::assertion())
+        self.check(leaf, intermediates, PeerRole::Client, now)
+            .map(|_| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -141,7 +144,7 @@ impl ClientCertVerifier for Verifier {
     }
 }
 
-impl ServerCertVerifier for Verifier {
+impl ServerCertVerifier for PeerVerifier {
     fn verify_server_cert(
         &self,
         leaf: &CertificateDer<'_>,
@@ -150,19 +153,19 @@ impl ServerCertVerifier for Verifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, RustlsError> {
-        let mut info = self.check(leaf, intermediates, Role::Server, now)?;
+        let mut info = self.check(leaf, intermediates, PeerRole::Server, now)?;
         let name = name.to_str();
         if info.dns_names.is_empty() && info.addresses.is_empty() {
             // Fall back to the common name, as the Java client does.
-            for common_name in certificate::hosts_named(&info) {
+            for common_name in certificate::host_names(&info) {
                 match common_name.parse::<std::net::IpAddr>() {
                     Ok(address) => info.addresses.push(address),
                     Err(_) => info.dns_names.push(common_name),
                 }
             }
         }
-        if self.names == Names::Checked && !certificate::named(&info, &name) {
-            return Err(refuse(Error::of_name(&info, &name)));
+        if self.names == HostnameVerification::Checked && !certificate::matches_host(&info, &name) {
+            return Err(refuse(Error::name_mismatch(&info, &name)));
         }
         Ok(ServerCertVerified::assertion())
     }

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use crate::certificate::{Info, Malformed, printable};
+use crate::certificate::{CertificateInfo, MalformedField, printable};
 
 /// The category of a validation error, which is used in metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ChainErrorKind {
     /// No valid path leads to the trust store, or a certificate is revoked.
     Untrusted,
     /// A certificate has expired, or is not valid yet.
@@ -18,31 +18,35 @@ pub enum Kind {
 /// A chain validation error. Its `Display` output is one line that names the certificate, the cause
 /// and a fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
-    pub kind: Kind,
+pub struct ChainError {
+    pub kind: ChainErrorKind,
     text: String,
 }
 
-impl Fault {
-    pub(super) fn of(leaf: &Info, kind: Kind, problem: impl fmt::Display) -> Fault {
-        Fault {
+impl ChainError {
+    pub(super) fn new(
+        leaf: &CertificateInfo,
+        kind: ChainErrorKind,
+        problem: impl fmt::Display,
+    ) -> ChainError {
+        ChainError {
             kind,
             text: format!("the certificate of \"{}\" {problem}", printable(&leaf.subject)),
         }
     }
 }
 
-impl From<Malformed> for Fault {
-    fn from(error: Malformed) -> Fault {
+impl From<MalformedField> for ChainError {
+    fn from(error: MalformedField) -> ChainError {
         let text = format!("the peer's certificate was rejected: {error}");
-        Fault { kind: Kind::Untrusted, text }
+        ChainError { kind: ChainErrorKind::Untrusted, text }
     }
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for ChainError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(&self.text)
     }
 }
 
-impl std::error::Error for Fault {}
+impl std::error::Error for ChainError {}

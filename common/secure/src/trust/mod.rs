@@ -15,19 +15,19 @@ use std::collections::HashMap;
 
 use rustls::pki_types::CertificateDer;
 
-use crate::certificate::{Info, Malformed};
-pub use error::{Fault, Kind};
-use parsed_certificate::Parsed;
-use path::Search;
-pub use revocation::List;
-pub use signature::{Algorithms, Signed, is_signed};
+use crate::certificate::{CertificateInfo, MalformedField};
+pub use error::{ChainError, ChainErrorKind};
+use parsed_certificate::ParsedCertificate;
+use path::PathSearch;
+pub use revocation::RevocationList;
+pub use signature::{SignatureAlgorithms, SignedData, is_valid_signature};
 
 /// The maximum number of certificates in a chain. Java has the same limit.
 const CHAIN_MAX: usize = 10;
 
 /// The role of the peer whose certificate is being validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub enum PeerRole {
     /// The peer initiated the connection.
     Client,
     /// The peer accepted the connection.
@@ -36,29 +36,29 @@ pub enum Role {
 
 /// A set of trusted certificates and revocation lists.
 #[derive(Debug, Default)]
-pub struct Trust {
-    by_subject: HashMap<names::Name, Vec<Parsed>>,
-    lists: Vec<List>,
+pub struct TrustStore {
+    by_subject: HashMap<names::NormalizedName, Vec<ParsedCertificate>>,
+    crls: Vec<RevocationList>,
     clients_are_hosts: bool,
 }
 
-impl Trust {
+impl TrustStore {
     /// Adds a trusted certificate and returns its contents. A CA certificate is also trusted as an
     /// issuer.
     ///
     /// # Errors
     ///
     /// Fails if the certificate is malformed.
-    pub fn add(&mut self, certificate: &[u8]) -> Result<&Info, Malformed> {
-        let parsed = Parsed::read(certificate)?;
+    pub fn add(&mut self, certificate: &[u8]) -> Result<&CertificateInfo, MalformedField> {
+        let parsed = ParsedCertificate::read(certificate)?;
         let same_subject = self.by_subject.entry(parsed.subject.clone()).or_default();
         same_subject.push(parsed);
         Ok(&same_subject[same_subject.len() - 1].info)
     }
 
     /// Adds a revocation list, which applies to all later checks.
-    pub fn revoke(&mut self, list: List) {
-        self.lists.push(list);
+    pub fn add_crl(&mut self, list: RevocationList) {
+        self.crls.push(list);
     }
 
     /// Applies name constraints to a client's common name as they apply to a server's.
@@ -76,21 +76,21 @@ impl Trust {
         &self,
         leaf: &[u8],
         intermediates: &[CertificateDer<'_>],
-        role: Role,
+        role: PeerRole,
         now_s: i64,
-    ) -> Result<Info, Fault> {
-        let leaf = Parsed::read(leaf)?;
+    ) -> Result<CertificateInfo, ChainError> {
+        let leaf = ParsedCertificate::read(leaf)?;
         if intermediates.len() >= CHAIN_MAX {
             let text = "was sent with more than 9 other certificates; send only its issuers";
-            return Err(Fault::of(&leaf.info, Kind::Untrusted, text));
+            return Err(ChainError::new(&leaf.info, ChainErrorKind::Untrusted, text));
         }
-        let intermediates: Result<Vec<Parsed>, _> =
-            intermediates.iter().map(|der| Parsed::read(der)).collect();
-        Search::new(self, &intermediates?, role, now_s).run(&leaf)?;
+        let intermediates: Result<Vec<ParsedCertificate>, _> =
+            intermediates.iter().map(|der| ParsedCertificate::read(der)).collect();
+        PathSearch::new(self, &intermediates?, role, now_s).run(&leaf)?;
         Ok(leaf.info)
     }
 
-    fn named(&self, subject: &names::Name) -> &[Parsed] {
+    fn with_subject(&self, subject: &names::NormalizedName) -> &[ParsedCertificate] {
         self.by_subject.get(subject).map_or(&[], Vec::as_slice)
     }
 }

@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use crate::certificate::der::{self, Reader};
-use crate::certificate::{Malformed, has_keyword};
+use crate::certificate::der::{self, DerReader};
+use crate::certificate::{MalformedField, has_keyword};
 
 const EMAIL: u8 = 0x81;
 const DNS: u8 = 0x82;
@@ -16,44 +16,52 @@ const EMAIL_ADDRESS: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 1];
 const CASE_FOLDED_TAGS: [u8; 2] = [0x0c, 0x13];
 
 /// The object identifier of an attribute, and its value.
-type Attribute = (Vec<u8>, Vec<u8>);
+type NameAttribute = (Vec<u8>, Vec<u8>);
 
 /// A distinguished name that is normalized so that equivalent names compare equal.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Name(Vec<Vec<Attribute>>);
+pub struct NormalizedName(Vec<Vec<NameAttribute>>);
 
 /// The undecoded attributes of one component of a distinguished name.
-type Part<'a> = Vec<(&'a [u8], der::Element<'a>)>;
+type NameComponent<'a> = Vec<(&'a [u8], der::DerElement<'a>)>;
 
-fn parts(name: &[u8]) -> Result<Vec<Part<'_>>, Malformed> {
+fn parts(name: &[u8]) -> Result<Vec<NameComponent<'_>>, MalformedField> {
     const FIELD: &str = "name";
-    let sets = Reader::new(name).inside(der::SEQUENCE, FIELD)?.all(FIELD)?;
+    let sets = DerReader::new(name).nested(der::SEQUENCE, FIELD)?.remaining_elements(FIELD)?;
     let attribute = |pair| {
-        let mut pair = Reader::new(pair);
-        Ok((pair.body(der::OID, FIELD)?, pair.any(FIELD)?))
+        let mut pair = DerReader::new(pair);
+        Ok((pair.body(der::OID, FIELD)?, pair.next_element(FIELD)?))
     };
-    let part = |set| Reader::new(set).all(FIELD)?.iter().map(|pair| attribute(pair.body)).collect();
+    let part = |set| {
+        DerReader::new(set)
+            .remaining_elements(FIELD)?
+            .iter()
+            .map(|pair| attribute(pair.body))
+            .collect()
+    };
     sets.iter().map(|set| part(set.body)).collect()
 }
 
-impl Name {
+impl NormalizedName {
     /// Parses and normalizes a name. For well-known attributes, this removes differences in case,
     /// spacing and string type.
-    pub fn read(name: &[u8]) -> Result<Name, Malformed> {
-        let fold = |(oid, value): (&[u8], der::Element<'_>)| match std::str::from_utf8(value.body) {
-            Ok(text) if has_keyword(oid) && CASE_FOLDED_TAGS.contains(&value.tag) => {
-                let words: Vec<&str> = text.split(' ').filter(|word| !word.is_empty()).collect();
-                let folded = words.join(" ").to_lowercase();
-                (oid.to_vec(), der::write(CASE_FOLDED_TAGS[0], &[folded.as_bytes()]))
-            }
-            _ => (oid.to_vec(), value.whole.to_vec()),
-        };
+    pub fn read(name: &[u8]) -> Result<NormalizedName, MalformedField> {
+        let fold =
+            |(oid, value): (&[u8], der::DerElement<'_>)| match std::str::from_utf8(value.body) {
+                Ok(text) if has_keyword(oid) && CASE_FOLDED_TAGS.contains(&value.tag) => {
+                    let words: Vec<&str> =
+                        text.split(' ').filter(|word| !word.is_empty()).collect();
+                    let folded = words.join(" ").to_lowercase();
+                    (oid.to_vec(), der::write(CASE_FOLDED_TAGS[0], &[folded.as_bytes()]))
+                }
+                _ => (oid.to_vec(), value.encoded.to_vec()),
+            };
         let sorted = |part: Vec<_>| {
-            let mut part: Vec<Attribute> = part.into_iter().map(fold).collect();
+            let mut part: Vec<NameAttribute> = part.into_iter().map(fold).collect();
             part.sort();
             part
         };
-        Ok(Name(parts(name)?.into_iter().map(sorted).collect()))
+        Ok(NormalizedName(parts(name)?.into_iter().map(sorted).collect()))
     }
 
     pub fn is_empty(&self) -> bool {
@@ -70,38 +78,40 @@ pub enum SingleLabel {
 
 /// An X.509 GeneralName, such as a DNS name or an IP address.
 #[derive(Clone, Debug)]
-pub struct General {
+pub struct GeneralName {
     tag: u8,
     body: Vec<u8>,
 }
 
-impl General {
-    fn new(tag: u8, body: &[u8]) -> General {
-        General { tag, body: body.to_vec() }
+impl GeneralName {
+    fn new(tag: u8, body: &[u8]) -> GeneralName {
+        GeneralName { tag, body: body.to_vec() }
     }
 
-    pub fn of(element: der::Element<'_>) -> General {
-        General::new(element.tag, element.body)
+    pub fn from_element(element: der::DerElement<'_>) -> GeneralName {
+        GeneralName::new(element.tag, element.body)
     }
 
     /// Returns all names in a certificate that are subject to name constraints. The subject's
     /// common name and email address are included if the corresponding alternative names are
     /// missing.
-    pub fn all(
+    pub fn constrained_names(
         subject: &[u8],
-        alternatives: &[General],
+        alternatives: &[GeneralName],
         single_label: SingleLabel,
-    ) -> Result<Vec<General>, Malformed> {
+    ) -> Result<Vec<GeneralName>, MalformedField> {
         let mut names = alternatives.to_vec();
         let parts = parts(subject)?;
         let values = |wanted| parts.iter().flatten().filter(move |(oid, _)| *oid == wanted);
         if alternatives.is_empty() {
-            names.extend(values(EMAIL_ADDRESS).map(|(_, value)| General::new(EMAIL, value.body)));
+            names.extend(
+                values(EMAIL_ADDRESS).map(|(_, value)| GeneralName::new(EMAIL, value.body)),
+            );
         }
 
         let common_name = values(COMMON_NAME).next_back();
         let host = common_name.and_then(|(_, value)| {
-            General::of_host(std::str::from_utf8(value.body).ok()?, single_label)
+            GeneralName::from_host(std::str::from_utf8(value.body).ok()?, single_label)
         });
         if let Some(host) = host
             && alternatives.iter().all(|name| name.tag != host.tag)
@@ -109,32 +119,34 @@ impl General {
             names.push(host);
         }
         if !parts.is_empty() {
-            names.push(General::new(DIRECTORY, subject));
+            names.push(GeneralName::new(DIRECTORY, subject));
         }
         Ok(names)
     }
 
-    fn of_host(text: &str, single_label: SingleLabel) -> Option<General> {
+    fn from_host(text: &str, single_label: SingleLabel) -> Option<GeneralName> {
         let is_label = |label: &str| {
             label.starts_with(|first: char| first.is_ascii_alphanumeric())
                 && label.chars().all(|char| char.is_ascii_alphanumeric() || char == '-')
         };
         match text.parse() {
-            Ok(IpAddr::V4(address)) => Some(General::new(ADDRESS, &address.octets())),
-            Ok(IpAddr::V6(address)) => Some(General::new(ADDRESS, &address.octets())),
+            Ok(IpAddr::V4(address)) => Some(GeneralName::new(ADDRESS, &address.octets())),
+            Ok(IpAddr::V6(address)) => Some(GeneralName::new(ADDRESS, &address.octets())),
             Err(_) if single_label == SingleLabel::Unconstrained && !text.contains('.') => None,
-            Err(_) if text.split('.').all(is_label) => Some(General::new(DNS, text.as_bytes())),
+            Err(_) if text.split('.').all(is_label) => Some(GeneralName::new(DNS, text.as_bytes())),
             Err(_) => None,
         }
     }
 
     /// Returns whether this name is within a subtree of the same type, or `None` if that cannot be
     /// determined.
-    fn is_within(&self, subtree: &General) -> Option<bool> {
-        let General { tag, body: name } = self;
+    fn is_within(&self, subtree: &GeneralName) -> Option<bool> {
+        let GeneralName { tag, body: name } = self;
         let base = &subtree.body;
         if *tag == DIRECTORY {
-            return Some(Name::read(name).ok()?.0.starts_with(&Name::read(base).ok()?.0));
+            return Some(
+                NormalizedName::read(name).ok()?.0.starts_with(&NormalizedName::read(base).ok()?.0),
+            );
         }
         if *tag == ADDRESS {
             let (network, mask) = base.split_at(base.len() / 2);
@@ -166,31 +178,32 @@ impl General {
 
 /// The names for which a CA may or may not issue certificates.
 #[derive(Debug, Default)]
-pub struct Constraints {
-    permitted: Vec<General>,
-    excluded: Vec<General>,
+pub struct NameConstraints {
+    permitted: Vec<GeneralName>,
+    excluded: Vec<GeneralName>,
 }
 
-impl Constraints {
-    pub fn read(mut value: Reader<'_>) -> Result<Constraints, Malformed> {
+impl NameConstraints {
+    pub fn read(mut value: DerReader<'_>) -> Result<NameConstraints, MalformedField> {
         const FIELD: &str = "list of name constraints";
-        let mut fields = value.inside(der::SEQUENCE, FIELD)?;
-        let mut subtrees = |number| -> Result<Vec<General>, Malformed> {
+        let mut fields = value.nested(der::SEQUENCE, FIELD)?;
+        let mut subtrees = |number| -> Result<Vec<GeneralName>, MalformedField> {
             let list = fields.optional(der::context(number), FIELD)?.unwrap_or(&[]);
             // Reject subtrees with a minimum or maximum depth, which RFC 5280 forbids.
-            let base = |subtree: &der::Element<'_>| match Reader::new(subtree.body).all(FIELD)?[..]
+            let base = |subtree: &der::DerElement<'_>| match DerReader::new(subtree.body)
+                .remaining_elements(FIELD)?[..]
             {
-                [base] => Ok(General::of(base)),
-                _ => Err(Malformed { field: FIELD }),
+                [base] => Ok(GeneralName::from_element(base)),
+                _ => Err(MalformedField { field: FIELD }),
             };
-            Reader::new(list).all(FIELD)?.iter().map(base).collect()
+            DerReader::new(list).remaining_elements(FIELD)?.iter().map(base).collect()
         };
-        Ok(Constraints { permitted: subtrees(0)?, excluded: subtrees(1)? })
+        Ok(NameConstraints { permitted: subtrees(0)?, excluded: subtrees(1)? })
     }
 
     /// Returns whether the constraints permit a name. A name that cannot be evaluated is rejected.
-    pub fn allow(&self, name: &General) -> bool {
-        let has_same_type = |base: &&General| base.tag == name.tag;
+    pub fn allow(&self, name: &GeneralName) -> bool {
+        let has_same_type = |base: &&GeneralName| base.tag == name.tag;
         let mut permitted = self.permitted.iter().filter(has_same_type).peekable();
         let mut excluded = self.excluded.iter().filter(has_same_type);
         let is_permitted =

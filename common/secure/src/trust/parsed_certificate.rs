@@ -1,10 +1,10 @@
 //! Parses the certificate fields and extensions that chain validation depends on.
 
-use super::Role;
-use super::names::{Constraints, General, Name};
-use super::signature::Signed;
-use crate::certificate::der::{self, Reader};
-use crate::certificate::{self, Extension, Info, Malformed};
+use super::PeerRole;
+use super::names::{GeneralName, NameConstraints, NormalizedName};
+use super::signature::SignedData;
+use crate::certificate::der::{self, DerReader};
+use crate::certificate::{self, CertificateInfo, MalformedField, RawExtension};
 
 // Flags in the first byte of the key usage and Netscape certificate type extensions.
 const DIGITAL_SIGNATURE: u8 = 0x80;
@@ -40,9 +40,9 @@ pub struct AuthorityId {
 }
 
 impl AuthorityId {
-    pub fn read(mut value: Reader<'_>) -> Result<AuthorityId, Malformed> {
+    pub fn read(mut value: DerReader<'_>) -> Result<AuthorityId, MalformedField> {
         const FIELD: &str = "authority key identifier";
-        let mut parts = value.inside(der::SEQUENCE, FIELD)?;
+        let mut parts = value.nested(der::SEQUENCE, FIELD)?;
         let key = parts.optional(0x80, FIELD)?.map(<[u8]>::to_vec);
         parts.optional(der::context(1), FIELD)?;
         Ok(AuthorityId { key, serial: parts.optional(0x82, FIELD)?.map(<[u8]>::to_vec) })
@@ -51,18 +51,18 @@ impl AuthorityId {
 
 /// A certificate that has been parsed for chain validation.
 #[derive(Debug)]
-pub struct Parsed {
-    pub info: Info,
-    pub signed: Signed,
+pub struct ParsedCertificate {
+    pub info: CertificateInfo,
+    pub signed: SignedData,
     pub serial: Vec<u8>,
-    pub subject: Name,
-    pub issuer: Name,
-    pub extensions: Extensions,
+    pub subject: NormalizedName,
+    pub issuer: NormalizedName,
+    pub extensions: CertificateExtensions,
 }
 
 /// The decoded values of a certificate's extensions.
 #[derive(Debug, Default)]
-pub struct Extensions {
+pub struct CertificateExtensions {
     key_id: Option<Vec<u8>>,
     pub authority: AuthorityId,
     usage: Option<u8>,
@@ -70,53 +70,60 @@ pub struct Extensions {
     netscape_type: Option<u8>,
     /// The maximum number of intermediate CAs below this CA.
     pub path_length: Option<u64>,
-    pub alternatives: Vec<General>,
-    pub constraints: Option<Constraints>,
+    pub alt_names: Vec<GeneralName>,
+    pub constraints: Option<NameConstraints>,
     pub policies: Vec<Vec<u8>>,
     pub maps_policies: bool,
     pub requires_policy: bool,
     /// The object identifier of an unsupported critical extension, if there is one.
-    pub unknown: Option<String>,
+    pub unsupported_critical: Option<String>,
 }
 
-impl Parsed {
-    pub fn read(bytes: &[u8]) -> Result<Parsed, Malformed> {
+impl ParsedCertificate {
+    pub fn read(bytes: &[u8]) -> Result<ParsedCertificate, MalformedField> {
         let info = certificate::read(bytes)?;
         let fields = certificate::fields(bytes)?;
-        let signed = Signed::read(bytes, "certificate")?;
-        let subject = Name::read(&info.subject_der)?;
-        let issuer = Name::read(&info.issuer_der)?;
+        let signed = SignedData::read(bytes, "certificate")?;
+        let subject = NormalizedName::read(&info.subject_der)?;
+        let issuer = NormalizedName::read(&info.issuer_der)?;
         let raw_extensions = match fields.extensions {
             Some(list) => certificate::extensions(list)?,
             None => Vec::new(),
         };
 
         if signed.algorithm != fields.algorithm {
-            return Err(Malformed { field: "signature algorithm" });
+            return Err(MalformedField { field: "signature algorithm" });
         }
         let mut oids: Vec<&[u8]> = raw_extensions.iter().map(|extension| extension.oid).collect();
         oids.sort_unstable();
         if oids.windows(2).any(|pair| pair[0] == pair[1]) {
-            return Err(Malformed { field: "list of extensions" });
+            return Err(MalformedField { field: "list of extensions" });
         }
         if info.version < 3 && !raw_extensions.is_empty() {
-            return Err(Malformed { field: "version" });
+            return Err(MalformedField { field: "version" });
         }
         if issuer.is_empty() {
-            return Err(Malformed { field: "issuer" });
+            return Err(MalformedField { field: "issuer" });
         }
         let has_critical_names = raw_extensions
             .iter()
             .any(|extension| extension.oid == SUBJECT_ALT_NAME && extension.is_critical);
         if subject.is_empty() && !has_critical_names {
-            return Err(Malformed { field: "subject" });
+            return Err(MalformedField { field: "subject" });
         }
 
-        let mut extensions = Extensions::default();
+        let mut extensions = CertificateExtensions::default();
         for extension in &raw_extensions {
             extensions.record(extension)?;
         }
-        Ok(Parsed { info, signed, serial: fields.serial.to_vec(), subject, issuer, extensions })
+        Ok(ParsedCertificate {
+            info,
+            signed,
+            serial: fields.serial.to_vec(),
+            subject,
+            issuer,
+            extensions,
+        })
     }
 
     pub fn is_self_issued(&self) -> bool {
@@ -127,13 +134,13 @@ impl Parsed {
     /// declare that, so they qualify only if they are trusted roots.
     pub fn is_authority(&self, is_trusted: bool) -> bool {
         match self.info.version {
-            3 => self.info.is_authority && allows(self.extensions.usage, KEY_CERT_SIGN),
+            3 => self.info.is_ca && allows(self.extensions.usage, KEY_CERT_SIGN),
             _ => is_trusted && self.is_self_issued(),
         }
     }
 
     /// Returns whether this certificate matches an authority key identifier.
-    pub fn is_named_by(&self, AuthorityId { key, serial }: &AuthorityId) -> bool {
+    pub fn matches_authority_id(&self, AuthorityId { key, serial }: &AuthorityId) -> bool {
         if let (Some(expected), Some(actual)) = (key, &self.extensions.key_id)
             && expected != actual
         {
@@ -143,10 +150,10 @@ impl Parsed {
     }
 
     /// Returns whether the usage extensions allow this certificate to be used in the given role.
-    pub fn may_be(&self, role: Role) -> bool {
+    pub fn allows_role(&self, role: PeerRole) -> bool {
         let (purpose, netscape) = match role {
-            Role::Client => (CLIENT_AUTH, SSL_CLIENT),
-            Role::Server => (SERVER_AUTH, SSL_SERVER),
+            PeerRole::Client => (CLIENT_AUTH, SSL_CLIENT),
+            PeerRole::Server => (SERVER_AUTH, SSL_SERVER),
         };
         let has_purpose = |purposes: &Vec<Vec<u8>>| {
             purposes.iter().any(|oid| oid == purpose || oid == ANY_PURPOSE)
@@ -162,27 +169,32 @@ fn allows(bits: Option<u8>, wanted: u8) -> bool {
     bits.is_none_or(|bits| bits & wanted != 0)
 }
 
-impl Extensions {
-    fn record(&mut self, extension: &Extension<'_>) -> Result<(), Malformed> {
+impl CertificateExtensions {
+    fn record(&mut self, extension: &RawExtension<'_>) -> Result<(), MalformedField> {
         const FIELD: &str = "extension";
-        let mut value = Reader::new(extension.value);
+        let mut value = DerReader::new(extension.value);
         let mut is_understood = true;
-        let list = || Reader::new(extension.value).inside(der::SEQUENCE, FIELD)?.all(FIELD);
-        let mut first_bits = || Ok(value.body(der::BITS, FIELD)?.get(1).copied().or(Some(0)));
+        let list = || {
+            DerReader::new(extension.value).nested(der::SEQUENCE, FIELD)?.remaining_elements(FIELD)
+        };
+        let mut first_bits = || Ok(value.body(der::BIT_STRING, FIELD)?.get(1).copied().or(Some(0)));
 
         match extension.oid {
             SUBJECT_KEY_ID => {
-                self.key_id = Some(value.body(der::OCTETS, FIELD)?.into());
+                self.key_id = Some(value.body(der::OCTET_STRING, FIELD)?.into());
                 is_understood = false;
             }
             KEY_USAGE => self.usage = first_bits()?,
-            SUBJECT_ALT_NAME => self.alternatives = list()?.into_iter().map(General::of).collect(),
+            SUBJECT_ALT_NAME => {
+                self.alt_names = list()?.into_iter().map(GeneralName::from_element).collect()
+            }
             BASIC_CONSTRAINTS => {
                 let length = list()?.into_iter().find(|element| element.tag == der::INTEGER);
-                self.path_length =
-                    length.map(|element| Reader::new(element.whole).number(FIELD)).transpose()?;
+                self.path_length = length
+                    .map(|element| DerReader::new(element.encoded).integer(FIELD))
+                    .transpose()?;
             }
-            NAME_CONSTRAINTS => self.constraints = Some(Constraints::read(value)?),
+            NAME_CONSTRAINTS => self.constraints = Some(NameConstraints::read(value)?),
             CERTIFICATE_POLICIES => match read_policies(value) {
                 Ok(policies) => (self.policies, is_understood) = policies,
                 Err(error) if extension.is_critical => return Err(error),
@@ -192,7 +204,7 @@ impl Extensions {
             POLICY_MAPPINGS => {
                 self.maps_policies = true;
                 if extension.value.windows(ANY_POLICY.len()).any(|window| window == ANY_POLICY) {
-                    return Err(Malformed { field: "policy mappings extension" });
+                    return Err(MalformedField { field: "policy mappings extension" });
                 }
             }
             AUTHORITY_KEY_ID => {
@@ -215,19 +227,19 @@ impl Extensions {
         }
 
         if extension.is_critical && !is_understood {
-            self.unknown = Some(der::dotted(extension.oid)?);
+            self.unsupported_critical = Some(der::format_oid(extension.oid)?);
         }
         Ok(())
     }
 }
 
 /// Returns the identifiers of the certificate policies, and whether all of them are understood.
-fn read_policies(mut value: Reader<'_>) -> Result<(Vec<Vec<u8>>, bool), Malformed> {
+fn read_policies(mut value: DerReader<'_>) -> Result<(Vec<Vec<u8>>, bool), MalformedField> {
     const FIELD: &str = "list of policies";
     let mut policies = Vec::new();
     let mut is_understood = true;
-    for policy in value.inside(der::SEQUENCE, FIELD)?.all(FIELD)? {
-        let mut parts = Reader::new(policy.body);
+    for policy in value.nested(der::SEQUENCE, FIELD)?.remaining_elements(FIELD)? {
+        let mut parts = DerReader::new(policy.body);
         let oid = parts.body(der::OID, FIELD)?;
         policies.push(oid.into());
         // Policy qualifiers are notices for humans, which we do not process.

@@ -4,11 +4,11 @@
 
 use std::fmt::Display;
 
-use super::error::{Fault, Kind};
-use super::names::{General, SingleLabel};
-use super::parsed_certificate::{ANY_POLICY, Parsed};
-use super::{Role, Trust};
-use crate::certificate::{Problem, day, printable};
+use super::error::{ChainError, ChainErrorKind};
+use super::names::{GeneralName, SingleLabel};
+use super::parsed_certificate::{ANY_POLICY, ParsedCertificate};
+use super::{PeerRole, TrustStore};
+use crate::certificate::{UnsupportedAlgorithm, format_date, printable};
 
 /// The maximum number of signatures that are verified while searching for a path.
 const SIGNATURES_MAX: u32 = 32;
@@ -18,31 +18,35 @@ const UNORDERED_INTERMEDIATES_MAX: usize = 5;
 /// The maximum number of names in a certificate that is subject to name constraints.
 const NAMES_MAX: usize = 1000;
 
-type CheckResult = Result<(), Fault>;
+type CheckResult = Result<(), ChainError>;
 
 /// The state of the search for a valid path. A path starts with the peer's certificate and excludes
 /// the trust anchor.
-pub struct Search<'a> {
-    trust: &'a Trust,
-    intermediates: &'a [Parsed],
-    role: Role,
+pub struct PathSearch<'a> {
+    trust: &'a TrustStore,
+    intermediates: &'a [ParsedCertificate],
+    role: PeerRole,
     now_s: i64,
     signatures_left: u32,
 }
 
-impl<'a> Search<'a> {
+impl<'a> PathSearch<'a> {
     pub fn new(
-        trust: &'a Trust,
-        intermediates: &'a [Parsed],
-        role: Role,
+        trust: &'a TrustStore,
+        intermediates: &'a [ParsedCertificate],
+        role: PeerRole,
         now_s: i64,
-    ) -> Search<'a> {
-        Search { trust, intermediates, role, now_s, signatures_left: SIGNATURES_MAX }
+    ) -> PathSearch<'a> {
+        PathSearch { trust, intermediates, role, now_s, signatures_left: SIGNATURES_MAX }
     }
 
-    pub fn run(mut self, leaf: &'a Parsed) -> CheckResult {
-        if let Some(problem) = leaf.info.problem.filter(|problem| problem.is_of_key()) {
-            return Err(fault(&[leaf], Kind::Untrusted, format_args!("is refused: {problem}")));
+    pub fn run(mut self, leaf: &'a ParsedCertificate) -> CheckResult {
+        if let Some(problem) = leaf.info.problem.filter(|problem| problem.affects_key()) {
+            return Err(fault(
+                &[leaf],
+                ChainErrorKind::Untrusted,
+                format_args!("is refused: {problem}"),
+            ));
         }
         self.check_dates(&[leaf])?;
         if self.is_trusted(leaf) {
@@ -62,32 +66,40 @@ impl<'a> Search<'a> {
         let usage = "has the wrong usage: if present, the extended key usage must include \
              clientAuth for a client or serverAuth for a server, and the key usage must include \
              digitalSignature; reissue it";
-        if leaf.may_be(self.role) { Ok(()) } else { Err(fault(&[leaf], Kind::Usage, usage)) }
+        if leaf.allows_role(self.role) {
+            Ok(())
+        } else {
+            Err(fault(&[leaf], ChainErrorKind::Usage, usage))
+        }
     }
 
     /// Returns the path to a trust anchor if the peer sent its chain in order.
-    fn ordered_path(&self, leaf: &'a Parsed) -> Option<Vec<&'a Parsed>> {
+    fn ordered_path(&self, leaf: &'a ParsedCertificate) -> Option<Vec<&'a ParsedCertificate>> {
         let mut path = vec![leaf];
         for next in self.intermediates {
             if next.subject != last(&path).issuer {
                 return None;
             }
-            if self.trust.named(&next.subject).iter().any(|anchor| anchor.info.key == next.info.key)
+            if self
+                .trust
+                .with_subject(&next.subject)
+                .iter()
+                .any(|anchor| anchor.info.key == next.info.key)
             {
                 break;
             }
             path.push(next);
         }
-        (!self.trust.named(&last(&path).issuer).is_empty()).then_some(path)
+        (!self.trust.with_subject(&last(&path).issuer).is_empty()).then_some(path)
     }
 
     /// Searches for an issuer of the last certificate in `path`, first in the trust store and then
     /// among the intermediates.
-    fn extend(&mut self, path: &mut Vec<&'a Parsed>) -> CheckResult {
+    fn extend(&mut self, path: &mut Vec<&'a ParsedCertificate>) -> CheckResult {
         self.check_ambiguous_issuers(path)?;
         let top = last(path);
         let mut result = self.check_anchors(path, false);
-        let anchors = self.trust.named(&top.issuer);
+        let anchors = self.trust.with_subject(&top.issuer);
         let mut has_reason = !anchors.is_empty();
 
         for next in self.intermediates {
@@ -118,9 +130,9 @@ impl<'a> Search<'a> {
 
     /// Rejects a self-issued certificate if the peer also sent another with the same name. Java
     /// abandons its search in this case, even if the trusted issuer would be its next candidate.
-    fn check_ambiguous_issuers(&self, path: &[&Parsed]) -> CheckResult {
+    fn check_ambiguous_issuers(&self, path: &[&ParsedCertificate]) -> CheckResult {
         let top = last(path);
-        let is_rival = |cert: &Parsed| {
+        let is_rival = |cert: &ParsedCertificate| {
             cert.subject == top.subject
                 && cert.is_self_issued()
                 && cert.signed != top.signed
@@ -129,14 +141,14 @@ impl<'a> Search<'a> {
         if top.is_self_issued() && self.intermediates.iter().any(is_rival) {
             let text = "has several possible issuers with the same name as itself; send the \
                  chain in order";
-            return Err(fault(path, Kind::Untrusted, text));
+            return Err(fault(path, ChainErrorKind::Untrusted, text));
         }
         Ok(())
     }
 
-    fn is_trusted(&self, certificate: &Parsed) -> bool {
+    fn is_trusted(&self, certificate: &ParsedCertificate) -> bool {
         self.trust
-            .named(&certificate.subject)
+            .with_subject(&certificate.subject)
             .iter()
             .any(|anchor| anchor.signed == certificate.signed)
     }
@@ -145,12 +157,12 @@ impl<'a> Search<'a> {
     ///
     /// Like Java, this compares key identifiers only if the chain is in order, and checks the
     /// anchor's validity period only if intermediates were sent out of order.
-    fn check_anchors(&mut self, path: &[&Parsed], is_in_order: bool) -> CheckResult {
+    fn check_anchors(&mut self, path: &[&ParsedCertificate], is_in_order: bool) -> CheckResult {
         let top = last(path);
         let mut best_error = None;
-        let anchors = self.trust.named(&top.issuer).iter();
-        for root in
-            anchors.filter(|anchor| !is_in_order || anchor.is_named_by(&top.extensions.authority))
+        let anchors = self.trust.with_subject(&top.issuer).iter();
+        for root in anchors
+            .filter(|anchor| !is_in_order || anchor.matches_authority_id(&top.extensions.authority))
         {
             let full_path = [path, &[root]].concat();
             let result = self.check_issuer(path, root, true).and_then(|()| {
@@ -169,7 +181,7 @@ impl<'a> Search<'a> {
             let Err(fault) = result else { return Ok(()) };
             // If two CAs share a name, report the error for the one that signed the certificate.
             if best_error.is_none()
-                || (self.signatures_left > 0 && top.signed.is_by(&root.info.key))
+                || (self.signatures_left > 0 && top.signed.is_signed_by(&root.info.key))
             {
                 best_error = Some(fault);
             }
@@ -179,8 +191,8 @@ impl<'a> Search<'a> {
 
     /// Java ignores the name constraints of a trusted CA, so they apply to a common name without a
     /// dot only where that name would identify a host.
-    fn single_label_for_root(&self, leaf: &Parsed) -> SingleLabel {
-        let is_host = self.role == Role::Server || self.trust.clients_are_hosts;
+    fn single_label_for_root(&self, leaf: &ParsedCertificate) -> SingleLabel {
+        let is_host = self.role == PeerRole::Server || self.trust.clients_are_hosts;
         if is_host && leaf.info.dns_names.is_empty() && leaf.info.addresses.is_empty() {
             SingleLabel::HostName
         } else {
@@ -188,10 +200,10 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn unknown_issuer(&self, path: &[&Parsed]) -> Fault {
+    fn unknown_issuer(&self, path: &[&ParsedCertificate]) -> ChainError {
         let top = last(path);
         let issuer = printable(&top.info.issuer);
-        let text = match self.trust.named(&top.issuer) {
+        let text = match self.trust.with_subject(&top.issuer) {
             _ if path.len() == 1 && top.is_self_issued() => {
                 "is self-signed and not in the trust store; add it there".to_owned()
             }
@@ -204,42 +216,51 @@ impl<'a> Search<'a> {
                  with that name; add the issuing certificate"
             ),
         };
-        fault(&path[..1], Kind::Untrusted, text)
+        fault(&path[..1], ChainErrorKind::Untrusted, text)
     }
 
     /// Validates an intermediate as the issuer of the last certificate in `path`.
-    fn check_intermediate(&mut self, path: &[&Parsed], issuer: &Parsed) -> CheckResult {
+    fn check_intermediate(
+        &mut self,
+        path: &[&ParsedCertificate],
+        issuer: &ParsedCertificate,
+    ) -> CheckResult {
         self.check_issuer(path, issuer, false)?;
         let extended = [path, &[issuer]].concat();
         let below = path[1..].iter().filter(|cert| !cert.is_self_issued()).count() as u64;
         if issuer.extensions.path_length.is_some_and(|limit| below > limit) {
             let text = "allows fewer CAs below it than the chain contains; issue the \
                  certificate directly from that CA";
-            return Err(fault(&extended, Kind::Untrusted, text));
+            return Err(fault(&extended, ChainErrorKind::Untrusted, text));
         }
         self.check_dates(&extended)
     }
 
     /// Runs the issuer checks that apply to both intermediates and trust anchors.
-    fn check_issuer(&mut self, path: &[&Parsed], issuer: &Parsed, is_trusted: bool) -> CheckResult {
+    fn check_issuer(
+        &mut self,
+        path: &[&ParsedCertificate],
+        issuer: &ParsedCertificate,
+        is_trusted: bool,
+    ) -> CheckResult {
         let top = last(path);
         let extended = [path, &[issuer]].concat();
-        let refuse = |path, text: &dyn Display| Err(fault(path, Kind::Untrusted, text));
+        let refuse = |path, text: &dyn Display| Err(fault(path, ChainErrorKind::Untrusted, text));
 
-        if let Some(problem @ Problem::WeakSignature) = top.info.problem {
+        if let Some(problem @ UnsupportedAlgorithm::WeakSignature) = top.info.problem {
             return refuse(path, &format_args!("is refused: {problem}"));
         }
-        if let Some(problem) = issuer.info.problem.filter(|problem| problem.is_of_key()) {
+        if let Some(problem) = issuer.info.problem.filter(|problem| problem.affects_key()) {
             return refuse(&extended, &format_args!("is refused: {problem}"));
         }
-        if let Some(name) = top.signed.unsupported() {
+        if let Some(name) = top.signed.unsupported_algorithm() {
             let remedy = "reissue it with SHA-256 (openssl x509 -req -sha256)";
             return refuse(
                 path,
                 &format_args!("is signed with {name}, which is not supported; {remedy}"),
             );
         }
-        if let Some(oid) = &top.extensions.unknown {
+        if let Some(oid) = &top.extensions.unsupported_critical {
             let remedy = "reissue it without this unsupported extension";
             return refuse(path, &format_args!("has the critical extension {oid}; {remedy}"));
         }
@@ -248,7 +269,7 @@ impl<'a> Search<'a> {
             return refuse(&path[..1], &"has too many possible issuers; send them in order");
         };
         self.signatures_left = left;
-        if !top.signed.is_by(&issuer.info.key) {
+        if !top.signed.is_signed_by(&issuer.info.key) {
             return refuse(path, &"was not signed by the key of its stated issuer; reissue it");
         }
         if !issuer.is_authority(is_trusted) {
@@ -260,63 +281,74 @@ impl<'a> Search<'a> {
     }
 
     /// Checks the validity period of the last certificate in `path`.
-    fn check_dates(&self, path: &[&Parsed]) -> CheckResult {
+    fn check_dates(&self, path: &[&ParsedCertificate]) -> CheckResult {
         let info = &last(path).info;
         let text = match self.now_s {
             now_s if now_s > info.not_after => {
-                format!("expired on {}; replace it", day(info.not_after))
+                format!("expired on {}; replace it", format_date(info.not_after))
             }
             now_s if now_s < info.not_before => {
                 format!(
                     "is not valid until {}; check the system clocks, or wait until then",
-                    day(info.not_before)
+                    format_date(info.not_before)
                 )
             }
             _ => return Ok(()),
         };
-        Err(fault(path, Kind::Dates, text))
+        Err(fault(path, ChainErrorKind::Dates, text))
     }
 
     /// Checks that the last certificate in `path` has not been revoked.
-    fn check_revocation(&self, path: &[&Parsed]) -> CheckResult {
+    fn check_revocation(&self, path: &[&ParsedCertificate]) -> CheckResult {
         let top = last(path);
-        let anchors = self.trust.named(&top.issuer);
-        if self.trust.lists.iter().any(|list| list.revokes(top, anchors)) {
-            return Err(fault(path, Kind::Untrusted, "was revoked by its issuer; replace it"));
+        let anchors = self.trust.with_subject(&top.issuer);
+        if self.trust.crls.iter().any(|list| list.revokes(top, anchors)) {
+            return Err(fault(
+                path,
+                ChainErrorKind::Untrusted,
+                "was revoked by its issuer; replace it",
+            ));
         }
         Ok(())
     }
 }
 
-fn last<'a>(path: &[&'a Parsed]) -> &'a Parsed {
+fn last<'a>(path: &[&'a ParsedCertificate]) -> &'a ParsedCertificate {
     path.last().expect("a path begins with the other side's certificate")
 }
 
 /// Builds an error in which `problem` describes the last certificate in `path`.
-fn fault(path: &[&Parsed], kind: Kind, problem: impl Display) -> Fault {
+fn fault(path: &[&ParsedCertificate], kind: ChainErrorKind, problem: impl Display) -> ChainError {
     let name = printable(&last(path).info.subject);
     match path {
-        [leaf] => Fault::of(&leaf.info, kind, problem),
+        [leaf] => ChainError::new(&leaf.info, kind, problem),
         _ => {
             let problem = format!("has an issuer, \"{name}\", whose certificate {problem}");
-            Fault::of(&path[0].info, kind, problem)
+            ChainError::new(&path[0].info, kind, problem)
         }
     }
 }
 
-fn check_names(path: &[&Parsed], issuer: &Parsed, single_label: SingleLabel) -> CheckResult {
+fn check_names(
+    path: &[&ParsedCertificate],
+    issuer: &ParsedCertificate,
+    single_label: SingleLabel,
+) -> CheckResult {
     let Some(constraints) = &issuer.extensions.constraints else { return Ok(()) };
     for (index, cert) in path.iter().enumerate() {
         if index > 0 && cert.is_self_issued() {
             continue;
         }
-        let names =
-            General::all(&cert.info.subject_der, &cert.extensions.alternatives, single_label)?;
+        let names = GeneralName::constrained_names(
+            &cert.info.subject_der,
+            &cert.extensions.alt_names,
+            single_label,
+        )?;
         if names.len() > NAMES_MAX || !names.iter().all(|name| constraints.allow(name)) {
             let issuer = printable(&issuer.info.subject);
             let text =
                 format!("has a name that \"{issuer}\" may not issue; see its name constraints");
-            return Err(fault(&path[..=index], Kind::Untrusted, text));
+            return Err(fault(&path[..=index], ChainErrorKind::Untrusted, text));
         }
     }
     Ok(())
@@ -324,7 +356,7 @@ fn check_names(path: &[&Parsed], issuer: &Parsed, single_label: SingleLabel) -> 
 
 /// Checks that all certificates share a policy if any of them requires one. This is stricter than
 /// RFC 5280, but avoids building a policy tree.
-fn check_policies(path: &[&Parsed]) -> CheckResult {
+fn check_policies(path: &[&ParsedCertificate]) -> CheckResult {
     let is_common = |policy: &Vec<u8>| {
         policy != ANY_POLICY
             && path.iter().all(|cert| {
@@ -336,7 +368,7 @@ fn check_policies(path: &[&Parsed]) -> CheckResult {
     {
         let text =
             "lacks the policy that an issuer requires; use the same policy throughout the chain";
-        return Err(fault(&path[..1], Kind::Untrusted, text));
+        return Err(fault(&path[..1], ChainErrorKind::Untrusted, text));
     }
     Ok(())
 }

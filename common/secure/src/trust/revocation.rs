@@ -7,11 +7,11 @@
 use std::collections::HashSet;
 use std::sync::Once;
 
-use super::names::Name;
-use super::parsed_certificate::{AUTHORITY_KEY_ID, AuthorityId, Parsed};
-use super::signature::Signed;
-use crate::certificate::der::{self, Reader};
-use crate::certificate::{Malformed, extensions, printable};
+use super::names::NormalizedName;
+use super::parsed_certificate::{AUTHORITY_KEY_ID, AuthorityId, ParsedCertificate};
+use super::signature::SignedData;
+use crate::certificate::der::{self, DerReader};
+use crate::certificate::{MalformedField, extensions, printable};
 
 const FIELD: &str = "certificate revocation list";
 const ISSUING_DISTRIBUTION_POINT: &[u8] = &[85, 29, 28];
@@ -20,52 +20,52 @@ const COUNTER_BYTES_MAX: usize = 3;
 
 /// The revocation list of one CA.
 #[derive(Debug)]
-pub struct List {
-    signed: Signed,
-    issuer: Name,
+pub struct RevocationList {
+    signed: SignedData,
+    issuer: NormalizedName,
     authority: AuthorityId,
     serials: HashSet<Vec<u8>>,
     ambiguity_warning: Once,
 }
 
-impl List {
+impl RevocationList {
     /// Parses a DER-encoded revocation list.
     ///
     /// # Errors
     ///
     /// Fails if the list is malformed or has an unsupported critical extension, as delta and
     /// indirect CRLs do.
-    pub fn read(bytes: &[u8]) -> Result<List, String> {
-        match List::parse(bytes) {
+    pub fn read(bytes: &[u8]) -> Result<RevocationList, String> {
+        match RevocationList::parse(bytes) {
             Ok((list, true)) => Ok(list),
             Ok(_) => Err(
                 "it has an unsupported critical extension, so it may be a delta or indirect CRL"
                     .into(),
             ),
-            Err(Malformed { field }) => Err(format!("the {field} is damaged")),
+            Err(MalformedField { field }) => Err(format!("the {field} is damaged")),
         }
     }
 
     /// Parses a list, and also returns whether all of its critical extensions are supported.
-    fn parse(bytes: &[u8]) -> Result<(List, bool), Malformed> {
-        let signed = Signed::read(bytes, FIELD)?;
-        let mut fields = Reader::new(&signed.content).inside(der::SEQUENCE, FIELD)?;
+    fn parse(bytes: &[u8]) -> Result<(RevocationList, bool), MalformedField> {
+        let signed = SignedData::read(bytes, FIELD)?;
+        let mut fields = DerReader::new(&signed.content).nested(der::SEQUENCE, FIELD)?;
         fields.optional(der::INTEGER, "version")?;
         fields.body(der::SEQUENCE, "signature algorithm")?;
-        let issuer = Name::read(fields.element(der::SEQUENCE, "issuer")?.whole)?;
+        let issuer = NormalizedName::read(fields.element(der::SEQUENCE, "issuer")?.encoded)?;
         while matches!(fields.next_tag(), Some(0x17 | 0x18)) {
-            fields.any("date")?;
+            fields.next_element("date")?;
         }
 
         let mut serials = HashSet::new();
-        let mut entries = Reader::new(fields.optional(der::SEQUENCE, FIELD)?.unwrap_or(&[]));
+        let mut entries = DerReader::new(fields.optional(der::SEQUENCE, FIELD)?.unwrap_or(&[]));
         let mut is_understood = true;
         while !entries.is_empty() {
-            let mut entry = entries.inside(der::SEQUENCE, FIELD)?;
+            let mut entry = entries.nested(der::SEQUENCE, FIELD)?;
             serials.insert(entry.body(der::INTEGER, "serial number")?.to_vec());
-            entry.any("date")?;
+            entry.next_element("date")?;
             if !entry.is_empty() {
-                is_understood &= extensions(entry.any(FIELD)?.whole)?
+                is_understood &= extensions(entry.next_element(FIELD)?.encoded)?
                     .iter()
                     .all(|extension| !extension.is_critical);
             }
@@ -76,7 +76,7 @@ impl List {
             for extension in extensions(list)? {
                 match extension.oid {
                     AUTHORITY_KEY_ID => {
-                        authority = AuthorityId::read(Reader::new(extension.value))?
+                        authority = AuthorityId::read(DerReader::new(extension.value))?
                     }
                     ISSUING_DISTRIBUTION_POINT => {}
                     _ => is_understood &= !extension.is_critical,
@@ -84,17 +84,21 @@ impl List {
             }
         }
         if !fields.is_empty() {
-            return Err(Malformed { field: FIELD });
+            return Err(MalformedField { field: FIELD });
         }
         Ok((
-            List { signed, issuer, authority, serials, ambiguity_warning: Once::new() },
+            RevocationList { signed, issuer, authority, serials, ambiguity_warning: Once::new() },
             is_understood,
         ))
     }
 
     /// Returns whether this list revokes a certificate. `anchors` are the trusted certificates
     /// whose subject matches the certificate's issuer.
-    pub(super) fn revokes(&self, certificate: &Parsed, anchors: &[Parsed]) -> bool {
+    pub(super) fn revokes(
+        &self,
+        certificate: &ParsedCertificate,
+        anchors: &[ParsedCertificate],
+    ) -> bool {
         if !self.serials.contains(&certificate.serial) || self.issuer != certificate.issuer {
             return false;
         }
@@ -117,12 +121,16 @@ impl List {
 
     /// Returns whether a trusted root issued the certificate but a different key signed this list.
     /// In that case, there is no way to tell whether both keys belong to the same CA.
-    fn is_from_another_root(&self, certificate: &Parsed, anchors: &[Parsed]) -> bool {
-        let signed_list = |ca: &Parsed| self.signed.is_by(&ca.info.key);
+    fn is_from_another_root(
+        &self,
+        certificate: &ParsedCertificate,
+        anchors: &[ParsedCertificate],
+    ) -> bool {
+        let signed_list = |ca: &ParsedCertificate| self.signed.is_signed_by(&ca.info.key);
         let key_ids =
             self.authority.key.as_ref().zip(certificate.extensions.authority.key.as_ref());
         let mut roots = anchors.iter().filter(|ca| ca.is_self_issued());
-        roots.any(|root| certificate.signed.is_by(&root.info.key) && !signed_list(root))
+        roots.any(|root| certificate.signed.is_signed_by(&root.info.key) && !signed_list(root))
             && (key_ids.is_some_and(|(list_key, certificate_key)| list_key != certificate_key)
                 || anchors.iter().any(signed_list))
     }

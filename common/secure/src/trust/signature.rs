@@ -2,16 +2,21 @@
 
 use rustls::pki_types::SignatureVerificationAlgorithm;
 
-use crate::certificate::Malformed;
-use crate::certificate::der::{self, Reader};
+use crate::certificate::MalformedField;
+use crate::certificate::der::{self, DerReader};
 use crate::crypto::signature_algorithms;
 
 /// The candidate algorithms for verifying a signature.
-pub type Algorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
+pub type SignatureAlgorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
 
 /// Returns whether a signature is valid for `key`, a SubjectPublicKeyInfo. Uses the first algorithm
 /// that supports the key's type.
-pub fn is_signed(algorithms: Algorithms<'_>, key: &[u8], message: &[u8], signature: &[u8]) -> bool {
+pub fn is_valid_signature(
+    algorithms: SignatureAlgorithms<'_>,
+    key: &[u8],
+    message: &[u8],
+    signature: &[u8],
+) -> bool {
     let Ok((kind, bits)) = key_parts(key) else { return false };
     let matching =
         algorithms.iter().find(|algorithm| algorithm.public_key_alg_id().as_ref() == kind);
@@ -19,14 +24,14 @@ pub fn is_signed(algorithms: Algorithms<'_>, key: &[u8], message: &[u8], signatu
 }
 
 /// Splits a SubjectPublicKeyInfo into its algorithm and its key bits.
-fn key_parts(key: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
-    let mut key = Reader::new(key).inside(der::SEQUENCE, "public key")?;
-    Ok((key.body(der::SEQUENCE, "public key")?, key.bits("public key")?))
+fn key_parts(key: &[u8]) -> Result<(&[u8], &[u8]), MalformedField> {
+    let mut key = DerReader::new(key).nested(der::SEQUENCE, "public key")?;
+    Ok((key.body(der::SEQUENCE, "public key")?, key.bit_string("public key")?))
 }
 
 /// The signed content of a certificate or revocation list, together with its signature.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Signed {
+pub struct SignedData {
     /// The signed bytes, including their DER tag and length.
     pub content: Vec<u8>,
     /// The body of the AlgorithmIdentifier.
@@ -34,16 +39,20 @@ pub struct Signed {
     signature: Vec<u8>,
 }
 
-impl Signed {
-    pub fn read(bytes: &[u8], field: &'static str) -> Result<Signed, Malformed> {
-        let mut outer = Reader::new(bytes);
-        let mut parts = outer.inside(der::SEQUENCE, field)?;
-        let signed = Signed {
-            content: parts.element(der::SEQUENCE, field)?.whole.to_vec(),
+impl SignedData {
+    pub fn read(bytes: &[u8], field: &'static str) -> Result<SignedData, MalformedField> {
+        let mut outer = DerReader::new(bytes);
+        let mut parts = outer.nested(der::SEQUENCE, field)?;
+        let signed = SignedData {
+            content: parts.element(der::SEQUENCE, field)?.encoded.to_vec(),
             algorithm: parts.body(der::SEQUENCE, "signature algorithm")?.to_vec(),
-            signature: parts.bits("signature")?.to_vec(),
+            signature: parts.bit_string("signature")?.to_vec(),
         };
-        if outer.is_empty() && parts.is_empty() { Ok(signed) } else { Err(Malformed { field }) }
+        if outer.is_empty() && parts.is_empty() {
+            Ok(signed)
+        } else {
+            Err(MalformedField { field })
+        }
     }
 
     fn algorithms(&self) -> Vec<&'static dyn SignatureVerificationAlgorithm> {
@@ -53,16 +62,16 @@ impl Signed {
             .collect()
     }
 
-    pub fn is_by(&self, key: &[u8]) -> bool {
-        is_signed(&self.algorithms(), key, &self.content, &self.signature)
+    pub fn is_signed_by(&self, key: &[u8]) -> bool {
+        is_valid_signature(&self.algorithms(), key, &self.content, &self.signature)
     }
 
     /// Returns the name of the signature algorithm if it is unsupported.
-    pub fn unsupported(&self) -> Option<String> {
+    pub fn unsupported_algorithm(&self) -> Option<String> {
         if !self.algorithms().is_empty() {
             return None;
         }
-        let oid = Reader::new(&self.algorithm).body(der::OID, "").and_then(der::dotted);
+        let oid = DerReader::new(&self.algorithm).body(der::OID, "").and_then(der::format_oid);
         Some(match oid.as_deref().unwrap_or("an unknown algorithm") {
             "1.2.840.113549.1.1.10" => {
                 "RSASSA-PSS with a salt length that differs from the hash length".into()

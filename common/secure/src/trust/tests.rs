@@ -42,7 +42,7 @@ fn issue_from(
     TestCertificate { der: certificate.unwrap().der().clone(), issuer: Issuer::new(params, key) }
 }
 
-fn list(signer: &TestCertificate, serial: u64) -> List {
+fn list(signer: &TestCertificate, serial: u64) -> RevocationList {
     let day = date_time_ymd(2020, 1, 1);
     let entry = rcgen::RevokedCertParams {
         serial_number: serial.into(),
@@ -58,20 +58,20 @@ fn list(signer: &TestCertificate, serial: u64) -> List {
         revoked_certs: vec![entry],
         key_identifier_method: rcgen::KeyIdMethod::Sha256,
     };
-    List::read(params.signed_by(&signer.issuer).unwrap().der()).unwrap()
+    RevocationList::read(params.signed_by(&signer.issuer).unwrap().der()).unwrap()
 }
 
 fn check(
     trusted: &[&TestCertificate],
-    lists: Vec<List>,
+    crls: Vec<RevocationList>,
     chain: &[&TestCertificate],
 ) -> Result<(), String> {
-    let mut trust = Trust { lists, ..Trust::default() };
+    let mut trust = TrustStore { crls, ..TrustStore::default() };
     for anchor in trusted {
         trust.add(&anchor.der).unwrap();
     }
     let others: Vec<_> = chain[1..].iter().map(|certificate| certificate.der.clone()).collect();
-    let verdict = trust.check(&chain[0].der, &others, Role::Client, NOW_S);
+    let verdict = trust.check(&chain[0].der, &others, PeerRole::Client, NOW_S);
     verdict.map(drop).map_err(|fault| fault.to_string())
 }
 
@@ -166,9 +166,9 @@ fn a_trusted_ca_constrains_a_single_word_only_as_a_host_name() {
     ] {
         let params = CertificateParams::new(Vec::from_iter(dns_name.map(String::from))).unwrap();
         let leaf = issue_from(params, common_name, 2, false, Some(&ca));
-        let uses = [(Role::Client, false), (Role::Client, true), (Role::Server, false)];
+        let uses = [(PeerRole::Client, false), (PeerRole::Client, true), (PeerRole::Server, false)];
         let verdicts = uses.map(|(role, clients_are_hosts)| {
-            let mut trust = Trust { clients_are_hosts, ..Trust::default() };
+            let mut trust = TrustStore { clients_are_hosts, ..TrustStore::default() };
             trust.add(&ca.der).unwrap();
             trust.check(&leaf.der, &[], role, NOW_S).is_ok()
         });
@@ -203,13 +203,13 @@ fn two_certificates_with_their_issuers_name_must_come_in_order() {
 fn no_changed_byte_passes() {
     let ca = issue("ca", 1, true, None);
     let leaf = issue("leaf", 2, false, Some(&ca)).der;
-    let mut trust = Trust::default();
+    let mut trust = TrustStore::default();
     trust.add(&ca.der).unwrap();
-    assert!(trust.check(&leaf, &[], Role::Server, NOW_S).is_ok());
+    assert!(trust.check(&leaf, &[], PeerRole::Server, NOW_S).is_ok());
     for index in 0..leaf.len() {
         let mut changed = leaf.to_vec();
         changed[index] ^= 1 << (index % 8);
-        assert!(trust.check(&changed, &[], Role::Server, NOW_S).is_err(), "byte {index}");
+        assert!(trust.check(&changed, &[], PeerRole::Server, NOW_S).is_err(), "byte {index}");
     }
 }
 
@@ -240,11 +240,12 @@ fn a_skipped_crl_entry_is_logged_once() {
     log::set_max_level(log::LevelFilter::Warn);
 
     let [old, new] = [1, 2].map(|serial| issue("ca", serial, true, None));
-    let mut trust = Trust::default();
+    let mut trust = TrustStore::default();
     trust.add(&old.der).unwrap();
     trust.add(&new.der).unwrap();
-    trust.revoke(list(&new, 7));
-    let accepts = |leaf: &TestCertificate| trust.check(&leaf.der, &[], Role::Client, NOW_S).is_ok();
+    trust.add_crl(list(&new, 7));
+    let accepts =
+        |leaf: &TestCertificate| trust.check(&leaf.der, &[], PeerRole::Client, NOW_S).is_ok();
 
     // Neither an unlisted certificate nor a revoked one causes a warning.
     assert!(accepts(&issue("bob", 8, false, Some(&old))));

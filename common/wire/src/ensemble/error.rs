@@ -7,7 +7,7 @@ const KEY_BYTES_MAX: usize = 64;
 
 /// The reason why a membership is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
+pub enum MembershipErrorKind {
     /// The text does not fit in an election notification.
     Length,
     /// A `\u` escape is not followed by four hexadecimal digits.
@@ -48,62 +48,68 @@ pub enum Fault {
     Voters,
 }
 
-impl Fault {
+impl MembershipErrorKind {
     /// Returns whether an election notification with this error makes a ZooKeeper server ignore all
     /// other servers until it is restarted. ZooKeeper merely logs the other errors.
     pub fn stops_elections(self) -> bool {
-        use Fault::*;
+        use MembershipErrorKind::*;
         matches!(self, Escape | Sid | PortRange | Group | NoVoter | Weight | Version | Voters)
     }
 
     /// Builds an error that names the offending key.
-    pub fn at(self, key: &str) -> ConfigError {
+    pub fn at(self, key: &str) -> MembershipError {
         let mut end = key.len().min(KEY_BYTES_MAX);
         while !key.is_char_boundary(end) {
             end -= 1;
         }
-        ConfigError { key: key[..end].to_owned(), fault: self }
+        MembershipError { key: key[..end].to_owned(), kind: self }
     }
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for MembershipErrorKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Fault::Length => "is too long for an election notification",
-            Fault::Escape => "contains a \\u escape without four hexadecimal digits",
-            Fault::Key => "is not a valid key in a dynamic configuration",
-            Fault::Sid => "has a server ID that is not a non-negative integer",
-            Fault::Form => "does not have the form host:port:port[:role][;[host:]port]",
-            Fault::Port => "has a port that is not a number",
-            Fault::PortRange => "has a port outside 0 to 65535",
-            Fault::SamePorts => "has the same port for quorum and election",
-            Fault::SameHost => "uses the same host and port twice",
-            Fault::SeveralAddresses => "has several addresses, but multiAddress.enabled is off",
-            Fault::Role => "has a role that is neither participant nor observer",
-            Fault::RolesDiffer => "has addresses with different roles",
-            Fault::Group => "is not a list of server IDs such as 1:2:3",
-            Fault::TwoGroups => "names a server that is in another group",
-            Fault::NoGroup => "is a voter but does not belong to a group",
-            Fault::NoVoter => "is not a voter and has no weight",
-            Fault::Weight => "has a weight that is not a number from 0 to 4294967295",
-            Fault::Version => "is not a non-negative hexadecimal number",
-            Fault::Voters => "has too few voters for the current standaloneEnabled setting",
+            MembershipErrorKind::Length => "is too long for an election notification",
+            MembershipErrorKind::Escape => "contains a \\u escape without four hexadecimal digits",
+            MembershipErrorKind::Key => "is not a valid key in a dynamic configuration",
+            MembershipErrorKind::Sid => "has a server ID that is not a non-negative integer",
+            MembershipErrorKind::Form => {
+                "does not have the form host:port:port[:role][;[host:]port]"
+            }
+            MembershipErrorKind::Port => "has a port that is not a number",
+            MembershipErrorKind::PortRange => "has a port outside 0 to 65535",
+            MembershipErrorKind::SamePorts => "has the same port for quorum and election",
+            MembershipErrorKind::SameHost => "uses the same host and port twice",
+            MembershipErrorKind::SeveralAddresses => {
+                "has several addresses, but multiAddress.enabled is off"
+            }
+            MembershipErrorKind::Role => "has a role that is neither participant nor observer",
+            MembershipErrorKind::RolesDiffer => "has addresses with different roles",
+            MembershipErrorKind::Group => "is not a list of server IDs such as 1:2:3",
+            MembershipErrorKind::TwoGroups => "names a server that is in another group",
+            MembershipErrorKind::NoGroup => "is a voter but does not belong to a group",
+            MembershipErrorKind::NoVoter => "is not a voter and has no weight",
+            MembershipErrorKind::Weight => "has a weight that is not a number from 0 to 4294967295",
+            MembershipErrorKind::Version => "is not a non-negative hexadecimal number",
+            MembershipErrorKind::Voters => {
+                "has too few voters for the current standaloneEnabled setting"
+            }
         })
     }
 }
 
 /// An error in a membership, together with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ConfigError {
+pub struct MembershipError {
     /// The offending key or a description of the location, truncated if it is long.
     pub key: String,
-    pub fault: Fault,
+    pub kind: MembershipErrorKind,
 }
 
-impl fmt::Display for ConfigError {
+impl fmt::Display for MembershipError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.key, self.fault)
+        write!(f, "{} {}", self.key, self.kind)
     }
 }
 
-impl std::error::Error for ConfigError {}
+impl std::error::Error for MembershipError {}

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use super::error::Fault;
+use super::error::MembershipErrorKind;
 use super::split;
 
 /// A network address whose host name has not been resolved.
@@ -16,11 +16,11 @@ pub struct HostPort {
 
 impl HostPort {
     /// Parses a client address of the form `[host:]port`. The host defaults to `0.0.0.0`.
-    pub(super) fn of_client(text: &str) -> Result<HostPort, Fault> {
+    pub(super) fn parse_client(text: &str) -> Result<HostPort, MembershipErrorKind> {
         match &fields(text)?[..] {
             [port_text] => Ok(HostPort { host: "0.0.0.0".to_owned(), port: port(port_text)? }),
-            [host, port_text] => Ok(HostPort { host: normal(host)?, port: port(port_text)? }),
-            _ => Err(Fault::Form),
+            [host, port_text] => Ok(HostPort { host: normalize(host)?, port: port(port_text)? }),
+            _ => Err(MembershipErrorKind::Form),
         }
     }
 }
@@ -37,28 +37,28 @@ pub fn is_wildcard(host: &str) -> bool {
 }
 
 /// Splits `text` at colons, except for those inside a leading IPv6 address in brackets.
-pub fn fields(text: &str) -> Result<Vec<&str>, Fault> {
+pub fn fields(text: &str) -> Result<Vec<&str>, MembershipErrorKind> {
     let Some(rest) = text.strip_prefix('[') else { return Ok(split(text, ':')) };
-    let (host, rest) = rest.split_once(']').ok_or(Fault::Form)?;
-    let rest = rest.strip_prefix(':').ok_or(Fault::Form)?;
+    let (host, rest) = rest.split_once(']').ok_or(MembershipErrorKind::Form)?;
+    let rest = rest.strip_prefix(':').ok_or(MembershipErrorKind::Form)?;
     let mut fields = vec![host];
     fields.extend(split(rest, ':'));
     Ok(fields)
 }
 
 /// Parses a decimal port number.
-pub fn port(text: &str) -> Result<u16, Fault> {
-    let number: i32 = text.parse().map_err(|_| Fault::Port)?;
-    u16::try_from(number).map_err(|_| Fault::PortRange)
+pub fn port(text: &str) -> Result<u16, MembershipErrorKind> {
+    let number: i32 = text.parse().map_err(|_| MembershipErrorKind::Port)?;
+    u16::try_from(number).map_err(|_| MembershipErrorKind::PortRange)
 }
 
 /// Normalizes a host to the form that Java prints. IP addresses are expanded, and host names are
 /// left unchanged.
-pub fn normal(host: &str) -> Result<String, Fault> {
+pub fn normalize(host: &str) -> Result<String, MembershipErrorKind> {
     // Java accepts these characters, but they would not survive being written and parsed again.
     let is_invalid = |c: char| c.is_control() || c.is_whitespace() || "\\=#!".contains(c);
     if host.is_empty() || host.contains(is_invalid) {
-        return Err(Fault::Form);
+        return Err(MembershipErrorKind::Form);
     }
     if let Ok(address) = host.parse::<Ipv6Addr>() {
         return Ok(match address.to_ipv4_mapped() {

@@ -48,10 +48,11 @@ impl Ensemble {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ensemble::Rules;
+    use crate::ensemble::MembershipRules;
 
     fn ensemble(lines: &str) -> Ensemble {
-        let rules = Rules { standalone: true, several_addresses: true, secure_clients: true };
+        let rules =
+            MembershipRules { standalone: true, several_addresses: true, secure_clients: true };
         Ensemble::parse(lines, &rules).unwrap()
     }
 

@@ -4,11 +4,13 @@
 //! because ZooKeeper would treat it as part of the first key. New values are written as escaped
 //! ASCII.
 
-use super::{Entry, NaturalLines, ends_with_open_backslash, latin_1, trimmed, without_mark};
+use super::{
+    NaturalLines, PropertyEntry, ends_with_open_backslash, latin_1, strip_byte_order_mark, trimmed,
+};
 
 /// The editable contents of a properties file such as `zoo.cfg`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Document {
+pub struct PropertiesDocument {
     lines: Vec<LogicalLine>,
 }
 
@@ -32,14 +34,14 @@ impl LogicalLine {
     }
 }
 
-impl Document {
+impl PropertiesDocument {
     /// Parses the contents of a file.
     ///
     /// # Errors
     /// Fails on a file that the server could not parse either. The message suggests a fix.
-    pub fn parse(bytes: &[u8]) -> Result<Document, String> {
-        let body =
-            without_mark(bytes).map_err(|error| format!("the file {error}; save it as UTF-8"))?;
+    pub fn parse(bytes: &[u8]) -> Result<PropertiesDocument, String> {
+        let body = strip_byte_order_mark(bytes)
+            .map_err(|error| format!("the file {error}; save it as UTF-8"))?;
         let text = latin_1(body);
         let mut input = NaturalLines { rest: &text, line: 0 };
         let mut lines = Vec::new();
@@ -47,13 +49,13 @@ impl Document {
             let start = input.rest;
             let entry =
                 input.entry().map_err(|error| format!("{error}; write \\\\ for a backslash"))?;
-            let entry = entry.map(trimmed).map(|Entry { key, value, .. }| (key, value));
+            let entry = entry.map(trimmed).map(|PropertyEntry { key, value, .. }| (key, value));
             lines.push(LogicalLine {
                 text: start[..start.len() - input.rest.len()].to_owned(),
                 entry,
             });
         }
-        Ok(Document { lines })
+        Ok(PropertiesDocument { lines })
     }
 
     /// Returns the contents of the file, including any edits.
@@ -155,13 +157,15 @@ mod tests {
 
     #[test]
     fn a_file_stays_as_it_was_saved() {
-        let mut file =
-            Document::parse(b"\xef\xbb\xbfa : 1\r\n# gr\xfc\r\nb=\\\r\n 2\r\nc=/\xc3\xbc").unwrap();
+        let mut file = PropertiesDocument::parse(
+            b"\xef\xbb\xbfa : 1\r\n# gr\xfc\r\nb=\\\r\n 2\r\nc=/\xc3\xbc",
+        )
+        .unwrap();
         assert_eq!((file.value("a"), file.path("c").as_deref()), (Some("1"), Some("/\u{fc}")));
         file.remove(|key| key == "b");
         file.set("d", "x\ny");
         assert_eq!(file.bytes(), b"a : 1\r\n# gr\xfc\r\nc=/\xc3\xbc\r\nd=x\\u000ay\r\n");
-        assert!(Document::parse(b"\xff\xfea\0").unwrap_err().contains("UTF-16"));
+        assert!(PropertiesDocument::parse(b"\xff\xfea\0").unwrap_err().contains("UTF-16"));
     }
 
     /// Goal: setting one key never changes how the other keys are parsed, whatever the file
@@ -179,7 +183,7 @@ mod tests {
                 state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
                 alphabet[(state >> 33) as usize % alphabet.len()]
             });
-            let mut file = Document::parse(&bytes).unwrap();
+            let mut file = PropertiesDocument::parse(&bytes).unwrap();
             assert_eq!(file.bytes(), bytes);
             let value = "=\n\u{1f600}\\";
             file.set("a", value);

@@ -1,11 +1,12 @@
 //! The text of a configuration, as Apache's servers (3.8.0 and 3.10) read and write it.
 
-use zk_wire::ensemble::{Ensemble, Fault, Rules};
+use zk_wire::ensemble::{Ensemble, MembershipErrorKind, MembershipRules};
 
-const RULES: Rules = Rules { standalone: true, several_addresses: false, secure_clients: false };
+const RULES: MembershipRules =
+    MembershipRules { standalone: true, several_addresses: false, secure_clients: false };
 
-fn parse(text: &str) -> Result<Ensemble, Fault> {
-    Ensemble::parse(text, &RULES).map_err(|error| error.fault)
+fn parse(text: &str) -> Result<Ensemble, MembershipErrorKind> {
+    Ensemble::parse(text, &RULES).map_err(|error| error.kind)
 }
 
 #[test]
@@ -72,21 +73,25 @@ fn hosts_are_printed_as_java_prints_them() {
 
 #[test]
 fn several_addresses_are_sorted_and_named_once() {
-    let rules = Rules { several_addresses: true, ..RULES };
+    let rules = MembershipRules { several_addresses: true, ..RULES };
     let text = "server.1=b:1:2|[::2]:3:4|a:5:6:observer\nserver.2=h:1:2";
-    let read = Ensemble::parse(text, &Rules { standalone: false, ..rules }).expect("a good text");
+    let read = Ensemble::parse(text, &MembershipRules { standalone: false, ..rules })
+        .expect("a good text");
     let normal = "server.1=[0:0:0:0:0:0:0:2]:3:4|a:5:6|b:1:2:observer\n\
         server.2=h:1:2:participant\nversion=0";
     assert_eq!(read.to_string(), normal);
-    let fault = |text: &str| Ensemble::parse(text, &rules).unwrap_err().fault;
-    assert_eq!(fault("server.1=a:1:2:observer|b:1:2:participant"), Fault::RolesDiffer);
-    assert_eq!(fault("server.1=a:1:2|a:3:2"), Fault::SameHost);
-    assert_eq!(parse("server.1=a:1:2|b:1:2"), Err(Fault::SeveralAddresses));
+    let fault = |text: &str| Ensemble::parse(text, &rules).unwrap_err().kind;
+    assert_eq!(
+        fault("server.1=a:1:2:observer|b:1:2:participant"),
+        MembershipErrorKind::RolesDiffer
+    );
+    assert_eq!(fault("server.1=a:1:2|a:3:2"), MembershipErrorKind::SameHost);
+    assert_eq!(parse("server.1=a:1:2|b:1:2"), Err(MembershipErrorKind::SeveralAddresses));
 }
 
 #[test]
 fn secure_clients_are_of_3_10() {
-    let rules = Rules { secure_clients: true, ..RULES };
+    let rules = MembershipRules { secure_clients: true, ..RULES };
     for (given, printed) in [
         (";;127.0.0.1:2281", ";;127.0.0.1:2281"),
         (";2181;2281", ";0.0.0.0:2181;0.0.0.0:2281"),
@@ -97,7 +102,7 @@ fn secure_clients_are_of_3_10() {
         let read = Ensemble::parse(&text, &rules).expect("a good text").to_string();
         assert_eq!(read, format!("server.1=h:1:2:participant{printed}\nversion=0"));
     }
-    assert_eq!(parse("server.1=h:1:2;2181;2281"), Err(Fault::Form));
+    assert_eq!(parse("server.1=h:1:2;2181;2281"), Err(MembershipErrorKind::Form));
 }
 
 /// The verdicts of Apache servers: accepted, logged, or fatal for the thread that receives votes.
@@ -138,11 +143,12 @@ fn the_verdicts_are_apaches() {
     ];
     for (text, standalone, ensemble) in cases {
         for (flag, wanted) in [(true, standalone), (false, ensemble)] {
-            let verdict = match Ensemble::parse(&text, &Rules { standalone: flag, ..RULES }) {
-                Ok(_) => Taken,
-                Err(error) if error.fault.stops_elections() => Stops,
-                Err(_) => Logged,
-            };
+            let verdict =
+                match Ensemble::parse(&text, &MembershipRules { standalone: flag, ..RULES }) {
+                    Ok(_) => Taken,
+                    Err(error) if error.kind.stops_elections() => Stops,
+                    Err(_) => Logged,
+                };
             assert_eq!(verdict, wanted, "{text:?}, standaloneEnabled={flag}");
         }
     }
@@ -150,12 +156,13 @@ fn the_verdicts_are_apaches() {
 
 #[test]
 fn what_could_stop_a_server_is_known_before_it_is_sent() {
-    let free = Rules { standalone: false, ..RULES };
-    let harmless = |text: &str| Ensemble::parse(text, &free).expect("a good text").is_harmless();
+    let free = MembershipRules { standalone: false, ..RULES };
+    let harmless =
+        |text: &str| Ensemble::parse(text, &free).expect("a good text").is_safe_for_zookeeper();
     assert!(harmless("server.1=h:1:2"));
     assert!(harmless("server.1=h:1:2\nserver.2=i:1:2\nserver.3=j:1:2:observer"));
     assert!(!harmless("server.1=h:1:2\nserver.2=i:1:2:observer"));
-    assert!(!Ensemble::default().is_harmless());
+    assert!(!Ensemble::default().is_safe_for_zookeeper());
 }
 
 #[test]
@@ -175,5 +182,5 @@ fn errors_name_the_key_in_bounds() {
         format!("{} is not a valid key in a dynamic configuration", &key[..64])
     );
     let long = "#".repeat(zk_wire::ensemble::TEXT_BYTES_MAX + 1);
-    assert_eq!(parse(&long), Err(Fault::Length));
+    assert_eq!(parse(&long), Err(MembershipErrorKind::Length));
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::delivery::{Answer, Done, Then, Wait};
+use super::delivery::{Answer, Done, ReplyCallback, Wait};
 use super::{Client, deadline};
 use crate::error::{Error, Result};
 
@@ -17,7 +17,7 @@ impl Client {
     /// Fails with [`Error::AuthFailed`] if the server rejects the credentials, which also ends the
     /// session. The [common errors](Client#errors) also apply.
     pub fn auth(&self, scheme: &str, auth: &[u8]) -> Result<()> {
-        self.may_block()?;
+        self.check_may_block()?;
         let wait = Arc::new(Wait::default());
         self.add_auth(scheme, auth, Some(Done::Wait(wait.clone())))?;
         match wait.take(deadline(self.call_timeout_ms())) {
@@ -40,12 +40,13 @@ impl Client {
         auth: &[u8],
         then: impl FnOnce(Result<()>) + Send + 'static,
     ) -> Result<()> {
-        let then: Then = Box::new(move |answer| then(answer.and_then(Answer::ok).map(|_| ())));
+        let then: ReplyCallback =
+            Box::new(move |answer| then(answer.and_then(Answer::into_body).map(|_| ())));
         self.add_auth(scheme, auth, Some(Done::Then(then)))
     }
 
     fn add_auth(&self, scheme: &str, auth: &[u8], done: Option<Done>) -> Result<()> {
-        self.same_process()?;
+        self.check_same_process()?;
         let added =
             self.shared.handle.change(|now, session| session.add_auth(now, scheme, auth, done));
         added.map_err(|(error, _)| error)

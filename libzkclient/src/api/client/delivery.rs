@@ -31,7 +31,7 @@ pub struct Answer<'a> {
 }
 
 impl<'a> Answer<'a> {
-    pub(super) fn ok(self) -> Result<&'a [u8]> {
+    pub(super) fn into_body(self) -> Result<&'a [u8]> {
         match self.code {
             Code::OK => Ok(self.body),
             code => Err(Error::Server(code)),
@@ -39,39 +39,39 @@ impl<'a> Answer<'a> {
     }
 }
 
-pub(super) type Then = Box<dyn for<'a> FnOnce(Result<Answer<'a>>) + Send>;
+pub(super) type ReplyCallback = Box<dyn for<'a> FnOnce(Result<Answer<'a>>) + Send>;
 
 /// The receiver of a reply.
 pub enum Done {
     /// A thread that is blocked until the reply arrives.
     Wait(Arc<Wait>),
     /// A callback that is invoked with the reply.
-    Then(Then),
+    Then(ReplyCallback),
 }
 
 /// The zxid, result code and body of a reply, copied for a blocked thread.
-pub(super) type Waited = Result<(Zxid, Code, Vec<u8>)>;
+pub(super) type OwnedReply = Result<(Zxid, Code, Vec<u8>)>;
 
 /// The slot on which a thread waits for its reply.
 #[derive(Default)]
 pub struct Wait {
-    answer: Mutex<Option<Waited>>,
-    came: Condvar,
+    answer: Mutex<Option<OwnedReply>>,
+    answered: Condvar,
 }
 
 impl Wait {
-    fn set(&self, answer: Waited) {
+    fn set(&self, answer: OwnedReply) {
         *locked(&self.answer) = Some(answer);
-        self.came.notify_one();
+        self.answered.notify_one();
     }
 
-    pub(super) fn take(&self, deadline: Option<Instant>) -> Option<Waited> {
+    pub(super) fn take(&self, deadline: Option<Instant>) -> Option<OwnedReply> {
         let mut answer = locked(&self.answer);
         loop {
             if let Some(answer) = answer.take() {
                 return Some(answer);
             }
-            answer = wait(&self.came, answer, deadline)?;
+            answer = wait(&self.answered, answer, deadline)?;
         }
     }
 }
@@ -115,7 +115,7 @@ pub struct ClientKind {
 }
 
 impl ClientKind {
-    fn run(&self, bytes: &[u8], outcome: Outcome<Done, Watcher>) {
+    fn deliver_one(&self, bytes: &[u8], outcome: Outcome<Done, Watcher>) {
         match outcome {
             Outcome::State { state, .. } => self.notify_observers(state),
             Outcome::Closed { .. } => self.notify_observers(State::Closed),
@@ -147,9 +147,9 @@ impl ClientKind {
             }
             Outcome::Closed { done: Some(Done::Then(then)) } => {
                 then(Ok(Answer { zxid: Zxid::ZERO, code: Code::OK, body: &[] }));
-                self.give_back();
+                self.release_lease();
             }
-            Outcome::Closed { done: None } => self.give_back(),
+            Outcome::Closed { done: None } => self.release_lease(),
             // A blocked caller releases the lease itself, so that it can join the library's
             // threads.
             Outcome::Closed { done: Some(Done::Wait(wait)) } => {
@@ -183,7 +183,7 @@ impl ClientKind {
         }));
     }
 
-    pub(super) fn give_back(&self) {
+    pub(super) fn release_lease(&self) {
         let lease = locked(&self.lease).take();
         drop(lease);
     }
@@ -205,7 +205,7 @@ impl Kind for ClientKind {
             match outcome {
                 // Blocked callers are woken directly, without going through the lane.
                 Outcome::Reply { done: Done::Wait(_), .. }
-                | Outcome::Failed { done: Done::Wait(_), .. } => self.run(bytes, outcome),
+                | Outcome::Failed { done: Done::Wait(_), .. } => self.deliver_one(bytes, outcome),
                 Outcome::State { state, ref watchers } => {
                     self.set_state(state);
                     let is_observed = !locked(&self.observers).is_empty();
@@ -220,7 +220,7 @@ impl Kind for ClientKind {
                     // Observers call the program's listeners, which must run on the lane.
                     let is_observed = !locked(&self.observers).is_empty();
                     if has_waiter && is_idle && batch.is_empty() && !is_observed {
-                        self.run(bytes, outcome);
+                        self.deliver_one(bytes, outcome);
                     } else {
                         batch.push(outcome);
                     }
@@ -238,7 +238,7 @@ impl Kind for ClientKind {
         let Some(lane) = &self.lane else {
             dispatch::inline(|| {
                 for outcome in batch {
-                    self.run(bytes, outcome);
+                    self.deliver_one(bytes, outcome);
                 }
             });
             return;
@@ -248,7 +248,7 @@ impl Kind for ClientKind {
         let Some(handle) = self.handle.get().and_then(Weak::upgrade) else { return };
         lane.push(Box::new(move || {
             for outcome in batch {
-                handle.kind.run(&bytes, outcome);
+                handle.kind.deliver_one(&bytes, outcome);
             }
             handle.flush();
         }));

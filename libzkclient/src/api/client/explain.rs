@@ -31,7 +31,7 @@ impl Settings {
     pub fn connect(self) -> Result<Client> {
         let client = Client::open(self)?;
         let connected = client.wait_connected(client.call_timeout_ms());
-        connected.map_err(|error| client.with_reason(error))?;
+        connected.map_err(|error| client.with_timeout_reason(error))?;
         Ok(client)
     }
 }
@@ -84,7 +84,7 @@ impl Client {
     }
 
     /// Converts a connection timeout into an [`Error::NoSession`] with the same error code.
-    pub(crate) fn with_reason(&self, error: Error) -> Error {
+    pub(crate) fn with_timeout_reason(&self, error: Error) -> Error {
         if !matches!(error, Error::Timeout { .. }) {
             return error;
         }

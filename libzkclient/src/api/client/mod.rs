@@ -32,7 +32,7 @@ use crate::session::hosts::{ConnectString, repeated_chroot_warning};
 use crate::session::{Config, Counters, Extra, Identity, QueueLimits, Ticket};
 use crate::state::State;
 pub use delivery::{Answer, ClientKind, Done, Wait};
-use delivery::{Waited, locked, wait};
+use delivery::{OwnedReply, locked, wait};
 pub use settings::{Settings, Watcher};
 
 /// The maximum time to wait for the server to confirm a close, in milliseconds.
@@ -66,7 +66,7 @@ pub struct Client {
 struct ClientShared {
     handle: Arc<Handle<ClientKind>>,
     call_timeout_ms: AtomicU64,
-    process: u32,
+    pid: u32,
 }
 
 /// A weak reference to a client, which does not keep the session open.
@@ -115,11 +115,11 @@ impl Client {
         let lease = Lease::take()?;
         let reactor = lease.shared.clone();
         let lane = lease.dispatch.lane();
-        Client::on(settings, reactor, Some(lane), Some(lease))
+        Client::open_on_reactor(settings, reactor, Some(lane), Some(lease))
     }
 
     /// Opens a session on a given reactor.
-    pub(crate) fn on(
+    pub(crate) fn open_on_reactor(
         settings: Settings,
         reactor: Arc<crate::runtime::reactor::Shared>,
         lane: Option<Arc<Lane>>,
@@ -175,7 +175,7 @@ impl Client {
         let shared = ClientShared {
             handle,
             call_timeout_ms: AtomicU64::new(settings.call_timeout_ms),
-            process: std::process::id(),
+            pid: std::process::id(),
         };
         Ok(Client { shared: Arc::new(shared) })
     }
@@ -200,7 +200,7 @@ impl Client {
     /// [`Error::Timeout`] when the time is up. It also fails if the session has ended, inside a
     /// callback, or after a fork.
     pub fn wait_connected(&self, wait_ms: u64) -> Result<()> {
-        self.may_block()?;
+        self.check_may_block()?;
         let until = deadline(wait_ms);
         let kind = &self.shared.handle.kind;
         let mut state = locked(&kind.state);
@@ -211,7 +211,7 @@ impl Client {
                 State::Expired | State::AuthFailed | State::Closed => {
                     drop(state);
                     let usable = self.shared.handle.with(|session| session.usable());
-                    usable.map_err(|error| self.explained(error))?;
+                    usable.map_err(|error| self.with_security_failure(error))?;
                     state = locked(&kind.state);
                 }
                 _ => {}
@@ -220,14 +220,14 @@ impl Client {
                 Some(state) => state,
                 None => {
                     let timeout = Error::Timeout { waited_ms: wait_ms, maybe_executed: false };
-                    return Err(self.explained(timeout));
+                    return Err(self.with_security_failure(timeout));
                 }
             };
         }
     }
 
     /// Adds the cause to an error if a TLS or SASL failure prevented the session from connecting.
-    pub(crate) fn explained(&self, error: Error) -> Error {
+    pub(crate) fn with_security_failure(&self, error: Error) -> Error {
         match self.shared.handle.trouble() {
             Some(why) if !matches!(error, Error::Closing) => {
                 Error::NoSession { code: error.code(), why }
@@ -236,15 +236,15 @@ impl Client {
         }
     }
 
-    pub(crate) fn same_process(&self) -> Result<()> {
-        if self.shared.process != std::process::id() {
+    pub(crate) fn check_same_process(&self) -> Result<()> {
+        if self.shared.pid != std::process::id() {
             return Err(Error::Forked);
         }
         Ok(())
     }
 
-    pub(super) fn may_block(&self) -> Result<()> {
-        self.same_process()?;
+    pub(super) fn check_may_block(&self) -> Result<()> {
+        self.check_same_process()?;
         if dispatch::in_callback() || self.shared.handle.kind.lane.is_none() {
             return Err(Error::InCallback);
         }
@@ -294,7 +294,7 @@ impl Client {
     /// Fails with [`Error::BadArgument`] if `servers` is malformed or contains a chroot, or with
     /// [`Error::Forked`] after a fork.
     pub fn set_servers(&self, servers: &str) -> Result<()> {
-        self.same_process()?;
+        self.check_same_process()?;
         let parsed = ConnectString::parse(servers)?;
         if !parsed.chroot.is_empty() {
             return Err(Error::argument("servers", "a chroot cannot be changed; leave it out"));
@@ -305,7 +305,7 @@ impl Client {
 
     /// Validates a path and prefixes it with the chroot. A `sequential` path is validated with a
     /// number appended.
-    pub(crate) fn full<'a>(&self, path: &'a str, sequential: bool) -> Result<Cow<'a, str>> {
+    pub(crate) fn server_path<'a>(&self, path: &'a str, sequential: bool) -> Result<Cow<'a, str>> {
         let checked = if sequential {
             zk_wire::path::check(&format!("{path}1"))
         } else {
@@ -323,13 +323,13 @@ impl Client {
         limits: QueueLimits,
         done: Done,
     ) -> Result<Ticket> {
-        self.same_process()?;
+        self.check_same_process()?;
         let path = match call.path {
             Some(path) if call.absolute => Cow::Borrowed(path),
-            Some(path) => self.full(path, call.sequential)?,
+            Some(path) => self.server_path(path, call.sequential)?,
             None => Cow::Borrowed(""),
         };
-        let watch = match (call.wish, watcher) {
+        let watch = match (call.watch_kind, watcher) {
             (Some(wish), Some(watcher)) => Some(Box::new((wish, path.to_string(), watcher))),
             _ => None,
         };
@@ -341,7 +341,7 @@ impl Client {
         self.handle().submit_with(call.op, body, extra, limits, done).map_err(|(error, _)| error)
     }
 
-    fn watcher_of(&self, watch: bool) -> Option<Watcher> {
+    fn default_watcher_if(&self, watch: bool) -> Option<Watcher> {
         // Without a default watcher the watch is still set, as the caller asked.
         watch.then(|| self.shared.handle.kind.watcher.clone().unwrap_or_else(no_op_watcher))
     }
@@ -352,7 +352,7 @@ impl Client {
     ///
     /// Fails with one of the [common errors](Client#errors).
     pub fn run<R, E: Encode>(&self, call: Call<'_, R, E>) -> Result<R> {
-        let watcher = self.watcher_of(call.watches);
+        let watcher = self.default_watcher_if(call.sets_watch);
         self.run_watching(call, watcher)
     }
 
@@ -383,7 +383,7 @@ impl Client {
         let decode = call.decode;
         let submit = |wait| self.submit(call, watcher, u64::MAX, QueueLimits::Enforced, wait);
         let (zxid, code, body) = self.wait_for(timeout_ms, submit)?;
-        decode(Answer { zxid, code, body: &body }.ok()?, self.chroot())
+        decode(Answer { zxid, code, body: &body }.into_body()?, self.chroot())
     }
 
     /// Starts a call and passes its result to `then`, which runs exactly once on the library's
@@ -408,7 +408,7 @@ impl Client {
         call: Call<'_, R, E>,
         then: impl FnOnce(Result<R>) + Send + 'static,
     ) -> Result<Ticket> {
-        let watcher = self.watcher_of(call.watches);
+        let watcher = self.default_watcher_if(call.sets_watch);
         self.start_with(call, watcher, self.call_timeout_ms(), then)
     }
 
@@ -442,20 +442,20 @@ impl Client {
         // The chroot never changes, and copying an empty one allocates nothing.
         let chroot: Box<str> = self.chroot().into();
         Done::Then(Box::new(move |answer: Result<Answer<'_>>| {
-            then(answer.and_then(Answer::ok).and_then(|body| decode(body, &chroot)));
+            then(answer.and_then(Answer::into_body).and_then(|body| decode(body, &chroot)));
         }))
     }
 
     /// Waits for the request that `submit` sends, and cancels it on timeout.
-    fn wait_for(&self, waited_ms: u64, submit: impl FnOnce(Done) -> Result<Ticket>) -> Waited {
-        self.may_block()?;
+    fn wait_for(&self, waited_ms: u64, submit: impl FnOnce(Done) -> Result<Ticket>) -> OwnedReply {
+        self.check_may_block()?;
         let wait = Arc::new(Wait::default());
         let ticket = submit(Done::Wait(wait.clone()))?;
         self.wait_for_reply(&wait, ticket, waited_ms)
     }
 
     /// Waits for a request that is already queued, and cancels it on timeout.
-    pub(super) fn wait_for_reply(&self, wait: &Wait, ticket: Ticket, waited_ms: u64) -> Waited {
+    pub(super) fn wait_for_reply(&self, wait: &Wait, ticket: Ticket, waited_ms: u64) -> OwnedReply {
         if let Some(answer) = wait.take(deadline(waited_ms)) {
             return answer;
         }
@@ -477,7 +477,7 @@ impl Client {
     ///
     /// Fails with [`Error::Forked`] after a fork.
     pub fn cancel(&self, ticket: Ticket) -> Result<bool> {
-        self.same_process()?;
+        self.check_same_process()?;
         Ok(self.shared.handle.cancel(ticket))
     }
 
@@ -535,11 +535,11 @@ impl Client {
     /// Fails with [`Error::Closing`] if the client is already closed, or [`Error::Forked`] after a
     /// fork.
     pub fn close(&self) -> Result<()> {
-        if let Err(error) = self.same_process() {
+        if let Err(error) = self.check_same_process() {
             self.shared.handle.disown();
             return Err(error);
         }
-        if self.may_block().is_err() {
+        if self.check_may_block().is_err() {
             return self.start_close(|| ());
         }
 
@@ -547,7 +547,7 @@ impl Client {
         let done = Some(Done::Wait(wait.clone()));
         self.shared.handle.change(|now, session| session.close(now, CLOSE_WAIT_MS, done))?;
         let answer = wait.take(None).expect("a wait without a deadline cannot time out");
-        self.shared.handle.kind.give_back();
+        self.shared.handle.kind.release_lease();
         answer.map(|_| ())
     }
 
@@ -557,7 +557,7 @@ impl Client {
     ///
     /// See [`Client::close`].
     pub fn start_close(&self, then: impl FnOnce() + Send + 'static) -> Result<()> {
-        self.same_process()?;
+        self.check_same_process()?;
         let done = Some(Done::Then(Box::new(move |_| then())));
         self.shared.handle.change(|now, session| session.close(now, CLOSE_WAIT_MS, done))
     }
@@ -565,7 +565,7 @@ impl Client {
 
 impl Drop for ClientShared {
     fn drop(&mut self) {
-        if self.process != std::process::id() {
+        if self.pid != std::process::id() {
             self.handle.disown();
             return;
         }

@@ -13,7 +13,7 @@ use zk_wire::{Acl, Stat};
 use crate::api::call::{Call, Encode};
 use crate::api::calls::{self, AddWatchMode, Data, Mode};
 use crate::api::client::{Client, Settings};
-use crate::api::convenience::{ANY_VERSION, NO_WATCH, found, sorted};
+use crate::api::convenience::{ANY_VERSION, NO_WATCH, none_if_missing, sorted};
 use crate::api::multi::{self, Outcome, Read, Write};
 use crate::error::{Error, Result};
 pub use events::{Events, UNREAD_EVENTS_MAX};
@@ -59,7 +59,7 @@ impl AsyncClient {
         // without depending on a runtime's timer.
         match client.stat("/").await {
             Ok(_) | Err(Error::Server(_)) => Ok(client),
-            Err(error) => Err(client.0.with_reason(client.0.explained(error))),
+            Err(error) => Err(client.0.with_timeout_reason(client.0.with_security_failure(error))),
         }
     }
 
@@ -91,7 +91,7 @@ impl AsyncClient {
         call: Call<'_, R, E>,
         then: fn(Result<R>) -> Result<T>,
     ) -> Reply<T> {
-        Reply::of(|promise| self.0.start(call, move |result| promise.keep(then(result))))
+        Reply::start(|promise| self.0.start(call, move |result| promise.fulfill(then(result))))
     }
 
     /// Creates a znode with the open ACL, and returns its final path and its stat.
@@ -198,7 +198,7 @@ impl AsyncClient {
     ///
     /// See [`Client::stat`].
     pub fn stat(&self, path: &str) -> Reply<Option<Stat>> {
-        self.run_then(calls::exists(path, NO_WATCH), found)
+        self.run_then(calls::exists(path, NO_WATCH), none_if_missing)
     }
 
     /// Returns the sorted names of a znode's children.
@@ -243,9 +243,9 @@ impl AsyncClient {
     ///
     /// See [`Client::multi`].
     pub fn multi(&self, writes: &[Write<'_>]) -> Reply<Vec<Outcome>> {
-        Reply::of(|promise| {
+        Reply::start(|promise| {
             multi::check_writes(&self.0, writes)?;
-            self.0.start(multi::multi(writes), move |result| promise.keep(result))
+            self.0.start(multi::multi(writes), move |result| promise.fulfill(result))
         })
     }
 
@@ -255,9 +255,9 @@ impl AsyncClient {
     ///
     /// See [`Client::multi_read`].
     pub fn multi_read(&self, reads: &[Read<'_>]) -> Reply<Vec<Outcome>> {
-        Reply::of(|promise| {
+        Reply::start(|promise| {
             multi::check_reads(&self.0, reads)?;
-            self.0.start(multi::multi_read(reads), move |result| promise.keep(result))
+            self.0.start(multi::multi_read(reads), move |result| promise.fulfill(result))
         })
     }
 
@@ -267,7 +267,9 @@ impl AsyncClient {
     ///
     /// See [`Client::auth`].
     pub fn auth(&self, scheme: &str, auth: &[u8]) -> Reply<()> {
-        Reply::of(|promise| self.0.start_auth(scheme, auth, move |result| promise.keep(result)))
+        Reply::start(|promise| {
+            self.0.start_auth(scheme, auth, move |result| promise.fulfill(result))
+        })
     }
 
     /// Sets a persistent watch, and returns its event stream once the server has confirmed it.
@@ -297,12 +299,12 @@ impl AsyncClient {
     ///
     /// Fails with one of the [common errors](Client#errors).
     pub fn watch(&self, path: &str, mode: AddWatchMode) -> Reply<Events> {
-        Reply::of(|promise| {
-            self.0.same_process()?;
+        Reply::start(|promise| {
+            self.0.check_same_process()?;
             let mut events = Events::new(&self.0);
             let watcher = Some(events.watcher(path, mode));
             // The completion owns the stream, so that it is dropped only after the watch is set.
-            let then = move |result: Result<()>| promise.keep(result.map(|()| events));
+            let then = move |result: Result<()>| promise.fulfill(result.map(|()| events));
             self.0.start_with(calls::add_watch(path, mode), watcher, self.0.call_timeout_ms(), then)
         })
     }
@@ -339,13 +341,13 @@ impl AsyncClient {
         work: impl FnOnce(&Client) -> Result<T> + Send + 'static,
     ) -> Reply<T> {
         let client = self.0.clone();
-        Reply::of(|promise| {
+        Reply::start(|promise| {
             let thread = std::thread::Builder::new().name("zkc-unblock".to_owned());
             let spawned = thread.spawn(move || {
                 let result = catch_unwind(AssertUnwindSafe(|| work(&client)));
                 let why = "the closure panicked".to_owned();
                 let panicked = Error::Io { doing: "running blocking code", why, errno: 0 };
-                promise.keep(result.unwrap_or(Err(panicked)));
+                promise.fulfill(result.unwrap_or(Err(panicked)));
             });
             spawned.map_err(|error| Error::io("starting the thread zkc-unblock", &error))
         })
@@ -357,6 +359,6 @@ impl AsyncClient {
     ///
     /// See [`Client::close`].
     pub fn close(&self) -> Reply<()> {
-        Reply::of(|promise| self.0.start_close(move || promise.keep(Ok(()))))
+        Reply::start(|promise| self.0.start_close(move || promise.fulfill(Ok(()))))
     }
 }

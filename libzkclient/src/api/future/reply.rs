@@ -27,21 +27,21 @@ fn locked<T>(slot: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// The sending side of a [`Reply`].
-pub(super) struct Promise<T>(Arc<Mutex<ReplySlot<T>>>);
+pub(super) struct ReplyPromise<T>(Arc<Mutex<ReplySlot<T>>>);
 
 impl<T> Reply<T> {
     /// Starts an operation. `start` must either fail or ensure that the promise is fulfilled.
-    pub(super) fn of<S>(start: impl FnOnce(Promise<T>) -> Result<S>) -> Reply<T> {
+    pub(super) fn start<S>(start: impl FnOnce(ReplyPromise<T>) -> Result<S>) -> Reply<T> {
         let slot = Arc::new(Mutex::new(ReplySlot { result: None, waker: None }));
-        if let Err(error) = start(Promise(slot.clone())) {
-            Promise(slot.clone()).keep(Err(error));
+        if let Err(error) = start(ReplyPromise(slot.clone())) {
+            ReplyPromise(slot.clone()).fulfill(Err(error));
         }
         Reply(slot)
     }
 }
 
-impl<T> Promise<T> {
-    pub(super) fn keep(self, result: Result<T>) {
+impl<T> ReplyPromise<T> {
+    pub(super) fn fulfill(self, result: Result<T>) {
         let mut slot = locked(&self.0);
         slot.result = Some(result);
         let waker = slot.waker.take();

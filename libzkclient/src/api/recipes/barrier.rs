@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use zk_wire::Code;
 
-use super::contender::make_path;
-use super::waiting::{Deadline, Waiter, delete_later};
+use super::contender::ensure_container;
+use super::waiting::{RetryDeadline, WatchWaiter, delete_later};
 use crate::api::calls::Mode;
 use crate::api::client::Client;
 use crate::error::{Error, Result};
@@ -47,12 +47,15 @@ impl Barrier {
     ///
     /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn set(&self) -> Result<()> {
-        let deadline = Deadline::of_step();
+        let deadline = RetryDeadline::default_for_step();
         loop {
             match deadline.retry(|| self.client.create(&self.path, b"", Mode::Persistent)) {
                 Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => return Ok(()),
                 Err(Error::Server(Code::NO_NODE)) => {
-                    make_path(&self.client, zk_wire::path::parent(&self.path).unwrap_or_default())?;
+                    ensure_container(
+                        &self.client,
+                        zk_wire::path::parent(&self.path).unwrap_or_default(),
+                    )?;
                 }
                 Err(error) => return Err(error),
             }
@@ -65,7 +68,7 @@ impl Barrier {
     ///
     /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn remove(&self) -> Result<()> {
-        let deadline = Deadline::of_step();
+        let deadline = RetryDeadline::default_for_step();
         match deadline.retry(|| self.client.delete(&self.path, -1)) {
             Ok(()) | Err(Error::Server(Code::NO_NODE)) => Ok(()),
             Err(error) => Err(error),
@@ -79,9 +82,9 @@ impl Barrier {
     ///
     /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn wait(&self, wait: Option<Duration>) -> Result<bool> {
-        let deadline = Deadline::new(wait);
+        let deadline = RetryDeadline::new(wait);
         loop {
-            let mut waiter = Waiter::new(&self.client, deadline);
+            let mut waiter = WatchWaiter::new(&self.client, deadline);
             match waiter.exists(&self.path) {
                 Err(Error::Server(Code::NO_NODE)) => return Ok(true),
                 Err(error) => return Err(error),
@@ -139,7 +142,7 @@ impl DoubleBarrier {
         if count == 0 {
             return Err(Error::argument("count", "0; must be at least 1"));
         }
-        let own = format!("{path}/{}", super::contender::id());
+        let own = format!("{path}/{}", super::contender::random_id());
         Ok(DoubleBarrier {
             client: client.clone(),
             dir: path.to_owned(),
@@ -149,7 +152,7 @@ impl DoubleBarrier {
         })
     }
 
-    fn inside(&self, deadline: Deadline) -> Result<usize> {
+    fn participant_count(&self, deadline: RetryDeadline) -> Result<usize> {
         let names = deadline.retry(|| self.client.children(&self.dir, false))?;
         Ok(names.iter().filter(|name| *name != READY).count())
     }
@@ -161,17 +164,17 @@ impl DoubleBarrier {
     ///
     /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn enter(&self, wait: Option<Duration>) -> Result<bool> {
-        let entered = self.wait_inside(Deadline::new(wait));
+        let entered = self.join_and_wait(RetryDeadline::new(wait));
         match entered {
             Ok(true) => {}
-            Ok(false) => self.go(Deadline::of_step())?,
+            Ok(false) => self.delete_own_node(RetryDeadline::default_for_step())?,
             Err(_) => self.clean_up_later(),
         }
         entered
     }
 
-    fn wait_inside(&self, deadline: Deadline) -> Result<bool> {
-        make_path(&self.client, &self.dir)?;
+    fn join_and_wait(&self, deadline: RetryDeadline) -> Result<bool> {
+        ensure_container(&self.client, &self.dir)?;
         let ready = format!("{}/{READY}", self.dir);
         // The names are fixed, so a retry after a lost reply finds its own znode.
         let create = |path| match deadline.retry(|| self.client.create(path, b"", Mode::Ephemeral))
@@ -182,12 +185,12 @@ impl DoubleBarrier {
         self.needs_cleanup.store(true, Ordering::Relaxed);
         create(&self.own)?;
         loop {
-            let mut waiter = Waiter::new(&self.client, deadline);
+            let mut waiter = WatchWaiter::new(&self.client, deadline);
             match waiter.exists(&ready) {
                 Err(Error::Server(Code::NO_NODE)) => {}
                 result => return result.map(|_| true),
             }
-            if self.inside(deadline)? >= self.count {
+            if self.participant_count(deadline)? >= self.count {
                 return create(&ready).map(|()| true);
             }
             if !waiter.wait() {
@@ -196,7 +199,7 @@ impl DoubleBarrier {
         }
     }
 
-    fn go(&self, deadline: Deadline) -> Result<()> {
+    fn delete_own_node(&self, deadline: RetryDeadline) -> Result<()> {
         match deadline.retry(|| self.client.delete(&self.own, -1)) {
             Ok(()) | Err(Error::Server(Code::NO_NODE)) => Ok(()),
             Err(error) => {
@@ -220,10 +223,10 @@ impl DoubleBarrier {
     ///
     /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn leave(&self, wait: Option<Duration>) -> Result<bool> {
-        let deadline = Deadline::new(wait);
-        self.go(deadline)?;
+        let deadline = RetryDeadline::new(wait);
+        self.delete_own_node(deadline)?;
         loop {
-            let mut waiter = Waiter::new(&self.client, deadline);
+            let mut waiter = WatchWaiter::new(&self.client, deadline);
             let names = match waiter.children(&self.dir) {
                 // The last participant has left, and the container was deleted.
                 Err(Error::Server(Code::NO_NODE)) => return Ok(true),

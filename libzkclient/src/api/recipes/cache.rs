@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use zk_wire::watch::event;
 use zk_wire::{Code, Stat};
 
-use super::waiting::Deadline;
+use super::waiting::RetryDeadline;
 use crate::api::calls::{self, AddWatchMode};
 use crate::api::client::{Client, Watcher};
 use crate::error::{Error, Result};
@@ -77,29 +77,29 @@ struct CacheState {
     /// The cached znodes by path, each with the generation in which it was last seen.
     nodes: BTreeMap<String, (Cached, u64)>,
     /// A counter that identifies the current or most recent full read of the subtree.
-    reading: u64,
+    generation: u64,
     /// The number of znodes that the current full read is still waiting for.
-    missing: usize,
-    current: bool,
+    pending_reads: usize,
+    is_current: bool,
     /// The error that left the cache incomplete. It is cleared when the next full read begins.
-    failed: Option<Error>,
+    error: Option<Error>,
     closed: bool,
 }
 
 impl CacheShared {
-    fn copy(&self) -> MutexGuard<'_, CacheState> {
+    fn lock_state(&self) -> MutexGuard<'_, CacheState> {
         self.state.lock().expect("the cache lock should not be poisoned")
     }
 
     /// Reads the whole subtree again, and removes the znodes that are not found.
     fn read_all(self: &Arc<CacheShared>) {
         let generation = {
-            let mut state = self.copy();
-            state.reading += 1;
-            state.missing = 0;
-            state.current = false;
-            state.failed = None;
-            state.reading
+            let mut state = self.lock_state();
+            state.generation += 1;
+            state.pending_reads = 0;
+            state.is_current = false;
+            state.error = None;
+            state.generation
         };
         self.read(self.root.clone(), generation, true);
     }
@@ -109,7 +109,7 @@ impl CacheShared {
     /// Replies and events arrive in order, so the last message about a znode is always the newest.
     fn read(self: &Arc<CacheShared>, path: String, generation: u64, recursive: bool) {
         if recursive {
-            self.copy().missing += 1;
+            self.lock_state().pending_reads += 1;
         }
         let shared = self.clone();
         let owned_path = path.clone();
@@ -151,7 +151,7 @@ impl CacheShared {
             return;
         }
         if !exists {
-            self.answered(generation);
+            self.on_znode_read(generation);
             return;
         }
 
@@ -160,7 +160,7 @@ impl CacheShared {
         let call = calls::children(path, false);
         let started = self.client.start_with(call, None, 0, move |names| {
             match names {
-                Ok(names) if shared.copy().reading == generation => {
+                Ok(names) if shared.lock_state().generation == generation => {
                     let base = if owned_path == "/" { "" } else { owned_path.as_str() };
                     for name in names {
                         shared.read(format!("{base}/{name}"), generation, true);
@@ -173,7 +173,7 @@ impl CacheShared {
                     return;
                 }
             }
-            shared.answered(generation);
+            shared.on_znode_read(generation);
         });
         if let Err(error) = started {
             self.fail(error);
@@ -182,8 +182,8 @@ impl CacheShared {
 
     fn put(&self, path: &str, cached: Cached) {
         let changed = {
-            let mut state = self.copy();
-            let generation = state.reading;
+            let mut state = self.lock_state();
+            let generation = state.generation;
             match state.nodes.get_mut(path) {
                 // Do not report a znode that was neither modified nor recreated.
                 Some((existing, last_seen))
@@ -206,7 +206,7 @@ impl CacheShared {
     }
 
     fn remove(&self, path: &str) {
-        let was_cached = self.copy().nodes.remove(path).is_some();
+        let was_cached = self.lock_state().nodes.remove(path).is_some();
         if was_cached {
             (self.listener)(&CacheEvent::Removed(path.to_owned()));
         }
@@ -214,14 +214,14 @@ impl CacheShared {
 
     /// Records that a full read has finished with one znode. Once the read is complete, this
     /// removes the cached znodes that it did not find.
-    fn answered(&self, generation: u64) {
+    fn on_znode_read(&self, generation: u64) {
         let deleted: Vec<String> = {
-            let mut state = self.copy();
-            if state.reading != generation {
+            let mut state = self.lock_state();
+            if state.generation != generation {
                 return;
             }
-            state.missing -= 1;
-            if state.missing > 0 {
+            state.pending_reads -= 1;
+            if state.pending_reads > 0 {
                 return;
             }
             let unseen = state.nodes.iter().filter(|(_, (_, last_seen))| *last_seen != generation);
@@ -232,31 +232,31 @@ impl CacheShared {
         for path in deleted.iter().rev() {
             self.remove(path);
         }
-        self.copy().current = true;
+        self.lock_state().is_current = true;
         self.ready.notify_all();
         (self.listener)(&CacheEvent::Ready);
     }
 
     fn fail(&self, error: Error) {
-        let mut state = self.copy();
-        state.failed = Some(error);
-        state.current = false;
+        let mut state = self.lock_state();
+        state.error = Some(error);
+        state.is_current = false;
         drop(state);
         self.ready.notify_all();
     }
 
     fn on_event(self: &Arc<CacheShared>, change: &WatchEvent) {
-        if self.copy().closed {
+        if self.lock_state().closed {
             return;
         }
         match change {
             WatchEvent::Session(State::Connected | State::ReadOnly) => self.read_all(),
             WatchEvent::Session(State::Expired) => self.fail(Error::SessionExpired),
             WatchEvent::Session(State::AuthFailed) => self.fail(Error::AuthFailed),
-            WatchEvent::Session(_) => self.copy().current = false,
+            WatchEvent::Session(_) => self.lock_state().is_current = false,
             WatchEvent::Node { kind: event::DELETED, path, .. } => self.remove(path),
             WatchEvent::Node { path, .. } => {
-                let generation = self.copy().reading;
+                let generation = self.lock_state().generation;
                 self.read(path.clone(), generation, false);
             }
         }
@@ -302,7 +302,7 @@ impl Cache {
         });
         // The watch is set before the first read, so that no change is missed.
         let mode = AddWatchMode::PersistentRecursive;
-        Deadline::of_step().retry(|| client.watch(path, mode, watcher.clone()))?;
+        RetryDeadline::default_for_step().retry(|| client.watch(path, mode, watcher.clone()))?;
 
         // Ordinary watchers are not notified when the client is closed, so add an observer.
         let weak = Arc::downgrade(&shared);
@@ -325,12 +325,12 @@ impl Cache {
     /// [`Error::Closing`].
     pub fn wait_ready(&self, wait: Duration) -> Result<bool> {
         let deadline = Instant::now() + wait;
-        let mut state = self.shared.copy();
+        let mut state = self.shared.lock_state();
         loop {
-            if let Some(error) = &state.failed {
+            if let Some(error) = &state.error {
                 return Err(error.clone());
             }
-            if state.current {
+            if state.is_current {
                 return Ok(true);
             }
             let remaining = deadline.saturating_duration_since(Instant::now());
@@ -345,18 +345,18 @@ impl Cache {
     /// Returns whether the cache is up to date, meaning that the subtree was read on the current
     /// connection.
     pub fn is_current(&self) -> bool {
-        self.shared.copy().current
+        self.shared.lock_state().is_current
     }
 
     /// Returns the cached znode at `path`, if there is one.
     pub fn get(&self, path: &str) -> Option<Cached> {
-        self.shared.copy().nodes.get(path).map(|(cached, _)| cached.clone())
+        self.shared.lock_state().nodes.get(path).map(|(cached, _)| cached.clone())
     }
 
     /// Returns the sorted names of a znode's cached children.
     pub fn children(&self, path: &str) -> Vec<String> {
         let prefix = if path == "/" { "/".to_owned() } else { format!("{path}/") };
-        let state = self.shared.copy();
+        let state = self.shared.lock_state();
         let descendants = state.nodes.range(prefix.clone()..).map(|(path, _)| path);
         descendants
             .take_while(|path| path.starts_with(&prefix))
@@ -368,12 +368,12 @@ impl Cache {
 
     /// Returns the sorted paths of all cached znodes.
     pub fn paths(&self) -> Vec<String> {
-        self.shared.copy().nodes.keys().cloned().collect()
+        self.shared.lock_state().nodes.keys().cloned().collect()
     }
 
     /// Returns the number of cached znodes.
     pub fn len(&self) -> usize {
-        self.shared.copy().nodes.len()
+        self.shared.lock_state().nodes.len()
     }
 
     /// Returns whether the cache contains no znodes.
@@ -384,7 +384,7 @@ impl Cache {
 
 impl Drop for Cache {
     fn drop(&mut self) {
-        self.shared.copy().closed = true;
+        self.shared.lock_state().closed = true;
         let CacheShared { client, root, .. } = &*self.shared;
         client.unwatch_later(root, AddWatchMode::PersistentRecursive, &self.watcher);
         client.unobserve(&self.observer);

@@ -6,15 +6,15 @@
 
 use zk_wire::Code;
 
-use super::waiting::{Deadline, delete_later, is_lost};
+use super::waiting::{RetryDeadline, delete_later, is_request_lost};
 use crate::api::calls::{self, Mode};
 use crate::api::client::Client;
 use crate::error::{Error, Result};
 
 /// Creates `path` as a container if the server supports containers, and creates its ancestors as
 /// persistent znodes.
-pub(super) fn make_path(client: &Client, path: &str) -> Result<()> {
-    let deadline = Deadline::of_step();
+pub(super) fn ensure_container(client: &Client, path: &str) -> Result<()> {
+    let deadline = RetryDeadline::default_for_step();
     let create = |path: &str, mode| deadline.retry(|| client.create(path, b"", mode));
     let ends = path.match_indices('/').map(|(index, _)| index).skip(1).chain([path.len()]);
     for end in ends.filter(|end| *end > 1) {
@@ -34,7 +34,7 @@ pub(super) fn make_path(client: &Client, path: &str) -> Result<()> {
 }
 
 /// Returns a random ID that is formatted like a UUID.
-pub(super) fn id() -> String {
+pub(super) fn random_id() -> String {
     let high = crate::runtime::clock::seed();
     let low = crate::runtime::clock::seed();
     format!(
@@ -49,34 +49,34 @@ pub(super) fn id() -> String {
 
 /// The znode of a client that holds a lock or is waiting for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Contender {
+pub(super) struct LockContender {
     pub(super) name: String,
     pub(super) number: i64,
 }
 
-impl Contender {
-    fn of(name: String) -> Option<Contender> {
+impl LockContender {
+    fn parse(name: String) -> Option<LockContender> {
         let digits_start = name.len() - name.bytes().rev().take_while(u8::is_ascii_digit).count();
         let number = name[digits_start..].parse().ok()?;
-        Some(Contender { name, number })
+        Some(LockContender { name, number })
     }
 
     /// Returns whether the name has this label. Curator's read-write locks omit the dash before the
     /// number.
-    pub(super) fn is(&self, label: &str) -> bool {
+    pub(super) fn has_label(&self, label: &str) -> bool {
         let stem = self.name.trim_end_matches(|c: char| c.is_ascii_digit());
         stem.strip_suffix('-').unwrap_or(stem).ends_with(label)
     }
 }
 
 /// Returns the contenders under `dir` in order of arrival, ignoring names without a number.
-pub(super) fn line(client: &Client, dir: &str) -> Result<Vec<Contender>> {
+pub(super) fn list_contenders(client: &Client, dir: &str) -> Result<Vec<LockContender>> {
     let names = client.children(dir, false)?;
-    Ok(in_order(names))
+    Ok(sorted_contenders(names))
 }
 
-pub(super) fn in_order(names: Vec<String>) -> Vec<Contender> {
-    let mut contenders: Vec<_> = names.into_iter().filter_map(Contender::of).collect();
+pub(super) fn sorted_contenders(names: Vec<String>) -> Vec<LockContender> {
+    let mut contenders: Vec<_> = names.into_iter().filter_map(LockContender::parse).collect();
     contenders.sort_by(|a, b| a.number.cmp(&b.number).then_with(|| a.name.cmp(&b.name)));
     contenders
 }
@@ -94,14 +94,14 @@ pub(super) struct OwnNode {
 
 impl OwnNode {
     /// Creates a contender znode at the end of the wait queue.
-    pub(super) fn take(
+    pub(super) fn create(
         client: &Client,
         dir: &str,
         label: &str,
         data: &[u8],
-        deadline: Deadline,
+        deadline: RetryDeadline,
     ) -> Result<OwnNode> {
-        let id = id();
+        let id = random_id();
         let mut maybe_created = false;
         let prefix = format!("{dir}/_c_{id}-{label}-");
         let result = deadline.retry(|| {
@@ -111,9 +111,9 @@ impl OwnNode {
             loop {
                 match client.create(&prefix, data, Mode::EphemeralSequential) {
                     Ok((path, stat)) => {
-                        return Ok(OwnNode::at(path, stat.czxid, stat.ephemeral_owner));
+                        return Ok(OwnNode::new(path, stat.czxid, stat.ephemeral_owner));
                     }
-                    Err(Error::Server(Code::NO_NODE)) => make_path(client, dir)?,
+                    Err(Error::Server(Code::NO_NODE)) => ensure_container(client, dir)?,
                     Err(error) => {
                         maybe_created |= error.maybe_executed();
                         return Err(error);
@@ -128,7 +128,7 @@ impl OwnNode {
         result
     }
 
-    fn at(path: String, czxid: i64, session: i64) -> OwnNode {
+    fn new(path: String, czxid: i64, session: i64) -> OwnNode {
         let name = zk_wire::path::name(&path).to_owned();
         OwnNode { path, name, token: czxid, session }
     }
@@ -141,7 +141,7 @@ impl OwnNode {
                     let path = format!("{dir}/{name}");
                     match client.exists(&path, false) {
                         Ok(stat) => {
-                            return Ok(Some(OwnNode::at(path, stat.czxid, stat.ephemeral_owner)));
+                            return Ok(Some(OwnNode::new(path, stat.czxid, stat.ephemeral_owner)));
                         }
                         Err(Error::Server(Code::NO_NODE)) => {}
                         Err(error) => return Err(error),
@@ -155,18 +155,18 @@ impl OwnNode {
     }
 
     /// Deletes the znode if it still exists. After an error, this keeps retrying in the background.
-    pub(super) fn leave(&self, client: &Client) -> Result<()> {
-        match Deadline::of_step().retry(|| client.delete(&self.path, -1)) {
+    pub(super) fn delete(&self, client: &Client) -> Result<()> {
+        match RetryDeadline::default_for_step().retry(|| client.delete(&self.path, -1)) {
             Ok(()) | Err(Error::Server(Code::NO_NODE)) => Ok(()),
             Err(error) => {
-                self.leave_later(client);
+                self.delete_later(client);
                 Err(error)
             }
         }
     }
 
     /// Deletes the znode in the background.
-    pub(super) fn leave_later(&self, client: &Client) {
+    pub(super) fn delete_later(&self, client: &Client) {
         delete_later(client, vec![self.path.clone()]);
     }
 }
@@ -180,7 +180,7 @@ fn delete_by_id_later(client: &Client, dir: String, id: String) {
     let path = dir.clone();
     // Sync first, because a lagging server may not have the znode yet.
     client.start_background(calls::sync(&path), None, move |synced| {
-        if synced.is_err_and(|error| is_lost(&error)) {
+        if synced.is_err_and(|error| is_request_lost(&error)) {
             delete_by_id_later(&retry_client, dir, id);
             return;
         }
@@ -194,7 +194,7 @@ fn delete_by_id_later(client: &Client, dir: String, id: String) {
                     delete_later(&retry_client, vec![format!("{dir}/{name}")]);
                 }
             }
-            Err(error) if is_lost(&error) => delete_by_id_later(&retry_client, dir, id),
+            Err(error) if is_request_lost(&error) => delete_by_id_later(&retry_client, dir, id),
             Err(_) => {}
         });
     });
@@ -207,17 +207,20 @@ mod tests {
     #[test]
     fn a_line_is_ordered_by_its_numbers() {
         let names = ["_c_b-lock-0000000002", "_c_a-lock-0000000010", "x", "_c_c-read-0000000001"];
-        let line = in_order(names.iter().map(|name| name.to_string()).collect());
+        let line = sorted_contenders(names.iter().map(|name| name.to_string()).collect());
         let numbers: Vec<i64> = line.iter().map(|contender| contender.number).collect();
         assert_eq!(numbers, [1, 2, 10]);
-        assert!(line[0].is("read") && !line[0].is("lock") && line[2].is("lock"));
-        assert_ne!(id(), id());
-        assert_eq!(id().len(), 36);
+        assert!(
+            line[0].has_label("read") && !line[0].has_label("lock") && line[2].has_label("lock")
+        );
+        assert_ne!(random_id(), random_id());
+        assert_eq!(random_id().len(), 36);
     }
 
     #[test]
     fn the_writers_of_both_libraries_are_recognized() {
-        let is_writer = |name: &str| Contender::of(name.to_owned()).unwrap().is("__WRIT__");
+        let is_writer =
+            |name: &str| LockContender::parse(name.to_owned()).unwrap().has_label("__WRIT__");
         assert!(is_writer("_c_a-__WRIT__0000000001"));
         assert!(is_writer("_c_a-__WRIT__-0000000002"));
         assert!(!is_writer("_c_a-__READ__0000000003"));

@@ -2,7 +2,7 @@
 
 use zk_wire::Code;
 
-use super::contender::make_path;
+use super::contender::ensure_container;
 use crate::api::calls::Mode;
 use crate::api::client::Client;
 use crate::error::{Error, Result};
@@ -109,7 +109,7 @@ impl Counter {
             Err(Error::Server(Code::NODE_EXISTS)) => Ok(false),
             Err(Error::Server(Code::NO_NODE)) => {
                 let parent = zk_wire::path::parent(&self.path).unwrap_or_default();
-                make_path(&self.client, parent)?;
+                ensure_container(&self.client, parent)?;
                 Ok(false)
             }
             Err(error) => Err(error),

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use zk_wire::Code;
 
-use super::contender::line;
+use super::contender::list_contenders;
 use super::holding::Holding;
 use super::lock::{Held, Lock};
-use super::waiting::Deadline;
+use super::waiting::RetryDeadline;
 use crate::api::client::Client;
 use crate::error::{Error, Result};
 
@@ -72,8 +72,8 @@ impl Election {
     ///
     /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn candidates(&self, max: usize) -> Result<Vec<(Vec<u8>, i64)>> {
-        let deadline = Deadline::of_step();
-        let contenders = match deadline.retry(|| line(&self.client, &self.dir)) {
+        let deadline = RetryDeadline::default_for_step();
+        let contenders = match deadline.retry(|| list_contenders(&self.client, &self.dir)) {
             Err(Error::Server(Code::NO_NODE)) => return Ok(Vec::new()),
             contenders => contenders?,
         };

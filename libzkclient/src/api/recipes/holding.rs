@@ -10,7 +10,7 @@ use zk_wire::Code;
 use zk_wire::watch::event::DELETED;
 
 use super::contender::OwnNode;
-use super::waiting::is_lost;
+use super::waiting::is_request_lost;
 use crate::api::calls;
 use crate::api::client::{Client, Watcher};
 use crate::error::{Error, Result};
@@ -31,7 +31,7 @@ pub enum Holding {
     Lost,
 }
 
-type HoldListener = Arc<dyn Fn(Holding) + Send + Sync>;
+type LockListener = Arc<dyn Fn(Holding) + Send + Sync>;
 
 /// A monitor for the znode and the session of one lock holder.
 pub(super) struct HoldMonitor {
@@ -40,14 +40,14 @@ pub(super) struct HoldMonitor {
     session: i64,
     is_deleted: AtomicBool,
     /// Never locked while a listener runs or is dropped.
-    subscription: Mutex<Option<HoldSubscription>>,
+    subscription: Mutex<Option<LockSubscription>>,
     /// Locked while the listener runs, so that other threads can wait for it to return. It guards
     /// no data, so poisoning by a listener that panics is harmless.
     running: Mutex<()>,
 }
 
-struct HoldSubscription {
-    listener: HoldListener,
+struct LockSubscription {
+    listener: LockListener,
     /// Receives the state changes of the session.
     observer: Watcher,
     /// The last state that the listener knows about.
@@ -82,15 +82,15 @@ impl HoldMonitor {
 
     /// Replaces the listener. This takes its own reference to the monitor, because the listener may
     /// free the holder before this function returns.
-    pub(super) fn listen(self: Arc<Self>, listener: HoldListener) -> Result<()> {
-        self.client.same_process()?;
+    pub(super) fn listen(self: Arc<Self>, listener: LockListener) -> Result<()> {
+        self.client.check_same_process()?;
         if self.client.state() == State::Closed {
             return Err(Error::Closing);
         }
         let monitor = Arc::clone(&self);
         let observer = Watcher::new(move |_| monitor.report());
         self.client.observe_with_moves(observer.clone());
-        self.replace(Some(HoldSubscription { listener, observer, reported: Holding::Held }));
+        self.replace(Some(LockSubscription { listener, observer, reported: Holding::Held }));
         // The state may have changed before there was a listener.
         let monitor = Arc::clone(&self);
         self.client.handle().kind.queue_callback(move || monitor.report());
@@ -100,12 +100,12 @@ impl HoldMonitor {
     /// Removes the listener. Outside a callback, this waits for a running listener to return.
     pub(super) fn stop_listening(&self) {
         // After a fork, the mutexes may belong to a thread that no longer exists.
-        if self.client.same_process().is_ok() {
+        if self.client.check_same_process().is_ok() {
             self.replace(None);
         }
     }
 
-    fn replace(&self, subscription: Option<HoldSubscription>) {
+    fn replace(&self, subscription: Option<LockSubscription>) {
         let previous = std::mem::replace(&mut *self.subscription(), subscription);
         if let Some(previous) = &previous {
             self.client.unobserve(&previous.observer);
@@ -142,7 +142,7 @@ impl HoldMonitor {
         let call = calls::get(&self.path, true);
         self.client.start_background(call, Some(watcher), move |result| match result {
             Err(Error::Server(Code::NO_NODE)) => monitor.on_deleted(),
-            Err(error) if is_lost(&error) => monitor.watch_znode(),
+            Err(error) if is_request_lost(&error) => monitor.watch_znode(),
             _ => {}
         });
     }
@@ -152,7 +152,7 @@ impl HoldMonitor {
         self.report();
     }
 
-    fn subscription(&self) -> MutexGuard<'_, Option<HoldSubscription>> {
+    fn subscription(&self) -> MutexGuard<'_, Option<LockSubscription>> {
         self.subscription.lock().expect("no listener runs while the subscription is locked")
     }
 }
@@ -183,7 +183,7 @@ mod tests {
 
             let _monitor = HoldMonitor::start(client, &node);
             assert_eq!(client.outstanding(), 2);
-            node.leave_later(client);
+            node.delete_later(client);
             assert_eq!(client.outstanding(), 3);
             let refused = client.start(calls::sync("/"), |_| ());
             assert!(matches!(refused, Err(Error::Busy { .. })));

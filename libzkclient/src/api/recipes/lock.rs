@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use zk_wire::Code;
 
-use super::contender::{Contender, OwnNode, in_order, line};
+use super::contender::{LockContender, OwnNode, list_contenders, sorted_contenders};
 use super::holding::{HoldMonitor, Holding};
-use super::waiting::{Deadline, Waiter};
+use super::waiting::{RetryDeadline, WatchWaiter};
 use crate::api::client::Client;
 use crate::error::{Error, Result};
 
@@ -84,7 +84,7 @@ impl Held {
     pub fn release(mut self) -> Result<()> {
         self.monitor.stop_listening();
         match self.node.take() {
-            Some(node) => node.leave(&self.client),
+            Some(node) => node.delete(&self.client),
             None => Ok(()),
         }
     }
@@ -94,7 +94,7 @@ impl Drop for Held {
     fn drop(&mut self) {
         if let Some(node) = self.node.take() {
             self.monitor.stop_listening();
-            node.leave_later(&self.client);
+            node.delete_later(&self.client);
         }
     }
 }
@@ -106,14 +106,14 @@ fn acquire_in_order(
     label: &str,
     data: &[u8],
     wait: Option<Duration>,
-    blocker: impl Fn(&[Contender], usize) -> LockBlocker,
+    blocker: impl Fn(&[LockContender], usize) -> LockBlocker,
 ) -> Result<Option<Held>> {
-    let deadline = Deadline::new(wait);
-    let node = OwnNode::take(client, dir, label, data, deadline)?;
+    let deadline = RetryDeadline::new(wait);
+    let node = OwnNode::create(client, dir, label, data, deadline)?;
     let acquired = loop {
         match wait_for_turn(client, dir, &node, deadline, &blocker) {
             // Sessions do not expire while the ensemble is down, so keep the place in the queue.
-            Err(Error::Timeout { .. }) if !deadline.is_over() => {}
+            Err(Error::Timeout { .. }) if !deadline.has_passed() => {}
             acquired => break acquired,
         }
     };
@@ -121,11 +121,11 @@ fn acquire_in_order(
     match acquired {
         Ok(true) => Ok(Some(Held::new(client, node))),
         Ok(false) => {
-            node.leave(client)?;
+            node.delete(client)?;
             Ok(None)
         }
         Err(error) => {
-            node.leave_later(client);
+            node.delete_later(client);
             Err(error)
         }
     }
@@ -135,20 +135,20 @@ fn wait_for_turn(
     client: &Client,
     dir: &str,
     node: &OwnNode,
-    deadline: Deadline,
-    blocker: impl Fn(&[Contender], usize) -> LockBlocker,
+    deadline: RetryDeadline,
+    blocker: impl Fn(&[LockContender], usize) -> LockBlocker,
 ) -> Result<bool> {
     loop {
-        let contenders = deadline.retry(|| line(client, dir))?;
+        let contenders = deadline.retry(|| list_contenders(client, dir))?;
         let Some(position) = contenders.iter().position(|contender| contender.name == node.name)
         else {
             return Err(missing_node_error(client, node));
         };
 
-        let mut waiter = Waiter::new(client, deadline);
+        let mut waiter = WatchWaiter::new(client, deadline);
         match blocker(&contenders, position) {
             LockBlocker::Nothing => return Ok(true),
-            _ if deadline.is_over() => return Ok(false),
+            _ if deadline.has_passed() => return Ok(false),
             LockBlocker::One(name) => {
                 let path = format!("{dir}/{name}");
                 match waiter.exists(&path) {
@@ -160,7 +160,7 @@ fn wait_for_turn(
             LockBlocker::AnyEarlier => {
                 // The watch is set together with this list, so any later departure triggers it.
                 let names = waiter.children(dir)?;
-                if in_order(names) != contenders {
+                if sorted_contenders(names) != contenders {
                     continue;
                 }
             }
@@ -181,7 +181,7 @@ fn missing_node_error(client: &Client, node: &OwnNode) -> Error {
 }
 
 /// Implements exclusive locking, in which each contender waits for the one just before it.
-fn predecessor(contenders: &[Contender], position: usize) -> LockBlocker {
+fn predecessor(contenders: &[LockContender], position: usize) -> LockBlocker {
     match contenders[..position].last() {
         Some(previous) => LockBlocker::One(previous.name.clone()),
         None => LockBlocker::Nothing,
@@ -280,7 +280,11 @@ impl RwLock {
     /// See [`Lock::acquire`].
     pub fn read(&self, wait: Option<Duration>) -> Result<Option<Held>> {
         acquire_in_order(&self.client, &self.dir, "__READ__", b"", wait, |contenders, position| {
-            match contenders[..position].iter().rev().find(|contender| contender.is("__WRIT__")) {
+            match contenders[..position]
+                .iter()
+                .rev()
+                .find(|contender| contender.has_label("__WRIT__"))
+            {
                 None => LockBlocker::Nothing,
                 Some(writer) => LockBlocker::One(writer.name.clone()),
             }

@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use zk_wire::{Acl, Code};
 
-use super::contender::{id, make_path};
-use super::waiting::{Deadline, Waiter, delete_later};
+use super::contender::{ensure_container, random_id};
+use super::waiting::{RetryDeadline, WatchWaiter, delete_later};
 use crate::api::calls::Mode;
 use crate::api::client::Client;
 use crate::api::multi::{Outcome, Write};
@@ -90,16 +90,18 @@ impl Queue {
         loop {
             match self.client.create(&path, data, Mode::PersistentSequential) {
                 Ok(_) => return Ok(()),
-                Err(Error::Server(Code::NO_NODE)) => self.make(&self.dir)?,
+                Err(Error::Server(Code::NO_NODE)) => self.ensure_znode(&self.dir)?,
                 Err(error) => return Err(error),
             }
         }
     }
 
     /// Creates `path` as a persistent znode. A container would be deleted whenever it became empty.
-    fn make(&self, path: &str) -> Result<()> {
-        make_path(&self.client, zk_wire::path::parent(path).unwrap_or_default())?;
-        match Deadline::of_step().retry(|| self.client.create(path, b"", Mode::Persistent)) {
+    fn ensure_znode(&self, path: &str) -> Result<()> {
+        ensure_container(&self.client, zk_wire::path::parent(path).unwrap_or_default())?;
+        match RetryDeadline::default_for_step()
+            .retry(|| self.client.create(path, b"", Mode::Persistent))
+        {
             Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => Ok(()),
             Err(error) => Err(error),
         }
@@ -143,8 +145,8 @@ impl Queue {
     /// Fails with one of the [common errors](Client#errors). If [`Error::maybe_executed`] is true,
     /// an item may have been lost.
     pub fn take(&self, wait: Option<Duration>) -> Result<Option<Vec<u8>>> {
-        let deadline = Deadline::new(wait);
-        self.first(deadline, |path, _| {
+        let deadline = RetryDeadline::new(wait);
+        self.first_available(deadline, |path, _| {
             let (data, stat) = match deadline.retry(|| self.client.get(path, false)) {
                 Err(Error::Server(Code::NO_NODE)) => return Ok(None),
                 result => result?,
@@ -165,9 +167,11 @@ impl Queue {
     ///
     /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn claim(&self, wait: Option<Duration>) -> Result<Option<Claimed>> {
-        let claim_id = id();
-        let deadline = Deadline::new(wait);
-        self.first(deadline, |path, claims| self.try_claim(path, &claim_id, claims, deadline))
+        let claim_id = random_id();
+        let deadline = RetryDeadline::new(wait);
+        self.first_available(deadline, |path, claims| {
+            self.try_claim(path, &claim_id, claims, deadline)
+        })
     }
 
     fn try_claim(
@@ -175,7 +179,7 @@ impl Queue {
         path: &str,
         claim_id: &str,
         claims: &[String],
-        deadline: Deadline,
+        deadline: RetryDeadline,
     ) -> Result<Option<Claimed>> {
         let name = zk_wire::path::name(path);
         let claims_dir = format!("{}/{CLAIMS}", self.dir);
@@ -223,7 +227,7 @@ impl Queue {
             let [Outcome::Failed(_), Outcome::Failed(Code::NO_NODE), ..] = outcomes[..] else {
                 return Ok(None);
             };
-            self.make(&claims_dir)?;
+            self.ensure_znode(&claims_dir)?;
             return self.try_claim(path, claim_id, claims, deadline);
         }
 
@@ -236,13 +240,13 @@ impl Queue {
     /// necessary.
     ///
     /// `attempt` receives the item's path and the sorted children of the claims znode.
-    fn first<T>(
+    fn first_available<T>(
         &self,
-        deadline: Deadline,
+        deadline: RetryDeadline,
         attempt: impl Fn(&str, &[String]) -> Result<Option<T>>,
     ) -> Result<Option<T>> {
         loop {
-            let mut waiter = Waiter::new(&self.client, deadline);
+            let mut waiter = WatchWaiter::new(&self.client, deadline);
             // Set the watches before trying the items, so that no change is missed. Claims are
             // watched too, because releasing a claim makes its item available.
             let claims = match waiter.children(&format!("{}/{CLAIMS}", self.dir)) {
@@ -251,7 +255,7 @@ impl Queue {
             };
             let names = match waiter.children(&self.dir) {
                 Err(Error::Server(Code::NO_NODE)) => {
-                    self.make(&self.dir)?;
+                    self.ensure_znode(&self.dir)?;
                     continue;
                 }
                 names => names?,

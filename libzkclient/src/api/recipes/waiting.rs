@@ -17,25 +17,25 @@ const STEP_LIMIT: Duration = Duration::from_secs(30);
 
 /// Returns whether a request or its reply was lost. This includes timeouts, which is how requests
 /// to an unresponsive server fail.
-pub(super) fn is_lost(error: &Error) -> bool {
+pub(super) fn is_request_lost(error: &Error) -> bool {
     matches!(error, Error::ConnectionLoss { .. } | Error::Timeout { maybe_executed: true, .. })
 }
 
 /// The deadline of a wait; `None` for no limit.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Deadline(Option<Instant>);
+pub(super) struct RetryDeadline(Option<Instant>);
 
-impl Deadline {
-    pub(super) fn new(wait: Option<Duration>) -> Deadline {
-        Deadline(wait.map(|wait| Instant::now() + wait))
+impl RetryDeadline {
+    pub(super) fn new(wait: Option<Duration>) -> RetryDeadline {
+        RetryDeadline(wait.map(|wait| Instant::now() + wait))
     }
 
     /// Returns the default deadline for a step that has no time limit from the caller.
-    pub(super) fn of_step() -> Deadline {
-        Deadline::new(Some(STEP_LIMIT))
+    pub(super) fn default_for_step() -> RetryDeadline {
+        RetryDeadline::new(Some(STEP_LIMIT))
     }
 
-    pub(super) fn is_over(self) -> bool {
+    pub(super) fn has_passed(self) -> bool {
         self.0.is_some_and(|end| Instant::now() >= end)
     }
 
@@ -44,7 +44,9 @@ impl Deadline {
     pub(super) fn retry<T>(self, mut call: impl FnMut() -> Result<T>) -> Result<T> {
         loop {
             match call() {
-                Err(error) if is_lost(&error) && !self.is_over() => std::thread::sleep(RETRY_PAUSE),
+                Err(error) if is_request_lost(&error) && !self.has_passed() => {
+                    std::thread::sleep(RETRY_PAUSE)
+                }
                 result => return result,
             }
         }
@@ -55,21 +57,21 @@ impl Deadline {
 ///
 /// The wait also ends when the session changes state or is closed. Dropping this value removes its
 /// watcher.
-pub(super) struct Waiter<'a> {
+pub(super) struct WatchWaiter<'a> {
     client: &'a Client,
-    deadline: Deadline,
+    deadline: RetryDeadline,
     watcher: Watcher,
     events: Receiver<()>,
     paths: Vec<String>,
 }
 
-impl<'a> Waiter<'a> {
-    pub(super) fn new(client: &'a Client, deadline: Deadline) -> Waiter<'a> {
+impl<'a> WatchWaiter<'a> {
+    pub(super) fn new(client: &'a Client, deadline: RetryDeadline) -> WatchWaiter<'a> {
         let (sender, events) = channel();
         // The receiver is gone once the wait is over.
         let watcher = Watcher::new(move |_| _ = sender.send(()));
         client.observe(watcher.clone());
-        Waiter { client, deadline, watcher, events, paths: Vec::new() }
+        WatchWaiter { client, deadline, watcher, events, paths: Vec::new() }
     }
 
     /// Reads a znode's stat, and watches the znode.
@@ -95,12 +97,12 @@ impl<'a> Waiter<'a> {
     }
 }
 
-impl Drop for Waiter<'_> {
+impl Drop for WatchWaiter<'_> {
     fn drop(&mut self) {
         self.client.unobserve(&self.watcher);
         // Remove the watches only locally. The server keeps one watch per path, and the client
         // ignores its event.
-        for path in self.paths.iter().flat_map(|path| self.client.full(path, false)) {
+        for path in self.paths.iter().flat_map(|path| self.client.server_path(path, false)) {
             self.client.handle().change(|_, session| {
                 for kind in [WatchKind::Data, WatchKind::Exist, WatchKind::Children] {
                     session.watches_mut().forget(kind, &path, Some(&self.watcher));
@@ -118,7 +120,7 @@ pub(super) fn delete_later(client: &Client, paths: Vec<String>) {
     let retry_paths = paths.clone();
     let writes: Vec<_> = paths.iter().map(|path| Write::Delete(path, -1)).collect();
     client.start_background(multi(&writes), None, move |result| {
-        if result.is_err_and(|error| is_lost(&error)) {
+        if result.is_err_and(|error| is_request_lost(&error)) {
             delete_later(&retry_client, retry_paths);
         }
     });

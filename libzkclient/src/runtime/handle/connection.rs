@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use mio::{Registry, Token};
 use zk_secure::sasl::ClientStep;
 
-use super::{Handle, Inner, Kind, Probe};
+use super::{Handle, HandleState, Kind, WritableProbe};
 use crate::runtime::reactor::{Stepped, Turn, Why};
 use crate::runtime::resolver;
 use crate::runtime::transport::Transport;
@@ -18,7 +18,7 @@ use crate::state::State;
 /// the limit is reached, a new reason replaces the most recent one, which may then be logged again.
 const FAILURES_MAX: usize = 16;
 
-impl<K: Kind> Inner<K> {
+impl<K: Kind> HandleState<K> {
     /// Writes as much as the socket accepts. The next read reports any error.
     pub(super) fn write_out(&mut self) {
         let Some(transport) = &mut self.transport else { return };
@@ -35,14 +35,14 @@ impl<K: Kind> Inner<K> {
         if let Some(transport) = self.transport.take() {
             transport.hang_up(turn.registry);
         }
-        self.tail = Vec::new();
+        self.partial_frame = Vec::new();
         self.exchange = None;
     }
 
     /// Handles a connection that broke or could not be established.
     pub(super) fn fail(&mut self, turn: &Turn<'_>, error: &io::Error) {
         match error.get_ref() {
-            Some(reason) => self.note(format!("{}: {reason}", self.host)),
+            Some(reason) => self.record_failure(format!("{}: {reason}", self.host)),
             None => log::debug!("session: the connection has failed: {error}"),
         }
         self.hang_up(turn);
@@ -51,7 +51,7 @@ impl<K: Kind> Inner<K> {
 
     /// Records why the session could not be established. Each reason is logged only once, because
     /// connection attempts are frequent.
-    pub(super) fn note(&mut self, reason: String) {
+    pub(super) fn record_failure(&mut self, reason: String) {
         match self.failures.iter().position(|known| *known == reason) {
             Some(index) => {
                 self.failures.remove(index);
@@ -65,18 +65,18 @@ impl<K: Kind> Inner<K> {
     }
 
     /// Passes the resolved server addresses to the session.
-    pub(super) fn give_addresses(&mut self, now_ms: u64) {
+    pub(super) fn update_addresses(&mut self, now_ms: u64) {
         let addresses = resolver::addresses(&self.servers);
         let needs_names = self.security.has_tls() || self.security.has_sasl();
         if needs_names && !addresses.is_empty() {
-            self.known.clone_from(&self.servers);
+            self.active_servers.clone_from(&self.servers);
         }
         self.session.on_addresses(now_ms, addresses);
     }
 
     /// Returns the host from the connection string that resolves to this address.
     fn host_of(&self, address: SocketAddr) -> String {
-        match self.known.iter().find(|server| server.addresses.contains(&address)) {
+        match self.active_servers.iter().find(|server| server.addresses.contains(&address)) {
             Some(server) => server.host.host.clone(),
             None => address.ip().to_string(),
         }
@@ -96,7 +96,7 @@ impl<K: Kind> Inner<K> {
 
     pub(super) fn dial(&mut self, turn: &Turn<'_>, address: SocketAddr) {
         self.host = self.host_of(address);
-        self.connection += 1;
+        self.connection_id += 1;
         match self.connect(turn.registry, turn.token, address) {
             Ok(transport) => self.transport = Some(transport),
             Err(error) => self.fail(turn, &error),
@@ -108,11 +108,12 @@ impl<K: Kind> Inner<K> {
             probe.transport.hang_up(turn.registry);
         }
         let connected = self.connect(turn.registry, Token(turn.token.0 + 1), address);
-        self.probe = connected.ok().map(|transport| Probe { transport, address, asked: false });
+        self.probe =
+            connected.ok().map(|transport| WritableProbe { transport, address, asked: false });
     }
 
     /// Advances the `isro` probe, to which a server replies with `rw`, `ro` or nothing.
-    pub(super) fn go_on_probing(&mut self, turn: &Turn<'_>) {
+    pub(super) fn advance_probe(&mut self, turn: &Turn<'_>) {
         let Some(probe) = &mut self.probe else { return };
         let mut answer = [0u8; 16];
         let is_writable = match probe.transport.connected() {
@@ -138,10 +139,10 @@ impl<K: Kind> Inner<K> {
     }
 
     /// Passes received bytes to the session and returns how many were consumed.
-    pub(super) fn take_bytes(&mut self, now_ms: u64, bytes: &[u8]) -> usize {
+    pub(super) fn on_bytes(&mut self, now_ms: u64, bytes: &[u8]) -> usize {
         let consumed = self.session.on_bytes(now_ms, bytes);
         if self.session.is_unproven() {
-            self.note(format!("{}: {}", self.host, self.security.refusal()));
+            self.record_failure(format!("{}: {}", self.host, self.security.refusal()));
         } else if self.session.state().is_connected() && !self.failures.is_empty() {
             self.failures = Vec::new();
         }
@@ -149,8 +150,8 @@ impl<K: Kind> Inner<K> {
     }
 
     /// Passes the result of a SASL step to the session.
-    pub(super) fn on_step(&mut self, now_ms: u64, stepped: Stepped) {
-        let is_stale = stepped.connection != self.connection || self.transport.is_none();
+    pub(super) fn on_sasl_step(&mut self, now_ms: u64, stepped: Stepped) {
+        let is_stale = stepped.connection != self.connection_id || self.transport.is_none();
         if is_stale || self.session.state() != State::Associating {
             return;
         }
@@ -168,7 +169,7 @@ impl<K: Kind> Inner<K> {
                 Proof::Done
             }
             ClientStep::Refused(reason) => {
-                self.note(format!("{}: {reason}", self.host));
+                self.record_failure(format!("{}: {reason}", self.host));
                 Proof::Failed
             }
         };
@@ -201,7 +202,7 @@ impl<K: Kind> Handle<K> {
                     reasons.push(reason);
                 }
             }
-            let reason = match (server.addresses.is_empty(), inner.has_answer) {
+            let reason = match (server.addresses.is_empty(), inner.has_lookup_result) {
                 (true, true) => "unknown host (check the name and the DNS)".to_owned(),
                 (true, false) => "the DNS lookup has not finished".to_owned(),
                 _ if reasons.is_empty() => "not tried yet".to_owned(),
@@ -215,10 +216,15 @@ impl<K: Kind> Handle<K> {
     /// Computes the response to a SASL token from the server.
     ///
     /// Kerberos may have to contact the KDC, so its steps run on a short-lived thread.
-    pub(super) fn step(&self, turn: &Turn<'_>, inner: &mut Inner<K>, token: Option<Vec<u8>>) {
+    pub(super) fn run_sasl_step(
+        &self,
+        turn: &Turn<'_>,
+        inner: &mut HandleState<K>,
+        token: Option<Vec<u8>>,
+    ) {
         let exchange = inner.exchange.take().or_else(|| inner.security.exchange(&inner.host));
         let Some(mut exchange) = exchange else { return };
-        let connection = inner.connection;
+        let connection = inner.connection_id;
         let is_slow = exchange.is_slow();
         let work = move || {
             let was_null = token.is_none();
@@ -227,13 +233,13 @@ impl<K: Kind> Handle<K> {
             Stepped { connection, exchange, was_null, step }
         };
         if !is_slow {
-            inner.on_step(turn.now_ms, work());
+            inner.on_sasl_step(turn.now_ms, work());
             return;
         }
 
         let shared = self.shared.clone();
         let slot = self.slot.load(Ordering::Acquire);
-        let Some(handle) = self.itself.upgrade() else { return };
+        let Some(handle) = self.weak_self.upgrade() else { return };
         let builder = std::thread::Builder::new().name("zkc-sasl".to_owned());
         let spawned = builder.spawn(move || {
             shared.answer(slot, handle, Why::Token(Box::new(work())));

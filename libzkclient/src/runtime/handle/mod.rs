@@ -58,25 +58,25 @@ pub trait Kind: Send + Sync + Sized + 'static {
 /// The slot number of a handle that has not been added to its reactor yet.
 const NO_SLOT: usize = usize::MAX;
 
-struct Inner<K: Kind> {
+struct HandleState<K: Kind> {
     session: Session<K::Done, K::Watcher>,
     security: Security,
     servers: Vec<Server>,
     /// The servers whose addresses the session is using. This differs from `servers` while a lookup
     /// is pending. It is only maintained for TLS and SASL, which need the host names.
-    known: Vec<Server>,
+    active_servers: Vec<Server>,
     /// Whether the caller has just resolved the host names, so the next lookup can be skipped.
     looked_up: bool,
     /// The ID of the latest DNS lookup. Results of older lookups are ignored.
-    look_up: u64,
+    lookup_id: u64,
     /// Whether a lookup of `servers` has finished. If so, a name without addresses is an unknown
     /// host.
-    has_answer: bool,
+    has_lookup_result: bool,
     transport: Option<Transport>,
     /// The host of the latest connection attempt, as written in the connection string.
     host: String,
     /// The ID of the latest connection. Results for older connections are ignored.
-    connection: u64,
+    connection_id: u64,
     exchange: Option<Exchange>,
     /// TLS and SASL failures that have prevented a session, newest last. Cleared when the session
     /// is established.
@@ -88,8 +88,8 @@ struct Inner<K: Kind> {
     /// Whether the warning about a server without SASL has been logged.
     logged_no_sasl: bool,
     /// The bytes received so far of an incomplete frame.
-    tail: Vec<u8>,
-    probe: Option<Probe>,
+    partial_frame: Vec<u8>,
+    probe: Option<WritableProbe>,
     /// Whether a reactor turn has been requested and has not run yet.
     dirty: bool,
     /// When the reactor's timer for this handle is due, in ms.
@@ -97,7 +97,7 @@ struct Inner<K: Kind> {
 }
 
 /// A separate connection that asks another server whether it accepts writes.
-struct Probe {
+struct WritableProbe {
     transport: Transport,
     address: SocketAddr,
     asked: bool,
@@ -107,10 +107,10 @@ struct Probe {
 pub struct Handle<K: Kind> {
     /// The API-specific state.
     pub kind: K,
-    inner: Mutex<Inner<K>>,
+    inner: Mutex<HandleState<K>>,
     shared: Arc<Shared>,
     slot: AtomicUsize,
-    itself: Weak<Handle<K>>,
+    weak_self: Weak<Handle<K>>,
 }
 
 impl<K: Kind> Handle<K> {
@@ -124,23 +124,23 @@ impl<K: Kind> Handle<K> {
         security: Security,
         kind: K,
     ) -> Arc<Handle<K>> {
-        let inner = Inner {
+        let inner = HandleState {
             session: Session::new(Config { sasl: security.has_sasl(), ..config }),
             security,
             servers,
-            known: Vec::new(),
+            active_servers: Vec::new(),
             looked_up,
-            look_up: 0,
-            has_answer: looked_up,
+            lookup_id: 0,
+            has_lookup_result: looked_up,
             transport: None,
             host: String::new(),
-            connection: 0,
+            connection_id: 0,
             exchange: None,
             failures: Vec::new(),
             to_log: Vec::new(),
             has_hung_up: false,
             logged_no_sasl: false,
-            tail: Vec::new(),
+            partial_frame: Vec::new(),
             probe: None,
             dirty: false,
             due_ms: 0,
@@ -150,7 +150,7 @@ impl<K: Kind> Handle<K> {
             inner: Mutex::new(inner),
             shared,
             slot: AtomicUsize::new(NO_SLOT),
-            itself: itself.clone(),
+            weak_self: itself.clone(),
         })
     }
 
@@ -159,7 +159,7 @@ impl<K: Kind> Handle<K> {
         self.shared.add(self.clone());
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner<K>> {
+    fn inner(&self) -> MutexGuard<'_, HandleState<K>> {
         self.inner.lock().expect("the handle lock should not be poisoned")
     }
 
@@ -177,11 +177,11 @@ impl<K: Kind> Handle<K> {
     pub fn change<R>(&self, change: impl FnOnce(u64, &mut Session<K::Done, K::Watcher>) -> R) -> R {
         let mut inner = self.inner();
         let result = change(now_ms(), &mut inner.session);
-        self.ask_for_turn(&mut inner, true);
+        self.request_turn(&mut inner, true);
         result
     }
 
-    fn ask_for_turn(&self, inner: &mut Inner<K>, wake: bool) {
+    fn request_turn(&self, inner: &mut HandleState<K>, wake: bool) {
         let slot = self.slot.load(Ordering::Acquire);
         // A handle without a slot is still waiting for its first turn, which does all pending work.
         if slot != NO_SLOT && !std::mem::replace(&mut inner.dirty, true) {
@@ -224,19 +224,19 @@ impl<K: Kind> Handle<K> {
             // Output is flushed after the callback batch. Also schedule a flush by the reactor, in
             // case a callback blocks.
             if connected {
-                self.ask_for_turn(&mut inner, false);
+                self.request_turn(&mut inner, false);
             }
         } else if connected && was_idle {
             inner.write_out();
             if !inner.session.output().is_empty() {
-                self.ask_for_turn(&mut inner, true);
+                self.request_turn(&mut inner, true);
             }
         } else if connected {
-            self.ask_for_turn(&mut inner, true);
+            self.request_turn(&mut inner, true);
         }
 
         if deadline_ms < inner.due_ms {
-            self.ask_for_turn(&mut inner, true);
+            self.request_turn(&mut inner, true);
         }
         Ok(ticket)
     }
@@ -267,17 +267,17 @@ impl<K: Kind> Handle<K> {
 
         let is_resolved = looked_up || !resolver::has_names(&servers);
         inner.servers = servers;
-        inner.has_answer = looked_up;
+        inner.has_lookup_result = looked_up;
         // Invalidate any lookup in flight, because it is for the old list.
-        inner.look_up += 1;
+        inner.lookup_id += 1;
         if is_resolved && inner.session.state() != State::NotConnected {
-            inner.give_addresses(now_ms());
+            inner.update_addresses(now_ms());
         } else {
             // Either the first turn has not run yet, or the names still have to be resolved.
             inner.looked_up = is_resolved;
             inner.session.look_up_again();
         }
-        self.ask_for_turn(&mut inner, true);
+        self.request_turn(&mut inner, true);
     }
 
     /// Drops the socket without notifying the server.
@@ -330,25 +330,25 @@ impl<K: Kind> Handle<K> {
                 }
             };
 
-            let mut tail = std::mem::take(&mut inner.tail);
+            let mut tail = std::mem::take(&mut inner.partial_frame);
             let mut outcomes = Vec::new();
             if tail.is_empty() {
                 let bytes = &turn.buffer[..count];
-                let consumed = inner.take_bytes(turn.now_ms, bytes);
-                inner.tail = bytes[consumed..].to_vec();
+                let consumed = inner.on_bytes(turn.now_ms, bytes);
+                inner.partial_frame = bytes[consumed..].to_vec();
                 inner.session.take_outcomes(&mut outcomes);
                 drop(inner);
                 self.deliver(bytes, &mut outcomes);
             } else {
                 tail.extend_from_slice(&turn.buffer[..count]);
-                let consumed = inner.take_bytes(turn.now_ms, &tail);
+                let consumed = inner.on_bytes(turn.now_ms, &tail);
                 inner.session.take_outcomes(&mut outcomes);
                 if consumed == 0 {
-                    inner.tail = tail;
+                    inner.partial_frame = tail;
                     drop(inner);
                     self.deliver(&[], &mut outcomes);
                 } else {
-                    inner.tail = tail[consumed..].to_vec();
+                    inner.partial_frame = tail[consumed..].to_vec();
                     drop(inner);
                     self.deliver(&tail, &mut outcomes);
                 }
@@ -369,11 +369,11 @@ impl<K: Kind> Handle<K> {
 
     /// Performs the session's actions, writes its output and delivers its outcomes until no work
     /// remains. Returns the next deadline, or `None` if the session is closed.
-    fn settle(&self, turn: &mut Turn<'_>) -> Option<u64> {
+    fn run_until_idle(&self, turn: &mut Turn<'_>) -> Option<u64> {
         loop {
             let mut inner = self.inner();
             inner.dirty = false;
-            self.carry_out(turn, &mut inner);
+            self.perform_actions(turn, &mut inner);
             inner.write_out();
 
             let to_log = std::mem::take(&mut inner.to_log);
@@ -403,7 +403,7 @@ impl<K: Kind> Handle<K> {
     }
 
     /// Performs the I/O actions that the session has requested.
-    fn carry_out(&self, turn: &mut Turn<'_>, inner: &mut Inner<K>) {
+    fn perform_actions(&self, turn: &mut Turn<'_>, inner: &mut HandleState<K>) {
         while let Some(ask) = inner.session.next_ask() {
             match ask {
                 Ask::HangUp => {
@@ -416,22 +416,22 @@ impl<K: Kind> Handle<K> {
                 }
                 Ask::Probe(address) => inner.begin_probe(turn, address),
                 Ask::Resolve => self.resolve(turn, inner),
-                Ask::Token(token) => self.step(turn, inner, token),
+                Ask::Token(token) => self.run_sasl_step(turn, inner, token),
             }
         }
     }
 
-    fn resolve(&self, turn: &Turn<'_>, inner: &mut Inner<K>) {
+    fn resolve(&self, turn: &Turn<'_>, inner: &mut HandleState<K>) {
         if std::mem::take(&mut inner.looked_up) || !resolver::has_names(&inner.servers) {
-            inner.give_addresses(turn.now_ms);
+            inner.update_addresses(turn.now_ms);
             return;
         }
 
         let shared = self.shared.clone();
         let slot = self.slot.load(Ordering::Acquire);
-        let Some(handle) = self.itself.upgrade() else { return };
-        inner.look_up += 1;
-        let lookup_id = inner.look_up;
+        let Some(handle) = self.weak_self.upgrade() else { return };
+        inner.lookup_id += 1;
+        let lookup_id = inner.lookup_id;
         resolver::look_up_aside(inner.servers.clone(), move |servers| {
             shared.answer(slot, handle, Why::Servers(lookup_id, servers));
         });
@@ -447,7 +447,7 @@ impl<K: Kind> Task for Handle<K> {
         // Another thread may have made the session switch servers. Apply that first, because a
         // readiness event would then refer to the old connection.
         if !matches!(why, Why::Start) {
-            self.carry_out(turn, &mut self.inner());
+            self.perform_actions(turn, &mut self.inner());
         }
 
         match why {
@@ -475,7 +475,7 @@ impl<K: Kind> Task for Handle<K> {
                     self.read(turn, closed);
                 }
             }
-            Why::Probe => self.inner().go_on_probing(turn),
+            Why::Probe => self.inner().advance_probe(turn),
             Why::Dirty => {}
             Why::Timer => {
                 let mut inner = self.inner();
@@ -485,14 +485,14 @@ impl<K: Kind> Task for Handle<K> {
             }
             Why::Servers(lookup_id, servers) => {
                 let mut inner = self.inner();
-                if lookup_id == inner.look_up {
+                if lookup_id == inner.lookup_id {
                     inner.servers = servers;
-                    inner.has_answer = true;
-                    inner.give_addresses(turn.now_ms);
+                    inner.has_lookup_result = true;
+                    inner.update_addresses(turn.now_ms);
                 }
             }
-            Why::Token(stepped) => self.inner().on_step(turn.now_ms, *stepped),
+            Why::Token(stepped) => self.inner().on_sasl_step(turn.now_ms, *stepped),
         }
-        self.settle(turn)
+        self.run_until_idle(turn)
     }
 }

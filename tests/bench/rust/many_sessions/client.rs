@@ -8,7 +8,7 @@ use zk_wire::header::xid;
 use zk_wire::request::flags;
 use zk_wire::{Code, Op, Reader, Stat};
 
-use crate::raw::{Reply, framed, new_session, request};
+use crate::raw::{RawReply, framed, new_session, request};
 use crate::record;
 
 /// The parent of the clients' ephemeral znodes.
@@ -25,11 +25,11 @@ const LAST_XID: i32 = 2;
 
 /// The tasks that clients perform, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Task {
+pub enum SessionTask {
     /// Open a session, create the ephemeral, and watch it, [`SETTINGS`] and [`SERVICES`].
     Join,
     /// Wait for the connection to close, and then reconnect.
-    Return,
+    Reconnect,
     /// Write to the ephemeral znode. The two shared watches have already fired, so all three events
     /// precede the reply.
     Check,
@@ -38,14 +38,14 @@ pub enum Task {
 }
 
 #[derive(Debug)]
-pub struct Client {
+pub struct SessionLoadClient {
     ephemeral: String,
     session: Option<ConnectResponse>,
     zxid_seen: i64,
     /// Whether the watches on the ephemeral znode, [`SETTINGS`] and [`SERVICES`] are active.
     watches: [bool; 3],
     /// The current task, or `None` once it is complete.
-    pub task: Option<Task>,
+    pub task: Option<SessionTask>,
     /// Whether the current connection has completed its handshake.
     pub is_attached: bool,
     /// Whether the session has been closed or has expired.
@@ -62,14 +62,14 @@ fn append(out: &mut Vec<u8>, xid: i32, op: Op, record: &[u8]) {
     out.extend(framed(&request(xid, op, record)));
 }
 
-impl Client {
-    pub fn new(number: usize) -> Client {
-        Client {
+impl SessionLoadClient {
+    pub fn new(number: usize) -> SessionLoadClient {
+        SessionLoadClient {
             ephemeral: format!("{MEMBERS}/{number}"),
             session: None,
             zxid_seen: 0,
             watches: [false; 3],
-            task: Some(Task::Join),
+            task: Some(SessionTask::Join),
             is_attached: false,
             has_ended: false,
             has_expired: false,
@@ -96,20 +96,20 @@ impl Client {
     }
 
     /// Appends the requests of the current task to `out`.
-    pub fn ask(&self, out: &mut Vec<u8>) {
+    pub fn write_requests(&self, out: &mut Vec<u8>) {
         let own = &self.ephemeral;
         match self.task {
-            Some(Task::Join) => {
+            Some(SessionTask::Join) => {
                 append(out, STEP_XID, Op::CREATE, &record::create(own, b"", flags::EPHEMERAL));
                 append(out, STEP_XID, Op::EXISTS, &record::path_watch(own, true));
                 append(out, STEP_XID, Op::GET_DATA, &record::path_watch(SETTINGS, true));
                 append(out, LAST_XID, Op::GET_CHILDREN, &record::path_watch(SERVICES, true));
             }
-            Some(Task::Check) => {
+            Some(SessionTask::Check) => {
                 append(out, LAST_XID, Op::SET_DATA, &record::set_data(own, None, -1))
             }
-            Some(Task::Close) => append(out, LAST_XID, Op::CLOSE_SESSION, &[]),
-            Some(Task::Return) | None => {}
+            Some(SessionTask::Close) => append(out, LAST_XID, Op::CLOSE_SESSION, &[]),
+            Some(SessionTask::Reconnect) | None => {}
         }
     }
 
@@ -119,7 +119,7 @@ impl Client {
             self.on_handshake(body, out);
             return;
         }
-        let reply = Reply::parse(body);
+        let reply = RawReply::parse(body);
         if let Some(event) = reply.event() {
             let index = self.watched().iter().position(|path| *path == event.path);
             if let Some(index) = index
@@ -133,16 +133,16 @@ impl Client {
 
         self.zxid_seen = self.zxid_seen.max(reply.header.zxid.0);
         match (self.task, reply.header.xid) {
-            (Some(Task::Join), LAST_XID) => self.watches = [true; 3],
-            (Some(Task::Return), xid::SET_WATCHES) => {}
-            (Some(Task::Check), LAST_XID) if reply.header.code == Code::OK => {
+            (Some(SessionTask::Join), LAST_XID) => self.watches = [true; 3],
+            (Some(SessionTask::Reconnect), xid::SET_WATCHES) => {}
+            (Some(SessionTask::Check), LAST_XID) if reply.header.code == Code::OK => {
                 let stat = Stat::decode(&mut Reader::new(&reply.record))
                     .expect("a setData reply contains a stat");
                 let session = self.session.as_ref().map(|session| session.session_id);
                 self.has_ephemeral = Some(stat.ephemeral_owner) == session;
             }
-            (Some(Task::Check), LAST_XID) => {}
-            (Some(Task::Close), LAST_XID) => self.has_ended = true,
+            (Some(SessionTask::Check), LAST_XID) => {}
+            (Some(SessionTask::Close), LAST_XID) => self.has_ended = true,
             _ => return,
         }
         self.task = None;
@@ -158,7 +158,7 @@ impl Client {
         if response.session_id == 0 {
             // The reply to closeSession may have been lost with its connection.
             self.has_ended = true;
-            self.has_expired = self.task.take() != Some(Task::Close);
+            self.has_expired = self.task.take() != Some(SessionTask::Close);
             return;
         }
         self.is_attached = true;
@@ -171,6 +171,6 @@ impl Client {
             let record = record::set_watches(self.zxid_seen, &[&data, &[], children.as_slice()]);
             append(out, xid::SET_WATCHES, Op::SET_WATCHES, &record);
         }
-        self.ask(out);
+        self.write_requests(out);
     }
 }

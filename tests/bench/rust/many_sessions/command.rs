@@ -8,7 +8,7 @@ use std::num::NonZeroUsize;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use crate::bench::many_sessions::{self, Plan, Report};
+use crate::bench::many_sessions::{self, ManySessionsPlan, ManySessionsReport};
 
 #[derive(clap::Args)]
 pub struct ManySessionsArgs {
@@ -40,7 +40,7 @@ fn latencies(ascending: &[Duration]) -> String {
     format!("p99 {:.1?}, worst {:.1?}", ascending[last * 99 / 100], ascending[last])
 }
 
-fn print(plan: &Plan, report: &Report) {
+fn print(plan: &ManySessionsPlan, report: &ManySessionsReport) {
     println!("{} sessions in {} processes, on 3 voters", plan.sessions, report.processes);
     if report.observers > 0 {
         let observers = report.observers;
@@ -51,7 +51,7 @@ fn print(plan: &Plan, report: &Report) {
     if let Some(outage) = report.outage {
         println!("leader killed to the probe's next write, which no row counts: {outage:.1?}");
     }
-    for phase in &report.stretches {
+    for phase in &report.phases {
         println!(
             "{}: all done in {:.2?}, busiest loop {:.2?} of CPU; probe's reads {}; writes {}",
             phase.name,
@@ -77,7 +77,7 @@ pub fn main(args: &ManySessionsArgs) -> ExitCode {
         return ExitCode::SUCCESS;
     }
 
-    let plan = Plan {
+    let plan = ManySessionsPlan {
         program: std::env::current_exe().expect("cannot locate the running executable"),
         sessions: args.sessions.get(),
         timeout_ms: args.timeout_ms,

@@ -10,4 +10,4 @@ mod probe;
 mod run;
 pub mod command;
 
-pub use run::{Memory, Plan, Report, Stretch, run};
+pub use run::{ManySessionsPlan, ManySessionsReport, PhaseReport, ServerMemory, run};

@@ -8,44 +8,52 @@ use std::time::{Duration, Instant};
 
 use zk_wire::{Code, Op};
 
-use crate::fixture::Conn;
-use crate::raw::{Raw, new_session};
+use crate::fixture::RawSession;
+use crate::raw::{RawConnection, new_session};
 
 /// The pause after each request, and between two attempts to connect.
 const PAUSE: Duration = Duration::from_millis(2);
 
 /// The send time and latency of a request. Requests that lose their connection are not sampled.
-pub type Sample = (Instant, Duration);
+pub type LatencySample = (Instant, Duration);
 
-pub struct Probe {
+pub struct LatencyProbe {
     stop: Sender<()>,
-    thread: JoinHandle<Vec<Sample>>,
+    thread: JoinHandle<Vec<LatencySample>>,
 }
 
-impl Probe {
+impl LatencyProbe {
     /// Starts sending the request to the first server, or to the second if the first is down.
-    pub fn start(servers: [SocketAddr; 2], op: Op, record: Vec<u8>) -> Probe {
+    pub fn start(servers: [SocketAddr; 2], op: Op, record: Vec<u8>) -> LatencyProbe {
         let (stop, stopped) = mpsc::channel();
-        Probe { stop, thread: std::thread::spawn(move || repeat(servers, op, &record, &stopped)) }
+        LatencyProbe {
+            stop,
+            thread: std::thread::spawn(move || repeat(servers, op, &record, &stopped)),
+        }
     }
 
-    pub fn finish(self) -> Vec<Sample> {
+    pub fn finish(self) -> Vec<LatencySample> {
         drop(self.stop);
         self.thread.join().expect("the probe thread does not panic")
     }
 }
 
-fn connect([first, second]: [SocketAddr; 2]) -> Option<Conn> {
+fn connect([first, second]: [SocketAddr; 2]) -> Option<RawSession> {
     let stream = match TcpStream::connect(first) {
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => TcpStream::connect(second),
         stream => stream,
     };
-    let mut raw = Raw::over(stream.ok()?);
+    let mut raw = RawConnection::from_stream(stream.ok()?);
     let session = raw.handshake(&new_session(30_000))?;
-    Some(Conn::over(raw, session))
+    Some(RawSession::from_parts(raw, session))
 }
 
-fn repeat(servers: [SocketAddr; 2], op: Op, record: &[u8], stopped: &Receiver<()>) -> Vec<Sample> {
+fn repeat(
+    servers: [SocketAddr; 2],
+    op: Op,
+    record: &[u8],
+    stopped: &Receiver<()>,
+) -> Vec<LatencySample> {
     let mut samples = Vec::new();
     let mut open = None;
     while stopped.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {

@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 use zk_wire::Op;
 
 use super::client::{MEMBERS, SERVICES, SETTINGS};
-use super::probe::{Probe, Sample};
-use crate::ensemble::Ensemble;
-use crate::fixture::Conn;
+use super::probe::{LatencyProbe, LatencySample};
+use crate::ensemble::TestEnsemble;
+use crate::fixture::RawSession;
 use crate::record;
-use crate::server::{Kind, Server};
+use crate::server::{ServerKind, TestServer};
 
 /// One in this many file descriptors is reserved for uses other than client connections.
 const SPARE_ONE_IN: usize = 20;
@@ -23,7 +23,7 @@ const LIMIT: Duration = Duration::from_secs(300);
 
 /// The parameters of the benchmark.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub struct ManySessionsPlan {
     /// A program that passes its arguments after `--worker` to [`worker::run`](super::worker::run).
     pub program: PathBuf,
     /// The number of sessions.
@@ -43,7 +43,7 @@ pub struct Plan {
 
 /// The measurements of one phase of the benchmark.
 #[derive(Debug)]
-pub struct Stretch {
+pub struct PhaseReport {
     pub name: &'static str,
     /// The period from the start of the phase until the last client finished.
     pub time: Range<Instant>,
@@ -57,7 +57,7 @@ pub struct Stretch {
 
 /// The resident memory of a surviving server, in bytes.
 #[derive(Debug)]
-pub struct Memory {
+pub struct ServerMemory {
     /// The server ID.
     pub server: usize,
     /// The usage before the clients connected.
@@ -70,7 +70,7 @@ pub struct Memory {
 
 /// The results of the benchmark.
 #[derive(Debug)]
-pub struct Report {
+pub struct ManySessionsReport {
     /// The number of observers in addition to the three voters.
     pub observers: usize,
     /// The number of worker processes.
@@ -80,16 +80,20 @@ pub struct Report {
     /// The time from killing the leader until the probe's next write was acknowledged.
     pub outage: Option<Duration>,
     /// The phases, in the order in which they ran.
-    pub stretches: Vec<Stretch>,
+    pub phases: Vec<PhaseReport>,
     /// The memory usage of each surviving server.
-    pub memory: Vec<Memory>,
+    pub memory: Vec<ServerMemory>,
 }
 
 /// The worker processes, each with a channel of its output lines. They are killed on drop.
-struct Workers(Vec<(Child, Receiver<String>)>);
+struct WorkerProcesses(Vec<(Child, Receiver<String>)>);
 
-impl Workers {
-    fn start(plan: &Plan, per_process: usize, ensemble: &Ensemble) -> Workers {
+impl WorkerProcesses {
+    fn start(
+        plan: &ManySessionsPlan,
+        per_process: usize,
+        ensemble: &TestEnsemble,
+    ) -> WorkerProcesses {
         let start = |first: usize| {
             let mut command = Command::new("nice");
             command.args(["-n", if plan.nice { "19" } else { "0" }]).arg(&plan.program);
@@ -108,7 +112,7 @@ impl Workers {
             });
             (child, printed)
         };
-        Workers((0..plan.sessions).step_by(per_process).map(start).collect())
+        WorkerProcesses((0..plan.sessions).step_by(per_process).map(start).collect())
     }
 
     /// Sends a command to every worker and waits until all have started on it.
@@ -135,7 +139,7 @@ impl Workers {
     }
 }
 
-impl Drop for Workers {
+impl Drop for WorkerProcesses {
     fn drop(&mut self) {
         for (child, _) in &mut self.0 {
             let _ = child.kill();
@@ -145,15 +149,19 @@ impl Drop for Workers {
 }
 
 /// The ensemble and the phases that have been measured so far.
-struct Run {
-    ensemble: Ensemble,
+struct ManySessionsRun {
+    ensemble: TestEnsemble,
     /// The index of a surviving server, which is used for setup and control requests.
     contact: usize,
-    stretches: Vec<Stretch>,
+    phases: Vec<PhaseReport>,
 }
 
-impl Run {
-    fn measure<T>(&mut self, name: &'static str, phase: impl FnOnce(&mut Run) -> T) -> T {
+impl ManySessionsRun {
+    fn measure<T>(
+        &mut self,
+        name: &'static str,
+        phase: impl FnOnce(&mut ManySessionsRun) -> T,
+    ) -> T {
         let before = self.loop_times();
         let started = Instant::now();
         let result = phase(self);
@@ -161,7 +169,7 @@ impl Run {
         let used =
             self.loop_times().into_iter().zip(before).map(|(to, from)| to?.checked_sub(from?));
         let loop_cpu = used.flatten().max().unwrap_or_default();
-        self.stretches.push(Stretch { name, time, loop_cpu, reads: vec![], writes: vec![] });
+        self.phases.push(PhaseReport { name, time, loop_cpu, reads: vec![], writes: vec![] });
         result
     }
 
@@ -169,15 +177,19 @@ impl Run {
         self.ensemble.servers.iter_mut().map(loop_time).collect()
     }
 
-    fn conn(&self) -> Conn {
-        Conn::open(self.ensemble.address(self.contact))
+    fn conn(&self) -> RawSession {
+        RawSession::open(self.ensemble.address(self.contact))
     }
 
     /// Runs all phases. Returns the workers' total counts and the period during which the leader
     /// was being killed.
-    fn run_phases(&mut self, plan: &Plan, per_process: usize) -> ([usize; 3], Range<Instant>) {
+    fn run_phases(
+        &mut self,
+        plan: &ManySessionsPlan,
+        per_process: usize,
+    ) -> ([usize; 3], Range<Instant>) {
         let mut workers = self.measure("join", |run| {
-            let workers = Workers::start(plan, per_process, &run.ensemble);
+            let workers = WorkerProcesses::start(plan, per_process, &run.ensemble);
             workers.wait("done");
             workers
         });
@@ -223,18 +235,18 @@ impl Run {
 ///
 /// # Panics
 /// Panics if the clients do not finish in time.
-pub fn run(plan: &Plan) -> Report {
+pub fn run(plan: &ManySessionsPlan) -> ManySessionsReport {
     let files = zk_agent::sys::limits::raise_open_files() as usize;
     let per_process = plan.per_process.unwrap_or(files - (files / SPARE_ONE_IN).max(128));
     let processes = plan.sessions.div_ceil(per_process);
     let observers = processes.saturating_sub(2);
 
-    let mut kinds = vec![(Kind::Ours, "participant"); 3];
-    kinds.resize(3 + observers, (Kind::Ours, "observer"));
+    let mut kinds = vec![(ServerKind::Ours, "participant"); 3];
+    kinds.resize(3 + observers, (ServerKind::Ours, "observer"));
     let timeout = format!("maxSessionTimeout={}", plan.timeout_ms.max(30_000));
-    let mut ensemble = Ensemble::start(&kinds, &[&timeout]);
+    let mut ensemble = TestEnsemble::start(&kinds, &[&timeout]);
     let contact = usize::from(ensemble.wait_serving(kinds.len()) == 0);
-    let mut run = Run { ensemble, contact, stretches: Vec::new() };
+    let mut run = ManySessionsRun { ensemble, contact, phases: Vec::new() };
 
     let mut conn = run.conn();
     for path in [MEMBERS, SETTINGS, SERVICES, "/probe"] {
@@ -244,42 +256,42 @@ pub fn run(plan: &Plan) -> Report {
         run.ensemble.servers.iter().map(|server| status_bytes(server, "VmRSS:")).collect();
 
     let servers = [contact, 1 - contact].map(|index| run.ensemble.address(index));
-    let reader = Probe::start(servers, Op::GET_DATA, record::path_watch("/probe", false));
-    let writer = Probe::start(servers, Op::SET_DATA, record::set_data("/probe", None, -1));
+    let reader = LatencyProbe::start(servers, Op::GET_DATA, record::path_watch("/probe", false));
+    let writer = LatencyProbe::start(servers, Op::SET_DATA, record::set_data("/probe", None, -1));
     let ([expired, ephemerals, events], killed) = run.run_phases(plan, per_process);
     let reads = reader.finish();
     let writes = writer.finish();
     std::thread::sleep(plan.rest);
 
-    let Run { mut ensemble, mut stretches, .. } = run;
+    let ManySessionsRun { mut ensemble, mut phases, .. } = run;
     ensemble.assert_no_mismatch();
-    for phase in &mut stretches {
+    for phase in &mut phases {
         phase.reads = latencies_within(&reads, &phase.time);
         phase.writes = latencies_within(&writes, &phase.time);
     }
 
     let mut memory = Vec::new();
     for ((process, before), server) in ensemble.servers.iter_mut().zip(before).zip(1..) {
-        if process.runs() {
+        if process.is_running() {
             let peak = status_bytes(process, "VmHWM:");
             let after = status_bytes(process, "VmRSS:");
-            memory.push(Memory { server, before, peak, after });
+            memory.push(ServerMemory { server, before, peak, after });
         }
     }
 
     let next_write = writes.iter().find(|(sent, _)| *sent > killed.end);
-    Report {
+    ManySessionsReport {
         observers,
         processes,
         lost: [expired, plan.sessions - ephemerals, 3 * plan.sessions - events],
         outage: next_write.map(|(sent, took)| *sent + *took - killed.start),
-        stretches,
+        phases,
         memory,
     }
 }
 
 /// Returns the sorted latencies of the requests that were sent during the given period.
-fn latencies_within(samples: &[Sample], time: &Range<Instant>) -> Vec<Duration> {
+fn latencies_within(samples: &[LatencySample], time: &Range<Instant>) -> Vec<Duration> {
     let inside = samples.iter().filter(|(sent, _)| time.contains(sent));
     let mut times: Vec<Duration> = inside.map(|(_, took)| *took).collect();
     times.sort();
@@ -287,8 +299,8 @@ fn latencies_within(samples: &[Sample], time: &Range<Instant>) -> Vec<Duration> 
 }
 
 /// Returns the CPU time of a running server's main thread, which runs the event loop.
-fn loop_time(server: &mut Server) -> Option<Duration> {
-    if !server.runs() {
+fn loop_time(server: &mut TestServer) -> Option<Duration> {
+    if !server.is_running() {
         return None;
     }
     let pid = server.pid();
@@ -297,7 +309,7 @@ fn loop_time(server: &mut Server) -> Option<Duration> {
 }
 
 /// Returns a memory size in bytes from the `/proc` status of a running server.
-fn status_bytes(server: &Server, label: &str) -> usize {
+fn status_bytes(server: &TestServer, label: &str) -> usize {
     let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid()));
     let status = status.expect("the server runs");
     let line =

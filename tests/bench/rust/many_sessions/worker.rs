@@ -16,9 +16,9 @@ use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
 use nix::errno::Errno;
 use nix::sys::socket::{self, AddressFamily, SockFlag, SockType, SockaddrIn, sockopt};
-use zk_wire::frame::{self, Cut};
+use zk_wire::frame::{self, FrameStatus};
 
-use super::client::{Client, Task};
+use super::client::{SessionLoadClient, SessionTask};
 
 /// The maximum number of concurrent handshakes. More would overflow the servers' listen queues, and
 /// the kernel would only retry after a second.
@@ -28,20 +28,20 @@ const RETRY: Duration = Duration::from_millis(100);
 /// The address of client 0.
 const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 1);
 
-struct Link {
+struct WorkerConnection {
     socket: TcpStream,
     input: Vec<u8>,
     output: Vec<u8>,
 }
 
-struct Worker {
+struct SessionWorker {
     /// The global number of this worker's first client.
     first: usize,
     timeout_ms: i32,
     servers: Vec<SocketAddrV4>,
     poll: Poll,
-    clients: Vec<Client>,
-    links: Vec<Option<Link>>,
+    clients: Vec<SessionLoadClient>,
+    links: Vec<Option<WorkerConnection>>,
     /// The disconnected clients, each with the earliest time at which it may connect.
     waiting: VecDeque<(Instant, usize)>,
     /// The number of connections whose handshake is incomplete.
@@ -67,7 +67,7 @@ pub fn run(arguments: &[String]) {
         io::stdin().lines().map_while(Result::ok).try_for_each(|line| command_sender.send(line))
     });
 
-    let mut worker = Worker {
+    let mut worker = SessionWorker {
         first,
         timeout_ms: timeout_ms as i32,
         servers: arguments[3..]
@@ -75,7 +75,7 @@ pub fn run(arguments: &[String]) {
             .map(|text| text.parse().expect("a server address is valid"))
             .collect(),
         poll: Poll::new().expect("polling is available"),
-        clients: (first..first + count).map(Client::new).collect(),
+        clients: (first..first + count).map(SessionLoadClient::new).collect(),
         links: (0..count).map(|_| None).collect(),
         waiting: (0..count).map(|index| (started, index)).collect(),
         dialing: 0,
@@ -104,8 +104,9 @@ pub fn run(arguments: &[String]) {
         }
         if worker.busy == 0 && !is_reported {
             is_reported = true;
-            let sum =
-                |count_of: fn(&Client) -> usize| worker.clients.iter().map(count_of).sum::<usize>();
+            let sum = |count_of: fn(&SessionLoadClient) -> usize| {
+                worker.clients.iter().map(count_of).sum::<usize>()
+            };
             let expired = sum(|client| client.has_expired.into());
             let ephemerals = sum(|client| client.has_ephemeral.into());
             println!("done {expired} {ephemerals} {}", sum(|client| client.events));
@@ -113,7 +114,7 @@ pub fn run(arguments: &[String]) {
     }
 }
 
-impl Worker {
+impl SessionWorker {
     fn on_command(&mut self, command: &str) {
         let mut killed_address = None;
         let task = match command.split_once(' ').unwrap_or((command, "")) {
@@ -123,10 +124,10 @@ impl Worker {
                         .remove(killed.parse().expect("the server index is a number"))
                         .into(),
                 );
-                Task::Return
+                SessionTask::Reconnect
             }
-            ("check", _) => Task::Check,
-            ("close", _) => Task::Close,
+            ("check", _) => SessionTask::Check,
+            ("close", _) => SessionTask::Close,
             _ => panic!("unknown command {command:?}"),
         };
 
@@ -138,14 +139,14 @@ impl Worker {
             {
                 self.clients[index].task = Some(task);
                 self.busy += 1;
-                self.send(index, Client::ask);
+                self.send(index, SessionLoadClient::write_requests);
             }
         }
         println!("begun");
     }
 
     /// Sends requests if the client has completed its handshake.
-    fn send(&mut self, index: usize, write: impl FnOnce(&Client, &mut Vec<u8>)) {
+    fn send(&mut self, index: usize, write: impl FnOnce(&SessionLoadClient, &mut Vec<u8>)) {
         if self.clients[index].is_attached
             && let Some(link) = &mut self.links[index]
         {
@@ -161,7 +162,7 @@ impl Worker {
         let count = self.clients.len();
         let due = since_start.as_millis() as usize * 3 * count / self.timeout_ms as usize;
         for turn in std::mem::replace(&mut self.pinged, due)..due {
-            self.send(turn % count, |_, out| Client::ping(out));
+            self.send(turn % count, |_, out| SessionLoadClient::ping(out));
         }
     }
 
@@ -185,7 +186,7 @@ impl Worker {
                 .register(&mut socket, Token(index), interest)
                 .expect("a new socket can be registered");
             let output = self.clients[index].handshake(self.timeout_ms);
-            self.links[index] = Some(Link { socket, input: Vec::new(), output });
+            self.links[index] = Some(WorkerConnection { socket, input: Vec::new(), output });
             self.dialing += 1;
         }
     }
@@ -216,9 +217,9 @@ impl Worker {
     }
 }
 
-impl Link {
+impl WorkerConnection {
     /// Passes received frames to the client and sends its requests. An error ends the connection.
-    fn exchange(&mut self, client: &mut Client) -> io::Result<()> {
+    fn exchange(&mut self, client: &mut SessionLoadClient) -> io::Result<()> {
         let mut chunk = [0; 1024];
         loop {
             match self.socket.read(&mut chunk) {
@@ -227,7 +228,7 @@ impl Link {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return self.flush(),
                 Err(error) => return Err(error),
             }
-            while let Cut::Frame { length } = frame::cut(&self.input, 1 << 20) {
+            while let FrameStatus::Complete { length } = frame::peek(&self.input, 1 << 20) {
                 client.on_frame(&self.input[4..4 + length], &mut self.output);
                 self.input.drain(..4 + length);
             }

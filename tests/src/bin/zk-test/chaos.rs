@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use zk_tests::chaos::compare::programs::TestSubject;
 use zk_tests::chaos::compare::schedule::FaultSchedule;
 use zk_tests::chaos::compare::trial;
-use zk_tests::chaos::run::{Options, run};
+use zk_tests::chaos::run::{ChaosOptions, run};
 
 #[derive(clap::Args)]
 pub struct ChaosArgs {
@@ -37,7 +37,7 @@ fn parse_subject(name: &str) -> Result<TestSubject, &'static str> {
 pub fn main(args: &ChaosArgs) -> ExitCode {
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("the clock should be later than 1970");
     let seed = args.seed.unwrap_or(now.as_secs());
-    let options = Options {
+    let options = ChaosOptions {
         seed,
         duration: Duration::from_secs(args.seconds),
         servers: args.servers,

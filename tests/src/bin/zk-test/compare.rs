@@ -57,7 +57,7 @@ pub fn main(args: &CompareArgs) -> ExitCode {
         FaultSchedule::new(seed, args.servers.unwrap_or(default_servers))
     };
     let campaign = ComparisonCampaign {
-        store: ResultStore::new(&args.results, &program::our_binary()),
+        store: ResultStore::new(&args.results, &program::agent_binary()),
         schedules: (args.seed..args.seed + args.schedules).map(schedule).collect(),
     };
     campaign.run(&args.run.0, args.jobs);

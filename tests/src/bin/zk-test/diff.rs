@@ -6,10 +6,10 @@
 use std::process::ExitCode;
 use std::time::{Instant, UNIX_EPOCH};
 
-use zk_tests::diff::plan::Mode;
-use zk_tests::diff::run::{PIPELINE, QUOTA, Setup, run};
-use zk_tests::server::Kind;
-use zk_tests::tools::Release;
+use zk_tests::diff::plan::EpisodeMode;
+use zk_tests::diff::run::{DiffSetup, PIPELINE, QUOTA, run};
+use zk_tests::server::ServerKind;
+use zk_tests::tools::ZooKeeperRelease;
 
 #[derive(clap::Args)]
 pub struct DiffArgs {
@@ -24,31 +24,31 @@ pub struct DiffArgs {
     episode: Option<u64>,
     /// Use this mode for every episode: pipeline or quota
     #[arg(long, value_parser = parse_mode)]
-    mode: Option<Mode>,
+    mode: Option<EpisodeMode>,
     /// Stop after finding this many kinds of differences
     #[arg(long, value_name = "N")]
     kinds: Option<usize>,
     /// Server whose replies are considered correct: ours, apache39 or apache38
     #[arg(long, value_name = "KIND", value_parser = parse_server_kind)]
-    reference: Option<Kind>,
+    reference: Option<ServerKind>,
     /// Server under test: ours, apache39 or apache38
     #[arg(long, value_name = "KIND", value_parser = parse_server_kind)]
-    subject: Option<Kind>,
+    subject: Option<ServerKind>,
     /// Print the number of replies for each operation and error code
     #[arg(long)]
     coverage: bool,
 }
 
-fn parse_server_kind(name: &str) -> Result<Kind, &'static str> {
+fn parse_server_kind(name: &str) -> Result<ServerKind, &'static str> {
     match name {
-        "ours" => Ok(Kind::Ours),
-        "apache39" => Ok(Kind::Apache(Release::Apache39)),
-        "apache38" => Ok(Kind::Apache(Release::LATEST_38)),
+        "ours" => Ok(ServerKind::Ours),
+        "apache39" => Ok(ServerKind::Apache(ZooKeeperRelease::Apache39)),
+        "apache38" => Ok(ServerKind::Apache(ZooKeeperRelease::LATEST_38)),
         _ => Err("expected ours, apache39 or apache38"),
     }
 }
 
-fn parse_mode(name: &str) -> Result<Mode, &'static str> {
+fn parse_mode(name: &str) -> Result<EpisodeMode, &'static str> {
     match name {
         "pipeline" => Ok(PIPELINE),
         "quota" => Ok(QUOTA),
@@ -58,8 +58,8 @@ fn parse_mode(name: &str) -> Result<Mode, &'static str> {
 
 pub fn main(args: &DiffArgs) -> ExitCode {
     let now_ms = UNIX_EPOCH.elapsed().map_or(1, |elapsed| elapsed.as_millis() as u64);
-    let defaults = Setup::new(args.seed.unwrap_or(now_ms), args.requests);
-    let setup = Setup {
+    let defaults = DiffSetup::new(args.seed.unwrap_or(now_ms), args.requests);
+    let setup = DiffSetup {
         reference: args.reference.unwrap_or(defaults.reference),
         subject: args.subject.unwrap_or(defaults.subject),
         kinds_max: args.kinds.unwrap_or(defaults.kinds_max),

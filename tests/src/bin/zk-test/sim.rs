@@ -8,9 +8,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use zk_tests::history::Summary;
-use zk_tests::sim::trial::{self, Outcome};
-use zk_tests::sim::{Counts, Fault, HOLD_EVENTS};
+use zk_tests::history::CheckSummary;
+use zk_tests::sim::trial::{self, TrialOutcome};
+use zk_tests::sim::{EventCounts, HOLD_EVENTS, SimFault};
 
 #[derive(clap::Args)]
 pub struct SimArgs {
@@ -41,12 +41,12 @@ struct SimulationReport {
     failed: u64,
     /// The sum over all seeds, so that the order in which threads finish does not matter.
     fingerprint: u64,
-    summary: Summary,
-    counts: Counts,
+    summary: CheckSummary,
+    counts: EventCounts,
 }
 
 impl SimulationReport {
-    fn add(&mut self, seed: u64, outcome: &Outcome, print_trace: bool) {
+    fn add(&mut self, seed: u64, outcome: &TrialOutcome, print_trace: bool) {
         self.simulated_ms += outcome.simulated_ms;
         self.steps += outcome.steps;
         self.fingerprint = self.fingerprint.wrapping_add(outcome.fingerprint.0);
@@ -114,7 +114,7 @@ fn run(args: &SimArgs) -> bool {
     let report = report.into_inner().expect("each trial catches its own panics");
     report.print(args.count, started.elapsed().as_secs_f64());
 
-    let missing: Vec<&str> = Fault::ALL
+    let missing: Vec<&str> = SimFault::ALL
         .iter()
         .map(|fault| fault.name())
         .chain(HOLD_EVENTS)
@@ -140,7 +140,7 @@ fn find_planted_bugs(args: &SimArgs) -> Result<bool, String> {
     for (bug, name, text) in ALL.iter().filter(|(bug, ..)| selected.contains(bug)) {
         let seeds = args.seed..args.seed + args.count;
         let first_failure = seeds.clone().find_map(|seed| {
-            let plan = zk_tests::sim::plan::Plan::of(seed);
+            let plan = zk_tests::sim::plan::SimPlan::from_seed(seed);
             let failure = trial::run_with(*bug, plan, seed, args.verbose).result.err()?;
             Some((seed, failure))
         });

@@ -5,7 +5,7 @@
 
 use std::process::ExitCode;
 
-use zk_tests::soak::run::{Options, SECONDS_MIN, run};
+use zk_tests::soak::run::{SECONDS_MIN, SoakOptions, run};
 
 #[derive(clap::Args)]
 pub struct SoakArgs {
@@ -33,7 +33,7 @@ fn parse_server_count(text: &str) -> Result<usize, &'static str> {
 }
 
 pub fn main(args: &SoakArgs) -> ExitCode {
-    let options = Options {
+    let options = SoakOptions {
         seconds: args.seconds,
         znodes: args.znodes as usize,
         servers: args.servers,

@@ -12,7 +12,7 @@ use std::path::Path;
 
 use super::programs;
 use super::session::{CallError, ClientSession, LOCK_WAIT, NativeSession};
-use crate::process::{self, Process};
+use crate::process::{self, TestProcess};
 use crate::wait;
 
 // Fixed ports are safe, because every trial has its own network namespace.
@@ -47,15 +47,15 @@ impl ClientLibrary {
 }
 
 /// Starts both adapters, with their logs in `logs`.
-pub fn start(logs: &Path) -> [Process; 2] {
+pub fn start(logs: &Path) -> [TestProcess; 2] {
     let java = programs::java("CuratorAdapter");
     let mut curator = process::command(&java[0]);
     curator.args(&java[1..]).arg(CURATOR_PORT.to_string());
     let mut kazoo = process::command(programs::python());
     kazoo.arg(programs::scripts().join("kazoo_adapter.py")).arg(KAZOO_PORT.to_string());
     [
-        Process::spawn(&mut curator, &logs.join("curator.log")),
-        Process::spawn(&mut kazoo, &logs.join("kazoo.log")),
+        TestProcess::spawn(&mut curator, &logs.join("curator.log")),
+        TestProcess::spawn(&mut kazoo, &logs.join("kazoo.log")),
     ]
 }
 

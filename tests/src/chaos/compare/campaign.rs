@@ -8,7 +8,7 @@ use super::programs::{self, TestSubject};
 use super::results::ResultStore;
 use super::schedule::FaultSchedule;
 use super::{table, verdict};
-use crate::process::{self, Process};
+use crate::process::{self, TestProcess};
 use crate::wait;
 
 /// The time limit for a trial, after which it is killed without a result.
@@ -108,7 +108,7 @@ impl ComparisonCampaign {
         command.args(["--ensemble", subject.name(), "--output"]).arg(&directory);
 
         let began = Instant::now();
-        let mut trial = Process::spawn(&mut command, &directory.join("timeline.log"));
+        let mut trial = TestProcess::spawn(&mut command, &directory.join("timeline.log"));
         wait::within(TRIAL_MAX, || trial.status());
         let has_result = self.store.load(schedule)[&subject].len() >= attempt;
         let outcome = if has_result { "completed" } else { "FAILED, see timeline.log," };

@@ -9,10 +9,10 @@ use zkclient::ReconfigRequest;
 use super::programs::{self, TestSubject};
 use super::schedule::{EnsembleLayout, FaultSchedule, ScheduleStep};
 use super::session::NativeSession;
-use crate::chaos::net::PORTS;
-use crate::chaos::node::{CLIENT_PORT, Node};
+use crate::chaos::net::PEER_PORTS;
+use crate::chaos::node::{CLIENT_PORT, ChaosServer};
 use crate::chaos::switch::SwitchedNetwork;
-use crate::chaos::tool::{run, text};
+use crate::chaos::tool::{path_arg, run};
 use crate::{four_letter, wait};
 
 /// The settings from ZooKeeper's sample configuration. The admin server is disabled because its
@@ -36,7 +36,7 @@ pub struct EnsembleDeployment<'a> {
     schedule: &'a FaultSchedule,
     subject: TestSubject,
     home: PathBuf,
-    nodes: Vec<Node>,
+    nodes: Vec<ChaosServer>,
     network: SwitchedNetwork,
     /// The server numbers by rank, as of the last time that the ensemble was healthy.
     ranking: Vec<usize>,
@@ -57,7 +57,7 @@ impl<'a> EnsembleDeployment<'a> {
     ) -> Self {
         // Each server has its own mount namespace, so unmounting a disk here must propagate to
         // them.
-        run("mount", &["--bind", "--make-shared", text(home), text(home)]);
+        run("mount", &["--bind", "--make-shared", path_arg(home), path_arg(home)]);
         let hosts = schedule.servers + 1;
         let mut deployment = EnsembleDeployment {
             schedule,
@@ -67,7 +67,9 @@ impl<'a> EnsembleDeployment<'a> {
                 hosts,
                 (schedule.layout == EnsembleLayout::BehindNat).then_some(1),
             ),
-            nodes: (1..=hosts).map(|number| Node::new(home, number, Duration::ZERO)).collect(),
+            nodes: (1..=hosts)
+                .map(|number| ChaosServer::new(home, number, Duration::ZERO))
+                .collect(),
             ranking: Vec::new(),
             exits: 0,
             power_cut_time: Duration::ZERO,
@@ -233,7 +235,7 @@ impl<'a> EnsembleDeployment<'a> {
             let Some(remaining) = limit.checked_sub(began.elapsed()) else { return false };
             std::thread::sleep(remaining.min(POLL));
             for number in 1..=self.schedule.servers {
-                let Some(status) = self.node(number).ended() else { continue };
+                let Some(status) = self.node(number).exit_status() else { continue };
                 println!("server {number} exited by itself, {status}");
                 self.exits += 1;
                 self.node(number).kill();
@@ -289,7 +291,7 @@ impl<'a> EnsembleDeployment<'a> {
         // Pausing the server makes the copy atomic, like a snapshot of its volume.
         let node = self.node(original);
         node.signal("STOP");
-        run("cp", &["-aT", text(&node.data_dir()), text(&destination)]);
+        run("cp", &["-aT", path_arg(&node.data_dir()), path_arg(&destination)]);
         node.signal("CONT");
 
         let mut lines =
@@ -325,7 +327,7 @@ impl<'a> EnsembleDeployment<'a> {
         } else {
             self.network.peer_address(observer, host).to_string()
         };
-        format!("server.{id}={address}:{}:{};{CLIENT_PORT}", PORTS[0], PORTS[1])
+        format!("server.{id}={address}:{}:{};{CLIENT_PORT}", PEER_PORTS[0], PEER_PORTS[1])
     }
 
     fn publish_names(&self) {
@@ -364,7 +366,7 @@ impl<'a> EnsembleDeployment<'a> {
         self.home.join(number.to_string()).join(name)
     }
 
-    fn node(&mut self, number: usize) -> &mut Node {
+    fn node(&mut self, number: usize) -> &mut ChaosServer {
         &mut self.nodes[number - 1]
     }
 }

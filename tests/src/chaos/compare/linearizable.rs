@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::history::{RegisterCall, RegisterResult};
-use crate::chaos::tool::{run, text};
+use crate::chaos::tool::{path_arg, run};
 use crate::tools;
 
 /// Writes the history to `file`, and returns whether it is linearizable.
@@ -14,7 +14,7 @@ pub fn check(calls: &[RegisterCall], file: &Path) -> bool {
     std::fs::write(file, calls.iter().map(encode).collect::<String>())
         .expect("the scratch file is writable");
     let checker = tools::installed(tools::peer_root().join("porcupine/linearizable"));
-    match run(text(&checker), &[text(file)]).trim() {
+    match run(path_arg(&checker), &[path_arg(file)]).trim() {
         "Ok" => true,
         "Illegal" => false,
         other => panic!("Porcupine returned {other} for {}", file.display()),
@@ -41,13 +41,13 @@ fn encode(call: &RegisterCall) -> String {
 mod tests {
     use super::RegisterResult::*;
     use super::*;
-    use crate::scratch::Scratch;
+    use crate::scratch::ScratchDir;
 
     /// Checks calls that start 10 ms apart.
     fn accepts(duration_ms: u64, results: &[RegisterResult]) -> bool {
         let call = |(start, &result)| RegisterCall { span_ms: start..start + duration_ms, result };
         let calls: Vec<_> = (0..).step_by(10).zip(results).map(call).collect();
-        check(&calls, &Scratch::new("porcupine").path().join("history"))
+        check(&calls, &ScratchDir::new("porcupine").path().join("history"))
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::chaos::tool::text;
+use crate::chaos::tool::path_arg;
 use crate::{program, tools};
 
 /// The server software of an ensemble.
@@ -36,9 +36,9 @@ impl TestSubject {
         let binary = match self {
             Self::ZooKeeper => return java("org.apache.zookeeper.server.quorum.QuorumPeerMain"),
             Self::Previous => compiled().join("previous"),
-            Self::Build => program::our_binary(),
+            Self::Build => program::agent_binary(),
         };
-        vec![text(&binary).to_owned(), "--config".to_owned()]
+        vec![path_arg(&binary).to_owned(), "--config".to_owned()]
     }
 }
 

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use super::measures::EpisodeFigures;
 use super::programs::TestSubject;
 use super::schedule::FaultSchedule;
-use crate::chaos::tool::{run, text};
+use crate::chaos::tool::{path_arg, run};
 
 /// The measurements of each episode in a trial. The list ends early if the ensemble could not be
 /// repaired.
@@ -31,7 +31,7 @@ impl ResultStore {
     /// Opens the results for the given executable of this build.
     pub fn new(root: &Path, build: &Path) -> ResultStore {
         let root = std::path::absolute(root).expect("the working directory exists");
-        ResultStore { root, build_hash: run("sha256sum", &[text(build)])[..10].to_owned() }
+        ResultStore { root, build_hash: run("sha256sum", &[path_arg(build)])[..10].to_owned() }
     }
 
     /// Returns the directory of a trial. Attempts are numbered from 1.
@@ -84,11 +84,11 @@ fn read(directory: &Path, schedule: &FaultSchedule) -> Option<TrialFigures> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scratch::Scratch;
+    use crate::scratch::ScratchDir;
 
     #[test]
     fn a_result_applies_only_to_its_build_and_schedule() {
-        let home = Scratch::new("results");
+        let home = ScratchDir::new("results");
         let store =
             |hash: &str| ResultStore { root: home.path().to_owned(), build_hash: hash.into() };
         let mut schedule = FaultSchedule::new(1, 3);

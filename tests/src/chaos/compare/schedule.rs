@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use crate::chaos::net::PORTS;
+use crate::chaos::net::PEER_PORTS;
 use crate::rng::Rng;
 use ScheduleStep::*;
 
@@ -179,12 +179,12 @@ impl ScheduleBuilder {
                 "partial partition"
             }
             5 => {
-                let port = *self.rng.pick(&PORTS);
+                let port = *self.rng.pick(&PEER_PORTS);
                 self.fail_over_with_blocked_ports(&[port]);
                 "failover with one blocked port"
             }
             6 => {
-                self.fail_over_with_blocked_ports(&PORTS);
+                self.fail_over_with_blocked_ports(&PEER_PORTS);
                 "failover with an unreachable successor"
             }
             7 => {

@@ -13,7 +13,7 @@ use super::schedule::{FaultEpisode, FaultSchedule};
 use super::workload::EpisodeWorkload;
 use super::{adapter, linearizable, results};
 use crate::chaos::tool;
-use crate::scratch::Scratch;
+use crate::scratch::ScratchDir;
 
 /// Runs a trial inside the namespaces of `run.sh`. The result and the logs go to `output`, an
 /// absolute path.
@@ -21,7 +21,7 @@ use crate::scratch::Scratch;
 /// # Panics
 /// Panics without storing a result if the trial cannot be carried out.
 pub fn run(schedule: &FaultSchedule, subject: TestSubject, output: &Path) {
-    let home = Scratch::new("compare");
+    let home = ScratchDir::new("compare");
     let mut deployment = EnsembleDeployment::start(schedule, subject, home.path(), output);
     let _adapters = adapter::start(output);
     let mut audit = LedgerAudit::default();

@@ -1,27 +1,35 @@
 //! Creates images, backups and recovered copies of a simulated disk.
 
-use zk_core::start::Stored;
+use zk_core::start::StoredMetadata;
 use zk_core::zab::epoch::first_zxid;
-use zk_core::{Config, Epochs};
+use zk_core::{Config, StoredEpochs};
 
-use super::{Disk, Saved};
+use super::{SavedSnapshot, SimDisk};
 
-impl Disk {
+impl SimDisk {
     /// Returns a copy of all durable data.
-    pub fn image(&self) -> Disk {
+    pub fn image(&self) -> SimDisk {
         let log = self.durable_log().to_vec();
         let snapshots = self.snapshots.clone();
         let stored = self.stored.clone();
-        let Disk { durable, epochs, begins_later, .. } = *self;
-        Disk { stored, log, durable, epochs, snapshots, begins_later, ..Disk::new(self.salt) }
+        let SimDisk { durable, epochs, is_log_partial, .. } = *self;
+        SimDisk {
+            stored,
+            log,
+            durable,
+            epochs,
+            snapshots,
+            is_log_partial,
+            ..SimDisk::new(self.salt)
+        }
     }
 
     /// Returns a copy without the provenance, membership and saved epochs, like a real backup.
-    pub fn backup(&self) -> Disk {
+    pub fn backup(&self) -> SimDisk {
         let epoch = self.durable_last().epoch();
-        Disk {
-            stored: Stored::default(),
-            epochs: Epochs { accepted: epoch, current: epoch },
+        SimDisk {
+            stored: StoredMetadata::default(),
+            epochs: StoredEpochs { accepted: epoch, current: epoch },
             ..self.image()
         }
     }
@@ -30,10 +38,10 @@ impl Disk {
     ///
     /// # Panics
     /// Panics if the disk cannot be loaded.
-    pub fn recovered(&self, config: &Config, epoch: i64) -> Disk {
+    pub fn recovered(&self, config: &Config, epoch: i64) -> SimDisk {
         let mut tree = self.load(config).expect("the source disk is intact").tree;
         let zxid = first_zxid(epoch);
-        tree.applied(zxid);
+        tree.mark_applied(zxid);
 
         let mut pieces = Vec::new();
         let mut is_last = false;
@@ -47,9 +55,10 @@ impl Disk {
         tree.snapshot_end(&mut end);
         pieces.push(end);
 
-        let snapshots = vec![Saved { zxid, pieces, log_from: 0 }];
-        let epochs = Epochs { accepted: epoch, current: epoch };
-        let mut disk = Disk { snapshots, epochs, begins_later: true, ..Disk::new(self.salt) };
+        let snapshots = vec![SavedSnapshot { zxid, pieces, log_from: 0 }];
+        let epochs = StoredEpochs { accepted: epoch, current: epoch };
+        let mut disk =
+            SimDisk { snapshots, epochs, is_log_partial: true, ..SimDisk::new(self.salt) };
         disk.stored.on_recovered(epoch, self.salt ^ (epoch as u64) << 20);
         disk
     }
@@ -58,8 +67,9 @@ impl Disk {
     pub fn lose_log(&mut self) {
         self.log = Vec::new();
         self.durable = 0;
-        self.snapshots =
-            Vec::from_iter(self.snapshots.pop().map(|saved| Saved { log_from: 0, ..saved }));
-        self.begins_later = !self.snapshots.is_empty();
+        self.snapshots = Vec::from_iter(
+            self.snapshots.pop().map(|saved| SavedSnapshot { log_from: 0, ..saved }),
+        );
+        self.is_log_partial = !self.snapshots.is_empty();
     }
 }

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-use zk_agent::disk::log::cursor::Part;
-use zk_agent::disk::log::record::{self, Kind};
+use zk_agent::disk::log::cursor::SegmentView;
+use zk_agent::disk::log::record::{self, RecordKind};
 use zk_agent::disk::log::scan::scan_through;
-use zk_agent::disk::log::segment::{Header, RECORDS_START};
+use zk_agent::disk::log::segment::{RECORDS_START, SegmentHeader};
 
 use zk_wire::Zxid;
 
-use super::{Disk, Work};
+use super::{DiskJob, SimDisk};
 use crate::rng::Rng;
 
 /// The unit that a disk writes atomically.
@@ -20,14 +20,14 @@ const BEFORE_CUT: usize = 8;
 
 /// The position of a flipped bit relative to a truncation point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Damage {
+pub enum DamagePosition {
     /// A retained transaction is damaged. Truncation and startup fail until the log is repaired.
     Below,
     /// Only discarded or unread bytes are damaged, so the truncation succeeds.
     Above,
 }
 
-impl Disk {
+impl SimDisk {
     /// Encodes the records starting at index `from` as a segment. Returns its bytes and the record
     /// offsets.
     fn segment(&self, from: usize) -> (Vec<u8>, Vec<usize>) {
@@ -35,7 +35,7 @@ impl Disk {
         let mut starts = Vec::new();
         for logged in &self.log[from..] {
             let start = bytes.len();
-            record::draft(&mut bytes, Kind::Txn, logged.zxid, &logged.txn);
+            record::draft(&mut bytes, RecordKind::Txn, logged.zxid, &logged.txn);
             record::seal(&mut bytes[start..], self.salt, start as u64, logged.watermark);
             starts.push(start);
         }
@@ -47,8 +47,8 @@ impl Disk {
     /// Runs the server's recovery scan on a segment and returns the number of records found.
     fn scan(&self, from: usize, bytes: Vec<u8>, cut: Option<Zxid>) -> Result<usize, String> {
         let size = bytes.len() as u64;
-        let header = Header { serial: 1, salt: self.salt, size, cluster: 1 };
-        let part = Part { path: Path::new("log"), header, source: &bytes };
+        let header = SegmentHeader { serial: 1, salt: self.salt, size, cluster: 1 };
+        let part = SegmentView { path: Path::new("log"), header, source: &bytes };
         let mut count = 0;
         // The segment is the tail of a longer log, so the scan needs the preceding zxid.
         let base = from.checked_sub(1).map(|index| self.log[index].zxid);
@@ -102,7 +102,7 @@ impl Disk {
 
     /// Flips a bit of a record that a later one marks as durable, and checks how recovery handles
     /// it. The disk itself is not changed.
-    pub fn flip(&self, rng: &mut Rng) -> Option<Result<(), String>> {
+    pub fn check_bit_flip(&self, rng: &mut Rng) -> Option<Result<(), String>> {
         let watermark = self.log.last()?.watermark;
         let from = self.log.len().saturating_sub(12);
         let below = self.log[from..].iter().filter(|logged| logged.zxid <= watermark).count();
@@ -135,8 +135,8 @@ impl Disk {
     ///
     /// A real server records the truncation before it reads the log, and completes it once the
     /// operator has repaired the log. The simulation assumes that this repair happens immediately.
-    pub fn damaged_cut(&mut self, rng: &mut Rng) -> Option<Result<Damage, String>> {
-        let Some((_, Work::Reload(Some(cut)))) = self.work.front() else { return None };
+    pub fn damaged_cut(&mut self, rng: &mut Rng) -> Option<Result<DamagePosition, String>> {
+        let Some((_, DiskJob::Reload(Some(cut)))) = self.work.front() else { return None };
         let cut = *cut;
         if !self.damages_cut || !self.reaches(cut) {
             return None;
@@ -144,7 +144,7 @@ impl Disk {
 
         let verified = self.flip_at_cut(cut, rng)?;
         self.damages_cut = false;
-        if verified == Ok(Damage::Below)
+        if verified == Ok(DamagePosition::Below)
             && let Some((_, work)) = self.work.pop_front()
         {
             self.take_effect(work);
@@ -154,7 +154,7 @@ impl Disk {
 
     /// Flips a bit on either side of the truncation point and runs the server's log scan. The disk
     /// itself is not changed.
-    fn flip_at_cut(&self, cut: Zxid, rng: &mut Rng) -> Option<Result<Damage, String>> {
+    fn flip_at_cut(&self, cut: Zxid, rng: &mut Rng) -> Option<Result<DamagePosition, String>> {
         let cut_index = self.log.binary_search_by_key(&cut, |logged| logged.zxid).ok()?;
         let from = cut_index.saturating_sub(BEFORE_CUT);
         let retained = cut_index + 1 - from;
@@ -178,8 +178,8 @@ impl Disk {
         let bit = rng.below((end - first) * 8);
         bytes[first + bit / 8] ^= 1 << (bit % 8);
         Some(match self.scan(from, bytes, Some(cut)) {
-            Err(_) if below => Ok(Damage::Below),
-            Ok(recovered) if recovered == retained => Ok(Damage::Above),
+            Err(_) if below => Ok(DamagePosition::Below),
+            Ok(recovered) if recovered == retained => Ok(DamagePosition::Above),
             other => {
                 let side = if below { "below" } else { "above" };
                 Err(format!(

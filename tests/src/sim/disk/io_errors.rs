@@ -3,12 +3,12 @@
 //! This module also simulates the shell's reaction. A failure to write a snapshot or to read the
 //! log for a learner is reported to the core. Any other error terminates the process.
 
-use super::{Disk, Done, Work};
+use super::{DiskCompletion, DiskJob, SimDisk};
 use crate::rng::Rng;
 
 /// A kind of disk operation that can be made to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Errand {
+pub enum DiskOperation {
     /// Save the epochs.
     Epochs,
     /// Write a snapshot.
@@ -21,74 +21,79 @@ pub enum Errand {
     Reload,
 }
 
-impl Errand {
-    pub const ALL: [Errand; 5] =
-        [Errand::Epochs, Errand::Snapshot, Errand::Database, Errand::Log, Errand::Reload];
+impl DiskOperation {
+    pub const ALL: [DiskOperation; 5] = [
+        DiskOperation::Epochs,
+        DiskOperation::Snapshot,
+        DiskOperation::Database,
+        DiskOperation::Log,
+        DiskOperation::Reload,
+    ];
 
-    fn of(work: &Work) -> Option<Errand> {
+    fn of(work: &DiskJob) -> Option<DiskOperation> {
         match work {
-            Work::Sync(..) | Work::Refuse(..) => None,
-            Work::Epochs(_) => Some(Errand::Epochs),
-            Work::Publish(_, false) => Some(Errand::Snapshot),
-            Work::Publish(_, true) => Some(Errand::Database),
-            Work::Read(..) => Some(Errand::Log),
-            Work::Reload(_) => Some(Errand::Reload),
+            DiskJob::Sync(..) | DiskJob::Refuse(..) => None,
+            DiskJob::Epochs(_) => Some(DiskOperation::Epochs),
+            DiskJob::Publish(_, false) => Some(DiskOperation::Snapshot),
+            DiskJob::Publish(_, true) => Some(DiskOperation::Database),
+            DiskJob::Read(..) => Some(DiskOperation::Log),
+            DiskJob::Reload(_) => Some(DiskOperation::Reload),
         }
     }
 }
 
 /// A fault that makes some disk operations fail. Its duration is measured from the first failure.
 #[derive(Clone, Debug)]
-pub struct Refusal {
+pub struct IoFault {
     /// The name of the fault.
     pub name: &'static str,
     /// The operations that fail.
-    pub errands: Vec<Errand>,
+    pub operations: Vec<DiskOperation>,
     /// The duration of the fault, or 0 for a single failure.
     pub for_ms: i64,
     /// The end time of the fault, or `None` until the first failure.
     until_ms: Option<i64>,
 }
 
-impl Refusal {
+impl IoFault {
     /// Creates a fault that makes the given operations fail for `for_ms`.
-    pub fn new(name: &'static str, errands: &[Errand], for_ms: i64) -> Refusal {
-        Refusal { name, errands: errands.to_vec(), for_ms, until_ms: None }
+    pub fn new(name: &'static str, errands: &[DiskOperation], for_ms: i64) -> IoFault {
+        IoFault { name, operations: errands.to_vec(), for_ms, until_ms: None }
     }
 }
 
 /// The shell's reaction to a failed disk operation.
 #[derive(Debug)]
-pub enum Refused {
+pub enum IoFaultOutcome {
     /// The shell reports the failure to the core.
-    Told(Done),
+    Reported(DiskCompletion),
     /// The shell terminates the process.
-    Ends,
+    Fatal,
 }
 
-impl Disk {
+impl SimDisk {
     /// Installs a fault, replacing any fault with the same name.
-    pub fn refuse(&mut self, refusal: Refusal) {
+    pub fn add_io_fault(&mut self, refusal: IoFault) {
         self.refusals.retain(|other| other.name != refusal.name);
         self.refusals.push(refusal);
     }
 
     /// Returns whether any fault is installed.
-    pub fn may_refuse(&self) -> bool {
+    pub fn has_io_faults(&self) -> bool {
         !self.refusals.is_empty()
     }
 
     /// Removes all installed faults.
-    pub fn obey(&mut self) {
+    pub fn clear_io_faults(&mut self) {
         self.refusals.clear();
     }
 
     /// Returns `Some` if the operation must fail now. The inner value is the fault's name if this
     /// is its first failure.
-    fn refuses(&mut self, operation: Errand, now_ms: i64) -> Option<Option<&'static str>> {
+    fn refuses(&mut self, operation: DiskOperation, now_ms: i64) -> Option<Option<&'static str>> {
         self.refusals.retain(|refusal| refusal.until_ms.is_none_or(|until_ms| now_ms < until_ms));
         let refusal =
-            self.refusals.iter_mut().find(|refusal| refusal.errands.contains(&operation))?;
+            self.refusals.iter_mut().find(|refusal| refusal.operations.contains(&operation))?;
         let first = refusal.until_ms.is_none().then_some(refusal.name);
         refusal.until_ms.get_or_insert(now_ms + refusal.for_ms);
         Some(first)
@@ -100,10 +105,10 @@ impl Disk {
         let (saved, replaces) = self.writing.as_ref()?;
         let log_from = saved.log_from;
         let replaces = *replaces;
-        let operation = if replaces { Errand::Database } else { Errand::Snapshot };
+        let operation = if replaces { DiskOperation::Database } else { DiskOperation::Snapshot };
         let first = self.refuses(operation, now_ms)?;
         self.writing = None;
-        self.push(done_ms, Work::Refuse(log_from, replaces));
+        self.push(done_ms, DiskJob::Refuse(log_from, replaces));
         first
     }
 
@@ -113,25 +118,25 @@ impl Disk {
         &mut self,
         now_ms: i64,
         rng: &mut Rng,
-    ) -> Option<(Refused, Option<&'static str>)> {
-        let operation = Errand::of(&self.work.front()?.1)?;
+    ) -> Option<(IoFaultOutcome, Option<&'static str>)> {
+        let operation = DiskOperation::of(&self.work.front()?.1)?;
         let first = self.refuses(operation, now_ms)?;
         let is_fatal = match operation {
-            Errand::Epochs | Errand::Reload => true,
+            DiskOperation::Epochs | DiskOperation::Reload => true,
             // Sometimes the snapshot is written but cannot replace the existing data, which is
             // fatal.
-            Errand::Database => rng.one_in(4),
-            Errand::Snapshot | Errand::Log => false,
+            DiskOperation::Database => rng.one_in(4),
+            DiskOperation::Snapshot | DiskOperation::Log => false,
         };
         if is_fatal {
-            return Some((Refused::Ends, first));
+            return Some((IoFaultOutcome::Fatal, first));
         }
 
         let done = match self.work.pop_front()?.1 {
-            Work::Read(peer, after, _) => Done::Read(peer, after, None),
-            Work::Publish(_, replaces) => Done::Refused(replaces),
+            DiskJob::Read(peer, after, _) => DiskCompletion::Read(peer, after, None),
+            DiskJob::Publish(_, replaces) => DiskCompletion::Refused(replaces),
             other => unreachable!("{other:?} ends the process"),
         };
-        Some((Refused::Told(done), first))
+        Some((IoFaultOutcome::Reported(done), first))
     }
 }

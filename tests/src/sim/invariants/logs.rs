@@ -2,30 +2,38 @@
 
 use std::rc::Rc;
 
-use zk_core::txn::{Body, Txn};
-use zk_core::{Members, Recovered};
+use zk_core::txn::{Txn, TxnBody};
+use zk_core::{EnsembleMembership, LoadedState};
 use zk_wire::{Op, Zxid};
 
-use super::{Broken, Held, Monitor, Proposed, broken, name};
-use crate::sim::disk::Disk;
+use super::{
+    InvariantMonitor, InvariantResult, InvariantViolation, ProposedTxn, broken, server_name,
+};
+use crate::sim::disk::SimDisk;
 
 /// The bytes of a transaction, shared by all logs. `fresh` is its zxid if it was not seen before.
-pub(super) struct Shared {
+pub(super) struct SharedTxn {
     pub txn: Rc<[u8]>,
     pub fresh: Option<Zxid>,
 }
 
-impl Monitor {
+impl InvariantMonitor {
     /// Invariant 1: a server's epochs never decrease, and it never enters an epoch that it has not
     /// accepted.
-    pub(super) fn i01_epochs_never_decrease(&mut self, server: usize, disk: &Disk) -> Held {
+    pub(super) fn i01_epochs_never_decrease(
+        &mut self,
+        server: usize,
+        disk: &SimDisk,
+    ) -> InvariantResult {
         let previous = self.servers[server].epochs;
         let epochs = disk.epochs();
         self.servers[server].epochs = epochs;
         let decreased = epochs.accepted < previous.accepted || epochs.current < previous.current;
         if decreased || epochs.current > epochs.accepted {
-            let text =
-                format!("{}: invalid epoch change from {previous:?} to {epochs:?}", name(server));
+            let text = format!(
+                "{}: invalid epoch change from {previous:?} to {epochs:?}",
+                server_name(server)
+            );
             return Err(broken("i01_epochs_never_decrease", text));
         }
         Ok(())
@@ -38,21 +46,22 @@ impl Monitor {
         zxid: Zxid,
         txn: &[u8],
         at_ms: i64,
-    ) -> Result<Shared, Broken> {
+    ) -> Result<SharedTxn, InvariantViolation> {
         if let Some(known) = self.proposed.get(&zxid) {
             if *known.txn != *txn {
                 let text = format!("{zxid} identifies two different transactions");
                 return Err(broken("i03_one_content", text));
             }
-            return Ok(Shared { txn: known.txn.clone(), fresh: None });
+            return Ok(SharedTxn { txn: known.txn.clone(), fresh: None });
         }
 
         let txn: Rc<[u8]> = txn.into();
         // The first transaction of an epoch follows the last one served in an earlier epoch.
         let pred = match zxid.counter() {
             1 => {
-                let below = self.chain.partition_point(|served| served.epoch() < zxid.epoch());
-                below.checked_sub(1).map_or(Zxid::ZERO, |index| self.chain[index])
+                let below =
+                    self.served_zxids.partition_point(|served| served.epoch() < zxid.epoch());
+                below.checked_sub(1).map_or(Zxid::ZERO, |index| self.served_zxids[index])
             }
             _ => Zxid(zxid.0 - 1),
         };
@@ -62,8 +71,8 @@ impl Monitor {
         };
 
         let config = self.config_of(server, zxid, &txn, before)?;
-        self.proposed.insert(zxid, Proposed { txn: txn.clone(), at_ms, pred, config, before });
-        Ok(Shared { txn, fresh: Some(zxid) })
+        self.proposed.insert(zxid, ProposedTxn { txn: txn.clone(), at_ms, pred, config, before });
+        Ok(SharedTxn { txn, fresh: Some(zxid) })
     }
 
     /// Invariant 18: a leader proposes a membership only when the previous one is active. Returns
@@ -74,8 +83,9 @@ impl Monitor {
         zxid: Zxid,
         txn: &[u8],
         before: i64,
-    ) -> Result<i64, Broken> {
-        let Ok(Txn { header, body: Body::SetData(_, Some(text), _), .. }) = Txn::decode(txn) else {
+    ) -> Result<i64, InvariantViolation> {
+        let Ok(Txn { header, body: TxnBody::SetData(_, Some(text), _), .. }) = Txn::decode(txn)
+        else {
             return Ok(before);
         };
         if header.op != Op::RECONFIG {
@@ -87,13 +97,14 @@ impl Monitor {
         if before > active_version {
             let text = format!(
                 "{}: reconfig {zxid} follows {before:#x}, but {active_version:#x} is still active",
-                name(server)
+                server_name(server)
             );
             return Err(violation(text));
         }
 
         let text = std::str::from_utf8(text).map_err(|error| violation(error.to_string()))?;
-        let members = Members::parse(text).map_err(|error| violation(error.to_string()))?;
+        let members =
+            EnsembleMembership::parse(text).map_err(|error| violation(error.to_string()))?;
         if members.version != zxid.0 {
             return Err(violation(format!(
                 "reconfig {zxid} has the wrong version {:#x}",
@@ -105,7 +116,7 @@ impl Monitor {
     }
 
     /// Invariant 4: in an epoch the counters are 1, 2, 3, and so on.
-    pub(super) fn i04_counters_have_no_gap(&mut self, zxid: Zxid) -> Held {
+    pub(super) fn i04_counters_have_no_gap(&mut self, zxid: Zxid) -> InvariantResult {
         let last = self.counters.entry(zxid.epoch()).or_insert(0);
         let counter = zxid.counter();
         if counter != *last + 1 || counter == u32::MAX {
@@ -117,7 +128,12 @@ impl Monitor {
     }
 
     /// Invariant 5: logs that contain the same zxid agree on all earlier transactions.
-    pub(super) fn i05_log_matching(&mut self, server: usize, zxid: Zxid, disk: &Disk) -> Held {
+    pub(super) fn i05_log_matching(
+        &mut self,
+        server: usize,
+        zxid: Zxid,
+        disk: &SimDisk,
+    ) -> InvariantResult {
         let before = disk.log().last().map(|logged| logged.zxid);
         let covered = disk.snapshot().unwrap_or(Zxid::ZERO);
         // After a snapshot, the log may begin anywhere up to the snapshot's zxid.
@@ -127,16 +143,24 @@ impl Monitor {
         if pred == before || (begins && pred <= covered) {
             return Ok(());
         }
-        let text =
-            format!("{}: {zxid} follows {before}, but follows {pred} in other logs", name(server));
+        let text = format!(
+            "{}: {zxid} follows {before}, but follows {pred} in other logs",
+            server_name(server)
+        );
         Err(broken("i05_log_matching", text))
     }
 
     /// Invariant 6: the zxids in a log are strictly increasing.
-    pub(super) fn i06_the_log_ascends(&self, server: usize, zxid: Zxid, disk: &Disk) -> Held {
+    pub(super) fn i06_the_log_ascends(
+        &self,
+        server: usize,
+        zxid: Zxid,
+        disk: &SimDisk,
+    ) -> InvariantResult {
         match disk.log().last() {
             Some(last) if last.zxid >= zxid => {
-                let text = format!("{}: {zxid} was logged after {}", name(server), last.zxid);
+                let text =
+                    format!("{}: {zxid} was logged after {}", server_name(server), last.zxid);
                 Err(broken("i06_the_log_ascends", text))
             }
             _ => Ok(()),
@@ -150,12 +174,12 @@ impl Monitor {
         leads: Option<i64>,
         zxid: Zxid,
         txn: &[u8],
-    ) -> Held {
+    ) -> InvariantResult {
         if leads != Some(zxid.epoch()) {
             let header = Txn::decode(txn).map(|txn| txn.header);
             let text = format!(
                 "{}: {zxid} was not proposed by its epoch's leader (leading {leads:?}): {header:?}",
-                name(server)
+                server_name(server)
             );
             return Err(broken("i08_integrity", text));
         }
@@ -167,9 +191,9 @@ impl Monitor {
         &self,
         server: usize,
         cut: Zxid,
-        recovered: &Recovered,
-        disk: &Disk,
-    ) -> Held {
+        recovered: &LoadedState,
+        disk: &SimDisk,
+    ) -> InvariantResult {
         // If the log cannot be truncated that far, it is unchanged and the server requests a
         // snapshot.
         if !disk.reaches(cut) {
@@ -180,7 +204,7 @@ impl Monitor {
         if last > cut || logged || disk.has_snapshot_above(cut) {
             let text = format!(
                 "{}: data remains after truncating to {cut} (tree at {last})",
-                name(server)
+                server_name(server)
             );
             return Err(broken("i19_nothing_is_left_above_a_cut", text));
         }
@@ -189,12 +213,16 @@ impl Monitor {
 
     /// Invariant 20: a server never restarts in a state older than a snapshot received from a
     /// leader.
-    pub(super) fn i20_a_received_database_stays(&self, server: usize, last: Zxid) -> Held {
+    pub(super) fn i20_a_received_database_stays(
+        &self,
+        server: usize,
+        last: Zxid,
+    ) -> InvariantResult {
         let received = self.servers[server].received;
         if last < received {
             let text = format!(
                 "{}: started at {last} after receiving a snapshot at {received}",
-                name(server)
+                server_name(server)
             );
             return Err(broken("i20_a_received_database_stays", text));
         }
@@ -203,12 +231,16 @@ impl Monitor {
 
     /// Invariant 21: the state loaded from disk equals the state served at that zxid, and all
     /// digests match during replay.
-    pub(super) fn i21_restart_equivalence(&self, server: usize, recovered: &Recovered) -> Held {
+    pub(super) fn i21_restart_equivalence(
+        &self,
+        server: usize,
+        recovered: &LoadedState,
+    ) -> InvariantResult {
         let zxid = recovered.tree.last_zxid();
         if let Some(mismatches) = recovered.mismatches {
             let text = format!(
                 "{}: digest mismatches while replaying to {zxid}: {mismatches:?}",
-                name(server)
+                server_name(server)
             );
             return Err(broken("i21_restart_equivalence", text));
         }
@@ -216,7 +248,7 @@ impl Monitor {
             Some(known) if *known != recovered.tree.digest() => {
                 let text = format!(
                     "{}: the state loaded at {zxid} differs from the served state",
-                    name(server)
+                    server_name(server)
                 );
                 Err(broken("i21_restart_equivalence", text))
             }

@@ -13,33 +13,33 @@ mod wire;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use zk_core::{Config, Epochs, Members, Port, Recovered, Replica};
+use zk_core::{Config, EnsembleMembership, LoadedState, PeerPort, Replica, StoredEpochs};
 use zk_wire::Zxid;
 
-use super::disk::{Disk, Done};
-use super::net::End;
-use wire::Wire;
+use super::disk::{DiskCompletion, SimDisk};
+use super::net::SimEndpoint;
+use wire::PeerTraffic;
 
 /// A violation of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Broken {
+pub struct InvariantViolation {
     pub name: &'static str,
     /// A description of the observed behavior.
     pub text: String,
 }
 
 /// Creates the report of a broken invariant.
-pub fn broken(name: &'static str, text: String) -> Broken {
-    Broken { name, text }
+pub fn broken(name: &'static str, text: String) -> InvariantViolation {
+    InvariantViolation { name, text }
 }
 
 /// The result of checking an invariant.
-pub type Held<T = ()> = Result<T, Broken>;
+pub type InvariantResult<T = ()> = Result<T, InvariantViolation>;
 
 /// The monitor's observations of one server.
 #[derive(Clone, Debug, Default)]
-struct Known {
-    epochs: Epochs,
+struct ObservedServer {
+    epochs: StoredEpochs,
     /// The newest acknowledged zxid. It is reset when the log is truncated or replaced.
     acked: Zxid,
     /// The zxid of the last snapshot received from a leader. A truncation can lower it.
@@ -64,10 +64,10 @@ struct Known {
     refused: Option<(i64, i64)>,
 }
 
-impl Known {
+impl ObservedServer {
     /// Forgets the server's acknowledgments if its log was truncated or replaced since the last
     /// call.
-    fn look_at(&mut self, disk: &Disk) {
+    fn observe_rewrites(&mut self, disk: &SimDisk) {
         if self.rewrites != disk.rewrites() {
             self.rewrites = disk.rewrites();
             self.acked = Zxid::ZERO;
@@ -77,7 +77,7 @@ impl Known {
 
 /// A transaction that was proposed.
 #[derive(Clone, Debug)]
-pub struct Proposed {
+pub struct ProposedTxn {
     pub txn: Rc<[u8]>,
     /// The simulated time of the proposal.
     pub at_ms: i64,
@@ -91,20 +91,20 @@ pub struct Proposed {
 
 /// The observer that records the servers' behavior and checks it against the invariants.
 #[derive(Debug)]
-pub struct Monitor {
+pub struct InvariantMonitor {
     /// Every membership that was proposed or activated, by version.
-    configs: BTreeMap<i64, Members>,
+    configs: BTreeMap<i64, EnsembleMembership>,
     /// The newest membership version that any server has activated.
-    in_force: i64,
+    active_version: i64,
     /// The epochs in which a quorum has synchronized with the leader.
     established: BTreeSet<i64>,
-    servers: Vec<Known>,
+    servers: Vec<ObservedServer>,
     /// Every transaction ever logged.
-    pub proposed: BTreeMap<Zxid, Proposed>,
+    pub proposed: BTreeMap<Zxid, ProposedTxn>,
     /// The newest counter proposed in each epoch.
     counters: BTreeMap<i64, u32>,
     /// The transactions that were ever served, in order.
-    pub chain: Vec<Zxid>,
+    pub served_zxids: Vec<Zxid>,
     /// Digest of every state that was ever served, by the zxid of the tree.
     pub digests: BTreeMap<Zxid, u64>,
     /// The established leader of each epoch.
@@ -113,30 +113,35 @@ pub struct Monitor {
     choosers: BTreeMap<i64, usize>,
     /// The zxid at which each closed session ended.
     ended: BTreeMap<i64, Zxid>,
-    wire: Wire,
+    wire: PeerTraffic,
     /// Whether zxid-based checks are disabled because a zxid can identify two states in this run.
-    is_off: bool,
+    is_disabled: bool,
     /// Whether two connections of a session may use the same xid.
     xids_repeat: bool,
 }
 
-impl Monitor {
+impl InvariantMonitor {
     /// Creates a monitor for `count` servers with the given initial membership.
-    pub fn new(members: Members, count: usize, is_off: bool, xids_repeat: bool) -> Monitor {
-        Monitor {
+    pub fn new(
+        members: EnsembleMembership,
+        count: usize,
+        is_disabled: bool,
+        xids_repeat: bool,
+    ) -> InvariantMonitor {
+        InvariantMonitor {
             configs: BTreeMap::from([(0, members)]),
-            in_force: 0,
+            active_version: 0,
             established: BTreeSet::new(),
-            servers: vec![Known::default(); count],
+            servers: vec![ObservedServer::default(); count],
             proposed: BTreeMap::new(),
             counters: BTreeMap::new(),
-            chain: Vec::new(),
+            served_zxids: Vec::new(),
             digests: BTreeMap::new(),
             leaders: BTreeMap::new(),
             choosers: BTreeMap::new(),
             ended: BTreeMap::new(),
-            wire: Wire::default(),
-            is_off,
+            wire: PeerTraffic::default(),
+            is_disabled,
             xids_repeat,
         }
     }
@@ -147,13 +152,13 @@ impl Monitor {
         &mut self,
         server: usize,
         config: &Config,
-        recovered: &Recovered,
-        disk: &Disk,
-    ) -> Held {
+        recovered: &LoadedState,
+        disk: &SimDisk,
+    ) -> InvariantResult {
         let stored = disk.stored.list.as_ref().map_or(0, |list| list.committed.version);
         let version = config.ensemble.as_ref().map_or(0, |own| own.members.version).max(stored);
         self.servers[server].version = version;
-        if self.is_off || disk.is_damaged {
+        if self.is_disabled || disk.is_damaged {
             return Ok(());
         }
         self.i01_epochs_never_decrease(server, disk)?;
@@ -163,8 +168,8 @@ impl Monitor {
     }
 
     /// Records that a server's process has exited.
-    pub fn on_stop(&mut self, server: usize, disk: &Disk) -> Held {
-        if self.is_off {
+    pub fn on_stop(&mut self, server: usize, disk: &SimDisk) -> InvariantResult {
+        if self.is_disabled {
             return Ok(());
         }
         let known = &mut self.servers[server];
@@ -177,22 +182,23 @@ impl Monitor {
             known.received = known.received.min(disk.snapshot().unwrap_or(Zxid::ZERO));
         }
         // The power may fail after a truncation but before it is reported.
-        self.servers[server].look_at(disk);
+        self.servers[server].observe_rewrites(disk);
         self.i01_epochs_never_decrease(server, disk)
     }
 
     /// Records that a server has lost its disk, including its promises and acknowledgments.
-    pub fn on_wipe(&mut self, server: usize, disk: &Disk) {
+    pub fn on_wipe(&mut self, server: usize, disk: &SimDisk) {
         let excused = disk.durable_last().max(self.servers[server].excused);
         // The membership survives in the configuration file.
         let version = self.servers[server].version;
-        self.servers[server] = Known { excused, version, wiped: true, ..Known::default() };
+        self.servers[server] =
+            ObservedServer { excused, version, wiped: true, ..ObservedServer::default() };
     }
 
     /// Updates the served transactions before a leader's first proposal, because the leader may
     /// have started serving in the same step.
-    pub fn on_proposing(&mut self, server: usize, leader: &Replica, zxid: Zxid) -> Held {
-        if zxid.counter() == 1 && !self.is_off {
+    pub fn on_proposing(&mut self, server: usize, leader: &Replica, zxid: Zxid) -> InvariantResult {
+        if zxid.counter() == 1 && !self.is_disabled {
             self.i09_total_order(server, leader)?;
         }
         Ok(())
@@ -206,10 +212,10 @@ impl Monitor {
         leads: Option<i64>,
         zxid: Zxid,
         txn: &[u8],
-        disk: &Disk,
+        disk: &SimDisk,
         now_ms: i64,
-    ) -> Held<Rc<[u8]>> {
-        if self.is_off {
+    ) -> InvariantResult<Rc<[u8]>> {
+        if self.is_disabled {
             return Ok(txn.into());
         }
 
@@ -225,38 +231,48 @@ impl Monitor {
     }
 
     /// Checks a completed disk operation. Returns true if it may have removed durable data.
-    pub fn on_disk(&mut self, server: usize, done: &Done, disk: &Disk, now_ms: i64) -> Held<bool> {
-        if self.is_off {
+    pub fn on_disk(
+        &mut self,
+        server: usize,
+        done: &DiskCompletion,
+        disk: &SimDisk,
+        now_ms: i64,
+    ) -> InvariantResult<bool> {
+        if self.is_disabled {
             return Ok(false);
         }
         let last = disk.durable_last();
         match done {
-            Done::Durable(_) => {
+            DiskCompletion::Durable(_) => {
                 let known = &mut self.servers[server];
                 if disk.has(known.excused) {
                     known.excused = Zxid::ZERO;
                 }
                 Ok(false)
             }
-            Done::Epochs(_) => self.i01_epochs_never_decrease(server, disk).map(|()| false),
-            Done::Taken(_, false) | Done::Refused(false) | Done::Read(..) => Ok(false),
-            Done::Refused(true) => {
+            DiskCompletion::Epochs(_) => {
+                self.i01_epochs_never_decrease(server, disk).map(|()| false)
+            }
+            DiskCompletion::Taken(_, false)
+            | DiskCompletion::Refused(false)
+            | DiskCompletion::Read(..) => Ok(false),
+            DiskCompletion::Refused(true) => {
                 let known = &mut self.servers[server];
                 known.refused = known.leader.map(|leader| (leader, now_ms));
                 Ok(false)
             }
-            Done::Taken(zxid, true) => {
+            DiskCompletion::Taken(zxid, true) => {
                 let known = &mut self.servers[server];
                 known.received = *zxid;
-                known.look_at(disk);
+                known.observe_rewrites(disk);
                 if last >= known.excused {
                     known.excused = Zxid::ZERO;
                 }
                 Ok(true)
             }
-            Done::Reloaded(recovered, cut) => {
+            DiskCompletion::Reloaded(recovered, cut) => {
                 let known = &mut self.servers[server];
-                known.look_at(disk);
+                known.observe_rewrites(disk);
                 known.received = known.received.min(recovered.tree.last_zxid());
                 if let Some(cut) = cut {
                     self.i19_nothing_is_left_above_a_cut(server, *cut, recovered, disk)?;
@@ -269,35 +285,46 @@ impl Monitor {
 
     /// Checks a membership that a server activates. Returns true if it is new and changes more than
     /// the version.
-    pub fn on_members(&mut self, server: usize, members: &Members) -> Held<bool> {
-        if self.is_off {
+    pub fn on_members(
+        &mut self,
+        server: usize,
+        members: &EnsembleMembership,
+    ) -> InvariantResult<bool> {
+        if self.is_disabled {
             return Ok(false);
         }
         let before = self.newest_members().clone();
-        let newer = self.in_force < members.version;
+        let newer = self.active_version < members.version;
         self.i18_configurations_go_forward(server, members)?;
         Ok(newer && !before.same_servers(members))
     }
 
     /// Returns the newest membership that any server has activated. It can no longer be rolled
     /// back.
-    pub fn newest_members(&self) -> &Members {
-        &self.configs[&self.in_force]
+    pub fn newest_members(&self) -> &EnsembleMembership {
+        &self.configs[&self.active_version]
     }
 
     /// Returns whether a server is the only voter in a proposed or active membership.
     pub fn may_vote_alone(&self, server: usize) -> bool {
-        self.configs.range(self.in_force..).any(|(_, list)| list.voters().eq([server as i64 + 1]))
+        self.configs
+            .range(self.active_version..)
+            .any(|(_, list)| list.voters().eq([server as i64 + 1]))
     }
 
     /// Checks a replica after a step. Returns true if it serves a transaction that no server served
     /// before.
-    pub fn on_step(&mut self, server: usize, replica: &Replica, serving: bool) -> Held<bool> {
-        if self.is_off {
+    pub fn on_step(
+        &mut self,
+        server: usize,
+        replica: &Replica,
+        serving: bool,
+    ) -> InvariantResult<bool> {
+        if self.is_disabled {
             return Ok(false);
         }
-        self.i02_one_leader(server, replica.leads())?;
-        self.servers[server].led = replica.leads();
+        self.i02_one_leader(server, replica.leading_epoch())?;
+        self.servers[server].led = replica.leading_epoch();
         if !serving {
             self.servers[server].served = None;
             return Ok(false);
@@ -323,30 +350,37 @@ impl Monitor {
     }
 
     /// Records a new connection between two servers.
-    pub fn on_dial(&mut self, from: End, to: End, port: Port) {
-        if port == Port::Quorum {
+    pub fn on_dial(&mut self, from: SimEndpoint, to: SimEndpoint, port: PeerPort) {
+        if port == PeerPort::Quorum {
             self.wire.dialed(from, to);
         }
     }
 
     /// Checks the bytes that a server sends to a peer.
-    pub fn on_sent(&mut self, from: End, to: End, port: Port, bytes: &[u8], disk: &Disk) -> Held {
-        if self.is_off {
+    pub fn on_sent(
+        &mut self,
+        from: SimEndpoint,
+        to: SimEndpoint,
+        port: PeerPort,
+        bytes: &[u8],
+        disk: &SimDisk,
+    ) -> InvariantResult {
+        if self.is_disabled {
             return Ok(());
         }
         match port {
-            Port::Quorum => self.on_packets(from, to, bytes, disk),
-            Port::Election => self.on_votes(from, bytes, disk),
+            PeerPort::Quorum => self.on_packets(from, to, bytes, disk),
+            PeerPort::Election => self.on_votes(from, bytes, disk),
         }
     }
 
     /// Checks that every transaction ever served is durable on a quorum.
-    pub fn durability<'d>(&self, disks: impl Iterator<Item = &'d Disk>) -> Held {
+    pub fn durability<'d>(&self, disks: impl Iterator<Item = &'d SimDisk>) -> InvariantResult {
         self.i12_durability(disks)
     }
 
     /// Checks a message that a server logs.
-    pub fn on_log(&mut self, server: usize, line: &str, now_ms: i64) -> Held {
+    pub fn on_log(&mut self, server: usize, line: &str, now_ms: i64) -> InvariantResult {
         self.i30_who_has_no_room_pauses(server, line, now_ms)?;
         self.i28_nothing_is_out_of_phase(server, line)
     }
@@ -370,6 +404,6 @@ impl Monitor {
 }
 
 /// Returns the name used for a server in messages.
-fn name(server: usize) -> String {
+fn server_name(server: usize) -> String {
     format!("S{}", server + 1)
 }

@@ -4,33 +4,33 @@ use std::collections::BTreeMap;
 
 use zk_core::Config;
 use zk_core::tree::DataTree;
-use zk_core::txn::{Body, Txn};
+use zk_core::txn::{Txn, TxnBody};
 use zk_wire::StatPersisted;
 
-use super::{Broken, Held, Monitor, broken, name};
-use crate::sim::disk::{Disk, Logged};
+use super::{InvariantMonitor, InvariantResult, InvariantViolation, broken, server_name};
+use crate::sim::disk::{SimDisk, SimLogRecord};
 
 /// Collects the paths of the znodes that a transaction changes, including affected parents.
-fn collect_changed_paths(body: &Body<'_>, paths: &mut Vec<String>) {
+fn collect_changed_paths(body: &TxnBody<'_>, paths: &mut Vec<String>) {
     let mut add_with_parent = |path: &str| {
         let parent = &path[..path.rfind('/').unwrap_or(0)];
         paths.extend([path.to_owned(), parent.to_owned()]);
     };
     match body {
-        Body::Create(txn) => add_with_parent(&txn.path),
-        Body::Delete(path) => add_with_parent(path),
-        Body::SetData(path, ..) | Body::SetAcl(path, ..) => paths.push(path.to_string()),
-        Body::CloseSession(list) => {
+        TxnBody::Create(txn) => add_with_parent(&txn.path),
+        TxnBody::Delete(path) => add_with_parent(path),
+        TxnBody::SetData(path, ..) | TxnBody::SetAcl(path, ..) => paths.push(path.to_string()),
+        TxnBody::CloseSession(list) => {
             for path in list.iter().flatten() {
                 add_with_parent(path);
             }
         }
-        Body::Multi(list) => {
+        TxnBody::Multi(list) => {
             for (_, body) in list {
                 collect_changed_paths(body, paths);
             }
         }
-        Body::CreateSession(_) | Body::Error(_) | Body::Check(_) => {}
+        TxnBody::CreateSession(_) | TxnBody::Error(_) | TxnBody::Check(_) => {}
     }
 }
 
@@ -51,20 +51,20 @@ fn is_inconsistent(stat: &StatPersisted, last: i64) -> bool {
     !fits || stat.version < 0 || stat.cversion < 0
 }
 
-struct Replay<'m> {
-    monitor: &'m Monitor,
+struct ReplayChecker<'m> {
+    monitor: &'m InvariantMonitor,
     server: usize,
     stats: BTreeMap<String, StatPersisted>,
-    wrong: Option<Broken>,
+    violation: Option<InvariantViolation>,
 }
 
-impl Replay<'_> {
-    fn add(&mut self, invariant: &'static str, text: String) {
-        let text = format!("{}: {text}", name(self.server));
-        self.wrong.get_or_insert_with(|| broken(invariant, text));
+impl ReplayChecker<'_> {
+    fn report(&mut self, invariant: &'static str, text: String) {
+        let text = format!("{}: {text}", server_name(self.server));
+        self.violation.get_or_insert_with(|| broken(invariant, text));
     }
 
-    fn stat(&mut self, path: String, stat: StatPersisted, last: i64) {
+    fn check_stat(&mut self, path: String, stat: StatPersisted, last: i64) {
         // The membership under `/zookeeper` can change without a transaction.
         if path.starts_with("/zookeeper") {
             return;
@@ -73,15 +73,15 @@ impl Replay<'_> {
             && has_regressed(old, &stat)
         {
             let text = format!("at {last:#x}: {path} regressed from {old:?} to {stat:?}");
-            self.add("i22_versions_never_decrease", text);
+            self.report("i22_versions_never_decrease", text);
         }
         if is_inconsistent(&stat, last) {
-            self.add("i22_versions_never_decrease", format!("at {last:#x}: {path}: {stat:?}"));
+            self.report("i22_versions_never_decrease", format!("at {last:#x}: {path}: {stat:?}"));
         }
         self.stats.insert(path, stat);
     }
 
-    fn show(&mut self, tree: &DataTree, logged: Option<&Logged>) {
+    fn check_tree(&mut self, tree: &DataTree, logged: Option<&SimLogRecord>) {
         let last = tree.last_zxid();
         match logged {
             None => {
@@ -90,7 +90,7 @@ impl Replay<'_> {
                     stats.push((path.to_owned(), tree.node(number).persisted()))
                 });
                 for (path, stat) in stats {
-                    self.stat(path, stat, last.0);
+                    self.check_stat(path, stat, last.0);
                 }
             }
             Some(logged) => {
@@ -100,7 +100,7 @@ impl Replay<'_> {
                 for path in paths {
                     let stat = tree.find(&path).map(|number| tree.node(number).persisted());
                     if let Some(stat) = stat {
-                        self.stat(path, stat, last.0);
+                        self.check_stat(path, stat, last.0);
                     }
                 }
             }
@@ -108,23 +108,24 @@ impl Replay<'_> {
         let known = self.monitor.digests.get(&last);
         if known.is_some_and(|known| *known != tree.digest()) {
             let text = format!("the state replayed to {last} differs from the served state");
-            self.add("i21_restart_equivalence", text);
+            self.report("i21_restart_equivalence", text);
         }
     }
 }
 
-impl Monitor {
+impl InvariantMonitor {
     /// Invariants 21 and 22: replaying any prefix of the log yields the state served at that zxid,
     /// with each multi applied atomically. No version, cversion or pzxid decreases during replay.
     pub(super) fn i22_versions_never_decrease(
         &self,
         server: usize,
-        disk: &Disk,
+        disk: &SimDisk,
         config: &Config,
-    ) -> Held {
-        let mut replay = Replay { monitor: self, server, stats: BTreeMap::new(), wrong: None };
-        let loaded = disk.load_watched(config, &mut |tree, logged| replay.show(tree, logged));
-        match replay.wrong {
+    ) -> InvariantResult {
+        let mut replay =
+            ReplayChecker { monitor: self, server, stats: BTreeMap::new(), violation: None };
+        let loaded = disk.load_watched(config, &mut |tree, logged| replay.check_tree(tree, logged));
+        match replay.violation {
             Some(broken) => Err(broken),
             None => loaded.map(|_| ()).map_err(|text| broken("i22_versions_never_decrease", text)),
         }

@@ -4,30 +4,30 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use zk_core::PeerId;
 use zk_core::txn::TxnHeader;
-use zk_core::zab::packet::{Packet, kind};
+use zk_core::zab::packet::{QuorumPacket, kind};
 use zk_wire::jute::Reader;
 use zk_wire::{Op, Zxid};
 
-use super::{Held, Monitor, Proposed, broken, name};
-use crate::sim::disk::Disk;
-use crate::sim::net::End;
+use super::{InvariantMonitor, InvariantResult, ProposedTxn, broken, server_name};
+use crate::sim::disk::SimDisk;
+use crate::sim::net::SimEndpoint;
 
 /// The marker that ends a snapshot transfer.
 const DATABASE_END: &[u8] = b"\0\0\0\x0aBenWasHere";
 
 /// The observed protocol state of a connection between a learner and its leader.
 #[derive(Debug, Default)]
-pub(super) struct Talk {
+pub(super) struct QuorumLink {
     learner: usize,
     leader: usize,
-    up: Vec<u8>,
-    down: Vec<u8>,
+    from_learner: Vec<u8>,
+    from_leader: Vec<u8>,
     in_database: bool,
     by_database: bool,
     epoch: i64,
     observer: bool,
-    offered: bool,
-    took_offer: bool,
+    sent_newleader: bool,
+    acked_newleader: bool,
     serving: bool,
     /// The end of the history that was sent before NEWLEADER.
     history_end: Zxid,
@@ -38,7 +38,7 @@ pub(super) struct Talk {
     acked: Zxid,
     /// Writes that the learner forwarded and that have no proposal yet.
     requests: VecDeque<(i64, i32)>,
-    handed: usize,
+    forwarded_count: usize,
     /// The zxids of the writes that were answered.
     answered: Vec<Zxid>,
     /// For each pending sync, the number of writes that were forwarded before it.
@@ -47,16 +47,16 @@ pub(super) struct Talk {
 
 /// One direction of a connection on the election port.
 #[derive(Debug, Default)]
-struct Votes {
+struct ElectionStream {
     bytes: Vec<u8>,
     greeted: bool,
 }
 
 /// All connections between servers.
 #[derive(Debug, Default)]
-pub(super) struct Wire {
-    talks: BTreeMap<End, Talk>,
-    votes: BTreeMap<End, Votes>,
+pub(super) struct PeerTraffic {
+    quorum_links: BTreeMap<SimEndpoint, QuorumLink>,
+    votes: BTreeMap<SimEndpoint, ElectionStream>,
     /// The servers that promised to follow a leader in an epoch.
     promised: BTreeMap<(i64, usize), BTreeSet<usize>>,
     /// The zxid that each server has acknowledged as durable, by epoch.
@@ -67,12 +67,12 @@ pub(super) struct Wire {
     rounds: BTreeMap<usize, (u64, i64)>,
 }
 
-impl Wire {
-    pub fn dialed(&mut self, from: End, to: End) {
+impl PeerTraffic {
+    pub fn dialed(&mut self, from: SimEndpoint, to: SimEndpoint) {
         // A learner has only one leader, so its older connections no longer matter.
-        self.talks.retain(|_, link| link.learner != from.server);
-        let link = Talk { learner: from.server, leader: to.server, ..Talk::default() };
-        self.talks.insert(from, link);
+        self.quorum_links.retain(|_, link| link.learner != from.server);
+        let link = QuorumLink { learner: from.server, leader: to.server, ..QuorumLink::default() };
+        self.quorum_links.insert(from, link);
     }
 
     /// Returns the servers that acknowledged NEWLEADER in an epoch.
@@ -81,12 +81,22 @@ impl Wire {
     }
 }
 
-impl Monitor {
-    pub(super) fn on_packets(&mut self, from: End, to: End, bytes: &[u8], disk: &Disk) -> Held {
+impl InvariantMonitor {
+    pub(super) fn on_packets(
+        &mut self,
+        from: SimEndpoint,
+        to: SimEndpoint,
+        bytes: &[u8],
+        disk: &SimDisk,
+    ) -> InvariantResult {
         let from_learner = from.peer.0 < PeerId::ACCEPTED;
         let key = if from_learner { from } else { to };
-        let Some(mut link) = self.wire.talks.remove(&key) else { return Ok(()) };
-        let mut buffer = std::mem::take(if from_learner { &mut link.up } else { &mut link.down });
+        let Some(mut link) = self.wire.quorum_links.remove(&key) else { return Ok(()) };
+        let mut buffer = std::mem::take(if from_learner {
+            &mut link.from_learner
+        } else {
+            &mut link.from_leader
+        });
         buffer.extend_from_slice(bytes);
 
         let mut used = 0;
@@ -106,34 +116,40 @@ impl Monitor {
                 continue;
             }
 
-            let (packet, length) = match Packet::cut(rest) {
+            let (packet, length) = match QuorumPacket::decode_prefix(rest) {
                 Ok(Some(decoded)) => decoded,
                 Ok(None) => break,
                 Err(error) => {
-                    let text = format!("{} sent an invalid packet: {error}", name(from.server));
+                    let text =
+                        format!("{} sent an invalid packet: {error}", server_name(from.server));
                     result = Err(broken("i28_nothing_is_out_of_phase", text));
                     break;
                 }
             };
             used += length;
             result = if from_learner {
-                self.on_up(&mut link, &packet, disk)
+                self.on_learner_packet(&mut link, &packet, disk)
             } else {
-                self.on_down(&mut link, &packet, disk)
+                self.on_leader_packet(&mut link, &packet, disk)
             };
         }
 
         buffer.drain(..used);
         if from_learner {
-            link.up = buffer;
+            link.from_learner = buffer;
         } else {
-            link.down = buffer;
+            link.from_leader = buffer;
         }
-        self.wire.talks.insert(key, link);
+        self.wire.quorum_links.insert(key, link);
         result
     }
 
-    fn on_up(&mut self, link: &mut Talk, packet: &Packet<'_>, disk: &Disk) -> Held {
+    fn on_learner_packet(
+        &mut self,
+        link: &mut QuorumLink,
+        packet: &QuorumPacket<'_>,
+        disk: &SimDisk,
+    ) -> InvariantResult {
         match packet.kind {
             kind::OBSERVERINFO => link.observer = true,
             kind::ACKEPOCH => {
@@ -146,10 +162,10 @@ impl Monitor {
             }
             // This ACK is sent once more after UPTODATE.
             kind::ACK if packet.zxid.counter() == 0 && packet.zxid.epoch() < link.epoch => {}
-            kind::ACK if packet.zxid.counter() == 0 && link.took_offer => {}
+            kind::ACK if packet.zxid.counter() == 0 && link.acked_newleader => {}
             kind::ACK if packet.zxid.counter() == 0 => {
                 self.i13_the_history_is_on_disk(link, packet.zxid, disk)?;
-                link.took_offer = true;
+                link.acked_newleader = true;
                 let acks = self.wire.acks.entry(link.epoch).or_default();
                 acks.insert(link.learner, link.history_end);
             }
@@ -168,10 +184,10 @@ impl Monitor {
                 let session = reader.long("session").unwrap_or(0);
                 let cxid = reader.int("cxid").unwrap_or(0);
                 if Op(reader.int("op").unwrap_or(0)) == Op::SYNC {
-                    link.syncs.push_back(link.handed);
+                    link.syncs.push_back(link.forwarded_count);
                 } else {
                     link.requests.push_back((session, cxid));
-                    link.handed += 1;
+                    link.forwarded_count += 1;
                 }
             }
             _ => {}
@@ -179,7 +195,12 @@ impl Monitor {
         Ok(())
     }
 
-    fn on_down(&mut self, link: &mut Talk, packet: &Packet<'_>, disk: &Disk) -> Held {
+    fn on_leader_packet(
+        &mut self,
+        link: &mut QuorumLink,
+        packet: &QuorumPacket<'_>,
+        disk: &SimDisk,
+    ) -> InvariantResult {
         let zxid = packet.zxid;
         match packet.kind {
             kind::LEADERINFO => {
@@ -187,8 +208,8 @@ impl Monitor {
                 if link.serving {
                     // In an epoch rollover, the proposals sent so far become the new epoch's
                     // history.
-                    link.offered = false;
-                    link.took_offer = false;
+                    link.sent_newleader = false;
+                    link.acked_newleader = false;
                     link.history_end = link.history_end.max(link.proposed);
                 }
             }
@@ -213,7 +234,7 @@ impl Monitor {
                 self.i16_proposals_are_in_order(link, zxid, txn)?;
                 self.i24_writes_are_answered_in_order(link, zxid, txn)?;
                 link.proposed = zxid;
-                if !link.offered {
+                if !link.sent_newleader {
                     link.history_end = zxid;
                 }
                 if packet.kind == kind::PROPOSAL {
@@ -232,7 +253,7 @@ impl Monitor {
             }
             kind::NEWLEADER => {
                 self.i02_a_quorum_has_promised(link)?;
-                link.offered = true;
+                link.sent_newleader = true;
             }
             kind::UPTODATE => {
                 self.i02_a_quorum_has_the_history(link.leader, link.epoch)?;
@@ -245,7 +266,7 @@ impl Monitor {
     }
 
     /// Invariant 2: a server promises an epoch to one leader only.
-    fn i02_a_promise_is_given_once(&mut self, link: &Talk) -> Held {
+    fn i02_a_promise_is_given_once(&mut self, link: &QuorumLink) -> InvariantResult {
         let to = (link.epoch, link.leader);
         let others = self.wire.promised.range((link.epoch, 0)..=(link.epoch, usize::MAX));
         let mut others =
@@ -253,9 +274,9 @@ impl Monitor {
         // A server that lost its disk has forgotten its promises, so it is exempt.
         let wiped = self.servers[link.learner].wiped;
         if !wiped && let Some(((_, first), _)) = others.next() {
-            let learner = name(link.learner);
-            let first = name(*first);
-            let second = name(link.leader);
+            let learner = server_name(link.learner);
+            let first = server_name(*first);
+            let second = server_name(link.leader);
             let text =
                 format!("{learner}: promised epoch {} to both {first} and {second}", link.epoch);
             return Err(broken("i02_one_leader", text));
@@ -266,14 +287,14 @@ impl Monitor {
 
     /// Invariant 2: only one leader enters an epoch, and only after a quorum has promised that
     /// epoch.
-    fn i02_a_quorum_has_promised(&mut self, link: &Talk) -> Held {
+    fn i02_a_quorum_has_promised(&mut self, link: &QuorumLink) -> InvariantResult {
         let promised = self.wire.promised.get(&(link.epoch, link.leader));
         let learners: Vec<usize> = promised.into_iter().flatten().copied().collect();
         let version = self.servers[link.leader].version;
         // Check the quorum only once, because the membership may change before later learners join.
         let entered = self.choosers.contains_key(&link.epoch);
         if !entered && !self.is_quorum(version, learners.iter().copied().chain([link.leader])) {
-            let leader = name(link.leader);
+            let leader = server_name(link.leader);
             let text = format!(
                 "{leader}: entered epoch {} with promises from only {learners:?}",
                 link.epoch
@@ -283,8 +304,8 @@ impl Monitor {
 
         let first = *self.choosers.entry(link.epoch).or_insert(link.leader);
         if first != link.leader {
-            let first = name(first);
-            let second = name(link.leader);
+            let first = server_name(first);
+            let second = server_name(link.leader);
             let text = format!("{first} and {second} enter epoch {}", link.epoch);
             return Err(broken("i02_one_leader", text));
         }
@@ -292,24 +313,34 @@ impl Monitor {
     }
 
     /// Invariant 2: a leader is established when a quorum has its history.
-    pub(super) fn i02_a_quorum_has_the_history(&mut self, leader: usize, epoch: i64) -> Held {
+    pub(super) fn i02_a_quorum_has_the_history(
+        &mut self,
+        leader: usize,
+        epoch: i64,
+    ) -> InvariantResult {
         if !self.established.insert(epoch) {
             return Ok(());
         }
         let followers = self.wire.followers_of(epoch);
         let version = self.servers[leader].version;
         if !self.is_quorum(version, followers.iter().copied().chain([leader])) {
-            let text =
-                format!("{}: established epoch {epoch} with only {followers:?}", name(leader));
+            let text = format!(
+                "{}: established epoch {epoch} with only {followers:?}",
+                server_name(leader)
+            );
             return Err(broken("i02_one_leader", text));
         }
         Ok(())
     }
 
     /// Invariant 13: the accepted epoch is durable before ACKEPOCH is sent.
-    fn i13_the_epoch_is_promised_on_disk(&self, link: &Talk, disk: &Disk) -> Held {
+    fn i13_the_epoch_is_promised_on_disk(
+        &self,
+        link: &QuorumLink,
+        disk: &SimDisk,
+    ) -> InvariantResult {
         if disk.epochs().accepted < link.epoch {
-            let learner = name(link.learner);
+            let learner = server_name(link.learner);
             let epochs = disk.epochs();
             let text =
                 format!("{learner}: promised epoch {} with only {epochs:?} on disk", link.epoch);
@@ -320,12 +351,18 @@ impl Monitor {
 
     /// Invariant 13: the leader's history and the current epoch are durable before NEWLEADER is
     /// acknowledged.
-    fn i13_the_history_is_on_disk(&self, link: &Talk, zxid: Zxid, disk: &Disk) -> Held {
+    fn i13_the_history_is_on_disk(
+        &self,
+        link: &QuorumLink,
+        zxid: Zxid,
+        disk: &SimDisk,
+    ) -> InvariantResult {
         let end = link.history_end;
         let has_history = end.counter() == 0 || disk.has(end);
         let epoch = disk.epochs().current;
-        if !link.offered || zxid.epoch() != link.epoch || !has_history || epoch < link.epoch {
-            let learner = name(link.learner);
+        if !link.sent_newleader || zxid.epoch() != link.epoch || !has_history || epoch < link.epoch
+        {
+            let learner = server_name(link.learner);
             let last = disk.durable_last();
             let text = format!(
                 "{learner}: acknowledged NEWLEADER {zxid} at {last} in epoch {epoch}, needs {end}"
@@ -336,23 +373,30 @@ impl Monitor {
     }
 
     /// Invariant 13: a transaction and its predecessors are durable before it is acknowledged.
-    fn i13_a_txn_is_on_disk_before_its_ack(&self, link: &Talk, zxid: Zxid, disk: &Disk) -> Held {
+    fn i13_a_txn_is_on_disk_before_its_ack(
+        &self,
+        link: &QuorumLink,
+        zxid: Zxid,
+        disk: &SimDisk,
+    ) -> InvariantResult {
         if !disk.has(zxid) {
             let last = disk.durable_last();
-            let text =
-                format!("{}: acknowledged {zxid}, but only {last} is durable", name(link.learner));
+            let text = format!(
+                "{}: acknowledged {zxid}, but only {last} is durable",
+                server_name(link.learner)
+            );
             return Err(broken("i13_promises_are_on_disk", text));
         }
         Ok(())
     }
 
     /// Invariant 15: proposals are acknowledged once each, in order, and only after NEWLEADER.
-    fn i15_the_offer_is_taken_first(&self, link: &Talk, zxid: Zxid) -> Held {
-        if !link.took_offer || zxid <= link.acked {
+    fn i15_the_offer_is_taken_first(&self, link: &QuorumLink, zxid: Zxid) -> InvariantResult {
+        if !link.acked_newleader || zxid <= link.acked {
             let acked = link.acked;
             let text = format!(
                 "{}: acknowledged {zxid} out of order (previous: {acked})",
-                name(link.learner)
+                server_name(link.learner)
             );
             return Err(broken("i15_newleader_is_acknowledged_first", text));
         }
@@ -361,11 +405,16 @@ impl Monitor {
 
     /// Invariants 3 and 16: the proposals on a connection match the logged transactions and are
     /// consecutive.
-    fn i16_proposals_are_in_order(&self, link: &Talk, zxid: Zxid, txn: &[u8]) -> Held {
+    fn i16_proposals_are_in_order(
+        &self,
+        link: &QuorumLink,
+        zxid: Zxid,
+        txn: &[u8],
+    ) -> InvariantResult {
         if self.proposed.get(&zxid).is_none_or(|known| *known.txn != *txn) {
             let text = format!(
                 "{}: proposal {zxid} differs from the logged transaction",
-                name(link.leader)
+                server_name(link.leader)
             );
             return Err(broken("i03_one_content", text));
         }
@@ -374,25 +423,33 @@ impl Monitor {
         let first = last == Zxid::ZERO;
         let next = zxid.epoch() > last.epoch() && zxid.counter() == 1 || zxid.0 == last.0 + 1;
         if !first && !next {
-            let text = format!("{}: {zxid} was proposed directly after {last}", name(link.leader));
+            let text =
+                format!("{}: {zxid} was proposed directly after {last}", server_name(link.leader));
             return Err(broken("i16_commits_follow_proposals", text));
         }
         Ok(())
     }
 
     /// Invariant 16: a commit is for the oldest open proposal of the connection.
-    fn i16_commits_follow_proposals(&self, link: &mut Talk, zxid: Zxid) -> Held {
+    fn i16_commits_follow_proposals(&self, link: &mut QuorumLink, zxid: Zxid) -> InvariantResult {
         let oldest = link.uncommitted.pop_front();
         if oldest != Some(zxid) {
-            let text =
-                format!("{}: sent COMMIT for {zxid}, expected {oldest:?}", name(link.leader));
+            let text = format!(
+                "{}: sent COMMIT for {zxid}, expected {oldest:?}",
+                server_name(link.leader)
+            );
             return Err(broken("i16_commits_follow_proposals", text));
         }
         Ok(())
     }
 
     /// Invariant 17: a transaction is committed only when a quorum has acknowledged it.
-    fn i17_a_quorum_commits(&self, link: &Talk, zxid: Zxid, disk: &Disk) -> Held {
+    fn i17_a_quorum_commits(
+        &self,
+        link: &QuorumLink,
+        zxid: Zxid,
+        disk: &SimDisk,
+    ) -> InvariantResult {
         let acks = self.wire.acks.get(&link.epoch);
         let acks = acks.into_iter().flatten().filter(|(_, acked)| **acked >= zxid);
         let mut acked_by: Vec<usize> = acks.map(|(server, _)| *server).collect();
@@ -401,13 +458,13 @@ impl Monitor {
             acked_by.push(link.leader);
         }
 
-        let Proposed { config, before, .. } = &self.proposed[&zxid];
+        let ProposedTxn { config, before, .. } = &self.proposed[&zxid];
         let versions = BTreeSet::from([*config, *before]);
         let quorum = |version: &i64| self.is_quorum(*version, acked_by.iter().copied());
         if zxid.epoch() == link.epoch && !versions.iter().all(quorum) {
             let text = format!(
                 "{}: committed {zxid} with acknowledgments from only {acked_by:?}",
-                name(link.leader)
+                server_name(link.leader)
             );
             return Err(broken("i17_a_quorum_commits", text));
         }
@@ -416,7 +473,12 @@ impl Monitor {
 
     /// Invariant 24: each write that a learner forwards becomes one transaction, in the order of
     /// forwarding.
-    fn i24_writes_are_answered_in_order(&self, link: &mut Talk, zxid: Zxid, txn: &[u8]) -> Held {
+    fn i24_writes_are_answered_in_order(
+        &self,
+        link: &mut QuorumLink,
+        zxid: Zxid,
+        txn: &[u8],
+    ) -> InvariantResult {
         let Ok(header) = TxnHeader::decode(&mut Reader::new(txn)) else { return Ok(()) };
         let key = (header.session, header.cxid);
         match link.requests.iter().position(|request| *request == key) {
@@ -431,7 +493,7 @@ impl Monitor {
             Some(position) => {
                 let text = format!(
                     "{}: {zxid} overtook {position} earlier forwarded writes",
-                    name(link.leader)
+                    server_name(link.leader)
                 );
                 Err(broken("i24_requests_are_answered_in_order", text))
             }
@@ -440,7 +502,7 @@ impl Monitor {
 
     /// Invariant 24: a sync is answered after the commits of the writes that were forwarded before
     /// it.
-    fn i24_syncs_are_answered_in_order(&self, link: &mut Talk) -> Held {
+    fn i24_syncs_are_answered_in_order(&self, link: &mut QuorumLink) -> InvariantResult {
         let done = link.answered.len();
         let before = link.syncs.pop_front();
         let newest =
@@ -449,7 +511,7 @@ impl Monitor {
         if before.is_none() || !committed {
             let text = format!(
                 "{}: answered a sync too early ({before:?} earlier writes, {done} proposed)",
-                name(link.leader)
+                server_name(link.leader)
             );
             return Err(broken("i24_requests_are_answered_in_order", text));
         }
@@ -457,8 +519,8 @@ impl Monitor {
     }
 
     /// Returns whether a learner is still synchronizing from a leader's snapshot.
-    pub fn sends_database(&self, to: &End) -> bool {
-        self.wire.talks.get(to).is_some_and(|link| link.by_database && !link.serving)
+    pub fn sends_database(&self, to: &SimEndpoint) -> bool {
+        self.wire.quorum_links.get(to).is_some_and(|link| link.by_database && !link.serving)
     }
 
     /// Returns the number of snapshots that were sent to a server.
@@ -467,11 +529,11 @@ impl Monitor {
     }
 
     /// Invariant 24: no forwarded request is pending once the ensemble is idle.
-    pub fn i24_nothing_waits(&self, lives: impl Fn(&End) -> bool) -> Held {
-        let talks = self.wire.talks.iter().filter(|(end, link)| link.serving && lives(end));
+    pub fn i24_nothing_waits(&self, lives: impl Fn(&SimEndpoint) -> bool) -> InvariantResult {
+        let talks = self.wire.quorum_links.iter().filter(|(end, link)| link.serving && lives(end));
         for (_, link) in talks {
             if !link.requests.is_empty() || !link.syncs.is_empty() {
-                let learner = name(link.learner);
+                let learner = server_name(link.learner);
                 let waits = link.requests.len();
                 let text = format!(
                     "{learner}: {waits} writes and {} syncs are still pending",
@@ -483,7 +545,12 @@ impl Monitor {
         Ok(())
     }
 
-    pub(super) fn on_votes(&mut self, from: End, bytes: &[u8], disk: &Disk) -> Held {
+    pub(super) fn on_votes(
+        &mut self,
+        from: SimEndpoint,
+        bytes: &[u8],
+        disk: &SimDisk,
+    ) -> InvariantResult {
         let votes = self.wire.votes.entry(from).or_default();
         votes.bytes.extend_from_slice(bytes);
         let dialed = from.peer.0 < PeerId::ACCEPTED;
@@ -512,8 +579,13 @@ impl Monitor {
 
     /// Invariant 14: when a server votes for itself, its zxid is no newer than its durable data and
     /// no older than its last acknowledgment.
-    fn i14_votes_are_true(&mut self, from: End, frame: &[u8], disk: &Disk) -> Held {
-        use zk_core::zab::election::State;
+    fn i14_votes_are_true(
+        &mut self,
+        from: SimEndpoint,
+        frame: &[u8],
+        disk: &SimDisk,
+    ) -> InvariantResult {
+        use zk_core::zab::election::ElectionState;
         let server = from.server;
         let me = server as i64 + 1;
         let Some(notification) = zk_core::zab::notification::decode(me, frame) else {
@@ -524,7 +596,7 @@ impl Monitor {
         // The last vote is repeated on a new connection, and may be old.
         let abstains = vote.zxid == Zxid::NONE;
         let old = (from.boot, vote.round) <= *seen;
-        if notification.state != State::Looking || vote.leader != me || old || abstains {
+        if notification.state != ElectionState::Looking || vote.leader != me || old || abstains {
             return Ok(());
         }
 
@@ -536,7 +608,7 @@ impl Monitor {
         if vote.epoch > epochs.current || vote.zxid > last || vote.zxid < acked {
             let text = format!(
                 "{}: {vote:?} contradicts durable {last}, {epochs:?}, acked {acked}",
-                name(server)
+                server_name(server)
             );
             return Err(broken("i14_votes_are_true", text));
         }
@@ -545,7 +617,7 @@ impl Monitor {
 
     /// Invariant 28: a zk-agent server never receives an unexpected packet from another zk-agent
     /// server.
-    pub(super) fn i28_nothing_is_out_of_phase(&self, server: usize, line: &str) -> Held {
+    pub(super) fn i28_nothing_is_out_of_phase(&self, server: usize, line: &str) -> InvariantResult {
         const CONTRADICTIONS: [&str; 12] = [
             "packet ",
             "COMMIT of",
@@ -562,7 +634,7 @@ impl Monitor {
         ];
         let closed = line.contains("closed peer") || line.starts_with("election:");
         if closed && CONTRADICTIONS.iter().any(|text| line.contains(text)) {
-            let text = format!("{}: {line}", name(server));
+            let text = format!("{}: {line}", server_name(server));
             return Err(broken("i28_nothing_is_out_of_phase", text));
         }
         Ok(())
@@ -575,7 +647,7 @@ impl Monitor {
         server: usize,
         line: &str,
         now_ms: i64,
-    ) -> Held {
+    ) -> InvariantResult {
         const PAUSE_MS_MIN: i64 = 1_000;
         let known = &mut self.servers[server];
         if let Some(leader) = line.strip_prefix("ensemble: elected leader=") {
@@ -589,7 +661,8 @@ impl Monitor {
                     return Ok(());
                 }
                 let ms = now_ms - at_ms;
-                let text = format!("{} was sent another snapshot after only {ms} ms", name(server));
+                let text =
+                    format!("{} was sent another snapshot after only {ms} ms", server_name(server));
                 Err(broken("i30_who_has_no_room_pauses", text))
             }
             _ => Ok(()),

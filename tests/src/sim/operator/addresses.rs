@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zk_core::{Event, Members};
+use zk_core::{EnsembleMembership, Event};
 
-use crate::sim::{World, line};
+use crate::sim::{SimWorld, server_line};
 
 #[derive(Default)]
 pub(super) struct HostNames {
@@ -26,17 +26,20 @@ impl HostNames {
 }
 
 /// Returns a copy of the membership with each host replaced by the result of `name`.
-pub(super) fn with_hosts(members: &Members, name: impl Fn(usize) -> String) -> Members {
+pub(super) fn with_hosts(
+    members: &EnsembleMembership,
+    name: impl Fn(usize) -> String,
+) -> EnsembleMembership {
     let lines = members.servers.keys().map(|sid| {
         let server = *sid as usize - 1;
-        line(server, false).replace(&format!("host{sid}"), &name(server))
+        server_line(server, false).replace(&format!("host{sid}"), &name(server))
     });
-    let hosts =
-        Members::parse(&Vec::from_iter(lines).join("\n")).expect("the server lines are valid");
+    let hosts = EnsembleMembership::parse(&Vec::from_iter(lines).join("\n"))
+        .expect("the server lines are valid");
     members.with_addresses(&hosts, |_| true)
 }
 
-impl World {
+impl SimWorld {
     /// Returns the server that `from` reaches at the first address that resolves.
     pub(in crate::sim) fn resolve(
         &self,
@@ -51,7 +54,10 @@ impl World {
 
     /// Returns the membership with its original host names, so that invariants can compare it
     /// across servers that use different addresses.
-    pub(in crate::sim) fn with_first_hosts(&self, members: &Members) -> Members {
+    pub(in crate::sim) fn with_first_hosts(
+        &self,
+        members: &EnsembleMembership,
+    ) -> EnsembleMembership {
         let names = &self.operator.names;
         if names.moves.is_empty() && names.behind_nat.is_empty() {
             return members.clone();
@@ -61,7 +67,7 @@ impl World {
 
     /// Writes the current addresses to a server's configuration file and returns the updated
     /// membership.
-    pub(super) fn update_addresses(&mut self, server: usize) -> Members {
+    pub(super) fn update_addresses(&mut self, server: usize) -> EnsembleMembership {
         let file = &mut self.servers[server].member().members;
         *file = with_hosts(file, |other| self.operator.names.name(other, server));
         file.clone()
@@ -70,7 +76,7 @@ impl World {
     /// Gives one or all servers new addresses, and sometimes puts one behind NAT. The servers pick
     /// up the change one at a time, through a reload or a restart.
     pub(super) fn move_hosts(&mut self, server: usize) -> bool {
-        let moving = if self.rng.one_in(4) { self.shuffled() } else { vec![server] };
+        let moving = if self.rng.one_in(4) { self.shuffled_servers() } else { vec![server] };
         if self.rng.one_in(3) {
             self.operator.names.behind_nat.insert(server);
         }
@@ -80,7 +86,7 @@ impl World {
             *self.operator.names.moves.entry(*server).or_default() += 1;
         }
 
-        for server in self.shuffled() {
+        for server in self.shuffled_servers() {
             let file = self.update_addresses(server);
             let is_paused = self.servers[server].paused_until_ms > self.now_ms;
             if moving.contains(&server) || is_paused || self.rng.one_in(2) {
@@ -90,7 +96,7 @@ impl World {
                 self.step(server, Event::FileRead { members: &file });
             }
             let pause_ms = *self.rng.pick(&[0, 100, 1_000]);
-            self.pass(pause_ms);
+            self.run_for(pause_ms);
         }
         true
     }

@@ -1,20 +1,20 @@
 //! Loads a simulated server's disk and runs the core's real startup checks.
 
-use zk_core::bugs::{self, Bug};
-use zk_core::start::Start;
-use zk_core::{Config, Recovered};
+use zk_core::bugs::{self, PlantedBug};
+use zk_core::start::StartupDecision;
+use zk_core::{Config, LoadedState};
 
-use crate::sim::World;
+use crate::sim::SimWorld;
 
-impl World {
+impl SimWorld {
     /// Returns the configuration and recovered state with which a server starts.
     ///
     /// # Errors
     /// Returns the reason if the server refuses to start.
-    pub(in crate::sim) fn boot(&mut self, server: usize) -> Result<(Config, Recovered), String> {
+    pub(in crate::sim) fn boot(&mut self, server: usize) -> Result<(Config, LoadedState), String> {
         let wall_ms = self.now_of(server).wall_ms;
         let state = &mut self.servers[server];
-        state.member().fresh_cluster = u128::from(state.boots) << 8 | (server as u128 + 1);
+        state.member().startup_nonce = u128::from(state.boots) << 8 | (server as u128 + 1);
         let mut config = state.config.clone();
         if state.is_standalone {
             config.ensemble = None;
@@ -24,24 +24,24 @@ impl World {
         let mut recovered = disk.load(&config)?;
         let mut stored = disk.stored.clone();
         let verified = if disk.is_damaged {
-            Start::Damaged("a bit has flipped".to_owned())
+            StartupDecision::Damaged("a bit has flipped".to_owned())
         } else {
             stored.on_loaded(&config, server as i64 + 1, &recovered)
         };
         match verified {
-            Start::Loaded => {}
-            Start::Refused(reason) => return Err(reason),
-            Start::Empty => {
+            StartupDecision::Loaded => {}
+            StartupDecision::Refused(reason) => return Err(reason),
+            StartupDecision::Empty => {
                 disk.wipe();
                 self.counts.count("standalone server without znodes");
                 return self.boot(server);
             }
-            Start::Damaged(cause) => {
+            StartupDecision::Damaged(cause) => {
                 stored
                     .on_damage(&config, disk.epochs(), wall_ms)
                     .map_err(|reason| format!("{cause}: {reason}"))?;
                 disk.is_damaged = true;
-                if bugs::on(Bug::FilesMovedFirst) {
+                if bugs::on(PlantedBug::FilesMovedFirst) {
                     disk.lose_log();
                 }
                 recovered = disk.load(&config)?;

@@ -6,13 +6,15 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use zk_core::zab::packet::kind;
-use zk_core::{Cluster, Config, Effect, Effects, Event, Members, PeerId, Port, Replica};
+use zk_core::{
+    Config, Effect, Effects, EnsembleId, EnsembleMembership, Event, PeerId, PeerPort, Replica,
+};
 
 use super::addresses::with_hosts;
-use crate::sim::disk::Disk;
+use crate::sim::disk::SimDisk;
 use crate::sim::invariants::broken;
-use crate::sim::net::End;
-use crate::sim::{World, line};
+use crate::sim::net::SimEndpoint;
+use crate::sim::{SimWorld, server_line};
 
 /// The interval between ticks of the copied server.
 const STEP_MS: i64 = 10;
@@ -43,7 +45,7 @@ impl CopyKind {
 #[derive(Default)]
 pub(super) struct CopyLinks {
     /// The copy's peer ID and the port, keyed by the member's endpoint.
-    ends: BTreeMap<End, (PeerId, Port)>,
+    ends: BTreeMap<SimEndpoint, (PeerId, PeerPort)>,
     /// The bytes that members have sent to the copy. `None` means that the connection was closed.
     inbox: VecDeque<(PeerId, Option<Vec<u8>>)>,
     count: u64,
@@ -55,15 +57,15 @@ struct CopiedServer {
     original: usize,
     kind: CopyKind,
     config: Config,
-    disk: Disk,
+    disk: SimDisk,
     replica: Replica,
 }
 
-impl World {
+impl SimWorld {
     /// Runs a copy of a random kind. In half of the cases, the original is stopped first.
     pub(super) fn copy_server(&mut self, server: usize) -> bool {
         let is_ready = (0..self.servers.len()).all(|member| self.is_healthy(member))
-            && self.settled_list().is_some_and(|list| list.is_voter(server as i64 + 1));
+            && self.agreed_membership().is_some_and(|list| list.is_voter(server as i64 + 1));
         if is_ready {
             if self.rng.one_in(2) {
                 self.shut_down(server);
@@ -89,8 +91,8 @@ impl World {
     /// Starts an exact copy of a member and keeps it running while the member restarts.
     pub fn exact_copy_outlasts_its_original() {
         for original in 0..5 {
-            let mut world = World::scripted(5, 0, 1);
-            world.pass(2_000);
+            let mut world = SimWorld::scripted(5, 0, 1);
+            world.run_for(2_000);
             let mut copy = world.boot_copy(original, CopyKind::SameFile);
             // The longer the copy has been rejected, the longer it pauses between its attempts.
             world.drive_copy(&mut copy, 1_000 + 7_000 * original as i64);
@@ -110,8 +112,8 @@ impl World {
     /// quorum.
     pub fn members_restart_beside_an_exact_copy() {
         for (first, delay_ms) in [(0, 0), (1, 0), (0, 50), (1, 50), (0, 700), (1, 700)] {
-            let mut world = World::scripted(3, 0, 1);
-            world.pass(2_000);
+            let mut world = SimWorld::scripted(3, 0, 1);
+            world.run_for(2_000);
             let leader = world.leader();
             let original = world.followers()[first];
             let other = world.followers()[1 - first];
@@ -119,12 +121,12 @@ impl World {
             world.attach(0, other);
             world.fill(0, "newer", 2);
             world.shut_down(other);
-            world.deafen(leader, other);
-            world.deafen(other, leader);
+            world.block_link(leader, other);
+            world.block_link(other, leader);
             world.restart(other);
-            world.pass(delay_ms);
+            world.run_for(delay_ms);
             world.drive_copy(&mut copy, 5_000);
-            world.mend();
+            world.heal_partitions();
             world.drive_copy(&mut copy, 20_000);
             assert!(
                 (0..3).all(|member| world.serves(member)),
@@ -143,7 +145,7 @@ impl World {
                 self.step_copy(copy, event);
             }
             self.step_copy(copy, Event::Tick);
-            self.pass(STEP_MS);
+            self.run_for(STEP_MS);
         }
     }
 
@@ -159,10 +161,11 @@ impl World {
         let mut config = state.config.clone();
         let mut disk = state.disk.image();
         let member = config.ensemble.as_mut().expect("the server is in an ensemble");
-        member.fresh_cluster = u128::MAX - self.now_ms as u128;
+        member.startup_nonce = u128::MAX - self.now_ms as u128;
         member.proposed = None;
 
-        let alone = Members::parse(&line(original, false)).expect("the server line is valid");
+        let alone = EnsembleMembership::parse(&server_line(original, false))
+            .expect("the server line is valid");
         let elsewhere = |server| format!("copy{server}");
         member.members = match kind {
             CopyKind::Alone => with_hosts(&alone, elsewhere),
@@ -171,7 +174,7 @@ impl World {
             CopyKind::SameFile => member.members.clone(),
             CopyKind::Recovered => {
                 disk = disk.recovered(&state.config, disk.epochs().accepted + 1_000);
-                member.cluster = Cluster { id: member.fresh_cluster, agreed: true };
+                member.cluster = EnsembleId { id: member.startup_nonce, agreed: true };
                 member.members.with_version(0)
             }
         };
@@ -212,7 +215,7 @@ impl World {
         }
 
         while let Some(done) = copy.disk.finish(&copy.config) {
-            done.tell(|event| self.step_copy(copy, event));
+            done.deliver(|event| self.step_copy(copy, event));
         }
     }
 
@@ -221,7 +224,7 @@ impl World {
         copy: &mut CopiedServer,
         peer: PeerId,
         to: Option<usize>,
-        port: Port,
+        port: PeerPort,
     ) {
         if to.is_some() && matches!(copy.kind, CopyKind::Alone | CopyKind::WholeEnsemble) {
             self.i45_a_copy_has_no_effect("a copy on other hosts dials the original");
@@ -238,15 +241,18 @@ impl World {
 
         links.count += 1;
         links.sid = copy.original as i64 + 1;
-        let end =
-            End { server, boot: self.servers[server].boots, peer: PeerId(u64::MAX - links.count) };
+        let end = SimEndpoint {
+            server,
+            boot: self.servers[server].boots,
+            peer: PeerId(u64::MAX - links.count),
+        };
         links.ends.insert(end, (peer, port));
         self.step_member(end, Event::PeerAccepted { peer: end.peer, port });
         self.step_copy(copy, Event::PeerConnected { peer });
     }
 
-    fn step_member(&mut self, end: End, event: Event<'_>) {
-        let trouble = |world: &World| world.servers[end.server].replica.as_ref()?.trouble();
+    fn step_member(&mut self, end: SimEndpoint, event: Event<'_>) {
+        let trouble = |world: &SimWorld| world.servers[end.server].replica.as_ref()?.trouble();
         if self.servers[end.server].boots == end.boot {
             let was_healthy = trouble(self).is_none();
             self.step(end.server, event);
@@ -267,7 +273,7 @@ impl World {
         let (Effect::SendPeer { peer, .. } | Effect::ClosePeer { peer }) = effect else {
             return false;
         };
-        let end = End { server, boot: self.servers[server].boots, peer: *peer };
+        let end = SimEndpoint { server, boot: self.servers[server].boots, peer: *peer };
         let links = &mut self.operator.copy_links;
         let Some(&(to, port)) = links.ends.get(&end) else { return false };
         // A reconfig may have removed the original. Any server may then follow without a vote.
@@ -277,7 +283,7 @@ impl World {
             // LEADERINFO does not imply admission, because a leader also uses it to reject a
             // learner.
             Effect::SendPeer { bytes: range, .. }
-                if port == Port::Quorum
+                if port == PeerPort::Quorum
                     && is_member
                     && !bytes[range.clone()].starts_with(&kind::LEADERINFO.to_be_bytes()) =>
             {

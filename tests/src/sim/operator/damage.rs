@@ -1,9 +1,9 @@
 //! Simulates damaged and missing data files.
 
-use crate::sim::World;
+use crate::sim::SimWorld;
 use crate::sim::invariants::broken;
 
-impl World {
+impl SimWorld {
     /// Damages the files of one server, which must then repair itself, or occasionally of a
     /// majority.
     pub(super) fn damage_files(&mut self, server: usize) -> bool {
@@ -19,8 +19,8 @@ impl World {
     /// changes a damaged file. The ensemble resumes once the files are readable again, such as
     /// after rolling back a faulty release.
     fn damage_most(&mut self) -> bool {
-        let all = self.shuffled();
-        let Some(list) = self.settled_list() else { return false };
+        let all = self.shuffled_servers();
+        let Some(list) = self.agreed_membership() else { return false };
         if !all.iter().all(|server| self.is_healthy(*server)) {
             return false;
         }
@@ -33,7 +33,7 @@ impl World {
         for server in &all {
             self.shut_down(*server);
         }
-        let files = |world: &World| {
+        let files = |world: &SimWorld| {
             let disks = damaged.iter().map(|server| &world.servers[*server].disk);
             Vec::from_iter(disks.map(|disk| (disk.log().len(), disk.snapshot())))
         };
@@ -44,10 +44,10 @@ impl World {
             self.start(*server);
             self.servers[*server].restart_at_ms = None;
         }
-        let is_violated = |world: &World| {
+        let is_violated = |world: &SimWorld| {
             world.servers.iter().any(|server| server.serving) || files(world) != before
         };
-        if self.pass_until(3_000, is_violated) {
+        if self.run_until(3_000, is_violated) {
             self.fail(broken(
                 "i34_repairs_need_a_quorum",
                 format!("servers {damaged:?} are damaged"),

@@ -1,41 +1,44 @@
 //! Simulates an operator who edits the configured membership or requests membership and leader
 //! changes.
 
-use zk_core::leader_command::Order;
+use zk_core::leader_command::LeaderCommand;
 use zk_core::replica::ServerRole;
-use zk_core::{Event, Members};
+use zk_core::{EnsembleMembership, Event};
 
 use crate::sim::invariants::broken;
-use crate::sim::{World, line};
+use crate::sim::{SimWorld, server_line};
 
 /// How long a healthy ensemble may take to change its membership.
 const CHANGE_MS: i64 = 60_000;
 
-impl World {
+impl SimWorld {
     /// Returns a random membership in which `anchor` is a voter.
-    fn draw_list(&mut self, anchor: usize) -> Members {
+    fn random_membership(&mut self, anchor: usize) -> EnsembleMembership {
         let count = *self.rng.pick(&[0, 1, 2, 2, 2, 3, 4, 4]);
-        let others = self.shuffled().into_iter().filter(|server| *server != anchor).take(count);
-        let mut lines = Vec::from_iter(others.map(|server| line(server, self.rng.one_in(10))));
-        lines.push(line(anchor, false));
-        Members::parse(&lines.join("\n")).expect("the server lines are valid")
+        let others =
+            self.shuffled_servers().into_iter().filter(|server| *server != anchor).take(count);
+        let mut lines =
+            Vec::from_iter(others.map(|server| server_line(server, self.rng.one_in(10))));
+        lines.push(server_line(anchor, false));
+        EnsembleMembership::parse(&lines.join("\n")).expect("the server lines are valid")
     }
 
-    fn draw_voter(&mut self, list: &Members) -> usize {
+    fn draw_voter(&mut self, list: &EnsembleMembership) -> usize {
         *self.rng.pick(&Vec::from_iter(list.voters())) as usize - 1
     }
 
     /// Starts to roll out a new membership to the configuration files in random order. Any earlier
     /// rollout is left unfinished.
     pub(super) fn edit_list(&mut self) -> bool {
-        let Some(before) = self.settled_list() else { return false };
+        let Some(before) = self.agreed_membership() else { return false };
         let anchor = self.draw_voter(&before);
-        let list = self.draw_list(anchor);
+        let list = self.random_membership(anchor);
         self.note(|| format!("rolling out the membership {}", list.text.replace('\n', " ")));
 
         self.operator.edits.clear();
-        for server in self.shuffled() {
-            let is_in = |members: &Members| members.servers.contains_key(&(server as i64 + 1));
+        for server in self.shuffled_servers() {
+            let is_in =
+                |members: &EnsembleMembership| members.servers.contains_key(&(server as i64 + 1));
             if is_in(&list) && !is_in(&before) && self.rng.one_in(2) && self.take_out_spare(server)
             {
                 self.empty_disk(server, &list);
@@ -54,9 +57,9 @@ impl World {
     /// Stops a spare server. Returns false if it may have become a voter in the meantime.
     fn take_out_spare(&mut self, server: usize) -> bool {
         self.shut_down(server);
-        self.pass(1_100);
+        self.run_for(1_100);
         self.start_within(server, 500);
-        self.settled_list().is_some_and(|list| !list.is_voter(server as i64 + 1))
+        self.agreed_membership().is_some_and(|list| !list.is_voter(server as i64 + 1))
     }
 
     /// Applies the next pending file edit when it is due, and restarts or reloads that server.
@@ -69,7 +72,7 @@ impl World {
         }
     }
 
-    fn edit_file(&mut self, server: usize, list: &Members) {
+    fn edit_file(&mut self, server: usize, list: &EnsembleMembership) {
         let state = &mut self.servers[server];
         let Some(stored) = &state.disk.stored.list else {
             // An empty server whose file lists no member with data would begin a new ensemble.
@@ -94,9 +97,9 @@ impl World {
     pub(super) fn give_order(&mut self, server: usize) -> bool {
         let other = self.rng.below(self.servers.len());
         let order = if self.rng.one_in(2) {
-            Order::Leader(other as i64 + 1)
+            LeaderCommand::Leader(other as i64 + 1)
         } else {
-            Order::Members { text: self.draw_list(other).text, version: -1 }
+            LeaderCommand::Members { text: self.random_membership(other).text, version: -1 }
         };
         self.order(server, &order);
         self.servers[server].serving
@@ -105,26 +108,27 @@ impl World {
     /// Requests a membership in which `server` votes. Before the change commits, edits that
     /// server's configuration file to make it an observer.
     pub(super) fn edit_in_order(&mut self, server: usize) -> bool {
-        let (Some(before), Some(leader)) = (self.settled_list(), self.newest_leader()) else {
+        let (Some(before), Some(leader)) = (self.agreed_membership(), self.newest_leader()) else {
             return false;
         };
         let others = before.voters().map(|sid| sid as usize - 1).filter(|other| *other != server);
-        let mut lines = Vec::from_iter(others.map(|other| line(other, false)));
+        let mut lines = Vec::from_iter(others.map(|other| server_line(other, false)));
         if lines.is_empty() {
             return false;
         }
 
-        lines.push(line(server, true));
-        let file = Members::parse(&lines.join("\n")).expect("the server lines are valid");
-        let text = self.draw_list(server).text;
-        self.order(leader, &Order::Members { text, version: -1 });
+        lines.push(server_line(server, true));
+        let file =
+            EnsembleMembership::parse(&lines.join("\n")).expect("the server lines are valid");
+        let text = self.random_membership(server).text;
+        self.order(leader, &LeaderCommand::Members { text, version: -1 });
         let after_ms = *self.rng.pick(&[0, 0, 2, 10]);
-        self.pass(after_ms);
+        self.run_for(after_ms);
         self.edit_file(server, &file);
         true
     }
 
-    pub(super) fn order(&mut self, server: usize, order: &Order) {
+    pub(super) fn order(&mut self, server: usize, order: &LeaderCommand) {
         self.note(|| format!("S{} gets {order:?}", server + 1));
         self.operator.orders += 1;
         self.step(server, Event::Order { number: self.operator.orders, order });
@@ -136,18 +140,20 @@ impl World {
         // A leader that the others have replaced looks healthy during its pause, and briefly after
         // it.
         let runs =
-            |world: &World, server: usize| world.servers[server].paused_until_ms <= world.now_ms;
-        let all_healthy = |world: &World| {
+            |world: &SimWorld, server: usize| world.servers[server].paused_until_ms <= world.now_ms;
+        let all_healthy = |world: &SimWorld| {
             let leaders =
-                world.servers.iter().filter_map(|server| server.replica.as_ref()?.leads());
+                world.servers.iter().filter_map(|server| server.replica.as_ref()?.leading_epoch());
             leaders.count() == 1
                 && (0..world.servers.len())
                     .all(|server| world.is_healthy(server) && runs(world, server))
         };
         // Let earlier edits take effect first.
-        self.pass(1_000);
-        self.pass_until(CHANGE_MS, |world| all_healthy(world) && world.settled_list().is_some());
-        let Some(before) = self.settled_list() else {
+        self.run_for(1_000);
+        self.run_until(CHANGE_MS, |world| {
+            all_healthy(world) && world.agreed_membership().is_some()
+        });
+        let Some(before) = self.agreed_membership() else {
             self.fail(broken(
                 "i35_a_list_comes_into_force",
                 "the servers disagree on the membership".to_owned(),
@@ -155,8 +161,8 @@ impl World {
         };
 
         let anchor = self.draw_voter(&before);
-        let list = self.draw_list(anchor);
-        let has_no_edit = |server: &crate::sim::Server| {
+        let list = self.random_membership(anchor);
+        let has_no_edit = |server: &crate::sim::SimServer| {
             let stored = server.disk.stored.list.as_ref();
             stored.is_some_and(|stored| !stored.edited && !stored.file.same_roles(&list))
         };
@@ -176,15 +182,18 @@ impl World {
             }
         }
 
-        let is_done = |world: &World| {
+        let is_done = |world: &SimWorld| {
             all_healthy(world)
-                && world.settled_list().is_some_and(|active| active.same_roles(&list))
+                && world.agreed_membership().is_some_and(|active| active.same_roles(&list))
         };
         for _ in 0..CHANGE_MS / 2_000 {
             if !by_files {
-                self.order(anchor, &Order::Members { text: list.text.clone(), version: -1 });
+                self.order(
+                    anchor,
+                    &LeaderCommand::Members { text: list.text.clone(), version: -1 },
+                );
             }
-            if self.pass_until(2_000, is_done) {
+            if self.run_until(2_000, is_done) {
                 return;
             }
             // A healthy ensemble must carry out an accepted request without a retry.
@@ -194,7 +203,7 @@ impl World {
                 .and_then(|replica| replica.answer(self.operator.orders));
             if !by_files
                 && answer.is_some_and(Result::is_ok)
-                && self.settled_list().as_ref() == Some(&before)
+                && self.agreed_membership().as_ref() == Some(&before)
             {
                 break;
             }

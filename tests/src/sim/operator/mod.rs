@@ -15,43 +15,43 @@ mod schedules;
 
 use std::collections::VecDeque;
 
-use zk_core::{Event, Members};
+use zk_core::{EnsembleMembership, Event};
 
-use super::World;
-use super::disk::Loss;
-use super::plan::Fault;
+use super::SimWorld;
+use super::disk::CrashKind;
+use super::plan::SimFault;
 pub use copies::CopyKind;
 
 /// The state of the simulated operator.
 #[derive(Default)]
-pub(super) struct Operator {
-    witness: witness::Witness,
+pub(super) struct SimOperator {
+    witness: witness::TreeWitness,
     /// The pending configuration file edits. The next one is due at `edits_at_ms`.
-    edits: VecDeque<(usize, Members)>,
+    edits: VecDeque<(usize, EnsembleMembership)>,
     edits_at_ms: i64,
     orders: i64,
     names: addresses::HostNames,
     copy_links: copies::CopyLinks,
-    image: Option<restores::Image>,
+    image: Option<restores::EnsembleImage>,
     /// Whether the disks may contain diverged histories, in which case a member may refuse to join.
     has_forked: bool,
 }
 
-impl World {
+impl SimWorld {
     /// Performs an operator action if the ensemble's state allows it.
-    pub(super) fn operate(&mut self, fault: Fault, server: usize) {
+    pub(super) fn operate(&mut self, fault: SimFault, server: usize) {
         let is_done = match fault {
-            Fault::EditList => self.edit_list(),
-            Fault::Order => self.give_order(server),
-            Fault::EditInOrder => self.edit_in_order(server),
-            Fault::Damage => self.damage_files(server),
-            Fault::LostLog => self.lose_log(server),
-            Fault::WrongTree => self.falsify_tree(server),
-            Fault::Standalone => self.run_alone(server),
-            Fault::Restore => self.restore(server),
-            Fault::Recover => self.recover(server),
-            Fault::MoveHost => self.move_hosts(server),
-            Fault::CopyDisk => self.copy_server(server),
+            SimFault::EditList => self.edit_list(),
+            SimFault::Order => self.give_order(server),
+            SimFault::EditInOrder => self.edit_in_order(server),
+            SimFault::Damage => self.damage_files(server),
+            SimFault::LostLog => self.lose_log(server),
+            SimFault::WrongTree => self.corrupt_tree(server),
+            SimFault::Standalone => self.run_standalone(server),
+            SimFault::Restore => self.restore(server),
+            SimFault::Recover => self.recover(server),
+            SimFault::MoveHost => self.move_hosts(server),
+            SimFault::CopyDisk => self.copy_server(server),
             other => unreachable!("{other:?} is not an operator action"),
         };
         if is_done {
@@ -61,11 +61,11 @@ impl World {
 
     /// Stops a server as `systemctl stop` does. It stays down.
     fn shut_down(&mut self, server: usize) {
-        self.servers[server].dies_behind = None;
+        self.servers[server].effects_until_crash = None;
         self.promise_served(server);
         self.step(server, Event::Stopping);
         self.step(server, Event::Stopped);
-        self.stop(server, Loss::Process);
+        self.stop(server, CrashKind::Process);
     }
 
     pub(super) fn start_within(&mut self, server: usize, ms: usize) {
@@ -79,7 +79,7 @@ impl World {
     }
 
     /// Returns the committed membership if all servers agree on it and no change is pending.
-    fn settled_list(&self) -> Option<Members> {
+    fn agreed_membership(&self) -> Option<EnsembleMembership> {
         let mut lists = self.servers.iter().map(|state| {
             let list = state.disk.stored.list.as_ref().filter(|list| list.proposed.is_none())?;
             Some(&list.committed)
@@ -92,7 +92,7 @@ impl World {
     /// all of its data.
     fn take_out(&mut self, server: usize) -> bool {
         self.shut_down(server);
-        self.pass(1_500);
+        self.run_for(1_500);
         self.start_within(server, 500);
 
         let own = &self.servers[server].disk;
@@ -104,11 +104,11 @@ impl World {
         let others = (0..self.servers.len()).filter(|other| *other != server);
         let sids = others.clone().map(|other| other as i64 + 1).collect();
         others.clone().all(has_more)
-            && self.settled_list().is_some_and(|list| list.is_quorum(&sids))
+            && self.agreed_membership().is_some_and(|list| list.is_quorum(&sids))
     }
 
     /// Returns all server indexes in random order.
-    fn shuffled(&mut self) -> Vec<usize> {
+    fn shuffled_servers(&mut self) -> Vec<usize> {
         let mut all = Vec::new();
         for server in 0..self.servers.len() {
             all.insert(self.rng.below(server + 1), server);

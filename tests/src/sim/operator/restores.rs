@@ -1,21 +1,21 @@
 //! Simulates standalone operation, restores from disk images and backups, and disaster recovery.
 
-use zk_core::replica::Trouble;
-use zk_core::{Cluster, Members};
+use zk_core::replica::DataProblem;
+use zk_core::{EnsembleId, EnsembleMembership};
 
-use crate::sim::disk::Disk;
-use crate::sim::{World, list_of_joiner};
+use crate::sim::disk::SimDisk;
+use crate::sim::{SimWorld, joiner_membership};
 
 /// How long the operator waits for members to serve or to report trouble, in ms.
 const PATIENCE_MS: i64 = 90_000;
 
 /// A point-in-time copy of all servers' disks.
-pub(super) struct Image {
-    disks: Vec<(Disk, Cluster)>,
-    list: Members,
+pub(super) struct EnsembleImage {
+    disks: Vec<(SimDisk, EnsembleId)>,
+    list: EnsembleMembership,
 }
 
-impl World {
+impl SimWorld {
     /// Runs some servers standalone, and then turns all servers into members in random order.
     pub(in crate::sim) fn begin_standalone(&mut self) {
         for server in 0..self.servers.len() {
@@ -25,9 +25,9 @@ impl World {
         }
 
         let mut with_data = Vec::new();
-        for server in self.shuffled() {
+        for server in self.shuffled_servers() {
             let ms = self.rng.below(4 * self.plan.think_ms);
-            self.pass(ms as i64);
+            self.run_for(ms as i64);
             self.shut_down(server);
             if self.has_writes(server) {
                 with_data.push(server);
@@ -42,8 +42,8 @@ impl World {
     }
 
     /// Runs a member as a standalone server for a while.
-    pub(super) fn run_alone(&mut self, server: usize) -> bool {
-        if self.settled_list().is_none() {
+    pub(super) fn run_standalone(&mut self, server: usize) -> bool {
+        if self.agreed_membership().is_none() {
             return false;
         }
         for is_standalone in [true, false] {
@@ -56,23 +56,26 @@ impl World {
                     self.abandon_any();
                 }
             }
-            self.pass(if is_standalone { 1_000 } else { 0 });
+            self.run_for(if is_standalone { 1_000 } else { 0 });
         }
         true
     }
 
     /// Gives a stopped server an empty disk, and configures it with the given membership plus
     /// itself.
-    pub(in crate::sim) fn empty_disk(&mut self, server: usize, list: &Members) {
+    pub(in crate::sim) fn empty_disk(&mut self, server: usize, list: &EnsembleMembership) {
         self.monitor.on_wipe(server, &self.servers[server].disk);
-        self.put_disk(server, (Disk::new(self.seed ^ self.now_ms as u64), Cluster::default()));
+        self.put_disk(
+            server,
+            (SimDisk::new(self.seed ^ self.now_ms as u64), EnsembleId::default()),
+        );
         let member = self.servers[server].member();
         let is_listed = list.servers.contains_key(&member.me);
         member.members =
-            if is_listed { list.with_version(0) } else { list_of_joiner(list, server) };
+            if is_listed { list.with_version(0) } else { joiner_membership(list, server) };
     }
 
-    fn put_disk(&mut self, server: usize, (disk, cluster): (Disk, Cluster)) {
+    fn put_disk(&mut self, server: usize, (disk, cluster): (SimDisk, EnsembleId)) {
         self.note(|| format!("S{} gets a disk that ends at {}", server + 1, disk.durable_last()));
         let state = &mut self.servers[server];
         state.member().cluster = cluster;
@@ -87,22 +90,22 @@ impl World {
         if !(0..self.servers.len()).all(|member| self.is_healthy(member)) {
             return false;
         }
-        let Some(list) = self.settled_list() else { return false };
-        let Some(Image { mut disks, list: old }) = self.operator.image.take() else {
+        let Some(list) = self.agreed_membership() else { return false };
+        let Some(EnsembleImage { mut disks, list: old }) = self.operator.image.take() else {
             let disks = self
                 .servers
                 .iter_mut()
                 .map(|state| (state.disk.image(), state.member().cluster))
                 .collect();
-            self.operator.image = Some(Image { disks, list });
-            self.pass(500);
+            self.operator.image = Some(EnsembleImage { disks, list });
+            self.run_for(500);
             return self.rng.one_in(2) && self.restore(server);
         };
 
         if self.rng.one_in(3) {
             for (disk, cluster) in &mut disks {
                 *disk = disk.backup();
-                *cluster = Cluster::default();
+                *cluster = EnsembleId::default();
             }
         }
         // Servers cannot detect that a quorum of an older membership was restored, so restore all
@@ -111,17 +114,17 @@ impl World {
             let starts_over = self.rng.one_in(3);
             self.restore_all(
                 &list,
-                if starts_over { Disk::new(self.seed) } else { disks[server].0.backup() },
+                if starts_over { SimDisk::new(self.seed) } else { disks[server].0.backup() },
             );
         } else if self.rng.one_in(3) {
-            if !self.take_out(server) || self.settled_list() != Some(old) {
+            if !self.take_out(server) || self.agreed_membership() != Some(old) {
                 return false;
             }
             self.put_image(server, &list, disks.swap_remove(server));
         } else {
-            self.give_up_history();
+            self.discard_history();
             let mut sids = std::collections::BTreeSet::new();
-            for server in self.shuffled() {
+            for server in self.shuffled_servers() {
                 if !list.is_quorum(&sids) || self.rng.one_in(4) {
                     self.put_image(server, &list, (disks[server].0.image(), disks[server].1));
                     sids.insert(server as i64 + 1);
@@ -131,15 +134,20 @@ impl World {
         true
     }
 
-    pub(super) fn put_image(&mut self, server: usize, list: &Members, image: (Disk, Cluster)) {
+    pub(super) fn put_image(
+        &mut self,
+        server: usize,
+        list: &EnsembleMembership,
+        image: (SimDisk, EnsembleId),
+    ) {
         self.empty_disk(server, list);
         self.put_disk(server, image);
     }
 
     /// Restores a backup on one voter and wipes all other disks. Dynamic configuration files are
     /// kept.
-    fn restore_all(&mut self, list: &Members, backup: Disk) {
-        self.give_up_history();
+    fn restore_all(&mut self, list: &EnsembleMembership, backup: SimDisk) {
+        self.discard_history();
         for server in 0..self.servers.len() {
             self.empty_disk(server, list);
             if self.plan.reconfigs && list.is_voter(server as i64 + 1) {
@@ -147,12 +155,12 @@ impl World {
             }
         }
         let first = list.voters().next().expect("every membership has a voter");
-        self.put_disk(first as usize - 1, (backup, Cluster::default()));
+        self.put_disk(first as usize - 1, (backup, EnsembleId::default()));
         self.operator.has_forked = false;
     }
 
     /// Stops all servers for an operation that may lose writes. They restart in random order.
-    fn give_up_history(&mut self) {
+    fn discard_history(&mut self) {
         for server in 0..self.servers.len() {
             self.shut_down(server);
             let ms = *self.rng.pick(&[100, 100, 6_000]);
@@ -174,8 +182,8 @@ impl World {
 
         let returning = self.rng.below(2 * self.servers.len());
         let is_harmless =
-            self.settled_list().is_some_and(|old| old.voters().count() > 1) && !self.healed;
-        self.give_up_history();
+            self.agreed_membership().is_some_and(|old| old.voters().count() > 1) && !self.healed;
+        self.discard_history();
         let epoch = 1_000
             + self.servers.iter().map(|state| state.disk.epochs().accepted).max().unwrap_or(0);
         let disk = self.servers[server].disk.recovered(&self.servers[server].config, epoch);
@@ -186,34 +194,34 @@ impl World {
         if self.now_ms % 3 == 0
             && let Some(old) = self.servers.get_mut(returning)
         {
-            old.member().cluster = Cluster::default();
+            old.member().cluster = EnsembleId::default();
         }
 
         self.put_image(
             server,
             &list,
-            (disk, Cluster::default().after_recovery(u64::MAX - self.now_ms as u64)),
+            (disk, EnsembleId::default().after_recovery(u64::MAX - self.now_ms as u64)),
         );
         true
     }
 
     /// Resolves diverged histories in the way that the servers' error messages recommend.
     pub(in crate::sim) fn settle_forks(&mut self) {
-        let has_diverged = |world: &World, server: usize| {
+        let has_diverged = |world: &SimWorld, server: usize| {
             let trouble =
                 world.servers[server].replica.as_ref().and_then(|replica| replica.trouble());
-            trouble.is_some_and(|(trouble, _)| trouble == Trouble::Diverged)
+            trouble.is_some_and(|(trouble, _)| trouble == DataProblem::Diverged)
         };
         let all = 0..self.servers.len();
-        let is_decided = |world: &World| {
+        let is_decided = |world: &SimWorld| {
             all.clone().all(|server| world.is_healthy(server) || has_diverged(world, server))
         };
         if !self.operator.has_forked {
             return;
         }
 
-        self.pass(2_000);
-        self.pass_until(PATIENCE_MS, is_decided);
+        self.run_for(2_000);
+        self.run_until(PATIENCE_MS, is_decided);
         let diverged = Vec::from_iter(all.clone().filter(|server| has_diverged(self, *server)));
         let leader =
             self.newest_leader().and_then(|leader| self.servers[leader].disk.stored.list.clone());

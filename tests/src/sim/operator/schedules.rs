@@ -3,34 +3,39 @@
 //! Each scenario panics if the rule that it tests is violated. `tests/bugs.rs` also runs each one
 //! with that rule disabled.
 
-use zk_core::leader_command::Order;
-use zk_core::replica::Trouble;
-use zk_core::{Cluster, Members};
+use zk_core::leader_command::LeaderCommand;
+use zk_core::replica::DataProblem;
+use zk_core::{EnsembleId, EnsembleMembership};
 
 use super::copies::CopyKind;
-use crate::sim::disk::Disk;
-use crate::sim::{Plan, Story, World, line};
+use crate::sim::disk::SimDisk;
+use crate::sim::{OperatorActivity, SimPlan, SimWorld, server_line};
 
-fn voters(servers: &[usize]) -> Members {
-    let lines = Vec::from_iter(servers.iter().map(|server| line(*server, false)));
-    Members::parse(&lines.join("\n")).expect("the server lines are valid")
+fn voters(servers: &[usize]) -> EnsembleMembership {
+    let lines = Vec::from_iter(servers.iter().map(|server| server_line(*server, false)));
+    EnsembleMembership::parse(&lines.join("\n")).expect("the server lines are valid")
 }
 
-impl World {
+impl SimWorld {
     /// Creates an ensemble of three voters that have agreed on the ensemble ID.
-    fn operated(spares: usize, reconfigs: bool) -> World {
-        let plan =
-            Plan { spares, reconfigs, story: Story::Forks, wipes: true, ..Plan::quiet(3, 0) };
-        let mut world = World::scripted_from(plan, 1);
+    fn operated(spares: usize, reconfigs: bool) -> SimWorld {
+        let plan = SimPlan {
+            spares,
+            reconfigs,
+            operator_activity: OperatorActivity::Forks,
+            wipes: true,
+            ..SimPlan::quiet(3, 0)
+        };
+        let mut world = SimWorld::scripted_from(plan, 1);
         world.attach(0, 0);
-        world.pass(2_000);
+        world.run_for(2_000);
         world
     }
 
     fn order_voters(&mut self, servers: &[usize]) {
         let leader = self.newest_leader().expect("the ensemble serves");
-        self.order(leader, &Order::Members { text: voters(servers).text, version: -1 });
-        self.pass(3_000);
+        self.order(leader, &LeaderCommand::Members { text: voters(servers).text, version: -1 });
+        self.run_for(3_000);
         assert!(self.has_voters(leader, servers), "the membership change failed");
     }
 
@@ -41,19 +46,19 @@ impl World {
 
     fn stays_out(&self, server: usize) -> bool {
         let trouble = self.servers[server].replica.as_ref().and_then(|replica| replica.trouble());
-        !self.serves(server) && trouble.is_some_and(|(trouble, _)| trouble == Trouble::Diverged)
+        !self.serves(server) && trouble.is_some_and(|(trouble, _)| trouble == DataProblem::Diverged)
     }
 
-    fn recovered_disk(&self, epoch_leap: i64) -> (Disk, Cluster) {
+    fn recovered_disk(&self, epoch_leap: i64) -> (SimDisk, EnsembleId) {
         let first = &self.servers[0];
         let epoch = first.disk.epochs().accepted + epoch_leap;
-        (first.disk.recovered(&first.config, epoch), Cluster { id: u128::MAX, agreed: true })
+        (first.disk.recovered(&first.config, epoch), EnsembleId { id: u128::MAX, agreed: true })
     }
 
     /// Runs a copied server while its original is up, then while the original is down, and finally
     /// while the ensemble has no quorum.
     pub fn copy_runs_beside_the_ensemble(original: usize, kind: CopyKind, reconfigs: bool) {
-        let mut world = World::operated(0, reconfigs);
+        let mut world = SimWorld::operated(0, reconfigs);
         world.order_voters(&[0, 1, 2]);
         let stopped = [original, (original + 1) % 3];
         world.run_copy(original, kind, 3_000);
@@ -66,14 +71,14 @@ impl World {
         for server in stopped {
             world.restart(server);
         }
-        world.all_serve();
+        world.await_serving();
         assert!((0..3).all(|server| world.has_voters(server, &[0, 1, 2])));
     }
 
     /// Checks that an empty server behind NAT can join a versioned membership, and rejoin after a
     /// restart.
     pub fn member_joins_from_behind_nat() {
-        let mut world = World::operated(0, false);
+        let mut world = SimWorld::operated(0, false);
         world.order_voters(&[0, 1, 2]);
         world.shut_down(0);
         world.empty_disk(0, &voters(&[0, 1, 2]));
@@ -82,7 +87,7 @@ impl World {
         for _ in 0..2 {
             world.restart(0);
             assert!(
-                world.pass_until(10_000, |world| world.serves(0)),
+                world.run_until(10_000, |world| world.serves(0)),
                 "it does not join through NAT"
             );
             world.shut_down(0);
@@ -92,14 +97,14 @@ impl World {
     /// Restores the only voter to a state from before the other members were removed. It must
     /// refuse to lead when it learns of that reconfig from them.
     pub fn only_voter_lacks_the_reconfig(reconfigs: bool) {
-        let mut world = World::operated(0, reconfigs);
+        let mut world = SimWorld::operated(0, reconfigs);
         let image = (world.servers[0].disk.image(), world.servers[0].member().cluster);
         world.order_voters(&[0]);
         world.shut_down(0);
         world.put_image(0, &voters(&[0, 1, 2]), image);
         for _ in 0..2 {
             world.restart(0);
-            world.pass(10_000);
+            world.run_for(10_000);
             assert!(world.stays_out(0), "it leads without the reconfig");
             world.shut_down(0);
         }
@@ -108,7 +113,7 @@ impl World {
     /// Grows the ensemble to five voters and then restores the original configuration files of the
     /// first three. Returns whether this removed the other two voters.
     pub fn first_files_return(reconfigs: bool) -> bool {
-        let mut world = World::operated(2, reconfigs);
+        let mut world = SimWorld::operated(2, reconfigs);
         let five = [0, 1, 2, 3, 4];
         world.order_voters(&five);
         for file in [&five[..], &five[..3]] {
@@ -116,17 +121,17 @@ impl World {
                 world.shut_down(server);
                 world.servers[server].member().members = voters(file);
                 world.restart(server);
-                world.all_serve();
+                world.await_serving();
             }
         }
-        world.pass(5_000);
+        world.run_for(5_000);
         !world.has_voters(0, &five)
     }
 
     /// Checks that a new voter in a mixed ensemble prefers its configuration file to an outdated
     /// stored membership.
     pub fn new_voter_restarts_in_a_mixed_ensemble() {
-        let mut world = World::operated(1, false);
+        let mut world = SimWorld::operated(1, false);
         world.order_voters(&[0, 1, 2]);
         for server in [2, 3] {
             world.shut_down(server);
@@ -141,23 +146,23 @@ impl World {
     /// Runs a recovered server from an unrelated ensemble at the address of a stopped voter. Both
     /// ensembles must keep serving.
     pub fn unrelated_recovery_takes_an_address() {
-        let mut world = World::operated(0, false);
+        let mut world = SimWorld::operated(0, false);
         for server in 0..3 {
             world.shut_down(server);
-            world.servers[server].member().cluster = Cluster { id: 1 << 64, agreed: true };
+            world.servers[server].member().cluster = EnsembleId { id: 1 << 64, agreed: true };
         }
         world.put_image(0, &voters(&[0]), world.recovered_disk(1_000));
         for server in 0..3 {
             world.restart(server);
         }
-        world.pass(20_000);
+        world.run_for(20_000);
         assert!((0..3).all(|server| world.serves(server)), "one ensemble has stopped the other");
     }
 
     /// Restarts two old members after a disaster recovery, optionally partitioned from the
     /// recovered server at first. They must not serve until the operator discards the recovery.
     pub fn old_members_return(is_partitioned: bool) {
-        let mut world = World::operated(2, false);
+        let mut world = SimWorld::operated(2, false);
         let new = voters(&[0, 3, 4]);
         for server in 0..5 {
             world.shut_down(server);
@@ -169,33 +174,33 @@ impl World {
         for server in [0, 3, 4] {
             world.restart(server);
         }
-        world.all_serve();
+        world.await_serving();
         if is_partitioned {
             world.net.cut.extend([(0, 1), (1, 0), (0, 2), (2, 0)]);
         }
         for server in [1, 2] {
             world.restart(server);
         }
-        world.pass(20_000);
-        world.mend();
-        world.pass(10_000);
+        world.run_for(20_000);
+        world.heal_partitions();
+        world.run_for(10_000);
         assert!(world.stays_out(1) && world.stays_out(2), "the old members serve");
         assert!(world.is_healthy(0));
         for server in [0, 3, 4] {
             world.shut_down(server);
         }
-        world.pass(10_000);
+        world.run_for(10_000);
         assert!(world.stays_out(1), "an outage of the new ensemble revives the old one");
         world.empty_disk(0, &voters(&[0, 1, 2]));
         world.restart(0);
-        world.all_serve();
+        world.await_serving();
     }
 
     /// Restarts an old member after a disaster recovery, with a membership that the recovered
     /// server never saw. Either that membership is newer than the recovery's epoch, or the old
     /// ensemble had no ID.
     pub fn old_member_has_a_newer_membership(has_id: bool) {
-        let mut world = World::operated(0, false);
+        let mut world = SimWorld::operated(0, false);
         let recovered = world.recovered_disk(if has_id { 1 } else { 1_000 });
         for _ in 0..2 {
             for server in 0..3 {
@@ -204,20 +209,20 @@ impl World {
             for server in 0..3 {
                 world.restart(server);
             }
-            world.pass(5_000);
+            world.run_for(5_000);
         }
         world.order_voters(&[0, 2]);
         for server in 0..3 {
             world.shut_down(server);
         }
         if !has_id {
-            world.servers[2].member().cluster = Cluster::default();
+            world.servers[2].member().cluster = EnsembleId::default();
         }
         world.put_image(0, &voters(&[0, 1, 2]), recovered);
         for server in [0, 2] {
             world.restart(server);
         }
-        world.pass(20_000);
+        world.run_for(20_000);
         assert!(world.has_voters(0, &[0, 1, 2]), "the old membership was adopted");
         assert!(!world.serves(2));
     }

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use zk_core::tree::DataTree;
 use zk_wire::Zxid;
 
-use crate::sim::World;
+use crate::sim::SimWorld;
 use crate::sim::invariants::broken;
-use crate::sim::plan::Story;
+use crate::sim::plan::OperatorActivity;
 
 /// The interval between checks of the servers' trees. A server is also checked when it stops.
 const LOOK_MS: i64 = 200;
@@ -16,14 +16,14 @@ const LOOK_MS: i64 = 200;
 const CORRUPTION_MARKER: &[u8] = b"false";
 
 /// The call numbers of the writes in a tree, in commit order.
-type Writes = Vec<u64>;
+type WriteSequence = Vec<u64>;
 
 #[derive(Default)]
-pub(super) struct Witness {
+pub(super) struct TreeWitness {
     /// The longest history served since the operator last discarded data.
-    served: Writes,
+    served: WriteSequence,
     /// The writes that each server served from its current disk before a clean shutdown.
-    promised: BTreeMap<usize, Writes>,
+    promised: BTreeMap<usize, WriteSequence>,
     looks_at_ms: i64,
     /// The server chosen for tree corruption, and whether the corruption is still pending.
     falsified: Option<(usize, bool)>,
@@ -31,11 +31,11 @@ pub(super) struct Witness {
     has_spread: bool,
 }
 
-fn writes(tree: &DataTree) -> Writes {
+fn writes(tree: &DataTree) -> WriteSequence {
     writes_through(tree, Zxid(i64::MAX))
 }
 
-fn writes_through(tree: &DataTree, last: Zxid) -> Writes {
+fn writes_through(tree: &DataTree, last: Zxid) -> WriteSequence {
     let entries = tree.in_slots(0, u32::MAX).0.filter_map(|number| {
         let write = u64::from_be_bytes(tree.data(number)?.try_into().ok()?);
         Some((tree.node(number).stat.czxid, write))
@@ -45,7 +45,7 @@ fn writes_through(tree: &DataTree, last: Zxid) -> Writes {
     entries.into_iter().map(|(_, write)| write).collect()
 }
 
-impl World {
+impl SimWorld {
     fn served_tree(&self, server: usize) -> Option<&DataTree> {
         let state = &self.servers[server];
         if !state.serving || !self.plan.is_witnessed() {
@@ -84,7 +84,7 @@ impl World {
 
     /// Invariant 33: a server never loses writes that it has served, unless the operator replaces
     /// its disk.
-    fn i33_what_was_served_stays(&self, server: usize, own: &Writes) {
+    fn i33_what_was_served_stays(&self, server: usize, own: &WriteSequence) {
         if let Some(promised) = self.operator.witness.promised.get(&server)
             && !own.starts_with(promised)
         {
@@ -118,8 +118,9 @@ impl World {
     }
 
     /// Restarts a server with a corrupted in-memory tree, at most once per run.
-    pub(super) fn falsify_tree(&mut self, server: usize) -> bool {
-        let is_first = self.operator.witness.falsified.is_none() && self.settled_list().is_some();
+    pub(super) fn corrupt_tree(&mut self, server: usize) -> bool {
+        let is_first =
+            self.operator.witness.falsified.is_none() && self.agreed_membership().is_some();
         if is_first {
             self.operator.witness.falsified = Some((server, true));
             self.shut_down(server);
@@ -138,7 +139,7 @@ impl World {
         }
     }
 
-    pub(super) fn has_false_tree(&self, server: usize) -> bool {
+    pub(super) fn has_corrupted_tree(&self, server: usize) -> bool {
         let tree = self.servers[server].replica.as_ref().map(|replica| replica.tree());
         tree.is_some_and(|tree| {
             tree.find("/").and_then(|root| tree.data(root)) == Some(CORRUPTION_MARKER)
@@ -148,8 +149,8 @@ impl World {
     /// Invariant 34: a correct tree is never discarded in favor of a single server's corrupted
     /// tree.
     pub(in crate::sim) fn witness_log(&mut self, server: usize, line: &str) {
-        if self.plan.story == Story::FalseTree {
-            let is_corrupted = self.has_false_tree(server);
+        if self.plan.operator_activity == OperatorActivity::FalseTree {
+            let is_corrupted = self.has_corrupted_tree(server);
             let sends_database = line.contains("syncing server=") && line.contains("by=SNAP");
             self.operator.witness.has_spread |= is_corrupted && sends_database;
             if line.starts_with("repair: begun")
@@ -166,11 +167,11 @@ impl World {
     /// which case no repair is guaranteed.
     pub(in crate::sim) fn await_repair(&mut self) -> bool {
         let all = 0..self.servers.len();
-        let all_correct = |world: &World| {
-            all.clone().all(|server| world.is_healthy(server) && !world.has_false_tree(server))
+        let all_correct = |world: &SimWorld| {
+            all.clone().all(|server| world.is_healthy(server) && !world.has_corrupted_tree(server))
         };
-        let is_repaired = self
-            .pass_until(90_000, |world| all_correct(world) || world.operator.witness.has_spread);
+        let is_repaired =
+            self.run_until(90_000, |world| all_correct(world) || world.operator.witness.has_spread);
         if !is_repaired {
             self.fail(broken(
                 "i36_a_false_tree_is_repaired",

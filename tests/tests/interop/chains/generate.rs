@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use zk_secure::certificate::der::{self, SEQUENCE, write};
-use zk_secure::trust::Role;
+use zk_secure::trust::PeerRole;
 use zk_tests::rng::Rng;
 
 use super::keys::Keys;
@@ -37,7 +37,7 @@ const NAMES: [(u8, Bodies, Bodies); 4] = [
 /// What one side trusts, and what the other sends.
 pub struct Case {
     pub seed: u64,
-    pub role: Role,
+    pub role: PeerRole,
     pub trusted: Vec<Vec<u8>>,
     pub chain: Vec<Vec<u8>>,
     /// The private key of the chain's first certificate.
@@ -102,7 +102,7 @@ fn new_year(year: &str) -> Vec<u8> {
 
 /// An extension of X.509 by the last number of its identifier.
 fn uncritical(id: u8, value: &[u8]) -> Vec<u8> {
-    sequence(&[write(der::OID, &[&[85, 29, id]]), write(der::OCTETS, &[value])])
+    sequence(&[write(der::OID, &[&[85, 29, id]]), write(der::OCTET_STRING, &[value])])
 }
 
 fn distinguished(parts: &[String], tag: u8) -> Vec<u8> {
@@ -173,7 +173,7 @@ impl Case {
         let ders = |all: Vec<&Made>| all.iter().map(|it| it.der.clone()).collect();
         Case {
             seed,
-            role: *rng.pick(&[Role::Client, Role::Server]),
+            role: *rng.pick(&[PeerRole::Client, PeerRole::Server]),
             trusted: ders(trusted),
             chain: ders(chain),
             key: keys.0[path[issuers].key].private.clone(),
@@ -346,7 +346,7 @@ impl Maker<'_> {
                 let serial = by.serial + u8::from(self.rarely(6, "wrong serial"));
                 parts.push(self.serial_number(0x82, serial));
             }
-            all.extend([(14, vec![der::OCTETS, 1, made.key as u8]), (35, sequence(&parts))]);
+            all.extend([(14, vec![der::OCTET_STRING, 1, made.key as u8]), (35, sequence(&parts))]);
         }
         if self.rarely(if is_ca { 10 } else { 2 }, "names") {
             all.push((
@@ -370,7 +370,7 @@ impl Maker<'_> {
         if self.rarely(20, "Netscape's type") {
             all.push((
                 NETSCAPE_TYPE.into(),
-                vec![der::BITS, 2, 0, *self.rng.pick(&[0x80, 0x40, 0xc4])],
+                vec![der::BIT_STRING, 2, 0, *self.rng.pick(&[0x80, 0x40, 0xc4])],
             ));
         }
         if all.is_empty() || self.rarely(15, "unknown") {
@@ -381,7 +381,7 @@ impl Maker<'_> {
             let is_critical =
                 self.rarely(if is_rare { 20 } else { 3 }, &format!("critical {oid:?}"));
             let flag = if is_critical { TRUE.to_vec() } else { Vec::new() };
-            sequence(&[write(der::OID, &[&oid]), flag, write(der::OCTETS, &[&value])])
+            sequence(&[write(der::OID, &[&oid]), flag, write(der::OCTET_STRING, &[&value])])
         };
         let mut all: Vec<_> = all.into_iter().map(encode).collect();
         all.extend(self.list_file(by).map(|file| {
@@ -407,7 +407,8 @@ impl Maker<'_> {
         }
         let bits = *self.rng.pick(&[0x86, 0x86, 0xa4, 0x84, 0x80, 0x06, 0x20]);
         all.extend(
-            self.rarely(4, &format!("usage {bits:x}")).then(|| (15, vec![der::BITS, 2, 0, bits])),
+            self.rarely(4, &format!("usage {bits:x}"))
+                .then(|| (15, vec![der::BIT_STRING, 2, 0, bits])),
         );
         let purposes = [0; 2].map(|_| self.rng.below(4));
         if self.rarely(3, &format!("purposes {purposes:?}")) {

@@ -37,7 +37,7 @@ impl Keys {
             Some(pair) => pair.sign(&content).unwrap(),
             None => openssl("dgst -sha512 -keyform DER -sign", &[&key.private, &content]),
         };
-        write(SEQUENCE, &[&content, &algorithm, &write(der::BITS, &[&[0], &signature])])
+        write(SEQUENCE, &[&content, &algorithm, &write(der::BIT_STRING, &[&[0], &signature])])
     }
 }
 

@@ -11,12 +11,12 @@ use std::time::SystemTime;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use zk_secure::store;
-use zk_secure::tls::Settings;
-use zk_secure::trust::{List, Role, Trust};
-use zk_tests::credentials::Files;
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::{Release, tool};
+use zk_secure::tls::TlsConfig;
+use zk_secure::trust::{PeerRole, RevocationList, TrustStore};
+use zk_tests::credentials::TestCredentials;
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tools::{ZooKeeperRelease, tool};
 use zk_tests::wait;
 
 use crate::beside::{Counts, java, seeds};
@@ -30,10 +30,10 @@ const BATCH_MAX: usize = 300;
 const SERVED_MAX: usize = 150;
 
 fn ours(case: &Case) -> Result<(), String> {
-    let mut trust = Trust::default();
+    let mut trust = TrustStore::default();
     // A store leaves out what it cannot read.
     case.trusted.iter().for_each(|it| _ = trust.add(it));
-    case.lists.iter().for_each(|it| trust.revoke(List::read(&it.der).unwrap()));
+    case.lists.iter().for_each(|it| trust.add_crl(RevocationList::read(&it.der).unwrap()));
     let others: Vec<_> = case.chain[1..].iter().map(|it| it[..].into()).collect();
     let now_s = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs() as i64;
     trust.check(&case.chain[0], &others, case.role, now_s).map(drop).map_err(|it| it.to_string())
@@ -96,7 +96,8 @@ fn openssls(folder: &Path, case: &Case) -> Vec<String> {
     std::fs::write(folder.join("lists"), &lists).unwrap();
     let mut openssl = Command::new(tool("openssl"));
     openssl.args(["verify", "-partial_chain", "-trusted", "trusted", "-untrusted", "chain"]);
-    openssl.args(["-purpose", if case.role == Role::Client { "sslclient" } else { "sslserver" }]);
+    openssl
+        .args(["-purpose", if case.role == PeerRole::Client { "sslclient" } else { "sslserver" }]);
     openssl.args(if lists.is_empty() { &[][..] } else { &["-crl_check_all", "-CRLfile", "lists"] });
     let ran = openssl.arg("chain").current_dir(folder).output().unwrap();
     let text = String::from_utf8_lossy(&ran.stderr);
@@ -131,7 +132,7 @@ fn verdicts_are_apaches_or_listed_as_stricter() {
     let (seeds, keys) = (Vec::from_iter(seeds("ZK_CHAINS", 600)), Keys::new());
     let mut counts = Counts::default();
     for batch in seeds.chunks(BATCH_MAX) {
-        let scratch = Scratch::new("chains");
+        let scratch = ScratchDir::new("chains");
         let folder = scratch.path();
         let cases: Vec<Case> = batch.iter().map(|seed| Case::new(*seed, &keys, folder)).collect();
         for (case, theirs) in cases.iter().zip(apaches_best(folder, &Vec::from_iter(&cases))) {
@@ -153,8 +154,8 @@ fn verdicts_are_apaches_or_listed_as_stricter() {
 }
 
 /// A server that trusts `all.jks`, and the address of its port for TLS.
-fn serve(kind: Kind, files: &Files, cases: &[&Case]) -> (Server, SocketAddr) {
-    let (mut options, address) = files.secure(Options::new(kind));
+fn serve(kind: ServerKind, files: &TestCredentials, cases: &[&Case]) -> (TestServer, SocketAddr) {
+    let (mut options, address) = files.enable_tls(TestServerOptions::new(kind));
     options.config.retain(|line| !line.starts_with("ssl.trustStore"));
     let store = format!("ssl.trustStore.location={}", files.home().join("all.jks").display());
     options = options.lines(&[&store, "ssl.trustStore.password=secret"]);
@@ -166,7 +167,7 @@ fn serve(kind: Kind, files: &Files, cases: &[&Case]) -> (Server, SocketAddr) {
     } else {
         options.line(&format!("ssl.crlFile={}", files.write("lists", &lists).display()))
     };
-    let server = Server::start(options);
+    let server = TestServer::start(options);
     // Apache's server opens this port after it has begun to answer on the other.
     wait::until("the port for TLS is open", || TcpStream::connect(address).is_ok());
     (server, address)
@@ -177,21 +178,21 @@ fn serve(kind: Kind, files: &Files, cases: &[&Case]) -> (Server, SocketAddr) {
 /// of each kind has the trusted certificates of many cases, either with lists or without.
 #[test]
 fn servers_admit_whom_their_checks_admit() {
-    let (files, keys, mut counts) = (Files::new(), Keys::new(), Counts::default());
-    let trusted = store::trusted(&std::fs::read(&files.ca).unwrap(), "").unwrap().value;
+    let (files, keys, mut counts) = (TestCredentials::new(), Keys::new(), Counts::default());
+    let trusted = store::load_trusted(&std::fs::read(&files.ca).unwrap(), "").unwrap().value;
     let all: Vec<_> =
         seeds("ZK_SERVED", 300).map(|it| Case::new(it, &keys, files.home())).collect();
-    let clients = all.iter().filter(|case| case.role == Role::Client);
+    let clients = all.iter().filter(|case| case.role == PeerRole::Client);
     let (plain, listed): (Vec<_>, Vec<_>) = clients.partition(|case| case.lists.is_empty());
     for cases in plain.chunks(SERVED_MAX).chain(listed.chunks(SERVED_MAX)) {
         let theirs = apaches(files.home(), cases, Lists::Whole);
-        for kind in [Kind::Ours, Kind::Apache(Release::Apache39)] {
+        for kind in [ServerKind::Ours, ServerKind::Apache(ZooKeeperRelease::Apache39)] {
             let (_server, address) = serve(kind, &files, cases);
             for (case, theirs) in cases.iter().zip(&theirs).filter(|it| it.1 != "endless") {
                 let chain = case.chain.iter().map(|it| it.clone().into()).collect();
                 let key = Some(case.key.clone().try_into().unwrap());
                 let settings =
-                    Settings { chain, key, trusted: trusted.clone(), ..Settings::default() };
+                    TlsConfig { chain, key, trusted: trusted.clone(), ..TlsConfig::default() };
                 let (got, ours) = (session(&settings, address).map(drop), ours(case));
                 let expected = if kind.is_apache() { theirs == "yes" } else { ours.is_ok() };
                 let class = if expected { "admitted" } else { "refused" };

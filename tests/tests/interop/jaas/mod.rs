@@ -1,8 +1,8 @@
 //! What we read from random JAAS files, beside what Java's `ConfigFile` reads.
 
-use zk_secure::sasl::jaas::{self, File};
+use zk_secure::sasl::jaas::{self, JaasFile};
 use zk_tests::rng::Rng;
-use zk_tests::scratch::Scratch;
+use zk_tests::scratch::ScratchDir;
 
 use crate::beside::{Counts, hex, java, seeds};
 
@@ -73,7 +73,7 @@ fn case(seed: u64) -> String {
 }
 
 /// As `Sections.java` prints it.
-fn describe(file: &File) -> String {
+fn describe(file: &JaasFile) -> String {
     let mut text = String::new();
     for section in SECTIONS.iter().filter_map(|name| file.section(name)) {
         for module in &section.modules {
@@ -90,7 +90,7 @@ fn describe(file: &File) -> String {
 /// Method: `ZK_JAAS` seeds (2,000) from `ZK_JAAS_FIRST` on each make a file with a few slips.
 #[test]
 fn files_are_read_as_by_java() {
-    let (seeds, folder) = (seeds("ZK_JAAS", 2000), Scratch::new("jaas"));
+    let (seeds, folder) = (seeds("ZK_JAAS", 2000), ScratchDir::new("jaas"));
     let cases: Vec<_> = seeds.clone().map(case).collect();
     let lines: Vec<_> = cases.iter().map(|case| hex(case)).collect();
     let (theirs, mut counts) =

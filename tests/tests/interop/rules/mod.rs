@@ -1,8 +1,8 @@
 //! The names that random rules of `security.auth_to_local` make, beside those of Apache's `KerberosName`.
 
-use zk_secure::sasl::principal::Rules;
+use zk_secure::sasl::principal::AuthToLocalRules;
 use zk_tests::rng::Rng;
-use zk_tests::scratch::Scratch;
+use zk_tests::scratch::ScratchDir;
 
 use crate::beside::{Counts, java, seeds};
 
@@ -109,14 +109,17 @@ fn case(seed: u64) -> Vec<String> {
 /// Method: `ZK_RULES` seeds (2,000) from `ZK_RULES_FIRST` on each make rules and twelve principals.
 #[test]
 fn names_are_apaches_or_the_rule_is_refused() {
-    let (seeds, folder) = (seeds("ZK_RULES", 2000), Scratch::new("rules"));
+    let (seeds, folder) = (seeds("ZK_RULES", 2000), ScratchDir::new("rules"));
     let cases: Vec<_> = seeds.clone().map(case).collect();
     let lines: Vec<_> = cases.iter().map(|case| case.join("\t")).collect();
     let (theirs, mut counts) =
         (java(folder.path(), include_str!("Names.java"), &lines), Counts::default());
     for ((seed, case), theirs) in seeds.zip(&cases).zip(theirs) {
-        let names = |rules: Rules| case[1..].iter().map(|it| rules.short(it)).collect::<Vec<_>>();
-        let ours = Rules::parse(&case[0], Some("A.B")).map(|rules| names(rules).join("\t"));
+        let names = |rules: AuthToLocalRules| {
+            case[1..].iter().map(|it| rules.short_name(it)).collect::<Vec<_>>()
+        };
+        let ours =
+            AuthToLocalRules::parse(&case[0], Some("A.B")).map(|rules| names(rules).join("\t"));
         let class = match &ours {
             Ok(ours) => (*ours == theirs).then_some("same names"),
             Err(_) if theirs == "refused" => Some("both refuse"),

@@ -1,44 +1,46 @@
 //! Broadcast: minorities, laggards, lost connections, sessions that move.
 
-use zk_tests::drive::model::Change;
-use zk_tests::history::Request;
-use zk_tests::sim::World;
-use zk_tests::sim::disk::Loss;
+use zk_tests::drive::model::TreeChange;
+use zk_tests::history::RecordedRequest;
+use zk_tests::sim::SimWorld;
+use zk_tests::sim::disk::CrashKind;
 
 /// Goal: a leader's proposals in a minority are gone when it is back, and no client got an
 /// acknowledgement for them.
 #[test]
 fn d23_a_leader_in_the_minority() {
-    let mut world = World::scripted(5, 0, 1);
+    let mut world = SimWorld::scripted(5, 0, 1);
     let leader = world.leader();
     world.attach(0, leader);
     world.fill(0, "n", 1);
     world.isolate(leader);
     world.create(0, "/never", 0);
-    assert!(!world.answered(0), "nobody may say that it is done");
+    assert!(!world.await_replies(0), "nobody may say that it is done");
     let next = world.leader();
     assert_ne!(next, leader);
     world.attach(0, next);
     world.fill(0, "m", 2);
-    world.mend();
-    world.all_serve();
-    assert!((0..5).all(|server| !world.has(server, "/never") && world.has(server, "/m1")));
+    world.heal_partitions();
+    world.await_serving();
+    assert!(
+        (0..5).all(|server| !world.has_znode(server, "/never") && world.has_znode(server, "/m1"))
+    );
     world.conclude();
 }
 
 /// Goal: a follower that lags behind is let go, comes back, and lacks nothing.
 #[test]
 fn d24_a_slow_follower() {
-    let mut world = World::scripted(3, 0, 1);
+    let mut world = SimWorld::scripted(3, 0, 1);
     let (leader, slow) = (world.leader(), world.followers()[0]);
     world.attach(0, leader);
     world.stall_disk(slow, 8_000);
     for round in 0..8 {
         world.fill(0, &format!("n{round}-"), 2);
-        world.pass(1_000);
+        world.run_for(1_000);
     }
-    world.all_serve();
-    assert!(world.has(slow, "/n7-1"));
+    world.await_serving();
+    assert!(world.has_znode(slow, "/n7-1"));
     world.conclude();
 }
 
@@ -46,14 +48,14 @@ fn d24_a_slow_follower() {
 /// quorum has committed.
 #[test]
 fn d24_a_leader_whose_disk_lags() {
-    let mut world = World::scripted(3, 0, 1);
+    let mut world = SimWorld::scripted(3, 0, 1);
     let (leader, first, second) = (world.leader(), world.followers()[0], world.followers()[1]);
     world.attach(0, first);
     world.stall_disk(leader, 3_000);
     world.fill(0, "n", 3);
-    world.stop(second, Loss::Process);
+    world.stop(second, CrashKind::Process);
     world.restart(second);
-    world.pass(500);
+    world.run_for(500);
     assert!(world.durable(second) >= world.durable(first), "it still has what was committed");
     world.conclude();
 }
@@ -62,16 +64,16 @@ fn d24_a_leader_whose_disk_lags() {
 /// is there in the end, once.
 #[test]
 fn d25_a_commit_before_the_own_disk() {
-    let mut world = World::scripted(3, 0, 1);
+    let mut world = SimWorld::scripted(3, 0, 1);
     let (leader, slow) = (world.leader(), world.followers()[0]);
     world.attach(0, leader);
     world.stall_disk(slow, 60_000);
     world.fill(0, "n", 3);
-    assert!(world.has(slow, "/n0") && world.durable(slow) < world.logged(slow));
-    world.stop(slow, Loss::Power);
+    assert!(world.has_znode(slow, "/n0") && world.durable(slow) < world.logged(slow));
+    world.stop(slow, CrashKind::Power);
     world.restart(slow);
-    world.all_serve();
-    assert!(world.has(slow, "/n2"));
+    world.await_serving();
+    assert!(world.has_znode(slow, "/n2"));
     world.conclude();
 }
 
@@ -80,15 +82,15 @@ fn d25_a_commit_before_the_own_disk() {
 #[test]
 fn d26_requests_in_flight() {
     for ms in 0..30 {
-        let mut world = World::scripted(3, 0, 1);
+        let mut world = SimWorld::scripted(3, 0, 1);
         let (leader, learner) = (world.leader(), world.followers()[0]);
         world.attach(0, learner);
         world.create(0, "/s", 0);
         (0..6).for_each(|_| world.create(0, "/s/n-", 2));
-        world.pass(ms);
+        world.run_for(ms);
         world.isolate(learner);
-        world.pass(3_000);
-        world.mend();
+        world.run_for(3_000);
+        world.heal_partitions();
         assert_eq!(world.leader(), leader);
         world.conclude();
     }
@@ -98,12 +100,13 @@ fn d26_requests_in_flight() {
 /// write behind them.
 #[test]
 fn d27_a_late_write_confirms_no_sync() {
-    let delete = Request::Change(Change::Delete("/own0".to_owned(), -1));
-    let writes = [delete, Request::Close, Request::Reconfig(String::new(), "9".to_owned())];
+    let delete = RecordedRequest::Change(TreeChange::Delete("/own0".to_owned(), -1));
+    let writes =
+        [delete, RecordedRequest::Close, RecordedRequest::Reconfig(String::new(), "9".to_owned())];
     for (late, next) in writes.iter().flat_map(|late| writes.iter().map(move |next| (late, next))) {
         for in_slices in [false, true] {
             println!("{late:?}, then {next:?}, in slices: {in_slices}");
-            World::late_write_meets_a_sync(late, next, in_slices).conclude();
+            SimWorld::late_write_meets_a_sync(late, next, in_slices).conclude();
         }
     }
 }
@@ -112,16 +115,20 @@ fn d27_a_late_write_confirms_no_sync() {
 /// the txns before and behind them in one step.
 #[test]
 fn d27_a_sync_before_the_close_is_answered() {
-    let mut world = World::scripted(3, 0, 2);
+    let mut world = SimWorld::scripted(3, 0, 2);
     let (leader, follower) = (world.leader(), world.followers()[0]);
     world.attach(0, follower);
     world.attach(1, leader);
     world.stall_disk(follower, 500);
     world.fill(1, "new", 1);
-    for request in [Request::Sync, Request::GetData("/new0".to_owned(), false), Request::Close] {
+    for request in [
+        RecordedRequest::Sync,
+        RecordedRequest::GetData("/new0".to_owned(), false),
+        RecordedRequest::Close,
+    ] {
         world.send(0, request);
     }
-    world.pass(1_000);
+    world.run_for(1_000);
     assert_eq!(world.answers(0), 3);
     world.conclude();
 }
@@ -129,16 +136,16 @@ fn d27_a_sync_before_the_close_is_answered() {
 /// Goal: a session that goes from server to server with writes under way keeps its order.
 #[test]
 fn d27_a_session_moves() {
-    let mut world = World::scripted(3, 1, 1);
+    let mut world = SimWorld::scripted(3, 1, 1);
     let leader = world.leader();
     world.attach(0, leader);
     world.create(0, "/mine", 1);
-    assert!(world.answered(0));
+    assert!(world.await_replies(0));
     for round in 0..24 {
         (0..3).for_each(|n| world.create(0, &format!("/r{round}-{n}"), 0));
-        world.pass(round % 7);
+        world.run_for(round % 7);
         world.attach(0, (round % 4) as usize);
     }
-    assert!((0..4).all(|server| world.has(server, "/mine")), "the session lives");
+    assert!((0..4).all(|server| world.has_znode(server, "/mine")), "the session lives");
     world.conclude();
 }

@@ -1,15 +1,15 @@
 //! Disks that hang, refuse, are full, or are damaged where the log is cut.
 
-use zk_tests::history::Request;
-use zk_tests::sim::disk::{Errand, Loss, Refusal};
-use zk_tests::sim::{Fault, World};
+use zk_tests::history::RecordedRequest;
+use zk_tests::sim::disk::{CrashKind, DiskOperation, IoFault};
+use zk_tests::sim::{SimFault, SimWorld};
 
 /// How long a disk hangs, in ms: longer than the longest session lives.
 const HANG_MS: i64 = 25_000;
 
-fn restart_the_leader(world: &mut World) {
+fn restart_the_leader(world: &mut SimWorld) {
     let leader = world.leader();
-    world.stop(leader, Loss::Process);
+    world.stop(leader, CrashKind::Process);
     world.restart(leader);
 }
 
@@ -19,7 +19,7 @@ fn restart_the_leader(world: &mut World) {
 #[test]
 fn j30_a_disk_that_hangs() {
     for server in 0..3 {
-        let mut world = World::scripted_with(|plan| {
+        let mut world = SimWorld::scripted_with(|plan| {
             plan.clients = 2;
             plan.patient = true;
             plan.waits_for_disk = true;
@@ -30,19 +30,19 @@ fn j30_a_disk_that_hangs() {
         let before = world.logged(server);
         world.create(0, "/waits", 0);
         // A little longer than syncLimit, from when the other disks have the write.
-        assert!(world.pass_until(1_000, |world| {
+        assert!(world.run_until(1_000, |world| {
             (0..3).all(|it| it == server || world.durable(it) > before)
         }));
-        world.pass(5_500);
-        assert!(!world.has(server, "/waits"), "it is beyond the limit");
+        world.run_for(5_500);
+        assert!(!world.has_znode(server, "/waits"), "it is beyond the limit");
         let leader = world.leader();
         assert_ne!(leader, server, "who cannot write does not lead");
         world.attach(1, leader);
         world.fill(1, "m", 2);
-        world.pass(HANG_MS);
-        world.all_serve();
+        world.run_for(HANG_MS);
+        world.await_serving();
         assert!(!world.waits(0), "the client is neither answered nor let go");
-        assert!((0..3).all(|server| world.has(server, "/m1")));
+        assert!((0..3).all(|server| world.has_znode(server, "/m1")));
         world.conclude();
     }
 }
@@ -53,19 +53,19 @@ fn j30_a_disk_that_hangs() {
 fn j30_a_disk_stops_between_two_writes() {
     let mut stopped_between = 0;
     for (gap_ms, stall_ms) in (0..6).flat_map(|gap| (0..8).map(move |stall| (gap, stall))) {
-        let mut world = World::scripted_with(|plan| plan.waits_for_disk = true);
+        let mut world = SimWorld::scripted_with(|plan| plan.waits_for_disk = true);
         let (leader, follower) = (world.leader(), world.followers()[0]);
         world.attach(0, leader);
-        world.pass(100);
+        world.run_for(100);
         world.create(0, "/first", 0);
-        world.pass(gap_ms);
+        world.run_for(gap_ms);
         world.create(0, "/second", 0);
-        world.pass(stall_ms);
+        world.run_for(stall_ms);
         world.stall_disk(follower, HANG_MS);
-        world.pass(7_000);
-        let is_behind = !world.has(follower, "/second");
+        world.run_for(7_000);
+        let is_behind = !world.has_znode(follower, "/second");
         assert!(!(is_behind && world.serves(follower)), "{gap_ms} and {stall_ms} ms");
-        stopped_between += usize::from(is_behind && world.has(follower, "/first"));
+        stopped_between += usize::from(is_behind && world.has_znode(follower, "/first"));
     }
     assert!(stopped_between > 0);
 }
@@ -74,23 +74,23 @@ fn j30_a_disk_stops_between_two_writes() {
 /// steps down as soon as a sync has waited for that disk.
 #[test]
 fn j30_a_slow_leader_keeps_its_followers_clients() {
-    let mut world = World::scripted_with(|plan| plan.waits_for_disk = true);
+    let mut world = SimWorld::scripted_with(|plan| plan.waits_for_disk = true);
     let (leader, follower) = (world.leader(), world.followers()[0]);
     world.attach(0, follower);
     let epoch = world.logged(leader).epoch();
     for round in 0..3 {
         world.stall_disk(leader, 3_000);
         world.fill(0, &format!("n{round}-"), 2);
-        world.pass(3_100);
+        world.run_for(3_100);
     }
     assert_eq!((world.leader(), world.logged(leader).epoch()), (leader, epoch));
-    assert!(world.has(leader, "/n2-1"));
+    assert!(world.has_znode(leader, "/n2-1"));
     world.stall_disk(leader, HANG_MS);
     world.fill(0, "m", 1);
-    world.send(0, Request::Sync);
-    world.pass(2_500);
+    world.send(0, RecordedRequest::Sync);
+    world.run_for(2_500);
     assert_ne!(world.leader(), leader);
-    world.pass(HANG_MS);
+    world.run_for(HANG_MS);
     world.conclude();
 }
 
@@ -99,20 +99,25 @@ fn j30_a_slow_leader_keeps_its_followers_clients() {
 /// leader goes, so that epochs are saved as well.
 #[test]
 fn j31_a_disk_that_refuses() {
-    for errand in [Errand::Epochs, Errand::Snapshot, Errand::Database, Errand::Reload] {
-        let (mut world, behind) = World::one_lacks(10, Loss::Process);
-        world.refuse(behind, Refusal::new("refused", &[errand], 3_000));
+    for errand in [
+        DiskOperation::Epochs,
+        DiskOperation::Snapshot,
+        DiskOperation::Database,
+        DiskOperation::Reload,
+    ] {
+        let (mut world, behind) = SimWorld::with_lagging_follower(10, CrashKind::Process);
+        world.refuse(behind, IoFault::new("refused", &[errand], 3_000));
         world.restart(behind);
-        world.pass(1_500);
+        world.run_for(1_500);
         restart_the_leader(&mut world);
-        world.pass(3_000);
-        world.all_serve();
+        world.run_for(3_000);
+        world.await_serving();
         world.attach(0, behind);
         world.fill(0, "m", 12);
-        assert!(world.has(behind, "/n9"));
+        assert!(world.has_znode(behind, "/n9"));
         world.conclude();
         let came = world.counts.0.contains_key("refused");
-        assert!(came || errand == Errand::Reload, "{errand:?} was never refused");
+        assert!(came || errand == DiskOperation::Reload, "{errand:?} was never refused");
     }
 }
 
@@ -120,17 +125,17 @@ fn j31_a_disk_that_refuses() {
 /// there is space. The disk is full for 30 s; after 10 s the leader is re-elected.
 #[test]
 fn j32_a_learner_without_room() {
-    let (mut world, behind) = World::one_lacks(10, Loss::Process);
-    world.refuse(behind, Refusal::new("no room", &[Errand::Database], 30_000));
+    let (mut world, behind) = SimWorld::with_lagging_follower(10, CrashKind::Process);
+    world.refuse(behind, IoFault::new("no room", &[DiskOperation::Database], 30_000));
     world.restart(behind);
-    world.pass(10_000);
+    world.run_for(10_000);
     restart_the_leader(&mut world);
-    world.pass(9_000);
+    world.run_for(9_000);
     let asked = world.databases_sent_to(behind);
     assert!((3..=8).contains(&asked), "it was sent {asked} databases in 19 s");
     assert!(!world.serves(behind), "it has no database");
-    assert!(world.pass_until(30_000, |world| world.serves(behind)), "there is room again");
-    assert!(world.has(behind, "/n9"));
+    assert!(world.run_until(30_000, |world| world.serves(behind)), "there is room again");
+    assert!(world.has_znode(behind, "/n9"));
     world.conclude();
 }
 
@@ -138,14 +143,14 @@ fn j32_a_learner_without_room() {
 /// leader is gone by then. The invariant of that pause is checked.
 #[test]
 fn j32_a_disk_that_is_slow_to_refuse() {
-    let (mut world, behind) = World::one_lacks(10, Loss::Process);
-    world.refuse(behind, Refusal::new("no room", &[Errand::Database], 5_000));
+    let (mut world, behind) = SimWorld::with_lagging_follower(10, CrashKind::Process);
+    world.refuse(behind, IoFault::new("no room", &[DiskOperation::Database], 5_000));
     world.restart(behind);
-    assert!(world.pass_until(5_000, |world| world.databases_sent_to(behind) == 1));
+    assert!(world.run_until(5_000, |world| world.databases_sent_to(behind) == 1));
     world.stall_disk(behind, 15_000);
-    world.pass(15_500);
+    world.run_for(15_500);
     assert_eq!(world.databases_sent_to(behind), 1, "it pauses");
-    assert!(world.pass_until(20_000, |world| world.serves(behind)), "there is room again");
+    assert!(world.run_until(20_000, |world| world.serves(behind)), "there is room again");
     assert!(world.databases_sent_to(behind) > 1);
     world.conclude();
 }
@@ -157,23 +162,23 @@ fn j32_a_disk_that_is_slow_to_refuse() {
 fn j33_a_cut_over_a_damaged_log() {
     let (mut refused, mut made) = (0, 0);
     for count in 1..25 {
-        let mut world = World::scripted(3, 0, 1);
+        let mut world = SimWorld::scripted(3, 0, 1);
         let leader = world.leader();
         world.attach(0, leader);
         world.fill(0, "n", count);
         world.isolate(leader);
         (0..3).for_each(|n| world.create(0, &format!("/never{n}"), 0));
-        world.pass(3_000);
+        world.run_for(3_000);
         assert_ne!(world.leader(), leader);
         // Once something was written in the new epoch, it would be sent the database instead.
-        world.inflict(Fault::DamagedCut);
-        world.mend();
-        world.all_serve();
+        world.inject(SimFault::DamagedCut);
+        world.heal_partitions();
+        world.await_serving();
         let last = format!("/n{}", count - 1);
-        assert!((0..3).all(|server| !world.has(server, "/never0") && world.has(server, &last)));
+        assert!((0..3).all(|server| !world.has_znode(server, "/never0") && world.has_znode(server, &last)));
         world.conclude();
         let came = |name| world.counts.0.get(name).copied().unwrap_or(0);
-        assert_eq!(came(Fault::DamagedCut.name()), 1, "{count}");
+        assert_eq!(came(SimFault::DamagedCut.name()), 1, "{count}");
         refused += came("cut refused");
         made += 1 - came("cut refused");
     }
@@ -183,7 +188,7 @@ fn j33_a_cut_over_a_damaged_log() {
 /// Goal: a client that dies while it waits for one member's hung disk loses its session.
 #[test]
 fn j34_a_hung_observer_keeps_no_lock() {
-    let mut world = World::scripted_with(|plan| {
+    let mut world = SimWorld::scripted_with(|plan| {
         plan.observers = 1;
         plan.waits_for_disk = true;
     });
@@ -192,6 +197,6 @@ fn j34_a_hung_observer_keeps_no_lock() {
     world.stall_disk(3, HANG_MS);
     world.create(0, "/lock", 1);
     world.abandon(0);
-    assert!(world.pass_until(500, |world| world.has(leader, "/lock")));
-    assert!(world.pass_until(16_000, |world| !world.has(leader, "/lock")));
+    assert!(world.run_until(500, |world| world.has_znode(leader, "/lock")));
+    assert!(world.run_until(16_000, |world| !world.has_znode(leader, "/lock")));
 }

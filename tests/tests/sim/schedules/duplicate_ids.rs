@@ -1,43 +1,43 @@
 //! Two processes with one server id: the active one stays, the newcomer is refused, and a server
 //! that comes back is not mistaken for another.
 
-use zk_core::Epochs;
-use zk_core::zab::election::{State, Vote};
+use zk_core::StoredEpochs;
+use zk_core::zab::election::{ElectionState, Vote};
 use zk_core::zab::extension;
 use zk_core::zab::packet::{PROTOCOL, kind};
-use zk_core::{Cluster, PeerId, Port};
-use zk_tests::sim::peer_harness::{Said, Stage, learner_info};
+use zk_core::{EnsembleId, PeerId, PeerPort};
+use zk_tests::sim::peer_harness::{PeerHarness, SentPacket, learner_info};
 use zk_wire::Zxid;
 
-const NEW: Epochs = Epochs { accepted: 0, current: 0 };
+const NEW: StoredEpochs = StoredEpochs { accepted: 0, current: 0 };
 
 fn info(sid: i64) -> Vec<u8> {
     let mut info = learner_info(sid, 20);
-    extension::put(Cluster::default(), &mut info);
+    extension::put_marker(EnsembleId::default(), &mut info);
     zk_core::zab::message::put_claim(0, &Default::default(), &mut info);
     info
 }
 
 /// Server 3, which leads, and server 1, which follows.
-fn led() -> (Stage, PeerId) {
-    let mut stage = Stage::new(3, 3);
-    stage.is_elected();
+fn led() -> (PeerHarness, PeerId) {
+    let mut stage = PeerHarness::new(3, 3);
+    stage.become_leader();
     let peer = stage.follower(Zxid::ZERO, NEW, &info(1));
     stage.kinds(peer);
-    stage.say(peer, kind::ACK, Zxid::new(1, 0), None);
+    stage.send_packet(peer, kind::ACK, Zxid::new(1, 0), None);
     assert!(stage.serves, "{:?}", stage.lines);
     (stage, peer)
 }
 
 /// Another process claims to be server 1. Returns its connection and the answer.
-fn comes(stage: &mut Stage, info: &[u8]) -> (PeerId, Vec<Said>) {
-    let peer = stage.connect(Port::Quorum);
-    stage.say(peer, kind::FOLLOWERINFO, Zxid::ZERO, Some(info));
-    let heard = stage.heard(peer);
+fn comes(stage: &mut PeerHarness, info: &[u8]) -> (PeerId, Vec<SentPacket>) {
+    let peer = stage.connect(PeerPort::Quorum);
+    stage.send_packet(peer, kind::FOLLOWERINFO, Zxid::ZERO, Some(info));
+    let heard = stage.take_packets(peer);
     (peer, heard)
 }
 
-fn is_told(stage: &Stage) -> bool {
+fn is_told(stage: &PeerHarness) -> bool {
     stage
         .lines
         .iter()
@@ -51,8 +51,8 @@ fn a_second_process_is_refused() {
     let (mut stage, first) = led();
     for (info, is_ours) in [(info(1), true), (learner_info(1, 20), false)] {
         stage.lines.clear();
-        stage.pass(900);
-        stage.say(first, kind::PING, Zxid::ZERO, Some(&[]));
+        stage.run_for(900);
+        stage.send_packet(first, kind::PING, Zxid::ZERO, Some(&[]));
         let (second, heard) = comes(&mut stage, &info);
         assert!(stage.is_closed(second) && is_told(&stage), "{:?}", stage.lines);
         assert!(!stage.is_closed(first) && stage.serves);
@@ -77,7 +77,7 @@ fn a_server_that_comes_back_is_taken() {
         extension::supported(&heard[0].2.as_ref().expect("a mark")[4..]) & extension::DUPLICATE,
         0
     );
-    stage.pass(1_000);
+    stage.run_for(1_000);
     let (third, heard) = comes(&mut stage, &info(1));
     assert_eq!(heard.first().map(|said| said.0), Some(kind::LEADERINFO), "{:?}", stage.lines);
     assert!(stage.is_closed(second) && !stage.is_closed(third) && !is_told(&stage));
@@ -86,23 +86,23 @@ fn a_server_that_comes_back_is_taken() {
 /// Goal: a refused server logs the reason, waits, and then tries again.
 #[test]
 fn who_is_refused_says_why_and_tries_again() {
-    let mut stage = Stage::new(1, 3);
+    let mut stage = PeerHarness::new(1, 3);
     let vote = Vote { leader: 3, zxid: Zxid::ZERO, round: 1, epoch: 1 };
-    let links = [(2, State::Following), (3, State::Leading)]
+    let links = [(2, ElectionState::Following), (3, ElectionState::Leading)]
         .map(|(sid, state)| (stage.vote_link(sid), state));
-    let said = |stage: &mut Stage| {
+    let said = |stage: &mut PeerHarness| {
         links.iter().for_each(|(link, state)| stage.vote(*link, *state, vote, usize::MAX));
-        stage.pass(100);
-        stage.take_call(3, Port::Quorum)
+        stage.run_for(100);
+        stage.accept_dial(3, PeerPort::Quorum)
     };
     let leader = said(&mut stage).expect("it follows");
     let mut refusal = PROTOCOL.to_be_bytes().to_vec();
     extension::put_refusal(&mut refusal);
-    stage.say(leader, kind::LEADERINFO, Zxid::ZERO, Some(&refusal));
+    stage.send_packet(leader, kind::LEADERINFO, Zxid::ZERO, Some(&refusal));
     assert!(stage.is_closed(leader) && is_told(&stage), "{:?}", stage.lines);
     assert_eq!(stage.disk.epochs(), NEW, "nothing is promised");
     assert_eq!(said(&mut stage), None, "it waits");
-    stage.pass(200);
+    stage.run_for(200);
     let leader = said(&mut stage).expect("it tries again");
-    assert_eq!(stage.heard(leader)[0].0, kind::FOLLOWERINFO);
+    assert_eq!(stage.take_packets(leader)[0].0, kind::FOLLOWERINFO);
 }

@@ -1,13 +1,13 @@
 //! Elections under bad luck, and clocks.
 
-use zk_core::zab::election::{State, Vote};
+use zk_core::zab::election::{ElectionState, Vote};
 use zk_core::zab::packet::kind;
-use zk_core::{Epochs, Port};
-use zk_tests::drive::model::Change;
-use zk_tests::history::Request;
-use zk_tests::sim::World;
-use zk_tests::sim::disk::Loss;
-use zk_tests::sim::peer_harness::{Stage, learner_info};
+use zk_core::{PeerPort, StoredEpochs};
+use zk_tests::drive::model::TreeChange;
+use zk_tests::history::RecordedRequest;
+use zk_tests::sim::SimWorld;
+use zk_tests::sim::disk::CrashKind;
+use zk_tests::sim::peer_harness::{PeerHarness, learner_info};
 use zk_wire::Zxid;
 
 /// Goal: two of five that are settled on a dead leader, a leader that hears and is not heard, and a
@@ -15,14 +15,14 @@ use zk_wire::Zxid;
 #[test]
 fn c20_a_candidate_comes_late() {
     for ms in 0..60 {
-        let mut world = World::scripted(5, 0, 1);
+        let mut world = SimWorld::scripted(5, 0, 1);
         let leader = world.leader();
         let best = *world.followers().last().expect("there are four");
         world.attach(0, leader);
         world.fill(0, "n", 2);
-        world.stop(best, Loss::Process);
-        world.stop(leader, Loss::Power);
-        world.pass(ms);
+        world.stop(best, CrashKind::Process);
+        world.stop(leader, CrashKind::Power);
+        world.run_for(ms);
         world.restart(best);
         let next = world.leader();
         assert_ne!(next, leader);
@@ -33,12 +33,12 @@ fn c20_a_candidate_comes_late() {
 /// Goal: a leader that receives all messages, but whose own do not arrive, is replaced.
 #[test]
 fn c20_a_leader_that_is_not_heard() {
-    let mut world = World::scripted(3, 0, 1);
+    let mut world = SimWorld::scripted(3, 0, 1);
     let leader = world.leader();
     for server in world.followers() {
-        world.deafen(leader, server);
+        world.block_link(leader, server);
     }
-    world.pass(12_000);
+    world.run_for(12_000);
     assert_ne!(world.leader(), leader);
     world.conclude();
 }
@@ -48,17 +48,17 @@ fn c20_a_leader_that_is_not_heard() {
 #[test]
 fn c21_a_newer_epoch_was_accepted() {
     for ms in 0..60 {
-        let mut world = World::scripted(3, 0, 1);
+        let mut world = SimWorld::scripted(3, 0, 1);
         let (leader, first, second) = (world.leader(), world.followers()[0], world.followers()[1]);
-        world.stop(leader, Loss::Process);
+        world.stop(leader, CrashKind::Process);
         // The two others are on their way to a new epoch.
-        world.pass(ms);
-        world.stop(first, Loss::Power);
+        world.run_for(ms);
+        world.stop(first, CrashKind::Power);
         world.restart(leader);
-        world.pass(3_000);
+        world.run_for(3_000);
         world.restart(first);
-        world.pass(100);
-        world.stop(second, Loss::Power);
+        world.run_for(100);
+        world.stop(second, CrashKind::Power);
         world.conclude();
     }
 }
@@ -66,16 +66,16 @@ fn c21_a_newer_epoch_was_accepted() {
 /// Goal: a wall clock that jumps ends no session.
 #[test]
 fn c22_the_wall_clock_jumps() {
-    let mut world = World::scripted(3, 0, 1);
+    let mut world = SimWorld::scripted(3, 0, 1);
     let leader = world.leader();
     world.attach(0, leader);
     world.create(0, "/mine", 1);
-    assert!(world.answered(0));
+    assert!(world.await_replies(0));
     world.jump_clock(leader, 86_400_000);
-    world.pass(2_000);
+    world.run_for(2_000);
     world.jump_clock(leader, -2 * 86_400_000);
-    world.pass(2_000);
-    assert!((0..3).all(|server| world.has(server, "/mine")));
+    world.run_for(2_000);
+    assert!((0..3).all(|server| world.has_znode(server, "/mine")));
     world.conclude();
 }
 
@@ -83,29 +83,29 @@ fn c22_the_wall_clock_jumps() {
 /// jumps back takes none before its time, also by the next leader's clock.
 #[test]
 fn c22_a_ttl_under_a_clock_that_jumps() {
-    let mut world = World::scripted(3, 0, 2);
+    let mut world = SimWorld::scripted(3, 0, 2);
     let leader = world.leader();
     world.attach(0, leader);
     for (path, ttl_ms) in [("/minute", 60_000), ("/day", 86_400_000)] {
         world.create_ttl(0, path, ttl_ms);
-        assert!(world.answered(0));
+        assert!(world.await_replies(0));
     }
-    world.pass(20_000);
-    assert!(world.has(leader, "/minute"), "it goes before its time");
+    world.run_for(20_000);
+    assert!(world.has_znode(leader, "/minute"), "it goes before its time");
     world.jump_clock(leader, 3_600_000);
-    world.pass(10_000);
-    assert!(!world.has(leader, "/minute") && world.has(leader, "/day"));
+    world.run_for(10_000);
+    assert!(!world.has_znode(leader, "/minute") && world.has_znode(leader, "/day"));
     world.jump_clock(leader, -2 * 3_600_000);
     world.attach(1, leader);
     world.create_ttl(1, "/later", 30_000);
-    assert!(world.answered(1));
-    world.pass(10_000);
-    assert!(world.has(leader, "/later"));
+    assert!(world.await_replies(1));
+    world.run_for(10_000);
+    assert!(world.has_znode(leader, "/later"));
     // By the clocks of the others it is an hour old.
-    world.stop(leader, Loss::Process);
+    world.stop(leader, CrashKind::Process);
     let next = world.leader();
-    world.pass(10_000);
-    assert!(!world.has(next, "/later") && world.has(next, "/day"));
+    world.run_for(10_000);
+    assert!(!world.has_znode(next, "/later") && world.has_znode(next, "/day"));
     world.conclude();
 }
 
@@ -114,18 +114,18 @@ fn c22_a_ttl_under_a_clock_that_jumps() {
 /// while the leader looks.
 #[test]
 fn c22_a_ttl_that_is_renewed_while_it_ends() {
-    let mut world = World::scripted(1, 0, 1);
+    let mut world = SimWorld::scripted(1, 0, 1);
     world.attach(0, 0);
     world.create_ttl(0, "/late", 60_000);
-    assert!(world.answered(0));
+    assert!(world.await_replies(0));
     world.jump_clock(0, 100_000);
     world.stall_disk(0, 7_500);
-    world.send(0, Request::Change(Change::SetData("/late".to_owned(), None, -1)));
-    world.pass(7_600);
-    assert!(world.has(0, "/late"), "it goes although it was renewed");
+    world.send(0, RecordedRequest::Change(TreeChange::SetData("/late".to_owned(), None, -1)));
+    world.run_for(7_600);
+    assert!(world.has_znode(0, "/late"), "it goes although it was renewed");
     world.jump_clock(0, 100_000);
-    world.pass(7_600);
-    assert!(!world.has(0, "/late"), "it stays although nobody renews it");
+    world.run_for(7_600);
+    assert!(!world.has_znode(0, "/late"), "it stays although nobody renews it");
     world.conclude();
 }
 
@@ -133,18 +133,18 @@ fn c22_a_ttl_that_is_renewed_while_it_ends() {
 /// after a sync is up to date.
 #[test]
 fn c22_a_leader_stands_still() {
-    let mut world = World::scripted(3, 0, 2);
+    let mut world = SimWorld::scripted(3, 0, 2);
     let (leader, other) = (world.leader(), world.followers()[0]);
     world.attach(0, leader);
     world.pause(leader, 7_000);
-    world.send(0, Request::Sync);
-    world.send(0, Request::Exists("/new".to_owned(), false));
-    world.pass(6_000);
+    world.send(0, RecordedRequest::Sync);
+    world.send(0, RecordedRequest::Exists("/new".to_owned(), false));
+    world.run_for(6_000);
     world.leader();
     world.attach(1, other);
     world.create(1, "/new", 0);
-    assert!(world.answered(1));
-    world.pass(3_000);
+    assert!(world.await_replies(1));
+    world.run_for(3_000);
     world.conclude();
 }
 
@@ -152,14 +152,14 @@ fn c22_a_leader_stands_still() {
 /// is dialed at growing intervals, and followed soon after it speaks. Method: the others elect it all the while.
 #[test]
 fn c23_a_leader_that_hangs_up() {
-    let mut stage = Stage::new(1, 3);
+    let mut stage = PeerHarness::new(1, 3);
     let vote = Vote { leader: 3, zxid: Zxid::ZERO, round: 1, epoch: 1 };
-    let links = [(2, State::Following), (3, State::Leading)]
+    let links = [(2, ElectionState::Following), (3, ElectionState::Leading)]
         .map(|(sid, state)| (stage.vote_link(sid), state));
-    let called = |stage: &mut Stage| {
+    let called = |stage: &mut PeerHarness| {
         links.iter().for_each(|(link, state)| stage.vote(*link, *state, vote, usize::MAX));
-        stage.pass(10);
-        stage.take_call(3, Port::Quorum)
+        stage.run_for(10);
+        stage.accept_dial(3, PeerPort::Quorum)
     };
     let mut calls = 0;
     for _ in 0..2_000 {
@@ -170,7 +170,7 @@ fn c23_a_leader_that_hangs_up() {
     }
     assert!((5..=12).contains(&calls), "{calls} calls in 20 s");
     let leader = (0..400).find_map(|_| called(&mut stage)).expect("it goes on trying");
-    assert_eq!(stage.heard(leader)[0].0, kind::FOLLOWERINFO);
+    assert_eq!(stage.take_packets(leader)[0].0, kind::FOLLOWERINFO);
 }
 
 /// Goal: a leader that loses its only follower before it serves gives up within a second, unless another
@@ -178,15 +178,15 @@ fn c23_a_leader_that_hangs_up() {
 #[test]
 fn c24_a_leader_is_deserted() {
     for is_replaced in [false, true] {
-        let mut stage = Stage::new(3, 3);
-        stage.is_elected();
-        let first = stage.follower(Zxid::ZERO, Epochs::default(), &learner_info(1, 20));
+        let mut stage = PeerHarness::new(3, 3);
+        stage.become_leader();
+        let first = stage.follower(Zxid::ZERO, StoredEpochs::default(), &learner_info(1, 20));
         stage.hang_up(first);
-        stage.pass(400);
+        stage.run_for(400);
         if is_replaced {
-            stage.follower(Zxid::ZERO, Epochs::default(), &learner_info(2, 20));
+            stage.follower(Zxid::ZERO, StoredEpochs::default(), &learner_info(2, 20));
         }
-        stage.pass(200);
+        stage.run_for(200);
         let gave_up = stage.lines.iter().any(|line| line.contains("looking for a leader"));
         assert_eq!(gave_up, !is_replaced, "{:?}", stage.lines);
     }
@@ -195,12 +195,12 @@ fn c24_a_leader_is_deserted() {
 /// Goal: a voter that always leaves does not keep a slow one from joining: the leader waits longer each time.
 #[test]
 fn c24_a_leader_is_deserted_again() {
-    let mut stage = Stage::new(3, 3);
-    let links = stage.is_elected();
+    let mut stage = PeerHarness::new(3, 3);
+    let links = stage.become_leader();
     for round in [2, 3] {
-        let first = stage.follower(Zxid::ZERO, Epochs::default(), &learner_info(1, 20));
+        let first = stage.follower(Zxid::ZERO, StoredEpochs::default(), &learner_info(1, 20));
         stage.hang_up(first);
-        stage.pass(900);
+        stage.run_for(900);
         let gave_up = stage.lines.iter().filter(|line| line.contains("looking for a leader"));
         assert_eq!(gave_up.count(), 1, "{:?}", stage.lines);
         stage.elect(&links, round);
@@ -213,15 +213,15 @@ fn c24_a_leader_is_deserted_again() {
 #[test]
 fn c24_the_follower_of_the_next_leader_dies() {
     for ms in 0..60 {
-        let mut world = World::scripted(3, 0, 1);
+        let mut world = SimWorld::scripted(3, 0, 1);
         let (leader, first, second) = (world.leader(), world.followers()[0], world.followers()[1]);
-        world.pass(1_000);
-        world.stop(leader, Loss::Process);
-        world.pass(ms);
-        world.stop(first, Loss::Process);
+        world.run_for(1_000);
+        world.stop(leader, CrashKind::Process);
+        world.run_for(ms);
+        world.stop(first, CrashKind::Process);
         world.restart(leader);
-        let serve = |world: &World| world.serves(leader) && world.serves(second);
-        assert!(world.pass_until(3_000, serve), "the follower died after {ms} ms");
+        let serve = |world: &SimWorld| world.serves(leader) && world.serves(second);
+        assert!(world.run_until(3_000, serve), "the follower died after {ms} ms");
         world.conclude();
     }
 }

@@ -1,12 +1,12 @@
 //! Configuration changes, with a server that ends between every two effects. The core's own tests
 //! cover them message by message.
 
-use zk_tests::sim::disk::Loss;
-use zk_tests::sim::{Plan, World, line};
+use zk_tests::sim::disk::CrashKind;
+use zk_tests::sim::{SimPlan, SimWorld, server_line};
 
 /// Three voters, and `spares` servers that no configuration names yet.
-fn three(spares: usize) -> World {
-    let mut world = World::scripted_with(|plan| {
+fn three(spares: usize) -> SimWorld {
+    let mut world = SimWorld::scripted_with(|plan| {
         plan.spares = spares;
         plan.reconfigs = true;
         plan.clients = 2;
@@ -15,12 +15,12 @@ fn three(spares: usize) -> World {
     world.attach(0, leader);
     world.fill(0, "n", 2);
     // All have agreed on the id of the ensemble.
-    world.pass(1_500);
+    world.run_for(1_500);
     world
 }
 
 fn participant(server: usize) -> String {
-    line(server, false)
+    server_line(server, false)
 }
 
 /// Goal: spares join and count from then on; a leader that is removed names the next one, and goes on
@@ -29,14 +29,14 @@ fn participant(server: usize) -> String {
 fn e28_the_leader_is_removed() {
     let mut world = three(2);
     world.reconfigure(0, &[participant(3), participant(4)], "");
-    assert!(world.answered(0));
+    assert!(world.await_replies(0));
     assert_eq!(world.voters(), [0, 1, 2, 3, 4]);
     let leader = world.leader();
     world.reconfigure(0, &[], &(leader + 1).to_string());
-    world.pass(3_000);
+    world.run_for(3_000);
     assert!(!world.voters().contains(&leader));
     assert_ne!(world.leader(), leader);
-    world.all_serve();
+    world.await_serving();
     world.conclude();
 }
 
@@ -47,11 +47,11 @@ fn e28_the_leader_ends_while_it_leaves() {
     for effects in 0..40 {
         let mut world = three(1);
         world.reconfigure(0, &[participant(3)], "");
-        assert!(world.answered(0));
+        assert!(world.await_replies(0));
         let leader = world.leader();
-        world.dies_behind(leader, effects);
+        world.crash_after_effects(leader, effects);
         world.reconfigure(0, &[], &(leader + 1).to_string());
-        world.pass(2_000);
+        world.run_for(2_000);
         world.leader();
         world.conclude();
     }
@@ -64,10 +64,10 @@ fn e28_the_leaders_port_changes() {
         let mut world = three(0);
         let (leader, follower) = (world.leader(), world.followers()[0]);
         world.attach(1, follower);
-        world.dies_behind(follower, effects);
+        world.crash_after_effects(follower, effects);
         let moved = participant(leader).replace("2888", "2889");
         world.reconfigure(0, &[moved], "");
-        world.pass(3_000);
+        world.run_for(3_000);
         assert_eq!(world.voters(), [0, 1, 2]);
         world.conclude();
     }
@@ -76,19 +76,19 @@ fn e28_the_leaders_port_changes() {
 /// Goal: a voter and an observer change their roles at once.
 #[test]
 fn e28_roles_are_swapped() {
-    let mut world = World::scripted_with(|plan| {
+    let mut world = SimWorld::scripted_with(|plan| {
         (plan.observers, plan.reconfigs) = (1, true);
     });
     let (leader, voter) = (world.leader(), world.followers()[0]);
     world.attach(0, leader);
-    world.reconfigure(0, &[line(voter, true), participant(3)], "");
-    assert!(world.answered(0));
-    world.pass(1_000);
+    world.reconfigure(0, &[server_line(voter, true), participant(3)], "");
+    assert!(world.await_replies(0));
+    world.run_for(1_000);
     let voters = world.voters();
     assert!(voters.contains(&3) && !voters.contains(&voter), "{voters:?}");
     // The one that observes now is no part of a quorum, the other one is.
-    world.all_serve();
-    world.stop(voter, Loss::Power);
+    world.await_serving();
+    world.stop(voter, CrashKind::Power);
     world.fill(0, "m", 2);
     world.restart(voter);
     world.conclude();
@@ -100,14 +100,14 @@ fn e28_the_named_leader_is_dead() {
     for ms in 0..20 {
         let mut world = three(1);
         world.reconfigure(0, &[participant(3)], "");
-        assert!(world.answered(0));
+        assert!(world.await_replies(0));
         let leader = world.leader();
         world.reconfigure(0, &[], &(leader + 1).to_string());
-        world.pass(ms);
+        world.run_for(ms);
         // One of the others dies, whichever server is named.
         let heir = world.voters().into_iter().rev().find(|server| *server != leader);
-        world.stop(heir.expect("there are three"), Loss::Power);
-        world.pass(4_000);
+        world.stop(heir.expect("there are three"), CrashKind::Power);
+        world.run_for(4_000);
         world.leader();
         world.conclude();
     }
@@ -121,15 +121,15 @@ fn e28_a_pending_one_is_completed() {
         let mut world = three(2);
         let (leader, follower) = (world.leader(), world.followers()[0]);
         world.reconfigure(0, &[participant(3), participant(4)], "");
-        world.pass(ms);
-        world.stop(leader, Loss::Power);
-        world.pass(3_000);
+        world.run_for(ms);
+        world.stop(leader, CrashKind::Power);
+        world.run_for(3_000);
         world.leader();
         world.attach(1, follower);
         world.restart(leader);
-        world.all_serve();
+        world.await_serving();
         world.reconfigure(1, &[participant(3), participant(4)], "");
-        assert!(world.answered(1), "{ms}");
+        assert!(world.await_replies(1), "{ms}");
         assert_eq!(world.voters(), [0, 1, 2, 3, 4], "{ms}");
         world.conclude();
     }
@@ -143,11 +143,11 @@ fn e28_two_in_a_row() {
     world.attach(1, follower);
     world.reconfigure(0, &[participant(3)], "");
     world.reconfigure(1, &[participant(4)], "");
-    assert!(world.answered(0) && world.answered(1));
+    assert!(world.await_replies(0) && world.await_replies(1));
     let voters = world.voters();
     assert!((4..=5).contains(&voters.len()), "{voters:?}");
     world.reconfigure(0, &[participant(3), participant(4)], "");
-    assert!(world.answered(0));
+    assert!(world.await_replies(0));
     assert_eq!(world.voters(), [0, 1, 2, 3, 4]);
     world.conclude();
 }
@@ -156,16 +156,16 @@ fn e28_two_in_a_row() {
 #[test]
 fn e28_a_joiner_with_a_stale_list() {
     let mut world = three(2);
-    world.stop(4, Loss::Power);
+    world.stop(4, CrashKind::Power);
     world.reconfigure(0, &[participant(3)], "");
-    assert!(world.answered(0));
+    assert!(world.await_replies(0));
     let gone = world.followers()[0];
     world.reconfigure(0, &[], &(gone + 1).to_string());
-    assert!(world.answered(0));
+    assert!(world.await_replies(0));
     world.restart(4);
-    world.all_serve();
+    world.await_serving();
     world.reconfigure(0, &[participant(4)], "");
-    assert!(world.answered(0));
+    assert!(world.await_replies(0));
     assert!(world.voters().contains(&4));
     world.conclude();
 }
@@ -182,12 +182,12 @@ fn e28_the_new_servers_do_not_acknowledge() {
         world.stall_disk(server, 2_000);
     }
     world.reconfigure(0, &[participant(3), participant(4)], &others.join(","));
-    world.pass(500);
+    world.run_for(500);
     assert_eq!(world.voters(), [0, 1, 2], "the old ones alone do not decide");
-    world.pass(2_500);
+    world.run_for(2_500);
     let voters = world.voters();
     assert!(voters == [leader, 3, 4] || voters == [0, 1, 2], "{voters:?}");
-    world.all_serve();
+    world.await_serving();
     world.conclude();
 }
 
@@ -200,9 +200,9 @@ fn e29_a_server_ends_between_its_files() {
         for leads in [false, true] {
             let mut world = three(1);
             let (leader, follower) = (world.leader(), world.followers()[0]);
-            world.dies_behind(if leads { leader } else { follower }, effects);
+            world.crash_after_effects(if leads { leader } else { follower }, effects);
             world.reconfigure(0, &[participant(3)], "1");
-            world.pass(2_000);
+            world.run_for(2_000);
             for server in 0..4 {
                 if !world.is_up(server) {
                     world.restart(server);
@@ -217,7 +217,7 @@ fn e29_a_server_ends_between_its_files() {
 #[test]
 fn a_write_outlives_the_disk_of_a_new_member() {
     for seed in 1..=30 {
-        World::joiner_loses_its_disk(seed).conclude();
+        SimWorld::joiner_loses_its_disk(seed).conclude();
     }
 }
 
@@ -225,14 +225,14 @@ fn a_write_outlives_the_disk_of_a_new_member() {
 #[test]
 fn a_write_after_a_reconfig_outlives_the_leader() {
     for seed in 1..=30 {
-        World::write_follows_a_reconfig(seed).conclude();
+        SimWorld::write_follows_a_reconfig(seed).conclude();
     }
 }
 
 /// Goal: the first leader proposes the list of the files, to give it a version. That waits for no absent voter.
 #[test]
 fn a_new_ensemble_begins_with_a_bare_majority() {
-    let mut world = World::new(Plan { reconfigs: true, ..Plan::quiet(3, 0) }, 1);
-    world.stop(2, Loss::Process);
-    assert!(world.pass_until(3_000, |world| world.serves(0) && world.serves(1)));
+    let mut world = SimWorld::new(SimPlan { reconfigs: true, ..SimPlan::quiet(3, 0) }, 1);
+    world.stop(2, CrashKind::Process);
+    assert!(world.run_until(3_000, |world| world.serves(0) && world.serves(1)));
 }

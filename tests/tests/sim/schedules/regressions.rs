@@ -1,30 +1,30 @@
 //! Scenarios of ZOOKEEPER issues, replayed on our servers.
 
-use zk_tests::history::Request;
-use zk_tests::sim::World;
-use zk_tests::sim::disk::Loss;
+use zk_tests::history::RecordedRequest;
+use zk_tests::sim::SimWorld;
+use zk_tests::sim::disk::CrashKind;
 
 /// Goal: what a leader brought to its followers by DIFF survives a power loss of both right after
 /// their acknowledgement of NEWLEADER, with the leader gone (also 4646).
 #[test]
 fn b01_zookeeper_3911() {
     for ms in 0..40 {
-        let mut world = World::scripted(3, 0, 1);
+        let mut world = SimWorld::scripted(3, 0, 1);
         let leader = world.leader();
         world.attach(0, leader);
         world.fill(0, "n", 4);
         let followers = world.followers();
-        followers.iter().for_each(|server| world.stop(*server, Loss::Power));
+        followers.iter().for_each(|server| world.stop(*server, CrashKind::Power));
         world.create(0, "/tail", 0);
-        world.pass(20);
+        world.run_for(20);
         followers.iter().for_each(|server| world.restart(*server));
         world.leader();
-        world.pass(ms);
-        world.stop(leader, Loss::Power);
-        followers.iter().for_each(|server| world.stop(*server, Loss::Power));
+        world.run_for(ms);
+        world.stop(leader, CrashKind::Power);
+        followers.iter().for_each(|server| world.stop(*server, CrashKind::Power));
         followers.iter().for_each(|server| world.restart(*server));
-        world.all_serve();
-        assert!(followers.iter().all(|server| world.has(*server, "/n3")), "{ms}");
+        world.await_serving();
+        assert!(followers.iter().all(|server| world.has_znode(*server, "/n3")), "{ms}");
         world.conclude();
     }
 }
@@ -33,14 +33,14 @@ fn b01_zookeeper_3911() {
 #[test]
 fn b02_zookeeper_4643() {
     for ms in 0..60 {
-        let mut world = World::scripted(3, 0, 1);
+        let mut world = SimWorld::scripted(3, 0, 1);
         let (leader, behind) = (world.leader(), world.followers()[0]);
-        world.stop(behind, Loss::Power);
+        world.stop(behind, CrashKind::Power);
         world.attach(0, leader);
         world.fill(0, "n", 6);
         world.restart(behind);
-        world.pass(ms);
-        world.stop(behind, Loss::Power);
+        world.run_for(ms);
+        world.stop(behind, CrashKind::Power);
         world.restart(behind);
         world.conclude();
     }
@@ -49,22 +49,23 @@ fn b02_zookeeper_4643() {
 /// Goal: a server that joined by DIFF and leads later passes on a gapless history (also 4785).
 #[test]
 fn b05_zookeeper_4925() {
-    let mut world = World::scripted(3, 0, 1);
+    let mut world = SimWorld::scripted(3, 0, 1);
     let (leader, stale, late) = (world.leader(), world.followers()[0], world.followers()[1]);
     world.attach(0, leader);
-    world.stop(stale, Loss::Process);
+    world.stop(stale, CrashKind::Process);
     world.fill(0, "n", 3);
-    world.stop(late, Loss::Process);
+    world.stop(late, CrashKind::Process);
     world.restart(stale);
-    world.all_serve();
+    world.await_serving();
     let leader = world.leader();
     world.attach(0, leader);
     world.fill(0, "m", 3);
-    world.stop(leader, Loss::Process);
+    world.stop(leader, CrashKind::Process);
     world.restart(late);
-    world.all_serve();
+    world.await_serving();
     assert!(
-        (0..3).all(|n| world.has(late, &format!("/n{n}")) && world.has(late, &format!("/m{n}")))
+        (0..3).all(|n| world.has_znode(late, &format!("/n{n}"))
+            && world.has_znode(late, &format!("/m{n}")))
     );
     world.conclude();
 }
@@ -72,19 +73,19 @@ fn b05_zookeeper_4925() {
 /// Goal: a vote counts what is logged and not committed; nothing that was acknowledged is lost.
 #[test]
 fn b06_zookeeper_2845() {
-    let mut world = World::scripted(3, 0, 1);
+    let mut world = SimWorld::scripted(3, 0, 1);
     let (leader, keeps, behind) = (world.leader(), world.followers()[0], world.followers()[1]);
     world.attach(0, leader);
     world.fill(0, "n", 1);
-    world.deafen(leader, behind);
+    world.block_link(leader, behind);
     world.create(0, "/kept", 0);
-    world.pass(30);
+    world.run_for(30);
     assert!(world.durable(keeps) > world.durable(behind));
-    world.stop(leader, Loss::Power);
-    world.mend();
+    world.stop(leader, CrashKind::Power);
+    world.heal_partitions();
     world.leader();
-    world.all_serve();
-    assert!(world.has(keeps, "/kept") && world.has(behind, "/kept"));
+    world.await_serving();
+    assert!(world.has_znode(keeps, "/kept") && world.has_znode(behind, "/kept"));
     world.conclude();
 }
 
@@ -93,17 +94,17 @@ fn b06_zookeeper_2845() {
 #[test]
 fn b07_zookeeper_4882() {
     for leads in [false, true] {
-        let mut world = World::scripted(3, 0, 1);
+        let mut world = SimWorld::scripted(3, 0, 1);
         let (leader, follower) = (world.leader(), world.followers()[0]);
         let (slow, other) = (if leads { leader } else { follower }, world.followers()[1]);
         world.attach(0, other);
         world.stall_disk(slow, 1_500);
         world.fill(0, "n", 5);
-        world.stop(slow, Loss::Power);
+        world.stop(slow, CrashKind::Power);
         world.restart(slow);
-        world.all_serve();
-        assert!((0..5).all(|n| world.has(slow, &format!("/n{n}"))));
-        world.stop(slow, Loss::Power);
+        world.await_serving();
+        assert!((0..5).all(|n| world.has_znode(slow, &format!("/n{n}"))));
+        world.stop(slow, CrashKind::Power);
         world.restart(slow);
         world.conclude();
     }
@@ -113,25 +114,25 @@ fn b07_zookeeper_4882() {
 /// included.
 #[test]
 fn b08_zookeeper_4837() {
-    let mut world = World::scripted_with(|plan| plan.snapshot_txns = 4);
+    let mut world = SimWorld::scripted_with(|plan| plan.snapshot_txns = 4);
     let leader = world.leader();
     world.attach(0, leader);
     world.fill(0, "n", 2);
     world.isolate(leader);
     (0..6).for_each(|n| world.create(0, &format!("/alone{n}"), 0));
-    world.pass(200);
+    world.run_for(200);
     let tail = world.logged(leader);
-    world.stop(leader, Loss::Process);
+    world.stop(leader, CrashKind::Process);
     let next = world.leader();
     assert_ne!(next, leader);
-    world.mend();
+    world.heal_partitions();
     world.restart(leader);
-    world.all_serve();
+    world.await_serving();
     assert!(tail.epoch() < world.logged(next).epoch() || world.logged(leader) <= tail);
-    world.stop(leader, Loss::Power);
+    world.stop(leader, CrashKind::Power);
     world.restart(leader);
-    world.all_serve();
-    assert!(!world.has(leader, "/alone0"));
+    world.await_serving();
+    assert!(!world.has_znode(leader, "/alone0"));
     world.conclude();
 }
 
@@ -140,12 +141,12 @@ fn b08_zookeeper_4837() {
 #[test]
 fn b09_zookeeper_3642() {
     for ms in 0..40 {
-        let (mut world, behind) = World::one_lacks(10, Loss::Process);
+        let (mut world, behind) = SimWorld::with_lagging_follower(10, CrashKind::Process);
         let sends = world.leader();
         world.restart(behind);
-        world.pass(ms);
-        world.stop(sends, Loss::Process);
-        world.pass(1_000);
+        world.run_for(ms);
+        world.stop(sends, CrashKind::Process);
+        world.run_for(1_000);
         world.conclude();
         assert!(world.databases_sent_to(behind) > 0, "{ms}");
     }
@@ -156,17 +157,17 @@ fn b09_zookeeper_3642() {
 #[test]
 fn b10_zookeeper_3104() {
     for ms in 10..50 {
-        let (mut world, behind) = World::one_lacks(10, Loss::Process);
+        let (mut world, behind) = SimWorld::with_lagging_follower(10, CrashKind::Process);
         let leader = world.leader();
         world.attach(0, leader);
         world.restart(behind);
         (0..6).for_each(|n| world.create(0, &format!("/while{n}"), 0));
-        world.pass(ms);
-        world.stop(behind, Loss::Power);
+        world.run_for(ms);
+        world.stop(behind, CrashKind::Power);
         world.restart(behind);
-        world.all_serve();
+        world.await_serving();
         // The writes may still be waiting for a disk.
-        assert!(world.pass_until(500, |world| world.has(behind, "/while5")));
+        assert!(world.run_until(500, |world| world.has_znode(behind, "/while5")));
         world.conclude();
         assert!(world.databases_sent_to(behind) > 0, "{ms}");
     }
@@ -175,7 +176,7 @@ fn b10_zookeeper_3104() {
 /// Goal: a snapshot taken while znodes come, go and come again loads to the common state.
 #[test]
 fn b12_fuzzy_snapshots() {
-    let mut world = World::scripted_with(|plan| {
+    let mut world = SimWorld::scripted_with(|plan| {
         (plan.snapshot_txns, plan.clients) = (3, 2);
     });
     let leader = world.leader();
@@ -185,18 +186,18 @@ fn b12_fuzzy_snapshots() {
         world.create(0, "/a", i32::from(round % 2 == 0));
         world.create(1, "/b", 0);
         world.create(1, "/b/s-", 2);
-        let delete = |path: &str| zk_tests::drive::model::Change::Delete(path.to_owned(), -1);
-        world.send(0, Request::Change(delete("/a")));
-        world.send(1, Request::Multi(vec![delete("/b/none"), delete("/b")]));
-        assert!(world.answered(0) && world.answered(1));
+        let delete = |path: &str| zk_tests::drive::model::TreeChange::Delete(path.to_owned(), -1);
+        world.send(0, RecordedRequest::Change(delete("/a")));
+        world.send(1, RecordedRequest::Multi(vec![delete("/b/none"), delete("/b")]));
+        assert!(world.await_replies(0) && world.await_replies(1));
         if round == 6 {
-            world.send(1, Request::Close);
-            world.pass(500);
+            world.send(1, RecordedRequest::Close);
+            world.run_for(500);
             world.attach(1, leader);
         }
     }
     for server in 0..3 {
-        world.stop(server, Loss::Power);
+        world.stop(server, CrashKind::Power);
     }
     world.conclude();
 }
@@ -204,13 +205,13 @@ fn b12_fuzzy_snapshots() {
 /// Goal: members that were restarted, with other rounds and epochs, join the leader that is settled.
 #[test]
 fn b13_zookeeper_1732() {
-    let mut world = World::scripted(5, 0, 1);
+    let mut world = SimWorld::scripted(5, 0, 1);
     let leader = world.leader();
     for server in world.followers() {
         for _ in 0..2 {
-            world.stop(server, Loss::Process);
+            world.stop(server, CrashKind::Process);
             world.restart(server);
-            world.all_serve();
+            world.await_serving();
         }
         assert_eq!(world.leader(), leader, "nobody was disturbed");
     }
@@ -221,32 +222,34 @@ fn b13_zookeeper_1732() {
 /// reconfig, and loses nothing on the way.
 #[test]
 fn b14_zookeeper_3829() {
-    let mut world = World::scripted_with(|plan| plan.spares = 1);
+    let mut world = SimWorld::scripted_with(|plan| plan.spares = 1);
     let leader = world.leader();
     world.attach(0, leader);
     world.fill(0, "n", 3);
-    world.give_list(3, 4);
+    world.configure_voters(3, 4);
     // The new server first: with a list of four, a quorum is three. The leader last.
     world.restart(3);
-    world.all_serve();
+    world.await_serving();
     let leader = world.leader();
     for server in (0..3).filter(|server| *server != leader).chain([leader]) {
-        world.stop(server, Loss::Process);
-        world.give_list(server, 4);
+        world.stop(server, CrashKind::Process);
+        world.configure_voters(server, 4);
         world.restart(server);
-        world.all_serve();
+        world.await_serving();
         let at = world.leader();
         world.attach(0, at);
         world.fill(0, &format!("r{server}-"), 2);
     }
-    assert!((0..4).all(|server| world.has(server, "/n2") && world.has(server, "/r0-1")));
+    assert!(
+        (0..4).all(|server| world.has_znode(server, "/n2") && world.has_znode(server, "/r0-1"))
+    );
     // Two of four are no quorum any more.
     let leader = world.leader();
     let others: Vec<usize> = (0..4).filter(|server| *server != leader).collect();
-    others[..2].iter().for_each(|server| world.stop(*server, Loss::Process));
+    others[..2].iter().for_each(|server| world.stop(*server, CrashKind::Process));
     world.create(0, "/never", 0);
-    world.pass(5_000);
-    assert!(!world.has(leader, "/never"));
+    world.run_for(5_000);
+    assert!(!world.has_znode(leader, "/never"));
     others[..2].iter().for_each(|server| world.restart(*server));
     world.conclude();
 }
@@ -257,19 +260,19 @@ fn b14_zookeeper_3829() {
 #[test]
 fn b16_the_counter_is_spent() {
     for effects in 0..48 {
-        let mut world = World::scripted_with(|plan| plan.epoch_txns_max = 6);
+        let mut world = SimWorld::scripted_with(|plan| plan.epoch_txns_max = 6);
         let (leader, follower) = (world.leader(), world.followers()[0]);
         world.attach(0, follower);
         world.fill(0, "n", 3);
-        world.dies_behind([leader, follower][effects % 2], effects);
+        world.crash_after_effects([leader, follower][effects % 2], effects);
         (0..8).for_each(|n| world.create(0, &format!("/m{n}"), 0));
-        world.pass(3_000);
+        world.run_for(3_000);
         let leader = world.leader();
         world.attach(0, leader);
         for name in ["o", "p"] {
             world.fill(0, name, 9);
             // A leader looks at its counter from time to time.
-            world.pass(1_000);
+            world.run_for(1_000);
         }
         assert!(world.monitor.newest_epoch() >= 3, "{effects}");
         world.conclude();
@@ -280,10 +283,10 @@ fn b16_the_counter_is_spent() {
 #[test]
 fn b17_snap_without_its_epoch() {
     for ms in 0..50 {
-        let (mut world, behind) = World::one_lacks(8, Loss::Power);
+        let (mut world, behind) = SimWorld::with_lagging_follower(8, CrashKind::Power);
         world.restart(behind);
-        world.pass(ms);
-        world.stop(behind, Loss::Power);
+        world.run_for(ms);
+        world.stop(behind, CrashKind::Power);
         world.restart(behind);
         world.conclude();
         assert!(world.databases_sent_to(behind) > 0, "{ms}");

@@ -2,14 +2,14 @@
 
 use zk_core::txn::TxnHeader;
 use zk_core::zab::packet::{self, PROTOCOL, kind};
-use zk_core::{Epochs, Port};
+use zk_core::{PeerPort, StoredEpochs};
 use zk_tests::record;
-use zk_tests::sim::peer_harness::{Stage, create_txn, learner_info};
+use zk_tests::sim::peer_harness::{PeerHarness, create_txn, learner_info};
 use zk_wire::jute::Reader;
 use zk_wire::{Code, Op, Writer, Zxid};
 
 /// Epochs of a server that has followed one leader.
-const ONE: Epochs = Epochs { accepted: 1, current: 1 };
+const ONE: StoredEpochs = StoredEpochs { accepted: 1, current: 1 };
 
 /// `count` txns of the first epoch.
 fn log(count: u32) -> Vec<(Zxid, Vec<u8>)> {
@@ -21,20 +21,20 @@ fn log(count: u32) -> Vec<(Zxid, Vec<u8>)> {
 /// acknowledged too early.
 #[test]
 fn b03_zookeeper_4394() {
-    let mut stage = Stage::new(1, 3);
-    let leader = stage.is_led(1);
+    let mut stage = PeerHarness::new(1, 3);
+    let leader = stage.become_follower(1);
     let (first, second, base) = (Zxid::new(1, 1), Zxid::new(1, 2), Zxid::new(1, 0));
     let (one, two) = (create_txn(first, "/one", None), create_txn(second, "/two", None));
-    stage.say(leader, kind::DIFF, second, None);
-    stage.say(leader, kind::PROPOSAL, first, Some(&one));
-    stage.say(leader, kind::COMMIT, first, None);
-    stage.say(leader, kind::PROPOSAL, second, Some(&two));
+    stage.send_packet(leader, kind::DIFF, second, None);
+    stage.send_packet(leader, kind::PROPOSAL, first, Some(&one));
+    stage.send_packet(leader, kind::COMMIT, first, None);
+    stage.send_packet(leader, kind::PROPOSAL, second, Some(&two));
     assert_eq!(stage.kinds(leader), [], "nothing is acknowledged yet");
-    stage.say(leader, kind::NEWLEADER, base, Some(&[]));
+    stage.send_packet(leader, kind::NEWLEADER, base, Some(&[]));
     let acks = stage.kinds(leader);
     assert_eq!(acks.first(), Some(&(kind::ACK, base)), "{:?}", stage.lines);
-    stage.say(leader, kind::COMMIT, second, None);
-    stage.say(leader, kind::UPTODATE, Zxid::NONE, None);
+    stage.send_packet(leader, kind::COMMIT, second, None);
+    stage.send_packet(leader, kind::UPTODATE, Zxid::NONE, None);
     assert!(!stage.is_closed(leader) && stage.serves, "{:?}", stage.lines);
     for _ in 0..2 {
         let tree = stage.replica.as_ref().expect("it runs").tree();
@@ -48,18 +48,18 @@ fn b03_zookeeper_4394() {
 /// counts all the same once it acknowledges NEWLEADER.
 #[test]
 fn b04_zookeeper_4685() {
-    let mut stage = Stage::with_log(3, 3, ONE, &log(3));
-    stage.is_elected();
+    let mut stage = PeerHarness::with_log(3, 3, ONE, &log(3));
+    stage.become_leader();
     let peer = stage.follower(Zxid::new(1, 1), ONE, &learner_info(1, 20));
     let brought = stage.kinds(peer);
     let (last, base) = (Zxid::new(1, 3), Zxid::new(2, 0));
     let proposals = brought.iter().filter(|(kind, _)| *kind == kind::PROPOSAL).count();
     assert_eq!((brought[0].0, proposals), (kind::DIFF, 2), "{brought:?}");
     assert_eq!(brought.last(), Some(&(kind::NEWLEADER, base)));
-    stage.say(peer, kind::ACK, Zxid::new(1, 2), None);
+    stage.send_packet(peer, kind::ACK, Zxid::new(1, 2), None);
     assert!(!stage.serves, "an acknowledgement of a txn is none of the epoch");
-    stage.say(peer, kind::ACK, last, None);
-    stage.say(peer, kind::ACK, base, None);
+    stage.send_packet(peer, kind::ACK, last, None);
+    stage.send_packet(peer, kind::ACK, base, None);
     assert!(stage.serves && !stage.is_closed(peer), "{:?}", stage.lines);
     assert_eq!(stage.kinds(peer), [(kind::UPTODATE, Zxid::NONE)]);
 }
@@ -70,19 +70,19 @@ fn b04_zookeeper_4685() {
 #[test]
 fn b11_zookeeper_2418() {
     let positions = [
-        (Zxid::ZERO, Epochs::default()),
-        (Zxid::NONE, Epochs::default()),
+        (Zxid::ZERO, StoredEpochs::default()),
+        (Zxid::NONE, StoredEpochs::default()),
         (Zxid::new(1, 0), ONE),
         (Zxid::new(1, 1), ONE),
         (Zxid::new(1, 4), ONE),
         (Zxid::new(1, 9), ONE),
     ];
     for (position, epochs) in positions {
-        let mut stage = Stage::with_log(3, 3, ONE, &log(4));
-        stage.is_elected();
+        let mut stage = PeerHarness::with_log(3, 3, ONE, &log(4));
+        stage.become_leader();
         // Another follower has everything, so the new one need not be trusted.
         let whole = stage.follower(Zxid::new(1, 4), ONE, &learner_info(1, 20));
-        stage.say(whole, kind::ACK, Zxid::new(2, 0), None);
+        stage.send_packet(whole, kind::ACK, Zxid::new(2, 0), None);
         assert!(stage.serves);
         let peer = stage.follower(position, epochs, &learner_info(2, 20));
         let brought = stage.kinds(peer);
@@ -119,11 +119,11 @@ fn request(session: i64, xid: i32, op: Op, body: &[u8]) -> Vec<u8> {
 /// multi that members of older versions skip).
 #[test]
 fn b15_requests_that_are_no_requests() {
-    let mut stage = Stage::with_log(3, 3, ONE, &log(1));
-    stage.is_elected();
+    let mut stage = PeerHarness::with_log(3, 3, ONE, &log(1));
+    stage.become_leader();
     let peer = stage.follower(Zxid::new(1, 1), ONE, &learner_info(1, 20));
-    stage.say(peer, kind::ACK, Zxid::new(2, 0), None);
-    stage.heard(peer);
+    stage.send_packet(peer, kind::ACK, Zxid::new(2, 0), None);
+    stage.take_packets(peer);
     let session = 0x0100_0000_0000_0007;
     let create = record::create("/made", b"", 0);
     let multi = record::multi(&[(Op::CREATE2, record::create("/in-a-multi", b"", 0))]);
@@ -138,8 +138,13 @@ fn b15_requests_that_are_no_requests() {
         (Op::CLOSE_SESSION, Vec::new(), None),
     ];
     for (xid, (op, body, wanted)) in asked.into_iter().enumerate() {
-        stage.say(peer, kind::REQUEST, Zxid::NONE, Some(&request(session, xid as i32, op, &body)));
-        let heard = stage.heard(peer);
+        stage.send_packet(
+            peer,
+            kind::REQUEST,
+            Zxid::NONE,
+            Some(&request(session, xid as i32, op, &body)),
+        );
+        let heard = stage.take_packets(peer);
         let proposed: Vec<_> = heard.iter().filter(|said| said.0 == kind::PROPOSAL).collect();
         let [(_, zxid, Some(txn))] = proposed[..] else { panic!("{op:?}: {heard:?}") };
         assert_eq!(*zxid, Zxid::new(2, xid as u32 + 1));
@@ -152,7 +157,7 @@ fn b15_requests_that_are_no_requests() {
             }
             None => assert_eq!(header.op, op),
         }
-        stage.say(peer, kind::ACK, *zxid, None);
+        stage.send_packet(peer, kind::ACK, *zxid, None);
         assert!(stage.kinds(peer).contains(&(kind::COMMIT, *zxid)), "{op:?} is committed");
     }
     let tree = stage.replica.as_ref().expect("it runs").tree();
@@ -163,19 +168,19 @@ fn b15_requests_that_are_no_requests() {
 /// its own switches at odds, costs the leader its learner at most: the learner's log still loads.
 #[test]
 fn b15_a_lethal_close() {
-    let mut stage = Stage::new(1, 3);
-    let leader = stage.is_led(1);
+    let mut stage = PeerHarness::new(1, 3);
+    let leader = stage.become_follower(1);
     let (zxid, base) = (Zxid::new(1, 1), Zxid::new(1, 0));
     let mut txn = Vec::new();
     let header = TxnHeader { session: 7, cxid: 1, zxid, time_ms: 1, op: Op::CLOSE_SESSION };
     header.encode(&mut txn);
     zk_core::txn::encode_digest(&mut txn, 0x51c6_d660);
-    stage.say(leader, kind::DIFF, zxid, None);
-    stage.say(leader, kind::NEWLEADER, base, Some(&[]));
-    stage.say(leader, kind::UPTODATE, Zxid::NONE, None);
+    stage.send_packet(leader, kind::DIFF, zxid, None);
+    stage.send_packet(leader, kind::NEWLEADER, base, Some(&[]));
+    stage.send_packet(leader, kind::UPTODATE, Zxid::NONE, None);
     assert!(stage.serves);
-    stage.say(leader, kind::PROPOSAL, zxid, Some(&txn));
-    stage.say(leader, kind::COMMIT, zxid, None);
+    stage.send_packet(leader, kind::PROPOSAL, zxid, Some(&txn));
+    stage.send_packet(leader, kind::COMMIT, zxid, None);
     stage.restart();
     assert!(stage.is_closed(leader) || stage.disk.durable_last() == zxid);
 }
@@ -184,9 +189,9 @@ fn b15_a_lethal_close() {
 /// the protocol's version, are enough.
 #[test]
 fn b15_a_leader_that_says_little() {
-    let mut stage = Stage::new(1, 3);
-    let leader = stage.is_led(4);
-    stage.say(leader, kind::DIFF, Zxid::ZERO, None);
+    let mut stage = PeerHarness::new(1, 3);
+    let leader = stage.become_follower(4);
+    stage.send_packet(leader, kind::DIFF, Zxid::ZERO, None);
     let mut offer = Vec::new();
     packet::put(kind::NEWLEADER, Zxid::new(4, 0), None, &mut offer);
     // Cut anywhere.
@@ -194,7 +199,7 @@ fn b15_a_leader_that_says_little() {
         stage.send(leader, &[byte]);
     }
     assert_eq!(stage.kinds(leader), [(kind::ACK, Zxid::new(4, 0))], "{PROTOCOL:#x}");
-    stage.say(leader, kind::UPTODATE, Zxid::NONE, None);
+    stage.send_packet(leader, kind::UPTODATE, Zxid::NONE, None);
     assert!(stage.serves);
 }
 
@@ -203,16 +208,16 @@ fn b15_a_leader_that_says_little() {
 #[test]
 fn a_voter_that_observes_keeps_no_leader_in_office() {
     for (introduction, stays) in [(kind::FOLLOWERINFO, true), (kind::OBSERVERINFO, false)] {
-        let mut stage = Stage::new(3, 3);
-        stage.is_elected();
-        let peer = stage.connect(Port::Quorum);
-        stage.say(peer, introduction, Zxid::ZERO, Some(&learner_info(1, 20)));
-        stage.say(peer, kind::ACKEPOCH, Zxid::ZERO, Some(&0_i32.to_be_bytes()));
-        stage.say(peer, kind::ACK, Zxid::new(1, 0), None);
+        let mut stage = PeerHarness::new(3, 3);
+        stage.become_leader();
+        let peer = stage.connect(PeerPort::Quorum);
+        stage.send_packet(peer, introduction, Zxid::ZERO, Some(&learner_info(1, 20)));
+        stage.send_packet(peer, kind::ACKEPOCH, Zxid::ZERO, Some(&0_i32.to_be_bytes()));
+        stage.send_packet(peer, kind::ACK, Zxid::new(1, 0), None);
         assert!(stage.serves, "{:?}", stage.lines);
         for _ in 0..50 {
-            stage.pass(100);
-            stage.say(peer, kind::PING, Zxid::new(1, 0), Some(&[]));
+            stage.run_for(100);
+            stage.send_packet(peer, kind::PING, Zxid::new(1, 0), Some(&[]));
         }
         assert_eq!(stage.serves, stays, "{:?}", stage.lines);
     }

@@ -1,12 +1,12 @@
 //! Peers of every version that may be a member: what they leave out, and when they acknowledge.
 
-use zk_core::zab::election::{State, Vote};
+use zk_core::zab::election::{ElectionState, Vote};
 use zk_core::zab::packet::kind;
-use zk_core::{Epochs, Port};
-use zk_tests::sim::peer_harness::{Stage, create_txn, learner_info};
+use zk_core::{PeerPort, StoredEpochs};
+use zk_tests::sim::peer_harness::{PeerHarness, create_txn, learner_info};
 use zk_wire::Zxid;
 
-const ONE: Epochs = Epochs { accepted: 1, current: 1 };
+const ONE: StoredEpochs = StoredEpochs { accepted: 1, current: 1 };
 
 /// When a follower acknowledges the proposals that it is brought up with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,8 +30,8 @@ fn f_followers_acknowledge_when_they_like() {
     for acks in [Acks::Before, Acks::Behind, Acks::Never] {
         // 3.4 sends only its id; before 3.5 there is no configuration version.
         for info in [8, 12, 20] {
-            let mut stage = Stage::with_log(3, 3, ONE, &log(4));
-            stage.is_elected();
+            let mut stage = PeerHarness::with_log(3, 3, ONE, &log(4));
+            stage.become_leader();
             let peer = stage.follower(Zxid::new(1, 2), ONE, &learner_info(1, info));
             let brought = stage.kinds(peer);
             let late = [Zxid::new(1, 3), Zxid::new(1, 4)];
@@ -39,25 +39,25 @@ fn f_followers_acknowledge_when_they_like() {
                 assert!(brought.contains(&(kind::PROPOSAL, zxid)), "{acks:?}: {brought:?}");
             }
             if acks == Acks::Before {
-                late.iter().for_each(|zxid| stage.say(peer, kind::ACK, *zxid, None));
+                late.iter().for_each(|zxid| stage.send_packet(peer, kind::ACK, *zxid, None));
             }
             assert!(!stage.serves);
-            stage.say(peer, kind::ACK, Zxid::new(2, 0), None);
+            stage.send_packet(peer, kind::ACK, Zxid::new(2, 0), None);
             assert!(stage.serves, "{acks:?}: {:?}", stage.lines);
             // Most acknowledge the epoch once more after UPTODATE.
-            stage.say(peer, kind::ACK, Zxid::new(2, 0), None);
+            stage.send_packet(peer, kind::ACK, Zxid::new(2, 0), None);
             if acks == Acks::Behind {
-                late.iter().for_each(|zxid| stage.say(peer, kind::ACK, *zxid, None));
+                late.iter().for_each(|zxid| stage.send_packet(peer, kind::ACK, *zxid, None));
             }
-            stage.heard(peer);
+            stage.take_packets(peer);
             let mut request = 9i64.to_be_bytes().to_vec();
             request.extend_from_slice(&0i32.to_be_bytes());
             request.extend_from_slice(&(-10i32).to_be_bytes());
             request.extend_from_slice(&30_000i32.to_be_bytes());
-            stage.say(peer, kind::REQUEST, Zxid::NONE, Some(&request));
+            stage.send_packet(peer, kind::REQUEST, Zxid::NONE, Some(&request));
             let next = Zxid::new(2, 1);
             assert_eq!(stage.kinds(peer), [(kind::PROPOSAL, next)], "{acks:?}");
-            stage.say(peer, kind::ACK, next, None);
+            stage.send_packet(peer, kind::ACK, next, None);
             assert_eq!(stage.kinds(peer), [(kind::COMMIT, next)], "{acks:?}: {:?}", stage.lines);
             assert!(!stage.is_closed(peer));
         }
@@ -69,23 +69,26 @@ fn f_followers_acknowledge_when_they_like() {
 #[test]
 fn f_notifications_of_each_length() {
     for bytes in [28, 40, 44, usize::MAX] {
-        let mut stage = Stage::with_log(1, 3, ONE, &[]);
+        let mut stage = PeerHarness::with_log(1, 3, ONE, &[]);
         let links: Vec<_> = [2, 3].map(|sid| stage.vote_link(sid)).to_vec();
         let vote = Vote { leader: 3, zxid: Zxid::new(1, 9), round: 1, epoch: 1 };
         for link in &links {
-            stage.vote(*link, State::Looking, vote, 36);
-            stage.vote(*link, State::Looking, vote, 27);
+            stage.vote(*link, ElectionState::Looking, vote, 36);
+            stage.vote(*link, ElectionState::Looking, vote, 27);
         }
-        stage.pass(190);
-        assert!(stage.take_call(3, Port::Quorum).is_none(), "what nobody reads elects nobody");
+        stage.run_for(190);
+        assert!(
+            stage.accept_dial(3, PeerPort::Quorum).is_none(),
+            "what nobody reads elects nobody"
+        );
         for link in &links {
             assert!(!stage.is_closed(*link), "{bytes}: {:?}", stage.lines);
             // A 44-byte notification announces a configuration, and none follows.
             let short = if bytes == 44 { 40 } else { bytes };
-            stage.vote(*link, State::Looking, vote, short);
+            stage.vote(*link, ElectionState::Looking, vote, short);
         }
-        stage.pass(300);
-        assert!(stage.take_call(3, Port::Quorum).is_some(), "{bytes}: {:?}", stage.lines);
+        stage.run_for(300);
+        assert!(stage.accept_dial(3, PeerPort::Quorum).is_some(), "{bytes}: {:?}", stage.lines);
     }
 }
 
@@ -93,19 +96,19 @@ fn f_notifications_of_each_length() {
 /// tree's is logged once and stops nothing.
 #[test]
 fn f_digests_are_missing_or_wrong() {
-    let mut stage = Stage::new(1, 3);
-    let leader = stage.is_led(1);
-    stage.say(leader, kind::DIFF, Zxid::ZERO, None);
-    stage.say(leader, kind::NEWLEADER, Zxid::new(1, 0), Some(&[]));
-    stage.say(leader, kind::UPTODATE, Zxid::NONE, None);
-    stage.heard(leader);
+    let mut stage = PeerHarness::new(1, 3);
+    let leader = stage.become_follower(1);
+    stage.send_packet(leader, kind::DIFF, Zxid::ZERO, None);
+    stage.send_packet(leader, kind::NEWLEADER, Zxid::new(1, 0), Some(&[]));
+    stage.send_packet(leader, kind::UPTODATE, Zxid::NONE, None);
+    stage.take_packets(leader);
     for counter in 1..=6 {
         let zxid = Zxid::new(1, counter);
         let digest = (counter > 2).then_some(0x1234_5678);
         let txn = create_txn(zxid, &format!("/n{counter}"), digest);
-        stage.say(leader, kind::PROPOSAL, zxid, Some(&txn));
+        stage.send_packet(leader, kind::PROPOSAL, zxid, Some(&txn));
         assert_eq!(stage.kinds(leader), [(kind::ACK, zxid)]);
-        stage.say(leader, kind::COMMIT, zxid, None);
+        stage.send_packet(leader, kind::COMMIT, zxid, None);
         let tree = stage.replica.as_ref().expect("it runs").tree();
         assert!(tree.find(&format!("/n{counter}")).is_some());
     }
@@ -125,16 +128,16 @@ fn f_a_leader_out_of_phase() {
         (kind::ACK, Zxid::new(1, 1)),
     ];
     for (number, (kind, zxid)) in odd.into_iter().enumerate() {
-        let mut stage = Stage::new(1, 3);
-        let leader = stage.is_led(1);
+        let mut stage = PeerHarness::new(1, 3);
+        let leader = stage.become_follower(1);
         let first = Zxid::new(1, 1);
-        stage.say(leader, kind::DIFF, Zxid::ZERO, None);
-        stage.say(leader, kind::NEWLEADER, Zxid::new(1, 0), Some(&[]));
-        stage.say(leader, kind::UPTODATE, Zxid::NONE, None);
-        stage.say(leader, kind::PROPOSAL, first, Some(&create_txn(first, "/kept", None)));
-        stage.say(leader, kind::COMMIT, first, None);
-        stage.say(leader, kind, zxid, None);
-        stage.pass(10);
+        stage.send_packet(leader, kind::DIFF, Zxid::ZERO, None);
+        stage.send_packet(leader, kind::NEWLEADER, Zxid::new(1, 0), Some(&[]));
+        stage.send_packet(leader, kind::UPTODATE, Zxid::NONE, None);
+        stage.send_packet(leader, kind::PROPOSAL, first, Some(&create_txn(first, "/kept", None)));
+        stage.send_packet(leader, kind::COMMIT, first, None);
+        stage.send_packet(leader, kind, zxid, None);
+        stage.run_for(10);
         assert!(stage.is_closed(leader), "{number}: {:?}", stage.lines);
         assert_eq!(stage.disk.durable_last(), first, "{number}");
         stage.restart();

@@ -2,12 +2,12 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use zk_tests::credentials::Files;
-use zk_tests::fixture::Conn;
+use zk_tests::credentials::TestCredentials;
+use zk_tests::fixture::RawSession;
 use zk_tests::record;
-use zk_tests::scratch::Scratch;
-use zk_tests::server::Server;
-use zk_tests::tunnel::{self, Tunnel};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::TestServer;
+use zk_tests::tunnel::{self, TlsTunnel};
 use zk_tests::wait;
 use zk_wire::{Acl, Op, perms};
 
@@ -147,7 +147,7 @@ fn an_answer_that_would_not_fit_is_refused_and_leaves_room_for_the_next() {
     let (server, admin, _) = standalone(&["maxClientCnxns=0"]);
     let watch = record::path_int(&format!("/{}", "a".repeat(1_000_000)), 0);
     let _watchers = [(); 200].map(|()| {
-        let mut conn = Conn::open(server.address());
+        let mut conn = RawSession::open(server.address());
         conn.ok(Op::ADD_WATCH, &watch);
         conn
     });
@@ -169,12 +169,12 @@ fn long_names_of_children_count_towards_that_bound() {
 
 #[test]
 fn a_reload_gives_the_admin_port_the_new_stores() {
-    let (files, others) = (Files::new(), Files::new());
+    let (files, others) = (TestCredentials::new(), TestCredentials::new());
     let lines = ["admin.forceHttps=true", "admin.needClientAuth=true"];
-    let server = Server::start(files.secure(options(&lines)).0);
+    let server = TestServer::start(files.enable_tls(options(&lines)).0);
     let port = Admin::of(&server).0;
     let [old, new] = [&files, &others]
-        .map(|of| Tunnel::new(port, &tunnel::settings(&files.ca, Some(&of.client))));
+        .map(|of| TlsTunnel::new(port, &tunnel::settings(&files.ca, Some(&of.client))));
     assert_eq!(Admin(old.address()).get("/api/whoami").status, 200);
     let path = server.home().join("zoo.cfg");
     let [before, after] = [&files, &others].map(|of| of.ca.display().to_string());
@@ -191,7 +191,8 @@ fn a_reload_gives_the_admin_port_the_new_stores() {
 
 #[test]
 fn a_trusted_user_must_exist() {
-    let refusal = Server::refusal(options(&["admin.trustedUsers=0, no-such-user"]));
+    let refusal =
+        TestServer::expect_startup_failure(options(&["admin.trustedUsers=0, no-such-user"]));
     assert!(refusal.contains("there is no user \"no-such-user\""), "{refusal}");
 }
 
@@ -276,11 +277,11 @@ fn the_tree_is_closed_to_those_whom_the_client_port_would_not_serve() {
 
 #[test]
 fn https_takes_certificates_as_identities() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let lines = ["admin.portUnification=true", "admin.needClientAuth=true", NO_LIMIT];
-    let server = Server::start(files.secure(options(&lines)).0);
-    let (plain, mut conn) = (Admin::of(&server), Conn::open(server.address()));
-    let tunnel = Tunnel::new(plain.0, &tunnel::settings(&files.ca, Some(&files.client)));
+    let server = TestServer::start(files.enable_tls(options(&lines)).0);
+    let (plain, mut conn) = (Admin::of(&server), RawSession::open(server.address()));
+    let tunnel = TlsTunnel::new(plain.0, &tunnel::settings(&files.ca, Some(&files.client)));
     let secure = Admin(tunnel.address());
     let subject = secure.json("/api/whoami")["ids"][1]["name"].as_str().unwrap().to_owned();
     conn.ok(Op::SET_ACL, &record::set_acl("/", &[Acl::new(perms::ALL, "x509", &subject)], -1));
@@ -301,26 +302,26 @@ fn https_takes_certificates_as_identities() {
     };
     assert_eq!([secure, plain].map(log), [[200; 2], [401; 2]]);
     assert_eq!(snapshot(secure, &[]), 401, "Apache's commands need the header");
-    let stranger = tunnel::settings(&files.ca, Some(&files.authority.client("bob")));
-    let stranger = Tunnel::new(plain.0, &stranger);
+    let stranger = tunnel::settings(&files.ca, Some(&files.authority.issue_client("bob")));
+    let stranger = TlsTunnel::new(plain.0, &stranger);
     assert_eq!(log(Admin(stranger.address())), [403; 2]);
-    let nameless = Tunnel::new(plain.0, &tunnel::settings(&files.ca, None));
+    let nameless = TlsTunnel::new(plain.0, &tunnel::settings(&files.ca, None));
     let _link = Admin(nameless.address()).connect();
     server.wait_line("the client presented no certificate");
-    let only_tls = Server::start(files.secure(options(&["admin.forceHttps=true"])).0);
+    let only_tls = TestServer::start(files.enable_tls(options(&["admin.forceHttps=true"])).0);
     assert_eq!(Admin::of(&only_tls).get("/commands/ruok").status, 400);
-    let refusal = Server::refusal(options(&["admin.forceHttps=true"]));
+    let refusal = TestServer::expect_startup_failure(options(&["admin.forceHttps=true"]));
     assert!(refusal.contains("keyStore.location: not set, but HTTPS"), "{refusal}");
 }
 
 #[test]
 fn the_unix_socket_is_private_and_its_callers_may_do_everything() {
-    let home = Scratch::new("socket");
+    let home = ScratchDir::new("socket");
     let (path, mut options) =
         (home.path().join("admin.sock"), options(&["admin.enableServer=false"]));
     options.environment.push(("RUNTIME_DIRECTORY".to_owned(), home.path().display().to_string()));
-    let mut server = Server::start(options);
-    give_to_alice(&mut Conn::open(server.address()), "/", perms::ALL);
+    let mut server = TestServer::start(options);
+    give_to_alice(&mut RawSession::open(server.address()), "/", perms::ALL);
     // The killed process leaves its socket.
     server.restart();
     assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
@@ -354,7 +355,7 @@ fn pages(admin: Admin, session: i64) -> Vec<String> {
 /// Method: an administrator reads every page of a server that logs all it can. The secrets begin with "hunter".
 #[test]
 fn no_answer_holds_a_secret() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let users = format!("sasl.users={}", files.write("users", "carol:hunter0\n").display());
     let lines = [
         "DigestAuthenticationProvider.superDigest=super:hunter1",
@@ -368,10 +369,10 @@ fn no_answer_holds_a_secret() {
         "audit.enable=true",
         &users,
     ];
-    let options = files.authenticate(files.secure(options(&lines)).0);
+    let options = files.enable_sasl(files.enable_tls(options(&lines)).0);
     let options = options.property("zookeeper.ssl.trustStore.password", "hunter8");
-    let server = Server::start(options);
-    let (admin, mut conn) = (Admin::of(&server), Conn::open(server.address()));
+    let server = TestServer::start(options);
+    let (admin, mut conn) = (Admin::of(&server), RawSession::open(server.address()));
     conn.ok(Op::AUTH, &record::auth("digest", b"alice:secret"));
     conn.create("/a", 0);
     give_to_alice(&mut conn, "/a", perms::ALL);

@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde_json::Value;
-use zk_tests::credentials::Files;
-use zk_tests::fixture::Conn;
-use zk_tests::server::Server;
-use zk_tests::tunnel::{self, Tunnel};
+use zk_tests::credentials::TestCredentials;
+use zk_tests::fixture::RawSession;
+use zk_tests::server::TestServer;
+use zk_tests::tunnel::{self, TlsTunnel};
 use zk_tests::{record, wait};
 use zk_wire::{Code, Op};
 
@@ -31,8 +31,8 @@ fn is_for(roles: &str, role: &str) -> bool {
 }
 
 /// Gives a server a session with an ephemeral, a watch, a digest, and reads and writes below `/app`.
-fn use_server(address: SocketAddr, name: &str) -> Conn {
-    let mut conn = Conn::open(address);
+fn use_server(address: SocketAddr, name: &str) -> RawSession {
+    let mut conn = RawSession::open(address);
     let made = conn.code(Op::CREATE, &record::create("/app", b"", 0));
     assert!([Code::OK, Code::NODE_EXISTS].contains(&made));
     create_many(&mut conn, (0..128).map(|number| format!("/app/{name}{number}")), b"");
@@ -151,11 +151,11 @@ fn assert_like_3_9(admin: Admin, role: &str) {
 
 #[test]
 fn a_standalone_server_has_apaches_fields_and_metrics() {
-    let files = Files::new();
-    let (options, secure) = files.secure(options(&[]));
-    let server = Server::start(options);
-    let tunnel = Tunnel::new(secure, &tunnel::settings(&files.ca, Some(&files.client)));
-    let _conns = (use_server(server.address(), "a"), Conn::open(tunnel.address()));
+    let files = TestCredentials::new();
+    let (options, secure) = files.enable_tls(options(&[]));
+    let server = TestServer::start(options);
+    let tunnel = TlsTunnel::new(secure, &tunnel::settings(&files.ca, Some(&files.client)));
+    let _conns = (use_server(server.address(), "a"), RawSession::open(tunnel.address()));
     assert_like_3_9(Admin::of(&server), "standalone");
 }
 

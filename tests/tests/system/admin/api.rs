@@ -1,7 +1,7 @@
 //! The API of the console and of zkctl. `tests/hosts/console` uses it through a browser.
 
 use serde_json::{Value, json};
-use zk_tests::fixture::Conn;
+use zk_tests::fixture::RawSession;
 use zk_tests::{record, wait};
 use zk_wire::{Op, perms};
 
@@ -129,7 +129,7 @@ fn the_console_changes_znodes_only_when_switched_on_and_with_the_callers_rights(
 #[test]
 fn the_hottest_path_and_client_come_first() {
     let (server, admin, mut quiet) = standalone(&[]);
-    let mut busy = Conn::open(server.address());
+    let mut busy = RawSession::open(server.address());
     quiet.create("/cold", 0);
     busy.create("/hot", 0);
     (0..500).for_each(|_| _ = busy.send(Op::EXISTS, &record::path_watch("/hot", false)));
@@ -143,7 +143,7 @@ fn the_hottest_path_and_client_come_first() {
 #[test]
 fn a_write_that_waits_for_the_quorum_is_logged_with_that_stage() {
     let (ensemble, admins, leader) = ensemble(&["participant"; 3]);
-    let mut conn = Conn::open(ensemble.address(leader));
+    let mut conn = RawSession::open(ensemble.address(leader));
     let signal =
         |name| (0..3).filter(|at| *at != leader).for_each(|at| ensemble.servers[at].signal(name));
     // A leader soon gives up on silent followers, so the wait is short, and tried again if the disk was slower.
@@ -170,7 +170,7 @@ fn the_log_level_changes_while_the_server_runs() {
     assert_eq!(set("debug", BY_ADDRESS).json(), json!({"level": "debug", "before": "info"}));
     // The first refusal is a warning.
     let _links = [(); 2].map(|()| {
-        let mut link = zk_tests::raw::Raw::open(server.address());
+        let mut link = zk_tests::raw::RawConnection::open(server.address());
         link.send_frame(b"no connect request");
         link
     });

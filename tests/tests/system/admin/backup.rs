@@ -3,10 +3,10 @@
 use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use zk_tests::fixture::{Conn, server_with};
+use zk_tests::fixture::{RawSession, server_with};
 use zk_tests::record;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::Release;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tools::ZooKeeperRelease;
 use zk_wire::{Code, Op, perms};
 
 use super::http::{
@@ -58,12 +58,13 @@ fn a_snapshot_under_writes_is_restored_whole_and_stays() {
     conn.create("/later", 0);
     assert_eq!(restore(admin, &bytes).json()["last_zxid"], zxid);
     assert!(conn.receive_or_end().is_none(), "clients are disconnected");
-    Conn::open(server.address()).create("/after", 0);
+    RawSession::open(server.address()).create("/after", 0);
     server.restart();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     assert_eq!(["/n0", "/n7999"].map(|path| conn.stat(path).mzxid), [zxid; 2]);
     assert_eq!((conn.children("/").len(), conn.stat("/after").czxid), (8003, zxid + 2));
-    let read = |conn: &mut Conn, path| conn.code(Op::GET_DATA, &record::path_watch(path, false));
+    let read =
+        |conn: &mut RawSession, path| conn.code(Op::GET_DATA, &record::path_watch(path, false));
     assert_eq!(["/later", "/n5"].map(|path| read(&mut conn, path)), [Code::NO_NODE, Code::NO_AUTH]);
     assert!(!server.output().contains("mismatch"), "{}", server.output());
 }
@@ -113,21 +114,21 @@ fn an_upload_may_come_in_chunks_after_100_continue() {
             .unwrap();
     }
     assert_eq!(Answer::read(&mut link, true).json()["last_zxid"], zxid);
-    Conn::open(server.address()).stat("/a");
+    RawSession::open(server.address()).stat("/a");
 }
 
 #[test]
 fn a_member_gives_snapshots_and_refuses_a_restore() {
     let (ensemble, admins, leader) = ensemble(&["participant"; 3]);
     let follower = (leader + 1) % 3;
-    Conn::open(ensemble.address(follower)).create("/of-the-ensemble", 0);
+    RawSession::open(ensemble.address(follower)).create("/of-the-ensemble", 0);
     let (server, alone, _) = standalone(&[NO_LIMIT]);
     for at in [leader, follower] {
-        Conn::open(ensemble.address(at)).stat("/of-the-ensemble");
+        RawSession::open(ensemble.address(at)).stat("/of-the-ensemble");
         let (bytes, zxid) = take(admins[at]);
         assert_eq!(restore(admins[at], &bytes).status, 409);
         assert_eq!(restore(alone, &bytes).json()["last_zxid"], zxid);
-        Conn::open(server.address()).stat("/of-the-ensemble");
+        RawSession::open(server.address()).stat("/of-the-ensemble");
     }
 }
 
@@ -139,9 +140,10 @@ fn apaches_server_reads_our_snapshot_and_we_restore_its_own() {
     conn.ok(Op::CREATE, &record::create("/a", b"ours", 0));
     let (bytes, zxid) = take(admin);
     let name = format!("version-2/snapshot.{zxid:x}");
-    let apache = Options::new(Kind::Apache(Release::Apache39)).file(&name, bytes.clone());
-    let mut apache = Server::start(apache);
-    let mut conn = Conn::open(apache.address());
+    let apache = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39))
+        .file(&name, bytes.clone());
+    let mut apache = TestServer::start(apache);
+    let mut conn = RawSession::open(apache.address());
     assert_eq!(conn.data("/a").0.unwrap(), b"ours");
     conn.create("/later", 0);
     assert!(!apache.output().contains("mismatch"), "{}", apache.output());
@@ -149,10 +151,10 @@ fn apaches_server_reads_our_snapshot_and_we_restore_its_own() {
     let theirs = std::fs::read(apache.home().join("data").join(&name)).unwrap();
     apache.kill();
     let mut ours = server_with(|_| options(&[]).data_of(&apache));
-    Conn::open(ours.address()).stat("/later");
+    RawSession::open(ours.address()).stat("/later");
     assert_eq!(restore(Admin::of(&ours), &theirs).json()["last_zxid"], zxid);
     ours.restart();
-    assert_eq!(Conn::open(ours.address()).children("/"), ["a", "zookeeper"]);
+    assert_eq!(RawSession::open(ours.address()).children("/"), ["a", "zookeeper"]);
 }
 
 #[test]
@@ -160,7 +162,7 @@ fn only_a_successful_backup_of_the_current_state_sets_the_metric() {
     const METRIC: &str = "zk_agent_last_backup_timestamp_seconds";
     let (server, admin, _conn) = standalone(&[]);
     let back_up = |options: &[&str]| {
-        let mut command = std::process::Command::new(zk_tests::program::our_binary());
+        let mut command = std::process::Command::new(zk_tests::program::agent_binary());
         command.current_dir(server.home()).args(["backup", "--config", "zoo.cfg"]).args(options);
         command.output().unwrap().status.success()
     };

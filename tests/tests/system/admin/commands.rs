@@ -1,7 +1,7 @@
 //! Apache's commands: their fields, values and failures are those of a server of 3.9.5.
 
 use serde_json::{Value, json};
-use zk_tests::fixture::Conn;
+use zk_tests::fixture::RawSession;
 use zk_tests::{record, wait};
 use zk_wire::Op;
 
@@ -100,8 +100,9 @@ fn failures_have_apaches_codes_and_texts() {
 #[test]
 fn connections_watches_and_ephemerals_are_listed_whole() {
     let (server, admin, mut conn) = standalone(&[]);
-    let (id, others) = (conn.session.session_id, (0..300).map(|_| Conn::open(server.address())));
-    let _others: Vec<Conn> = others.collect();
+    let (id, others) =
+        (conn.session.session_id, (0..300).map(|_| RawSession::open(server.address())));
+    let _others: Vec<RawSession> = others.collect();
     create_many(&mut conn, (0..3000).map(|number| format!("/n{number}")), b"");
     for number in 0..600 {
         conn.send(Op::EXISTS, &record::path_watch(&format!("/n{number}"), true));
@@ -182,7 +183,7 @@ fn members_report_their_roles() {
     let (ensemble, admins, leader) =
         ensemble(&["participant", "participant", "participant", "observer"]);
     let (follower, leader_id) = ((leader + 1) % 3, leader + 1);
-    let mut conn = Conn::open(ensemble.address(3));
+    let mut conn = RawSession::open(ensemble.address(3));
     conn.create("/a", 0);
     for (at, admin) in admins.iter().enumerate() {
         let (lead, state) = (admin.command("leader"), admin.command("zabstate"));

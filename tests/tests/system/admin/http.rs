@@ -6,9 +6,9 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 
 use serde_json::Value;
-use zk_tests::ensemble::Ensemble;
-use zk_tests::fixture::Conn;
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::ensemble::TestEnsemble;
+use zk_tests::fixture::RawSession;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::wait::DEADLINE;
 use zk_tests::{record, wait};
 use zk_wire::{Acl, Op};
@@ -61,7 +61,7 @@ pub struct Admin(pub SocketAddr);
 
 impl Admin {
     /// The port that a server has logged last with this page.
-    pub fn logged(server: &Server, page: &str) -> Admin {
+    pub fn logged(server: &TestServer, page: &str) -> Admin {
         wait::value("the server to log its port", || {
             let output = server.output();
             let line = output
@@ -71,7 +71,7 @@ impl Admin {
         })
     }
 
-    pub fn of(server: &Server) -> Admin {
+    pub fn of(server: &TestServer) -> Admin {
         Admin::logged(server, "/console/")
     }
 
@@ -137,34 +137,34 @@ pub fn is_closed(link: &mut impl Read) -> bool {
     matches!(link.read(&mut [0]), Ok(0))
 }
 
-pub fn options(lines: &[&str]) -> Options {
-    Options::new(Kind::Ours).lines(&PORT_ON).lines(lines)
+pub fn options(lines: &[&str]) -> TestServerOptions {
+    TestServerOptions::new(ServerKind::Ours).lines(&PORT_ON).lines(lines)
 }
 
 /// A standalone server with further lines of zoo.cfg, and a session on it.
-pub fn standalone(lines: &[&str]) -> (Server, Admin, Conn) {
-    let server = Server::start(options(lines));
+pub fn standalone(lines: &[&str]) -> (TestServer, Admin, RawSession) {
+    let server = TestServer::start(options(lines));
     let admin = Admin::of(&server);
-    let conn = Conn::open(server.address());
+    let conn = RawSession::open(server.address());
     (server, admin, conn)
 }
 
 /// An ensemble of these roles that serves, its admin ports, and the index of its leader.
-pub fn ensemble(roles: &[&'static str]) -> (Ensemble, Vec<Admin>, usize) {
-    let kinds: Vec<_> = roles.iter().map(|role| (Kind::Ours, *role)).collect();
-    let mut ensemble = Ensemble::start(&kinds, &PORT_ON);
+pub fn ensemble(roles: &[&'static str]) -> (TestEnsemble, Vec<Admin>, usize) {
+    let kinds: Vec<_> = roles.iter().map(|role| (ServerKind::Ours, *role)).collect();
+    let mut ensemble = TestEnsemble::start(&kinds, &PORT_ON);
     let leader = ensemble.wait_serving(roles.len());
     let admins = ensemble.servers.iter().map(Admin::of).collect();
     (ensemble, admins, leader)
 }
 
 /// Gives a znode an ACL with one entry for alice.
-pub fn give_to_alice(conn: &mut Conn, path: &str, perms: i32) {
+pub fn give_to_alice(conn: &mut RawSession, path: &str, perms: i32) {
     conn.ok(Op::SET_ACL, &record::set_acl(path, &[Acl::new(perms, "digest", ALICE)], -1));
 }
 
 /// Creates many znodes without waiting for each.
-pub fn create_many(conn: &mut Conn, paths: impl Iterator<Item = String>, data: &[u8]) {
+pub fn create_many(conn: &mut RawSession, paths: impl Iterator<Item = String>, data: &[u8]) {
     let paths: Vec<String> = paths.collect();
     for batch in paths.chunks(500) {
         batch.iter().for_each(|path| _ = conn.send(Op::CREATE, &record::create(path, data, 0)));

@@ -3,10 +3,10 @@
 //! Goal: a user's password grants what it grants on the client port, and nothing more.
 //! Method: real servers with a superuser and an ordinary user. A proxy header makes a caller remote.
 
-use zk_tests::credentials::Files;
-use zk_tests::fixture::Conn;
-use zk_tests::server::Server;
-use zk_tests::tunnel::{self, Tunnel};
+use zk_tests::credentials::TestCredentials;
+use zk_tests::fixture::RawSession;
+use zk_tests::server::TestServer;
+use zk_tests::tunnel::{self, TlsTunnel};
 use zk_tests::{record, wait};
 use zk_wire::{Acl, Op, perms};
 
@@ -19,14 +19,14 @@ const REMOTE: &str = "X-Forwarded-For: 10.1.2.3";
 const HISTORY: &str = "GET /api/history?path=/";
 const SNAPSHOT: &str = "GET /commands/snapshot";
 
-fn start(files: &Files, lines: &[&str]) -> (Server, Admin) {
+fn start(files: &TestCredentials, lines: &[&str]) -> (TestServer, Admin) {
     let users = files.write("users", "admin:top:secret\nbob:bobsecret\n");
     let options = options(lines).line(&format!("sasl.users={}", users.display())).lines(&[
         "superUser=admin",
         "admin.console.writes=true",
         "admin.rateLimiterIntervalInMS=0",
     ]);
-    let server = Server::start(files.secure(options).0);
+    let server = TestServer::start(files.enable_tls(options).0);
     let admin = Admin::of(&server);
     (server, admin)
 }
@@ -38,7 +38,7 @@ fn status(admin: Admin, line: &str, headers: &[&str]) -> u16 {
 #[test]
 fn the_administrator_uses_the_console_where_a_login_is_required() {
     for (has_digest, refused) in [(true, 403), (false, 401)] {
-        let files = Files::new();
+        let files = TestCredentials::new();
         let digest = format!("DigestAuthenticationProvider.enabled={has_digest}");
         let (server, admin) = start(&files, &["sessionRequireClientSASLAuth=true", &digest]);
         for line in
@@ -56,9 +56,9 @@ fn the_administrator_uses_the_console_where_a_login_is_required() {
 
 #[test]
 fn an_ordinary_user_is_bound_by_acls() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let (server, admin) = start(&files, &[]);
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/bobs", 0);
     conn.create("/carols", 0);
     for (path, user) in [("/bobs", "bob"), ("/carols", "carol"), ("/", "bob")] {
@@ -80,7 +80,7 @@ fn an_ordinary_user_is_bound_by_acls() {
 
 #[test]
 fn a_changed_password_applies_without_a_restart() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let (_server, admin) = start(&files, &[]);
     assert_eq!(status(admin, HISTORY, &[AS_ADMIN]), 200);
     files.write("users", "admin:changed\n");
@@ -96,10 +96,10 @@ fn a_remote_administrator_needs_tls_and_any_certificate_that_clients_need() {
     let cases: [(&[&str], u16); 3] =
         [(&[], 200), (&[needs_x509], 403), (&[needs_x509, "admin.needClientAuth=true"], 200)];
     for (lines, expected) in cases {
-        let files = Files::new();
+        let files = TestCredentials::new();
         let (_server, plain) = start(&files, &[lines, &["admin.portUnification=true"]].concat());
         // The tunnel presents its certificate only if the admin port asks for one.
-        let tunnel = Tunnel::new(plain.0, &tunnel::settings(&files.ca, Some(&files.client)));
+        let tunnel = TlsTunnel::new(plain.0, &tunnel::settings(&files.ca, Some(&files.client)));
         let secure = Admin(tunnel.address());
         assert_eq!(status(plain, SNAPSHOT, &[AS_ADMIN, REMOTE]), 403, "{lines:?}");
         assert_eq!(status(secure, SNAPSHOT, &[AS_ADMIN, REMOTE]), expected, "{lines:?}");
@@ -108,11 +108,11 @@ fn a_remote_administrator_needs_tls_and_any_certificate_that_clients_need() {
 
 #[test]
 fn the_console_learns_why_a_correct_password_is_not_enough() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let needs_x509 = "enforce.auth.enabled=true\nenforce.auth.schemes=x509";
     let lines = [needs_x509, "admin.portUnification=true", "admin.console.enabled=true"];
     let (_server, plain) = start(&files, &lines);
-    let tunnel = Tunnel::new(plain.0, &tunnel::settings(&files.ca, None));
+    let tunnel = TlsTunnel::new(plain.0, &tunnel::settings(&files.ca, None));
     let secure = Admin(tunnel.address());
     let whoami = |login: &str| secure.call("GET /api/whoami", &[login, REMOTE], b"").json();
     assert!(whoami(AS_ADMIN)["hint"].as_str().unwrap().contains("trusted local user"));
@@ -122,9 +122,9 @@ fn the_console_learns_why_a_correct_password_is_not_enough() {
 
 #[test]
 fn ending_a_session_is_audited() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let (server, admin) = start(&files, &["audit.enable=true"]);
-    let conn = Conn::open(server.address());
+    let conn = RawSession::open(server.address());
     let id = conn.session.session_id;
     let line = format!("POST /api/session/end?id={id:#x}");
     for (expected, result) in [(200, "success"), (404, "failure")] {

@@ -1,13 +1,15 @@
 //! The warning of a list of children that clients soon cannot read.
 
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zkclient::multi::Write;
 use zkclient::{Acl, Client, Mode};
 
 /// Method: names that take 100 bytes in a reply, so that 7,864 are three quarters of the limit.
 #[test]
 fn a_growing_list_is_named_once_before_clients_fail() {
-    let server = Server::start(Options::new(Kind::Ours).lines(&["jute.maxbuffer=10000000"]));
+    let server = TestServer::start(
+        TestServerOptions::new(ServerKind::Ours).lines(&["jute.maxbuffer=10000000"]),
+    );
     let (client, acl) = (Client::connect_to(&server.address().to_string()).unwrap(), Acl::open());
     let fill = |parent: &str, thousands: usize| {
         let path = &format!("{parent}/{}", "x".repeat(86));

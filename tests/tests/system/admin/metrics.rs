@@ -1,7 +1,7 @@
 //! `/metrics`. `tests/hosts/monitoring` reads it with a real Prometheus.
 
-use zk_tests::credentials::Files;
-use zk_tests::tunnel::{self, Tunnel};
+use zk_tests::credentials::TestCredentials;
+use zk_tests::tunnel::{self, TlsTunnel};
 use zk_tests::{four_letter, record};
 use zk_wire::{Code, Op};
 
@@ -140,12 +140,12 @@ fn mntr_has_the_names_of_monitor_with_either_provider() {
 
 #[test]
 fn that_port_may_take_tls() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let key = format!("metricsProvider.ssl.keyStore.location={}", files.server.display());
     let trust = format!("metricsProvider.ssl.trustStore.location={}", files.ca.display());
     let (server, ..) =
         standalone(&[PROVIDER[0], PROVIDER[1], "metricsProvider.httpsPort=0", &key, &trust]);
     let port = Admin::logged(&server, "/metrics");
-    let tunnel = Tunnel::new(port.0, &tunnel::settings(&files.ca, Some(&files.client)));
+    let tunnel = TlsTunnel::new(port.0, &tunnel::settings(&files.ca, Some(&files.client)));
     assert_eq!([Admin(tunnel.address()), port].map(|port| port.get("/metrics").status), [200, 400]);
 }

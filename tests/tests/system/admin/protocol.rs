@@ -4,8 +4,8 @@ use std::io::{BufRead, Write};
 use std::net::{Shutdown, TcpListener};
 use std::time::Duration;
 
-use zk_tests::ensemble::Ensemble;
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::ensemble::TestEnsemble;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::wait;
 
 use super::http::{Admin, Answer, ensemble, is_closed, options, request, standalone};
@@ -32,7 +32,7 @@ fn malformed_requests_get_their_code_and_lose_the_connection() {
 }
 
 /// The most memory that the server has had resident, in KiB.
-fn peak_kib(server: &Server) -> u64 {
+fn peak_kib(server: &TestServer) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
     line.split_whitespace().next().unwrap().parse().unwrap()
@@ -209,13 +209,13 @@ fn a_member_without_a_quorum_is_live_and_not_ready() {
 fn a_port_in_use_ends_a_standalone_server_and_a_member_waits_for_it() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let line = format!("admin.serverPort={}", taken.local_addr().unwrap().port());
-    let output = Server::refusal(options(&[&line]));
+    let output = TestServer::expect_startup_failure(options(&[&line]));
     assert!(
         output.contains("for HTTP") && output.contains("set another admin.serverPort"),
         "{output}"
     );
     let lines = ["admin.enableServer=true", &line, "standaloneEnabled=false"];
-    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant")], &lines);
+    let mut ensemble = TestEnsemble::start(&[(ServerKind::Ours, "participant")], &lines);
     ensemble.wait_serving(1);
     ensemble.servers[0].wait_line("admin: not_listening");
     drop(taken);
@@ -224,6 +224,7 @@ fn a_port_in_use_ends_a_standalone_server_and_a_member_waits_for_it() {
 
 #[test]
 fn nothing_listens_unless_it_is_asked_for() {
-    let server = Server::start(Options::new(Kind::Ours).line("admin.serverPort=0"));
+    let server =
+        TestServer::start(TestServerOptions::new(ServerKind::Ours).line("admin.serverPort=0"));
     assert!(!server.output().contains("admin:"), "{}", server.output());
 }

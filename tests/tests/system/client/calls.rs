@@ -3,8 +3,8 @@
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
-use zk_tests::fixture::{self, Conn};
-use zk_tests::server::Server;
+use zk_tests::fixture::{self, RawSession};
+use zk_tests::server::TestServer;
 use zk_tests::wait::DEADLINE;
 use zk_wire::connect::ConnectResponse;
 use zk_wire::{Acl, Code, Op};
@@ -13,11 +13,11 @@ use zkclient::driver::Driver;
 use zkclient::multi::{Outcome, Read, Write};
 use zkclient::{Client, Error, Settings, State, WatchEvent, Watcher};
 
-fn settings(server: &Server) -> Settings {
+fn settings(server: &TestServer) -> Settings {
     Settings { servers: server.address().to_string(), ..Settings::default() }
 }
 
-fn connect(server: &Server) -> Client {
+fn connect(server: &TestServer) -> Client {
     Client::connect(settings(server)).expect("a session")
 }
 
@@ -249,7 +249,7 @@ fn an_expired_session_is_made_anew_with_its_watches() {
         read_only: Some(false),
     };
     while client.identity().id == identity.id {
-        if let Some(mut thief) = Conn::reattach(server.address(), &old, 4000) {
+        if let Some(mut thief) = RawSession::reattach(server.address(), &old, 4000) {
             thief.send(Op::CLOSE_SESSION, &[]);
             while thief.receive_or_end().is_some() {}
         }

@@ -13,7 +13,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use zk_tests::ports::free_address;
 use zk_tests::raw::framed;
-use zk_tests::server::Server;
+use zk_tests::server::TestServer;
 use zk_tests::wait::DEADLINE;
 use zk_tests::{fixture, wait};
 use zkclient::multi::{Outcome, Read, Write};
@@ -50,7 +50,7 @@ fn is_pending(future: impl Future) -> bool {
     pin!(future).poll(&mut Context::from_waker(Waker::noop())).is_pending()
 }
 
-fn connect(server: &Server) -> AsyncClient {
+fn connect(server: &TestServer) -> AsyncClient {
     wait(AsyncClient::connect(Settings::new(&server.address().to_string()))).expect("a session")
 }
 

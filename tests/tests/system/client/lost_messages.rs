@@ -8,10 +8,10 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use zk_tests::ensemble::Ensemble;
+use zk_tests::ensemble::TestEnsemble;
 use zk_tests::fixture;
-use zk_tests::lossy::{Mishap, Proxy, for_each_message};
-use zk_tests::server::Kind;
+use zk_tests::lossy::{LossyProxy, ProxyFault, for_each_message};
+use zk_tests::server::ServerKind;
 use zk_tests::wait::{self, DEADLINE};
 use zkclient::recipes::{
     Barrier, Cache, DoubleBarrier, Election, Holding, Lock, NO_WAIT, Queue, RwLock,
@@ -27,8 +27,8 @@ fn connect(address: SocketAddr) -> Client {
     Client::connect(Settings { servers: address.to_string(), ..Settings::default() }).unwrap()
 }
 
-fn three_servers() -> (Ensemble, [SocketAddr; 3], Client) {
-    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant"); 3], &[]);
+fn three_servers() -> (TestEnsemble, [SocketAddr; 3], Client) {
+    let mut ensemble = TestEnsemble::start(&[(ServerKind::Ours, "participant"); 3], &[]);
     ensemble.wait_serving(3);
     let servers = [0, 1, 2].map(|at| ensemble.address(at));
     (ensemble, servers, connect(servers[0]))
@@ -37,7 +37,7 @@ fn three_servers() -> (Ensemble, [SocketAddr; 3], Client) {
 fn with_each_loss(story: Story) {
     let (_ensemble, servers, other) = three_servers();
     for_each_message(true, |lost| {
-        let proxy = Proxy::start(&servers, lost, Mishap::Loss);
+        let proxy = LossyProxy::start(&servers, lost, ProxyFault::Loss);
         let client = connect(proxy.address);
         story(&client, &other, &proxy.path);
         let count = proxy.count();
@@ -164,8 +164,9 @@ fn a_session_that_ends_at_any_step_leaves_nothing_and_ends_every_wait() {
             let shared: Arc<OnceLock<Client>> = Arc::default();
             let client = shared.clone();
             let close = move || drop(AsyncClient::from(client.wait().clone()).close());
-            let mishap = if is_closed { Mishap::Call(Arc::new(close)) } else { Mishap::Expiry };
-            let proxy = Proxy::start(&servers, chosen, mishap);
+            let mishap =
+                if is_closed { ProxyFault::Call(Arc::new(close)) } else { ProxyFault::Expiry };
+            let proxy = LossyProxy::start(&servers, chosen, mishap);
             let (client, path) = (shared.get_or_init(|| connect(proxy.address)), &proxy.path);
             let queue = Queue::new(&other, &format!("{path}/queue"));
             queue.put(b"job").unwrap();

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::time::Duration;
 
-use zk_tests::fixture::{self, Conn};
-use zk_tests::server::Server;
+use zk_tests::fixture::{self, RawSession};
+use zk_tests::server::TestServer;
 use zk_tests::wait;
 use zk_tests::wait::DEADLINE;
 use zk_wire::connect::ConnectResponse;
@@ -21,19 +21,19 @@ use zkclient::{Client, Error, Settings};
 const WAIT: Option<Duration> = Some(DEADLINE);
 const NOW: Option<Duration> = Some(Duration::ZERO);
 
-fn connect(server: &Server) -> Client {
+fn connect(server: &TestServer) -> Client {
     let servers = server.address().to_string();
     Client::connect(Settings { servers, ..Settings::default() }).expect("a session")
 }
 
 /// A client that replaces its session when it expires.
-fn recreating(server: &Server) -> Client {
+fn recreating(server: &TestServer) -> Client {
     let servers = server.address().to_string();
     Client::connect(Settings { servers, recreate: true, ..Settings::default() }).expect("a session")
 }
 
 /// Ends the session of a client from outside, and waits until the client has a new one.
-fn expire(server: &Server, client: &Client) {
+fn expire(server: &TestServer, client: &Client) {
     let identity = client.identity();
     let old = ConnectResponse {
         protocol_version: 0,
@@ -44,7 +44,7 @@ fn expire(server: &Server, client: &Client) {
     };
     // The client may take its session back before the close arrives.
     wait::until("the session is replaced", || {
-        if let Some(mut second) = Conn::reattach(server.address(), &old, 30_000) {
+        if let Some(mut second) = RawSession::reattach(server.address(), &old, 30_000) {
             second.send(Op::CLOSE_SESSION, &[]);
             while second.receive_or_end().is_some() {}
         }

@@ -3,11 +3,11 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use zk_tests::certificates::{Authority, Wish};
-use zk_tests::credentials::Files;
+use zk_tests::certificates::{CertificateSpec, TestAuthority};
+use zk_tests::credentials::TestCredentials;
 use zk_tests::ports::free_address;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::Release;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tools::ZooKeeperRelease;
 use zk_tests::wait;
 use zk_wire::Code;
 use zkclient::calls::Mode;
@@ -19,7 +19,7 @@ fn settings(address: SocketAddr, tls: Tls) -> Settings {
 }
 
 /// TLS with the client's own certificate.
-fn alice(files: &Files) -> Tls {
+fn alice(files: &TestCredentials) -> Tls {
     let certificate = Some(files.client.clone().into());
     Tls { certificate, ..Tls::new(files.ca.clone()) }
 }
@@ -42,10 +42,10 @@ fn exercise(client: &Client) {
     });
 }
 
-fn session_by_tls(kind: Kind) {
-    let files = Files::new();
-    let (options, address) = files.secure(Options::new(kind));
-    let mut server = Server::start(options);
+fn session_by_tls(kind: ServerKind) {
+    let files = TestCredentials::new();
+    let (options, address) = files.enable_tls(TestServerOptions::new(kind));
+    let mut server = TestServer::start(options);
     let client = Client::connect(settings(address, alice(&files))).unwrap();
     exercise(&client);
     // The session goes on by another connection, which is by TLS as well.
@@ -57,21 +57,21 @@ fn session_by_tls(kind: Kind) {
 
 #[test]
 fn a_session_by_tls() {
-    session_by_tls(Kind::Ours);
+    session_by_tls(ServerKind::Ours);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_session_by_tls_with_apaches_server() {
-    session_by_tls(Kind::Apache(Release::Apache39));
+    session_by_tls(ServerKind::Apache(ZooKeeperRelease::Apache39));
 }
 
 #[test]
 fn certificates_come_from_files_or_bytes() {
-    let files = Files::new();
-    let (options, address) = files.secure(Options::new(Kind::Ours));
-    let _server = Server::start(options);
-    let (certificate, key) = files.apart();
+    let files = TestCredentials::new();
+    let (options, address) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
+    let _server = TestServer::start(options);
+    let (certificate, key) = files.split_client_pem();
     let bytes = |path: &PathBuf| Source::Bytes(std::fs::read(path).unwrap());
     let apart = Tls {
         certificate: Some(certificate.clone().into()),
@@ -106,17 +106,17 @@ fn refused(settings: Settings) -> String {
 /// Goal: the client learns that a server is down, and does not wait for its handshake.
 #[test]
 fn a_refused_connection_is_noticed() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let settings = Settings { call_timeout_ms: 3000, ..settings(free_address(), alice(&files)) };
     let text = settings.connect().unwrap_err().to_string();
     assert!(text.contains("connection refused"), "{text}");
 }
 
-fn reasons_for_no_session(kind: Kind) {
-    let files = Files::new();
-    let (options, address) = files.secure(Options::new(kind));
-    let server = Server::start(options);
-    let other = Authority::new(files.home(), "other").path();
+fn reasons_for_no_session(kind: ServerKind) {
+    let files = TestCredentials::new();
+    let (options, address) = files.enable_tls(TestServerOptions::new(kind));
+    let server = TestServer::start(options);
+    let other = TestAuthority::new(files.home(), "other").path();
     let cases: [(&str, SocketAddr, Tls, &str); 3] = [
         ("unknown issuer", address, Tls::new(other), "which is not in the trust store"),
         ("no certificate", address, Tls::new(files.ca.clone()), "requires a certificate"),
@@ -130,22 +130,26 @@ fn reasons_for_no_session(kind: Kind) {
 
 #[test]
 fn a_user_reads_why_there_is_no_session() {
-    reasons_for_no_session(Kind::Ours);
+    reasons_for_no_session(ServerKind::Ours);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_user_reads_why_apaches_server_gives_no_session() {
-    reasons_for_no_session(Kind::Apache(Release::Apache39));
+    reasons_for_no_session(ServerKind::Apache(ZooKeeperRelease::Apache39));
 }
 
 #[test]
 fn the_certificate_must_fit_the_name_that_the_user_wrote() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let hosts = vec!["zk1.example".to_owned()];
-    files.authority.issue(Wish { name: "server".to_owned(), hosts, ..Wish::default() });
-    let (options, address) = files.secure(Options::new(Kind::Ours));
-    let _server = Server::start(options);
+    files.authority.issue(CertificateSpec {
+        name: "server".to_owned(),
+        hosts,
+        ..CertificateSpec::default()
+    });
+    let (options, address) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
+    let _server = TestServer::start(options);
     let text = refused(settings(address, alice(&files)));
     assert!(
         text.contains("does not match \"localhost\"") && text.contains("zk1.example"),
@@ -157,8 +161,8 @@ fn the_certificate_must_fit_the_name_that_the_user_wrote() {
 
 #[test]
 fn files_that_cannot_be_used_are_an_error_at_once() {
-    let files = Files::new();
-    let (certificate, key) = files.apart();
+    let files = TestCredentials::new();
+    let (certificate, key) = files.split_client_pem();
     let missing = PathBuf::from("/no/such/file.pem");
     let no_key = Tls { certificate: Some(certificate.clone().into()), ..alice(&files) };
     let alone = Tls { certificate: None, key: Some(key.clone().into()), ..alice(&files) };
@@ -176,9 +180,9 @@ fn files_that_cannot_be_used_are_an_error_at_once() {
 
 #[test]
 fn a_closed_session_is_closed_on_the_server() {
-    let files = Files::new();
-    let (options, address) = files.secure(Options::new(Kind::Ours));
-    let server = Server::start(options);
+    let files = TestCredentials::new();
+    let (options, address) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
+    let server = TestServer::start(options);
     let client = Client::connect(settings(address, alice(&files))).unwrap();
     client.create("/mine", b"", Mode::Ephemeral).unwrap();
     client.close().unwrap();

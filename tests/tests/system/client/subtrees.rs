@@ -1,18 +1,18 @@
 //! Deleting whole subtrees.
 
 use zk_tests::rng::Rng;
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zkclient::multi::Write;
 use zkclient::{Acl, Client, Code, Error, Mode, perms};
 
-fn connect(server: &Server, chroot: &str) -> Client {
+fn connect(server: &TestServer, chroot: &str) -> Client {
     Client::connect_to(&format!("{}{chroot}", server.address())).unwrap()
 }
 
 /// Method: random trees, from flat to deep, of which two clients delete one at the same time.
 #[test]
 fn a_subtree_goes_and_its_neighbour_stays() {
-    let server = Server::start(Options::new(Kind::Ours));
+    let server = TestServer::start(TestServerOptions::new(ServerKind::Ours));
     let top = connect(&server, "");
     top.create_all("/top/tree2").unwrap();
     let (clients, acl) = ([(); 2].map(|()| connect(&server, "/top")), Acl::open());

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use zk_tests::ensemble::{Ensemble, Member};
-use zk_tests::fixture::Conn;
+use zk_tests::ensemble::{TestEnsemble, TestMember};
+use zk_tests::fixture::RawSession;
 use zk_tests::record;
-use zk_tests::server::Kind;
-use zk_tests::tools::Release;
+use zk_tests::server::ServerKind;
+use zk_tests::tools::ZooKeeperRelease;
 use zk_wire::Op;
 use zk_wire::request::flags;
 
 /// The operations, paths and results that each server has logged.
-fn told(ensemble: &Ensemble) -> Vec<BTreeMap<String, u64>> {
+fn told(ensemble: &TestEnsemble) -> Vec<BTreeMap<String, u64>> {
     let of = |output: String| {
         let mut found = BTreeMap::new();
         for line in output.lines().filter(|line| line.contains("session=0x")) {
@@ -23,7 +23,7 @@ fn told(ensemble: &Ensemble) -> Vec<BTreeMap<String, u64>> {
     ensemble.servers.iter().map(|server| of(server.output())).collect()
 }
 
-fn change(conn: &mut Conn, name: &str) {
+fn change(conn: &mut RawSession, name: &str) {
     conn.create(name, flags::PERSISTENT);
     conn.code(Op::CREATE, &record::create(name, b"", flags::EPHEMERAL));
     conn.create(&format!("{name}-e"), flags::EPHEMERAL);
@@ -47,17 +47,18 @@ fn lines(name: &str) -> [String; 6] {
 /// Goal: changes that a follower or an observer hands to the leader are logged once, by that server
 /// only; the ephemerals of a session that ends by every server. Apache's servers do the same in this
 /// test.
-fn changes_are_logged(kind: Kind) {
+fn changes_are_logged(kind: ServerKind) {
     let servers = [(kind, "participant"), (kind, "participant"), (kind, "observer")];
     let mut properties = vec![("zookeeper.audit.enable", "true")];
     if kind.is_apache() {
         properties.push(("org.apache.logging.log4j.level", "INFO"));
     }
-    let mut ensemble =
-        Ensemble::start_with(&Member::all(&servers), |_, options| options.properties(&properties));
+    let mut ensemble = TestEnsemble::start_with(&TestMember::all(&servers), |_, options| {
+        options.properties(&properties)
+    });
     ensemble.wait_serving(3);
     for at in 0..3 {
-        let mut conn = Conn::open(ensemble.address(at));
+        let mut conn = RawSession::open(ensemble.address(at));
         change(&mut conn, &format!("/n{at}"));
         conn.ok(Op::CLOSE_SESSION, &[]);
     }
@@ -70,7 +71,7 @@ fn changes_are_logged(kind: Kind) {
         own.into_iter().chain((0..3).map(gone)).map(|line| (line, 1)).collect()
     };
     let all = [0, 1, 2].map(expected);
-    let whole = |all: &mut Ensemble, count: usize| {
+    let whole = |all: &mut TestEnsemble, count: usize| {
         told(all).iter().all(|lines| lines.values().sum::<u64>() as usize >= count)
     };
     ensemble.wait_until("all lines", |ensemble| whole(ensemble, 9));
@@ -79,11 +80,11 @@ fn changes_are_logged(kind: Kind) {
 
 #[test]
 fn each_server_tells_the_changes_of_its_own_clients() {
-    changes_are_logged(Kind::Ours);
+    changes_are_logged(ServerKind::Ours);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn apaches_servers_log_the_same() {
-    changes_are_logged(Kind::Apache(Release::Apache39));
+    changes_are_logged(ServerKind::Apache(ZooKeeperRelease::Apache39));
 }

@@ -4,11 +4,11 @@
 //! Method: more is written than is kept in memory while it is away. The leader's own lines say how
 //! it was brought up; the trees, zxids and digests of all are compared.
 
-use zk_tests::ensemble::{Ensemble, compare};
-use zk_tests::fixture::Conn;
+use zk_tests::ensemble::{TestEnsemble, compare};
+use zk_tests::fixture::RawSession;
 use zk_tests::record;
-use zk_tests::server::Kind;
-use zk_tests::tools::Release;
+use zk_tests::server::ServerKind;
+use zk_tests::tools::ZooKeeperRelease;
 use zk_wire::{Code, Op};
 
 /// Bytes and number of the writes: twice what is kept in memory.
@@ -18,7 +18,7 @@ const WRITES: usize = 1_000;
 const AT_ONCE: usize = 20;
 
 /// Overwrites a few znodes many times.
-fn write_much(conn: &mut Conn, data_bytes: usize) {
+fn write_much(conn: &mut RawSession, data_bytes: usize) {
     for number in 0..AT_ONCE {
         conn.create(&format!("/big{number}"), 0);
     }
@@ -35,30 +35,30 @@ fn write_much(conn: &mut Conn, data_bytes: usize) {
 }
 
 /// Members of these kinds; the last is away for long. Returns the leader's log of its return.
-fn away_and_back(kinds: [Kind; 3], lines: &[&str], data_bytes: usize) -> String {
+fn away_and_back(kinds: [ServerKind; 3], lines: &[&str], data_bytes: usize) -> String {
     let voters = kinds.map(|kind| (kind, "participant"));
-    let mut ensemble = Ensemble::start(&voters, lines);
+    let mut ensemble = TestEnsemble::start(&voters, lines);
     ensemble.wait_serving(3);
     // It knows a txn of the others, so that its log is a part of theirs.
-    Conn::open(ensemble.address(2)).create("/before", 0);
+    RawSession::open(ensemble.address(2)).create("/before", 0);
     let places = [0, 1, 2].map(|at| ensemble.address(at));
     compare::assert_equal_trees(&places);
     ensemble.servers[2].kill();
     let leader = ensemble.wait_serving(2);
-    write_much(&mut Conn::open(ensemble.address(leader)), data_bytes);
+    write_much(&mut RawSession::open(ensemble.address(leader)), data_bytes);
     let from = ensemble.servers[leader].output().len();
     ensemble.respawn(2);
     ensemble.wait_serving(3);
     compare::assert_equal(&places);
-    Conn::open(ensemble.address(2)).create("/behind", 0);
-    let said = ensemble.printed(leader, from);
+    RawSession::open(ensemble.address(2)).create("/behind", 0);
+    let said = ensemble.output_since(leader, from);
     let about = said.lines().filter(|line| line.contains("syncing server=3 "));
     about.collect::<Vec<_>>().join("\n")
 }
 
 #[test]
 fn who_was_away_for_long_is_sent_the_log() {
-    let ours = [Kind::Ours; 3];
+    let ours = [ServerKind::Ours; 3];
     let said = away_and_back(ours, &["snapshotSizeFactor=0"], DATA_BYTES);
     assert!(said.contains("by=DIFF") && said.contains("log=disk"), "{said}");
     assert!(!said.contains("by=SNAP"), "{said}");
@@ -66,22 +66,22 @@ fn who_was_away_for_long_is_sent_the_log() {
 
 #[test]
 fn a_short_log_is_sent_also_for_a_small_database() {
-    let said = away_and_back([Kind::Ours; 3], &[], DATA_BYTES / 2);
+    let said = away_and_back([ServerKind::Ours; 3], &[], DATA_BYTES / 2);
     assert!(said.contains("log=disk") && !said.contains("by=SNAP"), "{said}");
 }
 
 /// The log is sixty times as large as the database.
 #[test]
 fn a_long_log_is_not_sent_for_a_small_database() {
-    let said = away_and_back([Kind::Ours; 3], &[], DATA_BYTES);
+    let said = away_and_back([ServerKind::Ours; 3], &[], DATA_BYTES);
     assert!(said.contains("by=SNAP") && !said.contains("log=disk"), "{said}");
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn learners_of_apache_take_the_log() {
-    for release in [Release::Debian38, Release::Apache39] {
-        let kinds = [Kind::Ours, Kind::Ours, Kind::Apache(release)];
+    for release in [ZooKeeperRelease::Debian38, ZooKeeperRelease::Apache39] {
+        let kinds = [ServerKind::Ours, ServerKind::Ours, ServerKind::Apache(release)];
         let said = away_and_back(kinds, &["snapshotSizeFactor=0"], DATA_BYTES);
         assert!(said.contains("by=DIFF") && said.contains("log=disk"), "{said}");
         assert!(!said.contains("by=SNAP"), "{said}");

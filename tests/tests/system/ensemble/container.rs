@@ -5,31 +5,31 @@ use std::process::Command;
 
 use zk_tests::ensemble::try_create;
 use zk_tests::ports::free_address;
-use zk_tests::process::{Process, command};
-use zk_tests::program::our_binary;
-use zk_tests::scratch::Scratch;
+use zk_tests::process::{TestProcess, command};
+use zk_tests::program::agent_binary;
+use zk_tests::scratch::ScratchDir;
 use zk_tests::wait;
 use zk_wire::Code;
 
 fn container(servers: &str) -> Command {
-    let mut command = command(our_binary());
+    let mut command = command(agent_binary());
     command.arg("container").env("ZOO_SERVERS", servers);
     command
 }
 
-fn start(home: &Path, id: usize) -> Process {
+fn start(home: &Path, id: usize) -> TestProcess {
     let mut command = container(&format!("@{}/list", home.display()));
     for name in ["ZOO_CONF_DIR", "ZOO_DATA_DIR", "ZOO_DATA_LOG_DIR"] {
         command.env(name, home.join(id.to_string()));
     }
     command.env("ZOO_MY_ID", id.to_string()).env("ZOO_4LW_COMMANDS_WHITELIST", "srvr,mntr");
-    Process::spawn(&mut command, &home.join(format!("{id}.log")))
+    TestProcess::spawn(&mut command, &home.join(format!("{id}.log")))
 }
 
 /// Goal: one server becomes three, one, and three again on the old volumes, and keeps every write.
 #[test]
 fn the_size_follows_the_file() {
-    let scratch = Scratch::new("container-list");
+    let scratch = ScratchDir::new("container-list");
     let (home, clients) = (scratch.path(), [(); 3].map(|()| free_address()));
     let lines = [1, 2, 3].map(|id| {
         format!("server.{id}={}:{};{}\n", free_address(), free_address().port(), clients[id - 1])
@@ -39,7 +39,8 @@ fn the_size_follows_the_file() {
         let list = lines[..size].concat();
         std::fs::write(home.join("list"), &list).unwrap();
         servers.extend((servers.len() + 1..=size).map(|id| start(home, id)));
-        let mut hook = Process::spawn(container(&list).arg("await-list"), &home.join("hook.log"));
+        let mut hook =
+            TestProcess::spawn(container(&list).arg("await-list"), &home.join("hook.log"));
         assert!(hook.wait_exit().success(), "{}", hook.output());
         servers.truncate(size);
         let create = |step| {

@@ -8,10 +8,10 @@
 use std::fs;
 use std::path::PathBuf;
 
-use zk_tests::ensemble::Ensemble;
-use zk_tests::fixture::Conn;
+use zk_tests::ensemble::TestEnsemble;
+use zk_tests::fixture::RawSession;
 use zk_tests::record;
-use zk_tests::server::Kind;
+use zk_tests::server::ServerKind;
 use zk_wire::Op;
 
 /// Znodes that all servers have acknowledged.
@@ -24,12 +24,12 @@ fn place(bytes: &[u8], text: &str) -> Option<usize> {
 /// Runs it; what the server printed at last, and its log file before and after. `at` finds the byte
 /// that changes.
 fn damaged(at: impl Fn(&[u8]) -> usize) -> (String, Vec<u8>, Vec<u8>) {
-    let voters = [(Kind::Ours, "participant"); 3];
-    let mut ensemble = Ensemble::start(&voters, &[]);
+    let voters = [(ServerKind::Ours, "participant"); 3];
+    let mut ensemble = TestEnsemble::start(&voters, &[]);
     let old = ensemble.wait_serving(3);
     let log: PathBuf = ensemble.data_dir(old).join("zk-agent/log-0000000000000001");
     let read = || fs::read(&log).expect("the first segment");
-    let mut conn = Conn::open(ensemble.address(old));
+    let mut conn = RawSession::open(ensemble.address(old));
     for number in 0..KEPT {
         conn.create(&format!("/kept{number:02}"), 0);
     }
@@ -41,7 +41,7 @@ fn damaged(at: impl Fn(&[u8]) -> usize) -> (String, Vec<u8>, Vec<u8>) {
     let from = ensemble.servers[old].output().len();
     ensemble.respawn(old);
     ensemble.wait_until("reading the log", |ensemble| {
-        ensemble.printed(old, from).contains("start: serving")
+        ensemble.output_since(old, from).contains("start: serving")
     });
     ensemble.servers[old].signal("STOP");
     others.iter().for_each(|at| ensemble.respawn(*at));
@@ -54,8 +54,8 @@ fn damaged(at: impl Fn(&[u8]) -> usize) -> (String, Vec<u8>, Vec<u8>) {
     let file = fs::File::options().write(true).open(&log).expect("the first segment");
     std::os::unix::fs::FileExt::write_all_at(&file, &bytes[at..=at], at as u64).expect("a write");
     ensemble.servers[old].signal("CONT");
-    ensemble.wait_until("the end of the server", |ensemble| !ensemble.servers[old].runs());
-    (ensemble.printed(old, from), bytes, read())
+    ensemble.wait_until("the end of the server", |ensemble| !ensemble.servers[old].is_running());
+    (ensemble.output_since(old, from), bytes, read())
 }
 
 fn assert_named(output: &str) {

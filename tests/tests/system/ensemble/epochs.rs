@@ -9,10 +9,10 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use zk_tests::ensemble::{Ensemble, compare};
-use zk_tests::fixture::Conn;
+use zk_tests::ensemble::{TestEnsemble, compare};
+use zk_tests::fixture::RawSession;
 use zk_tests::record;
-use zk_tests::server::{Kind, Server};
+use zk_tests::server::{ServerKind, TestServer};
 use zk_tests::wait::DEADLINE;
 use zk_wire::{Code, Op};
 
@@ -21,7 +21,7 @@ const EPOCHS: i64 = 12;
 
 /// Writes until it is stopped. The newest epoch that it saw, and the longest wait for a reply.
 fn write_on(address: SocketAddr, path: &str, ends: &AtomicBool) -> (i64, Duration) {
-    let mut conn = Conn::open(address);
+    let mut conn = RawSession::open(address);
     conn.create(path, 0);
     let deadline = Instant::now() + DEADLINE;
     let mut first = None;
@@ -43,10 +43,10 @@ fn write_on(address: SocketAddr, path: &str, ends: &AtomicBool) -> (i64, Duratio
 
 #[test]
 fn epochs_change_under_clients_that_write() {
-    let voter = (Kind::Ours, "participant");
-    let all = [voter, voter, voter, (Kind::Ours, "observer")];
+    let voter = (ServerKind::Ours, "participant");
+    let all = [voter, voter, voter, (ServerKind::Ours, "observer")];
     let lines = ["agent.epochTxnsMax=300"];
-    let mut ensemble = Ensemble::start(&all, &lines);
+    let mut ensemble = TestEnsemble::start(&all, &lines);
     ensemble.wait_serving(4);
     let from: Vec<usize> = ensemble.servers.iter().map(|server| server.output().len()).collect();
     let ends = AtomicBool::new(false);
@@ -60,10 +60,10 @@ fn epochs_change_under_clients_that_write() {
         all.into_iter().map(|one| one.join().expect("a writer")).collect()
     });
     println!("epochs and longest wait of each client: {seen:?}");
-    let said: String = (0..4).map(|at| ensemble.printed(at, from[at])).collect();
+    let said: String = (0..4).map(|at| ensemble.output_since(at, from[at])).collect();
     let changes = said.lines().filter(|line| line.contains("leading epoch=")).collect::<Vec<_>>();
     println!("{}", changes.join("\n"));
-    let output = || ensemble.servers.iter().map(Server::output).collect::<String>();
+    let output = || ensemble.servers.iter().map(TestServer::output).collect::<String>();
     assert!(seen.iter().any(|(epochs, _)| *epochs >= EPOCHS), "{seen:?}\n{}", output());
     assert!(changes.len() as i64 >= EPOCHS && changes.iter().all(|l| l.contains("took_ms=")));
     assert!(!said.contains("looking for a leader"), "{}", output());

@@ -1,20 +1,20 @@
 //! Three real processes: elections, reads after a sync, and the cost of a killed leader.
 
-use zk_tests::ensemble::{Ensemble, try_create};
-use zk_tests::fixture::{Conn, sorted_strings, stat_of};
-use zk_tests::server::Kind;
+use zk_tests::ensemble::{TestEnsemble, try_create};
+use zk_tests::fixture::{RawSession, decode_stat, sorted_strings};
+use zk_tests::server::ServerKind;
 use zk_tests::{four_letter, record};
 use zk_wire::{Code, Op};
 
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
 
-fn three() -> Ensemble {
-    let voter = (Kind::Ours, "participant");
-    Ensemble::start(&[voter, voter, voter], &[])
+fn three() -> TestEnsemble {
+    let voter = (ServerKind::Ours, "participant");
+    TestEnsemble::start(&[voter, voter, voter], &[])
 }
 
 /// Every znode below `/w` with its data and its zxids, after a sync.
-fn content(conn: &mut Conn) -> Vec<(String, Option<Vec<u8>>, i64, i64)> {
+fn content(conn: &mut RawSession) -> Vec<(String, Option<Vec<u8>>, i64, i64)> {
     conn.ok(Op::SYNC, &record::path("/w"));
     let names = sorted_strings(&conn.ok(Op::GET_CHILDREN, &record::path_watch("/w", false)));
     let one = |name: String| {
@@ -32,7 +32,7 @@ fn a_killed_leader_is_followed_by_another_and_catches_up() {
     let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
     let others: Vec<usize> = (0..3).filter(|at| *at != leader).collect();
-    let mut through = Conn::open(ensemble.address(others[0]));
+    let mut through = RawSession::open(ensemble.address(others[0]));
     through.create("/w", 0);
     through.create("/ephemeral", 1);
     for number in 0..50 {
@@ -40,20 +40,25 @@ fn a_killed_leader_is_followed_by_another_and_catches_up() {
         through.ok(Op::CREATE, &body);
     }
     for at in 0..3 {
-        assert_eq!(content(&mut Conn::open(ensemble.address(at))).len(), 50, "server {}", at + 1);
+        assert_eq!(
+            content(&mut RawSession::open(ensemble.address(at))).len(),
+            50,
+            "server {}",
+            at + 1
+        );
     }
-    let at_leader = Conn::open(ensemble.address(leader)).session;
+    let at_leader = RawSession::open(ensemble.address(leader)).session;
 
     ensemble.servers[leader].kill();
     let took = ensemble.first_write(&others, "/w/first");
     println!("first write after {} ms", took.as_millis());
     ensemble.wait_serving(2);
 
-    let mut again = Conn::reattach(ensemble.address(others[0]), &through.session, 30_000);
+    let mut again = RawSession::reattach(ensemble.address(others[0]), &through.session, 30_000);
     let again = again.as_mut().expect("the session goes on");
     assert_eq!(again.session.session_id, through.session.session_id);
     assert_eq!(again.stat("/ephemeral").ephemeral_owner, through.session.session_id);
-    let moved = Conn::reattach(ensemble.address(others[1]), &at_leader, 30_000);
+    let moved = RawSession::reattach(ensemble.address(others[1]), &at_leader, 30_000);
     let moved = moved.expect("a session of the killed server goes on elsewhere");
     assert_eq!(moved.session.session_id, at_leader.session_id);
     for number in 0..50 {
@@ -64,7 +69,7 @@ fn a_killed_leader_is_followed_by_another_and_catches_up() {
     ensemble.servers[leader].respawn();
     ensemble.wait_serving(3);
     let contents: Vec<_> =
-        (0..3).map(|at| content(&mut Conn::open(ensemble.address(at)))).collect();
+        (0..3).map(|at| content(&mut RawSession::open(ensemble.address(at)))).collect();
     assert_eq!(contents[0].len(), 101);
     assert_eq!(contents[0], contents[1]);
     assert_eq!(contents[0], contents[2]);
@@ -85,7 +90,7 @@ fn without_a_quorum_nobody_is_served_and_operators_are_told() {
     assert!(conf.contains(&format!("serverId={}\ninitLimit=10\n", leader + 1)), "{conf}");
     assert!(conf.ends_with(":participant\nversion=0"), "{conf}");
 
-    let mut conn = Conn::open(ensemble.address(leader));
+    let mut conn = RawSession::open(ensemble.address(leader));
     for at in (0..3).filter(|at| *at != leader) {
         ensemble.servers[at].kill();
     }
@@ -97,7 +102,7 @@ fn without_a_quorum_nobody_is_served_and_operators_are_told() {
     assert_eq!(four_letter::try_ask(address, "ruok").as_deref(), Some("imok"));
     assert_eq!(four_letter::try_ask(address, "isro").as_deref(), Some("null"));
     assert_eq!(try_create(address, "/x", b""), None);
-    assert!(ensemble.servers[leader].runs());
+    assert!(ensemble.servers[leader].is_running());
     for at in (0..3).filter(|at| *at != leader) {
         ensemble.servers[at].respawn();
     }
@@ -111,7 +116,8 @@ fn writes_behind_syncs_are_answered_in_order() {
     let mut ensemble = three();
     ensemble.wait_serving(3);
     // Many at once, so that syncs come while others are being confirmed.
-    let mut conns: Vec<Conn> = (0..12).map(|at| Conn::open(ensemble.address(at % 3))).collect();
+    let mut conns: Vec<RawSession> =
+        (0..12).map(|at| RawSession::open(ensemble.address(at % 3))).collect();
     let path = |at: usize| format!("/s{at}");
     for (at, conn) in conns.iter_mut().enumerate() {
         conn.create(&path(at), 0);
@@ -128,7 +134,7 @@ fn writes_behind_syncs_are_answered_in_order() {
                 (Op::EXISTS, record::path_watch(&path(at), false)),
             ]
         };
-        let ask = |(at, conn): (usize, &mut Conn)| -> Vec<i32> {
+        let ask = |(at, conn): (usize, &mut RawSession)| -> Vec<i32> {
             requests(at).iter().map(|(op, body)| conn.send(*op, body)).collect()
         };
         let sent: Vec<Vec<i32>> = conns.iter_mut().enumerate().map(ask).collect();
@@ -139,8 +145,8 @@ fn writes_behind_syncs_are_answered_in_order() {
             }
             let zxids: Vec<i64> = replies.iter().map(|reply| reply.header.zxid.0).collect();
             assert!(zxids.is_sorted() && zxids[1] < zxids[2], "{zxids:?}");
-            assert_eq!(stat_of(&replies[1].record).version, round);
-            assert_eq!(stat_of(&replies[5].record).version, round + 1);
+            assert_eq!(decode_stat(&replies[1].record).version, round);
+            assert_eq!(decode_stat(&replies[5].record).version, round + 1);
         }
     }
 }
@@ -149,15 +155,16 @@ fn writes_behind_syncs_are_answered_in_order() {
 /// leader disconnects its clients.
 #[test]
 fn a_leader_that_shall_not_serves_nobody() {
-    let voter = (Kind::Ours, "participant");
-    let mut ensemble = Ensemble::start(&[voter; 3], &["leaderServes=no"]);
+    let voter = (ServerKind::Ours, "participant");
+    let mut ensemble = TestEnsemble::start(&[voter; 3], &["leaderServes=no"]);
     let mut through = Vec::new();
     for round in 0..2 {
         let leader = ensemble.wait_serving(3 - round);
         let address = ensemble.address(leader);
-        assert!(Conn::with(address, &zk_tests::raw::new_session(10_000)).is_none());
+        assert!(RawSession::with_handshake(address, &zk_tests::raw::new_session(10_000)).is_none());
         let others = (0..3).filter(|at| *at != leader && ensemble.mode(*at).is_some());
-        let mut conns: Vec<Conn> = others.map(|at| Conn::open(ensemble.address(at))).collect();
+        let mut conns: Vec<RawSession> =
+            others.map(|at| RawSession::open(ensemble.address(at))).collect();
         for (at, conn) in conns.iter_mut().enumerate() {
             conn.create(&format!("/n{round}{at}"), 0);
         }

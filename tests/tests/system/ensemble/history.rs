@@ -4,37 +4,38 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use zk_tests::ensemble::{Ensemble, Member, compare};
-use zk_tests::fixture::Conn;
+use zk_tests::ensemble::{TestEnsemble, TestMember, compare};
+use zk_tests::fixture::RawSession;
 use zk_tests::four_letter;
-use zk_tests::server::Kind;
+use zk_tests::server::ServerKind;
 
 use crate::admin::http::{self, Admin};
 
-fn three() -> (Ensemble, usize) {
+fn three() -> (TestEnsemble, usize) {
     let (ensemble, _, leader) = http::ensemble(&["participant"; 3]);
     (ensemble, leader)
 }
 
 /// Creates a znode, and waits until these servers have it.
-pub(super) fn write(ensemble: &Ensemble, through: &[usize], path: &str) {
+pub(super) fn write(ensemble: &TestEnsemble, through: &[usize], path: &str) {
     ensemble.first_write(through, path);
     compare::assert_equal_trees(&Vec::from_iter(through.iter().map(|at| ensemble.address(*at))));
 }
 
-pub(super) fn edit_list(ensemble: &Ensemble, at: usize, list: &[Member]) {
+pub(super) fn edit_list(ensemble: &TestEnsemble, at: usize, list: &[TestMember]) {
     let path = ensemble.servers[at].home().join("zoo.cfg");
     let text = fs::read_to_string(&path).unwrap();
     let kept = text.lines().filter(|line| !line.starts_with("server.")).map(str::to_owned);
-    fs::write(path, Vec::from_iter(kept.chain(list.iter().map(Member::line))).join("\n")).unwrap();
+    fs::write(path, Vec::from_iter(kept.chain(list.iter().map(TestMember::line))).join("\n"))
+        .unwrap();
 }
 
-pub(super) fn voters(ensemble: &Ensemble, at: usize) -> Option<usize> {
+pub(super) fn voters(ensemble: &TestEnsemble, at: usize) -> Option<usize> {
     let mntr = four_letter::try_ask(ensemble.address(at), "mntr")?;
     mntr.lines().find_map(|line| line.strip_prefix("zk_quorum_size\t")?.parse().ok())
 }
 
-fn readiness(ensemble: &Ensemble, at: usize) -> String {
+fn readiness(ensemble: &TestEnsemble, at: usize) -> String {
     Admin::of(&ensemble.servers[at]).get("/health/ready?verbose").text()
 }
 
@@ -51,7 +52,7 @@ fn entry(dir: &Path, prefix: &str) -> PathBuf {
 #[test]
 fn an_edited_list_comes_into_force_for_all_at_once() {
     let (mut ensemble, _) = three();
-    ensemble.members.extend([4, 5].map(|id| Member::new(id, Kind::Ours)));
+    ensemble.members.extend([4, 5].map(|id| TestMember::new(id, ServerKind::Ours)));
     let five = ensemble.members.clone();
     ensemble.servers.extend(five[3..].iter().map(|new| new.spawn(&five, |options| options)));
     for at in [2, 1, 0] {
@@ -59,7 +60,7 @@ fn an_edited_list_comes_into_force_for_all_at_once() {
         assert_eq!([0, 2, 4].map(|at| voters(&ensemble, at)), [Some(3); 3]);
         write(&ensemble, &[0, 1, 2, 3, 4], &format!("/before{at}"));
         edit_list(&ensemble, at, &five);
-        ensemble.restart_as_left(at);
+        ensemble.restart_keeping_config(at);
     }
     ensemble.wait_until("five voters", |all| (0..5).all(|at| voters(all, at) == Some(5)));
     for at in 0..3 {
@@ -68,7 +69,7 @@ fn an_edited_list_comes_into_force_for_all_at_once() {
     }
     ensemble.wait_until("three voters", |all| (0..5).all(|at| voters(all, at) == Some(3)));
     edit_list(&ensemble, 0, &[]);
-    ensemble.restart_as_left(0);
+    ensemble.restart_keeping_config(0);
     ensemble.servers[0].wait_line("its data belongs to an ensemble in which server 2 votes");
     ensemble.servers[3..].iter_mut().for_each(|removed| removed.kill());
     write(&ensemble, &[1, 2], "/after");
@@ -77,10 +78,10 @@ fn an_edited_list_comes_into_force_for_all_at_once() {
 #[test]
 fn an_edited_list_waits_for_the_voter_that_it_adds() {
     let (mut ensemble, _) = three();
-    let four = [ensemble.members.clone(), vec![Member::new(4, Kind::Ours)]].concat();
+    let four = [ensemble.members.clone(), vec![TestMember::new(4, ServerKind::Ours)]].concat();
     for at in 0..3 {
         edit_list(&ensemble, at, &four);
-        ensemble.restart_as_left(at);
+        ensemble.restart_keeping_config(at);
         ensemble.wait_serving(3);
     }
     // The leader looks at the edits five times a second.
@@ -108,9 +109,9 @@ fn the_old_list_returns_after_a_standalone_period() {
     });
     ensemble.servers.iter_mut().rev().for_each(|server| _ = server.terminate());
     edit_list(&ensemble, 0, &[]);
-    ensemble.servers[0].respawn_as_left();
+    ensemble.servers[0].respawn_keeping_config();
     ensemble.wait_until("a standalone server", |all| all.mode(0).is_some());
-    Conn::open(ensemble.address(0)).create("/alone", 0);
+    RawSession::open(ensemble.address(0)).create("/alone", 0);
     ensemble.servers[0].terminate();
     ensemble.servers.iter_mut().for_each(|server| server.respawn());
     ensemble.wait_until("three voters", |all| (0..3).all(|at| voters(all, at) == Some(3)));
@@ -148,7 +149,7 @@ fn a_newer_history_is_kept() {
     }
     ensemble.servers.iter_mut().for_each(|server| server.respawn());
     ensemble.wait_serving(3);
-    assert_eq!(Conn::open(ensemble.address(0)).children("/"), ["early", "paid", "zookeeper"]);
+    assert_eq!(RawSession::open(ensemble.address(0)).children("/"), ["early", "paid", "zookeeper"]);
     ensemble.servers[2].wait_line("history: quorum_was_empty");
     assert!(readiness(&ensemble, 2).contains("may be missing"));
 }
@@ -156,18 +157,18 @@ fn a_newer_history_is_kept() {
 /// Goal: servers that were only looked at join as empty ones, although they have more txns.
 #[test]
 fn the_standalone_server_with_znodes_gives_them_to_the_others() {
-    let members = Member::all(&[(Kind::Ours, "participant"); 3]);
-    let mut ensemble = Ensemble::start_with(&members, |_, mut options| {
+    let members = TestMember::all(&[(ServerKind::Ours, "participant"); 3]);
+    let mut ensemble = TestEnsemble::start_with(&members, |_, mut options| {
         options.config.retain(|line| !line.starts_with("server."));
         options
     });
     ensemble.wait_until("three standalone servers", |all| (0..3).all(|at| all.mode(at).is_some()));
-    Conn::open(ensemble.address(0)).create("/precious", 0);
+    RawSession::open(ensemble.address(0)).create("/precious", 0);
     for at in [1, 2, 0] {
-        (0..4 * at).for_each(|_| _ = Conn::open(ensemble.address(at)));
+        (0..4 * at).for_each(|_| _ = RawSession::open(ensemble.address(at)));
         ensemble.servers[at].terminate();
         edit_list(&ensemble, at, &members);
-        ensemble.servers[at].respawn_as_left();
+        ensemble.servers[at].respawn_keeping_config();
     }
     ensemble.wait_serving(3);
     write(&ensemble, &[0, 1, 2], "/precious/child");
@@ -225,7 +226,7 @@ fn a_damaged_last_write_does_not_vote() {
     let damaged = (leader + 2) % 3;
     write(&ensemble, &[0, 1, 2], "/early");
     ensemble.servers[behind].terminate();
-    let mut client = Conn::open(ensemble.address(leader));
+    let mut client = RawSession::open(ensemble.address(leader));
     let lazy_files = ["extent", "provenance"].map(|name| {
         let path = ensemble.data_dir(damaged).join("zk-agent").join(name);
         (fs::read(&path).unwrap(), path)
@@ -251,8 +252,8 @@ fn a_damaged_last_write_does_not_vote() {
 fn a_member_with_a_new_log_disk_repairs_itself() {
     let disks = tempfile::tempdir().unwrap();
     let setting = |name: usize| format!("dataLogDir={}/{name}", disks.path().display());
-    let members = Member::all(&[(Kind::Ours, "participant"); 3]);
-    let mut ensemble = Ensemble::start_with(&members, |at, options| options.line(&setting(at)));
+    let members = TestMember::all(&[(ServerKind::Ours, "participant"); 3]);
+    let mut ensemble = TestEnsemble::start_with(&members, |at, options| options.line(&setting(at)));
     ensemble.wait_serving(3);
     write(&ensemble, &[0, 1, 2], "/precious");
     ensemble.servers.iter_mut().for_each(|server| _ = server.terminate());

@@ -6,15 +6,15 @@ use std::process::Command;
 use std::time::Duration;
 
 use zk_agent::disk::directory::layout::{list_segments, list_snapshots};
-use zk_agent::handover::state::State;
+use zk_agent::handover::state::HandoverState;
 use zk_agent::sys::file::drop_cache;
-use zk_tests::crowd::{Crowd, Noticed};
-use zk_tests::ensemble::{Ensemble, Member};
-use zk_tests::fixture::Conn;
+use zk_tests::crowd::{ClientCrowd, CrowdStats};
+use zk_tests::ensemble::{TestEnsemble, TestMember};
+use zk_tests::fixture::RawSession;
 use zk_tests::program::run;
 use zk_tests::raw::{framed, new_session, request};
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::service_manager::Kept;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::service_manager::StoredHandover;
 use zk_tests::{record, wait};
 use zk_wire::header::xid;
 use zk_wire::watch::event;
@@ -23,25 +23,28 @@ use zk_wire::{Acl, Code, Op};
 /// A busy machine may need longer for a start than the default allows.
 const PATIENT: &str = "agent.holdMs=60000";
 
-fn three(lines: &[&str]) -> (Ensemble, Crowd) {
-    let members = Member::all(&[(Kind::Ours, "participant"); 3]);
-    let mut ensemble = Ensemble::start_with(&members, |_, it| it.managed().lines(lines));
+fn three(lines: &[&str]) -> (TestEnsemble, ClientCrowd) {
+    let members = TestMember::all(&[(ServerKind::Ours, "participant"); 3]);
+    let mut ensemble = TestEnsemble::start_with(&members, |_, it| it.managed().lines(lines));
     ensemble.wait_serving(3);
     let addresses = [0, 1, 2].map(|at| ensemble.address(at));
-    let crowd = Crowd::start(&addresses, 60, Duration::from_millis(50));
+    let crowd = ClientCrowd::start(&addresses, 60, Duration::from_millis(50));
     crowd.take();
     (ensemble, crowd)
 }
 
-fn alone(lines: &[&str]) -> (Server, Conn) {
-    let server = Server::start(Options::new(Kind::Ours).managed().line(PATIENT).lines(lines));
-    let conn = Conn::with(server.address(), &new_session(40_000)).expect("a session");
+fn alone(lines: &[&str]) -> (TestServer, RawSession) {
+    let server = TestServer::start(
+        TestServerOptions::new(ServerKind::Ours).managed().line(PATIENT).lines(lines),
+    );
+    let conn =
+        RawSession::with_handshake(server.address(), &new_session(40_000)).expect("a session");
     (server, conn)
 }
 
 #[track_caller]
-fn assert_unnoticed(noticed: &[Noticed], ensemble: &Ensemble) {
-    let sum = Noticed::sum(noticed);
+fn assert_unnoticed(noticed: &[CrowdStats], ensemble: &TestEnsemble) {
+    let sum = CrowdStats::sum(noticed);
     assert!(sum.closed == 0 && sum.errors.is_empty(), "{sum}\n{}", ensemble.output());
 }
 
@@ -63,9 +66,9 @@ fn only_the_clients_of_a_killed_leader_are_disconnected() {
 fn with_a_hold_of_zero_an_election_disconnects_all() {
     let (mut ensemble, crowd) = three(&["agent.holdMs=0"]);
     let leader = ensemble.wait_serving(3);
-    ensemble.restart_as_left(leader);
+    ensemble.restart_keeping_config(leader);
     ensemble.wait_serving(3);
-    let noticed = Noticed::sum(&crowd.take());
+    let noticed = CrowdStats::sum(&crowd.take());
     assert!(noticed.closed >= 60 && noticed.errors.is_empty(), "{noticed}");
     assert!(!ensemble.output().contains("clients: held"));
 }
@@ -75,7 +78,7 @@ fn a_rolling_restart_disconnects_nobody() {
     for threads in ["ioThreads=1", "ioThreads=2"] {
         let (mut ensemble, crowd) = three(&[PATIENT, threads]);
         for at in [2, 1, 0] {
-            ensemble.restart_as_left(at);
+            ensemble.restart_keeping_config(at);
             ensemble.wait_serving(3);
             assert_unnoticed(&crowd.take(), &ensemble);
             ensemble.servers[at].wait_line("start: adopted connections=20 closed=0");
@@ -86,11 +89,14 @@ fn a_rolling_restart_disconnects_nobody() {
 /// Goal: what waits for the release is bounded, and the clients within the bound are served.
 #[test]
 fn too_many_held_requests_close_only_their_connections() {
-    let members = Member::all(&[(Kind::Ours, "participant"); 3]);
-    let mut ensemble = Ensemble::start_with(&members, |_, it| it.line(PATIENT));
+    let members = TestMember::all(&[(ServerKind::Ours, "participant"); 3]);
+    let mut ensemble = TestEnsemble::start_with(&members, |_, it| it.line(PATIENT));
     let leader = ensemble.wait_serving(3);
     let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    let open = |_| Conn::with(ensemble.address(follower), &new_session(40_000)).expect("a session");
+    let open = |_| {
+        RawSession::with_handshake(ensemble.address(follower), &new_session(40_000))
+            .expect("a session")
+    };
     let mut conns = Vec::from_iter((0..40).map(open));
     [other, leader].into_iter().for_each(|at| ensemble.servers[at].kill());
     ensemble.servers[follower].wait_line("clients: held count=40");
@@ -100,11 +106,11 @@ fn too_many_held_requests_close_only_their_connections() {
     }
     // The server reads them in any order, so any of them may be the first that is too much.
     let is_closed =
-        |conn: &mut Conn| matches!(conn.answer_within(Duration::from_millis(1)), Ok(None));
+        |conn: &mut RawSession| matches!(conn.receive_within(Duration::from_millis(1)), Ok(None));
     let closed = wait::value("a connection is closed", || conns.iter_mut().position(is_closed));
     conns.remove(closed);
     ensemble.respawn(other);
-    let replies = Vec::from_iter(conns.iter_mut().filter_map(Conn::receive_or_end));
+    let replies = Vec::from_iter(conns.iter_mut().filter_map(RawSession::receive_or_end));
     assert!(replies.iter().all(|reply| reply.header.code == Code::OK));
     assert!((33..40).contains(&replies.len()), "{}", ensemble.output());
     ensemble.servers[follower].wait_line("too many requests are waiting");
@@ -131,13 +137,16 @@ fn a_standalone_server_hands_over_all_that_a_connection_has() {
         server.restart();
         let reply = conn.receive().header;
         assert_eq!((reply.xid, reply.code), (77, Code::OK));
-        let mut other = Conn::open(server.address());
+        let mut other = RawSession::open(server.address());
         assert_eq!(other.code(Op::GET_DATA, &record::path_watch("/ann", false)), Code::NO_AUTH);
         other.create("/new", 0);
         other.create("/new/below", 0);
         let events = [(event::CREATED, "/new"), (event::CHILDREN_CHANGED, "/")];
         let events = events.into_iter().chain([(event::CREATED, "/new/below")]);
-        assert_eq!(conn.happened(), Vec::from_iter(events.map(|(kind, path)| (kind, path.into()))));
+        assert_eq!(
+            conn.event_kinds_and_paths(),
+            Vec::from_iter(events.map(|(kind, path)| (kind, path.into())))
+        );
     }
 }
 
@@ -156,7 +165,7 @@ fn unsent_replies_are_not_lost() {
             }
             zk_tests::four_letter::mode(server.address());
             server.terminate();
-            let mut kept = server.take_kept();
+            let mut kept = server.take_handover();
             edit(&mut kept, |state| is_unsent = !state.conns[0].output.is_empty());
             server.restart_with(kept);
         }
@@ -212,8 +221,9 @@ fn a_stop_leaves_the_files_of_the_next_start_in_the_page_cache() {
     }
 }
 
-fn edit(kept: &mut Kept, change: impl FnOnce(&mut State)) {
-    let mut state = State::decode(kept.state.as_ref().expect("a state")).expect("it is whole");
+fn edit(kept: &mut StoredHandover, change: impl FnOnce(&mut HandoverState)) {
+    let mut state =
+        HandoverState::decode(kept.state.as_ref().expect("a state")).expect("it is whole");
     change(&mut state);
     kept.state = Some(state.encode());
 }
@@ -221,7 +231,7 @@ fn edit(kept: &mut Kept, change: impl FnOnce(&mut State)) {
 /// Goal: whatever is wrong with a handover, the connection is closed with one line, and its session lives.
 #[test]
 fn a_bad_state_closes_the_connections() {
-    type Spoil = fn(&mut Server, &mut Kept);
+    type Spoil = fn(&mut TestServer, &mut StoredHandover);
     let cases: [(&str, Spoil); 9] = [
         ("the state is damaged", |_, kept| kept.state.as_mut().unwrap()[40] ^= 1),
         ("an unknown format", |_, kept| kept.state.as_mut().unwrap()[7] = b'2'),
@@ -235,21 +245,22 @@ fn a_bad_state_closes_the_connections() {
         }),
         ("was loaded", |server, _| {
             server.restart();
-            Conn::open(server.address()).create("/meanwhile", 0);
+            RawSession::open(server.address()).create("/meanwhile", 0);
         }),
     ];
     for (reason, spoil) in cases {
         let (mut server, mut conn) = alone(&[]);
         conn.create("/ephemeral", 1);
         server.terminate();
-        let mut kept = server.take_kept();
+        let mut kept = server.take_handover();
         spoil(&mut server, &mut kept);
         server.restart_with(kept);
         assert_eq!(conn.receive_or_end(), None, "{reason}");
         let line = server.wait_line("start: not_adopted");
         assert!(line.contains(reason), "{line}");
         assert_eq!(server.output().matches("not_adopted").count(), 1, "{reason}");
-        let mut again = Conn::reattach(server.address(), &conn.session, 40_000).expect(reason);
+        let mut again =
+            RawSession::reattach(server.address(), &conn.session, 40_000).expect(reason);
         assert_eq!(again.stat("/ephemeral").ephemeral_owner, conn.session.session_id);
     }
 }
@@ -257,14 +268,16 @@ fn a_bad_state_closes_the_connections() {
 #[test]
 fn more_connections_than_open_files_are_closed() {
     let (mut server, _) = alone(&[]);
-    let open = |_| Conn::with(server.address(), &new_session(40_000)).expect("a session");
+    let open =
+        |_| RawSession::with_handshake(server.address(), &new_session(40_000)).expect("a session");
     let mut conns = Vec::from_iter((0..300).map(open));
     server.terminate();
     server.wrap(&["prlimit", "--nofile=256"]);
     server.restart();
     assert!(conns.iter_mut().all(|conn| conn.receive_or_end().is_none()));
     assert!(server.wait_line("start: not_adopted").contains("the open file limit"));
-    let mut again = Conn::reattach(server.address(), &conns[0].session, 40_000).expect("a session");
+    let mut again =
+        RawSession::reattach(server.address(), &conns[0].session, 40_000).expect("a session");
     again.stat("/");
 }
 
@@ -305,14 +318,19 @@ fn a_crash_at_any_step_keeps_or_closes_a_connection() {
             server.restart();
             let reply = conn.receive_or_end().map(|reply| (reply.header.xid, reply.header.code));
             assert!(reply.is_none_or(|it| it == (xid, Code::OK)), "{call} {nth}: {reply:?}");
-            assert_eq!(conn.kept().len(), usize::from(reply.is_some()), "{call} {nth}");
+            assert_eq!(
+                conn.take_queued_events().len(),
+                usize::from(reply.is_some()),
+                "{call} {nth}"
+            );
             conn.send(Op::EXISTS, &record::path_watch("/", false));
             if conn.receive_or_end().is_some() {
                 kept += usize::from(has_crashed);
             } else {
                 assert!(has_crashed, "{call} {nth}");
                 closed += 1;
-                conn = Conn::reattach(server.address(), &conn.session, 40_000).expect("a session");
+                conn = RawSession::reattach(server.address(), &conn.session, 40_000)
+                    .expect("a session");
             }
             let writes = conn.stat("/ephemeral").version - version;
             assert!((i32::from(reply.is_some())..=1).contains(&writes), "{call} {nth}: {writes}");
@@ -327,7 +345,7 @@ fn a_crash_at_any_step_keeps_or_closes_a_connection() {
 }
 
 /// Starts and stops a server. Returns whether it was killed at the `nth` call of this kind.
-fn run_until(server: &mut Server, call: &str, nth: usize) -> bool {
+fn run_until(server: &mut TestServer, call: &str, nth: usize) -> bool {
     let trace = format!("trace={call}");
     let inject = format!("inject={call}:signal=KILL:when={nth}");
     // With -D the server keeps the process id that the manager has announced.
@@ -335,15 +353,17 @@ fn run_until(server: &mut Server, call: &str, nth: usize) -> bool {
     server.respawn();
     server.wrap(&[]);
     let address = server.address();
-    wait::until("a start", || !server.runs() || zk_tests::four_letter::mode(address).is_some());
-    !(server.runs() && server.terminate().success())
+    wait::until("a start", || {
+        !server.is_running() || zk_tests::four_letter::mode(address).is_some()
+    });
+    !(server.is_running() && server.terminate().success())
 }
 
 /// Goal: an identity does not outlive its user, also if that was removed by a reload before the restart. A
 /// new user disturbs nobody.
 #[test]
 fn a_removed_user_closes_the_connections() {
-    let folder = zk_tests::scratch::Scratch::new("users");
+    let folder = zk_tests::scratch::ScratchDir::new("users");
     let file = folder.path().join("users");
     let write = |text: &str| {
         std::fs::write(&file, text).unwrap();

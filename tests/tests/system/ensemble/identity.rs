@@ -3,16 +3,16 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
-use zk_tests::ensemble::{Ensemble, Member, compare};
-use zk_tests::fixture::Conn;
+use zk_tests::ensemble::{TestEnsemble, TestMember, compare};
+use zk_tests::fixture::RawSession;
 use zk_tests::four_letter;
 use zk_tests::ports::free_address;
-use zk_tests::server::{Kind, Server};
+use zk_tests::server::{ServerKind, TestServer};
 
-const VOTER: (Kind, &str) = (Kind::Ours, "participant");
+const VOTER: (ServerKind, &str) = (ServerKind::Ours, "participant");
 
-fn agreed(ensemble: &mut Ensemble) -> String {
-    let id = |server: &Server| {
+fn agreed(ensemble: &mut TestEnsemble) -> String {
+    let id = |server: &TestServer| {
         let output = server.output();
         let line = output.lines().find_map(|line| line.split_once("ensemble: id="));
         line.map(|(_, id)| id.trim().to_owned())
@@ -35,24 +35,24 @@ fn copy(from: &Path, to: &Path) {
 /// two ids and the remedy, the others go on; once its directory is empty it joins.
 #[test]
 fn data_of_another_ensemble_is_refused() {
-    let start = || Ensemble::start(&[VOTER; 3], &[]);
+    let start = || TestEnsemble::start(&[VOTER; 3], &[]);
     let (mut ours, mut theirs) = (start(), start());
     ours.wait_serving(3);
     theirs.wait_serving(3);
     let (our_id, their_id) = (agreed(&mut ours), agreed(&mut theirs));
     assert_ne!(our_id, their_id);
-    let mut conn = Conn::open(theirs.address(0));
+    let mut conn = RawSession::open(theirs.address(0));
     for number in 0..20 {
         conn.create(&format!("/theirs{number}"), 0);
     }
-    theirs.servers.iter_mut().for_each(Server::kill);
+    theirs.servers.iter_mut().for_each(TestServer::kill);
     ours.servers[2].kill();
     ours.wipe(2);
     copy(&theirs.data_dir(2).join("zk-agent"), &ours.data_dir(2).join("zk-agent"));
     let from: Vec<usize> = ours.servers.iter().map(|server| server.output().len()).collect();
     ours.respawn(2);
-    let refused = |all: &Ensemble, at: usize| {
-        let printed = all.printed(at, from[at]);
+    let refused = |all: &TestEnsemble, at: usize| {
+        let printed = all.output_since(at, from[at]);
         let of = |line: &&str| line.contains(&our_id) && line.contains(&their_id);
         printed.lines().any(|line| of(&line) && line.contains("dataDir"))
     };
@@ -60,7 +60,7 @@ fn data_of_another_ensemble_is_refused() {
     ours.wait_until("the others going on", |all| {
         (0..2).all(|at| all.mode(at).is_some()) && all.mode(2).is_none()
     });
-    Conn::open(ours.address(0)).create("/ours", 0);
+    RawSession::open(ours.address(0)).create("/ours", 0);
     ours.servers[2].kill();
     ours.wipe(2);
     ours.respawn(2);
@@ -73,7 +73,7 @@ fn data_of_another_ensemble_is_refused() {
 /// names both ids.
 #[test]
 fn another_myid_is_refused() {
-    let mut ensemble = Ensemble::start(&[VOTER; 3], &[]);
+    let mut ensemble = TestEnsemble::start(&[VOTER; 3], &[]);
     ensemble.wait_serving(3);
     // The other process's ports are free, so that its server line is not the cause.
     ensemble.servers[1].kill();
@@ -82,15 +82,15 @@ fn another_myid_is_refused() {
     let from = ensemble.servers[1].output().len();
     ensemble.servers[1].respawn();
     let said = "this directory belongs to server 2, but myid is 3; set the right dataDir or myid";
-    ensemble.wait_until("being refused", |all| all.printed(1, from).contains(said));
-    ensemble.wait_until("the end of the process", |all| !all.servers[1].runs());
+    ensemble.wait_until("being refused", |all| all.output_since(1, from).contains(said));
+    ensemble.wait_until("the end of the process", |all| !all.servers[1].is_running());
 }
 
 /// Members with several addresses in each line; `place` makes them from a server's ports.
-fn with_places(lines: &[&str], place: impl Fn(&[SocketAddr]) -> String) -> Ensemble {
+fn with_places(lines: &[&str], place: impl Fn(&[SocketAddr]) -> String) -> TestEnsemble {
     let list =
         [1, 2, 3].map(|id| format!("server.{id}={}", place(&[(); 4].map(|()| free_address()))));
-    Ensemble::start_with(&Member::all(&[VOTER; 3]), |_, mut options| {
+    TestEnsemble::start_with(&TestMember::all(&[VOTER; 3]), |_, mut options| {
         options.config.retain(|line| !line.starts_with("server."));
         options.config.extend(list.clone());
         options.lines(lines)
@@ -112,7 +112,7 @@ fn any_address_of_a_line_will_do() {
     });
     for mut ensemble in [named, several] {
         ensemble.wait_serving(3);
-        Conn::open(ensemble.address(0)).create("/a", 0);
+        RawSession::open(ensemble.address(0)).create("/a", 0);
         compare::assert_equal_trees(&[0, 1, 2].map(|at| ensemble.address(at)));
     }
 }
@@ -122,7 +122,7 @@ fn any_address_of_a_line_will_do() {
 /// being taken for one; when the member has gone, the other may have its place.
 #[test]
 fn a_second_process_with_one_id_is_refused() {
-    let mut ensemble = Ensemble::start(&[VOTER; 3], &[]);
+    let mut ensemble = TestEnsemble::start(&[VOTER; 3], &[]);
     ensemble.wait_serving(3);
     let leader = ensemble.leader().expect("somebody leads");
     let member = (leader + 1) % 3;
@@ -131,9 +131,9 @@ fn a_second_process_with_one_id_is_refused() {
     ensemble.wait_serving(3);
     let text = format!("two servers have the id {}", member + 1);
     assert!(!ensemble.output().contains(&text), "{}", ensemble.output());
-    let mut conn = Conn::open(ensemble.address(member));
+    let mut conn = RawSession::open(ensemble.address(member));
     let mut list = ensemble.members.clone();
-    list[member] = Member::new(member + 1, Kind::Ours);
+    list[member] = TestMember::new(member + 1, ServerKind::Ours);
     let twin = list[member].spawn(&list, |options| options);
     let says =
         |output: &str| output.lines().any(|line| line.contains(&text) && line.contains("myid"));
@@ -144,7 +144,7 @@ fn a_second_process_with_one_id_is_refused() {
         conn.create(&format!("/n{number}"), 0);
     }
     assert_eq!(ensemble.leader(), Some(leader));
-    assert!(!ensemble.printed(member, 0).contains("looking for a leader reason=\"the leader"));
+    assert!(!ensemble.output_since(member, 0).contains("looking for a leader reason=\"the leader"));
     ensemble.servers[member].kill();
     ensemble.wait_until("the other in its place", |_| {
         four_letter::mode(twin.address()).as_deref() == Some("follower")

@@ -1,13 +1,13 @@
 //! What only zk-agent's members do, through each role: a session's end in several txns, and restoreZnode.
 
-use zk_tests::ensemble::{Ensemble, compare};
-use zk_tests::fixture::Conn;
+use zk_tests::ensemble::{TestEnsemble, compare};
+use zk_tests::fixture::RawSession;
 use zk_tests::record;
-use zk_tests::server::Kind;
+use zk_tests::server::ServerKind;
 use zk_wire::{Code, Op};
 
-fn three(lines: &[&str]) -> Ensemble {
-    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant"); 3], lines);
+fn three(lines: &[&str]) -> TestEnsemble {
+    let mut ensemble = TestEnsemble::start(&[(ServerKind::Ours, "participant"); 3], lines);
     ensemble.wait_serving(3);
     ensemble
 }
@@ -17,7 +17,7 @@ fn a_close_returns_when_all_its_ephemerals_are_gone() {
     let ensemble = three(&["agent.ephemeralsPerTxnMax=50", "audit.enable=true"]);
     let places = [0, 1, 2].map(|at| ensemble.address(at));
     for place in places {
-        let (mut owner, mut other) = (Conn::open(place), Conn::open(place));
+        let (mut owner, mut other) = (RawSession::open(place), RawSession::open(place));
         let creates = vec![(Op::CREATE, record::create("/e-", b"", 3)); 200];
         let before = owner.call(Op::MULTI, &record::multi(&creates)).header.zxid;
         let closed = owner.call(Op::CLOSE_SESSION, &[]).header;
@@ -27,7 +27,7 @@ fn a_close_returns_when_all_its_ephemerals_are_gone() {
     }
     compare::assert_equal_trees(&places);
     ensemble.assert_no_mismatch();
-    let audited = || ensemble.printed(0, 0).matches("ephemeralZNodeDeletion").count();
+    let audited = || ensemble.output_since(0, 0).matches("ephemeralZNodeDeletion").count();
     zk_tests::wait::until("each deletion is in the audit log", || audited() == 600);
 }
 
@@ -36,7 +36,7 @@ fn a_restored_znode_has_its_version_and_its_next_number() {
     let ensemble = three(&[]);
     let places = [0, 1, 2].map(|at| ensemble.address(at));
     for (at, place) in places.into_iter().enumerate() {
-        let (mut conn, path) = (Conn::open(place), format!("/{at}"));
+        let (mut conn, path) = (RawSession::open(place), format!("/{at}"));
         let restore =
             |flags, version, counter| record::restore(&path, b"x", flags, version, counter);
         for wrong in [restore(1, 0, 0), restore(2, 0, 0), restore(0, -1, 0), restore(0, 0, -1)] {

@@ -4,21 +4,21 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use zk_tests::ensemble::Ensemble;
-use zk_tests::fixture::Conn;
+use zk_tests::ensemble::TestEnsemble;
+use zk_tests::fixture::RawSession;
 use zk_tests::record;
-use zk_tests::server::Kind;
+use zk_tests::server::ServerKind;
 use zk_wire::{Code, Op};
 
-const VOTER: (Kind, &str) = (Kind::Ours, "participant");
+const VOTER: (ServerKind, &str) = (ServerKind::Ours, "participant");
 /// Longer than any election takes.
 const ELECTION: Duration = Duration::from_secs(3);
 
-fn three() -> Ensemble {
-    Ensemble::start(&[VOTER, VOTER, VOTER], &[])
+fn three() -> TestEnsemble {
+    TestEnsemble::start(&[VOTER, VOTER, VOTER], &[])
 }
 
-fn nobody_serves(ensemble: &Ensemble) {
+fn nobody_serves(ensemble: &TestEnsemble) {
     let begun = Instant::now();
     while begun.elapsed() < ELECTION {
         for at in 0..ensemble.servers.len() {
@@ -34,9 +34,9 @@ fn a_replaced_disk_elects_nobody() {
     let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
     let (lagging, replaced) = ((leader + 1) % 3, (leader + 2) % 3);
-    Conn::open(ensemble.address(leader)).create("/before", 0);
+    RawSession::open(ensemble.address(leader)).create("/before", 0);
     ensemble.servers[lagging].kill();
-    Conn::open(ensemble.address(leader)).create("/acknowledged", 0);
+    RawSession::open(ensemble.address(leader)).create("/acknowledged", 0);
     ensemble.servers[leader].kill();
     ensemble.servers[replaced].kill();
     ensemble.wipe(replaced);
@@ -48,12 +48,12 @@ fn a_replaced_disk_elects_nobody() {
 
     ensemble.servers[leader].respawn();
     assert_eq!(ensemble.wait_serving(3), leader);
-    let mut conn = Conn::open(ensemble.address(replaced));
+    let mut conn = RawSession::open(ensemble.address(replaced));
     conn.ok(Op::SYNC, &record::path("/"));
     conn.stat("/acknowledged");
     // It has synchronised: it counts again.
     ensemble.servers[lagging].kill();
-    Conn::open(ensemble.address(replaced)).create("/again", 0);
+    RawSession::open(ensemble.address(replaced)).create("/again", 0);
 }
 
 /// Goal: empty servers wait for each other, unless the operator declares the ensemble new; that
@@ -84,7 +84,7 @@ fn a_hung_leader_is_left_soon_and_follows_when_it_goes_on() {
     let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
     let others = [(leader + 1) % 3, (leader + 2) % 3];
-    Conn::open(ensemble.address(leader)).create("/before", 0);
+    RawSession::open(ensemble.address(leader)).create("/before", 0);
     ensemble.servers[leader].signal("STOP");
     let took = ensemble.first_write(&others, "/after");
     ensemble.servers[leader].signal("CONT");
@@ -94,10 +94,11 @@ fn a_hung_leader_is_left_soon_and_follows_when_it_goes_on() {
         "{}",
         ensemble.output()
     );
-    let follows = |ensemble: &mut Ensemble| ensemble.mode(leader).as_deref() == Some("follower");
+    let follows =
+        |ensemble: &mut TestEnsemble| ensemble.mode(leader).as_deref() == Some("follower");
     ensemble.wait_until("the old leader to follow", follows);
     for at in 0..3 {
-        let mut conn = Conn::open(ensemble.address(at));
+        let mut conn = RawSession::open(ensemble.address(at));
         conn.ok(Op::SYNC, &record::path("/"));
         conn.stat("/before");
         conn.stat("/after");
@@ -111,7 +112,7 @@ fn who_comes_back_disturbs_nobody() {
     let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
     let away = (leader + 1) % 3;
-    let mut conn = Conn::open(ensemble.address(leader));
+    let mut conn = RawSession::open(ensemble.address(leader));
     let before = {
         let path = conn.create("/before", 0);
         conn.stat(&path).czxid
@@ -137,7 +138,8 @@ fn a_stopped_leader_answers_and_hands_over() {
     let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
     let others = [(leader + 1) % 3, (leader + 2) % 3];
-    let mut conns: Vec<Conn> = (0..3).map(|at| Conn::open(ensemble.address(at))).collect();
+    let mut conns: Vec<RawSession> =
+        (0..3).map(|at| RawSession::open(ensemble.address(at))).collect();
     conns[leader].create("/w", 0);
     for number in 0..200 {
         let body = record::create(&format!("/w/{number}"), b"x", 0);
@@ -155,10 +157,10 @@ fn a_stopped_leader_answers_and_hands_over() {
         let reply = conns[leader].receive();
         assert_eq!(reply.header.code, Code::OK, "write {number}");
     }
-    ensemble.wait_until("the end", |ensemble| !ensemble.servers[leader].runs());
+    ensemble.wait_until("the end", |ensemble| !ensemble.servers[leader].is_running());
     let said = ensemble.servers[leader].output();
     assert!(said.contains("ensemble: handing over"), "{said}");
-    let mut conn = Conn::open(ensemble.address(others[1]));
+    let mut conn = RawSession::open(ensemble.address(others[1]));
     conn.ok(Op::SYNC, &record::path("/"));
     assert_eq!(conn.children("/w").len(), 200);
 }
@@ -176,8 +178,8 @@ fn cpu_ticks(pid: u32) -> u64 {
 fn idle_servers_do_nothing() {
     let mut ensemble = three();
     ensemble.wait_serving(3);
-    let _conns: Vec<Conn> = (0..3).map(|at| Conn::open(ensemble.address(at))).collect();
-    let used = |ensemble: &Ensemble| -> Vec<u64> {
+    let _conns: Vec<RawSession> = (0..3).map(|at| RawSession::open(ensemble.address(at))).collect();
+    let used = |ensemble: &TestEnsemble| -> Vec<u64> {
         ensemble.servers.iter().map(|server| cpu_ticks(server.pid())).collect()
     };
     let before = used(&ensemble);

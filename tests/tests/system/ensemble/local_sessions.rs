@@ -5,11 +5,11 @@
 
 use std::time::{Duration, Instant};
 
-use zk_tests::ensemble::{Ensemble, Member};
-use zk_tests::fixture::{Conn, multi_results};
-use zk_tests::raw::{Raw, Reply, new_session};
-use zk_tests::server::Kind;
-use zk_tests::tools::Release;
+use zk_tests::ensemble::{TestEnsemble, TestMember};
+use zk_tests::fixture::{RawSession, multi_results};
+use zk_tests::raw::{RawConnection, RawReply, new_session};
+use zk_tests::server::ServerKind;
+use zk_tests::tools::ZooKeeperRelease;
 use zk_tests::{four_letter, record, wait};
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
 use zk_wire::{Code, Op, Reader};
@@ -20,18 +20,22 @@ const TICK: &str = "tickTime=1000";
 const TIMEOUT_MS: i32 = 20_000;
 const LOCAL: &str = "localSessionsEnabled=true";
 const UPGRADING: &str = "localSessionsUpgradingEnabled=true";
-const A39: Kind = Kind::Apache(Release::Apache39);
+const A39: ServerKind = ServerKind::Apache(ZooKeeperRelease::Apache39);
 
 /// Three servers that serve, and their leader.
-fn three(lines: &[&str]) -> (Ensemble, usize) {
-    started(&[Kind::from_env(); 3], lines, &[])
+fn three(lines: &[&str]) -> (TestEnsemble, usize) {
+    started(&[ServerKind::from_env(); 3], lines, &[])
 }
 
-fn started(kinds: &[Kind], lines: &[&str], properties: &[(&str, &str)]) -> (Ensemble, usize) {
-    let kinds: Vec<(Kind, &str)> = kinds.iter().map(|kind| (*kind, "participant")).collect();
+fn started(
+    kinds: &[ServerKind],
+    lines: &[&str],
+    properties: &[(&str, &str)],
+) -> (TestEnsemble, usize) {
+    let kinds: Vec<(ServerKind, &str)> = kinds.iter().map(|kind| (*kind, "participant")).collect();
     let mut lines = lines.to_vec();
     lines.push(TICK);
-    let mut ensemble = Ensemble::start_with(&Member::all(&kinds), |_, options| {
+    let mut ensemble = TestEnsemble::start_with(&TestMember::all(&kinds), |_, options| {
         options.lines(&lines).properties(properties)
     });
     let leader = ensemble.wait_serving(kinds.len());
@@ -39,13 +43,14 @@ fn started(kinds: &[Kind], lines: &[&str], properties: &[(&str, &str)]) -> (Ense
 }
 
 /// A new session.
-fn open(ensemble: &Ensemble, at: usize) -> Conn {
-    Conn::with(ensemble.address(at), &new_session(TIMEOUT_MS)).expect("a new session is granted")
+fn open(ensemble: &TestEnsemble, at: usize) -> RawSession {
+    RawSession::with_handshake(ensemble.address(at), &new_session(TIMEOUT_MS))
+        .expect("a new session is granted")
 }
 
 /// A client comes back to its session; whether it was granted.
-fn reattach(ensemble: &Ensemble, at: usize, old: &ConnectResponse) -> Option<Conn> {
-    let conn = Conn::reattach(ensemble.address(at), old, TIMEOUT_MS).expect("an answer");
+fn reattach(ensemble: &TestEnsemble, at: usize, old: &ConnectResponse) -> Option<RawSession> {
+    let conn = RawSession::reattach(ensemble.address(at), old, TIMEOUT_MS).expect("an answer");
     match conn.session.session_id {
         0 => {
             assert_eq!((conn.session.timeout_ms, &conn.session.password[..]), (0, &[0; 16][..]));
@@ -59,22 +64,22 @@ fn reattach(ensemble: &Ensemble, at: usize, old: &ConnectResponse) -> Option<Con
 }
 
 /// The newest txn that a server has applied.
-fn zxid(conn: &mut Conn) -> i64 {
+fn zxid(conn: &mut RawSession) -> i64 {
     conn.call(Op::EXISTS, &record::path_watch("/", false)).header.zxid.0
 }
 
 /// Waits until a server has applied a txn.
-fn wait_zxid(conn: &mut Conn, at_least: i64) {
+fn wait_zxid(conn: &mut RawSession, at_least: i64) {
     wait::until(&format!("zxid {at_least:#x}"), || zxid(conn) >= at_least);
 }
 
-fn figure(ensemble: &Ensemble, at: usize, name: &str) -> i64 {
+fn figure(ensemble: &TestEnsemble, at: usize, name: &str) -> i64 {
     let text = four_letter::try_ask(ensemble.address(at), "mntr").expect("an answer");
     four_letter::field(&text, name).unwrap_or_else(|| panic!("{name} in {text}")).parse().unwrap()
 }
 
 /// Creates that are sent in one go, and what is answered.
-fn pipelined(conn: &mut Conn, requests: &[(Op, Vec<u8>)]) -> Vec<Reply> {
+fn pipelined(conn: &mut RawSession, requests: &[(Op, Vec<u8>)]) -> Vec<RawReply> {
     let xids: Vec<i32> = requests.iter().map(|(op, body)| conn.send(*op, body)).collect();
     let answer = |xid: i32| {
         let reply = conn.receive();
@@ -163,7 +168,7 @@ fn an_ephemeral_on_a_local_session_is_refused() {
 }
 
 /// The session of a client of this server is upgraded, moves, and ends.
-fn upgrade(ensemble: &Ensemble, at: usize, elsewhere: usize) {
+fn upgrade(ensemble: &TestEnsemble, at: usize, elsewhere: usize) {
     let mut conn = open(ensemble, at);
     let path = |name: &str| format!("/{name}{at}");
     conn.create(&path("p"), 0);
@@ -204,7 +209,7 @@ fn upgrade(ensemble: &Ensemble, at: usize, elsewhere: usize) {
     let codes: Vec<Code> = replies.iter().map(|reply| reply.header.code).collect();
     assert_eq!(codes, [Code::OK, Code::OK]);
     // Our leader proposes it as a create, and Apache's member replies with what the txn has.
-    let is_ours = |at: usize| ensemble.servers[at].kind() == Kind::Ours;
+    let is_ours = |at: usize| ensemble.servers[at].kind() == ServerKind::Ours;
     let has_stat = is_ours(at) || !is_ours(ensemble.leader().expect("one leads"));
     let second = if has_stat { Op::CREATE2 } else { Op::CREATE };
     assert_eq!(multi_results(&replies[0].record), [(Op::CREATE.0, 0), (second.0, 0)]);
@@ -229,7 +234,7 @@ fn an_ephemeral_upgrades_a_session() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn mixed_ensembles_agree_on_local_sessions() {
-    for kinds in [[Kind::Ours, A39, A39], [A39, Kind::Ours, Kind::Ours]] {
+    for kinds in [[ServerKind::Ours, A39, A39], [A39, ServerKind::Ours, ServerKind::Ours]] {
         let (ensemble, leader) = started(&kinds, &[LOCAL, UPGRADING], &[]);
         let learner = (0..3).find(|at| kinds[*at] != kinds[leader]).expect("one of each");
         println!("{:?} leads", kinds[leader]);
@@ -240,7 +245,7 @@ fn mixed_ensembles_agree_on_local_sessions() {
         lost_elsewhere(&ensemble, learner, leader);
         lost_elsewhere(&ensemble, leader, learner);
     }
-    for kinds in [[Kind::Ours, A39, A39], [A39, Kind::Ours, Kind::Ours]] {
+    for kinds in [[ServerKind::Ours, A39, A39], [A39, ServerKind::Ours, ServerKind::Ours]] {
         let (ensemble, leader) = started(&kinds, &[LOCAL], &[]);
         let learner = (0..3).find(|at| kinds[*at] != kinds[leader]).expect("one of each");
         let mut conn = open(&ensemble, learner);
@@ -251,7 +256,7 @@ fn mixed_ensembles_agree_on_local_sessions() {
     }
 }
 
-fn lost_elsewhere(ensemble: &Ensemble, at: usize, elsewhere: usize) {
+fn lost_elsewhere(ensemble: &TestEnsemble, at: usize, elsewhere: usize) {
     let conn = open(ensemble, at);
     assert!(reattach(ensemble, elsewhere, &conn.session).is_none(), "it is known there only");
     // Here it goes on, on one connection at a time.
@@ -271,7 +276,8 @@ fn a_local_session_is_lost_on_another_server() {
     lost_elsewhere(&ensemble, learner, (leader + 2) % 3);
     // A session that is silent for too long is expired by its own server.
     for at in [leader, learner] {
-        let mut conn = Conn::with(ensemble.address(at), &new_session(4_000)).expect("a session");
+        let mut conn = RawSession::with_handshake(ensemble.address(at), &new_session(4_000))
+            .expect("a session");
         let began = Instant::now();
         let before = zxid(&mut conn);
         conn.raw.assert_closed();
@@ -301,7 +307,7 @@ fn reader(session: Option<&ConnectResponse>) -> ConnectRequest<'_> {
 }
 
 /// Checks the four-letter words of a server without a leader.
-fn words_of_a_reader(ensemble: &Ensemble, at: usize) {
+fn words_of_a_reader(ensemble: &TestEnsemble, at: usize) {
     let ask = |name: &str| four_letter::try_ask(ensemble.address(at), name).expect("an answer");
     assert_eq!(ask("isro"), "ro");
     let srvr = ask("srvr");
@@ -325,7 +331,7 @@ fn words_of_a_reader(ensemble: &Ensemble, at: usize) {
 }
 
 /// Checks that a server without a leader refuses all writes.
-fn refuses_writes(conn: &mut Conn, last: i64) {
+fn refuses_writes(conn: &mut RawSession, last: i64) {
     let subs = [(Op::CREATE, record::create("/b", b"", 0))];
     for (op, body) in [
         (Op::CREATE, record::create("/b", b"", 0)),
@@ -350,7 +356,7 @@ fn refuses_writes(conn: &mut Conn, last: i64) {
 /// Rows B25 to B28.
 #[test]
 fn a_server_without_a_leader_serves_readers() {
-    let kinds = [Kind::from_env(); 3];
+    let kinds = [ServerKind::from_env(); 3];
     let property = [("readonlymode.enabled", "true")];
     let lines = [LOCAL, UPGRADING, "4lw.commands.whitelist=srvr,stat,mntr,conf,dump"];
     let (mut ensemble, leader) = started(&kinds, &lines, &property);
@@ -359,7 +365,7 @@ fn a_server_without_a_leader_serves_readers() {
     let mut global = open(&ensemble, at);
     global.create("/a", 0);
     global.create("/e", 1);
-    let with_a_leader = Raw::open(ensemble.address(at)).handshake(&reader(None));
+    let with_a_leader = RawConnection::open(ensemble.address(at)).handshake(&reader(None));
     assert_eq!(with_a_leader.and_then(|session| session.read_only), Some(false));
     let last = zxid(&mut global);
 
@@ -368,7 +374,7 @@ fn a_server_without_a_leader_serves_readers() {
         ensemble.servers[other].kill();
     }
     ensemble.wait_until("the election", |ensemble| ensemble.mode(at).is_none());
-    assert_eq!(Raw::open(ensemble.address(at)).handshake(&reader(None)), None);
+    assert_eq!(RawConnection::open(ensemble.address(at)).handshake(&reader(None)), None);
     global.raw.rest();
     ensemble
         .wait_until("read-only mode", |ensemble| ensemble.mode(at).as_deref() == Some("read-only"));
@@ -377,22 +383,24 @@ fn a_server_without_a_leader_serves_readers() {
     // A client that wants to write is refused without an answer, and so is a global session.
     for would_write in [Some(false), None] {
         let request = ConnectRequest { read_only: would_write, ..new_session(TIMEOUT_MS) };
-        assert_eq!(Raw::open(ensemble.address(at)).handshake(&request), None);
+        assert_eq!(RawConnection::open(ensemble.address(at)).handshake(&request), None);
     }
     let request = reader(Some(&global.session));
-    assert_eq!(Raw::open(ensemble.address(at)).handshake(&request), None);
+    assert_eq!(RawConnection::open(ensemble.address(at)).handshake(&request), None);
 
-    let mut conn = Conn::with(ensemble.address(at), &reader(None)).expect("a session");
+    let mut conn =
+        RawSession::with_handshake(ensemble.address(at), &reader(None)).expect("a session");
     assert_eq!((conn.session.read_only, conn.session.timeout_ms), (Some(true), TIMEOUT_MS));
     words_of_a_reader(&ensemble, at);
     refuses_writes(&mut conn, last);
     assert_eq!(conn.stat("/e").ephemeral_owner, global.session.session_id);
     assert_eq!(conn.children("/"), ["a", "e", "zookeeper"]);
     conn.ok(Op::GET_DATA, &record::path_watch("/a", true));
-    let mut short = Conn::with(ensemble.address(at), &reader(None)).expect("a session");
+    let mut short =
+        RawSession::with_handshake(ensemble.address(at), &reader(None)).expect("a session");
     short.ok(Op::CLOSE_SESSION, &[]);
     short.raw.assert_closed();
-    let again = Conn::with(ensemble.address(at), &reader(Some(&conn.session)));
+    let again = RawSession::with_handshake(ensemble.address(at), &reader(Some(&conn.session)));
     let mut again = again.expect("its own session goes on");
     assert_eq!(again.session, conn.session);
     conn.raw.assert_closed();
@@ -402,7 +410,7 @@ fn a_server_without_a_leader_serves_readers() {
         ensemble.respawn(other);
     }
     again.raw.rest();
-    let leads = |ensemble: &mut Ensemble| ensemble.leader().is_some();
+    let leads = |ensemble: &mut TestEnsemble| ensemble.leader().is_some();
     ensemble.wait_until("a leader", leads);
     ensemble.wait_until("serving again", |ensemble| {
         ensemble.mode(at).is_some_and(|mode| mode != "read-only")
@@ -413,7 +421,7 @@ fn a_server_without_a_leader_serves_readers() {
 
 /// Goal: ours serves readers whatever the kind of the ensemble's sessions; an Apache server without
 /// local ones answers a handshake with a malformed refusal.
-fn read_only_without_local_sessions(kind: Kind) {
+fn read_only_without_local_sessions(kind: ServerKind) {
     let property = [("readonlymode.enabled", "true")];
     let (mut ensemble, _) = started(&[kind; 3], &[], &property);
     for at in 1..3 {
@@ -421,14 +429,14 @@ fn read_only_without_local_sessions(kind: Kind) {
     }
     ensemble
         .wait_until("read-only mode", |ensemble| ensemble.mode(0).as_deref() == Some("read-only"));
-    let mut raw = Raw::open(ensemble.address(0));
+    let mut raw = RawConnection::open(ensemble.address(0));
     let mut body = Vec::new();
     reader(None).encode(&mut body);
     raw.send_frame(&body);
     let answer = raw.frame().expect("an answer");
     if kind.is_apache() {
         assert_eq!(answer.len(), 16);
-        assert_eq!(Reply::parse(&answer).header.code, Code::NOT_READ_ONLY);
+        assert_eq!(RawReply::parse(&answer).header.code, Code::NOT_READ_ONLY);
         return;
     }
     let session = ConnectResponse::decode(&mut Reader::new(&answer)).expect("a session");
@@ -437,13 +445,13 @@ fn read_only_without_local_sessions(kind: Kind) {
 
 #[test]
 fn read_only_mode_needs_no_local_sessions() {
-    read_only_without_local_sessions(Kind::Ours);
+    read_only_without_local_sessions(ServerKind::Ours);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn apaches_read_only_mode_needs_local_sessions() {
-    read_only_without_local_sessions(Kind::Apache(Release::Apache39));
+    read_only_without_local_sessions(ServerKind::Apache(ZooKeeperRelease::Apache39));
 }
 
 /// Row B9. The leader's clock of sessions is not that of the one before it.
@@ -451,7 +459,8 @@ fn apaches_read_only_mode_needs_local_sessions() {
 fn another_leader_gives_every_session_its_full_time() {
     let (mut ensemble, leader) = three(&[]);
     let (at, elsewhere) = ((leader + 1) % 3, (leader + 2) % 3);
-    let mut silent = Conn::with(ensemble.address(at), &new_session(10_000)).expect("a session");
+    let mut silent =
+        RawSession::with_handshake(ensemble.address(at), &new_session(10_000)).expect("a session");
     silent.create("/e", 1);
     drop(silent);
     // By the old leader's clock it would end at most 8.5 s after the kill.
@@ -459,7 +468,7 @@ fn another_leader_gives_every_session_its_full_time() {
     let killed = Instant::now();
     ensemble.servers[leader].kill();
     ensemble.wait_serving(2);
-    let mut watching = Conn::open(ensemble.address(elsewhere));
+    let mut watching = RawSession::open(ensemble.address(elsewhere));
     watching.ok(Op::EXISTS, &record::path_watch("/e", true));
     assert_eq!(watching.wait_event().kind, 2, "it is deleted");
     assert!(killed.elapsed() >= Duration::from_millis(9_900), "{:?}", killed.elapsed());

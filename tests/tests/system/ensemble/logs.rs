@@ -4,17 +4,17 @@ use std::fs;
 use std::io::Write;
 use std::net::TcpStream;
 
-use zk_tests::ensemble::{Ensemble, Member};
-use zk_tests::process::Process;
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options};
+use zk_tests::ensemble::{TestEnsemble, TestMember};
+use zk_tests::process::TestProcess;
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServerOptions};
 use zk_tests::{four_letter, wait};
 
-const VOTERS: [(Kind, &str); 3] = [(Kind::Ours, "participant"); 3];
+const VOTERS: [(ServerKind, &str); 3] = [(ServerKind::Ours, "participant"); 3];
 
 /// Starts a member with nothing but the list in its settings.
-fn start(scratch: &Scratch, members: &[Member], at: usize) -> Process {
-    let Member { id, client, .. } = members[at];
+fn start(scratch: &ScratchDir, members: &[TestMember], at: usize) -> TestProcess {
+    let TestMember { id, client, .. } = members[at];
     let home = scratch.path().join(at.to_string());
     let list: String = members.iter().map(|member| member.line() + "\n").collect();
     let data = home.display();
@@ -24,11 +24,11 @@ fn start(scratch: &Scratch, members: &[Member], at: usize) -> Process {
     fs::create_dir_all(&home).unwrap();
     fs::write(home.join("myid"), id.to_string()).unwrap();
     fs::write(home.join("zoo.cfg"), own + "initLimit=10\nsyncLimit=5\n" + &list).unwrap();
-    Options::new(Kind::Ours).run_in(&home)
+    TestServerOptions::new(ServerKind::Ours).run_in(&home)
 }
 
 /// Waits until `count` members serve, and returns the place of the leader.
-fn leader_of(members: &[Member], count: usize) -> usize {
+fn leader_of(members: &[TestMember], count: usize) -> usize {
     let mut leader = None;
     wait::until("the members to serve", || {
         let modes: Vec<_> = members.iter().map(|member| four_letter::mode(member.client)).collect();
@@ -42,7 +42,7 @@ fn leader_of(members: &[Member], count: usize) -> usize {
 /// and started, the leader first. On a busy machine one may be away long enough for a true one.
 #[test]
 fn starts_and_planned_stops_warn_of_nothing() {
-    let (scratch, members) = (Scratch::new("logs"), Member::all(&VOTERS));
+    let (scratch, members) = (ScratchDir::new("logs"), TestMember::all(&VOTERS));
     let mut servers = [0, 1, 2].map(|at| start(&scratch, &members, at));
     let first = leader_of(&members, 3);
     for at in (first..first + 3).map(|at| at % 3) {
@@ -52,7 +52,7 @@ fn starts_and_planned_stops_warn_of_nothing() {
         servers[at] = start(&scratch, &members, at);
         leader_of(&members, 3);
     }
-    let output: String = servers.iter().map(Process::output).collect();
+    let output: String = servers.iter().map(TestProcess::output).collect();
     assert!(output.contains("Z info core: ensemble: looking for a leader reason=\"the leader has"));
     assert!(!output.contains("peers: closing"), "{output}");
     let is_false = |line: &&str| {
@@ -64,7 +64,7 @@ fn starts_and_planned_stops_warn_of_nothing() {
 
 #[test]
 fn a_follower_warns_when_no_new_leader_comes() {
-    let mut ensemble = Ensemble::start(&VOTERS, &[]);
+    let mut ensemble = TestEnsemble::start(&VOTERS, &[]);
     let leader = ensemble.wait_serving(3);
     ensemble.servers[(leader + 1) % 3].kill();
     ensemble.servers[leader].kill();
@@ -74,7 +74,7 @@ fn a_follower_warns_when_no_new_leader_comes() {
 
 #[test]
 fn the_line_about_a_closed_connection_has_its_address_and_the_reason() {
-    let members = Member::all(&VOTERS);
+    let members = TestMember::all(&VOTERS);
     let server = members[0].spawn(&members, |options| options);
     let mut stranger = None;
     wait::until("the election port", || {

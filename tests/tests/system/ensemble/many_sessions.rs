@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use zk_tests::bench::many_sessions::{self, Plan};
+use zk_tests::bench::many_sessions::{self, ManySessionsPlan};
 
 /// Goal: no session, ephemeral or watch is lost, at voters or at an observer.
 /// Method: a process takes so few connections that the load needs three, and an observer.
 #[test]
 fn many_sessions_outlive_their_leader() {
-    let plan = Plan {
+    let plan = ManySessionsPlan {
         program: env!("CARGO_BIN_EXE_zk-test").into(),
         sessions: 300,
         timeout_ms: 120_000,

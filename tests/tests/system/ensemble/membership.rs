@@ -4,10 +4,10 @@ use std::fs;
 use std::net::TcpStream;
 use std::process::Command;
 
-use zk_tests::ensemble::{Ensemble, Member};
-use zk_tests::fixture::Conn;
+use zk_tests::ensemble::{TestEnsemble, TestMember};
+use zk_tests::fixture::RawSession;
 use zk_tests::ports::free_address;
-use zk_tests::server::{Kind, Server};
+use zk_tests::server::{ServerKind, TestServer};
 use zk_tests::{program, wait};
 
 use super::history::{edit_list, voters, write};
@@ -16,22 +16,22 @@ use crate::zkctl::zkctl;
 const MEMBER: &str = "standaloneEnabled=false";
 const DYNAMIC: &str = "reconfigEnabled=true";
 
-fn members(count: usize) -> Vec<Member> {
-    (1..=count).map(|id| Member::new(id, Kind::Ours).listing_client()).collect()
+fn members(count: usize) -> Vec<TestMember> {
+    (1..=count).map(|id| TestMember::new(id, ServerKind::Ours).with_client_address()).collect()
 }
 
-fn three(lines: &[&str]) -> (Ensemble, usize) {
-    let mut ensemble = Ensemble::start_with(&members(3), |_, options| options.lines(lines));
+fn three(lines: &[&str]) -> (TestEnsemble, usize) {
+    let mut ensemble = TestEnsemble::start_with(&members(3), |_, options| options.lines(lines));
     let leader = ensemble.wait_serving(3);
     write(&ensemble, &[0, 1, 2], "/before");
     (ensemble, leader)
 }
 
-fn stop_all(ensemble: &mut Ensemble) {
+fn stop_all(ensemble: &mut TestEnsemble) {
     ensemble.servers.iter_mut().for_each(|server| _ = server.terminate());
 }
 
-fn reload(ensemble: &Ensemble, at: usize, list: &[Member]) {
+fn reload(ensemble: &TestEnsemble, at: usize, list: &[TestMember]) {
     edit_list(ensemble, at, list);
     ensemble.servers[at].signal("HUP");
 }
@@ -41,14 +41,14 @@ fn copies_of_all_disks_form_an_ensemble_of_their_own() {
     for setting in [MEMBER, DYNAMIC] {
         let (mut original, _) = three(&[setting]);
         stop_all(&mut original);
-        let mut copy = Ensemble::start_with(&members(3), |at, options| {
+        let mut copy = TestEnsemble::start_with(&members(3), |at, options| {
             options.line(setting).data_of(&original.servers[at])
         });
-        original.servers.iter_mut().for_each(Server::respawn_as_left);
+        original.servers.iter_mut().for_each(TestServer::respawn_keeping_config);
         for (ensemble, name) in [(&mut copy, "copy"), (&mut original, "original")] {
             ensemble.wait_serving(3);
             write(ensemble, &[0, 1, 2], &format!("/before/{name}"));
-            assert_eq!(Conn::open(ensemble.address(0)).children("/before"), [name]);
+            assert_eq!(RawSession::open(ensemble.address(0)).children("/before"), [name]);
         }
     }
 }
@@ -80,13 +80,13 @@ fn three_shrink_to_a_follower_and_roll_back() {
         let removed = [leader, (leader + 2) % 3];
         if restarts {
             edit_list(&ensemble, stays, &list[stays..=stays]);
-            ensemble.restart_as_left(stays);
+            ensemble.restart_keeping_config(stays);
         } else {
             reload(&ensemble, stays, &list[stays..=stays]);
         }
         ensemble.wait_until("one voter", |all| voters(all, stays) == Some(1));
         removed.into_iter().for_each(|at| _ = ensemble.servers[at].terminate());
-        ensemble.restart_as_left(stays);
+        ensemble.restart_keeping_config(stays);
         ensemble.first_write(&[stays], &format!("/before/{restarts}"));
         reload(&ensemble, stays, &list);
         removed.into_iter().for_each(|at| ensemble.servers[at].respawn());
@@ -101,7 +101,7 @@ fn a_member_is_replaced_at_another_address_with_reconfig_enabled() {
     ensemble.servers[2].terminate();
     let follower = 1 - ensemble.wait_serving(2);
     let mut list = ensemble.members.clone();
-    list[2] = Member::new(3, Kind::Ours).listing_client();
+    list[2] = TestMember::new(3, ServerKind::Ours).with_client_address();
     ensemble.servers[2] = list[2].spawn(&list, |options| options.line(DYNAMIC));
     ensemble.wait_serving(3);
     ensemble.servers[follower].terminate();
@@ -116,18 +116,18 @@ fn renumbered_members_keep_their_data_by_the_commands_in_the_refusal() {
     let (mut ensemble, _) = three(&[]);
     stop_all(&mut ensemble);
     let list =
-        Vec::from_iter(ensemble.members.iter().map(|it| Member { id: it.id % 3 + 1, ..*it }));
+        Vec::from_iter(ensemble.members.iter().map(|it| TestMember { id: it.id % 3 + 1, ..*it }));
     for (at, command) in ["recover", "set-aside", "set-aside"].into_iter().enumerate() {
         edit_list(&ensemble, at, &list);
         fs::write(ensemble.data_dir(at).join("myid"), list[at].id.to_string()).unwrap();
         let server = &mut ensemble.servers[at];
-        server.respawn_as_left();
+        server.respawn_keeping_config();
         server.wait_line(&format!("`zk-agent {command}`"));
         server.kill();
         let config = server.home().join("zoo.cfg");
-        program::run(Command::new(program::our_binary()).args([command, "--config"]).arg(config));
+        program::run(Command::new(program::agent_binary()).args([command, "--config"]).arg(config));
     }
-    ensemble.servers.iter_mut().for_each(Server::respawn_as_left);
+    ensemble.servers.iter_mut().for_each(TestServer::respawn_keeping_config);
     ensemble.wait_serving(3);
     write(&ensemble, &[0, 1, 2], "/before/child");
 }
@@ -139,13 +139,13 @@ fn a_membership_that_an_earlier_release_has_outrun_is_not_trusted() {
     stop_all(&mut ensemble);
     let paths = ["members", "provenance"].map(|it| ensemble.data_dir(0).join("zk-agent").join(it));
     let old = paths.each_ref().map(|path| fs::read(path).unwrap());
-    ensemble.servers.iter_mut().for_each(Server::respawn);
+    ensemble.servers.iter_mut().for_each(TestServer::respawn);
     ensemble.wait_serving(3);
     stop_all(&mut ensemble);
     paths.iter().zip(old).for_each(|(path, bytes)| fs::write(path, bytes).unwrap());
     let five = [&ensemble.members[..], &members(5)[3..]].concat();
     edit_list(&ensemble, 0, &five);
-    ensemble.servers[0].respawn_as_left();
+    ensemble.servers[0].respawn_keeping_config();
     wait::until("five stored voters", || {
         let stored = fs::read_to_string(&paths[0]).unwrap();
         stored.lines().any(|line| line.starts_with("in_force=") && line.contains("server.5="))

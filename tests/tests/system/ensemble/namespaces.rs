@@ -1,19 +1,19 @@
 //! The metrics by namespace, on a leader and on a follower.
 
 use zk_core::metrics::NAMESPACES_MAX;
-use zk_tests::ensemble::Ensemble;
-use zk_tests::fixture::Conn;
-use zk_tests::server::Kind;
+use zk_tests::ensemble::TestEnsemble;
+use zk_tests::fixture::RawSession;
+use zk_tests::server::ServerKind;
 use zk_tests::{four_letter, record};
 use zk_wire::{Code, Op};
 
 /// Goal: writes that fail, which need no permission, take no place from the real namespaces.
 #[test]
 fn only_what_was_written_counts() {
-    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant"); 3], &[]);
+    let mut ensemble = TestEnsemble::start(&[(ServerKind::Ours, "participant"); 3], &[]);
     let leader = ensemble.wait_serving(3);
     for at in [leader, (leader + 1) % 3] {
-        let mut conn = Conn::open(ensemble.address(at));
+        let mut conn = RawSession::open(ensemble.address(at));
         let missing = |number| record::set_data(&format!("/missing{number}"), Some(b"x"), -1);
         for number in 0..=NAMESPACES_MAX {
             assert_eq!(conn.code(Op::SET_DATA, &missing(number)), Code::NO_NODE);

@@ -7,16 +7,16 @@ use std::io::Read;
 use std::net::TcpStream;
 use std::time::Duration;
 
-use zk_tests::certificates::Authority;
-use zk_tests::realm::Realm;
-use zk_tests::rolling::{Rolling, certified, host};
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options};
-use zk_tests::tools::Release;
+use zk_tests::certificates::TestAuthority;
+use zk_tests::realm::KerberosRealm;
+use zk_tests::rolling::{RollingEnsemble, host, with_quorum_certificate};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServerOptions};
+use zk_tests::tools::ZooKeeperRelease;
 use zk_tests::wait::DEADLINE;
 
-const OURS: Kind = Kind::Ours;
-const A39: Kind = Kind::Apache(Release::Apache39);
+const OURS: ServerKind = ServerKind::Ours;
+const A39: ServerKind = ServerKind::Apache(ZooKeeperRelease::Apache39);
 
 const JAAS: &str = "java.security.auth.login.config";
 
@@ -39,21 +39,24 @@ fn jaas(password: &str) -> String {
 /// Goal: an ensemble gets SASL while clients write, and nothing is lost. With SASL each kind of
 /// server leads and follows. Method: each switch on all servers before the next; at the end the
 /// clients' records are compared with the logs. With TLS the exchange runs inside it.
-fn introduce(name: &str, kinds: &[Kind], has_tls: bool) {
-    let folder = Scratch::new(name);
-    let ca = Authority::new(folder.path(), "ca");
+fn introduce(name: &str, kinds: &[ServerKind], has_tls: bool) {
+    let folder = ScratchDir::new(name);
+    let ca = TestAuthority::new(folder.path(), "ca");
     let file = folder.path().join("jaas.conf");
     std::fs::write(&file, jaas("quorumsecret")).unwrap();
-    let with = |at, options: Options| {
-        let options =
-            if has_tls { certified(&ca, at, options).line("sslQuorum=true") } else { options };
+    let with = |at, options: TestServerOptions| {
+        let options = if has_tls {
+            with_quorum_certificate(&ca, at, options).line("sslQuorum=true")
+        } else {
+            options
+        };
         // Without this Apache's servers refuse MD5 among themselves.
         let options = options.line("fips-mode=false").property("zookeeper.fips-mode", "false");
         options.property(JAAS, &file.display().to_string())
     };
-    let mut servers = Rolling::start(kinds, with);
+    let mut servers = RollingEnsemble::start(kinds, with);
     servers.wait_serving();
-    let load = servers.load();
+    let load = servers.start_workload();
     for switch in SWITCHES {
         servers.roll(&[switch.to_owned()], &load);
     }
@@ -64,13 +67,17 @@ fn introduce(name: &str, kinds: &[Kind], has_tls: bool) {
 /// Goal: TLS may only encrypt, if SASL shows who is a member.
 #[test]
 fn members_need_no_certificates_to_connect_where_sasl_is_required() {
-    let folder = Scratch::new("sasl-encrypted");
-    let ca = Authority::new(folder.path(), "ca");
+    let folder = ScratchDir::new("sasl-encrypted");
+    let ca = TestAuthority::new(folder.path(), "ca");
     let file = folder.path().join("jaas.conf");
     std::fs::write(&file, jaas("quorumsecret")).unwrap();
-    let mut servers = Rolling::start(&[OURS; 3], |at, options| {
+    let mut servers = RollingEnsemble::start(&[OURS; 3], |at, options| {
         let options = options.lines(&SWITCHES).property(JAAS, &file.display().to_string());
-        certified(&ca, at, options.lines(&["sslQuorum=true", "ssl.quorum.clientAuth=none"]))
+        with_quorum_certificate(
+            &ca,
+            at,
+            options.lines(&["sslQuorum=true", "ssl.quorum.clientAuth=none"]),
+        )
     });
     let leader = servers.wait_serving();
     let other = (leader + 1) % 3;
@@ -102,14 +109,14 @@ fn a_mixed_ensemble_gets_sasl_inside_tls_without_a_stop() {
 /// silent do not delay it.
 #[test]
 fn a_server_needs_the_password() {
-    let folder = Scratch::new("sasl-password");
+    let folder = ScratchDir::new("sasl-password");
     let file = |at: usize| folder.path().join(format!("jaas{at}.conf"));
-    let with = |at: usize, options: Options| {
+    let with = |at: usize, options: TestServerOptions| {
         std::fs::write(file(at), jaas(if at == 0 { "hidden" } else { "quorumsecret" })).unwrap();
         let options = options.property(JAAS, &file(at).display().to_string());
         SWITCHES.iter().fold(options, |options, switch| options.line(switch))
     };
-    let mut servers = Rolling::start(&[OURS; 3], with);
+    let mut servers = RollingEnsemble::start(&[OURS; 3], with);
     servers.ensemble.wait_serving(2);
     let refused = "wrong password: zk";
     servers.wait_line(2, refused);
@@ -132,9 +139,9 @@ fn a_server_needs_the_password() {
 }
 
 /// The JAAS file of a server that has this keytab for the servers that it dials.
-fn tickets(realm: &Realm, keytab: &str, principal: &str) -> String {
+fn tickets(realm: &KerberosRealm, keytab: &str, principal: &str) -> String {
     let section = |name: &str, keytab: &str, principal: &str| {
-        let keytab = realm.folder().join(format!("{keytab}.keytab"));
+        let keytab = realm.dir().join(format!("{keytab}.keytab"));
         format!(
             "{name} {{\n com.sun.security.auth.module.Krb5LoginModule required\n useKeyTab=true \
              storeKey=true useTicketCache=false keyTab=\"{}\" principal=\"{principal}@EXAMPLE.TEST\";\n}};\n",
@@ -150,11 +157,11 @@ fn tickets(realm: &Realm, keytab: &str, principal: &str) -> String {
 #[test]
 #[ignore = "needs Apache ZooKeeper and Kerberos"]
 fn a_ticket_must_name_a_member() {
-    let realm = Realm::start();
+    let realm = KerberosRealm::start();
     realm.run("kadmin.local", &["-q", "addprinc -randkey zkquorum/localhost"]);
     realm.add_keys("zkquorum/localhost", "zkquorum");
-    let file = |at: usize| realm.folder().join(format!("jaas{at}.conf"));
-    let with = |at: usize, mut options: Options| {
+    let file = |at: usize| realm.dir().join(format!("jaas{at}.conf"));
+    let with = |at: usize, mut options: TestServerOptions| {
         std::fs::write(file(at), tickets(&realm, "zkquorum", "zkquorum/localhost")).unwrap();
         let environment = realm.environment().into_iter();
         options.environment.extend(environment.map(|(name, value)| (name.to_owned(), value)));
@@ -163,13 +170,12 @@ fn a_ticket_must_name_a_member() {
             let lines = options.config.iter_mut();
             lines.for_each(|line| *line = line.replace(&format!("={host}:"), "=localhost:"));
         }
-        let options = options.property(JAAS, &file(at).display().to_string()).property(
-            "java.security.krb5.conf",
-            &realm.folder().join("krb5.conf").to_string_lossy(),
-        );
+        let options = options
+            .property(JAAS, &file(at).display().to_string())
+            .property("java.security.krb5.conf", &realm.dir().join("krb5.conf").to_string_lossy());
         SWITCHES.iter().fold(options, |options, switch| options.line(switch))
     };
-    let mut servers = Rolling::start(&[OURS, OURS, A39], with);
+    let mut servers = RollingEnsemble::start(&[OURS, OURS, A39], with);
     servers.wait_serving();
     for (keytab, principal, reason) in [
         ("alice", "alice", "the principal alice@EXAMPLE.TEST names no host"),

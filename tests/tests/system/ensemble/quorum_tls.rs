@@ -8,28 +8,28 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-use zk_secure::tls::{Names, Settings};
-use zk_tests::certificates::Authority;
-use zk_tests::ensemble::Member;
-use zk_tests::rolling::{Rolling, certified, host};
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options};
-use zk_tests::tools::Release;
-use zk_tests::tunnel::{Tunnel, settings};
+use zk_secure::tls::{HostnameVerification, TlsConfig};
+use zk_tests::certificates::TestAuthority;
+use zk_tests::ensemble::TestMember;
+use zk_tests::rolling::{RollingEnsemble, host, with_quorum_certificate};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServerOptions};
+use zk_tests::tools::ZooKeeperRelease;
+use zk_tests::tunnel::{TlsTunnel, settings};
 use zk_tests::wait::DEADLINE;
 use zk_wire::Writer;
 
-const OURS: Kind = Kind::Ours;
-const A39: Kind = Kind::Apache(Release::Apache39);
+const OURS: ServerKind = ServerKind::Ours;
+const A39: ServerKind = ServerKind::Apache(ZooKeeperRelease::Apache39);
 
 /// `sslQuorum` and `portUnification`, in the order in which an ensemble gets TLS.
 const ROWS: [(bool, bool); 4] = [(false, false), (false, true), (true, true), (true, false)];
 
 /// Servers with certificates.
 struct Secured {
-    servers: Rolling,
-    folder: Scratch,
-    ca: Authority,
+    servers: RollingEnsemble,
+    folder: ScratchDir,
+    ca: TestAuthority,
 }
 
 fn lines((dials, both): (bool, bool)) -> [String; 2] {
@@ -37,32 +37,35 @@ fn lines((dials, both): (bool, bool)) -> [String; 2] {
 }
 
 impl Secured {
-    fn start(name: &str, kinds: &[Kind], row: (bool, bool)) -> Secured {
-        let folder = Scratch::new(name);
-        let ca = Authority::new(folder.path(), "ca");
-        let with = |at: usize, mut options: Options| {
+    fn start(name: &str, kinds: &[ServerKind], row: (bool, bool)) -> Secured {
+        let folder = ScratchDir::new(name);
+        let ca = TestAuthority::new(folder.path(), "ca");
+        let with = |at: usize, mut options: TestServerOptions| {
             options.config.extend(lines(row));
-            certified(&ca, at, options)
+            with_quorum_certificate(&ca, at, options)
         };
-        let servers = Rolling::start(kinds, with);
+        let servers = RollingEnsemble::start(kinds, with);
         Secured { servers, folder, ca }
     }
 
     /// A way into a port by TLS, with this certificate.
-    fn tunnel(&self, port: SocketAddr, own: &Path) -> Tunnel {
+    fn tunnel(&self, port: SocketAddr, own: &Path) -> TlsTunnel {
         let settings = settings(&self.ca.path(), Some(own));
-        Tunnel::new(port, &Settings { names: Names::Unchecked, ..settings })
+        TlsTunnel::new(
+            port,
+            &TlsConfig { hostname_verification: HostnameVerification::Unchecked, ..settings },
+        )
     }
 }
 
 /// Goal: an ensemble gets TLS and loses it again while clients write, and nothing is lost. With TLS
 /// each kind of server leads and follows. Method: each row of the table on all servers before the
 /// next; at the end the clients' records are compared with the logs.
-fn introduce(name: &str, kinds: &[Kind]) {
+fn introduce(name: &str, kinds: &[ServerKind]) {
     let mut secured = Secured::start(name, kinds, ROWS[0]);
     let servers = &mut secured.servers;
     servers.wait_serving();
-    let load = servers.load();
+    let load = servers.start_workload();
     for row in &ROWS[1..] {
         servers.roll(&lines(*row), &load);
     }
@@ -123,8 +126,8 @@ fn answers(port: SocketAddr, bytes: &[u8]) -> bool {
 fn strangers_are_kept_out() {
     let mut secured = Secured::start("tls-strangers", &[OURS; 3], ROWS[3]);
     let leader = secured.servers.wait_serving();
-    let (alice, member) = (secured.ca.client("alice"), secured.folder.path().join("zk1.pem"));
-    let Member { quorum, election, .. } = secured.servers.ensemble.members[leader];
+    let (alice, member) = (secured.ca.issue_client("alice"), secured.folder.path().join("zk1.pem"));
+    let TestMember { quorum, election, .. } = secured.servers.ensemble.members[leader];
     let info = learner_info(9);
     let silent = [&b""[..], b"\x16", b"\x16\x03\x01\x02\x00\x01"].map(|first| {
         let mut stream = TcpStream::connect(quorum).unwrap();
@@ -177,16 +180,16 @@ fn a_server_needs_the_certificate_of_its_own_host() {
 /// it is stopped after its list is in force, and must come back as a follower, and then lead again.
 #[test]
 fn a_wildcard_in_the_own_line_names_no_host_for_the_others() {
-    let folder = Scratch::new("tls-wildcard");
-    let ca = Authority::new(folder.path(), "ca");
-    let mut servers = Rolling::start(&[OURS; 3], |at, mut options| {
+    let folder = ScratchDir::new("tls-wildcard");
+    let ca = TestAuthority::new(folder.path(), "ca");
+    let mut servers = RollingEnsemble::start(&[OURS; 3], |at, mut options| {
         let own = format!("server.{}=", at + 1);
         let line = options.config.iter_mut().find(|line| line.starts_with(&own)).unwrap();
         *line = line.replace(&host(at), "0.0.0.0");
-        certified(&ca, at, options.lines(&["sslQuorum=true", "reconfigEnabled=true"]))
+        with_quorum_certificate(&ca, at, options.lines(&["sslQuorum=true", "reconfigEnabled=true"]))
     });
     servers.wait_serving();
-    let load = servers.load();
+    let load = servers.start_workload();
     servers.change_leaders(&load);
     servers.roll(&[], &load);
     let output = servers.ensemble.output();

@@ -1,10 +1,10 @@
 //! Real processes of an ensemble that is changed while clients write.
 
-use zk_tests::fixture::Conn;
+use zk_tests::fixture::RawSession;
 use zk_tests::ports::free_address;
-use zk_tests::reconfig::{Changing, Load, SUPER_DIGEST, open_as_super};
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::Release;
+use zk_tests::reconfig::{BackgroundWriter, DynamicEnsemble, SUPER_DIGEST, open_as_super};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tools::ZooKeeperRelease;
 use zk_tests::{four_letter, record};
 use zk_wire::{Code, Op, Stat};
 
@@ -15,17 +15,17 @@ const CONFIG: &str = "/zookeeper/config";
 /// back into the same ensemble.
 #[test]
 fn an_ensemble_is_changed_under_load() {
-    let mut ensemble = Changing::start([Kind::Ours; 3], &[]);
-    Conn::open(ensemble.address(1)).create("/load", 0);
-    let load = Load::start((1..=3).map(|sid| ensemble.address(sid)).collect());
+    let mut ensemble = DynamicEnsemble::start([ServerKind::Ours; 3], &[]);
+    RawSession::open(ensemble.address(1)).create("/load", 0);
+    let load = BackgroundWriter::start((1..=3).map(|sid| ensemble.address(sid)).collect());
 
-    ensemble.spawn(Kind::Ours, 4, "participant");
-    ensemble.spawn(Kind::Ours, 5, "observer");
+    ensemble.spawn(ServerKind::Ours, 4, "participant");
+    ensemble.spawn(ServerKind::Ours, 5, "observer");
     ensemble.wait_until("following without a vote", |ensemble| {
         [4, 5].iter().all(|sid| ensemble.mode(*sid).as_deref() == Some("follower"))
     });
     let joining = [ensemble.line(4, "participant"), ensemble.line(5, "observer")];
-    let text = ensemble.change(&joining, "", &[1, 2, 3, 4, 5]);
+    let text = ensemble.reconfigure(&joining, "", &[1, 2, 3, 4, 5]);
     assert!(text.contains(&ensemble.line(4, "participant")), "{text}");
     ensemble.wait_until("observing", |ensemble| ensemble.mode(5).as_deref() == Some("observer"));
 
@@ -33,7 +33,7 @@ fn an_ensemble_is_changed_under_load() {
     let old = ensemble.leader().expect("it led a moment ago");
     let rest: Vec<i64> = (1..=5).filter(|sid| *sid != old).collect();
     load.set_addresses(rest.iter().map(|sid| ensemble.address(*sid)).collect());
-    ensemble.change(&[], &old.to_string(), &rest);
+    ensemble.reconfigure(&[], &old.to_string(), &rest);
     ensemble.wait_until("another leader", |ensemble| {
         ensemble.leader().is_some_and(|leader| leader != old)
     });
@@ -45,20 +45,20 @@ fn an_ensemble_is_changed_under_load() {
     // A voter and the observer swap their roles, and a follower moves all its ports.
     let leader = ensemble.leader().expect("it led a moment ago");
     let voter = *rest.iter().find(|sid| ![leader, 5].contains(sid)).expect("there are three");
-    ensemble.change(&[ensemble.line(5, "participant")], "", &rest);
-    let text = ensemble.change(&[ensemble.line(voter, "observer")], "", &rest);
+    ensemble.reconfigure(&[ensemble.line(5, "participant")], "", &rest);
+    let text = ensemble.reconfigure(&[ensemble.line(voter, "observer")], "", &rest);
     assert!(text.contains(&ensemble.line(voter, "observer")), "{text}");
     ensemble.wait_until("roles that are swapped", |ensemble| {
         ensemble.mode(voter).as_deref() == Some("observer")
             && ensemble.mode(5).is_some_and(|mode| mode != "observer")
     });
     ensemble.move_ports(voter, true, true);
-    ensemble.change(&[ensemble.line(voter, "participant")], "", &rest);
+    ensemble.reconfigure(&[ensemble.line(voter, "participant")], "", &rest);
     load.set_addresses(rest.iter().map(|sid| ensemble.address(*sid)).collect());
     // The leader moves its ports: it must not lead when they come into force.
     let old = ensemble.leader().expect("it led a moment ago");
     ensemble.move_ports(old, false, true);
-    let text = ensemble.change(&[ensemble.line(old, "participant")], "", &rest);
+    let text = ensemble.reconfigure(&[ensemble.line(old, "participant")], "", &rest);
     ensemble.wait_until("a leader in its place", |ensemble| {
         ensemble.leader().is_some_and(|leader| leader != old) && ensemble.mode(old).is_some()
     });
@@ -69,7 +69,7 @@ fn an_ensemble_is_changed_under_load() {
 
     // Everyone comes back from the files that are there now.
     for sid in &rest {
-        ensemble.servers.get_mut(sid).expect("it runs").respawn_as_left();
+        ensemble.servers.get_mut(sid).expect("it runs").respawn_keeping_config();
     }
     ensemble.wait_until("serving again", |ensemble| {
         rest.iter().all(|sid| ensemble.mode(*sid).is_some()) && ensemble.leader().is_some()
@@ -80,9 +80,9 @@ fn an_ensemble_is_changed_under_load() {
 }
 
 /// Every one of these servers has all of the writes, and this configuration.
-fn holds(ensemble: &Changing, rest: &[i64], acknowledged: &[String], text: &str) {
+fn holds(ensemble: &DynamicEnsemble, rest: &[i64], acknowledged: &[String], text: &str) {
     for sid in rest {
-        let mut conn = Conn::open(ensemble.address(*sid));
+        let mut conn = RawSession::open(ensemble.address(*sid));
         conn.ok(Op::SYNC, &record::path("/load"));
         let there = conn.children("/load");
         for path in acknowledged {
@@ -100,7 +100,7 @@ fn holds(ensemble: &Changing, rest: &[i64], acknowledged: &[String], text: &str)
 }
 
 /// Requests, by name, what they ask for with the lines of servers 4 and 1, and what is answered.
-fn table(ensemble: &Changing) -> Vec<(&'static str, Vec<u8>, Code)> {
+fn table(ensemble: &DynamicEnsemble) -> Vec<(&'static str, Vec<u8>, Code)> {
     let asked = record::reconfigure;
     let four = ensemble.line(4, "participant");
     let bare = four.split(';').next().expect("a line").to_owned();
@@ -126,17 +126,18 @@ fn table(ensemble: &Changing) -> Vec<(&'static str, Vec<u8>, Code)> {
     ]
 }
 
-fn answers(kind: Kind) {
-    let ensemble = Changing::start([kind; 3], &[]);
+fn answers(kind: ServerKind) {
+    let ensemble = DynamicEnsemble::start([kind; 3], &[]);
     for sid in 1..=3 {
         for (name, body, expected) in table(&ensemble) {
-            let code = ensemble.ask(sid, &body).map(|reply| reply.header.code);
+            let code = ensemble.send_reconfig(sid, &body).map(|reply| reply.header.code);
             assert_eq!(code, Some(expected), "{name} through server {sid}");
         }
     }
     // What changes nothing is a change all the same, with a version of its own.
     let before = ensemble.config(1).expect("it serves");
-    let reply = ensemble.ask(2, &record::reconfigure(None, None, None, -1)).expect("an answer");
+    let reply =
+        ensemble.send_reconfig(2, &record::reconfigure(None, None, None, -1)).expect("an answer");
     assert_eq!(reply.header.code, Code::OK);
     let mut reader = zk_wire::Reader::new(&reply.record);
     let text = String::from_utf8(reader.buffer("data").unwrap().unwrap().to_vec()).unwrap();
@@ -150,21 +151,21 @@ fn answers(kind: Kind) {
 /// Goal: each fault has its error, whichever server is asked, and a change shows what it made.
 #[test]
 fn faults_have_their_errors() {
-    answers(Kind::Ours);
+    answers(ServerKind::Ours);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn faults_have_the_errors_of_apaches_servers() {
-    answers(Kind::Apache(Release::Apache39));
+    answers(ServerKind::Apache(ZooKeeperRelease::Apache39));
 }
 
 #[test]
 fn reconfig_needs_its_switch_and_permission() {
-    let ensemble = Changing::start([Kind::Ours; 3], &[]);
+    let ensemble = DynamicEnsemble::start([ServerKind::Ours; 3], &[]);
     let asked = record::reconfigure(None, None, None, -1);
-    let code = |ensemble: &Changing, sid, body: &[u8]| {
-        Conn::open(ensemble.address(sid)).code(Op::RECONFIG, body)
+    let code = |ensemble: &DynamicEnsemble, sid, body: &[u8]| {
+        RawSession::open(ensemble.address(sid)).code(Op::RECONFIG, body)
     };
     for sid in 1..=3 {
         assert_eq!(code(&ensemble, sid, &asked), Code::NO_AUTH);
@@ -174,7 +175,7 @@ fn reconfig_needs_its_switch_and_permission() {
     }
     drop(ensemble);
     let lines = ["reconfigEnabled=false"];
-    let ensemble = Changing::start([Kind::Ours; 3], &lines);
+    let ensemble = DynamicEnsemble::start([ServerKind::Ours; 3], &lines);
     assert_eq!(code(&ensemble, 1, &asked), Code::RECONFIG_DISABLED);
     let text = ensemble.config(1).expect("it serves");
     assert!(text.ends_with("\nversion=0") && text.starts_with("server.1="), "{text}");
@@ -184,10 +185,10 @@ fn reconfig_needs_its_switch_and_permission() {
 /// each server keeps the files that Apache's servers keep.
 #[test]
 fn a_whole_list_is_seen_by_watchers_and_in_the_files() {
-    let mut ensemble = Changing::start([Kind::Ours; 3], &[]);
+    let mut ensemble = DynamicEnsemble::start([ServerKind::Ours; 3], &[]);
     let leader = ensemble.leader().expect("it led a moment ago");
     let other = if leader == 1 { 2 } else { 1 };
-    let mut watcher = Conn::open(ensemble.address(other));
+    let mut watcher = RawSession::open(ensemble.address(other));
     watcher.ok(Op::GET_DATA, &record::path_watch(CONFIG, true));
     let mut conn = open_as_super(ensemble.address(leader)).expect("it serves");
     let list = [1, 2, 3].map(|sid| {
@@ -224,12 +225,14 @@ fn a_whole_list_is_seen_by_watchers_and_in_the_files() {
 
 #[test]
 fn one_server_may_be_an_ensemble() {
-    let options = Options::new(Kind::Ours).line("standaloneEnabled=false").line("initLimit=5");
+    let options = TestServerOptions::new(ServerKind::Ours)
+        .line("standaloneEnabled=false")
+        .line("initLimit=5");
     let options = options.line("syncLimit=5").line("reconfigEnabled=true").line(SUPER_DIGEST);
     let places = [free_address(), free_address()];
     let line = format!("127.0.0.1:{}:{}", places[0].port(), places[1].port());
     let options = options.line(&format!("server.1={line}")).file("myid", b"1".to_vec());
-    let server = Server::start(options);
+    let server = TestServer::start(options);
     let mut conn = open_as_super(server.address()).expect("it serves");
     let (data, _) = conn.data(CONFIG);
     let text = format!("server.1={line}:participant\nversion=100000000");
@@ -242,29 +245,29 @@ fn one_server_may_be_an_ensemble() {
 
 /// Two of the one kind and a leader of the other: servers of both join, a voter becomes an observer,
 /// and the leader leaves.
-fn mixed(followers: Kind, leader: Kind) {
-    let mut ensemble = Changing::start([followers, followers, leader], &[]);
+fn mixed(followers: ServerKind, leader: ServerKind) {
+    let mut ensemble = DynamicEnsemble::start([followers, followers, leader], &[]);
     assert_eq!(ensemble.leader(), Some(3), "of empty servers the last one leads");
-    Conn::open(ensemble.address(1)).create("/load", 0);
-    let load = Load::start((1..=3).map(|sid| ensemble.address(sid)).collect());
+    RawSession::open(ensemble.address(1)).create("/load", 0);
+    let load = BackgroundWriter::start((1..=3).map(|sid| ensemble.address(sid)).collect());
     ensemble.spawn(leader, 4, "participant");
     ensemble.spawn(followers, 5, "participant");
     ensemble.wait_until("following without a vote", |ensemble| {
         [4, 5].iter().all(|sid| ensemble.mode(*sid).as_deref() == Some("follower"))
     });
     let joining = [ensemble.line(4, "participant"), ensemble.line(5, "participant")];
-    ensemble.change(&joining, "", &[1, 2, 3, 4, 5]);
-    ensemble.change(&[ensemble.line(1, "observer")], "", &[1, 2, 3, 4, 5]);
+    ensemble.reconfigure(&joining, "", &[1, 2, 3, 4, 5]);
+    ensemble.reconfigure(&[ensemble.line(1, "observer")], "", &[1, 2, 3, 4, 5]);
     ensemble.wait_until("observing", |ensemble| ensemble.mode(1).as_deref() == Some("observer"));
     let rest = [1, 2, 4, 5];
     load.set_addresses(rest.map(|sid| ensemble.address(sid)).to_vec());
-    let text = ensemble.change(&[], "3", &rest);
+    let text = ensemble.reconfigure(&[], "3", &rest);
     ensemble.wait_until("another leader", |ensemble| {
         ensemble.leader().is_some_and(|leader| leader != 3)
     });
     let acknowledged = load.stop();
     for sid in rest {
-        let mut conn = Conn::open(ensemble.address(sid));
+        let mut conn = RawSession::open(ensemble.address(sid));
         conn.ok(Op::SYNC, &record::path("/load"));
         let there = conn.children("/load");
         for path in &acknowledged {
@@ -278,11 +281,11 @@ fn mixed(followers: Kind, leader: Kind) {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn our_leader_changes_apaches_servers() {
-    mixed(Kind::Apache(Release::Apache39), Kind::Ours);
+    mixed(ServerKind::Apache(ZooKeeperRelease::Apache39), ServerKind::Ours);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn apaches_leader_changes_our_servers() {
-    mixed(Kind::Ours, Kind::Apache(Release::Apache39));
+    mixed(ServerKind::Ours, ServerKind::Apache(ZooKeeperRelease::Apache39));
 }

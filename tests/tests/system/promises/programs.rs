@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
 
-use zk_tests::program::{our_binary, run, zkctl_binary};
-use zk_tests::server::Server;
+use zk_tests::program::{agent_binary, run, zkctl_binary};
+use zk_tests::server::TestServer;
 
 use super::offers::{Names, check, check_with, read, released, sources};
 use crate::admin::http::{Admin, options};
@@ -92,7 +92,7 @@ fn exit_codes(binary: PathBuf, heading: &str) -> BTreeSet<u32> {
 fn exit_codes_stay() {
     let zkctl = exit_codes(zkctl_binary(), "Exit codes:");
     assert!((0..=13).chain([130, 141]).all(|code| zkctl.contains(&code)), "{zkctl:?}");
-    let agent = exit_codes(our_binary(), "exit codes:");
+    let agent = exit_codes(agent_binary(), "exit codes:");
     assert!([0, 1, 3, 14, 74, 78].iter().all(|code| agent.contains(code)), "{agent:?}");
 }
 
@@ -103,7 +103,8 @@ fn fields_of_json_answers_stay() {
 }
 
 fn check_json(calls: &str) {
-    let server = Server::start(options(&["admin.openRootAcl=allow", "admin.console.enabled=true"]));
+    let server =
+        TestServer::start(options(&["admin.openRootAcl=allow", "admin.console.enabled=true"]));
     let address = server.address().to_string();
     let admin = Admin::of(&server).0.to_string();
     let call = |words: &str| {

@@ -1,9 +1,9 @@
 //! The server's names: keys, events, admin routes and metrics.
 
-use zk_tests::ensemble::Ensemble;
-use zk_tests::fixture::Conn;
+use zk_tests::ensemble::TestEnsemble;
+use zk_tests::fixture::RawSession;
 use zk_tests::four_letter;
-use zk_tests::server::{Kind, Server};
+use zk_tests::server::{ServerKind, TestServer};
 
 use super::offers::{Names, check, check_with, parse, read, record, released};
 use crate::admin::http::{Admin, PORT_ON, standalone};
@@ -33,7 +33,7 @@ fn admin_routes_stay() {
 }
 
 /// The metric families of a server as `name type`, and the labels of samples as `name: label`.
-fn prometheus(server: &Server) -> Names {
+fn prometheus(server: &TestServer) -> Names {
     let mut found = Names::new();
     for line in Admin::of(server).get("/metrics").text().lines() {
         if line.starts_with('#') {
@@ -47,7 +47,7 @@ fn prometheus(server: &Server) -> Names {
 }
 
 /// The keys of `mntr`, with N for the id of a server.
-fn mntr(server: &Server) -> Names {
+fn mntr(server: &TestServer) -> Names {
     let text = four_letter::ask(server.address(), "mntr");
     let text = (1..=3).fold(text, |text, id| text.replace(&format!("_{id}_"), "_N_"));
     text.lines().filter_map(|line| Some(line.split_once('\t')?.0.to_owned())).collect()
@@ -58,11 +58,11 @@ fn mntr(server: &Server) -> Names {
 fn metrics_stay() {
     let lines =
         [PORT_ON, ["metricsProvider.naming=both", "metricsProvider.jvmNames=true"]].concat();
-    let kinds = ["participant", "participant", "observer"].map(|role| (Kind::Ours, role));
-    let mut ensemble = Ensemble::start(&kinds, &lines);
+    let kinds = ["participant", "participant", "observer"].map(|role| (ServerKind::Ours, role));
+    let mut ensemble = TestEnsemble::start(&kinds, &lines);
     ensemble.wait_serving(kinds.len());
     // A write through the observer involves all three.
-    let mut conn = Conn::open(ensemble.address(2));
+    let mut conn = RawSession::open(ensemble.address(2));
     conn.create("/a", 0);
     conn.data("/a");
     check("prometheus.txt", &ensemble.servers.iter().flat_map(prometheus).collect());

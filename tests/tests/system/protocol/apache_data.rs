@@ -1,10 +1,10 @@
 //! Group O: data directories of other servers, and states that take years to reach.
 
 use zk_agent::disk::apache::export::ApacheSnapshotWriter;
-use zk_tests::fixture::{Conn, created, stat_of};
-use zk_tests::program::our_binary;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::Release;
+use zk_tests::fixture::{RawSession, decode_created, decode_stat};
+use zk_tests::program::agent_binary;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tools::ZooKeeperRelease;
 use zk_tests::{fixture, record};
 use zk_wire::{Acl, Code, Op, StatPersisted, Zxid};
 
@@ -14,19 +14,19 @@ type Crafted<'a> = (&'a str, StatPersisted);
 /// An Apache snapshot at zxid 0x10 that holds these znodes besides the usual ones.
 fn snapshot(znodes: &[Crafted<'_>]) -> Vec<u8> {
     let mut writer = ApacheSnapshotWriter::new(Vec::new(), [].into_iter()).expect("memory");
-    writer.acls([].into_iter()).expect("memory");
+    writer.write_acls([].into_iter()).expect("memory");
     let usual = ["", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"];
     for path in usual {
         let stat = StatPersisted::default();
-        writer.znode(path, Some(b""), -1, &stat).expect("memory");
+        writer.write_znode(path, Some(b""), -1, &stat).expect("memory");
     }
     for (path, stat) in znodes {
-        writer.znode(path, Some(b""), -1, stat).expect("memory");
+        writer.write_znode(path, Some(b""), -1, stat).expect("memory");
     }
     writer.finish(Zxid(0x10), None).expect("memory")
 }
 
-fn with(options: Options, znodes: &[Crafted<'_>]) -> Options {
+fn with(options: TestServerOptions, znodes: &[Crafted<'_>]) -> TestServerOptions {
     // Without a log beside it, an Apache server needs a setting to trust the snapshot.
     options
         .file("version-2/snapshot.10", snapshot(znodes))
@@ -39,7 +39,7 @@ fn with(options: Options, znodes: &[Crafted<'_>]) -> Options {
 fn sequential_numbers_end() {
     let stat = StatPersisted { cversion: i32::MAX - 1, ..StatPersisted::default() };
     let server = fixture::server_with(|options| with(options, &[("/q", stat)]));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     assert_eq!(conn.create("/q/n", 2), "/q/n2147483646");
     assert_eq!(conn.create("/q/n", 2), "/q/n2147483647");
     assert_eq!(conn.code(Op::CREATE, &record::create("/q/n", b"", 2)), Code::NODE_EXISTS);
@@ -52,15 +52,15 @@ fn versions_leave_out_minus_one() {
     let at = |version| StatPersisted { version, aversion: version, ..StatPersisted::default() };
     let server =
         fixture::server_with(|options| with(options, &[("/a", at(-2)), ("/b", at(i32::MAX))]));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let after = if server.kind().is_apache() { -1 } else { 0 };
     let mut set = |path: &str, version| {
-        stat_of(&conn.ok(Op::SET_DATA, &record::set_data(path, Some(b""), version))).version
+        decode_stat(&conn.ok(Op::SET_DATA, &record::set_data(path, Some(b""), version))).version
     };
     assert_eq!(set("/a", -2), after);
     assert_eq!(set("/b", i32::MAX), i32::MIN);
     let body = conn.ok(Op::SET_ACL, &record::set_acl("/a", &Acl::open(), -2));
-    assert_eq!(stat_of(&body).aversion, after);
+    assert_eq!(decode_stat(&body).aversion, after);
 }
 
 /// D21: TTL znodes of 3.5.3, which have no mark in the owner, when they are asked for.
@@ -75,20 +75,20 @@ fn old_ttl_znodes_are_known() {
             .line(&format!("{check}=600000"))
             .property(check, "600000")
     });
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     assert_eq!(conn.stat("/old").ephemeral_owner, 0);
     conn.create("/old/child", 0);
 }
 
 /// An Apache server that has written something of everything, ended; and the session that owns its
 /// ephemeral.
-fn written(lines: &[&str]) -> (Server, zk_wire::connect::ConnectResponse) {
-    let mut options = Options::new(Kind::Apache(Release::Apache39));
+fn written(lines: &[&str]) -> (TestServer, zk_wire::connect::ConnectResponse) {
+    let mut options = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39));
     for line in lines {
         options = options.line(line);
     }
-    let mut server = Server::start(options);
-    let mut conn = Conn::open(server.address());
+    let mut server = TestServer::start(options);
+    let mut conn = RawSession::open(server.address());
     conn.create("/q", 0);
     for _ in 0..40 {
         conn.create("/q/n", 2);
@@ -106,8 +106,8 @@ fn written(lines: &[&str]) -> (Server, zk_wire::connect::ConnectResponse) {
     (server, session)
 }
 
-fn holds_everything(server: &Server, session: &zk_wire::connect::ConnectResponse) {
-    let mut conn = Conn::reattach(server.address(), session, 30_000).expect("an answer");
+fn holds_everything(server: &TestServer, session: &zk_wire::connect::ConnectResponse) {
+    let mut conn = RawSession::reattach(server.address(), session, 30_000).expect("an answer");
     assert_eq!(conn.session.session_id, session.session_id, "the session goes on");
     assert_eq!(conn.children("/"), ["c", "e", "mine", "q", "t", "zookeeper"]);
     assert_eq!(conn.stat("/e").ephemeral_owner, session.session_id);
@@ -117,7 +117,7 @@ fn holds_everything(server: &Server, session: &zk_wire::connect::ConnectResponse
     assert_eq!(conn.code(Op::GET_DATA, &record::path_watch("/mine", false)), Code::NO_AUTH);
     conn.ok(Op::AUTH, &record::auth("digest", b"ann:pw"));
     assert_eq!(conn.data("/mine").0, None);
-    let (path, _) = created(&conn.ok(Op::CREATE2, &record::create("/q/n", b"", 2)));
+    let (path, _) = decode_created(&conn.ok(Op::CREATE2, &record::create("/q/n", b"", 2)));
     assert_eq!(path, "/q/n0000000040");
 }
 
@@ -133,16 +133,16 @@ fn directories_of_apache_servers_are_read() {
         &["snapCount=12", "snapshot.compression.method=snappy"],
     ] {
         let (theirs, session) = written(lines);
-        let options = Options::new(Kind::Ours).data_of(&theirs);
+        let options = TestServerOptions::new(ServerKind::Ours).data_of(&theirs);
         let before = options.files.clone();
-        let mut ours = Server::start(options);
+        let mut ours = TestServer::start(options);
         holds_everything(&ours, &session);
         for (path, bytes) in before.iter().filter(|(path, _)| path.starts_with("version-2/")) {
             let now = std::fs::read(ours.home().join("data").join(path)).expect("still there");
             assert_eq!(&now, bytes, "{path} was touched");
         }
         ours.restart();
-        let mut conn = Conn::open(ours.address());
+        let mut conn = RawSession::open(ours.address());
         assert_eq!(conn.stat("/q").num_children, 40);
     }
 }
@@ -152,13 +152,13 @@ fn directories_of_apache_servers_are_read() {
 #[ignore = "needs Apache ZooKeeper"]
 fn apache_servers_read_what_is_exported() {
     let (theirs, session) = written(&[]);
-    let mut ours = Server::start(Options::new(Kind::Ours).data_of(&theirs));
-    let mut conn = Conn::open(ours.address());
+    let mut ours = TestServer::start(TestServerOptions::new(ServerKind::Ours).data_of(&theirs));
+    let mut conn = RawSession::open(ours.address());
     conn.create("/q/extra", 0);
     conn.ok(Op::DELETE, &record::path_int("/q/extra", -1));
     ours.terminate();
     let out = ours.home().join("exported");
-    let export = std::process::Command::new(our_binary())
+    let export = std::process::Command::new(agent_binary())
         .args(["export", "--extended-types"])
         .arg(&out)
         .arg("--config")
@@ -166,7 +166,7 @@ fn apache_servers_read_what_is_exported() {
         .output()
         .expect("it runs");
     assert!(export.status.success(), "{}", String::from_utf8_lossy(&export.stderr));
-    let mut options = Options::new(Kind::Apache(Release::Apache39))
+    let mut options = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39))
         .line("snapshot.trust.empty=true")
         .property("zookeeper.snapshot.trust.empty", "true");
     let mut folders = vec![out.clone()];
@@ -181,8 +181,8 @@ fn apache_servers_read_what_is_exported() {
             options = options.file(&name, std::fs::read(&path).expect("a file"));
         }
     }
-    let back = Server::start(options);
-    let mut conn = Conn::reattach(back.address(), &session, 30_000).expect("an answer");
+    let back = TestServer::start(options);
+    let mut conn = RawSession::reattach(back.address(), &session, 30_000).expect("an answer");
     assert_eq!(conn.session.session_id, session.session_id);
     assert_eq!(conn.children("/"), ["c", "e", "mine", "q", "t", "zookeeper"]);
     assert_eq!(conn.stat("/q").cversion, 43);
@@ -195,9 +195,9 @@ fn apache_servers_read_what_is_exported() {
 fn logs_among_the_snapshots_are_a_mix_up() {
     let (theirs, _) = written(&[]);
     let logs = theirs.home().join("elsewhere");
-    let options = Options::new(Kind::from_env())
+    let options = TestServerOptions::new(ServerKind::from_env())
         .data_of(&theirs)
         .line(&format!("dataLogDir={}", logs.display()));
-    let output = Server::refusal(options);
+    let output = TestServer::expect_startup_failure(options);
     assert!(output.contains("log"), "{output}");
 }

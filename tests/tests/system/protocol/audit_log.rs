@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use zk_tests::fixture::Conn;
-use zk_tests::server::{Options, Server};
+use zk_tests::fixture::RawSession;
+use zk_tests::server::{TestServer, TestServerOptions};
 use zk_tests::{fixture, record, wait};
 use zk_wire::acl::perms;
 use zk_wire::request::flags;
@@ -43,7 +43,7 @@ const LINES: &[&str] = &[
     "info user=U\top=serverStop\tresult=invoked",
 ];
 
-fn audited(options: Options) -> Options {
+fn audited(options: TestServerOptions) -> TestServerOptions {
     let apache = options.kind.is_apache();
     let options = options.property("zookeeper.audit.enable", "true");
     if apache { options.property("org.apache.logging.log4j.level", "INFO") } else { options }
@@ -51,7 +51,7 @@ fn audited(options: Options) -> Options {
 
 /// The lines so far, as level and text, with what differs from run to run replaced. An Apache server
 /// writes the names of a client in the order of a hash table.
-fn lines(server: &Server, session: i64) -> Vec<String> {
+fn lines(server: &TestServer, session: i64) -> Vec<String> {
     let session = format!("session=0x{session:x}\t");
     let output = server.output();
     let found = output.lines().filter_map(|line| {
@@ -67,11 +67,11 @@ fn lines(server: &Server, session: i64) -> Vec<String> {
     found.collect()
 }
 
-fn wait_lines(server: &Server, session: i64, count: usize) -> Vec<String> {
+fn wait_lines(server: &TestServer, session: i64, count: usize) -> Vec<String> {
     wait::value("all lines", || Some(lines(server, session)).filter(|found| found.len() >= count))
 }
 
-fn change(conn: &mut Conn) {
+fn change(conn: &mut RawSession) {
     conn.create("/a", flags::PERSISTENT);
     conn.create("/a/s-", flags::EPHEMERAL_SEQUENTIAL);
     conn.code(Op::CREATE, &record::create("/a", b"", flags::EPHEMERAL));
@@ -113,7 +113,7 @@ fn change(conn: &mut Conn) {
 #[test]
 fn changes_are_told_to_the_audit_log() {
     let mut server = fixture::server_with(audited);
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     change(&mut conn);
     let session = conn.session.session_id;
     wait_lines(&server, session, LINES.len() - 1);
@@ -137,7 +137,7 @@ fn changes_are_told_to_the_audit_log() {
 #[test]
 fn the_audit_log_is_off_by_default() {
     let mut server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     change(&mut conn);
     let session = conn.session.session_id;
     server.terminate();
@@ -148,7 +148,7 @@ fn the_audit_log_is_off_by_default() {
 #[test]
 fn a_client_cannot_forge_audit_fields() {
     let server = fixture::server_with(audited);
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.ok(Op::AUTH, &record::auth("digest", b"ann\tip=forged:pw"));
     conn.call(Op::DELETE, &record::path_int("/a\tresult=success\nb", -1));
     let line = wait::value("the line of the delete", || {

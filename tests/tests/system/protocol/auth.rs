@@ -1,7 +1,7 @@
 //! Group J: identities and how a connection gets them.
 
 use zk_tests::diff::value::SUPER_DIGEST;
-use zk_tests::fixture::Conn;
+use zk_tests::fixture::RawSession;
 use zk_tests::{fixture, record};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op, Reader, Writer, Zxid};
@@ -9,20 +9,20 @@ use zk_wire::{Acl, Code, Op, Reader, Writer, Zxid};
 const ANN: &str = "ann:RYbu6l5aZwqon8VWmkcGvezdzfc=";
 const BOB: &str = "bob:ikIaKsbtGweaHnb/jKn7OHqbunM=";
 
-fn auth(conn: &mut Conn, who: &str) {
+fn auth(conn: &mut RawSession, who: &str) {
     conn.ok(Op::AUTH, &record::auth("digest", who.as_bytes()));
 }
 
-fn create(conn: &mut Conn, path: &str, acl: &[Acl]) -> Code {
+fn create(conn: &mut RawSession, path: &str, acl: &[Acl]) -> Code {
     conn.code(Op::CREATE, &record::create_acl(path, Some(b""), acl, 0))
 }
 
-fn get_acl(conn: &mut Conn, path: &str) -> Vec<Acl> {
+fn get_acl(conn: &mut RawSession, path: &str) -> Vec<Acl> {
     let body = conn.ok(Op::GET_ACL, &record::path(path));
     Acl::decode_list(&mut Reader::new(&body)).expect("an ACL").expect("not null")
 }
 
-fn readable(conn: &mut Conn, path: &str) -> bool {
+fn readable(conn: &mut RawSession, path: &str) -> bool {
     match conn.code(Op::GET_DATA, &record::path_watch(path, false)) {
         Code::OK => true,
         Code::NO_AUTH => false,
@@ -34,7 +34,7 @@ fn readable(conn: &mut Conn, path: &str) -> bool {
 #[test]
 fn world_is_everybody() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let world = [Acl::new(perms::READ, "world", "anyone")];
     assert_eq!(create(&mut conn, "/a", &world), Code::OK);
     assert!(readable(&mut conn, "/a"));
@@ -46,7 +46,7 @@ fn world_is_everybody() {
 #[test]
 fn digest_identities_are_interoperable() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let acl = [Acl::new(perms::ALL, "digest", ANN)];
     assert_eq!(create(&mut conn, "/a", &acl), Code::OK);
     assert!(!readable(&mut conn, "/a"));
@@ -62,7 +62,7 @@ fn the_hash_is_a_setting() {
     let server = fixture::server_with(|options| {
         options.line("DigestAuthenticationProvider.digestAlg=SHA-256")
     });
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     auth(&mut conn, "ann:pw");
     assert_eq!(create(&mut conn, "/a", &[Acl::new(perms::ALL, "auth", "")]), Code::OK);
     let id = get_acl(&mut conn, "/a")[0].id.clone();
@@ -74,7 +74,7 @@ fn the_hash_is_a_setting() {
 fn the_super_user_passes() {
     let line = format!("DigestAuthenticationProvider.superDigest={SUPER_DIGEST}");
     let server = fixture::server_with(|options| options.line(&line));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let acl = [Acl::new(perms::READ, "digest", ANN)];
     assert_eq!(create(&mut conn, "/a", &acl), Code::OK);
     auth(&mut conn, "super:wrong");
@@ -93,7 +93,7 @@ fn the_super_user_passes() {
 fn digest_can_be_switched_off() {
     let server =
         fixture::server_with(|options| options.line("DigestAuthenticationProvider.enabled=false"));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     assert_eq!(create(&mut conn, "/a", &[Acl::new(31, "digest", ANN)]), Code::INVALID_ACL);
     let reply = conn.call(Op::AUTH, &record::auth("digest", b"ann:pw"));
     assert_eq!(reply.header.code, Code::AUTH_FAILED);
@@ -104,7 +104,7 @@ fn digest_can_be_switched_off() {
 #[test]
 fn identities_add_up() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     for (path, id) in [("/ann", ANN), ("/bob", BOB)] {
         assert_eq!(create(&mut conn, path, &[Acl::new(perms::ALL, "digest", id)]), Code::OK);
     }
@@ -119,7 +119,7 @@ fn identities_add_up() {
 fn unknown_schemes_end_the_connection() {
     let server = fixture::server();
     for scheme in ["unknown", "world", "auth", "super", "sasl", "x509", "ensemble", ""] {
-        let mut conn = Conn::open(server.address());
+        let mut conn = RawSession::open(server.address());
         let reply = conn.call(Op::AUTH, &record::auth(scheme, b"x"));
         assert_eq!(
             (reply.header.zxid, reply.header.code),
@@ -129,9 +129,9 @@ fn unknown_schemes_end_the_connection() {
         conn.raw.assert_closed();
     }
     // The session lives on.
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.call(Op::AUTH, &record::auth("unknown", b"x"));
-    let again = Conn::reattach(server.address(), &conn.session, 30_000).expect("an answer");
+    let again = RawSession::reattach(server.address(), &conn.session, 30_000).expect("an answer");
     assert_eq!(again.session.session_id, conn.session.session_id);
 }
 
@@ -139,7 +139,7 @@ fn unknown_schemes_end_the_connection() {
 #[test]
 fn malformed_auth_packets_end_the_connection() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.send(Op::AUTH, &[0, 0]);
     conn.raw.assert_closed();
 }
@@ -149,7 +149,7 @@ fn malformed_auth_packets_end_the_connection() {
 #[test]
 fn auth_stands_for_ones_identities() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let acl = [Acl::new(perms::ALL, "auth", "whatever")];
     assert_eq!(create(&mut conn, "/none", &acl), Code::INVALID_ACL);
     auth(&mut conn, "ann:pw");
@@ -171,7 +171,7 @@ fn auth_stands_for_ones_identities() {
 #[test]
 fn malformed_acls_are_refused() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     assert_eq!(create(&mut conn, "/a", &[]), Code::INVALID_ACL);
     assert_eq!(conn.code(Op::CREATE, &record::create_null_acl("/a", 0)), Code::INVALID_ACL);
     for (scheme, id) in [
@@ -205,7 +205,7 @@ fn malformed_acls_are_refused() {
 #[test]
 fn addresses_match_under_their_mask() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     for (at, (id, may)) in [
         ("127.0.0.1", true),
         ("127.0.0.1/32", true),
@@ -237,7 +237,7 @@ fn addresses_match_under_their_mask() {
 #[test]
 fn sasl_without_sasl() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let mut token = Vec::new();
     token.put_buffer(Some(b"token"));
     for _ in 0..2 {
@@ -255,7 +255,7 @@ fn the_ensemble_has_a_name() {
             .line("authProvider.1=org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider")
             .line("ensembleAuthName=ours, other")
     });
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     for name in ["ours", "other", ""] {
         conn.ok(Op::AUTH, &record::auth("ensemble", name.as_bytes()));
     }
@@ -270,7 +270,7 @@ fn the_ensemble_has_a_name() {
 #[test]
 fn acls_can_be_skipped() {
     let server = fixture::server_with(|options| options.line("skipACL=yes"));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let nobody = [Acl::new(perms::READ, "digest", ANN)];
     assert_eq!(create(&mut conn, "/a", &nobody), Code::OK);
     conn.ok(Op::SET_DATA, &record::set_data("/a", Some(b"x"), -1));
@@ -282,10 +282,11 @@ fn acls_can_be_skipped() {
 #[test]
 fn identities_do_not_follow_the_session() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     auth(&mut conn, "ann:pw");
     assert_eq!(create(&mut conn, "/a", &[Acl::new(perms::ALL, "auth", "")]), Code::OK);
-    let mut again = Conn::reattach(server.address(), &conn.session, 30_000).expect("an answer");
+    let mut again =
+        RawSession::reattach(server.address(), &conn.session, 30_000).expect("an answer");
     assert!(!readable(&mut again, "/a"));
     auth(&mut again, "ann:pw");
     assert!(readable(&mut again, "/a"));

@@ -2,17 +2,18 @@
 
 use std::time::{Duration, Instant};
 
-use zk_tests::fixture::{self, Conn};
+use zk_tests::fixture::{self, RawSession};
 use zk_tests::raw::{framed, new_session, request};
-use zk_tests::server::Server;
+use zk_tests::server::TestServer;
 use zk_tests::{record, wait};
 use zk_wire::{Code, Op};
 
 const TIMEOUT_MS: i32 = 4000;
 
-fn with_short_session() -> (Server, Conn) {
+fn with_short_session() -> (TestServer, RawSession) {
     let server = fixture::server_with(|it| it.line("tickTime=200").line("maxSessionTimeout=60000"));
-    let mut conn = Conn::with(server.address(), &new_session(TIMEOUT_MS)).expect("an answer");
+    let mut conn =
+        RawSession::with_handshake(server.address(), &new_session(TIMEOUT_MS)).expect("an answer");
     conn.create("/mine", 1);
     (server, conn)
 }
@@ -26,7 +27,7 @@ fn outlast_the_session(mut step: impl FnMut()) {
     }
 }
 
-fn ask_for_much(conn: &mut Conn) -> usize {
+fn ask_for_much(conn: &mut RawSession) -> usize {
     conn.ok(Op::CREATE, &record::create("/large", &vec![0; 1_000_000], 0));
     (0..40).map(|_| conn.send(Op::GET_DATA, &record::path_watch("/large", false))).count()
 }
@@ -46,7 +47,7 @@ fn a_client_that_pings_keeps_its_session_while_its_output_waits() {
 #[test]
 fn a_client_that_neither_reads_nor_pings_expires() {
     let (server, mut conn) = with_short_session();
-    let mut watcher = Conn::open(server.address());
+    let mut watcher = RawSession::open(server.address());
     watcher.ok(Op::EXISTS, &record::path_watch("/mine", true));
     ask_for_much(&mut conn);
     assert_eq!(watcher.wait_event().path, "/mine");
@@ -55,7 +56,8 @@ fn a_client_that_neither_reads_nor_pings_expires() {
 #[test]
 fn a_large_list_and_then_an_event_both_arrive() {
     let server = fixture::server();
-    let (mut writer, mut reader) = (Conn::open(server.address()), Conn::open(server.address()));
+    let (mut writer, mut reader) =
+        (RawSession::open(server.address()), RawSession::open(server.address()));
     writer.create("/q", 0);
     for _ in 0..300 {
         writer.create(&format!("/q/{}", "n".repeat(100_000)), 2);
@@ -87,7 +89,7 @@ fn a_request_that_arrives_slowly_keeps_its_session() {
 #[test]
 fn watches_that_are_too_many_end_the_connection() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     // Only the head is sent: the server does not wait for the rest.
     conn.raw.send(&[&2_000_000i32.to_be_bytes()[..], &request(-8, Op::SET_WATCHES, &[])].concat());
     conn.raw.assert_closed();
@@ -100,7 +102,7 @@ fn a_client_that_repeats_too_large_a_request_is_slowed_down() {
     if server.kind().is_apache() {
         return;
     }
-    let (mut conn, began) = (Conn::open(server.address()), Instant::now());
+    let (mut conn, began) = (RawSession::open(server.address()), Instant::now());
     for _ in 0..4 {
         let code = conn.code(Op::CREATE, &record::create("/a", &vec![0; 1_200_000], 0));
         assert_eq!(code, Code::CONNECTION_LOSS);

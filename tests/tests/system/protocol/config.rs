@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use zk_tests::fixture::Conn;
+use zk_tests::fixture::RawSession;
 use zk_tests::four_letter::{ask, field};
 use zk_tests::ports::free_address;
 use zk_tests::raw::{framed, request};
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServerOptions};
 use zk_tests::{fixture, record, wait};
 use zk_wire::{Code, Op};
 
@@ -15,7 +15,7 @@ use zk_wire::{Code, Op};
 fn refused(home: &Path, text: &str) -> (i32, String) {
     std::fs::write(home.join("zoo.cfg"), text).expect("a file");
     std::fs::write(home.join("output"), "").expect("a file");
-    let mut process = Options::new(Kind::from_env()).run_in(home);
+    let mut process = TestServerOptions::new(ServerKind::from_env()).run_in(home);
     (process.wait_exit().code().expect("an exit code"), process.output())
 }
 
@@ -32,14 +32,14 @@ fn the_sample_starts() {
             .line("#autopurge.snapRetainCount=3")
     });
     assert!(ask(server.address(), "srvr").contains("Mode: standalone"));
-    Conn::open(server.address()).create("/a", 0);
+    RawSession::open(server.address()).create("/a", 0);
 }
 
 /// O3, O21: values that cannot be end the start: exit 2 of an Apache server, 78 (EX_CONFIG) of ours,
 /// which names file, line and key.
 #[test]
 fn impossible_values_end_the_start() {
-    let home = Scratch::new("config");
+    let home = ScratchDir::new("config");
     let data = home.path().join("data");
     let port = free_address().port();
     let usual = format!("dataDir={}\nclientPort={port}\n", data.display());
@@ -53,7 +53,7 @@ fn impossible_values_end_the_start() {
     ] {
         let text = format!("{usual}{key}={value}\n");
         let (code, output) = refused(home.path(), &text);
-        if Kind::from_env().is_apache() {
+        if ServerKind::from_env().is_apache() {
             assert_eq!(code, 2, "{key}={value}: {output}");
         } else {
             assert_eq!(code, 78, "{key}={value}: {output}");
@@ -69,11 +69,11 @@ fn impossible_values_end_the_start() {
 /// with file and line and the key that was meant.
 #[test]
 fn misspelt_keys() {
-    if Kind::from_env().is_apache() {
+    if ServerKind::from_env().is_apache() {
         let server = fixture::server_with(|options| options.line("tickTim=1000"));
-        return Conn::open(server.address()).create("/a", 0).clear();
+        return RawSession::open(server.address()).create("/a", 0).clear();
     }
-    let home = Scratch::new("config");
+    let home = ScratchDir::new("config");
     let data = home.path().join("data");
     let port = free_address().port();
     let text = format!("dataDir={}\nclientPort={port}\ntickTim=1000\n", data.display());
@@ -105,14 +105,14 @@ fn the_file_is_a_properties_file() {
 /// O15, O21: a data directory that must not be made and is not there ends the start.
 #[test]
 fn directories_are_made_only_where_that_is_allowed() {
-    let home = Scratch::new("config");
+    let home = ScratchDir::new("config");
     let text = format!(
         "dataDir={}\nclientPort={}\ndatadir.autocreate=false\nadmin.enableServer=false\n",
         home.path().join("none").display(),
         free_address().port()
     );
     let (code, output) = refused(home.path(), &text);
-    if Kind::from_env().is_apache() {
+    if ServerKind::from_env().is_apache() {
         assert_eq!(code, 3, "{output}");
     } else {
         assert_ne!(code, 0, "{output}");
@@ -124,7 +124,7 @@ fn directories_are_made_only_where_that_is_allowed() {
 #[test]
 fn a_port_that_is_taken_ends_the_start() {
     let taken = fixture::server();
-    let home = Scratch::new("config");
+    let home = ScratchDir::new("config");
     let text = format!(
         "dataDir={}\nclientPort={}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n",
         home.path().join("data").display(),
@@ -132,7 +132,7 @@ fn a_port_that_is_taken_ends_the_start() {
     );
     let (code, output) = refused(home.path(), &text);
     assert_ne!(code, 0, "{output}");
-    Conn::open(taken.address()).create("/alive", 0);
+    RawSession::open(taken.address()).create("/alive", 0);
 }
 
 /// O13, O14: after many writes with small limits the directory holds snapshots, and not all of the
@@ -145,7 +145,7 @@ fn snapshots_are_taken_and_old_ones_go() {
             .line("autopurge.snapRetainCount=3")
             .line("autopurge.purgeInterval=1")
     });
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/n", 0);
     for _ in 0..2500 {
         conn.send(Op::SET_DATA, &record::set_data("/n", Some(&[7; 200]), -1));
@@ -153,7 +153,7 @@ fn snapshots_are_taken_and_old_ones_go() {
     for _ in 0..2500 {
         assert_eq!(conn.receive().header.code, Code::OK);
     }
-    let count = |server: &zk_tests::server::Server| {
+    let count = |server: &zk_tests::server::TestServer| {
         let mut names = Vec::new();
         let mut folders = vec![server.home().join("data")];
         while let Some(folder) = folders.pop() {
@@ -174,7 +174,7 @@ fn snapshots_are_taken_and_old_ones_go() {
         wait::until("old snapshots are purged", || count(&server) <= 4);
     }
     server.restart();
-    assert_eq!(Conn::open(server.address()).stat("/n").version, 2500);
+    assert_eq!(RawSession::open(server.address()).stat("/n").version, 2500);
 }
 
 /// O23: a server that is asked to end does so, and what it had acknowledged is
@@ -182,7 +182,7 @@ fn snapshots_are_taken_and_old_ones_go() {
 #[test]
 fn an_asked_for_end_loses_nothing() {
     let mut server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/n", 0);
     let mut bytes = Vec::new();
     for xid in 1..=2000 {
@@ -200,6 +200,6 @@ fn an_asked_for_end_loses_nothing() {
         acknowledged += 1;
     }
     server.restart();
-    let version = Conn::open(server.address()).stat("/n").version;
+    let version = RawSession::open(server.address()).stat("/n").version;
     assert!(version >= acknowledged, "{acknowledged} acknowledged, {version} there");
 }

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use zk_tests::fixture::{Conn, created, multi_results};
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::fixture::{RawSession, decode_created, multi_results};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::wait;
 use zk_tests::{fixture, record};
 use zk_wire::acl::perms;
@@ -13,7 +13,7 @@ use zk_wire::{Acl, Code, Op, Reader};
 #[test]
 fn create_answers_with_the_path_and_its_kin_with_the_stat_too() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let body = conn.ok(Op::CREATE, &record::create("/one", b"data", 0));
     assert_eq!(body, b"\0\0\0\x04/one");
     let kin = [
@@ -22,7 +22,7 @@ fn create_answers_with_the_path_and_its_kin_with_the_stat_too() {
         (Op::CREATE_TTL, record::create_ttl("/four", 5, 1000)),
     ];
     for (op, request) in kin {
-        let (path, stat) = created(&conn.ok(op, &request));
+        let (path, stat) = decode_created(&conn.ok(op, &request));
         assert_eq!(conn.stat(&path), stat, "{op:?}");
         assert_eq!((stat.version, stat.cversion, stat.aversion, stat.num_children), (0, 0, 0, 0));
     }
@@ -32,7 +32,7 @@ fn create_answers_with_the_path_and_its_kin_with_the_stat_too() {
 #[test]
 fn every_flag_has_its_meaning() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let session = conn.session.session_id;
     for (flags, sequential, owner) in
         [(0, false, 0), (1, false, session), (2, true, 0), (3, true, session), (4, false, 0)]
@@ -45,13 +45,13 @@ fn every_flag_has_its_meaning() {
     for (flags, sequential) in [(5, false), (6, true)] {
         let asked = format!("/f{flags}");
         let body = conn.ok(Op::CREATE_TTL, &record::create_ttl(&asked, flags, 60_000));
-        let (path, stat) = created(&body);
+        let (path, stat) = decode_created(&body);
         assert_eq!((path.len() > asked.len(), stat.ephemeral_owner), (sequential, 0), "{path}");
     }
     for (flags, sequential) in [(4, false), (0, false), (2, true)] {
         let asked = format!("/c{flags}");
         let body = conn.ok(Op::CREATE_CONTAINER, &record::create(&asked, b"", flags));
-        let (path, stat) = created(&body);
+        let (path, stat) = decode_created(&body);
         assert_eq!((path.len() > asked.len(), stat.ephemeral_owner), (sequential, 0), "{path}");
     }
 }
@@ -60,7 +60,7 @@ fn every_flag_has_its_meaning() {
 #[test]
 fn other_flags_are_refused() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     for flags in [7, 8, -1, i32::MAX] {
         for op in [Op::CREATE, Op::CREATE2, Op::CREATE_CONTAINER] {
             let request = record::create("/a", b"", flags);
@@ -76,7 +76,7 @@ fn other_flags_are_refused() {
 #[test]
 fn sequential_names_count_creations() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/q", 0);
     assert_eq!(conn.create("/q/n-", 2), "/q/n-0000000000");
     conn.create("/q/plain", 0);
@@ -95,13 +95,14 @@ fn sequential_names_count_creations() {
 #[test]
 fn parents_must_exist_and_live_longer() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/e", 1);
-    let code = |conn: &mut Conn, path: &str| conn.code(Op::CREATE, &record::create(path, b"", 0));
+    let code =
+        |conn: &mut RawSession, path: &str| conn.code(Op::CREATE, &record::create(path, b"", 0));
     assert_eq!(code(&mut conn, "/e/child"), Code::NO_CHILDREN_FOR_EPHEMERALS);
     assert_eq!(code(&mut conn, "/e"), Code::NODE_EXISTS);
     assert_eq!(code(&mut conn, "/none/child"), Code::NO_NODE);
-    let mut other = Conn::open(server.address());
+    let mut other = RawSession::open(server.address());
     assert_eq!(code(&mut other, "/e/child"), Code::NO_CHILDREN_FOR_EPHEMERALS);
     for (op, request) in [
         (Op::CREATE_CONTAINER, record::create("/c", b"", 4)),
@@ -117,7 +118,7 @@ fn parents_must_exist_and_live_longer() {
 #[test]
 fn paths_have_rules() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let mut code = |path: &str| conn.code(Op::CREATE, &record::create(path, b"", 0));
     assert_eq!(code("/"), Code::NODE_EXISTS);
     for bad in [
@@ -154,7 +155,10 @@ fn paths_have_rules() {
 const QUICK_REAPING: [&str; 2] =
     ["znode.container.checkIntervalMs", "znode.container.maxNeverUsedIntervalMs"];
 
-fn quick(options: zk_tests::server::Options, never_used_ms: u32) -> zk_tests::server::Options {
+fn quick(
+    options: zk_tests::server::TestServerOptions,
+    never_used_ms: u32,
+) -> zk_tests::server::TestServerOptions {
     let [check, never] = QUICK_REAPING;
     let never_used = never_used_ms.to_string();
     options
@@ -164,7 +168,7 @@ fn quick(options: zk_tests::server::Options, never_used_ms: u32) -> zk_tests::se
         .property(never, &never_used)
 }
 
-fn wait_gone(conn: &mut Conn, path: &str) {
+fn wait_gone(conn: &mut RawSession, path: &str) {
     let exists = record::path_watch(path, false);
     wait::until(&format!("{path} goes"), || conn.code(Op::EXISTS, &exists) == Code::NO_NODE);
 }
@@ -173,7 +177,7 @@ fn wait_gone(conn: &mut Conn, path: &str) {
 #[test]
 fn containers_go_when_they_are_empty_again() {
     let server = fixture::server_with(|options| quick(options, 0));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.ok(Op::CREATE_CONTAINER, &record::create("/used", b"", 4));
     conn.ok(Op::CREATE_CONTAINER, &record::create("/unused", b"", 4));
     conn.create("/used/child", 0);
@@ -182,7 +186,7 @@ fn containers_go_when_they_are_empty_again() {
     conn.ok(Op::EXISTS, &record::path_watch("/used", true));
     conn.ok(Op::DELETE, &record::path_int("/used/child", -1));
     wait_gone(&mut conn, "/used");
-    assert_eq!(conn.happened(), [(2, "/used".to_owned())]);
+    assert_eq!(conn.event_kinds_and_paths(), [(2, "/used".to_owned())]);
     conn.stat("/unused");
 }
 
@@ -190,7 +194,7 @@ fn containers_go_when_they_are_empty_again() {
 #[test]
 fn containers_go_when_nobody_uses_them() {
     let server = fixture::server_with(|options| quick(options, 600));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let created = Instant::now();
     conn.ok(Op::CREATE_CONTAINER, &record::create("/unused", b"", 4));
     wait_gone(&mut conn, "/unused");
@@ -202,7 +206,7 @@ fn containers_go_when_nobody_uses_them() {
 #[test]
 fn ttls_have_bounds() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     for (ttl_ms, code) in [
         (1, Code::OK),
         ((1 << 40) - 1, Code::OK),
@@ -235,7 +239,7 @@ fn a_ttl_create_without_any_ttl_is_refused() {
     if server.kind().is_apache() {
         return;
     }
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     for flags in 0..=4 {
         let code = conn.code(Op::CREATE_TTL, &record::create_ttl("/x", flags, -1));
         assert_eq!(code, Code::BAD_ARGUMENTS, "{flags}");
@@ -248,7 +252,7 @@ fn a_ttl_create_without_any_ttl_is_refused() {
 #[test]
 fn ttl_znodes_go_in_time() {
     let server = fixture::server_with(|options| quick(options, 0));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     for path in ["/gone", "/set", "/parent"] {
         conn.ok(Op::CREATE_TTL, &record::create_ttl(path, 5, 4000));
     }
@@ -266,15 +270,15 @@ fn ttl_znodes_go_in_time() {
 /// The first release needed no key, and its directories keep working with their files.
 #[test]
 fn data_with_a_ttl_needs_no_switch() {
-    let mut server = Server::start(Options::new(Kind::Ours));
+    let mut server = TestServer::start(TestServerOptions::new(ServerKind::Ours));
     let mut create = |settings: &str, path: &str| {
         let file = server.home().join("zoo.cfg");
         let text = std::fs::read_to_string(&file).unwrap();
         let kept = text.lines().filter(|line| !line.starts_with("extendedTypesEnabled"));
         std::fs::write(file, kept.chain([settings]).collect::<Vec<_>>().join("\n")).unwrap();
         server.kill();
-        server.respawn_as_left();
-        let mut conn = wait::value("a session", || Conn::try_open(server.address()));
+        server.respawn_keeping_config();
+        let mut conn = wait::value("a session", || RawSession::try_open(server.address()));
         conn.code(Op::CREATE_TTL, &record::create_ttl(path, 5, 600_000))
     };
     assert_eq!(create("", "/a"), Code::UNIMPLEMENTED);
@@ -282,7 +286,7 @@ fn data_with_a_ttl_needs_no_switch() {
     assert_eq!(create("", "/b"), Code::OK);
     assert_eq!(create("extendedTypesEnabled=false", "/c"), Code::UNIMPLEMENTED);
     let target = server.home().join("exported");
-    let mut export = std::process::Command::new(zk_tests::program::our_binary());
+    let mut export = std::process::Command::new(zk_tests::program::agent_binary());
     let export = export.args(["export", "--config"]).arg(server.home().join("zoo.cfg")).arg(target);
     let ended = export.output().unwrap();
     assert!(String::from_utf8_lossy(&ended.stderr).contains("is locked"), "{ended:?}");
@@ -293,7 +297,7 @@ fn data_with_a_ttl_needs_no_switch() {
 #[test]
 fn ttl_needs_the_switch() {
     let server = fixture::server_with(|options| options.line("extendedTypesEnabled=false"));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let code = conn.code(Op::CREATE_TTL, &record::create_ttl("/t", 5, 60_000));
     assert_eq!(code, Code::UNIMPLEMENTED);
     conn.stat("/");
@@ -303,7 +307,7 @@ fn ttl_needs_the_switch() {
 #[test]
 fn acls_are_checked_before_names() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let read_only = [Acl::new(perms::READ, "world", "anyone")];
     conn.ok(Op::CREATE, &record::create_acl("/ro", Some(b""), &read_only, 0));
     let mut code = |path: &str, acl: &[Acl]| {
@@ -321,7 +325,7 @@ fn acls_are_checked_before_names() {
 #[test]
 fn sequential_names_in_a_multi() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/q", 0);
     let two = [
         (Op::CREATE, record::create("/q/n", b"", 2)),

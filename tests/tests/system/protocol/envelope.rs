@@ -1,6 +1,6 @@
 //! Group C: the envelope of requests and replies.
 
-use zk_tests::fixture::Conn;
+use zk_tests::fixture::RawSession;
 use zk_tests::{fixture, record};
 use zk_wire::{Code, Op, Writer, Zxid};
 
@@ -8,7 +8,7 @@ use zk_wire::{Code, Op, Writer, Zxid};
 #[test]
 fn pings_are_answered_as_pings() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     for xid in [-2, 77, 0] {
         conn.raw.send_request(xid, Op::PING, &[]);
         let reply = conn.receive();
@@ -22,7 +22,7 @@ fn pings_are_answered_as_pings() {
 #[test]
 fn xids_are_echoed_in_order_and_zxids_count() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let start = conn.call(Op::PING, &[]).header.zxid.0;
     conn.raw.send_request(9, Op::CREATE, &record::create("/a", b"", 0));
     conn.raw.send_request(3, Op::CREATE, &record::create("/a", b"", 0));
@@ -46,7 +46,7 @@ fn xids_are_echoed_in_order_and_zxids_count() {
 #[test]
 fn auth_answers_carry_no_zxid() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     let reply = conn.call(Op::AUTH, &record::auth("digest", b"u:p"));
     assert_eq!((reply.header.zxid, reply.header.code, reply.record.len()), (Zxid(0), Code::OK, 0));
@@ -59,7 +59,7 @@ fn auth_answers_carry_no_zxid() {
 fn unknown_operations_end_the_connection() {
     let server = fixture::server();
     for op in [999, 0, -1, 10, 13, 23, 99, 108, i32::MIN, i32::MAX] {
-        let mut conn = Conn::open(server.address());
+        let mut conn = RawSession::open(server.address());
         conn.raw.send_request(4, Op(op), &record::path_int("/", -1));
         let reply = conn.receive();
         let header = reply.header;
@@ -78,7 +78,7 @@ fn unknown_operations_end_the_connection() {
 #[test]
 fn undecodable_records_are_refused() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let start = conn.call(Op::PING, &[]).header.zxid.0;
     let ops = [
         Op::CREATE,
@@ -118,7 +118,7 @@ fn undecodable_records_are_refused() {
 #[test]
 fn null_paths_are_refused() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let mut record = Vec::new();
     record.put_int(-1);
     record.put_boolean(false);
@@ -131,7 +131,7 @@ fn null_paths_are_refused() {
 #[test]
 fn trailing_bytes_are_ignored() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let longer = |mut record: Vec<u8>| {
         record.extend_from_slice(b"and more");
         record
@@ -148,19 +148,22 @@ fn trailing_bytes_are_ignored() {
 fn a_client_cannot_ask_what_only_a_server_may() {
     let server = fixture::server();
     if server.kind().is_apache() {
-        let mut conn = Conn::open(server.address());
+        let mut conn = RawSession::open(server.address());
         conn.create("/victim", 0);
         conn.send(Op::DELETE_CONTAINER, &record::path("/victim"));
         assert!(conn.receive_or_end().is_none());
-        return assert_eq!(Conn::open(server.address()).children("/"), ["victim", "zookeeper"]);
+        return assert_eq!(
+            RawSession::open(server.address()).children("/"),
+            ["victim", "zookeeper"]
+        );
     }
-    let mut owner = Conn::open(server.address());
+    let mut owner = RawSession::open(server.address());
     owner.create("/victim", 0);
     for (op, record) in [
         (Op::DELETE_CONTAINER, record::path("/victim")),
         (Op::CREATE_SESSION, vec![0, 0, 0x75, 0x30]),
     ] {
-        let mut conn = Conn::open(server.address());
+        let mut conn = RawSession::open(server.address());
         let reply = conn.call(op, &record);
         assert_eq!((reply.header.zxid, reply.header.code), (Zxid::NONE, Code::UNIMPLEMENTED));
         conn.raw.assert_closed();
@@ -172,7 +175,7 @@ fn a_client_cannot_ask_what_only_a_server_may() {
 #[test]
 fn null_is_not_empty() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let acl = zk_wire::Acl::open();
     conn.ok(Op::CREATE, &record::create_acl("/null", None, &acl, 0));
     conn.ok(Op::CREATE, &record::create_acl("/empty", Some(b""), &acl, 0));

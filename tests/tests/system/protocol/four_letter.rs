@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use zk_tests::fixture::Conn;
+use zk_tests::fixture::RawSession;
 use zk_tests::four_letter::{ask, field};
-use zk_tests::raw::Raw;
+use zk_tests::raw::RawConnection;
 use zk_tests::{fixture, record};
 use zk_wire::Op;
 
@@ -49,7 +49,7 @@ fn words_must_be_on_the_list() {
 #[test]
 fn other_letters_are_a_length() {
     let server = fixture::server();
-    let mut raw = Raw::open(server.address());
+    let mut raw = RawConnection::open(server.address());
     raw.send(b"abcd");
     assert_eq!(raw.rest(), b"");
 }
@@ -83,7 +83,7 @@ const SRVR: [&str; 9] = [
 #[test]
 fn srvr_has_these_lines() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     let text = ask(server.address(), "srvr");
     let (version, rest) = text.split_once('\n').expect("lines");
@@ -100,7 +100,7 @@ fn srvr_has_these_lines() {
 #[test]
 fn stat_lists_the_clients() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     let text = ask(server.address(), "stat");
     let text = masked(text.split_once('\n').expect("lines").1);
@@ -145,7 +145,7 @@ fn conf_has_these_lines() {
 #[test]
 fn cons_describes_each_connection() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     let text = ask(server.address(), "cons");
     let id = format!("sid={:#x},", conn.session.session_id);
@@ -169,7 +169,7 @@ fn cons_describes_each_connection() {
 #[test]
 fn mntr_has_these_keys() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     conn.create("/e", 1);
     conn.ok(Op::GET_DATA, &record::path_watch("/a", true));
@@ -210,7 +210,7 @@ fn mntr_has_these_keys() {
 #[test]
 fn dump_shows_sessions_and_ephemerals() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/e", 1);
     let text = ask(server.address(), "dump");
     let id = format!("{:#x}", conn.session.session_id);
@@ -229,8 +229,8 @@ fn dump_shows_sessions_and_ephemerals() {
 #[test]
 fn watches_are_shown() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
-    let mut other = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
+    let mut other = RawSession::open(server.address());
     conn.create("/a", 0);
     conn.ok(Op::GET_DATA, &record::path_watch("/a", true));
     conn.ok(Op::GET_DATA, &record::path_watch("/", true));
@@ -252,7 +252,7 @@ fn watches_are_shown() {
 #[test]
 fn the_other_words() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     let address = server.address();
     let envi = ask(address, "envi");
@@ -271,7 +271,7 @@ fn the_other_words() {
 #[test]
 fn hash_lists_digests() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     for at in 0..300 {
         conn.create(&format!("/n{at}"), 0);
     }
@@ -289,11 +289,11 @@ fn hash_lists_digests() {
 #[test]
 fn a_word_may_come_with_a_line_end() {
     let server = fixture::server();
-    let mut raw = Raw::open(server.address());
+    let mut raw = RawConnection::open(server.address());
     raw.send(b"ruok\n");
     raw.half_close();
     assert_eq!(raw.rest(), b"imok");
-    let mut slow = Raw::open(server.address());
+    let mut slow = RawConnection::open(server.address());
     for letter in b"srvr" {
         slow.send(&[*letter]);
         std::thread::sleep(Duration::from_millis(20));

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use zk_tests::fixture::Conn;
-use zk_tests::raw::{Raw, framed, new_session, request};
+use zk_tests::fixture::RawSession;
+use zk_tests::raw::{RawConnection, framed, new_session, request};
 use zk_tests::{fixture, record};
 use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
 use zk_wire::{Code, Op};
@@ -18,7 +18,7 @@ fn body(request: &ConnectRequest<'_>) -> Vec<u8> {
 #[test]
 fn frames_may_come_in_pieces_and_in_one_piece() {
     let server = fixture::server();
-    let mut raw = Raw::open(server.address());
+    let mut raw = RawConnection::open(server.address());
     for byte in framed(&body(&new_session(30_000))) {
         raw.send(&[byte]);
     }
@@ -39,7 +39,7 @@ fn frames_may_come_in_pieces_and_in_one_piece() {
 fn the_largest_frame_is_accepted_and_one_byte_more_is_not() {
     const MAX: usize = 0xf_ffff;
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let fixed = 8 + record::create("/big", b"", 0).len();
     let data = vec![7; MAX - fixed];
     let fits = record::create("/big", &data, 0);
@@ -54,7 +54,7 @@ fn the_largest_frame_is_accepted_and_one_byte_more_is_not() {
         assert_eq!(reply.header.code, Code::CONNECTION_LOSS);
         assert_eq!(conn.code(Op::EXISTS, &record::path_watch("/bug", false)), Code::NO_NODE);
     }
-    let mut again = Conn::open(server.address());
+    let mut again = RawSession::open(server.address());
     assert_eq!(again.stat("/big").data_length as usize, MAX - fixed);
 }
 
@@ -62,10 +62,10 @@ fn the_largest_frame_is_accepted_and_one_byte_more_is_not() {
 #[test]
 fn a_negative_length_closes() {
     let server = fixture::server();
-    let mut raw = Raw::open(server.address());
+    let mut raw = RawConnection::open(server.address());
     raw.send(&(-5i32).to_be_bytes());
     raw.assert_closed();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.raw.send(&(-1i32).to_be_bytes());
     conn.raw.assert_closed();
 }
@@ -76,7 +76,7 @@ fn the_read_only_byte_is_echoed_only_when_it_was_sent() {
     let server = fixture::server();
     for (read_only, sent, answered) in [(Some(false), 45, 37), (Some(true), 45, 37), (None, 44, 36)]
     {
-        let mut raw = Raw::open(server.address());
+        let mut raw = RawConnection::open(server.address());
         let body = body(&ConnectRequest { read_only, ..new_session(30_000) });
         assert_eq!(body.len(), sent);
         raw.send_frame(&body);
@@ -95,7 +95,7 @@ fn a_null_password_and_any_version_will_do_for_a_new_session() {
     for version in [0, 7, -1] {
         let request =
             ConnectRequest { protocol_version: version, password: None, ..new_session(30_000) };
-        let conn = Conn::with(server.address(), &request).expect("an answer");
+        let conn = RawSession::with_handshake(server.address(), &request).expect("an answer");
         assert_eq!(conn.session.protocol_version, 0);
         assert_ne!(conn.session.session_id, 0);
     }
@@ -106,7 +106,10 @@ fn a_null_password_and_any_version_will_do_for_a_new_session() {
 fn timeouts_are_clamped() {
     let server = fixture::server();
     let granted = |address, wanted| {
-        Conn::with(address, &new_session(wanted)).expect("an answer").session.timeout_ms
+        RawSession::with_handshake(address, &new_session(wanted))
+            .expect("an answer")
+            .session
+            .timeout_ms
     };
     for (wanted, got) in [(1, 4000), (0, 4000), (-9, 4000), (5001, 5001), (600_000, 40_000)] {
         assert_eq!(granted(server.address(), wanted), got, "{wanted}");
@@ -122,18 +125,18 @@ fn timeouts_are_clamped() {
 #[test]
 fn a_client_from_the_future_is_turned_away() {
     let server = fixture::server();
-    let zxid = Conn::open(server.address()).call(Op::PING, &[]).header.zxid.0;
+    let zxid = RawSession::open(server.address()).call(Op::PING, &[]).header.zxid.0;
     let with = |last_zxid_seen| ConnectRequest { last_zxid_seen, ..new_session(30_000) };
-    assert!(Conn::with(server.address(), &with(zxid)).is_some());
-    assert!(Conn::with(server.address(), &with(zxid + 1000)).is_none());
-    assert!(Conn::with(server.address(), &with(i64::MAX)).is_none());
+    assert!(RawSession::with_handshake(server.address(), &with(zxid)).is_some());
+    assert!(RawSession::with_handshake(server.address(), &with(zxid + 1000)).is_none());
+    assert!(RawSession::with_handshake(server.address(), &with(i64::MAX)).is_none());
 }
 
 /// A12: the password is a function of the id, the one that Java's servers use.
 #[test]
 fn the_password_is_derived_from_the_id() {
     let server = fixture::server();
-    let conn = Conn::open(server.address());
+    let conn = RawSession::open(server.address());
     assert_eq!(conn.session.password, session_password(conn.session.session_id));
 }
 
@@ -141,9 +144,10 @@ fn the_password_is_derived_from_the_id() {
 #[test]
 fn a_reattach_keeps_the_session() {
     let server = fixture::server();
-    let mut first = Conn::open(server.address());
+    let mut first = RawSession::open(server.address());
     let ephemeral = first.create("/e", 1);
-    let mut second = Conn::reattach(server.address(), &first.session, 6000).expect("an answer");
+    let mut second =
+        RawSession::reattach(server.address(), &first.session, 6000).expect("an answer");
     assert_eq!(second.session.session_id, first.session.session_id);
     assert_eq!(second.session.password, first.session.password);
     assert_eq!((first.session.timeout_ms, second.session.timeout_ms), (30_000, 6000));
@@ -159,7 +163,7 @@ fn refused(response: &ConnectResponse) -> bool {
 #[test]
 fn what_cannot_be_reattached_is_refused() {
     let server = fixture::server();
-    let conn = Conn::open(server.address());
+    let conn = RawSession::open(server.address());
     let own = conn.session.session_id;
     let unknown = 0x0123_4567_89ab;
     for (id, password) in [(own, [9; 16]), (unknown, session_password(unknown)), (unknown, [0; 16])]
@@ -171,7 +175,8 @@ fn what_cannot_be_reattached_is_refused() {
                 read_only,
                 ..new_session(30_000)
             };
-            let mut conn = Conn::with(server.address(), &request).expect("an answer");
+            let mut conn =
+                RawSession::with_handshake(server.address(), &request).expect("an answer");
             assert!(refused(&conn.session), "{id:#x}: {:?}", conn.session);
             assert_eq!(conn.session.read_only, read_only);
             conn.raw.assert_closed();
@@ -183,9 +188,9 @@ fn what_cannot_be_reattached_is_refused() {
 #[test]
 fn a_closed_session_is_refused() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.ok(Op::CLOSE_SESSION, &[]);
-    let again = Conn::reattach(server.address(), &conn.session, 30_000).expect("an answer");
+    let again = RawSession::reattach(server.address(), &conn.session, 30_000).expect("an answer");
     assert!(refused(&again.session));
 }
 
@@ -194,8 +199,9 @@ fn a_closed_session_is_refused() {
 #[test]
 fn a_reattach_closes_the_older_connection() {
     let server = fixture::server();
-    let mut first = Conn::open(server.address());
-    let mut second = Conn::reattach(server.address(), &first.session, 30_000).expect("an answer");
+    let mut first = RawSession::open(server.address());
+    let mut second =
+        RawSession::reattach(server.address(), &first.session, 30_000).expect("an answer");
     first.raw.assert_closed();
     second.ok(Op::SYNC, &record::path("/"));
     let wrong = ConnectRequest {
@@ -203,9 +209,12 @@ fn a_reattach_closes_the_older_connection() {
         password: Some(&[1; 16]),
         ..new_session(30_000)
     };
-    assert!(refused(&Conn::with(server.address(), &wrong).expect("an answer").session));
+    assert!(refused(
+        &RawSession::with_handshake(server.address(), &wrong).expect("an answer").session
+    ));
     second.raw.assert_closed();
-    let mut third = Conn::reattach(server.address(), &second.session, 30_000).expect("an answer");
+    let mut third =
+        RawSession::reattach(server.address(), &second.session, 30_000).expect("an answer");
     third.ok(Op::SYNC, &record::path("/"));
 }
 
@@ -213,7 +222,7 @@ fn a_reattach_closes_the_older_connection() {
 #[test]
 fn requests_may_stand_right_behind_the_handshake() {
     let server = fixture::server();
-    let mut raw = Raw::open(server.address());
+    let mut raw = RawConnection::open(server.address());
     let mut bytes = framed(&body(&new_session(30_000)));
     bytes.extend_from_slice(&framed(&request(1, Op::CREATE, &record::create("/p", b"", 0))));
     bytes.extend_from_slice(&framed(&request(-2, Op::PING, &[])));
@@ -229,7 +238,7 @@ fn a_malformed_handshake_closes() {
     let server = fixture::server();
     let whole = body(&ConnectRequest { read_only: None, ..new_session(30_000) });
     for kept in [0, 3, 11, 27, 29, 43] {
-        let mut raw = Raw::open(server.address());
+        let mut raw = RawConnection::open(server.address());
         raw.send_frame(&whole[..kept]);
         raw.assert_closed();
     }
@@ -239,7 +248,7 @@ fn a_malformed_handshake_closes() {
 #[test]
 fn nothing_comes_unasked() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.ok(Op::SYNC, &record::path("/"));
     assert!(conn.raw.frame_within(Duration::from_millis(200)).is_err(), "silence");
 }

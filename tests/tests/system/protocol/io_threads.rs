@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
-use zk_tests::credentials::Files;
-use zk_tests::fixture::Conn;
+use zk_tests::credentials::TestCredentials;
+use zk_tests::fixture::RawSession;
 use zk_tests::raw::new_session;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tunnel::{Tunnel, settings};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tunnel::{TlsTunnel, settings};
 use zk_tests::{four_letter, record, wait};
 use zk_wire::{Code, Op};
 
 /// Our server with three network threads.
-fn threaded(change: impl FnOnce(Options) -> Options) -> Server {
-    Server::start(change(Options::new(Kind::Ours).line("ioThreads=3")))
+fn threaded(change: impl FnOnce(TestServerOptions) -> TestServerOptions) -> TestServer {
+    TestServer::start(change(TestServerOptions::new(ServerKind::Ours).line("ioThreads=3")))
 }
 
 /// Pipelines writes and reads of many sizes, and checks that each read shows the write before it.
-fn write_and_read(conn: &mut Conn, path: &str) {
+fn write_and_read(conn: &mut RawSession, path: &str) {
     conn.create(path, 0);
     for round in 0..6u8 {
         let values = [1, 100, 5000, 70_000, 300_000].map(|bytes| vec![round; bytes]);
@@ -36,15 +36,15 @@ fn write_and_read(conn: &mut Conn, path: &str) {
 
 #[test]
 fn clients_with_and_without_tls_keep_their_order_on_all_threads() {
-    let (files, mut secure) = (Files::new(), None);
+    let (files, mut secure) = (TestCredentials::new(), None);
     let server = threaded(|options| {
-        let (options, address) = files.secure(options);
+        let (options, address) = files.enable_tls(options);
         secure = Some(address);
         options
     });
-    let tunnel = Tunnel::new(secure.unwrap(), &settings(&files.ca, Some(&files.client)));
+    let tunnel = TlsTunnel::new(secure.unwrap(), &settings(&files.ca, Some(&files.client)));
     let addresses = [server.address(), tunnel.address()];
-    let mut conns: Vec<Conn> = (0..8).map(|at| Conn::open(addresses[at % 2])).collect();
+    let mut conns: Vec<RawSession> = (0..8).map(|at| RawSession::open(addresses[at % 2])).collect();
     std::thread::scope(|scope| {
         for (at, conn) in conns.iter_mut().enumerate() {
             scope.spawn(move || write_and_read(conn, &format!("/{at}")));
@@ -64,7 +64,7 @@ fn clients_with_and_without_tls_keep_their_order_on_all_threads() {
 #[test]
 fn a_stopping_server_waits_for_the_output_of_its_threads() {
     let mut server = threaded(|options| options.line("jute.maxbuffer=20000000"));
-    let (mut conn, value) = (Conn::open(server.address()), vec![7; 12_000_000]);
+    let (mut conn, value) = (RawSession::open(server.address()), vec![7; 12_000_000]);
     conn.ok(Op::CREATE, &record::create("/a", &value, 0));
     conn.send(Op::GET_DATA, &record::path_watch("/a", false));
     // `[4]` means that output waits and the client is not read.
@@ -83,8 +83,8 @@ fn a_stopping_server_waits_for_the_output_of_its_threads() {
 #[test]
 fn the_threads_read_their_sockets_after_a_stall() {
     let server = threaded(|options| options.line("tickTime=500"));
-    let open = |_| Conn::with(server.address(), &new_session(4000)).unwrap();
-    let mut conns: Vec<Conn> = (0..6).map(open).collect();
+    let open = |_| RawSession::with_handshake(server.address(), &new_session(4000)).unwrap();
+    let mut conns: Vec<RawSession> = (0..6).map(open).collect();
     server.signal("STOP");
     std::thread::sleep(Duration::from_secs(5));
     conns.iter_mut().for_each(|conn| _ = conn.send(Op::PING, &[]));

@@ -1,15 +1,15 @@
 //! Group H: multi and multiRead.
 
-use zk_tests::fixture::{Conn, multi_results};
+use zk_tests::fixture::{RawSession, multi_results};
 use zk_tests::raw::{framed, request};
 use zk_tests::record::{self, multi};
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::{fixture, wait};
 use zk_wire::acl::{Id, perms};
 use zk_wire::multi::encode_header;
 use zk_wire::{Acl, Code, Op, Reader, Writer};
 
-fn run(conn: &mut Conn, subs: &[(Op, Vec<u8>)]) -> Vec<(i32, i32)> {
+fn run(conn: &mut RawSession, subs: &[(Op, Vec<u8>)]) -> Vec<(i32, i32)> {
     multi_results(&conn.ok(Op::MULTI, &multi(subs)))
 }
 
@@ -17,7 +17,7 @@ fn run(conn: &mut Conn, subs: &[(Op, Vec<u8>)]) -> Vec<(i32, i32)> {
 #[test]
 fn all_operations_in_one() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/old", 0);
     let subs = [
         (Op::CREATE, record::create("/a", b"1", 0)),
@@ -44,7 +44,7 @@ fn all_operations_in_one() {
 fn flags_decide_what_a_create_is() {
     let check = "znode.container.checkIntervalMs";
     let server = fixture::server_with(|o| o.line(&format!("{check}=100")).property(check, "100"));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let subs = [
         (Op::CREATE, record::create("/a", b"", 4)),
         (Op::CREATE2, record::create("/b", b"", 4)),
@@ -65,7 +65,7 @@ fn flags_decide_what_a_create_is() {
 #[test]
 fn all_or_nothing() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let before = conn.call(Op::PING, &[]).header.zxid.0;
     let subs = [
         (Op::CREATE, record::create("/a", b"", 0)),
@@ -86,7 +86,7 @@ fn all_or_nothing() {
 #[test]
 fn operations_see_each_other() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let subs = [
         (Op::CREATE, record::create("/a", b"", 0)),
         (Op::CREATE, record::create("/a/b", b"", 1)),
@@ -106,7 +106,7 @@ fn operations_see_each_other() {
 #[test]
 fn a_failed_multi_gives_its_numbers_back() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/q", 0);
     let subs =
         [(Op::CREATE, record::create("/q/n", b"", 2)), (Op::DELETE, record::path_int("/none", -1))];
@@ -119,7 +119,7 @@ fn a_failed_multi_gives_its_numbers_back() {
 #[test]
 fn check_asks_for_read() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let no_read = [Acl::new(perms::WRITE, "world", "anyone")];
     conn.ok(Op::CREATE, &record::create_acl("/a", Some(b""), &no_read, 0));
     for (path, version, code) in [
@@ -137,7 +137,7 @@ fn check_asks_for_read() {
 #[test]
 fn an_empty_multi() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     assert_eq!(run(&mut conn, &[]), []);
     assert_eq!(multi_results(&conn.ok(Op::MULTI_READ, &multi(&[]))), []);
 }
@@ -146,7 +146,7 @@ fn an_empty_multi() {
 #[test]
 fn malformed_multis_are_refused() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let create = (Op::CREATE, record::create("/a", b"", 0));
     let read = (Op::GET_DATA, record::path_watch("/", false));
     let writes: [&[(Op, Vec<u8>)]; 8] = [
@@ -180,7 +180,7 @@ fn malformed_multis_are_refused() {
 #[test]
 fn reads_fail_one_by_one() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.ok(Op::CREATE, &record::create("/a", b"data", 0));
     let no_read = [Acl::new(perms::WRITE, "world", "anyone")];
     conn.ok(Op::CREATE, &record::create_acl("/secret", Some(b""), &no_read, 0));
@@ -201,7 +201,7 @@ fn reads_fail_one_by_one() {
 #[test]
 fn multi_reads_leave_no_watches() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     let subs = [
         (Op::GET_DATA, record::path_watch("/a", true)),
@@ -216,8 +216,8 @@ fn multi_reads_leave_no_watches() {
 /// Only ours: Apache's server shows the first create to a request that follows soon enough.
 #[test]
 fn a_malformed_multi_leaves_nothing_for_the_next_request() {
-    let server = Server::start(Options::new(Kind::Ours));
-    let mut conn = Conn::open(server.address());
+    let server = TestServer::start(TestServerOptions::new(ServerKind::Ours));
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     let null_id = Acl { perms: perms::ALL, id: Id { scheme: Some("ip".into()), id: None } };
     let subs = [

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use zk_tests::fixture::Conn;
+use zk_tests::fixture::RawSession;
 use zk_tests::record;
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_wire::connect::ConnectResponse;
 use zk_wire::{Acl, Code, Op, Reader, Stat};
 
@@ -97,15 +97,16 @@ impl Old {
         files
     }
 
-    fn reattach(&self, server: &Server, kind: &str) -> Conn {
+    fn reattach(&self, server: &TestServer, kind: &str) -> RawSession {
         let (session_id, password) = self.sessions[kind].clone();
-        let old = ConnectResponse { session_id, password, ..Conn::open(server.address()).session };
-        Conn::reattach(server.address(), &old, 20_000).expect("an answer")
+        let old =
+            ConnectResponse { session_id, password, ..RawSession::open(server.address()).session };
+        RawSession::reattach(server.address(), &old, 20_000).expect("an answer")
     }
 
     /// What a new server reports of this directory: ours makes /zookeeper/config where there is
     /// none yet. An Apache standalone server goes without.
-    fn expected(mut self, kind: Kind) -> BTreeMap<String, Znode> {
+    fn expected(mut self, kind: ServerKind) -> BTreeMap<String, Znode> {
         if !kind.is_apache() && !self.znodes.contains_key("/zookeeper/config") {
             let stat = Stat { aversion: -1, ..Stat::default() };
             let acl = vec![Acl::new(1, "world", "anyone")];
@@ -118,7 +119,7 @@ impl Old {
     }
 }
 
-fn walk(conn: &mut Conn, path: &str, out: &mut BTreeMap<String, Znode>) {
+fn walk(conn: &mut RawSession, path: &str, out: &mut BTreeMap<String, Znode>) {
     let (data, stat) = conn.data(path);
     let body = conn.ok(Op::GET_ACL, &record::path(path));
     let acl = Acl::decode_some(&mut Reader::new(&body)).expect("a list");
@@ -137,8 +138,8 @@ fn without_usage(mut znodes: BTreeMap<String, Znode>) -> BTreeMap<String, Znode>
     znodes
 }
 
-fn holds(server: &Server, old: Old) {
-    let mut conn = Conn::open(server.address());
+fn holds(server: &TestServer, old: Old) {
+    let mut conn = RawSession::open(server.address());
     conn.ok(Op::AUTH, &record::auth("digest", b"ann:secret"));
     let mut found = BTreeMap::new();
     walk(&mut conn, "/", &mut found);
@@ -162,7 +163,7 @@ fn holds(server: &Server, old: Old) {
         }
         assert_eq!(&found[path], znode, "{path}");
     }
-    let mut stranger = Conn::open(server.address());
+    let mut stranger = RawSession::open(server.address());
     let read = record::path_watch("/acl/mine", false);
     assert_eq!(stranger.code(Op::GET_DATA, &read), Code::NO_AUTH);
     // 32 were created below /q: 30, one for the quota, one ephemeral.
@@ -179,9 +180,9 @@ fn clone(znode: &Znode) -> Znode {
 fn is_read_in_place(name: &str) {
     let old = Old::read(name);
     let files = old.files();
-    let mut options = Options::new(Kind::from_env());
+    let mut options = TestServerOptions::new(ServerKind::from_env());
     options.files.clone_from(&files);
-    let mut server = Server::start(options);
+    let mut server = TestServer::start(options);
     holds(&server, old);
     if server.kind().is_apache() {
         return;
@@ -194,7 +195,7 @@ fn is_read_in_place(name: &str) {
         assert_eq!(&now, bytes, "{path} was touched");
     }
     server.restart();
-    assert_eq!(Conn::open(server.address()).create("/q/n", 2), "/q/n0000000033");
+    assert_eq!(RawSession::open(server.address()).create("/q/n", 2), "/q/n0000000033");
 }
 
 /// O19: 3.4.6, plain snapshots.

@@ -1,7 +1,7 @@
 //! Group J: which operation asks for which permission, and of which znode.
 
 use zk_tests::fixture;
-use zk_tests::fixture::{Conn, multi_results};
+use zk_tests::fixture::{RawSession, multi_results};
 use zk_tests::record::{self, multi};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op};
@@ -31,7 +31,7 @@ fn rows() -> Vec<Row> {
 const EACH: [i32; 5] = [perms::READ, perms::WRITE, perms::CREATE, perms::DELETE, perms::ADMIN];
 
 /// A fresh `/p` with a child, one of them with nothing but these permissions.
-fn prepare(conn: &mut Conn, of_parent: bool, granted: i32) {
+fn prepare(conn: &mut RawSession, of_parent: bool, granted: i32) {
     let only = [Acl::new(granted, "world", "anyone")];
     let open = Acl::open();
     let (parent, child) = if of_parent { (&only[..], &open) } else { (&open[..], &only.to_vec()) };
@@ -41,20 +41,20 @@ fn prepare(conn: &mut Conn, of_parent: bool, granted: i32) {
 }
 
 /// Removes `/p` and what is left below it. `admin` may do everything.
-fn clear(admin: &mut Conn) {
+fn clear(admin: &mut RawSession) {
     for path in ["/p/new", "/p/c", "/p"] {
         let code = admin.code(Op::DELETE, &record::path_int(path, -1));
         assert!(code == Code::OK || code == Code::NO_NODE, "{path}: {code}");
     }
 }
 
-fn admin(server: &zk_tests::server::Server) -> Conn {
-    let mut conn = Conn::open(server.address());
+fn admin(server: &zk_tests::server::TestServer) -> RawSession {
+    let mut conn = RawSession::open(server.address());
     conn.ok(Op::AUTH, &record::auth("digest", b"super:secret"));
     conn
 }
 
-fn super_user(options: zk_tests::server::Options) -> zk_tests::server::Options {
+fn super_user(options: zk_tests::server::TestServerOptions) -> zk_tests::server::TestServerOptions {
     let digest = zk_tests::diff::value::SUPER_DIGEST;
     options.line(&format!("DigestAuthenticationProvider.superDigest={digest}"))
 }
@@ -64,7 +64,7 @@ fn super_user(options: zk_tests::server::Options) -> zk_tests::server::Options {
 fn each_operation_asks_for_one_permission() {
     let server = fixture::server_with(super_user);
     let mut admin = admin(&server);
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     for (op, request, wanted, of_parent) in rows() {
         for granted in EACH {
             prepare(&mut admin, of_parent, granted);
@@ -80,7 +80,7 @@ fn each_operation_asks_for_one_permission() {
 fn operations_of_a_multi_ask_too() {
     let server = fixture::server_with(super_user);
     let mut admin = admin(&server);
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let writes =
         [Op::CREATE, Op::CREATE2, Op::CREATE_CONTAINER, Op::CREATE_TTL, Op::DELETE, Op::SET_DATA];
     let mut rows: Vec<Row> = rows().into_iter().filter(|row| writes.contains(&row.0)).collect();
@@ -102,7 +102,7 @@ fn operations_of_a_multi_ask_too() {
 fn get_acl_takes_either_of_two() {
     let server = fixture::server_with(super_user);
     let mut admin = admin(&server);
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     for granted in EACH {
         prepare(&mut admin, false, granted);
         let may = granted == perms::READ || granted == perms::ADMIN;

@@ -1,13 +1,13 @@
 //! Group K: quotas and the reserved tree.
 
 use zk_tests::fixture;
-use zk_tests::fixture::{Conn, multi_results};
+use zk_tests::fixture::{RawSession, multi_results};
 use zk_tests::record::{self, multi};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op, Reader};
 
 /// Lays a quota on a path and returns nothing; the parents of the limits are made on the way.
-fn set_quota(conn: &mut Conn, path: &str, limits: &str) {
+fn set_quota(conn: &mut RawSession, path: &str, limits: &str) {
     let mut at = "/zookeeper/quota".to_owned();
     for name in path.split('/').skip(1) {
         at = format!("{at}/{name}");
@@ -20,7 +20,7 @@ fn set_quota(conn: &mut Conn, path: &str, limits: &str) {
     conn.ok(Op::CREATE, &stats);
 }
 
-fn usage(conn: &mut Conn, path: &str) -> String {
+fn usage(conn: &mut RawSession, path: &str) -> String {
     let data = conn.data(&format!("/zookeeper/quota{path}/zookeeper_stats")).0;
     String::from_utf8(data.expect("text")).expect("text")
 }
@@ -30,7 +30,7 @@ fn usage(conn: &mut Conn, path: &str) -> String {
 #[test]
 fn usage_is_kept_in_silence() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.ok(Op::CREATE, &record::create("/a", b"12345", 0));
     conn.ok(Op::CREATE, &record::create("/a/b", b"123", 0));
     set_quota(&mut conn, "/a", "count=10,bytes=-1");
@@ -55,12 +55,12 @@ fn usage_is_kept_in_silence() {
 #[test]
 fn usage_is_counted_at_the_start() {
     let mut server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.ok(Op::CREATE, &record::create("/a", b"12", 0));
     set_quota(&mut conn, "/a", "count=10,bytes=100");
     conn.ok(Op::CREATE, &record::create("/a/b", b"345", 0));
     server.restart();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     assert_eq!(usage(&mut conn, "/a"), "count=2,bytes=5");
     conn.ok(Op::CREATE, &record::create("/a/c", b"6", 0));
     assert_eq!(usage(&mut conn, "/a"), "count=3,bytes=6");
@@ -70,7 +70,7 @@ fn usage_is_counted_at_the_start() {
 #[test]
 fn limits_warn_unless_enforced() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     set_quota(&mut conn, "/a", "count=1,bytes=1=;byteHardLimit=1;countHardLimit=1");
     conn.ok(Op::CREATE, &record::create("/a/b", b"12345", 0));
@@ -82,7 +82,7 @@ fn limits_warn_unless_enforced() {
 #[test]
 fn hard_limits_hold_when_enforced() {
     let server = fixture::server_with(|options| options.line("enforceQuota=true"));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     conn.create("/soft", 0);
     set_quota(&mut conn, "/a", "count=-1,bytes=-1=;byteHardLimit=10;countHardLimit=3");
@@ -107,7 +107,7 @@ fn hard_limits_hold_when_enforced() {
 #[test]
 fn the_deepest_quota_counts() {
     let server = fixture::server_with(|options| options.line("enforceQuota=true"));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     conn.create("/a/b", 0);
     set_quota(&mut conn, "/a", "count=-1,bytes=-1=;countHardLimit=2");
@@ -121,7 +121,7 @@ fn the_deepest_quota_counts() {
 #[test]
 fn limits_need_a_znode_that_counts() {
     let server = fixture::server_with(|options| options.line("enforceQuota=true"));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     conn.create("/zookeeper/quota/a", 0);
     let limits = record::create(
@@ -140,7 +140,7 @@ fn limits_need_a_znode_that_counts() {
 #[test]
 fn a_quota_ends_with_its_limits() {
     let server = fixture::server_with(|options| options.line("enforceQuota=true"));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     set_quota(&mut conn, "/a", "count=-1,bytes=-1=;countHardLimit=1");
     assert_eq!(conn.code(Op::CREATE, &record::create("/a/x", b"", 0)), Code::QUOTA_EXCEEDED);
@@ -155,7 +155,7 @@ fn a_quota_ends_with_its_limits() {
 #[test]
 fn the_configuration_is_read_only() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     assert_eq!(conn.data("/zookeeper/config").0, Some(Vec::new()));
     let body = conn.ok(Op::GET_ACL, &record::path("/zookeeper/config"));
     let acl = Acl::decode_list(&mut Reader::new(&body)).unwrap().unwrap();

@@ -1,6 +1,6 @@
 //! Group G: reads.
 
-use zk_tests::fixture::{Conn, sorted_strings, stat_of};
+use zk_tests::fixture::{RawSession, decode_stat, sorted_strings};
 use zk_tests::{fixture, record};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op, Reader, Stat};
@@ -14,11 +14,11 @@ fn acl_of(record: &[u8]) -> Vec<Acl> {
 #[test]
 fn the_plain_reads() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.ok(Op::CREATE, &record::create("/a", b"data", 0));
     conn.create("/a/x", 0);
     conn.create("/a/y", 0);
-    let stat = stat_of(&conn.ok(Op::EXISTS, &record::path_watch("/a", false)));
+    let stat = decode_stat(&conn.ok(Op::EXISTS, &record::path_watch("/a", false)));
     assert_eq!(conn.data("/a"), (Some(b"data".to_vec()), stat));
     assert_eq!(conn.children("/a"), ["x", "y"]);
     let body = conn.ok(Op::GET_CHILDREN2, &record::path_watch("/a", false));
@@ -37,21 +37,21 @@ fn the_plain_reads() {
 #[test]
 fn only_exists_watches_what_is_missing() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.code(Op::EXISTS, &record::path_watch("/a", true));
     conn.code(Op::GET_DATA, &record::path_watch("/b", true));
     conn.code(Op::GET_CHILDREN, &record::path_watch("/c", true));
     for path in ["/a", "/b", "/c"] {
         conn.create(path, 0);
     }
-    assert_eq!(conn.happened(), [(1, "/a".to_owned())]);
+    assert_eq!(conn.event_kinds_and_paths(), [(1, "/a".to_owned())]);
 }
 
 /// G3: every read of a znode needs READ, exists too; none reports that for a missing znode.
 #[test]
 fn reads_ask_for_read() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let no_read = [Acl::new(perms::ALL & !perms::READ & !perms::ADMIN, "world", "anyone")];
     conn.ok(Op::CREATE, &record::create_acl("/a", Some(b""), &no_read, 0));
     for op in [Op::EXISTS, Op::GET_DATA, Op::GET_CHILDREN, Op::GET_CHILDREN2] {
@@ -69,7 +69,7 @@ fn reads_ask_for_read() {
 #[test]
 fn the_empty_path_is_the_root() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     assert_eq!(conn.stat(""), conn.stat("/"));
     assert_eq!(conn.children(""), ["zookeeper"]);
 }
@@ -78,7 +78,7 @@ fn the_empty_path_is_the_root() {
 #[test]
 fn get_acl_hides_hashes() {
     let server = fixture::server();
-    let mut owner = Conn::open(server.address());
+    let mut owner = RawSession::open(server.address());
     owner.ok(Op::AUTH, &record::auth("digest", b"ann:pw"));
     let acl = [
         Acl::new(perms::READ, "world", "anyone"),
@@ -89,7 +89,7 @@ fn get_acl_hides_hashes() {
     let shown = acl_of(&owner.ok(Op::GET_ACL, &record::path("/a")));
     let digest = "ann:RYbu6l5aZwqon8VWmkcGvezdzfc=";
     assert_eq!(shown[1], Acl::new(perms::ALL, "digest", digest));
-    let mut other = Conn::open(server.address());
+    let mut other = RawSession::open(server.address());
     let shown = acl_of(&other.ok(Op::GET_ACL, &record::path("/a")));
     let expected = [acl[0].clone(), Acl::new(perms::ALL, "digest", "ann:x"), acl[2].clone()];
     assert_eq!(shown, expected);
@@ -99,7 +99,7 @@ fn get_acl_hides_hashes() {
 #[test]
 fn all_children_are_counted() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let hidden = [Acl::new(perms::CREATE, "world", "anyone")];
     conn.create("/a", 0);
     conn.create("/ab", 0);
@@ -119,8 +119,8 @@ fn all_children_are_counted() {
 #[test]
 fn ephemerals_are_listed_by_their_beginning() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
-    let mut other = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
+    let mut other = RawSession::open(server.address());
     conn.create("/a", 0);
     conn.create("/a/1", 1);
     conn.create("/ab", 1);
@@ -139,7 +139,7 @@ fn ephemerals_are_listed_by_their_beginning() {
 #[test]
 fn sync_echoes() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     for path in ["/", "/none", "", "no//path\u{1}"] {
         let body = conn.ok(Op::SYNC, &record::path(path));
         assert_eq!(Reader::new(&body).string("path").unwrap(), path);
@@ -150,8 +150,8 @@ fn sync_echoes() {
 #[test]
 fn who_am_i() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
-    let who = |conn: &mut Conn| {
+    let mut conn = RawSession::open(server.address());
+    let who = |conn: &mut RawSession| {
         let body = conn.ok(Op::WHO_AM_I, &[]);
         let mut reader = Reader::new(&body);
         let count = reader.count("list").unwrap().unwrap();
@@ -177,7 +177,7 @@ fn who_am_i() {
 #[test]
 fn a_session_reads_what_it_wrote() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/n", 0);
     for round in 0..200 {
         let data = format!("{round}");
@@ -185,7 +185,7 @@ fn a_session_reads_what_it_wrote() {
         conn.send(Op::GET_DATA, &record::path_watch("/n", false));
     }
     for round in 0..200 {
-        assert_eq!(stat_of(&conn.receive().record).version, round + 1);
+        assert_eq!(decode_stat(&conn.receive().record).version, round + 1);
         let read = conn.receive().record;
         let read = Reader::new(&read).buffer("data").unwrap();
         assert_eq!(read, Some(format!("{round}").as_bytes()));

@@ -4,9 +4,9 @@
 //! hash is right.
 
 use zk_agent::settings::digest::by_name;
-use zk_tests::fixture::Conn;
-use zk_tests::raw::Reply;
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::fixture::RawSession;
+use zk_tests::raw::RawReply;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::{fixture, record, wait};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op, Reader, Writer};
@@ -17,12 +17,12 @@ const PROVIDER: &str = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuth
 const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 
 /// A server with the users bob, ann and super.
-fn with_users(options: Options) -> Options {
+fn with_users(options: TestServerOptions) -> TestServerOptions {
     let users = "user_bob=\"bobsecret\"\n user_ann=\"annsecret\" user_super=\"s1\"";
     with_jaas(options, &format!("Server {{\n {MODULE}\n {users};\n}};\n"))
 }
 
-fn with_jaas(options: Options, text: &str) -> Options {
+fn with_jaas(options: TestServerOptions, text: &str) -> TestServerOptions {
     let options = options.file("jaas.conf", text.as_bytes().to_vec()).line(PROVIDER);
     options.allow_digest_md5().property("java.security.auth.login.config", "data/jaas.conf")
 }
@@ -105,24 +105,24 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 /// Sends a token; returns error number and token of the answer.
-fn token(conn: &mut Conn, token: &[u8]) -> (Code, Option<String>) {
+fn token(conn: &mut RawSession, token: &[u8]) -> (Code, Option<String>) {
     let mut record = Vec::new();
     record.put_buffer(Some(token));
-    let Reply { header, record } = conn.call(Op::SASL, &record);
+    let RawReply { header, record } = conn.call(Op::SASL, &record);
     assert_eq!(header.zxid.0, 0);
     let token = Reader::new(&record).buffer("token").expect("a token");
     (header.code, token.map(|token| String::from_utf8(token.to_vec()).expect("text")))
 }
 
-fn respond(conn: &mut Conn, response: &Response<'_>) -> (Code, Option<String>) {
+fn respond(conn: &mut RawSession, response: &Response<'_>) -> (Code, Option<String>) {
     let (code, challenge) = token(conn, b"");
     assert_eq!(code, Code::OK);
     token(conn, response.text(&challenge.expect("a challenge")).as_bytes())
 }
 
 /// A client that has authenticated.
-fn client(server: &Server, response: &Response<'_>) -> Conn {
-    let mut conn = Conn::open(server.address());
+fn client(server: &TestServer, response: &Response<'_>) -> RawSession {
+    let mut conn = RawSession::open(server.address());
     let (code, answer) = respond(&mut conn, response);
     assert_eq!(code, Code::OK);
     assert!(answer.expect("a proof of the server").starts_with("rspauth="));
@@ -130,7 +130,7 @@ fn client(server: &Server, response: &Response<'_>) -> Conn {
 }
 
 /// The identities of a connection, as `scheme:name`.
-fn identities(conn: &mut Conn) -> Vec<String> {
+fn identities(conn: &mut RawSession) -> Vec<String> {
     let body = conn.ok(Op::WHO_AM_I, &[]);
     let mut reader = Reader::new(&body);
     let count = reader.count("list").expect("a list").expect("not null");
@@ -143,12 +143,12 @@ fn identities(conn: &mut Conn) -> Vec<String> {
     list
 }
 
-fn create(conn: &mut Conn, path: &str, scheme: &str, id: &str) -> Code {
+fn create(conn: &mut RawSession, path: &str, scheme: &str, id: &str) -> Code {
     let acl = [Acl::new(perms::ALL, scheme, id)];
     conn.code(Op::CREATE, &record::create_acl(path, Some(b""), &acl, 0))
 }
 
-fn readable(conn: &mut Conn, path: &str) -> bool {
+fn readable(conn: &mut RawSession, path: &str) -> bool {
     match conn.code(Op::GET_DATA, &record::path_watch(path, false)) {
         Code::OK => true,
         Code::NO_AUTH => false,
@@ -160,7 +160,7 @@ fn readable(conn: &mut Conn, path: &str) -> bool {
 #[test]
 fn a_password_proves_a_user() {
     let server = fixture::server_with(with_users);
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let (_, challenge) = token(&mut conn, b"");
     let challenge = challenge.expect("a challenge");
     let nonce = challenge.split('"').nth(3).expect("a nonce");
@@ -191,7 +191,7 @@ fn responses_may_differ() {
         let mut conn = client(&server, &response);
         assert_eq!(identities(&mut conn), ["ip:127.0.0.1", "sasl:bob"]);
     }
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let (code, challenge) = token(&mut conn, b"not empty");
     assert_eq!(code, Code::OK);
     let response = BOB.text(&challenge.expect("a challenge"));
@@ -213,11 +213,11 @@ fn wrong_responses_are_refused() {
         ("field twice", Response { more: ("", ",cnonce=\"c0ffee\""), ..BOB }),
         ("charset", Response { more: ("charset=latin1,", ""), ..BOB }),
     ] {
-        let mut conn = Conn::open(server.address());
+        let mut conn = RawSession::open(server.address());
         assert_eq!(respond(&mut conn, &response), (Code::AUTH_FAILED, None), "{what}");
         conn.raw.assert_closed();
     }
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     token(&mut conn, b"");
     assert_eq!(token(&mut conn, b"\xff\0=,,\""), (Code::AUTH_FAILED, None));
     conn.raw.assert_closed();
@@ -238,7 +238,7 @@ fn failed_clients_may_stay() {
     let server = fixture::server_with(|options| {
         with_users(options).property("zookeeper.allowSaslFailedClients", "true")
     });
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let wrong = Response { password: "wrong", ..BOB };
     assert_eq!(respond(&mut conn, &wrong), (Code::OK, None));
     assert_eq!(token(&mut conn, b""), (Code::OK, None));
@@ -248,23 +248,23 @@ fn failed_clients_may_stay() {
 /// J20: where an identity is enforced, no client stays without one, whatever the other setting says.
 #[test]
 fn an_identity_can_be_enforced() {
-    let enforced = |options: Options| {
+    let enforced = |options: TestServerOptions| {
         let options = with_users(options).property("zookeeper.allowSaslFailedClients", "true");
         let options = options.property("zookeeper.enforce.auth.enabled", "true");
         options.property("zookeeper.enforce.auth.schemes", "sasl")
     };
-    let required = |options: Options| {
+    let required = |options: TestServerOptions| {
         with_users(options).property("zookeeper.sessionRequireClientSASLAuth", "true")
     };
-    for options in [&enforced as &dyn Fn(Options) -> Options, &required] {
+    for options in [&enforced as &dyn Fn(TestServerOptions) -> TestServerOptions, &required] {
         let server = fixture::server_with(options);
         let code = Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
         for op in [Op::PING, Op::CLOSE_SESSION, Op::WHO_AM_I] {
-            let mut conn = Conn::open(server.address());
+            let mut conn = RawSession::open(server.address());
             assert_eq!(conn.code(op, &[]), code, "{op:?}");
             conn.raw.assert_closed();
         }
-        let mut conn = Conn::open(server.address());
+        let mut conn = RawSession::open(server.address());
         assert_eq!(respond(&mut conn, &Response { password: "wrong", ..BOB }), (code, None));
         conn.raw.assert_closed();
         assert_eq!(client(&server, &BOB).create("/a", 0), "/a");
@@ -313,24 +313,26 @@ fn super_and_anyone_are_let_in_by_acls() {
 /// J17: ours refuses the start where MD5 is forbidden. An Apache 3.9 serves such clients all the same.
 #[test]
 fn md5_can_be_forbidden() {
-    let options = with_users(Options::new(Kind::Ours)).property("zookeeper.fips-mode", "true");
-    let output = Server::refusal(options);
+    let options = with_users(TestServerOptions::new(ServerKind::Ours))
+        .property("zookeeper.fips-mode", "true");
+    let output = TestServer::expect_startup_failure(options);
     assert!(output.contains("fips-mode=true: clients authenticate with DIGEST-MD5"), "{output}");
 }
 
 /// J16, ours: users of a file of their own, which a reload takes while clients are connected.
 #[test]
 fn a_reload_takes_new_users() {
-    let options = Options::new(Kind::Ours).file("users", b"bob:bobsecret\n".to_vec());
-    let server = Server::start(options.line("sasl.users=data/users"));
+    let options =
+        TestServerOptions::new(ServerKind::Ours).file("users", b"bob:bobsecret\n".to_vec());
+    let server = TestServer::start(options.line("sasl.users=data/users"));
     let mut bob = client(&server, &BOB);
-    let mut late = Conn::open(server.address());
+    let mut late = RawSession::open(server.address());
     let (_, challenge) = token(&mut late, b"");
     std::fs::write(server.home().join("data/users"), "ann:annsecret\n").expect("a file");
     server.signal("HUP");
     wait::until("the reload", || server.output().contains("reloaded users of SASL"));
     client(&server, &ANN);
-    assert_eq!(respond(&mut Conn::open(server.address()), &BOB), (Code::AUTH_FAILED, None));
+    assert_eq!(respond(&mut RawSession::open(server.address()), &BOB), (Code::AUTH_FAILED, None));
     // A client that had begun before is verified by the users of that time.
     let response = BOB.text(&challenge.expect("a challenge"));
     assert_eq!(token(&mut late, response.as_bytes()).0, Code::OK);
@@ -340,8 +342,9 @@ fn a_reload_takes_new_users() {
 
 #[test]
 fn a_changed_file_of_users_needs_no_reload() {
-    let options = Options::new(Kind::Ours).file("users", b"bob:bobsecret\n".to_vec());
-    let server = Server::start(options.line("sasl.users=data/users"));
+    let options =
+        TestServerOptions::new(ServerKind::Ours).file("users", b"bob:bobsecret\n".to_vec());
+    let server = TestServer::start(options.line("sasl.users=data/users"));
     let file = server.home().join("data/users");
     std::fs::remove_file(&file).expect("a file");
     server.wait_line("users_refused");
@@ -349,7 +352,7 @@ fn a_changed_file_of_users_needs_no_reload() {
     std::fs::write(file, "ann:annsecret\n").expect("a file");
     server.wait_line("reloaded users of SASL");
     client(&server, &ANN);
-    assert_eq!(respond(&mut Conn::open(server.address()), &BOB), (Code::AUTH_FAILED, None));
+    assert_eq!(respond(&mut RawSession::open(server.address()), &BOB), (Code::AUTH_FAILED, None));
 }
 
 /// J18: the settings for principals of Kerberos leave users with passwords as they are.
@@ -371,7 +374,7 @@ fn without_users_the_scheme_is_known() {
     let server = fixture::server_with(|options| {
         with_jaas(options, &format!("Client {{\n {MODULE} username=\"a\" password=\"b\";\n}};\n"))
     });
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     assert_eq!(token(&mut conn, b""), (Code::OK, None));
     assert_eq!(token(&mut conn, b"more"), (Code::OK, None));
     assert_eq!(create(&mut conn, "/a", "sasl", "ann"), Code::OK);

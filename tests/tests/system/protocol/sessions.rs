@@ -2,19 +2,19 @@
 
 use std::time::{Duration, Instant};
 
-use zk_tests::fixture::Conn;
-use zk_tests::raw::{Raw, framed, new_session, request};
-use zk_tests::server::Server;
+use zk_tests::fixture::RawSession;
+use zk_tests::raw::{RawConnection, framed, new_session, request};
+use zk_tests::server::TestServer;
 use zk_tests::{fixture, record, wait};
 use zk_wire::{Code, Op};
 
 /// Ticks of 200 ms, so that sessions end while the test waits.
-fn quick() -> Server {
+fn quick() -> TestServer {
     fixture::server_with(|options| options.line("tickTime=200").line("maxSessionTimeout=60000"))
 }
 
-fn short(address: std::net::SocketAddr) -> Conn {
-    Conn::with(address, &new_session(4000)).expect("an answer")
+fn short(address: std::net::SocketAddr) -> RawSession {
+    RawSession::with_handshake(address, &new_session(4000)).expect("an answer")
 }
 
 /// B1, B2: pings and requests keep a session alive beyond its timeout.
@@ -40,7 +40,7 @@ fn an_active_session_does_not_expire() {
 #[test]
 fn a_silent_session_expires() {
     let server = quick();
-    let mut watcher = Conn::open(server.address());
+    let mut watcher = RawSession::open(server.address());
     let mut silent = short(server.address());
     silent.create("/e1", 1);
     silent.create("/e2", 1);
@@ -54,7 +54,7 @@ fn a_silent_session_expires() {
     let second = watcher.wait_event();
     assert_eq!((first.kind, second.kind, first.zxid), (2, 2, second.zxid));
     silent.raw.assert_closed();
-    let again = Conn::reattach(server.address(), &silent.session, 1000).expect("an answer");
+    let again = RawSession::reattach(server.address(), &silent.session, 1000).expect("an answer");
     assert_eq!(again.session.session_id, 0);
 }
 
@@ -62,8 +62,8 @@ fn a_silent_session_expires() {
 #[test]
 fn a_close_takes_the_ephemerals_along() {
     let server = fixture::server();
-    let mut watcher = Conn::open(server.address());
-    let mut leaver = Conn::open(server.address());
+    let mut watcher = RawSession::open(server.address());
+    let mut leaver = RawSession::open(server.address());
     for path in ["/e1", "/e2", "/e3"] {
         leaver.create(path, 1);
         watcher.ok(Op::GET_DATA, &record::path_watch(path, true));
@@ -84,26 +84,27 @@ fn a_close_takes_the_ephemerals_along() {
 #[test]
 fn a_session_survives_the_server() {
     let mut server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/keep", 0);
     conn.create("/e", 1);
     let (id, zxid) = (conn.session.session_id, conn.stat("/e").czxid);
     server.restart();
-    let mut again = Conn::reattach(server.address(), &conn.session, 30_000).expect("an answer");
+    let mut again =
+        RawSession::reattach(server.address(), &conn.session, 30_000).expect("an answer");
     assert_eq!(again.session.session_id, id);
     assert_eq!(again.stat("/e").ephemeral_owner, id);
     assert_eq!(again.stat("/e").czxid, zxid);
     assert_eq!(again.children("/"), ["e", "keep", "zookeeper"]);
     again.ok(Op::CLOSE_SESSION, &[]);
-    assert_eq!(Conn::open(server.address()).children("/"), ["keep", "zookeeper"]);
+    assert_eq!(RawSession::open(server.address()).children("/"), ["keep", "zookeeper"]);
 }
 
 /// B11: ids carry the server's number in the top byte, 1 for a standalone server, and count up.
 #[test]
 fn ids_count_up_below_the_server_number() {
     let server = fixture::server();
-    let first = Conn::open(server.address()).session.session_id;
-    let second = Conn::open(server.address()).session.session_id;
+    let first = RawSession::open(server.address()).session.session_id;
+    let second = RawSession::open(server.address()).session.session_id;
     assert_eq!((first >> 56, second), (1, first + 1));
 }
 
@@ -111,11 +112,11 @@ fn ids_count_up_below_the_server_number() {
 #[test]
 fn one_address_gets_so_many_connections() {
     let server = fixture::server_with(|options| options.line("maxClientCnxns=3"));
-    let held: Vec<Conn> = (0..3).map(|_| Conn::open(server.address())).collect();
-    assert!(Conn::with(server.address(), &new_session(30_000)).is_none());
+    let held: Vec<RawSession> = (0..3).map(|_| RawSession::open(server.address())).collect();
+    assert!(RawSession::with_handshake(server.address(), &new_session(30_000)).is_none());
     drop(held);
     wait::until("room again when others have gone", || {
-        Conn::with(server.address(), &new_session(30_000)).is_some()
+        RawSession::with_handshake(server.address(), &new_session(30_000)).is_some()
     });
 }
 
@@ -124,9 +125,9 @@ fn one_address_gets_so_many_connections() {
 fn a_listener_takes_so_many_connections() {
     let server = fixture::server_with(|options| options.line("maxCnxns=2"));
     // The probes of the start may not have been counted down yet.
-    let open = || Conn::with(server.address(), &new_session(30_000));
+    let open = || RawSession::with_handshake(server.address(), &new_session(30_000));
     let _held = [(); 2].map(|()| wait::value("two connections fit", open));
-    assert!(Conn::with(server.address(), &new_session(30_000)).is_none());
+    assert!(RawSession::with_handshake(server.address(), &new_session(30_000)).is_none());
 }
 
 /// B14: a socket that never sends a handshake gets closed.
@@ -138,7 +139,7 @@ fn a_socket_without_a_session_is_closed() {
             .property("zookeeper.nio.sessionlessCnxnTimeout", "1000")
     });
     let started = Instant::now();
-    let mut raw = Raw::open(server.address());
+    let mut raw = RawConnection::open(server.address());
     raw.assert_closed();
     let took = started.elapsed();
     assert!(took >= Duration::from_millis(900), "closed after {took:?}");
@@ -149,7 +150,7 @@ fn a_socket_without_a_session_is_closed() {
 fn a_flood_is_answered_in_order() {
     const COUNT: i32 = 5000;
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/n", 0);
     let mut bytes = Vec::new();
     for xid in 1..=COUNT {
@@ -176,14 +177,14 @@ fn enforced_authentication() {
         options.line("enforce.auth.enabled=true").line("enforce.auth.schemes=digest")
     });
     for op in [Op::PING, Op::EXISTS, Op::CLOSE_SESSION] {
-        let mut conn = Conn::open(server.address());
+        let mut conn = RawSession::open(server.address());
         conn.send(op, &record::path_watch("/", false));
         let reply = conn.receive();
         assert_eq!(reply.header.code, Code::SESSION_CLOSED_REQUIRE_SASL_AUTH, "{op:?}");
         assert_eq!(reply.header.zxid.0, 0);
         conn.raw.assert_closed();
     }
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.ok(Op::AUTH, &record::auth("digest", b"ann:pw"));
     conn.stat("/");
 }
@@ -197,7 +198,9 @@ fn a_burst_of_handshakes_is_throttled() {
             .line("connection_throttle_fill_time=600000")
             .line("connection_throttle_fill_count=1")
     });
-    let granted = (0..6).filter_map(|_| Conn::with(server.address(), &new_session(30_000))).count();
+    let granted = (0..6)
+        .filter_map(|_| RawSession::with_handshake(server.address(), &new_session(30_000)))
+        .count();
     assert_eq!(granted, 3);
 }
 
@@ -211,10 +214,10 @@ fn handshakes_have_weights() {
             .line("connection_throttle_fill_count=1")
             .line("connection_throttle_weight_enabled=true")
     });
-    let new = || Conn::with(server.address(), &new_session(30_000));
+    let new = || RawSession::with_handshake(server.address(), &new_session(30_000));
     let first = new().expect("3 of 9 tokens");
     new().expect("6 of 9 tokens");
-    let again = Conn::reattach(server.address(), &first.session, 30_000);
+    let again = RawSession::reattach(server.address(), &first.session, 30_000);
     assert_eq!(again.expect("8 of 9 tokens").session.session_id, first.session.session_id);
     assert!(new().is_none(), "one token is too few for a new session");
 }
@@ -225,12 +228,12 @@ fn large_requests_are_bounded() {
     let server = fixture::server_with(|options| {
         options.line("largeRequestThreshold=2000").line("largeRequestMaxBytes=5000")
     });
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     for (path, bytes) in [("/small", 100), ("/large", 3000)] {
         conn.ok(Op::CREATE, &record::create(path, &vec![1; bytes], 0));
     }
     conn.send(Op::CREATE, &record::create("/huge", &vec![1; 9000], 0));
     conn.raw.assert_closed();
-    let mut again = Conn::open(server.address());
+    let mut again = RawSession::open(server.address());
     assert_eq!(again.children("/"), ["large", "small", "zookeeper"]);
 }

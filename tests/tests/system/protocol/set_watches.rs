@@ -1,6 +1,6 @@
 //! Group I: the events that setWatches delivers to a client that was away.
 
-use zk_tests::fixture::Conn;
+use zk_tests::fixture::RawSession;
 use zk_tests::{fixture, record};
 use zk_wire::{Acl, Code, Op, Writer, perms};
 
@@ -8,7 +8,7 @@ use zk_wire::{Acl, Code, Op, Writer, perms};
 #[test]
 fn what_was_missed_is_told() {
     let server = fixture::server();
-    let mut c = Conn::open(server.address());
+    let mut c = RawSession::open(server.address());
     for path in ["/same", "/set", "/grown", "/gone", "/born"] {
         c.create(path, 0);
     }
@@ -19,13 +19,13 @@ fn what_was_missed_is_told() {
     c.ok(Op::DELETE, &record::path_int("/gone", -1));
     c.create("/born", 0);
 
-    let mut w = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
     let data: &[&str] = &["/same", "/set", "/gone", "/grown"];
     let exist: &[&str] = &["/born", "/never"];
     let child: &[&str] = &["/same", "/grown", "/gone", "/set"];
     let reply = w.call(Op::SET_WATCHES, &record::set_watches(seen, &[data, exist, child]));
     assert_eq!((reply.header.code, reply.record.len()), (Code::OK, 0));
-    let told = w.kept();
+    let told = w.take_queued_events();
     assert!(told.iter().all(|event| event.zxid == -1), "{told:?}");
     let told: Vec<_> = told.iter().map(|event| (event.kind, event.path.as_str())).collect();
     assert_eq!(told, [(3, "/set"), (2, "/gone"), (1, "/born"), (4, "/grown"), (2, "/gone")]);
@@ -40,17 +40,17 @@ fn what_was_missed_is_told() {
     c.create("/gone", 0);
     let expected = [(3, "/same"), (3, "/grown"), (4, "/same"), (4, "/set"), (1, "/never")];
     let expected: Vec<_> = expected.iter().map(|(k, path)| (*k, (*path).to_owned())).collect();
-    assert_eq!(w.happened(), expected);
+    assert_eq!(w.event_kinds_and_paths(), expected);
 }
 
 /// I17: setWatches2 sets persistent watches again and sends no event that they missed.
 #[test]
 fn persistent_watches_are_laid_again() {
     let server = fixture::server();
-    let mut c = Conn::open(server.address());
+    let mut c = RawSession::open(server.address());
     c.create("/p", 0);
     c.create("/r", 0);
-    let mut w = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
     let lists: [&[&str]; 5] = [&[], &[], &[], &["/p", "/none"], &["/r"]];
     w.ok(Op::SET_WATCHES2, &record::set_watches(0, &lists));
     assert_eq!(w.events(), []);
@@ -60,7 +60,7 @@ fn persistent_watches_are_laid_again() {
     c.ok(Op::SET_DATA, &record::set_data("/p", Some(b"x"), -1));
     let expected = [(4, "/p"), (1, "/r/x"), (1, "/none"), (3, "/p")];
     let expected: Vec<_> = expected.iter().map(|(k, path)| (*k, (*path).to_owned())).collect();
-    assert_eq!(w.happened(), expected);
+    assert_eq!(w.event_kinds_and_paths(), expected);
     for (path, kind) in [("/p", 4), ("/none", 4), ("/r", 5)] {
         assert_eq!(w.code(Op::CHECK_WATCHES, &record::path_int(path, kind)), Code::OK, "{path}");
     }
@@ -70,7 +70,7 @@ fn persistent_watches_are_laid_again() {
 #[test]
 fn null_lists_are_refused() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
     for (op, count) in [(Op::SET_WATCHES, 3), (Op::SET_WATCHES2, 5)] {
         for null in 0..count {
             let mut record = Vec::new();
@@ -88,7 +88,7 @@ fn null_lists_are_refused() {
 #[test]
 fn missed_events_require_read_permission() {
     let server = fixture::server();
-    let mut owner = Conn::open(server.address());
+    let mut owner = RawSession::open(server.address());
     owner.ok(Op::AUTH, &record::auth("digest", b"ann:pw"));
     let all_but_read = Acl::new(perms::ALL & !perms::READ, "world", "anyone");
     let acl = [Acl::new(perms::ALL, "auth", ""), all_but_read];
@@ -98,12 +98,12 @@ fn missed_events_require_read_permission() {
     for (op, count) in [(Op::SET_WATCHES, 3), (Op::SET_WATCHES2, 5)] {
         let request = record::set_watches(0, &lists[..count]);
         owner.ok(op, &request);
-        let kinds: Vec<i32> = owner.kept().iter().map(|event| event.kind).collect();
+        let kinds: Vec<i32> = owner.take_queued_events().iter().map(|event| event.kind).collect();
         assert_eq!(kinds, [3, 2, 1, 4], "{op:?}");
 
-        let mut other = Conn::open(server.address());
+        let mut other = RawSession::open(server.address());
         other.ok(op, &request);
-        assert_eq!(other.happened(), [(2, "/gone".to_owned())], "{op:?}");
+        assert_eq!(other.event_kinds_and_paths(), [(2, "/gone".to_owned())], "{op:?}");
         assert_eq!(other.code(Op::CHECK_WATCHES, &any_watch), Code::NO_WATCHER, "{op:?}");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use zk_tests::fixture::{Conn, multi_results};
+use zk_tests::fixture::{RawSession, multi_results};
 use zk_tests::{fixture, record};
 use zk_wire::{Acl, Op, Stat};
 
@@ -10,7 +10,7 @@ use zk_wire::{Acl, Op, Stat};
 #[test]
 fn a_new_znode() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let zxid = conn.call(Op::CREATE, &record::create("/a", b"12345", 0)).header.zxid.0;
     let stat = conn.stat("/a");
     assert_eq!((stat.czxid, stat.mzxid, stat.pzxid), (zxid, zxid, zxid));
@@ -26,7 +26,7 @@ fn a_new_znode() {
 #[test]
 fn children_change_cversion_and_pzxid_only() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/p", 0);
     let before = conn.stat("/p");
     let mut expect = before;
@@ -53,7 +53,7 @@ fn children_change_cversion_and_pzxid_only() {
 #[test]
 fn each_write_moves_its_own_fields() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     let before = conn.stat("/a");
     conn.ok(Op::SET_ACL, &record::set_acl("/a", &Acl::open(), -1));
@@ -74,7 +74,7 @@ fn each_write_moves_its_own_fields() {
 #[test]
 fn a_fresh_tree() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     for (path, cversion, children, aversion) in [
         ("/", -1, 1, 0),
         ("/zookeeper", -2, 2, 0),

@@ -1,13 +1,13 @@
 //! Group B, rows 17 and 18: the throttle of requests.
 
-use zk_tests::fixture::Conn;
+use zk_tests::fixture::RawSession;
 use zk_tests::raw::{framed, request};
 use zk_tests::{fixture, record};
 use zk_wire::{Code, Op};
 
 const REQUESTS: i32 = 600;
 
-fn send_flood(conn: &mut Conn) {
+fn send_flood(conn: &mut RawSession) {
     let mut bytes = Vec::new();
     for xid in 1..=REQUESTS {
         let body = request(xid, Op::SET_DATA, &record::set_data("/n", Some(b"x"), -1));
@@ -17,7 +17,7 @@ fn send_flood(conn: &mut Conn) {
 }
 
 /// Sends many writes in one piece; how many of their answers, which come in order, have each code.
-fn flood(conns: &mut [Conn]) -> (i32, i32) {
+fn flood(conns: &mut [RawSession]) -> (i32, i32) {
     conns.iter_mut().for_each(send_flood);
     let mut done = 0;
     let mut throttled = 0;
@@ -43,7 +43,7 @@ fn requests_wait_for_their_turn() {
             .property("zookeeper.request_throttle_max_requests", "1")
             .property("zookeeper.request_throttle_stall_time", "5")
     });
-    let mut conns = [Conn::open(server.address()), Conn::open(server.address())];
+    let mut conns = [RawSession::open(server.address()), RawSession::open(server.address())];
     conns[0].create("/n", 0);
     assert_eq!(flood(&mut conns), (REQUESTS * 2, 0));
     assert_eq!(conns[0].stat("/n").version, REQUESTS * 2);
@@ -55,9 +55,9 @@ fn what_waits_goes_with_its_connection() {
     let server = fixture::server_with(|options| {
         options.property("zookeeper.request_throttle_max_requests", "1")
     });
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/n", 0);
-    let mut gone = Conn::open(server.address());
+    let mut gone = RawSession::open(server.address());
     send_flood(&mut gone);
     gone.receive();
     drop(gone);
@@ -76,7 +76,7 @@ fn requests_that_waited_too_long_are_refused() {
             .property("zookeeper.request_throttle_max_requests", "1")
             .property("zookeeper.throttled_op_wait_time", "1")
     });
-    let mut conns = [Conn::open(server.address()), Conn::open(server.address())];
+    let mut conns = [RawSession::open(server.address()), RawSession::open(server.address())];
     conns[0].create("/n", 0);
     let (done, throttled) = flood(&mut conns);
     assert!(done > 0, "the first did not wait");

@@ -4,14 +4,14 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 
-use zk_secure::tls::{Protocols, Settings};
-use zk_tests::certificates::{Authority, Wish};
-use zk_tests::fixture::Conn;
+use zk_secure::tls::{TlsConfig, TlsVersions};
+use zk_tests::certificates::{CertificateSpec, TestAuthority};
+use zk_tests::fixture::RawSession;
 use zk_tests::ports::free_address;
 use zk_tests::raw::new_session;
-use zk_tests::scratch::Scratch;
-use zk_tests::server::Options;
-use zk_tests::tunnel::{Tunnel, settings};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::TestServerOptions;
+use zk_tests::tunnel::{TlsTunnel, settings};
 use zk_tests::wait::DEADLINE;
 use zk_tests::{fixture, four_letter, record, wait};
 use zk_wire::acl::perms;
@@ -19,20 +19,20 @@ use zk_wire::{Acl, Code, Op, Reader};
 
 /// A CA, and where a server with a certificate of it takes TLS.
 struct Secured {
-    folder: Scratch,
-    ca: Authority,
+    folder: ScratchDir,
+    ca: TestAuthority,
     address: SocketAddr,
 }
 
 impl Secured {
     fn new(name: &str) -> Secured {
-        let folder = Scratch::new(name);
-        let ca = Authority::new(folder.path(), "ca");
-        ca.server("zk1");
+        let folder = ScratchDir::new(name);
+        let ca = TestAuthority::new(folder.path(), "ca");
+        ca.issue_server("zk1");
         Secured { folder, ca, address: free_address() }
     }
 
-    fn stores(&self, options: Options) -> Options {
+    fn stores(&self, options: TestServerOptions) -> TestServerOptions {
         let file = |name: &str| self.folder.path().join(name).display().to_string();
         options
             .line("serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory")
@@ -43,7 +43,7 @@ impl Secured {
     }
 
     /// Options of a server with a port for TLS.
-    fn options(&self, options: Options) -> Options {
+    fn options(&self, options: TestServerOptions) -> TestServerOptions {
         self.stores(options)
             .line(&format!("secureClientPort={}", self.address.port()))
             .line("secureClientPortAddress=127.0.0.1")
@@ -54,15 +54,15 @@ impl Secured {
         wait::until("the port for TLS", || TcpStream::connect(self.address).is_ok());
     }
 
-    fn settings(&self, own: Option<&Path>) -> Settings {
+    fn settings(&self, own: Option<&Path>) -> TlsConfig {
         settings(&self.ca.path(), own)
     }
 
     /// Whether a client with these settings gets a session; why not, by its own word.
-    fn connects(&self, settings: &Settings) -> Result<Conn, Vec<String>> {
+    fn connects(&self, settings: &TlsConfig) -> Result<RawSession, Vec<String>> {
         self.wait();
-        let tunnel = Tunnel::new(self.address, settings);
-        match Conn::with(tunnel.address(), &new_session(30_000)) {
+        let tunnel = TlsTunnel::new(self.address, settings);
+        match RawSession::with_handshake(tunnel.address(), &new_session(30_000)) {
             Some(conn) => Ok(conn),
             None => Err(tunnel.errors()),
         }
@@ -70,7 +70,7 @@ impl Secured {
 }
 
 /// The identities that the server sees, sorted.
-fn identities(conn: &mut Conn) -> Vec<(String, String)> {
+fn identities(conn: &mut RawSession) -> Vec<(String, String)> {
     let body = conn.ok(Op::WHO_AM_I, &[]);
     let mut reader = Reader::new(&body);
     let count = reader.count("list").unwrap().unwrap_or_default();
@@ -89,17 +89,17 @@ fn pair(scheme: &str, id: &str) -> (String, String) {
 fn a_session_over_tls_is_like_any_other() {
     let secured = Secured::new("tls-session");
     let server = fixture::server_with(|options| secured.options(options));
-    let ann = secured.ca.client("ann");
+    let ann = secured.ca.issue_client("ann");
     for protocols in ["TLSv1.2", "TLSv1.3"] {
-        let protocols = Protocols::parse(protocols).unwrap().0;
-        let settings = Settings { protocols, ..secured.settings(Some(&ann)) };
+        let protocols = TlsVersions::parse(protocols).unwrap().0;
+        let settings = TlsConfig { protocols, ..secured.settings(Some(&ann)) };
         let mut conn = secured.connects(&settings).expect("a session");
         let data = vec![7u8; 900_000];
         conn.ok(Op::CREATE, &record::create("/big", &data, 0));
         let body = conn.ok(Op::GET_DATA, &record::path_watch("/big", true));
         assert_eq!(body[4..4 + data.len()], data);
         // Requests that come together, and an event that a plain client has made.
-        let mut other = Conn::open(server.address());
+        let mut other = RawSession::open(server.address());
         for _ in 0..500 {
             conn.send(Op::EXISTS, &record::path_watch("/big", false));
         }
@@ -116,15 +116,20 @@ fn a_session_over_tls_is_like_any_other() {
 #[test]
 fn certificates_of_clients_are_asked_for_as_set() {
     let secured = Secured::new("tls-matrix");
-    let stranger = Authority::new(secured.folder.path(), "stranger");
+    let stranger = TestAuthority::new(secured.folder.path(), "stranger");
     let issue = |name: &str, usage, expired| {
-        secured.ca.issue(Wish { name: name.to_owned(), usage, expired, ..Wish::default() })
+        secured.ca.issue(CertificateSpec {
+            name: name.to_owned(),
+            usage,
+            expired,
+            ..CertificateSpec::default()
+        })
     };
     let clients = [
         (None, "no certificate"),
-        (Some(secured.ca.client("ann")), "a good one"),
+        (Some(secured.ca.issue_client("ann")), "a good one"),
         (Some(issue("late", (false, true), true)), "an expired one"),
-        (Some(stranger.client("eve")), "one of a foreign CA"),
+        (Some(stranger.issue_client("eve")), "one of a foreign CA"),
         (Some(issue("box", (true, false), false)), "one for servers alone"),
     ];
     for (asked, admitted) in [
@@ -152,7 +157,8 @@ fn a_certificate_is_an_identity() {
         let options = secured.options(options);
         options.line("X509AuthenticationProvider.superUser=CN=root,O=Example")
     });
-    let mut ann = secured.connects(&secured.settings(Some(&secured.ca.client("ann")))).unwrap();
+    let mut ann =
+        secured.connects(&secured.settings(Some(&secured.ca.issue_client("ann")))).unwrap();
     let id = "CN=ann,O=Example";
     assert_eq!(identities(&mut ann), [pair("ip", "127.0.0.1"), pair("x509", id)]);
     for (path, acl) in
@@ -165,14 +171,15 @@ fn a_certificate_is_an_identity() {
     let acl = Acl::new(perms::ALL, "x509", "ann");
     let refused = ann.code(Op::CREATE, &record::create_acl("/none", Some(b""), &[acl], 0));
     assert_eq!(refused, Code::INVALID_ACL);
-    let read = |conn: &mut Conn, path: &str| {
+    let read = |conn: &mut RawSession, path: &str| {
         conn.code(Op::GET_DATA, &record::path_watch(path, false)) == Code::OK
     };
-    let reads = |conn: &mut Conn| ["/own", "/ann", "/near"].map(|path| read(conn, path));
+    let reads = |conn: &mut RawSession| ["/own", "/ann", "/near"].map(|path| read(conn, path));
     assert_eq!(reads(&mut ann), [true, true, false]);
-    let mut plain = Conn::open(server.address());
+    let mut plain = RawSession::open(server.address());
     assert_eq!(reads(&mut plain), [false, false, false]);
-    let mut root = secured.connects(&secured.settings(Some(&secured.ca.client("root")))).unwrap();
+    let mut root =
+        secured.connects(&secured.settings(Some(&secured.ca.issue_client("root")))).unwrap();
     assert_eq!(reads(&mut root), [true, true, true]);
     assert!(identities(&mut root).contains(&pair("super", "")));
     // An auth packet brings nothing new with a certificate, and ends the connection without one.
@@ -197,12 +204,18 @@ fn an_alternative_name_is_an_identity() {
     }
     let id = "spiffe://example.org/web";
     let hosts = vec!["https://example.org".to_owned(), id.to_owned()];
-    let wish = Wish { name: "web".to_owned(), usage: (false, true), hosts, ..Wish::default() };
+    let wish = CertificateSpec {
+        name: "web".to_owned(),
+        usage: (false, true),
+        hosts,
+        ..CertificateSpec::default()
+    };
     let mut web = secured.connects(&secured.settings(Some(&secured.ca.issue(wish)))).unwrap();
     assert_eq!(identities(&mut web), [pair("ip", "127.0.0.1"), pair("x509", id)]);
     let acl = Acl::new(perms::ALL, "x509", id);
     web.ok(Op::CREATE, &record::create_acl("/web", Some(b""), &[acl], 0));
-    let mut ann = secured.connects(&secured.settings(Some(&secured.ca.client("ann")))).unwrap();
+    let mut ann =
+        secured.connects(&secured.settings(Some(&secured.ca.issue_client("ann")))).unwrap();
     assert_eq!(identities(&mut ann), [pair("ip", "127.0.0.1")]);
     let read = record::path_watch("/web", false);
     assert_eq!(
@@ -217,11 +230,11 @@ fn the_two_ports_are_not_confused() {
     let secured = Secured::new("tls-ports");
     let server = fixture::server_with(|options| secured.options(options));
     secured.wait();
-    assert!(Conn::with(secured.address, &new_session(30_000)).is_none());
-    let settings = secured.settings(Some(&secured.ca.client("ann")));
-    let tunnel = Tunnel::new(server.address(), &settings);
-    assert!(Conn::with(tunnel.address(), &new_session(30_000)).is_none());
-    let tunnel = Tunnel::new(secured.address, &settings);
+    assert!(RawSession::with_handshake(secured.address, &new_session(30_000)).is_none());
+    let settings = secured.settings(Some(&secured.ca.issue_client("ann")));
+    let tunnel = TlsTunnel::new(server.address(), &settings);
+    assert!(RawSession::with_handshake(tunnel.address(), &new_session(30_000)).is_none());
+    let tunnel = TlsTunnel::new(secured.address, &settings);
     assert_eq!(four_letter::ask(tunnel.address(), "ruok"), "imok");
     if !server.kind().is_apache() {
         server.wait_line("sends plain text");
@@ -239,12 +252,12 @@ fn the_two_ports_are_not_confused() {
 fn one_port_takes_both() {
     let secured = Secured::new("tls-either");
     let server = fixture::server_with(|o| secured.stores(o).line("client.portUnification=true"));
-    let settings = secured.settings(Some(&secured.ca.client("ann")));
-    let tunnel = Tunnel::new(server.address(), &settings);
+    let settings = secured.settings(Some(&secured.ca.issue_client("ann")));
+    let tunnel = TlsTunnel::new(server.address(), &settings);
     for _ in 0..3 {
-        let secure = Conn::with(tunnel.address(), &new_session(30_000));
+        let secure = RawSession::with_handshake(tunnel.address(), &new_session(30_000));
         let mut secure = secure.unwrap_or_else(|| panic!("{:?}", tunnel.errors()));
-        let mut plain = Conn::open(server.address());
+        let mut plain = RawSession::open(server.address());
         assert_eq!(identities(&mut secure).len(), 2);
         assert_eq!(identities(&mut plain).len(), 1);
         assert_eq!(four_letter::ask(server.address(), "ruok"), "imok");
@@ -276,15 +289,15 @@ fn new_certificates_are_taken_while_it_runs() {
     if server.kind().is_apache() {
         return;
     }
-    let ann = secured.ca.client("ann");
+    let ann = secured.ca.issue_client("ann");
     let mut before = secured.connects(&secured.settings(Some(&ann))).unwrap();
     std::fs::write(secured.folder.path().join("zk1.pem"), "nothing").unwrap();
     server.wait_line("certificates: refused");
     assert!(secured.connects(&secured.settings(Some(&ann))).is_ok(), "the old one is in use");
     // Another CA for everything: the old clients are strangers from now on.
-    let folder = Scratch::new("tls-reload-new");
-    let other = Authority::new(folder.path(), "ca");
-    other.server("zk1");
+    let folder = ScratchDir::new("tls-reload-new");
+    let other = TestAuthority::new(folder.path(), "ca");
+    other.issue_server("zk1");
     for name in ["zk1.pem", "ca.pem"] {
         let beside = secured.folder.path().join("beside");
         std::fs::copy(folder.path().join(name), &beside).unwrap();
@@ -292,7 +305,7 @@ fn new_certificates_are_taken_while_it_runs() {
     }
     server.signal("HUP");
     server.wait_line("certificates: renewed");
-    let new = settings(&other.path(), Some(&other.client("new")));
+    let new = settings(&other.path(), Some(&other.issue_client("new")));
     assert!(secured.connects(&new).is_ok());
     assert!(secured.connects(&settings(&other.path(), Some(&ann))).is_err());
     before.ok(Op::EXISTS, &record::path_watch("/", false));
@@ -309,7 +322,11 @@ fn a_client_connects_from_the_host_of_its_certificate() {
         return;
     }
     for (host, admitted) in [("127.0.0.1", true), ("localhost", true), ("127.0.0.9", false)] {
-        let wish = Wish { name: "ann".to_owned(), hosts: vec![host.to_owned()], ..Wish::default() };
+        let wish = CertificateSpec {
+            name: "ann".to_owned(),
+            hosts: vec![host.to_owned()],
+            ..CertificateSpec::default()
+        };
         let connected = secured.connects(&secured.settings(Some(&secured.ca.issue(wish))));
         assert_eq!(connected.is_ok(), admitted, "{host}: {}", server.output());
     }

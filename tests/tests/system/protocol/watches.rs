@@ -1,7 +1,7 @@
 //! Group I: watches, as they are set, fire and are removed.
 
 use zk_tests::fixture;
-use zk_tests::fixture::{Conn, Event};
+use zk_tests::fixture::{RawSession, ReceivedEvent};
 use zk_tests::record::{self, multi};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op};
@@ -15,16 +15,16 @@ fn events(list: &[(i32, &str)]) -> Vec<(i32, String)> {
     list.iter().map(|(kind, path)| (*kind, (*path).to_owned())).collect()
 }
 
-fn watch(conn: &mut Conn, op: Op, path: &str) {
+fn watch(conn: &mut RawSession, op: Op, path: &str) {
     let code = conn.code(op, &record::path_watch(path, true));
     assert!(code == Code::OK || (op == Op::EXISTS && code == Code::NO_NODE), "{op:?} {path}");
 }
 
-fn delete(conn: &mut Conn, path: &str) {
+fn delete(conn: &mut RawSession, path: &str) {
     conn.ok(Op::DELETE, &record::path_int(path, -1));
 }
 
-fn set(conn: &mut Conn, path: &str) {
+fn set(conn: &mut RawSession, path: &str) {
     conn.ok(Op::SET_DATA, &record::set_data(path, Some(b"x"), -1));
 }
 
@@ -32,40 +32,40 @@ fn set(conn: &mut Conn, path: &str) {
 #[test]
 fn one_shot_watches_fire_once_and_for_their_own() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
-    let mut c = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
+    let mut c = RawSession::open(server.address());
     // exists on what is missing: created, then nothing.
     watch(&mut w, Op::EXISTS, "/a");
     c.create("/a", 0);
     set(&mut c, "/a");
-    assert_eq!(w.happened(), events(&[(CREATED, "/a")]));
+    assert_eq!(w.event_kinds_and_paths(), events(&[(CREATED, "/a")]));
     // getData and exists: data and deletion, not children.
     for op in [Op::GET_DATA, Op::EXISTS] {
         watch(&mut w, op, "/a");
         c.create("/a/x", 0);
         delete(&mut c, "/a/x");
-        assert_eq!(w.happened(), []);
+        assert_eq!(w.event_kinds_and_paths(), []);
         set(&mut c, "/a");
         set(&mut c, "/a");
-        assert_eq!(w.happened(), events(&[(CHANGED, "/a")]));
+        assert_eq!(w.event_kinds_and_paths(), events(&[(CHANGED, "/a")]));
     }
     // getChildren: children come and go, not data.
     for op in [Op::GET_CHILDREN, Op::GET_CHILDREN2] {
         watch(&mut w, op, "/a");
         set(&mut c, "/a");
-        assert_eq!(w.happened(), []);
+        assert_eq!(w.event_kinds_and_paths(), []);
         c.create("/a/x", 0);
-        assert_eq!(w.happened(), events(&[(CHILDREN, "/a")]));
+        assert_eq!(w.event_kinds_and_paths(), events(&[(CHILDREN, "/a")]));
         watch(&mut w, op, "/a");
         delete(&mut c, "/a/x");
         delete(&mut c, "/a");
-        assert_eq!(w.happened(), events(&[(CHILDREN, "/a")]));
+        assert_eq!(w.event_kinds_and_paths(), events(&[(CHILDREN, "/a")]));
         c.create("/a", 0);
     }
     for op in [Op::GET_DATA, Op::EXISTS, Op::GET_CHILDREN] {
         watch(&mut w, op, "/a");
         delete(&mut c, "/a");
-        assert_eq!(w.happened(), events(&[(DELETED, "/a")]), "{op:?}");
+        assert_eq!(w.event_kinds_and_paths(), events(&[(DELETED, "/a")]), "{op:?}");
         c.create("/a", 0);
     }
 }
@@ -74,25 +74,25 @@ fn one_shot_watches_fire_once_and_for_their_own() {
 #[test]
 fn a_deletion_is_told_once() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
     w.create("/a", 0);
     watch(&mut w, Op::GET_DATA, "/a");
     watch(&mut w, Op::GET_CHILDREN, "/a");
     delete(&mut w, "/a");
-    assert_eq!(w.happened(), events(&[(DELETED, "/a")]));
+    assert_eq!(w.event_kinds_and_paths(), events(&[(DELETED, "/a")]));
 }
 
 /// I4: the parent of a top node is the root.
 #[test]
 fn the_root_is_a_parent() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
     watch(&mut w, Op::GET_CHILDREN, "/");
     w.create("/a", 0);
-    assert_eq!(w.happened(), events(&[(CHILDREN, "/")]));
+    assert_eq!(w.event_kinds_and_paths(), events(&[(CHILDREN, "/")]));
 }
 
-fn add(conn: &mut Conn, path: &str, mode: i32) {
+fn add(conn: &mut RawSession, path: &str, mode: i32) {
     let body = conn.ok(Op::ADD_WATCH, &record::path_int(path, mode));
     assert_eq!(body, [0; 4]);
 }
@@ -101,7 +101,7 @@ fn add(conn: &mut Conn, path: &str, mode: i32) {
 #[test]
 fn persistent_watches_stay() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
     add(&mut w, "/a", 0);
     for _ in 0..2 {
         w.create("/a", 0);
@@ -112,7 +112,7 @@ fn persistent_watches_stay() {
         delete(&mut w, "/a");
         let expected =
             [(CREATED, "/a"), (CHANGED, "/a"), (CHILDREN, "/a"), (CHILDREN, "/a"), (DELETED, "/a")];
-        assert_eq!(w.happened(), events(&expected));
+        assert_eq!(w.event_kinds_and_paths(), events(&expected));
     }
 }
 
@@ -120,7 +120,7 @@ fn persistent_watches_stay() {
 #[test]
 fn recursive_watches_see_everything_below() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
     add(&mut w, "/a", 1);
     for path in ["/a", "/a/b", "/a/b/c", "/ab"] {
         w.create(path, 0);
@@ -134,10 +134,10 @@ fn recursive_watches_see_everything_below() {
         (CHANGED, "/a/b/c"),
         (DELETED, "/a/b/c"),
     ];
-    assert_eq!(w.happened(), events(&expected));
+    assert_eq!(w.event_kinds_and_paths(), events(&expected));
     add(&mut w, "/", 1);
     w.create("/x", 0);
-    assert_eq!(w.happened(), events(&[(CREATED, "/x")]));
+    assert_eq!(w.event_kinds_and_paths(), events(&[(CREATED, "/x")]));
 }
 
 /// I7, I8: watches of several kinds on one path make one event; a one-shot one goes, the others
@@ -145,47 +145,48 @@ fn recursive_watches_see_everything_below() {
 #[test]
 fn kinds_of_watches_live_side_by_side() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
     w.create("/a", 0);
     watch(&mut w, Op::GET_DATA, "/a");
     add(&mut w, "/a", 0);
     add(&mut w, "/a", 1);
     add(&mut w, "/", 1);
     set(&mut w, "/a");
-    assert_eq!(w.happened(), events(&[(CHANGED, "/a")]));
-    let check = |w: &mut Conn, kind| w.code(Op::CHECK_WATCHES, &record::path_int("/a", kind));
+    assert_eq!(w.event_kinds_and_paths(), events(&[(CHANGED, "/a")]));
+    let check = |w: &mut RawSession, kind| w.code(Op::CHECK_WATCHES, &record::path_int("/a", kind));
     assert_eq!(check(&mut w, 2), Code::NO_WATCHER);
     assert_eq!(check(&mut w, 4), Code::OK);
     assert_eq!(check(&mut w, 5), Code::OK);
     set(&mut w, "/a");
-    assert_eq!(w.happened(), events(&[(CHANGED, "/a")]));
+    assert_eq!(w.event_kinds_and_paths(), events(&[(CHANGED, "/a")]));
 }
 
 /// I9, I11, I12: one's own event comes before the answer, with the zxid of the change.
 #[test]
 fn the_event_comes_before_the_answer() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
     w.create("/a", 0);
     watch(&mut w, Op::GET_DATA, "/a");
     let reply = w.call(Op::SET_DATA, &record::set_data("/a", Some(b"x"), -1));
-    let expected = Event { kind: CHANGED, path: "/a".to_owned(), zxid: reply.header.zxid.0 };
-    assert_eq!(w.kept(), [expected]);
+    let expected =
+        ReceivedEvent { kind: CHANGED, path: "/a".to_owned(), zxid: reply.header.zxid.0 };
+    assert_eq!(w.take_queued_events(), [expected]);
 }
 
 /// I10: no reply shows a change before its event.
 #[test]
 fn the_event_comes_before_the_news() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
-    let mut c = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
+    let mut c = RawSession::open(server.address());
     c.create("/a", 0);
     for round in 1..=50 {
         watch(&mut w, Op::GET_DATA, "/a");
         c.send(Op::SET_DATA, &record::set_data("/a", Some(b"x"), -1));
         loop {
             let version = w.stat("/a").version;
-            let told = !w.kept().is_empty();
+            let told = !w.take_queued_events().is_empty();
             assert!(version < round || told, "version {version} before its event");
             if told {
                 break;
@@ -199,8 +200,8 @@ fn the_event_comes_before_the_news() {
 #[test]
 fn who_may_not_read_is_not_told() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
-    let mut c = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
+    let mut c = RawSession::open(server.address());
     c.ok(Op::AUTH, &record::auth("digest", b"ann:pw"));
     let mine = [Acl::new(perms::ALL, "auth", "")];
     let open = Acl::open();
@@ -210,44 +211,45 @@ fn who_may_not_read_is_not_told() {
     c.ok(Op::CREATE, &record::create_acl("/born", Some(b""), &mine, 0));
     c.create("/data", 0);
     c.create("/gone", 0);
-    assert_eq!(w.happened(), events(&[(CREATED, "/data"), (CREATED, "/gone")]));
+    assert_eq!(w.event_kinds_and_paths(), events(&[(CREATED, "/data"), (CREATED, "/gone")]));
     for path in ["/data", "/gone"] {
         watch(&mut w, Op::GET_DATA, path);
         c.ok(Op::SET_ACL, &record::set_acl(path, &mine, -1));
     }
     set(&mut c, "/data");
     delete(&mut c, "/gone");
-    assert_eq!(w.happened(), []);
+    assert_eq!(w.event_kinds_and_paths(), []);
     c.ok(Op::SET_ACL, &record::set_acl("/data", &open, -1));
     set(&mut c, "/data");
-    assert_eq!(w.happened(), [], "the watch was spent in silence");
+    assert_eq!(w.event_kinds_and_paths(), [], "the watch was spent in silence");
 }
 
 /// I13: identities count as they are when the event comes.
 #[test]
 fn identities_count_when_the_event_comes() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
-    let mut c = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
+    let mut c = RawSession::open(server.address());
     c.ok(Op::AUTH, &record::auth("digest", b"ann:pw"));
     watch(&mut w, Op::EXISTS, "/a");
     w.ok(Op::AUTH, &record::auth("digest", b"ann:pw"));
     let mine = [Acl::new(perms::ALL, "auth", "")];
     c.ok(Op::CREATE, &record::create_acl("/a", Some(b""), &mine, 0));
-    assert_eq!(w.happened(), events(&[(CREATED, "/a")]));
+    assert_eq!(w.event_kinds_and_paths(), events(&[(CREATED, "/a")]));
 }
 
 /// I18: removeWatches, type by type.
 #[test]
 fn watches_are_removed_by_type() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
     w.create("/a", 0);
-    let remove = |w: &mut Conn, kind| w.code(Op::REMOVE_WATCHES, &record::path_int("/a", kind));
+    let remove =
+        |w: &mut RawSession, kind| w.code(Op::REMOVE_WATCHES, &record::path_int("/a", kind));
     for kind in 1..=5 {
         assert_eq!(remove(&mut w, kind), Code::NO_WATCHER, "{kind}");
     }
-    let all = |w: &mut Conn| {
+    let all = |w: &mut RawSession| {
         watch(w, Op::GET_DATA, "/a");
         watch(w, Op::GET_CHILDREN, "/a");
     };
@@ -274,10 +276,10 @@ fn watches_are_removed_by_type() {
 #[test]
 fn watches_are_checked_by_type() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
-    let mut other = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
+    let mut other = RawSession::open(server.address());
     w.create("/a", 0);
-    let found = |w: &mut Conn| -> Vec<i32> {
+    let found = |w: &mut RawSession| -> Vec<i32> {
         (1..=5)
             .filter(|kind| w.code(Op::CHECK_WATCHES, &record::path_int("/a", *kind)) == Code::OK)
             .collect()
@@ -298,7 +300,7 @@ fn watches_are_checked_by_type() {
 #[test]
 fn other_types_and_modes_are_refused() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
     for kind in [0, 6, -1, i32::MAX] {
         for op in [Op::CHECK_WATCHES, Op::REMOVE_WATCHES] {
             let code = w.code(op, &record::path_int("/a", kind));
@@ -315,11 +317,11 @@ fn other_types_and_modes_are_refused() {
 #[test]
 fn watches_end_with_the_connection() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
     w.create("/a", 0);
     watch(&mut w, Op::GET_DATA, "/a");
     add(&mut w, "/a", 0);
-    let mut again = Conn::reattach(server.address(), &w.session, 30_000).expect("an answer");
+    let mut again = RawSession::reattach(server.address(), &w.session, 30_000).expect("an answer");
     set(&mut again, "/a");
     assert_eq!(again.events(), []);
 }
@@ -328,7 +330,7 @@ fn watches_end_with_the_connection() {
 #[test]
 fn what_changes_no_data_fires_nothing() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
     w.create("/a", 0);
     add(&mut w, "/a", 0);
     watch(&mut w, Op::GET_DATA, "/a");
@@ -342,7 +344,7 @@ fn what_changes_no_data_fires_nothing() {
 #[test]
 fn a_multi_tells_in_order() {
     let server = fixture::server();
-    let mut w = Conn::open(server.address());
+    let mut w = RawSession::open(server.address());
     add(&mut w, "/", 1);
     add(&mut w, "/a", 0);
     let subs = [

@@ -1,6 +1,6 @@
 //! Group E: delete, setData, setACL, reconfig.
 
-use zk_tests::fixture::{Conn, stat_of};
+use zk_tests::fixture::{RawSession, decode_stat};
 use zk_tests::raw::{framed, request};
 use zk_tests::{fixture, record};
 use zk_wire::acl::perms;
@@ -10,7 +10,7 @@ use zk_wire::{Acl, Code, Op};
 #[test]
 fn deletes_check_version_then_children() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     conn.create("/a/b", 0);
     let mut delete = |path: &str, version| conn.code(Op::DELETE, &record::path_int(path, version));
@@ -27,7 +27,7 @@ fn deletes_check_version_then_children() {
 #[test]
 fn deletes_ask_the_parent() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let all_but_delete = [Acl::new(perms::ALL & !perms::DELETE, "world", "anyone")];
     conn.ok(Op::CREATE, &record::create_acl("/p", Some(b""), &all_but_delete, 0));
     conn.create("/p/c", 0);
@@ -42,7 +42,7 @@ fn deletes_ask_the_parent() {
 #[test]
 fn reserved_znodes_stay() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     for path in ["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config", "", "a", "/a\0"] {
         assert_eq!(
             conn.code(Op::DELETE, &record::path_int(path, -1)),
@@ -58,11 +58,11 @@ fn reserved_znodes_stay() {
 #[test]
 fn set_data_counts_the_version() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     for version in 0..3 {
         let body = conn.ok(Op::SET_DATA, &record::set_data("/a", Some(b"xyz"), version));
-        let stat = stat_of(&body);
+        let stat = decode_stat(&body);
         assert_eq!((stat.version, stat.data_length), (version + 1, 3));
         assert_eq!(stat, conn.stat("/a"));
     }
@@ -80,12 +80,12 @@ fn set_data_counts_the_version() {
 #[test]
 fn set_acl_has_a_version_of_its_own() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     conn.ok(Op::SET_DATA, &record::set_data("/a", Some(b"x"), -1));
     let open = Acl::open();
     let body = conn.ok(Op::SET_ACL, &record::set_acl("/a", &open, 0));
-    assert_eq!((stat_of(&body).aversion, stat_of(&body).version), (1, 1));
+    assert_eq!((decode_stat(&body).aversion, decode_stat(&body).version), (1, 1));
     let mut set = |path: &str, acl: &[Acl], version| {
         conn.code(Op::SET_ACL, &record::set_acl(path, acl, version))
     };
@@ -100,7 +100,7 @@ fn set_acl_has_a_version_of_its_own() {
 #[test]
 fn pipelined_writes_see_each_other() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let mut bytes = Vec::new();
     let writes = [
         (Op::CREATE, record::create("/a", b"", 0), Code::OK),
@@ -129,7 +129,7 @@ fn pipelined_writes_see_each_other() {
 #[test]
 fn reconfig_is_off() {
     let server = fixture::server();
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let request = record::reconfig(Some("server.2=127.0.0.1:1:2;3"));
     assert_eq!(conn.code(Op::RECONFIG, &request), Code::RECONFIG_DISABLED);
 }
@@ -138,7 +138,7 @@ fn reconfig_is_off() {
 #[test]
 fn reconfig_of_a_standalone_server() {
     let server = fixture::server_with(|options| options.line("reconfigEnabled=true"));
-    let mut conn = Conn::open(server.address());
+    let mut conn = RawSession::open(server.address());
     let request = record::reconfig(Some("server.2=127.0.0.1:1:2;3"));
     assert_eq!(conn.code(Op::RECONFIG, &request), Code::UNIMPLEMENTED);
     conn.stat("/");

@@ -5,13 +5,13 @@ use std::net::TcpListener;
 use std::os::fd::AsRawFd;
 
 use serde_json::{Value, json};
-use zk_agent::handover::state::State;
+use zk_agent::handover::state::HandoverState;
 use zk_agent::sys::pass_fds::park;
-use zk_tests::fixture::Conn;
-use zk_tests::process::Process;
-use zk_tests::program::our_binary;
-use zk_tests::raw::{Raw, Reply, new_session};
-use zk_tests::service_manager::{Kept, Manager};
+use zk_tests::fixture::RawSession;
+use zk_tests::process::TestProcess;
+use zk_tests::program::agent_binary;
+use zk_tests::raw::{RawConnection, RawReply, new_session};
+use zk_tests::service_manager::{FakeServiceManager, StoredHandover};
 use zk_tests::{record, wait};
 use zk_wire::Op;
 use zk_wire::connect::ConnectRequest;
@@ -53,7 +53,7 @@ fn assert_rows(files: &Unpacked, name: &str, printed: &str) {
 /// Returns the output of a server that must refuse to start.
 fn refusal(files: &Unpacked, arguments: &str) -> String {
     let mut server =
-        Process::spawn(&mut files.command("zk-agent", arguments), &files.path("refusal"));
+        TestProcess::spawn(&mut files.command("zk-agent", arguments), &files.path("refusal"));
     assert_eq!(server.wait_exit().code(), Some(78), "{}", server.output());
     server.output()
 }
@@ -192,7 +192,10 @@ fn a_session_that_was_ending_does_not_return() {
     let password = unhex(state["closed"][0]["password"].as_str().unwrap());
     let request =
         ConnectRequest { session_id, password: Some(&password), ..new_session(86_400_000) };
-    assert!(Conn::with(server.address, &request).is_none_or(|conn| conn.session.session_id == 0));
+    assert!(
+        RawSession::with_handshake(server.address, &request)
+            .is_none_or(|conn| conn.session.session_id == 0)
+    );
     let mut conn = as_super(&server);
     wait::until("its ephemerals are deleted", || conn.children("/ending").is_empty());
 }
@@ -207,12 +210,12 @@ fn a_refusal_after_a_downgrade_names_a_remedy_that_works() {
     assert_contains(&refusal(&files, "--config downgraded/zoo.cfg"), "extent and generation");
     files.run("rm", "downgraded/data/zk-agent/extent downgraded/data/zk-agent/generation");
     let server = files.start("downgraded", CLIENT_PORT);
-    Conn::open(server.address).stat("/after-the-restore");
+    RawSession::open(server.address).stat("/after-the-restore");
 }
 
 /// Moves the clock readings in a handover state, as if its server had just stopped.
 fn as_of_now(stored: &[u8]) -> Vec<u8> {
-    let mut state = State::decode(stored).unwrap();
+    let mut state = HandoverState::decode(stored).unwrap();
     let uptime = fs::read_to_string("/proc/uptime").unwrap();
     let now_ms = (uptime.split(' ').next().unwrap().parse::<f64>().unwrap() * 1000.0) as i64;
     // The head ends with the times of the last contact with a quorum and of the stop.
@@ -231,28 +234,30 @@ fn a_handed_over_connection_keeps_its_login_request_and_watches() {
     files.relocate("handed-over/zoo.cfg", "handed-over");
     let address = files.address(29_040);
     let listener = TcpListener::bind(address).unwrap();
-    let mut client = Raw::open(address);
+    let mut client = RawConnection::open(address);
     let (accepted, _) = listener.accept().unwrap();
     accepted.set_nonblocking(true).unwrap();
     drop(listener);
     let state = as_of_now(&fs::read(files.path("handed-over/state")).unwrap());
-    let manager = Manager::new(&files.path("handed-over"));
-    let kept =
-        Kept { connection: park(&[accepted.as_raw_fd()]).unwrap().pop(), state: Some(state) };
+    let manager = FakeServiceManager::new(&files.path("handed-over"));
+    let kept = StoredHandover {
+        connection: park(&[accepted.as_raw_fd()]).unwrap().pop(),
+        state: Some(state),
+    };
     drop(accepted);
-    let mut command = manager.command(our_binary(), kept);
-    let server = Process::spawn(command.args(["--config", "zoo.cfg"]), &files.path("output"));
+    let mut command = manager.command(agent_binary(), kept);
+    let server = TestProcess::spawn(command.args(["--config", "zoo.cfg"]), &files.path("output"));
     client.send(b"wn\0");
     let mut receive = || client.frame().unwrap_or_else(|| panic!("{}", server.output()));
     assert_contains(&String::from_utf8_lossy(&receive()), "of ann");
-    let mut writer = Conn::open(address);
+    let mut writer = RawSession::open(address);
     writer.ok(Op::DELETE, &record::path_int("/data", -1));
     writer.create("/children/new", 0);
     writer.create("/recursive/new", 0);
     for path in ["/data", "/children", "/recursive/new"] {
         let frame = receive();
         assert!(
-            Reply::parse(&frame).event().is_some() && frame.ends_with(path.as_bytes()),
+            RawReply::parse(&frame).event().is_some() && frame.ends_with(path.as_bytes()),
             "{path}"
         );
     }

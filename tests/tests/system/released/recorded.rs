@@ -1,6 +1,6 @@
 //! What a released server answered, and the checks that today's answers the same.
 
-use zk_tests::fixture::{Conn, sorted_strings};
+use zk_tests::fixture::{RawSession, sorted_strings};
 use zk_tests::raw::new_session;
 use zk_tests::record;
 use zk_wire::Op;
@@ -34,7 +34,7 @@ impl Recorded {
         let resume = |session_id, password: &[u8]| {
             let request =
                 ConnectRequest { session_id, password: Some(password), ..new_session(86_400_000) };
-            Conn::with(server.address, &request).expect("an answer")
+            RawSession::with_handshake(server.address, &request).expect("an answer")
         };
         assert!(!self.alive.is_empty());
         for (id, password) in &self.alive {

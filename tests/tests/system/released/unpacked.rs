@@ -11,17 +11,17 @@ use std::process::Command;
 
 use nix::fcntl::Flock;
 use zk_tests::ports::{free_address, lock_block_of};
-use zk_tests::process::Process;
-use zk_tests::program::{our_binary, root, zkctl_binary};
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options};
+use zk_tests::process::TestProcess;
+use zk_tests::program::{agent_binary, root, zkctl_binary};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServerOptions};
 use zk_tests::{four_letter, wait};
 
 /// The ports that the stored files name.
 const STORED_PORTS: Range<u16> = 29_010..29_144;
 
 pub struct Unpacked {
-    dir: Scratch,
+    dir: ScratchDir,
     /// The address that replaces each stored port.
     addresses: RefCell<BTreeMap<u16, SocketAddr>>,
 }
@@ -29,7 +29,7 @@ pub struct Unpacked {
 impl Unpacked {
     /// Copies the files of a release, and unpacks each of these archives into a folder of its name.
     pub fn new(release: &str, archives: &[&str]) -> Unpacked {
-        let files = Unpacked { dir: Scratch::new("released"), addresses: RefCell::default() };
+        let files = Unpacked { dir: ScratchDir::new("released"), addresses: RefCell::default() };
         let stored = root().join("tests/fixtures/released").join(release);
         stdout(files.command("cp", "-r").arg(stored.join(".")).arg("."));
         for name in archives {
@@ -95,7 +95,7 @@ impl Unpacked {
         let archive = folder.split('/').next().unwrap();
         self.relocate(&format!("{folder}/zoo.cfg"), archive);
         let home = self.path(folder);
-        let process = Options::new(Kind::Ours).run_in(&home);
+        let process = TestServerOptions::new(ServerKind::Ours).run_in(&home);
         Running { address: self.address(stored_port), home, process }
     }
 
@@ -109,7 +109,7 @@ impl Unpacked {
     /// A command that runs in the copy, without the user's settings.
     pub fn command(&self, program: &str, words: &str) -> Command {
         let mut command = match program {
-            "zk-agent" => Command::new(our_binary()),
+            "zk-agent" => Command::new(agent_binary()),
             "zkctl" => Command::new(zkctl_binary()),
             _ => Command::new(program),
         };
@@ -117,7 +117,7 @@ impl Unpacked {
         let path = std::env::var("PATH").unwrap_or_default();
         command
             .env_clear()
-            .env("PATH", format!("{}:{path}", our_binary().parent().unwrap().display()));
+            .env("PATH", format!("{}:{path}", agent_binary().parent().unwrap().display()));
         command.env("HOME", self.dir.path()).current_dir(self.dir.path());
         if program == "zkctl" {
             command.args(["--timeout", "60"]);
@@ -136,7 +136,7 @@ impl Unpacked {
 pub struct Running {
     pub address: SocketAddr,
     home: PathBuf,
-    process: Process,
+    process: TestProcess,
 }
 
 impl Running {
@@ -156,7 +156,7 @@ impl Running {
 
     pub fn restart(&mut self) {
         self.stop();
-        self.process = Options::new(Kind::Ours).run_in(&self.home);
+        self.process = TestServerOptions::new(ServerKind::Ours).run_in(&self.home);
         self.wait_serving();
     }
 }

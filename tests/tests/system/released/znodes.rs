@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use zk_agent::commands::tools::txn_format::utc;
-use zk_tests::fixture::Conn;
+use zk_agent::commands::tools::txn_format::format_utc;
+use zk_tests::fixture::RawSession;
 use zk_tests::record;
 use zk_wire::{Acl, Op, Reader, Stat};
 
@@ -40,8 +40,8 @@ pub fn znode(path: &str, data: Option<&str>, stat: &Stat, acl: &[Acl]) -> Value 
         "czxid": format!("{:#x}", stat.czxid),
         "mzxid": format!("{:#x}", stat.mzxid),
         "pzxid": format!("{:#x}", stat.pzxid),
-        "ctime": utc(stat.ctime_ms),
-        "mtime": utc(stat.mtime_ms),
+        "ctime": format_utc(stat.ctime_ms),
+        "mtime": format_utc(stat.mtime_ms),
         "version": stat.version,
         "cversion": stat.cversion,
         "aversion": stat.aversion,
@@ -51,8 +51,8 @@ pub fn znode(path: &str, data: Option<&str>, stat: &Stat, acl: &[Acl]) -> Value 
 }
 
 /// A session of the super user.
-pub fn as_super(server: &Running) -> Conn {
-    let mut conn = Conn::open(server.address);
+pub fn as_super(server: &Running) -> RawSession {
+    let mut conn = RawSession::open(server.address);
     conn.ok(Op::AUTH, &record::auth("digest", SUPER.as_bytes()));
     conn
 }

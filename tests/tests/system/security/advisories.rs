@@ -5,22 +5,22 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
 
-use zk_agent::net::clients::throttle::Throttle;
-use zk_agent::settings::{Source, ThrottleSettings, Word, load};
+use zk_agent::net::clients::throttle::ConnectionThrottle;
+use zk_agent::settings::{SettingsSource, ThrottleSettings, Word, load};
 use zk_core::{Config, Now};
-use zk_secure::tls::{Names, Settings};
-use zk_tests::certificates::{Authority, Wish};
-use zk_tests::credentials::Files;
-use zk_tests::drive::{Driver, Stimulus};
-use zk_tests::ensemble::Ensemble;
-use zk_tests::fixture::Conn;
+use zk_secure::tls::{HostnameVerification, TlsConfig};
+use zk_tests::certificates::{CertificateSpec, TestAuthority};
+use zk_tests::credentials::TestCredentials;
+use zk_tests::drive::{DriverEvent, ReplicaDriver};
+use zk_tests::ensemble::TestEnsemble;
+use zk_tests::fixture::RawSession;
 use zk_tests::four_letter::{ask, field};
 use zk_tests::ports::free_address;
 use zk_tests::program::zkctl_binary;
 use zk_tests::raw::{new_session, request};
 use zk_tests::rng::Rng;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tunnel::{Tunnel, settings};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tunnel::{TlsTunnel, settings};
 use zk_tests::{program, record, wait};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Op};
@@ -32,14 +32,15 @@ fn zkctl() -> Command {
 }
 
 /// Whether a client with these settings gets a session at a port with TLS.
-fn connects(address: SocketAddr, settings: &Settings) -> bool {
-    Conn::with(Tunnel::new(address, settings).address(), &new_session(30_000)).is_some()
+fn connects(address: SocketAddr, settings: &TlsConfig) -> bool {
+    RawSession::with_handshake(TlsTunnel::new(address, settings).address(), &new_session(30_000))
+        .is_some()
 }
 
 /// A line that is longer than any buffer was the end of Apache's C shell, or more than that.
 #[test]
 fn cve_2016_5017_a_long_command_is_only_long() {
-    let server = Server::start(Options::new(Kind::Ours));
+    let server = TestServer::start(TestServerOptions::new(ServerKind::Ours));
     let script = format!("create /{} x\npwd\n", "a".repeat(1 << 20));
     let mut command = zkctl();
     command.args(["-s", &server.address().to_string(), "shell"]);
@@ -58,7 +59,9 @@ fn cve_2016_5017_a_long_command_is_only_long() {
 #[test]
 fn cve_2017_5637_costly_words_are_off_by_default() {
     let overrides = [("dataDir", "/nowhere")].map(|(key, value)| (key.into(), value.into()));
-    let settings = load(&Source { overrides: overrides.to_vec(), ..Source::default() }).unwrap();
+    let settings =
+        load(&SettingsSource { overrides: overrides.to_vec(), ..SettingsSource::default() })
+            .unwrap();
     let answered = Word::ALL.iter().filter(|word| settings.whitelist.allows(**word));
     assert_eq!(answered.collect::<Vec<_>>(), [&Word::Srvr]);
 }
@@ -69,24 +72,24 @@ fn cve_2017_5637_costly_words_are_off_by_default() {
 /// server where the address is given.
 #[test]
 fn cve_2026_24281_no_name_is_looked_up_for_an_address() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let (name, hosts) = ("server".to_owned(), vec!["localhost".to_owned()]);
-    files.authority.issue(Wish { name, hosts, ..Wish::default() });
+    files.authority.issue(CertificateSpec { name, hosts, ..CertificateSpec::default() });
     let lines = [
         "sslQuorum=true".to_owned(),
         format!("ssl.quorum.keyStore.location={}", files.server.display()),
         format!("ssl.quorum.trustStore.location={}", files.ca.display()),
     ];
     let lines = lines.each_ref().map(String::as_str);
-    let members = [(Kind::Ours, "participant"); 2];
-    let ensemble = Ensemble::start(&members, &lines);
+    let members = [(ServerKind::Ours, "participant"); 2];
+    let ensemble = TestEnsemble::start(&members, &lines);
     let refused = "names localhost, and server 1 is 127.0.0.1 in the server list";
     ensemble.servers[1].wait_line(refused);
     assert_eq!((ensemble.mode(0), ensemble.mode(1)), (None, None), "{}", ensemble.output());
     drop(ensemble);
 
-    let (options, secure) = files.secure(Options::new(Kind::Ours));
-    let _server = Server::start(options);
+    let (options, secure) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
+    let _server = TestServer::start(options);
     let ask = |host: &str| {
         let mut command = zkctl();
         command.args(["-s", &format!("{host}:{}", secure.port()), "--ca"]).arg(&files.ca);
@@ -103,10 +106,14 @@ fn cve_2026_24281_no_name_is_looked_up_for_an_address() {
 /// kind is let in.
 #[test]
 fn ghsa_3wh4_j44w_pg92_revocation_counts_on_every_port() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let issue = |name: &str| {
         let hosts = ["localhost", "127.0.0.1"].map(str::to_owned).to_vec();
-        files.authority.issue(Wish { name: name.to_owned(), hosts, ..Wish::default() })
+        files.authority.issue(CertificateSpec {
+            name: name.to_owned(),
+            hosts,
+            ..CertificateSpec::default()
+        })
     };
     let (good, bad) = (issue("good"), issue("bad"));
     let list = files.authority.revoke(&bad).display().to_string();
@@ -124,9 +131,12 @@ fn ghsa_3wh4_j44w_pg92_revocation_counts_on_every_port() {
         lines.push(format!("{family}crlFile={list}"));
     }
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant")], &lines);
+    let mut ensemble = TestEnsemble::start(&[(ServerKind::Ours, "participant")], &lines);
     ensemble.wait_serving(1);
-    let with = |own| Settings { names: Names::Unchecked, ..settings(&files.ca, Some(own)) };
+    let with = |own| TlsConfig {
+        hostname_verification: HostnameVerification::Unchecked,
+        ..settings(&files.ca, Some(own))
+    };
     for port in [ensemble.address(0), secure] {
         assert!(connects(port, &with(&good)), "{port}:\n{}", ensemble.output());
         assert!(!connects(port, &with(&bad)), "{port}:\n{}", ensemble.output());
@@ -144,7 +154,7 @@ fn ghsa_3wh4_j44w_pg92_revocation_counts_on_every_port() {
             let before = names.map(failed);
             let expected = [before[0] + more[0], before[1] + more[1]];
             let mut stream =
-                TcpStream::connect(Tunnel::new(address, &with(own)).address()).unwrap();
+                TcpStream::connect(TlsTunnel::new(address, &with(own)).address()).unwrap();
             wait::until(name, || names.map(failed) == expected);
             stream.shutdown(std::net::Shutdown::Both).ok();
             let _ = stream.read(&mut [0]);
@@ -156,14 +166,14 @@ fn ghsa_3wh4_j44w_pg92_revocation_counts_on_every_port() {
 #[test]
 fn zookeeper_2141_acls_go_with_their_znodes() {
     let now = Now { mono_ms: 1000, wall_ms: 1_700_000_000_000 };
-    let mut driver = Driver::new(Config::default(), now);
+    let mut driver = ReplicaDriver::new(Config::default(), now);
     driver.connect(0, 0);
     driver.settle();
-    let ask = |driver: &mut Driver, op, record: &[u8]| {
-        driver.step(&Stimulus::Frame(0, request(1, op, record)));
+    let ask = |driver: &mut ReplicaDriver, op, record: &[u8]| {
+        driver.step(&DriverEvent::Frame(0, request(1, op, record)));
         driver.settle();
     };
-    let count = |driver: &Driver| driver.replica.tree().acls.len();
+    let count = |driver: &ReplicaDriver| driver.replica.tree().acls.len();
     let before = count(&driver);
     for at in 0..1000 {
         let acl = [Acl::new(perms::ALL, "ip", &format!("10.0.{}.{}", at / 250, at % 250))];
@@ -173,7 +183,7 @@ fn zookeeper_2141_acls_go_with_their_znodes() {
     for at in 0..1000 {
         ask(&mut driver, Op::DELETE, &record::path_int(&format!("/{at}"), -1));
     }
-    driver.step(&Stimulus::Tick(10_000, 10_000));
+    driver.step(&DriverEvent::Tick(10_000, 10_000));
     assert_eq!(count(&driver), before);
 }
 
@@ -181,7 +191,7 @@ fn zookeeper_2141_acls_go_with_their_znodes() {
 #[test]
 fn zookeeper_2186_noise_does_not_close_the_ports_between_servers() {
     let lines = ["standaloneEnabled=false"];
-    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant")], &lines);
+    let mut ensemble = TestEnsemble::start(&[(ServerKind::Ours, "participant")], &lines);
     ensemble.wait_serving(1);
     let conf = ask(ensemble.address(0), "conf");
     let mut rng = Rng::new(2186);
@@ -196,16 +206,16 @@ fn zookeeper_2186_noise_does_not_close_the_ports_between_servers() {
         }
         TcpStream::connect(address).expect("the port is still open");
     }
-    assert!(ensemble.servers[0].runs(), "{}", ensemble.output());
+    assert!(ensemble.servers[0].is_running(), "{}", ensemble.output());
     assert_eq!(ensemble.mode(0).as_deref(), Some("leader"), "{}", ensemble.output());
 }
 
 /// An unknown user was taken for the one that had authenticated before.
 #[test]
 fn zookeeper_4839_an_unknown_user_is_not_the_last_one() {
-    let files = Files::new();
-    let options = files.authenticate(Options::new(Kind::Ours));
-    let server = Server::start(options);
+    let files = TestCredentials::new();
+    let options = files.enable_sasl(TestServerOptions::new(ServerKind::Ours));
+    let server = TestServer::start(options);
     let word = files.write("password", "bobsecret\n");
     let whoami = |user: &str| {
         let mut command = zkctl();
@@ -220,16 +230,16 @@ fn zookeeper_4839_an_unknown_user_is_not_the_last_one() {
 /// Of two CAs with one subject in a trust store, the last one counted alone.
 #[test]
 fn zookeeper_4992_two_authorities_may_have_one_name() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let folder = files.home().join("other");
     std::fs::create_dir(&folder).unwrap();
-    let other = Authority::new(&folder, "ca");
+    let other = TestAuthority::new(&folder, "ca");
     let read = |path| std::fs::read_to_string(path).unwrap();
     let both = files.write("both.pem", &(read(&files.ca) + &read(&other.path())));
-    let (options, secure) = files.secure(Options::new(Kind::Ours));
+    let (options, secure) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
     let options = options.line(&format!("ssl.trustStore.location={}", both.display()));
-    let server = Server::start(options);
-    for own in [&files.client, &other.client("alice")] {
+    let server = TestServer::start(options);
+    for own in [&files.client, &other.issue_client("alice")] {
         assert!(connects(secure, &settings(&files.ca, Some(own))), "{}", server.output());
     }
 }
@@ -238,11 +248,11 @@ fn zookeeper_4992_two_authorities_may_have_one_name() {
 /// Method: a certificate of an unknown CA, with a line end in its name, which the log holds.
 #[test]
 fn zookeeper_5058_names_from_strangers_stay_in_their_line() {
-    let files = Files::new();
-    let stranger = Authority::new(files.home(), "stranger");
-    let own = stranger.client("eve\n2026-01-01T00:00:00Z info server: forged\r\u{1b}[2J");
-    let (options, secure) = files.secure(Options::new(Kind::Ours));
-    let server = Server::start(options);
+    let files = TestCredentials::new();
+    let stranger = TestAuthority::new(files.home(), "stranger");
+    let own = stranger.issue_client("eve\n2026-01-01T00:00:00Z info server: forged\r\u{1b}[2J");
+    let (options, secure) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
+    let server = TestServer::start(options);
     assert!(!connects(secure, &settings(&files.ca, Some(&own))));
     let line = server.wait_line("client_refused");
     assert!(line.contains("eve") && line.contains("forged"), "{line}");
@@ -265,7 +275,7 @@ fn zookeeper_4933_tokens_do_not_overflow() {
         new_weight: 1,
         renew_weight: 1,
     };
-    let mut throttle = Throttle::new(settings, 0);
+    let mut throttle = ConnectionThrottle::new(settings, 0);
     for now_ms in [0, 2, 1 << 40, i64::MAX] {
         assert!(throttle.admits(false, now_ms, 0.5), "at {now_ms} ms");
     }
@@ -286,9 +296,10 @@ fn the_page_names_these_tests() {
 /// Method: a copy of the one long path for each of its watchers would take 50 MB.
 #[test]
 fn cve_2017_5637_counting_watches_copies_no_paths() {
-    let server = Server::start(Options::new(Kind::Ours));
+    let server = TestServer::start(TestServerOptions::new(ServerKind::Ours));
     let watch = record::path_int(&format!("/{}", "p".repeat(500_000)), 0);
-    let mut watchers: Vec<Conn> = (0..100).map(|_| Conn::open(server.address())).collect();
+    let mut watchers: Vec<RawSession> =
+        (0..100).map(|_| RawSession::open(server.address())).collect();
     for watcher in &mut watchers {
         watcher.ok(Op::ADD_WATCH, &watch);
     }

@@ -2,10 +2,10 @@
 
 use std::process::Stdio;
 
-use zk_tests::credentials::Files;
+use zk_tests::credentials::TestCredentials;
 use zk_tests::ports::free_address;
-use zk_tests::process::{self, Process};
-use zk_tests::program::our_binary;
+use zk_tests::process::{self, TestProcess};
+use zk_tests::program::agent_binary;
 use zk_tests::wait;
 
 const TLS: &str = "secureClientPort=SECURE secureClientPortAddress=127.0.0.1 \
@@ -34,7 +34,7 @@ const CASES: &[(&str, bool)] = &[
 #[test]
 fn the_check_and_the_start_agree() {
     for (lines, starts) in CASES {
-        let files = Files::new();
+        let files = TestCredentials::new();
         let text = format!("dataDir=HOME clientPort=PLAIN clientPortAddress=127.0.0.1 {lines}");
         let text = text.replace("TLS", TLS).replace(' ', "\n");
         let port = || free_address().port().to_string();
@@ -46,7 +46,7 @@ fn the_check_and_the_start_agree() {
         };
         let config = files.write("zoo.cfg", &text.lines().map(line).collect::<String>());
         let passes = |flags: &[&str]| {
-            let mut command = process::command(our_binary());
+            let mut command = process::command(agent_binary());
             command.arg("check-config").args(flags).arg(&config).stdin(Stdio::null());
             command.output().unwrap().status.success()
         };
@@ -54,10 +54,10 @@ fn the_check_and_the_start_agree() {
         if lines.ends_with("/none") {
             assert!(passes(&["--elsewhere"]), "{lines}");
         }
-        let mut command = process::command(our_binary());
+        let mut command = process::command(agent_binary());
         let log = files.home().join("output");
-        let mut server = Process::spawn(command.arg("--config").arg(&config), &log);
-        let serves = |server: &Process| server.output().contains("start: serving");
+        let mut server = TestProcess::spawn(command.arg("--config").arg(&config), &log);
+        let serves = |server: &TestProcess| server.output().contains("start: serving");
         wait::until("the start", || server.status().is_some() || serves(&server));
         assert_eq!(serves(&server), *starts, "{lines}: {}", server.output());
     }

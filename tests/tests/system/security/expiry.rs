@@ -5,30 +5,36 @@ use std::os::unix::net::UnixDatagram;
 use std::process::Command;
 use std::time::Instant;
 
-use zk_tests::certificates::Wish;
-use zk_tests::credentials::Files;
-use zk_tests::ensemble::Ensemble;
-use zk_tests::fixture::Conn;
+use zk_tests::certificates::CertificateSpec;
+use zk_tests::credentials::TestCredentials;
+use zk_tests::ensemble::TestEnsemble;
+use zk_tests::fixture::RawSession;
 use zk_tests::four_letter::{ask, field};
 use zk_tests::program::{run, zkctl_binary};
 use zk_tests::raw::new_session;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tunnel::{Tunnel, settings};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tunnel::{TlsTunnel, settings};
 use zk_tests::wait::DEADLINE;
 
 /// The files of a server whose certificate is good for this many days, or has expired.
-fn files(days: Option<u32>) -> Files {
-    let files = Files::new();
+fn files(days: Option<u32>) -> TestCredentials {
+    let files = TestCredentials::new();
     renew(&files, days);
     files
 }
 
 /// Puts another certificate in the place of the server's.
-fn renew(files: &Files, days: Option<u32>) {
+fn renew(files: &TestCredentials, days: Option<u32>) {
     let hosts = ["localhost", "127.0.0.1"].map(str::to_owned).to_vec();
     let name = "server".to_owned();
     let expired = days.is_none();
-    files.authority.issue(Wish { name, hosts, expired, days, ..Wish::default() });
+    files.authority.issue(CertificateSpec {
+        name,
+        hosts,
+        expired,
+        days,
+        ..CertificateSpec::default()
+    });
 }
 
 /// A row of `mntr`, as a number.
@@ -53,7 +59,7 @@ fn wait_told(socket: &UnixDatagram, text: &str) -> String {
 }
 
 /// What `zkctl health` prints as JSON, and whether it finds the server well.
-fn health(server: &Server) -> (String, bool) {
+fn health(server: &TestServer) -> (String, bool) {
     let mut command = Command::new(zkctl_binary());
     command.env_remove("ZKCTL_SERVERS").env_remove("ZKCTL_AUTH");
     command.args(["-s", &server.address().to_string(), "-o", "json", "health"]);
@@ -67,15 +73,19 @@ fn a_certificate_that_ends_soon_is_shown() {
     let files = files(Some(12));
     let path = files.home().join("notify");
     let manager = UnixDatagram::bind(&path).unwrap();
-    let (mut options, secure) = files.secure(Options::new(Kind::Ours));
+    let (mut options, secure) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
     options.environment.push(("NOTIFY_SOCKET".to_owned(), path.display().to_string()));
-    let server = Server::start(options);
+    let server = TestServer::start(options);
     wait_told(&manager, "STATUS=CERTIFICATE for clients expires on ");
 
-    let known = Tunnel::new(secure, &settings(&files.ca, Some(&files.client)));
-    assert!(Conn::with(known.address(), &new_session(30_000)).is_some(), "{:?}", known.errors());
-    let stranger = Tunnel::new(secure, &settings(&files.ca, None));
-    assert!(Conn::with(stranger.address(), &new_session(30_000)).is_none());
+    let known = TlsTunnel::new(secure, &settings(&files.ca, Some(&files.client)));
+    assert!(
+        RawSession::with_handshake(known.address(), &new_session(30_000)).is_some(),
+        "{:?}",
+        known.errors()
+    );
+    let stranger = TlsTunnel::new(secure, &settings(&files.ca, None));
+    assert!(RawSession::with_handshake(stranger.address(), &new_session(30_000)).is_none());
 
     let text = ask(server.address(), "mntr");
     let names = ["zk_tls_certificate_days", "zk_tls_handshakes", "zk_unsuccessful_handshake"];
@@ -96,21 +106,28 @@ fn an_expired_certificate_does_not_change_readiness() {
     let files = files(None);
     let path = files.home().join("notify");
     let manager = UnixDatagram::bind(&path).unwrap();
-    let (mut options, secure) = files.secure(Options::new(Kind::Ours));
+    let (mut options, secure) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
     options.environment.push(("NOTIFY_SOCKET".to_owned(), path.display().to_string()));
-    let server = Server::start(options);
+    let server = TestServer::start(options);
     wait_told(&manager, "READY=1");
     wait_told(&manager, "STATUS=CERTIFICATE for clients expired on ");
     let (text, is_well) = health(&server);
     assert!(is_well && text.contains("its certificate for clients has expired"), "{text}");
-    Conn::open(server.address()).create("/plain", 0);
+    RawSession::open(server.address()).create("/plain", 0);
 
-    let known = Tunnel::new(secure, &settings(&files.ca, Some(&files.client)));
-    assert!(Conn::with(known.address(), &new_session(30_000)).is_none(), "it has expired");
+    let known = TlsTunnel::new(secure, &settings(&files.ca, Some(&files.client)));
+    assert!(
+        RawSession::with_handshake(known.address(), &new_session(30_000)).is_none(),
+        "it has expired"
+    );
     renew(&files, Some(50));
     server.signal("HUP");
     wait_told(&manager, "STATUS=Standalone");
-    assert!(Conn::with(known.address(), &new_session(30_000)).is_some(), "{:?}", known.errors());
+    assert!(
+        RawSession::with_handshake(known.address(), &new_session(30_000)).is_some(),
+        "{:?}",
+        known.errors()
+    );
     let text = ask(server.address(), "mntr");
     let names = ["zk_tls_certificate_days", "zk_tls_handshakes", "zk_unsuccessful_handshake"];
     assert_eq!(names.map(|name| figure(&text, name)), [50, 1, 1], "{text}");
@@ -126,8 +143,10 @@ fn the_certificate_between_servers_is_shown() {
         format!("ssl.quorum.keyStore.location={}", files.server.display()),
         format!("ssl.quorum.trustStore.location={}", files.ca.display()),
     ];
-    let mut ensemble =
-        Ensemble::start(&[(Kind::Ours, "participant"); 3], &lines.each_ref().map(String::as_str));
+    let mut ensemble = TestEnsemble::start(
+        &[(ServerKind::Ours, "participant"); 3],
+        &lines.each_ref().map(String::as_str),
+    );
     let leader = ensemble.wait_serving(3);
     let text = ask(ensemble.address(leader), "mntr");
     assert_eq!(figure(&text, "zk_quorum_tls_certificate_days"), 20, "{text}");
@@ -151,13 +170,13 @@ fn the_certificate_between_servers_is_shown() {
 #[test]
 fn refused_files_and_revoked_certificates_are_shown() {
     let files = files(Some(50));
-    let eve = files.authority.client("eve");
+    let eve = files.authority.issue_client("eve");
     let list = format!("ssl.crlFile={}", files.authority.revoke(&eve).display());
-    let (options, secure) = files.secure(Options::new(Kind::Ours).line(&list));
-    let server = Server::start(options);
+    let (options, secure) = files.enable_tls(TestServerOptions::new(ServerKind::Ours).line(&list));
+    let server = TestServer::start(options);
     let connects = |own| {
-        let tunnel = Tunnel::new(secure, &settings(&files.ca, Some(own)));
-        Conn::with(tunnel.address(), &new_session(30_000)).is_some()
+        let tunnel = TlsTunnel::new(secure, &settings(&files.ca, Some(own)));
+        RawSession::with_handshake(tunnel.address(), &new_session(30_000)).is_some()
     };
     let row = |name| figure(&ask(server.address(), "mntr"), name);
     assert!((0..=1).contains(&row("zk_tls_crl_days")), "the list is good for a day");
@@ -181,8 +200,8 @@ fn a_link_that_changes_brings_a_new_certificate() {
     std::os::unix::fs::symlink(old.home(), &link).unwrap();
     std::os::unix::fs::symlink(new.home(), &next).unwrap();
     let store = format!("ssl.keyStore.location={}/server.pem", link.display());
-    let options = old.secure(Options::new(Kind::Ours)).0.line(&store);
-    let server = Server::start(options);
+    let options = old.enable_tls(TestServerOptions::new(ServerKind::Ours)).0.line(&store);
+    let server = TestServer::start(options);
     std::fs::rename(next, link).unwrap();
     server.wait_line("certificates: renewed");
     assert_eq!(figure(&ask(server.address(), "mntr"), "zk_tls_certificate_days"), 60);
@@ -193,7 +212,9 @@ fn a_link_that_changes_brings_a_new_certificate() {
 fn files_are_read_again_after_a_temporary_error() {
     let files = files(Some(50));
     let users = format!("sasl.users={}", files.write("users", "alice:old\n").display());
-    let server = Server::start(files.secure(Options::new(Kind::Ours).line(&users)).0);
+    let server = TestServer::start(
+        files.enable_tls(TestServerOptions::new(ServerKind::Ours).line(&users)).0,
+    );
     let limit_open_files = |count: u32| {
         let arguments = [format!("--pid={}", server.pid()), format!("--nofile={count}:")];
         run(Command::new("prlimit").args(arguments));

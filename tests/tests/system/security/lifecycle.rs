@@ -7,13 +7,13 @@ use std::process::{Command, Output};
 
 use zk_secure::certificate;
 use zk_secure::store;
-use zk_tests::fixture::Conn;
+use zk_tests::fixture::RawSession;
 use zk_tests::ports::free_address;
 use zk_tests::program::{self, zkctl_binary};
-use zk_tests::rolling::{Rolling, host};
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tunnel::{Tunnel, settings};
+use zk_tests::rolling::{RollingEnsemble, host};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tunnel::{TlsTunnel, settings};
 use zk_tests::{four_letter, wait};
 
 const CRL: &str = "zk-tls/revoked.crl";
@@ -21,12 +21,12 @@ const CRL: &str = "zk-tls/revoked.crl";
 const SEQUENTIAL: i32 = 2;
 
 /// The directory in which an operator runs `zkctl tls`.
-struct WorkingDirectory(Scratch);
+struct WorkingDirectory(ScratchDir);
 
 impl WorkingDirectory {
     /// Creates `zk-tls` with certificates for these hosts.
     fn init(hosts: &str) -> WorkingDirectory {
-        let dir = WorkingDirectory(Scratch::new("tls-lifecycle"));
+        let dir = WorkingDirectory(ScratchDir::new("tls-lifecycle"));
         dir.tls(&format!("init {hosts}"));
         dir
     }
@@ -73,8 +73,11 @@ impl WorkingDirectory {
         self.output(&format!("check {address} --ca {ca} --cert {certificate}")).status.success()
     }
 
-    fn tunnel(&self, address: SocketAddr, certificate: &str) -> Tunnel {
-        Tunnel::new(address, &settings(&self.path("zk-tls/ca.pem"), Some(&self.path(certificate))))
+    fn tunnel(&self, address: SocketAddr, certificate: &str) -> TlsTunnel {
+        TlsTunnel::new(
+            address,
+            &settings(&self.path("zk-tls/ca.pem"), Some(&self.path(certificate))),
+        )
     }
 
     /// Returns whether a port answers a request from the holder of a certificate.
@@ -83,23 +86,29 @@ impl WorkingDirectory {
         four_letter::try_ask(tunnel.address(), request).is_some_and(|reply| !reply.is_empty())
     }
 
-    fn with_stores(&self, options: Options, prefix: &str, key: &str, trust: &str) -> Options {
+    fn with_stores(
+        &self,
+        options: TestServerOptions,
+        prefix: &str,
+        key: &str,
+        trust: &str,
+    ) -> TestServerOptions {
         options
             .line(&format!("{prefix}.keyStore.location={}", self.path(key).display()))
             .line(&format!("{prefix}.trustStore.location={}", self.path(trust).display()))
     }
 
     /// Starts a standalone server with the certificate of `localhost`.
-    fn start(&self, options: Options, address: SocketAddr) -> Server {
+    fn start(&self, options: TestServerOptions, address: SocketAddr) -> TestServer {
         let options = self.with_stores(options, "ssl", "zk-tls/localhost.pem", "zk-tls/ca.pem");
-        Server::start(with_secure_port(options, address))
+        TestServer::start(with_secure_port(options, address))
     }
 
     /// Starts three members with copies of their files, named `key-INDEX` and `trust-INDEX`.
-    fn start_ensemble(&self) -> (Rolling, [SocketAddr; 3]) {
+    fn start_ensemble(&self) -> (RollingEnsemble, [SocketAddr; 3]) {
         let addresses =
             [0, 1, 2].map(|at| SocketAddr::new(host(at).parse().unwrap(), free_address().port()));
-        let mut servers = Rolling::start(&[Kind::Ours; 3], |at, options| {
+        let mut servers = RollingEnsemble::start(&[ServerKind::Ours; 3], |at, options| {
             let key = format!("key-{at}");
             let trust = format!("trust-{at}");
             self.copy(&format!("zk-tls/{}.pem", host(at)), &key);
@@ -113,7 +122,7 @@ impl WorkingDirectory {
     }
 
     /// Adds the CRL to a running server's configuration, and reloads it.
-    fn enable_crl(&self, server: &Server, prefix: &str) {
+    fn enable_crl(&self, server: &TestServer, prefix: &str) {
         let path = server.home().join("zoo.cfg");
         let line = format!("\n{prefix}.crlFile={}\n", self.path(CRL).display());
         fs::write(&path, fs::read_to_string(&path).unwrap() + &line).unwrap();
@@ -122,7 +131,7 @@ impl WorkingDirectory {
     }
 }
 
-fn with_secure_port(options: Options, address: SocketAddr) -> Options {
+fn with_secure_port(options: TestServerOptions, address: SocketAddr) -> TestServerOptions {
     options
         .line(&format!("secureClientPort={}", address.port()))
         .line(&format!("secureClientPortAddress={}", address.ip()))
@@ -135,19 +144,22 @@ fn a_revoked_client_loses_access() {
     let dir = WorkingDirectory::init("localhost");
     dir.tls("client bob");
     let address = free_address();
-    let mut server = dir.start(Options::new(Kind::Ours).managed(), address);
+    let mut server = dir.start(TestServerOptions::new(ServerKind::Ours).managed(), address);
     let tunnel = dir.tunnel(address, "zk-tls/bob.pem");
-    let mut connection = Conn::open(tunnel.address());
+    let mut connection = RawSession::open(tunnel.address());
 
     dir.tls("revoke bob");
     dir.enable_crl(&server, "ssl");
     wait::until("bob is rejected", || !dir.answers(address, "zk-tls/bob.pem", "ruok"));
     server.wait_line("was revoked");
-    assert!(Conn::try_open(tunnel.address()).is_none(), "the TLS session must not be resumed");
+    assert!(
+        RawSession::try_open(tunnel.address()).is_none(),
+        "the TLS session must not be resumed"
+    );
     connection.create("/still-connected", 0);
 
     server.terminate();
-    server.respawn_as_left();
+    server.respawn_keeping_config();
     wait::until("others connect", || dir.connects(address, "zk-tls/ca.pem", "zk-tls/client.pem"));
     connection.send(zk_wire::Op::PING, &[]);
     assert!(connection.receive_or_end().is_none());
@@ -161,7 +173,7 @@ fn a_revoked_client_loses_access() {
 /// revocation keeps the earlier ones.
 #[test]
 fn a_directory_of_an_earlier_release_revokes_certificates() {
-    let dir = WorkingDirectory(Scratch::new("tls-released"));
+    let dir = WorkingDirectory(ScratchDir::new("tls-released"));
     let archive = program::root().join("tests/fixtures/released/2b9fb30/zk-tls.tar.gz");
     fs::create_dir(dir.path("zk-tls")).unwrap();
     program::run(Command::new("tar").arg("-xzf").arg(archive).current_dir(dir.path("zk-tls")));
@@ -172,7 +184,7 @@ fn a_directory_of_an_earlier_release_revokes_certificates() {
     dir.copy("zk-tls/bob.pem", "single.pem");
     dir.tls("renew bob");
     let address = free_address();
-    let server = dir.start(Options::new(Kind::Ours), address);
+    let server = dir.start(TestServerOptions::new(ServerKind::Ours), address);
     let revoked = ["replaced.pem", "deleted.pem", "single.pem", "zk-tls/client.pem"];
     assert!(revoked.iter().all(|file| dir.answers(address, file, "ruok")));
 
@@ -195,7 +207,7 @@ fn the_admin_and_metrics_ports_reject_a_revoked_certificate() {
     let admin = free_address();
     let metrics = free_address();
     let provider = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
-    let mut options = Options::new(Kind::Ours)
+    let mut options = TestServerOptions::new(ServerKind::Ours)
         .lines(&["admin.enableServer=true", "admin.forceHttps=true", "admin.needClientAuth=true"])
         .lines(&["admin.serverAddress=127.0.0.1", "metricsProvider.httpHost=127.0.0.1"])
         .line(&format!("admin.serverPort={}", admin.port()))
@@ -222,7 +234,7 @@ fn a_revoked_member_rejoins_only_with_a_new_certificate() {
     for server in &servers.ensemble.servers[..2] {
         dir.enable_crl(server, "ssl.quorum");
     }
-    servers.ensemble.restart_as_left(2);
+    servers.ensemble.restart_keeping_config(2);
     servers.wait_line(0, "was revoked");
     servers.wait_line(1, "was revoked");
     servers.ensemble.wait_serving(2);
@@ -277,8 +289,8 @@ fn concurrent_revocations_are_all_kept() {
 fn the_crl_is_valid_as_long_as_the_ca() {
     let dir = WorkingDirectory::init("localhost");
     dir.tls("revoke client");
-    let lists = store::revoked(dir.read(CRL).as_bytes()).unwrap();
-    let trusted = store::trusted(dir.read("zk-tls/ca.pem").as_bytes(), "").unwrap().value;
+    let lists = store::load_crls(dir.read(CRL).as_bytes()).unwrap();
+    let trusted = store::load_trusted(dir.read("zk-tls/ca.pem").as_bytes(), "").unwrap().value;
     let ca = certificate::read(&trusted[0]).unwrap();
     assert_eq!(certificate::next_update(&lists[0]), Ok(ca.not_after));
 }
@@ -287,7 +299,7 @@ fn the_crl_is_valid_as_long_as_the_ca() {
 fn a_certificate_is_reissued_for_a_new_address() {
     let dir = WorkingDirectory::init("localhost --also 127.0.0.2");
     let moved = SocketAddr::from(([127, 0, 0, 3], free_address().port()));
-    let server = dir.start(Options::new(Kind::Ours), moved);
+    let server = dir.start(TestServerOptions::new(ServerKind::Ours), moved);
     let connects = || dir.connects(moved, "zk-tls/ca.pem", "zk-tls/client.pem");
     assert!(!connects());
     assert!(dir.tls_exits(4, "host localhost").contains("--replace"));
@@ -311,7 +323,7 @@ fn the_ca_is_rotated_without_downtime() {
     let (mut servers, addresses) = dir.start_ensemble();
     let epoch = servers.ensemble.epoch(0);
     let tunnel = dir.tunnel(addresses[0], "zk-tls/client.pem");
-    let mut connection = Conn::open(tunnel.address());
+    let mut connection = RawSession::open(tunnel.address());
     dir.tls(&format!("init {HOSTS} --dir new"));
     dir.write("zk-tls/ca.pem", &(dir.read("zk-tls/ca.pem") + &dir.read("new/ca.pem")));
     // The old CA can still revoke during the rotation.
@@ -336,7 +348,7 @@ fn the_ca_is_rotated_without_downtime() {
     }
     assert_eq!(servers.ensemble.epoch(0), epoch);
     for at in 0..3 {
-        servers.ensemble.restart_as_left(at);
+        servers.ensemble.restart_keeping_config(at);
         servers.wait_serving();
     }
 }

@@ -4,11 +4,11 @@
 
 use std::net::{TcpListener, TcpStream};
 
-use zk_config::keys::{self, Support};
-use zk_tests::credentials::Files;
+use zk_config::keys::{self, SupportLevel};
+use zk_tests::credentials::TestCredentials;
 use zk_tests::ports::free_ports;
-use zk_tests::process::{Process, command};
-use zk_tests::program::our_binary;
+use zk_tests::process::{TestProcess, command};
+use zk_tests::program::agent_binary;
 use zk_tests::wait;
 
 /// The address key and port key of each listener, and whether `0.0.0.0` includes IPv6 there.
@@ -28,7 +28,7 @@ fn is_open(host: &str, port: u16) -> bool {
 }
 
 /// Starts a server with all [`LISTENERS`] on `address`, and waits until each of `ports` is open.
-fn start(files: &Files, address: &str, ports: &[u16], more_lines: &str) -> Process {
+fn start(files: &TestCredentials, address: &str, ports: &[u16], more_lines: &str) -> TestProcess {
     let mut text = format!(
         "dataDir={}\nssl.keyStore.location={}\nssl.clientAuth=none\n\
          metricsProvider.className=PrometheusMetricsProvider\n{more_lines}\n",
@@ -39,8 +39,8 @@ fn start(files: &Files, address: &str, ports: &[u16], more_lines: &str) -> Proce
         text += &format!("{address_key}={address}\n{port_key}={port}\n");
     }
     let config = files.write("zoo.cfg", &text);
-    let mut server = Process::spawn(
-        command(our_binary()).arg("--config").arg(config),
+    let mut server = TestProcess::spawn(
+        command(agent_binary()).arg("--config").arg(config),
         &files.home().join("log"),
     );
     let host = if address.contains("::1") { "::1" } else { "127.0.0.1" };
@@ -53,7 +53,8 @@ fn start(files: &Files, address: &str, ports: &[u16], more_lines: &str) -> Proce
 
 #[test]
 fn every_address_key_is_tested() {
-    let names = keys::all().filter(|key| key.support == Support::Honoured).map(|key| key.name);
+    let names =
+        keys::all().filter(|key| key.support == SupportLevel::Supported).map(|key| key.name);
     let addresses = names.filter(|name| name.ends_with("Address") || name.ends_with("Host"));
     assert_eq!(Vec::from_iter(addresses), LISTENERS.map(|(key, ..)| key));
 }
@@ -72,7 +73,7 @@ fn every_listener_accepts_each_form_of_address() {
         cases.extend([("::1", false, true), ("[::1]", false, true)]);
     }
     for (address, has_ipv4, has_ipv6) in cases {
-        let files = Files::new();
+        let files = TestCredentials::new();
         files.write("myid", "1");
         let ports = Vec::from_iter(free_ports(6));
         let host = if address.starts_with(':') { format!("[{address}]") } else { address.into() };
@@ -94,7 +95,7 @@ fn every_listener_accepts_each_form_of_address() {
 
 #[test]
 fn an_empty_address_means_the_default() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let ports = Vec::from_iter(free_ports(4));
     let _server = start(&files, "", &ports, "");
     for ((key, ..), port) in LISTENERS.into_iter().zip(ports) {
@@ -104,7 +105,7 @@ fn an_empty_address_means_the_default() {
 
 #[test]
 fn the_ipv4_wildcard_works_while_another_program_has_the_port_on_ipv6() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let ports = Vec::from_iter(free_ports(4));
     let taken = Vec::from_iter(ports.iter().flat_map(|port| TcpListener::bind(("::1", *port))));
     let server = start(&files, "0.0.0.0", &ports, "");

@@ -5,22 +5,22 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 
 use zk_secure::{certificate, store};
-use zk_tests::certificates::{Authority, Wish};
-use zk_tests::credentials::Files;
-use zk_tests::ensemble::{Ensemble, Member};
-use zk_tests::fixture::Conn;
+use zk_tests::certificates::{CertificateSpec, TestAuthority};
+use zk_tests::credentials::TestCredentials;
+use zk_tests::ensemble::{TestEnsemble, TestMember};
+use zk_tests::fixture::RawSession;
 use zk_tests::ports::free_address;
 use zk_tests::raw::new_session;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tunnel::{Tunnel, settings};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tunnel::{TlsTunnel, settings};
 use zk_tests::wait;
 use zk_tests::wait::DEADLINE;
 use zkclient::{Client, Sasl, Settings};
 
 /// Settings with an admin port, and its address.
-fn with_admin() -> (Options, SocketAddr) {
+fn with_admin() -> (TestServerOptions, SocketAddr) {
     let admin = free_address();
-    let options = Options::new(Kind::Ours).line("admin.enableServer=true");
+    let options = TestServerOptions::new(ServerKind::Ours).line("admin.enableServer=true");
     (options.line(&format!("admin.serverPort={}", admin.port())), admin)
 }
 
@@ -50,36 +50,42 @@ fn expect(admin: SocketAddr, family: &str, expected: &[(&str, i64)]) {
 
 /// When the first certificate in a file expires.
 fn expiry_s(path: &Path) -> i64 {
-    let all = store::trusted(&std::fs::read(path).unwrap(), "").unwrap().value;
+    let all = store::load_trusted(&std::fs::read(path).unwrap(), "").unwrap().value;
     certificate::read(&all[0]).unwrap().not_after
 }
 
-fn wish(name: &str, host: &str) -> Wish {
-    Wish { name: name.to_owned(), hosts: vec![host.to_owned()], ..Wish::default() }
+fn wish(name: &str, host: &str) -> CertificateSpec {
+    CertificateSpec {
+        name: name.to_owned(),
+        hosts: vec![host.to_owned()],
+        ..CertificateSpec::default()
+    }
 }
 
 /// Goal: each client is counted once, under the reason for which it was refused.
 #[test]
 fn handshakes_are_counted_by_their_result() {
-    let (files, (options, admin)) = (Files::new(), with_admin());
+    let (files, (options, admin)) = (TestCredentials::new(), with_admin());
     let options = options.line("ssl.clientHostnameVerification=true");
-    let (options, secure) = files.secure(options.line("nio.sessionlessCnxnTimeout=5000"));
-    let _server = Server::start(options);
+    let (options, secure) = files.enable_tls(options.line("nio.sessionlessCnxnTimeout=5000"));
+    let _server = TestServer::start(options);
     let mut silent = TcpStream::connect(secure).unwrap();
     silent.write_all(&[0x16, 3, 1]).unwrap();
     let mut plain = TcpStream::connect(secure).unwrap();
     plain.write_all(b"ruok").unwrap();
     let connects = |own: Option<&Path>| {
-        let tunnel = Tunnel::new(secure, &settings(&files.ca, own));
-        Conn::with(tunnel.address(), &new_session(30_000)).is_some()
+        let tunnel = TlsTunnel::new(secure, &settings(&files.ca, own));
+        RawSession::with_handshake(tunnel.address(), &new_session(30_000)).is_some()
     };
     assert!(connects(Some(&files.server)));
     assert!(!connects(None));
     for refused in [
-        Authority::new(files.home(), "other").server("stranger"),
-        files.authority.issue(Wish { expired: true, ..wish("old", "127.0.0.1") }),
+        TestAuthority::new(files.home(), "other").issue_server("stranger"),
+        files.authority.issue(CertificateSpec { expired: true, ..wish("old", "127.0.0.1") }),
         files.authority.issue(wish("elsewhere", "127.0.0.2")),
-        files.authority.issue(Wish { usage: (true, false), ..wish("no-client", "127.0.0.1") }),
+        files
+            .authority
+            .issue(CertificateSpec { usage: (true, false), ..wish("no-client", "127.0.0.1") }),
     ] {
         assert!(!connects(Some(&refused)), "{}", refused.display());
     }
@@ -100,8 +106,8 @@ fn handshakes_are_counted_by_their_result() {
 /// Goal: the dates are those of the certificates in use, also after a reload that is refused.
 #[test]
 fn dates_follow_the_reloads_that_are_taken() {
-    let (files, (options, admin)) = (Files::new(), with_admin());
-    let server = Server::start(files.secure(options).0);
+    let (files, (options, admin)) = (TestCredentials::new(), with_admin());
+    let server = TestServer::start(files.enable_tls(options).0);
     let (leaf, trust) = (r#"use="client",role="leaf""#, r#"use="client",role="trust""#);
     let dates = [(leaf, expiry_s(&files.server)), (trust, expiry_s(&files.ca))];
     expect(admin, "tls_certificate_expiry_seconds", &dates);
@@ -117,7 +123,8 @@ fn dates_follow_the_reloads_that_are_taken() {
     expect(admin, "tls_last_reload_success", &[]);
     expect(admin, "tls_certificate_expiry_seconds", &dates);
 
-    let renewed = files.authority.issue(Wish { days: Some(9), ..wish("renewed", "localhost") });
+    let renewed =
+        files.authority.issue(CertificateSpec { days: Some(9), ..wish("renewed", "localhost") });
     replace([&renewed, &files.ca].map(|path| std::fs::read_to_string(path).unwrap()).concat());
     expect(admin, "tls_reloads_total", &[(r#"use="client",result="ok""#, 1), refused]);
     expect(admin, "tls_last_reload_success", &[(r#"use="client""#, 1)]);
@@ -128,8 +135,8 @@ fn dates_follow_the_reloads_that_are_taken() {
 
 #[test]
 fn sasl_exchanges_are_counted_by_their_result() {
-    let (files, (options, admin)) = (Files::new(), with_admin());
-    let server = Server::start(files.authenticate(options));
+    let (files, (options, admin)) = (TestCredentials::new(), with_admin());
+    let server = TestServer::start(files.enable_sasl(options));
     for password in ["bobsecret", "wrong", "bobsecret"] {
         let sasl = Some(Sasl::Digest { user: "bob".to_owned(), password: password.to_owned() });
         let servers = server.address().to_string();
@@ -143,11 +150,13 @@ fn sasl_exchanges_are_counted_by_their_result() {
 /// Goal: each member shows the date of the other one's certificate, whichever of them has dialed.
 #[test]
 fn the_certificate_of_another_member_is_shown() {
-    let (files, mut admins, mut dates) = (Files::new(), Vec::new(), Vec::new());
-    let members = [1, 2].map(|id| Member::new(id, Kind::Ours).on_own_host());
-    let mut ensemble = Ensemble::start_with(&members, |at, mut options| {
+    let (files, mut admins, mut dates) = (TestCredentials::new(), Vec::new(), Vec::new());
+    let members = [1, 2].map(|id| TestMember::new(id, ServerKind::Ours).on_own_host());
+    let mut ensemble = TestEnsemble::start_with(&members, |at, mut options| {
         let host = members[at].quorum.ip().to_string();
-        let own = files.authority.issue(Wish { days: Some(40 + at as u32), ..wish(&host, &host) });
+        let own = files
+            .authority
+            .issue(CertificateSpec { days: Some(40 + at as u32), ..wish(&host, &host) });
         let (admin_options, admin) = with_admin();
         options.config.extend(admin_options.config);
         admins.push(admin);

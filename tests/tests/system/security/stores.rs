@@ -3,14 +3,14 @@
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use zk_tests::certificates::Wish;
-use zk_tests::credentials::Files;
-use zk_tests::program::our_binary;
+use zk_tests::certificates::CertificateSpec;
+use zk_tests::credentials::TestCredentials;
+use zk_tests::program::agent_binary;
 
 #[test]
 fn stores_between_servers_are_tried() {
-    let agent = our_binary();
-    let files = Files::new();
+    let agent = agent_binary();
+    let files = TestCredentials::new();
     let check = |line: &str| {
         let (home, own, ca) = (files.home().display(), files.server.display(), files.ca.display());
         let text = format!(
@@ -33,7 +33,12 @@ fn stores_between_servers_are_tried() {
     }
 
     let (name, hosts) = ("server".to_owned(), vec!["127.0.0.1".to_owned()]);
-    files.authority.issue(Wish { name, hosts, usage: (true, false), ..Wish::default() });
+    files.authority.issue(CertificateSpec {
+        name,
+        hosts,
+        usage: (true, false),
+        ..CertificateSpec::default()
+    });
     assert!(check("").contains("refuses this certificate"), "{}", check(""));
     std::fs::remove_file(&files.server).unwrap();
     assert!(check("").contains("server.pem: No such file"), "{}", check(""));

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::process::Command;
 
 use zk_agent::settings::load::load_bytes;
-use zk_config::keys::{self, Part, Support};
-use zk_tests::credentials::Files;
+use zk_config::keys::{self, ServerComponent, SupportLevel};
+use zk_tests::credentials::TestCredentials;
 use zk_tests::program::zkctl_binary;
 
 const FAMILIES: [&str; 3] = ["ssl.", "ssl.quorum.", "metricsProvider.ssl."];
@@ -45,8 +45,8 @@ fn examples(suffix: &str) -> (&'static [&'static str], &'static [&'static str]) 
 }
 
 /// Writes the files that the examples name.
-fn example_files() -> Files {
-    let files = Files::new();
+fn example_files() -> TestCredentials {
+    let files = TestCredentials::new();
     for (name, text) in PASSWORD_FILES.into_iter().chain([("myid", "1")]) {
         files.write(name, text);
     }
@@ -58,7 +58,7 @@ fn example_files() -> Files {
 }
 
 /// Returns a configuration that uses all families and ends with `line`.
-fn configuration(files: &Files, line: &str) -> String {
+fn configuration(files: &TestCredentials, line: &str) -> String {
     let mut text = "dataDir=@\nsecureClientPort=3\ninitLimit=5\nsyncLimit=2\nsslQuorum=true\n\
         standaloneEnabled=false\nserver.1=127.0.0.1:1:2\nssl.quorum.members=false\n\
         metricsProvider.className=PrometheusMetricsProvider\nmetricsProvider.httpsPort=4\n"
@@ -75,10 +75,10 @@ fn configuration(files: &Files, line: &str) -> String {
 fn every_key_accepts_the_same_values_in_each_family() {
     let files = example_files();
     let mut mismatches = Vec::new();
-    for key in keys::all().filter(|key| key.part == Part::ClientStores) {
+    for key in keys::all().filter(|key| key.component == ServerComponent::ClientStores) {
         let suffix = key.name.strip_prefix("ssl.").unwrap();
         let (accepted, refused) = match key.support {
-            Support::Honoured => examples(suffix),
+            SupportLevel::Supported => examples(suffix),
             _ => (&["true", "5000"][..], &[][..]),
         };
         for value in accepted.iter().chain(refused) {

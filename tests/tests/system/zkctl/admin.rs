@@ -9,40 +9,40 @@ use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 
-use zk_tests::credentials::Files;
-use zk_tests::ensemble::Ensemble;
+use zk_tests::credentials::TestCredentials;
+use zk_tests::ensemble::TestEnsemble;
 use zk_tests::ports::free_address;
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::wait;
 
 use super::{Ran, bad, command, ended, fed, finish, good, spawn, zkctl};
 
 /// A server of ours with an admin port and a socket.
 pub struct Watched {
-    pub server: Server,
+    pub server: TestServer,
     pub port: String,
     pub socket: String,
-    pub scratch: Scratch,
+    pub scratch: ScratchDir,
 }
 
 impl Watched {
-    pub fn start(options: Options) -> Watched {
-        let scratch = Scratch::new("admin");
+    pub fn start(options: TestServerOptions) -> Watched {
+        let scratch = ScratchDir::new("admin");
         let address = free_address();
         let socket = scratch.path().join("admin.sock").display().to_string();
         let options = options
             .line("admin.enableServer=true")
             .line(&format!("admin.serverPort={}", address.port()))
             .line(&format!("agent.adminSocket={socket}"));
-        let server = Server::start(options);
+        let server = TestServer::start(options);
         Watched { server, port: address.to_string(), socket, scratch }
     }
 }
 
 /// Three members, of which the first has a socket. Returns its path too.
-pub fn ensemble(scratch: &Scratch, lines: &[&str]) -> (Ensemble, String) {
-    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant"); 3], lines);
+pub fn ensemble(scratch: &ScratchDir, lines: &[&str]) -> (TestEnsemble, String) {
+    let mut ensemble = TestEnsemble::start(&[(ServerKind::Ours, "participant"); 3], lines);
     let socket = scratch.path().join("admin.sock").display().to_string();
     ensemble.servers[0].configure(&format!("agent.adminSocket={socket}"));
     ensemble.servers[0].respawn();
@@ -52,8 +52,9 @@ pub fn ensemble(scratch: &Scratch, lines: &[&str]) -> (Ensemble, String) {
 
 #[test]
 fn a_backup_of_a_member_is_restored_into_a_standalone_server() {
-    let Watched { server, port, scratch, .. } = Watched::start(Options::new(Kind::Ours));
-    let of_members = Scratch::new("members");
+    let Watched { server, port, scratch, .. } =
+        Watched::start(TestServerOptions::new(ServerKind::Ours));
+    let of_members = ScratchDir::new("members");
     let (ensemble, socket) = ensemble(&of_members, &[]);
     let member = &ensemble.servers[0];
     // Larger than an ordinary answer may be.
@@ -79,7 +80,8 @@ fn a_backup_of_a_member_is_restored_into_a_standalone_server() {
 
 #[test]
 fn a_backup_that_is_cut_off_leaves_no_file() {
-    let (scratch, listener) = (Scratch::new("backup"), TcpListener::bind("127.0.0.1:0").unwrap());
+    let (scratch, listener) =
+        (ScratchDir::new("backup"), TcpListener::bind("127.0.0.1:0").unwrap());
     let (address, file) = (listener.local_addr().unwrap(), scratch.path().join("backup"));
     let (address, file) = (address.to_string(), file.display().to_string());
     let child = spawn(&address, &["backup", &file, "--admin", &address]);
@@ -94,7 +96,8 @@ fn a_backup_that_is_cut_off_leaves_no_file() {
 
 #[test]
 fn health_lists_the_checks_by_each_kind_of_address() {
-    let Watched { server, port, socket, scratch: _kept } = Watched::start(Options::new(Kind::Ours));
+    let Watched { server, port, socket, scratch: _kept } =
+        Watched::start(TestServerOptions::new(ServerKind::Ours));
     for address in [&port, &socket, &format!("http://{port}/")] {
         let ready = good(&server, &["health", "--admin", address]);
         assert!(ready.contains("\tquorum\twell\t-\n"), "{ready}");
@@ -128,11 +131,11 @@ fn health_lists_the_checks_by_each_kind_of_address() {
 
 #[test]
 fn a_server_without_a_quorum_is_alive_and_not_ready() {
-    let scratch = Scratch::new("admin");
+    let scratch = ScratchDir::new("admin");
     let (mut ensemble, socket) = ensemble(&scratch, &[]);
     let address = ensemble.address(0);
     wait::until("ready", || zkctl(address, &["health", "--admin", &socket]).exit == 0);
-    ensemble.servers[1..].iter_mut().for_each(Server::kill);
+    ensemble.servers[1..].iter_mut().for_each(TestServer::kill);
     wait::until("no quorum", || zkctl(address, &["health", "--admin", &socket]).exit == 12);
     assert!(zkctl(address, &["health", "--admin", &socket]).out.contains("\tquorum\tsick\t"));
     good(&ensemble.servers[0], &["health", "--alive", "--admin", &socket]);
@@ -140,7 +143,8 @@ fn a_server_without_a_quorum_is_alive_and_not_ready() {
 
 #[test]
 fn the_log_level_is_changed_by_an_administrator() {
-    let Watched { server, port, socket, scratch: _kept } = Watched::start(Options::new(Kind::Ours));
+    let Watched { server, port, socket, scratch: _kept } =
+        Watched::start(TestServerOptions::new(ServerKind::Ours));
     let set = good(&server, &["log-level", "debug", "--admin", &port]);
     assert_eq!(set, format!("{port}\tdebug\tinfo\n"));
     let shown = good(&server, &["log-level", "--admin", &port, "-o", "json"]);
@@ -158,7 +162,8 @@ fn the_log_level_is_changed_by_an_administrator() {
 
 #[test]
 fn top_names_busy_paths_and_clients() {
-    let Watched { server, port, scratch: _kept, .. } = Watched::start(Options::new(Kind::Ours));
+    let Watched { server, port, scratch: _kept, .. } =
+        Watched::start(TestServerOptions::new(ServerKind::Ours));
     let idle = zkctl(server.address(), &["--admin", &port, "top", "clients", "-o", "table"]);
     assert!(idle.error.contains("a member counts only its own clients"), "{idle:?}");
     good(&server, &["create", "/hot"]);
@@ -175,7 +180,8 @@ fn top_names_busy_paths_and_clients() {
 
 #[test]
 fn top_shows_slow_requests_with_their_stages() {
-    let watched = Watched::start(Options::new(Kind::Ours).line("agent.slowRequestMs=1"));
+    let watched =
+        Watched::start(TestServerOptions::new(ServerKind::Ours).line("agent.slowRequestMs=1"));
     let (server, data) = (&watched.server, "x".repeat(1_000_000));
     let slow = |output| good(server, &["top", "slow", "--admin", &watched.socket, "-o", output]);
     good(server, &["create", "/big"]);
@@ -189,8 +195,8 @@ fn top_shows_slow_requests_with_their_stages() {
 
 #[test]
 fn the_admin_port_is_reached_by_tls() {
-    let files = Files::new();
-    let (options, _) = files.secure(Options::new(Kind::Ours));
+    let files = TestCredentials::new();
+    let (options, _) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
     let watched =
         Watched::start(options.line("admin.forceHttps=true").line("admin.needClientAuth=true"));
     let port = watched.port.replace("127.0.0.1", "localhost");

@@ -8,13 +8,13 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use zk_tests::credentials::Files;
+use zk_tests::credentials::TestCredentials;
 use zk_tests::ports::free_address;
-use zk_tests::process::{self, Process};
-use zk_tests::program::{our_binary, run};
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::{Release, tool};
+use zk_tests::process::{self, TestProcess};
+use zk_tests::program::{agent_binary, run};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tools::{ZooKeeperRelease, tool};
 use zk_tests::wait;
 
 use super::{Ran, binary, finish, isolate, zkctl};
@@ -24,14 +24,14 @@ const REQUIRED: &str = "sessionRequireClientSASLAuth";
 
 /// The files of a server.
 struct Host {
-    scratch: Scratch,
+    scratch: ScratchDir,
     conf: PathBuf,
     address: String,
 }
 
 impl Host {
     fn new(lines: &str) -> Host {
-        let scratch = Scratch::new("admission");
+        let scratch = ScratchDir::new("admission");
         let address = free_address();
         let conf = scratch.path().join("zoo.cfg");
         let data = scratch.path().join("data");
@@ -41,10 +41,10 @@ impl Host {
         Host { scratch, conf, address: address.to_string() }
     }
 
-    fn of(server: &Server) -> Host {
+    fn of(server: &TestServer) -> Host {
         let conf = server.home().join("zoo.cfg");
         let address = server.address().to_string();
-        Host { scratch: Scratch::new("admission"), conf, address }
+        Host { scratch: ScratchDir::new("admission"), conf, address }
     }
 
     fn path(&self, name: &str) -> String {
@@ -62,14 +62,14 @@ impl Host {
     }
 
     /// A process that has the name, the words and the variables of Java, and waits.
-    fn java(&self, words: &[&str], variables: &[(&str, &str)]) -> Process {
+    fn java(&self, words: &[&str], variables: &[(&str, &str)]) -> TestProcess {
         let waits = "exec -a java sh -c 'echo ready; while sleep 1; do :; done' \"$@\"";
         let mut command = process::command("bash");
         command.args(["-c", waits, "bash"]).args(words).envs(variables.iter().copied());
         let log = self.scratch.path().join("java.log");
         // The line of an earlier process must not end the wait.
         fs::write(&log, "").unwrap();
-        let java = Process::spawn(command.current_dir(self.scratch.path()), &log);
+        let java = TestProcess::spawn(command.current_dir(self.scratch.path()), &log);
         java.wait_line("ready");
         java
     }
@@ -106,7 +106,7 @@ impl Host {
 
     /// Starts zk-agent in the background. It ends with this test's directory.
     fn starter(&self, conf: &str) -> String {
-        let agent = our_binary().display().to_string();
+        let agent = agent_binary().display().to_string();
         let log = self.path("log");
         let ends =
             format!("while [ -e {log} ]; do kill -0 $pid || exit; sleep 0.1; done; kill $pid");
@@ -115,7 +115,7 @@ impl Host {
 }
 
 /// Stops a server, and waits until it has closed its files.
-fn stopper(server: &Server) -> String {
+fn stopper(server: &TestServer) -> String {
     format!("kill {0}; while [ -e /proc/{0}/fd/1 ]; do sleep 0.05; done", server.pid())
 }
 
@@ -257,7 +257,7 @@ fn a_repeated_migration_misses_the_options_that_the_stopped_server_had() {
 
 #[test]
 fn a_failed_way_back_leaves_the_files_that_zk_agent_needs() {
-    let server = Server::start(Options::new(Kind::Ours));
+    let server = TestServer::start(TestServerOptions::new(ServerKind::Ours));
     let host = Host::of(&server);
     let text = fs::read_to_string(&host.conf).unwrap();
     let data = text.lines().find_map(|line| line.strip_prefix("dataDir=")).unwrap();
@@ -305,7 +305,7 @@ fn users_that_apaches_server_does_not_have_are_not_added() {
 
 #[test]
 fn the_dry_run_fails_when_the_start_would() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let (ca, own) = (files.ca.display(), files.server.display());
     let tls = format!("secureClientPort={}\nssl.trustStore.location={ca}\n", free_address().port());
     for (lines, cause) in [
@@ -320,9 +320,9 @@ fn the_dry_run_fails_when_the_start_would() {
         says(&host.dry_run(), if cause.is_some() { 10 } else { 0 }, cause.as_slice());
         says(&host.checked(&[]), if cause.is_some() { 2 } else { 1 }, cause.as_slice());
         if cause.is_some() {
-            let mut start = process::command(our_binary());
+            let mut start = process::command(agent_binary());
             let log = host.scratch.path().join("log");
-            let mut server = Process::spawn(start.arg("--config").arg(&host.conf), &log);
+            let mut server = TestProcess::spawn(start.arg("--config").arg(&host.conf), &log);
             assert_eq!(server.wait_exit().code(), Some(78), "{lines}");
         }
     }
@@ -385,7 +385,7 @@ fn a_certificate_for_the_other_side_is_found() {
 
 #[test]
 fn an_expired_certificate_in_the_trust_store_is_found() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let mut params = rcgen::CertificateParams::default();
     params.not_after = rcgen::date_time_ymd(2001, 1, 1);
     let old = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem();
@@ -399,7 +399,7 @@ fn an_expired_certificate_in_the_trust_store_is_found() {
 #[test]
 #[ignore = "needs openssl"]
 fn weak_and_unsupported_certificates_are_found() {
-    let (files, host) = (Files::new(), Host::new(""));
+    let (files, host) = (TestCredentials::new(), Host::new(""));
     let openssl = |line: &str| {
         run(Command::new(tool("openssl")).args(line.split(' ')).current_dir(host.scratch.path()))
     };
@@ -435,15 +435,16 @@ fn weak_and_unsupported_certificates_are_found() {
 }
 
 /// Apache's server, which requires SASL by its options alone.
-fn closed(files: &Files) -> Server {
-    let options = files.authenticate(Options::new(Kind::Apache(Release::Apache39)));
-    Server::start(options.property(&format!("zookeeper.{REQUIRED}"), "true"))
+fn closed(files: &TestCredentials) -> TestServer {
+    let options =
+        files.enable_sasl(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39)));
+    TestServer::start(options.property(&format!("zookeeper.{REQUIRED}"), "true"))
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_server_that_required_sasl_goes_on_requiring_it() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let server = closed(&files);
     let host = Host::of(&server);
     let start = host.starter(&host.path("new.cfg"));
@@ -461,7 +462,7 @@ fn a_server_that_required_sasl_goes_on_requiring_it() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_new_server_with_other_settings_is_stopped() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let server = closed(&files);
     let host = Host::of(&server);
     fs::copy(&host.conf, host.path("open.cfg")).unwrap();
@@ -478,12 +479,15 @@ fn a_new_server_with_other_settings_is_stopped() {
 #[ignore = "needs Apache ZooKeeper"]
 fn a_file_that_was_edited_since_the_start_does_not_open_the_server() {
     let lines = ["enforce.auth.enabled=true", "enforce.auth.schemes=digest"];
-    let server = Server::start(Options::new(Kind::Apache(Release::Apache39)).lines(&lines));
+    let server = TestServer::start(
+        TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39)).lines(&lines),
+    );
     let host = Host::of(&server);
     host.add("enforce.auth.enabled=false\n");
     says(&host.checked(&[]), 2, &["the running server requires a login"]);
     says(&host.dry_run(), 10, &["the running server requires a login"]);
-    let server = Server::start(Options::new(Kind::Apache(Release::Apache39)));
+    let server =
+        TestServer::start(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39)));
     let host = Host::of(&server);
     host.add("skipACL=yes\n");
     says(&host.checked(&[]), 2, &["the running server checks ACLs"]);
@@ -496,12 +500,12 @@ fn the_way_back_does_not_open_the_server() {
     for (skips, cause) in
         [("yes", "skipACL=yes instead of no"), ("no", "client can now write to /")]
     {
-        let server = Server::start(Options::new(Kind::Ours));
+        let server = TestServer::start(TestServerOptions::new(ServerKind::Ours));
         let host = Host::of(&server);
         assert_eq!(zkctl(server.address(), &["setAcl", "/", "world:anyone:r"]).exit, 0);
         let (stop, asked) = (stopper(&server), host.path("asked"));
-        let theirs =
-            Options::new(Kind::Apache(Release::Apache39)).property("zookeeper.skipACL", skips);
+        let theirs = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39))
+            .property("zookeeper.skipACL", skips);
         std::thread::scope(|scope| {
             let back =
                 scope.spawn(|| host.in_place("to-apache", &stop, &format!("touch {asked}"), &[]));

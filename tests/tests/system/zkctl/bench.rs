@@ -1,11 +1,11 @@
 //! The load generator: it measures, and cleans up.
 
-use zk_tests::server::{Kind, Server};
+use zk_tests::server::{ServerKind, TestServer};
 use zk_tests::wait;
 
 use super::{bad, ended, good, server, signal, spawn, zkctl};
 
-pub fn check(server: &Server) {
+pub fn check(server: &TestServer) {
     let before = good(server, &["ls", "-R", "/"]);
     let quick = ["-t", "0.4", "--warmup", "0.1", "-z", "20"];
     for kind in ["read", "write", "mixed", "create"] {
@@ -34,7 +34,7 @@ pub fn check(server: &Server) {
 
 #[test]
 fn an_interrupted_run_cleans_up() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     let child =
         spawn(&server.address().to_string(), &["bench", "create", "-t", "600", "--warmup", "0"]);
     wait::until("it creates", || {
@@ -55,7 +55,7 @@ fn an_interrupted_run_cleans_up() {
 
 #[test]
 fn what_cannot_be_measured_is_refused() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     for words in [
         &["bench", "fly"][..],
         &["bench", "read", "-n", "0"],
@@ -69,7 +69,7 @@ fn what_cannot_be_measured_is_refused() {
 
 #[test]
 fn a_rate_above_what_goes_is_told() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     let words = ["bench", "read", "-r", "5000000", "-n", "1", "-d", "1", "-t", "0.3", "-z", "10"];
     let ran = zkctl(server.address(), &words);
     assert_eq!(ran.exit, 0, "{ran:?}");

@@ -8,13 +8,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use zk_tests::credentials::Files;
-use zk_tests::ensemble::Member;
+use zk_tests::credentials::TestCredentials;
+use zk_tests::ensemble::TestMember;
 use zk_tests::ports::free_address;
 use zk_tests::program::run;
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::Release;
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tools::ZooKeeperRelease;
 use zk_tests::wait;
 
 use super::admin::{Watched, ensemble};
@@ -49,9 +49,9 @@ impl Bundle {
     }
 }
 
-fn with_secrets(files: &Files, kind: Kind) -> Options {
+fn with_secrets(files: &TestCredentials, kind: ServerKind) -> TestServerOptions {
     files
-        .authenticate(Options::new(kind))
+        .enable_sasl(TestServerOptions::new(kind))
         .line("ssl.keyStore.password=storesecret")
         .property("zookeeper.ssl.trustStore.password", "trustsecret")
         .property(
@@ -70,8 +70,8 @@ fn assert_no_secret(bundle: &Bundle) {
 
 #[test]
 fn a_bundle_has_everything_but_secrets() {
-    let files = Files::new();
-    let watched = Watched::start(with_secrets(&files, Kind::Ours));
+    let files = TestCredentials::new();
+    let watched = Watched::start(with_secrets(&files, ServerKind::Ours));
     let (server, home) = (&watched.server, watched.scratch.path());
     let ann = ["--auth", "digest:ann:annsecret"];
     good(server, &["log-level", "trace", "--admin", &watched.socket]);
@@ -112,7 +112,7 @@ fn a_bundle_has_everything_but_secrets() {
 
 #[test]
 fn a_bundle_is_made_with_a_member_down_and_without_a_quorum() {
-    let scratch = Scratch::new("bundle");
+    let scratch = ScratchDir::new("bundle");
     let (mut ensemble, socket) = ensemble(&scratch, &[]);
     let (first, file) = (ensemble.address(0), |name: &str| scratch.path().join(name));
     let all: Vec<String> = (0..3).map(|at| ensemble.address(at).to_string()).collect();
@@ -136,9 +136,9 @@ fn a_bundle_is_made_with_a_member_down_and_without_a_quorum() {
 
 #[test]
 fn the_other_members_are_found_with_and_without_a_quorum() {
-    let scratch = Scratch::new("bundle");
+    let scratch = ScratchDir::new("bundle");
     let socket = scratch.path().join("admin.sock").display().to_string();
-    let members = [1, 2, 3].map(|id| Member::new(id, Kind::Ours).listing_client());
+    let members = [1, 2, 3].map(|id| TestMember::new(id, ServerKind::Ours).with_client_address());
     let clients = members.map(|member| member.client);
     let make = |name| Bundle::make(clients[0], &socket, scratch.path().join(name), &[]);
     let _first = members[0].spawn(&members, |o| o.line(&format!("agent.adminSocket={socket}")));
@@ -152,10 +152,10 @@ fn the_other_members_are_found_with_and_without_a_quorum() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_bundle_of_apaches_server_has_its_words() {
-    let files = Files::new();
-    let options = with_secrets(&files, Kind::Apache(Release::Apache39));
+    let files = TestCredentials::new();
+    let options = with_secrets(&files, ServerKind::Apache(ZooKeeperRelease::Apache39));
     let options = options.line("4lw.commands.whitelist=srvr,conf");
-    let server = Server::start(options);
+    let server = TestServer::start(options);
     let nobody = free_address().to_string();
     let bundle = Bundle::make(server.address(), &nobody, files.home().join("b.tgz"), &[]);
     assert!(bundle.read("index.txt").contains("3.9."));
@@ -168,8 +168,8 @@ fn a_bundle_of_apaches_server_has_its_words() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_bundle_of_apaches_admin_server_has_its_commands() {
-    let (files, admin) = (Files::new(), free_address());
-    let mut options = with_secrets(&files, Kind::Apache(Release::Debian38))
+    let (files, admin) = (TestCredentials::new(), free_address());
+    let mut options = with_secrets(&files, ServerKind::Apache(ZooKeeperRelease::Debian38))
         .property("zookeeper.admin.enableServer", "true")
         .line("admin.enableServer=true")
         .line("admin.serverAddress=127.0.0.1")
@@ -177,7 +177,7 @@ fn a_bundle_of_apaches_admin_server_has_its_commands() {
     // Debian installs this jar with the server, but leaves it out of the server's class path.
     let servlets = "-Xbootclasspath/a:/usr/share/java/servlet-api.jar";
     options.environment.push(("JAVA_TOOL_OPTIONS".to_owned(), servlets.to_owned()));
-    let server = Server::start(options);
+    let server = TestServer::start(options);
     let bundle = Bundle::make(server.address(), &admin.to_string(), files.home().join("b"), &[]);
     assert!(bundle.read("monitor.json").contains("\"server_state\": \"standalone\""));
     assert!(bundle.missing().contains("only zk-agent's admin port"));
@@ -186,7 +186,7 @@ fn a_bundle_of_apaches_admin_server_has_its_commands() {
 
 #[test]
 fn without_any_server_only_the_index_is_written() {
-    let (scratch, nobody) = (Scratch::new("bundle"), free_address());
+    let (scratch, nobody) = (ScratchDir::new("bundle"), free_address());
     let name = scratch.path().join("b").display().to_string();
     let ran = zkctl(nobody, &["debug", "bundle", &name, "--admin", &nobody.to_string()]);
     assert!(ran.exit == 7 && ran.error.contains("no server answered"), "{ran:?}");

@@ -3,13 +3,13 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use zk_tests::certificates::{Authority, Wish};
+use zk_tests::certificates::{CertificateSpec, TestAuthority};
 use zk_tests::four_letter;
 use zk_tests::ports::free_address;
-use zk_tests::rolling::{Rolling, certified};
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tunnel::{Tunnel, settings};
+use zk_tests::rolling::{RollingEnsemble, with_quorum_certificate};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tunnel::{TlsTunnel, settings};
 
 use super::{Ran, finish, spawn};
 
@@ -20,7 +20,7 @@ fn alone(words: &[&str]) -> Ran {
 
 #[test]
 fn a_shared_name_is_in_each_hosts_certificate_and_outlives_a_renewal() {
-    let scratch = Scratch::new("tls-also");
+    let scratch = ScratchDir::new("tls-also");
     let dir = scratch.path().join("tls").display().to_string();
     let made = alone(&["tls", "init", "127.0.0.1", "::1", "--also", "zk.example", "--dir", &dir]);
     assert_eq!((made.exit, alone(&["tls", "renew", "--dir", &dir]).exit), (0, 0), "{made:?}");
@@ -39,7 +39,7 @@ fn a_shared_name_is_in_each_hosts_certificate_and_outlives_a_renewal() {
 /// Goal: what `init` makes serves at once: a server takes its file, a client gets in with its own.
 #[test]
 fn one_command_makes_certificates_that_work() {
-    let scratch = Scratch::new("tls-init");
+    let scratch = ScratchDir::new("tls-init");
     let dir = scratch.path().join("tls");
     let (text, file) = (dir.display().to_string(), |name: &str| dir.join(name));
     let made = alone(&["tls", "init", "localhost", "zk2.example", "--dir", &text]);
@@ -51,12 +51,12 @@ fn one_command_makes_certificates_that_work() {
         assert_eq!(found & 0o777, mode, "{name}");
     }
     let address = free_address();
-    let options = Options::new(Kind::Ours)
+    let options = TestServerOptions::new(ServerKind::Ours)
         .line(&format!("secureClientPort={}", address.port()))
         .line(&format!("ssl.keyStore.location={}", file("localhost.pem").display()))
         .line(&format!("ssl.trustStore.location={}", file("ca.pem").display()));
-    let _server = Server::start(options);
-    let tunnel = Tunnel::new(address, &settings(&file("ca.pem"), Some(&file("client.pem"))));
+    let _server = TestServer::start(options);
+    let tunnel = TlsTunnel::new(address, &settings(&file("ca.pem"), Some(&file("client.pem"))));
     assert_eq!(four_letter::ask(tunnel.address(), "ruok"), "imok");
 
     let at = |host: &str| format!("{host}:{}", address.port());
@@ -75,7 +75,7 @@ fn one_command_makes_certificates_that_work() {
 /// Goal: certificates are reissued with the same names, and nothing else is ever overwritten.
 #[test]
 fn certificates_are_renewed_and_never_overwritten() {
-    let scratch = Scratch::new("tls-renew");
+    let scratch = ScratchDir::new("tls-renew");
     let dir = scratch.path().join("tls");
     let text = dir.display().to_string();
     let call = |words: &[&str]| alone(&[&["tls"], words, &["--dir", &text]].concat());
@@ -93,7 +93,7 @@ fn certificates_are_renewed_and_never_overwritten() {
     let after = read("zk1.example.pem");
     assert_ne!(after, before);
     let names = |bytes: &[u8]| {
-        let found = zk_secure::store::identity(bytes, "").unwrap().value.chain;
+        let found = zk_secure::store::load_identity(bytes, "").unwrap().value.chain;
         zk_secure::certificate::read(&found[0]).unwrap().dns_names
     };
     assert_eq!(names(&after), names(&before));
@@ -102,7 +102,7 @@ fn certificates_are_renewed_and_never_overwritten() {
 /// Goal: a file that would not work is named with the reason before a server depends on it.
 #[test]
 fn faults_of_files_are_found() {
-    let scratch = Scratch::new("tls-check");
+    let scratch = ScratchDir::new("tls-check");
     let (ours, theirs) = (scratch.path().join("ours"), scratch.path().join("theirs"));
     for dir in [&ours, &theirs] {
         let made = alone(&["tls", "init", "zk1.example", "--dir", &dir.display().to_string()]);
@@ -123,10 +123,12 @@ fn faults_of_files_are_found() {
 /// Goal: the check of a `zoo.cfg` reaches each other member, and names what they would refuse.
 #[test]
 fn settings_are_checked_up_to_the_other_members() {
-    let scratch = Scratch::new("tls-check-settings");
-    let ca = Authority::new(scratch.path(), "ca");
-    let with = |at, options: Options| certified(&ca, at, options.line("sslQuorum=true"));
-    let mut servers = Rolling::start(&[Kind::Ours; 3], with);
+    let scratch = ScratchDir::new("tls-check-settings");
+    let ca = TestAuthority::new(scratch.path(), "ca");
+    let with = |at, options: TestServerOptions| {
+        with_quorum_certificate(&ca, at, options.line("sslQuorum=true"))
+    };
+    let mut servers = RollingEnsemble::start(&[ServerKind::Ours; 3], with);
     servers.wait_serving();
     let text = std::fs::read_to_string(servers.ensemble.servers[0].home().join("zoo.cfg")).unwrap();
     let check = |own: &str| {
@@ -140,7 +142,7 @@ fn settings_are_checked_up_to_the_other_members() {
     assert_eq!((well.exit, well.out.matches("\twell").count()), (0, 3), "{well:?}");
     assert!(well.out.contains("server.3=127.0.0.3:") && well.out.contains("CN=zk3"), "{well:?}");
     let (name, hosts) = ("web".to_owned(), vec!["127.0.0.1".to_owned()]);
-    ca.issue(Wish { name, hosts, usage: (true, false), ..Wish::default() });
+    ca.issue(CertificateSpec { name, hosts, usage: (true, false), ..CertificateSpec::default() });
     for (own, cause) in [
         ("zk2.pem", "it names 127.0.0.2, but the membership lists 127.0.0.1"),
         ("web.pem", "usage"),

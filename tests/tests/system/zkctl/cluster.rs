@@ -3,15 +3,15 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener};
 
-use zk_tests::ensemble::Ensemble;
+use zk_tests::ensemble::TestEnsemble;
 use zk_tests::ports::free_address;
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::wait;
 
 use super::safe::three;
 use super::{RUNS_OUT, bad, finish, good, server, spawn, zkctl};
 
-pub fn check(server: &Server) {
+pub fn check(server: &TestServer) {
     let health = good(server, &["health"]);
     let start = format!("{}\twell\tstandalone\t3.", server.address());
     assert!(health.starts_with(&start), "{health}");
@@ -61,7 +61,7 @@ fn a_server_that_is_not_well_is_named() {
     assert!(ran.out.starts_with(&format!("{gone}\tsick\t-\t")), "{ran:?}");
     assert!(ran.out.contains("not reached") && ran.error.contains("unhealthy"), "{ran:?}");
     // One of a list.
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     let ran = finish(spawn(&format!("{},{gone}", server.address()), &["health"]));
     assert_eq!((ran.exit, ran.out.lines().count()), (7, 2), "{ran:?}");
 }
@@ -94,8 +94,8 @@ fn a_full_disk_is_named() {
 
 #[test]
 fn a_word_that_is_forbidden_is_remarked() {
-    let options = Options::new(Kind::Ours).line("4lw.commands.whitelist=srvr");
-    let server = Server::start(options);
+    let options = TestServerOptions::new(ServerKind::Ours).line("4lw.commands.whitelist=srvr");
+    let server = TestServer::start(options);
     assert!(good(&server, &["health"]).contains("\twell\tstandalone\t"));
     assert!(good(&server, &["top", "-c", "1"]).contains("\tstandalone\t"));
     let ran = zkctl(server.address(), &["sessions"]);
@@ -106,7 +106,7 @@ fn a_word_that_is_forbidden_is_remarked() {
 
 #[test]
 fn an_ensemble_is_seen_from_any_of_its_servers() {
-    let mut ensemble = three(Kind::Ours, &["reconfigEnabled=true", "skipACL=yes"]);
+    let mut ensemble = three(ServerKind::Ours, &["reconfigEnabled=true", "skipACL=yes"]);
     ensemble.wait_serving(3);
     let (one, two) = (&ensemble.servers[0], &ensemble.servers[1]);
     let members = good(one, &["members"]);
@@ -141,7 +141,7 @@ fn an_ensemble_is_seen_from_any_of_its_servers() {
 
 /// Goal: the second server runs without the third, its only partner; zkctl reports why it gets no
 /// session.
-fn without_a_quorum(ensemble: &Ensemble) {
+fn without_a_quorum(ensemble: &TestEnsemble) {
     let two = &ensemble.servers[1];
     let ran = zkctl(two.address(), &["get", "/", "--timeout", RUNS_OUT]);
     assert_eq!(ran.exit, 8, "{ran:?}");

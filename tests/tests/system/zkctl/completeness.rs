@@ -1,8 +1,8 @@
 //! Goal: a tool gives the complete result or reports that it has not, and exposes no data on the way.
 //! Method: real servers, on which ACLs, quotas and size limits stop a command at a known step.
 
-use zk_tests::fixture::Conn;
-use zk_tests::program::{our_binary, run};
+use zk_tests::fixture::RawSession;
+use zk_tests::program::{agent_binary, run};
 use zk_tests::record;
 use zk_wire::Op;
 
@@ -10,18 +10,18 @@ use super::history::on_files;
 use super::*;
 
 /// Runs a shell command in the server's directory, with the functions `agent` and `ctl`.
-fn sh(server: &Server, line: &str) -> String {
+fn sh(server: &TestServer, line: &str) -> String {
     let script =
         format!(r#"agent() {{ "$AGENT" "$@"; }}; ctl() {{ "$CTL" "$@"; }}; exec 2>&1; {line}"#);
     let mut command = Command::new("sh");
-    isolate(&mut command).env("AGENT", our_binary()).env("CTL", binary());
+    isolate(&mut command).env("AGENT", agent_binary()).env("CTL", binary());
     command.env("ZKCTL_SERVERS", server.address().to_string());
     run(command.current_dir(server.home()).args(["-c", &script]))
 }
 
 #[test]
 fn no_failed_export_can_be_imported() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     let lines: String = (0..2000).map(|n| format!("{{\"path\":\"/app/n{n}\"}}\n")).collect();
     good_fed(&server, &["import"], &lines);
     good(&server, &["create", "/app/z", "", "ip:127.0.0.9:r"]);
@@ -42,7 +42,7 @@ fn no_failed_export_can_be_imported() {
 
 #[test]
 fn a_world_readable_export_comes_with_a_warning() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     assert_eq!(sh(&server, "umask 027; ctl export / -f a; stat -c %a a").trim(), "640");
     for target in ["-f b", "> c"] {
         assert!(
@@ -54,7 +54,8 @@ fn a_world_readable_export_comes_with_a_warning() {
 #[test]
 fn an_interrupted_undelete_admits_no_other_client_of_the_same_host() {
     for is_recreated in [false, true] {
-        let server = Server::start(Options::new(Kind::Ours).line("enforceQuota=true"));
+        let server =
+            TestServer::start(TestServerOptions::new(ServerKind::Ours).line("enforceQuota=true"));
         let as_owner = |line: &str| sh(&server, &format!("ctl --auth digest:ann:pw {line}"));
         as_owner("create /top");
         as_owner("create /top/app first auth::cdrwa");
@@ -78,9 +79,9 @@ fn an_interrupted_undelete_admits_no_other_client_of_the_same_host() {
     }
 }
 
-fn copy_the_largest_znode_on(kind: Kind) -> Server {
-    let server = Server::start(Options::new(kind));
-    let mut conn = Conn::open(server.address());
+fn copy_the_largest_znode_on(kind: ServerKind) -> TestServer {
+    let server = TestServer::start(TestServerOptions::new(kind));
+    let mut conn = RawSession::open(server.address());
     for path in ["/app", "/app/a", "/app/z"] {
         conn.create(path, 0);
     }
@@ -92,7 +93,7 @@ fn copy_the_largest_znode_on(kind: Kind) -> Server {
 
 #[test]
 fn data_that_fits_only_a_set_request_is_copied_and_undeleted() {
-    let server = copy_the_largest_znode_on(Kind::Ours);
+    let server = copy_the_largest_znode_on(ServerKind::Ours);
     sh(&server, "ctl export /app > before && ctl rm -R /app");
     sh(&server, "ctl undelete --conf zoo.cfg --yes /app && ctl export /app | cmp - before");
 }
@@ -100,12 +101,12 @@ fn data_that_fits_only_a_set_request_is_copied_and_undeleted() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn data_that_fits_only_a_set_request_is_copied_on_zookeeper() {
-    copy_the_largest_znode_on(Kind::Apache(Release::Apache39));
+    copy_the_largest_znode_on(ServerKind::Apache(ZooKeeperRelease::Apache39));
 }
 
 #[test]
 fn undelete_reports_an_overflowed_version_but_no_deletion_that_was_undone() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good_fed(&server, &["import", "--exact"], r#"{"path":"/ids","version":2147483647}"#);
     good(&server, &["set", "/ids", "x"]);
     let round = || sh(&server, "ctl rm /ids && ctl undelete --conf zoo.cfg --yes /ids");
@@ -115,15 +116,15 @@ fn undelete_reports_an_overflowed_version_but_no_deletion_that_was_undone() {
 
 #[test]
 fn another_server_on_the_configured_port_shortens_no_backup_and_no_history() {
-    let mut own = server(Kind::Ours);
-    let other = server(Kind::Ours);
+    let mut own = server(ServerKind::Ours);
+    let other = server(ServerKind::Ours);
     good(&own, &["create", "-p", "/a/b/c/last"]);
     good(&other, &["ls", "/"]);
     let host = other.address().ip();
     let port = other.address().port();
     let settings = format!("dataDir=data\nclientPortAddress={host}\nclientPort={port}\n");
     std::fs::write(own.home().join("stale.cfg"), settings).unwrap();
-    let check = |own: &Server| {
+    let check = |own: &TestServer| {
         assert!(sh(own, "agent history / -R --config stale.cfg").contains("/last"));
         let backup = "agent backup --config stale.cfg --to b && agent snapshot --export b; rm -r b";
         assert!(sh(own, backup).contains("/last"));
@@ -135,7 +136,7 @@ fn another_server_on_the_configured_port_shortens_no_backup_and_no_history() {
 
 #[test]
 fn the_group_can_read_a_backup_only_if_it_can_read_the_log() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good(&server, &["create", "/app"]);
     for (chmod, mode) in [("-R g+rX .", "750"), ("g-x data", "700")] {
         sh(&server, &format!("chmod {chmod}; umask 0; agent backup --config zoo.cfg --to {mode}"));

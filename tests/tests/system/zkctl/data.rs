@@ -6,12 +6,12 @@ use std::io::{BufRead, BufReader};
 use std::os::unix::ffi::OsStrExt;
 
 use zk_tests::ports::free_address;
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 
 use super::{bad, fed, good, good_fed, zkctl};
 
-pub fn check(server: &Server) {
+pub fn check(server: &TestServer) {
     znodes(server);
     forms(server);
     modes(server);
@@ -24,7 +24,7 @@ pub fn check(server: &Server) {
     exits(server);
 }
 
-fn znodes(server: &Server) {
+fn znodes(server: &TestServer) {
     assert_eq!(good(server, &["create", "/d", "data"]), "/d\n");
     assert_eq!(good(server, &["create", "/d/json", "-o", "json"]), "[\"/d/json\"]\n");
     assert_eq!(good(server, &["get", "/d"]), "data");
@@ -46,7 +46,7 @@ fn znodes(server: &Server) {
     assert_eq!(good(server, &["rm", "-R", "/d/x", "-o", "json"]), "{\"deleted\":3}\n");
 }
 
-fn forms(server: &Server) {
+fn forms(server: &TestServer) {
     good(server, &["create", "/d/bin", "--base64", "AAH//g=="]);
     let dump = "00000000  00 01 ff fe                                       |....|\n";
     assert_eq!(good(server, &["get", "/d/bin", "-o", "table"]), dump);
@@ -62,7 +62,7 @@ fn forms(server: &Server) {
     assert!(bad(server, 1, &["set", "/d/bin", "-f", "/no/such"]).contains("/no/such"));
 }
 
-fn modes(server: &Server) {
+fn modes(server: &TestServer) {
     assert_eq!(good(server, &["create", "/d/s-", "-s"]), "/d/s-0000000003\n");
     assert_eq!(good(server, &["create", "/d/s-", "-s", "-t", "60000"]), "/d/s-0000000004\n");
     good(server, &["create", "/d/ttl", "-t", "1m"]);
@@ -79,7 +79,7 @@ fn modes(server: &Server) {
     bad(server, 2, &["create", "/d/no", "-e", "-c"]);
 }
 
-fn acls(server: &Server) {
+fn acls(server: &TestServer) {
     good(server, &["create", "/d/acl", "x", "world:anyone:cdrwa"]);
     assert_eq!(good(server, &["acl", "get", "/d/acl"]), "world:anyone:cdrwa\n");
     assert_eq!(good(server, &["acl", "set", "/d/acl", "world:anyone:ra"]), "");
@@ -105,7 +105,7 @@ fn acls(server: &Server) {
     assert!(bad(server, 2, &["--auth", "secret", "ls", "/"]).contains("scheme:auth"));
 }
 
-fn quotas(server: &Server) {
+fn quotas(server: &TestServer) {
     good(server, &["create", "/q", "12345"]);
     good(server, &["create", "/q/a"]);
     assert_eq!(good(server, &["quota", "set", "-n", "10", "-B", "1000", "/q"]), "");
@@ -130,7 +130,7 @@ fn quotas(server: &Server) {
     assert_eq!(good(server, &["rm", "-R", "/q"]), "");
 }
 
-fn multi(server: &Server) {
+fn multi(server: &TestServer) {
     let lines = "# made at once\ncreate /m 'two words'\nset /m more\ncheck /m -v 1\n\
         {\"op\":\"create\",\"path\":\"/m/b\",\"data64\":\"/w==\"}\n";
     let out = good_fed(server, &["multi", "-"], lines);
@@ -146,8 +146,8 @@ fn multi(server: &Server) {
 }
 
 /// What goes in by a file or by `-` comes out of `get` unchanged.
-fn bytes(server: &Server) {
-    let home = Scratch::new("zkctl-bytes");
+fn bytes(server: &TestServer) {
+    let home = ScratchDir::new("zkctl-bytes");
     let given = home.path().join("given");
     let got = home.path().join("got");
     good(server, &["create", "/bytes"]);
@@ -167,7 +167,7 @@ fn bytes(server: &Server) {
 }
 
 /// `get` and `rm` go on after a missing znode, and `get --watch` follows one.
-fn several(server: &Server) {
+fn several(server: &TestServer) {
     good_fed(server, &["multi"], "create /s1 one\ncreate /s2 two\ncreate /s2/below\n");
     let ran = zkctl(server.address(), &["get", "/s1", "/none", "/s2"]);
     assert_eq!((ran.exit, ran.out.as_str(), ran.error.lines().count()), (3, "one\ntwo\n", 1));
@@ -188,7 +188,7 @@ fn several(server: &Server) {
     bad(server, 3, &["stat", "/s2"]);
 }
 
-fn names_of_zkcli(server: &Server) {
+fn names_of_zkcli(server: &TestServer) {
     good(server, &["create", "/z"]);
     good(server, &["create", "/z/a"]);
     assert_eq!(good(server, &["getAllChildrenNumber", "/z"]), "1\n");
@@ -210,7 +210,7 @@ fn names_of_zkcli(server: &Server) {
     assert_eq!(good(server, &["version"]), concat!(env!("CARGO_PKG_VERSION"), "\n"));
 }
 
-fn exits(server: &Server) {
+fn exits(server: &TestServer) {
     for (words, exit) in [
         (&["get", "/none"][..], 3),
         (&["create", "/d"], 4),
@@ -245,7 +245,7 @@ fn nobody_there_is_told_at_once() {
 
 #[test]
 fn the_first_server_that_serves_is_taken_and_a_chroot_stands_before_every_path() {
-    let server = Server::start(Options::new(Kind::Ours));
+    let server = TestServer::start(TestServerOptions::new(ServerKind::Ours));
     good(&server, &["create", "/base", "r"]);
     let list = format!("{},{}/base", free_address(), server.address());
     let run = |words: &[&str]| {
@@ -263,7 +263,7 @@ fn the_first_server_that_serves_is_taken_and_a_chroot_stands_before_every_path()
 
 #[test]
 fn a_chroot_after_each_server_reaches_its_data_with_a_warning() {
-    let server = Server::start(Options::new(Kind::Ours));
+    let server = TestServer::start(TestServerOptions::new(ServerKind::Ours));
     let chroot = format!("/app,{}/app", server.address());
     good(&server, &["create", "-p", &format!("{chroot}/color"), "blue"]);
     let servers = format!("{}{chroot}", server.address());

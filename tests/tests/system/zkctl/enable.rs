@@ -9,14 +9,14 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
-use zk_tests::ensemble::load::{Load, Plan, Use};
-use zk_tests::ensemble::{Ensemble, Member};
-use zk_tests::history::Promises;
+use zk_tests::ensemble::load::{RecordedWorkload, ServerAccess, WorkloadPlan};
+use zk_tests::ensemble::{TestEnsemble, TestMember};
+use zk_tests::history::CheckedGuarantees;
 use zk_tests::ports::free_address;
-use zk_tests::program::our_binary;
-use zk_tests::rolling::{LINES, host};
-use zk_tests::scratch::Scratch;
-use zk_tests::server::Kind;
+use zk_tests::program::agent_binary;
+use zk_tests::rolling::{CONFIG_LINES, host};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::ServerKind;
 use zk_tests::wait;
 use zk_tests::wait::DEADLINE;
 use zkclient::{Client, Settings};
@@ -24,8 +24,11 @@ use zkclient::{Client, Settings};
 use super::{Ran, command, finish};
 
 /// As in the tests of TLS between servers.
-const PROMISES: Promises =
-    Promises { linearizable_sync: false, session_order: false, expiry_slack_ms: Some(4_000) };
+const PROMISES: CheckedGuarantees = CheckedGuarantees {
+    linearizable_sync: false,
+    session_order: false,
+    expiry_slack_ms: Some(4_000),
+};
 
 /// The comment in a file whose server has to be restarted.
 const MARK: &str = "has to be restarted";
@@ -58,16 +61,16 @@ enum Fault {
 
 /// Hosts with a server each.
 struct Hosts {
-    ensemble: Ensemble,
-    folder: Scratch,
+    ensemble: TestEnsemble,
+    folder: ScratchDir,
     secure_port: u16,
 }
 
 impl Hosts {
     fn start(count: usize) -> Hosts {
-        let folder = Scratch::new("tls-enable");
+        let folder = ScratchDir::new("tls-enable");
         let top = folder.path().display().to_string();
-        let bin = our_binary();
+        let bin = agent_binary();
         let bin = bin.parent().expect("it lies in a folder").display().to_string();
         for (name, text) in [("ssh", SSH), ("systemctl", SYSTEMCTL)] {
             let path = folder.path().join(name);
@@ -79,17 +82,18 @@ impl Hosts {
             std::fs::create_dir(folder.path().join(name)).expect("a folder");
         }
         let member = |id| {
-            let mut member = Member::new(id, Kind::Ours).on_own_host().listing_client();
+            let mut member =
+                TestMember::new(id, ServerKind::Ours).on_own_host().with_client_address();
             member.client.set_ip(member.quorum.ip());
             member
         };
-        let members: Vec<Member> = (1..=count).map(member).collect();
-        let ensemble = Ensemble::start_with(&members, |at, mut options| {
+        let members: Vec<TestMember> = (1..=count).map(member).collect();
+        let ensemble = TestEnsemble::start_with(&members, |at, mut options| {
             // A standalone server has no list.
             options.config.retain(|line| count > 1 || !line.starts_with("server."));
             let own = ["clientPortAddress", "secureClientPortAddress"];
             options.config.extend(own.map(|key| format!("{key}={}", host(at))));
-            options.lines(&LINES)
+            options.lines(&CONFIG_LINES)
         });
         for (at, server) in ensemble.servers.iter().enumerate() {
             symlink(server.home(), folder.path().join("hosts").join(host(at))).expect("a link");
@@ -141,7 +145,7 @@ impl Hosts {
             };
             let Some(at) = next else { break };
             match fault(restarted.len()) {
-                Fault::Done => self.ensemble.restart_as_left(at),
+                Fault::Done => self.ensemble.restart_keeping_config(at),
                 Fault::Killed => child.kill().expect("it runs"),
                 Fault::Failed => {
                     self.ensemble.servers[at].terminate();
@@ -172,10 +176,16 @@ fn piped(servers: &str, words: &[&str]) -> Child {
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs")
 }
 
-fn load(ensemble: &Ensemble) -> Load {
-    let places = ensemble.servers.iter().map(|server| (server.address(), Use::All));
-    let plan = Plan { readers: 1, writers: 1, timeout_ms: 20_000, seed: 7, create2_in_multi: true };
-    Load::start(places.collect(), plan)
+fn load(ensemble: &TestEnsemble) -> RecordedWorkload {
+    let places = ensemble.servers.iter().map(|server| (server.address(), ServerAccess::All));
+    let plan = WorkloadPlan {
+        readers: 1,
+        writers: 1,
+        timeout_ms: 20_000,
+        seed: 7,
+        create2_in_multi: true,
+    };
+    RecordedWorkload::start(places.collect(), plan)
 }
 
 /// Goal: an ensemble gets TLS on all ports while clients read and write; no write is lost, no session

@@ -2,13 +2,13 @@
 
 use std::io::{BufRead, BufReader};
 
-use zk_tests::server::{Kind, Server};
+use zk_tests::server::{ServerKind, TestServer};
 use zk_tests::wait::DEADLINE;
 
 use super::terminal::{Terminal, zkctl_at};
 use super::{RUNS_OUT, bad, ended, good, server, signal, spawn};
 
-pub fn check(server: &Server) {
+pub fn check(server: &TestServer) {
     let address = server.address().to_string();
     good(server, &["create", "/w"]);
     // Create znodes until the watch prints its first line.
@@ -48,7 +48,7 @@ pub fn check(server: &Server) {
     good(server, &["rm", "-R", "-y", "/w"]);
 }
 
-fn waits(server: &Server) {
+fn waits(server: &TestServer) {
     let address = server.address().to_string();
     assert!(bad(server, 8, &["--timeout", RUNS_OUT, "wait", "/w/later"]).contains("/w/later"));
     let wait = |words: &[&str]| spawn(&address, &[&["--timeout", "60", "wait"], words].concat());
@@ -69,7 +69,7 @@ fn waits(server: &Server) {
 
 #[test]
 fn an_interrupt_ends_in_order() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good(&server, &["create", "/w"]);
     let words = ["watch", "/w", "--exec", "echo $ZKCTL_EVENT $ZKCTL_PATH"];
     let mut child = spawn(&server.address().to_string(), &words);

@@ -8,8 +8,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Server};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServer};
 
 use super::{Ran, bad, binary, finish, good, isolate, server};
 
@@ -39,8 +39,8 @@ fn mode(path: &Path) -> u32 {
 
 #[test]
 fn synonyms_and_options_after_the_command() {
-    let server = server(Kind::Ours);
-    let (home, address) = (Scratch::new("habits"), server.address());
+    let server = server(ServerKind::Ours);
+    let (home, address) = (ScratchDir::new("habits"), server.address());
     let run = |line: &str| at(home.path(), &[], &format!("{line} --servers {address}"));
     for line in ["mkdir /a", "touch /a/b", "put /a/b x", "exists /a/b", "ping", "status"] {
         done(run(line));
@@ -65,8 +65,8 @@ fn synonyms_and_options_after_the_command() {
     assert!(good(&server, &["help", "put"]).contains("Set the data of a znode"));
 }
 
-fn named(name: &str) -> Server {
-    let server = server(Kind::Ours);
+fn named(name: &str) -> TestServer {
+    let server = server(ServerKind::Ours);
     good(&server, &["create", "/who", name]);
     server
 }
@@ -75,7 +75,7 @@ fn named(name: &str) -> Server {
 fn contexts_choose_servers_and_credentials() {
     let (prod, test) = (named("prod"), named("test"));
     let (prod, test) = (prod.address().to_string(), test.address().to_string());
-    let home = Scratch::new("contexts");
+    let home = ScratchDir::new("contexts");
     let with = |variables: &[(&str, &str)], line: &str| at(home.path(), variables, line);
     let run = |line: &str| with(&[], line);
     std::fs::write(home.path().join("login"), "ann:secret\n").unwrap();
@@ -127,7 +127,7 @@ fn contexts_choose_servers_and_credentials() {
 #[test]
 fn edit_writes_back_or_keeps_the_edit() {
     let server = named("old");
-    let home = Scratch::new("edit");
+    let home = ScratchDir::new("edit");
     let zkctl = super::terminal::zkctl_at(&server);
     let edit = |script: &str| {
         let editor = format!("f() {{ {script}; }}; f");
@@ -161,7 +161,7 @@ fn edit_writes_back_or_keeps_the_edit() {
 
 #[test]
 fn set_creates_only_when_it_is_asked_to() {
-    let server = super::server(Kind::Ours);
+    let server = super::server(ServerKind::Ours);
     assert!(super::bad(&server, 3, &["put", "/new/key", "v"]).contains("set -p creates it"));
     for data in ["v", "w"] {
         good(&server, &["set", "-p", "/new/key", data]);

@@ -5,30 +5,30 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use serde_json::Value;
-use zk_agent::disk::directory::folders::Folders;
+use zk_agent::disk::directory::folders::DataPaths;
 use zk_agent::disk::directory::layout::{list_segments, list_snapshots};
-use zk_agent::history::list::{List, Query};
-use zk_agent::history::{HistoryError, Moment, Search};
-use zk_tests::ensemble::{Ensemble, compare};
-use zk_tests::fixture::Conn;
-use zk_tests::program::{our_binary, run};
+use zk_agent::history::list::{ChangeList, HistoryQuery};
+use zk_agent::history::{HistoryError, HistoryMoment, HistorySearch};
+use zk_tests::ensemble::{TestEnsemble, compare};
+use zk_tests::fixture::RawSession;
+use zk_tests::program::{agent_binary, run};
 use zk_tests::{raw, record};
 use zk_wire::{Acl, Op, Zxid};
 
 use super::terminal::{Terminal, zkctl_at};
 use super::*;
 
-pub fn conf(server: &Server) -> String {
+pub fn conf(server: &TestServer) -> String {
     format!("--conf={}/zoo.cfg", server.home().display())
 }
 
 /// Runs a command that reads the server's files.
-pub fn on_files(server: &Server, line: &str) -> Ran {
+pub fn on_files(server: &TestServer, line: &str) -> Ran {
     zkctl(server.address(), &Vec::from_iter(line.split(' ').chain([&*conf(server)])))
 }
 
 /// These fields of each change.
-fn listed(server: &Server, options: &str, fields: &[&str]) -> Vec<String> {
+fn listed(server: &TestServer, options: &str, fields: &[&str]) -> Vec<String> {
     let ran = on_files(server, &format!("-o json history {options}"));
     assert_eq!(ran.exit, 0, "{ran:?}");
     let changes: Vec<Value> = serde_json::from_str(&ran.out).unwrap();
@@ -36,23 +36,23 @@ fn listed(server: &Server, options: &str, fields: &[&str]) -> Vec<String> {
     changes.iter().map(|change| cells(change).join(" ").replace('"', "")).collect()
 }
 
-fn tool(server: &Server, line: &str) -> String {
-    let mut command = Command::new(our_binary());
+fn tool(server: &TestServer, line: &str) -> String {
+    let mut command = Command::new(agent_binary());
     run(command.current_dir(server.home()).args(line.split(' ')).args(["--config", "zoo.cfg"]))
 }
 
-fn folders(server: &Server) -> Folders {
-    Folders::new(&server.home().join("data"), None)
+fn folders(server: &TestServer) -> DataPaths {
+    DataPaths::new(&server.home().join("data"), None)
 }
 
-fn segment(server: &Server, index: usize) -> PathBuf {
+fn segment(server: &TestServer, index: usize) -> PathBuf {
     list_segments(&folders(server).logs).unwrap().swap_remove(index).1
 }
 
 /// A server with 120 versions of `/n` in several segments, and many snapshots. Also returns their zxids.
-fn with_long_log() -> (Server, Vec<Zxid>) {
-    let server = Server::start(Options::new(Kind::Ours).line("snapCount=10"));
-    let mut conn = Conn::open(server.address());
+fn with_long_log() -> (TestServer, Vec<Zxid>) {
+    let server = TestServer::start(TestServerOptions::new(ServerKind::Ours).line("snapCount=10"));
+    let mut conn = RawSession::open(server.address());
     let mut zxids = vec![conn.call(Op::CREATE, &record::create("/n", b"first", 0)).header.zxid];
     for version in 1..120 {
         zxids.push(
@@ -67,8 +67,9 @@ fn with_long_log() -> (Server, Vec<Zxid>) {
 
 #[test]
 fn each_kind_of_change_is_listed_with_its_author() {
-    let server = Server::start(Options::new(Kind::Ours).line("minSessionTimeout=3000"));
-    let mut ann = Conn::open(server.address());
+    let server =
+        TestServer::start(TestServerOptions::new(ServerKind::Ours).line("minSessionTimeout=3000"));
+    let mut ann = RawSession::open(server.address());
     ann.ok(Op::CREATE, &record::create("/app", b"one", 0));
     ann.ok(Op::AUTH, &record::auth("digest", b"ann:secret"));
     ann.ok(Op::SET_DATA, &record::set_data("/app", Some(b"three"), -1));
@@ -78,7 +79,9 @@ fn each_kind_of_change_is_listed_with_its_author() {
     ann.create("/apple", 0);
     ann.create("/app/a", 1);
     ann.ok(Op::CLOSE_SESSION, &[]);
-    Conn::with(server.address(), &raw::new_session(3000)).unwrap().create("/app/b", 1);
+    RawSession::with_handshake(server.address(), &raw::new_session(3000))
+        .unwrap()
+        .create("/app/b", 1);
     wait::until("the expiry", || zkctl(server.address(), &["rm", "/app"]).exit == 0);
 
     let expected = [
@@ -126,8 +129,8 @@ fn each_kind_of_change_is_listed_with_its_author() {
 
 #[test]
 fn names_and_data_stay_text_and_no_secret_is_stored() {
-    let server = server(Kind::Ours);
-    let mut conn = Conn::open(server.address());
+    let server = server(ServerKind::Ours);
+    let mut conn = RawSession::open(server.address());
     for login in ["e\x1b[2J\n\tve:hidden", "hidden-without-colon", "alice:secret"] {
         conn.ok(Op::AUTH, &record::auth("digest", login.as_bytes()));
     }
@@ -145,11 +148,12 @@ fn names_and_data_stay_text_and_no_secret_is_stored() {
 
 #[test]
 fn past_exports_and_backups_equal_the_export_of_that_time() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good(&server, &["create", "-p", "/app/queue/gone"]);
     good(&server, &["rm", "/app/queue/gone"]);
     good(&server, &["create", "/app/text", "a \"b\"\n密"]);
-    Conn::open(server.address()).ok(Op::SET_DATA, &record::set_data("/app", Some(&[0xff, 0]), -1));
+    RawSession::open(server.address())
+        .ok(Op::SET_DATA, &record::set_data("/app", Some(&[0xff, 0]), -1));
     let export = good(&server, &["export", "/app"]);
     good(&server, &["set", "/app/text", "later"]);
     let zxid = listed(&server, "/app/text", &["zxid"]).remove(1);
@@ -187,20 +191,25 @@ fn damage_ends_a_list_with_its_file_and_gives_no_state() {
 
 #[test]
 fn a_search_goes_on_where_it_was_stopped_and_notices_a_purge() {
-    for since in [None, Some(Moment::Zxid(Zxid(1)))] {
+    for since in [None, Some(HistoryMoment::Zxid(Zxid(1)))] {
         let (mut server, zxids) = with_long_log();
         server.terminate();
         server.restart();
         let old_data = format!("history /n --data --before {}", zxids[1]);
         assert_eq!(on_files(&server, &old_data).out, "first");
         let (folders, first, reads) = (&folders(&server), segment(&server, 0), Cell::new(0));
-        let query = Query { path: "/n".into(), limit: 500, since, ..Query::default() };
-        let list = |query: &Query, go_on: &dyn Fn(u64) -> bool| {
-            List::of(Search { folders, through: zxids.last().copied(), go_on }, query).unwrap()
+        let query =
+            HistoryQuery { path: "/n".into(), limit: 500, since, ..HistoryQuery::default() };
+        let list = |query: &HistoryQuery, should_continue: &dyn Fn(u64) -> bool| {
+            ChangeList::search(
+                HistorySearch { folders, through: zxids.last().copied(), should_continue },
+                query,
+            )
+            .unwrap()
         };
         let newer = list(&query, &|_| reads.replace(reads.get() + 1) < 2);
-        let before = Some(Moment::Zxid(newer.more_before.unwrap()));
-        let older = list(&Query { before, ..query.clone() }, &|_| true);
+        let before = Some(HistoryMoment::Zxid(newer.more_before.unwrap()));
+        let older = list(&HistoryQuery { before, ..query.clone() }, &|_| true);
         assert!(
             older.changes().chain(newer.changes()).map(|it| it.0.header.zxid).eq(zxids.clone())
         );
@@ -229,18 +238,18 @@ fn a_search_goes_on_where_it_was_stopped_and_notices_a_purge() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn apaches_server_takes_txns_with_authors_from_its_log_and_from_a_leader() {
-    for release in [Release::Apache39, Release::Debian38] {
-        let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant"); 3], &[]);
+    for release in [ZooKeeperRelease::Apache39, ZooKeeperRelease::Debian38] {
+        let mut ensemble = TestEnsemble::start(&[(ServerKind::Ours, "participant"); 3], &[]);
         let leader = ensemble.wait_serving(3);
         let at = (leader + 1) % 3;
-        Conn::open(ensemble.address(at)).create("/n", 0);
+        RawSession::open(ensemble.address(at)).create("/n", 0);
         ensemble.servers[at].terminate();
         tool(&ensemble.servers[at], "export data");
         for line in ["create -e /n/a", "create -c /n/b", "set /n x", "rm -R /n", "create /m"] {
             zkctl(ensemble.address(leader), &Vec::from_iter(line.split(' ')));
         }
         assert_eq!(listed(&ensemble.servers[leader], "/ -R", &["by"]), ["127.0.0.1"; 8]);
-        ensemble.servers[at].install(Kind::Apache(release));
+        ensemble.servers[at].install(ServerKind::Apache(release));
         ensemble.respawn(at);
         ensemble.servers[at].wait_line("Getting a diff from the leader");
         ensemble.wait_serving(3);
@@ -255,14 +264,14 @@ fn results_that_could_mislead_come_with_a_remark() {
     let ran = on_files(&server, "history /n --since 2999-01-01T00:00:00Z");
     assert!(ran.error.contains("in the future") && ran.error.contains("no changes"), "{ran:?}");
     let data = server.home().join("data");
-    let export = Command::new(our_binary()).args(["snapshot", "--export"]).arg(data).output();
+    let export = Command::new(agent_binary()).args(["snapshot", "--export"]).arg(data).output();
     assert!(String::from_utf8_lossy(&export.unwrap().stderr).contains("this snapshot ends at"));
 }
 
 #[test]
 fn a_backup_has_the_time_of_its_last_txn_also_if_that_is_a_deletion() {
-    let server = server(Kind::Ours);
-    let mut conn = Conn::open(server.address());
+    let server = server(ServerKind::Ours);
+    let mut conn = RawSession::open(server.address());
     conn.create("/n", 0);
     conn.ok(Op::DELETE, &record::path_int("/n", -1));
     tool(&server, "backup --to backups");

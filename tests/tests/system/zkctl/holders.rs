@@ -1,7 +1,7 @@
 //! Who holds a lock or makes the load, and ending a session.
 
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServerOptions};
 use zk_tests::wait;
 use zkclient::Client;
 
@@ -11,7 +11,7 @@ use super::{bad, ended, good, spawn, zkctl};
 /// Goal: an operator finds the holder, and frees the lock through another member than the holder's.
 #[test]
 fn a_holder_is_found_and_its_session_is_ended() {
-    let scratch = Scratch::new("holders");
+    let scratch = ScratchDir::new("holders");
     let (ensemble, socket) = ensemble(&scratch, &["4lw.commands.whitelist=*"]);
     let (here, there) = (&ensemble.servers[0], ensemble.address(1).to_string());
     let who = || zkctl(ensemble.address(1), &["lock", "/l", "--who"]).out;
@@ -38,7 +38,7 @@ fn a_holder_is_found_and_its_session_is_ended() {
 /// Goal: a client that reconnects at once cannot keep its session. That is a race, so it is tried often.
 #[test]
 fn the_session_of_a_live_client_is_always_ended() {
-    let scratch = Scratch::new("holders");
+    let scratch = ScratchDir::new("holders");
     let (ensemble, socket) = ensemble(&scratch, &[]);
     for attempt in 0..20 {
         let path = format!("/lock{attempt}");
@@ -54,7 +54,7 @@ fn the_session_of_a_live_client_is_always_ended() {
 
 #[test]
 fn the_data_of_a_contender_stays_in_its_field() {
-    let server = super::server(Kind::Ours);
+    let server = super::server(ServerKind::Ours);
     let data = format!("a\nholds\t0x1{}", "x".repeat(5000));
     good(&server, &["create", "-p", "-s", "/l/x-lock-", &data]);
     let out = good(&server, &["lock", "/l", "--who"]);
@@ -63,7 +63,7 @@ fn the_data_of_a_contender_stays_in_its_field() {
 
 #[test]
 fn a_load_over_many_znodes_and_sessions_is_summed() {
-    let Watched { server, socket, .. } = &Watched::start(Options::new(Kind::Ours));
+    let Watched { server, socket, .. } = &Watched::start(TestServerOptions::new(ServerKind::Ours));
     for session in 0..5 {
         let client = Client::connect_to(&server.address().to_string()).unwrap();
         (0..80).for_each(|n| _ = client.stat(&format!("/app/jobs/{session}-{n}/state")).unwrap());
@@ -80,7 +80,7 @@ fn a_load_over_many_znodes_and_sessions_is_summed() {
 
 #[test]
 fn a_lock_that_kazoo_shares_with_another_library_gets_a_warning() {
-    let server = super::server(Kind::Ours);
+    let server = super::server(ServerKind::Ours);
     good(&server, &["create", "-p", "-s", "/l/a__lock__", "kazoo"]);
     good(&server, &["lock", "/l", "--who"]);
     good(&server, &["create", "-s", "/l/b-lock-", "zkctl"]);

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use zk_tests::ports::free_ports;
-use zk_tests::program::our_binary;
-use zk_tests::scratch::Scratch;
+use zk_tests::program::agent_binary;
+use zk_tests::scratch::ScratchDir;
 use zk_tests::wait;
 
 use super::{Ran, binary, finish, isolate};
@@ -21,7 +21,7 @@ const START: &str = "timeout 600 \"$AGENT\" --config zoo.cfg >> log 2>&1 & echo 
 
 /// The hosts 1 to `count`.
 pub struct Hosts {
-    scratch: Scratch,
+    scratch: ScratchDir,
     count: u8,
     /// The first of three ports that all hosts use.
     port: u16,
@@ -30,7 +30,7 @@ pub struct Hosts {
 impl Hosts {
     /// Hosts without settings.
     pub fn new(count: u8) -> Hosts {
-        let hosts = Hosts { scratch: Scratch::new("jobs"), count, port: free_ports(3).start };
+        let hosts = Hosts { scratch: ScratchDir::new("jobs"), count, port: free_ports(3).start };
         (1..=count).for_each(|n| std::fs::create_dir(hosts.folder(n)).expect("a folder"));
         hosts
     }
@@ -72,7 +72,7 @@ impl Hosts {
         let programs = binary().parent().expect("a folder").display().to_string();
         isolate(&mut command).args(["-c", &line.replace('@', "127.0.0.")]).current_dir(&folder);
         command.env("PATH", format!("{programs}:{}", std::env::var("PATH").expect("a PATH")));
-        command.env("AGENT", our_binary()).env("PORT", port.to_string()).env("PORTS", ports);
+        command.env("AGENT", agent_binary()).env("PORT", port.to_string()).env("PORTS", ports);
         command.env("RUNTIME_DIRECTORY", ".").env("ZKCTL_ADMIN", "./admin.sock");
         command.env("ZKCTL_SERVERS", format!("127.0.0.{n}:{port}"));
         command.env("STOP", STOP).env("START", format!("{STOP}; {START}")).env_remove("RUST_LOG");

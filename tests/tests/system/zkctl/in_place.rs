@@ -9,19 +9,19 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use zk_tests::ports::free_address;
-use zk_tests::program::{our_binary, root};
-use zk_tests::scratch::Scratch;
+use zk_tests::program::{agent_binary, root};
+use zk_tests::scratch::ScratchDir;
 
 use super::{Ran, binary, finish};
 
 struct Member {
-    scratch: Scratch,
+    scratch: ScratchDir,
     address: String,
 }
 
 impl Member {
     fn new(name: &str) -> Member {
-        let member = Member { scratch: Scratch::new(name), address: free_address().to_string() };
+        let member = Member { scratch: ScratchDir::new(name), address: free_address().to_string() };
         fs::create_dir_all(member.file("data/zk-agent")).unwrap();
         member.configure("");
         member
@@ -42,7 +42,7 @@ impl Member {
     fn migrate(&self, direction: &str, variables: &[(&str, &str)]) -> Ran {
         let mut command = Command::new(root().join("packaging/migrate.sh"));
         command.args([direction, "zoo.cfg"]).current_dir(self.scratch.path());
-        command.env("ZKCTL", binary()).env("ZK_AGENT", our_binary());
+        command.env("ZKCTL", binary()).env("ZK_AGENT", agent_binary());
         command.envs([("STOP", "touch stopped"), ("START", "true"), ("MEMBERS", &self.address)]);
         command.envs(variables.iter().copied());
         finish(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap())

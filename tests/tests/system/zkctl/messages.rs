@@ -6,9 +6,9 @@
 use std::process::{Command, Stdio};
 
 use zk_tests::ports::free_address;
-use zk_tests::program::our_binary;
-use zk_tests::scratch::Scratch;
-use zk_tests::server::Kind;
+use zk_tests::program::agent_binary;
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::ServerKind;
 
 use super::{Ran, fed, finish, good, good_fed, server, spawn, zkctl};
 
@@ -25,7 +25,7 @@ fn names(ran: &Ran, exit: i32, words: &[&str]) {
 
 #[test]
 fn mistakes_with_znodes() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     let script = "create /a\ncreate /a/b\ncreate /ro x world:anyone:r\n\
         addauth digest ann:secret\ncreate /own x auth::cdrwa\n";
     good_fed(&server, &["shell"], script);
@@ -68,7 +68,7 @@ fn mistakes_with_znodes() {
 
 #[test]
 fn mistakes_with_servers() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     let (up, down) = (server.address(), free_address());
     for (servers, exit, words) in [
         (format!("{down}"), 7, &["nothing is listening on", "systemctl status zk-agent", "-s"][..]),
@@ -90,7 +90,7 @@ fn mistakes_with_servers() {
 
 #[test]
 fn mistakes_in_files() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     for (line, words) in [
         (r#"{"path":"/b","value":"1"}"#, &["unknown field \"value\"", "did you mean data?"][..]),
         (r#"{"path":"/b","Data":"1"}"#, &["did you mean data?"]),
@@ -123,8 +123,8 @@ fn mistakes_in_files() {
 
 #[test]
 fn mistakes_with_the_server() {
-    let (agent, running) = (our_binary(), server(Kind::Ours));
-    let home = Scratch::new("zkctl-messages");
+    let (agent, running) = (agent_binary(), server(ServerKind::Ours));
+    let home = ScratchDir::new("zkctl-messages");
     let run = |words: &[&str]| {
         let mut command = Command::new(&agent);
         command.args(words).current_dir(home.path()).env("XDG_STATE_HOME", home.path());

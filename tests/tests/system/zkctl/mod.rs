@@ -41,8 +41,8 @@ use std::process::{Child, Command, Stdio};
 
 use zk_tests::process::signal;
 use zk_tests::program::zkctl_binary as binary;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::Release;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tools::ZooKeeperRelease;
 use zk_tests::wait;
 use zk_tests::wait::DEADLINE;
 
@@ -101,21 +101,21 @@ fn fed(address: SocketAddr, words: &[&str], input: &str) -> Ran {
 }
 
 /// The output of a call that succeeds and prints nothing on standard error.
-fn good(server: &Server, words: &[&str]) -> String {
+fn good(server: &TestServer, words: &[&str]) -> String {
     let ran = zkctl(server.address(), words);
     assert_eq!((ran.exit, ran.error.as_str()), (0, ""), "{words:?}: {ran:?}");
     ran.out
 }
 
 /// The same with standard input.
-fn good_fed(server: &Server, words: &[&str], input: &str) -> String {
+fn good_fed(server: &TestServer, words: &[&str], input: &str) -> String {
     let ran = fed(server.address(), words, input);
     assert_eq!((ran.exit, ran.error.as_str()), (0, ""), "{words:?}: {ran:?}");
     ran.out
 }
 
 /// The line on standard error of a call that fails with this exit code and prints nothing.
-fn bad(server: &Server, exit: i32, words: &[&str]) -> String {
+fn bad(server: &TestServer, exit: i32, words: &[&str]) -> String {
     let ran = zkctl(server.address(), words);
     assert_eq!((ran.exit, ran.out.as_str()), (exit, ""), "{words:?}: {ran:?}");
     assert!(!ran.error.is_empty(), "{words:?}: it fails without a word");
@@ -129,16 +129,16 @@ fn ended(mut child: Child) -> Ran {
     finish(child)
 }
 
-fn server(kind: Kind) -> Server {
-    Server::start(Options::new(kind))
+fn server(kind: ServerKind) -> TestServer {
+    TestServer::start(TestServerOptions::new(kind))
 }
 
 /// Ours, with sessions that outlast any outage that a test causes.
-fn patient_server() -> Server {
-    Server::start(Options::new(Kind::Ours).line("maxSessionTimeout=600000"))
+fn patient_server() -> TestServer {
+    TestServer::start(TestServerOptions::new(ServerKind::Ours).line("maxSessionTimeout=600000"))
 }
 
-fn everything(kind: Kind) {
+fn everything(kind: ServerKind) {
     let server = server(kind);
     data::check(&server);
     trees::check(&server);
@@ -151,17 +151,17 @@ fn everything(kind: Kind) {
 
 #[test]
 fn every_command_on_ours() {
-    everything(Kind::Ours);
+    everything(ServerKind::Ours);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn every_command_on_apache_3_9() {
-    everything(Kind::Apache(Release::Apache39));
+    everything(ServerKind::Apache(ZooKeeperRelease::Apache39));
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn every_command_on_apache_3_8() {
-    everything(Kind::Apache(Release::Debian38));
+    everything(ServerKind::Apache(ZooKeeperRelease::Debian38));
 }

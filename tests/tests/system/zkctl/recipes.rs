@@ -1,12 +1,12 @@
 //! lock and elect.
 
-use zk_tests::lossy::{Mishap, Proxy, for_each_message};
-use zk_tests::server::{Kind, Server};
+use zk_tests::lossy::{LossyProxy, ProxyFault, for_each_message};
+use zk_tests::server::{ServerKind, TestServer};
 use zk_tests::wait;
 
 use super::{bad, ended, good, server, signal, spawn, zkctl};
 
-pub fn check(server: &Server) {
+pub fn check(server: &TestServer) {
     let address = server.address().to_string();
     let out = good(
         server,
@@ -47,7 +47,7 @@ pub fn check(server: &Server) {
 
 #[test]
 fn a_lock_that_is_taken_away_ends_its_command() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     let holder = spawn(&server.address().to_string(), &["lock", "/l", "--", "sleep", "60"]);
     wait::until("it is held", || zkctl(server.address(), &["ls", "/l"]).out.lines().count() == 1);
     let name = good(&server, &["ls", "/l"]);
@@ -59,8 +59,8 @@ fn a_lock_that_is_taken_away_ends_its_command() {
 
 #[test]
 fn only_one_holds_a_lock_at_a_time() {
-    let server = server(Kind::Ours);
-    let home = zk_tests::scratch::Scratch::new("lock");
+    let server = server(ServerKind::Ours);
+    let home = zk_tests::scratch::ScratchDir::new("lock");
     let place = home.path().join("held").display().to_string();
     // If the folder exists already, two commands ran at once.
     let script = format!("mkdir {place} && sleep 0.05 && rmdir {place}");
@@ -74,7 +74,7 @@ fn only_one_holds_a_lock_at_a_time() {
 
 #[test]
 fn all_processes_of_a_command_end_with_its_lock() {
-    let (server, home) = (server(Kind::Ours), zk_tests::scratch::Scratch::new("lock"));
+    let (server, home) = (server(ServerKind::Ours), zk_tests::scratch::ScratchDir::new("lock"));
     let (address, file) = (server.address().to_string(), home.path().join("pids"));
     // A child, and an orphan in a session of its own that ignores SIGTERM.
     let script = format!(
@@ -99,12 +99,12 @@ fn all_processes_of_a_command_end_with_its_lock() {
 /// Goal: `lock` runs its command once at most, and leaves no znode, whichever message or pair is lost.
 #[test]
 fn a_lock_leaves_nothing_whichever_message_is_lost() {
-    let server = server(Kind::Ours);
-    for mishap in [Mishap::Loss, Mishap::Expiry] {
-        for_each_message(matches!(mishap, Mishap::Loss), |chosen| {
-            let proxy = Proxy::start(&[server.address()], chosen, mishap.clone());
+    let server = server(ServerKind::Ours);
+    for mishap in [ProxyFault::Loss, ProxyFault::Expiry] {
+        for_each_message(matches!(mishap, ProxyFault::Loss), |chosen| {
+            let proxy = LossyProxy::start(&[server.address()], chosen, mishap.clone());
             let ran = zkctl(proxy.address, &["lock", &proxy.path, "--", "echo", "held"]);
-            let must_run = chosen.is_empty() || matches!(mishap, Mishap::Loss);
+            let must_run = chosen.is_empty() || matches!(mishap, ProxyFault::Loss);
             assert!(ran.out == "held\n" || ran.out.is_empty() && !must_run, "{chosen:?}: {ran:?}");
             let left = || zkctl(server.address(), &["ls", &proxy.path]).out;
             wait::until(&proxy.path, || left().is_empty());
@@ -115,7 +115,7 @@ fn a_lock_leaves_nothing_whichever_message_is_lost() {
 
 #[test]
 fn other_signals_end_the_command_too() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     for name in ["USR1", "ALRM"] {
         let script = format!("kill -{name} $PPID; exec sleep 60");
         let ran = zkctl(server.address(), &["lock", "/l", "--", "sh", "-c", &script]);
@@ -127,7 +127,7 @@ fn other_signals_end_the_command_too() {
 /// its requests may take.
 #[test]
 fn a_silent_server_ends_the_command_but_not_the_wait() {
-    let (server, home) = (server(Kind::Ours), zk_tests::scratch::Scratch::new("lock"));
+    let (server, home) = (server(ServerKind::Ours), zk_tests::scratch::ScratchDir::new("lock"));
     let (address, file) = (server.address().to_string(), home.path().join("pid"));
     let script = format!("trap '' TERM; echo $$ > {}; exec sleep 60", file.display());
     let holder =

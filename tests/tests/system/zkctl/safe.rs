@@ -1,26 +1,26 @@
 //! safe-to-stop: of each member, in the states that an ensemble can be in.
 
-use zk_tests::ensemble::{Ensemble, Member};
+use zk_tests::ensemble::{TestEnsemble, TestMember};
 use zk_tests::ports::free_address;
-use zk_tests::server::{Kind, Server};
-use zk_tests::tools::Release;
+use zk_tests::server::{ServerKind, TestServer};
+use zk_tests::tools::ZooKeeperRelease;
 use zk_tests::wait;
 
 use super::{RUNS_OUT, Ran, finish, server, spawn, zkctl};
 
 /// Three servers whose configuration names where clients connect.
-pub fn three(kind: Kind, lines: &[&str]) -> Ensemble {
-    let members = [1, 2, 3].map(|id| Member::new(id, kind).listing_client());
-    Ensemble::start_with(&members, |_, options| options.lines(lines))
+pub fn three(kind: ServerKind, lines: &[&str]) -> TestEnsemble {
+    let members = [1, 2, 3].map(|id| TestMember::new(id, kind).with_client_address());
+    TestEnsemble::start_with(&members, |_, options| options.lines(lines))
 }
 
-fn asked(server: &Server) -> Ran {
+fn asked(server: &TestServer) -> Ran {
     zkctl(server.address(), &["safe-to-stop", "-o", "json"])
 }
 
 /// Goal: the answer is yes exactly while the others can do without the server, and no number of
 /// followers that are down, stopped or frozen makes it a wrong yes.
-fn one_after_the_other(kind: Kind) {
+fn one_after_the_other(kind: ServerKind) {
     let mut ensemble = three(kind, &[]);
     let leader = ensemble.wait_serving(3);
     for at in 0..3 {
@@ -72,10 +72,10 @@ fn one_after_the_other(kind: Kind) {
 }
 
 /// Goal: members that share a host, and whose lines name no client port, count once each.
-fn each_counts_once(kind: Kind) {
-    let members = [1, 2, 3].map(|id| Member::new(id, kind));
+fn each_counts_once(kind: ServerKind) {
+    let members = [1, 2, 3].map(|id| TestMember::new(id, kind));
     let mut ensemble =
-        Ensemble::start_with(&members, |_, it| it.line("4lw.commands.whitelist=srvr"));
+        TestEnsemble::start_with(&members, |_, it| it.line("4lw.commands.whitelist=srvr"));
     ensemble.wait_serving(3);
     let all = [0, 1, 2].map(|at| ensemble.address(at).to_string());
     let commands = [&["safe-to-stop"][..], &["cluster", "status"], &["health", "--all"]];
@@ -95,27 +95,27 @@ fn each_counts_once(kind: Kind) {
 
 #[test]
 fn members_of_ours() {
-    one_after_the_other(Kind::Ours);
-    each_counts_once(Kind::Ours);
+    one_after_the_other(ServerKind::Ours);
+    each_counts_once(ServerKind::Ours);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn members_of_apache_3_9() {
-    one_after_the_other(Kind::Apache(Release::Apache39));
-    each_counts_once(Kind::Apache(Release::Apache39));
+    one_after_the_other(ServerKind::Apache(ZooKeeperRelease::Apache39));
+    each_counts_once(ServerKind::Apache(ZooKeeperRelease::Apache39));
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn members_of_apache_3_8() {
-    one_after_the_other(Kind::Apache(Release::Debian38));
-    each_counts_once(Kind::Apache(Release::Debian38));
+    one_after_the_other(ServerKind::Apache(ZooKeeperRelease::Debian38));
+    each_counts_once(ServerKind::Apache(ZooKeeperRelease::Debian38));
 }
 
 #[test]
 fn a_standalone_server_keeps_nobody() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     let ran = zkctl(server.address(), &["safe-to-stop"]);
     assert_eq!((ran.exit, ran.error.as_str()), (0, ""), "{ran:?}");
     assert!(ran.out.contains("safe\ttrue\n") && ran.out.contains("standalone"), "{ran:?}");

@@ -6,7 +6,7 @@
 
 use std::process::Command;
 
-use zk_tests::server::Kind;
+use zk_tests::server::ServerKind;
 
 use super::terminal::{Terminal, zkctl_at};
 use super::{good, server};
@@ -20,7 +20,7 @@ const LEAVE: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 
 #[test]
 fn a_terminal_gets_colours_and_no_other_control_sequences() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good(&server, &["create", "-p", "/parent/leaf", HOSTILE]);
     assert!(good(&server, &["get", "/parent/leaf"]).starts_with(HOSTILE), "a pipe gets the data");
     let zkctl = zkctl_at(&server);
@@ -49,7 +49,7 @@ fn a_terminal_gets_colours_and_no_other_control_sequences() {
 
 #[test]
 fn top_fits_sorts_and_shows_a_server_that_hangs() {
-    let (one, other) = (server(Kind::Ours), server(Kind::Ours));
+    let (one, other) = (server(ServerKind::Ours), server(ServerKind::Ours));
     let mut servers = [one, other];
     servers.sort_by_key(|server| server.address().to_string());
     let [first, second] = servers.each_ref().map(|server| server.address().to_string());
@@ -82,7 +82,7 @@ fn top_fits_sorts_and_shows_a_server_that_hangs() {
 
 #[test]
 fn ui_shows_tree_sessions_and_ensemble() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good(&server, &["create", "-p", "/app/日本語", HOSTILE]);
     good(&server, &["create", "/app/binary", "-b", "AAEC/w=="]);
     good(&server, &["create", "/private", "x", "digest:ann:x:cdrwa"]);
@@ -123,7 +123,7 @@ fn ui_shows_tree_sessions_and_ensemble() {
 
 #[test]
 fn ui_restores_the_terminal_however_it_ends() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     let ui = format!("sh -c 'echo pid=$$.; exec {} ui'", zkctl_at(&server));
     let line =
         format!("ulimit -c 0; for i in 1 2 3 4 5; do stty -g; {ui}; echo code=$?.; done; stty -g");

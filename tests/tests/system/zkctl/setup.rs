@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use zk_tests::ports::{free_address, free_ports};
-use zk_tests::program::our_binary;
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server};
+use zk_tests::program::agent_binary;
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::{tools, wait};
 
 use super::safe::three;
@@ -42,7 +42,7 @@ impl Drop for Demo {
 /// was written; another line ends them, and nothing is left of them.
 #[test]
 fn a_demo_goes_up_and_down() {
-    let scratch = Scratch::new("zkctl-demo");
+    let scratch = ScratchDir::new("zkctl-demo");
     let demo = Demo(scratch.path().join("demo"));
     assert_eq!(demo.call(&["status"]).exit, 10);
     let port = free_ports(3).start.to_string();
@@ -72,7 +72,7 @@ fn a_demo_goes_up_and_down() {
 /// Goal: a demo with TLS has its admin ports, outlives its leader, and its variables are safe for a shell.
 #[test]
 fn a_demo_has_tls_and_an_admin_port_and_loses_its_leader() {
-    let scratch = Scratch::new("zkctl-demo");
+    let scratch = ScratchDir::new("zkctl-demo");
     let demo = Demo(scratch.path().join("it's $(a demo)"));
     let ran = demo.call(&["up", "--tls", "--port", "0"]);
     assert!(ran.exit == 0 && ran.error.contains("/console/"), "{ran:?}");
@@ -120,10 +120,10 @@ fn a_demo_has_tls_and_an_admin_port_and_loses_its_leader() {
 /// what the leader has.
 #[test]
 fn states_have_exit_codes_of_their_own() {
-    let alone = server(Kind::Ours);
+    let alone = server(ServerKind::Ours);
     assert!(good(&alone, &["wait", "--quorum"]).is_empty());
     assert!(good(&alone, &["health", "--synced"]).contains("\twell\t"));
-    let mut ensemble = three(Kind::Ours, &[]);
+    let mut ensemble = three(ServerKind::Ours, &[]);
     let waits = spawn(&ensemble.address(1).to_string(), &["wait", "--quorum", "--timeout", "60"]);
     assert_eq!(finish(waits).exit, 0);
     let leader = ensemble.wait_serving(3);
@@ -194,13 +194,13 @@ impl Host {
 /// server joins a running ensemble, is shown, and leaves it.
 #[test]
 fn members_come_and_go() {
-    let mut ensemble = three(Kind::Ours, &["reconfigEnabled=true", "skipACL=yes"]);
+    let mut ensemble = three(ServerKind::Ours, &["reconfigEnabled=true", "skipACL=yes"]);
     ensemble.wait_serving(3);
     let (one, two) = (ensemble.address(0), ensemble.address(1));
-    let scratch = Scratch::new("zkctl-cluster");
+    let scratch = ScratchDir::new("zkctl-cluster");
     let host = Host::new(scratch.path(), 4);
     std::fs::write(host.conf(), "# mine\nskipACL=yes\nsnapCount=5000\nclientPort=1\n").unwrap();
-    let agent = our_binary().display().to_string();
+    let agent = agent_binary().display().to_string();
     let pid = host.folder.join("pid").display().to_string();
     let start = format!(
         "{agent} --config {} > {}/log 2>&1 & echo $! > {pid}",
@@ -239,8 +239,8 @@ fn members_come_and_go() {
 /// Goal: the same `cluster init` does not restart a member, which could cost the quorum.
 #[test]
 fn a_running_member_is_not_started_again() {
-    let agent = our_binary();
-    let scratch = Scratch::new("zkctl-again");
+    let agent = agent_binary();
+    let scratch = ScratchDir::new("zkctl-again");
     let host = Host::new(scratch.path(), 1);
     std::fs::write(host.conf(), "admin.enableServer=false\n").unwrap();
     let place = host.words();
@@ -262,7 +262,7 @@ fn a_running_member_is_not_started_again() {
 
 #[test]
 fn an_ensemble_is_set_up_by_the_same_line_on_each_host() {
-    let scratch = Scratch::new("zkctl-init");
+    let scratch = ScratchDir::new("zkctl-init");
     let host = Host::new(scratch.path(), 1);
     let place = host.words();
     let place: Vec<&str> = place.iter().map(String::as_str).collect();
@@ -292,7 +292,7 @@ fn an_ensemble_is_set_up_by_the_same_line_on_each_host() {
 /// its mode and its link.
 #[test]
 fn settings_are_read_as_the_server_reads_them() {
-    let scratch = Scratch::new("zkctl-saved");
+    let scratch = ScratchDir::new("zkctl-saved");
     let host = Host::new(scratch.path(), 1);
     let (data, real) = (host.folder.join("d\u{e4}ta"), host.folder.join("real.cfg"));
     let first = format!("dataDir : {}\r\n", data.display());
@@ -318,15 +318,15 @@ fn settings_are_read_as_the_server_reads_them() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn apaches_server_is_taken_over_and_given_back() {
-    let apache = Options::new(Kind::Apache(tools::Release::Debian38));
-    let mut theirs = Server::start(apache);
+    let apache = TestServerOptions::new(ServerKind::Apache(tools::ZooKeeperRelease::Debian38));
+    let mut theirs = TestServer::start(apache);
     assert_eq!(good(&theirs, &["create", "/before", "x"]), "/before\n");
-    let scratch = Scratch::new("zkctl-migrate");
+    let scratch = ScratchDir::new("zkctl-migrate");
     let (top, address) = (scratch.path(), theirs.address());
     let conf = theirs.home().join("zoo.cfg").display().to_string();
     let to = top.join("etc/zoo.cfg").display().to_string();
     let data = top.join("data").display().to_string();
-    let agent = our_binary().display().to_string();
+    let agent = agent_binary().display().to_string();
     let (pid, given) = (theirs.pid(), top.join("given"));
     let pid_file = top.join("pid").display().to_string();
     // A zombie has closed its files.
@@ -351,7 +351,7 @@ fn apaches_server_is_taken_over_and_given_back() {
     assert!(dry.out.contains("\n-Dlog4j2.configurationFile\t"), "{dry:?}");
     let unasked = call(&from, &["--conf", &conf]);
     assert_eq!(unasked.exit, 9, "{unasked:?}");
-    assert!(theirs.runs() && !Path::new(&to).exists());
+    assert!(theirs.is_running() && !Path::new(&to).exists());
     // Clients authenticate by a class that only Java can load: without it the ACLs would deny every
     // client.
     let odd = top.join("odd.cfg");
@@ -360,7 +360,7 @@ fn apaches_server_is_taken_over_and_given_back() {
     let odd = odd.display().to_string();
     let refused = call(&from, &["--conf", &odd, "--yes"]);
     assert!(refused.exit == 10 && refused.out.contains("unsupported"), "{refused:?}");
-    assert!(theirs.runs());
+    assert!(theirs.is_running());
 
     let ran = call(&from, &["--conf", &conf, "--yes"]);
     assert_eq!(ran.exit, 0, "{ran:?}");
@@ -370,14 +370,14 @@ fn apaches_server_is_taken_over_and_given_back() {
     let give = format!("touch {}", given.display());
     let back =
         words("back-to-zookeeper", &format!("pid=$(cat {pid_file}); kill $pid; {ended}"), &give);
-    wait::until("Apache's process has gone", || !theirs.runs());
+    wait::until("Apache's process has gone", || !theirs.is_running());
     // The test starts the other program itself; the command waits for it.
     let waits = std::thread::spawn(move || {
         let words: Vec<&str> = back.iter().map(String::as_str).chain(["--yes"]).collect();
         alone(&words)
     });
     wait::until("its data are there again", || given.exists() || waits.is_finished());
-    theirs.respawn_as_left();
+    theirs.respawn_keeping_config();
     let ran = waits.join().expect("it ends");
     assert_eq!(ran.exit, 0, "{ran:?}");
     assert!(!zkctl(address, &["srvr"]).out.contains("zk-agent"));

@@ -1,6 +1,6 @@
 //! The interactive shell.
 
-use zk_tests::server::{Kind, Server};
+use zk_tests::server::{ServerKind, TestServer};
 use zk_tests::wait::DEADLINE;
 use zk_wire::Acl;
 use zkclient::calls::Mode;
@@ -12,7 +12,7 @@ use super::{fed, good, good_fed, server};
 
 const CTRL_C: &str = "\x03";
 
-pub fn check(server: &Server) {
+pub fn check(server: &TestServer) {
     let script = "create /s one\ncd /s\npwd\ncreate a\ncreate -e mine x\nls\nget .\n\
         # a comment\n\nset 'a' 'two words'\nget a\ngetEphemerals\nls -o json\ncd ..\npwd\n\
         addauth digest u:p\nhistory\nredo 2\nprintwatches\nprintwatches off\n\
@@ -43,8 +43,8 @@ pub fn check(server: &Server) {
 
 #[test]
 fn source_runs_a_file_up_to_its_first_failure() {
-    let server = server(Kind::Ours);
-    let home = zk_tests::scratch::Scratch::new("source");
+    let server = server(ServerKind::Ours);
+    let home = zk_tests::scratch::ScratchDir::new("source");
     let run = |script: &str| {
         let file = home.path().join("script");
         std::fs::write(&file, script).unwrap();
@@ -60,7 +60,7 @@ fn source_runs_a_file_up_to_its_first_failure() {
 
 #[test]
 fn paths_are_completed_and_lines_remembered() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good(&server, &["create", "/completed", "found"]);
     good(&server, &["create", "/completed/below", "deeper"]);
     let mut shell = Terminal::run(&format!("exec {} --timeout 10m", zkctl_at(&server)));
@@ -128,7 +128,7 @@ fn ctrl_c_ends_a_call_to_a_server_that_hangs_and_keeps_the_session() {
 }
 
 /// Creates `/big` with `node-000000` to `node-099999`, and `web`.
-fn create_big(server: &Server) {
+fn create_big(server: &TestServer) {
     let servers = server.address().to_string();
     let client = Client::connect(Settings { servers, call_timeout_ms: 0, ..Settings::default() });
     let client = client.unwrap();
@@ -173,7 +173,7 @@ fn the_shell_and_ui_handle_100_000_children() {
 
 #[test]
 fn zkcli_has_its_prompt_on_a_terminal() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good(&server, &["create", "/completed", "found"]);
     let line = format!("exec {} --timeout 10m --format zkcli", zkctl_at(&server));
     let mut shell = Terminal::run(&line);
@@ -192,7 +192,7 @@ fn zkcli_has_its_prompt_on_a_terminal() {
 
 #[test]
 fn a_sequential_znode_without_a_prefix_is_created_under_the_root() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     assert!(good(&server, &["create", "-s", "/"]).starts_with("/000000000"));
     good(&server, &["create", "/a"]);
     assert!(good_fed(&server, &["shell"], "cd /a\ncreate -s /\n").starts_with("/000000000"));

@@ -7,8 +7,8 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::{Duration, Instant};
 
-use zk_tests::scratch::Scratch;
-use zk_tests::server::Server;
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::TestServer;
 use zk_tests::tools;
 use zk_tests::wait::DEADLINE;
 
@@ -20,7 +20,7 @@ const AGAIN: Duration = Duration::from_millis(300);
 /// The pty has 100 columns and 24 rows. Output that the test does not read blocks the command.
 pub struct Terminal {
     pub child: Child,
-    home: Scratch,
+    home: ScratchDir,
     device: String,
     keys: ChildStdin,
     output: Receiver<Vec<u8>>,
@@ -30,14 +30,14 @@ pub struct Terminal {
 }
 
 /// The start of a command line for a server.
-pub fn zkctl_at(server: &Server) -> String {
+pub fn zkctl_at(server: &TestServer) -> String {
     format!("{} -s {}", binary().display(), server.address())
 }
 
 impl Terminal {
     /// Runs a line of `sh`.
     pub fn run(line: &str) -> Terminal {
-        let home = Scratch::new("terminal");
+        let home = ScratchDir::new("terminal");
         // Without noflsh a Ctrl-C would discard output that the test waits for.
         let line = format!("stty cols 100 rows 24 noflsh; tty; {line}");
         let mut command = Command::new(tools::tool("script"));

@@ -1,8 +1,8 @@
 //! TLS and SASL by the options of a call.
 
-use zk_tests::credentials::Files;
-use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::Release;
+use zk_tests::credentials::TestCredentials;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tools::ZooKeeperRelease;
 
 use super::{Ran, command, finish};
 
@@ -12,10 +12,10 @@ fn run(servers: &str, words: &[&str]) -> Ran {
     finish(child.spawn().expect("it runs"))
 }
 
-fn by_tls(kind: Kind) {
-    let files = Files::new();
-    let (options, address) = files.secure(Options::new(kind));
-    let _server = Server::start(options);
+fn by_tls(kind: ServerKind) {
+    let files = TestCredentials::new();
+    let (options, address) = files.enable_tls(TestServerOptions::new(kind));
+    let _server = TestServer::start(options);
     let servers = format!("localhost:{}", address.port());
     let ca = files.ca.display().to_string();
     let client = files.client.display().to_string();
@@ -39,21 +39,22 @@ fn by_tls(kind: Kind) {
 
 #[test]
 fn everything_goes_by_tls_with_ours() {
-    by_tls(Kind::Ours);
+    by_tls(ServerKind::Ours);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn everything_goes_by_tls_with_apache_3_9() {
-    by_tls(Kind::Apache(Release::Apache39));
+    by_tls(ServerKind::Apache(ZooKeeperRelease::Apache39));
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_user_authenticates_with_a_password_from_a_file() {
-    let files = Files::new();
-    let options = files.authenticate(Options::new(Kind::Apache(Release::Apache39)));
-    let server = Server::start(options);
+    let files = TestCredentials::new();
+    let options =
+        files.enable_sasl(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39)));
+    let server = TestServer::start(options);
     let servers = server.address().to_string();
     let file = files.write("password", "bobsecret\n").display().to_string();
     let as_bob = ["--user", "bob", "--password-file", &file];
@@ -68,9 +69,10 @@ fn a_user_authenticates_with_a_password_from_a_file() {
 /// Goal: a script that gives zkCli.sh its stores and its login runs unchanged.
 #[test]
 fn zkcli_takes_the_settings_of_javas_client() {
-    let files = Files::new();
-    let (options, address) = files.secure(files.authenticate(Options::new(Kind::Ours)));
-    let _server = Server::start(options);
+    let files = TestCredentials::new();
+    let (options, address) =
+        files.enable_tls(files.enable_sasl(TestServerOptions::new(ServerKind::Ours)));
+    let _server = TestServer::start(options);
     let link = files.home().join("zkCli.sh");
     std::os::unix::fs::symlink(super::binary(), &link).unwrap();
     let whoami = |lines: &str, flags: &str| {

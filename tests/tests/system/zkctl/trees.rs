@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use zk_tests::lossy::{Mishap, Proxy, for_each_message};
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Server};
-use zk_tests::tools::Release;
+use zk_tests::lossy::{LossyProxy, ProxyFault, for_each_message};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServer};
+use zk_tests::tools::ZooKeeperRelease;
 
 use super::{bad, good, good_fed, server, zkctl};
 
-pub fn check(server: &Server) {
+pub fn check(server: &TestServer) {
     good(server, &["create", "/t", "root"]);
     good(server, &["create", "-p", "/t/a/b", "12345"]);
     good(server, &["create", "/t/c", "-b", "/w=="]);
@@ -20,7 +20,7 @@ pub fn check(server: &Server) {
     assert_eq!(good(server, &["rm", "-R", "-y", "/t"]), "");
 }
 
-fn lists(server: &Server) {
+fn lists(server: &TestServer) {
     assert_eq!(good(server, &["ls", "/t"]), "a\nc\n");
     assert_eq!(good(server, &["ls", "/t", "-o", "json"]), "[\"a\",\"c\"]\n");
     assert_eq!(good(server, &["ls", "-R", "/t"]), "/t/a\n/t/a/b\n/t/c\n");
@@ -74,7 +74,7 @@ fn lists(server: &Server) {
     bad(server, 2, &["ephemerals", "/t", "--session", "x"]);
 }
 
-fn archives(server: &Server) {
+fn archives(server: &TestServer) {
     good(server, &["acl", "set", "/t/c", "world:anyone:cdra"]);
     assert_eq!(
         good(server, &["export", "/t"]),
@@ -83,7 +83,7 @@ fn archives(server: &Server) {
          {\"path\":\"/t/a/b\",\"data\":\"12345\",\"acl\":[\"world:anyone:cdrwa\"]}\n\
          {\"path\":\"/t/c\",\"data64\":\"/w==\",\"acl\":[\"world:anyone:cdra\"]}\n"
     );
-    let home = Scratch::new("zkctl");
+    let home = ScratchDir::new("zkctl");
     let file = home.path().join("t.jsonl").display().to_string();
     // Whether it warns depends on the umask.
     let ran = zkctl(server.address(), &["export", "/t", "-f", &file]);
@@ -105,7 +105,7 @@ fn archives(server: &Server) {
     good(server, &["rm", "-R", "/t2"]);
 }
 
-fn copies(server: &Server) {
+fn copies(server: &TestServer) {
     assert_eq!(good(server, &["cp", "/t", "/copy"]), "written\t4\nskipped\t0\n");
     assert_eq!(good(server, &["diff", "/t", "/copy", "-o", "json"]), "[]\n");
     assert!(bad(server, 2, &["cp", "/t", "/t/a/x"]).contains("copied into itself"));
@@ -133,7 +133,8 @@ fn copies(server: &Server) {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn subtrees_go_from_one_ensemble_to_another() {
-    let (ours, apache) = (server(Kind::Ours), server(Kind::Apache(Release::Apache39)));
+    let (ours, apache) =
+        (server(ServerKind::Ours), server(ServerKind::Apache(ZooKeeperRelease::Apache39)));
     let there = apache.address().to_string();
     good(&ours, &["create", "/a", "x"]);
     for at in 0..10 {
@@ -176,9 +177,9 @@ fn varied_tree() -> String {
 }
 
 /// Goal: `export /` and `import` carry a whole tree to a new server, and over an older copy.
-fn export_and_copy_to(kind: Kind) {
-    let first = server(Kind::Ours);
-    let second = server(Kind::Ours);
+fn export_and_copy_to(kind: ServerKind) {
+    let first = server(ServerKind::Ours);
+    let second = server(ServerKind::Ours);
     let as_ann = |words: &[&'static str]| [&["--auth", "digest:ann:secret"], words].concat();
     good_fed(&first, &as_ann(&["import"]), &varied_tree());
     let export = good(&first, &as_ann(&["export", "/", "-f", "-"]));
@@ -186,7 +187,7 @@ fn export_and_copy_to(kind: Kind) {
     assert!(export.contains(r#"{"path":"/frozen","data":"f","acl":["world:anyone:r"],"#));
     let count = export.lines().count();
     assert_eq!(count, 465);
-    let is_copied = |to: &Server| {
+    let is_copied = |to: &TestServer| {
         let there = to.address().to_string();
         let diff = [&as_ann(&["diff", "/", "/", "--acl", "--to-servers"])[..], &[&there]].concat();
         assert_eq!(good(&first, &diff), "");
@@ -220,17 +221,17 @@ fn export_and_copy_to(kind: Kind) {
 
 #[test]
 fn a_whole_tree_comes_back_from_its_export() {
-    export_and_copy_to(Kind::Ours);
+    export_and_copy_to(ServerKind::Ours);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_whole_tree_is_copied_to_apaches_server() {
-    export_and_copy_to(Kind::Apache(Release::Apache39));
+    export_and_copy_to(ServerKind::Apache(ZooKeeperRelease::Apache39));
 }
 
 /// A queue that has lost its first items, with a version, an ephemeral, and a parent without children.
-fn used_queue(server: &Server) {
+fn used_queue(server: &TestServer) {
     let script = "create /q\nset /q a\nset /q b\ncreate -s /q/n-\ncreate -s /q/n-\ncreate -s /q/n-\n\
                   rm /q/n-0000000000\ncreate /q/ids\ncreate -s /q/ids/\nrm /q/ids/0000000000\n\
                   create -e -s /q/e-\ncp /q /live\n";
@@ -240,7 +241,7 @@ fn used_queue(server: &Server) {
 
 #[test]
 fn a_copied_queue_goes_on_with_its_next_number() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     used_queue(&server);
     let export = good(&server, &["export", "/q"]);
     good_fed(&server, &["import", "--to", "/imported"], &export);
@@ -264,7 +265,7 @@ fn a_copied_queue_goes_on_with_its_next_number() {
 
 #[test]
 fn a_move_never_writes_into_its_own_source() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good_fed(&server, &["shell"], "create /o\ncreate /o/a A\ncreate /o/a/a B\n");
     let (same, chroot) = (server.address().to_string(), format!("{}/o", server.address()));
     let deeper = format!("{chroot}/a/a");
@@ -281,7 +282,7 @@ fn a_move_never_writes_into_its_own_source() {
 /// Goal: `mv` loses no write, at whichever of its steps that comes.
 #[test]
 fn a_move_keeps_what_is_written_meanwhile() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     let address = server.address();
     for_each_message(false, |chosen| {
         let top = format!("/{}", chosen.first().map_or(0, |it| it + 1));
@@ -291,7 +292,7 @@ fn a_move_keeps_what_is_written_meanwhile() {
         let was_set = Arc::new(AtomicBool::new(false));
         let flag = was_set.clone();
         let set = move || flag.store(zkctl(address, &["set", &item, "new"]).exit == 0, SeqCst);
-        let proxy = Proxy::start(&[address], chosen, Mishap::Call(Arc::new(set)));
+        let proxy = LossyProxy::start(&[address], chosen, ProxyFault::Call(Arc::new(set)));
         let ran = zkctl(proxy.address, &["mv", &from, &to]);
         let data =
             good(&server, &["get", &format!("{}/item", if ran.exit == 0 { to } else { from })]);
@@ -304,7 +305,8 @@ fn a_move_keeps_what_is_written_meanwhile() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_copy_to_apaches_server_names_the_parents_at_risk() {
-    let (ours, apache) = (server(Kind::Ours), server(Kind::Apache(Release::Apache39)));
+    let (ours, apache) =
+        (server(ServerKind::Ours), server(ServerKind::Apache(ZooKeeperRelease::Apache39)));
     used_queue(&ours);
     let there = apache.address().to_string();
     let ran = zkctl(ours.address(), &["cp", "/q", "/q", "--to-servers", &there]);
@@ -316,7 +318,7 @@ fn a_copy_to_apaches_server_names_the_parents_at_risk() {
 /// Goal: an import over existing znodes needs as few txns as the first one, not one per znode.
 #[test]
 fn existing_znodes_are_imported_in_batches() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     let mut lines = "{\"path\":\"/ro\",\"acl\":[\"world:anyone:r\"]}\n".to_owned();
     lines += "{\"path\":\"/ro/made-without-identity\"}\n";
     good_fed(&server, &["import"], &lines);
@@ -336,7 +338,7 @@ fn existing_znodes_are_imported_in_batches() {
 
 #[test]
 fn a_large_subtree_is_deleted_only_when_confirmed() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good(&server, &["create", "/big"]);
     let lines: String = (0..450).map(|at| format!("create /big/n{at}\n")).collect();
     good_fed(&server, &["multi", "-"], &lines);

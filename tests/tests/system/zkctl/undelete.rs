@@ -2,8 +2,8 @@
 //! Method: seeded subtrees on real servers, compared by their exports.
 
 use serde_json::Value;
-use zk_tests::ensemble::Ensemble;
-use zk_tests::fixture::Conn;
+use zk_tests::ensemble::TestEnsemble;
+use zk_tests::fixture::RawSession;
 use zk_tests::reconfig::{SUPER_DIGEST, open_as_super};
 use zk_tests::record;
 use zk_tests::rng::Rng;
@@ -13,17 +13,17 @@ use super::history::{conf, on_files};
 use super::terminal::{Terminal, zkctl_at};
 use super::*;
 
-fn as_super(server: &Server, words: &[&str]) -> String {
+fn as_super(server: &TestServer, words: &[&str]) -> String {
     good(server, &[&["--auth", "digest:super:test"], words].concat())
 }
 
-fn export(server: &Server, root: &str) -> String {
+fn export(server: &TestServer, root: &str) -> String {
     good(server, &["sync", "/"]);
     as_super(server, &["export", root])
 }
 
 /// Plants a subtree in which some parents let nobody create children.
-fn plant(server: &Server, root: &str, seed: u64, steps: usize) {
+fn plant(server: &TestServer, root: &str, seed: u64, steps: usize) {
     let mut conn = open_as_super(server.address()).unwrap();
     let mut rng = Rng::new(seed);
     let closed =
@@ -44,15 +44,15 @@ fn plant(server: &Server, root: &str, seed: u64, steps: usize) {
     }
 }
 
-fn undelete(server: &Server, options: &str) -> Ran {
+fn undelete(server: &TestServer, options: &str) -> Ran {
     let ran = on_files(server, &format!("undelete --yes {options}"));
     assert_eq!(ran.exit, 0, "{ran:?}");
     ran
 }
 
-fn restored_subtrees_are_equal_on(follower: Kind) {
-    let mut ensemble = Ensemble::start(
-        &[follower, Kind::Ours, Kind::Ours].map(|it| (it, "participant")),
+fn restored_subtrees_are_equal_on(follower: ServerKind) {
+    let mut ensemble = TestEnsemble::start(
+        &[follower, ServerKind::Ours, ServerKind::Ours].map(|it| (it, "participant")),
         &[SUPER_DIGEST],
     );
     let leader = ensemble.wait_serving(3);
@@ -75,19 +75,20 @@ fn restored_subtrees_are_equal_on(follower: Kind) {
 
 #[test]
 fn a_restored_subtree_equals_the_old_one() {
-    restored_subtrees_are_equal_on(Kind::Ours);
+    restored_subtrees_are_equal_on(ServerKind::Ours);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_restored_subtree_equals_the_old_one_on_an_apache_follower() {
-    restored_subtrees_are_equal_on(Kind::Apache(Release::Apache39));
+    restored_subtrees_are_equal_on(ServerKind::Apache(ZooKeeperRelease::Apache39));
 }
 
 #[test]
 fn the_same_command_continues_after_an_interruption() {
-    let server =
-        Server::start(Options::new(Kind::Ours).lines(&[SUPER_DIGEST, "enforceQuota=true"]));
+    let server = TestServer::start(
+        TestServerOptions::new(ServerKind::Ours).lines(&[SUPER_DIGEST, "enforceQuota=true"]),
+    );
     good(&server, &["create", "/top"]);
     plant(&server, "/top/app", 4, 2000);
     let before = export(&server, "/top/app");
@@ -102,7 +103,7 @@ fn the_same_command_continues_after_an_interruption() {
             );
             good(&server, &["delquota", "/top"]);
         } else {
-            let mut watcher = Conn::open(server.address());
+            let mut watcher = RawSession::open(server.address());
             watcher.call(Op::EXISTS, &record::path_watch("/top/app", true));
             let words = ["undelete", "--yes", "/top/app", &conf(&server)];
             let mut child = spawn(&server.address().to_string(), &words);
@@ -119,8 +120,8 @@ fn the_same_command_continues_after_an_interruption() {
 
 #[test]
 fn what_an_application_has_written_since_stays_unless_it_is_overwritten() {
-    let server = server(Kind::Ours);
-    let mut app = Conn::open(server.address());
+    let server = server(ServerKind::Ours);
+    let mut app = RawSession::open(server.address());
     good(&server, &["create", "-p", "/app/queue", "old"]);
     (0..5).for_each(|_| drop(app.create("/app/queue/n-", 2)));
     good(&server, &["rm", "/app/queue/n-0000000000", "/app/queue/n-0000000001"]);
@@ -141,7 +142,7 @@ fn what_an_application_has_written_since_stays_unless_it_is_overwritten() {
 
 #[test]
 fn missing_parents_return_as_they_were_also_below_a_chroot() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good(&server, &["create", "-p", "/shop/app/a", "a"]);
     good(&server, &["set", "/shop/app", "parent"]);
     good(&server, &["setAcl", "/shop/app", "ip:127.0.0.1:cdrwa"]);
@@ -155,7 +156,11 @@ fn missing_parents_return_as_they_were_also_below_a_chroot() {
 
 #[test]
 fn the_files_of_another_ensemble_are_used_only_on_request() {
-    let start = || Server::start(Options::new(Kind::Ours).line("localSessionsEnabled=true"));
+    let start = || {
+        TestServer::start(
+            TestServerOptions::new(ServerKind::Ours).line("localSessionsEnabled=true"),
+        )
+    };
     let (one, other) = (start(), start());
     good(&one, &["create", "/app"]);
     good(&one, &["rm", "/app"]);
@@ -169,8 +174,8 @@ fn the_files_of_another_ensemble_are_used_only_on_request() {
 
 #[test]
 fn an_empty_queue_that_was_created_again_repeats_no_number_and_earlier_deletions_are_named() {
-    let server = server(Kind::Ours);
-    let mut app = Conn::open(server.address());
+    let server = server(ServerKind::Ours);
+    let mut app = RawSession::open(server.address());
     app.create("/queue", 0);
     good(&server, &["rm", &app.create("/queue/n-", 2)]);
     good(&server, &["rm", "/queue"]);
@@ -185,11 +190,11 @@ fn an_empty_queue_that_was_created_again_repeats_no_number_and_earlier_deletions
 
 #[test]
 fn an_ephemeral_in_the_way_is_left_alone() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good(&server, &["create", "-p", "/app/leader/child"]);
     good(&server, &["create", "/app/other"]);
     good(&server, &["rm", "-R", "/app"]);
-    let mut app = Conn::open(server.address());
+    let mut app = RawSession::open(server.address());
     app.create("/app", 0);
     app.ok(Op::CREATE, &record::create("/app/leader", b"me", 1));
     let ran = on_files(&server, "undelete --yes --overwrite /app");
@@ -200,7 +205,7 @@ fn an_ephemeral_in_the_way_is_left_alone() {
 
 #[test]
 fn a_znode_that_another_client_creates_meanwhile_is_reported() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good(&server, &["create", "/app", "old"]);
     good(&server, &["rm", "/app"]);
     let line = format!("{} undelete /app {}; echo exit=$?", zkctl_at(&server), conf(&server));
@@ -214,9 +219,9 @@ fn a_znode_that_another_client_creates_meanwhile_is_reported() {
 
 #[test]
 fn a_queue_whose_counter_cannot_be_read_is_named() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good(&server, &["create", "/queue", "", "world:anyone:cd"]);
-    let job = Conn::open(server.address()).create("/queue/n-", 2);
+    let job = RawSession::open(server.address()).create("/queue/n-", 2);
     for root in ["/queue", &job] {
         good(&server, &["rm", &job]);
         let ran = undelete(&server, root);
@@ -226,7 +231,7 @@ fn a_queue_whose_counter_cannot_be_read_is_named() {
 
 #[test]
 fn the_summary_announces_the_znodes_that_will_be_skipped() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good(&server, &["create", "-p", "/app/config"]);
     good(&server, &["rm", "/app/config"]);
     let conf = server.home().join("zoo.cfg").display().to_string();

@@ -2,10 +2,10 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use zk_tests::credentials::Files;
-use zk_tests::ensemble::{Ensemble, Member};
-use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options};
+use zk_tests::credentials::TestCredentials;
+use zk_tests::ensemble::{TestEnsemble, TestMember};
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServerOptions};
 use zk_tests::wait;
 
 use super::admin::Watched;
@@ -13,7 +13,7 @@ use super::{bad, fed, finish, good, good_fed, server, spawn, zkctl};
 
 #[test]
 fn users_log_in_and_an_administrator_passes_every_acl() {
-    let (mut server, scratch) = (server(Kind::Ours), Scratch::new("users"));
+    let (mut server, scratch) = (server(ServerKind::Ours), ScratchDir::new("users"));
     let conf = server.home().join("zoo.cfg").display().to_string();
     let address = server.address();
     let user = |words: &[&str], input| {
@@ -23,7 +23,7 @@ fn users_log_in_and_an_administrator_passes_every_acl() {
     assert_eq!(user(&["add", "root", "--super"], "r\n").exit, 0);
     let file = server.home().join("users");
     assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
-    server.respawn_as_left();
+    server.respawn_keeping_config();
     wait::until("it serves", || zkctl(address, &["health"]).exit == 0);
     let logged_in = |name: &str, password: &str, words: &[&str]| {
         let file = scratch.path().join("password");
@@ -60,7 +60,7 @@ fn users_log_in_and_an_administrator_passes_every_acl() {
 
 #[test]
 fn a_server_without_users_is_named_as_the_cause() {
-    let (server, scratch) = (server(Kind::Ours), Scratch::new("no-users"));
+    let (server, scratch) = (server(ServerKind::Ours), ScratchDir::new("no-users"));
     let file = scratch.path().join("password");
     std::fs::write(&file, "a").unwrap();
     let words = ["--user", "ann", "--password-file", file.to_str().unwrap(), "whoami"];
@@ -70,7 +70,7 @@ fn a_server_without_users_is_named_as_the_cause() {
 
 #[test]
 fn instances_in_one_folder_get_a_file_each() {
-    let (server, scratch) = (server(Kind::Ours), Scratch::new("instances"));
+    let (server, scratch) = (server(ServerKind::Ours), ScratchDir::new("instances"));
     let [a, b] = ["a", "b"].map(|name| {
         let conf = scratch.path().join(format!("{name}.cfg"));
         let data = scratch.path().join(name);
@@ -86,7 +86,7 @@ fn instances_in_one_folder_get_a_file_each() {
 
 #[test]
 fn a_digest_is_the_id_that_the_server_computes() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     let id = good_fed(&server, &["digest", "ann"], "secret\n");
     good(&server, &["create", "/anns", "x", "--acl", &format!("digest:{}:r", id.trim())]);
     bad(&server, 6, &["get", "/anns"]);
@@ -95,7 +95,7 @@ fn a_digest_is_the_id_that_the_server_computes() {
 
 #[test]
 fn a_missing_znode_keeps_its_exit_code_below_a_root_that_nobody_may_read() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     good(&server, &["create", "/app"]);
     good(&server, &["acl", "set", "/", "world:anyone:a"]);
     assert!(bad(&server, 3, &["set", "/app/missing", "x"]).contains("set -p"));
@@ -103,9 +103,10 @@ fn a_missing_znode_keeps_its_exit_code_below_a_root_that_nobody_may_read() {
 
 #[test]
 fn the_administrator_logs_in_to_the_admin_port() {
-    let files = Files::new();
+    let files = TestCredentials::new();
     let users = files.write("users", "admin:secret\nbob:secret\n");
-    let options = Options::new(Kind::Ours).line(&format!("sasl.users={}", users.display()));
+    let options =
+        TestServerOptions::new(ServerKind::Ours).line(&format!("sasl.users={}", users.display()));
     let watched = Watched::start(options.line("superUser=admin"));
     let password = files.write("password", "secret\n").display().to_string();
     let exit_as = |user: &str, words: &[&str]| {
@@ -128,14 +129,14 @@ fn the_administrator_logs_in_to_the_admin_port() {
 /// Method: the files of the third member change while it runs.
 #[test]
 fn health_warns_of_members_with_other_users_or_cas() {
-    let files = [Files::new(), Files::new(), Files::new()];
+    let files = [TestCredentials::new(), TestCredentials::new(), TestCredentials::new()];
     let mut cas = files.each_ref().map(|files| std::fs::read_to_string(&files.ca).unwrap());
-    let members = Member::all(&[(Kind::Ours, "participant"); 3]);
-    let mut ensemble = Ensemble::start_with(&members, |at, options| {
+    let members = TestMember::all(&[(ServerKind::Ours, "participant"); 3]);
+    let mut ensemble = TestEnsemble::start_with(&members, |at, options| {
         cas.rotate_left(1);
         std::fs::write(&files[at].ca, cas.concat()).unwrap();
         let users = files[at].write("users", &format!("ann:password{at}\n"));
-        files[at].secure(options).0.line(&format!("sasl.users={}", users.display()))
+        files[at].enable_tls(options).0.line(&format!("sasl.users={}", users.display()))
     });
     ensemble.wait_serving(3);
     let servers = [0, 1, 2].map(|at| ensemble.address(at).to_string()).join(",");

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-use zk_tests::server::{Kind, Server};
-use zk_tests::tools::{self, Release};
+use zk_tests::server::{ServerKind, TestServer};
+use zk_tests::tools::{self, ZooKeeperRelease};
 
 use super::{Ran, binary, finish, good, server};
 
@@ -49,7 +49,7 @@ stat /read/a\ngetAcl -s /read\ngetAllChildrenNumber /read\nlistquota /read\nquit
 
 /// Apache's server, as its script starts it, but without its log.
 fn apache(home: &std::path::Path) -> Command {
-    let class_path = tools::class_path(Release::Apache39);
+    let class_path = tools::class_path(ZooKeeperRelease::Apache39);
     let log = home.join("silent.xml");
     let text =
         "<Configuration status=\"OFF\"><Loggers><Root level=\"OFF\"/></Loggers></Configuration>";
@@ -69,7 +69,7 @@ fn ours() -> Command {
 }
 
 /// Runs with lines on standard input, or with a command of its own.
-fn run(mut command: Command, server: &Server, words: &[&str], lines: &str) -> Ran {
+fn run(mut command: Command, server: &TestServer, words: &[&str], lines: &str) -> Ran {
     command.arg(server.address().to_string()).args(words).env("TZ", "Europe/Berlin");
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("it runs");
@@ -140,7 +140,7 @@ fn differs(what: &str, left: &str, right: &str) {
     assert_eq!(left.lines().count(), right.lines().count(), "{what}: {left}\n----\n{right}");
 }
 
-fn compare(server: &Server) {
+fn compare(server: &TestServer) {
     let java = apache(server.home());
     let theirs = run(java, server, &[], &LINES.replace('@', "/theirs"));
     let our = run(ours(), server, &[], &LINES.replace('@', "/oursss"));
@@ -178,21 +178,21 @@ fn compare(server: &Server) {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn prints_what_zkcli_prints_on_ours() {
-    let server = server(Kind::Ours);
+    let server = server(ServerKind::Ours);
     compare(&server);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn prints_what_zkcli_prints_on_apaches() {
-    let server = server(Kind::Apache(Release::Apache39));
+    let server = server(ServerKind::Apache(ZooKeeperRelease::Apache39));
     compare(&server);
 }
 
 #[test]
 fn its_name_alone_makes_it_a_zkcli() {
-    let server = server(Kind::Ours);
-    let home = zk_tests::scratch::Scratch::new("zkcli");
+    let server = server(ServerKind::Ours);
+    let home = zk_tests::scratch::ScratchDir::new("zkcli");
     let link = home.path().join("zkCli.sh");
     std::os::unix::fs::symlink(binary(), &link).expect("a test can make its links");
     let mut command = Command::new(&link);
@@ -207,8 +207,8 @@ fn its_name_alone_makes_it_a_zkcli() {
 /// Goal: a JAAS file in `JVMFLAGS` that provides no usable login does not stop the command.
 #[test]
 fn an_unusable_jaas_file_causes_only_a_warning() {
-    let server = server(Kind::Ours);
-    let home = zk_tests::scratch::Scratch::new("zkcli");
+    let server = server(ServerKind::Ours);
+    let home = zk_tests::scratch::ScratchDir::new("zkcli");
     let link = home.path().join("zkCli.sh");
     std::os::unix::fs::symlink(binary(), &link).unwrap();
     let no_user = "Client { org.apache.zookeeper.server.auth.DigestLoginModule required; };";

@@ -11,13 +11,13 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 use zk_wire::status::is_not_serving;
 
-use super::backup::verifier::Checked;
+use super::backup::verifier::BackupVerifier;
 use crate::base::durable::{self, FileAccess, IfExists, PendingFile};
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::host::of_file;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::file_failure;
 use crate::base::interrupt;
-use crate::ensemble::admin::client::Client;
-use crate::session::context::Context;
+use crate::ensemble::admin::client::AdminClient;
+use crate::session::context::CommandContext;
 
 /// How long to wait for a silent server if `--timeout` is not given. The timeout is long because
 /// the server writes or loads all of its data before it responds.
@@ -25,21 +25,24 @@ const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Saves all data of a running server or ensemble.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Backup {
+pub struct BackupArgs {
     /// The backup file to create, or - for standard output. The file must not exist yet
     pub file: PathBuf,
 }
 
 /// Returns a client for each admin port, with a timeout that suits a backup or a restore.
-pub fn clients(ctx: &mut Context<'_>) -> Result<Vec<Client>> {
+pub fn admin_clients(ctx: &mut CommandContext<'_>) -> Result<Vec<AdminClient>> {
     let limit = ctx.limit.unwrap_or(DEFAULT_IDLE_TIMEOUT);
-    Ok(Client::each(ctx, false)?.into_iter().map(|client| client.with_limit(limit)).collect())
+    Ok(AdminClient::for_command(ctx, false)?
+        .into_iter()
+        .map(|client| client.with_limit(limit))
+        .collect())
 }
 
-pub fn backup(ctx: &mut Context<'_>, args: &Backup) -> Result<()> {
+pub fn backup(ctx: &mut CommandContext<'_>, args: &BackupArgs) -> Result<()> {
     if args.file == Path::new("-") {
         if io::stdout().is_terminal() {
-            return Err(Failure::usage(
+            return Err(CommandFailure::usage(
                 "backup: cannot write to a terminal; redirect standard output to a file or a pipe",
             ));
         }
@@ -48,7 +51,7 @@ pub fn backup(ctx: &mut Context<'_>, args: &Backup) -> Result<()> {
     if args.file.symlink_metadata().is_ok() {
         let message =
             format!("backup: {} already exists; choose another file name", args.file.display());
-        return Err(Failure::new(exit::FAILED, message));
+        return Err(CommandFailure::new(exit::FAILED, message));
     }
 
     let saved = download_from_any(ctx, args, Some(&args.file))?;
@@ -58,14 +61,14 @@ pub fn backup(ctx: &mut Context<'_>, args: &Backup) -> Result<()> {
 /// Downloads a backup to `target`, or to standard output if `target` is `None`. Every member has
 /// all of the data, so this uses the first server that is available.
 fn download_from_any(
-    ctx: &mut Context<'_>,
-    args: &Backup,
+    ctx: &mut CommandContext<'_>,
+    args: &BackupArgs,
     target: Option<&Path>,
 ) -> Result<Map<String, Value>> {
-    let file_error = |error: io::Error| of_file(&args.file, &error);
+    let file_error = |error: io::Error| file_failure(&args.file, &error);
     let mut last_failure =
-        Failure::usage("backup: no admin address is known; specify one with --admin");
-    for client in clients(ctx)? {
+        CommandFailure::usage("backup: no admin address is known; specify one with --admin");
+    for client in admin_clients(ctx)? {
         let pending =
             target.map(|path| PendingFile::create(path, FileAccess::PRIVATE, IfExists::Fail));
         let pending = pending.transpose().map_err(file_error)?;
@@ -75,8 +78,8 @@ fn download_from_any(
         };
 
         let sender = client.clone();
-        let mut file = Checked::new(BufWriter::new(file.map_err(file_error)?));
-        let (zxid, mut saved) = interrupt::aside(move || {
+        let mut file = BackupVerifier::new(BufWriter::new(file.map_err(file_error)?));
+        let (zxid, mut saved) = interrupt::run_blocking(move || {
             (sender.download("/commands/snapshot?streaming=true", &mut file), file)
         })?;
         if let Some(error) = saved.error.take() {
@@ -84,21 +87,21 @@ fn download_from_any(
         }
 
         let bytes = saved.bytes;
-        last_failure = match (zxid, saved.fault()) {
+        last_failure = match (zxid, saved.validation_error()) {
             (Ok(zxid), None) => {
                 let file = saved.finish().map_err(file_error)?;
                 match pending {
                     Some(pending) => pending.commit().map_err(file_error)?,
                     None => durable::sync(file.get_ref()).map_err(file_error)?,
                 }
-                return Ok(fields(&client, &args.file, json!(zxid), bytes));
+                return Ok(summary_fields(&client, &args.file, json!(zxid), bytes));
             }
             (Ok(_), Some(fault)) => invalid_backup_error(&client, &saved.head, fault),
             // Bytes written to standard output cannot be taken back, so do not try another server.
             (Err(failure), _) if target.is_none() && bytes > 0 => return Err(failure),
             (Err(failure), _) => failure,
         };
-        if ![exit::NOT_REACHED, exit::NO_QUORUM].contains(&last_failure.exit) {
+        if ![exit::UNREACHABLE, exit::NO_QUORUM].contains(&last_failure.exit_code) {
             break;
         }
     }
@@ -108,17 +111,25 @@ fn download_from_any(
 /// Returns the error for a successful HTTP response that does not contain a valid backup.
 ///
 /// Like ZooKeeper, a server that has no quorum responds with status 200 and an error message.
-fn invalid_backup_error(client: &Client, answer: &[u8], fault: &str) -> Failure {
+fn invalid_backup_error(client: &AdminClient, answer: &[u8], fault: &str) -> CommandFailure {
     let server = &client.address;
     if is_not_serving(&String::from_utf8_lossy(answer)) {
         let message = format!("backup: {server} has no quorum; run `zk-agent backup` on its host");
-        return Failure::new(exit::NO_QUORUM, message);
+        return CommandFailure::new(exit::NO_QUORUM, message);
     }
-    Failure::new(exit::FAILED, format!("backup: the response from {server} {fault}; check --admin"))
+    CommandFailure::new(
+        exit::FAILED,
+        format!("backup: the response from {server} {fault}; check --admin"),
+    )
 }
 
 /// Returns the summary that `backup` and `restore` print.
-pub fn fields(client: &Client, file: &Path, zxid: Value, bytes: u64) -> Map<String, Value> {
+pub fn summary_fields(
+    client: &AdminClient,
+    file: &Path,
+    zxid: Value,
+    bytes: u64,
+) -> Map<String, Value> {
     let fields = [
         ("server", json!(client.address.to_string())),
         ("file", json!(file.to_string_lossy())),

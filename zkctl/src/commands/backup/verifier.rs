@@ -18,7 +18,7 @@ const HEAD_BYTES_MAX: usize = 1024;
 ///
 /// It withholds the trailer until `finish` is called, so a damaged snapshot never looks complete.
 /// Input that does not start like a snapshot is discarded.
-pub struct Checked<W> {
+pub struct BackupVerifier<W> {
     inner: W,
     adler: Adler32,
     tail: Vec<u8>,
@@ -30,9 +30,9 @@ pub struct Checked<W> {
     pub error: Option<io::Error>,
 }
 
-impl<W: Write> Checked<W> {
-    pub fn new(inner: W) -> Checked<W> {
-        Checked {
+impl<W: Write> BackupVerifier<W> {
+    pub fn new(inner: W) -> BackupVerifier<W> {
+        BackupVerifier {
             inner,
             adler: Adler32::new(),
             tail: Vec::new(),
@@ -48,7 +48,7 @@ impl<W: Write> Checked<W> {
 
     /// Returns a description of the problem if the input is not a valid backup. Call this after all
     /// input has been written.
-    pub fn fault(&self) -> Option<&'static str> {
+    pub fn validation_error(&self) -> Option<&'static str> {
         if self.is_compressed() {
             return None;
         }
@@ -68,7 +68,7 @@ impl<W: Write> Checked<W> {
     }
 }
 
-impl<W: Write> Write for Checked<W> {
+impl<W: Write> Write for BackupVerifier<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.head.extend(bytes.iter().take(HEAD_BYTES_MAX - self.head.len()));
         self.tail.extend_from_slice(bytes);

@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::time::Duration;
 
 use zk_wire::connect::{ConnectRequest, ConnectResponse, PASSWORD_BYTES};
-use zk_wire::frame::{self, Cut};
+use zk_wire::frame::{self, FrameStatus};
 use zk_wire::header::{ReplyHeader, RequestHeader, xid};
 use zk_wire::request::encode_auth;
 use zk_wire::{Code, Op, Reader, Writer};
@@ -16,7 +16,7 @@ use zkclient::security::{ClientStep, Exchange, TlsStream};
 use zkclient::session::KEEPER_REFUSES;
 use zkclient::transport::Stream;
 
-use crate::session::client_session::Target;
+use crate::session::client_session::ConnectOptions;
 use crate::session::four_letter::{host, open};
 use crate::session::secure;
 
@@ -24,11 +24,11 @@ use crate::session::secure;
 const REPLY_BYTES_MAX: usize = 16 << 20;
 
 /// The maximum number of bytes to read from a socket at once.
-pub const CHUNK: usize = 64 << 10;
+pub const READ_BUFFER_BYTES: usize = 64 << 10;
 
 /// A request that is waiting for its reply.
 #[derive(Clone, Copy, Debug)]
-pub struct Sent {
+pub struct PendingRequest {
     pub xid: i32,
     /// The index of the histogram that records this request's latency.
     pub class: usize,
@@ -38,13 +38,13 @@ pub struct Sent {
 
 /// A request together with the result code from its reply.
 #[derive(Clone, Copy, Debug)]
-pub struct Done {
-    pub sent: Sent,
+pub struct CompletedRequest {
+    pub sent: PendingRequest,
     pub code: Code,
 }
 
 /// A non-blocking connection with its own session.
-pub struct Link {
+pub struct BenchConnection {
     pub stream: mio::net::TcpStream,
     sealed: Option<Box<TlsStream>>,
     /// The encoded requests, of which the first `written` bytes have already been sent.
@@ -52,13 +52,13 @@ pub struct Link {
     written: usize,
     input: Vec<u8>,
     /// The outstanding requests, oldest first.
-    pub pending: VecDeque<Sent>,
+    pub pending: VecDeque<PendingRequest>,
     next_xid: i32,
     timeout_ms: i32,
     /// The time of the last request, in nanoseconds since the start of the run.
     pub sent_ns: u64,
     /// The error message, if the connection has failed.
-    pub fault: Option<String>,
+    pub error: Option<String>,
 }
 
 fn read_handshake_frame(stream: &mut Stream, bytes: &mut Vec<u8>) -> io::Result<()> {
@@ -103,9 +103,9 @@ fn authenticate(stream: &mut Stream, mut exchange: Exchange) -> io::Result<()> {
     Ok(())
 }
 
-impl Link {
+impl BenchConnection {
     /// Connects to a server, opens a session and authenticates.
-    pub fn open(address: &str, target: &Target) -> io::Result<Link> {
+    pub fn open(address: &str, target: &ConnectOptions) -> io::Result<BenchConnection> {
         let limit = Duration::from_millis(target.call_timeout_ms.max(1));
         let security = secure::security();
         let mut stream = open(address, &security, limit)?;
@@ -149,7 +149,7 @@ impl Link {
         out.clear();
         let Stream { socket, sealed } = stream;
         socket.set_nonblocking(true)?;
-        Ok(Link {
+        Ok(BenchConnection {
             stream: mio::net::TcpStream::from_std(socket),
             sealed,
             out,
@@ -159,12 +159,12 @@ impl Link {
             next_xid: 1,
             timeout_ms: session.timeout_ms,
             sent_ns: 0,
-            fault: None,
+            error: None,
         })
     }
 
     /// Queues a request. Call [`Self::flush`] to send it.
-    pub fn put(
+    pub fn queue_request(
         &mut self,
         op: Op,
         class: usize,
@@ -175,7 +175,7 @@ impl Link {
         let xid = self.next_xid;
         self.next_xid = if xid == i32::MAX { 1 } else { xid + 1 };
         self.frame(xid, op, body);
-        self.pending.push_back(Sent { xid, class, intended_ns });
+        self.pending.push_back(PendingRequest { xid, class, intended_ns });
         self.sent_ns = now_ns;
     }
 
@@ -189,7 +189,7 @@ impl Link {
     /// Sends a ping if the connection has been idle for a third of the session timeout.
     pub fn ping_if_due(&mut self, now_ns: u64) {
         let interval_ns = self.timeout_ms as u64 * 1_000_000 / 3;
-        if self.fault.is_none() && now_ns.saturating_sub(self.sent_ns) > interval_ns {
+        if self.error.is_none() && now_ns.saturating_sub(self.sent_ns) > interval_ns {
             self.frame(xid::PING, Op::PING, |_| ());
             self.sent_ns = now_ns;
             self.flush();
@@ -215,13 +215,13 @@ impl Link {
 
     /// Writes as much queued data as the socket accepts without blocking.
     pub fn flush(&mut self) {
-        while self.written < self.out.len() && self.fault.is_none() {
+        while self.written < self.out.len() && self.error.is_none() {
             match self.write() {
-                Ok(0) => self.fault = Some("the server closed the connection".to_owned()),
+                Ok(0) => self.error = Some("the server closed the connection".to_owned()),
                 Ok(count) => self.written += count,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => self.fault = Some(error.to_string()),
+                Err(error) => self.error = Some(error.to_string()),
             }
         }
         self.out.clear();
@@ -236,11 +236,11 @@ impl Link {
     }
 
     /// Reads all available replies and appends them to `replies`.
-    pub fn receive(&mut self, read_buffer: &mut [u8], replies: &mut Vec<Done>) {
+    pub fn receive(&mut self, read_buffer: &mut [u8], replies: &mut Vec<CompletedRequest>) {
         loop {
             match self.read(read_buffer) {
                 Ok((0, _)) => {
-                    self.fault = Some("the server closed the connection".to_owned());
+                    self.error = Some("the server closed the connection".to_owned());
                     break;
                 }
                 Ok((count, may_have_more)) => {
@@ -253,7 +253,7 @@ impl Link {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => {
-                    self.fault = Some(error.to_string());
+                    self.error = Some(error.to_string());
                     break;
                 }
             }
@@ -261,14 +261,14 @@ impl Link {
     }
 
     /// Parses the complete replies in the input buffer.
-    fn parse_replies(&mut self, replies: &mut Vec<Done>) {
+    fn parse_replies(&mut self, replies: &mut Vec<CompletedRequest>) {
         let mut offset = 0;
-        while self.fault.is_none() {
-            let length = match frame::cut(&self.input[offset..], REPLY_BYTES_MAX) {
-                Cut::Frame { length } => length,
-                Cut::Wait { .. } => break,
-                Cut::TooLong { length } => {
-                    self.fault = Some(format!("invalid reply length of {length} bytes"));
+        while self.error.is_none() {
+            let length = match frame::peek(&self.input[offset..], REPLY_BYTES_MAX) {
+                FrameStatus::Complete { length } => length,
+                FrameStatus::Incomplete { .. } => break,
+                FrameStatus::TooLong { length } => {
+                    self.error = Some(format!("invalid reply length of {length} bytes"));
                     break;
                 }
             };
@@ -278,7 +278,7 @@ impl Link {
             let header = match ReplyHeader::decode(&mut Reader::new(body)) {
                 Ok(header) => header,
                 Err(error) => {
-                    self.fault = Some(error.to_string());
+                    self.error = Some(error.to_string());
                     break;
                 }
             };
@@ -288,11 +288,11 @@ impl Link {
 
             match self.pending.pop_front() {
                 Some(sent) if sent.xid == header.xid => {
-                    replies.push(Done { sent, code: header.code });
+                    replies.push(CompletedRequest { sent, code: header.code });
                 }
                 sent => {
                     let expected = sent.map(|sent| sent.xid);
-                    self.fault =
+                    self.error =
                         Some(format!("received reply {} but expected {expected:?}", header.xid));
                 }
             }
@@ -302,7 +302,7 @@ impl Link {
 
     /// Sends closeSession without waiting for the reply.
     pub fn close(mut self) {
-        if self.fault.is_some() {
+        if self.error.is_some() {
             return;
         }
         self.frame(0, Op::CLOSE_SESSION, |_| ());

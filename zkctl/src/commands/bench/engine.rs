@@ -14,7 +14,7 @@ use hdrhistogram::Histogram;
 use mio::{Events, Interest, Poll, Token};
 use zk_wire::Code;
 
-use crate::commands::bench::connection::{CHUNK, Done, Link};
+use crate::commands::bench::connection::{BenchConnection, CompletedRequest, READ_BUFFER_BYTES};
 
 /// The highest latency that a histogram can record, which is one hour.
 const LATENCY_NS_MAX: u64 = 3_600_000_000_000;
@@ -27,16 +27,22 @@ const SPIN_THRESHOLD: Duration = Duration::from_micros(1500);
 const SLEEP_MAX: Duration = Duration::from_millis(50);
 
 /// A generator of benchmark requests.
-pub trait Load {
+pub trait RequestSource {
     /// Queues the next request on the connection at `index`. Returns `false` if none are left.
-    fn put(&mut self, index: usize, link: &mut Link, intended_ns: u64, now_ns: u64) -> bool;
+    fn queue_next(
+        &mut self,
+        index: usize,
+        link: &mut BenchConnection,
+        intended_ns: u64,
+        now_ns: u64,
+    ) -> bool;
     /// Returns whether this result code counts as a success.
-    fn fine(&self, code: Code) -> bool;
+    fn is_success(&self, code: Code) -> bool;
 }
 
 /// The request rate and duration of a run.
 #[derive(Clone, Copy, Debug)]
-pub struct Pace {
+pub struct RunSchedule {
     /// The maximum number of outstanding requests per connection.
     pub depth: usize,
     /// The number of requests per second across all connections, or `None` for a closed loop.
@@ -46,12 +52,12 @@ pub struct Pace {
     /// How long to measure after the warm-up, or `None` to run until the workload is exhausted.
     pub measured: Option<Duration>,
     /// How long to wait for outstanding replies at the end of the run.
-    pub patience: Duration,
+    pub drain_timeout: Duration,
 }
 
 /// The measurements for one class of requests, such as reads.
 #[derive(Clone, Debug)]
-pub struct Class {
+pub struct RequestClassStats {
     /// The latencies in nanoseconds.
     pub latency: Histogram<u64>,
     /// The number of successful replies received during the measurement period.
@@ -59,9 +65,9 @@ pub struct Class {
 }
 
 #[derive(Clone, Debug)]
-pub struct Outcome {
+pub struct RunResults {
     /// The measurements, indexed by request class.
-    pub classes: Vec<Class>,
+    pub classes: Vec<RequestClassStats>,
     /// The length of the measurement period.
     pub seconds: f64,
     /// The number of failed requests for each error code or connection error.
@@ -70,12 +76,12 @@ pub struct Outcome {
     pub unsent: u64,
 }
 
-impl Outcome {
-    fn new(classes: usize) -> Outcome {
+impl RunResults {
+    fn new(classes: usize) -> RunResults {
         let latency =
             Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3).expect("the bounds are valid");
-        Outcome {
-            classes: vec![Class { latency, answered: 0 }; classes],
+        RunResults {
+            classes: vec![RequestClassStats { latency, answered: 0 }; classes],
             seconds: 0.0,
             errors: BTreeMap::new(),
             unsent: 0,
@@ -83,7 +89,7 @@ impl Outcome {
     }
 
     /// Merges in the results that another thread collected during the same run.
-    pub fn add(&mut self, other: &Outcome) {
+    pub fn merge(&mut self, other: &RunResults) {
         for (mine, theirs) in self.classes.iter_mut().zip(&other.classes) {
             mine.latency.add(&theirs.latency).expect("all histograms have the same bounds");
             mine.answered += theirs.answered;
@@ -96,12 +102,12 @@ impl Outcome {
     }
 }
 
-struct Run<'a> {
-    links: &'a mut [Link],
-    load: &'a mut dyn Load,
-    pace: Pace,
+struct RunState<'a> {
+    links: &'a mut [BenchConnection],
+    load: &'a mut dyn RequestSource,
+    pace: RunSchedule,
     start: Instant,
-    outcome: Outcome,
+    outcome: RunResults,
     /// The number of requests sent so far, which is also an open loop's position in its schedule.
     sent: u64,
     /// Whether the workload has run out of requests.
@@ -114,13 +120,13 @@ struct Run<'a> {
 ///
 /// After each read, `on_replies` is called with the number of replies received.
 pub fn run(
-    links: &mut [Link],
-    load: &mut dyn Load,
-    pace: Pace,
+    links: &mut [BenchConnection],
+    load: &mut dyn RequestSource,
+    pace: RunSchedule,
     classes: usize,
     stop: &AtomicBool,
     mut on_replies: impl FnMut(u64),
-) -> std::io::Result<Outcome> {
+) -> std::io::Result<RunResults> {
     let mut poll = Poll::new()?;
     let mut events = Events::with_capacity(1024);
     for (index, link) in links.iter_mut().enumerate() {
@@ -130,8 +136,8 @@ pub fn run(
     }
 
     let start = Instant::now();
-    let outcome = Outcome::new(classes);
-    let mut run = Run {
+    let outcome = RunResults::new(classes);
+    let mut run = RunState {
         links,
         load,
         pace,
@@ -139,10 +145,10 @@ pub fn run(
         outcome,
         sent: 0,
         is_exhausted: false,
-        read_buffer: vec![0; CHUNK],
+        read_buffer: vec![0; READ_BUFFER_BYTES],
     };
     let end = pace.measured.map(|measured| pace.warmup + measured);
-    let mut replies: Vec<Done> = Vec::new();
+    let mut replies: Vec<CompletedRequest> = Vec::new();
     for index in 0..run.links.len() {
         run.refill(index);
     }
@@ -178,15 +184,16 @@ pub fn run(
     Ok(run.outcome)
 }
 
-impl Run<'_> {
+impl RunState<'_> {
     fn now_ns(&self) -> u64 {
         self.start.elapsed().as_nanos() as u64
     }
 
     /// Returns `true` once no more replies can arrive.
     fn is_finished(&self) -> bool {
-        let idle =
-            |link: &Link| link.fault.is_some() || (self.is_exhausted && link.pending.is_empty());
+        let idle = |link: &BenchConnection| {
+            link.error.is_some() || (self.is_exhausted && link.pending.is_empty())
+        };
         self.links.iter().all(idle)
     }
 
@@ -216,9 +223,9 @@ impl Run<'_> {
 
         let link = &mut self.links[index];
         let mut has_queued = false;
-        while link.fault.is_none() && link.pending.len() < self.pace.depth {
+        while link.error.is_none() && link.pending.len() < self.pace.depth {
             let now_ns = self.start.elapsed().as_nanos() as u64;
-            if !self.load.put(index, link, now_ns, now_ns) {
+            if !self.load.queue_next(index, link, now_ns, now_ns) {
                 self.is_exhausted = true;
                 break;
             }
@@ -245,12 +252,12 @@ impl Run<'_> {
         while self.sent < due && !self.is_exhausted && busy_links < self.links.len() {
             let index = ((self.sent + busy_links as u64) % self.links.len() as u64) as usize;
             let link = &mut self.links[index];
-            if link.fault.is_some() || link.pending.len() >= self.pace.depth {
+            if link.error.is_some() || link.pending.len() >= self.pace.depth {
                 busy_links += 1;
                 continue;
             }
             let intended_ns = (self.sent as f64 / rate * 1e9) as u64;
-            if !self.load.put(index, link, intended_ns, now_ns) {
+            if !self.load.queue_next(index, link, intended_ns, now_ns) {
                 self.is_exhausted = true;
                 break;
             }
@@ -266,16 +273,16 @@ impl Run<'_> {
         }
     }
 
-    fn receive(&mut self, index: usize, replies: &mut Vec<Done>) {
+    fn receive(&mut self, index: usize, replies: &mut Vec<CompletedRequest>) {
         replies.clear();
-        let was_alive = self.links[index].fault.is_none();
+        let was_alive = self.links[index].error.is_none();
         self.links[index].receive(&mut self.read_buffer, replies);
 
         let now_ns = self.now_ns();
         let from_ns = self.pace.warmup.as_nanos() as u64;
         let to_ns = self.end_ns().unwrap_or(u64::MAX);
         for reply in replies.iter() {
-            if !self.load.fine(reply.code) {
+            if !self.load.is_success(reply.code) {
                 *self.outcome.errors.entry(reply.code.to_string()).or_default() += 1;
                 continue;
             }
@@ -290,7 +297,7 @@ impl Run<'_> {
             }
         }
 
-        if was_alive && let Some(fault) = &self.links[index].fault {
+        if was_alive && let Some(fault) = &self.links[index].error {
             // The outstanding requests are lost with the connection.
             let lost = self.links[index].pending.len().max(1) as u64;
             *self.outcome.errors.entry(fault.clone()).or_default() += lost;
@@ -320,7 +327,7 @@ impl Run<'_> {
             self.outcome.unsent = due.saturating_sub(self.sent);
         }
 
-        let deadline = Instant::now() + self.pace.patience;
+        let deadline = Instant::now() + self.pace.drain_timeout;
         let mut replies = Vec::new();
         while !self.is_finished() && Instant::now() < deadline && !stop.load(Ordering::Relaxed) {
             poll.poll(events, Some(SLEEP_MAX))?;
@@ -337,12 +344,14 @@ impl Run<'_> {
         let unanswered: usize = self
             .links
             .iter()
-            .filter(|link| link.fault.is_none())
+            .filter(|link| link.error.is_none())
             .map(|link| link.pending.len())
             .sum();
         if unanswered > 0 {
-            let message =
-                format!("still no reply {} s after the run ended", self.pace.patience.as_secs());
+            let message = format!(
+                "still no reply {} s after the run ended",
+                self.pace.drain_timeout.as_secs()
+            );
             *self.outcome.errors.entry(message).or_default() += unanswered as u64;
         }
         Ok(())

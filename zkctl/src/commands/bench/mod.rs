@@ -18,13 +18,13 @@ use serde_json::{Value, json};
 use zk_wire::Acl;
 use zkclient::calls::Mode;
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::output::progress::Progress;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::output::progress::ProgressIndicator;
 use crate::session::client_session::addresses;
-use crate::session::context::Context;
-use connection::Link;
-use engine::{Outcome, Pace};
-use workload::{Bulk, Mix, Names};
+use crate::session::context::CommandContext;
+use connection::BenchConnection;
+use engine::{RunResults, RunSchedule};
+use workload::{BenchPaths, BulkWorkload, MeasuredWorkload};
 
 /// The maximum number of connections. Each one needs a session and a file descriptor.
 const CONNECTIONS_MAX: i64 = 10_000;
@@ -37,7 +37,7 @@ const BULK_DEPTH: usize = 64;
 
 /// The kind of requests that the benchmark sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Kind {
+pub enum WorkloadKind {
     /// Read random znodes (getData)
     Read,
     /// Write to random znodes (setData)
@@ -50,10 +50,10 @@ pub enum Kind {
 
 /// Measures the servers' throughput and latency.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Bench {
+pub struct BenchArgs {
     /// The workload
     #[arg(value_enum, default_value = "mixed")]
-    pub kind: Kind,
+    pub kind: WorkloadKind,
     /// The number of connections to spread across the servers. Each has its own session
     #[arg(
         short = 'n',
@@ -147,13 +147,13 @@ fn parse_duration(text: &str) -> std::result::Result<f64, String> {
 /// The names of the request classes, each of which has its own histogram.
 const CLASSES: [&str; 3] = ["read", "write", "create"];
 
-fn open_connections(ctx: &Context<'_>, count: usize) -> Result<Vec<Link>> {
+fn open_connections(ctx: &CommandContext<'_>, count: usize) -> Result<Vec<BenchConnection>> {
     let mut servers = addresses(&ctx.target.servers)?;
     let mut links = Vec::with_capacity(count);
     while links.len() < count {
-        ctx.go_on()?;
+        ctx.check_interrupt()?;
         let index = links.len() % servers.len();
-        match Link::open(&servers[index], &ctx.target) {
+        match BenchConnection::open(&servers[index], &ctx.target) {
             Ok(link) => links.push(link),
             // Spread this server's share of the connections across the other servers.
             Err(error) if servers.len() > 1 => {
@@ -166,32 +166,32 @@ fn open_connections(ctx: &Context<'_>, count: usize) -> Result<Vec<Link>> {
                     servers[index],
                     links.len() + 1
                 );
-                return Err(Failure::new(exit::NOT_REACHED, message));
+                return Err(CommandFailure::new(exit::UNREACHABLE, message));
             }
         }
     }
     Ok(links)
 }
 
-fn io_failure(error: std::io::Error) -> Failure {
-    Failure::new(exit::FAILED, format!("bench: {error}"))
+fn io_failure(error: std::io::Error) -> CommandFailure {
+    CommandFailure::new(exit::FAILED, format!("bench: {error}"))
 }
 
 /// Creates or deletes the benchmark's znodes as fast as possible.
 fn run_bulk(
-    ctx: &Context<'_>,
-    links: &mut [Link],
-    load: &mut Bulk<'_>,
+    ctx: &CommandContext<'_>,
+    links: &mut [BenchConnection],
+    load: &mut BulkWorkload<'_>,
     phase: &'static str,
     stop: &AtomicBool,
 ) -> Result<()> {
-    let progress = Progress::start(ctx.shows_progress(), phase, load.total());
-    let pace = Pace {
+    let progress = ProgressIndicator::start(ctx.shows_progress(), phase, load.total());
+    let pace = RunSchedule {
         depth: BULK_DEPTH,
         rate: None,
         warmup: Duration::ZERO,
         measured: None,
-        patience: Duration::ZERO,
+        drain_timeout: Duration::ZERO,
     };
     let outcome = engine::run(links, load, pace, 1, stop, |count| progress.add(count));
     let outcome = outcome.map_err(io_failure)?;
@@ -199,34 +199,34 @@ fn run_bulk(
         None => Ok(()),
         Some((error, count)) => {
             let message = format!("bench: {count} requests failed while {phase}: {error}");
-            Err(Failure::new(exit::FAILED, message))
+            Err(CommandFailure::new(exit::FAILED, message))
         }
     }
 }
 
 /// Runs each workload on its own thread and merges the results.
 fn measure(
-    ctx: &Context<'_>,
-    args: &Bench,
-    links: &mut [Link],
-    mixes: &mut [Mix<'_>],
-) -> Result<Outcome> {
+    ctx: &CommandContext<'_>,
+    args: &BenchArgs,
+    links: &mut [BenchConnection],
+    mixes: &mut [MeasuredWorkload<'_>],
+) -> Result<RunResults> {
     let threads = mixes.len();
     let links_per_thread = links.len().div_ceil(threads);
     let closed = args.rate.is_none();
-    let pace = Pace {
+    let pace = RunSchedule {
         depth: args.depth.map_or(if closed { 1 } else { OPEN_LOOP_DEPTH }, |depth| depth as usize),
         rate: args.rate.map(|rate| rate / links.chunks(links_per_thread).len() as f64),
         warmup: Duration::from_secs_f64(args.warmup.clamp(0.0, 3600.0)),
         measured: Some(Duration::from_secs_f64(args.seconds)),
-        patience: Duration::from_millis(ctx.target.call_timeout_ms),
+        drain_timeout: Duration::from_millis(ctx.target.call_timeout_ms),
     };
 
     let stop = &*ctx.stop;
-    let run = |links: &mut [Link], mix: &mut Mix<'_>| {
+    let run = |links: &mut [BenchConnection], mix: &mut MeasuredWorkload<'_>| {
         engine::run(links, mix, pace, CLASSES.len(), stop, |_| ())
     };
-    let outcomes: Vec<std::io::Result<Outcome>> = std::thread::scope(|scope| {
+    let outcomes: Vec<std::io::Result<RunResults>> = std::thread::scope(|scope| {
         let pairs = links.chunks_mut(links_per_thread).zip(mixes);
         let handles: Vec<_> =
             pairs.map(|(links, mix)| scope.spawn(move || run(links, mix))).collect();
@@ -237,18 +237,18 @@ fn measure(
         handles.into_iter().map(join).collect()
     });
 
-    let mut sum: Option<Outcome> = None;
+    let mut sum: Option<RunResults> = None;
     for outcome in outcomes {
         let outcome = outcome.map_err(io_failure)?;
         match &mut sum {
             None => sum = Some(outcome),
-            Some(sum) => sum.add(&outcome),
+            Some(sum) => sum.merge(&outcome),
         }
     }
     Ok(sum.expect("at least one thread has run"))
 }
 
-pub fn bench(ctx: &mut Context<'_>, args: &Bench) -> Result<()> {
+pub fn bench(ctx: &mut CommandContext<'_>, args: &BenchArgs) -> Result<()> {
     let below = ctx.path(&args.below)?;
     let conn = ctx.conn()?;
     let name = format!("zkctl-bench-{:016x}", conn.id());
@@ -259,15 +259,15 @@ pub fn bench(ctx: &mut Context<'_>, args: &Bench) -> Result<()> {
         Mode::Persistent,
     )?;
 
-    let names = Names::new(&format!("{}{root}", conn.chroot()));
+    let names = BenchPaths::new(&format!("{}{root}", conn.chroot()));
     let mut mixes = Vec::new();
     let measured = prepare_and_measure(ctx, args, &names, &mut mixes);
 
     // Clean up even after a failure.
-    let created: Vec<(usize, u64)> = mixes.iter().flat_map(Mix::created).collect();
+    let created: Vec<(usize, u64)> = mixes.iter().flat_map(MeasuredWorkload::created).collect();
     let never_stop = AtomicBool::new(false);
     let cleaned = open_for_cleanup(ctx).and_then(|mut links| {
-        let mut load = Bulk::delete(&names, args.prepared_znodes(), created);
+        let mut load = BulkWorkload::delete(&names, args.prepared_znodes(), created);
         let result = run_bulk(ctx, &mut links, &mut load, "cleaning up", &never_stop);
         for link in links {
             link.close();
@@ -279,19 +279,19 @@ pub fn bench(ctx: &mut Context<'_>, args: &Bench) -> Result<()> {
     let outcome = measured?;
     removed.map_err(|failure| {
         let message = format!("bench: cannot delete {root}: {failure}; remove it with zkctl rm -R");
-        Failure { what: message, ..failure }
+        CommandFailure { message, ..failure }
     })?;
     report(ctx, args, &outcome)?;
-    ctx.go_on()
+    ctx.check_interrupt()
 }
 
 /// Connects to the first reachable server. This ignores interrupts, so that cleanup still works
 /// after Ctrl-C.
-fn open_for_cleanup(ctx: &Context<'_>) -> Result<Vec<Link>> {
+fn open_for_cleanup(ctx: &CommandContext<'_>) -> Result<Vec<BenchConnection>> {
     let servers = addresses(&ctx.target.servers)?;
     let mut last_error = None;
     for server in &servers {
-        match Link::open(server, &ctx.target) {
+        match BenchConnection::open(server, &ctx.target) {
             Ok(link) => return Ok(vec![link]),
             Err(error) => last_error = Some(error),
         }
@@ -299,42 +299,42 @@ fn open_for_cleanup(ctx: &Context<'_>) -> Result<Vec<Link>> {
     Err(io_failure(last_error.expect("the server list is never empty")))
 }
 
-impl Bench {
+impl BenchArgs {
     /// Returns the number of znodes to create before measuring.
     fn prepared_znodes(&self) -> u64 {
-        if self.kind == Kind::Create { 0 } else { self.znodes.into() }
+        if self.kind == WorkloadKind::Create { 0 } else { self.znodes.into() }
     }
 
     fn reads_percent(&self) -> u32 {
         match self.kind {
-            Kind::Read => 100,
-            Kind::Mixed => self.reads,
-            Kind::Write | Kind::Create => 0,
+            WorkloadKind::Read => 100,
+            WorkloadKind::Mixed => self.reads,
+            WorkloadKind::Write | WorkloadKind::Create => 0,
         }
     }
 }
 
 fn prepare_and_measure<'a>(
-    ctx: &Context<'_>,
-    args: &Bench,
-    names: &'a Names,
-    mixes: &mut Vec<Mix<'a>>,
-) -> Result<Outcome> {
+    ctx: &CommandContext<'_>,
+    args: &BenchArgs,
+    names: &'a BenchPaths,
+    mixes: &mut Vec<MeasuredWorkload<'a>>,
+) -> Result<RunResults> {
     let count = args.connections as usize;
     let mut links = open_connections(ctx, count)?;
 
     let data = vec![b'x'; args.bytes as usize];
-    let mut load = Bulk::create(names, args.prepared_znodes(), &data);
+    let mut load = BulkWorkload::create(names, args.prepared_znodes(), &data);
     run_bulk(ctx, &mut links, &mut load, "preparing", &ctx.stop)?;
-    ctx.go_on()?;
+    ctx.check_interrupt()?;
 
     let threads = (args.threads as usize).min(count);
     let links_per_thread = count.div_ceil(threads);
     for (thread, links) in links.chunks(links_per_thread).enumerate() {
         let first = thread * links_per_thread;
-        let creates = args.kind == Kind::Create;
+        let creates = args.kind == WorkloadKind::Create;
         let znodes = args.prepared_znodes();
-        mixes.push(Mix::new(
+        mixes.push(MeasuredWorkload::new(
             names,
             first..first + links.len(),
             znodes,
@@ -351,7 +351,7 @@ fn prepare_and_measure<'a>(
     Ok(outcome)
 }
 
-fn report(ctx: &mut Context<'_>, args: &Bench, outcome: &Outcome) -> Result<()> {
+fn report(ctx: &mut CommandContext<'_>, args: &BenchArgs, outcome: &RunResults) -> Result<()> {
     let us = |ns: u64| json!((ns as f64 / 100.0).round() / 10.0);
     let mut rows = Vec::new();
     for (name, class) in CLASSES.iter().zip(&outcome.classes) {
@@ -374,7 +374,7 @@ fn report(ctx: &mut Context<'_>, args: &Bench, outcome: &Outcome) -> Result<()> 
 
     let columns =
         ["op", "answers", "per_second", "mean_us", "p50_us", "p99_us", "p999_us", "max_us"];
-    if ctx.printer.json() {
+    if ctx.printer.is_json() {
         let object = |row: Vec<Value>| -> Value {
             columns.iter().map(|name| (*name).to_owned()).zip(row).collect()
         };
@@ -406,5 +406,5 @@ fn report(ctx: &mut Context<'_>, args: &Bench, outcome: &Outcome) -> Result<()> 
     }
     let errors: Vec<String> =
         outcome.errors.iter().map(|(error, count)| format!("{count} x {error}")).collect();
-    Err(Failure::new(exit::FAILED, format!("bench: {}", errors.join("; "))))
+    Err(CommandFailure::new(exit::FAILED, format!("bench: {}", errors.join("; "))))
 }

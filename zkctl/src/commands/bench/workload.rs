@@ -5,8 +5,8 @@ use std::ops::Range;
 use zk_wire::request::{encode_create, encode_path_int, encode_path_watch, encode_set_data, flags};
 use zk_wire::{Acl, Code, Op};
 
-use crate::commands::bench::connection::Link;
-use crate::commands::bench::engine::Load;
+use crate::commands::bench::connection::BenchConnection;
+use crate::commands::bench::engine::RequestSource;
 
 /// The request classes, as indices into `CLASSES`.
 const READ: usize = 0;
@@ -14,14 +14,14 @@ const WRITE: usize = 1;
 const CREATE: usize = 2;
 
 /// The naming scheme and ACL for the benchmark's znodes.
-pub struct Names {
+pub struct BenchPaths {
     root: String,
     acl: Vec<Acl>,
 }
 
-impl Names {
-    pub fn new(root: &str) -> Names {
-        Names { root: root.to_owned(), acl: Acl::open() }
+impl BenchPaths {
+    pub fn new(root: &str) -> BenchPaths {
+        BenchPaths { root: root.to_owned(), acl: Acl::open() }
     }
 
     /// Returns the path of a znode that is created during setup.
@@ -36,9 +36,9 @@ impl Names {
 }
 
 /// A fast xorshift64* random number generator. The choice of znodes need not be unpredictable.
-struct Random(u64);
+struct XorShiftRng(u64);
 
-impl Random {
+impl XorShiftRng {
     fn below(&mut self, bound: u64) -> u64 {
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;
@@ -49,8 +49,8 @@ impl Random {
 }
 
 /// The workload that one thread sends during the measurement.
-pub struct Mix<'a> {
-    names: &'a Names,
+pub struct MeasuredWorkload<'a> {
+    names: &'a BenchPaths,
     links: Range<usize>,
     /// The paths of the prepared znodes, formatted in advance to keep each request cheap.
     paths: Vec<String>,
@@ -58,26 +58,26 @@ pub struct Mix<'a> {
     /// The number of creates sent on each connection, or `None` if the workload creates no znodes.
     counts: Option<Vec<u64>>,
     data: Vec<u8>,
-    random: Random,
+    random: XorShiftRng,
 }
 
-impl<'a> Mix<'a> {
+impl<'a> MeasuredWorkload<'a> {
     /// Creates the workload for the connections whose indices are in `links`.
     pub fn new(
-        names: &'a Names,
+        names: &'a BenchPaths,
         links: Range<usize>,
         znodes: u64,
         reads_percent: u32,
         creates: bool,
         data: &[u8],
-    ) -> Mix<'a> {
-        Mix {
+    ) -> MeasuredWorkload<'a> {
+        MeasuredWorkload {
             names,
             paths: (0..znodes).map(|number| names.prepared(number)).collect(),
             reads_percent,
             counts: creates.then(|| vec![0; links.len()]),
             data: data.to_vec(),
-            random: Random(0x9e37_79b9_7f4a_7c15 ^ (links.start as u64 + 1)),
+            random: XorShiftRng(0x9e37_79b9_7f4a_7c15 ^ (links.start as u64 + 1)),
             links,
         }
     }
@@ -91,14 +91,20 @@ impl<'a> Mix<'a> {
     }
 }
 
-impl Load for Mix<'_> {
-    fn put(&mut self, index: usize, link: &mut Link, intended_ns: u64, now_ns: u64) -> bool {
+impl RequestSource for MeasuredWorkload<'_> {
+    fn queue_next(
+        &mut self,
+        index: usize,
+        link: &mut BenchConnection,
+        intended_ns: u64,
+        now_ns: u64,
+    ) -> bool {
         if let Some(counts) = &mut self.counts {
             let path = self.names.created(self.links.start + index, counts[index]);
             counts[index] += 1;
             let data = &self.data;
             let acl = &self.names.acl;
-            link.put(Op::CREATE, CREATE, intended_ns, now_ns, |out| {
+            link.queue_request(Op::CREATE, CREATE, intended_ns, now_ns, |out| {
                 encode_create(out, &path, Some(data), acl, flags::PERSISTENT, None);
             });
             return true;
@@ -106,25 +112,25 @@ impl Load for Mix<'_> {
 
         let path = &self.paths[self.random.below(self.paths.len() as u64) as usize];
         if self.random.below(100) < u64::from(self.reads_percent) {
-            link.put(Op::GET_DATA, READ, intended_ns, now_ns, |out| {
+            link.queue_request(Op::GET_DATA, READ, intended_ns, now_ns, |out| {
                 encode_path_watch(out, path, false);
             });
         } else {
-            link.put(Op::SET_DATA, WRITE, intended_ns, now_ns, |out| {
+            link.queue_request(Op::SET_DATA, WRITE, intended_ns, now_ns, |out| {
                 encode_set_data(out, path, Some(&self.data), -1);
             });
         }
         true
     }
 
-    fn fine(&self, code: Code) -> bool {
+    fn is_success(&self, code: Code) -> bool {
         code == Code::OK
     }
 }
 
 /// A workload that creates or deletes all of the benchmark's znodes.
-pub struct Bulk<'a> {
-    names: &'a Names,
+pub struct BulkWorkload<'a> {
+    names: &'a BenchPaths,
     /// The number of znodes created during setup.
     znodes: u64,
     /// Each connection's index and the number of znodes that it created during the measurement.
@@ -134,15 +140,19 @@ pub struct Bulk<'a> {
     next: u64,
 }
 
-impl<'a> Bulk<'a> {
+impl<'a> BulkWorkload<'a> {
     /// Returns the setup workload, which creates the znodes that are later read and written.
-    pub fn create(names: &'a Names, znodes: u64, data: &'a [u8]) -> Bulk<'a> {
-        Bulk { names, znodes, created: Vec::new(), data: Some(data), next: 0 }
+    pub fn create(names: &'a BenchPaths, znodes: u64, data: &'a [u8]) -> BulkWorkload<'a> {
+        BulkWorkload { names, znodes, created: Vec::new(), data: Some(data), next: 0 }
     }
 
     /// Returns the cleanup workload, which deletes the znodes from both setup and measurement.
-    pub fn delete(names: &'a Names, znodes: u64, created: Vec<(usize, u64)>) -> Bulk<'a> {
-        Bulk { names, znodes, created, data: None, next: 0 }
+    pub fn delete(
+        names: &'a BenchPaths,
+        znodes: u64,
+        created: Vec<(usize, u64)>,
+    ) -> BulkWorkload<'a> {
+        BulkWorkload { names, znodes, created, data: None, next: 0 }
     }
 
     /// Returns the number of znodes to create or delete.
@@ -165,22 +175,28 @@ impl<'a> Bulk<'a> {
     }
 }
 
-impl Load for Bulk<'_> {
-    fn put(&mut self, _: usize, link: &mut Link, intended_ns: u64, now_ns: u64) -> bool {
+impl RequestSource for BulkWorkload<'_> {
+    fn queue_next(
+        &mut self,
+        _: usize,
+        link: &mut BenchConnection,
+        intended_ns: u64,
+        now_ns: u64,
+    ) -> bool {
         let Some(path) = self.name(self.next) else { return false };
         self.next += 1;
         match self.data {
-            Some(data) => link.put(Op::CREATE, 0, intended_ns, now_ns, |out| {
+            Some(data) => link.queue_request(Op::CREATE, 0, intended_ns, now_ns, |out| {
                 encode_create(out, &path, Some(data), &self.names.acl, flags::PERSISTENT, None);
             }),
-            None => link.put(Op::DELETE, 0, intended_ns, now_ns, |out| {
+            None => link.queue_request(Op::DELETE, 0, intended_ns, now_ns, |out| {
                 encode_path_int(out, &path, -1);
             }),
         }
         true
     }
 
-    fn fine(&self, code: Code) -> bool {
+    fn is_success(&self, code: Code) -> bool {
         match self.data {
             Some(_) => code == Code::OK,
             None => matches!(code, Code::OK | Code::NO_NODE),
@@ -194,8 +210,8 @@ mod tests {
 
     #[test]
     fn chores_name_everything_once() {
-        let names = Names::new("/r");
-        let load = Bulk::delete(&names, 2, vec![(0, 1), (5, 2)]);
+        let names = BenchPaths::new("/r");
+        let load = BulkWorkload::delete(&names, 2, vec![(0, 1), (5, 2)]);
         let all: Vec<String> = (0..load.total()).filter_map(|n| load.name(n)).collect();
         assert_eq!(all, ["/r/z0", "/r/z1", "/r/c0-0", "/r/c5-0", "/r/c5-1"]);
         assert_eq!(load.name(5), None);
@@ -203,7 +219,7 @@ mod tests {
 
     #[test]
     fn chance_reaches_everything() {
-        let mut random = Random(1);
+        let mut random = XorShiftRng(1);
         let mut seen = [0; 10];
         for _ in 0..10_000 {
             seen[random.below(10) as usize] += 1;

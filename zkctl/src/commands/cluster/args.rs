@@ -2,17 +2,17 @@
 
 use std::path::PathBuf;
 
-use zk_wire::ensemble::{Ensemble, Server};
+use zk_wire::ensemble::{Ensemble, MemberSpec};
 
-use crate::base::failure::{Failure, Result};
+use crate::base::failure::{CommandFailure, Result};
 use crate::base::{host, zoo_cfg};
-use crate::ensemble::client_addresses::joined;
+use crate::ensemble::client_addresses::join_host_port;
 
 /// The default start command. It avoids `systemctl restart`, which keeps the old ports open.
-pub const START: &str = "systemctl stop zk-agent && systemctl start zk-agent";
-pub const STOP: &str = "systemctl stop zk-agent";
-pub const RELOAD: &str = "systemctl reload zk-agent";
-pub const DATA: &str = "/var/lib/zk-agent";
+pub const START_COMMAND: &str = "systemctl stop zk-agent && systemctl start zk-agent";
+pub const STOP_COMMAND: &str = "systemctl stop zk-agent";
+pub const RELOAD_COMMAND: &str = "systemctl reload zk-agent";
+pub const DEFAULT_DATA_DIR: &str = "/var/lib/zk-agent";
 
 const CLIENT_PORT: u16 = 2181;
 const PORTS: &str = "2888:3888";
@@ -21,33 +21,33 @@ const PORTS: &str = "2888:3888";
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum ClusterCommand {
     /// Create a new ensemble; run the same command on each host
-    Init(Init),
+    Init(ClusterInitArgs),
     /// Add this host's server to the ensemble given by -s
-    Join(Join),
+    Join(JoinArgs),
     /// Allow a new host to join an ensemble that checks certificates or Kerberos names; run this on
     /// an existing member
-    Admit(Admit),
+    Admit(AdmitArgs),
     /// Remove a member from the ensemble
-    Remove(Remove),
+    Remove(RemoveMemberArgs),
     /// Write the active membership to this host's configuration file
-    SaveList(SaveList),
+    SaveList(SaveListArgs),
     /// Replace this member's data with the leader's copy, or take the place of the failed member
     /// DEAD_ID
-    Replace(Replace),
+    Replace(ReplaceMemberArgs),
     /// Rebuild the ensemble from a backup, or from this host's data after a permanent loss of
     /// quorum
-    Recover(Recover),
+    Recover(RecoverArgs),
     /// Transfer leadership to another member
-    MoveLeader(MoveLeader),
+    MoveLeader(MoveLeaderArgs),
     /// Move this host's data aside, and start over as an empty standalone server
-    Reset(Reset),
+    Reset(ClusterResetArgs),
     /// Show the members, and whether each one can be stopped safely
     Status,
 }
 
 /// The addresses on which the client port listens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Listen {
+pub enum ListenScope {
     /// All addresses of the host.
     All,
     /// Only the address that the other members use to reach this host.
@@ -56,15 +56,15 @@ pub enum Listen {
 
 /// The options that locate and control the server on this host.
 #[derive(Clone, Debug, clap::Args)]
-pub struct LocalServer {
+pub struct LocalServerArgs {
     /// The server's configuration file
-    #[arg(long, value_name = "FILE", default_value = zoo_cfg::PACKAGED)]
+    #[arg(long, value_name = "FILE", default_value = zoo_cfg::PACKAGED_PATH)]
     pub conf: PathBuf,
     /// The data directory to use if the configuration file does not set one
-    #[arg(long, value_name = "DIR", default_value = DATA)]
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_DATA_DIR)]
     pub data_dir: PathBuf,
     /// The command that starts the server with the new configuration
-    #[arg(long, value_name = "COMMAND", default_value = START)]
+    #[arg(long, value_name = "COMMAND", default_value = START_COMMAND)]
     pub start: String,
     /// The command that stops the server before its data is moved aside (default: systemctl stop
     /// zk-agent, unless --start is given)
@@ -77,13 +77,13 @@ pub struct LocalServer {
 
 /// The ports of a new member.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Ports {
+pub struct PortArgs {
     /// The client port
     #[arg(long, value_name = "PORT", default_value_t = CLIENT_PORT)]
     pub client_port: u16,
     /// The addresses on which the client port listens
     #[arg(long, value_enum, default_value = "all", value_name = "WHERE")]
-    pub listen: Listen,
+    pub listen: ListenScope,
     /// The quorum port and the election port
     #[arg(long, value_name = "PORT:PORT", default_value = PORTS)]
     pub ports: String,
@@ -91,7 +91,7 @@ pub struct Ports {
 
 /// The arguments of `cluster init`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Init {
+pub struct ClusterInitArgs {
     /// All hosts of the ensemble. List them in the same order on every host; the first gets ID 1
     #[arg(required = true)]
     pub hosts: Vec<String>,
@@ -107,14 +107,14 @@ pub struct Init {
     #[arg(long)]
     pub set_aside: bool,
     #[command(flatten)]
-    pub ports: Ports,
+    pub ports: PortArgs,
     #[command(flatten)]
-    pub local: LocalServer,
+    pub local: LocalServerArgs,
 }
 
 /// The arguments of `cluster join`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Join {
+pub struct JoinArgs {
     /// The new member's ID (default: this host's previous ID, or the highest ID plus one)
     #[arg(long, value_name = "ID")]
     pub id: Option<i64>,
@@ -134,26 +134,26 @@ pub struct Join {
     #[arg(long)]
     pub sudo: bool,
     #[command(flatten)]
-    pub ports: Ports,
+    pub ports: PortArgs,
     #[command(flatten)]
-    pub local: LocalServer,
+    pub local: LocalServerArgs,
 }
 
 /// The arguments of `cluster admit`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Admit {
+pub struct AdmitArgs {
     /// The name that the members use to reach the new host
     pub host: String,
     /// The new member's ID (default: the highest ID plus one)
     #[arg(long, value_name = "ID")]
     pub id: Option<i64>,
     #[command(flatten)]
-    pub ports: Ports,
+    pub ports: PortArgs,
 }
 
 /// The arguments of `cluster remove`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Remove {
+pub struct RemoveMemberArgs {
     /// The ID of the member to remove
     pub id: i64,
     /// Skip zkctl's check that the remaining members form a quorum
@@ -163,28 +163,28 @@ pub struct Remove {
 
 /// The arguments of `cluster save-list`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct SaveList {
+pub struct SaveListArgs {
     /// The server's configuration file
-    #[arg(long, value_name = "FILE", default_value = zoo_cfg::PACKAGED)]
+    #[arg(long, value_name = "FILE", default_value = zoo_cfg::PACKAGED_PATH)]
     pub conf: PathBuf,
     /// The command that makes the server reload its configuration
-    #[arg(long, value_name = "COMMAND", default_value = RELOAD)]
+    #[arg(long, value_name = "COMMAND", default_value = RELOAD_COMMAND)]
     pub reload: String,
 }
 
 /// The arguments of `cluster replace`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Replace {
+pub struct ReplaceMemberArgs {
     /// The ID of the failed member to replace, in the ensemble given by -s
     #[arg(value_name = "DEAD_ID")]
     pub dead: Option<i64>,
     #[command(flatten)]
-    pub join: Join,
+    pub join: JoinArgs,
 }
 
 /// The arguments of `cluster recover`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Recover {
+pub struct RecoverArgs {
     /// The new members, as for cluster init. If you omit them, this host runs standalone
     pub hosts: Vec<String>,
     /// Recover from this backup file or directory, or - for standard input. If the directory
@@ -203,42 +203,42 @@ pub struct Recover {
     #[arg(short = 'y', long)]
     pub yes: bool,
     #[command(flatten)]
-    pub ports: Ports,
+    pub ports: PortArgs,
     #[command(flatten)]
-    pub local: LocalServer,
+    pub local: LocalServerArgs,
 }
 
 /// The arguments of `cluster move-leader`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct MoveLeader {
+pub struct MoveLeaderArgs {
     /// The ID of the new leader
     pub id: i64,
 }
 
 /// The arguments of `cluster reset`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Reset {
+pub struct ClusterResetArgs {
     /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub yes: bool,
     #[command(flatten)]
-    pub local: LocalServer,
+    pub local: LocalServerArgs,
 }
 
-impl Ports {
+impl PortArgs {
     /// Builds the membership entry for a voter on `host`. The entry includes a plaintext client
     /// port only if `is_plain` is set.
-    pub fn server(&self, host: &str, is_plain: bool) -> Result<Server> {
+    pub fn server(&self, host: &str, is_plain: bool) -> Result<MemberSpec> {
         let host = host.trim_matches(['[', ']']);
         let port = self.client_port.to_string();
         let client = match self.listen {
             _ if !is_plain => String::new(),
-            Listen::All => port,
-            Listen::Host => joined(host, &port),
+            ListenScope::All => port,
+            ListenScope::Host => join_host_port(host, &port),
         };
-        let line = format!("{};{client}", joined(host, &self.ports));
-        Server::parse(&line, &zoo_cfg::RULES).map_err(|fault| {
-            Failure::usage(format!(
+        let line = format!("{};{client}", join_host_port(host, &self.ports));
+        MemberSpec::parse(&line, &zoo_cfg::RULES).map_err(|fault| {
+            CommandFailure::usage(format!(
                 "{}; specify hosts without ports",
                 fault.at(&format!("{line:?}"))
             ))
@@ -246,7 +246,7 @@ impl Ports {
     }
 
     /// Builds a membership from `hosts`, and returns it with this host's server ID.
-    pub fn list(
+    pub fn membership(
         &self,
         hosts: &[String],
         id: Option<i64>,
@@ -256,29 +256,32 @@ impl Ports {
         for (id, host) in (1..).zip(hosts) {
             let server = self.server(host, is_plain)?;
             if list.servers.values().any(|known| *known == server) {
-                return Err(Failure::usage(format!("{host} is listed twice")));
+                return Err(CommandFailure::usage(format!("{host} is listed twice")));
             }
             list.servers.insert(id, server);
         }
 
-        let is_own =
-            |(host_id, host): &(i64, &String)| id.map_or(host::is_here(host), |id| id == *host_id);
+        let is_own = |(host_id, host): &(i64, &String)| {
+            id.map_or(host::is_local_host(host), |id| id == *host_id)
+        };
         let matches = match (1..).zip(hosts).filter(is_own).collect::<Vec<_>>()[..] {
             [(id, _)] => return Ok((list, id)),
             [] => "none",
             _ => "more than one",
         };
         let remedy = format!("specify --id with a value from 1 to {}", hosts.len());
-        Err(Failure::usage(format!("{matches} of the listed hosts matches this host; {remedy}")))
+        Err(CommandFailure::usage(format!(
+            "{matches} of the listed hosts matches this host; {remedy}"
+        )))
     }
 
     /// Returns the non-default options, for use in a command that runs on another host.
-    pub fn words(&self) -> Vec<String> {
+    pub fn non_default_options(&self) -> Vec<String> {
         let mut options = Vec::new();
         if self.client_port != CLIENT_PORT {
             options.push(format!("--client-port={}", self.client_port));
         }
-        if self.listen == Listen::Host {
+        if self.listen == ListenScope::Host {
             options.push("--listen=host".to_owned());
         }
         if self.ports != PORTS {

@@ -9,28 +9,28 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-use zk_config::keys::is_server_list_key;
+use zk_config::keys::is_membership_key;
 use zk_config::names;
-use zk_wire::ensemble::{Ensemble, HostPort, Server};
-use zk_wire::properties::Document;
+use zk_wire::ensemble::{Ensemble, HostPort, MemberSpec};
+use zk_wire::properties::PropertiesDocument;
 use zk_wire::tool_output::{aside_directory, certificate_refusal};
 
-use super::args::{START, STOP};
-use super::local::{Local, is_loopback, is_wildcard};
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::host::{self, of_file};
+use super::args::{START_COMMAND, STOP_COMMAND};
+use super::local::{HostServer, is_loopback, is_wildcard};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::{self, file_failure};
 use crate::base::zoo_cfg;
-use crate::output::printer::remark;
-use crate::session::context::Context;
+use crate::output::printer::print_notice;
+use crate::session::context::CommandContext;
 
-pub const RECONFIG: &str = "reconfigEnabled";
+pub const RECONFIG_ENABLED: &str = "reconfigEnabled";
 /// The comment that marks a TLS port which `cluster reset` has restricted to loopback.
 const LOOPBACK_MARKER: &str = "# zkctl cluster reset: until this server is a member again";
 pub const LOOPBACK: &str = "127.0.0.1";
 
 /// The action that a change applies to the server's data.
 #[derive(PartialEq, Eq)]
-pub enum Data {
+pub enum DataAction {
     Keep,
     SetAside,
     /// Runs `zk-agent recover` with these options.
@@ -38,39 +38,41 @@ pub enum Data {
 }
 
 /// The desired configuration, ID and data of the local server.
-pub struct Change {
-    pub settings: Document,
+pub struct ServerChange {
+    pub settings: PropertiesDocument,
     /// The server ID, or `None` for a standalone server.
     pub id: Option<i64>,
-    pub data: Data,
+    pub data: DataAction,
 }
 
 /// Prints a progress message, unless the output format is JSON.
-pub fn tell(ctx: &Context<'_>, text: &str) {
-    if !ctx.printer.json() {
-        remark(text);
+pub fn print_progress(ctx: &CommandContext<'_>, text: &str) {
+    if !ctx.printer.is_json() {
+        print_notice(text);
     }
 }
 
 /// Asks the operator to confirm by typing the host name, unless `--yes` was given.
 pub fn confirm(yes: bool) -> Result<()> {
     let name = host::name();
-    if yes || host::answer(&format!("To continue, type this host's name ({name}):"))? == Some(name)
+    if yes
+        || host::prompt_line(&format!("To continue, type this host's name ({name}):"))?
+            == Some(name)
     {
         return Ok(());
     }
-    Err(Failure::new(exit::UNCONFIRMED, "nothing was changed; to confirm, add --yes"))
+    Err(CommandFailure::new(exit::UNCONFIRMED, "nothing was changed; to confirm, add --yes"))
 }
 
-pub fn shell(command: &str) -> Result<()> {
-    host::must(Command::new("/bin/sh").args(["-c", command])).map(|_| ())
+pub fn run_shell(command: &str) -> Result<()> {
+    host::run_checked(Command::new("/bin/sh").args(["-c", command])).map(|_| ())
 }
 
-fn without_membership(local: &Local<'_>) -> Document {
+fn without_membership(local: &HostServer<'_>) -> PropertiesDocument {
     let mut settings = local.settings.clone();
-    settings.remove(|key| is_server_list_key(key) || [zoo_cfg::DYNAMIC, "peerType"].contains(&key));
+    settings.remove(|key| is_membership_key(key) || [zoo_cfg::DYNAMIC, "peerType"].contains(&key));
     if settings.value(names::DATA_DIR).is_none() {
-        settings.set(names::DATA_DIR, &local.data.to_string_lossy());
+        settings.set(names::DATA_DIR, &local.data_dir.to_string_lossy());
     }
     // Preserve a TLS port that was defined only in this server's `server.N` line.
     if let Some(HostPort { host, port }) = &local.endpoints.secure
@@ -82,9 +84,9 @@ fn without_membership(local: &Local<'_>) -> Document {
     settings
 }
 
-fn add_membership(settings: &mut Document, list: &Ensemble) {
+fn add_membership(settings: &mut PropertiesDocument, list: &Ensemble) {
     for (key, value) in list.to_string().lines().filter_map(|line| line.split_once('=')) {
-        if is_server_list_key(key) {
+        if is_membership_key(key) {
             settings.set(key, &value.replace(";0.0.0.0:", ";"));
         }
     }
@@ -94,17 +96,17 @@ fn add_membership(settings: &mut Document, list: &Ensemble) {
 ///
 /// A server that has lost its data can learn the membership only from this file. Members that are
 /// already in the file, including the local server, keep their configured addresses.
-pub fn with_list(local: &Local<'_>, active: &Ensemble) -> Document {
+pub fn with_active_membership(local: &HostServer<'_>, active: &Ensemble) -> PropertiesDocument {
     let mut list = active.clone();
-    let old = local.list.clone().unwrap_or_default();
+    let old = local.membership.clone().unwrap_or_default();
     for (id, server) in &mut list.servers {
         if let Some(known) = old.servers.get(id) {
-            *server = Server { observer: server.observer, ..known.clone() };
+            *server = MemberSpec { observer: server.observer, ..known.clone() };
         }
     }
     let is_listed = local.id.is_some_and(|id| list.servers.contains_key(&id));
     // With `reconfigEnabled`, the server updates its configuration files itself.
-    if !is_listed || list.same_members(&old) || local.settings.is_on(RECONFIG) {
+    if !is_listed || list.same_members(&old) || local.settings.is_on(RECONFIG_ENABLED) {
         return local.settings.clone();
     }
 
@@ -116,9 +118,14 @@ pub fn with_list(local: &Local<'_>, active: &Ensemble) -> Document {
     settings
 }
 
-impl Change {
+impl ServerChange {
     /// Plans to make the server member `id` of `list`, keeping its unrelated settings.
-    pub fn member(local: &Local<'_>, list: &Ensemble, id: i64, data: Data) -> Change {
+    pub fn member(
+        local: &HostServer<'_>,
+        list: &Ensemble,
+        id: i64,
+        data: DataAction,
+    ) -> ServerChange {
         let mut settings = without_membership(local);
         settings.remove(|key| [names::CLIENT_PORT, names::CLIENT_PORT_ADDRESS].contains(&key));
         if settings.has_comment(LOOPBACK_MARKER)
@@ -133,16 +140,20 @@ impl Change {
             }
         }
         add_membership(&mut settings, list);
-        Change { settings, id: Some(id), data }
+        ServerChange { settings, id: Some(id), data }
     }
 
     /// Plans to run the server standalone. A former member keeps its client port, which is bound to
     /// `host` if one is given.
-    pub fn standalone(local: &Local<'_>, host: Option<&str>, data: Data) -> Change {
+    pub fn standalone(
+        local: &HostServer<'_>,
+        host: Option<&str>,
+        data: DataAction,
+    ) -> ServerChange {
         let mut settings = without_membership(local);
-        settings.remove(|key| [RECONFIG, names::STANDALONE_ENABLED].contains(&key));
-        let has_port = local.list.is_none() && settings.value(names::CLIENT_PORT).is_some();
-        if !has_port && local.is_plain() {
+        settings.remove(|key| [RECONFIG_ENABLED, names::STANDALONE_ENABLED].contains(&key));
+        let has_port = local.membership.is_none() && settings.value(names::CLIENT_PORT).is_some();
+        if !has_port && local.allows_plaintext() {
             let default_endpoint = HostPort { host: LOOPBACK.to_owned(), port: 2181 };
             let endpoint = local.plain_port().unwrap_or(default_endpoint);
             let host = if is_loopback(&endpoint.host) { None } else { host };
@@ -153,33 +164,36 @@ impl Change {
         let is_open = local.secure_port().is_some()
             && local.settings.value(names::SECURE_CLIENT_PORT_ADDRESS).is_none();
         if let Some(host) = host
-            && local.list.is_some()
+            && local.membership.is_some()
             && is_open
         {
             settings.add_comment(LOOPBACK_MARKER);
             settings.set(names::SECURE_CLIENT_PORT_ADDRESS, host);
         }
-        Change { settings, id: None, data }
+        ServerChange { settings, id: None, data }
     }
 
     /// Checks that the change can be completed, without modifying the server.
-    pub fn check(&self, local: &Local<'_>) -> Result<()> {
-        if let (Data::Keep, Some(id), Some(other)) =
-            (&self.data, self.id, zoo_cfg::my_id(&local.data))
+    pub fn check(&self, local: &HostServer<'_>) -> Result<()> {
+        if let (DataAction::Keep, Some(id), Some(other)) =
+            (&self.data, self.id, zoo_cfg::my_id(&local.data_dir))
             && id != other
         {
             let message = format!(
                 "{}: the data belongs to another member (server {other}, not {id}); specify --id \
                  {other} or --set-aside",
-                local.data.join("myid").display()
+                local.data_dir.join("myid").display()
             );
-            return Err(Failure::new(exit::FAILED, message));
+            return Err(CommandFailure::new(exit::FAILED, message));
         }
         if local.args.dry_run {
             return Ok(());
         }
-        if self.data != Data::Keep && stop_command(local).is_none() && local.running().is_some() {
-            return Err(Failure::usage(
+        if self.data != DataAction::Keep
+            && stop_command(local).is_none()
+            && local.running().is_some()
+        {
+            return Err(CommandFailure::usage(
                 "the server is running; stop it, or specify both --stop and --start",
             ));
         }
@@ -187,20 +201,22 @@ impl Change {
         // Put the trial configuration next to the real file so that relative paths resolve, and
         // give it a temporary data directory with its own `myid`.
         let conf_dir = host::parent(&local.args.conf);
-        host::folder(conf_dir)?;
-        let trial =
-            tempfile::NamedTempFile::new_in(conf_dir).map_err(|error| of_file(conf_dir, &error))?;
-        let data = tempfile::tempdir_in(conf_dir).map_err(|error| of_file(conf_dir, &error))?;
+        host::create_dir(conf_dir)?;
+        let trial = tempfile::NamedTempFile::new_in(conf_dir)
+            .map_err(|error| file_failure(conf_dir, &error))?;
+        let data =
+            tempfile::tempdir_in(conf_dir).map_err(|error| file_failure(conf_dir, &error))?;
         let mut settings = self.settings.clone();
         settings.set(names::DATA_DIR, &data.path().to_string_lossy());
         host::write(&data.path().join("myid"), &self.id.unwrap_or(1).to_string())?;
-        std::fs::write(&trial, settings.bytes()).map_err(|error| of_file(conf_dir, &error))?;
+        std::fs::write(&trial, settings.bytes()).map_err(|error| file_failure(conf_dir, &error))?;
 
-        let output = host::run(Command::new(host::agent()?).arg("check-config").arg(trial.path()))?;
-        let reason = output.error.replace(&*trial.path().to_string_lossy(), "the new zoo.cfg");
+        let output =
+            host::run(Command::new(host::find_agent()?).arg("check-config").arg(trial.path()))?;
+        let reason = output.stderr.replace(&*trial.path().to_string_lossy(), "the new zoo.cfg");
         match output.code {
-            0 => self.check_certificate(&output.out),
-            _ => Err(Failure::new(
+            0 => self.check_certificate(&output.stdout),
+            _ => Err(CommandFailure::new(
                 exit::FAILED,
                 format!("the server rejects the new configuration: {reason}"),
             )),
@@ -213,53 +229,60 @@ impl Change {
         let is_checked = self.settings.is_on("sslQuorum")
             && !self.settings.value(names::QUORUM_MEMBERS).is_some_and(is_warn_only);
         match certificate_refusal(report) {
-            Some(message) if is_checked => Err(Failure::new(exit::NO, message)),
+            Some(message) if is_checked => Err(CommandFailure::new(exit::CHECK_FAILED, message)),
             _ => Ok(()),
         }
     }
 
     /// Applies a change that has passed its checks, and returns the server's new state. A dry run
     /// only prints the configuration and returns `None`.
-    pub fn apply<'a>(&self, ctx: &mut Context<'_>, local: &Local<'a>) -> Result<Option<Local<'a>>> {
+    pub fn apply<'a>(
+        &self,
+        ctx: &mut CommandContext<'_>,
+        local: &HostServer<'a>,
+    ) -> Result<Option<HostServer<'a>>> {
         if local.args.dry_run {
-            if self.data != Data::Keep {
-                tell(ctx, &format!("the data in {} would be set aside", local.data.display()));
+            if self.data != DataAction::Keep {
+                print_progress(
+                    ctx,
+                    &format!("the data in {} would be set aside", local.data_dir.display()),
+                );
             }
             ctx.printer.text(&String::from_utf8_lossy(&self.settings.bytes()))?;
             return Ok(None);
         }
 
         let conf = &local.args.conf;
-        let is_packaged = conf.parent() == Path::new(zoo_cfg::PACKAGED).parent();
-        if !local.data.exists() {
-            host::folder(&local.data)?;
+        let is_packaged = conf.parent() == Path::new(zoo_cfg::PACKAGED_PATH).parent();
+        if !local.data_dir.exists() {
+            host::create_dir(&local.data_dir)?;
             if is_packaged {
-                host::give_to_server(&[&local.data])?;
+                host::chown_to_service_user(&[&local.data_dir])?;
             }
         }
 
         self.change_data(ctx, local)?;
-        self.write_id(&local.data.join("myid"))?;
+        self.write_id(&local.data_dir.join("myid"))?;
         if self.settings != local.settings {
             if let Ok(before) = std::fs::read(conf) {
                 host::write_like(&host::with_suffix(conf, ".before-cluster"), &before, conf)?;
             }
             host::write_like(conf, &self.settings.bytes(), conf)?;
         }
-        if is_packaged && self.settings.is_on(RECONFIG) {
-            host::give_to_server(&[host::parent(conf), conf])?;
+        if is_packaged && self.settings.is_on(RECONFIG_ENABLED) {
+            host::chown_to_service_user(&[host::parent(conf), conf])?;
         }
 
         start(ctx, &local.args.start)?;
-        let next = Local::read(ctx, local.args)?;
-        if next.list.is_some()
+        let next = HostServer::read(ctx, local.args)?;
+        if next.membership.is_some()
             && let Some(endpoint) = next.plain_port()
             && local.plain_port().as_ref() != Some(&endpoint)
         {
             warn_about_open_port(ctx, &endpoint);
         }
         if let (Some(HostPort { port, .. }), None) = (local.plain_port(), next.plain_port()) {
-            tell(
+            print_progress(
                 ctx,
                 &format!("port {port} is now closed because the members have no plaintext port"),
             );
@@ -267,22 +290,22 @@ impl Change {
         Ok(Some(next))
     }
 
-    fn change_data(&self, ctx: &Context<'_>, local: &Local<'_>) -> Result<()> {
+    fn change_data(&self, ctx: &CommandContext<'_>, local: &HostServer<'_>) -> Result<()> {
         let (tool, options, summary) = match &self.data {
-            Data::Keep => return Ok(()),
-            Data::SetAside => ("set-aside", &[][..], "the old data was set aside"),
-            Data::Recover(options) => {
+            DataAction::Keep => return Ok(()),
+            DataAction::SetAside => ("set-aside", &[][..], "the old data was set aside"),
+            DataAction::Recover(options) => {
                 ("recover", &options[..], "the data was recovered; the previous files are kept")
             }
         };
         if let Some(command) = stop_command(local) {
-            shell(command)?;
+            run_shell(command)?;
         }
         let out = local
-            .tool(tool, options)
-            .map_err(|failure| failure.within("after stopping the server"))?;
+            .run_agent_command(tool, options)
+            .map_err(|failure| failure.with_context("after stopping the server"))?;
         if let Some(directory) = aside_directory(&out) {
-            tell(ctx, &format!("{summary} in {directory}"));
+            print_progress(ctx, &format!("{summary} in {directory}"));
         }
         Ok(())
     }
@@ -294,7 +317,7 @@ impl Change {
         if is_new {
             // The server must be able to read the file, regardless of root's umask.
             let readable = std::fs::Permissions::from_mode(0o644);
-            std::fs::set_permissions(file, readable).map_err(|error| of_file(file, &error))?;
+            std::fs::set_permissions(file, readable).map_err(|error| file_failure(file, &error))?;
         }
         Ok(())
     }
@@ -302,16 +325,16 @@ impl Change {
 
 /// Starts the server. For the packaged service, this also looks up the cause of a failure in the
 /// journal, and warns if the service is not enabled at boot.
-fn start(ctx: &Context<'_>, command: &str) -> Result<()> {
-    if command != START {
-        return shell(command);
+fn start(ctx: &CommandContext<'_>, command: &str) -> Result<()> {
+    if command != START_COMMAND {
+        return run_shell(command);
     }
     let stdout_of = |program, args: &[&str]| {
-        host::run(Command::new(program).args(args)).map(|output| output.out)
+        host::run(Command::new(program).args(args)).map(|output| output.stdout)
     };
     let since =
         format!("--since=@{}", std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
-    shell(command).map_err(|failure| {
+    run_shell(command).map_err(|failure| {
         let args = ["_SYSTEMD_UNIT=zk-agent.service", &since, "-q", "-p3", "-n1", "-ocat"];
         match stdout_of("journalctl", &args).unwrap_or_default().trim() {
             "" => failure,
@@ -320,25 +343,25 @@ fn start(ctx: &Context<'_>, command: &str) -> Result<()> {
                     "the server failed to start: {reason}. Fix this, then run the same command \
                      again"
                 );
-                Failure::new(exit::FAILED, message)
+                CommandFailure::new(exit::FAILED, message)
             }
         }
     })?;
     if stdout_of("systemctl", &["is-enabled", "zk-agent"])
         .is_ok_and(|output| output.trim() == "disabled")
     {
-        tell(ctx, "the service will not start at boot; run: systemctl enable zk-agent");
+        print_progress(ctx, "the service will not start at boot; run: systemctl enable zk-agent");
     }
     Ok(())
 }
 
 /// Returns the command that stops the server. There is no default with a custom `--start`, because
 /// the packaged service could then be an unrelated server.
-fn stop_command<'a>(local: &Local<'a>) -> Option<&'a str> {
-    local.args.stop.as_deref().or((local.args.start == START).then_some(STOP))
+fn stop_command<'a>(local: &HostServer<'a>) -> Option<&'a str> {
+    local.args.stop.as_deref().or((local.args.start == START_COMMAND).then_some(STOP_COMMAND))
 }
 
-fn warn_about_open_port(ctx: &Context<'_>, HostPort { host, port }: &HostPort) {
+fn warn_about_open_port(ctx: &CommandContext<'_>, HostPort { host, port }: &HostPort) {
     let (networks, listen_hint) = if is_wildcard(host) {
         ("every network of this host", "--listen host, ")
     } else {
@@ -348,5 +371,5 @@ fn warn_about_open_port(ctx: &Context<'_>, HostPort { host, port }: &HostPort) {
         "port {port} is open to {networks}, and any client that connects can change znodes that \
          have the default ACL; restrict access with {listen_hint}a firewall or authentication"
     );
-    tell(ctx, &text);
+    print_progress(ctx, &text);
 }

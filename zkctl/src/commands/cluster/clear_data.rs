@@ -3,31 +3,33 @@
 
 use zk_wire::ensemble::Ensemble;
 
-use super::args::{Join, Reset};
-use super::change::{Change, Data, LOOPBACK, confirm, tell, with_list};
-use super::local::Local;
-use super::peers::overlap;
-use crate::base::failure::{Failure, Result, exit};
+use super::args::{ClusterResetArgs, JoinArgs};
+use super::change::{
+    DataAction, LOOPBACK, ServerChange, confirm, print_progress, with_active_membership,
+};
+use super::local::HostServer;
+use super::peers::share_a_member;
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::member_probe::serving;
 use crate::ensemble::servers::configuration;
 use crate::ensemble::states::states;
-use crate::output::printer::remark;
-use crate::session::client_session::SERVERS;
-use crate::session::context::Context;
+use crate::output::printer::print_notice;
+use crate::session::client_session::DEFAULT_SERVERS;
+use crate::session::context::CommandContext;
 
 /// Sets this member's data aside, so that it fetches a fresh copy from the leader.
-pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
+pub fn replace(ctx: &mut CommandContext<'_>, args: &JoinArgs) -> Result<()> {
     if args.id.is_some() || args.host.is_some() || args.observer {
-        return Err(Failure::usage(
+        return Err(CommandFailure::usage(
             "--id, --host and --observer require the ID of a failed member",
         ));
     }
-    let local = Local::read(ctx, &args.local)?;
-    let list = match local.in_force() {
+    let local = HostServer::read(ctx, &args.local)?;
+    let list = match local.active_membership() {
         // A stopped server's configuration file may lack members that joined later, so ask the
         // servers given by `-s`.
-        Some(own) if ctx.target.servers != SERVERS && local.running().is_none() => {
-            let is_same_ensemble = |list: &Ensemble| overlap(&own, None, list);
+        Some(own) if ctx.target.servers != DEFAULT_SERVERS && local.running().is_none() => {
+            let is_same_ensemble = |list: &Ensemble| share_a_member(&own, None, list);
             configuration(ctx).ok().flatten().filter(is_same_ensemble).or(Some(own))
         }
         own => own,
@@ -36,19 +38,19 @@ pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
         let message = "this host is not configured as a member; to add it, run zkctl -s MEMBER \
                        cluster join. To replace a failed member, specify its ID and -s. To \
                        restore a backup, see zkctl cluster recover";
-        return Err(Failure::new(exit::NO, message));
+        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     };
     if !list.servers.contains_key(&id) && local.checks_names() {
         let message = format!(
             "server {id} was removed, and the ensemble accepts only hosts in its membership; to \
              rejoin, run zkctl -s MEMBER cluster join --set-aside"
         );
-        return Err(Failure::new(exit::NO, message));
+        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     }
 
     let mut seen = states(&local.survey(ctx, &list)?, &list, local.report().as_ref());
     let own_mode = seen.iter().find(|seen| seen.id == id).and_then(|seen| seen.status.mode());
-    let may_vote = own_mode.is_some() || local.running().is_some_and(|state| state.serves);
+    let may_vote = own_mode.is_some() || local.running().is_some_and(|state| state.is_serving);
     seen.retain(|seen| seen.id != id);
     // The local membership may be outdated. If a leader is serving without this server, the other
     // members must have a quorum.
@@ -63,32 +65,36 @@ pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
              cluster recover",
             faults.collect::<String>()
         );
-        return Err(Failure::new(exit::NO, message));
+        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     }
 
-    let change = Change { settings: with_list(&local, &list), id: Some(id), data: Data::SetAside };
+    let change = ServerChange {
+        settings: with_active_membership(&local, &list),
+        id: Some(id),
+        data: DataAction::SetAside,
+    };
     change.check(&local)?;
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
-    local.must_serve(ctx)?;
-    tell(ctx, &format!("server {id} has copied the leader's data and is serving"));
+    local.wait_until_serving(ctx)?;
+    print_progress(ctx, &format!("server {id} has copied the leader's data and is serving"));
     Ok(())
 }
 
 /// Sets the local server's data aside, and restarts it as an empty standalone server.
-pub fn reset(ctx: &mut Context<'_>, args: &Reset) -> Result<()> {
-    let local = Local::read(ctx, &args.local)?;
+pub fn reset(ctx: &mut CommandContext<'_>, args: &ClusterResetArgs) -> Result<()> {
+    let local = HostServer::read(ctx, &args.local)?;
     // Clients of the ensemble must not find an empty server at a member's address.
-    let change = Change::standalone(&local, Some(LOOPBACK), Data::SetAside);
+    let change = ServerChange::standalone(&local, Some(LOOPBACK), DataAction::SetAside);
     change.check(&local)?;
 
-    remark(&format!(
+    print_notice(&format!(
         "the server will start empty, and its data in {} will be set aside",
-        local.data.display()
+        local.data_dir.display()
     ));
-    if let (Some(list), Some(id)) = (local.in_force(), local.id)
+    if let (Some(list), Some(id)) = (local.active_membership(), local.id)
         && list.servers.contains_key(&id)
     {
-        remark(&format!(
+        print_notice(&format!(
             "this host is server {id} of an ensemble, which may lose its quorum; if that ensemble \
              is still in use and includes this server, run zkctl cluster remove {id} first"
         ));
@@ -96,7 +102,7 @@ pub fn reset(ctx: &mut Context<'_>, args: &Reset) -> Result<()> {
     confirm(args.yes || args.local.dry_run)?;
 
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
-    local.must_serve(ctx)?;
-    tell(ctx, "the server is empty and standalone");
+    local.wait_until_serving(ctx)?;
+    print_progress(ctx, "the server is empty and standalone");
     Ok(())
 }

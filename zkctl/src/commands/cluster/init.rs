@@ -8,58 +8,60 @@ use std::time::Duration;
 use zk_wire::ensemble::{Ensemble, hosts_checksum};
 use zk_wire::status::MemberStatus;
 
-use super::args::Init;
-use super::change::{Change, Data, RECONFIG, tell};
-use super::local::{Local, Stored};
-use super::peers::{self, EPOCH_LEAP, Other, is_just_recovered};
-use super::security_check::check_against;
-use crate::base::failure::{Failure, Result, exit};
+use super::args::ClusterInitArgs;
+use super::change::{DataAction, RECONFIG_ENABLED, ServerChange, print_progress};
+use super::local::{HostServer, StoredDataSummary};
+use super::peers::{self, RECOVERY_EPOCH_INCREASE, RunningPeer, is_just_recovered};
+use super::security_check::check_against_peers;
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::zoo_cfg;
 use crate::commands::safe_to_stop;
 use crate::output::printer::date;
-use crate::session::context::Context;
+use crate::session::context::CommandContext;
 
 /// How long the last host waits for the first election, to report its result.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Configures and starts the local server as one of the given hosts.
-pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
-    let local = Local::read(ctx, &args.local)?;
-    let (list, id) = args.ports.list(&args.hosts, args.id, local.is_plain())?;
+pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> {
+    let local = HostServer::read(ctx, &args.local)?;
+    let (list, id) = args.ports.membership(&args.hosts, args.id, local.allows_plaintext())?;
     // Query the peers before reading the local data. In the other order, a server that synchronizes
     // in between would appear to be out of date.
-    let others = peers::running(ctx, &local, &list, Some(id), true)?;
+    let others = peers::find_running(ctx, &local, &list, Some(id), true)?;
     compare_memberships(ctx, &list, &others)?;
     if !local.serves_as_member() {
-        for warning in check_against(&local, &others)? {
-            tell(ctx, &warning);
+        for warning in check_against_peers(&local, &others)? {
+            print_progress(ctx, &warning);
         }
     }
 
     let stored = local.own_data(args.set_aside)?;
-    let data = match &local.list {
+    let data = match &local.membership {
         Some(old) => member_data_action(args, &local, (old, &list, id), &stored, &others)?,
-        None => Data::Keep,
+        None => DataAction::Keep,
     };
     // Data in epoch 0 has never been part of an ensemble, regardless of the configuration.
     let has_standalone_data =
-        local.list.is_none() || (stored.zxid.epoch() == 0 && !local.serves_as_member());
+        local.membership.is_none() || (stored.zxid.epoch() == 0 && !local.serves_as_member());
     let data = match data {
-        Data::Keep if has_standalone_data => standalone_data_action(args, id, &stored, &others)?,
+        DataAction::Keep if has_standalone_data => {
+            standalone_data_action(args, id, &stored, &others)?
+        }
         data => data,
     };
 
-    let is_listed = local.list.as_ref().is_some_and(|old| old.same_members(&list));
-    let mut change = Change::member(&local, &list, id, data);
-    if is_listed && change.data == Data::Keep {
+    let is_listed = local.membership.as_ref().is_some_and(|old| old.same_members(&list));
+    let mut change = ServerChange::member(&local, &list, id, data);
+    if is_listed && change.data == DataAction::Keep {
         change.settings = local.settings.clone();
     }
-    if args.reconfig && !change.settings.is_on(RECONFIG) {
-        change.settings.set(RECONFIG, "true");
+    if args.reconfig && !change.settings.is_on(RECONFIG_ENABLED) {
+        change.settings.set(RECONFIG_ENABLED, "true");
     }
     change.check(&local)?;
 
-    if change.data == Data::Keep
+    if change.data == DataAction::Keep
         && !args.local.dry_run
         && local.running().is_some_and(|state| state.is_member)
     {
@@ -72,18 +74,19 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
                 "server {id} is already running with this membership; nothing was changed. To \
                  apply other configuration changes, reload or restart it"
             );
-            tell(ctx, &text);
+            print_progress(ctx, &text);
             return Ok(());
         }
         check_restart(ctx, &local, &list)?;
     }
 
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
-    let contribution = if has_standalone_data && change.data == Data::Keep && stored.znodes > 0 {
-        format!(" with its {} znodes", stored.znodes)
-    } else {
-        String::new()
-    };
+    let contribution =
+        if has_standalone_data && change.data == DataAction::Keep && stored.znodes > 0 {
+            format!(" with its {} znodes", stored.znodes)
+        } else {
+            String::new()
+        };
     let is_last = !others.is_empty() && others.len() + 1 == list.servers.len();
     let text =
         if is_last && !has_recovered_data(&stored, &others) && local.wait(ELECTION_TIMEOUT)? {
@@ -91,7 +94,7 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
         } else {
             "; start the others, then run: zkctl wait --quorum"
         };
-    tell(ctx, &format!("server {id} has started{contribution}{text}"));
+    print_progress(ctx, &format!("server {id} has started{contribution}{text}"));
     Ok(())
 }
 
@@ -100,9 +103,15 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
 /// Fails if such a peer was just recovered, because it would mistake this host for the member with
 /// the same ID in its own membership. Also fails if a peer is serving recovered data standalone,
 /// because the other hosts could form a quorum without that data.
-fn compare_memberships(ctx: &Context<'_>, list: &Ensemble, others: &[Other]) -> Result<()> {
-    let refuse = |message: String| Err(Failure::new(exit::NO, message));
-    if let Some(Other { host, .. }) = others.iter().find(|other| other.serves_alone()) {
+fn compare_memberships(
+    ctx: &CommandContext<'_>,
+    list: &Ensemble,
+    others: &[RunningPeer],
+) -> Result<()> {
+    let refuse = |message: String| Err(CommandFailure::new(exit::CHECK_FAILED, message));
+    if let Some(RunningPeer { host, .. }) =
+        others.iter().find(|other| other.is_standalone_with_ensemble_data())
+    {
         return refuse(format!(
             "{host} is running standalone with data from a recovery or an ensemble; run this \
              command there first, or discard that data with zkctl cluster reset"
@@ -114,57 +123,68 @@ fn compare_memberships(ctx: &Context<'_>, list: &Ensemble, others: &[Other]) -> 
     let differs = |status: &&MemberStatus| {
         !status.is_standalone() && status.hosts.is_some_and(|sum| sum != own_checksum)
     };
-    let newest = others.iter().filter_map(Other::found).map(|info| info.last_txn).max();
-    for other @ Other { host, serves, .. } in others {
-        let Some(&MemberStatus { last_txn, .. }) = other.found().filter(differs) else { continue };
-        if is_just_recovered(last_txn) && !serves && Some(last_txn) == newest {
+    let newest = others.iter().filter_map(RunningPeer::any_status).map(|info| info.last_txn).max();
+    for other @ RunningPeer { host, is_serving, .. } in others {
+        let Some(&MemberStatus { last_txn, .. }) = other.any_status().filter(differs) else {
+            continue;
+        };
+        if is_just_recovered(last_txn) && !is_serving && Some(last_txn) == newest {
             return refuse(format!(
                 "{host} was recovered with other hosts; specify the same hosts here, or run zkctl \
                  cluster recover there again with these hosts"
             ));
         }
-        let remedy = if *serves {
+        let remedy = if *is_serving {
             "to add this host to its ensemble, use zkctl cluster join"
         } else {
             "specify the same hosts in the same order everywhere"
         };
-        tell(ctx, &format!("{host} is running with a different membership; {remedy}"));
+        print_progress(ctx, &format!("{host} is running with a different membership; {remedy}"));
     }
     Ok(())
 }
 
-fn check_restart(ctx: &Context<'_>, local: &Local<'_>, list: &Ensemble) -> Result<()> {
-    let Some(report) = local.report().filter(|report| report.serves) else { return Ok(()) };
-    let verdict = safe_to_stop::by_report(&local.survey(ctx, list)?, &report, report.id);
+fn check_restart(ctx: &CommandContext<'_>, local: &HostServer<'_>, list: &Ensemble) -> Result<()> {
+    let Some(report) = local.report().filter(|report| report.is_serving) else { return Ok(()) };
+    let verdict = safe_to_stop::verdict_from_report(&local.survey(ctx, list)?, &report, report.id);
     // With fewer than three voters, no restart can preserve the quorum, so allow it anyway.
-    if verdict.safe || report.list.is_some_and(|list| list.voters().count() < 3) {
+    if verdict.safe || report.membership.is_some_and(|list| list.voters().count() < 3) {
         return Ok(());
     }
-    Err(Failure::new(exit::NO, format!("it is not safe to restart: {}", verdict.reason())))
+    Err(CommandFailure::new(
+        exit::CHECK_FAILED,
+        format!("it is not safe to restart: {}", verdict.reason()),
+    ))
 }
 
 /// Decides what to do with data that this host stored as a standalone server.
-fn standalone_data_action(args: &Init, id: i64, stored: &Stored, others: &[Other]) -> Result<Data> {
+fn standalone_data_action(
+    args: &ClusterInitArgs,
+    id: i64,
+    stored: &StoredDataSummary,
+    others: &[RunningPeer],
+) -> Result<DataAction> {
     if args.set_aside {
-        return Ok(Data::SetAside);
+        return Ok(DataAction::SetAside);
     }
     if stored.znodes <= 0 {
-        return Ok(Data::Keep);
+        return Ok(DataAction::Keep);
     }
 
-    let conflict = |other: &Other| match &other.info {
+    let conflict = |other: &RunningPeer| match &other.status {
         Some(info) if info.znodes > 0 => Some(format!("has {} of its own", info.znodes)),
-        _ if other.serves => Some("is already serving in an ensemble".to_owned()),
+        _ if other.is_serving => Some("is already serving in an ensemble".to_owned()),
         Some(info) if info.zxid.epoch() > 0 => Some("has data from an ensemble".to_owned()),
         None if id != 1 => Some("is running but does not report whether it has any".to_owned()),
         _ => None,
     };
     let Some((other, reason)) = others.iter().find_map(|other| Some((other, conflict(other)?)))
     else {
-        return Ok(Data::Keep);
+        return Ok(DataAction::Keep);
     };
     // Never suggest resetting an ensemble member or a recovered server.
-    let is_new = !other.serves && other.info.as_ref().is_some_and(|info| info.zxid.epoch() == 0);
+    let is_new =
+        !other.is_serving && other.status.as_ref().is_some_and(|info| info.zxid.epoch() == 0);
     let message = format!(
         "this host has {} znodes, and {} {reason}; only one host can contribute data. Save this \
          host's znodes with zkctl export and add --set-aside{}",
@@ -172,60 +192,60 @@ fn standalone_data_action(args: &Init, id: i64, stored: &Stored, others: &[Other
         other.host,
         if is_new { ", or run zkctl cluster reset there" } else { "" }
     );
-    Err(Failure::new(exit::NO, message))
+    Err(CommandFailure::new(exit::CHECK_FAILED, message))
 }
 
 /// Decides what to do with the data of a host that is already configured as a member.
 fn member_data_action(
-    args: &Init,
-    local: &Local<'_>,
+    args: &ClusterInitArgs,
+    local: &HostServer<'_>,
     (old, new, id): (&Ensemble, &Ensemble, i64),
-    stored: &Stored,
-    others: &[Other],
-) -> Result<Data> {
-    let info = others.iter().filter_map(|other| other.info.as_ref());
+    stored: &StoredDataSummary,
+    others: &[RunningPeer],
+) -> Result<DataAction> {
+    let info = others.iter().filter_map(|other| other.status.as_ref());
     let epochs_ahead = info.map(|info| info.zxid.epoch() - stored.zxid.epoch()).max().unwrap_or(0);
     // Require only half of the epoch increase, because this host may have seen elections that the
     // recovered host missed.
-    let is_recovered = epochs_ahead > EPOCH_LEAP / 2;
+    let is_recovered = epochs_ahead > RECOVERY_EPOCH_INCREASE / 2;
     let serves = local.serves_as_member();
     let is_dynamic = local.settings.value(zoo_cfg::DYNAMIC).is_some();
     let is_compatible = old.same_members(new)
         || (!is_dynamic
             && old.servers.iter().all(|(id, server)| new.servers.get(id) == Some(server)));
     // A configuration that was copied from another member has no matching data or `myid` file.
-    let is_copy = zoo_cfg::my_id(&local.data).is_none() && stored.zxid.epoch() == 0 && !serves;
+    let is_copy = zoo_cfg::my_id(&local.data_dir).is_none() && stored.zxid.epoch() == 0 && !serves;
     let has_own_znodes = stored.zxid.epoch() == 0 && stored.znodes > 0;
     let is_refused = || {
         !has_recovered_data(stored, others)
-            && local.running().is_some_and(|state| state.trouble.is_some())
+            && local.running().is_some_and(|state| state.data_problem.is_some())
     };
 
     let state = if serves { "it is serving in a quorum; " } else { "" };
     let newest = format!("{state}newest write: {}", date(stored.time_ms));
     let successor = if is_recovered { None } else { successor(stored, serves, others) };
     if !args.set_aside
-        && let Some(Other { host, .. }) = successor
+        && let Some(RunningPeer { host, .. }) = successor
     {
         let message = format!(
             "{host} has data from another ensemble, and this host's data may be newer ({newest}); \
              to discard it, add --set-aside and restart the clients. If you ran a recovery on \
              that host, you can instead repeat it with --epoch {}",
-            stored.epoch + EPOCH_LEAP
+            stored.epoch + RECOVERY_EPOCH_INCREASE
         );
-        return Err(Failure::new(exit::EXISTS, message));
+        return Err(CommandFailure::new(exit::EXISTS, message));
     }
 
     if is_copy || (is_compatible && has_own_znodes) {
-        return Ok(Data::Keep);
+        return Ok(DataAction::Keep);
     }
     let can_set_aside = if args.set_aside {
         is_recovered || successor.is_some() || (!serves && (!is_compatible || is_refused()))
     } else {
-        is_recovered && !serves && !has_own_znodes && peers::overlap(old, local.id, new)
+        is_recovered && !serves && !has_own_znodes && peers::share_a_member(old, local.id, new)
     };
     if can_set_aside {
-        return Ok(Data::SetAside);
+        return Ok(DataAction::SetAside);
     }
 
     let conf = local.args.conf.display();
@@ -234,15 +254,17 @@ fn member_data_action(
             "{conf} lists the members of an ensemble other than the recovered one, and this \
              host's data may be newer ({newest}); to discard it, add --set-aside"
         );
-        return Err(Failure::new(exit::EXISTS, message));
+        return Err(CommandFailure::new(exit::EXISTS, message));
     }
     if is_compatible {
-        return Ok(Data::Keep);
+        return Ok(DataAction::Keep);
     }
     // A mistyped membership can be corrected until the server's first election.
-    if stored.epoch == 0 && local.running().is_some_and(|state| state.is_member && !state.serves) {
+    if stored.epoch == 0
+        && local.running().is_some_and(|state| state.is_member && !state.is_serving)
+    {
         let keeps_data = has_own_znodes || local.id == Some(id);
-        return Ok(if keeps_data { Data::Keep } else { Data::SetAside });
+        return Ok(if keeps_data { DataAction::Keep } else { DataAction::SetAside });
     }
 
     let remedy = if serves {
@@ -251,15 +273,16 @@ fn member_data_action(
         "if they cannot regain a quorum, run zkctl cluster recover with these hosts to keep this \
          host's data, or cluster reset to discard it"
     };
-    Err(Failure::new(exit::EXISTS, format!("{conf} already lists members; {remedy}")))
+    Err(CommandFailure::new(exit::EXISTS, format!("{conf} already lists members; {remedy}")))
 }
 
 /// Returns whether this host was just recovered while old members are still running. The server
 /// then reports that they reject it, but its data must be kept.
-fn has_recovered_data(stored: &Stored, others: &[Other]) -> bool {
+fn has_recovered_data(stored: &StoredDataSummary, others: &[RunningPeer]) -> bool {
     let epochs =
-        others.iter().filter_map(|other| other.info.as_ref()).map(|info| info.zxid.epoch());
-    let is_older = |epoch: i64| epoch > 0 && epoch < stored.zxid.epoch() - EPOCH_LEAP / 2;
+        others.iter().filter_map(|other| other.status.as_ref()).map(|info| info.zxid.epoch());
+    let is_older =
+        |epoch: i64| epoch > 0 && epoch < stored.zxid.epoch() - RECOVERY_EPOCH_INCREASE / 2;
     is_just_recovered(stored.zxid) && epochs.max().is_some_and(is_older)
 }
 
@@ -267,15 +290,19 @@ fn has_recovered_data(stored: &Stored, others: &[Other]) -> bool {
 ///
 /// Such a peer has a different ensemble ID, and either was just recovered or is serving while this
 /// host is not. Its epoch can be lower, because a recovery cannot query stopped members.
-fn successor<'a>(stored: &Stored, serves: bool, others: &'a [Other]) -> Option<&'a Other> {
+fn successor<'a>(
+    stored: &StoredDataSummary,
+    serves: bool,
+    others: &'a [RunningPeer],
+) -> Option<&'a RunningPeer> {
     if !serves && is_just_recovered(stored.zxid) {
         return None;
     }
     let own = stored.ensemble.as_ref()?;
     others.iter().find(|other| {
-        other.info.as_ref().is_some_and(|info| {
+        other.status.as_ref().is_some_and(|info| {
             let is_foreign = info.ensemble.as_ref().is_some_and(|id| id != own);
-            is_foreign && (is_just_recovered(info.last_txn) || (other.serves && !serves))
+            is_foreign && (is_just_recovered(info.last_txn) || (other.is_serving && !serves))
         })
     })
 }

@@ -9,37 +9,37 @@ use std::io::ErrorKind;
 use std::net::UdpSocket;
 
 use zk_wire::Code;
-use zk_wire::ensemble::{Ensemble, Server};
+use zk_wire::ensemble::{Ensemble, MemberSpec};
 use zk_wire::status::PlainPort;
 
-use super::args::Join;
-use super::change::{Change, Data, RECONFIG, tell};
+use super::args::JoinArgs;
+use super::change::{DataAction, RECONFIG_ENABLED, ServerChange, print_progress};
 use super::leader_requests::{free_id, no_such_member, reconfig};
-use super::local::{Local, is_loopback, is_wildcard, patience};
-use super::peers::{id_in, overlap};
-use super::security_check::{check_protection, check_quorum_settings};
-use crate::base::failure::{Failure, Result, exit};
+use super::local::{HostServer, is_loopback, is_wildcard, wait_timeout};
+use super::peers::{find_member_id, share_a_member};
+use super::security_check::{check_client_security, check_quorum_settings};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::quoting::sh_quoted;
 use crate::base::{host, zoo_cfg};
-use crate::commands::tls::Remote;
-use crate::ensemble::member_probe::{Seen, Survey, serving};
-use crate::ensemble::servers::{CONFIG, configuration};
-use crate::ensemble::states::standalone;
+use crate::commands::tls::RemoteHost;
+use crate::ensemble::member_probe::{MemberProber, ObservedMember, serving};
+use crate::ensemble::servers::{CONFIG_ZNODE, configuration};
+use crate::ensemble::states::standalone_failure;
 use crate::session::client_session::addresses;
-use crate::session::context::Context;
+use crate::session::context::CommandContext;
 use crate::session::four_letter;
 
 /// The ID and addresses with which this host joins the ensemble.
 struct JoiningMember {
     id: i64,
-    server: Server,
+    server: MemberSpec,
     /// The ID of the failed member that this host replaces.
     dead: Option<i64>,
 }
 
 impl JoiningMember {
     /// Returns `list` with this host added and the failed member removed.
-    fn within(&self, list: &Ensemble) -> Ensemble {
+    fn added_to(&self, list: &Ensemble) -> Ensemble {
         let mut list = list.clone();
         if let Some(dead) = &self.dead {
             list.servers.remove(dead);
@@ -55,18 +55,18 @@ impl JoiningMember {
 }
 
 /// Joins the ensemble, replacing the member `dead` if one is given.
-pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()> {
-    let local = Local::read(ctx, &args.local)?;
+pub fn join(ctx: &mut CommandContext<'_>, args: &JoinArgs, dead: Option<i64>) -> Result<()> {
+    let local = HostServer::read(ctx, &args.local)?;
     let list = active_membership(ctx)?;
-    let seen = Survey::new(ctx)?.members(&list);
+    let seen = MemberProber::new(ctx)?.members(&list);
     let is_tls_only = ctx.target.tls.is_some() && !has_plain_port(&list, &seen);
     let is_plain = gets_plain_port(&local, is_tls_only);
     let joining = plan_member(args, &local, &list, &seen, dead, is_plain)?;
     let id = joining.id;
-    let new_list = joining.within(&list);
+    let new_list = joining.added_to(&list);
 
     check_address(&local, &joining.server.addresses[0].host)?;
-    check_protection(ctx, &local, is_tls_only)?;
+    check_client_security(ctx, &local, is_tls_only)?;
     check_quorum_settings(&local, &seen)?;
     let refusal = check_reconfig_permission(ctx, id).err();
     let code = refusal.as_ref().and_then(|failure| failure.code);
@@ -80,8 +80,8 @@ pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()>
     let mut change =
         plan_change(&local, &new_list, &joining, data_action(args, &local, &list, id)?);
     match code {
-        Some(Code::RECONFIG_DISABLED) => change.settings.remove(|key| key == RECONFIG),
-        _ => change.settings.set(RECONFIG, "true"),
+        Some(Code::RECONFIG_DISABLED) => change.settings.remove(|key| key == RECONFIG_ENABLED),
+        _ => change.settings.set(RECONFIG_ENABLED, "true"),
     }
     change.check(&local)?;
     if !is_permitted
@@ -92,8 +92,9 @@ pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()>
         request_admission(args, &list, &seen, &joining)?;
     }
 
-    let is_listed_in = |own: &Ensemble| id_in(own, &joining.server) == Some(id);
-    let follows = change.data == Data::Keep && local.list.as_ref().is_some_and(is_listed_in);
+    let is_listed_in = |own: &Ensemble| find_member_id(own, &joining.server) == Some(id);
+    let follows =
+        change.data == DataAction::Keep && local.membership.as_ref().is_some_and(is_listed_in);
     let local = if follows && !args.local.dry_run && local.serves_as_member() {
         Some(local)
     } else {
@@ -107,21 +108,21 @@ pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()>
             join_by_socket(ctx, &local, &joining)?;
         }
     }
-    local.must_serve(ctx)?;
+    local.wait_until_serving(ctx)?;
 
     let role = if joining.server.observer { "an observer alongside" } else { "one of" };
     let instead =
         joining.dead.map(|dead| format!(", in place of server {dead}")).unwrap_or_default();
-    tell(
+    print_progress(
         ctx,
         &format!("server {id} is serving as {role} {} voters{instead}", new_list.voters().count()),
     );
-    tell(
+    print_progress(
         ctx,
         "only the membership was copied; make sure that the other settings match on all members",
     );
-    if new_list != list && !local.settings.is_on(RECONFIG) {
-        tell(ctx, super::save_membership::ADVICE);
+    if new_list != list && !local.settings.is_on(RECONFIG_ENABLED) {
+        print_progress(ctx, super::save_membership::SAVE_LIST_HINT);
     }
     Ok(())
 }
@@ -130,25 +131,25 @@ pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()>
 ///
 /// Both probes specify a nonexistent version, so they change nothing. The second probe is needed
 /// because a reconfig checks the version before the ACL, whereas a write checks the ACL first.
-fn check_reconfig_permission(ctx: &mut Context<'_>, id: i64) -> Result<()> {
-    let interpret = |failure: Failure| match failure.code {
+fn check_reconfig_permission(ctx: &mut CommandContext<'_>, id: i64) -> Result<()> {
+    let interpret = |failure: CommandFailure| match failure.code {
         Some(Code::BAD_VERSION | Code::RECONFIG_IN_PROGRESS) => Ok(()),
-        Some(code) => Err(Failure::server("reconfig", "", code)),
+        Some(code) => Err(CommandFailure::from_server_code("reconfig", "", code)),
         None => Err(failure),
     };
     reconfig(ctx, None, Some(id), i64::MAX).map(drop).or_else(interpret)?;
-    ctx.conn()?.set(CONFIG, None, i32::MIN).map(drop).or_else(interpret)
+    ctx.conn()?.set(CONFIG_ZNODE, None, i32::MIN).map(drop).or_else(interpret)
 }
 
 /// Fetches the active membership, replacing wildcard addresses with the host given by `-s`.
-fn active_membership(ctx: &mut Context<'_>) -> Result<Ensemble> {
-    let mut list = configuration(ctx)?.ok_or_else(|| standalone(ctx))?;
+fn active_membership(ctx: &mut CommandContext<'_>) -> Result<Ensemble> {
+    let mut list = configuration(ctx)?.ok_or_else(|| standalone_failure(ctx))?;
     let named = addresses(&ctx.target.servers)?;
     let peer_addresses = list.servers.values_mut().flat_map(|server| &mut server.addresses);
     // A member may use a wildcard address in its own `server.N` line.
     for address in peer_addresses.filter(|address| is_wildcard(&address.host)) {
         let [only] = &named[..] else {
-            return Err(Failure::usage(
+            return Err(CommandFailure::usage(
                 "a member lists itself as 0.0.0.0; specify only one server with -s",
             ));
         };
@@ -161,7 +162,7 @@ fn active_membership(ctx: &mut Context<'_>) -> Result<Ensemble> {
 ///
 /// A member's own report takes precedence, because the membership can omit an open port or list a
 /// closed one. The membership is used only for ZooKeeper servers and for ports on loopback.
-fn has_plain_port(list: &Ensemble, seen: &[Seen]) -> bool {
+fn has_plain_port(list: &Ensemble, seen: &[ObservedMember]) -> bool {
     let serving = Vec::from_iter(seen.iter().filter(|member| member.status.mode().is_some()));
     let asked = if serving.is_empty() { seen.iter().collect() } else { serving };
     asked.iter().any(|member| match &member.info {
@@ -172,38 +173,38 @@ fn has_plain_port(list: &Ensemble, seen: &[Seen]) -> bool {
 
 /// Returns whether the new member should have a plaintext port. In a TLS-only ensemble, the
 /// package's default loopback port is closed rather than exposed to the network.
-fn gets_plain_port(local: &Local<'_>, is_tls_only: bool) -> bool {
+fn gets_plain_port(local: &HostServer<'_>, is_tls_only: bool) -> bool {
     if is_tls_only && local.secure_port().is_some() {
         local.plain_port().is_some_and(|endpoint| !is_loopback(&endpoint.host))
     } else {
-        local.is_plain()
+        local.allows_plaintext()
     }
 }
 
 /// Chooses this host's ID, addresses and role, reusing its existing membership entry if possible.
 fn plan_member(
-    args: &Join,
-    local: &Local<'_>,
+    args: &JoinArgs,
+    local: &HostServer<'_>,
     list: &Ensemble,
-    seen: &[Seen],
+    seen: &[ObservedMember],
     dead: Option<i64>,
     is_plain: bool,
 ) -> Result<JoiningMember> {
     let mut server = args.ports.server(&args.host.clone().unwrap_or_else(host::name), is_plain)?;
     // The membership may refer to this host by IP address or by a fully qualified name.
     let line_in = |list: &Ensemble| {
-        let is_here = |known: &Server| {
+        let is_here = |known: &MemberSpec| {
             let known = &known.addresses[0];
             let own = &server.addresses[0];
             args.host.is_none()
                 && known.quorum_port == own.quorum_port
-                && host::is_here(&known.host)
+                && host::is_local_host(&known.host)
         };
-        let id = id_in(list, &server)
+        let id = find_member_id(list, &server)
             .or_else(|| list.servers.iter().find(|(_, known)| is_here(known)).map(|(id, _)| *id))?;
         Some((id, list.servers[&id].clone()))
     };
-    let related = local.list.as_ref().filter(|own| overlap(own, local.id, list));
+    let related = local.membership.as_ref().filter(|own| share_a_member(own, local.id, list));
     let former = related.and_then(line_in);
     let listed = line_in(list);
     let serving = serving(seen);
@@ -211,12 +212,12 @@ fn plan_member(
     let id = match &listed {
         Some((id, _)) if args.id.is_some_and(|given| given != *id) => {
             let message = format!("this host is already server {id} of the ensemble; omit --id");
-            return Err(Failure::new(exit::EXISTS, message));
+            return Err(CommandFailure::new(exit::EXISTS, message));
         }
         Some((id, _)) if serving.contains(id) && local.id != Some(*id) => {
             let message =
                 format!("server {id} is already serving at this address; check --host and --ports");
-            return Err(Failure::new(exit::EXISTS, message));
+            return Err(CommandFailure::new(exit::EXISTS, message));
         }
         Some((id, _)) => *id,
         None => {
@@ -237,9 +238,9 @@ fn plan_member(
     server.observer = replaces_observer(list, &serving, id, dead)? || args.observer;
     let dead = dead.filter(|dead| *dead != id && list.servers.contains_key(dead));
     let joining = JoiningMember { id, server, dead };
-    joining.within(list).complete(&zoo_cfg::RULES).map_err(|reason| {
-        Failure::new(
-            exit::NO,
+    joining.added_to(list).complete(&zoo_cfg::RULES).map_err(|reason| {
+        CommandFailure::new(
+            exit::CHECK_FAILED,
             format!("{reason}; edit the membership in the members' configuration files instead"),
         )
     })?;
@@ -259,14 +260,14 @@ fn replaces_observer(
             let message = format!(
                 "server {dead} is still serving; stop it, or use cluster join and cluster remove"
             );
-            return Err(Failure::new(exit::NO, message));
+            return Err(CommandFailure::new(exit::CHECK_FAILED, message));
         }
         Some((dead, Some(_))) if dead != id && list.voters().any(|voter| voter == id) => {
             let message = format!(
                 "this host is already server {id}; run this command on the new host, or shrink \
                  the ensemble with: zkctl cluster remove {dead}"
             );
-            return Err(Failure::new(exit::EXISTS, message));
+            return Err(CommandFailure::new(exit::EXISTS, message));
         }
         Some((_, Some(line))) => line.observer,
         // An earlier run of this command has already replaced the member.
@@ -276,60 +277,72 @@ fn replaces_observer(
 }
 
 /// Fails if the server would be unable to listen on `host`.
-fn check_address(local: &Local<'_>, host: &str) -> Result<()> {
+fn check_address(local: &HostServer<'_>, host: &str) -> Result<()> {
     let is_bound = !local.args.dry_run && !local.settings.is_on("quorumListenOnAllIPs");
     let is_elsewhere = |error: std::io::Error| error.kind() == ErrorKind::AddrNotAvailable;
     if is_bound && UdpSocket::bind((host, 0)).is_err_and(is_elsewhere) {
         let message = format!(
             "{host} is not an address of this host; correct --host, or run this command there"
         );
-        return Err(Failure::new(exit::FAILED, message));
+        return Err(CommandFailure::new(exit::FAILED, message));
     }
     Ok(())
 }
 
 /// Checks that the admin socket can be used in place of a rejected reconfig. Otherwise, returns
 /// `refusal` with a suggested fix.
-fn check_socket(local: &Local<'_>, seen: &[Seen], refusal: Failure) -> Result<()> {
+fn check_socket(
+    local: &HostServer<'_>,
+    seen: &[ObservedMember],
+    refusal: CommandFailure,
+) -> Result<()> {
     let older = seen.iter().find(|seen| seen.status.mode().is_some() && seen.info.is_none());
     let remedy = match (older, &local.socket) {
         _ if refusal.code.is_none() => return Err(refusal),
-        (Some(Seen { id, .. }), _) => format!("upgrade server {id} to this version of zk-agent"),
+        (Some(ObservedMember { id, .. }), _) => {
+            format!("upgrade server {id} to this version of zk-agent")
+        }
         (None, None) => format!("set agent.adminSocket in {}", local.args.conf.display()),
         (None, Some(_)) => return Ok(()),
     };
-    Err(Failure { what: format!("{refusal}; or {remedy}"), ..refusal })
+    Err(CommandFailure { message: format!("{refusal}; or {remedy}"), ..refusal })
 }
 
 /// Decides what to do with the local data. A former member keeps its data, which the leader then
 /// validates. Discarding any other znodes requires `--set-aside`.
-fn data_action(args: &Join, local: &Local<'_>, list: &Ensemble, id: i64) -> Result<Data> {
+fn data_action(
+    args: &JoinArgs,
+    local: &HostServer<'_>,
+    list: &Ensemble,
+    id: i64,
+) -> Result<DataAction> {
     let stored = local.own_data(args.set_aside)?;
-    let is_related = local.list.as_ref().is_some_and(|own| overlap(own, local.id, list));
+    let is_related =
+        local.membership.as_ref().is_some_and(|own| share_a_member(own, local.id, list));
     let is_same = is_related && local.id == Some(id);
     let was_member = stored.zxid.epoch() > 0;
     let running = local.running();
-    let serves = running.as_ref().is_some_and(|state| state.is_member && state.serves);
+    let serves = running.as_ref().is_some_and(|state| state.is_member && state.is_serving);
     let is_standalone = running.is_some_and(|state| !state.is_member);
     let has_ensemble_data = was_member && !is_standalone;
 
     if serves && is_same {
-        return Ok(Data::Keep);
+        return Ok(DataAction::Keep);
     }
     if serves && !is_related {
         let message = "this host is serving in another ensemble; remove it from that ensemble, \
                        then run zkctl cluster reset";
-        return Err(Failure::new(exit::NO, message));
+        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     }
     if args.set_aside {
-        return Ok(Data::SetAside);
+        return Ok(DataAction::SetAside);
     }
     if is_same && has_ensemble_data {
-        return Ok(Data::Keep);
+        return Ok(DataAction::Keep);
     }
     if stored.znodes <= 0 {
         let is_stale = was_member || local.id.is_some_and(|own| own != id);
-        return Ok(if is_stale { Data::SetAside } else { Data::Keep });
+        return Ok(if is_stale { DataAction::SetAside } else { DataAction::Keep });
     }
 
     let znodes = stored.znodes;
@@ -345,18 +358,18 @@ fn data_action(args: &Join, local: &Local<'_>, list: &Ensemble, id: i64) -> Resu
              --set-aside"
         )
     };
-    Err(Failure::new(exit::NO, message))
+    Err(CommandFailure::new(exit::CHECK_FAILED, message))
 }
 
 fn plan_change(
-    local: &Local<'_>,
+    local: &HostServer<'_>,
     new_list: &Ensemble,
     joining: &JoiningMember,
-    data: Data,
-) -> Change {
+    data: DataAction,
+) -> ServerChange {
     let mut own = new_list.clone();
     own.servers.insert(joining.id, joining.server.clone());
-    let mut change = Change::member(local, &own, joining.id, data);
+    let mut change = ServerChange::member(local, &own, joining.id, data);
     // The active membership lacks this client port and may later be written to the configuration
     // file, so store the port under its own keys.
     if let (None, Some(client)) = (&new_list.servers[&joining.id].client, &joining.server.client) {
@@ -371,9 +384,9 @@ fn plan_change(
 
 /// Runs `cluster admit` for this host on an existing member.
 fn request_admission(
-    args: &Join,
+    args: &JoinArgs,
     list: &Ensemble,
-    seen: &[Seen],
+    seen: &[ObservedMember],
     joining: &JoiningMember,
 ) -> Result<()> {
     let first = serving(seen)
@@ -382,10 +395,10 @@ fn request_admission(
         .next()
         .expect("a membership has at least one voter");
     let mut words = vec![joining.server.addresses[0].host.clone(), format!("--id={}", joining.id)];
-    words.extend(args.ports.words());
+    words.extend(args.ports.non_default_options());
     let script: Vec<String> = words.iter().map(|word| sh_quoted(word)).collect();
     let remote =
-        Remote::new(&list.servers[&first].addresses[0].host, args.ssh.as_deref(), args.sudo)?;
+        RemoteHost::new(&list.servers[&first].addresses[0].host, args.ssh.as_deref(), args.sudo)?;
     let result = remote.run(&format!("zkctl cluster admit {}", script.join(" ")), b"");
     result.map(|_| ()).map_err(|failure| {
         let message = format!(
@@ -394,15 +407,15 @@ fn request_admission(
              admit {}",
             words.join(" ")
         );
-        Failure::new(exit::NO_AUTH, message)
+        CommandFailure::new(exit::NO_AUTH, message)
     })
 }
 
-fn join_by_reconfig(ctx: &mut Context<'_>, joining: &JoiningMember) -> Result<()> {
+fn join_by_reconfig(ctx: &mut CommandContext<'_>, joining: &JoiningMember) -> Result<()> {
     let line = format!("{}={}", joining.id, joining.server);
     let mut result = Ok(());
     // Retry, because the new quorum may depend on this server, which has only just started.
-    host::wait_for(patience(ctx), || {
+    host::wait_for(wait_timeout(ctx), || {
         result = reconfig(ctx, Some(&line), joining.dead, -1).map(|_| ());
         let code = result.as_ref().err().and_then(|failure| failure.code);
         !matches!(code, Some(Code::NEW_CONFIG_NO_QUORUM | Code::RECONFIG_IN_PROGRESS))
@@ -410,14 +423,18 @@ fn join_by_reconfig(ctx: &mut Context<'_>, joining: &JoiningMember) -> Result<()
     result
 }
 
-fn join_by_socket(ctx: &mut Context<'_>, local: &Local<'_>, joining: &JoiningMember) -> Result<()> {
+fn join_by_socket(
+    ctx: &mut CommandContext<'_>,
+    local: &HostServer<'_>,
+    joining: &JoiningMember,
+) -> Result<()> {
     // Close the session now, because the change may trigger an election that would prevent it.
     ctx.close()?;
-    local.must_serve(ctx)?;
+    local.wait_until_serving(ctx)?;
     let socket = local.socket.as_ref().expect("check_socket verified that a socket is configured");
-    let report = socket.report()?.ok_or_else(|| standalone(ctx))?;
-    let list = report.list.ok_or_else(|| standalone(ctx))?;
-    let new_list = joining.within(&list);
+    let report = socket.report()?.ok_or_else(|| standalone_failure(ctx))?;
+    let list = report.membership.ok_or_else(|| standalone_failure(ctx))?;
+    let new_list = joining.added_to(&list);
     let mut others = report.synced.unwrap_or_default();
     others.remove(&joining.id);
 
@@ -426,14 +443,16 @@ fn join_by_socket(ctx: &mut Context<'_>, local: &Local<'_>, joining: &JoiningMem
     // make it a voter.
     if observes && !joining.server.observer && !new_list.is_quorum(&others) {
         for (observer, list) in [(true, &list), (false, &new_list)] {
-            let step =
-                JoiningMember { server: Server { observer, ..joining.server.clone() }, ..*joining };
-            let local = Local::read(ctx, local.args)?;
-            plan_change(&local, list, &step, Data::Keep).apply(ctx, &local)?;
-            local.must_serve(ctx)?;
+            let step = JoiningMember {
+                server: MemberSpec { observer, ..joining.server.clone() },
+                ..*joining
+            };
+            let local = HostServer::read(ctx, local.args)?;
+            plan_change(&local, list, &step, DataAction::Keep).apply(ctx, &local)?;
+            local.wait_until_serving(ctx)?;
         }
     }
-    socket.set_members(&new_list, patience(ctx)).map(|_| ())
+    socket.set_members(&new_list, wait_timeout(ctx)).map(|_| ())
 }
 
 #[cfg(test)]
@@ -441,8 +460,8 @@ mod tests {
     use zk_wire::status::MemberStatus;
 
     use super::*;
-    use crate::ensemble::member_probe::Status;
-    use crate::session::four_letter::Answer;
+    use crate::ensemble::member_probe::ServingState;
+    use crate::session::four_letter::WordResponse;
 
     #[test]
     fn a_member_knows_better_than_the_list_whether_it_has_a_plain_port() {
@@ -456,8 +475,13 @@ mod tests {
                 zoo_cfg::parse_members(&format!("server.1=h:1:2{listed}\n")).unwrap().unwrap();
             let report = "Id: 1\nMode: leader\nZxid: 0x1\nEpoch: 1\nZnodes: 0\nHighest id: 1\n";
             let answer = format!("{report}Plain port: {port}\n");
-            let status = Status::of(&Answer::Text(answer.clone()));
-            let seen = [Seen { id: 1, address: None, status, info: MemberStatus::parse(&answer) }];
+            let status = ServingState::from_response(&WordResponse::Text(answer.clone()));
+            let seen = [ObservedMember {
+                id: 1,
+                address: None,
+                status,
+                info: MemberStatus::parse(&answer),
+            }];
             assert_eq!(has_plain_port(&list, &seen), is_plain, "{listed} {port}");
         }
     }

@@ -6,115 +6,127 @@
 use std::net::ToSocketAddrs;
 
 use zk_wire::Code;
-use zk_wire::ensemble::{Ensemble, Server};
+use zk_wire::ensemble::{Ensemble, MemberSpec};
 use zk_wire::request::ReconfigRequest;
 
-use super::args::{Admit, MoveLeader, RELOAD, Remove, SaveList};
-use super::change::tell;
-use super::local::patience;
-use super::peers::id_in;
-use super::save_membership::{ADVICE, save_list};
-use crate::base::failure::{Failure, Result, exit};
+use super::args::{AdmitArgs, MoveLeaderArgs, RELOAD_COMMAND, RemoveMemberArgs, SaveListArgs};
+use super::change::print_progress;
+use super::local::wait_timeout;
+use super::peers::find_member_id;
+use super::save_membership::{SAVE_LIST_HINT, save_list};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::zoo_cfg;
-use crate::ensemble::admin::{Client, Report, local_report};
+use crate::ensemble::admin::{AdminClient, EnsembleReport, local_report};
 use crate::ensemble::demo_server;
-use crate::ensemble::member_probe::{Seen, serving};
+use crate::ensemble::member_probe::{ObservedMember, serving};
 use crate::ensemble::servers::configuration;
-use crate::ensemble::states::{standalone, states, survey};
-use crate::session::context::Context;
+use crate::ensemble::states::{member_prober, standalone_failure, states};
+use crate::session::context::CommandContext;
 
 const AS_ROOT: &str = "run this as root on a member's host, without -s";
 
 /// Like [`local_report`], but also finds the socket of a demo server.
-fn socket_report(ctx: &mut Context<'_>) -> Result<Option<(Client, Report)>> {
+fn socket_report(ctx: &mut CommandContext<'_>) -> Result<Option<(AdminClient, EnsembleReport)>> {
     Ok(local_report(ctx)?.or_else(|| demo_server::report(ctx)))
 }
 
 /// Returns the local member's admin client, its status and the active membership.
-fn local_member(ctx: &mut Context<'_>) -> Result<(Client, Report, Ensemble)> {
+fn local_member(ctx: &mut CommandContext<'_>) -> Result<(AdminClient, EnsembleReport, Ensemble)> {
     let Some((client, report)) = socket_report(ctx)? else {
         let message = demo_server::socket_problem(ctx).unwrap_or_else(|| {
             format!("no server of this version answers on the local admin socket; {AS_ROOT}")
         });
-        return Err(Failure::new(exit::NO_AUTH, message));
+        return Err(CommandFailure::new(exit::NO_AUTH, message));
     };
-    let list = report.list.clone().ok_or_else(|| standalone(ctx))?;
+    let list = report.membership.clone().ok_or_else(|| standalone_failure(ctx))?;
     Ok((client, report, list))
 }
 
 /// Builds the error for a server ID that is not in the membership.
-pub fn no_such_member(list: &Ensemble, id: i64) -> Failure {
+pub fn no_such_member(list: &Ensemble, id: i64) -> CommandFailure {
     let ids: Vec<String> = list.servers.keys().map(ToString::to_string).collect();
-    Failure::usage(format!("{id}: no such member; the ids are: {}", ids.join(", ")))
+    CommandFailure::usage(format!("{id}: no such member; the ids are: {}", ids.join(", ")))
 }
 
 /// Chooses the ID of a new member. Unless an ID is `given`, this is higher than any ID that the
 /// members know, so it cannot refer to another host in an outdated configuration file.
-pub fn free_id(list: &Ensemble, given: Option<i64>, seen: &[Seen]) -> Result<i64> {
+pub fn free_id(list: &Ensemble, given: Option<i64>, seen: &[ObservedMember]) -> Result<i64> {
     let known = seen.iter().filter_map(|seen| Some(seen.info.as_ref()?.id_max));
     let id =
         given.unwrap_or_else(|| known.chain(list.servers.keys().copied()).max().unwrap_or(0) + 1);
     if list.servers.contains_key(&id) {
-        return Err(Failure::new(exit::EXISTS, format!("server {id} exists; choose another --id")));
+        return Err(CommandFailure::new(
+            exit::EXISTS,
+            format!("server {id} exists; choose another --id"),
+        ));
     }
     Ok(id)
 }
 
 /// Adds a host to the membership as an observer, so that the members accept its connections.
-pub fn admit(ctx: &mut Context<'_>, args: &Admit) -> Result<()> {
+pub fn admit(ctx: &mut CommandContext<'_>, args: &AdmitArgs) -> Result<()> {
     let (client, report, mut list) = local_member(ctx)?;
     let is_plain = list.servers.values().any(|server| server.client.is_some());
-    let server = Server { observer: true, ..args.ports.server(&args.host, is_plain)? };
-    let id = match id_in(&list, &server) {
+    let server = MemberSpec { observer: true, ..args.ports.server(&args.host, is_plain)? };
+    let id = match find_member_id(&list, &server) {
         Some(id) => id,
         None => {
             let id = free_id(&list, args.id.or(Some(client.id_max(&report)? + 1)), &[])?;
             list.servers.insert(id, server);
-            client.set_members(&list, patience(ctx))?;
+            client.set_members(&list, wait_timeout(ctx))?;
             id
         }
     };
 
     let host = &args.host;
     if (host.as_str(), 0).to_socket_addrs().is_err() {
-        tell(
+        print_progress(
             ctx,
             &format!("cannot resolve {host}; to remove it again, run: zkctl cluster remove {id}"),
         );
     }
-    tell(ctx, &format!("{host} is listed as server {id}; run zkctl cluster join or replace there"));
+    print_progress(
+        ctx,
+        &format!("{host} is listed as server {id}; run zkctl cluster join or replace there"),
+    );
     Ok(())
 }
 
 /// Removes a member, after checking that the remaining members form a quorum.
-pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
+pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<()> {
     let id = args.id;
     let mut local = socket_report(ctx)?;
     let list = match &local {
-        Some((_, report)) => report.list.clone(),
+        Some((_, report)) => report.membership.clone(),
         None => configuration(ctx)?,
     };
-    let mut list = list.ok_or_else(|| standalone(ctx))?;
+    let mut list = list.ok_or_else(|| standalone_failure(ctx))?;
     // The local admin socket can still be used if `-s` names another member of the same ensemble.
     local = local.or_else(|| {
-        let client = Client::of_host(ctx)?;
+        let client = AdminClient::for_local_socket(ctx)?;
         let report = client.report().ok()??;
-        (report.list.as_ref() == Some(&list)).then_some((client, report))
+        (report.membership.as_ref() == Some(&list)).then_some((client, report))
     });
 
-    let seen =
-        states(&survey(ctx, local.as_ref())?, &list, local.as_ref().map(|(_, report)| report));
+    let seen = states(
+        &member_prober(ctx, local.as_ref())?,
+        &list,
+        local.as_ref().map(|(_, report)| report),
+    );
     let removed = list.servers.remove(&id).ok_or_else(|| {
         let failure = no_such_member(&list, id);
         let next = "zkctl cluster save-list on each member";
-        Failure { what: format!("{failure}. If it was removed just now, run {next}"), ..failure }
+        CommandFailure {
+            message: format!("{failure}. If it was removed just now, run {next}"),
+            ..failure
+        }
     })?;
     list.groups.remove(&id);
     list.weights.remove(&id);
     if list.voters().next().is_none() {
         let message =
             format!("server {id} is the only voter; to start over, run zkctl cluster reset");
-        return Err(Failure::new(exit::NO, message));
+        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     }
 
     let mut serving = serving(&seen);
@@ -126,17 +138,17 @@ pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
             "no quorum would remain: only {count} of the {others} other voters are serving; start \
              more of them. If the quorum is permanently lost, see zkctl cluster recover"
         );
-        return Err(Failure::new(exit::NO, message));
+        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     }
 
     let local = local.filter(|(_, report)| report.synced.is_some());
     let text = match &local {
         Some((client, _)) => {
-            client.set_members(&list, patience(ctx))?.list.unwrap_or_default().to_string()
+            client.set_members(&list, wait_timeout(ctx))?.membership.unwrap_or_default().to_string()
         }
         None => reconfig(ctx, None, Some(id), -1).map_err(|failure| match failure.code {
             Some(Code::NO_AUTH | Code::RECONFIG_DISABLED) => {
-                Failure { what: format!("{failure}; or {AS_ROOT}"), ..failure }
+                CommandFailure { message: format!("{failure}; or {AS_ROOT}"), ..failure }
             }
             _ => failure,
         })?,
@@ -149,22 +161,23 @@ pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
         "server {id} was removed. It no longer votes but may still serve clients; on {host}, run \
          systemctl disable --now zk-agent"
     );
-    tell(ctx, &text);
+    print_progress(ctx, &text);
 
     let Some((client, report)) = local else { return Ok(()) };
-    let service = SaveList { conf: zoo_cfg::PACKAGED.into(), reload: RELOAD.to_owned() };
-    if client.is_of_service() && service.conf.exists() {
+    let service =
+        SaveListArgs { conf: zoo_cfg::PACKAGED_PATH.into(), reload: RELOAD_COMMAND.to_owned() };
+    if client.is_service_socket() && service.conf.exists() {
         if list.servers.contains_key(&report.id)
             && let Err(failure) = save_list(ctx, &service)
         {
-            tell(
+            print_progress(
                 ctx,
                 &format!(
                     "cannot update the membership in this host's configuration file: {failure}"
                 ),
             );
         }
-        tell(ctx, ADVICE);
+        print_progress(ctx, SAVE_LIST_HINT);
     }
     Ok(())
 }
@@ -172,7 +185,7 @@ pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
 /// Sends a reconfig request, and returns the new membership. `config_id` is the expected version of
 /// the membership, or -1 for any version.
 pub fn reconfig(
-    ctx: &mut Context<'_>,
+    ctx: &mut CommandContext<'_>,
     joining: Option<&str>,
     leaving: Option<i64>,
     config_id: i64,
@@ -188,13 +201,16 @@ pub fn reconfig(
 }
 
 /// Transfers leadership to the given member.
-pub fn move_leader(ctx: &mut Context<'_>, &MoveLeader { id }: &MoveLeader) -> Result<()> {
+pub fn move_leader(
+    ctx: &mut CommandContext<'_>,
+    &MoveLeaderArgs { id }: &MoveLeaderArgs,
+) -> Result<()> {
     let (client, report, list) = local_member(ctx)?;
     if !list.servers.contains_key(&id) {
         return Err(no_such_member(&list, id));
     }
-    client.set_leader(id, patience(ctx))?;
+    client.set_leader(id, wait_timeout(ctx))?;
     let when = if report.leader == Some(id) { "already" } else { "now" };
-    tell(ctx, &format!("server {id} is {when} the leader"));
+    print_progress(ctx, &format!("server {id} is {when} the leader"));
     Ok(())
 }

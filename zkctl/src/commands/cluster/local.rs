@@ -13,52 +13,52 @@ use zk_config::stores::{MemberNameCheck, member_name_check};
 use zk_config::{ServerConfig, membership, names};
 use zk_wire::Zxid;
 use zk_wire::ensemble::{Ensemble, HostPort};
-use zk_wire::properties::Document;
+use zk_wire::properties::PropertiesDocument;
 use zk_wire::status::ServerMode;
 use zk_wire::tool_output::error_message;
 
-use super::args::LocalServer;
-use crate::base::failure::{Failure, Result, exit};
+use super::args::LocalServerArgs;
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::{host, zoo_cfg};
-use crate::ensemble::admin::{Client, Report};
-use crate::ensemble::client_addresses::joined;
-use crate::ensemble::member_probe::{ServerFault, Status, Survey};
-use crate::ensemble::servers::limit;
+use crate::ensemble::admin::{AdminClient, EnsembleReport};
+use crate::ensemble::client_addresses::join_host_port;
+use crate::ensemble::member_probe::{MemberProber, ServerFault, ServingState};
+use crate::ensemble::servers::request_timeout;
 use crate::ensemble::stores;
-use crate::session::context::Context;
+use crate::session::context::CommandContext;
 use crate::session::four_letter::ask_plain;
 
 /// How long to wait for the server to answer `srvr`.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The configuration and identity of the server on this host.
-pub struct Local<'a> {
-    pub args: &'a LocalServer,
+pub struct HostServer<'a> {
+    pub args: &'a LocalServerArgs,
     /// The configuration file in editable form.
-    pub settings: Document,
+    pub settings: PropertiesDocument,
     /// The configuration as the server interprets it.
     pub config: ServerConfig,
     pub endpoints: ClientEndpoints,
-    pub data: PathBuf,
+    pub data_dir: PathBuf,
     /// The configured membership, or `None` for a standalone server.
-    pub list: Option<Ensemble>,
+    pub membership: Option<Ensemble>,
     /// The server ID from `myid`, or else from the only `server.N` line that matches this host.
     pub id: Option<i64>,
     /// A client for the admin socket, if the socket's path is known.
-    pub socket: Option<Client>,
+    pub socket: Option<AdminClient>,
 }
 
 /// The state of the running server.
-pub struct Running {
+pub struct LiveServerState {
     pub is_member: bool,
-    pub serves: bool,
+    pub is_serving: bool,
     /// The reason why the server's data cannot be trusted, if any.
-    pub trouble: Option<String>,
+    pub data_problem: Option<String>,
 }
 
 /// A summary of the contents of a data directory or backup.
 #[derive(Clone, Debug, Default)]
-pub struct Stored {
+pub struct StoredDataSummary {
     pub zxid: Zxid,
     /// The timestamp of the newest transaction.
     pub time_ms: i64,
@@ -77,11 +77,11 @@ pub struct Stored {
     pub ensemble: Option<String>,
 }
 
-impl Stored {
+impl StoredDataSummary {
     /// Parses the JSON output of `zk-agent recover`.
-    fn of(json: &Value) -> Option<Stored> {
+    fn from_json(json: &Value) -> Option<StoredDataSummary> {
         let members = json["members"].as_str().map(zoo_cfg::parse_members);
-        Some(Stored {
+        Some(StoredDataSummary {
             zxid: Zxid::from_hex(json["zxid"].as_str()?)?,
             time_ms: json["time_ms"].as_i64()?,
             znodes: json["found_znodes"].as_i64()?,
@@ -95,7 +95,7 @@ impl Stored {
 }
 
 /// Returns how long a cluster command waits for a server.
-pub fn patience(ctx: &Context<'_>) -> Duration {
+pub fn wait_timeout(ctx: &CommandContext<'_>) -> Duration {
     ctx.limit.unwrap_or(Duration::from_secs(60))
 }
 
@@ -103,12 +103,12 @@ pub fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
 }
 
-impl<'a> Local<'a> {
+impl<'a> HostServer<'a> {
     /// Reads the configuration file and `myid`. Either file may be missing.
-    pub fn read(ctx: &Context<'_>, args: &'a LocalServer) -> Result<Local<'a>> {
+    pub fn read(ctx: &CommandContext<'_>, args: &'a LocalServerArgs) -> Result<HostServer<'a>> {
         let conf = &args.conf;
-        let exists = conf.try_exists().map_err(|error| host::of_file(conf, &error))?;
-        let settings = if exists { zoo_cfg::read(conf)? } else { Document::default() };
+        let exists = conf.try_exists().map_err(|error| host::file_failure(conf, &error))?;
+        let settings = if exists { zoo_cfg::read(conf)? } else { PropertiesDocument::default() };
         let config = ServerConfig::of_document(conf, &settings);
         // A configuration copied from another member may refer to a dynamic configuration file that
         // exists only on that host.
@@ -123,13 +123,22 @@ impl<'a> Local<'a> {
         let data = data_dir(&config, args)?;
         // Tolerate a membership that the server would reject, because the command may fix it.
         let (list, id) = if membership::is_ensemble(config.values(), &lines).unwrap_or(true) {
-            (zoo_cfg::completed(lines.clone())?, zoo_cfg::member_id(Some(&data), &lines))
+            (zoo_cfg::validate_members(lines.clone())?, zoo_cfg::member_id(Some(&data), &lines))
         } else {
             (None, zoo_cfg::my_id(&data))
         };
         let endpoints = config.client_endpoints(&lines, id)?;
         let socket = socket(ctx, &settings, conf);
-        Ok(Local { args, settings, config, endpoints, data, list, id, socket })
+        Ok(HostServer {
+            args,
+            settings,
+            config,
+            endpoints,
+            data_dir: data,
+            membership: list,
+            id,
+            socket,
+        })
     }
 
     /// Returns the address of the plaintext client port.
@@ -143,7 +152,7 @@ impl<'a> Local<'a> {
     }
 
     /// Returns `false` if clients must use TLS, in which case no command opens a plaintext port.
-    pub fn is_plain(&self) -> bool {
+    pub fn allows_plaintext(&self) -> bool {
         self.endpoints.tls_only().is_none()
     }
 
@@ -159,10 +168,10 @@ impl<'a> Local<'a> {
 
     /// Prepares to query the members of `list`, assuming that they use the same client ports and CA
     /// as this server.
-    pub fn survey(&self, ctx: &Context<'_>, list: &Ensemble) -> Result<Survey> {
-        let mut survey = Survey::new(ctx)?;
+    pub fn survey(&self, ctx: &CommandContext<'_>, list: &Ensemble) -> Result<MemberProber> {
+        let mut survey = MemberProber::new(ctx)?;
         let mut port = self.plain_port().map(|endpoint| endpoint.port);
-        if !self.is_plain() || ctx.target.tls.is_some() {
+        if !self.allows_plaintext() || ctx.target.tls.is_some() {
             port = self.secure_port().or(port);
             if ctx.target.tls.is_none()
                 && let Some(tls) = stores::client_tls(&self.config)?
@@ -172,48 +181,61 @@ impl<'a> Local<'a> {
         }
         Ok(match (port, list.servers.values().next()) {
             (Some(port), Some(first))
-                if ctx.target.servers == crate::session::client_session::SERVERS =>
+                if ctx.target.servers == crate::session::client_session::DEFAULT_SERVERS =>
             {
-                survey.near(&[joined(&first.addresses[0].host, &port.to_string())])
+                survey
+                    .with_candidates(&[join_host_port(&first.addresses[0].host, &port.to_string())])
             }
             _ => survey,
         })
     }
 
     /// Fetches the server's status from its admin socket. Returns `None` if that fails.
-    pub fn report(&self) -> Option<Report> {
+    pub fn report(&self) -> Option<EnsembleReport> {
         self.socket.as_ref()?.report().ok()?
     }
 
     /// Returns the active membership that the server reports, falling back to the possibly outdated
     /// membership in the configuration file.
-    pub fn in_force(&self) -> Option<Ensemble> {
-        self.report().and_then(|report| report.list).or_else(|| self.list.clone())
+    pub fn active_membership(&self) -> Option<Ensemble> {
+        self.report().and_then(|report| report.membership).or_else(|| self.membership.clone())
     }
 
     /// Returns the server's current state, or `None` if it does not answer.
-    pub fn running(&self) -> Option<Running> {
-        if let Some(Report { list, serves, trouble, .. }) = self.report() {
-            return Some(Running { is_member: list.is_some(), serves, trouble });
+    pub fn running(&self) -> Option<LiveServerState> {
+        if let Some(EnsembleReport { membership, is_serving, trouble, .. }) = self.report() {
+            return Some(LiveServerState {
+                is_member: membership.is_some(),
+                is_serving,
+                data_problem: trouble,
+            });
         }
 
         let HostPort { host, port } = self.plain_port()?;
         let host = if is_wildcard(&host) { "localhost" } else { &host };
-        match Status::of(&ask_plain(&joined(host, &port.to_string()), "srvr", REPLY_TIMEOUT)) {
-            Status::Serves { mode, .. } => {
+        match ServingState::from_response(&ask_plain(
+            &join_host_port(host, &port.to_string()),
+            "srvr",
+            REPLY_TIMEOUT,
+        )) {
+            ServingState::Serving { mode, .. } => {
                 let is_member = mode != ServerMode::Standalone;
-                Some(Running { is_member, serves: true, trouble: None })
+                Some(LiveServerState { is_member, is_serving: true, data_problem: None })
             }
-            Status::Not(ServerFault::Unhealthy(trouble)) => {
-                Some(Running { is_member: true, serves: false, trouble: Some(trouble) })
+            ServingState::Faulty(ServerFault::Unhealthy(trouble)) => Some(LiveServerState {
+                is_member: true,
+                is_serving: false,
+                data_problem: Some(trouble),
+            }),
+            ServingState::Faulty(_) => {
+                Some(LiveServerState { is_member: true, is_serving: false, data_problem: None })
             }
-            Status::Not(_) => Some(Running { is_member: true, serves: false, trouble: None }),
-            Status::Silent(_) => None,
+            ServingState::Unreachable(_) => None,
         }
     }
 
     pub fn serves_as_member(&self) -> bool {
-        self.running().is_some_and(|state| state.is_member && state.serves)
+        self.running().is_some_and(|state| state.is_member && state.is_serving)
     }
 
     /// Waits until the server is serving, and returns `false` if `limit` passes first. Fails if the
@@ -221,101 +243,111 @@ impl<'a> Local<'a> {
     pub fn wait(&self, limit: Duration) -> Result<bool> {
         let mut last = None;
         let has_settled = host::wait_for(limit, || {
-            last = self.running().filter(|state| state.is_member == self.list.is_some());
-            last.as_ref().is_some_and(|state| state.serves || state.trouble.is_some())
+            last = self.running().filter(|state| state.is_member == self.membership.is_some());
+            last.as_ref().is_some_and(|state| state.is_serving || state.data_problem.is_some())
         });
-        match last.and_then(|state| state.trouble) {
-            Some(trouble) => {
-                Err(Failure::new(exit::NO, format!("the server is unhealthy: {trouble}")))
-            }
+        match last.and_then(|state| state.data_problem) {
+            Some(trouble) => Err(CommandFailure::new(
+                exit::CHECK_FAILED,
+                format!("the server is unhealthy: {trouble}"),
+            )),
             None => Ok(has_settled),
         }
     }
 
     /// Waits until the server is serving, and fails if the command's timeout passes first.
-    pub fn must_serve(&self, ctx: &Context<'_>) -> Result<()> {
-        if self.wait(patience(ctx))? {
+    pub fn wait_until_serving(&self, ctx: &CommandContext<'_>) -> Result<()> {
+        if self.wait(wait_timeout(ctx))? {
             return Ok(());
         }
         let message = "the server has started but is not serving yet; check its log (journalctl \
                        -u zk-agent), then run the same command again";
-        Err(Failure::new(exit::TIMEOUT, message))
+        Err(CommandFailure::new(exit::TIMEOUT, message))
     }
 
     /// Runs a `zk-agent` subcommand on the server's files, and returns its standard output.
-    pub fn tool(&self, name: &str, options: &[OsString]) -> Result<String> {
-        let mut command = Command::new(host::agent()?);
+    pub fn run_agent_command(&self, name: &str, options: &[OsString]) -> Result<String> {
+        let mut command = Command::new(host::find_agent()?);
         command.arg(name).args(options);
         if self.args.conf.exists() {
             command.arg("--config").arg(&self.args.conf);
         }
         if self.settings.value(names::DATA_DIR).is_none() {
-            command.arg(format!("-DdataDir={}", self.data.display()));
+            command.arg(format!("-DdataDir={}", self.data_dir.display()));
         }
 
         let output = host::run(&mut command)?;
-        let reason = error_message(&output.error);
+        let reason = error_message(&output.stderr);
         match output.code {
-            0 => Ok(output.out),
-            code => {
-                Err(Failure::new(exit::FAILED, format!("{reason} (zk-agent: exit code {code})")))
-            }
+            0 => Ok(output.stdout),
+            code => Err(CommandFailure::new(
+                exit::FAILED,
+                format!("{reason} (zk-agent: exit code {code})"),
+            )),
         }
     }
 
     /// Summarizes the stored data with a dry run of `zk-agent recover`, passing it `options`. This
     /// also works while the server is running.
-    pub fn stored(&self, options: &[OsString]) -> Result<Stored> {
-        let out =
-            self.tool("recover", &[options, &["--dry-run".into(), "--json".into()]].concat())?;
+    pub fn summarize_data(&self, options: &[OsString]) -> Result<StoredDataSummary> {
+        let out = self.run_agent_command(
+            "recover",
+            &[options, &["--dry-run".into(), "--json".into()]].concat(),
+        )?;
         let json = serde_json::from_str(&out).unwrap_or_default();
         let message = "cannot parse the output of zk-agent recover; install the same version of \
                        zk-agent and zkctl";
-        Stored::of(&json).ok_or_else(|| Failure::new(exit::FAILED, message))
+        StoredDataSummary::from_json(&json)
+            .ok_or_else(|| CommandFailure::new(exit::FAILED, message))
     }
 
     /// Summarizes the server's own data. Unreadable data is treated as empty if `will_discard` is
     /// set.
-    pub fn own_data(&self, will_discard: bool) -> Result<Stored> {
-        match self.stored(&[]) {
-            Err(_) if will_discard || self.args.dry_run || !self.data.exists() => {
-                Ok(Stored::default())
+    pub fn own_data(&self, will_discard: bool) -> Result<StoredDataSummary> {
+        match self.summarize_data(&[]) {
+            Err(_) if will_discard || self.args.dry_run || !self.data_dir.exists() => {
+                Ok(StoredDataSummary::default())
             }
             stored => stored.map_err(|failure| {
-                failure.within("this host's data cannot be read; to discard it, add --set-aside")
+                failure
+                    .with_context("this host's data cannot be read; to discard it, add --set-aside")
             }),
         }
     }
 }
 
-fn data_dir(config: &ServerConfig, args: &LocalServer) -> Result<PathBuf> {
+fn data_dir(config: &ServerConfig, args: &LocalServerArgs) -> Result<PathBuf> {
     let Some(data) = config.data_dir()? else {
         return std::path::absolute(&args.data_dir)
-            .map_err(|error| host::of_file(&args.data_dir, &error));
+            .map_err(|error| host::file_failure(&args.data_dir, &error));
     };
     if data.is_relative() && !data.is_dir() {
         let message = format!(
             "dataDir={} was not found in the current directory; use an absolute path",
             data.display()
         );
-        return Err(Failure::new(exit::FAILED, message));
+        return Err(CommandFailure::new(exit::FAILED, message));
     }
     Ok(data)
 }
 
 /// Locates the admin socket from the configuration or the command line, falling back to the socket
 /// of the systemd unit that uses `conf`.
-fn socket(ctx: &Context<'_>, settings: &Document, conf: &Path) -> Option<Client> {
-    let packaged = Path::new(zoo_cfg::PACKAGED);
+fn socket(
+    ctx: &CommandContext<'_>,
+    settings: &PropertiesDocument,
+    conf: &Path,
+) -> Option<AdminClient> {
+    let packaged = Path::new(zoo_cfg::PACKAGED_PATH);
     let path = match settings.path("agent.adminSocket") {
         Some(path) => PathBuf::from(path),
-        None if conf == packaged || ctx.admin.is_some() || ctx.usual_admin.is_some() => {
-            return Client::of_host(ctx);
+        None if conf == packaged || ctx.admin.is_some() || ctx.default_admin.is_some() => {
+            return AdminClient::for_local_socket(ctx);
         }
         None if conf.parent() == packaged.parent() => {
             Path::new("/run/zk-agent").join(conf.file_stem()?).join("admin.sock")
         }
         None => return None,
     };
-    Some(Client::of_socket(&path, limit(ctx)))
+    Some(AdminClient::for_socket(&path, request_timeout(ctx)))
 }

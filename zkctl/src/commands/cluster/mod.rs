@@ -21,12 +21,12 @@ pub use args::ClusterCommand;
 
 use crate::base::failure::{Result, exit};
 use crate::ensemble::member_tls::{TlsRoute, with_route};
-use crate::session::context::Context;
+use crate::session::context::CommandContext;
 
 const TLS_HINT: &str =
     "; if the members accept only TLS, first give this host their TLS settings and a certificate";
 
-pub fn run(ctx: &mut Context<'_>, command: &ClusterCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext<'_>, command: &ClusterCommand) -> Result<()> {
     let joining = match command {
         ClusterCommand::Join(args) => Some(&args.local),
         ClusterCommand::Replace(args) => Some(&args.join.local),
@@ -35,14 +35,14 @@ pub fn run(ctx: &mut Context<'_>, command: &ClusterCommand) -> Result<()> {
     let route = joining.and_then(|local| TlsRoute::to_members(ctx, &local.conf));
     let may_need_tls = joining.is_some() && route.is_none() && ctx.target.tls.is_none();
     with_route(ctx, route, |ctx| dispatch(ctx, command)).map_err(|mut failure| {
-        if may_need_tls && failure.exit == exit::NOT_REACHED {
-            failure.what.push_str(TLS_HINT);
+        if may_need_tls && failure.exit_code == exit::UNREACHABLE {
+            failure.message.push_str(TLS_HINT);
         }
         failure
     })
 }
 
-fn dispatch(ctx: &mut Context<'_>, command: &ClusterCommand) -> Result<()> {
+fn dispatch(ctx: &mut CommandContext<'_>, command: &ClusterCommand) -> Result<()> {
     let (name, result) = match command {
         ClusterCommand::Init(args) => ("init", init::init(ctx, args)),
         ClusterCommand::Join(args) => ("join", join::join(ctx, args, None)),
@@ -61,10 +61,10 @@ fn dispatch(ctx: &mut Context<'_>, command: &ClusterCommand) -> Result<()> {
         ClusterCommand::Status => return status::status(ctx),
     };
     result.map_err(|failure| {
-        if failure.what.is_empty() {
+        if failure.message.is_empty() {
             failure
         } else {
-            failure.within(format_args!("cluster {name}"))
+            failure.with_context(format_args!("cluster {name}"))
         }
     })
 }

@@ -1,71 +1,73 @@
 //! Probes the servers on the other hosts, which may have a different membership or no quorum.
 
 use zk_wire::Zxid;
-use zk_wire::ensemble::{Ensemble, Server};
+use zk_wire::ensemble::{Ensemble, MemberSpec};
 use zk_wire::status::MemberStatus;
 
-use super::change::tell;
-use super::local::Local;
+use super::change::print_progress;
+use super::local::HostServer;
 use crate::base::failure::Result;
-use crate::ensemble::client_addresses::joined;
-use crate::ensemble::member_probe::{Status, in_parallel};
-use crate::session::context::Context;
-use crate::session::four_letter::{NoAnswer, connect};
+use crate::ensemble::client_addresses::join_host_port;
+use crate::ensemble::member_probe::{ServingState, in_parallel};
+use crate::session::context::CommandContext;
+use crate::session::four_letter::{QueryError, connect};
 
 /// How far `cluster recover` raises the epoch.
-pub const EPOCH_LEAP: i64 = 1000;
+pub const RECOVERY_EPOCH_INCREASE: i64 = 1000;
 
 /// A server on another host that is running as a member, or standalone on an ensemble's data.
-pub struct Other {
+pub struct RunningPeer {
     pub host: String,
     /// The address of the peer's election port.
-    pub election: String,
-    pub serves: bool,
+    pub election_address: String,
+    pub is_serving: bool,
     /// Whether the peer failed to answer on its expected client port.
     pub is_silent: bool,
     /// The peer's status. It is `None` for ZooKeeper, for an older zk-agent, and if the client port
     /// is unreachable from this host.
-    pub info: Option<MemberStatus>,
+    pub status: Option<MemberStatus>,
     /// The status of the server at the peer's address, if it is standalone or has an unexpected ID.
-    pub foreign: Option<MemberStatus>,
+    pub foreign_status: Option<MemberStatus>,
 }
 
-impl Other {
+impl RunningPeer {
     /// Returns the status of the server at the peer's address, regardless of its ID.
-    pub fn found(&self) -> Option<&MemberStatus> {
-        self.info.as_ref().or(self.foreign.as_ref())
+    pub fn any_status(&self) -> Option<&MemberStatus> {
+        self.status.as_ref().or(self.foreign_status.as_ref())
     }
 
     /// Returns whether the peer is running standalone on data from an ensemble or a recovery.
-    pub fn serves_alone(&self) -> bool {
-        self.found().is_some_and(|info| info.is_standalone() && info.zxid.epoch() > 0)
+    pub fn is_standalone_with_ensemble_data(&self) -> bool {
+        self.any_status().is_some_and(|info| info.is_standalone() && info.zxid.epoch() > 0)
     }
 }
 
 /// Returns whether data that ends at `last_txn` was recovered and has had no writes since.
 pub fn is_just_recovered(last_txn: Zxid) -> bool {
-    last_txn.epoch() >= EPOCH_LEAP && last_txn.counter() == 0
+    last_txn.epoch() >= RECOVERY_EPOCH_INCREASE && last_txn.counter() == 0
 }
 
 /// Returns the members of `list` that are running, excluding `local_id`.
-pub fn running(
-    ctx: &Context<'_>,
-    local: &Local<'_>,
+pub fn find_running(
+    ctx: &CommandContext<'_>,
+    local: &HostServer<'_>,
     list: &Ensemble,
     local_id: Option<i64>,
     is_from_command_line: bool,
-) -> Result<Vec<Other>> {
+) -> Result<Vec<RunningPeer>> {
     let survey = local.survey(ctx, list)?;
     let mut seen = survey.members(list);
     seen.retain(|seen| Some(seen.id) != local_id);
     for member in &seen {
-        let Status::Silent(NoAnswer::UnknownHost(host)) = &member.status else { continue };
+        let ServingState::Unreachable(QueryError::UnknownHost(host)) = &member.status else {
+            continue;
+        };
         let hint = if is_from_command_line {
             "; if the name is misspelled, correct it and run the command again"
         } else {
             ", so it is assumed to be down"
         };
-        tell(ctx, &format!("cannot resolve {host}{hint}"));
+        print_progress(ctx, &format!("cannot resolve {host}{hint}"));
     }
 
     let own_address =
@@ -75,27 +77,31 @@ pub fn running(
         let address = &server.addresses[0];
         let client = survey.address_of(server);
         let is_foreign = seen.address.is_none() && own_address.as_ref() != Some(&client);
-        let other = Other {
+        let other = RunningPeer {
             host: address.host.clone(),
-            election: joined(&address.host, &address.election_port.to_string()),
-            serves: seen.status.mode().is_some(),
-            is_silent: seen.address.is_some() && matches!(seen.status, Status::Silent(_)),
-            info: seen.info.clone(),
-            foreign: if is_foreign { survey.ask(&client).info } else { None },
+            election_address: join_host_port(&address.host, &address.election_port.to_string()),
+            is_serving: seen.status.mode().is_some(),
+            is_silent: seen.address.is_some()
+                && matches!(seen.status, ServingState::Unreachable(_)),
+            status: seen.info.clone(),
+            foreign_status: if is_foreign { survey.probe(&client).info } else { None },
         };
         // Fall back to the election port, on which every running member listens.
-        let answers = other.serves || other.info.is_some() || other.serves_alone();
-        (answers || connect(&other.election, survey.limit()).is_ok()).then_some(other)
+        let answers =
+            other.is_serving || other.status.is_some() || other.is_standalone_with_ensemble_data();
+        (answers || connect(&other.election_address, survey.limit()).is_ok()).then_some(other)
     });
     Ok(peers.into_iter().flatten().collect())
 }
 
 /// Returns the ID of the member of `list` that has the same addresses as `server`.
-pub fn id_in(list: &Ensemble, server: &Server) -> Option<i64> {
+pub fn find_member_id(list: &Ensemble, server: &MemberSpec) -> Option<i64> {
     list.servers.iter().find(|(_, known)| known.addresses == server.addresses).map(|(id, _)| *id)
 }
 
 /// Returns whether two memberships have a server in common, ignoring `local_id` in `own`.
-pub fn overlap(own: &Ensemble, local_id: Option<i64>, other: &Ensemble) -> bool {
-    own.servers.iter().any(|(id, server)| Some(*id) != local_id && id_in(other, server).is_some())
+pub fn share_a_member(own: &Ensemble, local_id: Option<i64>, other: &Ensemble) -> bool {
+    own.servers
+        .iter()
+        .any(|(id, server)| Some(*id) != local_id && find_member_id(other, server).is_some())
 }

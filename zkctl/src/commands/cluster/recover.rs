@@ -10,22 +10,22 @@ use tempfile::NamedTempFile;
 use zk_wire::Zxid;
 use zk_wire::ensemble::Ensemble;
 
-use super::args::Recover;
-use super::change::{Change, Data, RECONFIG, confirm, tell};
-use super::local::{Local, Stored};
-use super::peers::{self, EPOCH_LEAP, Other};
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::host::of_file;
-use crate::output::printer::{date, printable, remark};
-use crate::session::context::Context;
+use super::args::RecoverArgs;
+use super::change::{DataAction, RECONFIG_ENABLED, ServerChange, confirm, print_progress};
+use super::local::{HostServer, StoredDataSummary};
+use super::peers::{self, RECOVERY_EPOCH_INCREASE, RunningPeer};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::file_failure;
+use crate::output::printer::{date, print_notice, printable};
+use crate::session::context::CommandContext;
 
 /// Recovers the data in a higher epoch, and starts the local server on it.
-pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
-    let local = Local::read(ctx, &args.local)?;
+pub fn recover(ctx: &mut CommandContext<'_>, args: &RecoverArgs) -> Result<()> {
+    let local = HostServer::read(ctx, &args.local)?;
     let new = if args.hosts.is_empty() {
         None
     } else {
-        Some(args.ports.list(&args.hosts, args.id, local.is_plain())?)
+        Some(args.ports.membership(&args.hosts, args.id, local.allows_plaintext())?)
     };
     let reads_stdin = args.from.as_deref() == Some(Path::new("-"));
     let piped = if reads_stdin { Some(spool_stdin(&local)?) } else { None };
@@ -36,12 +36,12 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
     };
     let with_epoch =
         |epoch: i64| [&options[..], &["--epoch".into(), epoch.to_string().into()]].concat();
-    let stored = local.stored(&args.epoch.map_or(options.clone(), with_epoch))?;
+    let stored = local.summarize_data(&args.epoch.map_or(options.clone(), with_epoch))?;
 
     let peer_epoch_max = check_peers(ctx, args, &local, new.as_ref(), &stored)?;
-    let epoch = args.epoch.unwrap_or(peer_epoch_max.max(stored.epoch) + EPOCH_LEAP);
+    let epoch = args.epoch.unwrap_or(peer_epoch_max.max(stored.epoch) + RECOVERY_EPOCH_INCREASE);
     if epoch <= peer_epoch_max {
-        return Err(Failure::usage(format!(
+        return Err(CommandFailure::usage(format!(
             "--epoch {epoch}: a member has already reached epoch {peer_epoch_max}; specify a \
              higher one"
         )));
@@ -49,8 +49,8 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
 
     let options = with_epoch(epoch);
     let mut change = match &new {
-        Some((list, id)) => Change::member(&local, list, *id, Data::Recover(options)),
-        None => Change::standalone(&local, None, Data::Recover(options)),
+        Some((list, id)) => ServerChange::member(&local, list, *id, DataAction::Recover(options)),
+        None => ServerChange::standalone(&local, None, DataAction::Recover(options)),
     };
     if args.hosts.len() == 1 {
         change.settings.set("standaloneEnabled", "false");
@@ -58,16 +58,16 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
     change.check(&local)?;
 
     if let Some(warning) = &stored.warning {
-        remark(&format!("warning: {}", printable(warning)));
+        print_notice(&format!("warning: {}", printable(warning)));
     }
-    let Stored { zxid, kept_znodes: znodes, time_ms, .. } = stored;
-    remark(&format!(
+    let StoredDataSummary { zxid, kept_znodes: znodes, time_ms, .. } = stored;
+    print_notice(&format!(
         "recovering {znodes} client znodes as of zxid {zxid}, {}: later writes are lost, and so \
          are all sessions",
         date(time_ms)
     ));
-    if local.list.is_some() || new.is_some() {
-        remark(
+    if local.membership.is_some() || new.is_some() {
+        print_notice(
             "unreachable old members must stay shut down until you run cluster init on them, \
              because a quorum of them would serve the old data. Old ZooKeeper servers must never \
              be restarted",
@@ -81,40 +81,46 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
 
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
     if args.hosts.len() < 2 {
-        local.must_serve(ctx)?;
+        local.wait_until_serving(ctx)?;
         let next = "for an ensemble, run zkctl cluster init here first, and then on the others";
-        tell(ctx, &format!("the server is serving on its own in epoch {epoch} or later; {next}"));
+        print_progress(
+            ctx,
+            &format!("the server is serving on its own in epoch {epoch} or later; {next}"),
+        );
         return Ok(());
     }
-    let mut words = [args.hosts.clone(), args.ports.words()].concat();
-    if local.settings.is_on(RECONFIG) {
+    let mut words = [args.hosts.clone(), args.ports.non_default_options()].concat();
+    if local.settings.is_on(RECONFIG_ENABLED) {
         words.push("--reconfig".to_owned());
     }
     let next = format!("on each other host run: zkctl cluster init {}", words.join(" "));
-    tell(ctx, &format!("the server has started in epoch {epoch}; {next}"));
+    print_progress(ctx, &format!("the server has started in epoch {epoch}; {next}"));
     Ok(())
 }
 
 /// Saves standard input in a private file, because the backup is read twice.
-fn spool_stdin(local: &Local<'_>) -> Result<NamedTempFile> {
-    let directory = if local.data.is_dir() { local.data.clone() } else { std::env::temp_dir() };
+fn spool_stdin(local: &HostServer<'_>) -> Result<NamedTempFile> {
+    let directory =
+        if local.data_dir.is_dir() { local.data_dir.clone() } else { std::env::temp_dir() };
     let saved = NamedTempFile::new_in(&directory)
         .and_then(|mut file| std::io::copy(&mut std::io::stdin(), &mut file).map(|_| file));
-    saved.map_err(|error| of_file(&directory, &error))
+    saved.map_err(|error| file_failure(&directory, &error))
 }
 
 /// Checks that no old or new member makes the recovery unsafe, and returns the highest epoch that
 /// any of them has accepted.
 fn check_peers(
-    ctx: &Context<'_>,
-    args: &Recover,
-    local: &Local<'_>,
+    ctx: &CommandContext<'_>,
+    args: &RecoverArgs,
+    local: &HostServer<'_>,
     new: Option<&(Ensemble, i64)>,
-    stored: &Stored,
+    stored: &StoredDataSummary,
 ) -> Result<i64> {
-    let refuse = |message: String| Err(Failure::new(exit::NO, message));
+    let refuse = |message: String| Err(CommandFailure::new(exit::CHECK_FAILED, message));
     let is_backup = args.from.is_some();
-    if !is_backup && local.running().is_some_and(|state| state.serves && state.trouble.is_none()) {
+    if !is_backup
+        && local.running().is_some_and(|state| state.is_serving && state.data_problem.is_none())
+    {
         return refuse(
             "this server is serving, so it has a quorum; if the others have only just stopped, \
              try again after syncLimit has passed. To restore a backup, specify --from"
@@ -124,7 +130,7 @@ fn check_peers(
 
     // The configuration file may lack members that have joined since it was written.
     let last_active = local.id.and(stored.members.clone());
-    let own = [last_active, local.in_force(), local.list.clone()];
+    let own = [last_active, local.active_membership(), local.membership.clone()];
     let own = own.into_iter().flatten().map(|list| (list, local.id, false));
     let mut asked = Vec::new();
     let mut epoch = 0;
@@ -133,18 +139,18 @@ fn check_peers(
     {
         list.servers.retain(|_, server| !asked.contains(&server.addresses));
         asked.extend(list.servers.values().map(|server| server.addresses.clone()));
-        for other in peers::running(ctx, local, &list, local_id, is_from_command_line)? {
+        for other in peers::find_running(ctx, local, &list, local_id, is_from_command_line)? {
             let stop = "run systemctl stop zk-agent on all other members first";
-            let is_alone = other.serves_alone();
-            let Other { host, serves, info, .. } = other;
-            match info {
+            let is_alone = other.is_standalone_with_ensemble_data();
+            let RunningPeer { host, is_serving, status, .. } = other;
+            match status {
                 _ if is_alone => {
                     return refuse(format!(
                         "{host} is running standalone, and only one host can be recovered; to use \
                          its data, run zkctl cluster init there and then here. Otherwise, {stop}"
                     ));
                 }
-                _ if serves => {
+                _ if is_serving => {
                     return refuse(format!(
                         "{host} is serving, so there is a quorum; to discard its data, {stop}"
                     ));

@@ -6,12 +6,12 @@ use std::time::Duration;
 use zk_wire::Code;
 use zk_wire::status::MemberStatus;
 
-use super::local::Local;
-use super::peers::{Other, is_just_recovered};
-use crate::base::failure::{Failure, Result, exit};
-use crate::ensemble::member_probe::Seen;
-use crate::session::client_session::{Conn, Target};
-use crate::session::context::Context;
+use super::local::HostServer;
+use super::peers::{RunningPeer, is_just_recovered};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::ensemble::member_probe::ObservedMember;
+use crate::session::client_session::{ClientSession, ConnectOptions};
+use crate::session::context::CommandContext;
 use crate::session::four_letter::connect;
 
 /// How long to wait for a reply from an election port.
@@ -34,18 +34,23 @@ impl PeerRequirements {
     }
 }
 
-fn missing_protection(local: &Local<'_>, protection: &str) -> Failure {
+fn missing_protection(local: &HostServer<'_>, protection: &str) -> CommandFailure {
     let conf = local.args.conf.display();
     let message =
         format!("the members require {protection}, but {conf} does not; copy their settings first");
-    Failure::new(exit::NO, message)
+    CommandFailure::new(exit::CHECK_FAILED, message)
 }
 
 /// Fails if this host would serve clients that the existing members reject.
-pub fn check_protection(ctx: &Context<'_>, local: &Local<'_>, is_tls_only: bool) -> Result<()> {
+pub fn check_client_security(
+    ctx: &CommandContext<'_>,
+    local: &HostServer<'_>,
+    is_tls_only: bool,
+) -> Result<()> {
     let target = &ctx.target;
     let members_require_login = || {
-        let conn = Conn::open(&Target { auth: Vec::new(), sasl: None, ..target.clone() });
+        let conn =
+            ClientSession::open(&ConnectOptions { auth: Vec::new(), sasl: None, ..target.clone() });
         let error = conn.and_then(|conn| conn.stat("/").and_then(|_| conn.close())).err();
         error.is_some_and(|failure| failure.code == Some(Code::SESSION_CLOSED_REQUIRE_SASL_AUTH))
     };
@@ -57,7 +62,7 @@ pub fn check_protection(ctx: &Context<'_>, local: &Local<'_>, is_tls_only: bool)
 }
 
 /// Fails if no serving member would accept this host's quorum TLS and SASL settings.
-pub fn check_quorum_settings(local: &Local<'_>, seen: &[Seen]) -> Result<()> {
+pub fn check_quorum_settings(local: &HostServer<'_>, seen: &[ObservedMember]) -> Result<()> {
     let requirements: Vec<_> = seen
         .iter()
         .filter(|member| member.status.mode().is_some())
@@ -68,10 +73,10 @@ pub fn check_quorum_settings(local: &Local<'_>, seen: &[Seen]) -> Result<()> {
 
 /// Compares a new member's security settings with peers that may not have a quorum yet. Returns a
 /// warning for each difference that is not fatal.
-pub fn check_against(local: &Local<'_>, others: &[Other]) -> Result<Vec<String>> {
+pub fn check_against_peers(local: &HostServer<'_>, others: &[RunningPeer]) -> Result<Vec<String>> {
     let has_tls = local.settings.is_on("sslQuorum");
-    let needed = others.iter().map(|other| match &other.info {
-        None if !has_tls && !other.serves && speaks_tls(&other.election) => {
+    let needed = others.iter().map(|other| match &other.status {
+        None if !has_tls && !other.is_serving && speaks_tls(&other.election_address) => {
             Some(PeerRequirements { tls: true, sasl: false })
         }
         info => info.as_ref().map(PeerRequirements::from_status),
@@ -79,14 +84,14 @@ pub fn check_against(local: &Local<'_>, others: &[Other]) -> Result<Vec<String>>
     check_requirements(local, &Vec::from_iter(needed))?;
 
     let mut warnings = Vec::new();
-    for Other { host, info, is_silent, .. } in others {
-        let reason = match info {
+    for RunningPeer { host, status, is_silent, .. } in others {
+        let reason = match status {
             Some(info) if !info.requires_login || local.config.requires_login() => continue,
             Some(info) if is_just_recovered(info.last_txn) => {
                 return Err(missing_protection(local, "a login"));
             }
             Some(_) => "requires a login",
-            None if *is_silent && local.is_plain() => {
+            None if *is_silent && local.allows_plaintext() => {
                 "does not answer on the plaintext client port"
             }
             None => continue,
@@ -114,7 +119,7 @@ fn speaks_tls(address: &str) -> bool {
 ///
 /// Members can differ while TLS or SASL is being enabled, so the check passes if one member is
 /// compatible or has unknown requirements.
-fn check_requirements(local: &Local<'_>, members: &[Option<PeerRequirements>]) -> Result<()> {
+fn check_requirements(local: &HostServer<'_>, members: &[Option<PeerRequirements>]) -> Result<()> {
     let all = |predicate: fn(PeerRequirements) -> bool| {
         !members.is_empty() && members.iter().all(|member| member.is_some_and(predicate))
     };
@@ -131,5 +136,5 @@ fn check_requirements(local: &Local<'_>, members: &[Option<PeerRequirements>]) -
     let conf = local.args.conf.display();
     let message =
         format!("the members need {key}={required_value} in {conf}; copy their settings first");
-    Err(Failure::new(exit::NO, message))
+    Err(CommandFailure::new(exit::CHECK_FAILED, message))
 }

@@ -10,25 +10,25 @@ use serde_json::{Value, json};
 use zk_wire::ensemble::Ensemble;
 use zk_wire::status::ServerMode;
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::{host, zoo_cfg};
 use crate::commands::health::certificate_remark;
 use crate::ensemble::admin::local_report;
 use crate::ensemble::client_addresses::ClientAddresses;
-use crate::ensemble::member_probe::{Seen, Status, in_parallel, serving};
+use crate::ensemble::member_probe::{ObservedMember, ServingState, in_parallel, serving};
 use crate::ensemble::reachability::PeerReachability;
-use crate::ensemble::servers::{configuration, limit};
-use crate::ensemble::states::{role, standalone, states, survey};
-use crate::output::printer::{hex, remark};
+use crate::ensemble::servers::{configuration, request_timeout};
+use crate::ensemble::states::{member_prober, role, standalone_failure, states};
+use crate::output::printer::{hex, print_notice};
 use crate::session::client_session::addresses;
 use crate::session::connect_diagnosis::quorum_is_lost;
-use crate::session::context::Context;
+use crate::session::context::CommandContext;
 
 /// Returns whether two `host:port` addresses refer to the same server.
 fn is_same_server(one: &str, other: &str) -> bool {
     let Some((host, port)) = one.rsplit_once(':') else { return false };
     let Some((other_host, other_port)) = other.rsplit_once(':') else { return false };
-    let is_local = |name: &str| name == "localhost" || host::is_here(name);
+    let is_local = |name: &str| name == "localhost" || host::is_local_host(name);
     port == other_port && (host == other_host || (is_local(host) && is_local(other_host)))
 }
 
@@ -40,49 +40,51 @@ fn configured_membership(conf: &Path, named: &[String]) -> Result<Option<Ensembl
     Ok(zoo_cfg::members(conf)?.filter(|ensemble| {
         let client_addresses = ClientAddresses::new(named);
         ensemble.servers.values().any(|server| {
-            named.iter().any(|named| is_same_server(named, &client_addresses.of(server)))
+            named.iter().any(|named| is_same_server(named, &client_addresses.resolve(server)))
         })
     }))
 }
 
 /// Prints a row for each member, and fails unless all members are serving and reachable.
-pub fn status(ctx: &mut Context<'_>) -> Result<()> {
+pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
     let named = addresses(&ctx.target.servers)?;
     let own = local_report(ctx)?;
-    let survey = survey(ctx, own.as_ref())?;
+    let survey = member_prober(ctx, own.as_ref())?;
     let mut report = own.map(|(_, report)| report);
     // Give an election that is in progress time to finish.
     let is_quorum_lost = match &mut report {
-        Some(report) if report.serves || report.trouble.is_some() => !report.serves,
+        Some(report) if report.is_serving || report.trouble.is_some() => !report.is_serving,
         Some(report) => !host::wait_for(survey.limit(), || {
             if let Ok(Some((_, newer))) = local_report(ctx) {
                 *report = newer;
             }
-            report.serves
+            report.is_serving
         }),
-        None => quorum_is_lost(&named, limit(ctx)),
+        None => quorum_is_lost(&named, request_timeout(ctx)),
     };
 
     let list = match &report {
-        Some(report) => Some(report.list.clone().ok_or_else(|| standalone(ctx))?),
-        None if !is_quorum_lost => Some(configuration(ctx)?.ok_or_else(|| standalone(ctx))?),
-        None => {
-            configured_membership(Path::new(zoo_cfg::PACKAGED), &named).unwrap_or_else(|failure| {
+        Some(report) => Some(report.membership.clone().ok_or_else(|| standalone_failure(ctx))?),
+        None if !is_quorum_lost => {
+            Some(configuration(ctx)?.ok_or_else(|| standalone_failure(ctx))?)
+        }
+        None => configured_membership(Path::new(zoo_cfg::PACKAGED_PATH), &named).unwrap_or_else(
+            |failure| {
                 eprintln!("zkctl: only the servers given by -s are shown: {failure}");
                 None
-            })
-        }
+            },
+        ),
     };
     let all = match &list {
         Some(list) => states(&survey, list, report.as_ref()),
         None => in_parallel(&named, |address| {
-            let status = survey.ask(address).status;
-            Seen { id: 0, address: Some(address.clone()), status, info: None }
+            let status = survey.probe(address).status;
+            ObservedMember { id: 0, address: Some(address.clone()), status, info: None }
         }),
     };
-    ctx.go_on()?;
+    ctx.check_interrupt()?;
 
-    let reachability = PeerReachability::of(&all, report.as_ref());
+    let reachability = PeerReachability::from_reports(&all, report.as_ref());
     let columns = ["id", "role", "client", "mode", "zxid", "may_stop", "remark"];
     ctx.printer.rows(
         &columns,
@@ -90,31 +92,40 @@ pub fn status(ctx: &mut Context<'_>) -> Result<()> {
     )?;
     ctx.printer.flush()?;
     for warning in report.iter().flat_map(|report| &report.warnings) {
-        remark(warning);
+        print_notice(warning);
     }
 
     let serving = all.iter().filter(|seen| seen.status.mode().is_some()).count();
     if serving == all.len() {
-        for Seen { id, .. } in &all {
+        for ObservedMember { id, .. } in &all {
             if let Some(fault) = reachability.fault(*id) {
-                return Err(Failure::new(exit::NO, format!("cluster: server {id} {fault}")));
+                return Err(CommandFailure::new(
+                    exit::CHECK_FAILED,
+                    format!("cluster: server {id} {fault}"),
+                ));
             }
         }
         return Ok(());
     }
     if is_quorum_lost && (report.is_none() || serving == 0) {
-        let is_silent = |seen: &Seen| matches!(seen.status, Status::Silent(_));
+        let is_silent = |seen: &ObservedMember| matches!(seen.status, ServingState::Unreachable(_));
         if report.is_some() && all.iter().any(is_silent) {
-            remark(
+            print_notice(
                 "members that are unreachable from here may still be serving; run this command on \
                  one of them, or use -s and --ca if they accept only TLS",
             );
         }
         let running = all.iter().filter(|seen| !is_silent(seen)).count();
         let count = describe_missing_quorum(running, all.len(), list.as_ref());
-        return Err(Failure::new(exit::NO_QUORUM, format!("cluster: there is no quorum: {count}")));
+        return Err(CommandFailure::new(
+            exit::NO_QUORUM,
+            format!("cluster: there is no quorum: {count}"),
+        ));
     }
-    Err(Failure::new(exit::NO, format!("cluster: {serving} of {} members are serving", all.len())))
+    Err(CommandFailure::new(
+        exit::CHECK_FAILED,
+        format!("cluster: {serving} of {} members are serving", all.len()),
+    ))
 }
 
 fn describe_missing_quorum(running: usize, all: usize, list: Option<&Ensemble>) -> String {
@@ -140,8 +151,8 @@ fn describe_missing_quorum(running: usize, all: usize, list: Option<&Ensemble>) 
 }
 
 fn row(
-    member: &Seen,
-    all: &[Seen],
+    member: &ObservedMember,
+    all: &[ObservedMember],
     list: Option<&Ensemble>,
     reachability: &PeerReachability,
 ) -> Vec<Value> {
@@ -160,7 +171,7 @@ fn row(
     };
     let (zxid, remark) = match &member.status {
         // The zxid is unknown if the member's status came only from the leader.
-        Status::Serves { zxid, reported, .. } => {
+        ServingState::Serving { zxid, reported, .. } => {
             let certificate = reported.as_deref().and_then(certificate_remark);
             let remark = reachability.fault(member.id).or(certificate);
             (json!(reported.is_some().then(|| hex(zxid.0))), json!(remark))

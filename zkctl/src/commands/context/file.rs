@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 
 use crate::base::durable::{FileAccess, IfExists, create_dirs, parent, write_file};
 use crate::base::duration;
-use crate::base::failure::{Failure, Result};
-use crate::base::host::of_file;
+use crate::base::failure::{CommandFailure, Result};
+use crate::base::host::file_failure;
 use crate::base::suggest::nearest;
 use crate::session::client_session::addresses;
 
@@ -25,7 +25,7 @@ const PATH_VARIABLE: &str = "ZKCTL_CONFIG";
 
 /// The type of a key's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ValueKind {
     /// Text that is passed on unchanged.
     Text,
     /// A file path.
@@ -35,29 +35,29 @@ pub enum Kind {
 }
 
 /// The keys of a context, which are the names of global options.
-pub const KEYS: [(&str, Kind); 17] = [
-    ("servers", Kind::Text),
-    ("admin", Kind::Text),
-    ("session-timeout", Kind::Text),
-    ("auth", Kind::Text),
-    ("tls", Kind::Switch),
-    ("ca", Kind::Path),
-    ("ca-password-file", Kind::Path),
-    ("cert", Kind::Path),
-    ("key", Kind::Path),
-    ("key-password-file", Kind::Path),
-    ("any-name", Kind::Switch),
-    ("user", Kind::Text),
-    ("password-file", Kind::Path),
-    ("kerberos", Kind::Switch),
-    ("keytab", Kind::Path),
-    ("principal", Kind::Text),
-    ("service", Kind::Text),
+pub const KEYS: [(&str, ValueKind); 17] = [
+    ("servers", ValueKind::Text),
+    ("admin", ValueKind::Text),
+    ("session-timeout", ValueKind::Text),
+    ("auth", ValueKind::Text),
+    ("tls", ValueKind::Switch),
+    ("ca", ValueKind::Path),
+    ("ca-password-file", ValueKind::Path),
+    ("cert", ValueKind::Path),
+    ("key", ValueKind::Path),
+    ("key-password-file", ValueKind::Path),
+    ("any-name", ValueKind::Switch),
+    ("user", ValueKind::Text),
+    ("password-file", ValueKind::Path),
+    ("kerberos", ValueKind::Switch),
+    ("keytab", ValueKind::Path),
+    ("principal", ValueKind::Text),
+    ("service", ValueKind::Text),
 ];
 
 /// A `key = value` line.
 #[derive(Clone, Debug)]
-pub struct Entry {
+pub struct ContextEntry {
     /// One of [`KEYS`], or `current`.
     pub key: String,
     /// The value without any surrounding quotes.
@@ -68,26 +68,26 @@ pub struct Entry {
 
 /// A `[name]` heading and its entries, which together define one context.
 #[derive(Clone, Debug)]
-pub struct Section {
+pub struct ContextSection {
     /// The context's name, which is unique within the file.
     pub name: String,
     /// The zero-based line number of the heading.
     pub line_index: usize,
     /// The context's options, which always include `servers`.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<ContextEntry>,
 }
 
 /// A parsed contexts file.
 #[derive(Clone, Debug, Default)]
-pub struct File {
+pub struct ContextsFile {
     /// The path of the file, which may not exist yet.
     pub path: PathBuf,
     /// The original lines, including comments.
     pub lines: Vec<String>,
     /// The entry that selects the default context.
-    pub current: Option<Entry>,
+    pub current: Option<ContextEntry>,
     /// The contexts in the order in which they appear.
-    pub sections: Vec<Section>,
+    pub sections: Vec<ContextSection>,
 }
 
 /// Returns the path in an environment variable, unless the variable is unset or empty.
@@ -114,7 +114,7 @@ pub fn is_expected() -> bool {
 }
 
 /// Returns the type of a key's value, or an error message if the key is unknown.
-pub fn kind_of(key: &str) -> std::result::Result<Kind, String> {
+pub fn kind_of(key: &str) -> std::result::Result<ValueKind, String> {
     let names = KEYS.map(|(name, _)| name);
     let known = KEYS.iter().find(|(name, _)| *name == key).map(|(_, kind)| *kind);
     known.ok_or_else(|| match nearest(key, names) {
@@ -137,10 +137,10 @@ pub fn check_value(key: &str, value: &str) -> std::result::Result<(), String> {
         _ if value.contains(char::is_control) => {
             Err("the value contains a control character".into())
         }
-        ("servers", _) => addresses(value).map(drop).map_err(|failure| failure.what),
+        ("servers", _) => addresses(value).map(drop).map_err(|failure| failure.message),
         ("session-timeout", _) => duration::millis(value).map(drop),
         ("auth", _) if !value.contains(':') => Err("expected scheme:auth".to_owned()),
-        (_, Kind::Switch) if !matches!(value, "true" | "false") => {
+        (_, ValueKind::Switch) if !matches!(value, "true" | "false") => {
             Err("expected true or false".to_owned())
         }
         _ => Ok(()),
@@ -149,7 +149,7 @@ pub fn check_value(key: &str, value: &str) -> std::result::Result<(), String> {
 }
 
 /// Formats a `key = value` line, quoting the value if necessary.
-pub fn line_of(key: &str, value: &str) -> String {
+pub fn format_entry(key: &str, value: &str) -> String {
     if unquoted(value.trim()) == Ok(value) {
         format!("{key} = {value}")
     } else {
@@ -157,27 +157,30 @@ pub fn line_of(key: &str, value: &str) -> String {
     }
 }
 
-impl File {
+impl ContextsFile {
     /// Reads the user's contexts file. With `allow_missing`, a missing file is treated as empty.
-    pub fn load(allow_missing: bool) -> Result<File> {
+    pub fn load(allow_missing: bool) -> Result<ContextsFile> {
         let no_home = || {
-            Failure::usage(format!("cannot locate the contexts file; set HOME or {PATH_VARIABLE}"))
+            CommandFailure::usage(format!(
+                "cannot locate the contexts file; set HOME or {PATH_VARIABLE}"
+            ))
         };
         let path = file_path().ok_or_else(no_home)?;
         let mut bytes = Vec::new();
         let read = std::fs::File::open(&path)
             .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
 
-        let usage_error = |reason: &str| Failure::usage(format!("{}: {reason}", path.display()));
+        let usage_error =
+            |reason: &str| CommandFailure::usage(format!("{}: {reason}", path.display()));
         match read {
             Ok(count) if count as u64 > FILE_BYTES_MAX => {
                 Err(usage_error("the file is larger than 1 MiB"))
             }
-            Ok(_) => File::parse(&path, &decode(&bytes).map_err(usage_error)?),
+            Ok(_) => ContextsFile::parse(&path, &decode(&bytes).map_err(usage_error)?),
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                Err(of_file(&path, &error))
+                Err(file_failure(&path, &error))
             }
-            Err(_) if allow_missing => File::parse(&path, ""),
+            Err(_) if allow_missing => ContextsFile::parse(&path, ""),
             Err(_) => Err(usage_error(
                 "the contexts file does not exist; create it with zkctl context set",
             )),
@@ -185,13 +188,13 @@ impl File {
     }
 
     /// Parses the contents of the file at `path`. Errors include the line number.
-    pub fn parse(path: &Path, text: &str) -> Result<File> {
+    pub fn parse(path: &Path, text: &str) -> Result<ContextsFile> {
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         let lines = text.lines().map(str::to_owned).collect();
-        let mut file = File { path: path.to_owned(), lines, ..File::default() };
+        let mut file = ContextsFile { path: path.to_owned(), lines, ..ContextsFile::default() };
 
         let usage_error = |line_index: usize, reason: String| {
-            Failure::usage(format!("{}:{}: {reason}", path.display(), line_index + 1))
+            CommandFailure::usage(format!("{}:{}: {reason}", path.display(), line_index + 1))
         };
         for (line_index, line) in text.lines().enumerate() {
             file.parse_line(line_index, line.trim())
@@ -200,7 +203,7 @@ impl File {
 
         match file.sections.iter().find(|section| section.get("servers").is_none()) {
             None => Ok(file),
-            Some(Section { name, line_index, .. }) => Err(usage_error(
+            Some(ContextSection { name, line_index, .. }) => Err(usage_error(
                 *line_index,
                 format!("context {name} has no servers; add servers = host:port"),
             )),
@@ -221,14 +224,18 @@ impl File {
             if let Some(first) = self.sections.iter().find(|section| section.name == name) {
                 return Err(duplicate(&format!("context {name}"), first.line_index));
             }
-            self.sections.push(Section { name: name.to_owned(), line_index, entries: Vec::new() });
+            self.sections.push(ContextSection {
+                name: name.to_owned(),
+                line_index,
+                entries: Vec::new(),
+            });
             return Ok(());
         }
 
         let (key, value) = line.split_once('=').ok_or("expected [name] or key = value")?;
         let key = key.trim();
         let value = unquoted(value.trim())?;
-        let entry = Entry { key: key.to_owned(), value: value.to_owned(), line_index };
+        let entry = ContextEntry { key: key.to_owned(), value: value.to_owned(), line_index };
         match (self.sections.last_mut(), key) {
             (None, "current") => match self.current.replace(entry) {
                 Some(first) => Err(duplicate(key, first.line_index)),
@@ -250,13 +257,16 @@ impl File {
     }
 
     /// Looks up a context by name. If it does not exist, the error suggests a similar name.
-    pub fn section(&self, name: &str) -> Result<&Section> {
+    pub fn section(&self, name: &str) -> Result<&ContextSection> {
         self.sections.iter().find(|section| section.name == name).ok_or_else(|| {
             let remedy = match nearest(name, self.sections.iter().map(|section| &*section.name)) {
                 Some(suggestion) => format!("did you mean {suggestion}?"),
                 None => "see zkctl context list".to_owned(),
             };
-            Failure::usage(format!("no context {name:?} in {}; {remedy}", self.path.display()))
+            CommandFailure::usage(format!(
+                "no context {name:?} in {}; {remedy}",
+                self.path.display()
+            ))
         })
     }
 
@@ -272,20 +282,20 @@ impl File {
     /// Atomically replaces the file's contents with `lines`. Only the owner can read the new file.
     pub fn save(&self, lines: &[String]) -> Result<()> {
         let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
-        File::parse(&self.path, &text)?;
+        ContextsFile::parse(&self.path, &text)?;
         // If the path is a symbolic link, replace its target and keep the link.
         let path = std::fs::canonicalize(&self.path).unwrap_or_else(|_| self.path.clone());
         create_dirs(parent(&path), 0o700)
             .and_then(|()| {
                 write_file(&path, text.as_bytes(), FileAccess::PRIVATE, IfExists::Replace)
             })
-            .map_err(|error| of_file(&path, &error))
+            .map_err(|error| file_failure(&path, &error))
     }
 }
 
-impl Section {
+impl ContextSection {
     /// Returns the first entry with this key.
-    pub fn get(&self, key: &str) -> Option<&Entry> {
+    pub fn get(&self, key: &str) -> Option<&ContextEntry> {
         self.entries.iter().find(|entry| entry.key == key)
     }
 
@@ -336,8 +346,8 @@ fn unquoted(value: &str) -> std::result::Result<&str, &'static str> {
 mod tests {
     use super::*;
 
-    fn parse(bytes: &[u8]) -> std::result::Result<File, String> {
-        File::parse(Path::new("/c/f"), &decode(bytes)?).map_err(|failure| failure.what)
+    fn parse(bytes: &[u8]) -> std::result::Result<ContextsFile, String> {
+        ContextsFile::parse(Path::new("/c/f"), &decode(bytes)?).map_err(|failure| failure.message)
     }
 
     #[test]
@@ -386,7 +396,7 @@ mod tests {
     #[test]
     fn written_values_come_back() {
         for value in ["d:u:p", "d:u:p #1", "\"d:u\"", "d:u:p ", "'d:"] {
-            let text = format!("[a]\nservers = h\n{}", line_of("auth", value));
+            let text = format!("[a]\nservers = h\n{}", format_entry("auth", value));
             assert_eq!(parse(text.as_bytes()).unwrap().sections[0].entries[1].value, value);
         }
     }

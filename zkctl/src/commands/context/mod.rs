@@ -6,14 +6,14 @@ mod file;
 
 use serde_json::json;
 
-use crate::base::failure::{Failure, Result};
-use crate::output::printer::remark;
-use crate::session::context::Context;
+use crate::base::failure::{CommandFailure, Result};
+use crate::output::printer::print_notice;
+use crate::session::context::CommandContext;
 pub use file::KEYS;
-use file::{File, Kind};
+use file::{ContextsFile, ValueKind};
 
 /// A list of global options, as pairs of long name and value.
-pub type Options = Vec<(String, String)>;
+pub type ContextOptions = Vec<(String, String)>;
 
 /// Manages named contexts.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -22,18 +22,18 @@ pub enum ContextCommand {
     #[command(alias = "ls")]
     List,
     /// Create or update a context from --servers, --admin, --auth and the security options
-    Set(Set),
+    Set(SetContextArgs),
     /// Set the default context
-    Use(Use),
+    Use(UseContextArgs),
     /// Remove a context
     #[command(alias = "rm")]
-    Remove(Remove),
+    Remove(RemoveContextArgs),
 }
 
 /// Creates or changes a context.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Example: zkctl context set prod --servers zk1:2281,zk2:2281 --ca ca.pem")]
-pub struct Set {
+pub struct SetContextArgs {
     /// The name of the context
     pub name: String,
     /// Remove this option from the context
@@ -41,12 +41,12 @@ pub struct Set {
     pub unset: Vec<String>,
     /// The global options that were given on the command line.
     #[arg(skip)]
-    pub options: Options,
+    pub options: ContextOptions,
 }
 
 /// Sets the default context.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Use {
+pub struct UseContextArgs {
     /// The name of the context
     #[arg(required_unless_present = "none")]
     pub name: Option<String>,
@@ -57,23 +57,23 @@ pub struct Use {
 
 /// Removes a context.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Remove {
+pub struct RemoveContextArgs {
     /// The name of the context
     pub name: String,
 }
 
 /// Returns the name and options of the given context. If `name` is `None`, this uses the default
 /// context, if there is one.
-pub fn chosen(name: Option<&str>) -> Result<Option<(String, Options)>> {
+pub fn load_context(name: Option<&str>) -> Result<Option<(String, ContextOptions)>> {
     if name.is_none() && !file::is_expected() {
         return Ok(None);
     }
 
-    let file = File::load(false)?;
+    let file = ContextsFile::load(false)?;
     let Some(name) = name.or(file.current.as_ref().map(|entry| &*entry.value)) else {
         return Ok(None);
     };
-    let option = |entry: &file::Entry| {
+    let option = |entry: &file::ContextEntry| {
         let value = map_path(&entry.key, &entry.value, |path| file.resolve(path));
         (entry.key.clone(), value)
     };
@@ -81,9 +81,9 @@ pub fn chosen(name: Option<&str>) -> Result<Option<(String, Options)>> {
 }
 
 /// Formats an option as a command-line argument. Returns `None` for a flag that is turned off.
-pub fn word(key: &str, value: &str) -> Option<String> {
+pub fn to_argument(key: &str, value: &str) -> Option<String> {
     match file::kind_of(key) {
-        Ok(Kind::Switch) => (value == "true").then(|| format!("--{key}")),
+        Ok(ValueKind::Switch) => (value == "true").then(|| format!("--{key}")),
         _ => Some(format!("--{key}={value}")),
     }
 }
@@ -96,16 +96,16 @@ fn map_path(key: &str, value: &str, change: impl Fn(&str) -> String) -> String {
         {
             format!("{scheme}:@{}", change(&credential[1..]))
         }
-        _ if file::kind_of(key) == Ok(Kind::Path) => change(value),
+        _ if file::kind_of(key) == Ok(ValueKind::Path) => change(value),
         _ => value.to_owned(),
     }
 }
 
-pub fn run(ctx: &mut Context<'_>, command: &ContextCommand) -> Result<()> {
-    let file = File::load(true)?;
+pub fn run(ctx: &mut CommandContext<'_>, command: &ContextCommand) -> Result<()> {
+    let file = ContextsFile::load(true)?;
     match command {
         ContextCommand::List => list(ctx, &file),
-        _ if ctx.cwd.is_some() => Err(Failure::usage(
+        _ if ctx.cwd.is_some() => Err(CommandFailure::usage(
             "context: contexts cannot be changed in the shell; exit the shell first",
         )),
         ContextCommand::Set(args) => set(&file, args),
@@ -114,12 +114,12 @@ pub fn run(ctx: &mut Context<'_>, command: &ContextCommand) -> Result<()> {
     }
 }
 
-fn is_current(file: &File, name: &str) -> bool {
+fn is_current(file: &ContextsFile, name: &str) -> bool {
     file.current.as_ref().is_some_and(|entry| entry.value == name)
 }
 
 /// Lists the contexts. Values other than `servers` are omitted, because they may be passwords.
-fn list(ctx: &mut Context<'_>, file: &File) -> Result<()> {
+fn list(ctx: &mut CommandContext<'_>, file: &ContextsFile) -> Result<()> {
     let rows = file.sections.iter().map(|section| {
         let keys = section.entries.iter().map(|entry| &entry.key).filter(|key| *key != "servers");
         vec![
@@ -132,9 +132,9 @@ fn list(ctx: &mut Context<'_>, file: &File) -> Result<()> {
     ctx.printer.rows(&["name", "current", "servers", "options"], rows.collect())
 }
 
-fn set(file: &File, args: &Set) -> Result<()> {
+fn set(file: &ContextsFile, args: &SetContextArgs) -> Result<()> {
     let usage_error =
-        |reason: String| Failure::usage(format!("context set {}: {reason}", args.name));
+        |reason: String| CommandFailure::usage(format!("context set {}: {reason}", args.name));
     file::check_name(&args.name).map_err(usage_error)?;
     for key in &args.unset {
         file::kind_of(key).map_err(usage_error)?;
@@ -147,7 +147,7 @@ fn set(file: &File, args: &Set) -> Result<()> {
     let mut added = Vec::new();
     for (key, value) in &args.options {
         file::check_value(key, value).map_err(usage_error)?;
-        added.push(file::line_of(key, &map_path(key, value, absolute)));
+        added.push(file::format_entry(key, &map_path(key, value, absolute)));
     }
 
     let is_given = |key: &str| args.options.iter().any(|(given, _)| given == key);
@@ -182,26 +182,26 @@ fn set(file: &File, args: &Set) -> Result<()> {
     file.save(&lines)
 }
 
-fn set_current(file: &File, name: Option<&str>) -> Result<()> {
+fn set_current(file: &ContextsFile, name: Option<&str>) -> Result<()> {
     let section = name.map(|name| file.section(name)).transpose()?;
     let mut lines = file.lines.clone();
     let old = file.current.as_ref().map_or(0..0, |entry| entry.line_index..entry.line_index + 1);
-    lines.splice(old, section.map(|section| file::line_of("current", &section.name)));
+    lines.splice(old, section.map(|section| file::format_entry("current", &section.name)));
     file.save(&lines)?;
 
     for variable in ["ZKCTL_CONTEXT", "ZKCTL_SERVERS"] {
         if std::env::var(variable).is_ok_and(|value| !value.trim().is_empty()) {
-            remark(&format!("{variable} is set and takes precedence; unset it"));
+            print_notice(&format!("{variable} is set and takes precedence; unset it"));
         }
     }
     Ok(())
 }
 
-fn remove(file: &File, name: &str) -> Result<()> {
+fn remove(file: &ContextsFile, name: &str) -> Result<()> {
     let section = file.section(name)?;
     if is_current(file, name) {
         // Without this check, later commands would silently connect to the default server.
-        return Err(Failure::usage(format!(
+        return Err(CommandFailure::usage(format!(
             "context remove {name}: it is the current context; first run zkctl context use with \
              another name, or with --none"
         )));

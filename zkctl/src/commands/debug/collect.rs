@@ -8,20 +8,20 @@ use std::time::Duration;
 
 use serde_json::Value;
 use zk_wire::ensemble::Ensemble;
-use zk_wire::properties::{Document, is_secret};
+use zk_wire::properties::{PropertiesDocument, is_secret};
 use zk_wire::status::{ServerMode, ServerStatus};
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::zoo_cfg;
 use crate::commands::health::checks;
-use crate::ensemble::admin::client::Client;
+use crate::ensemble::admin::client::AdminClient;
 use crate::ensemble::client_addresses::ClientAddresses;
 use crate::ensemble::member_probe::in_parallel;
-use crate::ensemble::servers::{CONFIG, limit, parse_config};
-use crate::output::printer::{harmless, printable};
-use crate::session::client_session::{Conn, Target, addresses};
-use crate::session::context::Context;
-use crate::session::four_letter::{Answer, ask, remedy};
+use crate::ensemble::servers::{CONFIG_ZNODE, parse_config, request_timeout};
+use crate::output::printer::{printable, printable_multiline};
+use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
+use crate::session::context::CommandContext;
+use crate::session::four_letter::{WordResponse, ask, forbidden_message};
 
 /// The maximum number of members to query in addition to the servers given by `-s`. The bundle's
 /// index records how many were skipped.
@@ -50,7 +50,7 @@ const ZOOKEEPER_FILES: [(&str, &str); 3] = [
 /// The information collected from one port. All control characters in it are escaped, except for
 /// newlines and tabs.
 #[derive(Clone, Debug, Default)]
-pub struct Source {
+pub struct PortDiagnostics {
     /// Either `admin` for an admin port, `server` for a client port, or `ensemble` for errors that
     /// concern the membership.
     pub kind: &'static str,
@@ -64,13 +64,14 @@ pub struct Source {
     pub missing: Vec<(&'static str, String)>,
 }
 
-impl Source {
-    fn new(kind: &'static str, address: &str) -> Source {
-        Source { kind, address: printable(address), ..Source::default() }
+impl PortDiagnostics {
+    fn new(kind: &'static str, address: &str) -> PortDiagnostics {
+        PortDiagnostics { kind, address: printable(address), ..PortDiagnostics::default() }
     }
 
     fn add(&mut self, name: &'static str, text: &str) {
-        self.files.push((name, text.lines().map(|line| harmless(line) + "\n").collect()));
+        self.files
+            .push((name, text.lines().map(|line| printable_multiline(line) + "\n").collect()));
     }
 
     fn add_missing(&mut self, item: &'static str, reason: &str) {
@@ -88,19 +89,19 @@ impl Source {
 }
 
 /// Queries the admin ports, the servers given by `-s`, and the other members of their ensemble.
-pub fn collect(ctx: &Context<'_>, clients: &[Client]) -> Result<Vec<Source>> {
+pub fn collect(ctx: &CommandContext<'_>, clients: &[AdminClient]) -> Result<Vec<PortDiagnostics>> {
     let named = addresses(&ctx.target.servers)?;
-    let limit = limit(ctx);
+    let limit = request_timeout(ctx);
     let mut sources = in_parallel(clients, collect_admin_port);
     sources.extend(in_parallel(&named, |server| collect_client_port(server, limit)));
 
-    let mut ensemble = Source::new("ensemble", &named.join(","));
+    let mut ensemble = PortDiagnostics::new("ensemble", &named.join(","));
     match members(ctx, &named, &sources) {
         Ok(None) => return Ok(sources),
         Ok(Some(members)) => {
             let client_addresses = ClientAddresses::new(&named);
             let mut others: Vec<String> =
-                members.servers.values().map(|member| client_addresses.of(member)).collect();
+                members.servers.values().map(|member| client_addresses.resolve(member)).collect();
             others.sort();
             others.dedup();
             others.retain(|server| !named.contains(server));
@@ -114,7 +115,7 @@ pub fn collect(ctx: &Context<'_>, clients: &[Client]) -> Result<Vec<Source>> {
             }
             sources.extend(in_parallel(&others, |server| collect_client_port(server, limit)));
         }
-        Err(failure) => ensemble.add_missing("members", &failure.what),
+        Err(failure) => ensemble.add_missing("members", &failure.message),
     }
     if !ensemble.missing.is_empty() {
         sources.push(ensemble);
@@ -124,35 +125,45 @@ pub fn collect(ctx: &Context<'_>, clients: &[Client]) -> Result<Vec<Source>> {
 
 /// Reads the membership through a session, falling back to the collected settings. Returns `None`
 /// for a standalone server.
-fn members(ctx: &Context<'_>, named: &[String], sources: &[Source]) -> Result<Option<Ensemble>> {
+fn members(
+    ctx: &CommandContext<'_>,
+    named: &[String],
+    sources: &[PortDiagnostics],
+) -> Result<Option<Ensemble>> {
     let mut servers = sources.iter().filter(|source| source.kind == "server");
     if servers.clone().all(|source| source.mode.as_deref() == Some("standalone")) {
         return Ok(None);
     }
 
     let unknown = || {
-        Failure::new(
+        CommandFailure::new(
             exit::NO_QUORUM,
             "the membership is unknown because none of the given servers is serving; list all \
              members with -s",
         )
     };
-    let serves = |source: &Source| source.mode.as_ref().is_some_and(|mode| mode != NO_QUORUM);
+    let serves =
+        |source: &PortDiagnostics| source.mode.as_ref().is_some_and(|mode| mode != NO_QUORUM);
     let from_session =
         if servers.any(serves) { read_membership(ctx, named) } else { Err(unknown()) };
     from_session.or_else(|failure| {
         let settings = sources.iter().filter_map(|source| source.file(SETTINGS));
         // A dynamic configuration file would be on the server's host, so use only the `server.N`
         // lines in the collected settings.
-        let mut documents = settings.filter_map(|text| Document::parse(text.as_bytes()).ok());
-        documents.find_map(|settings| zoo_cfg::listed(&settings).ok()?).map(Some).ok_or(failure)
+        let mut documents =
+            settings.filter_map(|text| PropertiesDocument::parse(text.as_bytes()).ok());
+        documents
+            .find_map(|settings| zoo_cfg::static_members(&settings).ok()?)
+            .map(Some)
+            .ok_or(failure)
     })
 }
 
-fn read_membership(ctx: &Context<'_>, named: &[String]) -> Result<Option<Ensemble>> {
+fn read_membership(ctx: &CommandContext<'_>, named: &[String]) -> Result<Option<Ensemble>> {
     // Connect without the chroot, which would hide `/zookeeper/config`.
-    let conn = Conn::open(&Target { servers: named.join(","), ..ctx.target.clone() })?;
-    let (data, _) = conn.get(CONFIG, false)?;
+    let conn =
+        ClientSession::open(&ConnectOptions { servers: named.join(","), ..ctx.target.clone() })?;
+    let (data, _) = conn.get(CONFIG_ZNODE, false)?;
     conn.close()?;
     parse_config(&data.unwrap_or_default())
 }
@@ -160,25 +171,25 @@ fn read_membership(ctx: &Context<'_>, named: &[String]) -> Result<Option<Ensembl
 /// The mode recorded for a server that is running but not serving requests.
 const NO_QUORUM: &str = "no quorum";
 
-fn collect_client_port(server: &str, limit: Duration) -> Source {
-    let mut source = Source::new("server", server);
+fn collect_client_port(server: &str, limit: Duration) -> PortDiagnostics {
+    let mut source = PortDiagnostics::new("server", server);
     for (name, word) in [("srvr.txt", "srvr"), ("mntr.txt", "mntr"), ("conf.txt", "conf")] {
         match ask(server, word, limit) {
-            Answer::Text(text) if word == "srvr" => {
+            WordResponse::Text(text) if word == "srvr" => {
                 let status = ServerStatus::parse(&text);
                 source.describe(status.version.as_deref(), status.mode.map(ServerMode::name));
                 source.add(name, &text);
             }
-            Answer::Text(text) => source.add(name, &without_secrets(&text)),
-            Answer::Forbidden => {
+            WordResponse::Text(text) => source.add(name, &without_secrets(&text)),
+            WordResponse::Forbidden => {
                 source.mode.get_or_insert_with(|| "unknown".to_owned());
-                source.add_missing(name, &remedy(word));
+                source.add_missing(name, &forbidden_message(word));
             }
-            Answer::NotServing => {
+            WordResponse::NotServing => {
                 source.mode = Some(NO_QUORUM.to_owned());
                 source.add_missing(name, "the server is running but has no quorum");
             }
-            Answer::Unreached(reason) => {
+            WordResponse::Unreachable(reason) => {
                 let item = if word == "srvr" { "everything" } else { "the rest" };
                 source.add_missing(item, &format!("not reached: {reason}"));
                 break;
@@ -188,10 +199,10 @@ fn collect_client_port(server: &str, limit: Duration) -> Source {
     source
 }
 
-fn collect_admin_port(client: &Client) -> Source {
-    let mut source = Source::new("admin", &client.address.to_string());
+fn collect_admin_port(client: &AdminClient) -> PortDiagnostics {
+    let mut source = PortDiagnostics::new("admin", &client.address.to_string());
     let client = client.clone().without_address_in_errors();
-    let files: &[_] = match client.probe(checks::READY) {
+    let files: &[_] = match client.probe(checks::READINESS_PATH) {
         Ok(response) if checks::parse(&response).is_some() => {
             source.add("health.txt", &response.body);
             &AGENT_FILES
@@ -204,11 +215,14 @@ fn collect_admin_port(client: &Client) -> Source {
             &ZOOKEEPER_FILES
         }
         Ok(response) => {
-            source.add_missing("everything", &client.refused(checks::READY, &response).what);
+            source.add_missing(
+                "everything",
+                &client.status_failure(checks::READINESS_PATH, &response).message,
+            );
             return source;
         }
         Err(failure) => {
-            source.add_missing("everything", &failure.what);
+            source.add_missing("everything", &failure.message);
             return source;
         }
     };
@@ -216,7 +230,7 @@ fn collect_admin_port(client: &Client) -> Source {
     for (name, path) in files {
         match fetch(&client, path) {
             Ok(text) => source.add(name, &text),
-            Err(failure) => source.add_missing(name, &failure.what),
+            Err(failure) => source.add_missing(name, &failure.message),
         }
     }
 
@@ -227,14 +241,14 @@ fn collect_admin_port(client: &Client) -> Source {
 }
 
 /// Requests `path` from the admin port and returns the text to store in the bundle.
-fn fetch(client: &Client, path: &str) -> Result<String> {
+fn fetch(client: &AdminClient, path: &str) -> Result<String> {
     if path == "/metrics" {
         return client.text("GET", path);
     }
     let answer = client.json("GET", path)?;
     let text = match (path, answer["error"].as_str()) {
         // ZooKeeper reports errors with HTTP status 200.
-        (_, Some(error)) => return Err(Failure::new(exit::FAILED, error)),
+        (_, Some(error)) => return Err(CommandFailure::new(exit::FAILED, error)),
         ("/api/settings", _) => answer["settings"].as_str().map(without_secrets),
         ("/api/log", _) => answer["lines"].as_array().map(|lines| {
             let lines = lines.iter().filter_map(Value::as_str);
@@ -242,7 +256,7 @@ fn fetch(client: &Client, path: &str) -> Result<String> {
         }),
         _ => Some(format!("{answer:#}")),
     };
-    text.ok_or_else(|| client.unexpected(path))
+    text.ok_or_else(|| client.unexpected_response(path))
 }
 
 /// Redacts secret values. Servers already do this, so it is only a safeguard.
@@ -260,7 +274,7 @@ mod tests {
 
     #[test]
     fn files_have_no_secrets_and_no_control_characters() {
-        let mut source = Source::new("admin", "a:1");
+        let mut source = PortDiagnostics::new("admin", "a:1");
         source.add(SETTINGS, &without_secrets("a=1\t\x1b[2J\r\nssl.keyStore.password=x=y"));
         assert_eq!(source.file(SETTINGS), Some("a=1\t\\u001b[2J\nssl.keyStore.password=***\n"));
     }

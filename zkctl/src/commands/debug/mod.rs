@@ -15,13 +15,13 @@ use flate2::write::GzEncoder;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::debug::collect::{Source, collect};
+use super::debug::collect::{PortDiagnostics, collect};
 use crate::base::durable::{FileAccess, IfExists, write_file};
-use crate::base::failure::{Failure, Result, exit};
-use crate::ensemble::admin::client::Client;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::ensemble::admin::client::AdminClient;
 use crate::ensemble::member_tls::{TlsRoute, with_route};
 use crate::output::printer::table;
-use crate::session::context::Context;
+use crate::session::context::CommandContext;
 
 /// The maximum length of an address in a directory name, which keeps paths within tar's limit.
 const ADDRESS_CHARS_MAX: usize = 36;
@@ -30,34 +30,38 @@ const ADDRESS_CHARS_MAX: usize = 36;
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum DebugCommand {
     /// Collect the configuration, metrics, health, log and status in one archive for a bug report
-    Bundle(Bundle),
+    Bundle(BundleArgs),
 }
 
 /// Creates a debug bundle.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Bundle {
+pub struct BundleArgs {
     /// The archive to create, or - for standard output. It is compressed unless the name ends in
     /// .tar (default: zk-debug-TIME.tar.gz)
     pub file: Option<PathBuf>,
 }
 
 /// The collected information and the time of its collection.
-struct Archive {
+struct DebugBundle {
     time: Timestamp,
-    sources: Vec<Source>,
+    sources: Vec<PortDiagnostics>,
 }
 
-pub fn debug(ctx: &mut Context<'_>, DebugCommand::Bundle(args): &DebugCommand) -> Result<()> {
+pub fn debug(
+    ctx: &mut CommandContext<'_>,
+    DebugCommand::Bundle(args): &DebugCommand,
+) -> Result<()> {
     let time = Timestamp::now();
     let path = args.file.clone().unwrap_or_else(|| format!("{}.tar.gz", archive_name(time)).into());
     let is_piped = path == Path::new("-");
     if is_piped && io::stdout().is_terminal() {
-        return Err(Failure::usage("debug bundle -: redirect standard output to a file"));
+        return Err(CommandFailure::usage("debug bundle -: redirect standard output to a file"));
     }
 
-    let clients = Client::each(ctx, false)?;
+    let clients = AdminClient::for_command(ctx, false)?;
     let route = TlsRoute::to_own_server(ctx);
-    let archive = Archive { time, sources: with_route(ctx, route, |ctx| collect(ctx, &clients))? };
+    let archive =
+        DebugBundle { time, sources: with_route(ctx, route, |ctx| collect(ctx, &clients))? };
     let is_uncompressed = path.extension().is_some_and(|extension| extension == "tar");
     let bytes = archive.encode(is_uncompressed).expect("writing to memory does not fail");
 
@@ -68,7 +72,7 @@ pub fn debug(ctx: &mut Context<'_>, DebugCommand::Bundle(args): &DebugCommand) -
         save(&path, &bytes)?;
         let file = path.display().to_string();
         let files: Vec<String> = archive.files().map(|(name, _)| name).collect();
-        if ctx.printer.json() {
+        if ctx.printer.is_json() {
             let mut entries: Vec<Value> = Vec::new();
             for [server, item, reason] in &missing {
                 entries.push(json!({ "server": server, "what": item, "why": reason }));
@@ -78,15 +82,15 @@ pub fn debug(ctx: &mut Context<'_>, DebugCommand::Bundle(args): &DebugCommand) -
             ctx.printer.line(&file)?;
         }
     }
-    if is_piped || !ctx.printer.json() {
+    if is_piped || !ctx.printer.is_json() {
         for [server, item, reason] in &missing {
             eprintln!("zkctl: not collected from {server}: {item}: {reason}");
         }
     }
 
     if archive.sources.iter().all(|source| source.files.is_empty() && source.mode.is_none()) {
-        return Err(Failure::new(
-            exit::NOT_REACHED,
+        return Err(CommandFailure::new(
+            exit::UNREACHABLE,
             "debug bundle: no server answered; specify the servers with -s and --admin",
         ));
     }
@@ -104,13 +108,16 @@ fn save(path: &Path, bytes: &[u8]) -> Result<()> {
             ErrorKind::AlreadyExists => "remove it, or choose another file",
             _ => "choose another file, or use - for standard output",
         };
-        Failure::new(exit::FAILED, format!("debug bundle {}: {error}; {remedy}", path.display()))
+        CommandFailure::new(
+            exit::FAILED,
+            format!("debug bundle {}: {error}; {remedy}", path.display()),
+        )
     })
 }
 
-impl Archive {
+impl DebugBundle {
     fn dir_name(&self, index: usize) -> String {
-        let Source { kind, address, .. } = &self.sources[index];
+        let PortDiagnostics { kind, address, .. } = &self.sources[index];
         let sanitize =
             |c: char| if c.is_ascii_alphanumeric() || ".-".contains(c) { c } else { '_' };
         let address: String = address.chars().take(ADDRESS_CHARS_MAX).map(sanitize).collect();
@@ -188,9 +195,13 @@ mod tests {
     #[test]
     fn any_address_gives_a_plain_name_that_fits() {
         let files = vec![("configuration.json", String::new())];
-        let source =
-            Source { kind: "server", address: "/../ä".repeat(99), files, ..Source::default() };
-        let archive = Archive { time: Timestamp::now(), sources: vec![source; 1000] };
+        let source = PortDiagnostics {
+            kind: "server",
+            address: "/../ä".repeat(99),
+            files,
+            ..PortDiagnostics::default()
+        };
+        let archive = DebugBundle { time: Timestamp::now(), sources: vec![source; 1000] };
         assert!(archive.files().all(|(name, _)| name.is_ascii() && name.split('/').count() == 2));
         assert_eq!(archive.encode(true).unwrap().len() % 512, 0);
     }

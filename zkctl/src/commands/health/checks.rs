@@ -6,23 +6,23 @@ use std::path::Path;
 
 use serde_json::json;
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::commands::health::{self, Health};
-use crate::ensemble::admin::client::{Client, Rows};
-use crate::ensemble::admin::http::Response;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::commands::health::{self, HealthArgs};
+use crate::ensemble::admin::client::{AdminClient, ServerRows};
+use crate::ensemble::admin::http::HttpResponse;
 use crate::ensemble::admin::report::local_report;
 use crate::output::printer::printable;
-use crate::session::context::Context;
+use crate::session::context::CommandContext;
 
 /// The readiness endpoint. The `verbose` parameter makes it list every check.
-pub const READY: &str = "/health/ready?verbose";
-const LIVE: &str = "/health/live?verbose";
+pub const READINESS_PATH: &str = "/health/ready?verbose";
+const LIVENESS_PATH: &str = "/health/live?verbose";
 /// The socket on which `zk-agent.service` serves both health endpoints to all local users.
 const HEALTH_SOCKET: &str = "/run/zk-agent/health.sock";
 
 /// Returns the name of each check, along with the reason if it failed. Returns `None` if the
 /// response is not in zk-agent's format.
-pub fn parse(response: &Response) -> Option<Vec<(&str, Option<&str>)>> {
+pub fn parse(response: &HttpResponse) -> Option<Vec<(&str, Option<&str>)>> {
     let checks = response.body.lines().filter_map(|line| match line.strip_prefix("[+]") {
         Some(rest) => Some((rest.strip_suffix(" ok")?, None)),
         None => {
@@ -36,67 +36,71 @@ pub fn parse(response: &Response) -> Option<Vec<(&str, Option<&str>)>> {
 }
 
 /// Waits until the servers have a quorum and, if `synced` is set, have caught up with the leader.
-pub fn wait(ctx: &mut Context<'_>, synced: bool) -> Result<()> {
+pub fn wait(ctx: &mut CommandContext<'_>, synced: bool) -> Result<()> {
     // After an upgrade, the systemd unit may refer to a socket that the running server does not
     // have.
     ctx.admin.take_if(|path| path == HEALTH_SOCKET && !Path::new(path).exists());
     if ctx.admin.is_some() && !synced {
-        return health::until_healthy(ctx, |ctx| Ok(first_unready(&Client::each(ctx, false)?)));
+        return health::wait_until_healthy(ctx, |ctx| {
+            Ok(first_unready(&AdminClient::for_command(ctx, false)?))
+        });
     }
 
     let mut pending = crate::ensemble::servers::servers(ctx, false)?;
     // Look for the local admin socket on every attempt, because it may appear during the wait.
-    health::until_healthy(ctx, |ctx| {
+    health::wait_until_healthy(ctx, |ctx| {
         let (client, report) = match local_report(ctx) {
             Ok(Some(local)) => local,
             Ok(None) => return Ok(health::first_unhealthy(ctx, &mut pending, synced)),
-            Err(failure) if matches!(failure.exit, exit::USAGE | exit::NO_AUTH) => {
+            Err(failure) if matches!(failure.exit_code, exit::USAGE | exit::NO_AUTH) => {
                 return Err(failure);
             }
-            Err(failure) => return Ok(Some((ctx.target.servers.clone(), failure.what))),
+            Err(failure) => return Ok(Some((ctx.target.servers.clone(), failure.message))),
         };
         let lagging = (client.address.to_string(), "it lags behind the leader".to_owned());
         if let Some(unready) = first_unready(&[client]) {
             return Ok(Some(unready));
         }
-        if !synced || report.list.is_none() {
+        if !synced || report.membership.is_none() {
             return Ok(None);
         }
         Ok(match &report.synced {
             Some(ids) if ids.contains(&report.id) => None,
-            None if report.serves => health::first_unhealthy(ctx, &mut pending, synced),
+            None if report.is_serving => health::first_unhealthy(ctx, &mut pending, synced),
             _ => Some(lagging),
         })
     })
 }
 
 /// Returns the admin address of the first server that is not ready, along with the reason.
-fn first_unready(clients: &[Client]) -> Option<(String, String)> {
-    let reason = |client: &Client| match client.probe(READY) {
+fn first_unready(clients: &[AdminClient]) -> Option<(String, String)> {
+    let reason = |client: &AdminClient| match client.probe(READINESS_PATH) {
         Err(failure) => Some(failure.to_string()),
         Ok(response) => match parse(&response) {
             Some(checks) => checks.into_iter().find_map(|(_, reason)| reason.map(printable)),
-            None => Some(client.unexpected(READY).to_string()),
+            None => Some(client.unexpected_response(READINESS_PATH).to_string()),
         },
     };
     clients.iter().find_map(|client| Some((client.address.to_string(), reason(client)?)))
 }
 
 /// Runs `health --admin`, which prints the result of each check on each server.
-pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
+pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
     if args.all || args.synced {
-        return Err(Failure::usage("health: --all and --synced use the client port; omit --admin"));
+        return Err(CommandFailure::usage(
+            "health: --all and --synced use the client port; omit --admin",
+        ));
     }
 
-    let path = if args.alive { LIVE } else { READY };
-    let mut results = Rows::of(&Client::each(ctx, false)?, |client| {
+    let path = if args.alive { LIVENESS_PATH } else { READINESS_PATH };
+    let mut results = ServerRows::collect(&AdminClient::for_command(ctx, false)?, |client| {
         let response = client.probe(path)?;
         // A server that is still loading its data is alive, but has no checks to list yet.
         let is_bare = args.alive && response.status == 200 && response.body == "ok\n";
         let checks = if is_bare { Some(vec![("live", None)]) } else { parse(&response) };
         let checks = checks.ok_or_else(|| match response.status {
-            200 => client.unexpected(path),
-            _ => client.refused(path, &response),
+            200 => client.unexpected_response(path),
+            _ => client.status_failure(path, &response),
         })?;
         let row = |(name, reason): (&str, Option<&str>)| {
             vec![json!(name), json!(if reason.is_none() { "well" } else { "sick" }), json!(reason)]
@@ -106,19 +110,21 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
 
     // Report a timeout as an unreachable server, just as `health` does without `--admin`.
     for failure in &mut results.failures {
-        if failure.exit == exit::TIMEOUT {
-            failure.exit = exit::NOT_REACHED;
+        if failure.exit_code == exit::TIMEOUT {
+            failure.exit_code = exit::UNREACHABLE;
         }
     }
     for row in results.rows.iter().filter(|row| !row[3].is_null()) {
         let [server, check, reason] =
             [0, 1, 3].map(|column| row[column].as_str().unwrap_or_default());
-        let code = if check == "quorum" { exit::NO_QUORUM } else { exit::NO };
-        results.failures.push(Failure::new(code, format!("health {server}: {check}: {reason}")));
+        let code = if check == "quorum" { exit::NO_QUORUM } else { exit::CHECK_FAILED };
+        results
+            .failures
+            .push(CommandFailure::new(code, format!("health {server}: {check}: {reason}")));
     }
-    if results.failures.windows(2).any(|pair| pair[0].exit != pair[1].exit) {
+    if results.failures.windows(2).any(|pair| pair[0].exit_code != pair[1].exit_code) {
         for failure in &mut results.failures {
-            failure.exit = exit::NO;
+            failure.exit_code = exit::CHECK_FAILED;
         }
     }
 
@@ -133,7 +139,7 @@ mod tests {
 
     #[test]
     fn checks_and_status_must_agree() {
-        let response = |status, body: &str| Response { status, body: body.to_owned() };
+        let response = |status, body: &str| HttpResponse { status, body: body.to_owned() };
         let failing = "[+]loop ok\n[-]quorum failed: 1 of 3 failed: x\nfailing\n";
         let expected = vec![("loop", None), ("quorum", Some("1 of 3 failed: x"))];
         assert_eq!(parse(&response(503, failing)), Some(expected));

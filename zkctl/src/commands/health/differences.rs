@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 use zk_wire::status::AccessChecksums;
 
-use crate::ensemble::member_probe::Seen;
+use crate::ensemble::member_probe::ObservedMember;
 
 /// Returns a warning for each checksum on which the members disagree.
-pub fn warnings(members: &[Seen]) -> Vec<String> {
+pub fn warnings(members: &[ObservedMember]) -> Vec<String> {
     let check = |checksum: fn(AccessChecksums) -> Option<u64>, subject: &str, source: &str| {
         let reported = members.iter().map(|member| {
             (member.id, member.info.as_ref().and_then(|info| checksum(info.checksums)))

@@ -10,14 +10,14 @@ use serde_json::{Value, json};
 use zk_wire::Zxid;
 use zk_wire::status::{ServerMode, ServerStatus};
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::ensemble::member_probe::Seen;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::ensemble::member_probe::ObservedMember;
 use crate::ensemble::reachability::PeerReachability;
-use crate::ensemble::servers::{limit, located};
-use crate::output::printer::{self, Output};
-use crate::session::client_session::{Conn, Target};
-use crate::session::context::Context;
-use crate::session::four_letter::{Answer, DISK_IS_FULL, ask, remedy};
+use crate::ensemble::servers::{locate_members, request_timeout};
+use crate::output::printer::{self, OutputFormat};
+use crate::session::client_session::{ClientSession, ConnectOptions};
+use crate::session::context::CommandContext;
+use crate::session::four_letter::{DISK_IS_FULL, WordResponse, ask, forbidden_message};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -29,7 +29,7 @@ const EXPIRY_WARNING_DAYS: i64 = 30;
 
 /// Checks each server, and exits with code 7, 10, 12 or 13 if any of them is unhealthy.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Health {
+pub struct HealthArgs {
     /// Check all members of the ensemble, not just the servers given by -s
     #[arg(short = 'a', long)]
     pub all: bool,
@@ -42,7 +42,7 @@ pub struct Health {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum HealthState {
     /// The server is serving requests, either standalone or as part of a quorum.
     Healthy,
     /// The server does not respond.
@@ -56,31 +56,31 @@ enum State {
     Unhealthy,
 }
 
-impl State {
+impl HealthState {
     fn exit(self) -> u8 {
         match self {
-            State::Healthy => 0,
-            State::Unreachable => exit::NOT_REACHED,
-            State::NoQuorum => exit::NO_QUORUM,
-            State::Behind => exit::BEHIND,
-            State::Unhealthy => exit::NO,
+            HealthState::Healthy => 0,
+            HealthState::Unreachable => exit::UNREACHABLE,
+            HealthState::NoQuorum => exit::NO_QUORUM,
+            HealthState::Behind => exit::BEHIND,
+            HealthState::Unhealthy => exit::CHECK_FAILED,
         }
     }
 }
 
 /// The result of checking one server.
-struct Finding {
+struct HealthFinding {
     server: String,
-    state: State,
+    state: HealthState,
     status: ServerStatus,
     remark: String,
 }
 
-impl Finding {
-    fn unreachable(server: &str, remark: &str) -> Finding {
-        Finding {
+impl HealthFinding {
+    fn unreachable(server: &str, remark: &str) -> HealthFinding {
+        HealthFinding {
             server: server.to_owned(),
-            state: State::Unreachable,
+            state: HealthState::Unreachable,
             status: ServerStatus::default(),
             remark: remark.to_owned(),
         }
@@ -89,50 +89,51 @@ impl Finding {
 
 /// Runs `work` in a new session with one server.
 fn with_session(
-    ctx: &Context<'_>,
+    ctx: &CommandContext<'_>,
     server: &str,
-    work: impl FnOnce(&Conn) -> Result<()>,
+    work: impl FnOnce(&ClientSession) -> Result<()>,
 ) -> Result<()> {
-    let conn = Conn::open(&Target { servers: server.to_owned(), ..ctx.target.clone() })?;
+    let conn =
+        ClientSession::open(&ConnectOptions { servers: server.to_owned(), ..ctx.target.clone() })?;
     work(&conn)?;
     conn.close()
 }
 
 /// Checks a server's health. If `synced` is set, the server must also catch up with the leader.
-fn examine(ctx: &Context<'_>, server: &str, synced: bool) -> Finding {
+fn examine(ctx: &CommandContext<'_>, server: &str, synced: bool) -> HealthFinding {
     let mut finding = probe(ctx, server);
-    if synced && finding.state == State::Healthy {
+    if synced && finding.state == HealthState::Healthy {
         // A sync completes only after the server has received the leader's earlier transactions.
         if let Err(failure) = with_session(ctx, server, |conn| conn.sync("/")) {
-            finding.state = State::Behind;
+            finding.state = HealthState::Behind;
             finding.remark = format!("not synchronised: {failure}");
         }
     }
     finding
 }
 
-fn probe(ctx: &Context<'_>, server: &str) -> Finding {
-    let mut finding = Finding::unreachable(server, "");
-    match ask(server, "srvr", limit(ctx)) {
-        Answer::Text(text) => finding.status = ServerStatus::parse(&text),
-        Answer::NotServing => {
-            finding.state = State::NoQuorum;
+fn probe(ctx: &CommandContext<'_>, server: &str) -> HealthFinding {
+    let mut finding = HealthFinding::unreachable(server, "");
+    match ask(server, "srvr", request_timeout(ctx)) {
+        WordResponse::Text(text) => finding.status = ServerStatus::parse(&text),
+        WordResponse::NotServing => {
+            finding.state = HealthState::NoQuorum;
             finding.remark = "it runs and does not serve: it has no quorum".to_owned();
             return finding;
         }
-        Answer::Unreached(reason) => {
+        WordResponse::Unreachable(reason) => {
             finding.remark = format!("not reached: {reason}");
             return finding;
         }
         // Since `srvr` is disabled, open a session to find out whether the server is serving.
-        Answer::Forbidden => {
+        WordResponse::Forbidden => {
             match with_session(ctx, server, |conn| conn.stat("/").map(|_| ())) {
                 Ok(()) => {
-                    finding.state = State::Healthy;
-                    finding.remark = remedy("srvr");
+                    finding.state = HealthState::Healthy;
+                    finding.remark = forbidden_message("srvr");
                 }
                 Err(failure) => {
-                    finding.state = State::NoQuorum;
+                    finding.state = HealthState::NoQuorum;
                     finding.remark = failure.to_string();
                 }
             }
@@ -144,31 +145,33 @@ fn probe(ctx: &Context<'_>, server: &str) -> Finding {
 }
 
 /// Returns the health of a server that has answered `srvr`, and a remark that may be empty.
-fn assess(status: &ServerStatus) -> (State, String) {
+fn assess(status: &ServerStatus) -> (HealthState, String) {
     if let Some(trouble) = &status.trouble {
-        return (State::Unhealthy, crate::output::printer::printable(trouble));
+        return (HealthState::Unhealthy, crate::output::printer::printable(trouble));
     }
 
     let waiting = status.outstanding_requests.unwrap_or(0);
     match status.mode {
-        None => (State::Unhealthy, "it does not say its mode".to_owned()),
-        Some(ServerMode::ReadOnly) => (State::NoQuorum, "read-only: it has no quorum".to_owned()),
+        None => (HealthState::Unhealthy, "it does not say its mode".to_owned()),
+        Some(ServerMode::ReadOnly) => {
+            (HealthState::NoQuorum, "read-only: it has no quorum".to_owned())
+        }
         Some(_) if status.is_disk_full => {
             let remark = match &status.space_warning {
                 Some(cause) => format!("{DISK_IS_FULL}; {cause}"),
                 None => DISK_IS_FULL.to_owned(),
             };
-            (State::Unhealthy, remark)
+            (HealthState::Unhealthy, remark)
         }
         Some(_) if waiting > OUTSTANDING_MAX => {
-            (State::Unhealthy, format!("{waiting} requests wait"))
+            (HealthState::Unhealthy, format!("{waiting} requests wait"))
         }
         // A server that is low on memory stays healthy, so that clients can reach it to delete
         // znodes.
         Some(_) => {
             let warning = status.memory_warning.as_ref().or(status.space_warning.as_ref());
             let remark = warning.cloned().or_else(|| certificate_remark(status));
-            (State::Healthy, remark.unwrap_or_default())
+            (HealthState::Healthy, remark.unwrap_or_default())
         }
     }
 }
@@ -186,52 +189,52 @@ pub fn certificate_remark(status: &ServerStatus) -> Option<String> {
 
 /// Adds a finding for each member whose address belongs to a different server, and marks members as
 /// unhealthy if a peer cannot reach them.
-fn add_member_faults(findings: &mut Vec<Finding>, members: &[Seen]) {
-    let reachability = PeerReachability::of(members, None);
-    for Seen { id, address, status, .. } in members {
+fn add_member_faults(findings: &mut Vec<HealthFinding>, members: &[ObservedMember]) {
+    let reachability = PeerReachability::from_reports(members, None);
+    for ObservedMember { id, address, status, .. } in members {
         let Some(address) = address else {
             let fault = status.fault().unwrap_or_default();
-            findings.push(Finding::unreachable(&format!("server.{id}"), &fault));
+            findings.push(HealthFinding::unreachable(&format!("server.{id}"), &fault));
             continue;
         };
         let healthy = findings
             .iter_mut()
-            .find(|finding| finding.server == *address && finding.state == State::Healthy);
+            .find(|finding| finding.server == *address && finding.state == HealthState::Healthy);
         if let Some(finding) = healthy
             && let Some(fault) = reachability.fault(*id)
         {
-            finding.state = State::Unhealthy;
+            finding.state = HealthState::Unhealthy;
             finding.remark = format!("it {fault}");
         }
     }
 }
 
-pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
-    let (servers, members) = located(ctx, args.all)?;
-    let mut findings: Vec<Finding> =
+pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
+    let (servers, members) = locate_members(ctx, args.all)?;
+    let mut findings: Vec<HealthFinding> =
         servers.iter().map(|server| examine(ctx, server, args.synced)).collect();
     add_member_faults(&mut findings, &members);
     for warning in differences::warnings(&members) {
-        printer::remark(&warning);
+        printer::print_notice(&warning);
     }
-    ctx.go_on()?;
+    ctx.check_interrupt()?;
 
     let has_mode = |mode| findings.iter().any(|finding| finding.status.mode == Some(mode));
     if args.all && !has_mode(ServerMode::Leader) && has_mode(ServerMode::Follower) {
         for finding in &mut findings {
-            if finding.state == State::Healthy {
-                finding.state = State::Unhealthy;
+            if finding.state == HealthState::Healthy {
+                finding.state = HealthState::Unhealthy;
             }
         }
     }
 
-    let is_leader = |finding: &&mut Finding| finding.status.mode == Some(ServerMode::Leader);
+    let is_leader = |finding: &&mut HealthFinding| finding.status.mode == Some(ServerMode::Leader);
     let epochs = findings.iter_mut().filter(is_leader).filter_map(|finding| finding.status.zxid);
     // Count epochs rather than leaders, because the same leader may be listed under two addresses.
     if BTreeSet::from_iter(epochs.map(Zxid::epoch)).len() > 1 {
         for finding in findings.iter_mut().filter(is_leader) {
             if args.all {
-                finding.state = State::Unhealthy;
+                finding.state = HealthState::Unhealthy;
             }
             finding.remark = "another one leads too, in another epoch; if these servers are one \
                               ensemble, stop the old members"
@@ -239,13 +242,14 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
         }
     }
 
-    let passes =
-        |state: State| state == State::Healthy || args.alive && state != State::Unreachable;
-    let unhealthy: Vec<&Finding> =
+    let passes = |state: HealthState| {
+        state == HealthState::Healthy || args.alive && state != HealthState::Unreachable
+    };
+    let unhealthy: Vec<&HealthFinding> =
         findings.iter().filter(|finding| !passes(finding.state)).collect();
     let verdict = verdict(&unhealthy);
 
-    let is_table = ctx.printer.output == Output::Table;
+    let is_table = ctx.printer.output == OutputFormat::Table;
     let rows = findings.iter().map(|finding| {
         let status = &finding.status;
         let version = status.version.as_deref().and_then(|text| text.split(',').next());
@@ -272,7 +276,7 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
 }
 
 /// Prints the results. Table output uses shorter headings and omits empty columns.
-fn print(ctx: &mut Context<'_>, mut rows: Vec<Vec<Value>>) -> Result<()> {
+fn print(ctx: &mut CommandContext<'_>, mut rows: Vec<Vec<Value>>) -> Result<()> {
     let mut columns = vec![
         "server",
         "health",
@@ -286,7 +290,7 @@ fn print(ctx: &mut Context<'_>, mut rows: Vec<Vec<Value>>) -> Result<()> {
         "remark",
         "certificate_days",
     ];
-    if ctx.printer.output == Output::Table {
+    if ctx.printer.output == OutputFormat::Table {
         columns.splice(5..8, ["conns", "queued", "avg_ms"]);
         columns[10] = "cert_days";
         for index in (0..columns.len()).rev() {
@@ -308,40 +312,40 @@ pub fn short_version(version: &str) -> &str {
 }
 
 /// Fails with the exit code that all unhealthy servers share, or with 10 if they differ.
-fn verdict(unhealthy: &[&Finding]) -> Result<()> {
+fn verdict(unhealthy: &[&HealthFinding]) -> Result<()> {
     let Some(first) = unhealthy.first() else { return Ok(()) };
     let same = unhealthy.iter().all(|finding| finding.state == first.state);
-    let code = if same { first.state.exit() } else { exit::NO };
+    let code = if same { first.state.exit() } else { exit::CHECK_FAILED };
     let names: Vec<&str> = unhealthy.iter().map(|finding| finding.server.as_str()).collect();
-    Err(Failure::new(code, format!("health: unhealthy: {}", names.join(", "))))
+    Err(CommandFailure::new(code, format!("health: unhealthy: {}", names.join(", "))))
 }
 
 /// Removes the healthy servers from `pending`. Returns the address of the first remaining server
 /// and a description of its problem.
 pub fn first_unhealthy(
-    ctx: &Context<'_>,
+    ctx: &CommandContext<'_>,
     pending: &mut Vec<String>,
     synced: bool,
 ) -> Option<(String, String)> {
     let findings = pending.drain(..).map(|server| examine(ctx, &server, synced));
-    let unhealthy: Vec<Finding> =
-        findings.filter(|finding| finding.state != State::Healthy).collect();
+    let unhealthy: Vec<HealthFinding> =
+        findings.filter(|finding| finding.state != HealthState::Healthy).collect();
     pending.extend(unhealthy.iter().map(|finding| finding.server.clone()));
     unhealthy.into_iter().next().map(|first| (first.server, first.remark))
 }
 
 /// Polls `first_unhealthy` until it returns `None` or the command times out. The callback returns
 /// the address of an unhealthy server and a description of its problem.
-pub fn until_healthy(
-    ctx: &mut Context<'_>,
-    mut first_unhealthy: impl FnMut(&mut Context<'_>) -> Result<Option<(String, String)>>,
+pub fn wait_until_healthy(
+    ctx: &mut CommandContext<'_>,
+    mut first_unhealthy: impl FnMut(&mut CommandContext<'_>) -> Result<Option<(String, String)>>,
 ) -> Result<()> {
     while let Some((server, remark)) = first_unhealthy(ctx)? {
-        ctx.go_on()?;
-        if ctx.left().is_some_and(|left| left.is_zero()) {
+        ctx.check_interrupt()?;
+        if ctx.time_left().is_some_and(|left| left.is_zero()) {
             let ms = ctx.limit.unwrap_or_default().as_millis();
             let message = format!("wait {server}: timed out after {ms} ms: {remark}");
-            return Err(Failure::new(exit::TIMEOUT, message));
+            return Err(CommandFailure::new(exit::TIMEOUT, message));
         }
         std::thread::sleep(POLL_INTERVAL);
     }

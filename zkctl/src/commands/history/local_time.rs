@@ -5,8 +5,8 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
 
-use crate::base::failure::{Failure, Result};
-use crate::output::printer::remark;
+use crate::base::failure::{CommandFailure, Result};
+use crate::output::printer::print_notice;
 
 /// The time formats that Java and systemd use, without the time zone abbreviation.
 const FORMATS: [&str; 2] = ["%a %b %d %H:%M:%S %Y", "%a %Y-%m-%d %H:%M:%S"];
@@ -17,7 +17,7 @@ pub fn moment_option(name: &str, text: &str) -> Result<String> {
     let Some(time) = resolve(text, &TimeZone::system())? else {
         return Ok(format!("--{name}={text}"));
     };
-    remark(&format!("--{name} {text} is {time}, based on this host's time zone"));
+    print_notice(&format!("--{name} {text} is {time}, based on this host's time zone"));
     Ok(format!("--{name}={time}"))
 }
 
@@ -40,7 +40,7 @@ fn resolve(text: &str, zone: &TimeZone) -> Result<Option<Timestamp>> {
     match times[..] {
         [] => Ok(None),
         [time] if zone.to_datetime(time) == local => Ok(Some(time)),
-        _ => Err(Failure::usage(format!(
+        _ => Err(CommandFailure::usage(format!(
             "{text} is ambiguous because the clocks changed at that time; add an offset such as \
              +01:00"
         ))),

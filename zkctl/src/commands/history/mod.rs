@@ -5,22 +5,22 @@ pub mod source;
 
 use serde_json::{Map, Value, json};
 
-use crate::base::failure::{Failure, Result};
-use crate::base::input_lines::each_line;
-use crate::commands::ephemerals::session_id;
+use crate::base::failure::{CommandFailure, Result};
+use crate::base::input_lines::for_each_line;
+use crate::commands::ephemerals::parse_session_id;
 use crate::commands::export::finish_stdout;
 use crate::output::encoding::put_data;
-use crate::output::printer::{Output, cell, printable, remark};
-use crate::session::context::Context;
+use crate::output::printer::{OutputFormat, cell, print_notice, printable};
+use crate::session::context::CommandContext;
 use local_time::moment_option;
-use source::{Source, chroot, unknown_output, without_chroot};
+use source::{HistorySource, chroot, unexpected_output_error, without_chroot};
 
 /// Lists the most recent changes to a znode, oldest first.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "\
 A MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
 The history is read from the server's files, so run this command with sudo on a member.")]
-pub struct History {
+pub struct HistoryArgs {
     /// The znode. In the shell, omit it to list your recent commands
     pub path: Option<String>,
     /// Include all descendants
@@ -45,14 +45,14 @@ pub struct History {
     #[arg(long, requires = "before", conflicts_with_all = ["since", "session"])]
     pub export: bool,
     #[command(flatten)]
-    pub source: Source,
+    pub source: HistorySource,
 }
 
-pub fn history(ctx: &mut Context<'_>, args: &History) -> Result<()> {
+pub fn history(ctx: &mut CommandContext<'_>, args: &HistoryArgs) -> Result<()> {
     let needs_path = "history needs the path of a znode; without one it works only in zkctl shell";
-    let path = ctx.path(args.path.as_deref().ok_or_else(|| Failure::usage(needs_path))?)?;
+    let path = ctx.path(args.path.as_deref().ok_or_else(|| CommandFailure::usage(needs_path))?)?;
     if let Some(id) = &args.session {
-        session_id(id)?;
+        parse_session_id(id)?;
     }
 
     let output_flag = if args.data {
@@ -92,9 +92,10 @@ fn strip_chroot(chroot: &str, object: &mut Value) {
     object["path"] = json!(object["path"].as_str().and_then(|path| without_chroot(chroot, path)));
 }
 
-fn print_list(ctx: &mut Context<'_>, args: &History, stdout: &[u8]) -> Result<()> {
-    let mut list: Value = serde_json::from_slice(stdout).map_err(|_| unknown_output())?;
-    let mut changes = std::mem::take(list["changes"].as_array_mut().ok_or_else(unknown_output)?);
+fn print_list(ctx: &mut CommandContext<'_>, args: &HistoryArgs, stdout: &[u8]) -> Result<()> {
+    let mut list: Value = serde_json::from_slice(stdout).map_err(|_| unexpected_output_error())?;
+    let mut changes =
+        std::mem::take(list["changes"].as_array_mut().ok_or_else(unexpected_output_error)?);
     // `zk-agent history` lists complete transactions, so it may return more changes than requested.
     let omitted = changes.drain(..changes.len().saturating_sub(args.limit)).count();
     let is_empty = changes.is_empty() && list["error"].is_null();
@@ -103,7 +104,7 @@ fn print_list(ctx: &mut Context<'_>, args: &History, stdout: &[u8]) -> Result<()
         strip_chroot(&chroot, change);
     }
 
-    if ctx.printer.json() {
+    if ctx.printer.is_json() {
         ctx.printer.value(&Value::Array(changes))?;
     } else {
         let mut columns = vec!["time", "zxid", "change", "version", "bytes", "by"];
@@ -116,19 +117,19 @@ fn print_list(ctx: &mut Context<'_>, args: &History, stdout: &[u8]) -> Result<()
         };
         ctx.printer.rows(&columns, changes.iter().map(row).collect())?;
     }
-    if ctx.printer.output == Output::Table && list["error"].is_null() {
+    if ctx.printer.output == OutputFormat::Table && list["error"].is_null() {
         ctx.printer.line(&format!("history begins {}", cell(&list["begins"])))?;
     }
     ctx.printer.flush()?;
 
     match list["more_before"].as_str() {
-        _ if omitted > 0 => remark("there are older changes; increase -n to see them"),
+        _ if omitted > 0 => print_notice("there are older changes; increase -n to see them"),
         Some(zxid) => {
-            remark(&format!("there are older changes; increase -n, or use --before {zxid}"))
+            print_notice(&format!("there are older changes; increase -n, or use --before {zxid}"))
         }
         None if is_empty => {
             let hint = if args.recursive { "" } else { "; use -R to include descendants" };
-            remark(&format!(
+            print_notice(&format!(
                 "no changes match in the history since {}{hint}",
                 cell(&list["begins"])
             ))
@@ -136,32 +137,32 @@ fn print_list(ctx: &mut Context<'_>, args: &History, stdout: &[u8]) -> Result<()
         None => {}
     }
     if let Some(count @ 1..) = list["unlisted_sessions"].as_u64() {
-        remark(&format!(
+        print_notice(&format!(
             "the transaction log does not list the ephemeral znodes of {count} closed sessions"
         ));
     }
     Ok(())
 }
 
-fn print_data(ctx: &mut Context<'_>, path: &str, data: &[u8]) -> Result<()> {
+fn print_data(ctx: &mut CommandContext<'_>, path: &str, data: &[u8]) -> Result<()> {
     match ctx.printer.output {
-        Output::Json => {
+        OutputFormat::Json => {
             let mut object = Map::from_iter([("path".to_owned(), json!(path))]);
             put_data(&mut object, Some(data));
             ctx.printer.value(&Value::Object(object))
         }
-        Output::Table if !data.ends_with(b"\n") => ctx.printer.bytes(&[data, b"\n"].concat()),
+        OutputFormat::Table if !data.ends_with(b"\n") => ctx.printer.bytes(&[data, b"\n"].concat()),
         _ => ctx.printer.bytes(data),
     }
 }
 
-fn print_export(ctx: &mut Context<'_>, lines: &[u8]) -> Result<()> {
+fn print_export(ctx: &mut CommandContext<'_>, lines: &[u8]) -> Result<()> {
     let chroot = chroot(ctx);
     if chroot.is_empty() {
         return ctx.printer.bytes(lines);
     }
-    each_line(lines, |line| {
-        let mut znode = serde_json::from_str(line).map_err(|_| unknown_output())?;
+    for_each_line(lines, |line| {
+        let mut znode = serde_json::from_str(line).map_err(|_| unexpected_output_error())?;
         strip_chroot(&chroot, &mut znode);
         ctx.printer.text(&format!("{znode}\n"))
     })

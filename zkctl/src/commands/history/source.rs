@@ -8,12 +8,12 @@ use std::time::Duration;
 use zk_config::client::DEFAULT_PORT;
 use zkclient::session::hosts::ConnectString;
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::{host, zoo_cfg};
 use crate::commands::demo;
 use crate::ensemble::demo_server;
-use crate::session::client_session::{SERVERS, addresses};
-use crate::session::context::{Context, join};
+use crate::session::client_session::{DEFAULT_SERVERS, addresses};
+use crate::session::context::{CommandContext, join};
 use crate::session::four_letter::connect;
 
 /// The timeout for checking whether anything is listening on the default port.
@@ -21,7 +21,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The options that select the server whose history is read.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Source {
+pub struct HistorySource {
     /// The configuration file of the server whose history to read (default: the server in --servers
     /// that runs on this host)
     #[arg(long, visible_alias = "config", value_name = "FILE", requires = "path")]
@@ -31,7 +31,7 @@ pub struct Source {
     pub data_dir: Option<PathBuf>,
 }
 
-impl Source {
+impl HistorySource {
     fn is_explicit(&self) -> bool {
         self.conf.is_some() || self.data_dir.is_some()
     }
@@ -40,11 +40,11 @@ impl Source {
     /// prints its own progress and error messages.
     pub fn read(
         &self,
-        ctx: &Context<'_>,
+        ctx: &CommandContext<'_>,
         path: &str,
         options: &[String],
     ) -> Result<(Vec<u8>, Result<()>)> {
-        let mut command = Command::new(host::agent()?);
+        let mut command = Command::new(host::find_agent()?);
         command.arg("history").arg(join("/", &format!("{}{path}", chroot(ctx)))).args(options);
         let conf = if self.is_explicit() {
             self.conf.clone()
@@ -64,17 +64,17 @@ impl Source {
         }
 
         let output = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output();
-        let output =
-            output.map_err(|error| Failure::new(exit::FAILED, format!("zk-agent: {error}")))?;
-        ctx.go_on()?;
+        let output = output
+            .map_err(|error| CommandFailure::new(exit::FAILED, format!("zk-agent: {error}")))?;
+        ctx.check_interrupt()?;
 
         let result = match output.status.code().map(|code| code as u8) {
             Some(0) => Ok(()),
             Some(code @ (exit::FAILED | exit::USAGE | exit::NO_NODE | exit::NO_AUTH)) => {
-                Err(Failure::new(code, ""))
+                Err(CommandFailure::new(code, ""))
             }
-            Some(_) => Err(unknown_output()),
-            None => Err(Failure::new(
+            Some(_) => Err(unexpected_output_error()),
+            None => Err(CommandFailure::new(
                 exit::FAILED,
                 format!(
                     "zk-agent history: {}; rebuilding a past state can require twice the \
@@ -87,14 +87,14 @@ impl Source {
     }
 }
 
-pub fn unknown_output() -> Failure {
+pub fn unexpected_output_error() -> CommandFailure {
     let message =
         "unexpected output from zk-agent history; install matching versions of zk-agent and zkctl";
-    Failure::new(exit::FAILED, message)
+    CommandFailure::new(exit::FAILED, message)
 }
 
 /// Returns the chroot from the connection string, or an empty string if there is none.
-pub fn chroot(ctx: &Context<'_>) -> String {
+pub fn chroot(ctx: &CommandContext<'_>) -> String {
     ConnectString::parse(&ctx.target.servers).map(|parsed| parsed.chroot).unwrap_or_default()
 }
 
@@ -110,8 +110,9 @@ fn find_config(servers: &str) -> Result<Option<PathBuf>> {
     let resolved = addresses(servers)?
         .into_iter()
         .flat_map(|address| address.to_socket_addrs().unwrap_or_default());
-    let local = resolved
-        .filter(|address| address.ip().is_loopback() || host::is_here(&address.ip().to_string()));
+    let local = resolved.filter(|address| {
+        address.ip().is_loopback() || host::is_local_host(&address.ip().to_string())
+    });
     let local: Vec<_> = local.collect();
     let has_port = |conf: &Path| {
         client_ports(conf).map(|ports| local.iter().any(|address| ports.contains(&address.port())))
@@ -132,8 +133,11 @@ fn find_config(servers: &str) -> Result<Option<PathBuf>> {
             match has_port(conf) {
                 Ok(true) => matching.push(conf),
                 Ok(false) => {}
-                Err(failure) if failure.exit == exit::NO_AUTH => {
-                    return Err(Failure::new(exit::NO_AUTH, format!("{failure}, with sudo")));
+                Err(failure) if failure.exit_code == exit::NO_AUTH => {
+                    return Err(CommandFailure::new(
+                        exit::NO_AUTH,
+                        format!("{failure}, with sudo"),
+                    ));
                 }
                 Err(failure) => return Err(failure),
             }
@@ -142,9 +146,9 @@ fn find_config(servers: &str) -> Result<Option<PathBuf>> {
 
     // Without `-s`, use this host's server even if it has disabled the default plaintext port.
     if matching.is_empty()
-        && servers == SERVERS
+        && servers == DEFAULT_SERVERS
         && let Some(conf) = default_tls_server(&installed)
-        && connect(SERVERS, PROBE_TIMEOUT).is_err()
+        && connect(DEFAULT_SERVERS, PROBE_TIMEOUT).is_err()
     {
         return Ok(Some(conf.clone()));
     }
@@ -162,7 +166,7 @@ fn find_config(servers: &str) -> Result<Option<PathBuf>> {
             format!("both {} and {} use that port;", first.display(), second.display())
         }
     };
-    Err(Failure::usage(format!(
+    Err(CommandFailure::usage(format!(
         "the history is read from a server's files, but {reason} specify the configuration file \
          with --conf"
     )))
@@ -173,7 +177,7 @@ fn find_config(servers: &str) -> Result<Option<PathBuf>> {
 fn default_tls_server(installed: &[PathBuf]) -> Option<&PathBuf> {
     let conf = match installed {
         [only] => only,
-        all => all.iter().find(|conf| *conf == Path::new(zoo_cfg::PACKAGED))?,
+        all => all.iter().find(|conf| *conf == Path::new(zoo_cfg::PACKAGED_PATH))?,
     };
     let (endpoints, _) = zoo_cfg::own_endpoints(&zoo_cfg::load(conf).ok()?).ok()?;
     endpoints.tls_only().map(|_| conf)
@@ -181,7 +185,7 @@ fn default_tls_server(installed: &[PathBuf]) -> Option<&PathBuf> {
 
 /// Returns the configuration files of the packaged service, its instances and the container image.
 fn installed_configs() -> Vec<PathBuf> {
-    let packaged = Path::new(zoo_cfg::PACKAGED);
+    let packaged = Path::new(zoo_cfg::PACKAGED_PATH);
     let mut configs = Vec::new();
     // If this user cannot access the directory, assume that the file exists.
     if packaged.try_exists().unwrap_or(true) {

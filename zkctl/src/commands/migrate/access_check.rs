@@ -10,18 +10,18 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use zk_config::keys::Decides::{Access, Data};
-use zk_config::keys::{self, Key};
+use zk_config::keys::CriticalArea::{Access, Data};
+use zk_config::keys::{self, SettingKey};
 use zk_wire::properties::is_secret;
 
-use super::discovered_settings::{Found, InForce, names_a_file};
-use super::newest_data::Program;
-use super::process::Running;
-use crate::base::failure::{Failure, Result, exit};
+use super::discovered_settings::{DiscoveredSettings, EffectiveSettings, names_a_file};
+use super::newest_data::ServerProgram;
+use super::process::ServerProcess;
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 use crate::base::zoo_cfg::{self, DYNAMIC};
-use crate::ensemble::servers::CONFIG;
-use crate::session::client_session::{Conn, Target};
+use crate::ensemble::servers::CONFIG_ZNODE;
+use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::four_letter::connect;
 
 /// The key that enables the admin port. If it is unset, zk-agent enables the port when any other
@@ -36,16 +36,16 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns whether a key controls which clients have access, or which data they see. An unknown key
 /// does so if it belongs to a family of such keys.
-pub fn decides(name: &str) -> bool {
+pub fn controls_access(name: &str) -> bool {
     // The other membership keys are excluded, because the server rewrites most of them itself.
     let is_relevant =
-        |key: Key| matches!(key.decides, Some(Access | Data)) || name == "reconfigEnabled";
-    let is_relevant_family = |key: Key| key.family_contains(name) && is_relevant(key);
+        |key: SettingKey| matches!(key.decides, Some(Access | Data)) || name == "reconfigEnabled";
+    let is_relevant_family = |key: SettingKey| key.family_contains(name) && is_relevant(key);
     keys::find(name).map_or_else(|| keys::all().any(is_relevant_family), is_relevant)
 }
 
 /// Formats a setting for a message, hiding secret values.
-pub fn line(key: &str, value: Option<&String>) -> String {
+pub fn format_setting(key: &str, value: Option<&String>) -> String {
     match value {
         None => format!("no {key}"),
         Some(_) if is_secret(key) => format!("{key}=..."),
@@ -55,23 +55,27 @@ pub fn line(key: &str, value: Option<&String>) -> String {
 
 /// The settings that the new server must have.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
-    pub settings: InForce,
+pub struct RequiredSettings {
+    pub settings: EffectiveSettings,
     /// The keys that are left out of the comparison, usually because zk-agent ignores them.
-    pub idle: BTreeSet<String>,
+    pub ignored_keys: BTreeSet<String>,
 }
 
-impl Wanted {
+impl RequiredSettings {
     /// Returns each key whose `actual` value differs, and whether the key affects access.
     ///
     /// ZooKeeper may need more keys than zk-agent for the same behavior, so its extra keys are
     /// reported only if they grant privileges.
-    pub fn differences(&self, program: Program, actual: &InForce) -> Vec<(String, bool)> {
+    pub fn differences(
+        &self,
+        program: ServerProgram,
+        actual: &EffectiveSettings,
+    ) -> Vec<(String, bool)> {
         let grants_privilege =
             |key: &str| key.contains("super") || key == "skipACL" && actual[key] == "yes";
-        let extra_keys = actual
-            .keys()
-            .filter(|key| decides(key) && (program == Program::ZkAgent || grants_privilege(key)));
+        let extra_keys = actual.keys().filter(|key| {
+            controls_access(key) && (program == ServerProgram::ZkAgent || grants_privilege(key))
+        });
         let keys: BTreeSet<&String> = self.settings.keys().chain(extra_keys).collect();
         let has_admin = match actual.get(ADMIN_ENABLED_KEY) {
             Some(value) => value.eq_ignore_ascii_case("true"),
@@ -88,28 +92,32 @@ impl Wanted {
                 false
             }
             Some(value)
-                if program == Program::ZkAgent
+                if program == ServerProgram::ZkAgent
                     && !actual.contains_key(key)
                     && is_off_by_default(key, value) =>
             {
                 false
             }
-            value => value != actual.get(key) && !self.idle.contains(key),
+            value => value != actual.get(key) && !self.ignored_keys.contains(key),
         };
         let opens =
-            |key: &str| key == ADMIN_ENABLED_KEY && has_admin && program == Program::ZkAgent;
+            |key: &str| key == ADMIN_ENABLED_KEY && has_admin && program == ServerProgram::ZkAgent;
         let keys = keys.into_iter().filter(|key| differs(key));
-        keys.map(|key| (key.clone(), decides(key) || opens(key))).collect()
+        keys.map(|key| (key.clone(), controls_access(key) || opens(key))).collect()
     }
 
     /// Describes the differences that affect client access, if there are any.
-    pub fn other_admission(&self, program: Program, actual: &InForce) -> Option<String> {
+    pub fn describe_access_differences(
+        &self,
+        program: ServerProgram,
+        actual: &EffectiveSettings,
+    ) -> Option<String> {
         let keys = self.differences(program, actual).into_iter().filter(|(_, decides)| *decides);
         let pair = |(key, _): (String, bool)| {
             format!(
                 "{} instead of {}",
-                line(&key, actual.get(&key)),
-                line(&key, self.settings.get(&key))
+                format_setting(&key, actual.get(&key)),
+                format_setting(&key, self.settings.get(&key))
             )
         };
         let pairs: Vec<String> = keys.map(pair).collect();
@@ -131,31 +139,31 @@ fn have_same_contents(key: &str, one: &str, other: &str) -> bool {
 
 /// The permissions of an unauthenticated client. A field is `None` if the probe was inconclusive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Anonymous {
+pub struct AnonymousAccess {
     is_served: Option<bool>,
     writes_root: Option<bool>,
     /// Whether the client can write to `/zookeeper/config`, whose ACL allows no writes.
     skips_acls: Option<bool>,
 }
 
-impl Anonymous {
+impl AnonymousAccess {
     /// Probes the servers of `target`, using its TLS settings but not its logins.
-    pub fn of(target: &Target) -> Anonymous {
-        let target = Target {
+    pub fn probe(target: &ConnectOptions) -> AnonymousAccess {
+        let target = ConnectOptions {
             auth: Vec::new(),
             sasl: None,
             session_timeout_ms: PROBE_SESSION_TIMEOUT_MS,
             ..target.clone()
         };
         // A leader with `leaderServes=no` accepts no sessions, so a failure here is inconclusive.
-        let Ok(conn) = Conn::open(&target) else { return Anonymous::default() };
-        let is_allowed = |result: Result<()>| match result.map_err(|failure| failure.exit) {
+        let Ok(conn) = ClientSession::open(&target) else { return AnonymousAccess::default() };
+        let is_allowed = |result: Result<()>| match result.map_err(|failure| failure.exit_code) {
             Ok(()) | Err(exit::VERSION) => Some(true),
             Err(exit::NO_AUTH) => Some(false),
             Err(_) => None,
         };
         let is_served = is_allowed(conn.sync("/"));
-        let [writes_root, skips_acls] = ["/", CONFIG].map(|path| {
+        let [writes_root, skips_acls] = ["/", CONFIG_ZNODE].map(|path| {
             if is_served != Some(true) {
                 return None;
             }
@@ -163,12 +171,12 @@ impl Anonymous {
         });
         // If closing fails, the session expires on its own.
         let _ = conn.close();
-        Anonymous { is_served, writes_root, skips_acls }
+        AnonymousAccess { is_served, writes_root, skips_acls }
     }
 
     /// Fails if `settings` are more permissive than the running server. This can happen if
     /// `zoo.cfg` was edited after the server read it.
-    pub fn check_settings(&self, settings: &InForce) -> std::result::Result<(), String> {
+    pub fn check_settings(&self, settings: &EffectiveSettings) -> std::result::Result<(), String> {
         let has_value =
             |key, wanted| settings.get(key).is_some_and(|value| value.eq_ignore_ascii_case(wanted));
         let requires_login = has_value("sessionRequireClientSASLAuth", "true")
@@ -188,7 +196,7 @@ impl Anonymous {
         ))
     }
 
-    fn difference(&self, before: &Anonymous) -> Option<String> {
+    fn difference(&self, before: &AnonymousAccess) -> Option<String> {
         let all = [
             ("use the server", before.is_served, self.is_served),
             ("write to /", before.writes_root, self.writes_root),
@@ -203,31 +211,31 @@ impl Anonymous {
 }
 
 /// The access rules of the old server, which the new server must match.
-pub struct Admission {
+pub struct AccessBaseline {
     /// The connection options for the client port.
-    pub target: Target,
-    pub anonymous: Anonymous,
+    pub target: ConnectOptions,
+    pub anonymous: AnonymousAccess,
     /// The zoo.cfg that the new server should read.
     pub conf: PathBuf,
     /// The required settings, or `None` if the operator has taken responsibility for them.
-    pub wanted: Option<Wanted>,
+    pub required: Option<RequiredSettings>,
 }
 
-impl Admission {
+impl AccessBaseline {
     /// Checks the new server once it is serving, and terminates it if its access rules differ from
     /// those of the old server.
-    pub fn check(&self, program: Program) -> Result<()> {
+    pub fn check(&self, program: ServerProgram) -> Result<()> {
         let address = &self.target.servers;
-        let running = Running::find(&self.conf, address);
+        let running = ServerProcess::find(&self.conf, address);
         let running = running.map(|found| found.filter(|process| process.program == program));
-        let settings_difference = self.wanted.as_ref().and_then(|wanted| match &running {
+        let settings_difference = self.required.as_ref().and_then(|wanted| match &running {
             Ok(Some(running)) => {
-                self.difference(wanted, running).unwrap_or_else(|failure| Some(failure.what))
+                self.difference(wanted, running).unwrap_or_else(|failure| Some(failure.message))
             }
             Ok(None) => Some("its process was not found, so its settings are unknown".to_owned()),
             Err(failure) => Some(format!("its settings are unknown: {failure}")),
         });
-        let probe_difference = || Anonymous::of(&self.target).difference(&self.anonymous);
+        let probe_difference = || AnonymousAccess::probe(&self.target).difference(&self.anonymous);
         let Some(cause) = settings_difference.or_else(probe_difference) else { return Ok(()) };
 
         let pid = running.ok().flatten().map(|running| Pid::from_raw(running.pid.cast_signed()));
@@ -239,16 +247,25 @@ impl Admission {
         let remedy = "correct its settings or its start command";
         let message =
             format!("{new} does not admit the same clients as {old}: {cause}; {state}; {remedy}");
-        Err(Failure::new(exit::FAILED, message))
+        Err(CommandFailure::new(exit::FAILED, message))
     }
 
-    fn difference(&self, wanted: &Wanted, running: &Running) -> Result<Option<String>> {
+    fn difference(
+        &self,
+        wanted: &RequiredSettings,
+        running: &ServerProcess,
+    ) -> Result<Option<String>> {
         let other = running.other_conf(&self.conf);
         let conf: &Path = other.as_ref().unwrap_or(&self.conf);
-        let found = Found::of_process(zoo_cfg::read(conf)?, &running.options, &running.folder);
-        let mut actual = found.in_force(running.program);
-        let is_member =
-            |all: &InForce| all.keys().any(|key| key == DYNAMIC || key.starts_with("server."));
+        let found = DiscoveredSettings::from_process(
+            zoo_cfg::read(conf)?,
+            &running.options,
+            &running.working_dir,
+        );
+        let mut actual = found.effective_settings(running.program);
+        let is_member = |all: &EffectiveSettings| {
+            all.keys().any(|key| key == DYNAMIC || key.starts_with("server."))
+        };
         if is_member(&wanted.settings) && !is_member(&actual) {
             return Ok(Some(format!("with {} it has no members", conf.display())));
         }
@@ -259,7 +276,7 @@ impl Admission {
                 actual.entry(key.clone()).or_insert_with(|| value.clone());
             }
         }
-        let pairs = wanted.other_admission(running.program, &actual);
+        let pairs = wanted.describe_access_differences(running.program, &actual);
         Ok(pairs.map(|pairs| format!("with {} it has {pairs}", conf.display())))
     }
 }
@@ -274,10 +291,10 @@ mod tests {
         let deciding =
             "skipACL clientPort superUser.1 ssl.crlFile dataDir reconfigEnabled ssl.ofAFork";
         for key in deciding.split(' ') {
-            assert!(decides(key), "{key}");
+            assert!(controls_access(key), "{key}");
         }
         for key in "snapCount server.1 ssl.sslProvider java.io.tmpdir ofAFork".split(' ') {
-            assert!(!decides(key), "{key}");
+            assert!(!controls_access(key), "{key}");
         }
     }
 
@@ -285,11 +302,14 @@ mod tests {
     fn lost_and_gained_keys_are_differences() {
         let old = "-Dzookeeper.admin.enableServer=false -Dzookeeper.superUser=a -Djute.maxbuffer=5 \
                    -Dzookeeper.ssl.sslProvider=JDK";
-        let settings = found("", old).in_force(Program::Apache);
-        let wanted = Wanted { settings, idle: ["ssl.sslProvider".to_owned()].into() };
+        let settings = found("", old).effective_settings(ServerProgram::ZooKeeper);
+        let wanted =
+            RequiredSettings { settings, ignored_keys: ["ssl.sslProvider".to_owned()].into() };
         let differences = |file| {
-            let all =
-                wanted.differences(Program::ZkAgent, &found(file, "").in_force(Program::ZkAgent));
+            let all = wanted.differences(
+                ServerProgram::ZkAgent,
+                &found(file, "").effective_settings(ServerProgram::ZkAgent),
+            );
             all.iter()
                 .map(|(key, decides)| format!("{key}:{decides}"))
                 .collect::<Vec<_>>()

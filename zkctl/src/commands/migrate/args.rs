@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 /// The options shared by a migration and its rollback.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Common {
+pub struct CommonMigrateArgs {
     /// zk-agent's configuration file
     #[arg(long, value_name = "FILE", default_value = "/etc/zk-agent/zoo.cfg")]
     pub to: PathBuf,
@@ -31,7 +31,7 @@ pub struct Common {
 
 /// The arguments of `migrate from-zookeeper`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct From {
+pub struct FromZookeeperArgs {
     /// ZooKeeper's zoo.cfg, or the directory that contains it
     #[arg(long, value_name = "PATH", default_value = "/etc/zookeeper/conf")]
     pub conf: PathBuf,
@@ -39,14 +39,14 @@ pub struct From {
     #[arg(long)]
     pub options_taken: bool,
     #[command(flatten)]
-    pub ours: Common,
+    pub common: CommonMigrateArgs,
 }
 
 /// The arguments of `migrate back-to-zookeeper`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Back {
+pub struct BackToZookeeperArgs {
     #[command(flatten)]
-    pub ours: Common,
+    pub common: CommonMigrateArgs,
     /// Confirm that ZooKeeper runs with -Dzookeeper.extendedTypesEnabled=true, which it needs to
     /// keep TTL znodes
     #[arg(long)]

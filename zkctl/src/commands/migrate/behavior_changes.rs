@@ -2,11 +2,11 @@
 
 use zk_config::names::{CLIENT_PORT_ADDRESS, SECURE_CLIENT_PORT_ADDRESS};
 
-use super::discovered_settings::InForce;
+use super::discovered_settings::EffectiveSettings;
 
 /// Returns the keys whose behavior changes for a ZooKeeper server with the settings `old`. Each
 /// comes with a description of the change and how to revert it.
-pub fn of(old: &InForce) -> Vec<(&'static str, &'static str)> {
+pub fn for_settings(old: &EffectiveSettings) -> Vec<(&'static str, &'static str)> {
     let has = |key: &str| old.contains_key(key);
     let has_value =
         |key: &str, wanted| old.get(key).is_some_and(|value| value.eq_ignore_ascii_case(wanted));
@@ -73,7 +73,7 @@ mod tests {
     fn the_ipv4_wildcard_is_reported_for_both_client_ports() {
         for key in [CLIENT_PORT_ADDRESS, SECURE_CLIENT_PORT_ADDRESS] {
             for (address, is_reported) in [("0.0.0.0", true), ("::", false), ("127.0.0.1", false)] {
-                let changes = of(&[(key.to_owned(), address.to_owned())].into());
+                let changes = for_settings(&[(key.to_owned(), address.to_owned())].into());
                 let names_remedy =
                     changes.iter().any(|(name, text)| *name == key && text.contains("::"));
                 assert_eq!(names_remedy, is_reported, "{key}={address}");

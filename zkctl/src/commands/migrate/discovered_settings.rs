@@ -8,18 +8,18 @@ use zk_config::client::DEFAULT_PORT;
 use zk_config::hosts::is_wildcard;
 pub use zk_config::names::JAAS_FILE as JAAS;
 use zk_config::zookeeper::{self, is_path};
-pub use zk_config::zookeeper::{apache_passes_over, key_of_option, names_a_file};
+pub use zk_config::zookeeper::{is_ignored_in_file, key_of_option, names_a_file};
 use zk_secure::sasl::jaas;
 use zk_wire::ensemble::Ensemble;
-use zk_wire::properties::Document;
+use zk_wire::properties::PropertiesDocument;
 
-use super::newest_data::Program;
-use super::scripts::Scripts;
+use super::newest_data::ServerProgram;
+use super::scripts::ScriptEnvironment;
 use crate::base::zoo_cfg;
-use crate::ensemble::client_addresses::joined;
+use crate::ensemble::client_addresses::join_host_port;
 
 /// The effective value of each key that is set. Paths are absolute, with symbolic links resolved.
-pub type InForce = BTreeMap<String, String>;
+pub type EffectiveSettings = BTreeMap<String, String>;
 
 /// Extracts the path from a setting's value. For the JAAS file, Java also accepts a URL and an
 /// extra leading `=`.
@@ -29,39 +29,51 @@ pub fn path_of(key: &str, value: &str) -> PathBuf {
 
 /// The configuration file and options that were discovered for a server.
 #[derive(Clone, Debug, Default)]
-pub struct Found {
-    pub file: Document,
+pub struct DiscoveredSettings {
+    pub file: PropertiesDocument,
     /// The `-Dname=value` options. Only the last value of a repeated name is kept.
     pub properties: Vec<(String, String)>,
     /// Other JVM options.
     pub options: Vec<String>,
     /// The scripts that set the options.
-    pub scripts: Scripts,
+    pub scripts: ScriptEnvironment,
     /// The dynamic configuration file, if there is one.
-    pub dynamic: Option<Document>,
+    pub dynamic: Option<PropertiesDocument>,
     /// The server's working directory, if it is known.
-    pub folder: Option<PathBuf>,
+    pub working_dir: Option<PathBuf>,
     /// Whether the options were read from the running process, and are therefore complete.
-    pub runs: bool,
+    pub is_running: bool,
 }
 
-impl Found {
+impl DiscoveredSettings {
     /// Collects the settings of a running process.
-    pub fn of_process(file: Document, options: &[String], folder: &Path) -> Found {
-        let found = Found { file, folder: Some(folder.to_owned()), runs: true, ..Found::default() };
-        found.with(options.to_vec())
+    pub fn from_process(
+        file: PropertiesDocument,
+        options: &[String],
+        folder: &Path,
+    ) -> DiscoveredSettings {
+        let found = DiscoveredSettings {
+            file,
+            working_dir: Some(folder.to_owned()),
+            is_running: true,
+            ..DiscoveredSettings::default()
+        };
+        found.with_options(options.to_vec())
     }
 
     /// Collects the settings that a stopped server would start with.
-    pub fn of_scripts(file: Document, mut scripts: Scripts) -> Found {
+    pub fn from_scripts(
+        file: PropertiesDocument,
+        mut scripts: ScriptEnvironment,
+    ) -> DiscoveredSettings {
         let options = scripts.options();
-        Found { file, scripts, ..Found::default() }.with(options)
+        DiscoveredSettings { file, scripts, ..DiscoveredSettings::default() }.with_options(options)
     }
 
-    fn with(mut self, options: Vec<String>) -> Found {
+    fn with_options(mut self, options: Vec<String>) -> DiscoveredSettings {
         for word in options {
             match word.strip_prefix("-D").and_then(|text| text.split_once('=')) {
-                Some((name, value)) if self.scripts.doubt(name).is_none() => {
+                Some((name, value)) if self.scripts.first_unresolved(name).is_none() => {
                     self.properties.retain(|(existing, _)| existing != name);
                     self.properties.push((name.to_owned(), value.to_owned()));
                 }
@@ -91,12 +103,12 @@ impl Found {
 
     /// Resolves a relative path against the server's working directory. Other values are returned
     /// unchanged.
-    pub fn completed(&self, key: &str, value: &str) -> String {
+    pub fn resolve_path(&self, key: &str, value: &str) -> String {
         if !is_path(key) || value.is_empty() {
             return value.to_owned();
         }
         let path = path_of(key, value);
-        match &self.folder {
+        match &self.working_dir {
             Some(folder) if path.is_relative() => folder.join(path).display().to_string(),
             _ => value.to_owned(),
         }
@@ -105,15 +117,15 @@ impl Found {
     /// Returns the directory that `dataDir` or `dataLogDir` refers to. ZooKeeper decodes the path
     /// as ISO-8859-1, so that spelling is tried before UTF-8.
     pub fn directory(&self, key: &str) -> Option<PathBuf> {
-        let latin = PathBuf::from(self.completed(key, self.file.value(key)?));
-        let utf8 = PathBuf::from(self.completed(key, &self.file.path(key)?));
+        let latin = PathBuf::from(self.resolve_path(key, self.file.value(key)?));
+        let utf8 = PathBuf::from(self.resolve_path(key, &self.file.path(key)?));
         Some(if latin.join("version-2").is_dir() { latin } else { utf8 })
     }
 
     /// Returns the settings that take effect in `program`. If it reads a key from both sources,
     /// `zoo.cfg` overrides the Java option.
-    pub fn in_force(&self, program: Program) -> InForce {
-        let is_agent = program == Program::ZkAgent;
+    pub fn effective_settings(&self, program: ServerProgram) -> EffectiveSettings {
+        let is_agent = program == ServerProgram::ZkAgent;
         let options = self.properties.iter().filter_map(|(name, value)| {
             let key = if is_agent {
                 name.strip_prefix("zookeeper.").unwrap_or(name)
@@ -122,14 +134,14 @@ impl Found {
             };
             Some((key, value.clone()))
         });
-        let keys = self.keys().into_iter().filter(|(key, _)| is_agent || !apache_passes_over(key));
+        let keys = self.keys().into_iter().filter(|(key, _)| is_agent || !is_ignored_in_file(key));
         let normalize = |(key, value): (&str, String)| {
-            let value = self.completed(key, value.trim());
+            let value = self.resolve_path(key, value.trim());
             let canonical =
                 if is_path(key) { path_of(key, &value).canonicalize().ok() } else { None };
             (key.to_owned(), canonical.map_or(value, |path| path.display().to_string()))
         };
-        let mut settings: InForce = options.chain(keys).map(normalize).collect();
+        let mut settings: EffectiveSettings = options.chain(keys).map(normalize).collect();
         settings.retain(|_, value| !value.is_empty());
         settings
     }
@@ -137,7 +149,7 @@ impl Found {
     /// Returns the membership, or `None` if it is missing or invalid. An invalid membership is
     /// reported by `check-config`.
     pub fn members(&self) -> Option<Ensemble> {
-        zoo_cfg::listed(self.dynamic.as_ref().unwrap_or(&self.file)).ok().flatten()
+        zoo_cfg::static_members(self.dynamic.as_ref().unwrap_or(&self.file)).ok().flatten()
     }
 
     /// Returns the address that local clients connect to, and whether it requires TLS.
@@ -150,7 +162,7 @@ impl Found {
             .next()
             .map_or(("::", DEFAULT_PORT), |endpoint| (&endpoint.host, endpoint.port));
         let host = if is_wildcard(host) { "127.0.0.1" } else { host };
-        (joined(host, &port.to_string()), endpoints.tls_only().is_some())
+        (join_host_port(host, &port.to_string()), endpoints.tls_only().is_some())
     }
 }
 
@@ -159,9 +171,13 @@ pub mod tests {
     use super::*;
 
     /// Builds the settings of a process whose working directory is `/srv`.
-    pub fn found(file: &str, options: &str) -> Found {
+    pub fn found(file: &str, options: &str) -> DiscoveredSettings {
         let options: Vec<String> = options.split_whitespace().map(str::to_owned).collect();
-        Found::of_process(Document::parse(file.as_bytes()).unwrap(), &options, Path::new("/srv"))
+        DiscoveredSettings::from_process(
+            PropertiesDocument::parse(file.as_bytes()).unwrap(),
+            &options,
+            Path::new("/srv"),
+        )
     }
 
     #[test]
@@ -172,15 +188,20 @@ pub mod tests {
              -Djava.security.auth.login.config==file:no-j",
         );
         let text = |program| {
-            let lines =
-                found.in_force(program).into_iter().map(|(key, value)| format!("{key}={value}"));
+            let lines = found
+                .effective_settings(program)
+                .into_iter()
+                .map(|(key, value)| format!("{key}={value}"));
             lines.collect::<Vec<_>>().join(" ")
         };
         let jaas = format!("{JAAS}=/srv/no-j");
         let store = "ssl.keyStore.location=/srv/no-k";
-        assert_eq!(text(Program::Apache), format!("{jaas} jute.maxbuffer=2 skipACL=no {store}"));
+        assert_eq!(
+            text(ServerProgram::ZooKeeper),
+            format!("{jaas} jute.maxbuffer=2 skipACL=no {store}")
+        );
         let ours = "jute.maxbuffer=1 portUnification=true sasl.users=/u skipACL=no";
-        assert_eq!(text(Program::ZkAgent), format!("{jaas} {ours} {store}"));
+        assert_eq!(text(ServerProgram::ZkAgent), format!("{jaas} {ours} {store}"));
     }
 
     #[test]
@@ -192,7 +213,7 @@ pub mod tests {
         let secure = "secureClientPort=2281\nsecureClientPortAddress=127.0.0.2\n";
         assert_eq!(address(secure, None), ("127.0.0.2:2281".to_owned(), true));
         let mut found = found("", "");
-        found.dynamic = Document::parse(b"server.3 = c:1:2:participant;\\\n 2183").ok();
+        found.dynamic = PropertiesDocument::parse(b"server.3 = c:1:2:participant;\\\n 2183").ok();
         assert_eq!(found.address(Some(3)).0, "127.0.0.1:2183");
     }
 }

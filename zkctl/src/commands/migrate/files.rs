@@ -5,73 +5,81 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use zk_secure::sasl::jaas::{self, Mechanism, Section};
-use zk_wire::properties::{Document, is_secret};
+use zk_secure::sasl::jaas::{self, JaasSection, SaslMechanism};
+use zk_wire::properties::{PropertiesDocument, is_secret};
 
-use super::discovered_settings::{Found, JAAS, names_a_file, path_of};
-use super::plan::{Disposition, Plan, Row};
+use super::discovered_settings::{DiscoveredSettings, JAAS, names_a_file, path_of};
+use super::plan::{MigrationPlan, PlanRow, SettingDisposition};
 use crate::base::durable::{FileAccess, IfExists, write_file};
 use crate::base::failure::Result;
 use crate::base::host;
-use crate::base::read_access::Reader;
+use crate::base::read_access::ServerUser;
 
 /// The maximum number of bytes read from a JAAS file.
 const JAAS_BYTES_MAX: u64 = 4 << 20;
 
 /// Writes the new configuration file. If it contains a password, only root and the server's group
 /// can read it.
-pub fn write_settings(to: &Path, file: &Document, reader: Option<&Reader>) -> Result<()> {
+pub fn write_settings(
+    to: &Path,
+    file: &PropertiesDocument,
+    reader: Option<&ServerUser>,
+) -> Result<()> {
     if !file.entries().any(|(key, _)| is_secret(key)) {
         return host::write_like(to, &file.bytes(), to);
     }
     let access = reader
         .map_or(FileAccess::Mode(0o640), |reader| FileAccess::Group(reader.user.gid.as_raw()));
     write_file(to, &file.bytes(), access, IfExists::Replace)
-        .map_err(|error| host::of_file(to, &error))
+        .map_err(|error| host::file_failure(to, &error))
 }
 
 /// Marks the rows of the plan that refer to files that the server cannot read.
-pub fn check(plan: &mut Plan, found: &Found, reader: &Reader) -> Result<()> {
+pub fn check(
+    plan: &mut MigrationPlan,
+    found: &DiscoveredSettings,
+    reader: &ServerUser,
+) -> Result<()> {
     for row in &mut plan.rows {
         let Some(key) = row.new_key().filter(|key| names_a_file(key)) else { continue };
         let Some(path) = plan.file.path(key).map(|value| path_of(key, &value)) else { continue };
-        if let Some(reason) = reader.trouble(&path)? {
-            row.disposition = Disposition::Unreadable;
+        if let Some(reason) = reader.access_problem(&path)? {
+            row.disposition = SettingDisposition::Unreadable;
             row.remark = reason;
         }
     }
-    let section =
-        section(&plan.file, found).filter(|section| section.mechanism() == Some(Mechanism::Gssapi));
-    if let Some(path) = section.as_ref().and_then(Section::keytab)
-        && let Some(reason) = reader.trouble(Path::new(path))?
+    let section = section(&plan.file, found)
+        .filter(|section| section.mechanism() == Some(SaslMechanism::Gssapi));
+    if let Some(path) = section.as_ref().and_then(JaasSection::keytab)
+        && let Some(reason) = reader.access_problem(Path::new(path))?
     {
-        plan.rows.push(Row::new("keyTab", path, Disposition::Unreadable, reason));
+        plan.rows.push(PlanRow::new("keyTab", path, SettingDisposition::Unreadable, reason));
     }
     Ok(())
 }
 
 /// Blocks the migration if zk-agent would accept a `super` password that ZooKeeper rejects.
-pub fn check_super_user(plan: &mut Plan, found: &Found) {
+pub fn check_super_user(plan: &mut MigrationPlan, found: &DiscoveredSettings) {
     const KEY: &str = "SASLAuthenticationProvider.superPassword";
     let section = section(&plan.file, found)
-        .filter(|section| section.mechanism() == Some(Mechanism::DigestMd5));
+        .filter(|section| section.mechanism() == Some(SaslMechanism::DigestMd5));
     if plan.file.value(KEY).is_some()
         && section.is_some_and(|section| section.option("user_super").is_none())
     {
         let reason = "ZooKeeper rejects the user super because it is not in the JAAS file, but \
                       zk-agent would accept it; remove this setting, or add user_super";
-        plan.mark(KEY, Disposition::Unsupported, reason);
+        plan.mark(KEY, SettingDisposition::Unsupported, reason);
     }
 }
 
 /// Returns the server's section of the JAAS file. An invalid file is reported by `check-config`.
-fn section(file: &Document, found: &Found) -> Option<Section> {
+fn section(file: &PropertiesDocument, found: &DiscoveredSettings) -> Option<JaasSection> {
     let jaas = read_jaas(&file.path(JAAS)?, found)?;
     jaas.section(file.value("sasl.serverconfig").unwrap_or("Server")).cloned()
 }
 
 /// Parses the JAAS file at `location`. Returns `None` if it is unreadable or invalid.
-pub fn read_jaas(location: &str, found: &Found) -> Option<jaas::File> {
+pub fn read_jaas(location: &str, found: &DiscoveredSettings) -> Option<jaas::JaasFile> {
     let mut bytes = Vec::new();
     let file = File::open(path_of(JAAS, location)).ok()?;
     file.take(JAAS_BYTES_MAX).read_to_end(&mut bytes).ok()?;
@@ -108,8 +116,8 @@ mod tests {
         }
     }
 
-    fn row(key: &str, value: &Path) -> Row {
-        Row::new(key, &value.display().to_string(), Disposition::Kept, "")
+    fn row(key: &str, value: &Path) -> PlanRow {
+        PlanRow::new(key, &value.display().to_string(), SettingDisposition::Kept, "")
     }
 
     /// Goal: each unreadable file is reported with a command that makes it readable.
@@ -135,43 +143,43 @@ mod tests {
             row("-Djava.security.auth.login.config", &jaas),
             row("dataDir", &missing),
         ];
-        let mut file = Document::default();
+        let mut file = PropertiesDocument::default();
         for row in &rows {
             file.set(row.new_key().unwrap(), &row.value);
         }
-        let mut plan = Plan { rows, file, ..Plan::default() };
-        let reader = Reader { user, by_unit: false, theirs: None };
-        check(&mut plan, &Found::default(), &reader).unwrap();
+        let mut plan = MigrationPlan { rows, file, ..MigrationPlan::default() };
+        let reader = ServerUser { user, runs_under_unit: false, zookeeper_uid: None };
+        check(&mut plan, &DiscoveredSettings::default(), &reader).unwrap();
 
         let unreadable: Vec<bool> =
-            plan.rows.iter().map(|row| row.disposition == Disposition::Unreadable).collect();
+            plan.rows.iter().map(|row| row.disposition == SettingDisposition::Unreadable).collect();
         assert_eq!(unreadable, [true, false, true, false, false, true], "{plan:?}");
-        assert!(plan.stops());
+        assert!(plan.is_blocked());
         assert!(plan.rows[2].remark.contains("No such file"), "{plan:?}");
         assert_eq!(plan.rows[5].value, keytab.display().to_string());
         for index in [0, 5] {
             let (_, command) = plan.rows[index].remark.split_once(": ").unwrap();
             assert!(command.starts_with("chgrp "), "{command}");
-            host::must(Command::new("sh").args(["-c", command])).unwrap();
+            host::run_checked(Command::new("sh").args(["-c", command])).unwrap();
         }
-        assert_eq!(reader.trouble(&key).unwrap(), None);
-        assert_eq!(reader.trouble(&keytab).unwrap(), None);
+        assert_eq!(reader.access_problem(&key).unwrap(), None);
+        assert_eq!(reader.access_problem(&keytab).unwrap(), None);
 
         // ZooKeeper may rely on the file's group to read it, so the group must not change.
         nix::unistd::chown(&trust, None, Some(1.into())).unwrap();
         fs::set_permissions(&trust, fs::Permissions::from_mode(0o640)).unwrap();
-        let reason = reader.trouble(&trust).unwrap().unwrap();
+        let reason = reader.access_problem(&trust).unwrap().unwrap();
         assert!(reason.contains(": usermod -aG ") && reason.ends_with(" nobody"), "{reason}");
         fs::set_permissions(dir.0.path(), fs::Permissions::from_mode(0o700)).unwrap();
-        let reason = reader.trouble(&key).unwrap().unwrap();
+        let reason = reader.access_problem(&key).unwrap().unwrap();
         assert!(reason.contains("may not enter") && reason.contains("chmod g+x"), "{reason}");
         fs::set_permissions(dir.0.path(), fs::Permissions::from_mode(0o755)).unwrap();
 
         let to = dir.0.path().join("zoo.cfg");
-        let file = Document::parse(b"dataDir=/d\nssl.keyStore.password : x\n").unwrap();
+        let file = PropertiesDocument::parse(b"dataDir=/d\nssl.keyStore.password : x\n").unwrap();
         write_settings(&to, &file, Some(&reader)).unwrap();
         assert_eq!(fs::metadata(&to).unwrap().mode() & 0o777, 0o640);
-        assert_eq!(reader.trouble(&to).unwrap(), None);
+        assert_eq!(reader.access_problem(&to).unwrap(), None);
     }
 
     #[test]

@@ -5,30 +5,34 @@
 
 use zk_config::keys;
 use zk_config::names::SASL_USERS;
-use zk_secure::sasl::jaas::Mechanism;
+use zk_secure::sasl::jaas::SaslMechanism;
 
-use super::discovered_settings::{Found, JAAS};
+use super::discovered_settings::{DiscoveredSettings, JAAS};
 use super::files::read_jaas;
-use super::newest_data::Program;
+use super::newest_data::ServerProgram;
 
 const WARNING: &str = "ZooKeeper 3.9.6 and later reject SASL passwords (DIGEST-MD5) in FIPS mode, \
     which is on by default; add fips-mode=false to ZooKeeper's zoo.cfg";
 
 /// Returns a warning if either server uses SASL passwords, unless ZooKeeper's settings or its start
 /// command turn FIPS mode off.
-pub fn warning(agent: &Found, zookeeper: &Found, start_command: &str) -> Option<&'static str> {
-    let is_off = match zookeeper.in_force(Program::Apache).get("fips-mode") {
+pub fn warning(
+    agent: &DiscoveredSettings,
+    zookeeper: &DiscoveredSettings,
+    start_command: &str,
+) -> Option<&'static str> {
+    let is_off = match zookeeper.effective_settings(ServerProgram::ZooKeeper).get("fips-mode") {
         Some(value) => value.eq_ignore_ascii_case("false"),
         None => start_command.contains("-Dzookeeper.fips-mode=false"),
     };
-    let has_passwords =
-        uses_passwords(agent, Program::ZkAgent) || uses_passwords(zookeeper, Program::Apache);
+    let has_passwords = uses_passwords(agent, ServerProgram::ZkAgent)
+        || uses_passwords(zookeeper, ServerProgram::ZooKeeper);
     (has_passwords && !is_off).then_some(WARNING)
 }
 
 /// Returns whether clients or other servers log in with DIGEST-MD5.
-fn uses_passwords(found: &Found, program: Program) -> bool {
-    let settings = found.in_force(program);
+fn uses_passwords(found: &DiscoveredSettings, program: ServerProgram) -> bool {
+    let settings = found.effective_settings(program);
     if settings.contains_key(SASL_USERS) {
         return true;
     }
@@ -38,7 +42,7 @@ fn uses_passwords(found: &Found, program: Program) -> bool {
     let names_digest_section = |key: &str| {
         let default = keys::find(key).and_then(|row| row.default_value());
         let name = settings.get(key).map(String::as_str).or(default);
-        name.and_then(|name| jaas.section(name)?.mechanism()) == Some(Mechanism::DigestMd5)
+        name.and_then(|name| jaas.section(name)?.mechanism()) == Some(SaslMechanism::DigestMd5)
     };
     let has_quorum_sasl = settings
         .get("quorum.auth.enableSasl")

@@ -12,25 +12,27 @@ use std::time::Duration;
 use clap::builder::NonEmptyStringValueParser;
 use zk_wire::status::ServerMode;
 
-use super::access_check::{Admission, Wanted, line};
-use super::discovered_settings::{Found, apache_passes_over};
+use super::access_check::{AccessBaseline, RequiredSettings, format_setting};
+use super::discovered_settings::{DiscoveredSettings, is_ignored_in_file};
 use super::fips;
-use super::installation::{ANSWER, Search, Source, Srvr, Waived, check_config};
-use super::newest_data::{Both, Program};
-use super::plan::Disposition;
-use super::process::{agent_options, split};
-use super::steps::{self, Undo, say};
-use super::units::Unit;
-use crate::base::failure::{Failure, Result, exit};
+use super::installation::{
+    InstallationQuery, REPLY_TIMEOUT, ServerInstallation, ServingStatus, WaivedChecks, check_config,
+};
+use super::newest_data::{MigrationDataDirs, ServerProgram};
+use super::plan::SettingDisposition;
+use super::process::{agent_options, split_arguments};
+use super::steps::{self, UndoStack, print_progress};
+use super::units::SystemdUnit;
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 use crate::commands::safe_to_stop;
-use crate::session::client_session::{Conn, Target, addresses};
-use crate::session::context::Context;
+use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
+use crate::session::context::CommandContext;
 use crate::session::four_letter::ask_plain;
 
 /// The server implementation to switch to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Direction {
+pub enum MigrationDirection {
     ToZkAgent,
     ToApache,
 }
@@ -40,10 +42,10 @@ pub enum Direction {
 #[command(after_help = "\
 Run this command on the member's host. Migrate one member at a time, and the leader last.
 The exit code is 0 if the member is serving again, 1 if a step failed, and 2 if nothing changed.")]
-pub struct InPlace {
+pub struct InPlaceArgs {
     /// The direction of the migration
     #[arg(value_enum)]
-    pub direction: Direction,
+    pub direction: MigrationDirection,
     /// The member's zoo.cfg, which both programs read
     pub config: PathBuf,
     /// The plaintext client addresses of all members, starting with this member
@@ -89,30 +91,31 @@ pub struct InPlace {
 /// A member that has passed all checks.
 struct CheckedMember {
     agent: PathBuf,
-    target: Program,
-    both: Both,
+    target: ServerProgram,
+    data_dirs: MigrationDataDirs,
     data: PathBuf,
     log: PathBuf,
     /// The client addresses of all members, starting with this member.
     addresses: Vec<String>,
-    admission: Admission,
+    admission: AccessBaseline,
 }
 
-pub fn run(ctx: &Context<'_>, args: &InPlace) -> Result<()> {
-    let member = check(ctx, args)
-        .map_err(|failure| Failure::usage(format!("migrate: {failure}; nothing was changed")))?;
+pub fn run(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<()> {
+    let member = check(ctx, args).map_err(|failure| {
+        CommandFailure::usage(format!("migrate: {failure}; nothing was changed"))
+    })?;
     if args.dry_run {
-        say(ctx, "all checks have passed; nothing was changed");
+        print_progress(ctx, "all checks have passed; nothing was changed");
         return Ok(());
     }
 
-    let mut undo = Undo::default();
+    let mut undo = UndoStack::default();
     let stopped = stop(ctx, args, &member, &mut undo);
     let has_started = stopped.is_ok();
     stopped.and_then(|()| start(ctx, args, &member)).map_err(|failure| {
         let local_address = &member.addresses[0];
         let target = member.target;
-        let warning = member.both.warning(
+        let warning = member.data_dirs.warning(
             target,
             has_started && steps::may_run(target, local_address, srvr(local_address)),
         );
@@ -127,98 +130,129 @@ pub fn run(ctx: &Context<'_>, args: &InPlace) -> Result<()> {
     })
 }
 
-fn failed(message: String) -> Failure {
-    Failure::new(exit::FAILED, message)
+fn failed(message: String) -> CommandFailure {
+    CommandFailure::new(exit::FAILED, message)
 }
 
-fn srvr(address: &str) -> Option<Srvr> {
-    Srvr::parse(ask_plain(address, "srvr", ANSWER))
+fn srvr(address: &str) -> Option<ServingStatus> {
+    ServingStatus::parse(ask_plain(address, "srvr", REPLY_TIMEOUT))
 }
 
-fn check(ctx: &Context<'_>, args: &InPlace) -> Result<CheckedMember> {
+fn check(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<CheckedMember> {
     let addresses = addresses(&args.members)?;
-    let target =
-        if args.direction == Direction::ToApache { Program::Apache } else { Program::ZkAgent };
+    let target = if args.direction == MigrationDirection::ToApache {
+        ServerProgram::ZooKeeper
+    } else {
+        ServerProgram::ZkAgent
+    };
     let conf = &args.config;
     let address = Some(addresses[0].as_str());
-    let old = Source::read(&Search { conf, program: target.other(), address, stop: &args.stop })?;
-    let agent = args.zk_agent.clone().map_or_else(host::agent, Ok)?;
+    let old = ServerInstallation::read(&InstallationQuery {
+        conf,
+        program: target.other(),
+        address,
+        stop: &args.stop,
+    })?;
+    let agent = args.zk_agent.clone().map_or_else(host::find_agent, Ok)?;
     // Check now that the executable works, because the export runs only after the server has
     // stopped.
     host::run(Command::new(&agent).arg("--version"))?;
-    if !old.data.is_dir() {
-        return Err(failed(format!("dataDir {} is not a directory", old.data.display())));
+    if !old.data_dir.is_dir() {
+        return Err(failed(format!("dataDir {} is not a directory", old.data_dir.display())));
     }
 
-    let dirs = [old.data.as_path(), old.log.as_path()];
-    let both = Both::new(&agent, dirs, dirs);
-    both.check_is_behind(target, srvr(&addresses[0]).map(|status| status.program))?;
+    let dirs = [old.data_dir.as_path(), old.log_dir.as_path()];
+    let data_dirs = MigrationDataDirs::new(&agent, dirs, dirs);
+    data_dirs.check_is_behind(target, srvr(&addresses[0]).map(|status| status.program))?;
     let wanted = match target {
-        Program::ZkAgent => check_for_zk_agent(args, &old, &agent)?,
-        Program::Apache => check_for_zookeeper(args, &old)?,
+        ServerProgram::ZkAgent => check_for_zk_agent(args, &old, &agent)?,
+        ServerProgram::ZooKeeper => check_for_zookeeper(args, &old)?,
     };
-    let mut admission = old.admission(ctx, conf);
+    let mut admission = old.access_baseline(ctx, conf);
     if let Err(reason) = admission.anonymous.check_settings(&wanted.settings) {
         // If the old server's options are unknown, `--start` may supply the missing settings.
-        let start_may_supply = old.unknown.is_some() && !start_options(&args.start)?.is_empty();
+        let start_may_supply =
+            old.inspection_error.is_some() && !start_options(&args.start)?.is_empty();
         if !start_may_supply {
             return Err(failed(reason));
         }
     }
-    let is_known = old.found.runs || target == Program::ZkAgent && !args.options_taken;
-    admission.wanted = if is_known && old.unknown.is_none() { Some(wanted) } else { None };
+    let is_known =
+        old.settings.is_running || target == ServerProgram::ZkAgent && !args.options_taken;
+    admission.required =
+        if is_known && old.inspection_error.is_none() { Some(wanted) } else { None };
 
     if !args.force {
         let statuses: Vec<_> = addresses.iter().map(|address| srvr(address)).collect();
         let modes: Vec<_> = statuses.iter().map(|status| Some(status.as_ref()?.mode)).collect();
         check_ensemble(&addresses, &modes, args.leader_last)?;
         let members: Vec<_> = addresses.iter().zip(statuses.into_iter().flatten()).collect();
-        if target == Program::ZkAgent {
+        if target == ServerProgram::ZkAgent {
             for (address, status) in &members {
                 status.check_release(address)?;
             }
         }
-        let voters = old.found.members().map_or(0, |list| list.voters().count());
+        let voters = old.settings.members().map_or(0, |list| list.voters().count());
         check_ids(ctx, &members, voters, old.id)?;
     }
-    Ok(CheckedMember { agent, target, both, data: old.data, log: old.log, addresses, admission })
+    Ok(CheckedMember {
+        agent,
+        target,
+        data_dirs,
+        data: old.data_dir,
+        log: old.log_dir,
+        addresses,
+        admission,
+    })
 }
 
 /// Checks that zk-agent will start with the same effective settings as ZooKeeper, including the
 /// settings that came from Java options.
-fn check_for_zk_agent(args: &InPlace, old: &Source, agent: &Path) -> Result<Wanted> {
-    let waived = Waived { options: args.options_taken, certificates: args.force };
+fn check_for_zk_agent(
+    args: &InPlaceArgs,
+    old: &ServerInstallation,
+    agent: &Path,
+) -> Result<RequiredSettings> {
+    let waived = WaivedChecks { options: args.options_taken, certificates: args.force };
     let plan = old.plan(agent, None, waived)?;
     let config = args.config.display();
     let mut causes = Vec::new();
     for row in &plan.rows {
         match row.disposition {
-            Disposition::Changed => eprintln!("zkctl: {}: {}", row.key, row.remark),
-            _ if row.stops() => causes.push(format!("{}: {}", row.key, row.remark)),
+            SettingDisposition::Changed => eprintln!("zkctl: {}: {}", row.key, row.remark),
+            _ if row.blocks_migration() => causes.push(format!("{}: {}", row.key, row.remark)),
             _ => {}
         }
     }
 
-    let wanted = plan.wanted();
+    let wanted = plan.required_settings();
     let options = start_options(&args.start)?;
-    let actual = Found::of_process(old.found.file.clone(), &options, &std::env::current_dir()?);
-    let actual = actual.in_force(Program::ZkAgent);
-    let mut keys = wanted.differences(Program::ZkAgent, &actual);
+    let actual = DiscoveredSettings::from_process(
+        old.settings.file.clone(),
+        &options,
+        &std::env::current_dir()?,
+    );
+    let actual = actual.effective_settings(ServerProgram::ZkAgent);
+    let mut keys = wanted.differences(ServerProgram::ZkAgent, &actual);
     // `--options-taken` cannot waive an access setting that was read from the running server.
-    keys.retain(|(_, decides)| !args.options_taken || *decides && old.found.runs);
+    keys.retain(|(_, decides)| !args.options_taken || *decides && old.settings.is_running);
     for (key, _) in keys {
         let option =
             plan.rows.iter().find(|row| row.key.starts_with("-D") && row.key.ends_with(&key));
         let name = option.map_or(&key, |row| &row.key);
-        let location =
-            old.found.scripts.place(name).map(|source| format!("{source}: ")).unwrap_or_default();
+        let location = old
+            .settings
+            .scripts
+            .location_of(name)
+            .map(|source| format!("{source}: "))
+            .unwrap_or_default();
         let remedy = match wanted.settings.get(&key) {
             None => "remove it from zk-agent's options".to_owned(),
-            value => format!("write {} into {config}", line(&key, value)),
+            value => format!("write {} into {config}", format_setting(&key, value)),
         };
         causes.push(format!(
             "{location}{name}: zk-agent would have {}; {remedy}",
-            line(&key, actual.get(&key))
+            format_setting(&key, actual.get(&key))
         ));
     }
     if !causes.is_empty() {
@@ -233,42 +267,44 @@ fn check_for_zk_agent(args: &InPlace, old: &Source, agent: &Path) -> Result<Want
 
 /// Returns the zk-agent settings that ZooKeeper must match. They can be compared only after
 /// ZooKeeper has started, because its Java options are unknown until then.
-fn check_for_zookeeper(args: &InPlace, old: &Source) -> Result<Wanted> {
+fn check_for_zookeeper(args: &InPlaceArgs, old: &ServerInstallation) -> Result<RequiredSettings> {
     if !args.options_taken
-        && let Some(reason) = &old.unknown
+        && let Some(reason) = &old.inspection_error
     {
         return Err(failed(reason.clone()));
     }
-    let mut settings = old.found.in_force(Program::ZkAgent);
+    let mut settings = old.settings.effective_settings(ServerProgram::ZkAgent);
     if settings.remove("sasl.users").is_some() && !args.options_taken {
         let remedy = "add its users to ZooKeeper's JAAS file, then add --options-taken";
         return Err(failed(format!("sasl.users: ZooKeeper does not read it; {remedy}")));
     }
-    for (key, value) in settings.iter().filter(|(key, _)| apache_passes_over(key)) {
+    for (key, value) in settings.iter().filter(|(key, _)| is_ignored_in_file(key)) {
         eprintln!("zkctl: ZooKeeper needs the option -D{key}={value}; it does not read this key");
     }
 
     // ZooKeeper will read the same file, but will not inherit the options of zk-agent.
-    let zookeeper = Found { file: old.found.file.clone(), ..Found::default() };
-    if let Some(warning) = fips::warning(&old.found, &zookeeper, &args.start) {
+    let zookeeper =
+        DiscoveredSettings { file: old.settings.file.clone(), ..DiscoveredSettings::default() };
+    if let Some(warning) = fips::warning(&old.settings, &zookeeper, &args.start) {
         eprintln!("zkctl: {warning}");
     }
-    Ok(Wanted { settings, ..Wanted::default() })
+    Ok(RequiredSettings { settings, ..RequiredSettings::default() })
 }
 
 /// Returns the options that a start command passes to zk-agent, as far as they can be determined
 /// without running it.
 fn start_options(start: &str) -> Result<Vec<String>> {
-    let inherited = match Unit::named(start, &["start", "restart", "enable"]) {
+    let inherited = match SystemdUnit::named(start, &["start", "restart", "enable"]) {
         Some(unit) => unit.agent_options()?,
         None if start.contains("systemctl") => Vec::new(),
         None => agent_options(|name| std::env::var(name).unwrap_or_default()),
     };
-    let given =
-        split(start, false).into_iter().flat_map(|word| match word.split_once("JVMFLAGS=") {
+    let given = split_arguments(start, false).into_iter().flat_map(|word| {
+        match word.split_once("JVMFLAGS=") {
             None if word.starts_with("-D") => vec![word],
-            flags => split(flags.map_or(&word, |(_, value)| value), false),
-        });
+            flags => split_arguments(flags.map_or(&word, |(_, value)| value), false),
+        }
+    });
     let given = given.map(|word| word.trim_end_matches(';').to_owned());
     Ok(inherited.into_iter().chain(given.filter(|word| word.starts_with("-D"))).collect())
 }
@@ -304,15 +340,16 @@ fn check_ensemble(
 /// Servers are identified by opening a session, because the highest byte of a session ID is the
 /// lowest byte of the server ID.
 fn check_ids(
-    ctx: &Context<'_>,
-    members: &[(&String, Srvr)],
+    ctx: &CommandContext<'_>,
+    members: &[(&String, ServingStatus)],
     voters: usize,
     myid: Option<i64>,
 ) -> Result<()> {
     let mut seen = std::collections::BTreeMap::new();
     for (index, (address, status)) in members.iter().enumerate() {
-        let target = Target { servers: address.to_string(), tls: None, ..ctx.target.clone() };
-        let conn = match Conn::open(&target) {
+        let target =
+            ConnectOptions { servers: address.to_string(), tls: None, ..ctx.target.clone() };
+        let conn = match ClientSession::open(&target) {
             // A leader with `leaderServes=no` accepts no sessions. It cannot be a duplicate,
             // because only one address reported that it is the leader.
             Err(_) if status.mode == ServerMode::Leader => continue,
@@ -339,7 +376,7 @@ fn check_ids(
 }
 
 fn wait(
-    args: &InPlace,
+    args: &InPlaceArgs,
     local_address: &str,
     failure: &str,
     condition: impl FnMut() -> bool,
@@ -350,16 +387,21 @@ fn wait(
     Err(failed(format!("{local_address} {failure} within {} s", args.wait)))
 }
 
-fn stop(ctx: &Context<'_>, args: &InPlace, member: &CheckedMember, undo: &mut Undo) -> Result<()> {
+fn stop(
+    ctx: &CommandContext<'_>,
+    args: &InPlaceArgs,
+    member: &CheckedMember,
+    undo: &mut UndoStack,
+) -> Result<()> {
     let local_address = &member.addresses[0];
-    say(ctx, &format!("stopping {local_address}"));
+    print_progress(ctx, &format!("stopping {local_address}"));
     run_attached(Command::new("bash").args(["-c", &args.stop]), "the stop command")?;
     steps::wait_closed(local_address, Duration::from_secs(args.wait.into()))?;
     wait(args, local_address, "did not close its files", || !has_open_files(member))?;
     hand_over_data(ctx, args, member, undo)
 }
 
-fn start(ctx: &Context<'_>, args: &InPlace, member: &CheckedMember) -> Result<()> {
+fn start(ctx: &CommandContext<'_>, args: &InPlaceArgs, member: &CheckedMember) -> Result<()> {
     let local_address = &member.addresses[0];
     run_attached(Command::new("bash").args(["-c", &args.start]), "the start command")?;
     wait(args, local_address, "did not serve", || srvr(local_address).is_some())?;
@@ -376,10 +418,10 @@ fn start(ctx: &Context<'_>, args: &InPlace, member: &CheckedMember) -> Result<()
     wait(args, local_address, "did not catch up", || {
         srvr(local_address).is_some_and(|state| {
             mode = state.mode.to_string();
-            safe_to_stop::has(state.zxid.unwrap_or_default(), newest)
+            safe_to_stop::has_reached(state.zxid.unwrap_or_default(), newest)
         })
     })?;
-    say(ctx, &format!("{local_address} is serving ({mode})"));
+    print_progress(ctx, &format!("{local_address} is serving ({mode})"));
     Ok(())
 }
 
@@ -407,24 +449,24 @@ fn has_open_files(member: &CheckedMember) -> bool {
 }
 
 fn hand_over_data(
-    ctx: &Context<'_>,
-    args: &InPlace,
+    ctx: &CommandContext<'_>,
+    args: &InPlaceArgs,
     member: &CheckedMember,
-    undo: &mut Undo,
+    undo: &mut UndoStack,
 ) -> Result<()> {
     match args.direction {
         // zk-agent reads ZooKeeper's files in place. Any zk-agent files from an earlier migration
         // are outdated, so they are moved aside.
-        Direction::ToZkAgent => {
+        MigrationDirection::ToZkAgent => {
             // This step is never reverted, because ZooKeeper does not need these files.
-            let mut undo = Undo::default();
+            let mut undo = UndoStack::default();
             let stamp = steps::stamp();
             for dir in [&member.data, &member.log] {
                 steps::move_aside(ctx, &dir.join("zk-agent"), &stamp, &mut undo)?;
             }
             Ok(())
         }
-        Direction::ToApache => {
+        MigrationDirection::ToApache => {
             let export = steps::export_command(&member.agent, &args.config, args.extended_types);
             steps::install_export(ctx, export, &member.data, &member.log, undo).map(drop)
         }
@@ -440,7 +482,7 @@ mod tests {
         let refusal = |modes: [&str; 3], leader_last: bool| {
             let modes = modes.map(ServerMode::from_name);
             let addresses = ["a:1", "b:1", "c:1"].map(str::to_owned);
-            check_ensemble(&addresses, &modes, leader_last).err().map(|failure| failure.what)
+            check_ensemble(&addresses, &modes, leader_last).err().map(|failure| failure.message)
         };
         assert_eq!(refusal(["follower", "leader", "observer"], false), None);
         assert_eq!(refusal(["leader", "follower", "follower"], true), None);

@@ -7,24 +7,27 @@ use std::time::Duration;
 use zk_config::keys::OPTION_VARIABLES;
 use zk_config::membership::DynamicSearch;
 use zk_wire::Zxid;
-use zk_wire::properties::Document;
+use zk_wire::properties::PropertiesDocument;
 use zk_wire::status::{ServerMode, ServerStatus};
 
-use super::access_check::{Admission, Anonymous};
-use super::discovered_settings::Found;
+use super::access_check::{AccessBaseline, AnonymousAccess};
+use super::discovered_settings::DiscoveredSettings;
 use super::files;
-use super::newest_data::Program;
-use super::plan::{self, Destination, Disposition, Plan, Row, Verdict, judgement};
-use super::process::Running;
-use super::scripts::Scripts;
-use super::units::Unit;
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::host::{self, of_file};
+use super::newest_data::ServerProgram;
+use super::plan::{
+    self, ConfigCheckResult, DestinationPaths, MigrationPlan, PlanRow, SettingDisposition,
+    parse_check_output,
+};
+use super::process::ServerProcess;
+use super::scripts::ScriptEnvironment;
+use super::units::SystemdUnit;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::{self, file_failure};
 use crate::base::zoo_cfg::{self, DYNAMIC};
 use crate::commands::tls;
-use crate::session::client_session::Target;
-use crate::session::context::Context;
-use crate::session::four_letter::{Answer, ask, ask_plain, connect};
+use crate::session::client_session::ConnectOptions;
+use crate::session::context::CommandContext;
+use crate::session::four_letter::{WordResponse, ask, ask_plain, connect};
 
 /// A file outside the configuration directory that Debian's init script also reads.
 const DEBIAN_DEFAULTS: &str = "/etc/default/zookeeper";
@@ -34,13 +37,13 @@ const DEBIAN_DEFAULTS: &str = "/etc/default/zookeeper";
 const SCRIPTS: [&str; 3] = ["environment", "zookeeper-env.sh", "java.env"];
 
 /// How long to wait for a server to reply.
-pub const ANSWER: Duration = Duration::from_secs(3);
+pub const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The information needed to find a server on this host.
-pub struct Search<'a> {
+pub struct InstallationQuery<'a> {
     /// The server's `zoo.cfg`, or the directory that contains it.
     pub conf: &'a Path,
-    pub program: Program,
+    pub program: ServerProgram,
     /// A plaintext client address that overrides the configured address.
     pub address: Option<&'a str>,
     /// The command that stops the server, which may identify its systemd unit.
@@ -49,7 +52,7 @@ pub struct Search<'a> {
 
 /// The checks that the operator has chosen to override.
 #[derive(Clone, Copy)]
-pub struct Waived {
+pub struct WaivedChecks {
     /// Whether to allow Java options that cannot be read or converted.
     pub options: bool,
     /// Whether to allow certificates that zk-agent rejects.
@@ -57,28 +60,32 @@ pub struct Waived {
 }
 
 /// A ZooKeeper or zk-agent installation on this host.
-pub struct Source {
-    pub found: Found,
-    pub data: PathBuf,
-    pub log: PathBuf,
+pub struct ServerInstallation {
+    pub settings: DiscoveredSettings,
+    pub data_dir: PathBuf,
+    pub log_dir: PathBuf,
     pub id: Option<i64>,
     dynamic: Option<PathBuf>,
     pub address: String,
     /// Whether all client ports require TLS. If so, `srvr` is sent with zkctl's TLS options.
-    tls_alone: bool,
+    is_tls_only: bool,
     /// The process ID, if the server is running.
     pid: Option<u32>,
     /// An explanation and a suggested fix, if the running server's settings cannot be determined.
-    pub unknown: Option<String>,
+    pub inspection_error: Option<String>,
 }
 
 /// Reads a stopped server's settings, including the options in its systemd unit and start scripts.
-fn read_stopped_settings(conf: &Path, file: Document, stop: &str) -> Result<Found> {
+fn read_stopped_settings(
+    conf: &Path,
+    file: PropertiesDocument,
+    stop: &str,
+) -> Result<DiscoveredSettings> {
     let conf_dir = host::parent(conf);
-    let unit = Unit::find(conf, stop);
-    let mut scripts = Scripts::new(&conf_dir.display().to_string());
+    let unit = SystemdUnit::find(conf, stop);
+    let mut scripts = ScriptEnvironment::new(&conf_dir.display().to_string());
     if let Some(unit) = &unit {
-        unit.give(&mut scripts)?;
+        unit.apply_to(&mut scripts)?;
     }
 
     let mut files: Vec<PathBuf> = SCRIPTS.iter().map(|name| conf_dir.join(name)).collect();
@@ -93,21 +100,27 @@ fn read_stopped_settings(conf: &Path, file: Document, stop: &str) -> Result<Foun
                 scripts.read(&file.display().to_string(), &String::from_utf8_lossy(&text));
             }
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-            Err(error) => return Err(of_file(&file, &error)),
+            Err(error) => return Err(file_failure(&file, &error)),
         }
     }
-    Ok(Found { folder: unit.and_then(|unit| unit.folder()), ..Found::of_scripts(file, scripts) })
+    Ok(DiscoveredSettings {
+        working_dir: unit.and_then(|unit| unit.working_dir()),
+        ..DiscoveredSettings::from_scripts(file, scripts)
+    })
 }
 
 /// Reads the dynamic configuration file and `myid`. Returns the data directory, the path of the
 /// dynamic configuration file and the server ID.
-fn locate(conf: &Path, found: &mut Found) -> Result<(PathBuf, Option<PathBuf>, Option<i64>)> {
+fn locate(
+    conf: &Path,
+    found: &mut DiscoveredSettings,
+) -> Result<(PathBuf, Option<PathBuf>, Option<i64>)> {
     let Some(data) = found.directory("dataDir") else {
         let message = format!("{} has no dataDir; specify the server's zoo.cfg", conf.display());
-        return Err(Failure::new(exit::FAILED, message));
+        return Err(CommandFailure::new(exit::FAILED, message));
     };
     let dynamic = found.file.path(DYNAMIC).and_then(|path| {
-        DynamicSearch::Migration.find(&found.completed(DYNAMIC, &path), Some(conf))
+        DynamicSearch::Migration.find(&found.resolve_path(DYNAMIC, &path), Some(conf))
     });
     found.dynamic = dynamic.as_deref().map(zoo_cfg::read).transpose()?;
     let id = zoo_cfg::my_id(&data);
@@ -132,24 +145,25 @@ pub fn check_config(agent: &Path, file: &Path, options: &[String]) -> Command {
 
 /// The fields of `srvr` that a migration uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Srvr {
+pub struct ServingStatus {
     pub mode: ServerMode,
     pub znodes: Option<u64>,
     pub zxid: Option<Zxid>,
-    pub program: Program,
+    pub program: ServerProgram,
     /// The version number, such as `3.8.0`.
     pub release: String,
 }
 
-impl Srvr {
+impl ServingStatus {
     /// Parses the reply to `srvr`. Returns `None` if the server is not serving.
-    pub fn parse(answer: Answer) -> Option<Srvr> {
-        let Answer::Text(text) = answer else { return None };
+    pub fn parse(answer: WordResponse) -> Option<ServingStatus> {
+        let WordResponse::Text(text) = answer else { return None };
         let status = ServerStatus::parse(&text);
         let version = status.version.as_deref().unwrap_or_default();
-        let program = if status.is_zk_agent() { Program::ZkAgent } else { Program::Apache };
+        let program =
+            if status.is_zk_agent() { ServerProgram::ZkAgent } else { ServerProgram::ZooKeeper };
         let release = version.chars().take_while(|c| c.is_ascii_digit() || *c == '.').collect();
-        Some(Srvr {
+        Some(ServingStatus {
             mode: status.mode?,
             znodes: status.znodes,
             zxid: status.zxid,
@@ -161,7 +175,7 @@ impl Srvr {
     /// Fails if this ZooKeeper version cannot run in an ensemble with zk-agent. A standalone server
     /// always passes, because zk-agent can read the files of any version.
     pub fn check_release(&self, address: &str) -> Result<()> {
-        if self.program == Program::ZkAgent || self.mode == ServerMode::Standalone {
+        if self.program == ServerProgram::ZkAgent || self.mode == ServerMode::Standalone {
             return Ok(());
         }
 
@@ -177,61 +191,68 @@ impl Srvr {
              members and migrate each with --force",
             self.release
         );
-        Err(Failure::new(exit::NO, message))
+        Err(CommandFailure::new(exit::CHECK_FAILED, message))
     }
 }
 
-impl Source {
+impl ServerInstallation {
     /// Reads a server's configuration. The Java options come from its process if it is running, and
     /// from its start scripts otherwise.
-    pub fn read(search: &Search<'_>) -> Result<Source> {
+    pub fn read(search: &InstallationQuery<'_>) -> Result<ServerInstallation> {
         let conf =
             &if search.conf.is_dir() { search.conf.join("zoo.cfg") } else { search.conf.into() };
         let file = zoo_cfg::read(conf)?;
-        let mut file_only = Found { file: file.clone(), ..Found::default() };
+        let mut file_only =
+            DiscoveredSettings { file: file.clone(), ..DiscoveredSettings::default() };
         let (_, _, id) = locate(conf, &mut file_only)?;
         let expected = search.address.map_or_else(|| file_only.address(id).0, str::to_owned);
 
-        let running = Running::find(conf, &expected);
+        let running = ServerProcess::find(conf, &expected);
         let process = running.as_ref().ok().and_then(Option::as_ref);
         let process = process.filter(|process| process.program == search.program);
-        let mut found = match process {
-            Some(process) => Found::of_process(file, &process.options, &process.folder),
-            None if search.program == Program::Apache => {
+        let mut settings = match process {
+            Some(process) => {
+                DiscoveredSettings::from_process(file, &process.options, &process.working_dir)
+            }
+            None if search.program == ServerProgram::ZooKeeper => {
                 read_stopped_settings(conf, file, search.stop)?
             }
             None => file_only,
         };
 
-        let (data, dynamic, id) = locate(conf, &mut found)?;
-        let log = found.directory("dataLogDir").unwrap_or_else(|| data.clone());
-        if let Some(dir) = [&data, &log].into_iter().find(|dir| dir.is_relative() && !dir.is_dir())
+        let (data_dir, dynamic, id) = locate(conf, &mut settings)?;
+        let log_dir = settings.directory("dataLogDir").unwrap_or_else(|| data_dir.clone());
+        if let Some(dir) =
+            [&data_dir, &log_dir].into_iter().find(|dir| dir.is_relative() && !dir.is_dir())
         {
-            let key = if *dir == data { "dataDir" } else { "dataLogDir" };
+            let key = if *dir == data_dir { "dataDir" } else { "dataLogDir" };
             let message = format!(
                 "{key} {} is not a directory relative to the current directory; use an absolute \
                  path",
                 dir.display()
             );
-            return Err(Failure::new(exit::NO, message));
+            return Err(CommandFailure::new(exit::CHECK_FAILED, message));
         }
         // In Debian's package, `myid` links to a file in `/etc` that initially contains
         // instructions instead of a number.
-        if id.is_none() && found.members().is_some_and(|list| list.servers.len() > 1) {
+        if id.is_none() && settings.members().is_some_and(|list| list.servers.len() > 1) {
             let remedy = "write this server's ID (the N in server.N) to it";
             let message = format!(
                 "{}: the file does not contain a number; {remedy}",
-                data.join("myid").display()
+                data_dir.join("myid").display()
             );
-            return Err(Failure::new(exit::NO, message));
+            return Err(CommandFailure::new(exit::CHECK_FAILED, message));
         }
 
-        let (address, tls_alone) = match search.address {
+        let (address, is_tls_only) = match search.address {
             Some(address) => (address.to_owned(), false),
-            None => found.address(id),
+            None => settings.address(id),
         };
         let remedy = "or write its Java options into zoo.cfg and add --options-taken";
-        let unknown = match (&running, process.and_then(|process| process.other_conf(conf))) {
+        let inspection_error = match (
+            &running,
+            process.and_then(|process| process.other_conf(conf)),
+        ) {
             (Err(failure), _) => {
                 Some(format!("cannot read the running server's options: {failure}, {remedy}"))
             }
@@ -246,46 +267,56 @@ impl Source {
                     other.display()
                 ))
             }
-            (Ok(None), _) if connect(&address, ANSWER).is_ok() => Some(format!(
+            (Ok(None), _) if connect(&address, REPLY_TIMEOUT).is_ok() => Some(format!(
                 "the process at {address} was not found; run this command as root on its host or \
                  in its container, {remedy}"
             )),
             _ => None,
         };
         let pid = process.map(|process| process.pid);
-        Ok(Source { found, data, log, id, dynamic, address, tls_alone, pid, unknown })
+        Ok(ServerInstallation {
+            settings,
+            data_dir,
+            log_dir,
+            id,
+            dynamic,
+            address,
+            is_tls_only,
+            pid,
+            inspection_error,
+        })
     }
 
     /// Plans zk-agent's configuration, and validates it with `zk-agent check-config`.
     pub fn plan(
         &self,
         agent: &Path,
-        destination: Option<&Destination>,
-        waived: Waived,
-    ) -> Result<Plan> {
+        destination: Option<&DestinationPaths>,
+        waived: WaivedChecks,
+    ) -> Result<MigrationPlan> {
         // Keep the directory private, because the trial configuration may contain passwords.
         let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
         let work_dir =
             tempfile::Builder::new().prefix("zkctl-migrate-").permissions(private).tempdir()?;
-        let mut plan = plan::plan(&self.found, destination, &mut |file| {
+        let mut plan = plan::plan(&self.settings, destination, &mut |file| {
             self.check_config(agent, file, work_dir.path())
         })?;
-        files::check_super_user(&mut plan, &self.found);
+        files::check_super_user(&mut plan, &self.settings);
 
         let (disposition, alternative) = if waived.certificates {
-            (Disposition::Changed, "")
+            (SettingDisposition::Changed, "")
         } else {
-            (Disposition::Unsupported, ", or add --force")
+            (SettingDisposition::Unsupported, ", or add --force")
         };
-        for (key, reason) in tls::refused_in(&plan.file) {
+        for (key, reason) in tls::find_rejected_certificates(&plan.file) {
             plan.mark(&key, disposition, &format!("{reason}{alternative}"));
         }
-        if let Some(reason) = &self.unknown {
-            plan.rows.push(Row::new("Java options", "", Disposition::Unknown, reason));
+        if let Some(reason) = &self.inspection_error {
+            plan.rows.push(PlanRow::new("Java options", "", SettingDisposition::Unknown, reason));
         }
         for row in &mut plan.rows {
-            if waived.options && row.disposition == Disposition::Unknown {
-                row.disposition = Disposition::Ignored;
+            if waived.options && row.disposition == SettingDisposition::Unknown {
+                row.disposition = SettingDisposition::Ignored;
                 row.remark = "skipped because of --options-taken".to_owned();
             }
         }
@@ -293,13 +324,18 @@ impl Source {
     }
 
     /// Runs `check-config` on a file, with a temporary directory as its dataDir.
-    fn check_config(&self, agent: &Path, file: &Document, work_dir: &Path) -> Result<Verdict> {
+    fn check_config(
+        &self,
+        agent: &Path,
+        file: &PropertiesDocument,
+        work_dir: &Path,
+    ) -> Result<ConfigCheckResult> {
         let mut file = file.clone();
         let path = work_dir.join("zoo.cfg");
         // Append the overrides, so that the other keys keep their line numbers.
-        let mut overrides = Document::default();
+        let mut overrides = PropertiesDocument::default();
         overrides.set("dataDir", &work_dir.display().to_string());
-        if let Some(members) = &self.found.dynamic {
+        if let Some(members) = &self.settings.dynamic {
             let copy = work_dir.join("zoo.cfg.dynamic.0");
             host::write_like(&copy, &members.bytes(), &copy)?;
             overrides.set(DYNAMIC, &copy.display().to_string());
@@ -311,10 +347,10 @@ impl Source {
         }
 
         let output = host::run(&mut check_config(agent, &path, &[]))?;
-        Ok(match judgement(&path, output.code, &output.out, &output.error) {
-            Verdict::Taken(mut warnings) => {
+        Ok(match parse_check_output(&path, output.code, &output.stdout, &output.stderr) {
+            ConfigCheckResult::Accepted(mut warnings) => {
                 warnings.retain(|(key, _)| overrides.value(key).is_none());
-                Verdict::Taken(warnings)
+                ConfigCheckResult::Accepted(warnings)
             }
             refused => refused,
         })
@@ -322,24 +358,27 @@ impl Source {
 
     /// Records the server's current access rules, for comparison with a new server that reads
     /// `conf`.
-    pub fn admission(&self, ctx: &Context<'_>, conf: &Path) -> Admission {
-        let tls = if self.tls_alone { ctx.target.tls.clone() } else { None };
-        let target = Target { servers: self.address.clone(), tls, ..ctx.target.clone() };
-        let anonymous =
-            if self.srvr().is_some() { Anonymous::of(&target) } else { Anonymous::default() };
-        Admission { target, anonymous, conf: conf.to_owned(), wanted: None }
+    pub fn access_baseline(&self, ctx: &CommandContext<'_>, conf: &Path) -> AccessBaseline {
+        let tls = if self.is_tls_only { ctx.target.tls.clone() } else { None };
+        let target = ConnectOptions { servers: self.address.clone(), tls, ..ctx.target.clone() };
+        let anonymous = if self.srvr().is_some() {
+            AnonymousAccess::probe(&target)
+        } else {
+            AnonymousAccess::default()
+        };
+        AccessBaseline { target, anonymous, conf: conf.to_owned(), required: None }
     }
 
     /// Sends `srvr` to whichever program is listening on the server's address.
-    pub fn srvr(&self) -> Option<Srvr> {
-        let ask = if self.tls_alone { ask } else { ask_plain };
-        Srvr::parse(ask(&self.address, "srvr", ANSWER))
+    pub fn srvr(&self) -> Option<ServingStatus> {
+        let ask = if self.is_tls_only { ask } else { ask_plain };
+        ServingStatus::parse(ask(&self.address, "srvr", REPLY_TIMEOUT))
     }
 
     /// Checks that zkctl has the TLS options needed to query the new server. Without them, a
     /// successful migration would be reverted.
-    pub fn may_be_asked(&self, ctx: &Context<'_>) -> Result<()> {
-        if !self.tls_alone || ctx.target.tls.is_some() {
+    pub fn check_tls_options(&self, ctx: &CommandContext<'_>) -> Result<()> {
+        if !self.is_tls_only || ctx.target.tls.is_some() {
             return Ok(());
         }
         let message = format!(
@@ -347,13 +386,13 @@ impl Source {
              server's certificate does not contain this address",
             self.address
         );
-        Err(Failure::usage(message))
+        Err(CommandFailure::usage(message))
     }
 
     /// Returns notes and warnings for the operator.
     pub fn remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();
-        for path in [&self.data, &self.log] {
+        for path in [&self.data_dir, &self.log_dir] {
             if path.starts_with("/tmp") || path.starts_with("/var/tmp") {
                 let message = "a reboot or a cleanup job may empty this directory; the data will \
                                be copied to a safe place";
@@ -363,7 +402,7 @@ impl Source {
         }
         remarks.push(match self.pid {
             Some(pid) => format!("the Java options are taken from the running process {pid}"),
-            None if self.found.properties.is_empty() && self.found.options.is_empty() => {
+            None if self.settings.properties.is_empty() && self.settings.options.is_empty() => {
                 "the server is stopped, and no Java options were found in a systemd unit or in \
                  the scripts next to zoo.cfg; if it gets options in another way, for example to \
                  require a login, start it first"
@@ -376,10 +415,10 @@ impl Source {
         if let Some(path) = &self.dynamic {
             remarks.push(format!("the membership is read from {}", path.display()));
         }
-        if !self.data.join("version-2").is_dir() {
+        if !self.data_dir.join("version-2").is_dir() {
             remarks.push(format!(
                 "{} has no version-2 directory, so there is no data yet",
-                self.data.display()
+                self.data_dir.display()
             ));
         }
         remarks
@@ -387,7 +426,7 @@ impl Source {
 
     /// Returns the path for zk-agent's dynamic configuration file, which ends with the membership
     /// version.
-    pub fn dynamic_to(&self, to: &Path) -> Option<PathBuf> {
+    pub fn dynamic_file_destination(&self, to: &Path) -> Option<PathBuf> {
         let name = self.dynamic.as_ref()?.file_name()?.to_string_lossy().into_owned();
         let version = name.rsplit_once('.').map_or("", |(_, version)| version);
         let version = if u64::from_str_radix(version, 16).is_ok() { version } else { "0" };

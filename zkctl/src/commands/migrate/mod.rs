@@ -27,53 +27,62 @@ mod in_place;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use zk_config::keys::{self, Decides};
-use zk_wire::properties::{Document, is_secret};
+use zk_config::keys::{self, CriticalArea};
+use zk_wire::properties::{PropertiesDocument, is_secret};
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::host::{self, agent};
-use crate::base::read_access::Reader;
-use crate::session::context::Context;
-use access_check::{Admission, Wanted};
-use args::{Back, Common, From};
-use discovered_settings::Found;
-use installation::{Search, Source, Waived};
-use newest_data::Program;
-use plan::{Destination, Disposition, Plan, Row};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::{self, find_agent};
+use crate::base::read_access::ServerUser;
+use crate::session::context::CommandContext;
+use access_check::{AccessBaseline, RequiredSettings};
+use args::{BackToZookeeperArgs, CommonMigrateArgs, FromZookeeperArgs};
+use discovered_settings::DiscoveredSettings;
+use installation::{InstallationQuery, ServerInstallation, WaivedChecks};
+use newest_data::ServerProgram;
+use plan::{DestinationPaths, MigrationPlan, PlanRow, SettingDisposition};
 
 /// The subcommands that migrate a server from ZooKeeper to zk-agent and back.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum MigrateCommand {
     /// Copy ZooKeeper's configuration and data, and start zk-agent in its place
-    FromZookeeper(From),
+    FromZookeeper(FromZookeeperArgs),
     /// Export the current data in ZooKeeper's format, and start ZooKeeper again
-    BackToZookeeper(Back),
+    BackToZookeeper(BackToZookeeperArgs),
     /// Switch one member between ZooKeeper and zk-agent, keeping its zoo.cfg and data directory
-    InPlace(in_place::InPlace),
+    InPlace(in_place::InPlaceArgs),
 }
 
 /// Inspects the ZooKeeper installation. The `stop` command may identify its systemd unit.
-fn find_zookeeper(conf: &Path, stop: Option<&str>) -> Result<Source> {
-    let stop = stop.unwrap_or(steps::STOP_APACHE);
-    Source::read(&Search { conf, program: Program::Apache, address: None, stop }).map_err(unchanged)
+fn find_zookeeper(conf: &Path, stop: Option<&str>) -> Result<ServerInstallation> {
+    let stop = stop.unwrap_or(steps::STOP_ZOOKEEPER);
+    ServerInstallation::read(&InstallationQuery {
+        conf,
+        program: ServerProgram::ZooKeeper,
+        address: None,
+        stop,
+    })
+    .map_err(unchanged)
 }
 
-fn build_plan(source: &Source, args: &From) -> Result<Plan> {
-    let common = &args.ours;
-    let destination =
-        Destination { data: common.data_dir.clone(), dynamic: source.dynamic_to(&common.to) };
-    let waived = Waived { options: args.options_taken, certificates: common.force };
-    let mut plan = source.plan(&agent()?, Some(&destination), waived)?;
-    if !source.found.runs && !args.options_taken {
-        let actual = plan.wanted().settings;
+fn build_plan(source: &ServerInstallation, args: &FromZookeeperArgs) -> Result<MigrationPlan> {
+    let common = &args.common;
+    let destination = DestinationPaths {
+        data: common.data_dir.clone(),
+        dynamic: source.dynamic_file_destination(&common.to),
+    };
+    let waived = WaivedChecks { options: args.options_taken, certificates: common.force };
+    let mut plan = source.plan(&find_agent()?, Some(&destination), waived)?;
+    if !source.settings.is_running && !args.options_taken {
+        let actual = plan.required_settings().settings;
         let reason = "ZooKeeper had it as a Java option, but is now stopped; start ZooKeeper as \
                       before, add the key to zoo.cfg, or add --options-taken";
         let lost =
             steps::former_options(&common.to).into_iter().filter(|key| !actual.contains_key(key));
-        plan.rows.extend(lost.map(|key| Row::new(&key, "", Disposition::Unknown, reason)));
+        plan.rows
+            .extend(lost.map(|key| PlanRow::new(&key, "", SettingDisposition::Unknown, reason)));
     }
-    match Reader::find(&common.data_dir, common.start.is_none(), &source.data) {
-        Some(reader) => files::check(&mut plan, &source.found, &reader)?,
+    match ServerUser::find(&common.data_dir, common.start.is_none(), &source.data_dir) {
+        Some(reader) => files::check(&mut plan, &source.settings, &reader)?,
         None => {
             eprintln!("zkctl: run this command as root to check that zk-agent can read all files")
         }
@@ -81,7 +90,7 @@ fn build_plan(source: &Source, args: &From) -> Result<Plan> {
     Ok(plan)
 }
 
-fn print_plan(ctx: &mut Context<'_>, plan: &Plan) -> Result<()> {
+fn print_plan(ctx: &mut CommandContext<'_>, plan: &MigrationPlan) -> Result<()> {
     let rows = plan.rows.iter().map(|row| {
         let or_null = |text: &str| if text.is_empty() { Value::Null } else { json!(text) };
         // Hide secrets, because operators share this table when they ask for help.
@@ -95,42 +104,49 @@ fn print_plan(ctx: &mut Context<'_>, plan: &Plan) -> Result<()> {
 }
 
 /// Requires `--yes` or a confirmation on the terminal.
-fn confirm(common: &Common, question: &str) -> Result<()> {
-    if common.yes || host::confirmed(question)? {
+fn confirm(common: &CommonMigrateArgs, question: &str) -> Result<()> {
+    if common.yes || host::ask_confirmation(question)? {
         return Ok(());
     }
-    Err(Failure::new(exit::UNCONFIRMED, "migrate: nothing was changed; add --yes to proceed"))
+    Err(CommandFailure::new(
+        exit::UNCONFIRMED,
+        "migrate: nothing was changed; add --yes to proceed",
+    ))
 }
 
 /// Checks that the other members will keep a quorum while this member is down.
-fn check_safe_to_stop(ctx: &Context<'_>, address: &str, common: &Common) -> Result<()> {
+fn check_safe_to_stop(
+    ctx: &CommandContext<'_>,
+    address: &str,
+    common: &CommonMigrateArgs,
+) -> Result<()> {
     if common.force {
         return Ok(());
     }
-    let (safe, reason) = crate::commands::safe_to_stop::of_server(ctx, address)?;
+    let (safe, reason) = crate::commands::safe_to_stop::is_server_safe(ctx, address)?;
     if safe {
         return Ok(());
     }
     let message =
         format!("migrate: it is not safe to stop {address} now: {reason}; wait, or add --force");
-    Err(Failure::new(exit::NO, message))
+    Err(CommandFailure::new(exit::CHECK_FAILED, message))
 }
 
-fn unchanged(refusal: Failure) -> Failure {
-    Failure::new(refusal.exit, format!("migrate: {refusal}; nothing was changed"))
+fn unchanged(refusal: CommandFailure) -> CommandFailure {
+    CommandFailure::new(refusal.exit_code, format!("migrate: {refusal}; nothing was changed"))
 }
 
-fn from_zookeeper(ctx: &mut Context<'_>, args: &From) -> Result<()> {
-    let common = &args.ours;
+fn from_zookeeper(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Result<()> {
+    let common = &args.common;
     let source = find_zookeeper(&args.conf, common.stop.as_deref())?;
     let mut plan = build_plan(&source, args)?;
-    let mut admission = source.admission(ctx, &common.to);
+    let mut admission = source.access_baseline(ctx, &common.to);
     // Skip this check if the plan is already blocked, because unknown Java options would be the
     // real cause of a mismatch.
-    if !plan.stops()
-        && let Err(reason) = admission.anonymous.check_settings(&plan.wanted().settings)
+    if !plan.is_blocked()
+        && let Err(reason) = admission.anonymous.check_settings(&plan.required_settings().settings)
     {
-        plan.rows.push(Row::new("zoo.cfg", "", Disposition::Unsupported, reason));
+        plan.rows.push(PlanRow::new("zoo.cfg", "", SettingDisposition::Unsupported, reason));
     }
     print_plan(ctx, &plan)?;
     for remark in source.remarks() {
@@ -138,7 +154,7 @@ fn from_zookeeper(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     }
 
     let before = source.srvr();
-    if !ctx.printer.json() {
+    if !ctx.printer.is_json() {
         match &before {
             Some(status) => {
                 eprintln!("zkctl: {} is currently serving ({})", source.address, status.mode)
@@ -147,10 +163,10 @@ fn from_zookeeper(ctx: &mut Context<'_>, args: &From) -> Result<()> {
         }
     }
 
-    if plan.stops() {
+    if plan.is_blocked() {
         let message = "migrate: some settings in the table are unsupported or unreadable; nothing \
                        was changed";
-        return Err(Failure::new(exit::NO, message));
+        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     }
     if !common.force
         && let Some(status) = &before
@@ -159,26 +175,29 @@ fn from_zookeeper(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     }
     // Skip this check for the first migration. The package starts zk-agent on installation, so it
     // may have unrelated newer files.
-    if steps::origin(&common.to).is_ok() {
-        steps::both(&source, common)?
-            .check_is_behind(Program::ZkAgent, before.as_ref().map(|status| status.program))
+    if steps::original_config_path(&common.to).is_ok() {
+        steps::locate_data_dirs(&source, common)?
+            .check_is_behind(ServerProgram::ZkAgent, before.as_ref().map(|status| status.program))
             .map_err(unchanged)?;
     }
     if common.dry_run {
         return Ok(());
     }
 
-    source.may_be_asked(ctx)?;
+    source.check_tls_options(ctx)?;
     confirm(common, &format!("stop {} and start zk-agent in its place?", source.address))?;
     if before.is_some() {
         check_safe_to_stop(ctx, &source.address, common)?;
     }
-    let copied = steps::forth(ctx, &source, &plan, args)?;
-    admission.wanted = (source.unknown.is_none()).then(|| plan.wanted());
-    steps::finish(ctx, &source, common, copied, &admission, before.as_ref())?;
+    let copied = steps::prepare_migration(ctx, &source, &plan, args)?;
+    admission.required = (source.inspection_error.is_none()).then(|| plan.required_settings());
+    steps::start_and_check(ctx, &source, common, copied, &admission, before.as_ref())?;
     let destination =
         format!("--to {} --data-dir {}", common.to.display(), common.data_dir.display());
-    steps::say(ctx, &format!("to roll back, run: zkctl migrate back-to-zookeeper {destination}"));
+    steps::print_progress(
+        ctx,
+        &format!("to roll back, run: zkctl migrate back-to-zookeeper {destination}"),
+    );
     Ok(())
 }
 
@@ -186,21 +205,34 @@ fn from_zookeeper(ctx: &mut Context<'_>, args: &From) -> Result<()> {
 ///
 /// The settings may have changed since the migration. A difference is an error unless there is a
 /// custom start command, which may add the missing options.
-fn required_for_rollback(zookeeper: &Source, common: &Common) -> Result<Option<Wanted>> {
-    let search = Search { conf: &common.to, program: Program::ZkAgent, address: None, stop: "" };
-    let agent = Source::read(&search).map_err(|failure| {
-        unchanged(Failure::new(failure.exit, format!("{failure}, or add --options-taken")))
+fn required_for_rollback(
+    zookeeper: &ServerInstallation,
+    common: &CommonMigrateArgs,
+) -> Result<Option<RequiredSettings>> {
+    let search = InstallationQuery {
+        conf: &common.to,
+        program: ServerProgram::ZkAgent,
+        address: None,
+        stop: "",
+    };
+    let agent = ServerInstallation::read(&search).map_err(|failure| {
+        unchanged(CommandFailure::new(
+            failure.exit_code,
+            format!("{failure}, or add --options-taken"),
+        ))
     })?;
-    let settings = agent.found.in_force(Program::ZkAgent);
+    let settings = agent.settings.effective_settings(ServerProgram::ZkAgent);
     // Each program has its own directories, and ZooKeeper's admin port follows different rules.
     let is_program_specific = |key: &&String| {
         key.starts_with("admin.")
-            || keys::find(key).is_some_and(|row| row.decides == Some(Decides::Data))
+            || keys::find(key).is_some_and(|row| row.decides == Some(CriticalArea::Data))
     };
-    let wanted =
-        Wanted { idle: settings.keys().filter(is_program_specific).cloned().collect(), settings };
+    let wanted = RequiredSettings {
+        ignored_keys: settings.keys().filter(is_program_specific).cloned().collect(),
+        settings,
+    };
 
-    let actual = zookeeper.found.in_force(Program::Apache);
+    let actual = zookeeper.settings.effective_settings(ServerProgram::ZooKeeper);
     // A custom start command probably still passes the options that ZooKeeper had before.
     let former =
         if common.start.is_some() { steps::former_options(&common.to) } else { Vec::new() };
@@ -212,46 +244,48 @@ fn required_for_rollback(zookeeper: &Source, common: &Common) -> Result<Option<W
             expected_options.join(", ")
         );
     }
-    let changed = Wanted {
-        idle: wanted.idle.iter().cloned().chain(expected_options).collect(),
+    let changed = RequiredSettings {
+        ignored_keys: wanted.ignored_keys.iter().cloned().chain(expected_options).collect(),
         ..wanted.clone()
     };
-    if let Some(pairs) = changed.other_admission(Program::Apache, &actual) {
+    if let Some(pairs) = changed.describe_access_differences(ServerProgram::ZooKeeper, &actual) {
         let message = format!(
             "ZooKeeper would not admit the same clients as zk-agent: its files have {pairs}; \
              correct them, or add --options-taken"
         );
         match common.start {
-            None => return Err(unchanged(Failure::new(exit::NO, message))),
+            None => return Err(unchanged(CommandFailure::new(exit::CHECK_FAILED, message))),
             Some(_) => eprintln!("zkctl: unless --start sets these options, {message}"),
         }
     }
     // If zk-agent's process cannot be inspected, ZooKeeper's process cannot be inspected either.
-    Ok(agent.unknown.is_none().then_some(wanted))
+    Ok(agent.inspection_error.is_none().then_some(wanted))
 }
 
-fn warn_about_fips_mode(zookeeper: &Source, common: &Common) {
+fn warn_about_fips_mode(zookeeper: &ServerInstallation, common: &CommonMigrateArgs) {
     // Later steps report an unreadable configuration file.
-    let file = std::fs::read(&common.to).ok().and_then(|bytes| Document::parse(&bytes).ok());
-    let agent = Found { file: file.unwrap_or_default(), ..Found::default() };
+    let file =
+        std::fs::read(&common.to).ok().and_then(|bytes| PropertiesDocument::parse(&bytes).ok());
+    let agent =
+        DiscoveredSettings { file: file.unwrap_or_default(), ..DiscoveredSettings::default() };
     let start_command = common.start.as_deref().unwrap_or_default();
-    if let Some(warning) = fips::warning(&agent, &zookeeper.found, start_command) {
+    if let Some(warning) = fips::warning(&agent, &zookeeper.settings, start_command) {
         eprintln!("zkctl: {warning}");
     }
 }
 
-fn back_to_zookeeper(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
-    let common = &args.ours;
-    let conf = steps::origin(&common.to)?;
+fn back_to_zookeeper(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -> Result<()> {
+    let common = &args.common;
+    let conf = steps::original_config_path(&common.to)?;
     let source = find_zookeeper(&conf, None)?;
     let before = source.srvr();
-    steps::both(&source, common)?
-        .check_is_behind(Program::Apache, before.as_ref().map(|status| status.program))
+    steps::locate_data_dirs(&source, common)?
+        .check_is_behind(ServerProgram::ZooKeeper, before.as_ref().map(|status| status.program))
         .map_err(unchanged)?;
     warn_about_fips_mode(&source, common);
-    let wanted = if args.options_taken { None } else { required_for_rollback(&source, common)? };
+    let required = if args.options_taken { None } else { required_for_rollback(&source, common)? };
 
-    let aside = source.data.join("version-2");
+    let aside = source.data_dir.join("version-2");
     let rows = vec![
         vec![json!("export"), json!(common.data_dir), json!(aside)],
         vec![json!("moved aside"), json!(aside), json!(format!("{}.DATE", aside.display()))],
@@ -262,17 +296,17 @@ fn back_to_zookeeper(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
         return Ok(());
     }
 
-    source.may_be_asked(ctx)?;
+    source.check_tls_options(ctx)?;
     confirm(common, &format!("stop zk-agent and start {} again?", conf.display()))?;
     if before.is_some() {
         check_safe_to_stop(ctx, &source.address, common)?;
     }
-    let admission = Admission { wanted, ..source.admission(ctx, &conf) };
-    let exported = steps::back(ctx, &source, args)?;
-    steps::finish(ctx, &source, common, exported, &admission, before.as_ref())
+    let admission = AccessBaseline { required, ..source.access_baseline(ctx, &conf) };
+    let exported = steps::prepare_rollback(ctx, &source, args)?;
+    steps::start_and_check(ctx, &source, common, exported, &admission, before.as_ref())
 }
 
-pub fn run(ctx: &mut Context<'_>, command: &MigrateCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext<'_>, command: &MigrateCommand) -> Result<()> {
     match command {
         MigrateCommand::FromZookeeper(args) => from_zookeeper(ctx, args),
         MigrateCommand::BackToZookeeper(args) => back_to_zookeeper(ctx, args),

@@ -7,54 +7,66 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::SystemTime;
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 
 /// A server implementation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Program {
+pub enum ServerProgram {
     ZkAgent,
-    Apache,
+    ZooKeeper,
 }
 
-impl Program {
+impl ServerProgram {
     pub fn name(self) -> &'static str {
         match self {
-            Program::ZkAgent => "zk-agent",
-            Program::Apache => "ZooKeeper",
+            ServerProgram::ZkAgent => "zk-agent",
+            ServerProgram::ZooKeeper => "ZooKeeper",
         }
     }
 
-    pub fn other(self) -> Program {
-        if self == Program::Apache { Program::ZkAgent } else { Program::Apache }
+    pub fn other(self) -> ServerProgram {
+        if self == ServerProgram::ZooKeeper {
+            ServerProgram::ZkAgent
+        } else {
+            ServerProgram::ZooKeeper
+        }
     }
 }
 
 /// The data directories of both ZooKeeper and zk-agent.
-pub struct Both {
+pub struct MigrationDataDirs {
     agent: PathBuf,
     /// zk-agent's snapshot and log directories, in that order.
-    ours: [PathBuf; 2],
-    apaches: [PathBuf; 2],
+    agent_dirs: [PathBuf; 2],
+    zookeeper_dirs: [PathBuf; 2],
 }
 
-impl Both {
+impl MigrationDataDirs {
     /// Locates the files from each server's `dataDir` and `dataLogDir`. `agent` is the path of the
     /// zk-agent executable.
-    pub fn new(agent: &Path, agent_dirs: [&Path; 2], zookeeper_dirs: [&Path; 2]) -> Both {
-        Both {
+    pub fn new(
+        agent: &Path,
+        agent_dirs: [&Path; 2],
+        zookeeper_dirs: [&Path; 2],
+    ) -> MigrationDataDirs {
+        MigrationDataDirs {
             agent: agent.to_owned(),
-            ours: agent_dirs.map(|dir| dir.join("zk-agent")),
-            apaches: zookeeper_dirs.map(|dir| dir.join("version-2")),
+            agent_dirs: agent_dirs.map(|dir| dir.join("zk-agent")),
+            zookeeper_dirs: zookeeper_dirs.map(|dir| dir.join("version-2")),
         }
     }
 
-    fn folders(&self, program: Program) -> &[PathBuf; 2] {
-        if program == Program::Apache { &self.apaches } else { &self.ours }
+    fn dirs(&self, program: ServerProgram) -> &[PathBuf; 2] {
+        if program == ServerProgram::ZooKeeper { &self.zookeeper_dirs } else { &self.agent_dirs }
     }
 
     /// Returns the name suffix and modification time of each file whose name starts with `prefix`.
-    fn files(&self, program: Program, prefix: &str) -> impl Iterator<Item = (String, SystemTime)> {
-        let entries = self.folders(program).iter().flat_map(std::fs::read_dir).flatten().flatten();
+    fn files(
+        &self,
+        program: ServerProgram,
+        prefix: &str,
+    ) -> impl Iterator<Item = (String, SystemTime)> {
+        let entries = self.dirs(program).iter().flat_map(std::fs::read_dir).flatten().flatten();
         entries.filter_map(move |entry| {
             let rest = entry.file_name().to_str()?.strip_prefix(prefix)?.to_owned();
             Some((rest, entry.metadata().ok()?.modified().ok()?))
@@ -62,7 +74,7 @@ impl Both {
     }
 
     /// Returns whether `program` has logged transactions that the other program's files lack.
-    pub fn is_ahead(&self, program: Program) -> bool {
+    pub fn is_ahead(&self, program: ServerProgram) -> bool {
         let last_modified = |program| {
             self.files(program, "log")
                 .chain(self.files(program, "snapshot"))
@@ -72,8 +84,8 @@ impl Both {
         last_modified(program) > last_modified(program.other()) && self.has_logged(program)
     }
 
-    fn has_logged(&self, program: Program) -> bool {
-        if program == Program::Apache {
+    fn has_logged(&self, program: ServerProgram) -> bool {
+        if program == ServerProgram::ZooKeeper {
             // An untouched export has a single log file, named with the same zxid as its snapshot.
             let zxids = |prefix| {
                 self.files(program, prefix)
@@ -83,7 +95,7 @@ impl Both {
         }
 
         let mut log = Command::new(&self.agent);
-        log.arg("log").arg(&self.ours[1]).stdout(Stdio::piped()).stderr(Stdio::null());
+        log.arg("log").arg(&self.agent_dirs[1]).stdout(Stdio::piped()).stderr(Stdio::null());
         let Ok(mut child) = log.spawn() else { return true };
         // One byte of output proves that there is a transaction. Closing the pipe stops the
         // command.
@@ -93,10 +105,14 @@ impl Both {
 
     /// Checks that `target` can take over the other program's data. Fails if `target` is already
     /// serving or has newer files.
-    pub fn check_is_behind(&self, target: Program, serving: Option<Program>) -> Result<()> {
+    pub fn check_is_behind(
+        &self,
+        target: ServerProgram,
+        serving: Option<ServerProgram>,
+    ) -> Result<()> {
         if serving == Some(target) {
-            return Err(Failure::new(
-                exit::NO,
+            return Err(CommandFailure::new(
+                exit::CHECK_FAILED,
                 format!("{} is already serving on this host", target.name()),
             ));
         }
@@ -107,14 +123,14 @@ impl Both {
             "{} already has the newest data; start it without migrating, or move {} away to \
              discard that data",
             target.name(),
-            self.folders(target)[1].display()
+            self.dirs(target)[1].display()
         );
-        Err(Failure::new(exit::NO, message))
+        Err(CommandFailure::new(exit::CHECK_FAILED, message))
     }
 
     /// Returns the warning to print after `target` has failed to start properly, or `None` if it is
     /// safe to restart the other program.
-    pub fn warning(&self, target: Program, is_running: bool) -> Option<String> {
+    pub fn warning(&self, target: ServerProgram, is_running: bool) -> Option<String> {
         let state = match (self.is_ahead(target), is_running) {
             (true, _) => "has the newest data",
             (false, true) => "is running, and will have the newest data after its first write",

@@ -6,14 +6,14 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use zk_secure::store::UNMARKED;
-use zk_wire::properties::{Document, is_secret};
+use zk_secure::store::NO_TRUST_ATTRIBUTE_WARNING;
+use zk_wire::properties::{PropertiesDocument, is_secret};
 use zk_wire::tool_output::{WarningKind, config_refusal, config_warnings};
 
-use super::access_check::{Wanted, decides};
+use super::access_check::{RequiredSettings, controls_access};
 use super::behavior_changes;
-use super::discovered_settings::{Found, apache_passes_over, key_of_option};
-use super::newest_data::Program;
+use super::discovered_settings::{DiscoveredSettings, is_ignored_in_file, key_of_option};
+use super::newest_data::ServerProgram;
 use crate::base::failure::Result;
 use crate::base::zoo_cfg::DYNAMIC;
 
@@ -34,7 +34,7 @@ const LOGGING_PREFIXES: &[&str] =
 
 /// The outcome of the migration for one setting. `Unreadable` and all later variants block it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Disposition {
+pub enum SettingDisposition {
     /// The setting is copied unchanged.
     Kept,
     /// The setting gets a new value, or is converted from a Java property.
@@ -51,40 +51,45 @@ pub enum Disposition {
     Unknown,
 }
 
-impl Disposition {
+impl SettingDisposition {
     /// Returns the label that is shown in the plan.
     pub fn name(self) -> &'static str {
         match self {
-            Disposition::Kept => "kept",
-            Disposition::Renamed => "renamed",
-            Disposition::Changed => "changed",
-            Disposition::Ignored => "ignored",
-            Disposition::Unreadable => "unreadable",
-            Disposition::Unsupported | Disposition::Unknown => "unsupported",
+            SettingDisposition::Kept => "kept",
+            SettingDisposition::Renamed => "renamed",
+            SettingDisposition::Changed => "changed",
+            SettingDisposition::Ignored => "ignored",
+            SettingDisposition::Unreadable => "unreadable",
+            SettingDisposition::Unsupported | SettingDisposition::Unknown => "unsupported",
         }
     }
 }
 
 /// One setting in the migration plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Row {
+pub struct PlanRow {
     /// The original key or Java option.
     pub key: String,
     /// The original value.
     pub value: String,
-    pub disposition: Disposition,
+    pub disposition: SettingDisposition,
     /// The new value, or an explanation of the disposition.
     pub remark: String,
 }
 
-impl Row {
-    pub fn new(key: &str, value: &str, disposition: Disposition, remark: impl Into<String>) -> Row {
-        Row { key: key.to_owned(), value: value.to_owned(), disposition, remark: remark.into() }
+impl PlanRow {
+    pub fn new(
+        key: &str,
+        value: &str,
+        disposition: SettingDisposition,
+        remark: impl Into<String>,
+    ) -> PlanRow {
+        PlanRow { key: key.to_owned(), value: value.to_owned(), disposition, remark: remark.into() }
     }
 
     /// Returns the corresponding key in zk-agent's configuration file, if there is one.
     pub fn new_key(&self) -> Option<&str> {
-        if self.disposition == Disposition::Ignored {
+        if self.disposition == SettingDisposition::Ignored {
             return None;
         }
         match self.key.strip_prefix("-D") {
@@ -94,92 +99,101 @@ impl Row {
     }
 
     /// Returns whether this setting blocks the migration.
-    pub fn stops(&self) -> bool {
-        self.disposition >= Disposition::Unreadable
+    pub fn blocks_migration(&self) -> bool {
+        self.disposition >= SettingDisposition::Unreadable
     }
 }
 
 /// The result of `check-config`.
-pub enum Verdict {
+pub enum ConfigCheckResult {
     /// The file was rejected. Contains the line number (0 for the whole file) and the message.
-    Refused(usize, String),
+    Rejected(usize, String),
     /// The file was accepted. Contains the key and text of each warning.
-    Taken(Vec<(String, String)>),
+    Accepted(Vec<(String, String)>),
 }
 
 /// The new configuration, together with the outcome for each original setting.
 #[derive(Clone, Debug, Default)]
-pub struct Plan {
+pub struct MigrationPlan {
     /// The new configuration file. Ignored keys are kept, to make a manual rollback easier.
-    pub file: Document,
-    pub rows: Vec<Row>,
+    pub file: PropertiesDocument,
+    pub rows: Vec<PlanRow>,
     /// The keys in `file` that have no effect in zk-agent.
-    pub idle: BTreeSet<String>,
+    pub ignored_keys: BTreeSet<String>,
 }
 
-impl Plan {
+impl MigrationPlan {
     /// Returns whether any setting blocks the migration.
-    pub fn stops(&self) -> bool {
-        self.rows.iter().any(Row::stops)
+    pub fn is_blocked(&self) -> bool {
+        self.rows.iter().any(PlanRow::blocks_migration)
     }
 
     /// Returns the settings that zk-agent must run with. Paths are resolved, so call this only
     /// after the files that the plan refers to exist.
-    pub fn wanted(&self) -> Wanted {
-        let found = Found { file: self.file.clone(), ..Found::default() };
-        Wanted { settings: found.in_force(Program::ZkAgent), idle: self.idle.clone() }
+    pub fn required_settings(&self) -> RequiredSettings {
+        let found = DiscoveredSettings { file: self.file.clone(), ..DiscoveredSettings::default() };
+        RequiredSettings {
+            settings: found.effective_settings(ServerProgram::ZkAgent),
+            ignored_keys: self.ignored_keys.clone(),
+        }
     }
 
     /// Updates the row for a key of the new file, or adds a row. A row that already blocks the
     /// migration is never overwritten.
-    pub fn mark(&mut self, key: &str, disposition: Disposition, remark: &str) {
+    pub fn mark(&mut self, key: &str, disposition: SettingDisposition, remark: &str) {
         match self.rows.iter_mut().find(|row| row.new_key() == Some(key)) {
-            Some(row) if !row.stops() => {
+            Some(row) if !row.blocks_migration() => {
                 row.disposition = disposition;
                 row.remark = remark.to_owned();
             }
-            Some(row) if row.remark == remark || disposition < Disposition::Unreadable => {}
-            _ => self.rows.push(Row::new(key, "", disposition, remark)),
+            Some(row) if row.remark == remark || disposition < SettingDisposition::Unreadable => {}
+            _ => self.rows.push(PlanRow::new(key, "", disposition, remark)),
         }
     }
 
-    fn add_keys(&mut self, found: &Found, destination: Option<&Destination>) {
+    fn add_keys(&mut self, found: &DiscoveredSettings, destination: Option<&DestinationPaths>) {
         for (key, value) in found.keys() {
-            let resolved = found.completed(key, &value);
+            let resolved = found.resolve_path(key, &value);
             let (disposition, new, remark) = match (key, destination) {
                 (DYNAMIC, _) if found.dynamic.is_none() => {
                     // Without a membership, the server would start standalone and accept writes on
                     // its own.
                     let reason = "no such file next to zoo.cfg or in its parent directory; use an \
                                   absolute path in zoo.cfg";
-                    (Disposition::Unsupported, None, reason.to_owned())
+                    (SettingDisposition::Unsupported, None, reason.to_owned())
                 }
-                (DYNAMIC, Some(Destination { dynamic: Some(path), .. }))
-                | ("dataDir", Some(Destination { data: path, .. })) => (
-                    Disposition::Renamed,
+                (DYNAMIC, Some(DestinationPaths { dynamic: Some(path), .. }))
+                | ("dataDir", Some(DestinationPaths { data: path, .. })) => (
+                    SettingDisposition::Renamed,
                     Some(path.display().to_string()),
                     path.display().to_string(),
                 ),
-                ("dataLogDir", Some(Destination { data, .. })) => (
-                    Disposition::Renamed,
+                ("dataLogDir", Some(DestinationPaths { data, .. })) => (
+                    SettingDisposition::Renamed,
                     None,
                     format!("{}: logs are stored with the snapshots", data.display()),
                 ),
-                _ if apache_passes_over(key) && found.property(key).is_some() => {
-                    (Disposition::Ignored, None, format!("ZooKeeper reads -D{key} instead"))
+                _ if is_ignored_in_file(key) && found.property(key).is_some() => {
+                    (SettingDisposition::Ignored, None, format!("ZooKeeper reads -D{key} instead"))
                 }
-                _ if apache_passes_over(key) && decides(key) && found.runs && !value.is_empty() => {
+                _ if is_ignored_in_file(key)
+                    && controls_access(key)
+                    && found.is_running
+                    && !value.is_empty() =>
+                {
                     let reason = "ZooKeeper ignores this key, but zk-agent would use it to admit \
                                   different clients; remove it, and add it again after the \
                                   migration";
-                    (Disposition::Unsupported, None, reason.to_owned())
+                    (SettingDisposition::Unsupported, None, reason.to_owned())
                 }
-                _ if apache_passes_over(key) => {
+                _ if is_ignored_in_file(key) => {
                     let message = "zk-agent applies this key, but ZooKeeper ignores it in zoo.cfg";
-                    (Disposition::Changed, Some(resolved), message.to_owned())
+                    (SettingDisposition::Changed, Some(resolved), message.to_owned())
                 }
-                _ if resolved != value => (Disposition::Renamed, Some(resolved.clone()), resolved),
-                _ => (Disposition::Kept, Some(resolved), String::new()),
+                _ if resolved != value => {
+                    (SettingDisposition::Renamed, Some(resolved.clone()), resolved)
+                }
+                _ => (SettingDisposition::Kept, Some(resolved), String::new()),
             };
 
             let is_repeated =
@@ -189,49 +203,55 @@ impl Plan {
                 Some(_) => {}
                 None => self.file.remove(|existing| existing == key),
             }
-            self.rows.push(Row::new(key, &value, disposition, remark));
+            self.rows.push(PlanRow::new(key, &value, disposition, remark));
         }
     }
 
     /// Turns Java properties into keys.
-    fn add_options(&mut self, found: &Found) {
+    fn add_options(&mut self, found: &DiscoveredSettings) {
         for (name, value) in &found.properties {
             let is_logging =
                 |key: &&str| LOGGING_PREFIXES.iter().any(|start| key.starts_with(start));
             let affects_access =
                 JAVA_SECURITY_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
                     && value != "false";
-            let (disposition, remark) = match (key_of_option(name), found.scripts.doubt(value)) {
+            let (disposition, remark) = match (
+                key_of_option(name),
+                found.scripts.first_unresolved(value),
+            ) {
                 (None, _) if affects_access => {
                     let reason = "Java uses this option for access control, and zk-agent has no \
                                   equivalent key; configure the same restriction in zoo.cfg or \
                                   krb5.conf, then add --options-taken";
-                    (Disposition::Unknown, reason.to_owned())
+                    (SettingDisposition::Unknown, reason.to_owned())
                 }
                 (None, _) if name.starts_with("zookeeper.") => {
-                    (Disposition::Ignored, "ZooKeeper does not read this option".to_owned())
+                    (SettingDisposition::Ignored, "ZooKeeper does not read this option".to_owned())
                 }
-                (None, _) => (Disposition::Ignored, JVM_ONLY_REMARK.to_owned()),
+                (None, _) => (SettingDisposition::Ignored, JVM_ONLY_REMARK.to_owned()),
                 (Some(key), _) if is_logging(&key) => {
-                    (Disposition::Ignored, JVM_ONLY_REMARK.to_owned())
+                    (SettingDisposition::Ignored, JVM_ONLY_REMARK.to_owned())
                 }
                 (Some(key), _) if self.file.entries().any(|(existing, _)| existing == key) => {
-                    (Disposition::Ignored, format!("zoo.cfg sets {key}"))
+                    (SettingDisposition::Ignored, format!("zoo.cfg sets {key}"))
                 }
-                (Some(_), Some(unresolved)) => (Disposition::Unknown, unresolved.to_string()),
+                (Some(_), Some(unresolved)) => {
+                    (SettingDisposition::Unknown, unresolved.to_string())
+                }
                 (Some(key), None) => {
-                    self.file.set(key, &found.completed(key, value));
-                    (Disposition::Renamed, format!("{key} in zoo.cfg"))
+                    self.file.set(key, &found.resolve_path(key, value));
+                    (SettingDisposition::Renamed, format!("{key} in zoo.cfg"))
                 }
             };
             // Hide the values of unknown properties, because a JAAS file may use them as passwords.
-            let is_known = key_of_option(name).is_some() || disposition != Disposition::Ignored;
-            let shown = if is_known { found.scripts.shown(value) } else { String::new() };
-            self.rows.push(Row::new(&format!("-D{name}"), &shown, disposition, remark));
+            let is_known =
+                key_of_option(name).is_some() || disposition != SettingDisposition::Ignored;
+            let shown = if is_known { found.scripts.display_value(value) } else { String::new() };
+            self.rows.push(PlanRow::new(&format!("-D{name}"), &shown, disposition, remark));
         }
 
         for option in &found.options {
-            let shown = found.scripts.shown(option);
+            let shown = found.scripts.display_value(option);
             let key = if is_secret(&shown) {
                 shown.split('=').next().unwrap_or_default()
             } else {
@@ -239,41 +259,46 @@ impl Plan {
             };
             // An unresolved word may expand to any option, and an unresolved -D to any property.
             let may_set = !option.starts_with('-') || option.starts_with("-D");
-            self.rows.push(match found.scripts.doubt(option) {
+            self.rows.push(match found.scripts.first_unresolved(option) {
                 Some(unresolved) if may_set => {
-                    Row::new(key, "", Disposition::Unknown, unresolved.to_string())
+                    PlanRow::new(key, "", SettingDisposition::Unknown, unresolved.to_string())
                 }
-                _ => Row::new(key, "", Disposition::Ignored, JVM_ONLY_REMARK),
+                _ => PlanRow::new(key, "", SettingDisposition::Ignored, JVM_ONLY_REMARK),
             });
         }
     }
 
     /// Runs `check` repeatedly, marking and omitting each rejected key until the rest of the file
     /// is accepted. Returns the warnings from the last run.
-    fn drop_refused(&mut self, check: &mut Checker<'_>) -> Result<Vec<(String, String)>> {
+    fn drop_refused(&mut self, check: &mut ConfigChecker<'_>) -> Result<Vec<(String, String)>> {
         let mut file = self.file.clone();
         loop {
             let (line_number, reason) = match check(&file)? {
-                Verdict::Taken(warnings) => return Ok(warnings),
-                Verdict::Refused(line_number, reason) => (line_number, reason),
+                ConfigCheckResult::Accepted(warnings) => return Ok(warnings),
+                ConfigCheckResult::Rejected(line_number, reason) => (line_number, reason),
             };
             let entries = zk_wire::properties::parse_bytes(&file.bytes()).unwrap_or_default();
             let Some(entry) = entries.into_iter().find(|entry| entry.line == line_number) else {
-                self.rows.push(Row::new("zoo.cfg", "", Disposition::Unsupported, reason));
+                self.rows.push(PlanRow::new(
+                    "zoo.cfg",
+                    "",
+                    SettingDisposition::Unsupported,
+                    reason,
+                ));
                 return Ok(Vec::new());
             };
 
             let is_option =
-                |row: &Row| row.key.starts_with("-D") && row.new_key() == Some(&entry.key);
-            if self.rows.iter().any(is_option) && !decides(&entry.key) {
+                |row: &PlanRow| row.key.starts_with("-D") && row.new_key() == Some(&entry.key);
+            if self.rows.iter().any(is_option) && !controls_access(&entry.key) {
                 self.mark(
                     &entry.key,
-                    Disposition::Unknown,
+                    SettingDisposition::Unknown,
                     &format!("{reason}, or add --options-taken to drop it"),
                 );
                 self.file.remove(|key| key == entry.key);
             } else {
-                self.mark(&entry.key, Disposition::Unsupported, &reason);
+                self.mark(&entry.key, SettingDisposition::Unsupported, &reason);
             }
             file.remove(|key| key == entry.key);
         }
@@ -281,22 +306,26 @@ impl Plan {
 
     fn add_warning(&mut self, key: &str, text: &str) {
         let kind = WarningKind::of(text);
-        if text.ends_with(UNMARKED) {
+        if text.ends_with(NO_TRUST_ATTRIBUTE_WARNING) {
             // Warnings about the trust store are reported under the key store's key.
-            self.mark(&key.replace("keyStore", "trustStore"), Disposition::Unsupported, text);
+            self.mark(
+                &key.replace("keyStore", "trustStore"),
+                SettingDisposition::Unsupported,
+                text,
+            );
         } else if let WarningKind::FailsOnHost(message) = &kind {
-            self.mark(key, Disposition::Unsupported, message);
-        } else if kind == WarningKind::NotImplemented && decides(key) {
-            self.mark(key, Disposition::Unsupported, text);
+            self.mark(key, SettingDisposition::Unsupported, message);
+        } else if kind == WarningKind::NotImplemented && controls_access(key) {
+            self.mark(key, SettingDisposition::Unsupported, text);
         } else if kind != WarningKind::Advice {
-            self.mark(key, Disposition::Ignored, text);
+            self.mark(key, SettingDisposition::Ignored, text);
             // Java's security keys are always compared, because their files determine client
             // identities.
             if !key.starts_with("java.security.") {
-                self.idle.insert(key.to_owned());
+                self.ignored_keys.insert(key.to_owned());
             }
         } else if key.ends_with("ciphersuites") || key.ends_with("enabledProtocols") {
-            self.mark(key, Disposition::Changed, text);
+            self.mark(key, SettingDisposition::Changed, text);
         } else if let Some(row) = self.rows.iter().find(|row| row.new_key() == Some(key)) {
             self.mark(key, row.disposition, text);
         }
@@ -304,10 +333,10 @@ impl Plan {
 }
 
 /// A callback that runs `check-config` on a configuration.
-pub type Checker<'a> = dyn FnMut(&Document) -> Result<Verdict> + 'a;
+pub type ConfigChecker<'a> = dyn FnMut(&PropertiesDocument) -> Result<ConfigCheckResult> + 'a;
 
 /// The paths that zk-agent will use.
-pub struct Destination {
+pub struct DestinationPaths {
     /// The data directory.
     pub data: PathBuf,
     /// The dynamic configuration file, if there is one.
@@ -316,63 +345,71 @@ pub struct Destination {
 
 /// Builds the migration plan. Without a `destination`, the data stays in its current directories.
 pub fn plan(
-    found: &Found,
-    destination: Option<&Destination>,
-    check: &mut Checker<'_>,
-) -> Result<Plan> {
-    let mut plan = Plan { file: found.file.clone(), ..Plan::default() };
+    found: &DiscoveredSettings,
+    destination: Option<&DestinationPaths>,
+    check: &mut ConfigChecker<'_>,
+) -> Result<MigrationPlan> {
+    let mut plan = MigrationPlan { file: found.file.clone(), ..MigrationPlan::default() };
     plan.add_keys(found, destination);
     plan.add_options(found);
     for (key, text) in plan.drop_refused(check)? {
         plan.add_warning(&key, &text);
     }
-    for (key, message) in behavior_changes::of(&found.in_force(Program::Apache)) {
-        plan.mark(key, Disposition::Changed, message);
+    for (key, message) in
+        behavior_changes::for_settings(&found.effective_settings(ServerProgram::ZooKeeper))
+    {
+        plan.mark(key, SettingDisposition::Changed, message);
     }
     Ok(plan)
 }
 
 /// Interprets the exit code and the output of `zk-agent check-config FILE`.
-pub fn judgement(file: &Path, code: i32, out: &str, error: &str) -> Verdict {
+pub fn parse_check_output(file: &Path, code: i32, out: &str, error: &str) -> ConfigCheckResult {
     if code != 0 {
         let (line, message) = config_refusal(file, error);
-        return Verdict::Refused(line, message);
+        return ConfigCheckResult::Rejected(line, message);
     }
-    Verdict::Taken(config_warnings(out))
+    ConfigCheckResult::Accepted(config_warnings(out))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::commands::migrate::discovered_settings::tests::found;
-    use crate::commands::migrate::scripts::Scripts;
+    use crate::commands::migrate::scripts::ScriptEnvironment;
 
     const CONFIG: &str = "# c\ntickTime=2000\ndataDir=/tmp/zookeeper\ndataLogDir=/log\n\
         clientPort=2181\nforceSync = no\nbogus=1\nsslQuorum=true\nclientPort=2199\n";
 
-    fn stopped(config: &str, text: &str) -> Found {
-        let mut scripts = Scripts::new("/conf");
+    fn stopped(config: &str, text: &str) -> DiscoveredSettings {
+        let mut scripts = ScriptEnvironment::new("/conf");
         scripts.read("java.env", text);
-        Found::of_scripts(Document::parse(config.as_bytes()).unwrap(), scripts)
+        DiscoveredSettings::from_scripts(
+            PropertiesDocument::parse(config.as_bytes()).unwrap(),
+            scripts,
+        )
     }
 
-    fn text(plan: &Plan) -> String {
+    fn text(plan: &MigrationPlan) -> String {
         String::from_utf8(plan.file.bytes()).unwrap()
     }
 
     const ENVIRONMENT: &str = "JAVA=/usr/bin/java\nJAVA_OPTS=\"-Xmx1g -Dzookeeper.skipACL=yes \
         -Dfoo=1 -Dzookeeper.forceSync=yes -Djute.maxbuffer=0x200000\"\n";
 
-    fn disposition<'a>(plan: &'a Plan, key: &str) -> &'a Row {
+    fn disposition<'a>(plan: &'a MigrationPlan, key: &str) -> &'a PlanRow {
         plan.rows.iter().find(|row| row.key == key).unwrap_or_else(|| panic!("{key}: {plan:?}"))
     }
 
     #[test]
     fn a_trust_store_in_which_java_trusts_nothing_stops_it() {
         let found = found("ssl.trustStore.location=/t\n", "-Dbob.pw=hidden");
-        let warning = ("ssl.keyStore.location".to_owned(), format!("/t: {UNMARKED}"));
-        let plan = plan(&found, None, &mut |_| Ok(Verdict::Taken(vec![warning.clone()]))).unwrap();
-        assert!(disposition(&plan, "ssl.trustStore.location").stops());
+        let warning =
+            ("ssl.keyStore.location".to_owned(), format!("/t: {NO_TRUST_ATTRIBUTE_WARNING}"));
+        let plan =
+            plan(&found, None, &mut |_| Ok(ConfigCheckResult::Accepted(vec![warning.clone()])))
+                .unwrap();
+        assert!(disposition(&plan, "ssl.trustStore.location").blocks_migration());
         assert_eq!(
             disposition(&plan, "-Dbob.pw").value,
             "",
@@ -383,31 +420,36 @@ mod tests {
     #[test]
     fn each_key_has_a_fate() {
         let found = stopped(CONFIG, ENVIRONMENT);
-        let destination = Destination { data: "/new".into(), dynamic: None };
+        let destination = DestinationPaths { data: "/new".into(), dynamic: None };
         let mut check_count = 0;
         let plan = plan(&found, Some(&destination), &mut |file| {
             let text = String::from_utf8(file.bytes()).unwrap();
             check_count += 1;
             let index = text.lines().position(|line| line.starts_with("sslQuorum"));
             Ok(match index {
-                Some(index) => Verdict::Refused(index + 1, "sslQuorum=true: later".to_owned()),
-                None => Verdict::Taken(vec![("bogus".to_owned(), "has no effect".to_owned())]),
+                Some(index) => {
+                    ConfigCheckResult::Rejected(index + 1, "sslQuorum=true: later".to_owned())
+                }
+                None => ConfigCheckResult::Accepted(vec![(
+                    "bogus".to_owned(),
+                    "has no effect".to_owned(),
+                )]),
             })
         })
         .unwrap();
         assert_eq!(check_count, 2);
-        assert!(plan.stops());
+        assert!(plan.is_blocked());
         let expected = [
-            ("tickTime", Disposition::Kept),
-            ("dataDir", Disposition::Renamed),
-            ("dataLogDir", Disposition::Renamed),
-            ("bogus", Disposition::Ignored),
-            ("sslQuorum", Disposition::Unsupported),
-            ("-Xmx1g", Disposition::Ignored),
-            ("-Dfoo", Disposition::Ignored),
-            ("-Dzookeeper.forceSync", Disposition::Ignored),
-            ("-Dzookeeper.skipACL", Disposition::Renamed),
-            ("-Djute.maxbuffer", Disposition::Renamed),
+            ("tickTime", SettingDisposition::Kept),
+            ("dataDir", SettingDisposition::Renamed),
+            ("dataLogDir", SettingDisposition::Renamed),
+            ("bogus", SettingDisposition::Ignored),
+            ("sslQuorum", SettingDisposition::Unsupported),
+            ("-Xmx1g", SettingDisposition::Ignored),
+            ("-Dfoo", SettingDisposition::Ignored),
+            ("-Dzookeeper.forceSync", SettingDisposition::Ignored),
+            ("-Dzookeeper.skipACL", SettingDisposition::Renamed),
+            ("-Djute.maxbuffer", SettingDisposition::Renamed),
         ];
         for (key, wanted) in expected {
             assert_eq!(disposition(&plan, key).disposition, wanted, "{key}");
@@ -427,23 +469,25 @@ mod tests {
             "JVMFLAGS=\"-Dzookeeper.ssl.keyStore.location=/k -Djava.security.krb5.conf=/r \
                  -Djava.security.auth.login.config=/j\"",
         );
-        let destination = Destination { data: "/new".into(), dynamic: None };
+        let destination = DestinationPaths { data: "/new".into(), dynamic: None };
         let warnings = [
             ("ssl.quorum.keyStore.location", "has no effect yet: TLS between servers comes later"),
             ("authProvider.1", "has no effect: this class is not known here"),
             ("ssl.sslProvider", "has no effect: a matter of the Java virtual machine"),
         ];
         let warnings = warnings.map(|(key, text)| (key.to_owned(), text.to_owned())).to_vec();
-        let plan = plan(&found, Some(&destination), &mut |_| Ok(Verdict::Taken(warnings.clone())))
-            .unwrap();
+        let plan = plan(&found, Some(&destination), &mut |_| {
+            Ok(ConfigCheckResult::Accepted(warnings.clone()))
+        })
+        .unwrap();
         for (key, wanted) in [
-            ("ssl.quorum.keyStore.location", Disposition::Unsupported),
-            ("authProvider.1", Disposition::Unsupported),
-            ("ssl.sslProvider", Disposition::Ignored),
-            ("secureClientPort", Disposition::Kept),
-            ("-Dzookeeper.ssl.keyStore.location", Disposition::Renamed),
-            ("-Djava.security.auth.login.config", Disposition::Renamed),
-            ("-Djava.security.krb5.conf", Disposition::Renamed),
+            ("ssl.quorum.keyStore.location", SettingDisposition::Unsupported),
+            ("authProvider.1", SettingDisposition::Unsupported),
+            ("ssl.sslProvider", SettingDisposition::Ignored),
+            ("secureClientPort", SettingDisposition::Kept),
+            ("-Dzookeeper.ssl.keyStore.location", SettingDisposition::Renamed),
+            ("-Djava.security.auth.login.config", SettingDisposition::Renamed),
+            ("-Djava.security.krb5.conf", SettingDisposition::Renamed),
         ] {
             assert_eq!(disposition(&plan, key).disposition, wanted, "{key}");
         }
@@ -460,16 +504,20 @@ mod tests {
         let flags = "JVMFLAGS=\"-Xmx$HEAP -Djute.maxbuffer=$SIZE -Dfoo=$BAR $MORE\"";
         let config = "dataDir=/d\ndynamicConfigFile=conf/members\n";
         let found = stopped(config, flags);
-        let destination = Destination { data: "/new".into(), dynamic: None };
+        let destination = DestinationPaths { data: "/new".into(), dynamic: None };
         let plan =
-            plan(&found, Some(&destination), &mut |_| Ok(Verdict::Taken(Vec::new()))).unwrap();
-        assert_eq!(disposition(&plan, "-Xmx$HEAP").disposition, Disposition::Ignored);
-        assert_eq!(disposition(&plan, "-Dfoo").disposition, Disposition::Ignored);
+            plan(&found, Some(&destination), &mut |_| Ok(ConfigCheckResult::Accepted(Vec::new())))
+                .unwrap();
+        assert_eq!(disposition(&plan, "-Xmx$HEAP").disposition, SettingDisposition::Ignored);
+        assert_eq!(disposition(&plan, "-Dfoo").disposition, SettingDisposition::Ignored);
         let size = disposition(&plan, "-Djute.maxbuffer");
-        assert_eq!((size.disposition, size.value.as_str()), (Disposition::Unknown, "$SIZE"));
+        assert_eq!((size.disposition, size.value.as_str()), (SettingDisposition::Unknown, "$SIZE"));
         assert!(size.remark.starts_with("java.env:1: $SIZE: "), "{size:?}");
-        assert_eq!(disposition(&plan, "$MORE").disposition, Disposition::Unknown);
-        assert_eq!(disposition(&plan, "dynamicConfigFile").disposition, Disposition::Unsupported);
+        assert_eq!(disposition(&plan, "$MORE").disposition, SettingDisposition::Unknown);
+        assert_eq!(
+            disposition(&plan, "dynamicConfigFile").disposition,
+            SettingDisposition::Unsupported
+        );
         assert_eq!(text(&plan), "dataDir=/new\n");
     }
 
@@ -477,17 +525,19 @@ mod tests {
     fn the_servers_words_are_read() {
         let file = Path::new("/t/zoo.cfg");
         let error = "zk-agent: /t/zoo.cfg:3: tickTime=x: not a number; give ms";
-        match judgement(file, 78, "", error) {
-            Verdict::Refused(3, reason) => assert_eq!(reason, "tickTime=x: not a number; give ms"),
+        match parse_check_output(file, 78, "", error) {
+            ConfigCheckResult::Rejected(3, reason) => {
+                assert_eq!(reason, "tickTime=x: not a number; give ms")
+            }
             _ => panic!("{error}"),
         }
         let out = "tickTime=1\n# warning: /t/zoo.cfg:4: bogus: has no effect: it is like no key\n";
-        match judgement(file, 0, out, "") {
-            Verdict::Taken(warnings) => {
+        match parse_check_output(file, 0, out, "") {
+            ConfigCheckResult::Accepted(warnings) => {
                 assert_eq!(warnings[0].0, "bogus");
                 assert_eq!(warnings[0].1, "has no effect: it is like no key");
             }
-            Verdict::Refused(..) => panic!("{out}"),
+            ConfigCheckResult::Rejected(..) => panic!("{out}"),
         }
     }
 
@@ -497,10 +547,12 @@ mod tests {
                        -Djute.maxbuffer=99 -Dcom.sun.net.ssl.checkRevocation=true \
                        -Dznode.container.maxPerMinute=5";
         let found = found("dataDir=d\njute.maxbuffer=77\nsasl.users=/u\n", options);
-        let plan = plan(&found, None, &mut |_| Ok(Verdict::Taken(Vec::new()))).unwrap();
+        let plan =
+            plan(&found, None, &mut |_| Ok(ConfigCheckResult::Accepted(Vec::new()))).unwrap();
         let wanted = "dataDir=/srv/d\njute.maxbuffer=99\nznode.container.maxPerMinute=5\n";
         assert_eq!(text(&plan), wanted);
-        let stopping = plan.rows.iter().filter(|row| row.stops()).map(|row| row.key.as_str());
+        let stopping =
+            plan.rows.iter().filter(|row| row.blocks_migration()).map(|row| row.key.as_str());
         assert_eq!(Vec::from_iter(stopping), ["sasl.users", "-Dcom.sun.net.ssl.checkRevocation"]);
     }
 }

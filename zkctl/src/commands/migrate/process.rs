@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 
 use zk_config::keys;
 
-use super::newest_data::Program;
+use super::newest_data::ServerProgram;
 use crate::base::failure::Result;
-use crate::base::host::of_file;
+use crate::base::host::file_failure;
 
 /// The prefix of ZooKeeper's main classes. The argument after the class is the path of `zoo.cfg`.
 const MAIN_CLASS_PREFIX: &str = "org.apache.zookeeper.server.";
@@ -24,27 +24,27 @@ const OPTIONS_WITH_VALUE: &str = "-cp -classpath --class-path -p --module-path -
 
 /// A running ZooKeeper or zk-agent process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Running {
+pub struct ServerProcess {
     pub pid: u32,
-    pub program: Program,
+    pub program: ServerProgram,
     /// The path of `zoo.cfg`, if it appears on the command line.
     pub conf: Option<PathBuf>,
     /// The working directory.
-    pub folder: PathBuf,
+    pub working_dir: PathBuf,
     /// The options in order. If an option is repeated, the last occurrence applies.
     pub options: Vec<String>,
 }
 
-impl Running {
+impl ServerProcess {
     /// Finds the local server that listens on `address`, or else one that was started with `conf`.
     ///
     /// Fails if a server is found but its options cannot be read.
-    pub fn find(conf: &Path, address: &str) -> Result<Option<Running>> {
+    pub fn find(conf: &Path, address: &str) -> Result<Option<ServerProcess>> {
         let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
         let ids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        let servers: Vec<CandidateProcess> = ids.filter_map(CandidateProcess::of_server).collect();
+        let servers: Vec<CandidateProcess> = ids.filter_map(CandidateProcess::from_pid).collect();
         let sockets = listeners(address);
-        let by_socket = servers.iter().find(|process| process.holds(&sockets));
+        let by_socket = servers.iter().find(|process| process.owns_any_socket(&sockets));
         // Search backward, because a wrapper such as sudo has the same arguments and is listed
         // before its child.
         let by_file = || {
@@ -58,7 +58,8 @@ impl Running {
     /// Returns the process's configuration file, if it is not the same file as `conf`.
     pub fn other_conf(&self, conf: &Path) -> Option<PathBuf> {
         let own = self.conf.as_ref()?;
-        (!is_same_file(&resolve_for_process(self.pid, own), conf)).then(|| self.folder.join(own))
+        (!is_same_file(&resolve_for_process(self.pid, own), conf))
+            .then(|| self.working_dir.join(own))
     }
 }
 
@@ -111,29 +112,34 @@ fn listeners(address: &str) -> BTreeSet<PathBuf> {
 /// A process that may be a server.
 struct CandidateProcess {
     pid: u32,
-    program: Program,
+    program: ServerProgram,
     /// The command-line arguments, excluding the program name.
-    words: Vec<String>,
+    arguments: Vec<String>,
 }
 
 impl CandidateProcess {
     /// Reads a process's command line. Returns `None` if it is not a server or has already exited.
-    fn of_server(pid: u32) -> Option<CandidateProcess> {
-        let mut words = read_proc_strings(pid, "cmdline").ok().filter(|words| !words.is_empty())?;
-        let name = words.remove(0).rsplit('/').next()?.to_owned();
-        let program = match words.first().map_or("-", String::as_str) {
-            _ if name == "java" || words.iter().any(|word| word.starts_with(MAIN_CLASS_PREFIX)) => {
-                Program::Apache
+    fn from_pid(pid: u32) -> Option<CandidateProcess> {
+        let mut arguments =
+            read_proc_strings(pid, "cmdline").ok().filter(|words| !words.is_empty())?;
+        let name = arguments.remove(0).rsplit('/').next()?.to_owned();
+        let program = match arguments.first().map_or("-", String::as_str) {
+            _ if name == "java"
+                || arguments.iter().any(|word| word.starts_with(MAIN_CLASS_PREFIX)) =>
+            {
+                ServerProgram::ZooKeeper
             }
             // A server starts with an option, whereas zk-agent's tools start with a subcommand.
-            first if name.starts_with("zk-agent") && first.starts_with('-') => Program::ZkAgent,
-            "--config" => Program::ZkAgent,
+            first if name.starts_with("zk-agent") && first.starts_with('-') => {
+                ServerProgram::ZkAgent
+            }
+            "--config" => ServerProgram::ZkAgent,
             _ => return None,
         };
-        Some(CandidateProcess { pid, program, words })
+        Some(CandidateProcess { pid, program, arguments })
     }
 
-    fn holds(&self, sockets: &BTreeSet<PathBuf>) -> bool {
+    fn owns_any_socket(&self, sockets: &BTreeSet<PathBuf>) -> bool {
         let open = std::fs::read_dir(format!("/proc/{}/fd", self.pid)).into_iter().flatten();
         !sockets.is_empty()
             && open
@@ -144,16 +150,16 @@ impl CandidateProcess {
 
     fn conf(&self) -> Option<PathBuf> {
         let (_, conf) = match self.program {
-            Program::ZkAgent => agent_line(&self.words),
-            Program::Apache => {
-                parse_java_args(self.expanded(&self.words).as_ref().unwrap_or(&self.words))
-            }
+            ServerProgram::ZkAgent => parse_agent_args(&self.arguments),
+            ServerProgram::ZooKeeper => parse_java_args(
+                self.expand_option_files(&self.arguments).as_ref().unwrap_or(&self.arguments),
+            ),
         };
         Some(resolve_for_process(self.pid, &conf?))
     }
 
     /// Replaces each reference to a Java options file with the options in that file.
-    fn expanded(&self, words: &[String]) -> Result<Vec<String>> {
+    fn expand_option_files(&self, words: &[String]) -> Result<Vec<String>> {
         let mut all = words.to_vec();
         // Expand `@` files first, because they may contain `-XX:VMOptionsFile`.
         for prefix in ["@", "-XX:VMOptionsFile="] {
@@ -164,15 +170,15 @@ impl CandidateProcess {
                     continue;
                 };
                 let text = std::fs::read(resolve_for_process(self.pid, path))
-                    .map_err(|error| of_file(path, &error))?;
-                expanded.extend(split(&String::from_utf8_lossy(&text), prefix == "@"));
+                    .map_err(|error| file_failure(path, &error))?;
+                expanded.extend(split_arguments(&String::from_utf8_lossy(&text), prefix == "@"));
             }
             all = expanded;
         }
         Ok(all)
     }
 
-    fn read(&self) -> Result<Running> {
+    fn read(&self) -> Result<ServerProcess> {
         let pid = self.pid;
         let environment = read_proc_strings(pid, "environ")?;
         let variable = |name: &str| {
@@ -182,13 +188,16 @@ impl CandidateProcess {
         };
 
         let (options, conf) = match self.program {
-            Program::ZkAgent => {
-                let (options, conf) = agent_line(&self.words);
+            ServerProgram::ZkAgent => {
+                let (options, conf) = parse_agent_args(&self.arguments);
                 ([agent_options(|name| variable(name).to_owned()), options].concat(), conf)
             }
-            Program::Apache => {
-                let options_in = |name| self.expanded(&split(variable(name), false));
-                let line = [options_in("JDK_JAVA_OPTIONS")?, self.expanded(&self.words)?].concat();
+            ServerProgram::ZooKeeper => {
+                let options_in =
+                    |name| self.expand_option_files(&split_arguments(variable(name), false));
+                let line =
+                    [options_in("JDK_JAVA_OPTIONS")?, self.expand_option_files(&self.arguments)?]
+                        .concat();
                 let (options, conf) = parse_java_args(&line);
                 (
                     [options_in("JAVA_TOOL_OPTIONS")?, options, options_in("_JAVA_OPTIONS")?]
@@ -199,15 +208,15 @@ impl CandidateProcess {
         };
 
         let link = PathBuf::from(format!("/proc/{pid}/cwd"));
-        let folder = link.read_link().map_err(|error| of_file(&link, &error))?;
-        Ok(Running { pid, program: self.program, conf, folder, options })
+        let working_dir = link.read_link().map_err(|error| file_failure(&link, &error))?;
+        Ok(ServerProcess { pid, program: self.program, conf, working_dir, options })
     }
 }
 
 /// Reads the NUL-separated strings in `/proc/PID/cmdline` or `/proc/PID/environ`.
 fn read_proc_strings(pid: u32, name: &str) -> Result<Vec<String>> {
     let path = PathBuf::from(format!("/proc/{pid}/{name}"));
-    let bytes = std::fs::read(&path).map_err(|error| of_file(&path, &error))?;
+    let bytes = std::fs::read(&path).map_err(|error| file_failure(&path, &error))?;
     Ok(String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned).collect())
 }
 
@@ -236,7 +245,7 @@ pub fn agent_options(variable: impl Fn(&str) -> String) -> Vec<String> {
 }
 
 /// Returns the `-D` options and the configuration file from zk-agent's command line.
-pub fn agent_line(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
+pub fn parse_agent_args(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
     let mut options = Vec::new();
     let mut conf = None;
     let mut remaining = words.iter();
@@ -253,7 +262,7 @@ pub fn agent_line(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
 
 /// Splits `text` at unquoted whitespace. With `is_file`, this follows the syntax of Java argument
 /// files, which also allows comments, and escapes inside quotes.
-pub fn split(text: &str, is_file: bool) -> Vec<String> {
+pub fn split_arguments(text: &str, is_file: bool) -> Vec<String> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
     let mut quote = None;
@@ -299,7 +308,7 @@ mod tests {
 
     #[test]
     fn options_stand_before_the_class() {
-        let parse = |line: &str| parse_java_args(&split(line, false));
+        let parse = |line: &str| parse_java_args(&split_arguments(line, false));
         let (options, conf) = parse(
             "-Xmx1g -cp /a/*:/b --add-opens a/b=c '-Dzookeeper.x=1 2' \
              org.apache.zookeeper.server.quorum.QuorumPeerMain conf/zoo.cfg -Dno=1",
@@ -307,14 +316,14 @@ mod tests {
         assert_eq!(options, ["-Xmx1g", "-Dzookeeper.x=1 2"]);
         assert_eq!(conf, Some("conf/zoo.cfg".into()));
         assert_eq!(parse("-Da=1 org.example.Own -Dno=1"), (vec!["-Da=1".to_owned()], None));
-        let ours = agent_line(&split("-D a=1 --config=z.cfg -Db=2", false));
+        let ours = parse_agent_args(&split_arguments("-D a=1 --config=z.cfg -Db=2", false));
         assert_eq!(ours, (vec!["-Da=1".to_owned(), "-Db=2".to_owned()], Some("z.cfg".into())));
     }
 
     #[test]
     fn an_argument_file_has_comments_and_escapes() {
         let text = "# -Dno=1\r\n-Da=\"x # y\" -Db=c:\\d # -Dno=2\n\"-Dc=1\\\n   2\\\\\"\n";
-        assert_eq!(split(text, true), ["-Da=x # y", "-Db=c:\\d", "-Dc=12\\"]);
+        assert_eq!(split_arguments(text, true), ["-Da=x # y", "-Db=c:\\d", "-Dc=12\\"]);
     }
 
     #[test]
@@ -323,10 +332,10 @@ mod tests {
         let port = listener.local_addr().unwrap().port();
         let this = CandidateProcess {
             pid: std::process::id(),
-            program: Program::Apache,
-            words: Vec::new(),
+            program: ServerProgram::ZooKeeper,
+            arguments: Vec::new(),
         };
-        assert!(this.holds(&listeners(&format!("127.0.0.1:{port}"))));
-        assert!(!this.holds(&listeners(&format!("127.0.0.2:{port}"))));
+        assert!(this.owns_any_socket(&listeners(&format!("127.0.0.1:{port}"))));
+        assert!(!this.owns_any_socket(&listeners(&format!("127.0.0.2:{port}"))));
     }
 }

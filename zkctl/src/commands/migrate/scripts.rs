@@ -44,26 +44,26 @@ const PLACEHOLDER: (char, char) = ('\u{1}', '\u{2}');
 
 /// A part of a value that cannot be determined without running the script.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Doubt {
+pub struct UnresolvedValue {
     /// The source location, as `FILE:LINE`.
-    pub place: String,
+    pub location: String,
     /// The unresolved text as it appears in the script.
-    pub what: String,
+    pub text: String,
     /// An explanation with a suggested fix.
-    pub why: &'static str,
+    pub reason: &'static str,
 }
 
-impl std::fmt::Display for Doubt {
+impl std::fmt::Display for UnresolvedValue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}: {}: {}", self.place, self.what, self.why)
+        write!(f, "{}: {}: {}", self.location, self.text, self.reason)
     }
 }
 
 /// The shell variables that result from reading the start scripts.
 #[derive(Clone, Debug, Default)]
-pub struct Scripts {
+pub struct ScriptEnvironment {
     variables: BTreeMap<String, String>,
-    doubts: Vec<Doubt>,
+    unresolved: Vec<UnresolvedValue>,
     /// The location (`FILE:LINE`) and value of each assignment.
     assigned: Vec<(String, String)>,
 }
@@ -80,12 +80,12 @@ enum CommandEnd {
 struct ScriptLexer<'a> {
     file: &'a str,
     line: usize,
-    left: Peekable<Chars<'a>>,
+    remaining: Peekable<Chars<'a>>,
 }
 
 impl ScriptLexer<'_> {
     fn next(&mut self) -> Option<char> {
-        let next = self.left.next();
+        let next = self.remaining.next();
         self.line += usize::from(next == Some('\n'));
         next
     }
@@ -123,16 +123,16 @@ fn assignment(word: &str) -> Option<(&str, bool, &str)> {
     is_name(name).then_some((name, appends, value))
 }
 
-impl Scripts {
+impl ScriptEnvironment {
     /// Creates an environment that contains only `ZOOCFGDIR`, the configuration directory.
-    pub fn new(conf_dir: &str) -> Scripts {
+    pub fn new(conf_dir: &str) -> ScriptEnvironment {
         let variables = BTreeMap::from([("ZOOCFGDIR".to_owned(), conf_dir.to_owned())]);
-        Scripts { variables, ..Scripts::default() }
+        ScriptEnvironment { variables, ..ScriptEnvironment::default() }
     }
 
     /// Applies the assignments in a script, which can refer to variables from earlier scripts.
     pub fn read(&mut self, file: &str, text: &str) {
-        let mut lexer = ScriptLexer { file, line: 1, left: text.chars().peekable() };
+        let mut lexer = ScriptLexer { file, line: 1, remaining: text.chars().peekable() };
         let mut depth = 0;
         let mut end = CommandEnd::Next;
         while end != CommandEnd::File {
@@ -140,7 +140,7 @@ impl Scripts {
             let place = format!("{file}:{}", lexer.line);
             let (words, terminator) = self.command(&mut lexer);
             end = terminator;
-            self.carry_out(&place, &words, after_condition, &mut depth);
+            self.apply_command(&place, &words, after_condition, &mut depth);
         }
     }
 
@@ -151,7 +151,7 @@ impl Scripts {
         let mut parts = value.split('%');
         let mut text = parts.next().unwrap_or_default().to_owned();
         for part in parts {
-            text = text + &self.doubtful(place, "%".to_owned(), SPECIFIER) + part;
+            text = text + &self.record_unresolved(place, "%".to_owned(), SPECIFIER) + part;
         }
         self.assigned.push((place.to_owned(), text.clone()));
         self.variables.insert(name.to_owned(), text);
@@ -165,7 +165,8 @@ impl Scripts {
         let file = place.rsplit_once(':').map_or(place, |(file, _)| file);
         let line = place[file.len()..].trim_start_matches(':').parse().unwrap_or(1);
         let text = words.join(" ");
-        let value = self.quoted(&mut ScriptLexer { file, line, left: text.chars().peekable() });
+        let value =
+            self.quoted(&mut ScriptLexer { file, line, remaining: text.chars().peekable() });
         self.set(place, UNIT_COMMAND, &value);
     }
 
@@ -190,15 +191,15 @@ impl Scripts {
         unresolved_words.extend(others.filter(|word| !options.contains(word)));
         for word in unresolved_words {
             let name = word.split_inclusive('=').next().unwrap_or_default();
-            let place = self.place(name).unwrap_or_default().to_owned();
-            let what = self.shown(name.trim_end_matches('='));
-            options.push(self.doubtful(&place, what, UNRESOLVED));
+            let place = self.location_of(name).unwrap_or_default().to_owned();
+            let what = self.display_value(name.trim_end_matches('='));
+            options.push(self.record_unresolved(&place, what, UNRESOLVED));
         }
         options
     }
 
     /// Returns the location of the first assignment whose value contains `text`.
-    pub fn place(&self, text: &str) -> Option<&str> {
+    pub fn location_of(&self, text: &str) -> Option<&str> {
         self.assigned
             .iter()
             .find(|(_, value)| value.contains(text))
@@ -206,26 +207,26 @@ impl Scripts {
     }
 
     /// Returns the first unresolved part of a value, if any.
-    pub fn doubt(&self, text: &str) -> Option<&Doubt> {
+    pub fn first_unresolved(&self, text: &str) -> Option<&UnresolvedValue> {
         let (_, rest) = text.split_once(PLACEHOLDER.0)?;
-        self.doubts.get(rest.split(PLACEHOLDER.1).next()?.parse::<usize>().ok()?)
+        self.unresolved.get(rest.split(PLACEHOLDER.1).next()?.parse::<usize>().ok()?)
     }
 
     /// Formats a value for display, replacing each placeholder with the script's original text.
-    pub fn shown(&self, text: &str) -> String {
+    pub fn display_value(&self, text: &str) -> String {
         let mut shown = text.to_owned();
-        while let Some(unresolved) = self.doubt(&shown) {
+        while let Some(unresolved) = self.first_unresolved(&shown) {
             let Some(from) = shown.find(PLACEHOLDER.0) else { break };
             let Some(to) = shown.find(PLACEHOLDER.1) else { break };
-            shown.replace_range(from..to + PLACEHOLDER.1.len_utf8(), &unresolved.what);
+            shown.replace_range(from..to + PLACEHOLDER.1.len_utf8(), &unresolved.text);
         }
         shown
     }
 
     /// Records an unresolved part, and returns its placeholder.
-    fn doubtful(&mut self, place: &str, what: String, why: &'static str) -> String {
-        self.doubts.push(Doubt { place: place.to_owned(), what, why });
-        format!("{}{}{}", PLACEHOLDER.0, self.doubts.len() - 1, PLACEHOLDER.1)
+    fn record_unresolved(&mut self, place: &str, text: String, reason: &'static str) -> String {
+        self.unresolved.push(UnresolvedValue { location: place.to_owned(), text, reason });
+        format!("{}{}{}", PLACEHOLDER.0, self.unresolved.len() - 1, PLACEHOLDER.1)
     }
 
     /// Reads the next command, and returns its expanded words and its terminator.
@@ -245,7 +246,7 @@ impl Scripts {
                     word.get_or_insert_default().push_str(&text);
                 }
                 '$' | '`' => {
-                    let text = self.expanded(c, lexer);
+                    let text = self.expand(c, lexer);
                     word.get_or_insert_default().push_str(&text);
                 }
                 '#' if word.is_none() => {
@@ -253,7 +254,9 @@ impl Scripts {
                     break CommandEnd::Next;
                 }
                 '\n' | ';' | '(' | ')' => break CommandEnd::Next,
-                '&' | '|' if lexer.left.next_if_eq(&c).is_some() => break CommandEnd::Condition,
+                '&' | '|' if lexer.remaining.next_if_eq(&c).is_some() => {
+                    break CommandEnd::Condition;
+                }
                 '&' | '|' => break CommandEnd::Next,
                 c if c.is_whitespace() => words.extend(word.take()),
                 c => word.get_or_insert_default().push(c),
@@ -273,7 +276,7 @@ impl Scripts {
                     Some(c) if "\"\\$`".contains(c) => text.push(c),
                     Some(c) => text.extend(['\\', c]),
                 },
-                '$' | '`' => text.push_str(&self.expanded(c, lexer)),
+                '$' | '`' => text.push_str(&self.expand(c, lexer)),
                 c => text.push(c),
             }
         }
@@ -281,20 +284,20 @@ impl Scripts {
     }
 
     /// Expands a variable or a command substitution; `sign` is already consumed.
-    fn expanded(&mut self, sign: char, lexer: &mut ScriptLexer<'_>) -> String {
+    fn expand(&mut self, sign: char, lexer: &mut ScriptLexer<'_>) -> String {
         const PROGRAM: &str = "the value comes from a command that runs at startup; replace the \
                                command with its output";
         const ELSEWHERE: &str = "the variable is not set in these files; replace it with its value";
         let place = format!("{}:{}", lexer.file, lexer.line);
-        let (name, default) = match (sign, lexer.left.peek().copied()) {
+        let (name, default) = match (sign, lexer.remaining.peek().copied()) {
             ('`', _) => {
                 let what = format!("`{}`", lexer.until('`'));
-                return self.doubtful(&place, what, PROGRAM);
+                return self.record_unresolved(&place, what, PROGRAM);
             }
             (_, Some('(')) => {
                 lexer.next();
                 let what = format!("$({})", lexer.between('(', ')'));
-                return self.doubtful(&place, what, PROGRAM);
+                return self.record_unresolved(&place, what, PROGRAM);
             }
             (_, Some('{')) => {
                 lexer.next();
@@ -306,7 +309,7 @@ impl Scripts {
             }
             _ => {
                 let name = std::iter::from_fn(|| {
-                    lexer.left.next_if(|c| c.is_ascii_alphanumeric() || *c == '_')
+                    lexer.remaining.next_if(|c| c.is_ascii_alphanumeric() || *c == '_')
                 });
                 (name.collect::<String>(), None)
             }
@@ -319,12 +322,12 @@ impl Scripts {
             // `JVMFLAGS="$JVMFLAGS ..."` is common even when the variable is unset.
             (None, None) if OPTION_VARIABLES.contains(&name.as_str()) => String::new(),
             (None, None) if name.is_empty() => sign.to_string(),
-            _ => self.doubtful(&place, format!("${name}"), ELSEWHERE),
+            _ => self.record_unresolved(&place, format!("${name}"), ELSEWHERE),
         }
     }
 
     /// Applies a command's assignments. `depth` counts the open conditions and loops.
-    fn carry_out(
+    fn apply_command(
         &mut self,
         place: &str,
         words: &[String],
@@ -352,7 +355,7 @@ impl Scripts {
                 }
                 "." | "source" | "eval" => {
                     let what = words.collect::<Vec<_>>().join(" ");
-                    let unresolved = self.doubtful(place, what, OTHER_FILE);
+                    let unresolved = self.record_unresolved(place, what, OTHER_FILE);
                     self.add("JVMFLAGS", &unresolved);
                     return;
                 }
@@ -369,7 +372,7 @@ impl Scripts {
         for (name, appends, value) in words.into_iter().flatten() {
             self.assigned.push((place.to_owned(), value.to_owned()));
             if is_conditional || *depth > 0 {
-                let unresolved = self.doubtful(place, name.to_owned(), CONDITION);
+                let unresolved = self.record_unresolved(place, name.to_owned(), CONDITION);
                 let is_server_option = SERVER_OPTIONS.iter().any(|prefix| value.contains(prefix));
                 let variable =
                     if is_server_option && name != "CLIENT_JVMFLAGS" { "JVMFLAGS" } else { name };
@@ -393,8 +396,8 @@ impl Scripts {
 mod tests {
     use super::*;
 
-    fn read(text: &str) -> Scripts {
-        let mut scripts = Scripts::new("/conf");
+    fn read(text: &str) -> ScriptEnvironment {
+        let mut scripts = ScriptEnvironment::new("/conf");
         scripts.read("java.env", text);
         scripts
     }
@@ -410,7 +413,7 @@ mod tests {
         );
         let wanted = "-Db=yes -Dc=super:xQJm/s= -De=$HOME -Xmx1g -Da=8 -Dd=/conf/jaas.conf -Df=78";
         assert_eq!(scripts.options().join(" "), wanted);
-        assert!(scripts.doubts.is_empty(), "{:?}", scripts.doubts);
+        assert!(scripts.unresolved.is_empty(), "{:?}", scripts.unresolved);
     }
 
     #[test]
@@ -435,17 +438,18 @@ mod tests {
         ] {
             let mut scripts = read(text);
             let options = scripts.options();
-            let doubts: Vec<_> = options.iter().filter_map(|word| scripts.doubt(word)).collect();
+            let doubts: Vec<_> =
+                options.iter().filter_map(|word| scripts.first_unresolved(word)).collect();
             assert_eq!(doubts.len(), 1, "{text}: {options:?}");
             assert_eq!(
-                (doubts[0].place.as_str(), doubts[0].what.as_str()),
+                (doubts[0].location.as_str(), doubts[0].text.as_str()),
                 (place, what),
                 "{text}"
             );
         }
         let mut scripts = read("JVMFLAGS=-Da=${A}b$C.\n");
         let options = scripts.options();
-        assert_eq!(scripts.shown(&options[0]), "-Da=$Ab$C.");
+        assert_eq!(scripts.display_value(&options[0]), "-Da=$Ab$C.");
     }
 
     #[test]

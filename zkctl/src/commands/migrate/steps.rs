@@ -9,20 +9,20 @@ use zk_wire::Zxid;
 use zk_wire::status::ServerMode;
 use zk_wire::tool_output::{VerifyReport, exported_zxid};
 
-use super::access_check::{Admission, decides};
-use super::args::{Back, Common, From};
+use super::access_check::{AccessBaseline, controls_access};
+use super::args::{BackToZookeeperArgs, CommonMigrateArgs, FromZookeeperArgs};
 use super::copy_check::compare_digests;
-use super::discovered_settings::{Found, key_of_option};
+use super::discovered_settings::{DiscoveredSettings, key_of_option};
 use super::files;
-use super::installation::{Source, Srvr};
-use super::newest_data::{Both, Program};
-use super::plan::Plan;
+use super::installation::{ServerInstallation, ServingStatus};
+use super::newest_data::{MigrationDataDirs, ServerProgram};
+use super::plan::MigrationPlan;
 use crate::base::durable::sync_directory;
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::host::{self, agent, must, of_file, wait_for, with_suffix};
-use crate::base::read_access::Reader;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::{self, file_failure, find_agent, run_checked, wait_for, with_suffix};
+use crate::base::read_access::ServerUser;
 use crate::base::zoo_cfg;
-use crate::session::context::Context;
+use crate::session::context::CommandContext;
 use crate::session::four_letter::connect;
 
 /// How long to wait for the old server to stop, and for the new server to start serving.
@@ -30,7 +30,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 
 // The defaults for `--stop` and `--start` also disable or enable the unit at boot. They avoid
 // `--now` for ZooKeeper, because it has no effect on Debian's init script.
-pub const STOP_APACHE: &str = "systemctl stop zookeeper && systemctl disable --quiet zookeeper";
+pub const STOP_ZOOKEEPER: &str = "systemctl stop zookeeper && systemctl disable --quiet zookeeper";
 const START_ZOOKEEPER: &str = "systemctl start zookeeper && systemctl enable --quiet zookeeper";
 const STOP_AGENT: &str = "systemctl disable --now --quiet zk-agent.service; systemctl stop \
                           zk-agent.socket 2> /dev/null; true";
@@ -54,18 +54,18 @@ pub fn former_options(to: &Path) -> Vec<String> {
 }
 
 /// Returns the path of ZooKeeper's configuration, as recorded by `from-zookeeper`.
-pub fn origin(to: &Path) -> Result<PathBuf> {
+pub fn original_config_path(to: &Path) -> Result<PathBuf> {
     let file = origin_file(to);
     if !file.exists() {
         let message =
             format!("migrate: {} does not exist: this server was not migrated", file.display());
-        return Err(Failure::new(exit::FAILED, message));
+        return Err(CommandFailure::new(exit::FAILED, message));
     }
     Ok(PathBuf::from(host::read(&file)?.trim_end()))
 }
 
 fn shell(command: &str) -> Result<()> {
-    must(Command::new("/bin/sh").args(["-c", command])).map(|_| ())
+    run_checked(Command::new("/bin/sh").args(["-c", command])).map(|_| ())
 }
 
 /// Returns the current time as a suffix for files that are moved aside.
@@ -75,27 +75,32 @@ pub fn stamp() -> String {
 }
 
 /// Prints a progress message, unless the output format is JSON.
-pub fn say(ctx: &Context<'_>, message: &str) {
-    if !ctx.printer.json() {
+pub fn print_progress(ctx: &CommandContext<'_>, message: &str) {
+    if !ctx.printer.is_json() {
         eprintln!("zkctl: {message}");
     }
 }
 
 /// Renames a path, if it exists, by appending `stamp`.
-pub fn move_aside(ctx: &Context<'_>, path: &Path, stamp: &str, undo: &mut Undo) -> Result<()> {
+pub fn move_aside(
+    ctx: &CommandContext<'_>,
+    path: &Path,
+    stamp: &str,
+    undo: &mut UndoStack,
+) -> Result<()> {
     if !path.exists() {
         return Ok(());
     }
     let to = with_suffix(path, &format!(".{stamp}"));
-    std::fs::rename(path, &to).map_err(|error| of_file(path, &error))?;
-    say(ctx, &format!("moved {} to {}", path.display(), to.display()));
+    std::fs::rename(path, &to).map_err(|error| file_failure(path, &error))?;
+    print_progress(ctx, &format!("moved {} to {}", path.display(), to.display()));
     undo.rename(to, path.to_owned());
     Ok(())
 }
 
 /// Copies a file or directory, using reflinks if the file system supports them.
 fn copy(from: &Path, to: &Path) -> Result<()> {
-    must(
+    run_checked(
         Command::new("cp")
             .args(["-a", "--reflink=auto", "--no-target-directory"])
             .arg(from)
@@ -107,12 +112,12 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
 /// Gives a directory of copied files the same owner as `reference`, and syncs it to disk.
 fn hand_over(dir: &Path, reference: &Path) -> Result<()> {
     copy_owner(dir, reference)?;
-    sync_directory(dir).map_err(|error| of_file(dir, &error))
+    sync_directory(dir).map_err(|error| file_failure(dir, &error))
 }
 
 /// Recursively changes the owner of `tree` to the owner of `reference`.
 fn copy_owner(tree: &Path, reference: &Path) -> Result<()> {
-    must(Command::new("chown").args(["-R", "-h", "--reference"]).arg(reference).arg(tree))
+    run_checked(Command::new("chown").args(["-R", "-h", "--reference"]).arg(reference).arg(tree))
         .map(|_| ())
 }
 
@@ -120,17 +125,17 @@ pub fn wait_closed(address: &str, limit: Duration) -> Result<()> {
     if wait_for(limit, || connect(address, Duration::from_secs(1)).is_err()) {
         return Ok(());
     }
-    Err(Failure::new(exit::TIMEOUT, format!("{address} did not stop")))
+    Err(CommandFailure::new(exit::TIMEOUT, format!("{address} did not stop")))
 }
 
-fn wait_serving(source: &Source) -> Result<Srvr> {
+fn wait_serving(source: &ServerInstallation) -> Result<ServingStatus> {
     let mut status = None;
     wait_for(STEP_TIMEOUT, || {
         status = source.srvr();
         status.is_some()
     });
     status.ok_or_else(|| {
-        Failure::new(
+        CommandFailure::new(
             exit::TIMEOUT,
             format!("{} did not start serving within {} s", source.address, STEP_TIMEOUT.as_secs()),
         )
@@ -141,7 +146,11 @@ fn wait_serving(source: &Source) -> Result<Srvr> {
 ///
 /// Znode counts cannot be compared, because clients keep writing before and after the switch. An
 /// ensemble member needs no check, because it fetches missing transactions from the leader.
-fn check_no_data_lost(before: Option<&Srvr>, copied: Option<Zxid>, after: &Srvr) -> Result<()> {
+fn check_no_data_lost(
+    before: Option<&ServingStatus>,
+    copied: Option<Zxid>,
+    after: &ServingStatus,
+) -> Result<()> {
     let served =
         before.filter(|status| status.program != after.program).and_then(|status| status.zxid);
     match (served.max(copied), after.zxid) {
@@ -150,7 +159,7 @@ fn check_no_data_lost(before: Option<&Srvr>, copied: Option<Zxid>, after: &Srvr)
         {
             let new = after.program.name();
             let old = after.program.other().name();
-            Err(Failure::new(
+            Err(CommandFailure::new(
                 exit::FAILED,
                 format!(
                     "migrate: {new} has transactions only up to {new_zxid}, but {old} had \
@@ -165,25 +174,31 @@ fn check_no_data_lost(before: Option<&Srvr>, copied: Option<Zxid>, after: &Srvr)
 
 /// Builds the error for a zk-agent command that did not report a zxid. Without that zxid, lost
 /// transactions could go unnoticed.
-fn missing_zxid(command: &str) -> Failure {
+fn missing_zxid(command: &str) -> CommandFailure {
     let message = format!(
         "zk-agent {command} did not report the newest zxid; install the same version of zk-agent \
          and zkctl"
     );
-    Failure::new(exit::FAILED, message)
+    CommandFailure::new(exit::FAILED, message)
 }
 
 /// Locates the data directories of both programs. zk-agent's directories are read from its
 /// configuration, because they may have moved since the migration.
-pub fn both(source: &Source, common: &Common) -> Result<Both> {
-    let found = Found { file: zoo_cfg::read(&common.to).unwrap_or_default(), ..Found::default() };
+pub fn locate_data_dirs(
+    source: &ServerInstallation,
+    common: &CommonMigrateArgs,
+) -> Result<MigrationDataDirs> {
+    let found = DiscoveredSettings {
+        file: zoo_cfg::read(&common.to).unwrap_or_default(),
+        ..DiscoveredSettings::default()
+    };
     let data = &found.directory("dataDir").unwrap_or_else(|| common.data_dir.clone());
     let log = &found.directory("dataLogDir").unwrap_or_else(|| data.clone());
-    Ok(Both::new(&agent()?, [data, log], [&source.data, &source.log]))
+    Ok(MigrationDataDirs::new(&find_agent()?, [data, log], [&source.data_dir, &source.log_dir]))
 }
 
 /// Returns whether the process that listens on `address` could be `target`.
-pub fn may_run(target: Program, address: &str, status: Option<Srvr>) -> bool {
+pub fn may_run(target: ServerProgram, address: &str, status: Option<ServingStatus>) -> bool {
     match status {
         Some(status) => status.program == target,
         None => connect(address, Duration::from_secs(1)).is_ok(),
@@ -191,7 +206,11 @@ pub fn may_run(target: Program, address: &str, status: Option<Srvr>) -> bool {
 }
 
 /// Fails if `status` came from the program that should have been stopped, rather than `target`.
-pub fn check_program(target: Program, address: &str, status: Srvr) -> Result<Srvr> {
+pub fn check_program(
+    target: ServerProgram,
+    address: &str,
+    status: ServingStatus,
+) -> Result<ServingStatus> {
     if status.program == target {
         return Ok(status);
     }
@@ -200,39 +219,39 @@ pub fn check_program(target: Program, address: &str, status: Srvr) -> Result<Srv
         status.program.name(),
         target.name()
     );
-    Err(Failure::new(exit::FAILED, message))
+    Err(CommandFailure::new(exit::FAILED, message))
 }
 
 /// Data that has been copied or exported, and is ready for the target program.
-pub struct Handed {
-    target: Program,
+pub struct PreparedData {
+    target: ServerProgram,
     /// The newest zxid in the prepared data.
     zxid: Option<Zxid>,
-    undo: Undo,
+    undo: UndoStack,
 }
 
 /// Starts the target program and checks it. After a failure, the migration is reverted only if the
 /// target has written nothing and is no longer running.
-pub fn finish(
-    ctx: &Context<'_>,
-    source: &Source,
-    common: &Common,
-    Handed { target, zxid, undo }: Handed,
-    admission: &Admission,
-    before: Option<&Srvr>,
+pub fn start_and_check(
+    ctx: &CommandContext<'_>,
+    source: &ServerInstallation,
+    common: &CommonMigrateArgs,
+    PreparedData { target, zxid, undo }: PreparedData,
+    admission: &AccessBaseline,
+    before: Option<&ServingStatus>,
 ) -> Result<()> {
     let (start, stop) = match target {
-        Program::ZkAgent => (START_AGENT, STOP_AGENT),
-        Program::Apache => (START_ZOOKEEPER, STOP_APACHE),
+        ServerProgram::ZkAgent => (START_AGENT, STOP_AGENT),
+        ServerProgram::ZooKeeper => (START_ZOOKEEPER, STOP_ZOOKEEPER),
     };
-    say(ctx, &format!("starting {}", target.name()));
+    print_progress(ctx, &format!("starting {}", target.name()));
     let status =
         shell(common.start.as_deref().unwrap_or(start)).and_then(|()| wait_serving(source));
     let status = status.and_then(|status| check_program(target, &source.address, status));
     let failure = match status.and_then(|status| admission.check(target).map(|()| status)) {
         Ok(after) => {
             let znodes = after.znodes.map(|count| format!(", {count} znodes")).unwrap_or_default();
-            say(ctx, &format!("{} is serving ({}{znodes})", source.address, after.mode));
+            print_progress(ctx, &format!("{} is serving ({}{znodes})", source.address, after.mode));
             return check_no_data_lost(before, zxid, &after);
         }
         Err(failure) => failure,
@@ -241,31 +260,33 @@ pub fn finish(
     if common.start.is_none()
         && let Err(cleanup_failure) = shell(stop)
     {
-        say(ctx, &cleanup_failure.what);
+        print_progress(ctx, &cleanup_failure.message);
     }
-    let data_dirs = both(source, common)?;
+    let data_dirs = locate_data_dirs(source, common)?;
     let may_be_running = may_run(target, &source.address, source.srvr());
     match data_dirs.warning(target, may_be_running) {
-        Some(warning) => Err(Failure::new(failure.exit, format!("migrate: {failure}; {warning}"))),
-        None => Err(undo.because(failure, target.other())),
+        Some(warning) => {
+            Err(CommandFailure::new(failure.exit_code, format!("migrate: {failure}; {warning}")))
+        }
+        None => Err(undo.revert_after(failure, target.other())),
     }
 }
 
 /// The actions that undo the changes so far, newest last.
 #[derive(Default)]
-pub struct Undo {
+pub struct UndoStack {
     steps: Vec<Box<dyn FnOnce() -> Result<()>>>,
     /// Whether the old server was stopped by a custom command, so that no undo step restarts it.
     stays_stopped: bool,
 }
 
-impl Undo {
-    fn with(&mut self, step: impl FnOnce() -> Result<()> + 'static) {
+impl UndoStack {
+    fn push(&mut self, step: impl FnOnce() -> Result<()> + 'static) {
         self.steps.push(Box::new(step));
     }
 
     fn rename(&mut self, from: PathBuf, to: PathBuf) {
-        self.with(move || std::fs::rename(&from, &to).map_err(|error| of_file(&from, &error)));
+        self.push(move || std::fs::rename(&from, &to).map_err(|error| file_failure(&from, &error)));
     }
 
     /// Reverts all changes, starting with the newest.
@@ -274,7 +295,7 @@ impl Undo {
     }
 
     /// Reverts all changes, and appends the outcome to `failure`.
-    fn because(self, failure: Failure, old: Program) -> Failure {
+    fn revert_after(self, failure: CommandFailure, old: ServerProgram) -> CommandFailure {
         let outcome = match (self.stays_stopped, self.run()) {
             (true, Ok(())) => {
                 "all changes were reverted, but the server is stopped; start it again".to_owned()
@@ -284,40 +305,47 @@ impl Undo {
                 format!("the changes could not be reverted: {cleanup_failure}")
             }
         };
-        Failure::new(
-            failure.exit,
+        CommandFailure::new(
+            failure.exit_code,
             format!("migrate: {failure}; {} has the newest data; {outcome}", old.name()),
         )
     }
 }
 
 /// Stops ZooKeeper and prepares its data for zk-agent, reverting the changes on failure.
-pub fn forth(ctx: &Context<'_>, source: &Source, plan: &Plan, args: &From) -> Result<Handed> {
-    let mut undo = Undo::default();
-    match stop_and_copy(ctx, source, plan, &args.ours, &args.conf, &mut undo) {
-        Ok(zxid) => Ok(Handed { target: Program::ZkAgent, zxid, undo }),
-        Err(failure) => Err(undo.because(failure, Program::Apache)),
+pub fn prepare_migration(
+    ctx: &CommandContext<'_>,
+    source: &ServerInstallation,
+    plan: &MigrationPlan,
+    args: &FromZookeeperArgs,
+) -> Result<PreparedData> {
+    let mut undo = UndoStack::default();
+    match stop_and_copy(ctx, source, plan, &args.common, &args.conf, &mut undo) {
+        Ok(zxid) => Ok(PreparedData { target: ServerProgram::ZkAgent, zxid, undo }),
+        Err(failure) => Err(undo.revert_after(failure, ServerProgram::ZooKeeper)),
     }
 }
 
 /// Stops the old server, and copies its data and settings. Returns the newest zxid of the copy.
 fn stop_and_copy(
-    ctx: &Context<'_>,
-    source: &Source,
-    plan: &Plan,
-    common: &Common,
+    ctx: &CommandContext<'_>,
+    source: &ServerInstallation,
+    plan: &MigrationPlan,
+    common: &CommonMigrateArgs,
     conf: &Path,
-    undo: &mut Undo,
+    undo: &mut UndoStack,
 ) -> Result<Option<Zxid>> {
     let stamp = stamp();
     let data = &common.data_dir;
     let to = &common.to;
     if let Some(dir) = to.parent() {
-        host::folder(dir)?;
+        host::create_dir(dir)?;
     }
-    if source.found.runs {
-        let keys = source.found.properties.iter().filter_map(|(name, _)| key_of_option(name));
-        let keys = keys.filter(|key| decides(key) && !plan.wanted().idle.contains(*key));
+    if source.settings.is_running {
+        let keys = source.settings.properties.iter().filter_map(|(name, _)| key_of_option(name));
+        let keys = keys.filter(|key| {
+            controls_access(key) && !plan.required_settings().ignored_keys.contains(*key)
+        });
         host::write(&options_file(to), &keys.map(|key| format!("{key}\n")).collect::<String>())?;
     }
 
@@ -325,48 +353,50 @@ fn stop_and_copy(
         // The package may have started an empty zk-agent on the same port.
         shell(STOP_AGENT)?;
     }
-    say(ctx, &format!("stopping {}", source.address));
+    print_progress(ctx, &format!("stopping {}", source.address));
     if common.stop.is_none() {
-        undo.with(|| shell(START_ZOOKEEPER));
+        undo.push(|| shell(START_ZOOKEEPER));
     }
-    shell(common.stop.as_deref().unwrap_or(STOP_APACHE))?;
+    shell(common.stop.as_deref().unwrap_or(STOP_ZOOKEEPER))?;
     undo.stays_stopped = common.stop.is_some();
     wait_closed(&source.address, STEP_TIMEOUT)?;
 
-    host::folder(data)?;
+    host::create_dir(data)?;
     for name in ["version-2", "zk-agent", "myid"] {
         move_aside(ctx, &data.join(name), &stamp, undo)?;
     }
     let copied = copy_data(ctx, source, plan, data, &stamp, undo)?;
 
     move_aside(ctx, to, &stamp, undo)?;
-    if let (Some(path), Some(members)) = (source.dynamic_to(to), &source.found.dynamic) {
+    if let (Some(path), Some(members)) =
+        (source.dynamic_file_destination(to), &source.settings.dynamic)
+    {
         host::write_like(&path, &members.bytes(), &path)?;
     }
-    let reader = Reader::find(data, common.start.is_none(), &source.data);
+    let reader = ServerUser::find(data, common.start.is_none(), &source.data_dir);
     files::write_settings(to, &plan.file, reader.as_ref())?;
-    let conf = std::path::absolute(conf).map_err(|error| of_file(conf, &error))?;
+    let conf = std::path::absolute(conf).map_err(|error| file_failure(conf, &error))?;
     host::write(&origin_file(to), &format!("{}\n", conf.display()))?;
     Ok(copied)
 }
 
 /// Copies snapshots and logs, and runs `zk-agent verify` on the copy. Returns its newest zxid.
 fn copy_data(
-    ctx: &Context<'_>,
-    source: &Source,
-    plan: &Plan,
+    ctx: &CommandContext<'_>,
+    source: &ServerInstallation,
+    plan: &MigrationPlan,
     data: &Path,
     stamp: &str,
-    undo: &mut Undo,
+    undo: &mut UndoStack,
 ) -> Result<Option<Zxid>> {
     let copied = data.join("version-2");
     let aside = with_suffix(&copied, &format!(".{stamp}.failed"));
-    let mut dirs = vec![&source.data];
-    if source.log != source.data {
-        dirs.push(&source.log);
+    let mut dirs = vec![&source.data_dir];
+    if source.log_dir != source.data_dir {
+        dirs.push(&source.log_dir);
     }
     for from in dirs.iter().map(|dir| dir.join("version-2")).filter(|path| path.is_dir()) {
-        say(ctx, &format!("copying {}", from.display()));
+        print_progress(ctx, &format!("copying {}", from.display()));
         copy_into(&from, &copied)?;
     }
     if let Some(id) = source.id {
@@ -380,20 +410,20 @@ fn copy_data(
     undo.rename(copied.clone(), aside);
     // The copy gets the owner of the data directory.
     hand_over(&copied, data)?;
-    let output = must(Command::new(agent()?).arg("verify").arg(data))?;
+    let output = run_checked(Command::new(find_agent()?).arg("verify").arg(data))?;
     let VerifyReport { history_end, mut problems } = parse_verify_output(&output, &copied)?;
     // Files that the server would skip at startup are reported, but do not stop the migration.
     problems.extend(compare_digests(data, &plan.file)?);
     let digest_setting = plan.file.value("digest.enabled");
     if !problems.is_empty() {
-        say(ctx, "the copy contains all transactions, but these files have problems:");
+        print_progress(ctx, "the copy contains all transactions, but these files have problems:");
         for problem in &problems {
-            say(ctx, problem);
+            print_progress(ctx, problem);
         }
     } else if digest_setting.is_none_or(|value| value.trim().eq_ignore_ascii_case("true")) {
-        say(ctx, "verified all copied files: checksums, transactions and digests");
+        print_progress(ctx, "verified all copied files: checksums, transactions and digests");
     } else {
-        say(ctx, "verified all copied files: checksums and transactions");
+        print_progress(ctx, "verified all copied files: checksums and transactions");
     }
     Ok(history_end)
 }
@@ -401,7 +431,7 @@ fn copy_data(
 /// Parses the output of `zk-agent verify`, which must report a zxid if `directory` has log files.
 fn parse_verify_output(output: &str, directory: &Path) -> Result<VerifyReport> {
     let report = VerifyReport::parse(output);
-    let logs = log_files(directory).map_err(|error| of_file(directory, &error))?;
+    let logs = log_files(directory).map_err(|error| file_failure(directory, &error))?;
     if report.history_end.is_none() && !logs.is_empty() {
         return Err(missing_zxid("verify"));
     }
@@ -414,9 +444,9 @@ fn copy_into(from: &Path, to: &Path) -> Result<()> {
     if !to.exists() {
         return copy(from, to);
     }
-    let entries = std::fs::read_dir(from).map_err(|error| of_file(from, &error))?;
+    let entries = std::fs::read_dir(from).map_err(|error| file_failure(from, &error))?;
     for entry in entries {
-        let entry = entry.map_err(|error| of_file(from, &error))?;
+        let entry = entry.map_err(|error| file_failure(from, &error))?;
         let destination = to.join(entry.file_name());
         if !destination.exists() {
             copy(&entry.path(), &destination)?;
@@ -426,30 +456,34 @@ fn copy_into(from: &Path, to: &Path) -> Result<()> {
 }
 
 /// Stops zk-agent and exports its data for ZooKeeper, reverting the changes on failure.
-pub fn back(ctx: &Context<'_>, source: &Source, args: &Back) -> Result<Handed> {
-    let mut undo = Undo::default();
+pub fn prepare_rollback(
+    ctx: &CommandContext<'_>,
+    source: &ServerInstallation,
+    args: &BackToZookeeperArgs,
+) -> Result<PreparedData> {
+    let mut undo = UndoStack::default();
     match stop_and_export(ctx, source, args, &mut undo) {
-        Ok(zxid) => Ok(Handed { target: Program::Apache, zxid, undo }),
-        Err(failure) => Err(undo.because(failure, Program::ZkAgent)),
+        Ok(zxid) => Ok(PreparedData { target: ServerProgram::ZooKeeper, zxid, undo }),
+        Err(failure) => Err(undo.revert_after(failure, ServerProgram::ZkAgent)),
     }
 }
 
 fn stop_and_export(
-    ctx: &Context<'_>,
-    source: &Source,
-    args: &Back,
-    undo: &mut Undo,
+    ctx: &CommandContext<'_>,
+    source: &ServerInstallation,
+    args: &BackToZookeeperArgs,
+    undo: &mut UndoStack,
 ) -> Result<Option<Zxid>> {
-    let common = &args.ours;
-    say(ctx, &format!("stopping zk-agent at {}", source.address));
+    let common = &args.common;
+    print_progress(ctx, &format!("stopping zk-agent at {}", source.address));
     if common.stop.is_none() {
-        undo.with(|| shell(START_AGENT));
+        undo.push(|| shell(START_AGENT));
     }
     shell(common.stop.as_deref().unwrap_or(STOP_AGENT))?;
     undo.stays_stopped = common.stop.is_some();
     wait_closed(&source.address, STEP_TIMEOUT)?;
-    let export = export_command(&agent()?, &common.to, args.extended_types);
-    let zxid = install_export(ctx, export, &source.data, &source.log, undo)?;
+    let export = export_command(&find_agent()?, &common.to, args.extended_types);
+    let zxid = install_export(ctx, export, &source.data_dir, &source.log_dir, undo)?;
     zxid.map(Some).ok_or_else(|| missing_zxid("export"))
 }
 
@@ -466,11 +500,11 @@ pub fn export_command(agent: &Path, config: &Path, extended_types: bool) -> Comm
 /// Runs the export, and installs the result as `version-2` in ZooKeeper's data and log directories.
 /// Returns the newest exported zxid.
 pub fn install_export(
-    ctx: &Context<'_>,
+    ctx: &CommandContext<'_>,
     mut export: Command,
     data: &Path,
     log: &Path,
-    undo: &mut Undo,
+    undo: &mut UndoStack,
 ) -> Result<Option<Zxid>> {
     let stamp = stamp();
     // The exported `myid` is deleted along with this directory, because ZooKeeper has its own.
@@ -478,16 +512,16 @@ pub fn install_export(
         .prefix("zk-agent-export.")
         .permissions(PermissionsExt::from_mode(0o700))
         .tempdir_in(data)
-        .map_err(|error| of_file(data, &error))?;
+        .map_err(|error| file_failure(data, &error))?;
     let exported = host::run(export.arg(work.path()))?;
     if exported.code != 0 {
-        return Err(Failure::new(exit::FAILED, format!("export: {}", exported.error)));
+        return Err(CommandFailure::new(exit::FAILED, format!("export: {}", exported.stderr)));
     }
     // Warnings about uncommitted transactions and TTLs are printed in every output format.
-    if !exported.error.is_empty() {
-        eprintln!("{}", exported.error);
+    if !exported.stderr.is_empty() {
+        eprintln!("{}", exported.stderr);
     }
-    say(ctx, exported.out.trim_end());
+    print_progress(ctx, exported.stdout.trim_end());
 
     for dir in [data, log] {
         move_aside(ctx, &dir.join("version-2"), &stamp, undo)?;
@@ -495,22 +529,24 @@ pub fn install_export(
     let installed_dir = data.join("version-2");
     let exported_dir = work.path().join("version-2");
     std::fs::rename(&exported_dir, &installed_dir)
-        .map_err(|error| of_file(&exported_dir, &error))?;
+        .map_err(|error| file_failure(&exported_dir, &error))?;
     undo.rename(installed_dir.clone(), with_suffix(&installed_dir, &format!(".{stamp}.failed")));
     if log != data {
         let logs = log.join("version-2");
-        host::folder(&logs)?;
+        host::create_dir(&logs)?;
         undo.rename(logs.clone(), with_suffix(&logs, &format!(".{stamp}.failed")));
-        for file in log_files(&installed_dir).map_err(|error| of_file(&installed_dir, &error))? {
-            must(Command::new("mv").arg("--").arg(file).arg(&logs))?;
+        for file in
+            log_files(&installed_dir).map_err(|error| file_failure(&installed_dir, &error))?
+        {
+            run_checked(Command::new("mv").arg("--").arg(file).arg(&logs))?;
         }
         hand_over(&logs, log)?;
     }
 
-    let owner = std::fs::metadata(data).map_err(|error| of_file(data, &error))?;
-    say(ctx, &format!("changing the owner of the data to user {}", owner.uid()));
+    let owner = std::fs::metadata(data).map_err(|error| file_failure(data, &error))?;
+    print_progress(ctx, &format!("changing the owner of the data to user {}", owner.uid()));
     hand_over(&installed_dir, data)?;
-    Ok(exported_zxid(&exported.out))
+    Ok(exported_zxid(&exported.stdout))
 }
 
 /// Lists the transaction logs in a `version-2` directory.
@@ -529,12 +565,12 @@ mod tests {
         let top = tempfile::tempdir().unwrap();
         let [data, log] = ["data", "log"].map(|name| top.path().join(name));
         for dir in [&data, &log] {
-            host::folder(&dir.join("version-2")).unwrap();
+            host::create_dir(&dir.join("version-2")).unwrap();
             host::write(&dir.join("version-2/old"), "").unwrap();
         }
         let mut export = Command::new("sh");
         export.args(["-c", "mkdir -p $0/version-2 && cd $0/version-2 && touch snapshot.1 log.1"]);
-        let target = crate::session::client_session::Target {
+        let target = crate::session::client_session::ConnectOptions {
             servers: String::new(),
             session_timeout_ms: 1,
             call_timeout_ms: 1,
@@ -543,14 +579,17 @@ mod tests {
             sasl: None,
         };
         let mut out = Vec::new();
-        let mut undo = Undo::default();
-        let printer =
-            crate::output::printer::Printer::new(crate::output::printer::Output::Json, &mut out);
-        let ctx = Context::new(target, None, printer, Default::default());
+        let mut undo = UndoStack::default();
+        let printer = crate::output::printer::OutputPrinter::new(
+            crate::output::printer::OutputFormat::Json,
+            &mut out,
+        );
+        let ctx = CommandContext::new(target, None, printer, Default::default());
         install_export(&ctx, export, &data, &log, &mut undo).unwrap();
         assert!(log.join("version-2/log.1").exists());
-        let failure = undo.because(Failure::new(exit::FAILED, "no start"), Program::ZkAgent);
-        assert!(failure.what.ends_with("all changes were reverted"), "{failure}");
+        let failure = undo
+            .revert_after(CommandFailure::new(exit::FAILED, "no start"), ServerProgram::ZkAgent);
+        assert!(failure.message.ends_with("all changes were reverted"), "{failure}");
         assert!([data, log].iter().all(|dir| dir.join("version-2/old").exists()));
     }
 
@@ -570,17 +609,17 @@ mod tests {
 
     #[test]
     fn only_missing_txns_fail_a_migration() {
-        let after = Srvr {
+        let after = ServingStatus {
             mode: ServerMode::Standalone,
             znodes: None,
             zxid: Some(Zxid(7)),
-            program: Program::ZkAgent,
+            program: ServerProgram::ZkAgent,
             release: String::new(),
         };
         for old_zxid in [None, Some(Zxid(6)), Some(Zxid(7))] {
             assert!(check_no_data_lost(None, old_zxid, &after).is_ok(), "{old_zxid:?}");
         }
         let failure = check_no_data_lost(None, Some(Zxid(8)), &after).unwrap_err();
-        assert!(failure.what.contains("ZooKeeper had 0x8"), "{failure}");
+        assert!(failure.message.contains("ZooKeeper had 0x8"), "{failure}");
     }
 }

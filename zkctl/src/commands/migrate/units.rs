@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::process::{agent_line, agent_options, split};
-use super::scripts::Scripts;
+use super::process::{agent_options, parse_agent_args, split_arguments};
+use super::scripts::ScriptEnvironment;
 use crate::base::failure::Result;
-use crate::base::host::of_file;
+use crate::base::host::file_failure;
 
 /// The directories that contain units, in order of decreasing precedence. Any directories in
 /// `SYSTEMD_UNIT_PATH` are searched first.
@@ -30,36 +30,38 @@ struct UnitAssignment {
 }
 
 /// The assignments in a systemd unit and its drop-ins, in order.
-pub struct Unit(Vec<UnitAssignment>);
+pub struct SystemdUnit(Vec<UnitAssignment>);
 
-impl Unit {
+impl SystemdUnit {
     /// Finds the first unit to which `command` applies one of the systemctl `verbs`.
-    pub fn named(command: &str, verbs: &[&str]) -> Option<Unit> {
+    pub fn named(command: &str, verbs: &[&str]) -> Option<SystemdUnit> {
         let unit_dirs = unit_dirs();
         let files = files_by_name(unit_dirs.iter().cloned(), ".service");
-        let mut words = split(&command.replace(';', " "), false);
+        let mut words = split_arguments(&command.replace(';', " "), false);
         words.retain(|word| !word.starts_with('-'));
         let names = words.windows(2).filter(|pair| verbs.contains(&pair[0].as_str()));
         let names = names.map(|pair| format!("{}.service", pair[1].trim_end_matches(".service")));
-        names.map(|name| Unit::read(&unit_dirs, &files, &name)).find(|unit| !unit.0.is_empty())
+        names
+            .map(|name| SystemdUnit::read(&unit_dirs, &files, &name))
+            .find(|unit| !unit.0.is_empty())
     }
 
     /// Finds the unit named in the `stop` command, or else a unit that starts ZooKeeper with
     /// `conf`.
-    pub fn find(conf: &Path, stop: &str) -> Option<Unit> {
+    pub fn find(conf: &Path, stop: &str) -> Option<SystemdUnit> {
         let conf = std::path::absolute(conf).ok()?.display().to_string();
-        let starts = |unit: &Unit| {
+        let starts = |unit: &SystemdUnit| {
             unit.values("ExecStart")
                 .any(|(_, command)| command.contains(&conf) && !command.contains("zk-agent"))
         };
-        Unit::named(stop, &["stop", "disable"]).or_else(|| {
+        SystemdUnit::named(stop, &["stop", "disable"]).or_else(|| {
             let unit_dirs = unit_dirs();
             let files = files_by_name(unit_dirs.iter().cloned(), ".service");
-            files.keys().map(|name| Unit::read(&unit_dirs, &files, name)).find(starts)
+            files.keys().map(|name| SystemdUnit::read(&unit_dirs, &files, name)).find(starts)
         })
     }
 
-    fn read(unit_dirs: &[PathBuf], files: &BTreeMap<String, PathBuf>, name: &str) -> Unit {
+    fn read(unit_dirs: &[PathBuf], files: &BTreeMap<String, PathBuf>, name: &str) -> SystemdUnit {
         let template = name.split_once('@').map(|(stem, _)| format!("{stem}@.service"));
         let mut names = vec![name];
         names.extend(template.as_deref());
@@ -73,7 +75,7 @@ impl Unit {
             // A masked unit or a dangling link contributes no assignments.
             lines.extend(assignments(file, &std::fs::read(file).unwrap_or_default()));
         }
-        Unit(lines)
+        SystemdUnit(lines)
     }
 
     /// Returns the location and value of each assignment to `key`. As in systemd, an empty value
@@ -91,7 +93,7 @@ impl Unit {
     }
 
     /// Returns the unit's working directory, if it is an absolute path.
-    pub fn folder(&self) -> Option<PathBuf> {
+    pub fn working_dir(&self) -> Option<PathBuf> {
         let (_, dir) = self.values("WorkingDirectory").last()?;
         Some(PathBuf::from(dir.trim_start_matches('-'))).filter(|path| path.is_absolute())
     }
@@ -100,7 +102,9 @@ impl Unit {
     fn variables(&self) -> Result<Vec<UnitAssignment>> {
         let mut entries = Vec::new();
         for (location, line) in self.values("Environment") {
-            for (name, value) in split(line, false).iter().filter_map(|word| word.split_once('=')) {
+            for (name, value) in
+                split_arguments(line, false).iter().filter_map(|word| word.split_once('='))
+            {
                 entries.push(UnitAssignment {
                     location: location.to_owned(),
                     key: name.to_owned(),
@@ -112,10 +116,10 @@ impl Unit {
             let file = Path::new(path.trim_start_matches('-'));
             let bytes = match std::fs::read(file) {
                 Err(_) if path.starts_with('-') && !file.exists() => continue,
-                read => read.map_err(|error| of_file(file, &error))?,
+                read => read.map_err(|error| file_failure(file, &error))?,
             };
             for mut entry in assignments(file, &bytes) {
-                entry.value = split(&entry.value, false).join(" ");
+                entry.value = split_arguments(&entry.value, false).join(" ");
                 entries.push(entry);
             }
         }
@@ -123,12 +127,12 @@ impl Unit {
     }
 
     /// Adds the unit's environment variables and command-line options to `scripts`.
-    pub fn give(&self, scripts: &mut Scripts) -> Result<()> {
+    pub fn apply_to(&self, scripts: &mut ScriptEnvironment) -> Result<()> {
         for variable in self.variables()? {
             scripts.set(&variable.location, &variable.key, &variable.value);
         }
         for (location, line) in self.values("ExecStart") {
-            scripts.set_command(location, &split(line, false));
+            scripts.set_command(location, &split_arguments(line, false));
         }
         Ok(())
     }
@@ -140,13 +144,13 @@ impl Unit {
             let last = variables.iter().rfind(|variable| variable.key == name);
             last.map(|variable| variable.value.clone()).unwrap_or_default()
         };
-        let words = self.values("ExecStart").flat_map(|(_, line)| split(line, false));
+        let words = self.values("ExecStart").flat_map(|(_, line)| split_arguments(line, false));
         let words = words.flat_map(|word| match word.strip_prefix('$') {
             Some(name) if name.starts_with('{') => vec![value(name.trim_matches(['{', '}']))],
-            Some(name) => split(&value(name), false),
+            Some(name) => split_arguments(&value(name), false),
             None => vec![word],
         });
-        let (options, _) = agent_line(&words.collect::<Vec<_>>());
+        let (options, _) = parse_agent_args(&words.collect::<Vec<_>>());
         Ok([agent_options(value), options].concat())
     }
 }

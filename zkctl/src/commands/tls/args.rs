@@ -8,7 +8,7 @@ use crate::base::duration::whole_seconds;
 
 /// The arguments of `tls init`, which `tls host` also accepts.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Init {
+pub struct TlsInitArgs {
     /// The host names that clients and other servers use to reach the servers
     #[arg(required = true)]
     pub hosts: Vec<String>,
@@ -29,7 +29,7 @@ pub struct Init {
 #[derive(Clone, Debug, clap::Args)]
 pub struct HostArgs {
     #[command(flatten)]
-    pub certificates: Init,
+    pub certificates: TlsInitArgs,
     /// Replace a host's existing certificate, for example after its address has changed. Repeat
     /// any --also names that you want to keep
     #[arg(long)]
@@ -38,7 +38,7 @@ pub struct HostArgs {
 
 /// The arguments of `tls client`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Client {
+pub struct ClientCertificateArgs {
     /// The client's name. Its identity in ACLs is x509:CN=NAME
     pub name: String,
     /// The directory that contains the CA
@@ -52,7 +52,7 @@ pub struct Client {
 
 /// The arguments of `tls renew`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Renew {
+pub struct RenewArgs {
     /// The hosts or clients whose certificates to renew (default: all that are not revoked)
     pub names: Vec<String>,
     /// The directory that contains the CA
@@ -78,7 +78,7 @@ pub struct RevokeArgs {
 
 /// The arguments of `tls enable`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Enable {
+pub struct TlsEnableArgs {
     /// The directory created by tls init
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
     pub dir: PathBuf,

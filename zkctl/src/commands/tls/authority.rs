@@ -13,13 +13,13 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType,
 };
-use zk_secure::certificate::{self, Info};
+use zk_secure::certificate::{self, CertificateInfo};
 use zk_secure::store;
 
 use super::serials;
 use crate::base::durable::{FileAccess, IfExists, create_dirs, write_file};
-use crate::base::failure::{Failure, Result, exit};
-use crate::output::printer::remark;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::output::printer::print_notice;
 
 pub const DAY: Duration = Duration::from_secs(86_400);
 const CA_DAYS: u32 = 3650;
@@ -30,29 +30,29 @@ pub const PUBLIC_MODE: u32 = 0o644;
 
 /// The subject of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Subject {
+pub struct CertificateSubject {
     /// The common name, which is also used as the file name.
     pub name: String,
     /// The host names and IP addresses to include as subject alternative names.
     pub hosts: Vec<String>,
     /// Whether the certificate is valid for server authentication as well as client authentication.
-    pub server: bool,
+    pub is_server: bool,
 }
 
 /// An open CA that can issue certificates.
-pub struct Authority {
+pub struct CertificateAuthority {
     dir: PathBuf,
     issuer: Issuer<'static, KeyPair>,
-    info: Info,
+    info: CertificateInfo,
     /// Keeps concurrent commands from overwriting each other's serial numbers and revocations.
     _lock: Option<Flock<File>>,
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// Creates a CA in `dir`. Fails if the directory already contains one.
-    pub fn create(dir: &Path) -> Result<Authority> {
+    pub fn create(dir: &Path) -> Result<CertificateAuthority> {
         if dir.join("ca.pem").exists() || dir.join("ca.key").exists() {
-            return Err(Failure::new(
+            return Err(CommandFailure::new(
                 exit::EXISTS,
                 format!(
                     "{} already contains a CA; use zkctl tls host to add hosts, zkctl tls renew \
@@ -62,42 +62,46 @@ impl Authority {
             ));
         }
 
-        create_dirs(dir, 0o750).map_err(|error| failed(dir, error))?;
+        create_dirs(dir, 0o750).map_err(|error| file_failure(dir, error))?;
         let key = new_key()?;
         // The suffix distinguishes CAs that were created on the same day.
         let suffix = key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}"));
-        let name =
-            format!("zk-agent CA {} {}", certificate::day(now_s()), suffix.collect::<String>());
+        let name = format!(
+            "zk-agent CA {} {}",
+            certificate::format_date(now_s()),
+            suffix.collect::<String>()
+        );
         let params = ca_params(&name);
-        let signed = params.self_signed(&key).map_err(|error| failed(dir, error))?;
+        let signed = params.self_signed(&key).map_err(|error| file_failure(dir, error))?;
         write(&dir.join("ca.key"), &key.serialize_pem(), KEY_MODE, false)?;
         write(&dir.join("ca.pem"), &signed.pem(), PUBLIC_MODE, false)?;
-        Authority::open(dir)
+        CertificateAuthority::open(dir)
     }
 
     /// Opens and locks the CA in `dir`.
-    pub fn open(dir: &Path) -> Result<Authority> {
+    pub fn open(dir: &Path) -> Result<CertificateAuthority> {
         let path = dir.join("ca.pem");
         let key = dir.join("ca.key");
         let info = read(&path)?;
-        let text = fs::read_to_string(&key).map_err(|error| failed(&key, error))?;
-        let key_pair = KeyPair::from_pem(&text).map_err(|error| failed(&key, error))?;
+        let text = fs::read_to_string(&key).map_err(|error| file_failure(&key, error))?;
+        let key_pair = KeyPair::from_pem(&text).map_err(|error| file_failure(&key, error))?;
         if key_pair.subject_public_key_info() != info.key {
             let reason = "this key does not belong to the first certificate in ca.pem; restore \
                           both files from the same copy of the directory";
-            return Err(failed(&key, reason));
+            return Err(file_failure(&key, reason));
         }
 
         let name = info.subject.strip_prefix("CN=").unwrap_or_default().to_owned();
         let issuer = Issuer::new(ca_params(&name), key_pair);
-        let authority = Authority { dir: dir.to_owned(), issuer, info, _lock: lock(dir) };
+        let authority =
+            CertificateAuthority { dir: dir.to_owned(), issuer, info, _lock: lock(dir) };
         // Issue a trial certificate, because another tool may have encoded the CA's name
         // differently.
-        let trial =
-            authority.certificate(&Subject { name, hosts: Vec::new(), server: false }, 1)?;
-        let trial = certificate::read(trial.0.der()).map_err(|error| failed(&path, error))?;
+        let trial = authority
+            .certificate(&CertificateSubject { name, hosts: Vec::new(), is_server: false }, 1)?;
+        let trial = certificate::read(trial.0.der()).map_err(|error| file_failure(&path, error))?;
         if !authority.has_issued(&trial) {
-            return Err(failed(
+            return Err(file_failure(
                 &path,
                 "this CA was not created by zkctl tls init; use the tool that created it",
             ));
@@ -110,7 +114,7 @@ impl Authority {
     }
 
     /// Returns the CA's own certificate.
-    pub fn info(&self) -> &Info {
+    pub fn info(&self) -> &CertificateInfo {
         &self.info
     }
 
@@ -119,7 +123,7 @@ impl Authority {
     }
 
     /// Returns whether a certificate names this CA as its issuer.
-    pub fn has_issued(&self, certificate: &Info) -> bool {
+    pub fn has_issued(&self, certificate: &CertificateInfo) -> bool {
         certificate.issuer_der == self.info.subject_der
     }
 
@@ -133,31 +137,37 @@ impl Authority {
         self.dir.join("ca.pem")
     }
 
-    fn certificate(&self, subject: &Subject, days: u32) -> Result<(rcgen::Certificate, KeyPair)> {
+    fn certificate(
+        &self,
+        subject: &CertificateSubject,
+        days: u32,
+    ) -> Result<(rcgen::Certificate, KeyPair)> {
         let mut params = params(&subject.name, days);
         for host in &subject.hosts {
             params.subject_alt_names.push(match host.parse::<IpAddr>() {
                 Ok(address) => SanType::IpAddress(address),
                 Err(_) => SanType::DnsName(
-                    host.as_str().try_into().map_err(|error| failed(Path::new(host), error))?,
+                    host.as_str()
+                        .try_into()
+                        .map_err(|error| file_failure(Path::new(host), error))?,
                 ),
             });
         }
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        if subject.server {
+        if subject.is_server {
             params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
         }
 
         let key = new_key()?;
         let signed =
-            params.signed_by(&key, &self.issuer).map_err(|error| failed(&self.dir, error))?;
+            params.signed_by(&key, &self.issuer).map_err(|error| file_failure(&self.dir, error))?;
         Ok((signed, key))
     }
 
     /// Issues a certificate and writes it with its key. An existing file is overwritten only if
     /// `replace` is set.
-    pub fn issue(&self, subject: &Subject, days: u32, replace: bool) -> Result<PathBuf> {
+    pub fn issue(&self, subject: &CertificateSubject, days: u32, replace: bool) -> Result<PathBuf> {
         let path = self.file_of(&subject.name);
         if path.exists() {
             if !replace {
@@ -168,16 +178,16 @@ impl Authority {
         }
 
         let (signed, key) = self.certificate(subject, days)?;
-        let info = certificate::read(signed.der()).map_err(|error| failed(&path, error))?;
+        let info = certificate::read(signed.der()).map_err(|error| file_failure(&path, error))?;
         // Recording comes first, so that an interruption cannot leave an unrecorded certificate.
         self.record(subject, &info)?;
         write(&path, &(signed.pem() + &key.serialize_pem()), ISSUED_MODE, replace)?;
         Ok(path)
     }
 
-    fn record(&self, subject: &Subject, certificate: &Info) -> Result<()> {
+    fn record(&self, subject: &CertificateSubject, certificate: &CertificateInfo) -> Result<()> {
         serials::record(&self.dir, &subject.name, certificate)
-            .map_err(|error| failed(&serials::path(&self.dir), error))
+            .map_err(|error| file_failure(&serials::path(&self.dir), error))
     }
 }
 
@@ -187,26 +197,29 @@ fn lock(dir: &Path) -> Option<Flock<File>> {
         Flock::lock(file, FlockArg::LockExclusive).map_err(|(_, errno)| errno.into())
     });
     if let Err(error) = &locked {
-        remark(&format!("cannot lock {} ({error}); run one tls command at a time", dir.display()));
+        print_notice(&format!(
+            "cannot lock {} ({error}); run one tls command at a time",
+            dir.display()
+        ));
     }
     locked.ok()
 }
 
-fn already_issued(path: &Path, subject: &Subject) -> Failure {
-    let remedy = if subject.server {
+fn already_issued(path: &Path, subject: &CertificateSubject) -> CommandFailure {
+    let remedy = if subject.is_server {
         "add --replace to issue it for new addresses, or use zkctl tls renew to keep the old ones"
     } else {
         "use zkctl tls renew to replace it"
     };
-    Failure::new(exit::EXISTS, format!("{} already exists; {remedy}", path.display()))
+    CommandFailure::new(exit::EXISTS, format!("{} already exists; {remedy}", path.display()))
 }
 
 /// Lists the certificates in `dir` that its CA has issued, with their expiry times.
-pub fn issued(dir: &Path) -> Result<Vec<(Subject, i64)>> {
+pub fn issued(dir: &Path) -> Result<Vec<(CertificateSubject, i64)>> {
     let ca = read(&dir.join("ca.pem"))?;
     let mut issued = Vec::new();
-    for entry in fs::read_dir(dir).map_err(|error| failed(dir, error))? {
-        let path = entry.map_err(|error| failed(dir, error))?.path();
+    for entry in fs::read_dir(dir).map_err(|error| file_failure(dir, error))? {
+        let path = entry.map_err(|error| file_failure(dir, error))?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let Some(name) = name.strip_suffix(".pem").filter(|name| *name != "ca") else {
             continue;
@@ -217,20 +230,23 @@ pub fn issued(dir: &Path) -> Result<Vec<(Subject, i64)>> {
         }
         let addresses = info.addresses.iter().map(ToString::to_string);
         let hosts: Vec<String> = info.dns_names.iter().cloned().chain(addresses).collect();
-        let server = !hosts.is_empty();
-        issued.push((Subject { name: name.to_owned(), hosts, server }, info.not_after));
+        let is_server = !hosts.is_empty();
+        issued
+            .push((CertificateSubject { name: name.to_owned(), hosts, is_server }, info.not_after));
     }
     issued.sort_by(|(a, _), (b, _)| a.name.cmp(&b.name));
     Ok(issued)
 }
 
 /// Reads the first certificate in a file.
-pub fn read(path: &Path) -> Result<Info> {
-    let bytes = fs::read(path).map_err(|error| failed(path, error))?;
-    let loaded = store::trusted(&bytes, "").map_err(|error| failed(path, error))?;
-    let first =
-        loaded.value.first().ok_or_else(|| failed(path, "the file contains no certificate"))?;
-    certificate::read(first).map_err(|error| failed(path, error))
+pub fn read(path: &Path) -> Result<CertificateInfo> {
+    let bytes = fs::read(path).map_err(|error| file_failure(path, error))?;
+    let loaded = store::load_trusted(&bytes, "").map_err(|error| file_failure(path, error))?;
+    let first = loaded
+        .value
+        .first()
+        .ok_or_else(|| file_failure(path, "the file contains no certificate"))?;
+    certificate::read(first).map_err(|error| file_failure(path, error))
 }
 
 fn params(name: &str, days: u32) -> CertificateParams {
@@ -253,20 +269,21 @@ fn ca_params(name: &str) -> CertificateParams {
 
 /// Generates a P-256 key, which is the key type that costs servers the least CPU time.
 fn new_key() -> Result<KeyPair> {
-    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
-        .map_err(|error| Failure::new(exit::FAILED, format!("tls: cannot generate a key: {error}")))
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|error| {
+        CommandFailure::new(exit::FAILED, format!("tls: cannot generate a key: {error}"))
+    })
 }
 
 /// Writes a file atomically. Fails if it exists, unless `replace` is set.
 pub fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<()> {
     let if_exists = if replace { IfExists::Replace } else { IfExists::Fail };
     write_file(path, text.as_bytes(), FileAccess::Mode(mode), if_exists)
-        .map_err(|error| failed(path, error))
+        .map_err(|error| file_failure(path, error))
 }
 
 /// Builds an error that is prefixed with a file's path.
-pub fn failed(path: &Path, error: impl std::fmt::Display) -> Failure {
-    Failure::new(exit::FAILED, format!("{}: {error}", path.display()))
+pub fn file_failure(path: &Path, error: impl std::fmt::Display) -> CommandFailure {
+    CommandFailure::new(exit::FAILED, format!("{}: {error}", path.display()))
 }
 
 /// Returns the current Unix time in seconds.

@@ -3,20 +3,20 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
-use zk_secure::certificate::{self, Info};
+use zk_secure::certificate::{self, CertificateInfo};
 use zk_secure::store;
-use zk_secure::tls::{Client, Settings};
+use zk_secure::tls::{TlsClient, TlsConfig};
 
-use super::probe::{self, Found, verified};
+use super::probe::{self, CertificateCheck, with_expiry_check};
 use super::{check_config, crl, rejections};
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::stores;
-use crate::output::printer::remark;
-use crate::session::context::Context;
+use crate::output::printer::print_notice;
+use crate::session::context::CommandContext;
 
 /// The arguments of `tls check`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Check {
+pub struct TlsCheckArgs {
     /// What to check: a file with a certificate and key, a configuration file (NAME.cfg), or a
     /// server (host:port)
     #[arg(required = true, value_name = "FILE|HOST:PORT")]
@@ -36,16 +36,16 @@ pub struct Check {
 }
 
 /// Checks each argument, and fails if any has a problem.
-pub fn run(ctx: &mut Context<'_>, args: &Check) -> Result<()> {
+pub fn run(ctx: &mut CommandContext<'_>, args: &TlsCheckArgs) -> Result<()> {
     let mut rows = Vec::new();
     let mut problem_count = 0;
     for (target, result) in args.what.iter().flat_map(|target| check(args, target)) {
         let (info, fault) = match result {
             Ok((info, fault)) => (Some(info), fault),
-            Err(failure) => (None, Some(failure.what)),
+            Err(failure) => (None, Some(failure.message)),
         };
         if info.as_ref().is_some_and(|info| info.subject.is_empty()) {
-            remark(&format!(
+            print_notice(&format!(
                 "{target}: the certificate has no subject, so a client that presents it gets no \
                  x509 identity; add a common name, or set ssl.x509.clientCertIdType=SAN on the \
                  servers"
@@ -54,11 +54,11 @@ pub fn run(ctx: &mut Context<'_>, args: &Check) -> Result<()> {
 
         problem_count += usize::from(fault.is_some());
         let text = |text: Option<String>| text.map_or(Value::Null, Value::String);
-        let cell = |field: fn(&Info) -> String| text(info.as_ref().map(field));
+        let cell = |field: fn(&CertificateInfo) -> String| text(info.as_ref().map(field));
         rows.push(vec![
             json!(target),
             cell(|info| certificate::printable(&info.subject)),
-            cell(|info| certificate::day(info.not_after)),
+            cell(|info| certificate::format_date(info.not_after)),
             cell(names),
             text(Some(fault.unwrap_or_else(|| "well".to_owned()))),
         ]);
@@ -66,19 +66,19 @@ pub fn run(ctx: &mut Context<'_>, args: &Check) -> Result<()> {
 
     ctx.printer.rows(&["what", "subject", "ends", "names", "state"], rows)?;
     if problem_count > 0 {
-        return Err(Failure::new(exit::NO, String::new()));
+        return Err(CommandFailure::new(exit::CHECK_FAILED, String::new()));
     }
     Ok(())
 }
 
-fn names(info: &Info) -> String {
+fn names(info: &CertificateInfo) -> String {
     let addresses = info.addresses.iter().map(ToString::to_string);
     let names: Vec<String> = info.dns_names.iter().cloned().chain(addresses).collect();
     certificate::printable(&names.join(" "))
 }
 
 /// Checks one argument, and returns a labeled result for each certificate that it refers to.
-fn check(args: &Check, target: &str) -> Vec<(String, Found)> {
+fn check(args: &TlsCheckArgs, target: &str) -> Vec<(String, CertificateCheck)> {
     let path = Path::new(target);
     let single = |result| vec![(target.to_owned(), result)];
     if path
@@ -90,13 +90,18 @@ fn check(args: &Check, target: &str) -> Vec<(String, Found)> {
     single(if path.exists() { check_file(args, path) } else { check_server(args, target) })
 }
 
-fn check_file(args: &Check, path: &Path) -> Found {
+fn check_file(args: &TlsCheckArgs, path: &Path) -> CertificateCheck {
     let settings = settings(args, Some(path)).map_err(|failure| {
         // A file without a key may be a trust store.
         let password = password(args).unwrap_or_default();
-        let store = probe::read(path, |bytes| store::trusted(bytes, &password));
-        let faults = store.map(|store| rejections::of_trusted(&store)).unwrap_or_default();
-        if faults.is_empty() { failure } else { Failure::new(exit::NO, faults.join("; ")) }
+        let store = probe::read(path, |bytes| store::load_trusted(bytes, &password));
+        let faults =
+            store.map(|store| rejections::trust_store_problems(&store)).unwrap_or_default();
+        if faults.is_empty() {
+            failure
+        } else {
+            CommandFailure::new(exit::CHECK_FAILED, faults.join("; "))
+        }
     })?;
     if rejections::is_not_for_clients(&settings) {
         eprintln!(
@@ -105,34 +110,34 @@ fn check_file(args: &Check, path: &Path) -> Found {
         );
     }
 
-    let unusable = Client::new(&settings).err().map(|refusal| refusal.to_string());
+    let unusable = TlsClient::new(&settings).err().map(|refusal| refusal.to_string());
     let leaf = probe::leaf(&settings.chain)?;
     remark_if_revoked(path, &args.ca, &leaf);
-    verified(leaf, unusable.or_else(|| rejections::of_chain(&settings, false)))
+    with_expiry_check(leaf, unusable.or_else(|| rejections::chain_problem(&settings, false)))
 }
 
 /// Warns if a CRL next to the certificate or the CA revokes `leaf`. This is not an error, because
 /// the servers may use a different CRL.
-fn remark_if_revoked(path: &Path, ca: &Path, leaf: &Info) {
+fn remark_if_revoked(path: &Path, ca: &Path, leaf: &CertificateInfo) {
     let mut dirs: Vec<&Path> = [path, ca].into_iter().filter_map(Path::parent).collect();
     dirs.dedup();
     for dir in dirs {
         match crl::revoking_file(dir, leaf) {
             Ok(None) => {}
             Ok(Some(list)) => {
-                remark(&format!("{} is revoked by {}", path.display(), list.display()))
+                print_notice(&format!("{} is revoked by {}", path.display(), list.display()))
             }
-            Err(failure) => remark(&format!("cannot check for revocation: {failure}")),
+            Err(failure) => print_notice(&format!("cannot check for revocation: {failure}")),
         }
     }
 }
 
-fn password(args: &Check) -> Result<String> {
+fn password(args: &TlsCheckArgs) -> Result<String> {
     let password = args.password_file.as_deref().map(stores::password).transpose()?;
     Ok(password.unwrap_or_default().trim_end().to_owned())
 }
 
-fn settings(args: &Check, key_store: Option<&Path>) -> Result<Settings> {
+fn settings(args: &TlsCheckArgs, key_store: Option<&Path>) -> Result<TlsConfig> {
     let password = password(args)?;
     let open = |ca_password: &str| {
         probe::open(
@@ -150,7 +155,7 @@ fn settings(args: &Check, key_store: Option<&Path>) -> Result<Settings> {
 /// Connects with the client certificate `cert`, and returns any problem with the server's
 /// certificate.
 pub fn server(ca: PathBuf, cert: PathBuf, address: &str) -> Result<Option<String>> {
-    let args = Check {
+    let args = TlsCheckArgs {
         what: Vec::new(),
         ca,
         cert: Some(cert),
@@ -161,12 +166,15 @@ pub fn server(ca: PathBuf, cert: PathBuf, address: &str) -> Result<Option<String
 }
 
 /// Connects to `address`, and checks that the server's certificate is valid for its host name.
-fn check_server(args: &Check, address: &str) -> Found {
+fn check_server(args: &TlsCheckArgs, address: &str) -> CertificateCheck {
     let Some((host, Ok(port))) = address.rsplit_once(':').map(|(host, port)| (host, port.parse()))
     else {
         let reason = "there is no such file, and the argument is not of the form host:port";
-        return Err(Failure::new(exit::NOT_REACHED, reason.to_owned()));
+        return Err(CommandFailure::new(exit::UNREACHABLE, reason.to_owned()));
     };
     let settings = settings(args, args.cert.as_deref())?;
-    verified(probe::dial(&settings, host.trim_matches(['[', ']']), port, b"ruok")?, None)
+    with_expiry_check(
+        probe::fetch_certificate(&settings, host.trim_matches(['[', ']']), port, b"ruok")?,
+        None,
+    )
 }

@@ -5,19 +5,19 @@ use std::path::{Path, PathBuf};
 use zk_config::stores::{MemberNameCheck, member_name_check};
 use zk_config::zookeeper::names_a_file;
 use zk_config::{ServerConfig, keys, paths};
-use zk_secure::certificate::{self, Info, printable};
+use zk_secure::certificate::{self, CertificateInfo, printable};
 use zk_secure::store;
-use zk_secure::tls::{ClientCertificates, Names, Server, Settings, trial};
-use zk_wire::properties::Document;
+use zk_secure::tls::{ClientCertificates, HostnameVerification, TlsConfig, TlsServer, trial};
+use zk_wire::properties::PropertiesDocument;
 
-use super::probe::{self, Found, verified};
+use super::probe::{self, CertificateCheck, with_expiry_check};
 use super::rejections;
-use super::steps::{State, Step};
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::read_access::Reader;
+use super::steps::{QuorumTlsStep, TlsConfigState};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::read_access::ServerUser;
 use crate::base::{host, zoo_cfg};
 use crate::ensemble::stores;
-use crate::output::printer::remark;
+use crate::output::printer::print_notice;
 
 const CLIENT_PREFIX: &str = "ssl.";
 const QUORUM_PREFIX: &str = "ssl.quorum.";
@@ -26,59 +26,62 @@ const QUORUM_PREFIX: &str = "ssl.quorum.";
 struct CheckedConfig(ServerConfig);
 
 /// Checks every store and peer in a configuration file. Each result is labeled with its key.
-pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
+pub fn check(path: &Path) -> Result<Vec<(String, CertificateCheck)>> {
     let document = zoo_cfg::read(path)?;
     let file = CheckedConfig(ServerConfig::of_document(path, &document));
-    let state = State::of(&document);
+    let state = TlsConfigState::from_config(&document);
     file.warn_of_unreadable(path, &state);
 
     let mut results = Vec::new();
-    if state.clients || state.shown.is_some() {
+    if state.has_client_tls || state.client_key_store.is_some() {
         results.push((format!("{CLIENT_PREFIX}keyStore"), file.check_for_clients()));
     }
-    if state.step != Step::Plain || state.own.is_some() {
+    if state.step != QuorumTlsStep::Plain || state.quorum_key_store.is_some() {
         match file.open(QUORUM_PREFIX) {
             Ok(settings) => results.extend(file.check_members(path, &settings, &state)?),
             Err(failure) => results.push((format!("{QUORUM_PREFIX}keyStore"), Err(failure))),
         }
     }
 
-    let refused = refused_in(&document)
+    let refused = find_rejected_certificates(&document)
         .into_iter()
         .map(|(key, reason)| (key.replace(".location", ""), reason));
     for (store, reason) in refused {
         match results.iter_mut().find(|(label, _)| *label == store) {
             Some((_, Ok((_, fault)))) => *fault = Some(reason),
             Some(_) => {}
-            None => results.push((store, Err(Failure::new(exit::NO, reason)))),
+            None => results.push((store, Err(CommandFailure::new(exit::CHECK_FAILED, reason)))),
         }
     }
 
     if results.is_empty() {
-        return Err(Failure::new(exit::NO, "the file has no TLS settings; see zkctl tls init"));
+        return Err(CommandFailure::new(
+            exit::CHECK_FAILED,
+            "the file has no TLS settings; see zkctl tls init",
+        ));
     }
     Ok(results)
 }
 
 /// Finds active stores with certificates that Java accepts but zk-agent rejects, and returns the
 /// key and an explanation for each. Unreadable stores are left to the server's startup checks.
-pub fn refused_in(settings: &Document) -> Vec<(String, String)> {
+pub fn find_rejected_certificates(settings: &PropertiesDocument) -> Vec<(String, String)> {
     let file = CheckedConfig(ServerConfig::of_document(Path::new("zoo.cfg"), settings));
-    let state = State::of(settings);
-    let clients = state.clients || settings.is_on("client.portUnification");
-    let families = [(CLIENT_PREFIX, clients), (QUORUM_PREFIX, state.step != Step::Plain)];
+    let state = TlsConfigState::from_config(settings);
+    let clients = state.has_client_tls || settings.is_on("client.portUnification");
+    let families = [(CLIENT_PREFIX, clients), (QUORUM_PREFIX, state.step != QuorumTlsStep::Plain)];
     let mut problems = Vec::new();
     for (family, _) in families.into_iter().filter(|(_, is_used)| *is_used) {
         if let Ok(settings) = file.open(family)
-            && let Some(reason) = rejections::of_chain(&settings, true)
+            && let Some(reason) = rejections::chain_problem(&settings, true)
         {
             problems.push((format!("{family}keyStore.location"), reason));
         }
         let requests_certificates =
-            family == QUORUM_PREFIX || !file.is(family, "clientAuth", "none");
+            family == QUORUM_PREFIX || !file.has_value(family, "clientAuth", "none");
         if let Ok(Some((path, password))) = file.store(family, "trustStore")
-            && let Ok(store) = probe::read(&path, |bytes| store::trusted(bytes, &password))
-            && let faults = rejections::of_trusted(&store)
+            && let Ok(store) = probe::read(&path, |bytes| store::load_trusted(bytes, &password))
+            && let faults = rejections::trust_store_problems(&store)
             && requests_certificates
             && !faults.is_empty()
         {
@@ -89,45 +92,45 @@ pub fn refused_in(settings: &Document) -> Vec<(String, String)> {
 }
 
 impl CheckedConfig {
-    fn is(&self, family: &str, key: &str, wanted: &str) -> bool {
-        self.0.values().word(&format!("{family}{key}")).eq_ignore_ascii_case(wanted)
+    fn has_value(&self, family: &str, key: &str, wanted: &str) -> bool {
+        self.0.values().text_or_default(&format!("{family}{key}")).eq_ignore_ascii_case(wanted)
     }
 
     fn store(&self, family: &str, name: &str) -> Result<Option<(PathBuf, String)>> {
         stores::configured(&self.0, family, name)
     }
 
-    fn open(&self, family: &str) -> Result<Settings> {
+    fn open(&self, family: &str) -> Result<TlsConfig> {
         let (key_path, key_password) = self.store(family, "keyStore")?.ok_or_else(|| {
             let message = format!(
                 "{family}keyStore.location is not in this file; add it, or check the store by its \
                  path"
             );
-            Failure::new(exit::NO, message)
+            CommandFailure::new(exit::CHECK_FAILED, message)
         })?;
         let (trust_path, trust_password) = self.store(family, "trustStore")?.unzip();
         let trust = trust_path.as_deref().zip(trust_password);
         let mut settings = probe::open(trust, Some((&key_path, key_password)))?;
         if let Some(path) = paths::file(self.0.values(), &format!("{family}crlFile")) {
-            settings.revoked = probe::read(&path, store::revoked)?;
+            settings.revoked = probe::read(&path, store::load_crls)?;
         }
-        if self.is(family, "clientAuth", "none") {
-            settings.clients = ClientCertificates::None;
+        if self.has_value(family, "clientAuth", "none") {
+            settings.client_certificates = ClientCertificates::None;
         }
-        Ok(Settings { names: Names::Unchecked, ..settings })
+        Ok(TlsConfig { hostname_verification: HostnameVerification::Unchecked, ..settings })
     }
 
     /// Warns about files that root can read but the packaged server cannot.
     ///
     /// The check is advisory, because a systemd drop-in may add the server to other groups. It is
     /// skipped if it cannot run.
-    fn warn_of_unreadable(&self, conf: &Path, state: &State) {
-        let packaged_dir = host::parent(Path::new(zoo_cfg::PACKAGED));
+    fn warn_of_unreadable(&self, conf: &Path, state: &TlsConfigState) {
+        let packaged_dir = host::parent(Path::new(zoo_cfg::PACKAGED_PATH));
         if !conf.canonicalize().is_ok_and(|conf| conf.starts_with(packaged_dir)) {
             return;
         }
-        let data = Path::new(state.data.as_deref().unwrap_or_default());
-        let Some(reader) = Reader::find(data, true, data) else {
+        let data = Path::new(state.data_dir.as_deref().unwrap_or_default());
+        let Some(reader) = ServerUser::find(data, true, data) else {
             return;
         };
 
@@ -137,9 +140,9 @@ impl CheckedConfig {
         for key in files {
             if let Some(path) = paths::file(self.0.values(), key)
                 && path.exists()
-                && let Ok(Some(reason)) = reader.trouble(&path)
+                && let Ok(Some(reason)) = reader.access_problem(&path)
             {
-                remark(&format!("{key}: the server cannot use this file: {reason}"));
+                print_notice(&format!("{key}: the server cannot use this file: {reason}"));
             }
         }
     }
@@ -148,13 +151,13 @@ impl CheckedConfig {
     ///
     /// Clients have their own trust stores, so the server does not have to trust this certificate.
     /// If it does, a trial handshake also checks the certificate's usage and revocation status.
-    fn check_for_clients(&self) -> Found {
+    fn check_for_clients(&self) -> CertificateCheck {
         let settings = self.open(CLIENT_PREFIX)?;
-        let fault = Server::new(&settings).err().map(|refusal| refusal.to_string());
-        let settings = Settings { clients: ClientCertificates::None, ..settings };
-        let (info, fault) = verified(probe::leaf(&settings.chain)?, fault)?;
+        let fault = TlsServer::new(&settings).err().map(|refusal| refusal.to_string());
+        let settings = TlsConfig { client_certificates: ClientCertificates::None, ..settings };
+        let (info, fault) = with_expiry_check(probe::leaf(&settings.chain)?, fault)?;
         let is_trusted =
-            !settings.trusted.is_empty() && rejections::of_chain(&settings, false).is_none();
+            !settings.trusted.is_empty() && rejections::chain_problem(&settings, false).is_none();
         if fault.is_none() && is_trusted {
             return Ok((info, trial(&settings).err()));
         }
@@ -166,9 +169,9 @@ impl CheckedConfig {
     fn check_members(
         &self,
         path: &Path,
-        settings: &Settings,
-        state: &State,
-    ) -> Result<Vec<(String, Found)>> {
+        settings: &TlsConfig,
+        state: &TlsConfigState,
+    ) -> Result<Vec<(String, CertificateCheck)>> {
         let servers = zoo_cfg::members(path)?.unwrap_or_default().servers;
         // Without `myid`, for example on a host that is not a member, accept any member's
         // certificate.
@@ -179,9 +182,10 @@ impl CheckedConfig {
             .map(|address| address.host.as_str())
             .collect();
         let info = probe::leaf(&settings.chain)?;
-        let fault = trial(settings).err().or_else(|| self.unnamed(&info, &hosts));
-        let mut results = vec![(format!("{QUORUM_PREFIX}keyStore"), verified(info, fault))];
-        if state.step == Step::Plain {
+        let fault = trial(settings).err().or_else(|| self.name_mismatch(&info, &hosts));
+        let mut results =
+            vec![(format!("{QUORUM_PREFIX}keyStore"), with_expiry_check(info, fault))];
+        if state.step == QuorumTlsStep::Plain {
             return Ok(results);
         }
 
@@ -191,9 +195,9 @@ impl CheckedConfig {
             for address in &server.addresses {
                 let host = &address.host;
                 let port = address.election_port;
-                let result = probe::dial(settings, host, port, b"").and_then(|info| {
-                    let fault = self.unnamed(&info, &hosts);
-                    verified(info, fault)
+                let result = probe::fetch_certificate(settings, host, port, b"").and_then(|info| {
+                    let fault = self.name_mismatch(&info, &hosts);
+                    with_expiry_check(info, fault)
                 });
                 results.push((format!("server.{id}={host}:{port}"), result));
             }
@@ -203,13 +207,14 @@ impl CheckedConfig {
 
     /// Returns an error message if the certificate matches none of `hosts` and name checks are
     /// enabled.
-    fn unnamed(&self, info: &Info, hosts: &[&str]) -> Option<String> {
+    fn name_mismatch(&self, info: &CertificateInfo, hosts: &[&str]) -> Option<String> {
         let is_checked = member_name_check(self.0.values()) != Ok(MemberNameCheck::Ignored);
         // Servers use the common name of a certificate that has no alternative names.
-        let names = certificate::hosts_named(info);
-        let info = Info { dns_names: names.clone(), ..info.clone() };
-        let is_covered =
-            |host: &&str| certificate::named(&info, host) || names.iter().any(|name| name == host);
+        let names = certificate::host_names(info);
+        let info = CertificateInfo { dns_names: names.clone(), ..info.clone() };
+        let is_covered = |host: &&str| {
+            certificate::matches_host(&info, host) || names.iter().any(|name| name == host)
+        };
         if !is_checked || hosts.iter().any(is_covered) {
             return None;
         }

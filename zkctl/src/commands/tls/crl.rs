@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use rcgen::{CertificateRevocationListParams, KeyIdMethod, RevokedCertParams, SerialNumber};
-use zk_secure::certificate::der::{self, Reader};
-use zk_secure::certificate::{self, Info, Malformed};
+use zk_secure::certificate::der::{self, DerReader};
+use zk_secure::certificate::{self, CertificateInfo, MalformedField};
 use zk_secure::store;
-use zk_secure::trust::Signed;
+use zk_secure::trust::SignedData;
 
-use super::authority::{Authority, DAY, PUBLIC_MODE, failed, now_s, write};
+use super::authority::{CertificateAuthority, DAY, PUBLIC_MODE, file_failure, now_s, write};
 use super::serials::CertificateSerial;
 use crate::base::failure::Result;
 
@@ -28,7 +28,7 @@ pub struct RevocationList {
 
 impl RevocationList {
     /// Reads a CA's list, which is empty if the CA has never revoked a certificate.
-    pub fn open(authority: &Authority) -> Result<RevocationList> {
+    pub fn open(authority: &CertificateAuthority) -> Result<RevocationList> {
         let issuer_der = authority.info().subject_der.clone();
         match RevocationList::read(authority.dir())? {
             None => Ok(RevocationList { issuer_der, revoked_at_s: BTreeMap::new() }),
@@ -38,7 +38,7 @@ impl RevocationList {
             }
             Some(_) => {
                 let reason = "this CRL belongs to another CA; move it out of the directory";
-                Err(failed(&path(authority.dir()), reason))
+                Err(file_failure(&path(authority.dir()), reason))
             }
         }
     }
@@ -49,12 +49,12 @@ impl RevocationList {
     }
 
     /// Returns whether one of this CA's certificates is listed.
-    pub fn contains(&self, certificate: &Info) -> bool {
+    pub fn contains(&self, certificate: &CertificateInfo) -> bool {
         self.revoked_at_s.contains_key(&CertificateSerial::of(certificate))
     }
 
     /// Signs the list and replaces its file atomically.
-    pub fn save(&self, authority: &Authority) -> Result<PathBuf> {
+    pub fn save(&self, authority: &CertificateAuthority) -> Result<PathBuf> {
         let entries = self.revoked_at_s.iter().map(|(serial, at_s)| RevokedCertParams {
             serial_number: SerialNumber::from_slice(&serial.0),
             revocation_time: system_time(*at_s).into(),
@@ -75,55 +75,62 @@ impl RevocationList {
         };
         let path = path(authority.dir());
         let signed = params.signed_by(authority.issuer()).and_then(|list| list.pem());
-        write(&path, &signed.map_err(|error| failed(&path, error))?, PUBLIC_MODE, true)?;
+        write(&path, &signed.map_err(|error| file_failure(&path, error))?, PUBLIC_MODE, true)?;
         Ok(path)
     }
 
     /// Reads the list in `dir` and its signature, without verifying the signature.
-    fn read(dir: &Path) -> Result<Option<(RevocationList, Signed)>> {
+    fn read(dir: &Path) -> Result<Option<(RevocationList, SignedData)>> {
         let path = path(dir);
         let bytes = match std::fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            result => result.map_err(|error| failed(&path, error))?,
+            result => result.map_err(|error| file_failure(&path, error))?,
         };
         let damaged = |cause: &dyn Display| {
-            failed(&path, format!("the CRL is damaged ({cause}); restore it from a server's copy"))
+            file_failure(
+                &path,
+                format!("the CRL is damaged ({cause}); restore it from a server's copy"),
+            )
         };
-        let lists = store::revoked(&bytes).map_err(|error| damaged(&error))?;
+        let lists = store::load_crls(&bytes).map_err(|error| damaged(&error))?;
         let [list] = lists.as_slice() else {
-            return Err(failed(&path, "the file contains several CRLs; keep only this CA's CRL"));
+            return Err(file_failure(
+                &path,
+                "the file contains several CRLs; keep only this CA's CRL",
+            ));
         };
-        let signed = Signed::read(list, "envelope").map_err(|error| damaged(&error.field))?;
+        let signed = SignedData::read(list, "envelope").map_err(|error| damaged(&error.field))?;
         let list = RevocationList::decode(list).map_err(|error| damaged(&error.field))?;
         Ok(Some((list, signed)))
     }
 
-    fn decode(bytes: &[u8]) -> std::result::Result<RevocationList, Malformed> {
-        let mut signed = Reader::new(bytes).inside(der::SEQUENCE, "envelope")?;
-        let mut fields = signed.inside(der::SEQUENCE, "content")?;
+    fn decode(bytes: &[u8]) -> std::result::Result<RevocationList, MalformedField> {
+        let mut signed = DerReader::new(bytes).nested(der::SEQUENCE, "envelope")?;
+        let mut fields = signed.nested(der::SEQUENCE, "content")?;
         fields.optional(der::INTEGER, "version")?;
         fields.body(der::SEQUENCE, "signature algorithm")?;
-        let issuer_der = fields.element(der::SEQUENCE, "issuer")?.whole.to_vec();
+        let issuer_der = fields.element(der::SEQUENCE, "issuer")?.encoded.to_vec();
         for field in ["thisUpdate", "nextUpdate"] {
-            certificate::date(fields.any(field)?, field)?;
+            certificate::parse_time(fields.next_element(field)?, field)?;
         }
-        let mut entries = Reader::new(fields.optional(der::SEQUENCE, "entries")?.unwrap_or(&[]));
+        let mut entries = DerReader::new(fields.optional(der::SEQUENCE, "entries")?.unwrap_or(&[]));
         let mut revoked_at_s = BTreeMap::new();
         while !entries.is_empty() {
-            let mut entry = entries.inside(der::SEQUENCE, "entry")?;
+            let mut entry = entries.nested(der::SEQUENCE, "entry")?;
             let serial = CertificateSerial(entry.body(der::INTEGER, "serial number")?.to_vec());
-            revoked_at_s.insert(serial, certificate::date(entry.any("date")?, "date")?);
+            revoked_at_s
+                .insert(serial, certificate::parse_time(entry.next_element("date")?, "date")?);
         }
         fields.optional(der::context(0), "extensions")?;
         if !fields.is_empty() {
-            return Err(Malformed { field: "content" });
+            return Err(MalformedField { field: "content" });
         }
         Ok(RevocationList { issuer_der, revoked_at_s })
     }
 }
 
 /// Returns the path of the CRL in `dir`, if there is one and it revokes the certificate.
-pub fn revoking_file(dir: &Path, certificate: &Info) -> Result<Option<PathBuf>> {
+pub fn revoking_file(dir: &Path, certificate: &CertificateInfo) -> Result<Option<PathBuf>> {
     let is_revoked = RevocationList::read(dir)?.is_some_and(|(list, _)| {
         list.issuer_der == certificate.issuer_der && list.contains(certificate)
     });
@@ -133,18 +140,18 @@ pub fn revoking_file(dir: &Path, certificate: &Info) -> Result<Option<PathBuf>> 
 /// Detects damage that still decodes, such as a changed serial number.
 ///
 /// Any key in `ca.pem` is accepted, because the list may predate a rotation of the CA's key.
-fn check_signature(signed: &Signed, authority: &Authority) -> Result<()> {
+fn check_signature(signed: &SignedData, authority: &CertificateAuthority) -> Result<()> {
     let ca_path = authority.path();
-    let bytes = std::fs::read(&ca_path).map_err(|error| failed(&ca_path, error))?;
-    let trusted = store::trusted(&bytes, "").map_err(|error| failed(&ca_path, error))?;
+    let bytes = std::fs::read(&ca_path).map_err(|error| file_failure(&ca_path, error))?;
+    let trusted = store::load_trusted(&bytes, "").map_err(|error| file_failure(&ca_path, error))?;
     for encoded in &trusted.value {
-        if certificate::read(encoded).is_ok_and(|ca| signed.is_by(&ca.key)) {
+        if certificate::read(encoded).is_ok_and(|ca| signed.is_signed_by(&ca.key)) {
             return Ok(());
         }
     }
     let reason = "the CRL is damaged or was signed by a key that is not in ca.pem; restore it \
                   from a server's copy, or move it out of the directory if that key is retired";
-    Err(failed(&path(authority.dir()), reason))
+    Err(file_failure(&path(authority.dir()), reason))
 }
 
 fn path(dir: &Path) -> PathBuf {
@@ -199,7 +206,7 @@ mod tests {
             entries,
             element(der::context(0), b"extensions"),
         ]);
-        sequence(&[content, algorithm, element(der::BITS, b"signature")])
+        sequence(&[content, algorithm, element(der::BIT_STRING, b"signature")])
     }
 
     /// Returns a copy of `original` with one to three random edits.
@@ -231,14 +238,14 @@ mod tests {
     #[test]
     fn a_changed_serial_number_is_detected() {
         let dir = tempfile::tempdir().unwrap();
-        let authority = Authority::create(dir.path()).unwrap();
+        let authority = CertificateAuthority::create(dir.path()).unwrap();
         let serial = [0x42_u8; 16];
         let mut list = RevocationList::open(&authority).unwrap();
         list.add(CertificateSerial(serial.to_vec()));
         let file = list.save(&authority).unwrap();
         assert_eq!(RevocationList::open(&authority).unwrap().revoked_at_s.len(), 1);
 
-        let mut bytes = store::revoked(&std::fs::read(&file).unwrap()).unwrap()[0].to_vec();
+        let mut bytes = store::load_crls(&std::fs::read(&file).unwrap()).unwrap()[0].to_vec();
         let offset = bytes.windows(serial.len()).position(|window| window == serial).unwrap();
         bytes[offset] ^= 1;
         let encoded = STANDARD.encode(bytes);

@@ -9,19 +9,21 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use zk_wire::ensemble::Ensemble;
-use zk_wire::properties::Document;
+use zk_wire::properties::PropertiesDocument;
 
-use super::args::Enable;
+use super::args::TlsEnableArgs;
 use super::check;
-use super::members::{Member, at_host, members};
-use super::remote_config::Conf;
-use super::steps::{State, Step, changes, in_force, towards};
-use crate::base::failure::{Failure, Result, exit};
-use crate::base::host::confirmed;
-use crate::commands::safe_to_stop::{of_id, staying};
-use crate::ensemble::member_probe::Survey;
-use crate::output::printer::{Output, remark};
-use crate::session::context::Context;
+use super::members::{RolloutMember, at_host, members};
+use super::remote_config::RemoteConfig;
+use super::steps::{
+    QuorumTlsStep, TlsConfigState, advance_config, changes, without_restart_marker,
+};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::ask_confirmation;
+use crate::commands::safe_to_stop::{is_member_safe, up_to_date_members};
+use crate::ensemble::member_probe::MemberProber;
+use crate::output::printer::{OutputFormat, print_notice};
+use crate::session::context::CommandContext;
 use crate::session::four_letter::host;
 
 /// The event that is reported once a restarted server has caught up.
@@ -31,22 +33,22 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The state of the running command.
 struct TlsRollout<'a, 'b> {
-    ctx: &'a mut Context<'b>,
-    args: &'a Enable,
-    members: Vec<Member>,
+    ctx: &'a mut CommandContext<'b>,
+    args: &'a TlsEnableArgs,
+    members: Vec<RolloutMember>,
     /// The membership, or `None` for a standalone server.
     ensemble: Option<Ensemble>,
-    survey: Survey,
+    survey: MemberProber,
 }
 
-pub fn run(ctx: &mut Context<'_>, args: &Enable) -> Result<()> {
+pub fn run(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<()> {
     let targets = members(ctx, args)?;
-    let survey = Survey::new(ctx)?;
+    let survey = MemberProber::new(ctx)?;
     let mut rollout =
         TlsRollout { ctx, args, members: targets.list, ensemble: targets.ensemble, survey };
     if rollout.ensemble.is_some() {
-        for step in Step::STEPS {
-            for index in rollout.order() {
+        for step in QuorumTlsStep::STEPS {
+            for index in rollout.restart_order() {
                 rollout.advance(index, Some(step))?;
             }
         }
@@ -54,12 +56,12 @@ pub fn run(ctx: &mut Context<'_>, args: &Enable) -> Result<()> {
         let address = &rollout.members[0].address;
         let question =
             format!("{address} is standalone: its clients wait while it restarts. Continue?");
-        if !args.dry_run && !args.yes && !confirmed(&question)? {
+        if !args.dry_run && !args.yes && !ask_confirmation(&question)? {
             let message = format!(
                 "tls enable: {address} is standalone, and its clients wait while it restarts; add \
                  --yes"
             );
-            return Err(Failure::new(exit::UNCONFIRMED, message));
+            return Err(CommandFailure::new(exit::UNCONFIRMED, message));
         }
         rollout.advance(0, None)?;
     }
@@ -71,11 +73,15 @@ impl TlsRollout<'_, '_> {
     ///
     /// A server with a pending restart comes first, because it may be down, in which case no other
     /// server can be stopped. The leader comes last, so that each step causes only one election.
-    fn order(&self) -> Vec<usize> {
+    fn restart_order(&self) -> Vec<usize> {
         let mut order = Vec::new();
         for (index, member) in self.members.iter().enumerate() {
-            let is_leader = self.survey.ask(&member.address).status.is_leader();
-            order.push((!State::of(&member.conf.text).marked, is_leader, index));
+            let is_leader = self.survey.probe(&member.address).status.is_leader();
+            order.push((
+                !TlsConfigState::from_config(&member.conf.document).needs_restart,
+                is_leader,
+                index,
+            ));
         }
         order.sort_unstable();
         order.into_iter().map(|(.., index)| index).collect()
@@ -90,17 +96,22 @@ impl TlsRollout<'_, '_> {
     }
 
     /// Prints a progress event for a server.
-    fn tell(&mut self, index: usize, step: Option<Step>, event: &str) -> Result<()> {
+    fn print_event(
+        &mut self,
+        index: usize,
+        step: Option<QuorumTlsStep>,
+        event: &str,
+    ) -> Result<()> {
         let member = &self.members[index];
         let id = member.id;
         let name = &member.conf.remote.name;
         let step = step.map(|step| step as u8);
-        if self.ctx.printer.json() {
+        if self.ctx.printer.is_json() {
             let line = json!({ "row": step, "server": id, "host": name, "event": event });
             return self.ctx.printer.value(&line);
         }
         let line = match step {
-            Some(step) if self.ctx.printer.output == Output::Table => {
+            Some(step) if self.ctx.printer.output == OutputFormat::Table => {
                 format!("step {} of 3, {name}: {event}", step - 1)
             }
             Some(step) => format!("row {step} of 4, server {id} ({name}): {event}"),
@@ -110,39 +121,39 @@ impl TlsRollout<'_, '_> {
     }
 
     /// Advances one server to `step`, unless it has already completed that step.
-    fn advance(&mut self, index: usize, step: Option<Step>) -> Result<()> {
-        self.ctx.go_on()?;
+    fn advance(&mut self, index: usize, step: Option<QuorumTlsStep>) -> Result<()> {
+        self.ctx.check_interrupt()?;
         let member = &self.members[index];
         let remote = member.conf.remote.clone();
         // Read the file again, because the server rewrites it after a reconfig.
         let mut conf = if self.args.dry_run {
             member.conf.clone()
         } else {
-            Conf::read(&remote, &self.args.conf)?
+            RemoteConfig::read(&remote, &self.args.conf)?
         };
-        let next = towards(&conf.text, step, &member.wanted);
-        let state = State::of(&next);
-        if !state.marked {
+        let next = advance_config(&conf.document, step, &member.target);
+        let state = TlsConfigState::from_config(&next);
+        if !state.needs_restart {
             return Ok(());
         }
 
         let step = step.map(|step| step.max(state.step));
-        let mut event = changes(&conf.text, &next).join(" ");
+        let mut event = changes(&conf.document, &next).join(" ");
         event.push_str(if event.is_empty() { "restart" } else { ", restart" });
-        self.tell(index, step, &event)?;
+        self.print_event(index, step, &event)?;
         if self.args.dry_run {
-            self.members[index].conf.text = in_force(&next);
+            self.members[index].conf.document = without_restart_marker(&next);
             return Ok(());
         }
 
         let result = self.change(index, step, &mut conf, &next);
-        result.map_err(|failure| match self.ctx.go_on() {
+        result.map_err(|failure| match self.ctx.check_interrupt() {
             Err(interrupted) => interrupted,
-            Ok(()) => Failure {
-                what: format!(
+            Ok(()) => CommandFailure {
+                message: format!(
                     "tls enable: {}; the remaining servers are unchanged. Fix this server, then \
                      run the same command again",
-                    failure.what
+                    failure.message
                 ),
                 ..failure
             },
@@ -152,9 +163,9 @@ impl TlsRollout<'_, '_> {
     fn change(
         &mut self,
         index: usize,
-        step: Option<Step>,
-        conf: &mut Conf,
-        next: &Document,
+        step: Option<QuorumTlsStep>,
+        conf: &mut RemoteConfig,
+        next: &PropertiesDocument,
     ) -> Result<()> {
         self.copy_files(index, conf)?;
         self.wait_until_safe(index, step)?;
@@ -162,26 +173,26 @@ impl TlsRollout<'_, '_> {
         conf.remote.run(&self.args.restart, b"")?;
         self.wait_until_back(index, step)?;
 
-        let mut conf = Conf::read(&conf.remote, &self.args.conf)?;
-        let text = in_force(&conf.text);
+        let mut conf = RemoteConfig::read(&conf.remote, &self.args.conf)?;
+        let text = without_restart_marker(&conf.document);
         conf.write(&text)?;
         self.members[index].conf = conf;
-        let is_table_step = step.is_some() && self.ctx.printer.output == Output::Table;
-        self.tell(index, step, if is_table_step { "back in sync" } else { IN_SYNC_EVENT })
+        let is_table_step = step.is_some() && self.ctx.printer.output == OutputFormat::Table;
+        self.print_event(index, step, if is_table_step { "back in sync" } else { IN_SYNC_EVENT })
     }
 
     /// Copies the server's certificate and the CA certificate to its configuration directory, if
     /// the server needs them.
-    fn copy_files(&mut self, index: usize, conf: &Conf) -> Result<()> {
+    fn copy_files(&mut self, index: usize, conf: &RemoteConfig) -> Result<()> {
         let member = &mut self.members[index];
-        let Some(file) = &member.copied else { return Ok(()) };
+        let Some(file) = &member.certificate_to_copy else { return Ok(()) };
         let read = |path: &PathBuf| {
-            std::fs::read(path).map_err(|error| crate::base::host::of_file(path, &error))
+            std::fs::read(path).map_err(|error| crate::base::host::file_failure(path, &error))
         };
-        let data = State::of(&conf.text).data.unwrap_or_default();
-        conf.write_ca(&member.wanted.ca, &read(&self.args.dir.join("ca.pem"))?)?;
-        conf.write_key(&member.wanted.own, &data, &read(file)?)?;
-        member.copied = None;
+        let data = TlsConfigState::from_config(&conf.document).data_dir.unwrap_or_default();
+        conf.write_ca(&member.target.ca, &read(&self.args.dir.join("ca.pem"))?)?;
+        conf.write_key(&member.target.key_store, &data, &read(file)?)?;
+        member.certificate_to_copy = None;
         Ok(())
     }
 
@@ -189,20 +200,21 @@ impl TlsRollout<'_, '_> {
     fn wait(
         &mut self,
         index: usize,
-        step: Option<Step>,
+        step: Option<QuorumTlsStep>,
         timeout_message: &str,
         mut reason_to_wait: impl FnMut(&Self) -> Option<String>,
     ) -> Result<()> {
         let deadline = Instant::now() + Duration::from_secs(self.args.wait.into());
         let mut last_reason = String::new();
         while let Some(reason) = reason_to_wait(self) {
-            self.ctx.go_on()?;
+            self.ctx.check_interrupt()?;
             if Instant::now() >= deadline {
-                let failure = Failure::new(exit::NO, format!("{timeout_message}: {reason}"));
+                let failure =
+                    CommandFailure::new(exit::CHECK_FAILED, format!("{timeout_message}: {reason}"));
                 return Err(at_host(&self.members[index].conf.remote, &failure));
             }
             if reason != last_reason {
-                self.tell(index, step, &format!("waits: {reason}"))?;
+                self.print_event(index, step, &format!("waits: {reason}"))?;
                 last_reason = reason;
             }
             std::thread::sleep(POLL_INTERVAL);
@@ -210,7 +222,7 @@ impl TlsRollout<'_, '_> {
         Ok(())
     }
 
-    fn wait_until_safe(&mut self, index: usize, step: Option<Step>) -> Result<()> {
+    fn wait_until_safe(&mut self, index: usize, step: Option<QuorumTlsStep>) -> Result<()> {
         if step.is_none() {
             return Ok(());
         }
@@ -218,23 +230,25 @@ impl TlsRollout<'_, '_> {
         let servers = self.addresses(index);
         let timeout_message =
             "the server was not restarted, because the ensemble would lose its quorum";
-        self.wait(index, step, timeout_message, |rollout| match of_id(rollout.ctx, id, &servers) {
-            Ok((true, _)) => None,
-            Ok((false, reason)) => Some(reason),
-            Err(failure) => Some(failure.what),
+        self.wait(index, step, timeout_message, |rollout| {
+            match is_member_safe(rollout.ctx, id, &servers) {
+                Ok((true, _)) => None,
+                Ok((false, reason)) => Some(reason),
+                Err(failure) => Some(failure.message),
+            }
         })
     }
 
     /// Waits until the server is serving and has caught up with the others.
-    fn wait_until_back(&mut self, index: usize, step: Option<Step>) -> Result<()> {
+    fn wait_until_back(&mut self, index: usize, step: Option<QuorumTlsStep>) -> Result<()> {
         let id = self.members[index].id;
         let timeout_message = "the server did not come back after its restart (check its log)";
         self.wait(index, step, timeout_message, |rollout| {
             let Some(ensemble) = &rollout.ensemble else {
-                let status = rollout.survey.ask(&rollout.members[index].address).status;
+                let status = rollout.survey.probe(&rollout.members[index].address).status;
                 return status.fault().map(|reason| format!("the server {reason}"));
             };
-            let (in_sync, missing) = staying(&rollout.survey, ensemble);
+            let (in_sync, missing) = up_to_date_members(&rollout.survey, ensemble);
             (!in_sync.contains(&id)).then(|| format!("server {}", missing.join("; server ")))
         })
     }
@@ -245,10 +259,12 @@ impl TlsRollout<'_, '_> {
         let mut reachable = Vec::new();
         let mut faults = Vec::new();
         for member in &self.members {
-            let state = State::of(&Conf::read(&member.conf.remote, &self.args.conf)?.text);
+            let state = TlsConfigState::from_config(
+                &RemoteConfig::read(&member.conf.remote, &self.args.conf)?.document,
+            );
             // A server that uses another CA cannot be checked with this directory's client
             // certificate.
-            if state.shown.as_ref() != Some(&member.wanted.own) {
+            if state.client_key_store.as_ref() != Some(&member.target.key_store) {
                 continue;
             }
             let Some(port) = state.port else { continue };
@@ -257,7 +273,7 @@ impl TlsRollout<'_, '_> {
             let address = format!("{name}:{port}");
             match check::server(file("ca.pem"), file("client.pem"), &address) {
                 Ok(None) => reachable.push(address),
-                Ok(Some(fault)) | Err(Failure { what: fault, .. }) => {
+                Ok(Some(fault)) | Err(CommandFailure { message: fault, .. }) => {
                     faults.push(format!("{} over TLS on port {port}: {fault}", host(&address)));
                 }
             }
@@ -269,13 +285,13 @@ impl TlsRollout<'_, '_> {
                  open in the firewall?",
                 faults.join("; ")
             );
-            return Err(Failure::new(exit::NO, message));
+            return Err(CommandFailure::new(exit::CHECK_FAILED, message));
         }
 
-        if self.ctx.printer.json() {
+        if self.ctx.printer.is_json() {
             return self.ctx.printer.value(&json!({ "event": "done", "clients": reachable }));
         }
-        remark(
+        print_notice(
             "the plaintext client port is still open; once all clients use TLS, remove clientPort \
              and the ;PORT suffix of each server line from zoo.cfg, and restart one server at a \
              time",

@@ -7,38 +7,38 @@ use std::path::{Path, PathBuf};
 use zk_wire::ensemble::Ensemble;
 use zk_wire::status::ServerStatus;
 
-use super::args::Enable;
+use super::args::TlsEnableArgs;
 use super::authority::{self, now_s};
-use super::remote::Remote;
-use super::remote_config::Conf;
-use super::steps::{State, Wanted};
-use crate::base::failure::{Failure, Result, exit};
-use crate::ensemble::member_probe::{Seen, Survey};
-use crate::ensemble::servers::{CONFIG, limit, parse_config};
+use super::remote::RemoteHost;
+use super::remote_config::RemoteConfig;
+use super::steps::{TlsConfigState, TlsTarget};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::ensemble::member_probe::{MemberProber, ObservedMember};
+use crate::ensemble::servers::{CONFIG_ZNODE, parse_config, request_timeout};
 use crate::session::client_session::addresses;
-use crate::session::context::Context;
-use crate::session::four_letter::{Answer, ask, host, remedy};
+use crate::session::context::CommandContext;
+use crate::session::four_letter::{WordResponse, ask, forbidden_message, host};
 
 /// A server on which TLS is being enabled.
 #[derive(Clone, Debug)]
-pub struct Member {
+pub struct RolloutMember {
     /// The server ID, or 0 for a standalone server.
     pub id: i64,
     /// The client address.
     pub address: String,
-    pub conf: Conf,
+    pub conf: RemoteConfig,
     /// The TLS settings to apply.
-    pub wanted: Wanted,
+    pub target: TlsTarget,
     /// The local certificate and key file, if it still has to be copied to the host.
-    pub copied: Option<PathBuf>,
+    pub certificate_to_copy: Option<PathBuf>,
 }
 
 /// All servers of the ensemble, or the standalone server.
-pub struct Members {
+pub struct RolloutMembers {
     /// The membership, or `None` for a standalone server.
     pub ensemble: Option<Ensemble>,
     /// The servers in ID order.
-    pub list: Vec<Member>,
+    pub list: Vec<RolloutMember>,
 }
 
 /// Returns the name of the certificate in `dir` that covers every name in `hosts`.
@@ -46,7 +46,7 @@ fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[String]) -> Result<
     let init_command = format!("zkctl tls init {} --dir {}", all_hosts.join(" "), dir.display());
     if !dir.join("ca.pem").exists() {
         let message = format!("{}: no certificates; create them: {init_command}", dir.display());
-        return Err(Failure::new(exit::FAILED, message));
+        return Err(CommandFailure::new(exit::FAILED, message));
     }
 
     let is_same_host = |a: &str, b: &str| match (a.parse::<IpAddr>(), b.parse::<IpAddr>()) {
@@ -54,7 +54,7 @@ fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[String]) -> Result<
         _ => a.eq_ignore_ascii_case(b),
     };
     let mut issued = authority::issued(dir)?;
-    issued.retain(|(subject, _)| subject.server);
+    issued.retain(|(subject, _)| subject.is_server);
     let covers_hosts = |named: &[String]| {
         hosts.iter().all(|host| named.iter().any(|name| is_same_host(host, name)))
     };
@@ -67,7 +67,7 @@ fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[String]) -> Result<
                 "{}/{name}.pem has expired; renew it: zkctl tls renew {name} --dir {0}",
                 dir.display()
             );
-            Err(Failure::new(exit::FAILED, message))
+            Err(CommandFailure::new(exit::FAILED, message))
         }
         None => {
             let message = format!(
@@ -76,15 +76,15 @@ fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[String]) -> Result<
                 dir.display(),
                 hosts.join(" and ")
             );
-            Err(Failure::new(exit::FAILED, message))
+            Err(CommandFailure::new(exit::FAILED, message))
         }
     }
 }
 
 /// Fails if the server is ZooKeeper, which uses different files and a different systemd unit.
-fn check_is_zk_agent(ctx: &Context<'_>, address: &str) -> Result<()> {
-    let message = match ask(address, "srvr", limit(ctx)) {
-        Answer::Text(text) => match ServerStatus::parse(&text) {
+fn check_is_zk_agent(ctx: &CommandContext<'_>, address: &str) -> Result<()> {
+    let message = match ask(address, "srvr", request_timeout(ctx)) {
+        WordResponse::Text(text) => match ServerStatus::parse(&text) {
             status if status.version.is_some() && !status.is_zk_agent() => {
                 "this server is not zk-agent; enable TLS manually (see docs/SECURITY.md, Between \
                  servers)"
@@ -92,25 +92,26 @@ fn check_is_zk_agent(ctx: &Context<'_>, address: &str) -> Result<()> {
             }
             _ => return Ok(()),
         },
-        Answer::Forbidden => remedy("srvr"),
+        WordResponse::Forbidden => forbidden_message("srvr"),
         // The quorum is checked before each restart.
-        Answer::NotServing | Answer::Unreached(_) => return Ok(()),
+        WordResponse::NotServing | WordResponse::Unreachable(_) => return Ok(()),
     };
-    Err(Failure::new(exit::FAILED, format!("tls enable {address}: {message}")))
+    Err(CommandFailure::new(exit::FAILED, format!("tls enable {address}: {message}")))
 }
 
-impl Member {
+impl RolloutMember {
     fn find(
-        args: &Enable,
+        args: &TlsEnableArgs,
         (id, address): (i64, String),
         hosts: &[&str],
         all_hosts: &[String],
-    ) -> Result<Member> {
-        let remote = Remote::new(hosts[0], args.ssh.as_deref(), args.sudo)?;
-        let conf = Conf::read(&remote, &args.conf)?;
-        let state = State::of(&conf.text);
-        let needs_quorum_certificate = state.own.is_none() && id != 0;
-        let needs_certificate = needs_quorum_certificate || !state.clients && state.shown.is_none();
+    ) -> Result<RolloutMember> {
+        let remote = RemoteHost::new(hosts[0], args.ssh.as_deref(), args.sudo)?;
+        let conf = RemoteConfig::read(&remote, &args.conf)?;
+        let state = TlsConfigState::from_config(&conf.document);
+        let needs_quorum_certificate = state.quorum_key_store.is_none() && id != 0;
+        let needs_certificate =
+            needs_quorum_certificate || !state.has_client_tls && state.client_key_store.is_none();
         let name = match find_certificate(&args.dir, hosts, all_hosts) {
             Ok(name) => name,
             Err(failure) if needs_certificate => return Err(failure),
@@ -118,16 +119,22 @@ impl Member {
             Err(_) => hosts[0].to_owned(),
         };
         let file = format!("{name}.pem");
-        let own = conf.beside(&file);
-        let ca = conf.beside("ca.pem");
-        let copied = needs_certificate.then(|| args.dir.join(&file));
-        Ok(Member { id, address, conf, wanted: Wanted { port: args.port, own, ca }, copied })
+        let key_store = conf.sibling_path(&file);
+        let ca = conf.sibling_path("ca.pem");
+        let certificate_to_copy = needs_certificate.then(|| args.dir.join(&file));
+        Ok(RolloutMember {
+            id,
+            address,
+            conf,
+            target: TlsTarget { port: args.port, key_store, ca },
+            certificate_to_copy,
+        })
     }
 }
 
 /// Prefixes a failure with the host on which it occurred.
-pub fn at_host(remote: &Remote, failure: &Failure) -> Failure {
-    Failure { what: format!("{}: {}", remote.name, failure.what), ..failure.clone() }
+pub fn at_host(remote: &RemoteHost, failure: &CommandFailure) -> CommandFailure {
+    CommandFailure { message: format!("{}: {}", remote.name, failure.message), ..failure.clone() }
 }
 
 /// Returns the distinct hosts in a member's `server.N` line. The first is used to run commands.
@@ -138,9 +145,9 @@ fn hosts_of(ensemble: &Ensemble, id: i64) -> Vec<&str> {
 }
 
 /// Finds all servers, and checks that TLS can be enabled on each of them.
-pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
+pub fn members(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<RolloutMembers> {
     let named = addresses(&ctx.target.servers)?;
-    let (data, _) = ctx.conn()?.get(CONFIG, false)?;
+    let (data, _) = ctx.conn()?.get(CONFIG_ZNODE, false)?;
     // Close the session, because its server is about to be restarted.
     ctx.close()?;
     let Some(ensemble) = parse_config(&data.unwrap_or_default())? else {
@@ -150,9 +157,13 @@ pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
             "localhost" => nix::unistd::gethostname().unwrap_or_default().display().to_string(),
             name => name.to_owned(),
         };
-        let member =
-            Member::find(args, (0, named[0].clone()), &[&name], std::slice::from_ref(&name))?;
-        return Ok(Members { ensemble: None, list: vec![member] });
+        let member = RolloutMember::find(
+            args,
+            (0, named[0].clone()),
+            &[&name],
+            std::slice::from_ref(&name),
+        )?;
+        return Ok(RolloutMembers { ensemble: None, list: vec![member] });
     };
 
     let voters = ensemble.voters().count();
@@ -162,7 +173,7 @@ pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
              restarted; add a voter with zkctl cluster join, or enable TLS manually (see \
              docs/SECURITY.md, Between servers)"
         );
-        return Err(Failure::new(exit::NO, message));
+        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     }
 
     let all_hosts: Vec<String> = ensemble
@@ -172,24 +183,27 @@ pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
         .map(str::to_owned)
         .collect();
     let mut list = Vec::new();
-    for Seen { id, address, status, .. } in Survey::new(ctx)?.members(&ensemble) {
+    for ObservedMember { id, address, status, .. } in MemberProber::new(ctx)?.members(&ensemble) {
         let address = address.ok_or_else(|| {
             let reason = status.fault().unwrap_or_default();
-            Failure::new(exit::NO, format!("tls enable: server {id} is {reason}"))
+            CommandFailure::new(exit::CHECK_FAILED, format!("tls enable: server {id} is {reason}"))
         })?;
         check_is_zk_agent(ctx, &address)?;
-        list.push(Member::find(args, (id, address), &hosts_of(&ensemble, id), &all_hosts)?);
+        list.push(RolloutMember::find(args, (id, address), &hosts_of(&ensemble, id), &all_hosts)?);
     }
     check_stores(&list)?;
-    Ok(Members { ensemble: Some(ensemble), list })
+    Ok(RolloutMembers { ensemble: Some(ensemble), list })
 }
 
 /// Fails if only some servers have their own quorum certificates, because those servers would
 /// reject the certificates issued by this CA.
-fn check_stores(list: &[Member]) -> Result<()> {
-    let key_stores: Vec<_> = list.iter().map(|member| State::of(&member.conf.text).own).collect();
+fn check_stores(list: &[RolloutMember]) -> Result<()> {
+    let key_stores: Vec<_> = list
+        .iter()
+        .map(|member| TlsConfigState::from_config(&member.conf.document).quorum_key_store)
+        .collect();
     let custom = list.iter().zip(&key_stores).find(|(member, key_store)| {
-        key_store.as_ref().is_some_and(|key_store| *key_store != member.wanted.own)
+        key_store.as_ref().is_some_and(|key_store| *key_store != member.target.key_store)
     });
     let unconfigured = list.iter().zip(&key_stores).find(|(_, key_store)| key_store.is_none());
     match (custom, unconfigured) {
@@ -201,7 +215,7 @@ fn check_stores(list: &[Member]) -> Result<()> {
                 key_store.as_deref().unwrap_or_default(),
                 unconfigured.id
             );
-            Err(Failure::new(exit::NO, message))
+            Err(CommandFailure::new(exit::CHECK_FAILED, message))
         }
         _ => Ok(()),
     }

@@ -25,37 +25,37 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 use zk_secure::certificate;
 
-use crate::base::failure::{Failure, Result};
-use crate::output::printer::remark;
+use crate::base::failure::{CommandFailure, Result};
+use crate::output::printer::print_notice;
 use crate::session::client_session::addresses;
-use crate::session::context::Context;
-use args::{Client, Enable, HostArgs, Init, Renew, RevokeArgs};
-use authority::{Authority, Subject};
+use crate::session::context::CommandContext;
+use args::{ClientCertificateArgs, HostArgs, RenewArgs, RevokeArgs, TlsEnableArgs, TlsInitArgs};
+use authority::{CertificateAuthority, CertificateSubject};
 use crl::RevocationList;
 
-pub use check_config::refused_in;
-pub use remote::Remote;
+pub use check_config::find_rejected_certificates;
+pub use remote::RemoteHost;
 
 /// The subcommands that manage TLS certificates.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum TlsCommand {
     /// Create a CA, a certificate for each host and a client certificate
-    Init(Init),
+    Init(TlsInitArgs),
     /// Enable TLS in a running ensemble, both for clients and between servers
-    Enable(Enable),
+    Enable(TlsEnableArgs),
     /// Issue certificates for additional hosts, using the CA created by tls init
     Host(HostArgs),
     /// Issue a certificate for another client
-    Client(Client),
+    Client(ClientCertificateArgs),
     /// Renew the certificates in a directory, keeping their names
-    Renew(Renew),
+    Renew(RenewArgs),
     /// Revoke certificates, and write the revocation list for the servers
     Revoke(RevokeArgs),
     /// Check the certificates in a file, or those used by a zoo.cfg or a running server
-    Check(check::Check),
+    Check(check::TlsCheckArgs),
 }
 
-pub fn run(ctx: &mut Context<'_>, command: &TlsCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext<'_>, command: &TlsCommand) -> Result<()> {
     match command {
         TlsCommand::Init(args) => init(ctx, args),
         TlsCommand::Enable(args) => enable::run(ctx, args),
@@ -67,19 +67,19 @@ pub fn run(ctx: &mut Context<'_>, command: &TlsCommand) -> Result<()> {
     }
 }
 
-fn server_subjects(args: &Init) -> Result<Vec<Subject>> {
-    let mut subjects: Vec<Subject> = Vec::new();
+fn server_subjects(args: &TlsInitArgs) -> Result<Vec<CertificateSubject>> {
+    let mut subjects: Vec<CertificateSubject> = Vec::new();
     let also = args.also.iter().map(|name| validate_name(name)).collect::<Result<Vec<_>>>()?;
     for host in &args.hosts {
         let hosts = [names_and_addresses(host), also.clone()].concat();
-        let subject = Subject { name: validate_name(host)?, hosts, server: true };
+        let subject = CertificateSubject { name: validate_name(host)?, hosts, is_server: true };
         if subjects.iter().any(|other| other.name == subject.name) {
-            return Err(Failure::usage(format!("tls: {host} is given twice")));
+            return Err(CommandFailure::usage(format!("tls: {host} is given twice")));
         }
         subjects.push(subject);
     }
     if subjects.iter().any(|subject| subject.name == "client") {
-        return Err(Failure::usage(
+        return Err(CommandFailure::usage(
             "tls: the name client is reserved for the client's certificate",
         ));
     }
@@ -88,13 +88,13 @@ fn server_subjects(args: &Init) -> Result<Vec<Subject>> {
 
 /// Creates a CA in `dir`, and issues `localhost.pem` for servers on loopback and `client.pem`.
 pub fn for_localhost(dir: &Path) -> Result<()> {
-    let authority = Authority::create(dir)?;
+    let authority = CertificateAuthority::create(dir)?;
     for (name, hosts) in [
         ("localhost", vec!["localhost".to_owned(), "127.0.0.1".to_owned()]),
         ("client", Vec::new()),
     ] {
         authority.issue(
-            &Subject { name: name.to_owned(), server: !hosts.is_empty(), hosts },
+            &CertificateSubject { name: name.to_owned(), is_server: !hosts.is_empty(), hosts },
             365,
             false,
         )?;
@@ -102,18 +102,22 @@ pub fn for_localhost(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
+fn init(ctx: &mut CommandContext<'_>, args: &TlsInitArgs) -> Result<()> {
     let mut subjects = server_subjects(args)?;
-    subjects.push(Subject { name: "client".to_owned(), hosts: Vec::new(), server: false });
+    subjects.push(CertificateSubject {
+        name: "client".to_owned(),
+        hosts: Vec::new(),
+        is_server: false,
+    });
     let named = addresses(&ctx.target.servers)?;
     let port = named[0].rsplit(':').next().expect("an address has a port");
-    let authority = Authority::create(&args.dir)?;
+    let authority = CertificateAuthority::create(&args.dir)?;
     let mut files = vec![authority.path()];
     for subject in &subjects {
         files.push(authority.issue(subject, args.days, false)?);
     }
 
-    if ctx.printer.json() {
+    if ctx.printer.is_json() {
         return ctx.printer.list(files.iter().map(|file| json!(file)).collect());
     }
     let dir = args.dir.display();
@@ -133,9 +137,9 @@ fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     ))
 }
 
-fn host(ctx: &mut Context<'_>, args: &HostArgs) -> Result<()> {
+fn host(ctx: &mut CommandContext<'_>, args: &HostArgs) -> Result<()> {
     let subjects = server_subjects(&args.certificates)?;
-    let authority = Authority::open(&args.certificates.dir)?;
+    let authority = CertificateAuthority::open(&args.certificates.dir)?;
     let mut files = Vec::new();
     for subject in &subjects {
         let file = if args.replace && authority.file_of(&subject.name).exists() {
@@ -149,20 +153,24 @@ fn host(ctx: &mut Context<'_>, args: &HostArgs) -> Result<()> {
 }
 
 /// Replaces a host's certificate, and warns about the names and addresses that it loses.
-fn replace_host(authority: &Authority, subject: &Subject, days: u32) -> Result<PathBuf> {
+fn replace_host(
+    authority: &CertificateAuthority,
+    subject: &CertificateSubject,
+    days: u32,
+) -> Result<PathBuf> {
     let file = authority.file_of(&subject.name);
     let previous = authority::read(&file)?;
     let is_client = previous.dns_names.is_empty() && previous.addresses.is_empty();
     if is_client || !authority.has_issued(&previous) {
         let reason = "this is not a host certificate of this CA; move it out of the directory";
-        return Err(authority::failed(&file, reason));
+        return Err(authority::file_failure(&file, reason));
     }
     authority.issue(subject, days, true)?;
     let current = authority::read(&file)?;
-    let mut dropped = certificate::hosts_named(&previous);
-    dropped.retain(|host| !certificate::named(&current, host));
+    let mut dropped = certificate::host_names(&previous);
+    dropped.retain(|host| !certificate::matches_host(&current, host));
     if !dropped.is_empty() {
-        remark(&format!(
+        print_notice(&format!(
             "{} no longer contains {}; use --also to keep a name or address",
             file.display(),
             dropped.join(", ")
@@ -171,19 +179,23 @@ fn replace_host(authority: &Authority, subject: &Subject, days: u32) -> Result<P
     Ok(file)
 }
 
-fn client(ctx: &mut Context<'_>, args: &Client) -> Result<()> {
-    let subject = Subject { name: validate_name(&args.name)?, hosts: Vec::new(), server: false };
-    let file = Authority::open(&args.dir)?.issue(&subject, args.days, false)?;
+fn client(ctx: &mut CommandContext<'_>, args: &ClientCertificateArgs) -> Result<()> {
+    let subject = CertificateSubject {
+        name: validate_name(&args.name)?,
+        hosts: Vec::new(),
+        is_server: false,
+    };
+    let file = CertificateAuthority::open(&args.dir)?.issue(&subject, args.days, false)?;
     ctx.printer.list(vec![json!(file)])
 }
 
-fn renew(ctx: &mut Context<'_>, args: &Renew) -> Result<()> {
-    let authority = Authority::open(&args.dir)?;
+fn renew(ctx: &mut CommandContext<'_>, args: &RenewArgs) -> Result<()> {
+    let authority = CertificateAuthority::open(&args.dir)?;
     let mut issued = authority::issued(&args.dir)?;
     for name in &args.names {
         if !issued.iter().any(|(subject, _)| subject.name == *name) {
             let message = format!("tls renew {name}: {} has no {name}.pem", args.dir.display());
-            return Err(Failure::usage(message));
+            return Err(CommandFailure::usage(message));
         }
     }
     issued.retain(|(subject, _)| args.names.is_empty() || args.names.contains(&subject.name));
@@ -197,12 +209,18 @@ fn renew(ctx: &mut Context<'_>, args: &Renew) -> Result<()> {
         if let Some(revoked) = &revoked
             && revoked.contains(&authority::read(&authority.file_of(name))?)
         {
-            remark(&format!("skipped {name}, which is revoked; to reissue it, renew it by name"));
+            print_notice(&format!(
+                "skipped {name}, which is revoked; to reissue it, renew it by name"
+            ));
             continue;
         }
         let file = authority.issue(&subject, args.days, true)?;
-        let new_expiry = certificate::day(authority::read(&file)?.not_after);
-        rows.push(vec![json!(file), json!(certificate::day(old_expiry)), json!(new_expiry)]);
+        let new_expiry = certificate::format_date(authority::read(&file)?.not_after);
+        rows.push(vec![
+            json!(file),
+            json!(certificate::format_date(old_expiry)),
+            json!(new_expiry),
+        ]);
     }
     ctx.printer.rows(&["file", "ended", "ends"], rows)
 }
@@ -211,7 +229,7 @@ fn renew(ctx: &mut Context<'_>, args: &Renew) -> Result<()> {
 fn validate_name(name: &str) -> Result<String> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
     if name.is_empty() || name.starts_with('.') || !name.chars().all(is_allowed) || name == "ca" {
-        return Err(Failure::usage(format!(
+        return Err(CommandFailure::usage(format!(
             "tls: {name:?} is not a valid certificate name; use letters, digits, dots and dashes"
         )));
     }

@@ -5,13 +5,13 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::Duration;
 
-use zk_secure::certificate::{self, Info};
+use zk_secure::certificate::{self, CertificateInfo};
 use zk_secure::store;
-use zk_secure::tls::{Client, Settings};
+use zk_secure::tls::{TlsClient, TlsConfig};
 
-use super::authority::{failed, now_s};
-use crate::base::failure::{Failure, Result, exit};
-use crate::ensemble::client_addresses::joined;
+use super::authority::{file_failure, now_s};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::ensemble::client_addresses::join_host_port;
 use crate::session::four_letter::connect;
 
 /// How long to wait for a server to accept a connection or reply.
@@ -23,28 +23,31 @@ const EXPIRY_WARNING_DAYS: i64 = 14;
 const DAY_S: i64 = 86_400;
 
 /// The result of checking a certificate, which contains its details and any problem found.
-pub type Found = Result<(Info, Option<String>)>;
+pub type CertificateCheck = Result<(CertificateInfo, Option<String>)>;
 
 /// The path and password of a key store or trust store.
-pub type Store<'a> = (&'a Path, String);
+pub type StoreWithPassword<'a> = (&'a Path, String);
 
 /// Reads a file and parses it.
 pub fn read<T, E: Display>(
     path: &Path,
     parse: impl FnOnce(&[u8]) -> std::result::Result<T, E>,
 ) -> Result<T> {
-    let bytes = std::fs::read(path).map_err(|error| failed(path, error))?;
-    parse(&bytes).map_err(|error| failed(path, error))
+    let bytes = std::fs::read(path).map_err(|error| file_failure(path, error))?;
+    parse(&bytes).map_err(|error| file_failure(path, error))
 }
 
 /// Opens a trust store and a key store in any supported format.
-pub fn open(trust: Option<Store<'_>>, key: Option<Store<'_>>) -> Result<Settings> {
-    let mut settings = Settings::default();
+pub fn open(
+    trust: Option<StoreWithPassword<'_>>,
+    key: Option<StoreWithPassword<'_>>,
+) -> Result<TlsConfig> {
+    let mut settings = TlsConfig::default();
     if let Some((path, password)) = trust {
-        settings.trusted = read(path, |bytes| store::trusted(bytes, &password))?.value;
+        settings.trusted = read(path, |bytes| store::load_trusted(bytes, &password))?.value;
     }
     if let Some((path, password)) = key {
-        let identity = read(path, |bytes| store::identity(bytes, &password))?.value;
+        let identity = read(path, |bytes| store::load_identity(bytes, &password))?.value;
         settings.chain = identity.chain;
         settings.key = Some(identity.key);
     }
@@ -52,15 +55,16 @@ pub fn open(trust: Option<Store<'_>>, key: Option<Store<'_>>) -> Result<Settings
 }
 
 /// Parses the first certificate in a chain.
-pub fn leaf(chain: &[impl AsRef<[u8]>]) -> Result<Info> {
+pub fn leaf(chain: &[impl AsRef<[u8]>]) -> Result<CertificateInfo> {
     let first = chain
         .first()
-        .ok_or_else(|| Failure::new(exit::FAILED, "there is no certificate".to_owned()))?;
-    certificate::read(first.as_ref()).map_err(|error| Failure::new(exit::FAILED, error.to_string()))
+        .ok_or_else(|| CommandFailure::new(exit::FAILED, "there is no certificate".to_owned()))?;
+    certificate::read(first.as_ref())
+        .map_err(|error| CommandFailure::new(exit::FAILED, error.to_string()))
 }
 
 /// Pairs a certificate with `fault`, or else with a warning about its expiry.
-pub fn verified(info: Info, fault: Option<String>) -> Found {
+pub fn with_expiry_check(info: CertificateInfo, fault: Option<String>) -> CertificateCheck {
     let expiry_warning = match (info.not_after - now_s()).div_euclid(DAY_S) {
         ..0 => Some("it has expired".to_owned()),
         days_left @ 0..=EXPIRY_WARNING_DAYS => Some(format!("it ends in {days_left} days")),
@@ -70,11 +74,16 @@ pub fn verified(info: Info, fault: Option<String>) -> Found {
 }
 
 /// Connects with TLS, sends `word`, and returns the server's certificate.
-pub fn dial(settings: &Settings, host: &str, port: u16, word: &[u8]) -> Result<Info> {
+pub fn fetch_certificate(
+    settings: &TlsConfig,
+    host: &str,
+    port: u16,
+    word: &[u8],
+) -> Result<CertificateInfo> {
     let handshake = || {
-        let session = Client::new(settings).and_then(|client| client.open(host));
+        let session = TlsClient::new(settings).and_then(|client| client.open(host));
         let mut session = session.map_err(io::Error::other)?;
-        let mut stream = connect(&joined(host, &port.to_string()), REPLY_TIMEOUT)?;
+        let mut stream = connect(&join_host_port(host, &port.to_string()), REPLY_TIMEOUT)?;
         stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
         if !session.shake_hands(&mut stream)? {
             return Err(ErrorKind::TimedOut.into());
@@ -94,7 +103,7 @@ pub fn dial(settings: &Settings, host: &str, port: u16, word: &[u8]) -> Result<I
         let was_closed =
             [ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset].contains(&error.kind());
         let hint = if was_closed { "; this port may not accept TLS yet" } else { "" };
-        Failure::new(exit::NOT_REACHED, format!("{error}{hint}"))
+        CommandFailure::new(exit::UNREACHABLE, format!("{error}{hint}"))
     })?;
     leaf(session.certificates().unwrap_or_default())
 }

@@ -1,23 +1,23 @@
 //! Finds certificates that Java accepts but zk-agent rejects, using zk-secure's chain validation.
 
-use zk_secure::certificate::{self, Info, printable};
-use zk_secure::store::Loaded;
-use zk_secure::tls::Settings;
-use zk_secure::trust::{Kind, Role, Trust};
+use zk_secure::certificate::{self, CertificateInfo, printable};
+use zk_secure::store::LoadedStore;
+use zk_secure::tls::TlsConfig;
+use zk_secure::trust::{ChainErrorKind, PeerRole, TrustStore};
 
 use super::authority::now_s;
 
 /// Returns an explanation for each certificate in a trust store whose holder would be rejected.
-pub fn of_trusted(store: &Loaded<Vec<impl AsRef<[u8]>>>) -> Vec<String> {
+pub fn trust_store_problems(store: &LoadedStore<Vec<impl AsRef<[u8]>>>) -> Vec<String> {
     let trust = trust(&store.value);
     let refused = store.value.iter().filter_map(|der| {
-        let fault = trust.check(der.as_ref(), &[], Role::Client, now_s()).err()?;
+        let fault = trust.check(der.as_ref(), &[], PeerRole::Client, now_s()).err()?;
         // The validity period of a trusted issuer is ignored, but a self-signed certificate may
         // also be presented by a client.
         let is_intermediate =
-            |parsed: Info| parsed.is_authority && parsed.issuer_der != parsed.subject_der;
-        let is_harmless =
-            fault.kind == Kind::Dates && certificate::read(der.as_ref()).is_ok_and(is_intermediate);
+            |parsed: CertificateInfo| parsed.is_ca && parsed.issuer_der != parsed.subject_der;
+        let is_harmless = fault.kind == ChainErrorKind::Dates
+            && certificate::read(der.as_ref()).is_ok_and(is_intermediate);
         (!is_harmless).then(|| fault.to_string())
     });
     refused
@@ -30,7 +30,7 @@ pub fn of_trusted(store: &Loaded<Vec<impl AsRef<[u8]>>>) -> Vec<String> {
 ///
 /// With `trust_chain_top`, the last issuer in the chain is trusted too. Validity periods and key
 /// usage are left to the caller, because Java also enforces those.
-pub fn of_chain(settings: &Settings, trust_chain_top: bool) -> Option<String> {
+pub fn chain_problem(settings: &TlsConfig, trust_chain_top: bool) -> Option<String> {
     let (leaf, intermediates) = settings.chain.split_first()?;
     let mut issuers: Vec<_> = settings.trusted.iter().collect();
     if trust_chain_top && let Some(top) = intermediates.last() {
@@ -42,32 +42,32 @@ pub fn of_chain(settings: &Settings, trust_chain_top: bool) -> Option<String> {
 
     // Chain validation skips the signature of a trusted certificate, so check it separately.
     if trust_chain_top
-        && let Some(Info { subject, problem: Some(problem), .. }) = chain_top(settings)
+        && let Some(CertificateInfo { subject, problem: Some(problem), .. }) = chain_top(settings)
     {
         return Some(format!("{}: {problem}", printable(&subject)));
     }
     if trust_chain_top && intermediates.is_empty() && !issuers.iter().any(|der| is_issuer(der)) {
         return None;
     }
-    let fault = trust(&issuers).check(leaf, intermediates, Role::Server, now_s()).err()?;
-    (fault.kind == Kind::Untrusted).then(|| fault.to_string())
+    let fault = trust(&issuers).check(leaf, intermediates, PeerRole::Server, now_s()).err()?;
+    (fault.kind == ChainErrorKind::Untrusted).then(|| fault.to_string())
 }
 
 /// Returns whether key usage is the only reason why the chain cannot authenticate a client.
-pub fn is_not_for_clients(settings: &Settings) -> bool {
+pub fn is_not_for_clients(settings: &TlsConfig) -> bool {
     let Some((leaf, intermediates)) = settings.chain.split_first() else { return false };
-    let checked = trust(&settings.trusted).check(leaf, intermediates, Role::Client, now_s());
-    checked.is_err_and(|fault| fault.kind == Kind::Usage)
+    let checked = trust(&settings.trusted).check(leaf, intermediates, PeerRole::Client, now_s());
+    checked.is_err_and(|fault| fault.kind == ChainErrorKind::Usage)
 }
 
 /// Returns the last certificate in the chain, unless it is a root or is in the trust store.
-fn chain_top(settings: &Settings) -> Option<Info> {
+fn chain_top(settings: &TlsConfig) -> Option<CertificateInfo> {
     let top = settings.chain.last().filter(|top| !settings.trusted.contains(top))?;
     certificate::read(top).ok().filter(|parsed| parsed.issuer_der != parsed.subject_der)
 }
 
-fn trust(certificates: &[impl AsRef<[u8]>]) -> Trust {
-    let mut trust = Trust::default();
+fn trust(certificates: &[impl AsRef<[u8]>]) -> TrustStore {
+    let mut trust = TrustStore::default();
     for der in certificates {
         // Certificates that cannot be added were already reported when the store was read.
         let _ = trust.add(der.as_ref());

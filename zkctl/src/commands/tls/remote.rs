@@ -7,7 +7,7 @@
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 use crate::base::quoting::sh_quoted;
 
@@ -23,7 +23,7 @@ const SSH_FAILED: i32 = 255;
 
 /// A host on which zkctl can run scripts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Remote {
+pub struct RemoteHost {
     /// The host name or address, as it appears in the membership.
     pub name: String,
     /// The remote shell, which is called with the host name and a script. `None` runs scripts
@@ -32,22 +32,22 @@ pub struct Remote {
     sudo: bool,
 }
 
-impl Remote {
+impl RemoteHost {
     /// Prepares to run scripts on `name`. A custom `transport` replaces `ssh`, and is used even for
     /// the local host.
-    pub fn new(name: &str, transport: Option<&str>, sudo: bool) -> Result<Remote> {
+    pub fn new(name: &str, transport: Option<&str>, sudo: bool) -> Result<RemoteHost> {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
         // The name comes from the ensemble, so make sure that ssh cannot interpret it as an option.
         if name.is_empty() || name.starts_with('-') || !name.chars().all(is_allowed) {
             let message = format!("{name:?} is not a valid host name; correct its server line");
-            return Err(Failure::new(exit::FAILED, message));
+            return Err(CommandFailure::new(exit::FAILED, message));
         }
-        let is_here = name == "localhost" || host::is_here(name);
+        let is_here = name == "localhost" || host::is_local_host(name);
         let transport = match transport {
             None if is_here => None,
             transport => Some(transport.unwrap_or("ssh").to_owned()),
         };
-        Ok(Remote { name: name.to_owned(), transport, sudo })
+        Ok(RemoteHost { name: name.to_owned(), transport, sudo })
     }
 
     fn command(&self, script: &str) -> Command {
@@ -64,7 +64,8 @@ impl Remote {
 
     /// Runs a script and returns its standard output.
     pub fn run(&self, script: &str, input: &[u8]) -> Result<Vec<u8>> {
-        let failed = |reason: &str| Failure::new(exit::FAILED, format!("{}: {reason}", self.name));
+        let failed =
+            |reason: &str| CommandFailure::new(exit::FAILED, format!("{}: {reason}", self.name));
         let mut command = self.command(&format!("echo {OUTPUT_MARKER}; {script}"));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| failed(&error.to_string()))?;
@@ -122,27 +123,27 @@ mod tests {
 
     #[test]
     fn scripts_run_with_their_input() {
-        let here = Remote::new("localhost", None, false).unwrap();
+        let here = RemoteHost::new("localhost", None, false).unwrap();
         assert_eq!(here.transport, None);
         assert_eq!(here.run("cat; echo 'it'\"'\"'s'", b"a ").unwrap(), b"a it's\n");
         let failure = here.run("echo why >&2; exit 3", b"").unwrap_err();
-        assert_eq!(failure.what, "localhost: why");
+        assert_eq!(failure.message, "localhost: why");
     }
 
     #[test]
     fn a_transport_gets_host_and_command() {
-        let there = Remote::new("zk1", Some("printf '%s|' -p 7"), true).unwrap();
+        let there = RemoteHost::new("zk1", Some("printf '%s|' -p 7"), true).unwrap();
         assert_eq!(
             there.command("true").output().unwrap().stdout,
             b"-p|7|zk1|sudo -n sh -c 'true'|"
         );
-        assert!(there.run("true", b"").unwrap_err().what.contains("cannot run commands"));
-        let greeting = Remote::new("zk1", Some("echo Welcome; shift; sh -c"), false).unwrap();
+        assert!(there.run("true", b"").unwrap_err().message.contains("cannot run commands"));
+        let greeting = RemoteHost::new("zk1", Some("echo Welcome; shift; sh -c"), false).unwrap();
         assert_eq!(greeting.run("echo answer", b"").unwrap(), b"answer\n");
-        let closed = Remote::new("zk1", Some("exit 255; :"), false).unwrap();
-        assert!(closed.run("true", b"").unwrap_err().what.contains("with an ssh key"));
+        let closed = RemoteHost::new("zk1", Some("exit 255; :"), false).unwrap();
+        assert!(closed.run("true", b"").unwrap_err().message.contains("with an ssh key"));
         for name in ["-oProxyCommand=x", "", "a b", "a;b"] {
-            assert!(Remote::new(name, None, false).is_err(), "{name:?}");
+            assert!(RemoteHost::new(name, None, false).is_err(), "{name:?}");
         }
     }
 }

@@ -6,19 +6,19 @@
 
 use std::path::Path;
 
-use zk_wire::properties::Document;
+use zk_wire::properties::PropertiesDocument;
 
-use super::remote::Remote;
-use crate::base::failure::{Failure, Result, exit};
+use super::remote::RemoteHost;
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::quoting::sh_quoted;
 
 /// A server's configuration file on a possibly remote host.
 #[derive(Clone, Debug)]
-pub struct Conf {
-    pub remote: Remote,
+pub struct RemoteConfig {
+    pub remote: RemoteHost,
     /// The absolute path, with links resolved.
     pub path: String,
-    pub text: Document,
+    pub document: PropertiesDocument,
 }
 
 /// Returns a script that copies standard input to `$n`, and fails unless its size is `bytes`.
@@ -29,32 +29,33 @@ fn receive_script(bytes: usize) -> String {
     )
 }
 
-impl Conf {
+impl RemoteConfig {
     /// Reads the configuration file at `path` on a host.
-    pub fn read(remote: &Remote, path: &str) -> Result<Conf> {
+    pub fn read(remote: &RemoteHost, path: &str) -> Result<RemoteConfig> {
         let script = format!(
             "f=$(readlink -f {}) && t=$(cat \"$f\" && echo .) && echo \"$f\" && printf %s \"$t\"",
             sh_quoted(path)
         );
         let answer = remote.run(&script, b"")?;
-        let invalid =
-            |reason: &str| Failure::new(exit::FAILED, format!("{}: {path}: {reason}", remote.name));
+        let invalid = |reason: &str| {
+            CommandFailure::new(exit::FAILED, format!("{}: {path}: {reason}", remote.name))
+        };
         let contents =
             answer.strip_suffix(b".").ok_or_else(|| invalid("the file was not read completely"))?;
         let mut parts = contents.splitn(2, |byte| *byte == b'\n');
         let path = String::from_utf8_lossy(parts.next().unwrap_or_default()).into_owned();
-        let text =
-            Document::parse(parts.next().unwrap_or_default()).map_err(|reason| invalid(&reason))?;
-        Ok(Conf { remote: remote.clone(), path, text })
+        let document = PropertiesDocument::parse(parts.next().unwrap_or_default())
+            .map_err(|reason| invalid(&reason))?;
+        Ok(RemoteConfig { remote: remote.clone(), path, document })
     }
 
     /// Returns the path of `name` in the configuration directory.
-    pub fn beside(&self, name: &str) -> String {
+    pub fn sibling_path(&self, name: &str) -> String {
         Path::new(&self.path).with_file_name(name).display().to_string()
     }
 
     /// Replaces the configuration file, provided that `check-config` accepts the new contents.
-    pub fn write(&mut self, text: &Document) -> Result<()> {
+    pub fn write(&mut self, text: &PropertiesDocument) -> Result<()> {
         let bytes = text.bytes();
         let script = format!(
             "f={} && n=$f.new && rm -f \"$n\" && cp -p \"$f\" \"$n\" && {} && {{ [ \"$(stat -c \
@@ -65,7 +66,7 @@ impl Conf {
             receive_script(bytes.len())
         );
         self.remote.run(&script, &bytes)?;
-        text.clone_into(&mut self.text);
+        text.clone_into(&mut self.document);
         Ok(())
     }
 
@@ -96,7 +97,7 @@ impl Conf {
                  remove the file if nothing uses it",
                 self.remote.name
             );
-            return Err(Failure::new(exit::EXISTS, message));
+            return Err(CommandFailure::new(exit::EXISTS, message));
         }
 
         let script = format!(

@@ -8,16 +8,16 @@ use std::path::Path;
 use serde_json::json;
 
 use super::args::RevokeArgs;
-use super::authority::{self, Authority, failed};
+use super::authority::{self, CertificateAuthority, file_failure};
 use super::crl::RevocationList;
 use super::serials::{self, CertificateSerial};
-use crate::base::failure::{Failure, Result};
-use crate::output::printer::remark;
-use crate::session::context::Context;
+use crate::base::failure::{CommandFailure, Result};
+use crate::output::printer::print_notice;
+use crate::session::context::CommandContext;
 
 /// Revokes the certificates, and prints their serial numbers.
-pub fn run(ctx: &mut Context<'_>, args: &RevokeArgs) -> Result<()> {
-    let authority = Authority::open(&args.dir)?;
+pub fn run(ctx: &mut CommandContext<'_>, args: &RevokeArgs) -> Result<()> {
+    let authority = CertificateAuthority::open(&args.dir)?;
     let mut list = RevocationList::open(&authority)?;
     let mut rows = Vec::new();
     for target in &args.certificates {
@@ -28,7 +28,7 @@ pub fn run(ctx: &mut Context<'_>, args: &RevokeArgs) -> Result<()> {
     }
     let path = list.save(&authority)?;
     ctx.printer.rows(&["revoked", "serial"], rows)?;
-    remark(&format!(
+    print_notice(&format!(
         "install {} on every server as ssl.crlFile and ssl.quorum.crlFile; existing connections \
          stay open until the server restarts",
         path.display()
@@ -38,11 +38,14 @@ pub fn run(ctx: &mut Context<'_>, args: &RevokeArgs) -> Result<()> {
 
 /// Returns all serial numbers issued to the name `target`. If there are none, treats `target` as
 /// the path of a certificate.
-fn find_serials(authority: &Authority, target: &str) -> Result<BTreeSet<CertificateSerial>> {
+fn find_serials(
+    authority: &CertificateAuthority,
+    target: &str,
+) -> Result<BTreeSet<CertificateSerial>> {
     let dir = authority.dir();
     let recorded = serials::issued_to(dir, target);
     let mut serial_numbers =
-        BTreeSet::from_iter(recorded.map_err(|error| failed(&serials::path(dir), error))?);
+        BTreeSet::from_iter(recorded.map_err(|error| file_failure(&serials::path(dir), error))?);
     let current = authority.file_of(target);
     if !target.contains('/') && current.exists() {
         serial_numbers.insert(serial_in_file(authority, &current)?);
@@ -50,7 +53,7 @@ fn find_serials(authority: &Authority, target: &str) -> Result<BTreeSet<Certific
     serial_numbers.extend(serials_with_common_name(authority, target)?);
     if serial_numbers.is_empty() {
         if !Path::new(target).exists() {
-            return Err(Failure::usage(format!(
+            return Err(CommandFailure::usage(format!(
                 "tls revoke {target}: {} has no certificate with this name, and there is no such \
                  file",
                 dir.display()
@@ -62,12 +65,15 @@ fn find_serials(authority: &Authority, target: &str) -> Result<BTreeSet<Certific
 }
 
 /// Finds the certificates with a given common name in the CA's directory, regardless of file name.
-fn serials_with_common_name(authority: &Authority, name: &str) -> Result<Vec<CertificateSerial>> {
+fn serials_with_common_name(
+    authority: &CertificateAuthority,
+    name: &str,
+) -> Result<Vec<CertificateSerial>> {
     let dir = authority.dir();
     let subject = format!("CN={name}");
     let mut serial_numbers = Vec::new();
-    for entry in std::fs::read_dir(dir).map_err(|error| failed(dir, error))? {
-        let path = entry.map_err(|error| failed(dir, error))?.path();
+    for entry in std::fs::read_dir(dir).map_err(|error| file_failure(dir, error))? {
+        let path = entry.map_err(|error| file_failure(dir, error))?.path();
         if path.is_file()
             && let Ok(certificate) = authority::read(&path)
             && certificate.subject == subject
@@ -79,13 +85,16 @@ fn serials_with_common_name(authority: &Authority, name: &str) -> Result<Vec<Cer
     Ok(serial_numbers)
 }
 
-fn serial_in_file(authority: &Authority, path: &Path) -> Result<CertificateSerial> {
+fn serial_in_file(authority: &CertificateAuthority, path: &Path) -> Result<CertificateSerial> {
     let certificate = authority::read(path)?;
     if certificate.subject_der == authority.info().subject_der {
-        return Err(failed(path, "a CA cannot revoke itself; rotate the CA instead"));
+        return Err(file_failure(path, "a CA cannot revoke itself; rotate the CA instead"));
     }
     if !authority.has_issued(&certificate) {
-        return Err(failed(path, "another CA issued this certificate; select that CA with --dir"));
+        return Err(file_failure(
+            path,
+            "another CA issued this certificate; select that CA with --dir",
+        ));
     }
     Ok(CertificateSerial::of(&certificate))
 }

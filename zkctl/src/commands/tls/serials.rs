@@ -8,7 +8,7 @@ use std::fmt;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use zk_secure::certificate::Info;
+use zk_secure::certificate::CertificateInfo;
 
 use crate::base::durable::{FileAccess, IfExists, write_file};
 
@@ -17,7 +17,7 @@ use crate::base::durable::{FileAccess, IfExists, write_file};
 pub struct CertificateSerial(pub Vec<u8>);
 
 impl CertificateSerial {
-    pub fn of(certificate: &Info) -> CertificateSerial {
+    pub fn of(certificate: &CertificateInfo) -> CertificateSerial {
         CertificateSerial::from_hex(&certificate.serial)
             .expect("the certificate parser formats serial numbers in hexadecimal")
     }
@@ -40,7 +40,7 @@ pub fn path(dir: &Path) -> PathBuf {
 }
 
 /// Adds a certificate to the record, unless it is already there.
-pub fn record(dir: &Path, name: &str, certificate: &Info) -> io::Result<()> {
+pub fn record(dir: &Path, name: &str, certificate: &CertificateInfo) -> io::Result<()> {
     let text = read(dir)?;
     let entry = format!("{} {name}", certificate.serial);
     let mut lines: Vec<&str> = text.lines().collect();

@@ -4,7 +4,7 @@
 //! servers". The first edit also adds the TLS client port. A marker comment identifies a file that
 //! has not yet taken effect, so no other state is needed. Unrelated lines are left unchanged.
 
-use zk_wire::properties::Document;
+use zk_wire::properties::PropertiesDocument;
 
 /// The comment that marks an edited file until the restarted server is serving.
 const RESTART_MARKER: &str = "# zkctl tls enable: the server has to be restarted for this file";
@@ -15,96 +15,102 @@ const SECURE_PORT: &str = "secureClientPort";
 
 /// The extent to which a server uses TLS with the other members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Step {
+pub enum QuorumTlsStep {
     /// The server uses only plaintext.
     Plain = 1,
     /// The server connects in plaintext, but also accepts TLS.
-    TakesBoth = 2,
+    AcceptsTls = 2,
     /// The server connects with TLS, but also accepts plaintext.
-    Dials = 3,
+    ConnectsWithTls = 3,
     /// The server uses only TLS.
-    Only = 4,
+    TlsOnly = 4,
 }
 
-impl Step {
+impl QuorumTlsStep {
     /// The steps that take an ensemble from plaintext to TLS, in order.
-    pub const STEPS: [Step; 3] = [Step::TakesBoth, Step::Dials, Step::Only];
+    pub const STEPS: [QuorumTlsStep; 3] =
+        [QuorumTlsStep::AcceptsTls, QuorumTlsStep::ConnectsWithTls, QuorumTlsStep::TlsOnly];
 }
 
 /// The TLS settings for a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wanted {
+pub struct TlsTarget {
     /// The TLS client port.
     pub port: u16,
     /// The path of the certificate and key on the server's host.
-    pub own: String,
+    pub key_store: String,
     /// The path of the CA certificate on the server's host.
     pub ca: String,
 }
 
 /// The TLS state of a `zoo.cfg`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct State {
-    pub step: Step,
+pub struct TlsConfigState {
+    pub step: QuorumTlsStep,
     /// Whether any client port accepts TLS.
-    pub clients: bool,
+    pub has_client_tls: bool,
     /// The port that accepts only TLS.
     pub port: Option<String>,
     /// The path of the key store for client connections.
-    pub shown: Option<String>,
+    pub client_key_store: Option<String>,
     /// Whether the server must restart for this file to take effect.
-    pub marked: bool,
+    pub needs_restart: bool,
     /// The path of the key store for connections between servers.
-    pub own: Option<String>,
+    pub quorum_key_store: Option<String>,
     /// The server's data directory.
-    pub data: Option<String>,
+    pub data_dir: Option<String>,
 }
 
-impl State {
-    pub fn of(config: &Document) -> State {
+impl TlsConfigState {
+    pub fn from_config(config: &PropertiesDocument) -> TlsConfigState {
         let step = match (config.is_on(SSL_QUORUM), config.is_on(PORT_UNIFICATION)) {
-            (false, false) => Step::Plain,
-            (false, true) => Step::TakesBoth,
-            (true, true) => Step::Dials,
-            (true, false) => Step::Only,
+            (false, false) => QuorumTlsStep::Plain,
+            (false, true) => QuorumTlsStep::AcceptsTls,
+            (true, true) => QuorumTlsStep::ConnectsWithTls,
+            (true, false) => QuorumTlsStep::TlsOnly,
         };
         let port = config.value(SECURE_PORT).filter(|port| *port != "0").map(str::to_owned);
-        State {
+        TlsConfigState {
             step,
-            clients: port.is_some() || config.is_on("client.portUnification"),
+            has_client_tls: port.is_some() || config.is_on("client.portUnification"),
             port,
-            shown: config.path("ssl.keyStore.location"),
-            marked: config.has_comment(RESTART_MARKER),
-            own: config.path("ssl.quorum.keyStore.location"),
-            data: config.path("dataDir"),
+            client_key_store: config.path("ssl.keyStore.location"),
+            needs_restart: config.has_comment(RESTART_MARKER),
+            quorum_key_store: config.path("ssl.quorum.keyStore.location"),
+            data_dir: config.path("dataDir"),
         }
     }
 }
 
 /// Sets the key store and trust store for a key prefix, unless either is already configured.
-fn configure_stores(config: &mut Document, family: &str, wanted: &Wanted) {
+fn configure_stores(config: &mut PropertiesDocument, family: &str, wanted: &TlsTarget) {
     let names = ["keyStore", "trustStore"].map(|store| format!("{family}{store}.location"));
     if names.iter().all(|name| config.value(name).is_none()) {
-        config.set(&names[0], &wanted.own);
+        config.set(&names[0], &wanted.key_store);
         config.set(&names[1], &wanted.ca);
     }
 }
 
 /// Returns `config` advanced to `step` and with a TLS client port. The restart marker is added if
 /// anything changed. `step` is `None` for a standalone server.
-pub fn towards(config: &Document, step: Option<Step>, wanted: &Wanted) -> Document {
-    let before = State::of(config);
-    let step = step.unwrap_or(Step::Plain);
+pub fn advance_config(
+    config: &PropertiesDocument,
+    step: Option<QuorumTlsStep>,
+    wanted: &TlsTarget,
+) -> PropertiesDocument {
+    let before = TlsConfigState::from_config(config);
+    let step = step.unwrap_or(QuorumTlsStep::Plain);
     let mut next = config.clone();
-    if !before.clients {
+    if !before.has_client_tls {
         next.set(SECURE_PORT, &wanted.port.to_string());
         configure_stores(&mut next, "ssl.", wanted);
     }
     if step > before.step {
         configure_stores(&mut next, "ssl.quorum.", wanted);
-        for (key, is_on) in
-            [(SSL_QUORUM, step >= Step::Dials), (PORT_UNIFICATION, step < Step::Only)]
-        {
+        for (key, is_on) in [
+            (SSL_QUORUM, step >= QuorumTlsStep::ConnectsWithTls),
+            (PORT_UNIFICATION, step < QuorumTlsStep::TlsOnly),
+        ] {
             if is_on {
                 next.set(key, "true");
             } else {
@@ -112,25 +118,27 @@ pub fn towards(config: &Document, step: Option<Step>, wanted: &Wanted) -> Docume
             }
         }
     }
-    if next != *config && !before.marked {
+    if next != *config && !before.needs_restart {
         next.add_comment(RESTART_MARKER);
     }
     next
 }
 
 /// Returns `config` without the restart marker.
-pub fn in_force(config: &Document) -> Document {
+pub fn without_restart_marker(config: &PropertiesDocument) -> PropertiesDocument {
     let mut config = config.clone();
     config.remove_comment(RESTART_MARKER);
     config
 }
 
 /// Formats the removed and added entries for display.
-pub fn changes(before: &Document, after: &Document) -> Vec<String> {
-    let only_in = |one: &Document, other: &Document, sign: char| -> Vec<String> {
-        let unique = one.entries().filter(|entry| !other.entries().any(|known| known == *entry));
-        unique.map(|(key, value)| format!("{sign}{key}={value}")).collect()
-    };
+pub fn changes(before: &PropertiesDocument, after: &PropertiesDocument) -> Vec<String> {
+    let only_in =
+        |one: &PropertiesDocument, other: &PropertiesDocument, sign: char| -> Vec<String> {
+            let unique =
+                one.entries().filter(|entry| !other.entries().any(|known| known == *entry));
+            unique.map(|(key, value)| format!("{sign}{key}={value}")).collect()
+        };
     [only_in(before, after, '-'), only_in(after, before, '+')].concat()
 }
 
@@ -140,25 +148,29 @@ mod tests {
 
     const PLAIN: &str = "# ours\ndataDir=/d\n\nsslQuorum = false\nserver.1=a:1:2;2181";
 
-    fn file(config: &str) -> Document {
-        Document::parse(config.as_bytes()).unwrap()
+    fn file(config: &str) -> PropertiesDocument {
+        PropertiesDocument::parse(config.as_bytes()).unwrap()
     }
 
-    fn wanted() -> Wanted {
-        Wanted { port: 2281, own: "/e/a.pem".to_owned(), ca: "/e/ca.pem".to_owned() }
+    fn wanted() -> TlsTarget {
+        TlsTarget { port: 2281, key_store: "/e/a.pem".to_owned(), ca: "/e/ca.pem".to_owned() }
     }
 
     /// Goal: each step is applied exactly once, and unrelated lines are preserved.
     #[test]
     fn a_file_goes_from_row_to_row() {
         let mut config = file(PLAIN);
-        for step in Step::STEPS {
-            let next = towards(&config, Some(step), &wanted());
-            let state = State::of(&next);
-            assert_eq!((state.step, state.clients, state.marked), (step, true, true), "{next:?}");
-            assert_eq!(towards(&next, Some(step), &wanted()), next, "once is enough");
-            config = in_force(&next);
-            assert!(!State::of(&config).marked);
+        for step in QuorumTlsStep::STEPS {
+            let next = advance_config(&config, Some(step), &wanted());
+            let state = TlsConfigState::from_config(&next);
+            assert_eq!(
+                (state.step, state.has_client_tls, state.needs_restart),
+                (step, true, true),
+                "{next:?}"
+            );
+            assert_eq!(advance_config(&next, Some(step), &wanted()), next, "once is enough");
+            config = without_restart_marker(&next);
+            assert!(!TlsConfigState::from_config(&config).needs_restart);
         }
         assert_eq!(
             config.bytes(),
@@ -173,9 +185,9 @@ mod tests {
     fn what_has_tls_already_stays() {
         let own = "client.portUnification=true\nssl.keyStore.location=/mine\nsslQuorum=true\n\
                    ssl.quorum.keyStore.location=/too\n";
-        assert_eq!(towards(&file(own), Some(Step::Only), &wanted()), file(own));
+        assert_eq!(advance_config(&file(own), Some(QuorumTlsStep::TlsOnly), &wanted()), file(own));
         let half = "portUnification=TRUE\nssl.quorum.keyStore.location=/too\nsecureClientPort=5\n";
-        let next = towards(&file(half), Some(Step::Dials), &wanted());
+        let next = advance_config(&file(half), Some(QuorumTlsStep::ConnectsWithTls), &wanted());
         assert_eq!(
             changes(&file(half), &next),
             ["-portUnification=TRUE", "+portUnification=true", "+sslQuorum=true"]
@@ -184,14 +196,23 @@ mod tests {
 
     #[test]
     fn a_server_without_others_gets_a_port_alone() {
-        let next = towards(&file("dataDir=/d\n"), None, &wanted());
-        let state = State::of(&next);
-        assert!(state.clients && state.step == Step::Plain && state.own.is_none(), "{next:?}");
+        let next = advance_config(&file("dataDir=/d\n"), None, &wanted());
+        let state = TlsConfigState::from_config(&next);
+        assert!(
+            state.has_client_tls
+                && state.step == QuorumTlsStep::Plain
+                && state.quorum_key_store.is_none(),
+            "{next:?}"
+        );
     }
 
     #[test]
     fn a_value_over_several_lines_is_replaced() {
-        let next = towards(&file("\u{feff}sslQuorum=\\\nfalse\n"), Some(Step::Only), &wanted());
+        let next = advance_config(
+            &file("\u{feff}sslQuorum=\\\nfalse\n"),
+            Some(QuorumTlsStep::TlsOnly),
+            &wanted(),
+        );
         assert!(next.bytes().starts_with(b"sslQuorum=true\nsecure"), "{next:?}");
     }
 }

@@ -10,14 +10,17 @@ use serde_json::{Value, json};
 use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::failure::{Result, exit};
-use crate::commands::top::views::View;
-use crate::ensemble::admin::Client;
-use crate::ensemble::servers::{limit, servers};
-use crate::output::printer::{Output, complain, remark};
-use crate::output::screen::{Board, Column, Found, Grid, Key, Line, Screen, Size};
-use crate::output::style::{Tone, is_screen};
-use crate::session::context::Context;
-use crate::session::four_letter::{Answer, ask, fields};
+use crate::commands::top::views::TopView;
+use crate::ensemble::admin::AdminClient;
+use crate::ensemble::servers::{request_timeout, servers};
+use crate::output::printer::{OutputFormat, print_error, print_notice};
+use crate::output::screen::{
+    ColumnSpec, FullScreen, KeyPress, PollResult, ScreenSize, ServerTable, SortableTable,
+    StyledLine,
+};
+use crate::output::style::{TextStyle, supports_escapes};
+use crate::session::context::CommandContext;
+use crate::session::four_letter::{WordResponse, ask, fields};
 
 /// The column names in plain and JSON output.
 const COLUMNS: [&str; 11] = [
@@ -35,7 +38,7 @@ const COLUMNS: [&str; 11] = [
 ];
 
 /// The column headings on a terminal. On a narrow screen, the highest ranks are hidden first.
-pub const ON_SCREEN: [Column; 11] = [
+pub const SCREEN_COLUMNS: [ColumnSpec; 11] = [
     ("server", 0),
     ("role", 0),
     ("recv/s", 2),
@@ -51,10 +54,10 @@ pub const ON_SCREEN: [Column; 11] = [
 
 /// Shows the servers' load and latency until interrupted.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Top {
+pub struct TopArgs {
     /// Show this view instead of the server load. Views require the admin port
     #[arg(value_enum)]
-    pub view: Option<View>,
+    pub view: Option<TopView>,
     /// The maximum number of rows per server in a view
     #[arg(short = 'n', long, default_value_t = 20, value_name = "N", requires = "view")]
     pub limit: usize,
@@ -76,7 +79,7 @@ pub struct Top {
 }
 
 /// A server's statistics at one point in time.
-pub struct Sample {
+pub struct ServerSample {
     taken_at: Instant,
     pub status: ServerStatus,
     watches: Option<u64>,
@@ -85,10 +88,10 @@ pub struct Sample {
     connect_error: Option<String>,
 }
 
-impl Sample {
-    fn take(server: &str, limit: Duration) -> Sample {
+impl ServerSample {
+    fn take(server: &str, limit: Duration) -> ServerSample {
         let answer = ask(server, "srvr", limit);
-        let mut sample = Sample {
+        let mut sample = ServerSample {
             taken_at: Instant::now(),
             status: ServerStatus::default(),
             watches: None,
@@ -96,10 +99,10 @@ impl Sample {
             connect_error: None,
         };
         match answer {
-            Answer::Text(text) => sample.status = ServerStatus::parse(&text),
-            Answer::Forbidden => sample.remark = Some("srvr is forbidden"),
-            Answer::NotServing => sample.remark = Some("does not serve"),
-            Answer::Unreached(reason) => {
+            WordResponse::Text(text) => sample.status = ServerStatus::parse(&text),
+            WordResponse::Forbidden => sample.remark = Some("srvr is forbidden"),
+            WordResponse::NotServing => sample.remark = Some("does not serve"),
+            WordResponse::Unreachable(reason) => {
                 sample.remark = Some("not reached");
                 sample.connect_error = Some(reason.to_string());
             }
@@ -107,14 +110,14 @@ impl Sample {
 
         // Only `mntr` reports the number of watches, and it is often disabled.
         if sample.remark.is_none()
-            && let Answer::Text(text) = ask(server, "mntr", limit)
+            && let WordResponse::Text(text) = ask(server, "mntr", limit)
         {
             sample.watches = fields(&text).get("zk_watch_count").and_then(|text| text.parse().ok());
         }
         sample
     }
 
-    fn row(&self, server: &str, previous: Option<&Sample>) -> Vec<Value> {
+    fn row(&self, server: &str, previous: Option<&ServerSample>) -> Vec<Value> {
         let status = &self.status;
         let rate = |counter: fn(&ServerStatus) -> Option<i64>| {
             let previous = previous?;
@@ -148,55 +151,56 @@ impl Sample {
 ///
 /// `extra_cells` supplies any additional columns. It is called with `None` for the placeholder row
 /// that is shown while the server is not responding.
-pub fn follow(
-    board: &mut Board,
+pub fn add_server_row(
+    board: &mut ServerTable,
     server: &str,
     limit: Duration,
-    extra_cells: impl Fn(Option<&Sample>) -> Vec<Value> + Send + 'static,
+    extra_cells: impl Fn(Option<&ServerSample>) -> Vec<Value> + Send + 'static,
 ) -> Result<()> {
     let mut placeholder = vec![json!(server), json!("no answer")];
-    placeholder.resize(ON_SCREEN.len(), Value::Null);
+    placeholder.resize(SCREEN_COLUMNS.len(), Value::Null);
     placeholder.extend(extra_cells(None));
 
     let address = server.to_owned();
     let mut previous = None;
     board.add(server, vec![placeholder], move || {
-        let sample = Sample::take(&address, limit);
+        let sample = ServerSample::take(&address, limit);
         let row = [sample.row(&address, previous.as_ref()), extra_cells(Some(&sample))].concat();
         let remark =
             sample.connect_error.as_ref().map(|reason| format!("{address}: not reached: {reason}"));
         previous = Some(sample);
-        Found { rows: vec![row], is_unreached: remark.is_some(), remark }
+        PollResult { rows: vec![row], is_unreachable: remark.is_some(), remark }
     })
 }
 
-pub fn top(ctx: &mut Context<'_>, args: &Top) -> Result<()> {
+pub fn top(ctx: &mut CommandContext<'_>, args: &TopArgs) -> Result<()> {
     if let Some(view) = args.view {
         return top_view(ctx, args, view);
     }
     let servers = servers(ctx, args.all)?;
-    let limit = limit(ctx);
+    let limit = request_timeout(ctx);
     // The session was needed only to read the membership.
     if ctx.cwd.is_none() {
         ctx.close()?;
     }
 
     if is_full_screen(ctx) {
-        let mut board = Board::new(Grid::new(&ON_SCREEN, 0), args.refresh_interval());
+        let mut board =
+            ServerTable::new(SortableTable::new(&SCREEN_COLUMNS, 0), args.refresh_interval());
         for server in &servers {
-            follow(&mut board, server, limit, |_| Vec::new())?;
+            add_server_row(&mut board, server, limit, |_| Vec::new())?;
         }
         return show(ctx, args, &mut board);
     }
 
-    let is_table = ctx.printer.output == Output::Table;
-    let columns = if is_table { ON_SCREEN.map(|(name, _)| name) } else { COLUMNS };
-    let mut previous: Vec<Sample> = Vec::new();
+    let is_table = ctx.printer.output == OutputFormat::Table;
+    let columns = if is_table { SCREEN_COLUMNS.map(|(name, _)| name) } else { COLUMNS };
+    let mut previous: Vec<ServerSample> = Vec::new();
     let mut round = 0;
     loop {
-        let samples: Vec<Sample> =
-            servers.iter().map(|server| Sample::take(server, limit)).collect();
-        if ctx.go_on().is_err() {
+        let samples: Vec<ServerSample> =
+            servers.iter().map(|server| ServerSample::take(server, limit)).collect();
+        if ctx.check_interrupt().is_err() {
             return Ok(());
         }
         let rows = samples
@@ -215,8 +219,8 @@ pub fn top(ctx: &mut Context<'_>, args: &Top) -> Result<()> {
 
 /// Shows a view from the admin ports. The server computes the rates, so a single refresh is enough
 /// for non-interactive output.
-fn top_view(ctx: &mut Context<'_>, args: &Top, view: View) -> Result<()> {
-    let clients = Client::each(ctx, args.all)?;
+fn top_view(ctx: &mut CommandContext<'_>, args: &TopArgs, view: TopView) -> Result<()> {
+    let clients = AdminClient::for_command(ctx, args.all)?;
     if ctx.cwd.is_none() {
         ctx.close()?;
     }
@@ -234,17 +238,17 @@ fn top_view(ctx: &mut Context<'_>, args: &Top, view: View) -> Result<()> {
         }
         if results.rows.is_empty()
             && clients.len() == 1
-            && output == Output::Table
+            && output == OutputFormat::Table
             && !all_failed_at_start
         {
-            remark("a member counts only its own clients; run this on each member");
+            print_notice("a member counts only its own clients; run this on each member");
         }
         let is_last = args.count.is_none_or(|count| round >= count);
         match results.print(ctx, view.columns(output)) {
             printed if is_last || all_failed_at_start => return printed,
-            Err(failure) if failure.exit == exit::PIPE => return Err(failure),
+            Err(failure) if failure.exit_code == exit::PIPE => return Err(failure),
             // Keep going, because the server may recover before the next refresh.
-            Err(failure) => complain(&failure.what),
+            Err(failure) => print_error(&failure.message),
             Ok(()) => {}
         }
         if !wait_for_next_round(ctx, args, round) {
@@ -253,52 +257,57 @@ fn top_view(ctx: &mut Context<'_>, args: &Top, view: View) -> Result<()> {
     }
 }
 
-fn view_board(view: View, clients: Vec<Client>, args: &Top) -> Result<Board> {
+fn view_board(view: TopView, clients: Vec<AdminClient>, args: &TopArgs) -> Result<ServerTable> {
     let (ranks, sorted_by) = view.ranks();
     let limit = args.limit;
-    let columns: Vec<Column> =
-        view.columns(Output::Table).iter().copied().zip(ranks.iter().copied()).collect();
-    let mut board = Board::new(Grid::new(&columns, sorted_by), args.refresh_interval());
+    let columns: Vec<ColumnSpec> =
+        view.columns(OutputFormat::Table).iter().copied().zip(ranks.iter().copied()).collect();
+    let mut board =
+        ServerTable::new(SortableTable::new(&columns, sorted_by), args.refresh_interval());
     for client in clients {
         board.add(&client.address.to_string(), Vec::new(), move || {
-            let mut results = view.rows(std::slice::from_ref(&client), Output::Table, limit);
-            let failure = results.failures.pop().map(|failure| failure.what);
-            let is_unreached = failure.is_some();
-            Found { rows: results.rows, remark: failure.or(results.remarks.pop()), is_unreached }
+            let mut results = view.rows(std::slice::from_ref(&client), OutputFormat::Table, limit);
+            let failure = results.failures.pop().map(|failure| failure.message);
+            let is_unreachable = failure.is_some();
+            PollResult {
+                rows: results.rows,
+                remark: failure.or(results.remarks.pop()),
+                is_unreachable,
+            }
         })?;
     }
     Ok(board)
 }
 
-fn is_full_screen(ctx: &Context<'_>) -> bool {
-    ctx.printer.output == Output::Table && is_screen(&std::io::stdout())
+fn is_full_screen(ctx: &CommandContext<'_>) -> bool {
+    ctx.printer.output == OutputFormat::Table && supports_escapes(&std::io::stdout())
 }
 
 /// Shows the table full screen until the user quits. The final state is then printed, so that it
 /// remains visible in the terminal.
-fn show(ctx: &mut Context<'_>, args: &Top, board: &mut Board) -> Result<()> {
-    let mut screen = Screen::open()?;
-    let keys = [&[("q", "quit")], &Grid::KEYS[..]].concat();
+fn show(ctx: &mut CommandContext<'_>, args: &TopArgs, board: &mut ServerTable) -> Result<()> {
+    let mut screen = FullScreen::open()?;
+    let keys = [&[("q", "quit")], &SortableTable::KEYS[..]].concat();
     let mut is_last = false;
     let (last, columns) = loop {
-        is_last |= ctx.go_on().is_err() || is_over(ctx, args, board.rounds());
+        is_last |= ctx.check_interrupt().is_err() || is_over(ctx, args, board.rounds());
         let size = screen.size();
-        let inner = Size { rows: size.rows.saturating_sub(1), ..size };
+        let inner = ScreenSize { rows: size.rows.saturating_sub(1), ..size };
         let mut lines = board.lines(inner);
         if is_last {
             break (lines, size.columns);
         }
 
-        lines.resize(inner.rows, Line::default());
-        let footer = if Screen::has_keys() {
-            Line::of_keys(&keys, size.columns)
+        lines.resize(inner.rows, StyledLine::default());
+        let footer = if FullScreen::has_keyboard() {
+            StyledLine::key_help(&keys, size.columns)
         } else {
-            Line::of(Tone::Plain, "Ctrl-C quits")
+            StyledLine::new(TextStyle::Plain, "Ctrl-C quits")
         };
         lines.push(footer);
         screen.draw(&lines, size)?;
-        for key in screen.keys()? {
-            is_last |= matches!(key, Key::Char('q') | Key::Control('c'));
+        for key in screen.read_keys()? {
+            is_last |= matches!(key, KeyPress::Char('q') | KeyPress::Control('c'));
             board.grid.on_key(key, inner.rows.saturating_sub(1));
         }
     };
@@ -310,26 +319,26 @@ fn show(ctx: &mut Context<'_>, args: &Top, board: &mut Board) -> Result<()> {
     Ok(())
 }
 
-impl Top {
+impl TopArgs {
     fn refresh_interval(&self) -> Duration {
         Duration::from_secs_f64(self.interval.clamp(0.05, 3600.0))
     }
 }
 
-fn is_over(ctx: &Context<'_>, args: &Top, rounds_done: u64) -> bool {
+fn is_over(ctx: &CommandContext<'_>, args: &TopArgs, rounds_done: u64) -> bool {
     args.count.is_some_and(|count| rounds_done >= count.max(1))
-        || ctx.left().is_some_and(|left| left.is_zero())
+        || ctx.time_left().is_some_and(|left| left.is_zero())
 }
 
 /// Sleeps until the next refresh. Returns `false` if the command should exit instead.
-fn wait_for_next_round(ctx: &Context<'_>, args: &Top, rounds_done: u64) -> bool {
+fn wait_for_next_round(ctx: &CommandContext<'_>, args: &TopArgs, rounds_done: u64) -> bool {
     if is_over(ctx, args, rounds_done) {
         return false;
     }
     let interval = args.refresh_interval();
     let next = Instant::now() + interval;
     while Instant::now() < next {
-        if ctx.go_on().is_err() {
+        if ctx.check_interrupt().is_err() {
             return false;
         }
         std::thread::sleep(interval.min(Duration::from_millis(50)));
@@ -344,7 +353,7 @@ mod tests {
     #[test]
     fn rates_are_of_the_time_between() {
         let start = Instant::now();
-        let sample = |seconds, text| Sample {
+        let sample = |seconds, text| ServerSample {
             taken_at: start + Duration::from_secs(seconds),
             status: ServerStatus::parse(text),
             watches: Some(3),

@@ -5,12 +5,12 @@ use std::sync::mpsc::channel;
 
 use serde_json::{Value, json};
 
-use crate::ensemble::admin::client::{Client, Rows};
-use crate::output::printer::{Output, date_as};
+use crate::ensemble::admin::client::{AdminClient, ServerRows};
+use crate::output::printer::{OutputFormat, date_as};
 
 /// A view that `top` can show instead of the server load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum View {
+pub enum TopView {
     /// The znodes with the most requests.
     Paths,
     /// The subtrees with the most requests, for subtree roots up to three levels deep.
@@ -23,17 +23,21 @@ pub enum View {
     Slow,
 }
 
-impl View {
+impl TopView {
     /// Returns the column names. Apart from `server` and `at`, they match the admin API's fields.
-    pub fn columns(self, output: Output) -> &'static [&'static str] {
+    pub fn columns(self, output: OutputFormat) -> &'static [&'static str] {
         match (self, output) {
-            (View::Hosts, _) => &["server", "host", "reads_per_s", "writes_per_s"],
-            (View::Paths | View::Subtrees, _) => &["server", "path", "reads_per_s", "writes_per_s"],
-            (View::Clients, _) => &["server", "session", "address", "reads_per_s", "writes_per_s"],
-            (View::Slow, Output::Table) => {
+            (TopView::Hosts, _) => &["server", "host", "reads_per_s", "writes_per_s"],
+            (TopView::Paths | TopView::Subtrees, _) => {
+                &["server", "path", "reads_per_s", "writes_per_s"]
+            }
+            (TopView::Clients, _) => {
+                &["server", "session", "address", "reads_per_s", "writes_per_s"]
+            }
+            (TopView::Slow, OutputFormat::Table) => {
                 &["server", "at", "total_ms", "op", "path", "session", "address", "stages"]
             }
-            (View::Slow, _) => {
+            (TopView::Slow, _) => {
                 &["server", "at_ms", "total_ms", "op", "path", "session", "address", "stages"]
             }
         }
@@ -43,26 +47,27 @@ impl View {
     /// the initial sort column.
     pub fn ranks(self) -> (&'static [u8], usize) {
         match self {
-            View::Paths | View::Subtrees | View::Hosts => (&[3, 0, 1, 2], 2),
-            View::Clients => (&[4, 0, 3, 1, 2], 3),
-            View::Slow => (&[5, 3, 0, 2, 1, 7, 6, 4], 2),
+            TopView::Paths | TopView::Subtrees | TopView::Hosts => (&[3, 0, 1, 2], 2),
+            TopView::Clients => (&[4, 0, 3, 1, 2], 3),
+            TopView::Slow => (&[5, 3, 0, 2, 1, 7, 6, 4], 2),
         }
     }
 
     /// Fetches the first `limit` entries from each server.
-    pub fn rows(self, clients: &[Client], output: Output, limit: usize) -> Rows {
+    pub fn rows(self, clients: &[AdminClient], output: OutputFormat, limit: usize) -> ServerRows {
         let (path, list) = match self {
-            View::Paths => ("/api/top", "paths"),
-            View::Subtrees => ("/api/top", "subtrees"),
-            View::Hosts => ("/api/top", "hosts"),
-            View::Clients => ("/api/top", "clients"),
-            View::Slow => ("/api/slow", "requests"),
+            TopView::Paths => ("/api/top", "paths"),
+            TopView::Subtrees => ("/api/top", "subtrees"),
+            TopView::Hosts => ("/api/top", "hosts"),
+            TopView::Clients => ("/api/top", "clients"),
+            TopView::Slow => ("/api/slow", "requests"),
         };
         let (remark, remarks) = channel();
-        let rows = Rows::of(clients, |client| {
+        let rows = ServerRows::collect(clients, |client| {
             let answer = client.json("GET", path)?;
-            let entries = answer[list].as_array().ok_or_else(|| client.unexpected(path))?;
-            if self == View::Slow && answer["threshold_ms"] == 0 {
+            let entries =
+                answer[list].as_array().ok_or_else(|| client.unexpected_response(path))?;
+            if self == TopView::Slow && answer["threshold_ms"] == 0 {
                 let server = &client.address;
                 let text =
                     format!("{server} does not record slow requests; set agent.slowRequestMs");
@@ -73,14 +78,14 @@ impl View {
             };
             Ok(entries.iter().take(limit).map(row).collect())
         });
-        Rows { remarks: remarks.try_iter().collect(), ..rows }
+        ServerRows { remarks: remarks.try_iter().collect(), ..rows }
     }
 }
 
-fn cell(entry: &Value, column: &str, output: Output) -> Value {
+fn cell(entry: &Value, column: &str, output: OutputFormat) -> Value {
     match (column, &entry[column]) {
         ("at", _) => json!(entry["at_ms"].as_i64().map(|ms| date_as(ms, "%Y-%m-%d %H:%M:%S%.3f"))),
-        ("stages", Value::Object(stages)) if output != Output::Json => {
+        ("stages", Value::Object(stages)) if output != OutputFormat::Json => {
             stages.iter().map(|(name, ms)| format!("{name}={ms}")).collect()
         }
         (_, value) => value.clone(),

@@ -1,11 +1,11 @@
 //! Renders the detail pane, which shows a znode's stat, ACL and data.
 
-use super::reader::Detail;
+use super::reader::ZnodeDetails;
 use crate::output::acl_text;
 use crate::output::encoding::hex_dump;
-use crate::output::printer::{cell, printable, stat_shown};
-use crate::output::screen::Line;
-use crate::output::style::{Tone, grouped, padded, start_of};
+use crate::output::printer::{cell, printable, readable_stat_fields};
+use crate::output::screen::StyledLine;
+use crate::output::style::{TextStyle, fitting_prefix, format_thousands, padded};
 
 /// The maximum number of data bytes to display.
 const DATA_BYTES_MAX: usize = 1 << 20;
@@ -22,55 +22,59 @@ const FIELDS: [&[&str]; 4] = [
 ];
 
 /// Renders a znode for a pane that is `columns` wide.
-pub fn lines(detail: &Detail, columns: usize) -> Vec<Line> {
-    let mut lines: Vec<Line> = wrapped(Tone::Head, &detail.path, columns).collect();
-    let name = |name: &str| Line::of(Tone::Faint, &padded(name, NAME_COLUMNS, false));
+pub fn lines(detail: &ZnodeDetails, columns: usize) -> Vec<StyledLine> {
+    let mut lines: Vec<StyledLine> = wrapped(TextStyle::Heading, &detail.path, columns).collect();
+    let name = |name: &str| StyledLine::new(TextStyle::Faint, &padded(name, NAME_COLUMNS, false));
     match &detail.stat {
         Ok(stat) => {
-            let fields = stat_shown(stat);
+            let fields = readable_stat_fields(stat);
             for group in FIELDS {
-                let mut line = Line::default();
+                let mut line = StyledLine::default();
                 for key in group {
                     if *key == "ephemeralOwner" && stat.ephemeral_owner == 0 {
                         continue;
                     }
                     let text = format!(" {}  ", cell(&fields[*key]));
-                    let field = Line::of(Tone::Faint, key).and(Tone::Plain, &text);
+                    let field =
+                        StyledLine::new(TextStyle::Faint, key).with_span(TextStyle::Plain, &text);
                     if line.width() > 0 && line.width() + field.width() > columns + 2 {
                         lines.push(std::mem::take(&mut line).trimmed());
                     }
-                    line = line.then(field);
+                    line = line.append(field);
                 }
                 lines.push(line.trimmed());
             }
         }
-        Err(reason) => lines.push(name("stat").and(Tone::Bad, reason)),
+        Err(reason) => lines.push(name("stat").with_span(TextStyle::Bad, reason)),
     }
 
     match &detail.acl {
         Ok(list) => {
             let width = columns.saturating_sub(NAME_COLUMNS);
             for (index, acl) in list.iter().enumerate() {
-                let parts = wrapped(Tone::Plain, &acl_text::entry(acl), width).enumerate();
+                let parts = wrapped(TextStyle::Plain, &acl_text::entry(acl), width).enumerate();
                 let head = |part| name(if index == 0 && part == 0 { "ACL" } else { "" });
-                lines.extend(parts.map(|(part, line)| head(part).then(line)));
+                lines.extend(parts.map(|(part, line)| head(part).append(line)));
             }
         }
-        Err(reason) => lines.push(name("ACL").and(Tone::Bad, reason)),
+        Err(reason) => lines.push(name("ACL").with_span(TextStyle::Bad, reason)),
     }
 
     match &detail.data {
-        Ok(None) => lines.push(name("data").and(Tone::Plain, "null")),
+        Ok(None) => lines.push(name("data").with_span(TextStyle::Plain, "null")),
         Ok(Some(data)) => {
-            let size = format!("{} bytes", grouped(data.len() as u64));
-            lines.push(name("data").and(Tone::Plain, &size));
+            let size = format!("{} bytes", format_thousands(data.len() as u64));
+            lines.push(name("data").with_span(TextStyle::Plain, &size));
             let text = format_data(data).replace('\t', "    ");
-            lines.extend(text.lines().flat_map(|line| wrapped(Tone::Plain, line, columns)));
+            lines.extend(text.lines().flat_map(|line| wrapped(TextStyle::Plain, line, columns)));
             if data.len() > DATA_BYTES_MAX {
-                lines.push(Line::of(Tone::Notice, "the rest is not shown; use zkctl get"));
+                lines.push(StyledLine::new(
+                    TextStyle::Notice,
+                    "the rest is not shown; use zkctl get",
+                ));
             }
         }
-        Err(reason) => lines.push(name("data").and(Tone::Bad, reason)),
+        Err(reason) => lines.push(name("data").with_span(TextStyle::Bad, reason)),
     }
     lines
 }
@@ -85,15 +89,19 @@ fn format_data(data: &[u8]) -> String {
 }
 
 /// Wraps `text` to the given width. Always yields at least one line.
-fn wrapped(tone: Tone, text: &str, columns: usize) -> impl Iterator<Item = Line> + use<> {
+fn wrapped(
+    tone: TextStyle,
+    text: &str,
+    columns: usize,
+) -> impl Iterator<Item = StyledLine> + use<> {
     let text = printable(text);
     let mut next = Some(0);
     std::iter::from_fn(move || {
         let offset = next?;
         // Every character fits in the minimum width, so the iterator always makes progress.
-        let part = start_of(&text[offset..], columns.max(4));
+        let part = fitting_prefix(&text[offset..], columns.max(4));
         next = Some(offset + part.len()).filter(|end| *end < text.len());
-        Some(Line::of(tone, part))
+        Some(StyledLine::new(tone, part))
     })
 }
 
@@ -104,7 +112,7 @@ mod tests {
     #[test]
     fn wrapping_loses_nothing() {
         let wrap =
-            |text| wrapped(Tone::Plain, text, 5).map(|line| line.plain()).collect::<Vec<_>>();
+            |text| wrapped(TextStyle::Plain, text, 5).map(|line| line.plain()).collect::<Vec<_>>();
         assert_eq!(wrap("ab日本語\x1b"), ["ab日", "本語\\", "u001b"]);
         assert_eq!(wrap(""), [""]);
     }

@@ -7,15 +7,17 @@ mod servers;
 
 use std::time::Duration;
 
-use crate::base::failure::{Failure, Result, exit};
-use crate::ensemble::servers::limit;
-use crate::output::screen::{Board, Grid, Key, Line, Screen, Size};
-use crate::output::style::{Tone, grouped, is_screen, padded};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::ensemble::servers::request_timeout;
+use crate::output::screen::{
+    FullScreen, KeyPress, ScreenSize, ServerTable, SortableTable, StyledLine,
+};
+use crate::output::style::{TextStyle, format_thousands, padded, supports_escapes};
 use crate::session::client_session::addresses;
-use crate::session::context::Context;
-use reader::Reader;
-use servers::Member;
-use tree::Tree;
+use crate::session::context::CommandContext;
+use reader::TreeReader;
+use servers::MonitoredMember;
+use tree::TreePage;
 
 /// The titles of the pages that the keys 1, 2 and 3 select.
 const PAGES: [&str; 3] = ["Tree", "Sessions", "Ensemble"];
@@ -45,47 +47,50 @@ const HELP: [(&str, &str); 17] = [
 
 /// Browses the tree, the sessions and the ensemble.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Ui {
+pub struct UiArgs {
     /// The znode to start at (default: the root, or the shell's working znode)
     pub path: Option<String>,
 }
 
-struct Pages {
+struct UiState {
     servers: String,
-    members: Vec<Member>,
+    members: Vec<MonitoredMember>,
     limit: Duration,
     /// The index of the current page in [`PAGES`].
     page: usize,
-    tree: Tree,
+    tree: TreePage,
     /// The current page's table, or `None` on the tree page. A table polls the servers only while
     /// its page is shown.
-    board: Option<Board>,
+    board: Option<ServerTable>,
     shows_help: bool,
 }
 
-pub fn ui(ctx: &mut Context<'_>, args: &Ui) -> Result<()> {
-    if !is_screen(&std::io::stdout()) || !Screen::has_keys() {
-        return Err(Failure::usage("ui needs a terminal; in scripts use tree, sessions or health"));
+pub fn ui(ctx: &mut CommandContext<'_>, args: &UiArgs) -> Result<()> {
+    if !supports_escapes(&std::io::stdout()) || !FullScreen::has_keyboard() {
+        return Err(CommandFailure::usage(
+            "ui needs a terminal; in scripts use tree, sessions or health",
+        ));
     }
     let start = ctx.path(args.path.as_deref().or(ctx.cwd.as_deref()).unwrap_or("/"))?;
     let conn = match ctx.conn() {
         Ok(conn) => Some(conn),
         // The ensemble page is still useful if the servers are running but cannot open a session.
-        Err(failure) if matches!(failure.exit, exit::TIMEOUT | exit::NO_QUORUM) => None,
+        Err(failure) if matches!(failure.exit_code, exit::TIMEOUT | exit::NO_QUORUM) => None,
         Err(failure) => return Err(failure),
     };
 
-    let reader = Reader::new(ctx.target.clone(), conn.as_ref().map(|conn| conn.client().clone()));
-    let mut pages = Pages {
+    let reader =
+        TreeReader::new(ctx.target.clone(), conn.as_ref().map(|conn| conn.client().clone()));
+    let mut pages = UiState {
         servers: ctx.target.servers.clone(),
         members: servers::members(
             conn.as_deref(),
-            &crate::ensemble::member_probe::Survey::new(ctx)?,
+            &crate::ensemble::member_probe::MemberProber::new(ctx)?,
             &addresses(&ctx.target.servers)?,
         ),
-        limit: limit(ctx),
+        limit: request_timeout(ctx),
         page: 0,
-        tree: Tree::open(reader, start)?,
+        tree: TreePage::open(reader, start)?,
         board: None,
         shows_help: false,
     };
@@ -93,12 +98,12 @@ pub fn ui(ctx: &mut Context<'_>, args: &Ui) -> Result<()> {
         pages.switch_to(ENSEMBLE)?;
     }
 
-    let mut screen = Screen::open()?;
+    let mut screen = FullScreen::open()?;
     loop {
-        ctx.go_on()?;
+        ctx.check_interrupt()?;
         let size = screen.size();
         screen.draw(&pages.lines(size), size)?;
-        for key in screen.keys()? {
+        for key in screen.read_keys()? {
             if !pages.on_key(key, size)? {
                 return Ok(());
             }
@@ -106,7 +111,7 @@ pub fn ui(ctx: &mut Context<'_>, args: &Ui) -> Result<()> {
     }
 }
 
-impl Pages {
+impl UiState {
     fn switch_to(&mut self, page: usize) -> Result<()> {
         if page != self.page {
             self.board = match page {
@@ -120,16 +125,16 @@ impl Pages {
     }
 
     /// Handles a key press. Returns `false` if the user wants to quit.
-    fn on_key(&mut self, key: Key, size: Size) -> Result<bool> {
+    fn on_key(&mut self, key: KeyPress, size: ScreenSize) -> Result<bool> {
         match key {
-            Key::Control('c') => return Ok(false),
+            KeyPress::Control('c') => return Ok(false),
             _ if self.shows_help => self.shows_help = false,
             key if self.tree.is_typing => self.tree.on_key(key),
-            Key::Char('q') => return Ok(false),
-            Key::Char('?') => self.shows_help = true,
-            Key::Char(digit @ '1'..='3') => self.switch_to(digit as usize - '1' as usize)?,
-            Key::Tab => self.switch_to((self.page + 1) % PAGES.len())?,
-            Key::BackTab => self.switch_to((self.page + PAGES.len() - 1) % PAGES.len())?,
+            KeyPress::Char('q') => return Ok(false),
+            KeyPress::Char('?') => self.shows_help = true,
+            KeyPress::Char(digit @ '1'..='3') => self.switch_to(digit as usize - '1' as usize)?,
+            KeyPress::Tab => self.switch_to((self.page + 1) % PAGES.len())?,
+            KeyPress::BackTab => self.switch_to((self.page + PAGES.len() - 1) % PAGES.len())?,
             key => match &mut self.board {
                 Some(board) => board.grid.on_key(key, size.rows.saturating_sub(3)),
                 None => self.tree.on_key(key),
@@ -138,36 +143,39 @@ impl Pages {
         Ok(true)
     }
 
-    fn lines(&mut self, size: Size) -> Vec<Line> {
-        let inner = Size { rows: size.rows.saturating_sub(2), ..size };
+    fn lines(&mut self, size: ScreenSize) -> Vec<StyledLine> {
+        let inner = ScreenSize { rows: size.rows.saturating_sub(2), ..size };
         let mut lines = match &mut self.board {
             _ if self.shows_help => {
                 let line = |(keys, meaning): (&str, &str)| {
-                    Line::of(Tone::Head, &padded(keys, 18, false)).and(Tone::Plain, meaning)
+                    StyledLine::new(TextStyle::Heading, &padded(keys, 18, false))
+                        .with_span(TextStyle::Plain, meaning)
                 };
                 HELP.map(line).to_vec()
             }
             Some(board) => board.lines(inner),
             None => self.tree.lines(inner),
         };
-        lines.resize(inner.rows, Line::default());
+        lines.resize(inner.rows, StyledLine::default());
         lines.insert(0, self.heading());
-        lines.push(Line::of_keys(&self.keys(), size.columns));
+        lines.push(StyledLine::key_help(&self.keys(), size.columns));
         lines
     }
 
-    fn heading(&self) -> Line {
-        let mut line = Line::default();
+    fn heading(&self) -> StyledLine {
+        let mut line = StyledLine::default();
         for (index, name) in PAGES.iter().enumerate() {
             let is_current = index == self.page;
             let count = match &self.board {
-                Some(board) if is_current => format!("({}) ", grouped(board.grid.count() as u64)),
+                Some(board) if is_current => {
+                    format!("({}) ", format_thousands(board.grid.row_count() as u64))
+                }
                 _ => String::new(),
             };
-            let tone = if is_current { Tone::Selected } else { Tone::Plain };
-            line = line.and(tone, &format!(" {} {name} {count}", index + 1));
+            let tone = if is_current { TextStyle::Selected } else { TextStyle::Plain };
+            line = line.with_span(tone, &format!(" {} {name} {count}", index + 1));
         }
-        line.and(Tone::Faint, &format!("  {}  read-only", self.servers))
+        line.with_span(TextStyle::Faint, &format!("  {}  read-only", self.servers))
     }
 
     fn keys(&self) -> Vec<(&'static str, &'static str)> {
@@ -175,7 +183,7 @@ impl Pages {
         let tree_keys = [("↑↓", "select"), ("→", "open"), ("←", "back"), ("/", "filter")];
         match &self.board {
             _ if self.shows_help => vec![("Any key", "closes the help")],
-            Some(_) => [common_keys, Grid::KEYS].concat(),
+            Some(_) => [common_keys, SortableTable::KEYS].concat(),
             None if self.tree.is_typing => vec![("Enter", "keep the filter"), ("Esc", "clear it")],
             None => [&common_keys[..], &tree_keys, &[("Space b", "scroll")]].concat(),
         }

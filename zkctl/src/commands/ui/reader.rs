@@ -10,13 +10,13 @@ use std::sync::mpsc::channel;
 use zk_wire::{Acl, Code, Stat};
 use zkclient::{Client, Error, calls};
 
-use crate::base::failure::{Failure, Result};
-use crate::session::client_session::{Conn, Target};
+use crate::base::failure::{CommandFailure, Result};
+use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::context::child;
 
 /// The znodes that the tree page currently needs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Wish {
+pub struct FetchRequest {
     /// The znode whose children are listed.
     pub parent: String,
     /// The names of the children that are visible on the screen.
@@ -26,48 +26,48 @@ pub struct Wish {
 }
 
 /// A fetched value, or the message to display if the server returned an error.
-pub type Part<T> = std::result::Result<T, String>;
+pub type FetchedValue<T> = std::result::Result<T, String>;
 
 /// A znode's child list.
 #[derive(Debug)]
-pub struct Listing {
+pub struct ChildListing {
     pub parent: String,
     /// The children's names in sorted order.
-    pub names: Part<Vec<String>>,
-    stat: Part<Stat>,
+    pub names: FetchedValue<Vec<String>>,
+    stat: FetchedValue<Stat>,
 }
 
 /// A znode's stat, ACL and data.
 #[derive(Debug)]
-pub struct Detail {
+pub struct ZnodeDetails {
     pub path: String,
-    pub stat: Part<Stat>,
-    pub acl: Part<Vec<Acl>>,
+    pub stat: FetchedValue<Stat>,
+    pub acl: FetchedValue<Vec<Acl>>,
     /// The znode's data, or `None` if the data is null.
-    pub data: Part<Option<Vec<u8>>>,
+    pub data: FetchedValue<Option<Vec<u8>>>,
 }
 
 /// The result of a `FetchRequest`.
-pub struct Snapshot {
+pub struct FetchResponse {
     /// The parent's children. The previous `Arc` is reused if they have not changed.
-    pub listing: Arc<Listing>,
+    pub listing: Arc<ChildListing>,
     /// The stats of the visible children, by path.
     pub stats: BTreeMap<String, Stat>,
     /// The selected znode. The previous `Arc` is reused if it has not changed.
-    pub detail: Arc<Detail>,
+    pub detail: Arc<ZnodeDetails>,
 }
 
 /// A session that caches the most recently fetched child list and znode.
-pub struct Reader {
-    target: Target,
+pub struct TreeReader {
+    target: ConnectOptions,
     client: Option<Client>,
-    listing: Option<Arc<Listing>>,
-    detail: Option<Arc<Detail>>,
+    listing: Option<Arc<ChildListing>>,
+    detail: Option<Arc<ZnodeDetails>>,
 }
 
 /// Separates server errors, which are displayed in place of the value, from connection errors,
 /// which fail the entire refresh.
-fn split_server_error<T>(answer: zkclient::Result<T>) -> zkclient::Result<Part<T>> {
+fn split_server_error<T>(answer: zkclient::Result<T>) -> zkclient::Result<FetchedValue<T>> {
     match answer {
         Err(Error::Server(Code::NO_NODE)) => Ok(Err("no such znode".to_owned())),
         Err(Error::Server(Code::NO_AUTH)) => {
@@ -78,27 +78,31 @@ fn split_server_error<T>(answer: zkclient::Result<T>) -> zkclient::Result<Part<T
     }
 }
 
-impl Reader {
+impl TreeReader {
     /// Creates a reader that uses `client`. It connects to `target` whenever it needs a new
     /// session.
-    pub fn new(target: Target, client: Option<Client>) -> Reader {
-        Reader { target, client, listing: None, detail: None }
+    pub fn new(target: ConnectOptions, client: Option<Client>) -> TreeReader {
+        TreeReader { target, client, listing: None, detail: None }
     }
 
     /// Fetches the requested znodes, opening a new session if necessary.
-    pub fn read(&mut self, request: &Wish) -> Result<Snapshot> {
+    pub fn read(&mut self, request: &FetchRequest) -> Result<FetchResponse> {
         let client = match self.client.take() {
             Some(client) => client,
-            None => Conn::open(&self.target)?.client().clone(),
+            None => ClientSession::open(&self.target)?.client().clone(),
         };
         let result = self.snapshot(&client, request);
         if !matches!(result, Err(Error::SessionExpired | Error::Closing)) {
             self.client = Some(client);
         }
-        result.map_err(|error| Failure::of("read", &request.selected, &error))
+        result.map_err(|error| CommandFailure::from_client_error("read", &request.selected, &error))
     }
 
-    fn snapshot(&mut self, client: &Client, request: &Wish) -> zkclient::Result<Snapshot> {
+    fn snapshot(
+        &mut self,
+        client: &Client,
+        request: &FetchRequest,
+    ) -> zkclient::Result<FetchResponse> {
         let listing = self.listing(client, &request.parent)?;
 
         let (sender, receiver) = channel();
@@ -114,14 +118,14 @@ impl Reader {
         }
         drop(sender);
         let stats = receiver.iter().filter_map(|(path, stat)| Some((path, stat.ok()?))).collect();
-        Ok(Snapshot { listing, stats, detail: self.detail(client, &request.selected)? })
+        Ok(FetchResponse { listing, stats, detail: self.detail(client, &request.selected)? })
     }
 
-    fn listing(&mut self, client: &Client, parent: &str) -> zkclient::Result<Arc<Listing>> {
+    fn listing(&mut self, client: &Client, parent: &str) -> zkclient::Result<Arc<ChildListing>> {
         let stat = split_server_error(client.exists(parent, false))?;
         let cache_key =
-            |stat: &Part<Stat>| stat.as_ref().ok().map(|stat| (stat.pzxid, stat.aversion));
-        let is_current = |cached: &Arc<Listing>| {
+            |stat: &FetchedValue<Stat>| stat.as_ref().ok().map(|stat| (stat.pzxid, stat.aversion));
+        let is_current = |cached: &Arc<ChildListing>| {
             cached.parent == parent && cache_key(&cached.stat) == cache_key(&stat)
         };
         if let Some(cached) = self.listing.clone().filter(is_current) {
@@ -132,11 +136,11 @@ impl Reader {
         if let Ok(names) = &mut names {
             names.sort_unstable();
         }
-        let listing = Listing { parent: parent.to_owned(), names, stat };
+        let listing = ChildListing { parent: parent.to_owned(), names, stat };
         Ok(Arc::clone(self.listing.insert(Arc::new(listing))))
     }
 
-    fn detail(&mut self, client: &Client, path: &str) -> zkclient::Result<Arc<Detail>> {
+    fn detail(&mut self, client: &Client, path: &str) -> zkclient::Result<Arc<ZnodeDetails>> {
         let stat = split_server_error(client.exists(path, false))?;
         if let Some(cached) =
             self.detail.clone().filter(|cached| cached.path == path && cached.stat == stat)
@@ -146,7 +150,7 @@ impl Reader {
 
         let acl = split_server_error(client.get_acl(path))?.map(|(acl, _)| acl);
         let data = split_server_error(client.get(path, false))?.map(|(data, _)| data);
-        let detail = Detail { path: path.to_owned(), stat, acl, data };
+        let detail = ZnodeDetails { path: path.to_owned(), stat, acl, data };
         Ok(Arc::clone(self.detail.insert(Arc::new(detail))))
     }
 }

@@ -8,20 +8,22 @@ use zk_wire::wording::{is_refusal, printable};
 
 use crate::base::failure::Result;
 use crate::commands::health::short_version;
-use crate::commands::top::{self, Sample};
-use crate::ensemble::member_probe::Survey;
+use crate::commands::top::{self, ServerSample};
+use crate::ensemble::member_probe::MemberProber;
 use crate::ensemble::servers::parse_config;
-use crate::output::screen::{Board, Column, Found, Grid};
-use crate::output::table_labels::operation;
-use crate::session::client_session::Conn;
-use crate::session::four_letter::{Answer, Connection, ask, connections, remedy};
+use crate::output::screen::{ColumnSpec, PollResult, ServerTable, SortableTable};
+use crate::output::table_labels::operation_name;
+use crate::session::client_session::ClientSession;
+use crate::session::four_letter::{
+    ClientConnection, WordResponse, ask, connections, forbidden_message,
+};
 
 /// The sessions page refreshes less often, because the output of `cons` is large on a busy server.
 const ENSEMBLE_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 const SESSIONS_REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The statistics columns of the sessions page, each with its field name in `cons`.
-const FIELDS: [(Column, &str); 6] = [
+const FIELDS: [(ColumnSpec, &str); 6] = [
     (("timeout_ms", 5), "to"),
     (("queued", 4), "queued"),
     (("received", 2), "recved"),
@@ -31,54 +33,62 @@ const FIELDS: [(Column, &str); 6] = [
 ];
 
 /// The columns that the ensemble page shows in addition to `top`'s columns.
-const MEMBER_COLUMNS: [Column; 4] = [("id", 1), ("voter", 9), ("zxid", 2), ("version", 5)];
+const MEMBER_COLUMNS: [ColumnSpec; 4] = [("id", 1), ("voter", 9), ("zxid", 2), ("version", 5)];
 
 /// A server that the pages poll.
-pub struct Member {
+pub struct MonitoredMember {
     address: String,
     /// The server's ID and whether it votes, or `None` if the membership is unknown.
     id_and_voter: Option<(i64, &'static str)>,
 }
 
 /// Returns the ensemble's members, or the `named` servers from `-s` if the membership is unknown.
-pub fn members(conn: Option<&Conn>, survey: &Survey, named: &[String]) -> Vec<Member> {
+pub fn members(
+    conn: Option<&ClientSession>,
+    survey: &MemberProber,
+    named: &[String],
+) -> Vec<MonitoredMember> {
     // Ignore errors, because the pages are useful even without the membership.
     let client = conn.map(|conn| conn.client().clone());
-    let data = crate::base::interrupt::aside(|| client?.get_config(false).ok()?.0).ok().flatten();
+    let data =
+        crate::base::interrupt::run_blocking(|| client?.get_config(false).ok()?.0).ok().flatten();
     let config = data.and_then(|data| parse_config(&data).ok().flatten()).unwrap_or_default();
     let known = survey.members(&config).into_iter().filter_map(|member| {
         let voter = if config.servers[&member.id].observer { "no" } else { "yes" };
-        Some(Member { address: member.address?, id_and_voter: Some((member.id, voter)) })
+        Some(MonitoredMember { address: member.address?, id_and_voter: Some((member.id, voter)) })
     });
-    let known: Vec<Member> = known.collect();
+    let known: Vec<MonitoredMember> = known.collect();
     if !known.is_empty() {
         return known;
     }
-    named.iter().map(|address| Member { address: address.clone(), id_and_voter: None }).collect()
+    named
+        .iter()
+        .map(|address| MonitoredMember { address: address.clone(), id_and_voter: None })
+        .collect()
 }
 
 /// Builds the ensemble page. `timeout` applies to each request.
-pub fn ensemble(members: &[Member], timeout: Duration) -> Result<Board> {
-    let columns = [&top::ON_SCREEN[..], &MEMBER_COLUMNS].concat();
-    let mut board = Board::new(Grid::new(&columns, 0), ENSEMBLE_REFRESH_INTERVAL);
+pub fn ensemble(members: &[MonitoredMember], timeout: Duration) -> Result<ServerTable> {
+    let columns = [&top::SCREEN_COLUMNS[..], &MEMBER_COLUMNS].concat();
+    let mut board = ServerTable::new(SortableTable::new(&columns, 0), ENSEMBLE_REFRESH_INTERVAL);
     for member in members {
         let (id, voter) = member.id_and_voter.unzip();
-        let extra_cells = move |sample: Option<&Sample>| {
+        let extra_cells = move |sample: Option<&ServerSample>| {
             let zxid = sample.and_then(|sample| sample.status.zxid).map(|zxid| zxid.to_string());
             let version =
                 sample.and_then(|sample| sample.status.version.as_deref()).map(short_version);
             vec![json!(id), json!(voter), json!(zxid), json!(version)]
         };
-        top::follow(&mut board, &member.address, timeout, extra_cells)?;
+        top::add_server_row(&mut board, &member.address, timeout, extra_cells)?;
     }
     Ok(board)
 }
 
 /// Builds the sessions page. `timeout` applies to each request.
-pub fn sessions(members: &[Member], timeout: Duration) -> Result<Board> {
-    let first: [Column; 3] = [("session", 0), ("client", 1), ("server", 3)];
+pub fn sessions(members: &[MonitoredMember], timeout: Duration) -> Result<ServerTable> {
+    let first: [ColumnSpec; 3] = [("session", 0), ("client", 1), ("server", 3)];
     let columns = [&first[..], &FIELDS.map(|(column, _)| column)].concat();
-    let mut board = Board::new(Grid::new(&columns, 0), SESSIONS_REFRESH_INTERVAL);
+    let mut board = ServerTable::new(SortableTable::new(&columns, 0), SESSIONS_REFRESH_INTERVAL);
     for member in members {
         let server = member.address.clone();
         board.add(&member.address, Vec::new(), move || sessions_of(&server, timeout))?;
@@ -86,27 +96,27 @@ pub fn sessions(members: &[Member], timeout: Duration) -> Result<Board> {
     Ok(board)
 }
 
-fn sessions_of(server: &str, timeout: Duration) -> Found {
-    let (reason, is_unreached) = match ask(server, "cons", timeout) {
-        Answer::Text(text) if is_refusal(&text) => (printable(text.trim_end()), false),
-        Answer::Text(text) => {
+fn sessions_of(server: &str, timeout: Duration) -> PollResult {
+    let (reason, is_unreachable) = match ask(server, "cons", timeout) {
+        WordResponse::Text(text) if is_refusal(&text) => (printable(text.trim_end()), false),
+        WordResponse::Text(text) => {
             let rows = connections(&text)
                 .iter()
                 .filter_map(|connection| row(server, connection))
                 .collect();
-            return Found { rows, ..Found::default() };
+            return PollResult { rows, ..PollResult::default() };
         }
-        Answer::Forbidden => (remedy("cons"), false),
-        Answer::NotServing => ("running, but has no quorum".to_owned(), false),
-        Answer::Unreached(reason) => (format!("not reached: {reason}"), true),
+        WordResponse::Forbidden => (forbidden_message("cons"), false),
+        WordResponse::NotServing => ("running, but has no quorum".to_owned(), false),
+        WordResponse::Unreachable(reason) => (format!("not reached: {reason}"), true),
     };
-    Found { rows: Vec::new(), remark: Some(format!("{server}: {reason}")), is_unreached }
+    PollResult { rows: Vec::new(), remark: Some(format!("{server}: {reason}")), is_unreachable }
 }
 
 /// Returns the row for a connection, or `None` if the connection has no session.
-fn row(server: &str, connection: &Connection) -> Option<Vec<Value>> {
+fn row(server: &str, connection: &ClientConnection) -> Option<Vec<Value>> {
     let field = |name: &str| match connection.fields.get(name) {
-        Some(text) if name == "lop" => json!(operation(text)),
+        Some(text) if name == "lop" => json!(operation_name(text)),
         Some(text) => text.parse::<i64>().map_or_else(|_| json!(text), |number| json!(number)),
         None => Value::Null,
     };

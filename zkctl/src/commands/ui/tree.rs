@@ -7,10 +7,10 @@ use std::time::Duration;
 use zk_wire::Stat;
 
 use super::detail;
-use super::reader::{Detail, Listing, Reader, Snapshot, Wish};
+use super::reader::{ChildListing, FetchRequest, FetchResponse, TreeReader, ZnodeDetails};
 use crate::base::failure::Result;
-use crate::output::screen::{Key, Line, Poller, Size};
-use crate::output::style::{Tone, clipped, grouped, padded, width};
+use crate::output::screen::{KeyPress, ScreenSize, ServerPoller, StyledLine};
+use crate::output::style::{TextStyle, clipped, format_thousands, padded, width};
 use crate::session::context::{child, join};
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -21,15 +21,15 @@ const SIDE_BY_SIDE_COLUMNS_MIN: usize = 72;
 /// The maximum number of key presses to queue while a child list loads. Any more are dropped.
 const PENDING_KEYS_MAX: usize = 64;
 
-pub struct Tree {
-    poller: Poller<Result<Snapshot>>,
-    request: Arc<Mutex<Wish>>,
+pub struct TreePage {
+    poller: ServerPoller<Result<FetchResponse>>,
+    request: Arc<Mutex<FetchRequest>>,
     /// The error message, if the last refresh failed.
     last_error: Option<String>,
     /// The znode whose children are listed.
     parent: String,
     /// The children of `parent`, or `None` while they are loading.
-    listing: Option<Arc<Listing>>,
+    listing: Option<Arc<ChildListing>>,
     stats: BTreeMap<String, Stat>,
     /// The indices of the names in `listing` that contain `filter`.
     matching: Vec<usize>,
@@ -42,10 +42,10 @@ pub struct Tree {
     /// The child to select when the listing arrives.
     came_from: Option<String>,
     /// Keys that were pressed before the listing arrived.
-    pending_keys: Vec<Key>,
-    detail: Option<Arc<Detail>>,
+    pending_keys: Vec<KeyPress>,
+    detail: Option<Arc<ZnodeDetails>>,
     /// The pane width and the cached rendering of `detail` at that width.
-    detail_lines: Option<(usize, Vec<Line>)>,
+    detail_lines: Option<(usize, Vec<StyledLine>)>,
     first_detail_line: usize,
     /// The number of visible rows in the child list.
     list_page_rows: usize,
@@ -53,19 +53,20 @@ pub struct Tree {
     detail_page_rows: usize,
 }
 
-impl Tree {
+impl TreePage {
     /// Opens the page at `parent` and starts refreshing it in the background.
-    pub fn open(mut reader: Reader, parent: String) -> Result<Tree> {
-        let first = Wish { parent: parent.clone(), visible: Vec::new(), selected: parent.clone() };
+    pub fn open(mut reader: TreeReader, parent: String) -> Result<TreePage> {
+        let first =
+            FetchRequest { parent: parent.clone(), visible: Vec::new(), selected: parent.clone() };
         let request = Arc::new(Mutex::new(first));
         let shared_request = Arc::clone(&request);
-        let poller = Poller::start(REFRESH_INTERVAL, move || {
+        let poller = ServerPoller::start(REFRESH_INTERVAL, move || {
             let request = shared_request.lock().expect("the lock is never poisoned").clone();
             let result = reader.read(&request);
             let has_answered = result.is_ok();
             (result, has_answered)
         })?;
-        Ok(Tree {
+        Ok(TreePage {
             poller,
             request,
             last_error: None,
@@ -119,29 +120,29 @@ impl Tree {
         self.select(None);
     }
 
-    pub fn on_key(&mut self, key: Key) {
+    pub fn on_key(&mut self, key: KeyPress) {
         let old = self.name(self.cursor).cloned();
         match key {
-            Key::Char(c) if self.is_typing => {
+            KeyPress::Char(c) if self.is_typing => {
                 self.filter.push(c);
                 self.select(Some(""));
             }
-            Key::Backspace if self.is_typing => {
+            KeyPress::Backspace if self.is_typing => {
                 self.filter.pop();
                 self.select(Some(""));
             }
-            Key::Enter if self.is_typing => self.is_typing = false,
-            Key::Escape => {
+            KeyPress::Enter if self.is_typing => self.is_typing = false,
+            KeyPress::Escape => {
                 self.is_typing = false;
                 self.filter.clear();
                 self.select(old.as_deref());
             }
-            Key::Char('/') => self.is_typing = true,
-            Key::Right | Key::Enter | Key::Char('l') if old.is_some() => {
+            KeyPress::Char('/') => self.is_typing = true,
+            KeyPress::Right | KeyPress::Enter | KeyPress::Char('l') if old.is_some() => {
                 self.is_typing = false;
                 self.go_to(self.selected(), None);
             }
-            Key::Left | Key::Backspace | Key::Char('h') if self.parent != "/" => {
+            KeyPress::Left | KeyPress::Backspace | KeyPress::Char('h') if self.parent != "/" => {
                 self.is_typing = false;
                 let name = zk_wire::path::name(&self.parent).to_owned();
                 self.go_to(join(&self.parent, ".."), Some(name));
@@ -151,19 +152,20 @@ impl Tree {
                     self.pending_keys.push(key);
                 }
             }
-            Key::Char(' ') => self.first_detail_line += self.detail_page_rows,
-            Key::Char('b') => {
+            KeyPress::Char(' ') => self.first_detail_line += self.detail_page_rows,
+            KeyPress::Char('b') => {
                 self.first_detail_line =
                     self.first_detail_line.saturating_sub(self.detail_page_rows);
             }
             key => {
-                self.cursor = key.moved(self.cursor, self.matching.len() + 1, self.list_page_rows);
+                self.cursor =
+                    key.navigate(self.cursor, self.matching.len() + 1, self.list_page_rows);
             }
         }
     }
 
-    fn on_snapshot(&mut self, snapshot: Snapshot) {
-        let Snapshot { listing, stats, detail } = snapshot;
+    fn on_snapshot(&mut self, snapshot: FetchResponse) {
+        let FetchResponse { listing, stats, detail } = snapshot;
         let is_known = self.listing.as_ref().is_some_and(|old| Arc::ptr_eq(old, &listing));
         if listing.parent == self.parent && !is_known {
             let name = self.came_from.take().or_else(|| self.name(self.cursor).cloned());
@@ -190,37 +192,39 @@ impl Tree {
     }
 
     /// Renders the page from the latest results, and requests any data that is still missing.
-    pub fn lines(&mut self, size: Size) -> Vec<Line> {
+    pub fn lines(&mut self, size: ScreenSize) -> Vec<StyledLine> {
         match self.poller.take_result() {
             Some(Ok(snapshot)) => {
                 self.on_snapshot(snapshot);
                 self.last_error = None;
             }
-            Some(Err(failure)) => self.last_error = Some(failure.what),
+            Some(Err(failure)) => self.last_error = Some(failure.message),
             None => {}
         }
 
         let mut lines = vec![self.heading()];
-        if let Some(seconds) = self.poller.silent_s() {
+        if let Some(seconds) = self.poller.unresponsive_seconds() {
             let message = format!("the server has not answered for {seconds} s");
-            lines.push(Line::of(Tone::Bad, &message));
+            lines.push(StyledLine::new(TextStyle::Bad, &message));
         }
         if let Some(error) = &self.last_error {
-            lines.push(Line::of(Tone::Bad, error));
+            lines.push(StyledLine::new(TextStyle::Bad, error));
         }
 
         let rows = size.rows.saturating_sub(lines.len());
         if size.columns >= SIDE_BY_SIDE_COLUMNS_MIN {
             let columns = (size.columns * 2 / 5).min(60);
-            let list = self.list(Size { columns, rows });
-            let detail = self.detail(Size { columns: size.columns - columns - 3, rows });
+            let list = self.list(ScreenSize { columns, rows });
+            let detail = self.detail(ScreenSize { columns: size.columns - columns - 3, rows });
             let both = list.into_iter().zip(detail);
-            lines.extend(both.map(|(left, right)| left.and(Tone::Faint, " │ ").then(right)));
+            lines.extend(
+                both.map(|(left, right)| left.with_span(TextStyle::Faint, " │ ").append(right)),
+            );
         } else {
             let above = rows.div_ceil(3);
-            lines.extend(self.list(Size { rows: above, ..size }));
-            lines.push(Line::of(Tone::Faint, &"─".repeat(size.columns)));
-            lines.extend(self.detail(Size { rows: rows.saturating_sub(above + 1), ..size }));
+            lines.extend(self.list(ScreenSize { rows: above, ..size }));
+            lines.push(StyledLine::new(TextStyle::Faint, &"─".repeat(size.columns)));
+            lines.extend(self.detail(ScreenSize { rows: rows.saturating_sub(above + 1), ..size }));
         }
         self.update_request();
         lines
@@ -229,32 +233,37 @@ impl Tree {
     fn update_request(&self) {
         let rows = self.first_row..self.first_row + self.list_page_rows;
         let visible = rows.filter_map(|row| self.name(row).cloned()).collect();
-        let fresh = Wish { parent: self.parent.clone(), visible, selected: self.selected() };
+        let fresh =
+            FetchRequest { parent: self.parent.clone(), visible, selected: self.selected() };
         let mut request = self.request.lock().expect("the lock is never poisoned");
         if *request != fresh {
             *request = fresh;
-            self.poller.hurry();
+            self.poller.poll_now();
         }
     }
 
-    fn heading(&self) -> Line {
-        let line = Line::of(Tone::Parent, &self.parent).and(Tone::Plain, "  ");
+    fn heading(&self) -> StyledLine {
+        let line =
+            StyledLine::new(TextStyle::Parent, &self.parent).with_span(TextStyle::Plain, "  ");
         let count = match self.listing.as_ref().map(|listing| &listing.names) {
-            None => return line.and(Tone::Faint, "reading…"),
-            Some(Err(reason)) => return line.and(Tone::Bad, reason),
+            None => return line.with_span(TextStyle::Faint, "reading…"),
+            Some(Err(reason)) => return line.with_span(TextStyle::Bad, reason),
             Some(Ok(names)) if names.len() == 1 => "1 child".to_owned(),
-            Some(Ok(names)) => format!("{} children", grouped(names.len() as u64)),
+            Some(Ok(names)) => format!("{} children", format_thousands(names.len() as u64)),
         };
         if self.filter.is_empty() && !self.is_typing {
-            return line.and(Tone::Plain, &count);
+            return line.with_span(TextStyle::Plain, &count);
         }
-        line.and(Tone::Plain, &format!("{} of {count} with ", grouped(self.matching.len() as u64)))
-            .and(Tone::Notice, &self.filter)
-            .and(Tone::Selected, if self.is_typing { " " } else { "" })
+        line.with_span(
+            TextStyle::Plain,
+            &format!("{} of {count} with ", format_thousands(self.matching.len() as u64)),
+        )
+        .with_span(TextStyle::Notice, &self.filter)
+        .with_span(TextStyle::Selected, if self.is_typing { " " } else { "" })
     }
 
     /// Renders the child list, padded to exactly `size`.
-    fn list(&mut self, size: Size) -> Vec<Line> {
+    fn list(&mut self, size: ScreenSize) -> Vec<StyledLine> {
         self.list_page_rows = size.rows.max(1);
         // Scroll just far enough to keep the cursor visible.
         let row_count = self.matching.len() + 1;
@@ -266,14 +275,17 @@ impl Tree {
             let name = match self.name(row) {
                 Some(name) => name.as_str(),
                 None if row == 0 => ".",
-                None => return Line::default().fitted(size.columns),
+                None => return StyledLine::default().fitted(size.columns),
             };
             let (tone, note) = match self.stats.get(&child(&self.parent, name)) {
-                Some(stat) if stat.num_children > 0 => {
-                    (Tone::Parent, format!(" {} ▸", grouped(stat.num_children as u64)))
+                Some(stat) if stat.num_children > 0 => (
+                    TextStyle::Parent,
+                    format!(" {} ▸", format_thousands(stat.num_children as u64)),
+                ),
+                Some(stat) if stat.ephemeral_owner != 0 => {
+                    (TextStyle::Notice, " ephemeral".to_owned())
                 }
-                Some(stat) if stat.ephemeral_owner != 0 => (Tone::Notice, " ephemeral".to_owned()),
-                _ => (Tone::Plain, String::new()),
+                _ => (TextStyle::Plain, String::new()),
             };
             let name_width = size.columns.saturating_sub(width(&note));
             let name = padded(
@@ -281,15 +293,15 @@ impl Tree {
                 name_width,
                 false,
             );
-            let tone = if row == self.cursor { Tone::Selected } else { tone };
-            Line::of(tone, &(name + &note)).fitted(size.columns)
+            let tone = if row == self.cursor { TextStyle::Selected } else { tone };
+            StyledLine::new(tone, &(name + &note)).fitted(size.columns)
         };
         (self.first_row..self.first_row + size.rows).map(line).collect()
     }
 
     /// Renders the detail pane as exactly `size.rows` lines. While the selected znode is loading,
     /// the pane keeps showing the previous znode under that znode's path.
-    fn detail(&mut self, size: Size) -> Vec<Line> {
+    fn detail(&mut self, size: ScreenSize) -> Vec<StyledLine> {
         self.detail_page_rows = size.rows.saturating_sub(1).max(1);
         self.detail_lines.take_if(|(columns, _)| *columns != size.columns);
         let (_, all) = self.detail_lines.get_or_insert_with(|| {
@@ -299,14 +311,14 @@ impl Tree {
 
         self.first_detail_line = self.first_detail_line.min(all.len().saturating_sub(size.rows));
         let rest = &all[self.first_detail_line..];
-        let mut lines: Vec<Line> = rest.iter().take(size.rows).cloned().collect();
+        let mut lines: Vec<StyledLine> = rest.iter().take(size.rows).cloned().collect();
         if rest.len() > size.rows
             && let Some(last) = lines.last_mut()
         {
-            let more = grouped((rest.len() - size.rows + 1) as u64);
-            *last = Line::of(Tone::Notice, &format!("{more} more lines: Space"));
+            let more = format_thousands((rest.len() - size.rows + 1) as u64);
+            *last = StyledLine::new(TextStyle::Notice, &format!("{more} more lines: Space"));
         }
-        lines.resize(size.rows, Line::default());
+        lines.resize(size.rows, StyledLine::default());
         lines
     }
 }

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::base::failure::{Failure, Result};
-use crate::ensemble::client_addresses::joined;
+use crate::base::failure::{CommandFailure, Result};
+use crate::ensemble::client_addresses::join_host_port;
 use crate::session::four_letter::host;
 
 /// The default value of `admin.serverPort`.
@@ -16,7 +16,7 @@ const SERVICE_CLIENT_PORT: &str = ":2181";
 
 /// The address of a server's admin API.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Address {
+pub enum AdminAddress {
     /// A Unix socket.
     Socket(PathBuf),
     /// A TCP port.
@@ -31,15 +31,15 @@ pub enum Address {
     },
 }
 
-impl Address {
+impl AdminAddress {
     /// Parses a comma-separated list of addresses. `tls` applies to addresses without a scheme.
-    pub fn list(text: &str, tls: bool) -> Result<Vec<Address>> {
-        text.split(',').map(|item| Address::parse(item.trim(), tls)).collect()
+    pub fn parse_list(text: &str, tls: bool) -> Result<Vec<AdminAddress>> {
+        text.split(',').map(|item| AdminAddress::parse(item.trim(), tls)).collect()
     }
 
-    fn parse(text: &str, has_tls: bool) -> Result<Address> {
+    fn parse(text: &str, has_tls: bool) -> Result<AdminAddress> {
         let invalid = |reason: &str| {
-            Failure::usage(format!(
+            CommandFailure::usage(format!(
                 "admin port {text:?}: {reason}; expected host:port, http(s)://host:port, or the \
                  path of the socket"
             ))
@@ -49,14 +49,14 @@ impl Address {
             Some(("https", rest)) => (rest, true, "443"),
             Some(_) => return Err(invalid("unknown scheme")),
             None if text.contains('/') || text.ends_with(".sock") => {
-                return Ok(Address::Socket(text.into()));
+                return Ok(AdminAddress::Socket(text.into()));
             }
             None => (text, has_tls, DEFAULT_PORT),
         };
 
         if rest.contains('@') {
             // Leave the address out of the message, because it may contain a password.
-            return Err(Failure::usage(
+            return Err(CommandFailure::usage(
                 "admin port: pass credentials with --auth, not in the address",
             ));
         }
@@ -64,7 +64,9 @@ impl Address {
             return Err(invalid("the address contains an invalid character"));
         }
         if tls && !has_tls {
-            return Err(Failure::usage(format!("admin port {text}: https needs --ca or --tls")));
+            return Err(CommandFailure::usage(format!(
+                "admin port {text}: https needs --ca or --tls"
+            )));
         }
 
         let (server, prefix) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
@@ -79,26 +81,26 @@ impl Address {
             return Err(invalid("the port is not a number from 1 to 65535"));
         }
         let prefix = prefix.trim_end_matches('/').to_owned();
-        Ok(Address::Port { server: format!("{name}:{port}"), tls, prefix })
+        Ok(AdminAddress::Port { server: format!("{name}:{port}"), tls, prefix })
     }
 
     /// Returns the default admin addresses for the given client addresses.
     ///
     /// The local service's socket is used only if `servers` refers to that service. A command meant
     /// for another server must never reach the local one.
-    pub fn usual(servers: &[String], socket: &Path, tls: bool) -> Vec<Address> {
+    pub fn defaults(servers: &[String], socket: &Path, tls: bool) -> Vec<AdminAddress> {
         if let [only] = servers
             && only.ends_with(SERVICE_CLIENT_PORT)
             && socket.exists()
-            && (host(only) == "localhost" || crate::base::host::is_here(host(only)))
+            && (host(only) == "localhost" || crate::base::host::is_local_host(host(only)))
         {
-            return vec![Address::Socket(socket.to_owned())];
+            return vec![AdminAddress::Socket(socket.to_owned())];
         }
 
         let mut addresses = Vec::new();
         for server in servers {
-            let server = joined(host(server), DEFAULT_PORT);
-            let address = Address::Port { server, tls, prefix: String::new() };
+            let server = join_host_port(host(server), DEFAULT_PORT);
+            let address = AdminAddress::Port { server, tls, prefix: String::new() };
             if !addresses.contains(&address) {
                 addresses.push(address);
             }
@@ -107,11 +109,11 @@ impl Address {
     }
 }
 
-impl std::fmt::Display for Address {
+impl std::fmt::Display for AdminAddress {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Address::Socket(path) => path.display().fmt(f),
-            Address::Port { server, prefix, .. } => write!(f, "{server}{prefix}"),
+            AdminAddress::Socket(path) => path.display().fmt(f),
+            AdminAddress::Port { server, prefix, .. } => write!(f, "{server}{prefix}"),
         }
     }
 }
@@ -120,8 +122,8 @@ impl std::fmt::Display for Address {
 mod tests {
     use super::*;
 
-    fn port(server: &str, tls: bool, prefix: &str) -> Address {
-        Address::Port { server: server.to_owned(), tls, prefix: prefix.to_owned() }
+    fn port(server: &str, tls: bool, prefix: &str) -> AdminAddress {
+        AdminAddress::Port { server: server.to_owned(), tls, prefix: prefix.to_owned() }
     }
 
     #[test]
@@ -132,22 +134,27 @@ mod tests {
             ("[::1]", port("[::1]:8080", true, "")),
             ("http://[::1]:2/", port("[::1]:2", false, "")),
             ("https://a/zk/1/", port("a:443", true, "/zk/1")),
-            ("./x", Address::Socket("./x".into())),
-            ("admin.sock", Address::Socket("admin.sock".into())),
+            ("./x", AdminAddress::Socket("./x".into())),
+            ("admin.sock", AdminAddress::Socket("admin.sock".into())),
         ] {
-            assert_eq!(Address::list(text, true), Ok(vec![expected]), "{text}");
+            assert_eq!(AdminAddress::parse_list(text, true), Ok(vec![expected]), "{text}");
         }
         let two = vec![port("a:1", false, ""), port("b:2", false, "")];
-        assert_eq!(Address::list("a:1, b:2", false), Ok(two));
+        assert_eq!(AdminAddress::parse_list("a:1, b:2", false), Ok(two));
     }
 
     #[test]
     fn wrong_addresses_are_refused() {
         for text in ["", "a:", "a:0", ":1", "::1", "a:1,", "ftp://a", "http://a/\r\nb", "https://a"]
         {
-            assert!(Address::list(text, false).is_err(), "{text}");
+            assert!(AdminAddress::parse_list(text, false).is_err(), "{text}");
         }
-        assert!(!Address::list("http://a:secret@b", false).unwrap_err().what.contains("secret"));
+        assert!(
+            !AdminAddress::parse_list("http://a:secret@b", false)
+                .unwrap_err()
+                .message
+                .contains("secret")
+        );
     }
 
     #[test]
@@ -155,10 +162,10 @@ mod tests {
         let existing = std::env::temp_dir();
         let usual = |servers: &[&str], socket: &Path| {
             let servers: Vec<String> = servers.iter().map(|text| (*text).to_owned()).collect();
-            Address::usual(&servers, socket, false)
+            AdminAddress::defaults(&servers, socket, false)
         };
         let local = [port("localhost:8080", false, "")];
-        assert_eq!(usual(&["localhost:2181"], &existing), [Address::Socket(existing.clone())]);
+        assert_eq!(usual(&["localhost:2181"], &existing), [AdminAddress::Socket(existing.clone())]);
         assert_eq!(usual(&["localhost:2181"], &existing.join("no/such.sock")), local);
         assert_eq!(usual(&["localhost:2182"], &existing), local);
         assert_eq!(usual(&["localhost:2181", "localhost:2182"], &existing), local);

@@ -15,13 +15,13 @@ use zk_wire::tool_output::is_no_session;
 use zkclient::Sasl;
 use zkclient::security::Security;
 
-use super::address::{Address, SERVICE_SOCKET};
-use super::http::{self, Head, Response};
-use crate::base::failure::{Failure, Result, exit};
+use super::address::{AdminAddress, SERVICE_SOCKET};
+use super::http::{self, HttpResponse, ResponseHead};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::member_probe::in_parallel;
-use crate::ensemble::servers::{limit, servers};
+use crate::ensemble::servers::{request_timeout, servers};
 use crate::output::printer::printable;
-use crate::session::context::Context;
+use crate::session::context::CommandContext;
 use crate::session::{four_letter, secure};
 
 /// The environment variable that provides the default for `--admin`.
@@ -32,8 +32,8 @@ const ERROR_CHARS_MAX: usize = 500;
 
 /// A client for one server's admin port.
 #[derive(Clone)]
-pub struct Client {
-    pub address: Address,
+pub struct AdminClient {
+    pub address: AdminAddress,
     /// The `user:password` from `--auth`, which is known to contain no control characters.
     digest: Option<Vec<u8>>,
     /// The `user:password` from `--user`, if it may be sent to this port. See [`sasl_login`].
@@ -56,12 +56,12 @@ trait HttpStream: Read + Write {}
 
 impl<T: Read + Write> HttpStream for T {}
 
-impl Client {
+impl AdminClient {
     /// Returns a client for each admin port that the command targets. If `all` is true, the command
     /// targets every member of the ensemble.
-    pub fn each(ctx: &mut Context<'_>, all: bool) -> Result<Vec<Client>> {
+    pub fn for_command(ctx: &mut CommandContext<'_>, all: bool) -> Result<Vec<AdminClient>> {
         let tls = secure::security().has_tls();
-        let default_admin = || ctx.usual_admin.clone().filter(|text| !text.trim().is_empty());
+        let default_admin = || ctx.default_admin.clone().filter(|text| !text.trim().is_empty());
         let named = ctx.admin.clone().or_else(default_admin);
         let is_named = named.is_some();
         let addresses = match named {
@@ -70,37 +70,43 @@ impl Client {
                     "--all cannot be combined with an admin address; list each member in --admin, \
                      the context or {ADMIN_ENV_VAR} instead"
                 );
-                return Err(Failure::usage(message));
+                return Err(CommandFailure::usage(message));
             }
-            Some(text) => Address::list(&text, tls)?,
-            None => Address::usual(&servers(ctx, all)?, Path::new(SERVICE_SOCKET), tls),
+            Some(text) => AdminAddress::parse_list(&text, tls)?,
+            None => AdminAddress::defaults(&servers(ctx, all)?, Path::new(SERVICE_SOCKET), tls),
         };
 
         let digest = ctx.target.auth.iter().find(|(scheme, _)| scheme == "digest");
         let digest = digest.map(|(_, credential)| credential.clone());
         if digest.iter().flatten().any(u8::is_ascii_control) {
-            return Err(Failure::usage(
+            return Err(CommandFailure::usage(
                 "--auth: credentials with control characters cannot be sent over HTTP",
             ));
         }
 
-        let limit = limit(ctx).max(Duration::from_millis(1));
-        let client = |address: Address| {
+        let limit = request_timeout(ctx).max(Duration::from_millis(1));
+        let client = |address: AdminAddress| {
             let user = sasl_login(ctx.target.sasl.as_ref(), &address, is_named);
-            Client { address, digest: digest.clone(), user, limit, names_address_in_errors: true }
+            AdminClient {
+                address,
+                digest: digest.clone(),
+                user,
+                limit,
+                names_address_in_errors: true,
+            }
         };
         Ok(addresses.into_iter().map(client).collect())
     }
 
     /// Creates a client for a Unix socket.
-    pub fn of_socket(path: &Path, limit: Duration) -> Client {
-        let address = Address::Socket(path.to_owned());
-        Client { address, digest: None, user: None, limit, names_address_in_errors: true }
+    pub fn for_socket(path: &Path, limit: Duration) -> AdminClient {
+        let address = AdminAddress::Socket(path.to_owned());
+        AdminClient { address, digest: None, user: None, limit, names_address_in_errors: true }
             .with_limit(limit)
     }
 
     /// Sends a GET request, and returns the response regardless of its status.
-    pub fn get(&self, path: &str) -> Result<Response> {
+    pub fn get(&self, path: &str) -> Result<HttpResponse> {
         self.send(RequestHead {
             method: "GET",
             path: path.to_owned(),
@@ -110,7 +116,7 @@ impl Client {
     }
 
     /// Sends an unauthenticated GET request, and returns the response regardless of its status.
-    pub fn probe(&self, path: &str) -> Result<Response> {
+    pub fn probe(&self, path: &str) -> Result<HttpResponse> {
         self.send(RequestHead {
             method: "GET",
             path: path.to_owned(),
@@ -126,7 +132,7 @@ impl Client {
         let response = self.send(request)?;
         match response.status {
             200 => Ok(response.body),
-            _ => Err(self.refused(path, &response)),
+            _ => Err(self.status_failure(path, &response)),
         }
     }
 
@@ -138,17 +144,17 @@ impl Client {
 
     fn object(&self, path: &str, body: &str) -> Result<Value> {
         let value = serde_json::from_str(body).ok();
-        value.filter(Value::is_object).ok_or_else(|| self.unexpected(path))
+        value.filter(Value::is_object).ok_or_else(|| self.unexpected_response(path))
     }
 
     /// Sets the request timeout, which is at least one millisecond.
-    pub fn with_limit(self, limit: Duration) -> Client {
-        Client { limit: limit.max(Duration::from_millis(1)), ..self }
+    pub fn with_limit(self, limit: Duration) -> AdminClient {
+        AdminClient { limit: limit.max(Duration::from_millis(1)), ..self }
     }
 
     /// Leaves the address out of error messages, for a caller that already displays it.
-    pub fn without_address_in_errors(self) -> Client {
-        Client { names_address_in_errors: false, ..self }
+    pub fn without_address_in_errors(self) -> AdminClient {
+        AdminClient { names_address_in_errors: false, ..self }
     }
 
     /// Streams the body of a successful response to `writer`, and returns its `last_zxid` header.
@@ -158,8 +164,8 @@ impl Client {
         let to_failure = |error: io::Error| self.connection_failure(&error);
         let (head, mut reader) = self.open(&request, |stream| stream).map_err(to_failure)?;
         if head.status != 200 {
-            let response = head.response(&mut reader).map_err(to_failure)?;
-            return Err(self.refused(path, &response));
+            let response = head.read_body(&mut reader).map_err(to_failure)?;
+            return Err(self.status_failure(path, &response));
         }
         head.copy_body(&mut reader, writer, u64::MAX).map_err(to_failure)?;
         Ok(head.last_zxid)
@@ -169,18 +175,18 @@ impl Client {
     /// after the server has accepted the request headers.
     pub fn upload(&self, path: &str, body: impl Read, body_bytes: u64) -> Result<Value> {
         match self.post(path, body, body_bytes)? {
-            Response { status: 200, body } => self.object(path, &body),
-            refusal => Err(self.refused(path, &refusal)),
+            HttpResponse { status: 200, body } => self.object(path, &body),
+            refusal => Err(self.status_failure(path, &refusal)),
         }
     }
 
     /// Posts like [`Self::upload`], but returns the response regardless of its status.
-    pub fn post(&self, path: &str, body: impl Read, body_bytes: u64) -> Result<Response> {
+    pub fn post(&self, path: &str, body: impl Read, body_bytes: u64) -> Result<HttpResponse> {
         let request =
             RequestHead { method: "POST", path: path.into(), authenticates: true, body_bytes };
         let response = self.open(&request, |stream| stream).and_then(|(head, mut reader)| {
             if head.status != 100 {
-                return head.response(&mut reader);
+                return head.read_body(&mut reader);
             }
             io::copy(&mut body.take(body_bytes), reader.get_mut())?;
             reader.get_mut().flush()?;
@@ -190,14 +196,14 @@ impl Client {
     }
 
     /// Creates the failure for a response that cannot have come from zk-agent.
-    pub fn unexpected(&self, path: &str) -> Failure {
+    pub fn unexpected_response(&self, path: &str) -> CommandFailure {
         let reason =
             format!("the response to {path} did not come from zk-agent; check the --admin address");
         self.failure(exit::FAILED, &reason)
     }
 
     /// Converts an error response into a failure.
-    pub fn refused(&self, path: &str, response: &Response) -> Failure {
+    pub fn status_failure(&self, path: &str, response: &HttpResponse) -> CommandFailure {
         let body: Value = serde_json::from_str(&response.body).unwrap_or_default();
         let status = response.status;
         let reason = match body["error"].as_str() {
@@ -217,17 +223,17 @@ impl Client {
         self.failure(code, &format!("{path}: {reason}{remedy}"))
     }
 
-    fn failure(&self, code: u8, reason: &str) -> Failure {
+    fn failure(&self, code: u8, reason: &str) -> CommandFailure {
         if self.names_address_in_errors {
-            Failure::new(code, printable(&format!("admin port {}: {reason}", self.address)))
+            CommandFailure::new(code, printable(&format!("admin port {}: {reason}", self.address)))
         } else {
-            Failure::new(code, printable(reason))
+            CommandFailure::new(code, printable(reason))
         }
     }
 
     /// Sends a request on a separate thread to enforce the timeout. Socket timeouts do not cover
     /// name resolution, connecting to a Unix socket, or a TLS handshake as a whole.
-    fn send(&self, request: RequestHead) -> Result<Response> {
+    fn send(&self, request: RequestHead) -> Result<HttpResponse> {
         let (sender, receiver) = std::sync::mpsc::channel();
         let client = self.clone();
         let work = move || {
@@ -236,18 +242,18 @@ impl Client {
         };
 
         let limit = self.limit;
-        let response = crate::base::interrupt::aside(move || {
+        let response = crate::base::interrupt::run_blocking(move || {
             std::thread::Builder::new().spawn(work)?;
             receiver.recv_timeout(limit).unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
         })?;
         response.map_err(|error| self.connection_failure(&error))
     }
 
-    fn exchange(&self, request: &RequestHead) -> io::Result<Response> {
+    fn exchange(&self, request: &RequestHead) -> io::Result<HttpResponse> {
         let deadline = Instant::now() + self.limit;
         let (head, mut reader) =
             self.open(request, |stream| DeadlineReader { stream, deadline })?;
-        head.response(&mut reader)
+        head.read_body(&mut reader)
     }
 
     /// Sends the request headers, and reads the response headers from the stream that `wrap`
@@ -260,8 +266,8 @@ impl Client {
         &self,
         request: &RequestHead,
         wrap: impl Fn(Box<dyn HttpStream>) -> R,
-    ) -> io::Result<(Head, BufReader<R>)> {
-        let attempt = |login: Option<&[u8]>| -> io::Result<(Head, BufReader<R>)> {
+    ) -> io::Result<(ResponseHead, BufReader<R>)> {
+        let attempt = |login: Option<&[u8]>| -> io::Result<(ResponseHead, BufReader<R>)> {
             let mut reader = BufReader::new(wrap(self.start(request, login)?));
             Ok((http::head(&mut reader)?, reader))
         };
@@ -281,13 +287,13 @@ impl Client {
         login: Option<&[u8]>,
     ) -> io::Result<Box<dyn HttpStream>> {
         let (head, mut stream): (_, Box<dyn HttpStream>) = match &self.address {
-            Address::Socket(path) => {
+            AdminAddress::Socket(path) => {
                 let stream = UnixStream::connect(path)?;
                 stream.set_read_timeout(Some(self.limit))?;
                 stream.set_write_timeout(Some(self.limit))?;
                 (request.encode(login, "localhost", "", true), Box::new(stream))
             }
-            Address::Port { server, tls, prefix } => {
+            AdminAddress::Port { server, tls, prefix } => {
                 let security = if *tls { secure::security() } else { Security::default() };
                 let stream = four_letter::open(server, &security, self.limit)?;
                 let is_local = stream.socket.peer_addr()?.ip().to_canonical().is_loopback();
@@ -299,7 +305,7 @@ impl Client {
         Ok(stream)
     }
 
-    fn connection_failure(&self, error: &io::Error) -> Failure {
+    fn connection_failure(&self, error: &io::Error) -> CommandFailure {
         let (code, remedy) = match (error.kind(), &self.address) {
             (ErrorKind::WouldBlock | ErrorKind::TimedOut, _) => {
                 let ms = self.limit.as_millis();
@@ -307,30 +313,30 @@ impl Client {
                     format!("no answer within {ms} ms; check the server, or raise --timeout");
                 return self.failure(exit::TIMEOUT, &reason);
             }
-            (ErrorKind::PermissionDenied, Address::Socket(_)) => {
+            (ErrorKind::PermissionDenied, AdminAddress::Socket(_)) => {
                 (exit::NO_AUTH, "run zkctl as root or as the server's user")
             }
-            (_, Address::Socket(_)) => (
-                exit::NOT_REACHED,
+            (_, AdminAddress::Socket(_)) => (
+                exit::UNREACHABLE,
                 "check that the server is running and that this path matches agent.adminSocket",
             ),
             (ErrorKind::ConnectionRefused, _) if Path::new(SERVICE_SOCKET).exists() => (
-                exit::NOT_REACHED,
+                exit::UNREACHABLE,
                 "for the local server, use --admin /run/zk-agent/admin.sock; for another server, \
                  set admin.enableServer=true and admin.serverAddress in its zoo.cfg",
             ),
             (ErrorKind::ConnectionRefused, _) => (
-                exit::NOT_REACHED,
+                exit::UNREACHABLE,
                 "if the server is running, set admin.enableServer=true in zoo.cfg (and \
                  admin.serverAddress for remote access), or specify the port or socket with \
                  --admin",
             ),
-            (_, Address::Port { tls: true, .. }) => (
-                exit::NOT_REACHED,
+            (_, AdminAddress::Port { tls: true, .. }) => (
+                exit::UNREACHABLE,
                 "if the admin port does not use TLS, use --admin http://HOST:PORT",
             ),
-            (_, Address::Port { tls: false, .. }) => {
-                (exit::NOT_REACHED, "check the --admin address; a port with TLS needs --ca")
+            (_, AdminAddress::Port { tls: false, .. }) => {
+                (exit::UNREACHABLE, "check the --admin address; a port with TLS needs --ca")
             }
         };
         self.failure(code, &format!("{error}; {remedy}"))
@@ -376,9 +382,9 @@ impl RequestHead {
 ///
 /// Any local user could be listening on the default port, so a port without TLS receives the
 /// password only if the operator specified it explicitly. The Unix socket needs no login.
-fn sasl_login(sasl: Option<&Sasl>, address: &Address, is_named: bool) -> Option<Vec<u8>> {
+fn sasl_login(sasl: Option<&Sasl>, address: &AdminAddress, is_named: bool) -> Option<Vec<u8>> {
     let Sasl::Digest { user, password } = sasl? else { return None };
-    let Address::Port { tls, .. } = address else { return None };
+    let AdminAddress::Port { tls, .. } = address else { return None };
     let login = format!("{user}:{password}").into_bytes();
     let fits_in_header = !login.iter().any(u8::is_ascii_control);
     ((*tls || is_named) && fits_in_header).then_some(login)
@@ -400,22 +406,23 @@ impl<S: Read> Read for DeadlineReader<S> {
 }
 
 /// Table rows collected from the admin ports of several servers.
-pub struct Rows {
+pub struct ServerRows {
     /// The rows, each starting with the server's address. Control characters have been escaped.
     pub rows: Vec<Vec<Value>>,
     /// One failure for each server whose query failed.
-    pub failures: Vec<Failure>,
+    pub failures: Vec<CommandFailure>,
     /// Notices to print to standard error.
     pub remarks: Vec<String>,
 }
 
-impl Rows {
+impl ServerRows {
     /// Runs `query` against all servers in parallel, and collects the results.
-    pub fn of(
-        clients: &[Client],
-        query: impl Fn(&Client) -> Result<Vec<Vec<Value>>> + Sync,
-    ) -> Rows {
-        let mut collected = Rows { rows: Vec::new(), failures: Vec::new(), remarks: Vec::new() };
+    pub fn collect(
+        clients: &[AdminClient],
+        query: impl Fn(&AdminClient) -> Result<Vec<Vec<Value>>> + Sync,
+    ) -> ServerRows {
+        let mut collected =
+            ServerRows { rows: Vec::new(), failures: Vec::new(), remarks: Vec::new() };
         for (client, result) in clients.iter().zip(in_parallel(clients, query)) {
             let server = Value::from(client.address.to_string());
             let with_server =
@@ -432,9 +439,9 @@ impl Rows {
 
     /// Prints the rows, unless every server failed. The last failure is returned, and any earlier
     /// failures are printed.
-    pub fn print(mut self, ctx: &mut Context<'_>, columns: &[&str]) -> Result<()> {
+    pub fn print(mut self, ctx: &mut CommandContext<'_>, columns: &[&str]) -> Result<()> {
         for text in &self.remarks {
-            crate::output::printer::remark(text);
+            crate::output::printer::print_notice(text);
         }
         if !self.rows.is_empty() || self.failures.is_empty() {
             ctx.printer.rows(columns, self.rows)?;
@@ -443,7 +450,7 @@ impl Rows {
 
         let Some(last) = self.failures.pop() else { return Ok(()) };
         for failure in &self.failures {
-            crate::output::printer::complain(&failure.what);
+            crate::output::printer::print_error(&failure.message);
         }
         Err(last)
     }
@@ -484,7 +491,7 @@ mod tests {
     fn a_sasl_password_is_not_sent_to_a_guessed_port_without_tls() {
         let is_sent = |password: &str, tls, is_named| {
             let sasl = Sasl::Digest { user: "ann".to_owned(), password: password.to_owned() };
-            let address = Address::list("localhost", tls).unwrap().remove(0);
+            let address = AdminAddress::parse_list("localhost", tls).unwrap().remove(0);
             sasl_login(Some(&sasl), &address, is_named).is_some()
         };
         assert!(is_sent("secret", true, false));

@@ -9,7 +9,7 @@ const HEAD_BYTES_MAX: u64 = 32 << 10;
 const BODY_BYTES_MAX: u64 = 16 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Response {
+pub struct HttpResponse {
     pub status: u16,
     /// The body, with invalid UTF-8 replaced by U+FFFD.
     pub body: String,
@@ -24,7 +24,7 @@ fn truncated() -> io::Error {
 }
 
 /// The status and the relevant headers of a response.
-pub struct Head {
+pub struct ResponseHead {
     pub status: u16,
     /// The `last_zxid` header, which accompanies a snapshot.
     pub last_zxid: Option<String>,
@@ -33,12 +33,12 @@ pub struct Head {
 }
 
 /// Reads a complete response. A malformed response causes an `InvalidData` error.
-pub fn read(reader: &mut impl BufRead) -> io::Result<Response> {
-    head(reader)?.response(reader)
+pub fn read(reader: &mut impl BufRead) -> io::Result<HttpResponse> {
+    head(reader)?.read_body(reader)
 }
 
 /// Reads the status line and the headers.
-pub fn head(reader: &mut impl BufRead) -> io::Result<Head> {
+pub fn head(reader: &mut impl BufRead) -> io::Result<ResponseHead> {
     let mut head = reader.take(HEAD_BYTES_MAX);
     if head.fill_buf()?.is_empty() {
         return Err(invalid("the server closed the connection without responding"));
@@ -69,15 +69,15 @@ pub fn head(reader: &mut impl BufRead) -> io::Result<Head> {
             last_zxid = Some(value.trim().to_owned());
         }
     }
-    Ok(Head { status, last_zxid, length, is_chunked })
+    Ok(ResponseHead { status, last_zxid, length, is_chunked })
 }
 
-impl Head {
+impl ResponseHead {
     /// Reads the body into memory.
-    pub fn response(&self, reader: &mut impl BufRead) -> io::Result<Response> {
+    pub fn read_body(&self, reader: &mut impl BufRead) -> io::Result<HttpResponse> {
         let mut body = Vec::new();
         self.copy_body(reader, &mut body, BODY_BYTES_MAX)?;
-        Ok(Response { status: self.status, body: String::from_utf8_lossy(&body).into_owned() })
+        Ok(HttpResponse { status: self.status, body: String::from_utf8_lossy(&body).into_owned() })
     }
 
     /// Copies the body to `writer`. Fails if the body is larger than `bytes_max`.
@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn a_body_ends_in_three_ways() {
         for text in [ANSWERS[0], ANSWERS[1], "HTTP/1.0 503\r\n\r\nhello"] {
-            let expected = Response { status: 503, body: "hello".to_owned() };
+            let expected = HttpResponse { status: 503, body: "hello".to_owned() };
             assert_eq!(read(&mut text.as_bytes()).unwrap(), expected, "{text}");
         }
     }

@@ -7,5 +7,5 @@ pub mod http;
 pub mod client;
 pub mod report;
 
-pub use client::Client;
-pub use report::{Report, local_report};
+pub use client::AdminClient;
+pub use report::{EnsembleReport, local_report};

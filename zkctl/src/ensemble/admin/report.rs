@@ -12,15 +12,15 @@ use serde_json::Value;
 use zk_wire::ensemble::Ensemble;
 use zk_wire::status::ServerMode;
 
-use super::address::{Address, SERVICE_SOCKET};
-use super::client::Client;
-use crate::base::failure::{Failure, Result, exit};
+use super::address::{AdminAddress, SERVICE_SOCKET};
+use super::client::AdminClient;
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::{host, zoo_cfg};
-use crate::ensemble::servers::limit;
-use crate::output::printer::{printable, remark};
-use crate::session::client_session::{SERVERS, addresses};
-use crate::session::context::Context;
-use crate::session::four_letter::{fields, hex};
+use crate::ensemble::servers::request_timeout;
+use crate::output::printer::{print_notice, printable};
+use crate::session::client_session::{DEFAULT_SERVERS, addresses};
+use crate::session::context::CommandContext;
+use crate::session::four_letter::{fields, parse_hex};
 
 const PATH: &str = "/api/ensemble";
 
@@ -32,14 +32,14 @@ const NOTICE_DELAY: Duration = Duration::from_secs(3);
 
 /// A server's view of its ensemble.
 #[derive(Clone, Debug)]
-pub struct Report {
+pub struct EnsembleReport {
     /// The ID of the reporting server.
     pub id: i64,
-    pub serves: bool,
+    pub is_serving: bool,
     pub leader: Option<i64>,
     pub zxid: i64,
     /// The active membership, or `None` on a standalone server.
-    pub list: Option<Ensemble>,
+    pub membership: Option<Ensemble>,
     /// Whether a membership change is in progress.
     pub is_changing: bool,
     /// The servers that the leader considers up to date, or `None` if no leader has reported them.
@@ -51,25 +51,25 @@ pub struct Report {
     pub unreachable: BTreeMap<i64, String>,
 }
 
-impl Report {
-    fn parse(body: &str) -> Option<Report> {
+impl EnsembleReport {
+    fn parse(body: &str) -> Option<EnsembleReport> {
         let json: Value = serde_json::from_str(body).ok()?;
         let items = |name: &str| json[name].as_array().into_iter().flatten();
         let lines = items("members").map(|member| &member["line"]).chain(items("groups"));
         let lines: Vec<&str> = lines.filter_map(Value::as_str).collect();
-        let list = if json["standalone"].as_bool()? {
+        let membership = if json["standalone"].as_bool()? {
             None
         } else {
-            let version = hex(json["version"].as_str()?)?;
+            let version = parse_hex(json["version"].as_str()?)?;
             Some(Ensemble { version, ..zoo_cfg::parse_members(&lines.join("\n")).ok()?? })
         };
 
-        Some(Report {
+        Some(EnsembleReport {
             id: json["id"].as_i64()?,
-            serves: json["serving"].as_bool()?,
+            is_serving: json["serving"].as_bool()?,
             leader: json["leader"].as_i64(),
-            zxid: hex(json["zxid"].as_str()?)?,
-            list,
+            zxid: parse_hex(json["zxid"].as_str()?)?,
+            membership,
             is_changing: json["changing"] == true,
             synced: json["synced"]
                 .as_array()
@@ -84,7 +84,7 @@ impl Report {
 
     /// Returns the mode that server `id` has when it is serving.
     pub fn mode_of(&self, id: i64) -> ServerMode {
-        match &self.list {
+        match &self.membership {
             None => ServerMode::Standalone,
             Some(_) if self.leader == Some(id) => ServerMode::Leader,
             Some(list) if list.servers.get(&id).is_some_and(|server| server.observer) => {
@@ -95,33 +95,34 @@ impl Report {
     }
 }
 
-impl Client {
+impl AdminClient {
     /// Returns a client for the single server that the command targets. This uses `--admin` if it
     /// is set, and otherwise the local socket if it responds.
-    pub fn local(ctx: &mut Context<'_>) -> Result<Option<Client>> {
+    pub fn local(ctx: &mut CommandContext<'_>) -> Result<Option<AdminClient>> {
         if ctx.admin.is_some() {
-            let mut clients = Client::each(ctx, false)?;
+            let mut clients = AdminClient::for_command(ctx, false)?;
             return Ok(if clients.len() == 1 { clients.pop() } else { None });
         }
         let named = addresses(&ctx.target.servers)?;
         let [server] = &named[..] else { return Ok(None) };
-        Ok(Client::local_at(ctx, server))
+        Ok(AdminClient::local_at(ctx, server))
     }
 
     /// Returns a client for the local socket, if `server` is a client address of the local server.
-    pub fn local_at(ctx: &Context<'_>, server: &str) -> Option<Client> {
-        let client = Client::of_host(ctx)?;
+    pub fn local_at(ctx: &CommandContext<'_>, server: &str) -> Option<AdminClient> {
+        let client = AdminClient::for_local_socket(ctx)?;
         let settings = client.settings().ok()?;
-        (server == SERVERS || listens_at(&settings, server)).then_some(client)
+        (server == DEFAULT_SERVERS || listens_at(&settings, server)).then_some(client)
     }
 
     /// Returns the local server's TLS port, if the command uses the default plaintext address but
     /// the server accepts only TLS.
-    pub fn only_tls_port(ctx: &Context<'_>) -> Option<String> {
-        if ctx.target.servers != SERVERS || ctx.target.tls.is_some() {
+    pub fn only_tls_port(ctx: &CommandContext<'_>) -> Option<String> {
+        if ctx.target.servers != DEFAULT_SERVERS || ctx.target.tls.is_some() {
             return None;
         }
-        let (_, endpoints) = zoo_cfg::reported(&Client::of_host(ctx)?.settings().ok()?)?;
+        let (_, endpoints) =
+            zoo_cfg::parse_reported(&AdminClient::for_local_socket(ctx)?.settings().ok()?)?;
         Some(endpoints.tls_only()?.port.to_string())
     }
 
@@ -134,37 +135,41 @@ impl Client {
     ///
     /// The path comes from `--admin`, the saved context or `ZKCTL_ADMIN`, and defaults to the
     /// service's socket. Returns `None` if the configured address is not a single socket.
-    pub fn of_host(ctx: &Context<'_>) -> Option<Client> {
-        let named = ctx.admin.as_ref().or(ctx.usual_admin.as_ref());
+    pub fn for_local_socket(ctx: &CommandContext<'_>) -> Option<AdminClient> {
+        let named = ctx.admin.as_ref().or(ctx.default_admin.as_ref());
         let Some(named) = named.filter(|text| !text.trim().is_empty()) else {
-            return Some(Client::of_socket(Path::new(SERVICE_SOCKET), limit(ctx)));
+            return Some(AdminClient::for_socket(Path::new(SERVICE_SOCKET), request_timeout(ctx)));
         };
-        match &Address::list(named, false).ok()?[..] {
-            [Address::Socket(path)] => Some(Client::of_socket(path, limit(ctx))),
+        match &AdminAddress::parse_list(named, false).ok()?[..] {
+            [AdminAddress::Socket(path)] => {
+                Some(AdminClient::for_socket(path, request_timeout(ctx)))
+            }
             _ => None,
         }
     }
 
     /// Returns whether this client uses the socket of `zk-agent.service`.
-    pub fn is_of_service(&self) -> bool {
-        self.address == Address::Socket(SERVICE_SOCKET.into())
+    pub fn is_service_socket(&self) -> bool {
+        self.address == AdminAddress::Socket(SERVICE_SOCKET.into())
     }
 
     /// Fetches the server's view of the ensemble. Returns `None` if the server lacks this endpoint.
-    pub fn report(&self) -> Result<Option<Report>> {
+    pub fn report(&self) -> Result<Option<EnsembleReport>> {
         let response = self.get(PATH)?;
         match response.status {
-            200 => Report::parse(&response.body).map(Some).ok_or_else(|| self.unexpected(PATH)),
+            200 => EnsembleReport::parse(&response.body)
+                .map(Some)
+                .ok_or_else(|| self.unexpected_response(PATH)),
             404 => Ok(None),
-            _ => Err(self.refused(PATH, &response)),
+            _ => Err(self.status_failure(PATH, &response)),
         }
     }
 
     /// Returns the highest server ID in the server's configuration or in `report`.
-    pub fn id_max(&self, report: &Report) -> Result<i64> {
+    pub fn id_max(&self, report: &EnsembleReport) -> Result<i64> {
         let keys = fields(&self.settings()?).into_keys();
         let configured = keys.filter_map(|key| key.strip_prefix("server.")?.parse().ok());
-        let listed = report.list.iter().flat_map(|list| list.servers.keys());
+        let listed = report.membership.iter().flat_map(|list| list.servers.keys());
         Ok(listed
             .chain(report.synced.iter().flatten())
             .copied()
@@ -174,37 +179,40 @@ impl Client {
     }
 
     /// Applies a new membership, provided that the active membership still has `list.version`.
-    pub fn set_members(&self, list: &Ensemble, limit: Duration) -> Result<Report> {
+    pub fn set_members(&self, list: &Ensemble, limit: Duration) -> Result<EnsembleReport> {
         let text = list.to_string();
         let lines = text.rsplit_once("version=").map_or(&*text, |(lines, _)| lines);
         self.request_change(&format!("{PATH}/members?version={:#x}", list.version), lines, limit)
     }
 
     /// Asks the leader to transfer leadership to server `id`.
-    pub fn set_leader(&self, id: i64, limit: Duration) -> Result<Report> {
+    pub fn set_leader(&self, id: i64, limit: Duration) -> Result<EnsembleReport> {
         self.request_change(&format!("{PATH}/leader?id={id}"), "", limit)
     }
 
     /// Sends a change request, and retries while its outcome is unknown, such as during an
     /// election.
-    fn request_change(&self, path: &str, body: &str, limit: Duration) -> Result<Report> {
+    fn request_change(&self, path: &str, body: &str, limit: Duration) -> Result<EnsembleReport> {
         let started = Instant::now();
         let client = self.clone().with_limit(limit);
         let mut has_notified = false;
         loop {
             let response = client.post(path, body.as_bytes(), body.len() as u64)?;
-            let failure = self.refused(path, &response);
+            let failure = self.status_failure(path, &response);
             match response.status {
-                200 => return Report::parse(&response.body).ok_or_else(|| self.unexpected(path)),
+                200 => {
+                    return EnsembleReport::parse(&response.body)
+                        .ok_or_else(|| self.unexpected_response(path));
+                }
                 503 if started.elapsed() < limit => {
                     if started.elapsed() > NOTICE_DELAY && !has_notified {
                         has_notified = true;
-                        remark(&format!("trying for {} s: {failure}", limit.as_secs()));
+                        print_notice(&format!("trying for {} s: {failure}", limit.as_secs()));
                     }
                     std::thread::sleep(RETRY_DELAY);
                 }
-                503 => return Err(Failure { exit: exit::TIMEOUT, ..failure }),
-                409 => return Err(Failure { exit: exit::NO, ..failure }),
+                503 => return Err(CommandFailure { exit_code: exit::TIMEOUT, ..failure }),
+                409 => return Err(CommandFailure { exit_code: exit::CHECK_FAILED, ..failure }),
                 _ => return Err(failure),
             }
         }
@@ -213,16 +221,16 @@ impl Client {
 
 /// Fetches the report from the server that [`AdminClient::local`] selects. Returns `None` if the
 /// command must use the client port instead.
-pub fn local_report(ctx: &mut Context<'_>) -> Result<Option<(Client, Report)>> {
-    let Some(client) = Client::local(ctx)? else { return Ok(None) };
+pub fn local_report(ctx: &mut CommandContext<'_>) -> Result<Option<(AdminClient, EnsembleReport)>> {
+    let Some(client) = AdminClient::local(ctx)? else { return Ok(None) };
     Ok(client.report()?.map(|report| (client, report)))
 }
 
 /// Returns whether the local server listens for clients at `server`, given its effective settings.
 fn listens_at(settings: &str, server: &str) -> bool {
-    let Some((_, endpoints)) = zoo_cfg::reported(settings) else { return false };
+    let Some((_, endpoints)) = zoo_cfg::parse_reported(settings) else { return false };
     let resolved = |endpoint: &str| endpoint.to_socket_addrs().into_iter().flatten();
-    let is_here = |ip: IpAddr| ip.is_loopback() || host::is_here(&ip.to_string());
+    let is_here = |ip: IpAddr| ip.is_loopback() || host::is_local_host(&ip.to_string());
     resolved(server).any(|requested| {
         endpoints.iter().any(|endpoint| {
             resolved(&endpoint.to_string()).any(|bound| {

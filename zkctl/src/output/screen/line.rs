@@ -2,26 +2,26 @@
 //! characters.
 
 use crate::output::printer::printable;
-use crate::output::style::{Tone, clipped, width};
+use crate::output::style::{TextStyle, clipped, width};
 
 /// A line made up of spans of styled text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Line(Vec<(Tone, String)>);
+pub struct StyledLine(Vec<(TextStyle, String)>);
 
-impl Line {
+impl StyledLine {
     /// Creates a line with a single span.
-    pub fn of(tone: Tone, text: &str) -> Line {
-        Line::default().and(tone, text)
+    pub fn new(tone: TextStyle, text: &str) -> StyledLine {
+        StyledLine::default().with_span(tone, text)
     }
 
     /// Appends a span of styled text.
-    pub fn and(mut self, tone: Tone, text: &str) -> Line {
+    pub fn with_span(mut self, tone: TextStyle, text: &str) -> StyledLine {
         self.0.push((tone, printable(text)));
         self
     }
 
     /// Appends another line.
-    pub fn then(mut self, other: Line) -> Line {
+    pub fn append(mut self, other: StyledLine) -> StyledLine {
         self.0.extend(other.0);
         self
     }
@@ -32,7 +32,7 @@ impl Line {
     }
 
     /// Truncates the line to a width of at most `columns`.
-    pub fn clipped(&self, columns: usize) -> Line {
+    pub fn clipped(&self, columns: usize) -> StyledLine {
         let mut spans = Vec::new();
         let mut remaining = columns;
         for (tone, text) in &self.0 {
@@ -42,14 +42,14 @@ impl Line {
                 spans.push((*tone, visible));
             }
         }
-        Line(spans)
+        StyledLine(spans)
     }
 
     /// Truncates or pads the line to a width of exactly `columns`.
-    pub fn fitted(&self, columns: usize) -> Line {
+    pub fn fitted(&self, columns: usize) -> StyledLine {
         let line = self.clipped(columns);
         let padding = " ".repeat(columns.saturating_sub(line.width()));
-        line.and(Tone::Plain, &padding)
+        line.with_span(TextStyle::Plain, &padding)
     }
 
     /// Returns the text without styling.
@@ -64,19 +64,21 @@ impl Line {
 
     /// Builds a help line from keys and their descriptions, stopping at the first that does not
     /// fit.
-    pub fn of_keys(keys: &[(&str, &str)], columns: usize) -> Line {
-        let mut line = Line::default();
+    pub fn key_help(keys: &[(&str, &str)], columns: usize) -> StyledLine {
+        let mut line = StyledLine::default();
         for (key, meaning) in keys {
             if line.width() + width(key) + 1 + width(meaning) > columns {
                 break;
             }
-            line = line.and(Tone::Head, key).and(Tone::Plain, &format!(" {meaning}  "));
+            line = line
+                .with_span(TextStyle::Heading, key)
+                .with_span(TextStyle::Plain, &format!(" {meaning}  "));
         }
-        Line::trimmed(line)
+        StyledLine::trimmed(line)
     }
 
     /// Removes trailing whitespace from the last span.
-    pub fn trimmed(mut self) -> Line {
+    pub fn trimmed(mut self) -> StyledLine {
         if let Some((_, last)) = self.0.last_mut() {
             last.truncate(last.trim_end().len());
         }

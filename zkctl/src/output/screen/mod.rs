@@ -9,9 +9,9 @@ mod poller;
 mod sortable_table;
 mod server_table;
 
-pub use keys::Key;
-pub use line::Line;
-pub use poller::Poller;
-pub use server_table::{Board, Found};
-pub use sortable_table::{Column, Grid};
-pub use terminal::{Screen, Size};
+pub use keys::KeyPress;
+pub use line::StyledLine;
+pub use poller::ServerPoller;
+pub use server_table::{PollResult, ServerTable};
+pub use sortable_table::{ColumnSpec, SortableTable};
+pub use terminal::{FullScreen, ScreenSize};

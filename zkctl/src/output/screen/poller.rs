@@ -4,7 +4,7 @@ use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 
 /// The response time after which a server is considered unresponsive.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(2);
@@ -19,7 +19,7 @@ struct PollState<T> {
 
 /// A handle to a polling thread. When the handle is dropped, the thread exits after its current
 /// poll.
-pub struct Poller<T> {
+pub struct ServerPoller<T> {
     shared: Arc<Mutex<PollState<T>>>,
     wake: SyncSender<()>,
 }
@@ -28,13 +28,13 @@ fn locked<T>(shared: &Mutex<PollState<T>>) -> MutexGuard<'_, PollState<T>> {
     shared.lock().expect("nothing panics while it holds the lock")
 }
 
-impl<T: Send + 'static> Poller<T> {
+impl<T: Send + 'static> ServerPoller<T> {
     /// Calls `poll` immediately, and again after each `interval`. `poll` returns its result and
     /// whether the server responded.
     pub fn start(
         interval: Duration,
         mut poll: impl FnMut() -> (T, bool) + Send + 'static,
-    ) -> Result<Poller<T>> {
+    ) -> Result<ServerPoller<T>> {
         let shared =
             Arc::new(Mutex::new(PollState { result: None, waiting_since: None, rounds: 0 }));
         let (wake, woken) = sync_channel(1);
@@ -59,13 +59,13 @@ impl<T: Send + 'static> Poller<T> {
 
         let started = std::thread::Builder::new().spawn(work);
         started.map_err(|error| {
-            Failure::new(exit::FAILED, format!("cannot start a thread: {error}"))
+            CommandFailure::new(exit::FAILED, format!("cannot start a thread: {error}"))
         })?;
-        Ok(Poller { shared, wake })
+        Ok(ServerPoller { shared, wake })
     }
 
     /// Requests another poll without waiting for the interval to elapse.
-    pub fn hurry(&self) {
+    pub fn poll_now(&self) {
         // If the channel is full, a wakeup is already pending.
         let _ = self.wake.try_send(());
     }
@@ -81,7 +81,7 @@ impl<T: Send + 'static> Poller<T> {
     }
 
     /// Returns the number of seconds spent waiting for a response, if the server is unresponsive.
-    pub fn silent_s(&self) -> Option<u64> {
+    pub fn unresponsive_seconds(&self) -> Option<u64> {
         let waited = locked(&self.shared).waiting_since?.elapsed();
         (waited >= UNRESPONSIVE_AFTER).then_some(waited.as_secs())
     }

@@ -7,44 +7,44 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::line::Line;
-use super::poller::Poller;
-use super::sortable_table::Grid;
-use super::terminal::Size;
+use super::line::StyledLine;
+use super::poller::ServerPoller;
+use super::sortable_table::SortableTable;
+use super::terminal::ScreenSize;
 use crate::base::failure::Result;
-use crate::output::style::Tone;
+use crate::output::style::TextStyle;
 
 /// The result of polling one server.
 #[derive(Clone, Debug, Default)]
-pub struct Found {
+pub struct PollResult {
     pub rows: Vec<Vec<Value>>,
     /// A notice to show below the table.
     pub remark: Option<String>,
     /// Whether the server failed to respond.
-    pub is_unreached: bool,
+    pub is_unreachable: bool,
 }
 
 struct PolledServer {
     server: String,
-    poller: Poller<Found>,
-    latest: Found,
+    poller: ServerPoller<PollResult>,
+    latest: PollResult,
     /// The rows to show while the server is not responding.
     placeholder_rows: Vec<Vec<Value>>,
     silent_s: Option<u64>,
 }
 
 /// A table that is kept up to date by polling servers.
-pub struct Board {
+pub struct ServerTable {
     /// The rows of all servers.
-    pub grid: Grid,
+    pub grid: SortableTable,
     interval: Duration,
     sources: Vec<PolledServer>,
 }
 
-impl Board {
+impl ServerTable {
     /// Creates an empty table. Servers that are added later are polled every `interval`.
-    pub fn new(grid: Grid, interval: Duration) -> Board {
-        Board { grid, interval, sources: Vec::new() }
+    pub fn new(grid: SortableTable, interval: Duration) -> ServerTable {
+        ServerTable { grid, interval, sources: Vec::new() }
     }
 
     /// Starts polling a server in the background.
@@ -52,17 +52,17 @@ impl Board {
         &mut self,
         server: &str,
         placeholder_rows: Vec<Vec<Value>>,
-        mut poll: impl FnMut() -> Found + Send + 'static,
+        mut poll: impl FnMut() -> PollResult + Send + 'static,
     ) -> Result<()> {
-        let poller = Poller::start(self.interval, move || {
+        let poller = ServerPoller::start(self.interval, move || {
             let latest = poll();
-            let has_answered = !latest.is_unreached;
+            let has_answered = !latest.is_unreachable;
             (latest, has_answered)
         })?;
         self.sources.push(PolledServer {
             server: server.to_owned(),
             poller,
-            latest: Found::default(),
+            latest: PollResult::default(),
             placeholder_rows,
             silent_s: None,
         });
@@ -77,7 +77,7 @@ impl Board {
     fn refresh(&mut self) {
         let mut is_changed = false;
         for source in &mut self.sources {
-            let silent_s = source.poller.silent_s();
+            let silent_s = source.poller.unresponsive_seconds();
             is_changed |= silent_s.is_some() != source.silent_s.is_some();
             source.silent_s = silent_s;
             if let Some(latest) = source.poller.take_result() {
@@ -90,22 +90,24 @@ impl Board {
                 Some(_) => &source.placeholder_rows,
                 None => &source.latest.rows,
             });
-            self.grid.fill(rows.cloned().collect());
+            self.grid.set_rows(rows.cloned().collect());
         }
     }
 
     /// Renders the latest results, followed by any notices.
-    pub fn lines(&mut self, size: Size) -> Vec<Line> {
+    pub fn lines(&mut self, size: ScreenSize) -> Vec<StyledLine> {
         self.refresh();
         let remarks = self.sources.iter().filter_map(|source| match source.hung_seconds() {
             Some(seconds) => {
                 let text = format!("{} has not answered for {seconds} s", source.server);
-                Some(Line::of(Tone::Bad, &text))
+                Some(StyledLine::new(TextStyle::Bad, &text))
             }
-            None => source.latest.remark.as_ref().map(|text| Line::of(Tone::Notice, text)),
+            None => {
+                source.latest.remark.as_ref().map(|text| StyledLine::new(TextStyle::Notice, text))
+            }
         });
-        let remarks: Vec<Line> = remarks.take(size.rows / 3).collect();
-        let mut lines = self.grid.lines(Size { rows: size.rows - remarks.len(), ..size });
+        let remarks: Vec<StyledLine> = remarks.take(size.rows / 3).collect();
+        let mut lines = self.grid.lines(ScreenSize { rows: size.rows - remarks.len(), ..size });
         lines.extend(remarks);
         lines
     }
@@ -115,6 +117,6 @@ impl PolledServer {
     /// Returns how long the server has been unresponsive, unless the latest result already reports
     /// it as unreachable.
     fn hung_seconds(&self) -> Option<u64> {
-        if self.latest.is_unreached { None } else { self.silent_s }
+        if self.latest.is_unreachable { None } else { self.silent_s }
     }
 }

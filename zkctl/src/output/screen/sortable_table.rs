@@ -4,11 +4,11 @@ use std::cmp::Ordering;
 
 use serde_json::Value;
 
-use super::keys::Key;
-use super::line::Line;
-use super::terminal::Size;
+use super::keys::KeyPress;
+use super::line::StyledLine;
+use super::terminal::ScreenSize;
 use crate::output::printer::{cell, printable};
-use crate::output::style::{Tone, clipped, grouped, padded, width};
+use crate::output::style::{TextStyle, clipped, format_thousands, padded, width};
 
 /// The number of spaces between columns.
 const GAP: usize = 2;
@@ -18,11 +18,11 @@ const TEXT_COLUMNS_MIN: usize = 22;
 
 /// A column's name and rank. On a narrow screen, the columns with the highest rank are hidden
 /// first.
-pub type Column = (&'static str, u8);
+pub type ColumnSpec = (&'static str, u8);
 
 /// A table with a sort order and a scroll position.
-pub struct Grid {
-    columns: Vec<Column>,
+pub struct SortableTable {
+    columns: Vec<ColumnSpec>,
     /// The rows, which are always kept sorted.
     rows: Vec<Vec<Value>>,
     /// The column widths. They never shrink, so that the layout stays stable between refreshes.
@@ -36,7 +36,7 @@ pub struct Grid {
 
 fn format_cell(value: &Value) -> String {
     match (value.as_u64(), value.as_f64()) {
-        (Some(number), _) => grouped(number),
+        (Some(number), _) => format_thousands(number),
         (None, Some(number)) if value.is_f64() => format!("{number:.1}"),
         _ => printable(&cell(value)),
     }
@@ -56,20 +56,27 @@ fn compare_cells(left: &Value, right: &Value, is_reversed: bool) -> Ordering {
     if is_reversed { ordering.reverse() } else { ordering }
 }
 
-impl Grid {
+impl SortableTable {
     /// The key bindings to show at the bottom of the screen.
     pub const KEYS: [(&str, &str); 3] = [("←→", "sort"), ("r", "reverse"), ("↑↓", "scroll")];
 
     /// Creates an empty table that is sorted by the column at index `sorted_by`.
-    pub fn new(columns: &[Column], sorted_by: usize) -> Grid {
+    pub fn new(columns: &[ColumnSpec], sorted_by: usize) -> SortableTable {
         // Reserve one character for the sort indicator.
         let widths = columns.iter().map(|(name, _)| width(name) + 1).collect();
         let columns = columns.to_vec();
-        Grid { columns, rows: Vec::new(), widths, sorted_by, is_reversed: false, first_row: 0 }
+        SortableTable {
+            columns,
+            rows: Vec::new(),
+            widths,
+            sorted_by,
+            is_reversed: false,
+            first_row: 0,
+        }
     }
 
     /// Replaces the rows, padding short rows with null values.
-    pub fn fill(&mut self, rows: Vec<Vec<Value>>) {
+    pub fn set_rows(&mut self, rows: Vec<Vec<Value>>) {
         self.rows = rows;
         for row in &mut self.rows {
             row.resize(self.columns.len(), Value::Null);
@@ -83,25 +90,25 @@ impl Grid {
         self.rows.sort_by(|left, right| compare_cells(&left[column], &right[column], is_reversed));
     }
 
-    pub fn count(&self) -> usize {
+    pub fn row_count(&self) -> usize {
         self.rows.len()
     }
 
     /// Handles a key that sorts or scrolls the table. `page` is the number of visible rows.
-    pub fn on_key(&mut self, key: Key, page: usize) {
+    pub fn on_key(&mut self, key: KeyPress, page: usize) {
         let count = self.columns.len();
         match key {
-            Key::Left | Key::Char('<' | 'h') => {
+            KeyPress::Left | KeyPress::Char('<' | 'h') => {
                 self.sorted_by = (self.sorted_by + count - 1) % count;
                 self.is_reversed = false;
             }
-            Key::Right | Key::Char('>' | 'l') => {
+            KeyPress::Right | KeyPress::Char('>' | 'l') => {
                 self.sorted_by = (self.sorted_by + 1) % count;
                 self.is_reversed = false;
             }
-            Key::Char('r') => self.is_reversed = !self.is_reversed,
+            KeyPress::Char('r') => self.is_reversed = !self.is_reversed,
             key => {
-                self.first_row = key.moved(self.first_row, self.rows.len(), page);
+                self.first_row = key.navigate(self.first_row, self.rows.len(), page);
                 return;
             }
         }
@@ -136,7 +143,7 @@ impl Grid {
     }
 
     /// Renders the heading and the visible rows.
-    pub fn lines(&mut self, size: Size) -> Vec<Line> {
+    pub fn lines(&mut self, size: ScreenSize) -> Vec<StyledLine> {
         let page = size.rows.saturating_sub(1);
         self.first_row = self.first_row.min(self.rows.len().saturating_sub(page));
         let rows = &self.rows[self.first_row..self.rows.len().min(self.first_row + page)];
@@ -146,21 +153,23 @@ impl Grid {
             self.widths[index] = self.widths[index].max(width(text));
         }
 
-        let mut lines = vec![Line::default(); cells.len() + 1];
+        let mut lines = vec![StyledLine::default(); cells.len() + 1];
         for (position, (index, column_width)) in self.layout(size.columns).into_iter().enumerate() {
             let name = self.columns[index].0;
             let is_text = rows.iter().any(|row| !row[index].is_number() && !row[index].is_null());
             let heading = match (index == self.sorted_by, is_text != self.is_reversed) {
-                (false, _) => (Tone::Head, name.to_uppercase()),
-                (true, true) => (Tone::Selected, name.to_uppercase() + "▲"),
-                (true, false) => (Tone::Selected, name.to_uppercase() + "▼"),
+                (false, _) => (TextStyle::Heading, name.to_uppercase()),
+                (true, true) => (TextStyle::Selected, name.to_uppercase() + "▲"),
+                (true, false) => (TextStyle::Selected, name.to_uppercase() + "▼"),
             };
-            let body =
-                cells.iter().map(|row| (Tone::of_cell(name, &row[index]), row[index].clone()));
+            let body = cells
+                .iter()
+                .map(|row| (TextStyle::for_cell(name, &row[index]), row[index].clone()));
             let gap = " ".repeat(if position == 0 { 0 } else { GAP });
             for (line, (tone, text)) in lines.iter_mut().zip(std::iter::once(heading).chain(body)) {
                 let text = padded(&clipped(&text, column_width), column_width, !is_text);
-                *line = std::mem::take(line).and(Tone::Plain, &gap).and(tone, &text);
+                *line =
+                    std::mem::take(line).with_span(TextStyle::Plain, &gap).with_span(tone, &text);
             }
         }
         lines
@@ -172,15 +181,15 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn grid() -> Grid {
-        let mut grid = Grid::new(&[("name", 0), ("rare", 2), ("n", 1)], 0);
+    fn grid() -> SortableTable {
+        let mut grid = SortableTable::new(&[("name", 0), ("rare", 2), ("n", 1)], 0);
         let row = |name: &str, n: Value| vec![json!(name), json!("x"), n];
-        grid.fill(vec![row("b", json!(9)), row("日本", json!(10_000)), row("a", Value::Null)]);
+        grid.set_rows(vec![row("b", json!(9)), row("日本", json!(10_000)), row("a", Value::Null)]);
         grid
     }
 
-    fn text(grid: &mut Grid, columns: usize, rows: usize) -> Vec<String> {
-        let lines = grid.lines(Size { columns, rows });
+    fn text(grid: &mut SortableTable, columns: usize, rows: usize) -> Vec<String> {
+        let lines = grid.lines(ScreenSize { columns, rows });
         lines.iter().map(|line| line.plain().trim_end().to_owned()).collect()
     }
 
@@ -200,6 +209,9 @@ mod tests {
             let lines = text(&mut grid, 80, 3);
             lines[1..].iter().filter_map(|line| line.chars().next()).collect::<String>()
         };
-        assert_eq!([Key::Left, Key::Char('r'), Key::End].map(&mut after), ["日b", "b日", "日a"]);
+        assert_eq!(
+            [KeyPress::Left, KeyPress::Char('r'), KeyPress::End].map(&mut after),
+            ["日b", "b日", "日a"]
+        );
     }
 }

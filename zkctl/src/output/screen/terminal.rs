@@ -12,11 +12,11 @@ use nix::sys::termios::{self, InputFlags, LocalFlags, SetArg, SpecialCharacterIn
 use signal_hook::consts::{SIGHUP, SIGQUIT, SIGTSTP};
 use signal_hook::low_level::emulate_default_handler;
 
-use super::keys::{self, Key};
-use super::line::Line;
-use crate::base::failure::{Failure, Result, exit};
+use super::keys::{self, KeyPress};
+use super::line::StyledLine;
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::interrupt;
-use crate::output::style::has_colours;
+use crate::output::style::has_colors;
 
 /// The escape sequences that switch to the alternate screen, hide the cursor and disable wrapping.
 const ENTER: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
@@ -24,7 +24,7 @@ const ENTER: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
 const LEAVE: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 
 /// The size to assume if the terminal does not report one.
-const DEFAULT_SIZE: Size = Size { columns: 80, rows: 24 };
+const DEFAULT_SIZE: ScreenSize = ScreenSize { columns: 80, rows: 24 };
 
 /// The state of signals whose default action is deferred until the terminal has been restored.
 /// SIGINT and SIGTERM are handled by [`interrupt`] instead.
@@ -50,13 +50,13 @@ static DEFERRED: LazyLock<DeferredSignals> = LazyLock::new(|| {
 
 /// The size of a screen area in character cells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Size {
+pub struct ScreenSize {
     pub columns: usize,
     pub rows: usize,
 }
 
 /// A guard that keeps the terminal on standard output in full-screen mode.
-pub struct Screen {
+pub struct FullScreen {
     /// The terminal modes to restore, or `None` if keyboard input is not being read.
     modes: Option<Termios>,
     colors: bool,
@@ -65,11 +65,11 @@ pub struct Screen {
     /// The lines that are currently on the screen.
     drawn_lines: Vec<String>,
     /// The terminal size at the time of the last draw.
-    drawn_size: Size,
+    drawn_size: ScreenSize,
 }
 
-fn terminal_failure(error: Errno) -> Failure {
-    Failure::new(exit::FAILED, format!("terminal error: {}", error.desc()))
+fn terminal_failure(error: Errno) -> CommandFailure {
+    CommandFailure::new(exit::FAILED, format!("terminal error: {}", error.desc()))
 }
 
 fn send(text: &str) -> Result<()> {
@@ -78,19 +78,19 @@ fn send(text: &str) -> Result<()> {
     Ok(stdout.flush()?)
 }
 
-impl Screen {
+impl FullScreen {
     /// Returns whether standard input is a terminal and this process is in the foreground. A
     /// background process would be stopped if it read from the terminal.
-    pub fn has_keys() -> bool {
+    pub fn has_keyboard() -> bool {
         let stdin = std::io::stdin();
         let owner = nix::unistd::tcgetpgrp(&stdin).ok();
         stdin.is_terminal() && owner.is_none_or(|group| group == nix::unistd::getpgrp())
     }
 
     /// Switches the terminal to full-screen mode.
-    pub fn open() -> Result<Screen> {
-        let colors = has_colours(&std::io::stdout());
-        let mut screen = Screen {
+    pub fn open() -> Result<FullScreen> {
+        let colors = has_colors(&std::io::stdout());
+        let mut screen = FullScreen {
             modes: None,
             colors,
             partial_input: Vec::new(),
@@ -104,7 +104,7 @@ impl Screen {
     fn enter(&mut self) -> Result<()> {
         DEFERRED.pending.store(0, Ordering::SeqCst);
         DEFERRED.act_immediately.store(false, Ordering::SeqCst);
-        if Screen::has_keys() {
+        if FullScreen::has_keyboard() {
             let mut modes = termios::tcgetattr(std::io::stdin()).map_err(terminal_failure)?;
             self.modes = Some(modes.clone());
             let cooked = LocalFlags::ICANON | LocalFlags::ECHO | LocalFlags::IEXTEN;
@@ -133,24 +133,24 @@ impl Screen {
         }
     }
 
-    pub fn size(&self) -> Size {
+    pub fn size(&self) -> ScreenSize {
         match terminal_size::terminal_size_of(std::io::stdout()) {
-            Some((columns, rows)) => Size { columns: columns.0.into(), rows: rows.0.into() },
+            Some((columns, rows)) => ScreenSize { columns: columns.0.into(), rows: rows.0.into() },
             None => DEFAULT_SIZE,
         }
     }
 
     /// Waits briefly for key presses. Ctrl-Z and Ctrl-L are handled here, and end of input is
     /// reported as Ctrl-C.
-    pub fn keys(&mut self) -> Result<Vec<Key>> {
+    pub fn read_keys(&mut self) -> Result<Vec<KeyPress>> {
         let mut bytes = [0; 1024];
         let mut count = 0;
         if self.modes.is_none() {
-            std::thread::sleep(interrupt::SLICE);
+            std::thread::sleep(interrupt::POLL_INTERVAL);
         } else if interrupt::has_input() {
             // Bypass the buffer of `Stdin`, because `has_input` cannot see buffered bytes.
             count = match nix::unistd::read(std::io::stdin(), &mut bytes) {
-                Ok(0) | Err(Errno::EIO) => return Ok(vec![Key::Control('c')]),
+                Ok(0) | Err(Errno::EIO) => return Ok(vec![KeyPress::Control('c')]),
                 Err(Errno::EINTR | Errno::EAGAIN) => 0,
                 read => read.map_err(terminal_failure)?,
             };
@@ -158,10 +158,10 @@ impl Screen {
 
         self.partial_input.extend(&bytes[..count]);
         let keys = keys::take(&mut self.partial_input, count == 0);
-        if keys.contains(&Key::Control('z')) {
+        if keys.contains(&KeyPress::Control('z')) {
             DEFERRED.pending.store(SIGTSTP as usize, Ordering::SeqCst);
         }
-        if keys.contains(&Key::Control('l')) {
+        if keys.contains(&KeyPress::Control('l')) {
             self.drawn_lines.clear();
         }
         if DEFERRED.pending.load(Ordering::SeqCst) != 0 {
@@ -172,7 +172,7 @@ impl Screen {
     }
 
     /// Draws `lines`, which were laid out for `size`. Only lines that have changed are rewritten.
-    pub fn draw(&mut self, lines: &[Line], size: Size) -> Result<()> {
+    pub fn draw(&mut self, lines: &[StyledLine], size: ScreenSize) -> Result<()> {
         let painted = |row: usize| match lines.get(row) {
             Some(line) => line.clipped(size.columns).painted(self.colors),
             None => String::new(),
@@ -191,7 +191,7 @@ impl Screen {
     }
 }
 
-impl Drop for Screen {
+impl Drop for FullScreen {
     fn drop(&mut self) {
         self.leave();
     }

@@ -8,32 +8,32 @@ use zk_wire::jute::Reader;
 use zk_wire::request::AuthPacket;
 use zk_wire::{Code, Op, Writer, Zxid};
 
-use super::Clients;
-use crate::conn::{ID_BYTES_MAX, IDS_MAX, Phase};
+use super::ClientManager;
+use crate::conn::{ConnPhase, ID_BYTES_MAX, IDS_MAX};
 use crate::effect::Effect;
 use crate::event::SaslStep;
 use crate::ids::ConnId;
-use crate::refusal::Cause;
-use crate::replica::context::Cx;
-use crate::replica::pipeline::Pipeline;
-use crate::session::auth::{Verdict, authenticate, of_user};
+use crate::refusal::RefusalCause;
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::CommitPipeline;
+use crate::session::auth::{AuthOutcome, authenticate, sasl_identities};
 
-impl Clients {
+impl ClientManager {
     pub(super) fn on_auth(
         &mut self,
-        cx: &mut Cx,
+        cx: &mut StepContext,
         id: ConnId,
         header: RequestHeader,
         mut body: Reader<'_>,
     ) {
         let Ok(packet) = AuthPacket::decode(&mut body) else {
-            self.reject(cx, id, Cause::Malformed, "the addauth request is malformed");
+            self.reject(cx, id, RefusalCause::Malformed, "the addauth request is malformed");
             return;
         };
         let conn = &mut self.conns[id];
         let scheme = packet.scheme.as_deref().unwrap_or("");
         match authenticate(cx.config, scheme, packet.auth, &conn.ids) {
-            Verdict::Accepted(ids) => {
+            AuthOutcome::Accepted(ids) => {
                 cx.measures.counts.ensemble_right += u64::from(scheme == "ensemble");
                 for identity in ids {
                     conn.add_id(identity);
@@ -44,42 +44,50 @@ impl Clients {
                 }
                 self.answer(cx, id, header, Zxid::ZERO, Code::OK, &[]);
             }
-            Verdict::Failed => {
+            AuthOutcome::Failed => {
                 self.stats.auth_failed += 1;
                 self.answer(cx, id, header, Zxid::ZERO, Code::AUTH_FAILED, &[]);
                 let reason = "addauth names an unknown scheme, or its credentials are invalid";
-                self.reject(cx, id, Cause::Auth, reason);
+                self.reject(cx, id, RefusalCause::Auth, reason);
             }
-            Verdict::CloseNow => {
+            AuthOutcome::CloseNow => {
                 cx.measures.counts.ensemble_wrong += 1;
                 let reason = "the client expects another ensemble; check ensembleAuthName";
-                self.reject(cx, id, Cause::Auth, reason);
+                self.reject(cx, id, RefusalCause::Auth, reason);
             }
         }
     }
 
-    fn refuse_identity(&mut self, cx: &mut Cx, id: ConnId, header: RequestHeader) {
+    fn refuse_identity(&mut self, cx: &mut StepContext, id: ConnId, header: RequestHeader) {
         self.stats.auth_failed += 1;
         self.answer(cx, id, header, Zxid::ZERO, Code::AUTH_FAILED, &[]);
         let reason = format!(
             "the client has more than {IDS_MAX} identities, or they exceed {ID_BYTES_MAX} bytes; \
                 use several sessions"
         );
-        self.reject(cx, id, Cause::Auth, reason);
+        self.reject(cx, id, RefusalCause::Auth, reason);
     }
 
     /// Passes a SASL token to the shell. If SASL is not configured, replies with a null token and
     /// grants no identity.
-    pub(super) fn on_sasl(&mut self, cx: &mut Cx, id: ConnId, xid: i32, mut body: Reader<'_>) {
+    pub(super) fn on_sasl(
+        &mut self,
+        cx: &mut StepContext,
+        id: ConnId,
+        xid: i32,
+        mut body: Reader<'_>,
+    ) {
         let Ok(token) = body.buffer("GetSASLRequest.token") else {
-            self.reject(cx, id, Cause::Malformed, "the SASL request is malformed");
+            self.reject(cx, id, RefusalCause::Malformed, "the SASL request is malformed");
             return;
         };
         if cx.config.sasl.is_none() {
             // ZooKeeper closes the connection if the client's token is null.
             match token {
                 Some(_) => self.answer_token(cx, id, xid, Code::OK, None),
-                None => self.reject(cx, id, Cause::Malformed, "the SASL request has no token"),
+                None => {
+                    self.reject(cx, id, RefusalCause::Malformed, "the SASL request has no token")
+                }
             }
             return;
         }
@@ -91,7 +99,7 @@ impl Clients {
     }
 
     /// Makes a client the superuser, which also satisfies any authentication requirement.
-    pub fn on_trusted(&mut self, cx: &Cx, id: ConnId) {
+    pub fn on_trusted(&mut self, cx: &StepContext, id: ConnId) {
         let Some(conn) = self.conns.get_mut(id) else { return };
         conn.add_id(zk_wire::Id::new("super", ""));
         if let Some(scheme) = cx.config.enforced_schemes.first() {
@@ -100,9 +108,9 @@ impl Clients {
     }
 
     /// Gives a client the identities of a SASL user whose password the admin port has verified.
-    pub fn on_logged_in(&mut self, cx: &Cx, id: ConnId, user: &str) {
+    pub fn on_logged_in(&mut self, cx: &StepContext, id: ConnId, user: &str) {
         let Some(conn) = self.conns.get_mut(id) else { return };
-        for identity in of_user(cx.config, user) {
+        for identity in sasl_identities(cx.config, user) {
             conn.add_id(identity);
         }
     }
@@ -110,14 +118,14 @@ impl Clients {
     /// Handles the result of the shell's verification of a SASL token.
     pub fn on_authenticated(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &Pipeline,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
         id: ConnId,
         step: SaslStep<'_>,
     ) {
         let Some(conn) = self.conns.get_mut(id) else { return };
         let Some(xid) = conn.sasl_xid.take() else { return };
-        if conn.phase == Phase::Closing {
+        if conn.phase == ConnPhase::Closing {
             return;
         }
 
@@ -126,7 +134,7 @@ impl Clients {
         let token = match step {
             SaslStep::Continue(token) => Some(token),
             SaslStep::Done(token, user) => {
-                for identity in of_user(cx.config, user) {
+                for identity in sasl_identities(cx.config, user) {
                     conn.add_id(identity);
                 }
                 if conn.has_too_many_ids() {
@@ -155,7 +163,7 @@ impl Clients {
 
     fn answer_token(
         &mut self,
-        cx: &mut Cx,
+        cx: &mut StepContext,
         id: ConnId,
         xid: i32,
         code: Code,

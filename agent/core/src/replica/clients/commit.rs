@@ -3,42 +3,43 @@
 use zk_wire::header::{ReplyHeader, RequestHeader};
 use zk_wire::{Code, Op, Writer, Zxid};
 
-use super::Clients;
+use super::ClientManager;
 use super::upstream::ServerContext;
-use crate::bugs::{self, Bug};
-use crate::conn::{Conn, Phase, Waiting, letters};
-use crate::ids::Client;
-use crate::metrics::{MULTI_PATHS_MAX, SlowWrite, Written};
-use crate::pending::Request;
-use crate::replica::context::Cx;
-use crate::replica::pipeline::{Duty, Pipeline};
+use crate::bugs::{self, PlantedBug};
+use crate::conn::{ClientConn, ConnPhase, QueuedRequest, op_abbreviation};
+use crate::ids::ClientHandle;
+use crate::metrics::{MULTI_PATHS_MAX, SlowWrite, WriteSampler};
+use crate::pending::PendingRequest;
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::{CommitPipeline, TxnRole};
 use crate::session::table::ENDING_TIMEOUT_MS;
-use crate::txn::{Body, Txn};
+use crate::txn::{Txn, TxnBody};
 
-impl Clients {
+impl ClientManager {
     /// Applies the committed transactions. Returns false if no transaction was pending.
     pub fn apply_committed(&mut self, server: &mut ServerContext) -> bool {
-        let Some(mut batch) = server.pipeline.begin_batch(server.cx, server.upstream.duty()) else {
+        let Some(mut batch) = server.pipeline.begin_batch(server.cx, server.upstream.txn_role())
+        else {
             return false;
         };
-        let mut duty = server.upstream.duty();
+        let mut duty = server.upstream.txn_role();
         let mut body = std::mem::take(&mut self.scratch);
         let is_held = self.are_held();
-        if is_held && duty == Duty::CatchesUp {
-            duty = Duty::Rejoins;
+        if is_held && duty == TxnRole::CatchingUp {
+            duty = TxnRole::Rejoining;
         }
 
         // New sessions are opened after the batch, because their parked requests may create
         // transactions.
         let mut created = Vec::new();
-        while let Some(pending) = server.pipeline.next_of(&mut batch) {
+        while let Some(pending) = server.pipeline.next_in_batch(&mut batch) {
             let bytes = &batch.bytes[pending.bytes];
             let mut request = pending.request;
             let txn = Txn::decode(bytes).expect("a transaction is validated before it is logged");
             let session = txn.header.session;
             let zxid = pending.zxid;
-            if duty != Duty::Standalone {
-                request = self.request_of(server, &txn, bytes, request);
+            if duty != TxnRole::Standalone {
+                request = self.find_request(server, &txn, bytes, request);
             }
 
             body.clear();
@@ -46,12 +47,12 @@ impl Clients {
             record_metrics(server.cx, duty, &txn, &request);
 
             match txn.body {
-                Body::CreateSession(_) if self.end_upgrade(server.cx, server.pipeline, session) => {
-                }
-                Body::CreateSession(ENDING_TIMEOUT_MS) => {
+                TxnBody::CreateSession(_)
+                    if self.end_upgrade(server.cx, server.pipeline, session) => {}
+                TxnBody::CreateSession(ENDING_TIMEOUT_MS) => {
                     self.on_session_ending(server.cx, server.pipeline, &request, session);
                 }
-                Body::Multi(ref list) if request.op == Op::RESTORE_ZNODE => {
+                TxnBody::Multi(ref list) if request.op == Op::RESTORE_ZNODE => {
                     // restoreZnode has the same reply format as create.
                     body.clear();
                     let path = list.first().and_then(|(_, create)| first_path(create));
@@ -60,19 +61,19 @@ impl Clients {
                 }
                 _ if request.op == Op::CREATE_SESSION => {
                     created.extend(request.client.zip(server.pipeline.sessions().slot(session)));
-                    self.stats.answered(server.cx.now, request.arrived_ms);
+                    self.stats.record_reply(server.cx.now, request.arrived_ms);
                 }
-                Body::Error(_) if is_held && txn.is_resume() && request.client.is_none() => {
+                TxnBody::Error(_) if is_held && txn.is_resume() && request.client.is_none() => {
                     self.on_resume_applied(server.cx, server.pipeline, session);
                 }
-                Body::Error(_) => {
+                TxnBody::Error(_) => {
                     let code = request.refused.unwrap_or(code);
                     self.reply(server.cx, server.pipeline, &request, zxid, code, &body);
                 }
                 _ => self.reply(server.cx, server.pipeline, &request, zxid, code, &body),
             }
 
-            if matches!(txn.body, Body::CloseSession(_)) {
+            if matches!(txn.body, TxnBody::CloseSession(_)) {
                 self.on_session_ended(server, session);
             }
             if duty.forwards() {
@@ -95,13 +96,13 @@ impl Clients {
     /// This is the forwarded write with the same session and xid if there is one, or else
     /// `proposed`.
     #[inline]
-    fn request_of(
+    fn find_request(
         &mut self,
         server: &mut ServerContext,
         txn: &Txn<'_>,
         bytes: &[u8],
-        proposed: Request,
-    ) -> Request {
+        proposed: PendingRequest,
+    ) -> PendingRequest {
         let mut forwarded = server.upstream.on_applying(&txn.header, bytes);
         if self.are_held() {
             forwarded = self.take_held_write(&txn.header).or(forwarded);
@@ -110,7 +111,7 @@ impl Clients {
             self.close_if_overtaken(server.cx, server.pipeline, request, &txn.body);
         }
         let request = forwarded.unwrap_or(proposed);
-        self.pass_syncs(server.cx, server.pipeline, request.client);
+        self.confirm_earlier_syncs(server.cx, server.pipeline, request.client);
         request
     }
 
@@ -122,21 +123,26 @@ impl Clients {
     /// connection is closed without answering them.
     fn close_if_overtaken(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &Pipeline,
-        request: &Request,
-        body: &Body<'_>,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+        request: &PendingRequest,
+        body: &TxnBody<'_>,
     ) {
-        let Some(conn) = request.client.and_then(|client| self.conns.of(client)) else { return };
+        let Some(conn) = request.client.and_then(|client| self.conns.find_client(client)) else {
+            return;
+        };
         let ends_connection =
             conn.has_moved || request.op == Op::CLOSE_SESSION || has_lost_session(body);
-        if !ends_connection || bugs::on(Bug::SyncOfAnother) {
+        if !ends_connection || bugs::on(PlantedBug::SyncOfAnother) {
             return;
         }
 
-        let earlier = conn.waiting.iter().take_while(|waiting| !matches!(waiting, Waiting::Write));
-        let Some(last_sync) =
-            earlier.filter(|waiting| matches!(waiting, Waiting::Sync(_))).count().checked_sub(1)
+        let earlier =
+            conn.waiting.iter().take_while(|waiting| !matches!(waiting, QueuedRequest::Write));
+        let Some(last_sync) = earlier
+            .filter(|waiting| matches!(waiting, QueuedRequest::Sync(_)))
+            .count()
+            .checked_sub(1)
         else {
             return;
         };
@@ -151,19 +157,19 @@ impl Clients {
     /// Answers a write, and then the reads that waited for it.
     fn reply(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &Pipeline,
-        request: &Request,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+        request: &PendingRequest,
         zxid: Zxid,
         code: Code,
         body: &[u8],
     ) {
-        let conn = request.client.and_then(|client| self.conns.of(client));
-        let Some(conn) = conn.filter(|conn| conn.phase == Phase::Open) else { return };
+        let conn = request.client.and_then(|client| self.conns.find_client(client));
+        let Some(conn) = conn.filter(|conn| conn.phase == ConnPhase::Open) else { return };
         let id = conn.client.conn;
         let first = conn.waiting.pop_front();
         assert!(
-            matches!(first, Some(Waiting::Write)),
+            matches!(first, Some(QueuedRequest::Write)),
             "expected a write at the head of the queue, found {first:?}"
         );
         conn.outstanding -= u32::from(request.xid > 0);
@@ -174,7 +180,7 @@ impl Clients {
         }
 
         // ZooKeeper's `cons` command shows no operation name for a failed write.
-        let op = if code == Code::OK { letters(request.op) } else { "NA" };
+        let op = if code == Code::OK { op_abbreviation(request.op) } else { "NA" };
         let header = ReplyHeader { xid: request.xid, zxid, code };
         self.send_reply(cx, id, header, body, (op, request.arrived_ms));
         self.drain(cx, pipeline, id);
@@ -187,38 +193,44 @@ impl Clients {
     #[cold]
     fn on_session_ending(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &Pipeline,
-        request: &Request,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+        request: &PendingRequest,
         session: i64,
     ) {
         let owner = pipeline.sessions().find(session).and_then(|entry| entry.owner);
-        let Some(&Conn { client, phase, .. }) = owner.and_then(|id| self.conns.get(id)) else {
+        let Some(&ClientConn { client, phase, .. }) = owner.and_then(|id| self.conns.get(id))
+        else {
             return;
         };
-        if phase == Phase::Open && (request.client, request.op) == (Some(client), Op::CLOSE_SESSION)
+        if phase == ConnPhase::Open
+            && (request.client, request.op) == (Some(client), Op::CLOSE_SESSION)
         {
-            self.drop_requests(client.conn, Phase::Ending);
+            self.drop_requests(client.conn, ConnPhase::Ending);
             let header = RequestHeader { xid: request.xid, op: request.op };
-            self.conns[client.conn].waiting.push_back(Waiting::Refused(header, Code::OK));
-        } else if phase != Phase::Ending {
+            self.conns[client.conn].waiting.push_back(QueuedRequest::Refused(header, Code::OK));
+        } else if phase != ConnPhase::Ending {
             self.close(cx, client.conn);
         }
     }
 
     fn on_session_ended(&mut self, server: &mut ServerContext, session: i64) {
-        if self.opens_locally(server.cx.config) && server.upstream.duty() != Duty::CatchesUp {
-            self.locals.note_end(session);
+        if self.uses_local_sessions(server.cx.config)
+            && server.upstream.txn_role() != TxnRole::CatchingUp
+        {
+            self.locals.record_ended(session);
         }
         let Some(ended) = server.pipeline.sessions_mut().remove(session) else { return };
         if let Some(id) = ended.owner {
-            if let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase == Phase::Ending) {
-                conn.phase = Phase::Open;
+            if let Some(conn) =
+                self.conns.get_mut(id).filter(|conn| conn.phase == ConnPhase::Ending)
+            {
+                conn.phase = ConnPhase::Open;
                 self.drain(server.cx, server.pipeline, id);
             }
             self.close(server.cx, id);
         }
-        server.upstream.on_session_ended(server.cx, session, &ended.asked);
+        server.upstream.on_session_ended(server.cx, session, &ended.waiting_learners);
     }
 
     /// Answers the writes that a ZooKeeper leader refused without assigning them a new zxid.
@@ -226,20 +238,20 @@ impl Clients {
         while let Some((request, zxid, code)) =
             server.upstream.next_refused(server.pipeline.applied())
         {
-            self.close_if_overtaken(server.cx, server.pipeline, &request, &Body::Error(code));
-            self.pass_syncs(server.cx, server.pipeline, request.client);
+            self.close_if_overtaken(server.cx, server.pipeline, &request, &TxnBody::Error(code));
+            self.confirm_earlier_syncs(server.cx, server.pipeline, request.client);
             self.reply(server.cx, server.pipeline, &request, zxid, code, &[]);
         }
     }
 
     /// Answers the syncs that this leader's quorum has confirmed.
     ///
-    /// Handshakes are left to [`Clients::release_syncs`], because their parked requests may include
+    /// Handshakes are left to [`ClientManager::release_syncs`], because their parked requests may include
     /// further syncs.
     pub fn answer_synced(&mut self, server: &mut ServerContext) {
         while let Some(client) = server.upstream.next_synced(server.cx, server.pipeline) {
-            match self.conns.of(client).map(|conn| conn.phase) {
-                Some(Phase::Opening) => self.confirmed_syncs.push_back((Zxid::ZERO, client)),
+            match self.conns.find_client(client).map(|conn| conn.phase) {
+                Some(ConnPhase::Opening) => self.confirmed_syncs.push_back((Zxid::ZERO, client)),
                 _ => self.finish_sync(server.cx, server.pipeline, client),
             }
         }
@@ -247,7 +259,7 @@ impl Clients {
 
     /// Handles the leader's confirmation of a sync. The client is answered once everything
     /// committed so far has been applied.
-    pub fn on_sync_confirmed(&mut self, server: &mut ServerContext, client: Client) {
+    pub fn on_sync_confirmed(&mut self, server: &mut ServerContext, client: ClientHandle) {
         self.confirmed_syncs.push_back((server.pipeline.committed(), client));
         self.release_syncs(server);
     }
@@ -258,15 +270,20 @@ impl Clients {
             && zxid <= server.pipeline.applied()
         {
             self.confirmed_syncs.pop_front();
-            match self.conns.of(client).map(|conn| conn.phase) {
-                Some(Phase::Opening) => self.on_session_ready(server, client.conn),
+            match self.conns.find_client(client).map(|conn| conn.phase) {
+                Some(ConnPhase::Opening) => self.on_session_ready(server, client.conn),
                 _ => self.finish_sync(server.cx, server.pipeline, client),
             }
         }
     }
 
-    fn finish_sync(&mut self, cx: &mut Cx, pipeline: &Pipeline, client: Client) {
-        let Some(conn) = self.conns.of(client) else { return };
+    fn finish_sync(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+        client: ClientHandle,
+    ) {
+        let Some(conn) = self.conns.find_client(client) else { return };
         if conn.syncs_passed > 0 {
             conn.syncs_passed -= 1;
             return;
@@ -284,10 +301,15 @@ impl Clients {
     ///
     /// A quorum acknowledged the write after those syncs arrived, which implicitly confirms them.
     /// The syncs and any reads between them must be answered now, before the write becomes visible.
-    fn pass_syncs(&mut self, cx: &mut Cx, pipeline: &Pipeline, client: Option<Client>) {
-        let Some(conn) = client.and_then(|client| self.conns.of(client)) else { return };
+    fn confirm_earlier_syncs(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+        client: Option<ClientHandle>,
+    ) {
+        let Some(conn) = client.and_then(|client| self.conns.find_client(client)) else { return };
         let earlier =
-            conn.waiting.iter_mut().take_while(|waiting| !matches!(waiting, Waiting::Write));
+            conn.waiting.iter_mut().take_while(|waiting| !matches!(waiting, QueuedRequest::Write));
         let passed: u32 = earlier.map(|waiting| u32::from(waiting.confirm())).sum();
         if passed > 0 {
             conn.syncs_passed += passed;
@@ -298,23 +320,23 @@ impl Clients {
 }
 
 /// Returns whether a transaction shows that its session has moved, ended or started to end.
-fn has_lost_session(body: &Body<'_>) -> bool {
+fn has_lost_session(body: &TxnBody<'_>) -> bool {
     match body {
-        Body::Multi(list) => list.iter().any(|(_, body)| has_lost_session(body)),
-        Body::Error(code) => matches!(*code, Code::SESSION_MOVED | Code::SESSION_EXPIRED),
-        _ => matches!(body, Body::CreateSession(ENDING_TIMEOUT_MS)),
+        TxnBody::Multi(list) => list.iter().any(|(_, body)| has_lost_session(body)),
+        TxnBody::Error(code) => matches!(*code, Code::SESSION_MOVED | Code::SESSION_EXPIRED),
+        _ => matches!(body, TxnBody::CreateSession(ENDING_TIMEOUT_MS)),
     }
 }
 
 /// Records the metrics for a newly applied transaction and the write that produced it.
 #[inline]
-fn record_metrics(cx: &mut Cx, duty: Duty, txn: &Txn<'_>, request: &Request) {
-    if !duty.receives_history() {
+fn record_metrics(cx: &mut StepContext, duty: TxnRole, txn: &Txn<'_>, request: &PendingRequest) {
+    if !duty.is_catching_up() {
         cx.measures.propagation_ms.add(cx.now.wall_ms.saturating_sub(txn.header.time_ms));
     }
 
     let Some(client) = request.client else { return };
-    let &Request { op, arrived_ms, .. } = request;
+    let &PendingRequest { op, arrived_ms, .. } = request;
     cx.measures.write_ms.add(cx.now.mono_ms - arrived_ms);
     if cx.measures.written.is_due() {
         record_written_bytes(&mut cx.measures.written, &txn.body);
@@ -327,12 +349,12 @@ fn record_metrics(cx: &mut Cx, duty: Duty, txn: &Txn<'_>, request: &Request) {
 
 /// Records the bytes written to each path. As in ZooKeeper, ACL changes are not counted.
 #[cold]
-fn record_written_bytes(written: &mut Written, body: &Body<'_>) {
+fn record_written_bytes(written: &mut WriteSampler, body: &TxnBody<'_>) {
     match body {
-        Body::Create(txn) => written.add(&txn.path, txn.data.map_or(0, <[u8]>::len)),
-        Body::SetData(path, data, _) => written.add(path, data.map_or(0, <[u8]>::len)),
-        Body::Delete(path) => written.add(path, 0),
-        Body::Multi(list) if !list.iter().any(|(_, body)| matches!(body, Body::Error(_))) => {
+        TxnBody::Create(txn) => written.add(&txn.path, txn.data.map_or(0, <[u8]>::len)),
+        TxnBody::SetData(path, data, _) => written.add(path, data.map_or(0, <[u8]>::len)),
+        TxnBody::Delete(path) => written.add(path, 0),
+        TxnBody::Multi(list) if !list.iter().any(|(_, body)| matches!(body, TxnBody::Error(_))) => {
             for (_, body) in list.iter().take(MULTI_PATHS_MAX) {
                 record_written_bytes(written, body);
             }
@@ -341,11 +363,13 @@ fn record_written_bytes(written: &mut Written, body: &Body<'_>) {
     }
 }
 
-fn first_path<'b>(body: &'b Body<'_>) -> Option<&'b str> {
+fn first_path<'b>(body: &'b TxnBody<'_>) -> Option<&'b str> {
     match body {
-        Body::Create(txn) => Some(&txn.path),
-        Body::Delete(path) | Body::SetData(path, ..) | Body::SetAcl(path, ..) => Some(path),
-        Body::Multi(list) => list.iter().find_map(|(_, body)| first_path(body)),
+        TxnBody::Create(txn) => Some(&txn.path),
+        TxnBody::Delete(path) | TxnBody::SetData(path, ..) | TxnBody::SetAcl(path, ..) => {
+            Some(path)
+        }
+        TxnBody::Multi(list) => list.iter().find_map(|(_, body)| first_path(body)),
         _ => None,
     }
 }

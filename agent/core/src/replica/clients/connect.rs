@@ -12,40 +12,40 @@ use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
 use zk_wire::{Op, Writer, Zxid, frame};
 
-use super::Clients;
+use super::ClientManager;
 use super::upstream::ServerContext;
-use crate::bugs::{self, Bug};
-use crate::conn::{Conn, Handshake, Phase};
+use crate::bugs::{self, PlantedBug};
+use crate::conn::{ClientConn, ConnPhase, HandshakeState};
 use crate::effect::Effect;
-use crate::ids::{Client, ConnId};
-use crate::pending::Request;
-use crate::refusal::Cause;
-use crate::replica::context::Cx;
-use crate::replica::pipeline::{Duty, Pipeline};
-use crate::session::auth::same;
+use crate::ids::{ClientHandle, ConnId};
+use crate::pending::PendingRequest;
+use crate::refusal::RefusalCause;
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::{CommitPipeline, TxnRole};
+use crate::session::auth::constant_time_eq;
 use crate::session::table::ENDING_TIMEOUT_MS;
 
-impl Clients {
+impl ClientManager {
     pub(super) fn on_connect(&mut self, server: &mut ServerContext, id: ConnId, bytes: &[u8]) {
         server.cx.measures.counts.connects += 1;
         if self.is_off() {
             server.cx.measures.counts.connects_unserved += 1;
-            self.reject(server.cx, id, Cause::Unavailable, "this server has no quorum");
+            self.reject(server.cx, id, RefusalCause::Unavailable, "this server has no quorum");
             return;
         }
-        if !server.cx.config.leader_serves && server.upstream.duty() == Duty::Leads {
+        if !server.cx.config.leader_serves && server.upstream.txn_role() == TxnRole::Leading {
             let reason = "this server is the leader, and leaderServes is off";
-            self.reject(server.cx, id, Cause::Unavailable, reason);
+            self.reject(server.cx, id, RefusalCause::Unavailable, reason);
             return;
         }
 
         let Ok(request) = ConnectRequest::decode(&mut Reader::new(bytes)) else {
-            self.reject(server.cx, id, Cause::Malformed, "the connect request is malformed");
+            self.reject(server.cx, id, RefusalCause::Malformed, "the connect request is malformed");
             return;
         };
         if self.are_read_only() && request.read_only != Some(true) {
             let reason = "the client does not accept a read-only server";
-            self.reject(server.cx, id, Cause::Unavailable, reason);
+            self.reject(server.cx, id, RefusalCause::Unavailable, reason);
             return;
         }
         let seen = Zxid(request.last_zxid_seen);
@@ -56,12 +56,12 @@ impl Clients {
                 "the client has seen zxid {seen}, and this server has {applied}; if the data was \
                  restored or replaced, restart the client"
             );
-            self.reject(server.cx, id, Cause::Ahead, reason);
+            self.reject(server.cx, id, RefusalCause::Ahead, reason);
             return;
         }
 
         let conn = &mut self.conns[id];
-        conn.says_read_only = request.read_only.is_some();
+        conn.has_read_only_flag = request.read_only.is_some();
         conn.timeout_ms = request
             .timeout_ms
             .max(server.cx.config.session_timeout_min_ms)
@@ -74,25 +74,25 @@ impl Clients {
         if request.session_id != 0 {
             server.cx.measures.counts.resumes += 1;
             self.resume(server, id, &request);
-        } else if self.opens_locally(server.cx.config) {
+        } else if self.uses_local_sessions(server.cx.config) {
             self.open_local(server.cx, server.pipeline, id);
         } else if server.pipeline.disk_has_room() {
             let conn = &mut self.conns[id];
-            conn.session = server.pipeline.sessions_mut().fresh_id();
-            conn.phase = Phase::Opening;
+            conn.session = server.pipeline.sessions_mut().allocate_id();
+            conn.phase = ConnPhase::Opening;
             self.create_session(server, id);
         } else {
             let reason = "the disk is full, so no new session can be created";
-            self.reject(server.cx, id, Cause::Unavailable, reason);
+            self.reject(server.cx, id, RefusalCause::Unavailable, reason);
         }
     }
 
     /// Closes a connection and reports why its client was refused.
     pub(super) fn reject(
         &mut self,
-        cx: &mut Cx,
+        cx: &mut StepContext,
         id: ConnId,
-        cause: Cause,
+        cause: RefusalCause,
         reason: impl Into<Cow<'static, str>>,
     ) {
         cx.push(Effect::Refused { conn: id, cause, reason: reason.into() });
@@ -107,7 +107,7 @@ impl Clients {
             // Without a leader, this server cannot know whether a global session is alive. Wrongly
             // reporting it as expired would make the client abandon it.
             let reason = "a read-only server cannot resume a global session";
-            self.reject(server.cx, id, Cause::Unavailable, reason);
+            self.reject(server.cx, id, RefusalCause::Unavailable, reason);
             return;
         }
 
@@ -117,22 +117,22 @@ impl Clients {
         if let Some(owner) = owner.filter(|owner| *owner != id) {
             self.close(server.cx, owner);
         }
-        if !same(request.password.unwrap_or(&[]), &session_password(session)) {
+        if !constant_time_eq(request.password.unwrap_or(&[]), &session_password(session)) {
             let reason =
                 format!("the client sent the wrong password for session {session:#x}").into();
-            server.cx.push(Effect::Refused { conn: id, cause: Cause::Auth, reason });
+            server.cx.push(Effect::Refused { conn: id, cause: RefusalCause::Auth, reason });
             self.answer_expired(server.cx, id);
             return;
         }
 
         let conn = &mut self.conns[id];
-        conn.phase = Phase::Opening;
+        conn.phase = ConnPhase::Opening;
         if is_local {
             self.attach_local(id, session);
-            self.await_earlier(server, id);
+            self.await_earlier_writes(server, id);
             return;
         }
-        if server.upstream.duty().forwards() {
+        if server.upstream.txn_role().forwards() {
             conn.stats.last_op = Some("SESS");
             server.upstream.revalidate(server.cx, conn.client, session, conn.timeout_ms);
             return;
@@ -160,11 +160,11 @@ impl Clients {
     pub fn on_revalidated(
         &mut self,
         server: &mut ServerContext,
-        client: Client,
+        client: ClientHandle,
         session: i64,
         alive: bool,
     ) {
-        if self.conns.of(client).is_none_or(|conn| conn.phase != Phase::Opening) {
+        if self.conns.find_client(client).is_none_or(|conn| conn.phase != ConnPhase::Opening) {
             return;
         }
         if alive {
@@ -178,7 +178,12 @@ impl Clients {
     ///
     /// As in ZooKeeper, the old connection may continue to read. It gets no replies to writes,
     /// because a matching transaction could belong to the new connection.
-    pub fn on_session_moved(&mut self, cx: &mut Cx, pipeline: &Pipeline, session: i64) {
+    pub fn on_session_moved(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+        session: i64,
+    ) {
         if let Some(id) = self.local_owner(session) {
             // The session was upgraded, but this server has not applied the upgrade yet.
             self.close(cx, id);
@@ -188,7 +193,7 @@ impl Clients {
         };
         match self.conns[id].phase {
             _ if self.is_held(id) => self.close_one_held(cx, id, "the client has reconnected"),
-            Phase::Opening | Phase::Listing => self.close(cx, id),
+            ConnPhase::Opening | ConnPhase::Listing => self.close(cx, id),
             _ => self.conns[id].has_moved = true,
         }
     }
@@ -207,14 +212,24 @@ impl Clients {
     /// The held connection's own resume was applied before its handshake was answered, so this
     /// transaction must come from a newer connection.
     #[cold]
-    pub(super) fn on_resume_applied(&mut self, cx: &mut Cx, pipeline: &Pipeline, session: i64) {
+    pub(super) fn on_resume_applied(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+        session: i64,
+    ) {
         if let Some(id) = pipeline.sessions().find(session).and_then(|entry| entry.owner) {
             self.close_one_held(cx, id, "the client has reconnected");
         }
     }
 
     /// Closes a session's connection to this server.
-    pub fn close_owner(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, session: i64) {
+    pub fn close_owner(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &mut CommitPipeline,
+        session: i64,
+    ) {
         let entry = pipeline.sessions_mut().find_mut(session);
         if let Some(owner) = entry.and_then(|entry| entry.owner.take()) {
             self.close(cx, owner);
@@ -232,28 +247,33 @@ impl Clients {
         let renewed = sessions.find_mut(session).expect("the session was just renewed");
         renewed.owner = Some(id);
         renewed.learner = None;
-        self.await_earlier(server, id);
+        self.await_earlier_writes(server, id);
     }
 
     /// Delays the handshake until all writes proposed so far have been applied.
     ///
     /// In an ensemble this requires a sync, even on the leader, which may already have been
     /// replaced.
-    fn await_earlier(&mut self, server: &mut ServerContext, id: ConnId) {
-        let Conn { client, session, .. } = self.conns[id];
-        self.conns[id].handshake = Handshake::Accepted;
+    fn await_earlier_writes(&mut self, server: &mut ServerContext, id: ConnId) {
+        let ClientConn { client, session, .. } = self.conns[id];
+        self.conns[id].handshake = HandshakeState::Accepted;
         // Count the reply here. For a new session, it is counted when the transaction is applied.
         self.stats.sent += 1;
 
-        if self.are_read_only() || skips_wait_by_planted_bug(server.upstream.duty()) {
+        if self.are_read_only() || skips_wait_by_planted_bug(server.upstream.txn_role()) {
             self.on_session_ready(server, id);
-        } else if server.upstream.duty().forwards() {
-            let request =
-                Request::new(Some(client), RequestHeader { xid: 0, op: Op::SYNC }, server.cx.now);
+        } else if server.upstream.txn_role().forwards() {
+            let request = PendingRequest::new(
+                Some(client),
+                RequestHeader { xid: 0, op: Op::SYNC },
+                server.cx.now,
+            );
             let mut path = Vec::new();
             path.put_string("/");
             server.upstream.forward(server.cx, request, session, &[], &path);
-        } else if server.upstream.duty() == Duty::Leads && !bugs::on(Bug::DeposedAdmits) {
+        } else if server.upstream.txn_role() == TxnRole::Leading
+            && !bugs::on(PlantedBug::DeposedAdmits)
+        {
             server.upstream.begin_sync(server.cx, server.pipeline, client);
             self.answer_synced(server);
             self.release_syncs(server);
@@ -272,23 +292,25 @@ impl Clients {
             return;
         }
         let conn = &mut self.conns[id];
-        conn.phase = Phase::Open;
+        conn.phase = ConnPhase::Open;
         conn.waiting_bytes = 0;
         let parked = std::mem::take(&mut conn.waiting);
-        if conn.handshake != Handshake::Answered {
+        if conn.handshake != HandshakeState::Answered {
             self.answer_connect(server.cx, id, true);
         }
-        self.take_parked(server, id, parked);
+        self.handle_parked(server, id, parked);
     }
 
     /// Completes the handshake of a new client after its createSession has been applied.
     pub(super) fn on_session_created(
         &mut self,
         server: &mut ServerContext,
-        client: Client,
+        client: ClientHandle,
         slot: u32,
     ) {
-        let Some(conn) = self.conns.of(client).filter(|conn| conn.phase == Phase::Opening) else {
+        let Some(conn) =
+            self.conns.find_client(client).filter(|conn| conn.phase == ConnPhase::Opening)
+        else {
             return;
         };
         conn.slot = slot;
@@ -299,7 +321,7 @@ impl Clients {
         self.on_session_ready(server, client.conn);
     }
 
-    fn answer_expired(&mut self, cx: &mut Cx, id: ConnId) {
+    fn answer_expired(&mut self, cx: &mut StepContext, id: ConnId) {
         self.stats.sent += 1;
         self.answer_connect(cx, id, false);
         self.close(cx, id);
@@ -307,7 +329,7 @@ impl Clients {
 
     /// Sends the `ConnectResponse`. An expired session is reported with a zero ID, timeout and
     /// password.
-    pub(super) fn answer_connect(&mut self, cx: &mut Cx, id: ConnId, alive: bool) {
+    pub(super) fn answer_connect(&mut self, cx: &mut StepContext, id: ConnId, alive: bool) {
         let read_only = self.are_read_only();
         let conn = &mut self.conns[id];
         let (session_id, timeout_ms, password) = if alive {
@@ -320,10 +342,10 @@ impl Clients {
             timeout_ms,
             session_id,
             password: password.to_vec(),
-            read_only: conn.says_read_only.then_some(read_only),
+            read_only: conn.has_read_only_flag.then_some(read_only),
         };
 
-        conn.handshake = Handshake::Answered;
+        conn.handshake = HandshakeState::Answered;
         conn.stats.sent += 1;
         conn.stats.last_response_ms = cx.now.mono_ms;
         let start = frame::begin(&mut cx.effects.bytes);
@@ -333,6 +355,6 @@ impl Clients {
     }
 }
 
-fn skips_wait_by_planted_bug(duty: Duty) -> bool {
-    bugs::on(if duty.forwards() { Bug::ReplyOfAnother } else { Bug::ReturnOvertakes })
+fn skips_wait_by_planted_bug(duty: TxnRole) -> bool {
+    bugs::on(if duty.forwards() { PlantedBug::ReplyOfAnother } else { PlantedBug::ReturnOvertakes })
 }

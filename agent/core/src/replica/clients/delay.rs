@@ -8,16 +8,16 @@ use std::collections::BTreeMap;
 
 use zk_wire::header::xid;
 
-use super::Clients;
+use super::ClientManager;
 use super::lease::trust_ms;
 use super::upstream::ServerContext;
-use crate::bugs::{self, Bug};
-use crate::conn::{Conn, Phase, SessionScope};
+use crate::bugs::{self, PlantedBug};
+use crate::conn::{ClientConn, ConnPhase, SessionScope};
 use crate::effect::Effect;
 use crate::ids::ConnId;
-use crate::refusal::Cause;
-use crate::replica::context::Cx;
-use crate::replica::pipeline::{Duty, Pipeline};
+use crate::refusal::RefusalCause;
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::{CommitPipeline, TxnRole};
 use crate::zab::extension::HUNG_MS;
 
 /// The limit on delayed output for all connections together. A connection that would exceed it is
@@ -82,12 +82,12 @@ fn has_response(mut frames: &[u8]) -> bool {
 /// Returns whether the current leader will keep the session alive for as long as the client would
 /// trust it after a response sent now.
 #[inline]
-fn is_renewed(conn: &Conn, now_ms: i64) -> bool {
-    now_ms + trust_ms(conn) <= conn.lease.expires_ms || bugs::on(Bug::AnswersUnreported)
+fn is_renewed(conn: &ClientConn, now_ms: i64) -> bool {
+    now_ms + trust_ms(conn) <= conn.lease.expires_ms || bugs::on(PlantedBug::AnswersUnreported)
 }
 
-impl Clients {
-    /// Returns whether [`Clients::enforce_leases`] must run after a step with these effects.
+impl ClientManager {
+    /// Returns whether [`ClientManager::enforce_leases`] must run after a step with these effects.
     #[inline]
     pub fn must_enforce_leases(&self, now_ms: i64, effects: &[Effect]) -> bool {
         let lacks_lease = |effect: &Effect| {
@@ -114,7 +114,7 @@ impl Clients {
 
         let delayed_before = self.delayed.outputs.len();
         for effect in server.cx.effects.list.split_off(first_effect) {
-            self.pass_or_delay(server.cx, server.pipeline, server.upstream.duty(), effect);
+            self.pass_or_delay(server.cx, server.pipeline, server.upstream.txn_role(), effect);
         }
         let has_new_delay = self.delayed.outputs.len() > delayed_before;
 
@@ -122,14 +122,14 @@ impl Clients {
             std::mem::take(&mut self.lease.has_advanced) || now_ms >= self.delayed.next_check_ms;
         if is_check_due {
             self.delayed.next_check_ms = now_ms + CHECK_MS;
-            self.check_delayed(server.cx, server.pipeline, server.upstream.duty());
+            self.check_delayed(server.cx, server.pipeline, server.upstream.txn_role());
         }
 
         if !(has_new_delay || is_check_due) || self.delayed.outputs.is_empty() || !self.are_served()
         {
             return;
         }
-        if server.upstream.duty() == Duty::Leads {
+        if server.upstream.txn_role() == TxnRole::Leading {
             server.upstream.ping_quorum(server.cx, server.pipeline);
         } else if !self.lease.awaits_sync() {
             let active = self.begin_synced_report(server.cx, server.pipeline);
@@ -137,7 +137,13 @@ impl Clients {
         }
     }
 
-    fn pass_or_delay(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, duty: Duty, effect: Effect) {
+    fn pass_or_delay(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &mut CommitPipeline,
+        duty: TxnRole,
+        effect: Effect,
+    ) {
         let (id, frames) = match &effect {
             Effect::Send { conn, frames } => (*conn, &cx.effects.bytes[frames.clone()]),
             Effect::Resume { conn } if self.delayed.contains(*conn) => {
@@ -152,7 +158,7 @@ impl Clients {
 
         let is_response = has_response(frames);
         let is_delayed = self.delayed.contains(id);
-        if self.conns[id].phase == Phase::Closing {
+        if self.conns[id].phase == ConnPhase::Closing {
             let has_overflowed = is_delayed && self.delayed.frames_of(id).is_empty();
             if has_overflowed {
                 return;
@@ -175,7 +181,7 @@ impl Clients {
             // see a gap in its output.
             self.delayed.take_frames(id);
             self.delayed_output(cx, id);
-            self.reject(cx, id, Cause::Overflow, TOO_MANY_BYTES);
+            self.reject(cx, id, RefusalCause::Overflow, TOO_MANY_BYTES);
             return;
         }
 
@@ -188,7 +194,7 @@ impl Clients {
         }
     }
 
-    fn delayed_output(&mut self, cx: &Cx, id: ConnId) -> &mut DelayedOutput {
+    fn delayed_output(&mut self, cx: &StepContext, id: ConnId) -> &mut DelayedOutput {
         // This deadline leaves the client about a third of its timeout to reach the next leader.
         let give_up_ms = self.lease.advanced_ms + trust_ms(&self.conns[id]).max(HUNG_MS);
         self.delayed.outputs.entry(id).or_insert(DelayedOutput {
@@ -201,9 +207,9 @@ impl Clients {
     /// Returns whether output may be sent to a connection now, renewing its session if necessary.
     fn try_lease(
         &mut self,
-        cx: &Cx,
-        pipeline: &mut Pipeline,
-        duty: Duty,
+        cx: &StepContext,
+        pipeline: &mut CommitPipeline,
+        duty: TxnRole,
         id: ConnId,
         is_response: bool,
     ) -> bool {
@@ -216,13 +222,13 @@ impl Clients {
         // A watch event alone must not keep the session of a silent client alive.
         let is_pinging = conn.lease.heard_ms >= now_ms - i64::from(conn.timeout_ms) / 3;
         let is_unreported =
-            duty != Duty::Leads && is_pinging && conn.lease.has_unconfirmed_activity();
+            duty != TxnRole::Leading && is_pinging && conn.lease.has_unconfirmed_activity();
         // A watch event also must not make a client trust a session that has already expired.
         let is_closing =
             || pipeline.sessions().find(conn.session).is_some_and(|session| session.closing);
         if !is_renewed(conn, now_ms) && (is_response || is_unreported || is_closing()) {
             let is_alive = self.touch(pipeline, id);
-            if !is_alive || duty != Duty::Leads {
+            if !is_alive || duty != TxnRole::Leading {
                 return false;
             }
             let conn = &mut self.conns[id];
@@ -231,23 +237,28 @@ impl Clients {
         self.lease.covers(&self.conns[id], now_ms)
     }
 
-    fn check_delayed(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, duty: Duty) {
+    fn check_delayed(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &mut CommitPipeline,
+        duty: TxnRole,
+    ) {
         let ids: Vec<ConnId> = self.delayed.outputs.keys().copied().collect();
         for id in ids {
             let DelayedOutput { has_response, close_at_ms, .. } = self.delayed.outputs[&id];
-            if self.conns[id].phase == Phase::Closing {
+            if self.conns[id].phase == ConnPhase::Closing {
                 self.delayed.take_frames(id);
             } else if self.are_served() && self.try_lease(cx, pipeline, duty, id, has_response) {
                 self.send_delayed(cx, id);
                 self.resume_if_possible(cx, pipeline, id);
             } else if cx.now.mono_ms >= close_at_ms {
                 self.delayed.take_frames(id);
-                self.reject(cx, id, Cause::Unavailable, NO_CONTACT);
+                self.reject(cx, id, RefusalCause::Unavailable, NO_CONTACT);
             }
         }
     }
 
-    fn send_delayed(&mut self, cx: &mut Cx, id: ConnId) {
+    fn send_delayed(&mut self, cx: &mut StepContext, id: ConnId) {
         let frames = self.delayed.take_frames(id);
         if !frames.is_empty() {
             let frames = cx.encode(|out| out.extend_from_slice(&frames));

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use zk_wire::{Op, Writer};
 
-use crate::pending::{ENTRIES_KEPT, Request};
+use crate::pending::{ENTRIES_KEPT, PendingRequest};
 use crate::txn::TxnHeader;
 
 /// The buffer capacity that an empty queue retains.
@@ -20,16 +20,16 @@ const HEAD_BYTES: usize = 16;
 #[derive(Debug)]
 pub struct ForwardedWrite {
     pub session: i64,
-    pub request: Request,
+    pub request: PendingRequest,
     /// The number of identities that the connection had when it sent the write. Identities added
     /// later must not authorize it.
-    pub ids: usize,
+    pub identity_count: usize,
     bytes: usize,
 }
 
 /// A queue of forwarded writes, oldest first.
 #[derive(Debug, Default)]
-pub struct Forwarded {
+pub struct ForwardedWrites {
     writes: VecDeque<ForwardedWrite>,
     /// The packet payloads of the writes, starting at offset `first`.
     bytes: Vec<u8>,
@@ -44,7 +44,7 @@ pub fn put_request(session: i64, xid: i32, op: Op, body: &[u8], out: &mut Vec<u8
     out.extend_from_slice(body);
 }
 
-impl Forwarded {
+impl ForwardedWrites {
     pub fn is_empty(&self) -> bool {
         self.writes.is_empty()
     }
@@ -54,7 +54,13 @@ impl Forwarded {
     }
 
     /// Adds a write and returns the payload for its REQUEST packet.
-    pub fn push(&mut self, session: i64, request: Request, ids: usize, body: &[u8]) -> &[u8] {
+    pub fn push(
+        &mut self,
+        session: i64,
+        request: PendingRequest,
+        identity_count: usize,
+        body: &[u8],
+    ) -> &[u8] {
         // Compacting only when half of the buffer is unused keeps the amortized cost constant.
         if self.writes.is_empty() || self.first > ANSWERED_BYTES_MIN.max(self.bytes.len() / 2) {
             self.bytes.drain(..std::mem::take(&mut self.first));
@@ -62,7 +68,7 @@ impl Forwarded {
         let start = self.bytes.len();
         put_request(session, request.xid, request.op, body, &mut self.bytes);
         let bytes = HEAD_BYTES + body.len();
-        self.writes.push_back(ForwardedWrite { session, request, ids, bytes });
+        self.writes.push_back(ForwardedWrite { session, request, identity_count, bytes });
         &self.bytes[start..]
     }
 
@@ -71,7 +77,7 @@ impl Forwarded {
     /// The operation is compared too, because a closeSession may come from an earlier connection.
     /// Any other late write from such a connection fails with SESSIONMOVED, so a false match only
     /// closes the current connection.
-    pub fn take_write(&mut self, txn: &TxnHeader) -> Option<Request> {
+    pub fn take_write(&mut self, txn: &TxnHeader) -> Option<PendingRequest> {
         let ForwardedWrite { session, request, .. } = self.writes.front()?;
         let is_own = (*session, request.xid) == (txn.session, txn.cxid)
             // A session close that takes several transactions starts with a createSession.
@@ -91,7 +97,7 @@ impl Forwarded {
         Some((write, &self.bytes[start..self.first]))
     }
 
-    pub fn requests(&self) -> impl Iterator<Item = &Request> {
+    pub fn requests(&self) -> impl Iterator<Item = &PendingRequest> {
         self.writes.iter().map(|write| &write.request)
     }
 

@@ -11,15 +11,15 @@ use std::net::IpAddr;
 use zk_wire::jute::{DecodeError, Reader};
 use zk_wire::{Id, Writer};
 
-use super::Clients;
-use super::forwarded::Forwarded;
-use super::hold::{Contact, Held, due_ms};
-use crate::bugs::{self, Bug};
-use crate::conn::{Conn, Handshake, Phase, Waiting};
+use super::ClientManager;
+use super::forwarded::ForwardedWrites;
+use super::hold::{HeldConnection, LeaderContact, hold_deadline_ms};
+use crate::bugs::{self, PlantedBug};
+use crate::conn::{ClientConn, ConnPhase, HandshakeState, QueuedRequest};
 use crate::effect::Effect;
 use crate::ids::ConnId;
-use crate::replica::context::Cx;
-use crate::replica::pipeline::Pipeline;
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::CommitPipeline;
 use crate::tree::watch_table::mark;
 
 /// Decodes a list that is prefixed with its element count.
@@ -35,9 +35,9 @@ fn invalid(field: &'static str, value: i32) -> DecodeError {
     DecodeError::Value { field, value: value.into() }
 }
 
-impl Clients {
+impl ClientManager {
     /// Returns the last contact with a leader, or `None` if there is no hold.
-    pub fn contact(&self) -> Option<Contact> {
+    pub fn contact(&self) -> Option<LeaderContact> {
         self.hold.as_ref().map(|hold| hold.contact)
     }
 
@@ -58,7 +58,7 @@ impl Clients {
         if !conn.waiting.is_empty() || conn.sasl_xid.is_some() {
             return Err("a request is still in progress");
         }
-        let due_ms = due_ms(contact, hold_ms, conn);
+        let due_ms = hold_deadline_ms(contact, hold_ms, conn);
         if due_ms < until_ms {
             return Err("the restart would take longer than the client can be held");
         }
@@ -66,7 +66,7 @@ impl Clients {
         out.put_long(conn.session);
         out.put_int(conn.timeout_ms);
         out.put_string(&conn.peer.to_string());
-        out.put_boolean(conn.says_read_only);
+        out.put_boolean(conn.has_read_only_flag);
         out.put_long(conn.stats.established_ms);
         out.put_long(conn.stats.received as i64);
         out.put_long(conn.stats.sent as i64);
@@ -76,7 +76,7 @@ impl Clients {
         }
 
         let mut watches: Vec<_> = self.watches.of_conn(id).1.collect();
-        if bugs::on(Bug::WatchNotKept) {
+        if bugs::on(PlantedBug::WatchNotKept) {
             watches.truncate(1);
         }
         out.put_int(watches.len() as i32);
@@ -88,7 +88,7 @@ impl Clients {
         out.put_buffer(Some(&[self.delayed.frames_of(id), &held.output].concat()));
         out.put_int(held.parked.len() as i32);
         for waiting in &held.parked {
-            let Waiting::Frame(frame, _) = waiting else {
+            let QueuedRequest::Frame(frame, _) = waiting else {
                 unreachable!("only frames are parked, found {waiting:?}")
             };
             out.put_buffer(Some(frame));
@@ -100,9 +100,9 @@ impl Clients {
     /// Connections that cannot be restored are closed.
     pub fn adopt(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        contact: Contact,
+        cx: &mut StepContext,
+        pipeline: &mut CommitPipeline,
+        contact: LeaderContact,
         conns: &[(ConnId, &[u8])],
     ) -> usize {
         let mut adopted = BTreeMap::new();
@@ -117,7 +117,7 @@ impl Clients {
             }
         }
 
-        self.begin_hold(cx, contact, adopted, Forwarded::default());
+        self.begin_hold(cx, contact, adopted, ForwardedWrites::default());
         for (id, frame) in parked {
             self.park_held(cx, pipeline, id, frame);
         }
@@ -128,10 +128,10 @@ impl Clients {
     /// hold.
     fn adopt_one<'a>(
         &mut self,
-        pipeline: &mut Pipeline,
+        pipeline: &mut CommitPipeline,
         id: ConnId,
         reader: &mut Reader<'a>,
-    ) -> Result<(Held, Vec<&'a [u8]>), DecodeError> {
+    ) -> Result<(HeldConnection, Vec<&'a [u8]>), DecodeError> {
         let session = reader.long("Conn.session")?;
         let timeout_ms = reader.int("Conn.timeout")?;
         let peer: IpAddr =
@@ -158,20 +158,20 @@ impl Clients {
             return Err(invalid("Conn.session", 0));
         }
 
-        let conn = self.conns.open(id, |client| Conn::new(client, peer, established_ms));
+        let conn = self.conns.open(id, |client| ClientConn::new(client, peer, established_ms));
         conn.session = session;
         conn.slot = sessions.renew(session, timeout_ms);
         sessions.find_mut(session).expect("the session was just renewed").owner = Some(id);
-        conn.phase = Phase::Open;
+        conn.phase = ConnPhase::Open;
         conn.timeout_ms = timeout_ms;
         conn.ids = ids;
-        conn.handshake = Handshake::Answered;
-        conn.says_read_only = says_read_only;
+        conn.handshake = HandshakeState::Answered;
+        conn.has_read_only_flag = says_read_only;
         conn.stats.received = received.max(0) as u64;
         conn.stats.sent = sent.max(0) as u64;
         for (path, marks) in &watches {
             self.watches.add(id, path, *marks as u32);
         }
-        Ok((Held { output, ..Held::default() }, frames))
+        Ok((HeldConnection { output, ..HeldConnection::default() }, frames))
     }
 }

@@ -14,19 +14,19 @@ use std::collections::{BTreeMap, VecDeque};
 use zk_wire::jute::Reader;
 use zk_wire::{Op, Zxid};
 
-use super::forwarded::{Forwarded, ForwardedWrite};
-use super::request::{Frame, expect};
+use super::forwarded::{ForwardedWrite, ForwardedWrites};
+use super::request::{RequestFrame, estimate_reply_bytes};
 use super::upstream::ServerContext;
 use super::write::check_for_leader;
-use super::{Clients, OFF};
-use crate::bugs::{self, Bug};
-use crate::conn::{Conn, Phase, SessionScope, Waiting};
-use crate::effect::{Effect, Level};
-use crate::ids::{Client, ConnId};
+use super::{ClientManager, OFF};
+use crate::bugs::{self, PlantedBug};
+use crate::conn::{ClientConn, ConnPhase, QueuedRequest, SessionScope};
+use crate::effect::{Effect, LogLevel};
+use crate::ids::{ClientHandle, ConnId};
 use crate::log_events::{CLIENTS_HELD, CLIENTS_RELEASED};
-use crate::pending::Request;
-use crate::replica::context::Cx;
-use crate::replica::pipeline::{Pipeline, Write};
+use crate::pending::PendingRequest;
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::{CommitPipeline, WriteRequest};
 use crate::txn::TxnHeader;
 
 /// The limit on buffered output for all held connections together. A connection that would exceed
@@ -44,7 +44,7 @@ const TIMED_OUT: &str = "no leader was reached within agent.holdMs, or within th
 
 /// A member's last confirmed contact with the leader under which it served clients.
 #[derive(Clone, Copy, Debug)]
-pub struct Contact {
+pub struct LeaderContact {
     /// The leader's epoch. That leader logged every session resume.
     pub epoch: i64,
     /// The last time at which the leader had a quorum and knew this member's active sessions.
@@ -52,7 +52,7 @@ pub struct Contact {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum HoldStage {
     /// This server has not joined an established leader yet.
     Waiting,
     /// This server has reported its active sessions and is waiting for the reply to its sync.
@@ -64,42 +64,42 @@ enum Stage {
 
 /// The buffered output and input of a held connection.
 #[derive(Debug, Default)]
-pub(super) struct Held {
+pub(super) struct HeldConnection {
     pub output: Vec<u8>,
     /// The frames received during the hold. The connection is paused after the first one.
-    pub parked: VecDeque<Waiting>,
+    pub parked: VecDeque<QueuedRequest>,
 }
 
 #[derive(Debug)]
-pub(super) struct Hold {
+pub(super) struct ClientHold {
     /// The time of the last leader contact before the hold, with the epoch most recently joined.
-    pub contact: Contact,
-    stage: Stage,
+    pub contact: LeaderContact,
+    stage: HoldStage,
     /// Every connection that has a session and is not closing.
-    pub conns: BTreeMap<ConnId, Held>,
+    pub conns: BTreeMap<ConnId, HeldConnection>,
     /// The deadline of each connection, sorted so that the earliest is last.
-    due: Vec<(i64, Client)>,
-    unanswered: Forwarded,
+    deadlines: Vec<(i64, ClientHandle)>,
+    unanswered: ForwardedWrites,
     output_bytes: usize,
     /// The remaining budget for waiting requests and their estimated replies.
     request_bytes_left: usize,
     began_ms: i64,
     /// The number of connections when the hold began.
-    count: usize,
+    initial_count: usize,
     /// The most recent reason for closing a held connection.
     reason: Option<&'static str>,
 }
 
 /// Returns the time at which a held connection must be closed. Clients ping after one third of
 /// their session timeout and disconnect after two thirds.
-pub(super) fn due_ms(contact: Contact, hold_ms: i64, conn: &Conn) -> i64 {
+pub(super) fn hold_deadline_ms(contact: LeaderContact, hold_ms: i64, conn: &ClientConn) -> i64 {
     let third_ms = i64::from(conn.timeout_ms) / 3;
     contact.confirmed_ms.saturating_add(hold_ms.min(third_ms).min(2 * third_ms - RECONNECT_MS))
 }
 
-impl Hold {
+impl ClientHold {
     pub fn deadline_ms(&self) -> i64 {
-        self.due.last().map_or(i64::MAX, |(at_ms, _)| *at_ms)
+        self.deadlines.last().map_or(i64::MAX, |(at_ms, _)| *at_ms)
     }
 
     pub fn forget(&mut self, id: ConnId) {
@@ -108,7 +108,7 @@ impl Hold {
 
     /// Moves client output from the effects, starting at `first_effect`, into the hold's buffers.
     /// Returns the connections whose output did not fit.
-    fn keep_output(&mut self, cx: &mut Cx, first_effect: usize) -> Vec<ConnId> {
+    fn buffer_output(&mut self, cx: &mut StepContext, first_effect: usize) -> Vec<ConnId> {
         let list = &mut cx.effects.list;
         let bytes = &cx.effects.bytes;
         let hold_start =
@@ -127,13 +127,13 @@ impl Hold {
         overflowed
     }
 
-    fn report(&self, cx: &mut Cx) {
-        if self.count == 0 {
+    fn report(&self, cx: &mut StepContext) {
+        if self.initial_count == 0 {
             return;
         }
         let count = self.conns.len();
         let held_ms = cx.now.mono_ms - self.began_ms;
-        let closed = self.count - count;
+        let closed = self.initial_count - count;
         cx.measures.hold_us.add(held_ms * 1000);
         cx.measures.counts.held_released += count as u64;
         cx.measures.counts.held_closed += closed as u64;
@@ -144,12 +144,12 @@ impl Hold {
             line += &format!(" reason={reason:?}");
         }
         let are_all_closed = count == 0 && self.reason.is_some();
-        cx.log(if are_all_closed { Level::Warn } else { Level::Info }, line);
+        cx.log(if are_all_closed { LogLevel::Warn } else { LogLevel::Info }, line);
     }
 }
 
-impl Clients {
-    /// Returns whether [`Clients::continue_hold`] must be called at the end of this step.
+impl ClientManager {
+    /// Returns whether [`ClientManager::continue_hold`] must be called at the end of this step.
     #[inline]
     pub fn has_hold(&self) -> bool {
         self.hold.is_some()
@@ -171,22 +171,22 @@ impl Clients {
     /// contains the writes that were forwarded to that leader.
     pub fn on_role_ended(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        contact: Option<Contact>,
-        unanswered: Forwarded,
+        cx: &mut StepContext,
+        pipeline: &mut CommitPipeline,
+        contact: Option<LeaderContact>,
+        unanswered: ForwardedWrites,
     ) {
         let may_hold = self.are_served() && cx.config.hold_ms > 0;
         match (&mut self.hold, contact) {
-            (Some(hold), _) => hold.stage = Stage::Waiting,
+            (Some(hold), _) => hold.stage = HoldStage::Waiting,
             (None, Some(mut contact)) if may_hold => {
-                if bugs::on(Bug::HeldFromLoss) {
+                if bugs::on(PlantedBug::HeldFromLoss) {
                     contact.confirmed_ms = cx.now.mono_ms;
                 }
                 cx.push(Effect::Serve { on: false });
                 let conns = self.close_all_but_settled(cx);
                 if !conns.is_empty() {
-                    cx.log(Level::Info, format!("{CLIENTS_HELD} count={}", conns.len()));
+                    cx.log(LogLevel::Info, format!("{CLIENTS_HELD} count={}", conns.len()));
                 }
                 self.begin_hold(cx, contact, conns, unanswered);
             }
@@ -199,16 +199,16 @@ impl Clients {
         self.locals.clear();
         self.confirmed_syncs.clear();
         pipeline.forget_role();
-        self.own_held_sessions(pipeline);
+        self.reattach_held_sessions(pipeline);
     }
 
     /// Closes the connections that cannot be held, and returns the others.
-    fn close_all_but_settled(&mut self, cx: &mut Cx) -> BTreeMap<ConnId, Held> {
+    fn close_all_but_settled(&mut self, cx: &mut StepContext) -> BTreeMap<ConnId, HeldConnection> {
         let mut conns = BTreeMap::new();
         self.listings.clear();
         for id in self.conns.ids() {
             let Some(conn) = self.conns.get_mut(id) else { continue };
-            let is_settled = matches!(conn.phase, Phase::Open | Phase::Listing)
+            let is_settled = matches!(conn.phase, ConnPhase::Open | ConnPhase::Listing)
                 && conn.scope == SessionScope::Global
                 && conn.throttled == 0
                 && !conn.has_moved;
@@ -217,10 +217,10 @@ impl Clients {
                 continue;
             }
 
-            let mut held = Held::default();
-            if conn.phase == Phase::Listing {
+            let mut held = HeldConnection::default();
+            if conn.phase == ConnPhase::Listing {
                 // The listing restarts after the release.
-                conn.phase = Phase::Open;
+                conn.phase = ConnPhase::Open;
                 conn.waiting_bytes = 0;
                 held.parked = std::mem::take(&mut conn.waiting);
             }
@@ -231,27 +231,28 @@ impl Clients {
 
     pub(super) fn begin_hold(
         &mut self,
-        cx: &mut Cx,
-        contact: Contact,
-        conns: BTreeMap<ConnId, Held>,
-        unanswered: Forwarded,
+        cx: &mut StepContext,
+        contact: LeaderContact,
+        conns: BTreeMap<ConnId, HeldConnection>,
+        unanswered: ForwardedWrites,
     ) {
         let open = conns.keys().map(|id| &self.conns[*id]);
-        let mut due: Vec<_> =
-            open.map(|conn| (due_ms(contact, cx.config.hold_ms, conn), conn.client)).collect();
-        due.sort_by_key(|(at_ms, _)| std::cmp::Reverse(*at_ms));
+        let mut deadlines: Vec<_> = open
+            .map(|conn| (hold_deadline_ms(contact, cx.config.hold_ms, conn), conn.client))
+            .collect();
+        deadlines.sort_by_key(|(at_ms, _)| std::cmp::Reverse(*at_ms));
         let bytes_max = REQUEST_BYTES_MAX.min(cx.config.pending_bytes_max);
         let left = bytes_max.checked_sub(unanswered.bytes());
 
         self.service = OFF;
-        self.hold = Some(Box::new(Hold {
+        self.hold = Some(Box::new(ClientHold {
             contact,
-            stage: Stage::Waiting,
-            count: conns.len(),
+            stage: HoldStage::Waiting,
+            initial_count: conns.len(),
             output_bytes: conns.values().map(|held| held.output.len()).sum(),
             request_bytes_left: left.unwrap_or(0),
             conns,
-            due,
+            deadlines,
             unanswered,
             began_ms: cx.now.mono_ms,
             reason: None,
@@ -265,7 +266,7 @@ impl Clients {
         self.hold.iter().flat_map(|hold| hold.conns.keys().copied()).collect()
     }
 
-    fn own_held_sessions(&self, pipeline: &mut Pipeline) {
+    fn reattach_held_sessions(&self, pipeline: &mut CommitPipeline) {
         for id in self.held_ids() {
             if let Some(session) = pipeline.sessions_mut().find_mut(self.conns[id].session) {
                 session.owner = Some(id);
@@ -274,13 +275,18 @@ impl Clients {
     }
 
     /// Closes all held connections.
-    pub fn close_held(&mut self, cx: &mut Cx, reason: &'static str) {
+    pub fn close_held(&mut self, cx: &mut StepContext, reason: &'static str) {
         for id in self.held_ids() {
             self.close_one_held(cx, id, reason);
         }
     }
 
-    pub(super) fn close_one_held(&mut self, cx: &mut Cx, id: ConnId, reason: &'static str) {
+    pub(super) fn close_one_held(
+        &mut self,
+        cx: &mut StepContext,
+        id: ConnId,
+        reason: &'static str,
+    ) {
         if let Some(hold) = self.hold.as_mut().filter(|hold| hold.conns.contains_key(&id)) {
             hold.reason = Some(reason);
             self.close(cx, id);
@@ -291,13 +297,19 @@ impl Clients {
     ///
     /// Every leader since the start of the hold must have logged session resumes. `previous`, if
     /// known, is an earlier epoch such that no clients were served between it and `epoch`.
-    pub fn on_epoch(&mut self, cx: &mut Cx, epoch: i64, previous: Option<i64>, logs_resumes: bool) {
+    pub fn on_epoch(
+        &mut self,
+        cx: &mut StepContext,
+        epoch: i64,
+        previous: Option<i64>,
+        logs_resumes: bool,
+    ) {
         let Some(known) = self.hold.as_ref().map(|hold| hold.contact.epoch) else { return };
         let is_next = (0..=1).contains(&epoch.saturating_sub(known)) || previous == Some(known);
         if !logs_resumes {
             let reason = "the leader runs ZooKeeper or an older release, or has agent.holdMs=0";
             self.close_held(cx, reason);
-        } else if !is_next && !bugs::on(Bug::EpochUnchecked) {
+        } else if !is_next && !bugs::on(PlantedBug::EpochUnchecked) {
             self.close_held(cx, "this server has missed a leader change");
         }
     }
@@ -306,16 +318,22 @@ impl Clients {
     ///
     /// Returns true if clients are held, in which case the caller must report the active sessions
     /// and send a sync.
-    pub fn on_joined(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, epoch: i64) -> bool {
+    pub fn on_joined(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &mut CommitPipeline,
+        epoch: i64,
+    ) -> bool {
         let Some(hold) = &mut self.hold else {
             self.begin_serving(cx);
             return false;
         };
         hold.contact.epoch = epoch;
-        let is_early = bugs::on(Bug::ReleasedUnsynced);
-        hold.stage = if is_early { Stage::Confirmed(Zxid::ZERO) } else { Stage::Syncing };
+        let is_early = bugs::on(PlantedBug::ReleasedUnsynced);
+        hold.stage = if is_early { HoldStage::Confirmed(Zxid::ZERO) } else { HoldStage::Syncing };
         for id in self.held_ids() {
-            if self.conns[id].lease.has_unconfirmed_activity() || bugs::on(Bug::HeldRenewed) {
+            if self.conns[id].lease.has_unconfirmed_activity() || bugs::on(PlantedBug::HeldRenewed)
+            {
                 self.touch(pipeline, id);
             }
         }
@@ -324,10 +342,10 @@ impl Clients {
 
     /// Schedules the release of the clients for when `zxid` has been applied. This is called when
     /// the sync after joining is answered, or when this server becomes the leader.
-    pub fn on_confirmed(&mut self, cx: &mut Cx, zxid: Zxid) {
+    pub fn on_confirmed(&mut self, cx: &mut StepContext, zxid: Zxid) {
         if let Some(hold) = &mut self.hold {
-            let is_early = bugs::on(Bug::ReleasedUnapplied);
-            hold.stage = Stage::Confirmed(if is_early { Zxid::ZERO } else { zxid });
+            let is_early = bugs::on(PlantedBug::ReleasedUnapplied);
+            hold.stage = HoldStage::Confirmed(if is_early { Zxid::ZERO } else { zxid });
         } else if self.is_off() {
             self.begin_serving(cx);
         }
@@ -335,7 +353,7 @@ impl Clients {
 
     /// Removes and returns the held write that produced a transaction, if any.
     #[cold]
-    pub(super) fn take_held_write(&mut self, txn: &TxnHeader) -> Option<Request> {
+    pub(super) fn take_held_write(&mut self, txn: &TxnHeader) -> Option<PendingRequest> {
         self.hold.as_mut()?.unanswered.take_write(txn)
     }
 
@@ -343,23 +361,24 @@ impl Clients {
     #[cold]
     pub(super) fn park_held(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &Pipeline,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
         id: ConnId,
         bytes: &[u8],
     ) -> bool {
         let Some(hold) = &mut self.hold else { return false };
         let Some(held) = hold.conns.get_mut(&id) else { return false };
         let conn = &mut self.conns[id];
-        let frame = Frame::decode(bytes);
-        let reply_bytes = frame.as_ref().map_or(0, |frame| expect(conn, pipeline, frame));
+        let frame = RequestFrame::decode(bytes);
+        let reply_bytes =
+            frame.as_ref().map_or(0, |frame| estimate_reply_bytes(conn, pipeline, frame));
         let Some(left) = hold.request_bytes_left.checked_sub(bytes.len() + reply_bytes) else {
             self.close_one_held(cx, id, TOO_MANY_REQUESTS);
             return true;
         };
 
         hold.request_bytes_left = left;
-        held.parked.push_back(Waiting::Frame(bytes.into(), reply_bytes));
+        held.parked.push_back(QueuedRequest::Frame(bytes.into(), reply_bytes));
         self.pause(cx, id);
         true
     }
@@ -369,31 +388,32 @@ impl Clients {
     #[cold]
     pub fn continue_hold(&mut self, server: &mut ServerContext, first_effect: usize) {
         let Some(hold) = &mut self.hold else { return };
-        if !bugs::on(Bug::HeldAnswered) {
-            for id in hold.keep_output(server.cx, first_effect) {
+        if !bugs::on(PlantedBug::HeldAnswered) {
+            for id in hold.buffer_output(server.cx, first_effect) {
                 self.close_one_held(server.cx, id, "too much output is buffered");
             }
         }
 
         while let Some(hold) = &mut self.hold
-            && let Some((_, client)) = hold.due.pop_if(|(at_ms, _)| *at_ms <= server.cx.now.mono_ms)
+            && let Some((_, client)) =
+                hold.deadlines.pop_if(|(at_ms, _)| *at_ms <= server.cx.now.mono_ms)
         {
-            if self.conns.of(client).is_some() {
+            if self.conns.find_client(client).is_some() {
                 self.close_one_held(server.cx, client.conn, TIMED_OUT);
             }
         }
 
-        let is_over = |hold: &mut Box<Hold>| {
+        let is_over = |hold: &mut Box<ClientHold>| {
             hold.conns.is_empty()
-                || matches!(hold.stage, Stage::Confirmed(zxid) if zxid <= server.pipeline.applied())
+                || matches!(hold.stage, HoldStage::Confirmed(zxid) if zxid <= server.pipeline.applied())
         };
         if let Some(hold) = self.hold.take_if(is_over) {
             self.release(server, *hold);
         }
     }
 
-    fn release(&mut self, server: &mut ServerContext, mut hold: Hold) {
-        if hold.stage != Stage::Waiting {
+    fn release(&mut self, server: &mut ServerContext, mut hold: ClientHold) {
+        if hold.stage != HoldStage::Waiting {
             self.begin_serving(server.cx);
         }
         self.close_unanswerable(server.cx, &mut hold);
@@ -406,7 +426,7 @@ impl Clients {
         while let Some((write, body)) = hold.unanswered.pop()
             && !hold.conns.is_empty()
         {
-            self.send_again(server, write, body);
+            self.resend_write(server, write, body);
         }
 
         for (id, held) in hold.conns {
@@ -417,7 +437,7 @@ impl Clients {
                 waiting.confirm();
             }
             self.drain(server.cx, server.pipeline, id);
-            self.take_parked(server, id, held.parked);
+            self.handle_parked(server, id, held.parked);
         }
     }
 
@@ -425,18 +445,21 @@ impl Clients {
     ///
     /// This happens if this server, as the leader, turned the write into a transaction but never
     /// logged it. The request body is no longer available then.
-    fn close_unanswerable(&mut self, cx: &mut Cx, hold: &mut Hold) {
+    fn close_unanswerable(&mut self, cx: &mut StepContext, hold: &mut ClientHold) {
         let mut resendable: BTreeMap<ConnId, usize> = BTreeMap::new();
         for client in hold.unanswered.requests().filter_map(|request| request.client) {
-            if self.conns.of(client).is_some() {
+            if self.conns.find_client(client).is_some() {
                 *resendable.entry(client.conn).or_default() += 1;
             }
         }
 
         hold.conns.retain(|id, _| {
             let conn = &self.conns[*id];
-            let writes =
-                conn.waiting.iter().filter(|waiting| matches!(waiting, Waiting::Write)).count();
+            let writes = conn
+                .waiting
+                .iter()
+                .filter(|waiting| matches!(waiting, QueuedRequest::Write))
+                .count();
             let can_resend_all = writes == resendable.get(id).copied().unwrap_or(0);
             if !can_resend_all {
                 hold.reason = Some("a write was lost when this server stopped leading");
@@ -448,16 +471,17 @@ impl Clients {
 
     /// Resubmits a write to the new leader, which may be this server. Closes the connection if the
     /// write would be refused without a transaction.
-    fn send_again(
+    fn resend_write(
         &mut self,
         server: &mut ServerContext,
-        ForwardedWrite { session, mut request, ids, .. }: ForwardedWrite,
+        ForwardedWrite { session, mut request, identity_count, .. }: ForwardedWrite,
         body: &[u8],
     ) {
-        let conn = request.client.and_then(|client| self.conns.of(client));
-        let Some(id) = conn.filter(|conn| conn.phase == Phase::Open).map(|conn| conn.client.conn)
+        let conn = request.client.and_then(|client| self.conns.find_client(client));
+        let Some(id) =
+            conn.filter(|conn| conn.phase == ConnPhase::Open).map(|conn| conn.client.conn)
         else {
-            if bugs::on(Bug::ClosedSentAgain) && request.op != Op::CREATE_SESSION {
+            if bugs::on(PlantedBug::ClosedSentAgain) && request.op != Op::CREATE_SESSION {
                 request.client = None;
                 server.upstream.forward(server.cx, request, session, &[], body);
             }
@@ -466,11 +490,11 @@ impl Clients {
 
         server.cx.measures.counts.writes_sent_again += 1;
         let op = request.op;
-        let ids = &self.conns[id].ids[..ids];
+        let ids = &self.conns[id].ids[..identity_count];
         let reader = Reader::new(body);
         let is_submitted = if !server.pipeline.disk_has_room() {
             false
-        } else if server.upstream.duty().forwards() {
+        } else if server.upstream.txn_role().forwards() {
             let is_valid = check_for_leader(op, reader, server.upstream).is_ok();
             if is_valid {
                 server.upstream.forward(server.cx, request, session, ids, body);
@@ -478,7 +502,7 @@ impl Clients {
             is_valid
         } else {
             let refused = self.session_error(server.cx.config, server.pipeline, op, session, None);
-            let write = Write { request, session, ids, no_ephemerals: None };
+            let write = WriteRequest { request, session, ids, ephemeral_error: None };
             server.pipeline.write(server.cx, server.upstream, write, reader, refused).is_ok()
         };
         if !is_submitted {

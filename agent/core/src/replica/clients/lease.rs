@@ -15,13 +15,13 @@ use std::collections::VecDeque;
 
 use zk_wire::Zxid;
 
-use super::Clients;
-use super::table::Conns;
-use crate::bugs::{self, Bug};
-use crate::conn::Conn;
-use crate::ids::Client;
-use crate::replica::context::Cx;
-use crate::replica::pipeline::Pipeline;
+use super::ClientManager;
+use super::table::ConnTable;
+use crate::bugs::{self, PlantedBug};
+use crate::conn::ClientConn;
+use crate::ids::ClientHandle;
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::CommitPipeline;
 use crate::zab::extension::HUNG_MS;
 
 /// A learner adds a margin of one tick divided by this number to each timeout that it reports.
@@ -38,7 +38,7 @@ const REPORTS_MAX: usize = 4096;
 #[derive(Clone, Debug)]
 struct ActivityReport {
     sent_ms: i64,
-    clients: Vec<Client>,
+    clients: Vec<ClientHandle>,
 }
 
 /// An activity report followed by a sync, which proves that the sessions had not already expired
@@ -69,18 +69,18 @@ pub(super) struct ServerLease {
 }
 
 /// Returns how long a client trusts its session after receiving a response.
-pub(super) fn trust_ms(conn: &Conn) -> i64 {
+pub(super) fn trust_ms(conn: &ClientConn) -> i64 {
     i64::from(conn.timeout_ms) * 2 / 3
 }
 
-fn margin_ms(cx: &Cx) -> i32 {
+fn margin_ms(cx: &StepContext) -> i32 {
     cx.config.tick_ms / MARGINS_PER_TICK
 }
 
 impl ServerLease {
     pub fn new(is_required: bool, now_ms: i64) -> ServerLease {
         ServerLease {
-            is_required: is_required && !bugs::on(Bug::AnswersWithoutLease),
+            is_required: is_required && !bugs::on(PlantedBug::AnswersWithoutLease),
             confirmed_ms: i64::MIN,
             advanced_ms: now_ms,
             has_advanced: false,
@@ -95,7 +95,7 @@ impl ServerLease {
     /// Regardless of the session timeout, this returns false once the other servers may have
     /// replaced the leader, because reads could then be stale.
     #[inline]
-    pub fn covers(&self, conn: &Conn, now_ms: i64) -> bool {
+    pub fn covers(&self, conn: &ClientConn, now_ms: i64) -> bool {
         now_ms + trust_ms(conn) <= self.confirmed_ms + i64::from(conn.timeout_ms)
             && now_ms < self.advanced_ms + HUNG_MS
     }
@@ -115,9 +115,9 @@ impl ServerLease {
 
 impl ActivityReport {
     /// Extends the leases that had not run out by `valid_at_ms`.
-    fn renew_leases(&self, cx: &Cx, conns: &mut Conns, valid_at_ms: i64) {
+    fn renew_leases(&self, cx: &StepContext, conns: &mut ConnTable, valid_at_ms: i64) {
         for client in &self.clients {
-            if let Some(conn) = conns.of(*client)
+            if let Some(conn) = conns.find_client(*client)
                 && conn.lease.expires_ms >= valid_at_ms
             {
                 conn.lease.renew(self.sent_ms, conn.timeout_ms.saturating_add(margin_ms(cx)));
@@ -126,15 +126,19 @@ impl ActivityReport {
     }
 }
 
-impl Clients {
+impl ClientManager {
     /// Resets the lease when this server starts to lead or follow. Confirmations from its previous
     /// role no longer apply.
-    pub fn begin_lease(&mut self, cx: &Cx, is_required: bool) {
+    pub fn begin_lease(&mut self, cx: &StepContext, is_required: bool) {
         self.lease = ServerLease::new(is_required, cx.now.mono_ms);
     }
 
     /// Returns the sessions that were active since this learner's last report, with their timeouts.
-    pub fn take_active_sessions(&mut self, cx: &Cx, pipeline: &mut Pipeline) -> Vec<(i64, i32)> {
+    pub fn take_active_sessions(
+        &mut self,
+        cx: &StepContext,
+        pipeline: &mut CommitPipeline,
+    ) -> Vec<(i64, i32)> {
         let mut active = pipeline.sessions_mut().take_touches();
         if active.is_empty() || !self.lease.is_required {
             return active;
@@ -154,9 +158,13 @@ impl Clients {
         active
     }
 
-    /// Works like [`Clients::take_active_sessions`], but the caller must follow the report with a
+    /// Works like [`ClientManager::take_active_sessions`], but the caller must follow the report with a
     /// sync.
-    pub fn begin_synced_report(&mut self, cx: &Cx, pipeline: &mut Pipeline) -> Vec<(i64, i32)> {
+    pub fn begin_synced_report(
+        &mut self,
+        cx: &StepContext,
+        pipeline: &mut CommitPipeline,
+    ) -> Vec<(i64, i32)> {
         let active = self.take_active_sessions(cx, pipeline);
         let report = match self.lease.unconfirmed.back() {
             Some(report) if !active.is_empty() => report.clone(),
@@ -175,7 +183,7 @@ impl Clients {
 
     /// Confirms the synced report once its commit point has been applied. By then, any session that
     /// expired before the report has lost its connection.
-    pub(super) fn finish_synced_report(&mut self, cx: &Cx, pipeline: &Pipeline) {
+    pub(super) fn finish_synced_report(&mut self, cx: &StepContext, pipeline: &CommitPipeline) {
         let is_applied = |synced: &mut SyncedReport| {
             synced.committed.is_some_and(|committed| committed <= pipeline.applied())
         };
@@ -187,7 +195,7 @@ impl Clients {
     }
 
     /// Records that the leader had a quorum at `confirmed_ms` and has received all earlier reports.
-    pub fn on_leader_confirmed(&mut self, cx: &Cx, confirmed_ms: i64) {
+    pub fn on_leader_confirmed(&mut self, cx: &StepContext, confirmed_ms: i64) {
         self.lease.advance(confirmed_ms, cx.now.mono_ms);
         let reports = &mut self.lease.unconfirmed;
         let count = reports.partition_point(|report| report.sent_ms < confirmed_ms);

@@ -3,22 +3,22 @@
 use zk_wire::header::RequestHeader;
 use zk_wire::{Code, Op};
 
-use super::Clients;
-use super::request::Frame;
+use super::ClientManager;
+use super::request::RequestFrame;
 use super::upstream::ServerContext;
 use crate::config::{Config, LocalSessions};
-use crate::conn::{Phase, SessionScope};
-use crate::effect::Level;
+use crate::conn::{ConnPhase, SessionScope};
+use crate::effect::LogLevel;
 use crate::ids::{ConnId, PeerId};
 use crate::log_events::SESSION_EXPIRED;
-use crate::replica::context::Cx;
-use crate::replica::pipeline::Pipeline;
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::CommitPipeline;
 use crate::request::ephemeral::creates_ephemeral;
 use crate::session::SessionTable;
 
-impl Clients {
+impl ClientManager {
     /// Returns whether new sessions are local.
-    pub fn opens_locally(&self, config: &Config) -> bool {
+    pub fn uses_local_sessions(&self, config: &Config) -> bool {
         config.local_sessions != LocalSessions::Off || self.are_read_only()
     }
 
@@ -26,15 +26,20 @@ impl Clients {
         &self.locals.table
     }
 
-    pub(super) fn open_local(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, id: ConnId) {
-        let mut session = pipeline.sessions_mut().fresh_id();
-        while self.locals.has(session) {
-            session = pipeline.sessions_mut().fresh_id();
+    pub(super) fn open_local(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &mut CommitPipeline,
+        id: ConnId,
+    ) {
+        let mut session = pipeline.sessions_mut().allocate_id();
+        while self.locals.contains(session) {
+            session = pipeline.sessions_mut().allocate_id();
         }
         self.attach_local(id, session);
-        self.conns[id].phase = Phase::Open;
+        self.conns[id].phase = ConnPhase::Open;
         self.answer_connect(cx, id, true);
-        self.stats.answered(cx.now, cx.now.mono_ms);
+        self.stats.record_reply(cx.now, cx.now.mono_ms);
         self.conns[id].stats.last_op = Some("SESS");
     }
 
@@ -50,7 +55,7 @@ impl Clients {
 
     /// Restarts the timeout of a connection's session. Returns false if the session has ended.
     #[inline]
-    pub(super) fn touch(&mut self, pipeline: &mut Pipeline, id: ConnId) -> bool {
+    pub(super) fn touch(&mut self, pipeline: &mut CommitPipeline, id: ConnId) -> bool {
         let conn = &self.conns[id];
         let table = match conn.scope {
             SessionScope::Global => pipeline.sessions_mut(),
@@ -64,10 +69,10 @@ impl Clients {
     /// Closes a local session immediately. The reply is still sent in request order.
     pub(super) fn close_local(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &Pipeline,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
         id: ConnId,
-        frame: &Frame<'_>,
+        frame: &RequestFrame<'_>,
     ) {
         let conn = &mut self.conns[id];
         conn.scope = SessionScope::Ended;
@@ -82,8 +87,8 @@ impl Clients {
 
     pub(super) fn answer_close(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &Pipeline,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
         id: ConnId,
         header: RequestHeader,
     ) {
@@ -91,13 +96,13 @@ impl Clients {
         self.close(cx, id);
     }
 
-    pub(super) fn expire_locals(&mut self, cx: &mut Cx) {
-        for session in self.locals.table.expired() {
+    pub(super) fn expire_locals(&mut self, cx: &mut StepContext) {
+        for session in self.locals.table.take_expired() {
             self.stats.sessions_expired += 1;
             let ended =
                 self.locals.table.remove(session).expect("an expired session is in the table");
             let line = format!("session={session:#x} timeout_ms={} local=true", ended.timeout_ms);
-            cx.log(Level::Info, format!("{SESSION_EXPIRED} {line}"));
+            cx.log(LogLevel::Info, format!("{SESSION_EXPIRED} {line}"));
             if let Some(id) = ended.owner {
                 self.close(cx, id);
             }
@@ -111,7 +116,7 @@ impl Clients {
         &mut self,
         server: &mut ServerContext,
         id: ConnId,
-        frame: Frame<'_>,
+        frame: RequestFrame<'_>,
     ) -> Option<Code> {
         let conn = &mut self.conns[id];
         if conn.scope != SessionScope::Local {
@@ -120,14 +125,14 @@ impl Clients {
         if !creates_ephemeral(frame.header.op, frame.body) {
             // Other create operations with an ephemeral flag are refused by the server that
             // prepares the write.
-            return (!server.upstream.duty().forwards()).then_some(Code::SESSION_EXPIRED);
+            return (!server.upstream.txn_role().forwards()).then_some(Code::SESSION_EXPIRED);
         }
         if server.cx.config.local_sessions != LocalSessions::Upgraded {
             return Some(Code::EPHEMERAL_ON_LOCAL_SESSION);
         }
 
         conn.scope = SessionScope::Upgrading;
-        server.cx.log(Level::Info, format!("session: upgrading session={:#x}", conn.session));
+        server.cx.log(LogLevel::Info, format!("session: upgrading session={:#x}", conn.session));
         self.locals.begin_upgrade(conn.session, conn.client);
         self.create_session(server, id);
         None
@@ -137,12 +142,12 @@ impl Clients {
     /// server was not upgrading the session.
     pub(super) fn end_upgrade(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
+        cx: &mut StepContext,
+        pipeline: &mut CommitPipeline,
         session: i64,
     ) -> bool {
         let Some(client) = self.locals.end_upgrade(session) else { return false };
-        let Some(conn) = self.conns.of(client) else { return true };
+        let Some(conn) = self.conns.find_client(client) else { return true };
         assert_eq!(conn.scope, SessionScope::Upgrading, "session {session:#x} of {client:?}");
         conn.scope = SessionScope::Global;
         conn.slot = pipeline.sessions().slot(session).expect("the session was just created");
@@ -161,7 +166,7 @@ impl Clients {
     pub fn session_error(
         &self,
         config: &Config,
-        pipeline: &mut Pipeline,
+        pipeline: &mut CommitPipeline,
         op: Op,
         session: i64,
         learner: Option<PeerId>,

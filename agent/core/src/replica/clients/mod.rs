@@ -30,29 +30,29 @@ use std::net::IpAddr;
 
 use zk_wire::Zxid;
 
-use super::context::Cx;
-use super::pipeline::Pipeline;
+use super::context::StepContext;
+use super::pipeline::CommitPipeline;
 use crate::config::Config;
-use crate::conn::{Conn, Phase};
-use crate::effect::{Effect, Level};
-use crate::ids::{Client, ConnId};
+use crate::conn::{ClientConn, ConnPhase};
+use crate::effect::{Effect, LogLevel};
+use crate::ids::{ClientHandle, ConnId};
 use crate::log_events::READ_ONLY;
-use crate::request::listing::Listing;
+use crate::request::listing::IncrementalListing;
 use crate::request::read::ChildrenCache;
-use crate::session::LocalSessions;
-use crate::session::auth::of_certificate;
+use crate::session::LocalSessionTable;
+use crate::session::auth::certificate_identities;
 use crate::time::Now;
 use crate::tree::WatchTable;
 
-pub use hold::Contact;
+pub use hold::LeaderContact;
 pub use request::is_write;
-use table::Conns;
+use table::ConnTable;
 pub use table::{ConnStatus, ServerStats};
-pub use upstream::{ServerContext, Upstream};
+pub use upstream::{ServerContext, UpstreamRole};
 
 /// The server's mode of service, which determines the clients that it accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Service {
+enum ServiceMode {
     /// No clients are accepted. Read-only mode begins at `read_only_at_ms` unless a leader is found
     /// first.
     Off {
@@ -64,48 +64,48 @@ enum Service {
     Full,
 }
 
-const OFF: Service = Service::Off { read_only_at_ms: None };
+const OFF: ServiceMode = ServiceMode::Off { read_only_at_ms: None };
 
 /// The client connections of this server and all state that belongs to them.
 #[derive(Debug)]
-pub struct Clients {
-    service: Service,
+pub struct ClientManager {
+    service: ServiceMode,
     /// The current hold. It exists only while the service is off.
-    hold: Option<Box<hold::Hold>>,
+    hold: Option<Box<hold::ClientHold>>,
     lease: lease::ServerLease,
     delayed: delay::DelayedConnections,
     stall: stalls::StallDetector,
-    conns: Conns,
+    conns: ConnTable,
     watches: WatchTable,
     /// The local sessions. There are none while the service is off.
-    locals: LocalSessions,
+    locals: LocalSessionTable,
     /// The requests that are waiting in the throttle. The queue is empty whenever no transaction is
     /// pending.
-    throttled: throttle::Queue,
+    throttled: throttle::ThrottleQueue,
     /// Confirmed syncs and handshakes of reconnecting clients. Each is answered once its zxid has
     /// been applied.
-    confirmed_syncs: VecDeque<(Zxid, Client)>,
+    confirmed_syncs: VecDeque<(Zxid, ClientHandle)>,
     /// The cache of encoded child lists. It must be cleared when the tree is replaced.
     cache: ChildrenCache,
     /// The pending reads of long lists, oldest first. Only the first is being encoded.
-    listings: VecDeque<(Client, Listing)>,
+    listings: VecDeque<(ClientHandle, IncrementalListing)>,
     stats: ServerStats,
     /// A reusable buffer for the reply body of the write that is being applied.
     scratch: Vec<u8>,
 }
 
-impl Clients {
-    pub fn new(config: &Config, now: Now) -> Clients {
-        Clients {
-            service: if config.ensemble.is_none() { Service::Full } else { OFF },
+impl ClientManager {
+    pub fn new(config: &Config, now: Now) -> ClientManager {
+        ClientManager {
+            service: if config.ensemble.is_none() { ServiceMode::Full } else { OFF },
             hold: None,
             lease: lease::ServerLease::new(false, now.mono_ms),
             delayed: delay::DelayedConnections::default(),
             stall: stalls::StallDetector::default(),
-            conns: Conns::default(),
+            conns: ConnTable::default(),
             watches: WatchTable::new(config.seed.rotate_left(32)),
-            locals: LocalSessions::new(config.tick_ms, now),
-            throttled: throttle::Queue::default(),
+            locals: LocalSessionTable::new(config.tick_ms, now),
+            throttled: throttle::ThrottleQueue::default(),
             confirmed_syncs: VecDeque::new(),
             cache: ChildrenCache::default(),
             listings: VecDeque::new(),
@@ -115,7 +115,7 @@ impl Clients {
     }
 
     /// Asserts the invariants that must hold between steps.
-    pub fn check(&self, pipeline: &Pipeline) {
+    pub fn check(&self, pipeline: &CommitPipeline) {
         let idle = pipeline.pending().is_empty();
         assert!(
             !idle || self.throttled.is_empty(),
@@ -128,27 +128,27 @@ impl Clients {
     }
 
     fn is_off(&self) -> bool {
-        matches!(self.service, Service::Off { .. })
+        matches!(self.service, ServiceMode::Off { .. })
     }
 
     /// Returns whether the server accepts both reads and writes.
     pub fn are_served(&self) -> bool {
-        self.service == Service::Full
+        self.service == ServiceMode::Full
     }
 
     pub fn are_read_only(&self) -> bool {
-        self.service == Service::ReadOnly
+        self.service == ServiceMode::ReadOnly
     }
 
-    fn begin_serving(&mut self, cx: &mut Cx) {
+    fn begin_serving(&mut self, cx: &mut StepContext) {
         assert!(self.is_off(), "the server is already serving clients");
-        self.service = Service::Full;
+        self.service = ServiceMode::Full;
         cx.push(Effect::Serve { on: true });
     }
 
     /// Closes all connections. Pending writes may still be committed, but get no reply.
-    pub fn stop_serving(&mut self, cx: &mut Cx, pipeline: &mut Pipeline) {
-        if std::mem::replace(&mut self.service, OFF) == Service::Full {
+    pub fn stop_serving(&mut self, cx: &mut StepContext, pipeline: &mut CommitPipeline) {
+        if std::mem::replace(&mut self.service, OFF) == ServiceMode::Full {
             cx.push(Effect::Serve { on: false });
         }
         self.close_held(cx, "this server is stopping");
@@ -162,22 +162,22 @@ impl Clients {
     }
 
     /// Starts the countdown to read-only mode, if that mode is enabled.
-    pub fn on_election_begun(&mut self, cx: &Cx) {
-        if let Service::Off { read_only_at_ms } = &mut self.service {
+    pub fn on_election_begun(&mut self, cx: &StepContext) {
+        if let ServiceMode::Off { read_only_at_ms } = &mut self.service {
             *read_only_at_ms = cx.config.read_only_after_ms.map(|ms| cx.now.mono_ms + ms);
         }
     }
 
     /// Leaves read-only mode, or cancels the countdown to it.
-    pub fn on_election_ended(&mut self, cx: &mut Cx, pipeline: &mut Pipeline) {
+    pub fn on_election_ended(&mut self, cx: &mut StepContext, pipeline: &mut CommitPipeline) {
         if self.are_read_only() {
-            cx.log(Level::Info, "ensemble: read-only mode has ended");
+            cx.log(LogLevel::Info, "ensemble: read-only mode has ended");
             self.stop_serving(cx, pipeline);
         }
         self.service = OFF;
     }
 
-    pub fn on_tree_replaced(&mut self, cx: &mut Cx) {
+    pub fn on_tree_replaced(&mut self, cx: &mut StepContext) {
         self.close_held(cx, "this server's data was replaced");
         self.cache = ChildrenCache::default();
     }
@@ -188,7 +188,7 @@ impl Clients {
 
     fn read_only_at_ms(&self) -> i64 {
         match self.service {
-            Service::Off { read_only_at_ms: Some(at_ms) } => at_ms,
+            ServiceMode::Off { read_only_at_ms: Some(at_ms) } => at_ms,
             _ => i64::MAX,
         }
     }
@@ -204,28 +204,34 @@ impl Clients {
             .min(expiry_ms)
             .min(hold_ms)
             .min(self.delayed.deadline_ms())
-            .min(locals.reading_due_ms().unwrap_or(i64::MAX))
+            .min(locals.clock_update_due_ms().unwrap_or(i64::MAX))
     }
 
-    pub fn on_tick(&mut self, cx: &mut Cx, pipeline: &Pipeline) {
+    pub fn on_tick(&mut self, cx: &mut StepContext, pipeline: &CommitPipeline) {
         if cx.now.mono_ms >= self.read_only_at_ms() {
             if pipeline.is_consistent() {
                 self.close_held(cx, "this server is entering read-only mode");
-                self.service = Service::ReadOnly;
-                cx.log(Level::Warn, format!("{READ_ONLY}={}", pipeline.applied()));
+                self.service = ServiceMode::ReadOnly;
+                cx.log(LogLevel::Warn, format!("{READ_ONLY}={}", pipeline.applied()));
             } else {
                 self.service = OFF;
                 let reason = "synchronization with the last leader did not finish";
-                cx.log(Level::Warn, format!("ensemble: not read-only reason={reason:?}"));
+                cx.log(LogLevel::Warn, format!("ensemble: not read-only reason={reason:?}"));
             }
         }
         self.expire_locals(cx);
     }
 
-    pub fn on_opened(&mut self, cx: &Cx, id: ConnId, peer: IpAddr, certificate: Option<&str>) {
-        let conn = self.conns.open(id, |client| Conn::new(client, peer, cx.now.wall_ms));
+    pub fn on_opened(
+        &mut self,
+        cx: &StepContext,
+        id: ConnId,
+        peer: IpAddr,
+        certificate: Option<&str>,
+    ) {
+        let conn = self.conns.open(id, |client| ClientConn::new(client, peer, cx.now.wall_ms));
         if let Some(subject) = certificate {
-            conn.ids.splice(..0, of_certificate(cx.config, subject));
+            conn.ids.splice(..0, certificate_identities(cx.config, subject));
         }
     }
 
@@ -238,9 +244,9 @@ impl Clients {
         }
 
         if let Some(session) = server.pipeline.sessions_mut().find_mut(conn.session) {
-            session.was_here |= session.owner.take_if(|owner| *owner == id).is_some();
+            session.was_connected_here |= session.owner.take_if(|owner| *owner == id).is_some();
         }
-        self.locals.disown(conn.session, id);
+        self.locals.detach(conn.session, id);
 
         // A throttled closeSession must take effect even though its client has disconnected.
         if conn.throttled > 0 && self.throttled.drop_conn(id) {
@@ -250,9 +256,9 @@ impl Clients {
 
     /// Closes a connection and drops its waiting requests. Replies that were already sent are still
     /// delivered.
-    pub fn close(&mut self, cx: &mut Cx, id: ConnId) {
-        if self.conns.get(id).is_some_and(|conn| conn.phase != Phase::Closing) {
-            self.drop_requests(id, Phase::Closing);
+    pub fn close(&mut self, cx: &mut StepContext, id: ConnId) {
+        if self.conns.get(id).is_some_and(|conn| conn.phase != ConnPhase::Closing) {
+            self.drop_requests(id, ConnPhase::Closing);
             if let Some(hold) = &mut self.hold {
                 hold.forget(id);
             }
@@ -260,7 +266,7 @@ impl Clients {
         }
     }
 
-    fn drop_requests(&mut self, id: ConnId, phase: Phase) {
+    fn drop_requests(&mut self, id: ConnId, phase: ConnPhase) {
         let conn = &mut self.conns[id];
         conn.phase = phase;
         conn.waiting_bytes = 0;

@@ -6,11 +6,11 @@
 //! Leases are checked separately, at the end of each step. That check pauses a connection whose
 //! output it delays, and cancels any attempt to resume the connection until the output is sent.
 
-use super::Clients;
+use super::ClientManager;
 use crate::effect::Effect;
 use crate::ids::ConnId;
-use crate::replica::context::Cx;
-use crate::replica::pipeline::Pipeline;
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::CommitPipeline;
 
 /// A reason for a connection to stay paused.
 enum PauseReason {
@@ -22,22 +22,27 @@ enum PauseReason {
     Overload,
 }
 
-impl Clients {
+impl ClientManager {
     /// Stops reading from a connection, unless it is already paused.
-    pub(super) fn pause(&mut self, cx: &mut Cx, id: ConnId) {
+    pub(super) fn pause(&mut self, cx: &mut StepContext, id: ConnId) {
         if !std::mem::replace(&mut self.conns[id].paused, true) {
             cx.push(Effect::Pause { conn: id });
         }
     }
 
-    pub(super) fn pause_if_needed(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId) {
+    pub(super) fn pause_if_needed(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+        id: ConnId,
+    ) {
         if !self.conns[id].paused && self.is_overloaded(cx, pipeline, id) {
             self.pause(cx, id);
         }
     }
 
     /// Stops reading from a connection whose output has to wait for a lease.
-    pub(super) fn pause_for_lease(&mut self, cx: &mut Cx, id: ConnId) {
+    pub(super) fn pause_for_lease(&mut self, cx: &mut StepContext, id: ConnId) {
         self.conns[id].paused = true;
         cx.push(Effect::Pause { conn: id });
     }
@@ -47,7 +52,12 @@ impl Clients {
         self.conns[id].paused = true;
     }
 
-    pub(super) fn resume_if_possible(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId) {
+    pub(super) fn resume_if_possible(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+        id: ConnId,
+    ) {
         if self.conns[id].paused && self.pause_reason(cx, pipeline, id).is_none() {
             self.conns[id].paused = false;
             cx.push(Effect::Resume { conn: id });
@@ -55,7 +65,12 @@ impl Clients {
     }
 
     #[inline]
-    fn pause_reason(&self, cx: &Cx, pipeline: &Pipeline, id: ConnId) -> Option<PauseReason> {
+    fn pause_reason(
+        &self,
+        cx: &StepContext,
+        pipeline: &CommitPipeline,
+        id: ConnId,
+    ) -> Option<PauseReason> {
         if self.conns[id].sasl_xid.is_some() {
             Some(PauseReason::SaslCheck)
         } else if self.hold.is_some() {
@@ -70,7 +85,7 @@ impl Clients {
     /// Returns whether the connection's queue is full, or the server's queue is full and the
     /// connection already has a request in progress.
     #[inline(always)]
-    fn is_overloaded(&self, cx: &Cx, pipeline: &Pipeline, id: ConnId) -> bool {
+    fn is_overloaded(&self, cx: &StepContext, pipeline: &CommitPipeline, id: ConnId) -> bool {
         let queued = pipeline.pending().len().max(self.throttled.len());
         let is_server_full = queued > cx.config.outstanding_max
             || pipeline.pending().bytes() > cx.config.pending_bytes_max;

@@ -7,17 +7,19 @@ use zk_wire::jute::Reader;
 use zk_wire::request::SetWatchesRequest;
 use zk_wire::{Code, Op, Zxid, frame};
 
-use super::Clients;
-use super::upstream::{ServerContext, Upstream};
-use crate::bugs::{self, Bug};
-use crate::conn::{Conn, Handshake, Phase, SessionScope, Waiting, letters};
+use super::ClientManager;
+use super::upstream::{ServerContext, UpstreamRole};
+use crate::bugs::{self, PlantedBug};
+use crate::conn::{
+    ClientConn, ConnPhase, HandshakeState, QueuedRequest, SessionScope, op_abbreviation,
+};
 use crate::effect::Effect;
 use crate::ids::ConnId;
-use crate::refusal::Cause;
-use crate::replica::context::Cx;
-use crate::replica::pipeline::{Duty, Pipeline};
-use crate::request::estimate::Estimate;
-use crate::request::read::{Read, Refused};
+use crate::refusal::RefusalCause;
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::{CommitPipeline, TxnRole};
+use crate::request::estimate::ReplyEstimator;
+use crate::request::read::{ReadHandler, ReadRefusal};
 
 /// Once a step has produced this much output, an unexpectedly large reply closes its connection.
 const STEP_BYTES_MAX: usize = 32 << 20;
@@ -67,53 +69,58 @@ pub fn is_write(op: Op) -> bool {
     )
 }
 
-fn needs_quorum(op: Op, upstream: &dyn Upstream) -> bool {
-    op == Op::SYNC && upstream.duty() != Duty::Standalone && !bugs::on(Bug::SyncLocal)
+fn needs_quorum(op: Op, upstream: &dyn UpstreamRole) -> bool {
+    op == Op::SYNC && upstream.txn_role() != TxnRole::Standalone && !bugs::on(PlantedBug::SyncLocal)
 }
 
-fn may_read_now(conn: &Conn) -> bool {
-    conn.waiting.is_empty() || bugs::on(Bug::ReadOvertakes)
+fn may_read_now(conn: &ClientConn) -> bool {
+    conn.waiting.is_empty() || bugs::on(PlantedBug::ReadOvertakes)
 }
 
 /// Estimates the size of the reply to a request that has to wait. If the request is a write,
 /// records its size for later estimates.
 #[inline]
-pub(super) fn expect(conn: &mut Conn, pipeline: &Pipeline, frame: &Frame<'_>) -> usize {
+pub(super) fn estimate_reply_bytes(
+    conn: &mut ClientConn,
+    pipeline: &CommitPipeline,
+    frame: &RequestFrame<'_>,
+) -> usize {
     if is_write(frame.header.op) {
         conn.note_write(frame.bytes.len());
     }
-    if !Estimate::varies(frame.header.op) {
+    if !ReplyEstimator::has_variable_size(frame.header.op) {
         return 0;
     }
     let write_bytes = conn.write_bytes.max(pipeline.pending().largest_bytes());
-    let estimate = Estimate { tree: pipeline.tree(), session: conn.session, write_bytes };
-    estimate.of(frame.header.op, frame.body.clone())
+    let estimate = ReplyEstimator { tree: pipeline.tree(), session: conn.session, write_bytes };
+    estimate.reply_bytes(frame.header.op, frame.body.clone())
 }
 
 /// A request frame with its header decoded.
 #[derive(Clone)]
-pub(super) struct Frame<'a> {
+pub(super) struct RequestFrame<'a> {
     pub header: RequestHeader,
     pub body: Reader<'a>,
     /// The entire request, including the header.
     pub bytes: &'a [u8],
 }
 
-impl Frame<'_> {
-    pub fn decode(bytes: &[u8]) -> Option<Frame<'_>> {
+impl RequestFrame<'_> {
+    pub fn decode(bytes: &[u8]) -> Option<RequestFrame<'_>> {
         let mut body = Reader::new(bytes);
-        Some(Frame { header: RequestHeader::decode(&mut body).ok()?, body, bytes })
+        Some(RequestFrame { header: RequestHeader::decode(&mut body).ok()?, body, bytes })
     }
 }
 
-impl Clients {
+impl ClientManager {
     pub fn on_frame(&mut self, server: &mut ServerContext, id: ConnId, bytes: &[u8]) {
-        let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase != Phase::Closing) else {
+        let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase != ConnPhase::Closing)
+        else {
             return;
         };
         if conn.sasl_xid.is_some() {
             let reason = "the client sent a request while its SASL token was being verified";
-            self.reject(server.cx, id, Cause::Malformed, reason);
+            self.reject(server.cx, id, RefusalCause::Malformed, reason);
             return;
         }
 
@@ -123,9 +130,9 @@ impl Clients {
             self.on_frame_in_hold(server, id, bytes);
             return;
         }
-        if matches!(conn.phase, Phase::Opening | Phase::Listing) {
-            let reply_bytes =
-                Frame::decode(bytes).map_or(0, |frame| expect(conn, server.pipeline, &frame));
+        if matches!(conn.phase, ConnPhase::Opening | ConnPhase::Listing) {
+            let reply_bytes = RequestFrame::decode(bytes)
+                .map_or(0, |frame| estimate_reply_bytes(conn, server.pipeline, &frame));
             conn.park(bytes, reply_bytes);
             self.on_unread(server.pipeline, id);
             self.pause_if_needed(server.cx, server.pipeline, id);
@@ -134,7 +141,7 @@ impl Clients {
 
         self.stats.received += 1;
         match conn.phase {
-            Phase::Fresh => self.on_connect(server, id, bytes),
+            ConnPhase::Fresh => self.on_connect(server, id, bytes),
             _ => self.on_request(server, id, bytes),
         }
     }
@@ -148,8 +155,8 @@ impl Clients {
     }
 
     pub(super) fn on_request(&mut self, server: &mut ServerContext, id: ConnId, bytes: &[u8]) {
-        let Some(frame) = Frame::decode(bytes) else {
-            self.reject(server.cx, id, Cause::Malformed, "the request has no header");
+        let Some(frame) = RequestFrame::decode(bytes) else {
+            self.reject(server.cx, id, RefusalCause::Malformed, "the request has no header");
             return;
         };
         match frame.header.op {
@@ -172,11 +179,11 @@ impl Clients {
             self.answer(server.cx, id, frame.header, Zxid::ZERO, code, &[]);
             let schemes = server.cx.config.enforced_schemes.join(" or ");
             let reason = format!("the client must authenticate with {schemes}");
-            self.reject(server.cx, id, Cause::LoginRequired, reason);
+            self.reject(server.cx, id, RefusalCause::LoginRequired, reason);
             return;
         }
 
-        if conn.phase != Phase::Open || !self.touch(server.pipeline, id) {
+        if conn.phase != ConnPhase::Open || !self.touch(server.pipeline, id) {
             return;
         }
         if self.must_throttle(server.cx, server.pipeline) {
@@ -187,21 +194,21 @@ impl Clients {
     }
 
     /// Handles the requests that were parked while a connection was not open.
-    pub(super) fn take_parked(
+    pub(super) fn handle_parked(
         &mut self,
         server: &mut ServerContext,
         id: ConnId,
-        parked: VecDeque<Waiting>,
+        parked: VecDeque<QueuedRequest>,
     ) {
         for waiting in parked {
-            let Waiting::Frame(bytes, expected) = waiting else { continue };
+            let QueuedRequest::Frame(bytes, expected) = waiting else { continue };
             match self.conns[id].phase {
-                Phase::Listing => self.conns[id].park(&bytes, expected),
-                Phase::Open => {
+                ConnPhase::Listing => self.conns[id].park(&bytes, expected),
+                ConnPhase::Open => {
                     let start = server.cx.effects.bytes.len();
                     self.stats.received += 1;
                     self.on_request(server, id, &bytes);
-                    self.check_expected(server.cx, id, start, expected + bytes.len());
+                    self.check_reply_size(server.cx, id, start, expected + bytes.len());
                 }
                 _ => break,
             }
@@ -211,7 +218,12 @@ impl Clients {
 
     /// Handles a request that has passed the throttle.
     #[inline]
-    pub(super) fn execute(&mut self, server: &mut ServerContext, id: ConnId, frame: Frame<'_>) {
+    pub(super) fn execute(
+        &mut self,
+        server: &mut ServerContext,
+        id: ConnId,
+        frame: RequestFrame<'_>,
+    ) {
         let header @ RequestHeader { xid, op } = frame.header;
         // closeSession is allowed because all sessions on a read-only server are local.
         if self.are_read_only() && (op == Op::SYNC || is_write(op) && op != Op::CLOSE_SESSION) {
@@ -230,7 +242,7 @@ impl Clients {
                 return;
             }
             conn.outstanding += u32::from(xid > 0);
-            let reply_bytes = expect(conn, server.pipeline, &frame);
+            let reply_bytes = estimate_reply_bytes(conn, server.pipeline, &frame);
             conn.park(frame.bytes, reply_bytes);
         } else if op == Op::CLOSE_SESSION && conn.scope == SessionScope::Local {
             self.close_local(server.cx, server.pipeline, id, &frame);
@@ -241,7 +253,7 @@ impl Clients {
         } else {
             self.answer(server.cx, id, header, Zxid::NONE, Code::UNIMPLEMENTED, &[]);
             let reason = format!("the requested operation {} is unknown", header.op.0);
-            self.reject(server.cx, id, Cause::Malformed, reason);
+            self.reject(server.cx, id, RefusalCause::Malformed, reason);
             return;
         }
         self.pause_if_needed(server.cx, server.pipeline, id);
@@ -249,11 +261,17 @@ impl Clients {
 
     /// Answers a read by encoding the reply directly into the effects buffer.
     #[inline]
-    pub(super) fn read(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId, frame: Frame<'_>) {
-        let Frame { header: RequestHeader { xid, op }, mut body, bytes } = frame;
+    pub(super) fn read(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+        id: ConnId,
+        frame: RequestFrame<'_>,
+    ) {
+        let RequestFrame { header: RequestHeader { xid, op }, mut body, bytes } = frame;
         let conn = &mut self.conns[id];
         let zxid = pipeline.applied();
-        let mut read = Read {
+        let mut read = ReadHandler {
             config: cx.config,
             tree: pipeline.tree(),
             watches: &mut self.watches,
@@ -280,10 +298,10 @@ impl Clients {
         let reply_xid = if op == Op::PING { xid::PING } else { xid };
         ReplyHeader { xid: reply_xid, zxid, code: Code::OK }.encode(out);
         let result = set_watches_result.unwrap_or_else(|| read.answer(op, &mut body, out));
-        if let Err(refused @ Refused { code, keep_body }) = result {
-            if refused == Refused::LATER {
+        if let Err(refused @ ReadRefusal { code, keep_body }) = result {
+            if refused == ReadRefusal::DEFERRED {
                 out.truncate(start);
-                self.list_later(cx, pipeline, id, bytes);
+                self.defer_listing(cx, pipeline, id, bytes);
                 return;
             }
             if (op, code) == (Op::MULTI_READ, Code::BAD_ARGUMENTS) {
@@ -291,7 +309,7 @@ impl Clients {
                     raise jute.maxbuffer";
                 cx.effects.list.push(Effect::Refused {
                     conn: id,
-                    cause: Cause::TooLarge,
+                    cause: RefusalCause::TooLarge,
                     reason: reason.into(),
                 });
             }
@@ -304,14 +322,14 @@ impl Clients {
         frame::end(out, frame_start);
         cx.measures.replies.add(out.len() - frame_start - 4);
         cx.effects.send(id, start);
-        self.stats.answered(cx.now, cx.now.mono_ms);
-        conn.stats.answered(cx.now, cx.now.mono_ms, letters(op), xid, zxid);
+        self.stats.record_reply(cx.now, cx.now.mono_ms);
+        conn.stats.record_reply(cx.now, cx.now.mono_ms, op_abbreviation(op), xid, zxid);
     }
 
     /// Sends a reply immediately, without waiting for earlier requests.
     pub(super) fn answer(
         &mut self,
-        cx: &mut Cx,
+        cx: &mut StepContext,
         id: ConnId,
         request: RequestHeader,
         zxid: Zxid,
@@ -319,13 +337,13 @@ impl Clients {
         body: &[u8],
     ) {
         let header = ReplyHeader { xid: request.xid, zxid, code };
-        self.send_reply(cx, id, header, body, (letters(request.op), cx.now.mono_ms));
+        self.send_reply(cx, id, header, body, (op_abbreviation(request.op), cx.now.mono_ms));
     }
 
     /// Sends a reply. The operation name and arrival time are used only for statistics.
     pub(super) fn send_reply(
         &mut self,
-        cx: &mut Cx,
+        cx: &mut StepContext,
         id: ConnId,
         header: ReplyHeader,
         body: &[u8],
@@ -338,48 +356,48 @@ impl Clients {
         frame::end(out, start);
         cx.measures.replies.add(ReplyHeader::BYTES + body.len());
         cx.effects.send(id, start);
-        self.stats.answered(cx.now, arrived_ms);
-        self.conns[id].stats.answered(cx.now, arrived_ms, op, header.xid, header.zxid);
+        self.stats.record_reply(cx.now, arrived_ms);
+        self.conns[id].stats.record_reply(cx.now, arrived_ms, op, header.xid, header.zxid);
     }
 
     /// Queues an error reply behind the connection's earlier requests, without creating a
     /// transaction.
     pub(super) fn refuse(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &Pipeline,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
         id: ConnId,
         header: RequestHeader,
         code: Code,
     ) {
-        self.conns[id].waiting.push_back(Waiting::Refused(header, code));
+        self.conns[id].waiting.push_back(QueuedRequest::Refused(header, code));
         self.drain(cx, pipeline, id);
     }
 
     /// Answers a connection's waiting requests, up to its next write or unconfirmed sync.
     #[inline(always)]
-    pub(super) fn drain(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId) {
+    pub(super) fn drain(&mut self, cx: &mut StepContext, pipeline: &CommitPipeline, id: ConnId) {
         // Skip the call for pipelined writes, where there is nothing to answer.
-        if !matches!(self.conns[id].waiting.front(), None | Some(Waiting::Write)) {
+        if !matches!(self.conns[id].waiting.front(), None | Some(QueuedRequest::Write)) {
             self.answer_waiting(cx, pipeline, id);
         }
         self.resume_if_possible(cx, pipeline, id);
     }
 
     #[inline(never)]
-    fn answer_waiting(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId) {
+    fn answer_waiting(&mut self, cx: &mut StepContext, pipeline: &CommitPipeline, id: ConnId) {
         while let conn = &mut self.conns[id]
-            && conn.phase == Phase::Open
-            && !matches!(conn.waiting.front(), Some(Waiting::Write | Waiting::Sync(_)))
+            && conn.phase == ConnPhase::Open
+            && !matches!(conn.waiting.front(), Some(QueuedRequest::Write | QueuedRequest::Sync(_)))
         {
             match conn.waiting.pop_front() {
-                Some(Waiting::Refused(header, code)) => {
+                Some(QueuedRequest::Refused(header, code)) => {
                     conn.outstanding -= u32::from(header.xid > 0);
                     self.answer(cx, id, header, pipeline.applied(), code, &[]);
                 }
-                Some(Waiting::Frame(bytes, expected)) => {
-                    let frame =
-                        Frame::decode(&bytes).expect("the frame was decoded before it was queued");
+                Some(QueuedRequest::Frame(bytes, expected)) => {
+                    let frame = RequestFrame::decode(&bytes)
+                        .expect("the frame was decoded before it was queued");
                     conn.waiting_bytes -= bytes.len() + expected;
                     conn.outstanding -= u32::from(frame.header.xid > 0);
                     let start = cx.effects.bytes.len();
@@ -387,7 +405,7 @@ impl Clients {
                         Op::CLOSE_SESSION => self.answer_close(cx, pipeline, id, frame.header),
                         _ => self.read(cx, pipeline, id, frame),
                     }
-                    self.check_expected(cx, id, start, expected);
+                    self.check_reply_size(cx, id, start, expected);
                 }
                 _ => break,
             }
@@ -397,9 +415,9 @@ impl Clients {
     /// Closes a connection whose queued reads produce much larger replies than estimated, before
     /// they exhaust memory. `start` is the offset of the latest reply in the effects buffer.
     #[inline(always)]
-    pub(super) fn check_expected(
+    pub(super) fn check_reply_size(
         &mut self,
-        cx: &mut Cx,
+        cx: &mut StepContext,
         id: ConnId,
         start: usize,
         expected: usize,
@@ -409,17 +427,17 @@ impl Clients {
         {
             let reason =
                 "the replies are too large because znodes grew while the reads were queued";
-            self.reject(cx, id, Cause::Overflow, reason);
+            self.reject(cx, id, RefusalCause::Overflow, reason);
         }
     }
 
     /// Keeps a client's session alive while the server is not processing its requests, since the
     /// client is not to blame for the silence.
-    pub fn on_unread(&mut self, pipeline: &mut Pipeline, id: ConnId) {
-        let has_session = |conn: &Conn| match conn.phase {
-            Phase::Open | Phase::Listing => true,
-            Phase::Opening => conn.handshake != Handshake::Pending,
-            Phase::Fresh | Phase::Ending | Phase::Closing => false,
+    pub fn on_unread(&mut self, pipeline: &mut CommitPipeline, id: ConnId) {
+        let has_session = |conn: &ClientConn| match conn.phase {
+            ConnPhase::Open | ConnPhase::Listing => true,
+            ConnPhase::Opening => conn.handshake != HandshakeState::Pending,
+            ConnPhase::Fresh | ConnPhase::Ending | ConnPhase::Closing => false,
         };
         if self.conns.get(id).is_some_and(has_session) {
             self.touch(pipeline, id);
@@ -431,22 +449,30 @@ impl Clients {
     /// ZooKeeper closes the connection in this case. We report the same error to the application
     /// but keep the connection open. The exception is a request made by the client library itself,
     /// which would ignore the error and assume that the request had succeeded.
-    pub fn on_oversized(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, id: ConnId, head: &[u8]) {
-        let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase != Phase::Closing) else {
+    pub fn on_oversized(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &mut CommitPipeline,
+        id: ConnId,
+        head: &[u8],
+    ) {
+        let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase != ConnPhase::Closing)
+        else {
             return;
         };
         conn.stats.received += 1;
         self.stats.received += 1;
 
-        let is_from_application = |frame: &Frame<'_>| {
+        let is_from_application = |frame: &RequestFrame<'_>| {
             frame.header.xid > 0
                 && !matches!(
                     frame.header.op,
                     Op::SET_WATCHES | Op::SET_WATCHES2 | Op::AUTH | Op::SASL
                 )
         };
-        let is_open = conn.phase == Phase::Open && self.hold.is_none();
-        let Some(frame) = Frame::decode(head).filter(|frame| is_open && is_from_application(frame))
+        let is_open = conn.phase == ConnPhase::Open && self.hold.is_none();
+        let Some(frame) =
+            RequestFrame::decode(head).filter(|frame| is_open && is_from_application(frame))
         else {
             self.close(cx, id);
             return;

@@ -5,12 +5,12 @@
 
 use zk_wire::Zxid;
 
-use super::Clients;
+use super::ClientManager;
 use super::lease::trust_ms;
-use crate::bugs::{self, Bug};
-use crate::conn::{Handshake, Phase};
-use crate::replica::context::Cx;
-use crate::replica::pipeline::Pipeline;
+use crate::bugs::{self, PlantedBug};
+use crate::conn::{ConnPhase, HandshakeState};
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::CommitPipeline;
 
 /// The interval between checks. The server is stalled if requests are waiting at two consecutive
 /// checks and nothing was applied in between.
@@ -23,21 +23,26 @@ pub(super) struct StallDetector {
     waiting_at: Option<Zxid>,
 }
 
-impl Clients {
-    /// Returns when [`Clients::check_for_stall`] must next run. `is_busy` indicates whether writes
+impl ClientManager {
+    /// Returns when [`ClientManager::check_for_stall`] must next run. `is_busy` indicates whether writes
     /// or syncs are in progress.
     pub fn stall_deadline_ms(&self, is_busy: bool) -> i64 {
         if is_busy || self.stall.waiting_at.is_some() { self.stall.next_check_ms } else { i64::MAX }
     }
 
-    pub fn check_for_stall(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, is_busy: bool) {
+    pub fn check_for_stall(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &mut CommitPipeline,
+        is_busy: bool,
+    ) {
         if cx.now.mono_ms < self.stall.next_check_ms {
             return;
         }
         self.stall.next_check_ms = cx.now.mono_ms + CHECK_MS;
         let waiting_at = is_busy.then_some(pipeline.applied());
         let before = std::mem::replace(&mut self.stall.waiting_at, waiting_at);
-        if !is_busy || before != waiting_at || bugs::on(Bug::WaitCounted) {
+        if !is_busy || before != waiting_at || bugs::on(PlantedBug::WaitCounted) {
             return;
         }
 
@@ -49,7 +54,7 @@ impl Clients {
             if is_local_stall && conn.lease.heard_ms + trust_ms(conn) < cx.now.mono_ms {
                 continue;
             }
-            if conn.phase == Phase::Opening && conn.handshake == Handshake::Accepted {
+            if conn.phase == ConnPhase::Opening && conn.handshake == HandshakeState::Accepted {
                 // Answer the handshake early, because the client cannot ping until then and would
                 // abandon its session. Its requests still wait for the writes from its earlier
                 // connections.

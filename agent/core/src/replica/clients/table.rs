@@ -2,22 +2,22 @@
 
 use std::ops::{Index, IndexMut};
 
-use crate::conn::{Conn, ConnStats, Phase};
-use crate::ids::{Client, ConnId};
+use crate::conn::{ClientConn, ConnPhase, ConnStats};
+use crate::ids::{ClientHandle, ConnId};
 use crate::time::Now;
 
 /// All client connections, indexed by ID. Indexing panics if the connection does not exist.
 #[derive(Debug, Default)]
-pub(super) struct Conns {
+pub(super) struct ConnTable {
     /// Connections are boxed so that an unused slot takes only 8 bytes and the vector is cheap to
     /// grow.
-    slots: Vec<Option<Box<Conn>>>,
+    slots: Vec<Option<Box<ClientConn>>>,
     count: usize,
     /// The total number of connections opened so far.
     serial: u64,
 }
 
-impl Conns {
+impl ConnTable {
     pub fn len(&self) -> usize {
         self.count
     }
@@ -27,7 +27,11 @@ impl Conns {
         (0..self.slots.len() as u32).map(ConnId)
     }
 
-    pub fn open(&mut self, id: ConnId, new: impl FnOnce(Client) -> Conn) -> &mut Conn {
+    pub fn open(
+        &mut self,
+        id: ConnId,
+        new: impl FnOnce(ClientHandle) -> ClientConn,
+    ) -> &mut ClientConn {
         let index = id.0 as usize;
         if self.slots.len() <= index {
             self.slots.resize_with(index + 1, || None);
@@ -35,25 +39,25 @@ impl Conns {
         assert!(self.slots[index].is_none(), "connection {index} was opened twice");
         self.serial += 1;
         self.count += 1;
-        self.slots[index].insert(Box::new(new(Client { conn: id, serial: self.serial })))
+        self.slots[index].insert(Box::new(new(ClientHandle { conn: id, serial: self.serial })))
     }
 
-    pub fn remove(&mut self, id: ConnId) -> Option<Box<Conn>> {
+    pub fn remove(&mut self, id: ConnId) -> Option<Box<ClientConn>> {
         let conn = self.slots.get_mut(id.0 as usize)?.take()?;
         self.count -= 1;
         Some(conn)
     }
 
-    pub fn get(&self, id: ConnId) -> Option<&Conn> {
+    pub fn get(&self, id: ConnId) -> Option<&ClientConn> {
         self.slots.get(id.0 as usize)?.as_deref()
     }
 
-    pub fn get_mut(&mut self, id: ConnId) -> Option<&mut Conn> {
+    pub fn get_mut(&mut self, id: ConnId) -> Option<&mut ClientConn> {
         self.slots.get_mut(id.0 as usize)?.as_deref_mut()
     }
 
     /// Returns the client's connection, or `None` if it has been removed or its ID has been reused.
-    pub fn of(&mut self, client: Client) -> Option<&mut Conn> {
+    pub fn find_client(&mut self, client: ClientHandle) -> Option<&mut ClientConn> {
         self.get_mut(client.conn).filter(|conn| conn.client == client)
     }
 
@@ -64,23 +68,23 @@ impl Conns {
     }
 
     pub fn status(&self, id: ConnId) -> Option<ConnStatus<'_>> {
-        let &Conn { session, timeout_ms, outstanding, paused, phase, ref stats, .. } =
+        let &ClientConn { session, timeout_ms, outstanding, paused, phase, ref stats, .. } =
             self.get(id)?;
-        let is_open = matches!(phase, Phase::Open | Phase::Listing);
+        let is_open = matches!(phase, ConnPhase::Open | ConnPhase::Listing);
         Some(ConnStatus { session, timeout_ms, outstanding, paused, is_open, stats })
     }
 }
 
-impl Index<ConnId> for Conns {
-    type Output = Conn;
+impl Index<ConnId> for ConnTable {
+    type Output = ClientConn;
 
-    fn index(&self, id: ConnId) -> &Conn {
+    fn index(&self, id: ConnId) -> &ClientConn {
         self.get(id).expect("a connection exists until the shell reports that it has closed")
     }
 }
 
-impl IndexMut<ConnId> for Conns {
-    fn index_mut(&mut self, id: ConnId) -> &mut Conn {
+impl IndexMut<ConnId> for ConnTable {
+    fn index_mut(&mut self, id: ConnId) -> &mut ClientConn {
         self.get_mut(id).expect("a connection exists until the shell reports that it has closed")
     }
 }
@@ -134,7 +138,7 @@ impl ServerStats {
     }
 
     #[inline]
-    pub(super) fn answered(&mut self, now: Now, arrived_ms: i64) {
+    pub(super) fn record_reply(&mut self, now: Now, arrived_ms: i64) {
         let latency_ms = now.mono_ms - arrived_ms;
         self.sent += 1;
         self.count += 1;
@@ -150,9 +154,9 @@ mod tests {
 
     #[test]
     fn a_number_without_a_connection_costs_eight_bytes() {
-        let mut conns = Conns::default();
+        let mut conns = ConnTable::default();
         let id = ConnId(9_999);
-        conns.open(id, |client| Conn::new(client, [127, 0, 0, 1].into(), 0));
+        conns.open(id, |client| ClientConn::new(client, [127, 0, 0, 1].into(), 0));
         assert!(conns.remove(id).is_some());
         assert!(size_of_val(&conns.slots[..]) <= 8 * 10_000);
     }

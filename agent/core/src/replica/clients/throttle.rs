@@ -7,18 +7,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::{Code, Op};
 
-use super::Clients;
-use super::request::{Frame, expect};
+use super::ClientManager;
+use super::request::{RequestFrame, estimate_reply_bytes};
 use super::upstream::ServerContext;
 use crate::conn::SessionScope;
 use crate::ids::ConnId;
-use crate::refusal::Cause;
-use crate::replica::context::Cx;
-use crate::replica::pipeline::Pipeline;
+use crate::refusal::RefusalCause;
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::CommitPipeline;
 
 /// A waiting request. It is dropped when its connection closes.
 #[derive(Debug)]
-struct Throttled {
+struct ThrottledRequest {
     conn: ConnId,
     op: Op,
     arrived_ms: i64,
@@ -31,15 +31,15 @@ struct Throttled {
 
 /// The throttled requests, indexed by arrival order and by connection.
 #[derive(Debug, Default)]
-pub(super) struct Queue {
+pub(super) struct ThrottleQueue {
     /// The requests, keyed by sequence number.
-    requests: BTreeMap<u64, Throttled>,
+    requests: BTreeMap<u64, ThrottledRequest>,
     /// The connection and sequence number of each request.
     by_conn: BTreeSet<(ConnId, u64)>,
     arrivals: u64,
 }
 
-impl Queue {
+impl ThrottleQueue {
     pub fn len(&self) -> usize {
         self.requests.len()
     }
@@ -48,13 +48,13 @@ impl Queue {
         self.requests.is_empty()
     }
 
-    fn push_back(&mut self, request: Throttled) {
+    fn push_back(&mut self, request: ThrottledRequest) {
         self.arrivals += 1;
         self.by_conn.insert((request.conn, self.arrivals));
         self.requests.insert(self.arrivals, request);
     }
 
-    fn pop_front(&mut self) -> Option<Throttled> {
+    fn pop_front(&mut self) -> Option<ThrottledRequest> {
         let (number, request) = self.requests.pop_first()?;
         self.by_conn.remove(&(request.conn, number));
         Some(request)
@@ -73,9 +73,9 @@ impl Queue {
     }
 }
 
-impl Clients {
+impl ClientManager {
     #[inline]
-    pub(super) fn must_throttle(&self, cx: &Cx, pipeline: &Pipeline) -> bool {
+    pub(super) fn must_throttle(&self, cx: &StepContext, pipeline: &CommitPipeline) -> bool {
         let max = cx.config.throttle_requests_max;
         max != 0
             && !self.are_read_only()
@@ -84,20 +84,20 @@ impl Clients {
 
     pub(super) fn throttle(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &Pipeline,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
         id: ConnId,
-        frame: &Frame<'_>,
+        frame: &RequestFrame<'_>,
         refused: Option<Code>,
     ) {
         let conn = &mut self.conns[id];
-        let reply_bytes = expect(conn, pipeline, frame);
+        let reply_bytes = estimate_reply_bytes(conn, pipeline, frame);
         conn.outstanding += u32::from(frame.header.xid > 0);
         conn.throttled += 1;
         cx.measures.counts.throttled += 1;
         conn.waiting_bytes += frame.bytes.len() + reply_bytes;
 
-        self.throttled.push_back(Throttled {
+        self.throttled.push_back(ThrottledRequest {
             conn: id,
             op: frame.header.op,
             arrived_ms: cx.now.mono_ms,
@@ -125,7 +125,7 @@ impl Clients {
             if is_stale && server.cx.config.throttle_drops_late {
                 server.cx.measures.counts.throttled_dropped += 1;
                 let reason = "a request waited in the throttle for longer than the session timeout";
-                self.reject(server.cx, id, Cause::Late, reason);
+                self.reject(server.cx, id, RefusalCause::Late, reason);
                 continue;
             }
 
@@ -133,15 +133,15 @@ impl Clients {
             let is_exempt = matches!(next.op, Op::PING | Op::CLOSE_SESSION);
             let is_late = wait_max_ms > 0 && waited_ms > wait_max_ms && !is_exempt;
             server.cx.measures.counts.throttled_refused += u64::from(is_late);
-            let frame =
-                Frame::decode(&next.frame).expect("the frame was decoded before it was queued");
+            let frame = RequestFrame::decode(&next.frame)
+                .expect("the frame was decoded before it was queued");
             if let Some(code) = next.refused.or(is_late.then_some(Code::THROTTLED_OP)) {
                 self.refuse(server.cx, server.pipeline, id, frame.header, code);
             } else {
                 conn.outstanding -= u32::from(frame.header.xid > 0);
                 let start = server.cx.effects.bytes.len();
                 self.execute(server, id, frame);
-                self.check_expected(server.cx, id, start, next.reply_bytes + next.frame.len());
+                self.check_reply_size(server.cx, id, start, next.reply_bytes + next.frame.len());
             }
             self.resume_if_possible(server.cx, server.pipeline, id);
         }
@@ -154,11 +154,11 @@ mod tests {
 
     #[test]
     fn a_connection_takes_only_its_own_requests_with_it() {
-        let mut queue = Queue::default();
+        let mut queue = ThrottleQueue::default();
         for (conn, op) in [(2, Op::PING), (1, Op::PING), (2, Op::CLOSE_SESSION), (3, Op::PING)] {
             let conn = ConnId(conn);
             let frame = Box::default();
-            queue.push_back(Throttled {
+            queue.push_back(ThrottledRequest {
                 conn,
                 op,
                 arrived_ms: 0,

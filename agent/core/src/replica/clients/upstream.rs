@@ -2,32 +2,47 @@
 
 use zk_wire::{Code, Id, Zxid};
 
-use crate::ids::{Client, PeerId};
-use crate::pending::Request;
-use crate::replica::context::Cx;
-use crate::replica::pipeline::{Duty, Pipeline, Sequencer};
+use crate::ids::{ClientHandle, PeerId};
+use crate::pending::PendingRequest;
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::{CommitPipeline, TxnRole, TxnSequencer};
 use crate::txn::TxnHeader;
 
 /// The role-specific handling of client writes, syncs and sessions.
 ///
 /// Most methods are implemented only by a leader or only by a learner. The default implementations
 /// suit a server without peers.
-pub trait Upstream: Sequencer {
+pub trait UpstreamRole: TxnSequencer {
     /// Forwards a write or a sync to the leader.
-    fn forward(&mut self, _: &mut Cx, _: Request, _session: i64, _: &[Id], _body: &[u8]) {}
+    fn forward(
+        &mut self,
+        _: &mut StepContext,
+        _: PendingRequest,
+        _session: i64,
+        _: &[Id],
+        _body: &[u8],
+    ) {
+    }
 
     /// Returns whether this learner's leader supports the operations that zk-agent adds to
     /// ZooKeeper's protocol.
-    fn leader_has_operations(&self) -> bool {
+    fn leader_supports_extensions(&self) -> bool {
         false
     }
 
     /// Asks the leader whether the session of a reconnecting client is still alive.
-    fn revalidate(&mut self, _: &mut Cx, _: Client, _session: i64, _timeout_ms: i32) {}
+    fn revalidate(
+        &mut self,
+        _: &mut StepContext,
+        _: ClientHandle,
+        _session: i64,
+        _timeout_ms: i32,
+    ) {
+    }
 
     /// Reports active sessions and their timeouts to the leader, followed by a sync that confirms
     /// the report's arrival.
-    fn report_and_sync(&mut self, _: &mut Cx, _active: Vec<(i64, i32)>) {}
+    fn report_and_sync(&mut self, _: &mut StepContext, _active: Vec<(i64, i32)>) {}
 
     /// Returns the latest time at which this leader is known to have had a quorum.
     fn quorum_confirmed_ms(&self, _now_ms: i64) -> Option<i64> {
@@ -36,40 +51,40 @@ pub trait Upstream: Sequencer {
 
     /// Pings the followers to confirm this leader's quorum, unless it is already waiting for their
     /// answers.
-    fn ping_quorum(&mut self, _: &mut Cx, _: &Pipeline) {}
+    fn ping_quorum(&mut self, _: &mut StepContext, _: &CommitPipeline) {}
 
     /// Returns the next forwarded write that the leader refused without assigning it a new zxid.
-    fn next_refused(&mut self, _applied: Zxid) -> Option<(Request, Zxid, Code)> {
+    fn next_refused(&mut self, _applied: Zxid) -> Option<(PendingRequest, Zxid, Code)> {
         None
     }
 
     /// Notifies the role that a transaction is about to be applied. Returns the forwarded write
     /// that produced the transaction, if any.
-    fn on_applying(&mut self, _: &TxnHeader, _txn: &[u8]) -> Option<Request> {
+    fn on_applying(&mut self, _: &TxnHeader, _txn: &[u8]) -> Option<PendingRequest> {
         None
     }
 
     /// Asks a quorum to confirm that this server is still the leader.
-    fn begin_sync(&mut self, _: &mut Cx, _: &Pipeline, _: Client) {}
+    fn begin_sync(&mut self, _: &mut StepContext, _: &CommitPipeline, _: ClientHandle) {}
 
     /// Returns the next client whose sync has been confirmed by this leader's quorum.
-    fn next_synced(&mut self, _: &mut Cx, _: &Pipeline) -> Option<Client> {
+    fn next_synced(&mut self, _: &mut StepContext, _: &CommitPipeline) -> Option<ClientHandle> {
         None
     }
 
     /// Notifies the leader role that a client has resumed its session on this server.
-    fn on_session_moved(&mut self, _: &mut Cx, _session: i64) {}
+    fn on_session_moved(&mut self, _: &mut StepContext, _session: i64) {}
 
     /// Notifies the leader role that a session has ended, so that it can answer the learners that
     /// asked about the session.
-    fn on_session_ended(&mut self, _: &mut Cx, _session: i64, _learners: &[PeerId]) {}
+    fn on_session_ended(&mut self, _: &mut StepContext, _session: i64, _learners: &[PeerId]) {}
 }
 
-impl Upstream for Duty {}
+impl UpstreamRole for TxnRole {}
 
 /// The rest of the server, which the clients borrow while they handle an event.
 pub struct ServerContext<'a, 'cx> {
-    pub cx: &'a mut Cx<'cx>,
-    pub pipeline: &'a mut Pipeline,
-    pub upstream: &'a mut dyn Upstream,
+    pub cx: &'a mut StepContext<'cx>,
+    pub pipeline: &'a mut CommitPipeline,
+    pub upstream: &'a mut dyn UpstreamRole,
 }

@@ -4,11 +4,11 @@
 use zk_wire::watch::event;
 use zk_wire::{Zxid, path, perms};
 
-use super::Clients;
-use crate::conn::Phase;
+use super::ClientManager;
+use crate::conn::ConnPhase;
 use crate::effect::Effect;
-use crate::replica::context::Cx;
-use crate::replica::pipeline::{Change, Watchers};
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::{TreeListener, ZnodeChange};
 use crate::request::read::put_event;
 use crate::session::auth::permitted;
 use crate::tree::DataTree;
@@ -20,7 +20,7 @@ const ZNODE_WATCHES: u32 = mark::DATA | mark::PERSISTENT | mark::RECURSIVE;
 const CHILD_WATCHES: u32 = mark::CHILD | mark::PERSISTENT;
 
 #[derive(Clone, Copy)]
-struct Notification<'a> {
+struct WatchNotification<'a> {
     kind: i32,
     path: &'a str,
     /// The index of the znode's ACL. Only clients with read permission are notified.
@@ -28,7 +28,7 @@ struct Notification<'a> {
     zxid: Zxid,
 }
 
-impl Watchers for Clients {
+impl TreeListener for ClientManager {
     #[inline]
     fn before_delete(&mut self, tree: &DataTree, path: &str) {
         if !self.listings.is_empty() {
@@ -38,10 +38,10 @@ impl Watchers for Clients {
 
     fn fire(
         &mut self,
-        cx: &mut Cx,
+        cx: &mut StepContext,
         tree: &DataTree,
         zxid: Zxid,
-        change: Change,
+        change: ZnodeChange,
         path: &str,
         acl: u32,
     ) {
@@ -49,33 +49,39 @@ impl Watchers for Clients {
             return;
         }
         let kind = match change {
-            Change::Created => event::CREATED,
-            Change::Deleted => event::DELETED,
-            Change::DataChanged => event::DATA_CHANGED,
+            ZnodeChange::Created => event::CREATED,
+            ZnodeChange::Deleted => event::DELETED,
+            ZnodeChange::DataChanged => event::DATA_CHANGED,
         };
-        let notification = Notification { kind, path, acl, zxid };
-        self.watches.begin();
+        let notification = WatchNotification { kind, path, acl, zxid };
+        self.watches.begin_round();
         self.notify(cx, tree, notification, ZNODE_WATCHES);
         match change {
-            Change::DataChanged => return,
+            ZnodeChange::DataChanged => return,
             // Fire these in the same round, so that a client with both watch types gets only one
             // event.
-            Change::Deleted => self.notify(cx, tree, notification, CHILD_WATCHES),
-            Change::Created => {}
+            ZnodeChange::Deleted => self.notify(cx, tree, notification, CHILD_WATCHES),
+            ZnodeChange::Created => {}
         }
 
         let path = path::parent(path).filter(|parent| !parent.is_empty()).unwrap_or("/");
         let Some(parent) = tree.find(path) else { return };
         let kind = event::CHILDREN_CHANGED;
         let acl = tree.node(parent).acl;
-        self.watches.begin();
-        self.notify(cx, tree, Notification { kind, path, acl, zxid }, CHILD_WATCHES);
+        self.watches.begin_round();
+        self.notify(cx, tree, WatchNotification { kind, path, acl, zxid }, CHILD_WATCHES);
     }
 }
 
-impl Clients {
+impl ClientManager {
     /// Fires the watches of the types in `marks`. The event is encoded once for all recipients.
-    fn notify(&mut self, cx: &mut Cx, tree: &DataTree, notification: Notification<'_>, marks: u32) {
+    fn notify(
+        &mut self,
+        cx: &mut StepContext,
+        tree: &DataTree,
+        notification: WatchNotification<'_>,
+        marks: u32,
+    ) {
         let watchers = self.watches.fire(notification.path, marks, marks & mark::RECURSIVE != 0);
         if watchers.is_empty() {
             return;
@@ -90,7 +96,7 @@ impl Clients {
             let Some(conn) = self.conns.get_mut(*id) else { continue };
             let may_read =
                 permitted(cx.config, &tree.acls, notification.acl, perms::READ, &conn.ids);
-            if may_read && conn.phase != Phase::Closing {
+            if may_read && conn.phase != ConnPhase::Closing {
                 conn.stats.sent += 1;
                 self.stats.sent += 1;
                 cx.push(Effect::Send { conn: *id, frames: frames.clone() });

@@ -6,22 +6,27 @@ use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::request::{CreateRequest, PathVersionRequest, SetAclRequest, SetDataRequest};
 use zk_wire::{Code, Op};
 
-use super::Clients;
-use super::request::Frame;
-use super::upstream::{ServerContext, Upstream};
-use crate::audit::Audited;
-use crate::conn::{Conn, Waiting};
+use super::ClientManager;
+use super::request::RequestFrame;
+use super::upstream::{ServerContext, UpstreamRole};
+use crate::audit::AuditedRequest;
+use crate::conn::{ClientConn, QueuedRequest};
 use crate::ids::ConnId;
-use crate::pending::Request;
-use crate::replica::pipeline::Write;
+use crate::pending::PendingRequest;
+use crate::replica::pipeline::WriteRequest;
 use crate::tree::quota;
 use crate::zab::packet;
 
-impl Clients {
+impl ClientManager {
     /// Submits a write immediately, even if earlier requests are waiting. The reply is still sent
     /// in request order.
-    pub(super) fn write(&mut self, server: &mut ServerContext, id: ConnId, frame: Frame<'_>) {
-        let Frame { header, body, .. } = frame.clone();
+    pub(super) fn write(
+        &mut self,
+        server: &mut ServerContext,
+        id: ConnId,
+        frame: RequestFrame<'_>,
+    ) {
+        let RequestFrame { header, body, .. } = frame.clone();
         let op = header.op;
         server.cx.measures.counts.writes += 1;
         if !server.pipeline.disk_has_room() {
@@ -32,17 +37,17 @@ impl Clients {
             return;
         }
 
-        let no_ephemerals = self.check_ephemerals(server, id, frame);
-        let Conn { client, session, ref ids, peer, .. } = self.conns[id];
-        let mut request = Request::new(Some(client), header, server.cx.now);
+        let ephemeral_error = self.check_ephemerals(server, id, frame);
+        let ClientConn { client, session, ref ids, peer, .. } = self.conns[id];
+        let mut request = PendingRequest::new(Some(client), header, server.cx.now);
         if server.cx.config.audit {
             // As in ZooKeeper, the server that the client is connected to writes the audit log.
-            request.audited = Audited::of(op, body.clone(), ids, peer);
+            request.audited = AuditedRequest::from_request(op, body.clone(), ids, peer);
         }
 
-        let rejected = if !server.upstream.duty().forwards() {
+        let rejected = if !server.upstream.txn_role().forwards() {
             let refused = self.session_error(server.cx.config, server.pipeline, op, session, None);
-            let write = Write { request, session, ids, no_ephemerals };
+            let write = WriteRequest { request, session, ids, ephemeral_error };
             let malformed =
                 server.pipeline.write(server.cx, server.upstream, write, body, refused).err();
             malformed.map(|request| (request, Code::MARSHALLING_ERROR))
@@ -51,31 +56,31 @@ impl Clients {
         } else {
             // The leader reports an ephemeral create from a local session as an expired session, so
             // remember the error that the client should see.
-            request.refused = no_ephemerals;
+            request.refused = ephemeral_error;
             server.upstream.forward(server.cx, request, session, ids, body.rest());
             self.conns[id].note_write(body.rest().len());
             None
         };
 
         let Some((request, code)) = rejected else {
-            self.conns[id].waiting.push_back(Waiting::Write);
+            self.conns[id].waiting.push_back(QueuedRequest::Write);
             return;
         };
         if let Some(audited) = request.audited {
-            server.cx.effects.audit(audited.lines(session, None));
+            server.cx.effects.audit(audited.entries(session, None));
         }
         self.refuse(server.cx, server.pipeline, id, header, code);
     }
 
     /// Submits a createSession transaction for the connection's session.
     pub(super) fn create_session(&self, server: &mut ServerContext, id: ConnId) {
-        let Conn { client, session, timeout_ms, ref ids, .. } = self.conns[id];
+        let ClientConn { client, session, timeout_ms, ref ids, .. } = self.conns[id];
         let header = RequestHeader { xid: 0, op: Op::CREATE_SESSION };
-        let request = Request::new(Some(client), header, server.cx.now);
-        if server.upstream.duty().forwards() {
+        let request = PendingRequest::new(Some(client), header, server.cx.now);
+        if server.upstream.txn_role().forwards() {
             server.upstream.forward(server.cx, request, session, ids, &timeout_ms.to_be_bytes());
         } else {
-            let write = Write::new(request, session);
+            let write = WriteRequest::new(request, session);
             server.pipeline.create_session(server.cx, server.upstream, write, timeout_ms);
         }
     }
@@ -91,9 +96,9 @@ impl Clients {
         if !alive || !self.are_served() || !server.pipeline.disk_has_room() {
             return;
         }
-        if server.upstream.duty().forwards() {
+        if server.upstream.txn_role().forwards() {
             let header = RequestHeader { xid: 0, op: Op::CLOSE_SESSION };
-            let request = Request::new(None, header, server.cx.now);
+            let request = PendingRequest::new(None, header, server.cx.now);
             server.upstream.forward(server.cx, request, session, &[], &[]);
         } else {
             server.pipeline.close_session(server.cx, server.upstream, session);
@@ -101,12 +106,17 @@ impl Clients {
     }
 
     /// Starts a sync in an ensemble. The reply waits until a quorum has confirmed the leader.
-    pub(super) fn sync(&mut self, server: &mut ServerContext, id: ConnId, frame: &Frame<'_>) {
+    pub(super) fn sync(
+        &mut self,
+        server: &mut ServerContext,
+        id: ConnId,
+        frame: &RequestFrame<'_>,
+    ) {
         let conn = &mut self.conns[id];
         conn.waiting_bytes += frame.bytes.len();
-        conn.waiting.push_back(Waiting::Sync(frame.bytes.into()));
-        if server.upstream.duty().forwards() {
-            let request = Request::new(Some(conn.client), frame.header, server.cx.now);
+        conn.waiting.push_back(QueuedRequest::Sync(frame.bytes.into()));
+        if server.upstream.txn_role().forwards() {
+            let request = PendingRequest::new(Some(conn.client), frame.header, server.cx.now);
             server.upstream.forward(server.cx, request, conn.session, &conn.ids, frame.body.rest());
         } else {
             server.upstream.begin_sync(server.cx, server.pipeline, conn.client);
@@ -124,15 +134,15 @@ impl Clients {
 pub(super) fn check_for_leader(
     op: Op,
     mut body: Reader<'_>,
-    upstream: &dyn Upstream,
+    upstream: &dyn UpstreamRole,
 ) -> Result<(), Code> {
-    let has_zookeeper_member = upstream.has_apache_member();
+    let has_zookeeper_member = upstream.has_zookeeper_member();
     if body.rest().len() > packet::DATA_BYTES_MAX {
         return Err(Code::BAD_ARGUMENTS);
     }
 
     let check_quota = |path: Option<&str>, data: Option<&[u8]>| match path {
-        Some(path) if has_zookeeper_member && quota::breaks_apache(path, data) => {
+        Some(path) if has_zookeeper_member && quota::crashes_zookeeper(path, data) => {
             Err(Code::BAD_ARGUMENTS)
         }
         _ => Ok(()),
@@ -148,7 +158,9 @@ pub(super) fn check_for_leader(
             CreateRequest::decode(reader).map(check_create)
         }
         Op::CREATE_TTL => CreateRequest::decode_ttl(reader).map(check_create),
-        Op::RESTORE_ZNODE if !upstream.leader_has_operations() => return Err(Code::UNIMPLEMENTED),
+        Op::RESTORE_ZNODE if !upstream.leader_supports_extensions() => {
+            return Err(Code::UNIMPLEMENTED);
+        }
         Op::DELETE => PathVersionRequest::decode(reader).map(|_| Ok(())),
         Op::SET_DATA => SetDataRequest::decode(reader).map(check_set_data),
         Op::SET_ACL => SetAclRequest::decode(reader).map(|_| Ok(())),

@@ -11,11 +11,11 @@ use std::collections::BTreeMap;
 
 use zk_wire::jute::Reader;
 
-use crate::config::PeerNames;
-use crate::effect::Level;
+use crate::config::PeerNamePolicy;
+use crate::effect::LogLevel;
 use crate::ids::PeerId;
-use crate::members::{Known, Sid, is_named};
-use crate::replica::context::Cx;
+use crate::members::{KnownMemberships, Sid, host_matches_name};
+use crate::replica::context::StepContext;
 use crate::replica::rate_limit::LogRateLimit;
 use crate::zab::links;
 
@@ -39,15 +39,15 @@ struct UncheckedCertificate {
 
 /// The certificates of the connections whose server ID is not known yet.
 #[derive(Debug, Default)]
-pub struct Certificates {
+pub struct PeerCertificates {
     unchecked: BTreeMap<PeerId, UncheckedCertificate>,
     /// The rate limit of each recently logged warning.
     logged: BTreeMap<String, LogRateLimit>,
 }
 
-impl Certificates {
-    pub fn add(&mut self, cx: &Cx, peer: PeerId, subject: &str, names: &[String]) {
-        if cx.config.peer_names != PeerNames::Ignored {
+impl PeerCertificates {
+    pub fn add(&mut self, cx: &StepContext, peer: PeerId, subject: &str, names: &[String]) {
+        if cx.config.peer_names != PeerNamePolicy::Ignored {
             let subject = subject.to_owned();
             let names = names.to_vec();
             self.unchecked
@@ -70,23 +70,29 @@ impl Certificates {
     ///
     /// The ID must be checked before the message is processed, because a server's new connection
     /// replaces its old one.
-    pub fn hold(&mut self, peer: PeerId, bytes: &[u8]) -> Option<Option<Sid>> {
+    pub fn buffer_initial_message(&mut self, peer: PeerId, bytes: &[u8]) -> Option<Option<Sid>> {
         let buffered = &mut self.unchecked.get_mut(&peer)?.buffered;
         buffered.extend_from_slice(bytes);
-        let hello = links::hello(&mut Reader::new(buffered)).transpose()?;
+        let hello = links::decode_initial_message(&mut Reader::new(buffered)).transpose()?;
         Some(hello.ok().map(|(sid, _)| sid))
     }
 
     /// Returns whether a connection must be closed because its certificate does not match server
     /// `sid`, and logs any mismatch. If `sid` is `None`, the certificate may match any member.
-    pub fn rejects(&mut self, cx: &mut Cx, known: &Known, peer: PeerId, sid: Option<Sid>) -> bool {
+    pub fn rejects(
+        &mut self,
+        cx: &mut StepContext,
+        known: &KnownMemberships,
+        peer: PeerId,
+        sid: Option<Sid>,
+    ) -> bool {
         let Some(mismatch) =
             self.unchecked.get(&peer).and_then(|certificate| certificate.mismatch(sid, known))
         else {
             return false;
         };
 
-        let required = cx.config.peer_names == PeerNames::Required;
+        let required = cx.config.peer_names == PeerNamePolicy::Required;
         self.logged.retain(|_, limit| limit.is_suppressed(cx.now));
         if !self.logged.contains_key(&mismatch) && self.logged.len() < WARNINGS_MAX {
             let (event, remedy) = if required {
@@ -99,7 +105,7 @@ impl Certificates {
                  longer a member; otherwise, issue it a certificate for the host in its server \
                  line{remedy}\""
             );
-            cx.log(Level::Warn, line);
+            cx.log(LogLevel::Warn, line);
             self.logged.entry(mismatch).or_default().suppress(cx.now, WARNING_INTERVAL_MS);
         }
         required
@@ -109,11 +115,11 @@ impl Certificates {
 impl UncheckedCertificate {
     /// Explains why this certificate does not match server `sid` (or any member, if `sid` is
     /// `None`). Returns `None` if it matches.
-    fn mismatch(&self, sid: Option<Sid>, known: &Known) -> Option<String> {
+    fn mismatch(&self, sid: Option<Sid>, known: &KnownMemberships) -> Option<String> {
         let member_hosts = sid.map(|sid| known.hosts(Some(sid))).filter(|hosts| !hosts.is_empty());
         let is_member = member_hosts.is_some();
         let hosts = member_hosts.unwrap_or_else(|| known.hosts(None));
-        if hosts.iter().any(|host| self.names.iter().any(|name| is_named(host, name))) {
+        if hosts.iter().any(|host| self.names.iter().any(|name| host_matches_name(host, name))) {
             return None;
         }
 

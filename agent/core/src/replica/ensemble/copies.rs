@@ -6,19 +6,19 @@
 
 use zk_wire::Zxid;
 
-use super::context::{Host, RoleResult, leave};
-use super::peers::Peers;
+use super::context::{RoleContext, RoleResult, leave};
+use super::peers::PeerState;
 use super::probes::TAKEOVER_MS;
-use crate::bugs::{self, Bug};
-use crate::effect::Level;
+use crate::bugs::{self, PlantedBug};
+use crate::effect::LogLevel;
 use crate::members::Sid;
 use crate::provenance::ServerProcess;
-use crate::zab::election::State;
-use crate::zab::notification::Trailer;
+use crate::zab::election::ElectionState;
+use crate::zab::notification::NotificationTrailer;
 
-impl Host<'_> {
+impl RoleContext<'_> {
     pub fn probe(&mut self, sid: Sid) {
-        let Peers { voting, members, .. } = self.peers;
+        let PeerState { voting, members, .. } = self.peers;
         voting.probe(&mut self.cx, members.known(), sid);
     }
 
@@ -61,21 +61,22 @@ impl Host<'_> {
                  line here and reload\"",
                 TAKEOVER_MS / 1000
             );
-            self.cx.log(Level::Warn, line);
+            self.cx.log(LogLevel::Warn, line);
         }
         is_duplicate
     }
 
     fn predates(&self, recovery: Zxid) -> bool {
-        self.peers.custody.is_before(self.history_end(), recovery)
+        self.peers.provenance.predates_recovery(self.history_end(), recovery)
     }
 
     /// Returns whether a notification should be processed. Dropping one is safe, because the sender
     /// repeats it.
     pub fn admits_notification(&mut self, from: Sid, payload: &[u8], is_looking: bool) -> bool {
-        let Trailer { process, recovery, .. } = Trailer::of(payload).unwrap_or_default();
+        let NotificationTrailer { process, recovery, .. } =
+            NotificationTrailer::decode(payload).unwrap_or_default();
         let reports_recovery = self.predates(recovery);
-        if let Some(recovered) = self.peers.custody.replaced_by() {
+        if let Some(recovered) = self.peers.provenance.replaced_by() {
             if from == recovered && !reports_recovery {
                 self.probe(from);
             }
@@ -92,7 +93,7 @@ impl Host<'_> {
             || self.suspects_copy(from, process)
         {
             // This connection has replaced the real member's connection, so close it.
-            let Peers { voting, members, .. } = self.peers;
+            let PeerState { voting, members, .. } = self.peers;
             voting.with_links(&mut self.cx, members.known(), |links, out| links.forget(from, out));
             return false;
         }
@@ -118,19 +119,19 @@ impl Host<'_> {
     /// A recovered server without a quorum is ignored, because the operator may still discard that
     /// recovery.
     pub fn check_for_recovery(&mut self) -> RoleResult {
-        let before = self.peers.custody.replaced_by();
+        let before = self.peers.provenance.replaced_by();
         let mut answers = self.peers.voting.probes.answers().iter();
         let recovered = answers.find(|(sid, answer)| {
             self.predates(answer.trailer.recovery)
                 && !answer.trailer.cluster.is_unrelated_to(self.peers.id)
-                && (answer.state != State::Looking || before == Some(**sid))
+                && (answer.state != ElectionState::Looking || before == Some(**sid))
         });
         let recovered = recovered.map(|(sid, _)| *sid);
-        if recovered == before || bugs::on(Bug::RecoveryIgnored) {
+        if recovered == before || bugs::on(PlantedBug::RecoveryIgnored) {
             return Ok(());
         }
 
-        self.peers.custody.set_replaced_by(&mut self.cx, recovered);
+        self.peers.provenance.set_replaced_by(&mut self.cx, recovered);
         self.peers.voting.designated = None;
         match recovered {
             Some(_) => leave("the ensemble was recovered without this server"),

@@ -18,26 +18,26 @@ mod leader;
 mod learner;
 mod role;
 
-use crate::bugs::{self, Bug};
+use crate::bugs::{self, PlantedBug};
 use crate::config::{Config, EnsembleConfig};
 use crate::event::Event;
-use crate::ids::Epochs;
-use crate::leader_command::Answer;
-use crate::members::Known;
-use crate::provenance::Repair;
-use crate::replica::clients::{Clients, Upstream};
-use crate::replica::context::Cx;
-use crate::replica::pipeline::{Duty, Pipeline};
+use crate::ids::StoredEpochs;
+use crate::leader_command::LeaderCommandResult;
+use crate::members::KnownMemberships;
+use crate::provenance::RepairPhase;
+use crate::replica::clients::{ClientManager, UpstreamRole};
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::{CommitPipeline, TxnRole};
 use crate::time::Now;
-use crate::txn_cache::History;
+use crate::txn_cache::TxnCache;
 
-use context::Host;
-use leader::Leading;
+use context::RoleContext;
+use leader::LeaderHandle;
 pub use leader::LeadingStatus;
-use learner::Following;
-use peers::Peers;
-pub use report::{LearnerStatus, Overview, PeerPorts, Trouble, ZabPhase};
-use role::Role;
+use learner::FollowingHandle;
+use peers::PeerState;
+pub use report::{DataProblem, EnsembleOverview, LearnerStatus, PeerPorts, ZabPhase};
+use role::MemberRole;
 
 /// A server's role as it is shown to operators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,35 +59,36 @@ pub enum ServerRole {
 
 /// The component of a replica that takes part in the quorum protocol.
 #[derive(Debug)]
-pub struct Ensemble {
-    role: Role,
-    peers: Peers,
+pub struct EnsembleMember {
+    role: MemberRole,
+    peers: PeerState,
 }
 
-impl Ensemble {
+impl EnsembleMember {
     pub fn new(
         config: &Config,
         member: &EnsembleConfig,
-        epochs: Epochs,
-        history: History,
-        pipeline: &mut Pipeline,
+        epochs: StoredEpochs,
+        history: TxnCache,
+        pipeline: &mut CommitPipeline,
         now: Now,
-    ) -> Ensemble {
-        let mut peers = Peers::new(config, member, epochs, history);
+    ) -> EnsembleMember {
+        let mut peers = PeerState::new(config, member, epochs, history);
         peers.members.on_loaded(pipeline, now);
-        Ensemble { role: Role::Flushing, peers }
+        EnsembleMember { role: MemberRole::Flushing, peers }
     }
 
     /// Handles an event from a peer, the disk or the clock. The result of writing a snapshot only
     /// arrives here if the snapshot was received from a leader.
     pub fn step(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        clients: &mut Clients,
+        cx: &mut StepContext,
+        pipeline: &mut CommitPipeline,
+        clients: &mut ClientManager,
         event: Event<'_>,
     ) {
-        let host = &mut Host { cx: cx.reborrow(), peers: &mut self.peers, pipeline, clients };
+        let host =
+            &mut RoleContext { cx: cx.reborrow(), peers: &mut self.peers, pipeline, clients };
         let has_stopped = matches!(event, Event::Stopped | Event::HandingOver);
         host.peers.members.save_if_changed(&mut host.cx);
         let result = self.role.on_event(host, event);
@@ -96,61 +97,61 @@ impl Ensemble {
             // A commit floor beyond the durable log would look like data loss after a power
             // failure.
             let mut served = host.peers.history.last();
-            if !bugs::on(Bug::FloorAheadOfLog) {
+            if !bugs::on(PlantedBug::FloorAheadOfLog) {
                 served = served.min(host.pipeline.durable());
             }
-            host.peers.custody.on_served(served);
+            host.peers.provenance.on_served(served);
         }
 
-        role::warn_if_change_lasts(host);
+        role::warn_if_not_serving(host);
         self.role.leave_if_asked(host, result);
-        host.peers.custody.save_floor_if_due(&mut host.cx, has_stopped);
-        if matches!(self.role, Role::Looking) {
-            role::hasten_election(host);
+        host.peers.provenance.save_floor_if_due(&mut host.cx, has_stopped);
+        if matches!(self.role, MemberRole::Looking) {
+            role::end_election_early(host);
         }
     }
 
     /// Calls `action` with a handle to the current role, for use by the client layer or the
     /// pipeline.
-    pub fn with_role<T>(&mut self, action: impl FnOnce(&mut dyn Upstream) -> T) -> T {
+    pub fn with_role<T>(&mut self, action: impl FnOnce(&mut dyn UpstreamRole) -> T) -> T {
         let peers = &mut self.peers;
         match &mut self.role {
-            Role::Leading(leader) => action(&mut Leading { leader, peers }),
-            Role::Learning(learner) => action(&mut Following { learner, peers }),
-            Role::Flushing | Role::Looking => action(&mut Duty::Looks),
+            MemberRole::Leading(leader) => action(&mut LeaderHandle { leader, peers }),
+            MemberRole::Learning(learner) => action(&mut FollowingHandle { learner, peers }),
+            MemberRole::Flushing | MemberRole::Looking => action(&mut TxnRole::Looking),
         }
     }
 
-    pub fn deadline_ms(&self, pipeline: &Pipeline) -> i64 {
+    pub fn deadline_ms(&self, pipeline: &CommitPipeline) -> i64 {
         let role_ms = match &self.role {
-            Role::Flushing if self.peers.stopping => return i64::MAX,
-            Role::Flushing if role::is_flushed(&self.peers, pipeline) => return 0,
-            Role::Flushing | Role::Looking => i64::MAX,
-            Role::Leading(leader) => leader.deadline_ms(),
-            Role::Learning(learner) => learner.deadline_ms(),
+            MemberRole::Flushing if self.peers.stopping => return i64::MAX,
+            MemberRole::Flushing if role::is_flushed(&self.peers, pipeline) => return 0,
+            MemberRole::Flushing | MemberRole::Looking => i64::MAX,
+            MemberRole::Leading(leader) => leader.deadline_ms(),
+            MemberRole::Learning(learner) => learner.deadline_ms(),
         };
         role_ms.min(self.peers.voting.election.deadline_ms())
     }
 
-    pub fn is_idle(&self, pipeline: &Pipeline) -> bool {
+    pub fn is_idle(&self, pipeline: &CommitPipeline) -> bool {
         match &self.role {
-            Role::Leading(leader) => leader.is_idle(pipeline),
-            Role::Learning(learner) => learner.is_idle(),
-            Role::Flushing | Role::Looking => true,
+            MemberRole::Leading(leader) => leader.is_idle(pipeline),
+            MemberRole::Learning(learner) => learner.is_idle(),
+            MemberRole::Flushing | MemberRole::Looking => true,
         }
     }
 
     /// Returns the epoch if this server is an established leader.
-    pub fn leads(&self) -> Option<i64> {
+    pub fn leading_epoch(&self) -> Option<i64> {
         match &self.role {
-            Role::Leading(leader) => leader.established(),
+            MemberRole::Leading(leader) => leader.established_epoch(),
             _ => None,
         }
     }
 
     /// Returns whether this server is receiving the transactions that it has missed.
     pub fn is_catching_up(&self) -> bool {
-        matches!(&self.role, Role::Learning(learner) if learner.is_catching_up())
+        matches!(&self.role, MemberRole::Learning(learner) if learner.is_catching_up())
     }
 
     /// Returns the latest epoch that this server has entered.
@@ -158,40 +159,41 @@ impl Ensemble {
         self.peers.epochs.saved.current
     }
 
-    pub fn role(&self, clients: &Clients) -> ServerRole {
+    pub fn role(&self, clients: &ClientManager) -> ServerRole {
         match &self.role {
             _ if clients.are_read_only() => ServerRole::ReadOnly,
             _ if !clients.are_served() => ServerRole::Looking,
-            Role::Leading(leader) => ServerRole::Leading(leader.status(&self.peers)),
-            Role::Learning(learner) if learner.is_observer() => ServerRole::Observing,
-            Role::Learning(_) => ServerRole::Following,
-            Role::Flushing | Role::Looking => ServerRole::Looking,
+            MemberRole::Leading(leader) => ServerRole::Leading(leader.status(&self.peers)),
+            MemberRole::Learning(learner) if learner.is_observer() => ServerRole::Observing,
+            MemberRole::Learning(_) => ServerRole::Following,
+            MemberRole::Flushing | MemberRole::Looking => ServerRole::Looking,
         }
     }
 
     #[inline]
     pub fn phase(&self) -> ZabPhase {
         match &self.role {
-            Role::Flushing | Role::Looking => ZabPhase::Election,
-            Role::Leading(leader) => leader.zab_phase(),
-            Role::Learning(learner) => learner.zab_phase(),
+            MemberRole::Flushing | MemberRole::Looking => ZabPhase::Election,
+            MemberRole::Leading(leader) => leader.zab_phase(),
+            MemberRole::Learning(learner) => learner.zab_phase(),
         }
     }
 
-    pub fn overview(&self, pipeline: &Pipeline) -> Overview {
+    pub fn overview(&self, pipeline: &CommitPipeline) -> EnsembleOverview {
         let me = self.peers.me;
         let accepted_epoch = self.peers.epochs.saved.accepted;
-        let Known { committed: members, proposed, edited, .. } = self.peers.known().clone();
+        let KnownMemberships { committed: members, proposed, edited, .. } =
+            self.peers.known().clone();
         let (leader, learners) = match &self.role {
-            Role::Flushing | Role::Looking => (None, Vec::new()),
-            Role::Leading(leader) => (Some(me), leader.learner_statuses()),
-            Role::Learning(learner) => (Some(learner.leader()), Vec::new()),
+            MemberRole::Flushing | MemberRole::Looking => (None, Vec::new()),
+            MemberRole::Leading(leader) => (Some(me), leader.learner_statuses()),
+            MemberRole::Learning(learner) => (Some(learner.leader()), Vec::new()),
         };
         let sids = members.servers.keys().copied();
         let linked = sids.filter(|sid| self.peers.voting.links.is_up(*sid)).collect();
         let phase = self.phase();
-        let last_txn = self.peers.custody.lineage().txn_through(pipeline.logged());
-        Overview {
+        let last_txn = self.peers.provenance.lineage().txn_through(pipeline.logged());
+        EnsembleOverview {
             me,
             id: self.peers.id,
             members,
@@ -209,27 +211,27 @@ impl Ensemble {
 
     /// Returns the problem with this server's data, if there is one, and an explanation for
     /// operators.
-    pub fn trouble(&self, pipeline: &Pipeline) -> Option<(Trouble, String)> {
-        let custody = &self.peers.custody;
+    pub fn data_problem(&self, pipeline: &CommitPipeline) -> Option<(DataProblem, String)> {
+        let custody = &self.peers.provenance;
         let comparison = pipeline.comparison();
         let (trouble, text) = match (custody.diverged(), custody.repair()) {
-            (Some(reason), _) => (Trouble::Diverged, reason),
-            (_, Some(Repair::Waiting | Repair::Fetching)) => (
-                Trouble::Repairing,
+            (Some(reason), _) => (DataProblem::Diverged, reason),
+            (_, Some(RepairPhase::Waiting | RepairPhase::Fetching)) => (
+                DataProblem::Repairing,
                 "this server's data is damaged, and it is waiting for a snapshot from a leader \
                  that a quorum of the other members follows; if no such leader can be elected, for \
                  example because all members were restored from copies of running servers, see \
                  `zkctl cluster recover`, whose option --from DATADIR continues from the last \
                  complete state",
             ),
-            (_, Some(Repair::CatchingUp)) => (
-                Trouble::Repairing,
+            (_, Some(RepairPhase::CatchingUp)) => (
+                DataProblem::Repairing,
                 "this server has repaired its data and is catching up; it does not vote until it \
                  has caught up, so if the other members cannot elect a leader, see `zkctl cluster \
                  recover`",
             ),
             _ if comparison.difference != 0 => (
-                Trouble::WrongTree,
+                DataProblem::WrongTree,
                 "digest mismatch: this server's tree differs from the leader's; unless the server \
                  repairs itself, find out which tree is correct and run `zkctl cluster replace` on \
                  the other server",
@@ -240,20 +242,20 @@ impl Ensemble {
     }
 
     pub fn warnings(&self, now: Now) -> Vec<String> {
-        self.peers.custody.warnings(now).chain(self.peers.members.warning()).collect()
+        self.peers.provenance.warnings(now).chain(self.peers.members.warning()).collect()
     }
 
-    pub fn answer(&self, number: i64) -> Option<&Answer> {
+    pub fn answer(&self, number: i64) -> Option<&LeaderCommandResult> {
         self.peers.answers.get(&number)
     }
 
     pub fn reset_observer_counts(&mut self) {
-        if let Role::Leading(leader) = &mut self.role {
+        if let MemberRole::Leading(leader) = &mut self.role {
             leader.reset_observer_counts();
         }
     }
 
-    pub fn history(&self) -> &History {
+    pub fn history(&self) -> &TxnCache {
         &self.peers.history
     }
 
@@ -264,12 +266,12 @@ impl Ensemble {
 }
 
 #[cfg(test)]
-impl Ensemble {
-    pub fn peers(&self) -> &Peers {
+impl EnsembleMember {
+    pub fn peers(&self) -> &PeerState {
         &self.peers
     }
 
-    pub fn peers_mut(&mut self) -> &mut Peers {
+    pub fn peers_mut(&mut self) -> &mut PeerState {
         &mut self.peers
     }
 }

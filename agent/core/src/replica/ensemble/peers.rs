@@ -2,25 +2,25 @@
 
 use std::collections::BTreeMap;
 
-use super::certificates::Certificates;
-use super::membership::Membership;
-use super::provenance::Custody;
+use super::certificates::PeerCertificates;
+use super::membership::MembershipState;
+use super::provenance::ProvenanceState;
 use super::report::PeerPorts;
-use super::voting::Voting;
-use super::zookeeper_peers::{Kinds, Suspect};
-use crate::bugs::{self, Bug};
+use super::voting::ElectionDriver;
+use super::zookeeper_peers::{PeerImplementations, ZookeeperMember};
+use crate::bugs::{self, PlantedBug};
 use crate::config::{Config, EnsembleConfig};
-use crate::effect::{Effect, Level};
-use crate::ids::{Cluster, Epochs, PeerId, Port};
-use crate::leader_command::Answer;
-use crate::members::{Electorate, Known, Sid};
+use crate::effect::{Effect, LogLevel};
+use crate::ids::{EnsembleId, PeerId, PeerPort, StoredEpochs};
+use crate::leader_command::LeaderCommandResult;
+use crate::members::{Electorate, KnownMemberships, Sid};
 use crate::provenance::Lineage;
-use crate::replica::context::Cx;
+use crate::replica::context::StepContext;
 use crate::replica::rate_limit::LogRateLimit;
 use crate::time::Now;
-use crate::txn_cache::History;
+use crate::txn_cache::TxnCache;
 use crate::zab::epoch;
-use crate::zab::notification::Trailer;
+use crate::zab::notification::NotificationTrailer;
 
 /// How long to ignore the votes of a server that has another ensemble's data or an implausible
 /// epoch. Such a server could win every election and then find no followers.
@@ -31,7 +31,7 @@ const ANSWERS_MAX: usize = 128;
 
 /// The `tickTime`, `initLimit` and `syncLimit` settings, converted to milliseconds.
 #[derive(Clone, Copy, Debug)]
-pub struct Limits {
+pub struct QuorumTimeouts {
     pub tick_ms: i64,
     pub init_ms: i64,
     pub sync_ms: i64,
@@ -40,25 +40,25 @@ pub struct Limits {
 /// The stored epochs. Neither epoch ever decreases, and `current` never exceeds `accepted`.
 #[derive(Debug)]
 pub struct EpochFile {
-    pub saved: Epochs,
+    pub saved: StoredEpochs,
     /// Whether a write of the epochs is in progress.
     pub saving: bool,
     /// The newest accepted epoch that a voter has reported while this server was the leader.
-    pub heard: i64,
+    pub newest_reported: i64,
 }
 
 impl EpochFile {
-    pub fn save(&mut self, cx: &mut Cx, accepted: i64, current: i64) {
+    pub fn save(&mut self, cx: &mut StepContext, accepted: i64, current: i64) {
         assert!(accepted >= self.saved.accepted && current >= self.saved.current);
         assert!(current <= accepted, "an epoch must be accepted before it is entered");
         self.saving = true;
-        cx.push(Effect::SaveEpochs { epochs: Epochs { accepted, current } });
+        cx.push(Effect::SaveEpochs { epochs: StoredEpochs { accepted, current } });
     }
 }
 
 /// The state that a server carries from one attempt to lead or follow to the next.
 #[derive(Debug, Default)]
-pub struct Attempts {
+pub struct JoinAttempts {
     /// The latest backoff delay, which is reset when the server starts serving as a learner.
     pub pause_ms: i64,
     /// The number of consecutive times that a leader closed the connection without sending
@@ -67,43 +67,43 @@ pub struct Attempts {
     /// The number of times since it last served that this server stepped down because a voter left.
     pub desertions: u32,
     /// The number of consecutive elections that this server won without a quorum connecting to it.
-    pub unreached: u32,
+    pub wins_without_quorum: u32,
     /// The time at which this server left its role for a routine reason. It is cleared when the
     /// server serves again or logs a warning.
     pub left_ms: Option<i64>,
     /// The leader whose snapshot is being written to disk.
-    pub sender: Option<Sid>,
+    pub snapshot_sender: Option<Sid>,
     /// Whether the next leader must send a snapshot because the log could not be truncated.
-    pub needs_database: bool,
+    pub needs_snapshot: bool,
     /// The lineage of the snapshot that is being written, if the leader sent one.
     pub lineage: Option<Lineage>,
     /// Whether the snapshot that is being written may replace a different history.
     pub sets_aside: bool,
 }
 
-impl Attempts {
+impl JoinAttempts {
     /// Returns whether the other members appear unable to connect to this server. A single failure
     /// is not enough, because they may simply have elected another server.
     pub fn seems_unreachable(&self) -> bool {
-        self.unreached > 1 && !bugs::on(Bug::UnreachableWins)
+        self.wins_without_quorum > 1 && !bugs::on(PlantedBug::UnreachableWins)
     }
 }
 
 #[derive(Debug)]
-pub struct Peers {
+pub struct PeerState {
     pub me: Sid,
-    pub limits: Limits,
-    pub members: Membership,
-    pub custody: Custody,
-    pub voting: Voting,
+    pub limits: QuorumTimeouts,
+    pub members: MembershipState,
+    pub provenance: ProvenanceState,
+    pub voting: ElectionDriver,
     pub epochs: EpochFile,
-    pub attempts: Attempts,
-    pub kinds: Kinds,
-    pub certificates: Certificates,
+    pub attempts: JoinAttempts,
+    pub implementations: PeerImplementations,
+    pub certificates: PeerCertificates,
     /// The ID of the ensemble that this server's data belongs to.
-    pub id: Cluster,
+    pub id: EnsembleId,
     /// A cache of recently applied transactions, from which learners are synchronized.
-    pub history: History,
+    pub history: TxnCache,
     /// Whether the shell is reloading the state from disk.
     pub reloading: bool,
     /// Whether the server is shutting down and must not start new work.
@@ -111,36 +111,36 @@ pub struct Peers {
     /// The unprocessed bytes of each quorum port connection.
     pub inbox: BTreeMap<PeerId, Vec<u8>>,
     /// The answers to recent operator commands, keyed by command number.
-    pub answers: BTreeMap<i64, Answer>,
+    pub answers: BTreeMap<i64, LeaderCommandResult>,
     /// The ID of the latest outgoing quorum connection. These IDs are odd, because the election
     /// port uses the even ones.
     last_dialed: u64,
     clash_warnings: LogRateLimit,
 }
 
-impl Peers {
+impl PeerState {
     pub fn new(
         config: &Config,
         ensemble: &EnsembleConfig,
-        epochs: Epochs,
-        history: History,
-    ) -> Peers {
+        epochs: StoredEpochs,
+        history: TxnCache,
+    ) -> PeerState {
         let tick_ms = i64::from(config.tick_ms.max(1));
         let init_ms = tick_ms * i64::from(ensemble.init_ticks);
         let sync_ms = tick_ms * i64::from(ensemble.sync_ticks);
-        let members = Membership::new(ensemble, config.reconfig_enabled, epochs);
-        let mut voting = Voting::new(ensemble);
+        let members = MembershipState::new(ensemble, config.reconfig_enabled, epochs);
+        let mut voting = ElectionDriver::new(ensemble);
         members.announce(&mut voting);
-        Peers {
+        PeerState {
             me: ensemble.me,
-            limits: Limits { tick_ms, init_ms, sync_ms },
+            limits: QuorumTimeouts { tick_ms, init_ms, sync_ms },
             members,
-            custody: Custody::new(ensemble.provenance.clone()),
+            provenance: ProvenanceState::new(ensemble.provenance.clone()),
             voting,
-            epochs: EpochFile { saved: epochs, saving: false, heard: 0 },
-            attempts: Attempts::default(),
-            kinds: Kinds::default(),
-            certificates: Certificates::default(),
+            epochs: EpochFile { saved: epochs, saving: false, newest_reported: 0 },
+            attempts: JoinAttempts::default(),
+            implementations: PeerImplementations::default(),
+            certificates: PeerCertificates::default(),
             id: ensemble.cluster,
             history,
             reloading: false,
@@ -152,7 +152,7 @@ impl Peers {
         }
     }
 
-    pub fn known(&self) -> &Known {
+    pub fn known(&self) -> &KnownMemberships {
         self.members.known()
     }
 
@@ -160,8 +160,8 @@ impl Peers {
         self.known().electorate()
     }
 
-    pub fn apache_member(&self) -> Option<Suspect> {
-        self.kinds.find_apache(self.me, self.known(), self.id.agreed)
+    pub fn zookeeper_member(&self) -> Option<ZookeeperMember> {
+        self.implementations.find_zookeeper_member(self.me, self.known(), self.id.agreed)
     }
 
     pub fn peer_ports(&self) -> Vec<PeerPorts> {
@@ -173,14 +173,14 @@ impl Peers {
             Some(PeerPorts {
                 sid,
                 process_id: self.voting.probes.admitted_process(sid)?,
-                election: known.addresses(sid, Port::Election),
-                quorum: known.addresses(sid, Port::Quorum),
+                election: known.addresses(sid, PeerPort::Election),
+                quorum: known.addresses(sid, PeerPort::Quorum),
             })
         };
         known.committed.voters().filter_map(ports_of).collect()
     }
 
-    pub fn keep_answer(&mut self, number: i64, answer: Answer) {
+    pub fn keep_answer(&mut self, number: i64, answer: LeaderCommandResult) {
         if self.answers.len() == ANSWERS_MAX {
             self.answers.pop_first();
         }
@@ -188,21 +188,21 @@ impl Peers {
     }
 
     /// Allocates an ID for a new connection to a leader.
-    pub fn fresh_peer(&mut self) -> PeerId {
+    pub fn allocate_peer_id(&mut self) -> PeerId {
         self.last_dialed += 2;
         PeerId(self.last_dialed)
     }
 
     /// Returns whether a connection must be rejected because its certificate does not match server
     /// `sid`. If `sid` is `None`, the certificate may match any member.
-    pub fn is_impostor(&mut self, cx: &mut Cx, peer: PeerId, sid: Option<Sid>) -> bool {
+    pub fn is_impostor(&mut self, cx: &mut StepContext, peer: PeerId, sid: Option<Sid>) -> bool {
         self.certificates.rejects(cx, self.members.known(), peer, sid)
     }
 
     /// Closes a connection on either port, and logs the reason if there is one.
-    pub fn close(&mut self, cx: &mut Cx, peer: PeerId, reason: Option<&str>) {
+    pub fn close(&mut self, cx: &mut StepContext, peer: PeerId, reason: Option<&str>) {
         if let Some(reason) = reason {
-            cx.log(Level::Warn, format!("ensemble: closed peer={peer} reason={reason:?}"));
+            cx.log(LogLevel::Warn, format!("ensemble: closed peer={peer} reason={reason:?}"));
         }
         cx.push(Effect::ClosePeer { peer });
         self.forget(peer);
@@ -214,14 +214,14 @@ impl Peers {
         self.inbox.remove(&peer);
     }
 
-    pub fn close_quorum_port(&mut self, cx: &mut Cx) {
+    pub fn close_quorum_port(&mut self, cx: &mut StepContext) {
         for peer in std::mem::take(&mut self.inbox).into_keys() {
             cx.push(Effect::ClosePeer { peer });
         }
     }
 
     /// Returns a buffer to the inbox after removing its first `used` bytes.
-    pub fn keep_rest(&mut self, peer: PeerId, mut bytes: Vec<u8>, used: usize) {
+    pub fn restore_inbox(&mut self, peer: PeerId, mut bytes: Vec<u8>, used: usize) {
         if let Some(rest) = self.inbox.get_mut(&peer) {
             bytes.drain(..used);
             *rest = bytes;
@@ -238,17 +238,17 @@ impl Peers {
 
     /// Rejects a server that reports an implausibly high epoch.
     pub fn check_epoch(&mut self, now: Now, sid: Sid, reported: i64) -> Result<(), String> {
-        let known = self.epochs.saved.accepted.max(self.epochs.heard);
-        if epoch::is_credible(known, reported) {
+        let known = self.epochs.saved.accepted.max(self.epochs.newest_reported);
+        if epoch::is_plausible(known, reported) {
             return Ok(());
         }
         self.voting.ignore(sid, now.mono_ms + IGNORED_MS);
-        Err(epoch::refusal(sid, reported, known))
+        Err(epoch::rejection_message(sid, reported, known))
     }
 
     /// Rejects a server whose data belongs to another ensemble.
-    pub fn check_id(&mut self, now: Now, sid: Sid, theirs: Cluster) -> Result<(), String> {
-        if !self.id.clashes(theirs) {
+    pub fn check_id(&mut self, now: Now, sid: Sid, theirs: EnsembleId) -> Result<(), String> {
+        if !self.id.conflicts_with(theirs) {
             return Ok(());
         }
         self.voting.ignore(sid, now.mono_ms + IGNORED_MS);
@@ -256,8 +256,13 @@ impl Peers {
     }
 
     /// Returns whether a notification comes from another ensemble, and logs a warning if it does.
-    pub fn is_foreign(&mut self, cx: &mut Cx, sid: Sid, theirs: &Trailer) -> bool {
-        if !self.id.clashes(theirs.cluster) || bugs::on(Bug::ForeignListAdopted) {
+    pub fn is_foreign(
+        &mut self,
+        cx: &mut StepContext,
+        sid: Sid,
+        theirs: &NotificationTrailer,
+    ) -> bool {
+        if !self.id.conflicts_with(theirs.cluster) || bugs::on(PlantedBug::ForeignListAdopted) {
             return false;
         }
         let until_ms = cx.now.mono_ms + IGNORED_MS;
@@ -269,11 +274,11 @@ impl Peers {
             return true;
         }
         self.clash_warnings.suppress(cx.now, IGNORED_MS);
-        cx.log(Level::Warn, format!("election: {}", self.describe_clash(sid, theirs.cluster)));
+        cx.log(LogLevel::Warn, format!("election: {}", self.describe_clash(sid, theirs.cluster)));
         true
     }
 
-    fn describe_clash(&self, sid: Sid, theirs: Cluster) -> String {
+    fn describe_clash(&self, sid: Sid, theirs: EnsembleId) -> String {
         format!(
             "server {sid} has data from ensemble {:032x}, but this server belongs to ensemble \
              {:032x}; after a restore or a recovery, run `zkctl cluster init HOST... --set-aside` \
@@ -283,12 +288,12 @@ impl Peers {
         )
     }
 
-    pub fn save_id(&mut self, cx: &mut Cx, cluster: Cluster) {
+    pub fn save_id(&mut self, cx: &mut StepContext, cluster: EnsembleId) {
         assert!(cluster.id != 0, "an ensemble ID must not be 0");
         self.id = cluster;
         self.voting.trailer.cluster = cluster;
         if cluster.agreed {
-            cx.log(Level::Info, format!("ensemble: id={:032x}", cluster.id));
+            cx.log(LogLevel::Info, format!("ensemble: id={:032x}", cluster.id));
         }
         cx.push(Effect::SaveCluster { cluster });
     }

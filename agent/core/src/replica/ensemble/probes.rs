@@ -6,11 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::bugs::{self, Bug};
-use crate::ids::Cluster;
+use crate::bugs::{self, PlantedBug};
+use crate::ids::EnsembleId;
 use crate::members::Sid;
-use crate::zab::election::State;
-use crate::zab::notification::{self, Trailer};
+use crate::zab::election::ElectionState;
+use crate::zab::notification::{self, NotificationTrailer};
 
 /// The minimum interval between probes of the same member.
 const PAUSE_MS: i64 = 1_000;
@@ -38,9 +38,9 @@ struct ClaimingProcess {
 
 #[derive(Clone, Copy, Debug)]
 pub struct ProbeAnswer {
-    pub state: State,
+    pub state: ElectionState,
     /// The trailer of the answer, or the default value if the server sent none.
-    pub trailer: Trailer,
+    pub trailer: NotificationTrailer,
     at_ms: i64,
 }
 
@@ -111,7 +111,7 @@ impl AddressProbes {
         let Some(claimant) = self.claimant(sid, process_id) else { return false };
         let is_rival_gone =
             claimant.unanswered_since_ms.is_some_and(|since_ms| now_ms - since_ms >= TAKEOVER_MS);
-        claimant.has_rival && !is_rival_gone && !bugs::on(Bug::CopyTrusted)
+        claimant.has_rival && !is_rival_gone && !bugs::on(PlantedBug::CopyTrusted)
     }
 
     /// Returns whether a probe is due, and records its start time if so.
@@ -127,12 +127,15 @@ impl AddressProbes {
         is_due
     }
 
-    pub fn on_answer(&mut self, sid: Sid, payload: &[u8], cluster: Cluster, at_ms: i64) {
+    pub fn on_answer(&mut self, sid: Sid, payload: &[u8], cluster: EnsembleId, at_ms: i64) {
         if let Some(received) = notification::decode(sid, payload) {
-            let trailer = Trailer::of(payload).unwrap_or_default();
+            let trailer = NotificationTrailer::decode(payload).unwrap_or_default();
             self.answers.insert(sid, ProbeAnswer { state: received.state, trailer, at_ms });
             // After a move, the old address may belong to another member or to another ensemble.
-            if trailer.process.id != 0 && trailer.sid == sid && !trailer.cluster.clashes(cluster) {
+            if trailer.process.id != 0
+                && trailer.sid == sid
+                && !trailer.cluster.conflicts_with(cluster)
+            {
                 for claimant in self.claimants.get_mut(&sid).into_iter().flatten() {
                     claimant.has_rival = claimant.process_id != trailer.process.id;
                     claimant.unanswered_since_ms = None;
@@ -152,9 +155,10 @@ impl AddressProbes {
     /// just answered at that address, because a leader admits only one server with each ID.
     pub fn confirms(&self, sid: Sid, process_id: u64, now_ms: i64) -> bool {
         let is_match = |answer: &ProbeAnswer| {
-            let has_leader = answer.state != State::Looking && now_ms - answer.at_ms < PAUSE_MS;
+            let has_leader =
+                answer.state != ElectionState::Looking && now_ms - answer.at_ms < PAUSE_MS;
             answer.trailer.process.id == process_id && (process_id != 0 || has_leader)
         };
-        self.answers.get(&sid).is_some_and(is_match) || bugs::on(Bug::CopyTrusted)
+        self.answers.get(&sid).is_some_and(is_match) || bugs::on(PlantedBug::CopyTrusted)
     }
 }

@@ -2,13 +2,13 @@
 
 use zk_wire::Zxid;
 
-use crate::bugs::{self, Bug};
-use crate::effect::{Effect, Level};
+use crate::bugs::{self, PlantedBug};
+use crate::effect::{Effect, LogLevel};
 use crate::log_events::{HISTORY_DIVERGED, REPAIR_BEGUN};
 use crate::members::Sid;
-use crate::provenance::{Claim, Lineage, Provenance, REPAIR_PAUSE_MS, Repair};
-use crate::replica::context::Cx;
-use crate::replica::pipeline::Pipeline;
+use crate::provenance::{LearnerClaim, Lineage, Provenance, REPAIR_PAUSE_MS, RepairPhase};
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::CommitPipeline;
 use crate::time::Now;
 
 /// The minimum interval between writes of the commit floor.
@@ -17,7 +17,7 @@ const FLOOR_PAUSE_MS: i64 = 5_000;
 const WARNING_MS: i64 = REPAIR_PAUSE_MS;
 
 #[derive(Debug)]
-pub struct Custody {
+pub struct ProvenanceState {
     /// The record as it is on disk, except that its commit floor may be ahead of `saved_floor`.
     provenance: Provenance,
     saved_floor: Zxid,
@@ -32,10 +32,10 @@ pub struct Custody {
     warning: Option<(String, i64)>,
 }
 
-impl Custody {
-    pub fn new(provenance: Provenance) -> Custody {
+impl ProvenanceState {
+    pub fn new(provenance: Provenance) -> ProvenanceState {
         let saved_floor = provenance.floor;
-        Custody {
+        ProvenanceState {
             provenance,
             saved_floor,
             floor_due_ms: 0,
@@ -55,28 +55,28 @@ impl Custody {
 
     /// Builds the description of this server's history that is sent to a leader. `epoch` is the
     /// server's current epoch.
-    pub fn claim(&self, pipeline: &Pipeline, epoch: i64) -> Claim {
+    pub fn claim(&self, pipeline: &CommitPipeline, epoch: i64) -> LearnerClaim {
         let lineage = self.lineage();
         let end = pipeline.logged();
         let written_standalone =
             lineage.branch_of(end).is_some_and(|branch| branch.first.counter() != 0);
-        Claim {
+        LearnerClaim {
             floor: lineage.position(self.floor()),
             last: lineage.position(lineage.txn_through(end)),
             end: lineage.position(end),
             tree: (pipeline.applied(), pipeline.tree().digest()),
             was_standalone: written_standalone && end == self.floor() && epoch <= end.epoch(),
-            ..Claim::default()
+            ..LearnerClaim::default()
         }
     }
 
-    fn save(&mut self, cx: &mut Cx, lazily: bool) {
+    fn save(&mut self, cx: &mut StepContext, lazily: bool) {
         self.saved_floor = self.floor();
         cx.push(Effect::SaveProvenance { provenance: Box::new(self.provenance.clone()), lazily });
     }
 
     /// Stores a new lineage. The log must be a prefix of the history that the lineage describes.
-    pub fn set_lineage(&mut self, cx: &mut Cx, lineage: Lineage) {
+    pub fn set_lineage(&mut self, cx: &mut StepContext, lineage: Lineage) {
         if lineage != self.provenance.lineage {
             self.provenance.set_lineage(lineage);
             self.save(cx, false);
@@ -85,7 +85,7 @@ impl Custody {
 
     /// Drops the branches beyond `last` and the commit floor, because a later leader may not have
     /// them.
-    pub fn keep_lineage_through(&mut self, cx: &mut Cx, last: Zxid) {
+    pub fn keep_lineage_through(&mut self, cx: &mut StepContext, last: Zxid) {
         let mut lineage = self.lineage().clone();
         lineage.keep_through(last.max(self.floor()));
         self.set_lineage(cx, lineage);
@@ -102,7 +102,7 @@ impl Custody {
         }
     }
 
-    pub fn save_floor_if_due(&mut self, cx: &mut Cx, has_stopped: bool) {
+    pub fn save_floor_if_due(&mut self, cx: &mut StepContext, has_stopped: bool) {
         if self.floor() != self.saved_floor && (has_stopped || cx.now.mono_ms >= self.floor_due_ms)
         {
             self.floor_due_ms = cx.now.mono_ms + FLOOR_PAUSE_MS;
@@ -111,7 +111,7 @@ impl Custody {
     }
 
     /// Reports that a leader lacks transactions that this server must not discard.
-    pub fn on_diverged(&mut self, cx: &mut Cx, leader: i64, last: Zxid) {
+    pub fn on_diverged(&mut self, cx: &mut StepContext, leader: i64, last: Zxid) {
         let floor = self.floor();
         let last = last.max(self.floor());
         let recovery = self.lineage().recovery();
@@ -136,9 +136,14 @@ impl Custody {
     ///
     /// `last` is the server's last transaction, or the first zxid of its current epoch if that is
     /// later.
-    pub fn predates(&mut self, cx: &mut Cx, last: Zxid, recovery: Zxid) -> bool {
+    pub fn check_predates_recovery(
+        &mut self,
+        cx: &mut StepContext,
+        last: Zxid,
+        recovery: Zxid,
+    ) -> bool {
         let last = last.max(self.floor());
-        let predates = self.is_before(last, recovery);
+        let predates = self.predates_recovery(last, recovery);
         if predates {
             let reason = format!(
                 "the ensemble was recovered without this server, whose history ends at {last}, so \
@@ -153,7 +158,7 @@ impl Custody {
 
     /// Returns whether a history that ends at `last` predates a recovery, without reporting
     /// anything.
-    pub fn is_before(&self, last: Zxid, recovery: Zxid) -> bool {
+    pub fn predates_recovery(&self, last: Zxid, recovery: Zxid) -> bool {
         let last = last.max(self.floor());
         Zxid::ZERO < last && last < recovery
     }
@@ -162,7 +167,7 @@ impl Custody {
         self.replaced_by
     }
 
-    pub fn set_replaced_by(&mut self, cx: &mut Cx, recovered: Option<Sid>) {
+    pub fn set_replaced_by(&mut self, cx: &mut StepContext, recovered: Option<Sid>) {
         self.replaced_by = recovered;
         self.diverged = None;
         if let Some(sid) = recovered {
@@ -178,7 +183,7 @@ impl Custody {
     }
 
     /// Reports that this server was elected but lacks the reconfig that created its membership.
-    pub fn on_reconfig_missing(&mut self, cx: &mut Cx, reconfig: Zxid) {
+    pub fn on_reconfig_missing(&mut self, cx: &mut StepContext, reconfig: Zxid) {
         let reason = format!(
             "the membership was changed by transaction {reconfig}, which this server lacks, so it \
              does not lead; start a voter that has it, or run `zkctl cluster recover` on the \
@@ -187,9 +192,9 @@ impl Custody {
         self.set_diverged(cx, reason);
     }
 
-    fn set_diverged(&mut self, cx: &mut Cx, reason: String) {
+    fn set_diverged(&mut self, cx: &mut StepContext, reason: String) {
         if self.diverged.as_ref() != Some(&reason) {
-            cx.log(Level::Error, format!("{HISTORY_DIVERGED} reason=\"{reason}\""));
+            cx.log(LogLevel::Error, format!("{HISTORY_DIVERGED} reason=\"{reason}\""));
         }
         self.diverged = Some(reason);
     }
@@ -200,7 +205,7 @@ impl Custody {
 
     /// Resets the provenance after a leader's snapshot has replaced files that may contain a
     /// different history.
-    pub fn on_set_aside(&mut self, cx: &mut Cx) {
+    pub fn on_set_aside(&mut self, cx: &mut StepContext) {
         self.provenance.set_lineage(Lineage::default());
         self.provenance.floor = Zxid::ZERO;
         self.save(cx, false);
@@ -209,8 +214,8 @@ impl Custody {
         self.warn(cx, "history: set_aside", text.to_owned());
     }
 
-    pub fn warn(&mut self, cx: &mut Cx, event: &str, text: String) {
-        cx.log(Level::Warn, format!("{event} reason=\"{text}\""));
+    pub fn warn(&mut self, cx: &mut StepContext, event: &str, text: String) {
+        cx.log(LogLevel::Warn, format!("{event} reason=\"{text}\""));
         self.warning = Some((text, cx.now.mono_ms + WARNING_MS));
     }
 
@@ -221,7 +226,7 @@ impl Custody {
         {
             warnings.push(text.clone());
         }
-        if self.repair().is_none() && self.provenance.was_repaired_lately(now.wall_ms) {
+        if self.repair().is_none() && self.provenance.was_repaired_recently(now.wall_ms) {
             warnings.push(String::from(
                 "this server has repaired itself within the last 24 hours and has kept its old \
                  files in a damaged-* subdirectory of the data directory; check its disk and \
@@ -231,57 +236,57 @@ impl Custody {
         warnings.into_iter()
     }
 
-    pub fn repair(&self) -> Option<Repair> {
+    pub fn repair(&self) -> Option<RepairPhase> {
         self.provenance.repair
     }
 
     /// Returns whether this server must neither vote nor lead, because it may have lost
     /// transactions that it acknowledged.
     pub fn abstains(&self) -> bool {
-        self.repair().is_some() && !bugs::on(Bug::VoteInRepair)
+        self.repair().is_some() && !bugs::on(PlantedBug::VoteInRepair)
     }
 
     pub fn may_serve_readers(&self) -> bool {
         self.repair().is_none() && self.diverged.is_none()
     }
 
-    pub fn may_repair(&self, cx: &Cx) -> bool {
-        cx.config.repair && !self.provenance.was_repaired_lately(cx.now.wall_ms)
+    pub fn may_repair(&self, cx: &StepContext) -> bool {
+        cx.config.repair && !self.provenance.was_repaired_recently(cx.now.wall_ms)
     }
 
-    pub fn repair_tree(&mut self, cx: &mut Cx) {
+    pub fn repair_tree(&mut self, cx: &mut StepContext) {
         cx.log(
-            Level::Error,
+            LogLevel::Error,
             format!("{REPAIR_BEGUN} cause=\"this server's tree differs from that of a quorum\""),
         );
-        self.provenance.begin_repair(Repair::Fetching, cx.now.wall_ms);
+        self.provenance.begin_repair(RepairPhase::Fetching, cx.now.wall_ms);
         self.save(cx, false);
     }
 
     /// Prepares for a leader's snapshot to replace the local data, which ends at `last`.
-    pub fn on_database_received(&mut self, cx: &mut Cx, last: Zxid, sets_aside: bool) {
+    pub fn on_snapshot_received(&mut self, cx: &mut StepContext, last: Zxid, sets_aside: bool) {
         // A crash may leave the new snapshot on disk together with the old lineage.
         self.keep_lineage_through(cx, last);
-        if self.repair() == Some(Repair::Waiting) {
-            self.provenance.repair = Some(Repair::Fetching);
+        if self.repair() == Some(RepairPhase::Waiting) {
+            self.provenance.repair = Some(RepairPhase::Fetching);
             self.save(cx, false);
         }
-        let is_repairing = self.repair() == Some(Repair::Fetching);
-        if sets_aside || (is_repairing && !bugs::on(Bug::OutvotedFilesRemoved)) {
+        let is_repairing = self.repair() == Some(RepairPhase::Fetching);
+        if sets_aside || (is_repairing && !bugs::on(PlantedBug::OutvotedFilesRemoved)) {
             cx.push(Effect::SetAside);
         }
     }
 
     /// Advances a repair once the leader's snapshot is on disk.
-    pub fn on_database_written(&mut self, cx: &mut Cx) {
-        if self.repair() == Some(Repair::Fetching) {
-            self.provenance.repair = Some(Repair::CatchingUp);
+    pub fn on_snapshot_written(&mut self, cx: &mut StepContext) {
+        if self.repair() == Some(RepairPhase::Fetching) {
+            self.provenance.repair = Some(RepairPhase::CatchingUp);
             self.save(cx, false);
         }
     }
 
     /// Ends a repair. The server must have every transaction that it may have acknowledged before.
-    pub fn end_repair(&mut self, cx: &mut Cx) {
+    pub fn end_repair(&mut self, cx: &mut StepContext) {
         self.provenance.repair = None;
         self.save(cx, false);
         cx.push(Effect::Repaired);

@@ -2,8 +2,8 @@
 
 use zk_wire::Zxid;
 
-use crate::ids::{Cluster, PeerId};
-use crate::members::{Members, Sid};
+use crate::ids::{EnsembleId, PeerId};
+use crate::members::{EnsembleMembership, Sid};
 
 /// This server's phase in the quorum protocol, which ZooKeeper calls `zabstate`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub enum ZabPhase {
 
 /// A problem that makes a member's data unfit to serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub enum DataProblem {
     /// The member has committed transactions that the leader lacks.
     Diverged,
     /// The member is replacing its damaged data with a copy from the leader.
@@ -41,9 +41,9 @@ pub struct LearnerStatus {
     pub serves: bool,
     /// The newest transaction that the learner is known to have. Observers send no acknowledgments,
     /// so their value stops advancing after synchronization.
-    pub has: Zxid,
+    pub last_zxid: Zxid,
     /// The monotonic time at which the oldest unacknowledged proposal was sent.
-    pub owes_since_ms: Option<i64>,
+    pub unacked_since_ms: Option<i64>,
     /// The wall-clock time at which the learner's first packet arrived.
     pub since_ms: i64,
     /// The number of packets received from the learner.
@@ -69,17 +69,17 @@ pub struct PeerPorts {
 
 /// One member's view of the ensemble.
 #[derive(Clone, Debug)]
-pub struct Overview {
+pub struct EnsembleOverview {
     /// This server's ID.
     pub me: Sid,
     /// The ID of the ensemble that this server's data belongs to.
-    pub id: Cluster,
+    pub id: EnsembleId,
     /// The active membership.
-    pub members: Members,
+    pub members: EnsembleMembership,
     /// A membership that a leader has proposed but not yet committed.
-    pub proposed: Option<Members>,
+    pub proposed: Option<EnsembleMembership>,
     /// The membership in the configuration file, if an edit has not taken effect yet.
-    pub edited: Option<Members>,
+    pub edited: Option<EnsembleMembership>,
     /// The newest epoch that this server has accepted.
     pub accepted_epoch: i64,
     /// The newest transaction in the log. Unlike the last zxid, it does not advance with an

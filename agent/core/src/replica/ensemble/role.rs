@@ -6,24 +6,24 @@
 
 use zk_wire::Zxid;
 
-use super::context::{Host, Leave, RoleResult, leave};
+use super::context::{RoleContext, RoleExit, RoleResult, leave};
 use super::leader::Leader;
 use super::learner::Learner;
-use super::peers::Peers;
-use crate::bugs::{self, Bug};
-use crate::config::EmptyDisk;
-use crate::effect::{Effect, Level};
+use super::peers::PeerState;
+use crate::bugs::{self, PlantedBug};
+use crate::config::EmptyDiskPolicy;
+use crate::effect::{Effect, LogLevel};
 use crate::event::Event;
-use crate::ids::{PeerId, Port};
-use crate::leader_command::Order;
+use crate::ids::{PeerId, PeerPort};
+use crate::leader_command::LeaderCommand;
 use crate::log_events::{ELECTED, HANDING_OVER, LOOKING};
-use crate::members::{Members, Sid};
-use crate::replica::clients::Contact;
-use crate::replica::clients::forwarded::Forwarded;
-use crate::replica::pipeline::Pipeline;
-use crate::zab::election::{Candidate, State};
-use crate::zab::message::Message;
-use crate::zab::notification::{self, Trailer};
+use crate::members::{EnsembleMembership, Sid};
+use crate::replica::clients::LeaderContact;
+use crate::replica::clients::forwarded::ForwardedWrites;
+use crate::replica::pipeline::CommitPipeline;
+use crate::zab::election::{ElectionCandidate, ElectionState};
+use crate::zab::message::ExtensionMessage;
+use crate::zab::notification::{self, NotificationTrailer};
 
 /// The maximum number of quorum port connections that can wait for this server to become the
 /// leader. Further connections are closed.
@@ -36,7 +36,7 @@ const ROLE_CHANGE_MS_MAX: i64 = 5_000;
 const SNAPSHOT_BACKOFF_MS: (i64, i64) = (1_000, 60_000);
 
 #[derive(Debug)]
-pub enum Role {
+pub enum MemberRole {
     /// The server is waiting for pending disk writes, because its vote may only claim durable data.
     Flushing,
     Looking,
@@ -45,23 +45,23 @@ pub enum Role {
     Learning(Box<Learner>),
 }
 
-pub fn is_flushed(peers: &Peers, pipeline: &Pipeline) -> bool {
-    let writes_database = pipeline.writes_received() && !bugs::on(Bug::Zk3642);
+pub fn is_flushed(peers: &PeerState, pipeline: &CommitPipeline) -> bool {
+    let writes_database = pipeline.is_writing_received_snapshot() && !bugs::on(PlantedBug::Zk3642);
     pipeline.is_all_durable() && !peers.epochs.saving && !peers.reloading && !writes_database
 }
 
-impl Role {
+impl MemberRole {
     /// Returns the latest confirmed contact with a quorum, which limits how long clients can be
     /// held if the role ends now.
-    pub fn contact(&self, peers: &Peers, now_ms: i64) -> Option<Contact> {
+    pub fn contact(&self, peers: &PeerState, now_ms: i64) -> Option<LeaderContact> {
         match self {
-            Role::Leading(leader) => leader.contact(peers, now_ms),
-            Role::Learning(learner) => learner.contact(),
-            Role::Flushing | Role::Looking => None,
+            MemberRole::Leading(leader) => leader.contact(peers, now_ms),
+            MemberRole::Learning(learner) => learner.contact(),
+            MemberRole::Flushing | MemberRole::Looking => None,
         }
     }
 
-    pub fn on_event(&mut self, host: &mut Host, event: Event<'_>) -> RoleResult {
+    pub fn on_event(&mut self, host: &mut RoleContext, event: Event<'_>) -> RoleResult {
         match event {
             Event::PeerBytes { peer, bytes } => self.on_bytes(host, peer, bytes),
             Event::PeerAccepted { peer, port } => {
@@ -76,8 +76,8 @@ impl Role {
             }
             Event::Stopping => {
                 host.peers.stopping = true;
-                if matches!(self, Role::Leading(_)) {
-                    host.cx.log(Level::Info, HANDING_OVER);
+                if matches!(self, MemberRole::Leading(_)) {
+                    host.cx.log(LogLevel::Info, HANDING_OVER);
                 }
                 Ok(())
             }
@@ -88,18 +88,22 @@ impl Role {
                 leave("this server is stopping")
             }
             Event::HandingOver => leave("this server is stopping"),
-            Event::SnapshotFailed => Role::on_snapshot_write_failed(host),
+            Event::SnapshotFailed => MemberRole::on_snapshot_write_failed(host),
             other => self.on_progress(host, other),
         }
     }
 
-    fn on_order(&mut self, host: &mut Host, number: i64, order: &Order) -> RoleResult {
+    fn on_order(
+        &mut self,
+        host: &mut RoleContext,
+        number: i64,
+        order: &LeaderCommand,
+    ) -> RoleResult {
         match self {
-            Role::Leading(leader) if leader.established().is_some() => {
-                leader.on_order(host, order, |host, answer| host.peers.keep_answer(number, answer))
-            }
-            Role::Learning(learner) if learner.serves() => {
-                if !learner.send_message(host, &Message::Order(number, order.clone())) {
+            MemberRole::Leading(leader) if leader.established_epoch().is_some() => leader
+                .on_command(host, order, |host, answer| host.peers.keep_answer(number, answer)),
+            MemberRole::Learning(learner) if learner.serves() => {
+                if !learner.send_message(host, &ExtensionMessage::Order(number, order.clone())) {
                     let reason =
                         "the leader runs ZooKeeper or an earlier release; upgrade it first";
                     host.peers.keep_answer(number, Err(reason.to_owned()));
@@ -110,13 +114,13 @@ impl Role {
         }
     }
 
-    fn on_file_read(&mut self, host: &mut Host, file: &Members) -> RoleResult {
+    fn on_file_read(&mut self, host: &mut RoleContext, file: &EnsembleMembership) -> RoleResult {
         let before = host.peers.known().committed.clone();
         host.peers.members.on_file_read(&mut host.cx, &mut host.peers.voting, file);
         if before != host.peers.known().committed {
-            host.show_members();
+            host.update_config_znode();
         }
-        if let Role::Learning(learner) = self {
+        if let MemberRole::Learning(learner) = self {
             learner.send_file(host);
         }
         if !before.same_roles(&host.peers.known().committed) {
@@ -126,7 +130,7 @@ impl Role {
     }
 
     /// Handles a timer tick or the completion of a disk or network operation.
-    fn on_progress(&mut self, host: &mut Host, mut event: Event<'_>) -> RoleResult {
+    fn on_progress(&mut self, host: &mut RoleContext, mut event: Event<'_>) -> RoleResult {
         match &mut event {
             Event::EpochsSaved { epochs } => {
                 host.peers.epochs.saved = *epochs;
@@ -136,36 +140,36 @@ impl Role {
                 host.peers.reloading = false;
                 host.install(*recovered.take().expect("a reload event contains the loaded state"));
             }
-            Event::SnapshotTaken { .. } => host.on_database_written(),
+            Event::SnapshotTaken { .. } => host.on_snapshot_written(),
             Event::Tick => self.process_notifications(host, Vec::new()),
             _ => {}
         }
 
         match (&mut *self, event) {
-            (Role::Leading(leader), event) => leader.on_progress(host, &event),
-            (Role::Learning(learner), event) => learner.on_progress(host, &event),
-            (Role::Flushing, Event::PeerDrained { .. } | Event::LogRead { .. }) => Ok(()),
-            (Role::Flushing, _) => self.elect_if_flushed(host),
-            (Role::Looking, Event::Tick) => {
+            (MemberRole::Leading(leader), event) => leader.on_progress(host, &event),
+            (MemberRole::Learning(learner), event) => learner.on_progress(host, &event),
+            (MemberRole::Flushing, Event::PeerDrained { .. } | Event::LogRead { .. }) => Ok(()),
+            (MemberRole::Flushing, _) => self.elect_if_flushed(host),
+            (MemberRole::Looking, Event::Tick) => {
                 let now_ms = host.now_ms();
-                let Peers { voting, members, .. } = &mut *host.peers;
+                let PeerState { voting, members, .. } = &mut *host.peers;
                 let elected =
                     voting.with_election(&mut host.cx, members.known(), |election, out| {
                         election.on_time(now_ms, out);
                     });
                 self.enter_if_elected(host, elected)
             }
-            (Role::Looking, _) => Ok(()),
+            (MemberRole::Looking, _) => Ok(()),
         }
     }
 
     /// Reloads the previous state, which is still valid on disk, after a received snapshot could
     /// not be written.
-    fn on_snapshot_write_failed(host: &mut Host) -> RoleResult {
+    fn on_snapshot_write_failed(host: &mut RoleContext) -> RoleResult {
         // Back off, because each attempt costs the leader a full snapshot transfer. A slow disk may
         // report the failure after the connection has closed, so the sender is tracked outside the
         // role.
-        if let Some(leader) = host.peers.attempts.sender.take() {
+        if let Some(leader) = host.peers.attempts.snapshot_sender.take() {
             host.peers.back_off(host.cx.now, leader, SNAPSHOT_BACKOFF_MS.0, SNAPSHOT_BACKOFF_MS.1);
         }
         host.peers.reloading = true;
@@ -174,22 +178,23 @@ impl Role {
     }
 
     /// Leaves the role if `result` is an error, and starts an election once all writes are on disk.
-    pub fn leave_if_asked(&mut self, host: &mut Host, mut result: RoleResult) {
-        while let Err(Leave { reason, is_routine }) = result {
-            let level = if is_routine || host.peers.stopping { Level::Info } else { Level::Warn };
+    pub fn leave_if_asked(&mut self, host: &mut RoleContext, mut result: RoleResult) {
+        while let Err(RoleExit { reason, is_routine }) = result {
+            let level =
+                if is_routine || host.peers.stopping { LogLevel::Info } else { LogLevel::Warn };
             if is_routine {
                 host.peers.attempts.left_ms.get_or_insert(host.cx.now.mono_ms);
             }
             host.cx.log(level, format!("{LOOKING} reason={reason:?}"));
 
             let contact = self.contact(host.peers, host.now_ms());
-            let unanswered = match std::mem::replace(self, Role::Flushing) {
-                Role::Leading(leader) => {
+            let unanswered = match std::mem::replace(self, MemberRole::Flushing) {
+                MemberRole::Leading(leader) => {
                     leader.abandon_rollover(host.pipeline);
-                    Forwarded::default()
+                    ForwardedWrites::default()
                 }
-                Role::Learning(learner) => learner.into_unanswered(),
-                Role::Flushing | Role::Looking => Forwarded::default(),
+                MemberRole::Learning(learner) => learner.into_unanswered(),
+                MemberRole::Flushing | MemberRole::Looking => ForwardedWrites::default(),
             };
 
             host.clients.on_role_ended(&mut host.cx, host.pipeline, contact, unanswered);
@@ -200,14 +205,14 @@ impl Role {
         }
     }
 
-    fn elect_if_flushed(&mut self, host: &mut Host) -> RoleResult {
+    fn elect_if_flushed(&mut self, host: &mut RoleContext) -> RoleResult {
         if host.peers.stopping || !is_flushed(host.peers, host.pipeline) {
             return Ok(());
         }
 
-        *self = Role::Looking;
+        *self = MemberRole::Looking;
         host.peers.members.forget_lost_proposal(&mut host.cx, host.pipeline.logged());
-        if host.peers.custody.may_serve_readers() && host.pipeline.comparison().difference == 0 {
+        if host.peers.provenance.may_serve_readers() && host.pipeline.comparison().difference == 0 {
             host.clients.on_election_begun(&host.cx);
         }
         if host.peers.attempts.seems_unreachable() {
@@ -216,14 +221,14 @@ impl Role {
 
         let now_ms = host.now_ms();
         let candidate = candidate(host);
-        let Peers { me, voting, members, custody, .. } = &mut *host.peers;
+        let PeerState { me, voting, members, provenance, .. } = &mut *host.peers;
         if let Some(leader) = voting.designated.take() {
             voting.election.designate(leader, candidate.zxid);
             return self.enter(host, leader, true);
         }
 
         let known = members.known();
-        let may_vote = known.committed.is_voter(*me) && custody.replaced_by().is_none();
+        let may_vote = known.committed.is_voter(*me) && provenance.replaced_by().is_none();
         let own = may_vote.then_some(candidate);
         let elected = voting.with_election(&mut host.cx, known, |election, out| {
             election.start(now_ms, own, &known.electorate(), out);
@@ -231,7 +236,7 @@ impl Role {
         self.enter_if_elected(host, elected)
     }
 
-    fn enter_if_elected(&mut self, host: &mut Host, elected: Option<Sid>) -> RoleResult {
+    fn enter_if_elected(&mut self, host: &mut RoleContext, elected: Option<Sid>) -> RoleResult {
         match elected {
             Some(leader) => self.enter(host, leader, false),
             None => Ok(()),
@@ -240,12 +245,12 @@ impl Role {
 
     /// Starts leading or following. `designated` means that the previous leader named `leader`
     /// without an election.
-    fn enter(&mut self, host: &mut Host, leader: Sid, designated: bool) -> RoleResult {
-        if leader == host.peers.me && host.peers.custody.abstains() {
+    fn enter(&mut self, host: &mut RoleContext, leader: Sid, designated: bool) -> RoleResult {
+        if leader == host.peers.me && host.peers.provenance.abstains() {
             return leave("this server cannot lead while it repairs itself");
         }
 
-        host.cx.log(Level::Info, format!("{ELECTED} leader={leader}"));
+        host.cx.log(LogLevel::Info, format!("{ELECTED} leader={leader}"));
         host.clients.on_election_ended(&mut host.cx, host.pipeline);
         host.peers.voting.links.forget_votes();
 
@@ -253,30 +258,30 @@ impl Role {
         if leader == host.peers.me {
             let mut leader = Box::new(Leader::new(host));
             result = leader.begin(host);
-            *self = Role::Leading(leader);
+            *self = MemberRole::Leading(leader);
         } else {
             let mut learner = Box::new(Learner::new(host, leader, designated));
             result = learner.begin(host);
-            *self = Role::Learning(learner);
+            *self = MemberRole::Learning(learner);
         }
         result
     }
 
     /// Handles the deferred notifications, and then the new ones.
-    fn process_notifications(&mut self, host: &mut Host, received: Vec<(Sid, Vec<u8>)>) {
+    fn process_notifications(&mut self, host: &mut RoleContext, received: Vec<(Sid, Vec<u8>)>) {
         let deferred = std::mem::take(&mut host.peers.voting.deferred);
         for (from, payload) in deferred.into_iter().chain(received) {
             host.peers.voting.deferred.remove(&from);
-            if host.admits_notification(from, &payload, matches!(self, Role::Looking)) {
+            if host.admits_notification(from, &payload, matches!(self, MemberRole::Looking)) {
                 let result = self.on_notification(host, from, &payload);
                 self.leave_if_asked(host, result);
             }
         }
     }
 
-    fn on_notification(&mut self, host: &mut Host, from: Sid, payload: &[u8]) -> RoleResult {
+    fn on_notification(&mut self, host: &mut RoleContext, from: Sid, payload: &[u8]) -> RoleResult {
         let has_empty_disk =
-            matches!(self, Role::Looking) && candidate(host).disk != EmptyDisk::Votes;
+            matches!(self, MemberRole::Looking) && candidate(host).disk != EmptyDiskPolicy::Votes;
         let history_end = host.history_end();
         let now = host.cx.now;
         let cx = &mut host.cx;
@@ -286,47 +291,50 @@ impl Role {
         }
 
         let Some(received) = notification::decode(from, payload) else {
-            cx.log(Level::Warn, format!("election: server {from} sent a malformed notification"));
+            cx.log(
+                LogLevel::Warn,
+                format!("election: server {from} sent a malformed notification"),
+            );
             return Ok(());
         };
         let epoch = received.vote.epoch.max(received.vote.zxid.epoch());
         if let Err(reason) = peers.check_epoch(now, from, epoch) {
-            cx.log(Level::Warn, format!("election: {reason}"));
+            cx.log(LogLevel::Warn, format!("election: {reason}"));
             return Ok(());
         }
 
-        let trailer = Trailer::of(payload);
+        let trailer = NotificationTrailer::decode(payload);
         let origin = trailer.unwrap_or_default();
         let logged = host.pipeline.logged();
         let is_foreign = peers.is_foreign(cx, from, &origin);
         // A looking server ignores votes and memberships from a different history. A server that
         // has a leader still replies, so that the sender learns why it cannot join.
-        if matches!(self, Role::Looking) {
-            if peers.custody.predates(cx, history_end, origin.recovery) {
+        if matches!(self, MemberRole::Looking) {
+            if peers.provenance.check_predates_recovery(cx, history_end, origin.recovery) {
                 return Ok(());
             }
             if is_foreign {
-                if received.state != State::Looking {
-                    peers.custody.on_diverged(cx, received.vote.leader, logged);
+                if received.state != ElectionState::Looking {
+                    peers.provenance.on_diverged(cx, received.vote.leader, logged);
                 }
                 return Ok(());
             }
         }
 
-        let Peers { voting, members, .. } = peers;
-        members.meet(cx, voting, from, trailer.is_some());
+        let PeerState { voting, members, .. } = peers;
+        members.record_peer(cx, voting, from, trailer.is_some());
         match self {
-            Role::Flushing => return Ok(()),
-            Role::Looking => {
+            MemberRole::Flushing => return Ok(()),
+            MemberRole::Looking => {
                 if has_empty_disk
-                    && received.state == State::Looking
+                    && received.state == ElectionState::Looking
                     && members.would_skip_voter(payload)
                 {
                     return Ok(());
                 }
-                if members.adopt(cx, voting, host.pipeline, payload) {
+                if members.adopt_from_notification(cx, voting, host.pipeline, payload) {
                     // Restart the election with the new voters.
-                    *self = Role::Flushing;
+                    *self = MemberRole::Flushing;
                     return self.elect_if_flushed(host);
                 }
                 if voting.ignores(now, received.vote.leader) {
@@ -334,19 +342,21 @@ impl Role {
                 }
             }
             _ if !voting.election.is_of_later_election(&received) => {}
-            Role::Leading(leader) => leader.on_later_election(now.mono_ms, members.known(), from),
-            Role::Learning(learner) => learner.on_later_election(from)?,
+            MemberRole::Leading(leader) => {
+                leader.on_later_election(now.mono_ms, members.known(), from)
+            }
+            MemberRole::Learning(learner) => learner.on_later_election(from)?,
         }
 
         let elected = voting.with_election(cx, members.known(), |election, out| {
-            election.on_heard(now.mono_ms, received, &members.known().electorate(), out);
+            election.on_notification(now.mono_ms, received, &members.known().electorate(), out);
         });
         self.enter_if_elected(host, elected)
     }
 
     /// Handles a newly established outgoing connection.
-    fn on_connected(&mut self, host: &mut Host, peer: PeerId) -> RoleResult {
-        if let Role::Learning(learner) = self
+    fn on_connected(&mut self, host: &mut RoleContext, peer: PeerId) -> RoleResult {
+        if let MemberRole::Learning(learner) = self
             && learner.peer() == peer
         {
             return learner.on_connected(host);
@@ -355,7 +365,7 @@ impl Role {
         let cx = &mut host.cx;
         let peers = &mut *host.peers;
         let links = &peers.voting.links;
-        if links.has(peer) && peers.is_impostor(cx, peer, peers.voting.links.dialed(peer)) {
+        if links.contains(peer) && peers.is_impostor(cx, peer, peers.voting.links.dialed(peer)) {
             peers.close(cx, peer, None);
             return Ok(());
         }
@@ -366,22 +376,23 @@ impl Role {
         Ok(())
     }
 
-    fn on_accepted(&mut self, host: &mut Host, peer: PeerId, port: Port) {
+    fn on_accepted(&mut self, host: &mut RoleContext, peer: PeerId, port: PeerPort) {
         let cx = &mut host.cx;
         let peers = &mut *host.peers;
         if peers.is_impostor(cx, peer, None) {
             peers.close(cx, peer, None);
             return;
         }
-        if port == Port::Election {
+        if port == PeerPort::Election {
             peers.voting.links.on_accepted(peer);
             return;
         }
 
         match self {
-            Role::Leading(leader) => leader.add_learner(peers.limits, peer, cx.now.mono_ms),
+            MemberRole::Leading(leader) => leader.add_learner(peers.limits, peer, cx.now.mono_ms),
             // A learner may connect before this server knows that it has won the election.
-            Role::Flushing | Role::Looking if peers.inbox.len() < WAITING_PEERS_MAX => {}
+            MemberRole::Flushing | MemberRole::Looking if peers.inbox.len() < WAITING_PEERS_MAX => {
+            }
             _ => {
                 peers.close(cx, peer, None);
                 return;
@@ -390,13 +401,13 @@ impl Role {
         peers.inbox.insert(peer, Vec::new());
     }
 
-    fn on_closed(&mut self, host: &mut Host, peer: PeerId) -> RoleResult {
-        let is_election = host.peers.voting.links.has(peer);
+    fn on_closed(&mut self, host: &mut RoleContext, peer: PeerId) -> RoleResult {
+        let is_election = host.peers.voting.links.contains(peer);
         host.peers.forget(peer);
         match self {
             _ if is_election => self.process_notifications(host, Vec::new()),
-            Role::Leading(leader) => leader.on_learner_gone(host, peer),
-            Role::Learning(learner) if learner.peer() == peer => {
+            MemberRole::Leading(leader) => leader.on_learner_gone(host, peer),
+            MemberRole::Learning(learner) if learner.peer() == peer => {
                 return learner.on_leader_gone(host);
             }
             _ => {}
@@ -404,15 +415,15 @@ impl Role {
         Ok(())
     }
 
-    fn on_bytes(&mut self, host: &mut Host, peer: PeerId, bytes: &[u8]) -> RoleResult {
+    fn on_bytes(&mut self, host: &mut RoleContext, peer: PeerId, bytes: &[u8]) -> RoleResult {
         let Some(received) = host.peers.inbox.get_mut(&peer) else {
             self.on_election_bytes(host, peer, bytes);
             return Ok(());
         };
         received.extend_from_slice(bytes);
         match self {
-            Role::Leading(leader) => return leader.on_bytes(host, peer),
-            Role::Learning(learner) => return learner.on_bytes(host),
+            MemberRole::Leading(leader) => return leader.on_bytes(host, peer),
+            MemberRole::Learning(learner) => return learner.on_bytes(host),
             _ if received.len() <= WAITING_BYTES_MAX => {}
             _ => host.peers.close(
                 &mut host.cx,
@@ -423,11 +434,13 @@ impl Role {
         Ok(())
     }
 
-    fn on_election_bytes(&mut self, host: &mut Host, peer: PeerId, bytes: &[u8]) {
+    fn on_election_bytes(&mut self, host: &mut RoleContext, peer: PeerId, bytes: &[u8]) {
         let cx = &mut host.cx;
         let peers = &mut *host.peers;
-        if peers.voting.links.has(peer) && peers.certificates.is_unchecked(peer) {
-            let Some(claimed) = peers.certificates.hold(peer, bytes) else { return };
+        if peers.voting.links.contains(peer) && peers.certificates.is_unchecked(peer) {
+            let Some(claimed) = peers.certificates.buffer_initial_message(peer, bytes) else {
+                return;
+            };
             if peers.is_impostor(cx, peer, claimed) {
                 peers.close(cx, peer, None);
                 return;
@@ -437,13 +450,13 @@ impl Role {
             return;
         }
 
-        let Peers { voting, members, .. } = peers;
+        let PeerState { voting, members, .. } = peers;
         let received = voting.with_links(cx, members.known(), |links, out| {
             links.on_bytes(peer, bytes, out);
         });
         self.process_notifications(host, received);
 
-        if let Role::Leading(leader) = self {
+        if let MemberRole::Leading(leader) = self {
             leader.drop_duplicates(host);
         }
         let result = host.check_for_recovery();
@@ -455,7 +468,7 @@ impl Role {
 ///
 /// A learner cannot tell whether its leader shut down or crashed, so losing the leader only causes
 /// a warning if no new leader takes over soon.
-pub fn warn_if_change_lasts(host: &mut Host) {
+pub fn warn_if_not_serving(host: &mut RoleContext) {
     let Some(left_ms) = host.peers.attempts.left_ms else { return };
     let elapsed_ms = host.now_ms() - left_ms;
     if host.clients.are_served() || host.peers.stopping {
@@ -465,7 +478,7 @@ pub fn warn_if_change_lasts(host: &mut Host) {
         let reason = "this server has not joined a new leader yet; check that a quorum of the \
                       members is running";
         let line = format!("ensemble: not_serving for_s={} reason={reason:?}", elapsed_ms / 1000);
-        host.cx.log(Level::Warn, line);
+        host.cx.log(LogLevel::Warn, line);
     }
 }
 
@@ -473,31 +486,31 @@ pub fn warn_if_change_lasts(host: &mut Host) {
 ///
 /// This is skipped in a mixed ensemble, because ZooKeeper always waits for the full time, and a
 /// ZooKeeper leader rejects learners that connect early.
-pub fn hasten_election(host: &mut Host) {
-    if host.peers.apache_member().is_none() {
+pub fn end_election_early(host: &mut RoleContext) {
+    if host.peers.zookeeper_member().is_none() {
         let now_ms = host.now_ms();
-        let Peers { voting, members, .. } = &mut *host.peers;
+        let PeerState { voting, members, .. } = &mut *host.peers;
         let is_down = |sid| voting.links.is_down(sid);
         voting.election.stop_waiting_if_complete(now_ms, &members.known().electorate(), is_down);
     }
 }
 
 /// Returns the state that this server claims to have in an election.
-fn candidate(host: &Host) -> Candidate {
+fn candidate(host: &RoleContext) -> ElectionCandidate {
     let epochs = host.peers.epochs.saved;
     let pipeline = &host.pipeline;
-    let zxid = if bugs::on(Bug::Zk2845) { pipeline.applied() } else { pipeline.logged() };
-    let epoch = if bugs::on(Bug::Zk1549) { epochs.accepted } else { epochs.current };
+    let zxid = if bugs::on(PlantedBug::Zk2845) { pipeline.applied() } else { pipeline.logged() };
+    let epoch = if bugs::on(PlantedBug::Zk1549) { epochs.accepted } else { epochs.current };
 
     // If the first epoch was accepted but never entered, the log may contain only part of the
     // history.
     let is_empty = epoch == 0 && (zxid == Zxid::ZERO || epochs.accepted > 0);
-    let disk = if host.peers.custody.abstains() {
-        EmptyDisk::Abstains
+    let disk = if host.peers.provenance.abstains() {
+        EmptyDiskPolicy::Abstains
     } else if is_empty && let Some(ensemble) = &host.cx.config.ensemble {
         ensemble.empty_disk
     } else {
-        EmptyDisk::Votes
+        EmptyDiskPolicy::Votes
     };
-    Candidate { zxid, epoch, disk }
+    ElectionCandidate { zxid, epoch, disk }
 }

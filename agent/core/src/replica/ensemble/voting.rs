@@ -4,34 +4,34 @@ use std::collections::BTreeMap;
 
 use super::probes::AddressProbes;
 use crate::config::EnsembleConfig;
-use crate::effect::{Effect, Level};
+use crate::effect::{Effect, LogLevel};
 use crate::hash::hash;
-use crate::ids::Port;
+use crate::ids::PeerPort;
 use crate::log_events::WAITING_FOR_VOTERS;
-use crate::members::{Known, Members, Sid};
+use crate::members::{EnsembleMembership, KnownMemberships, Sid};
 use crate::provenance::ServerProcess;
-use crate::replica::context::Cx;
+use crate::replica::context::StepContext;
 use crate::time::Now;
-use crate::zab::election::{Election, ElectionAction, State, Vote};
-use crate::zab::links::{LinkAction, Links};
-use crate::zab::notification::{self, Trailer};
+use crate::zab::election::{ElectionAction, ElectionState, LeaderElection, Vote};
+use crate::zab::links::{ElectionLinks, LinkAction};
+use crate::zab::notification::{self, NotificationTrailer};
 
 /// How far apart the members of a new ensemble can start before a warning is logged.
 const STARTUP_GRACE_MS: i64 = 5_000;
 
 #[derive(Debug)]
-pub struct Voting {
+pub struct ElectionDriver {
     me: Sid,
-    pub election: Election,
-    pub links: Links,
+    pub election: LeaderElection,
+    pub links: ElectionLinks,
     pub probes: AddressProbes,
     /// The latest notification from each new process whose address probe is still pending.
     pub deferred: BTreeMap<Sid, Vec<u8>>,
     /// The next leader, if a reconfig or a handover has named one. The election is then skipped.
     pub designated: Option<Sid>,
     /// The membership text that this server includes in its notifications.
-    pub list: String,
-    pub trailer: Trailer,
+    pub membership_text: String,
+    pub trailer: NotificationTrailer,
     /// The servers that this server neither listens to nor votes for, each with an expiry time.
     ignored: BTreeMap<Sid, i64>,
     /// The time at which this server began to wait for all voters because its disk is empty.
@@ -39,29 +39,35 @@ pub struct Voting {
 }
 
 /// Returns this server's election address in the format of the election port's initial message.
-pub fn own_address(me: Sid, members: &Members) -> Option<String> {
+pub fn own_address(me: Sid, members: &EnsembleMembership) -> Option<String> {
     let (host, port) = members.servers.get(&me)?.election.first()?;
     Some(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
 }
 
-impl Voting {
-    pub fn new(config: &EnsembleConfig) -> Voting {
+impl ElectionDriver {
+    pub fn new(config: &EnsembleConfig) -> ElectionDriver {
         let me = config.me;
-        let links = Links::new(me, own_address(me, &config.members).unwrap_or_default());
-        let election = Election::new(me, config.settle_ms);
+        let links = ElectionLinks::new(me, own_address(me, &config.members).unwrap_or_default());
+        let election = LeaderElection::new(me, config.settle_ms);
         let cluster = config.cluster;
         let recovery = config.provenance.lineage.recovery();
-        let id = hash(0, &config.fresh_cluster.to_be_bytes()).max(1);
+        let id = hash(0, &config.startup_nonce.to_be_bytes()).max(1);
         let process = ServerProcess { id, may_be_copy: false };
-        Voting {
+        ElectionDriver {
             me,
             election,
             links,
             probes: AddressProbes::default(),
             deferred: BTreeMap::new(),
             designated: None,
-            list: String::new(),
-            trailer: Trailer { cluster, recovery, process, sid: me, ..Trailer::default() },
+            membership_text: String::new(),
+            trailer: NotificationTrailer {
+                cluster,
+                recovery,
+                process,
+                sid: me,
+                ..NotificationTrailer::default()
+            },
             ignored: BTreeMap::new(),
             waits_since_ms: None,
         }
@@ -80,9 +86,9 @@ impl Voting {
     /// the election has ended.
     pub fn with_election(
         &mut self,
-        cx: &mut Cx,
-        known: &Known,
-        update: impl FnOnce(&mut Election, &mut Vec<ElectionAction>),
+        cx: &mut StepContext,
+        known: &KnownMemberships,
+        update: impl FnOnce(&mut LeaderElection, &mut Vec<ElectionAction>),
     ) -> Option<Sid> {
         let me = self.me;
         let mut actions = Vec::new();
@@ -91,15 +97,15 @@ impl Voting {
 
         for action in actions {
             match action {
-                ElectionAction::To(sid, state, vote) => self.notify(cx, known, sid, state, vote),
-                ElectionAction::All(vote) => {
+                ElectionAction::Send(sid, state, vote) => self.notify(cx, known, sid, state, vote),
+                ElectionAction::Broadcast(vote) => {
                     let mut voters = known.voters();
-                    voters.extend(known.edited.iter().flat_map(Members::voters));
+                    voters.extend(known.edited.iter().flat_map(EnsembleMembership::voters));
                     for sid in voters.into_iter().filter(|sid| *sid != me) {
-                        self.notify(cx, known, sid, State::Looking, vote);
+                        self.notify(cx, known, sid, ElectionState::Looking, vote);
                     }
                 }
-                ElectionAction::Waits => self.log_missing(cx, known),
+                ElectionAction::ReportMissingVoters => self.log_missing(cx, known),
                 ElectionAction::Redial => self.dial(cx, known, known.voters()),
                 ElectionAction::Settled(leader) => elected = Some(leader),
             }
@@ -107,8 +113,8 @@ impl Voting {
         elected
     }
 
-    fn log_missing(&mut self, cx: &mut Cx, known: &Known) {
-        let missing: Vec<Sid> = self.election.unheard(&known.electorate()).collect();
+    fn log_missing(&mut self, cx: &mut StepContext, known: &KnownMemberships) {
+        let missing: Vec<Sid> = self.election.missing_voters(&known.electorate()).collect();
         let line = format!(
             "{WAITING_FOR_VOTERS} missing={missing:?} reason=\"this server's disk is empty and \
              may have been replaced, so the server does not vote until every voter has answered; \
@@ -116,17 +122,29 @@ impl Voting {
              create the initialize file if this is a new ensemble\""
         );
         let waited_ms = cx.now.mono_ms - *self.waits_since_ms.get_or_insert(cx.now.mono_ms);
-        cx.log(if waited_ms < STARTUP_GRACE_MS { Level::Info } else { Level::Warn }, line);
+        cx.log(if waited_ms < STARTUP_GRACE_MS { LogLevel::Info } else { LogLevel::Warn }, line);
     }
 
-    fn notify(&mut self, cx: &mut Cx, known: &Known, sid: Sid, state: State, vote: Vote) {
+    fn notify(
+        &mut self,
+        cx: &mut StepContext,
+        known: &KnownMemberships,
+        sid: Sid,
+        state: ElectionState,
+        vote: Vote,
+    ) {
         let mut payload = Vec::new();
-        notification::put(state, vote, &self.list, &mut payload);
+        notification::put(state, vote, &self.membership_text, &mut payload);
         self.trailer.encode(&mut payload);
         self.with_links(cx, known, |links, actions| links.send(sid, &payload, actions));
     }
 
-    pub fn dial(&mut self, cx: &mut Cx, known: &Known, sids: impl IntoIterator<Item = Sid>) {
+    pub fn dial(
+        &mut self,
+        cx: &mut StepContext,
+        known: &KnownMemberships,
+        sids: impl IntoIterator<Item = Sid>,
+    ) {
         self.with_links(cx, known, |links, actions| {
             for sid in sids {
                 links.dial(sid, Vec::new(), actions);
@@ -135,7 +153,7 @@ impl Voting {
     }
 
     /// Probes the address of a member, unless it was probed very recently.
-    pub fn probe(&mut self, cx: &mut Cx, known: &Known, sid: Sid) {
+    pub fn probe(&mut self, cx: &mut StepContext, known: &KnownMemberships, sid: Sid) {
         let is_pending = self.links.pending_probe(sid).is_some();
         if known.has_member(sid) && self.probes.begin(sid, is_pending, cx.now.mono_ms) {
             self.with_links(cx, known, |links, actions| links.probe(sid, actions));
@@ -146,9 +164,9 @@ impl Voting {
     /// the received notifications with their senders.
     pub fn with_links(
         &mut self,
-        cx: &mut Cx,
-        known: &Known,
-        update: impl FnOnce(&mut Links, &mut Vec<LinkAction>),
+        cx: &mut StepContext,
+        known: &KnownMemberships,
+        update: impl FnOnce(&mut ElectionLinks, &mut Vec<LinkAction>),
     ) -> Vec<(Sid, Vec<u8>)> {
         let mut actions = Vec::new();
         let mut received = Vec::new();
@@ -158,11 +176,11 @@ impl Voting {
             match action {
                 LinkAction::Dial(peer, sid, advertised) => {
                     let addresses = if advertised.is_empty() {
-                        known.addresses(sid, Port::Election)
+                        known.addresses(sid, PeerPort::Election)
                     } else {
                         advertised
                     };
-                    cx.push(Effect::Dial { peer, addresses, port: Port::Election });
+                    cx.push(Effect::Dial { peer, addresses, port: PeerPort::Election });
                 }
                 LinkAction::Send(peer, bytes) => {
                     let bytes = cx.encode(|out| out.extend_from_slice(&bytes));
@@ -170,12 +188,12 @@ impl Voting {
                 }
                 LinkAction::Close(peer) => cx.push(Effect::ClosePeer { peer }),
                 LinkAction::Fault(peer, reason) => {
-                    cx.log(Level::Warn, format!("election: closed peer={peer} {reason}"));
+                    cx.log(LogLevel::Warn, format!("election: closed peer={peer} {reason}"));
                 }
                 LinkAction::Probed(sid, payload) => {
                     self.probes.on_answer(sid, &payload, self.trailer.cluster, cx.now.mono_ms)
                 }
-                LinkAction::Heard(sid, payload) => received.push((sid, payload)),
+                LinkAction::Received(sid, payload) => received.push((sid, payload)),
             }
         }
         received

@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 
 use zk_wire::Code;
 
-use crate::effect::Level;
+use crate::effect::LogLevel;
 use crate::log_events::WRITE_REFUSED;
-use crate::members::{Known, Sid};
-use crate::replica::context::Cx;
+use crate::members::{KnownMemberships, Sid};
+use crate::replica::context::StepContext;
 use crate::replica::rate_limit::LogRateLimit;
 
 /// The size of the largest request that ZooKeeper accepts. Setting `jute.maxbuffer` in `zoo.cfg`
@@ -24,10 +24,10 @@ const HEADER_BYTES: usize = 8;
 const WARNING_PAUSE_MS: i64 = 60_000;
 
 /// A member that runs or may run ZooKeeper, with a phrase that describes it in log messages.
-pub type Suspect = (Sid, &'static str);
+pub type ZookeeperMember = (Sid, &'static str);
 
 #[derive(Debug, Default)]
-pub struct Kinds {
+pub struct PeerImplementations {
     /// For each server seen so far, whether it runs zk-agent.
     runs_agent: BTreeMap<Sid, bool>,
     /// Whether any server seen so far runs ZooKeeper.
@@ -35,23 +35,28 @@ pub struct Kinds {
     size_warnings: LogRateLimit,
 }
 
-impl Kinds {
-    pub fn has_met_apache(&self) -> bool {
+impl PeerImplementations {
+    pub fn has_seen_zookeeper(&self) -> bool {
         self.any_zookeeper
     }
 
-    pub fn meet(&mut self, sid: Sid, is_agent: bool) {
+    pub fn record(&mut self, sid: Sid, is_agent: bool) {
         if sid >= 0 {
             self.runs_agent.insert(sid, is_agent);
             self.any_zookeeper = self.runs_agent.values().any(|is_agent| !is_agent);
         }
     }
 
-    pub fn find_apache(&self, me: Sid, known: &Known, id_agreed: bool) -> Option<Suspect> {
+    pub fn find_zookeeper_member(
+        &self,
+        me: Sid,
+        known: &KnownMemberships,
+        id_agreed: bool,
+    ) -> Option<ZookeeperMember> {
         if id_agreed && !self.any_zookeeper {
             return None;
         }
-        let members = known.both().flat_map(|members| members.servers.keys());
+        let members = known.active_and_proposed().flat_map(|members| members.servers.keys());
         members.filter(|sid| **sid != me).find_map(|sid| match self.runs_agent.get(sid) {
             Some(true) => None,
             Some(false) => Some((*sid, "runs ZooKeeper")),
@@ -63,7 +68,12 @@ impl Kinds {
     /// Rejects a write that is too large for ZooKeeper, with the error that a ZooKeeper client
     /// would see. A member that cannot read a transaction would leave the ensemble and be unable to
     /// rejoin.
-    pub fn refuse(&mut self, cx: &mut Cx, (sid, description): Suspect, body_bytes: usize) -> Code {
+    pub fn reject_oversized_write(
+        &mut self,
+        cx: &mut StepContext,
+        (sid, description): ZookeeperMember,
+        body_bytes: usize,
+    ) -> Code {
         if self.size_warnings.try_acquire(cx.now, WARNING_PAUSE_MS) {
             let line = format!(
                 "{WRITE_REFUSED} bytes={} reason=\"server {sid} {description}, which accepts \
@@ -71,7 +81,7 @@ impl Kinds {
                  all members run zk-agent\"",
                 HEADER_BYTES + body_bytes
             );
-            cx.log(Level::Warn, line);
+            cx.log(LogLevel::Warn, line);
         }
         Code::CONNECTION_LOSS
     }

@@ -7,9 +7,9 @@ use std::collections::VecDeque;
 
 use zk_wire::{Op, Zxid};
 
-use super::Pipeline;
+use super::CommitPipeline;
 use crate::config::Config;
-use crate::replica::context::Cx;
+use crate::replica::context::StepContext;
 
 /// When the disk is this far behind, further transactions wait for it.
 const AHEAD_BYTES_MAX: usize = 8 << 20;
@@ -47,10 +47,10 @@ impl AheadOfDisk {
     }
 }
 
-impl Pipeline {
+impl CommitPipeline {
     /// Returns the newest committed zxid that may be applied now, and records how far that puts the
     /// tree ahead of the disk.
-    pub(super) fn advance_past_disk(&mut self, cx: &Cx) -> Zxid {
+    pub(super) fn advance_past_disk(&mut self, cx: &StepContext) -> Zxid {
         let now_ms = cx.now.mono_ms;
         let mut last = self.durable;
         let oldest = self.ahead.batches.front();
@@ -62,7 +62,7 @@ impl Pipeline {
 
         // These transactions must fit into the transaction cache, because they cannot be read from
         // the log for a learner that is catching up.
-        let bytes_max = AHEAD_BYTES_MAX.min(cx.config.history_bytes_max) - self.ahead.bytes;
+        let bytes_max = AHEAD_BYTES_MAX.min(cx.config.cache_bytes_max) - self.ahead.bytes;
         let mut bytes = 0;
         for txn in self.pending.entries_after(self.durable) {
             let is_reconfig = txn.request.op == Op::RECONFIG;

@@ -5,19 +5,19 @@ use std::borrow::Cow;
 use zk_wire::multi::{encode_end, encode_error, encode_header};
 use zk_wire::{Code, Op, Writer, Zxid};
 
-use super::Pipeline;
-use super::sequencer::Duty;
-use crate::audit::Audit;
-use crate::bugs::{self, Bug};
-use crate::effect::{Effect, Level};
+use super::CommitPipeline;
+use super::sequencer::TxnRole;
+use crate::audit::AuditEntry;
+use crate::bugs::{self, PlantedBug};
+use crate::effect::{Effect, LogLevel};
 use crate::load::replay;
 use crate::log_events::DIGEST_MISMATCH;
-use crate::pending::{Pending, Request};
-use crate::replica::context::Cx;
-use crate::session::table::{ENDING_TIMEOUT_MS, Session};
-use crate::tree::{DataTree, Warmer};
-use crate::txn::{Body, Txn, TxnHeader};
-use crate::zab::message::Comparison;
+use crate::pending::{PendingRequest, PendingTxn};
+use crate::replica::context::StepContext;
+use crate::session::table::{ENDING_TIMEOUT_MS, SessionEntry};
+use crate::tree::{DataTree, ZnodePrefetcher};
+use crate::txn::{Txn, TxnBody, TxnHeader};
+use crate::zab::message::DigestComparison;
 
 /// The interval, in zxids, at which the tree digest is recorded for the `hash` command.
 const DIGEST_EVERY: i64 = 128;
@@ -26,23 +26,23 @@ const DIGESTS_MAX: usize = 1024;
 
 /// A change to a znode that can trigger watches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum ZnodeChange {
     Created,
     Deleted,
     DataChanged,
 }
 
 /// A listener that is notified of changes to the tree.
-pub trait Watchers {
+pub trait TreeListener {
     fn before_delete(&mut self, tree: &DataTree, path: &str);
 
     /// Reports a change immediately after it was made. `acl` is the index of the znode's ACL.
     fn fire(
         &mut self,
-        cx: &mut Cx,
+        cx: &mut StepContext,
         tree: &DataTree,
         zxid: Zxid,
-        change: Change,
+        change: ZnodeChange,
         path: &str,
         acl: u32,
     );
@@ -50,81 +50,87 @@ pub trait Watchers {
 
 /// The buffer of pending transactions, taken from the queue while the committed ones are applied.
 /// No transaction can be created until the batch ends.
-pub struct Batch {
+pub struct ApplyBatch {
     pub bytes: Vec<u8>,
     through: Zxid,
     /// The number of upcoming transactions whose znodes have already been prefetched.
-    warmed: usize,
+    prefetched: usize,
 }
 
-impl Pipeline {
+impl CommitPipeline {
     /// Starts a batch of committed transactions. Returns `None` if no transaction is pending.
-    pub fn begin_batch(&mut self, cx: &Cx, duty: Duty) -> Option<Batch> {
+    pub fn begin_batch(&mut self, cx: &StepContext, duty: TxnRole) -> Option<ApplyBatch> {
         if self.pending.is_empty() {
             return None;
         }
         let through = if self.committed <= self.durable {
             self.committed
-        } else if matches!(duty, Duty::Leads | Duty::Follows) && !bugs::on(Bug::WaitsForOwnDisk) {
+        } else if matches!(duty, TxnRole::Leading | TxnRole::Following)
+            && !bugs::on(PlantedBug::WaitsForOwnDisk)
+        {
             self.advance_past_disk(cx)
         } else {
             self.durable
         };
-        Some(Batch { bytes: self.pending.take_bytes(), through, warmed: 0 })
+        Some(ApplyBatch { bytes: self.pending.take_bytes(), through, prefetched: 0 })
     }
 
     /// Removes the next transaction from the batch. The caller must apply it immediately.
-    pub fn next_of(&mut self, batch: &mut Batch) -> Option<Pending> {
-        if batch.warmed == 0 {
-            let mut warmer = Warmer::new(&self.tree);
-            batch.warmed = self.pending.warm(batch.through, &batch.bytes, &mut warmer);
+    pub fn next_in_batch(&mut self, batch: &mut ApplyBatch) -> Option<PendingTxn> {
+        if batch.prefetched == 0 {
+            let mut warmer = ZnodePrefetcher::new(&self.tree);
+            batch.prefetched = self.pending.prefetch(batch.through, &batch.bytes, &mut warmer);
             warmer.finish();
         }
-        batch.warmed = batch.warmed.saturating_sub(1);
+        batch.prefetched = batch.prefetched.saturating_sub(1);
         self.pending.pop_through(batch.through)
     }
 
-    pub fn end_batch(&mut self, batch: Batch) {
+    pub fn end_batch(&mut self, batch: ApplyBatch) {
         self.pending.put_bytes(batch.bytes);
     }
 
     /// Applies a transaction, writes the reply body to `reply`, and returns the result code.
     pub fn apply(
         &mut self,
-        cx: &mut Cx,
-        duty: Duty,
+        cx: &mut StepContext,
+        duty: TxnRole,
         txn: &Txn<'_>,
-        request: &Request,
-        watchers: &mut impl Watchers,
+        request: &PendingRequest,
+        watchers: &mut impl TreeListener,
         reply: &mut Vec<u8>,
     ) -> Code {
         let header = &txn.header;
         let zxid = txn.header.zxid;
-        let code = Applier { pipeline: self, cx, duty, header, watchers, reply }.body(&txn.body);
+        let code =
+            TxnApplier { pipeline: self, cx, duty, header, watchers, reply }.apply_body(&txn.body);
         if cx.config.audit {
             self.audit(cx, duty, txn, request);
         }
-        self.tree.applied(zxid);
-        self.outstanding.settle(zxid);
+        self.tree.mark_applied(zxid);
+        self.outstanding.remove_applied(zxid);
 
         if txn.digest.is_some_and(|digest| digest != self.tree.digest()) {
-            assert!(duty != Duty::Standalone, "the tree digest does not match transaction {zxid}");
+            assert!(
+                duty != TxnRole::Standalone,
+                "the tree digest does not match transaction {zxid}"
+            );
             if cx.config.digest_enabled {
-                self.on_mismatch(cx, duty, zxid);
+                self.on_digest_mismatch(cx, duty, zxid);
             }
         }
-        if duty == Duty::Follows
+        if duty == TxnRole::Following
             && cx.config.digest_enabled
             && let Some(digest) = txn.digest
             && zxid >= self.compare_from
-            && !bugs::on(Bug::WrongTreeReady)
+            && !bugs::on(PlantedBug::WrongTreeReady)
         {
             self.comparison =
-                Comparison { zxid, difference: self.tree.digest().wrapping_sub(digest) };
+                DigestComparison { zxid, difference: self.tree.digest().wrapping_sub(digest) };
         }
 
         // While catching up, the tree may come from a fuzzy snapshot, so its digest is meaningless.
-        if zxid.0 % DIGEST_EVERY == 0 && cx.config.digest_enabled && duty != Duty::CatchesUp {
+        if zxid.0 % DIGEST_EVERY == 0 && cx.config.digest_enabled && duty != TxnRole::CatchingUp {
             if self.digests.len() == DIGESTS_MAX {
                 self.digests.pop_front();
             }
@@ -134,72 +140,75 @@ impl Pipeline {
     }
 
     #[cold]
-    fn audit(&self, cx: &mut Cx, duty: Duty, txn: &Txn<'_>, request: &Request) {
+    fn audit(&self, cx: &mut StepContext, duty: TxnRole, txn: &Txn<'_>, request: &PendingRequest) {
         let TxnHeader { session, op, .. } = txn.header;
         if let Some(audited) = &request.audited {
-            cx.effects.audit(audited.lines(session, Some(&txn.body)));
+            cx.effects.audit(audited.entries(session, Some(&txn.body)));
         }
-        if duty == Duty::Leads && op == Op::RECONFIG && session == 0 {
-            cx.push(Effect::Audit(Box::new(Audit::reconfig())));
+        if duty == TxnRole::Leading && op == Op::RECONFIG && session == 0 {
+            cx.push(Effect::Audit(Box::new(AuditEntry::reconfig())));
         }
 
-        let is_ending = |entry: &Session| entry.timeout_ms == ENDING_TIMEOUT_MS;
-        if let Body::Multi(list) = &txn.body
-            && duty != Duty::CatchesUp
+        let is_ending = |entry: &SessionEntry| entry.timeout_ms == ENDING_TIMEOUT_MS;
+        if let TxnBody::Multi(list) = &txn.body
+            && duty != TxnRole::CatchingUp
             && self.sessions.find(session).is_some_and(is_ending)
         {
             for (_, body) in list {
-                let Body::Delete(path) = body else { continue };
-                cx.push(Effect::Audit(Box::new(Audit::ephemeral(session, path))));
+                let TxnBody::Delete(path) = body else { continue };
+                cx.push(Effect::Audit(Box::new(AuditEntry::ephemeral(session, path))));
             }
         }
     }
 
     /// Reports that this tree differs from the leader's. The server cannot tell which is correct.
     #[cold]
-    fn on_mismatch(&mut self, cx: &mut Cx, duty: Duty, zxid: Zxid) {
-        cx.measures.counts.mismatches += u64::from(!duty.receives_history());
-        if !duty.receives_history() && !std::mem::replace(&mut self.mismatch_logged, true) {
+    fn on_digest_mismatch(&mut self, cx: &mut StepContext, duty: TxnRole, zxid: Zxid) {
+        cx.measures.counts.mismatches += u64::from(!duty.is_catching_up());
+        if !duty.is_catching_up() && !std::mem::replace(&mut self.mismatch_logged, true) {
             let line =
                 format!("{DIGEST_MISMATCH} zxid={zxid}: this tree differs from the leader's");
-            cx.log(Level::Error, line);
+            cx.log(LogLevel::Error, line);
         }
     }
 }
 
 /// The state needed to apply one transaction.
-struct Applier<'a, 'cx, W> {
-    pipeline: &'a mut Pipeline,
-    cx: &'a mut Cx<'cx>,
-    duty: Duty,
+struct TxnApplier<'a, 'cx, W> {
+    pipeline: &'a mut CommitPipeline,
+    cx: &'a mut StepContext<'cx>,
+    duty: TxnRole,
     header: &'a TxnHeader,
     watchers: &'a mut W,
     reply: &'a mut Vec<u8>,
 }
 
-impl<W: Watchers> Applier<'_, '_, W> {
-    fn body(&mut self, body: &Body<'_>) -> Code {
-        let Pipeline { tree, sessions, closed_early, .. } = self.pipeline;
+impl<W: TreeListener> TxnApplier<'_, '_, W> {
+    fn apply_body(&mut self, body: &TxnBody<'_>) -> Code {
+        let CommitPipeline { tree, sessions, closed_early, .. } = self.pipeline;
         match body {
-            Body::CreateSession(timeout_ms) => {
+            TxnBody::CreateSession(timeout_ms) => {
                 let session = self.header.session;
                 sessions.add(session, *timeout_ms);
                 if closed_early.remove(&session) {
                     sessions.find_mut(session).expect("the session was just added").closing = true;
                 }
             }
-            Body::Error(code) => return *code,
-            _ if self.duty == Duty::CatchesUp => {
+            TxnBody::Error(code) => return *code,
+            _ if self.duty == TxnRole::CatchingUp => {
                 tree.replaying = true;
                 replay(tree, self.header, body);
                 tree.replaying = false;
             }
-            Body::CloseSession(_) if keeps_ephemerals(self.duty) => {}
-            Body::CloseSession(paths) => self.close_session(paths.as_deref()),
-            Body::Multi(list) => return self.multi(list),
-            Body::Check(_) => {}
-            Body::Create(_) | Body::Delete(_) | Body::SetData(..) | Body::SetAcl(..) => {
-                if let Err(code) = self.change(self.header.op, body) {
+            TxnBody::CloseSession(_) if keeps_ephemerals(self.duty) => {}
+            TxnBody::CloseSession(paths) => self.close_session(paths.as_deref()),
+            TxnBody::Multi(list) => return self.apply_multi(list),
+            TxnBody::Check(_) => {}
+            TxnBody::Create(_)
+            | TxnBody::Delete(_)
+            | TxnBody::SetData(..)
+            | TxnBody::SetAcl(..) => {
+                if let Err(code) = self.apply_change(self.header.op, body) {
                     return self.skip(code);
                 }
             }
@@ -219,24 +228,24 @@ impl<W: Watchers> Applier<'_, '_, W> {
             self.duty.forwards(),
             "transaction {zxid} was valid when it was prepared, but now fails with {code}"
         );
-        self.pipeline.on_mismatch(self.cx, self.duty, zxid);
+        self.pipeline.on_digest_mismatch(self.cx, self.duty, zxid);
         code
     }
 
-    fn multi(&mut self, list: &[(Op, Body<'_>)]) -> Code {
+    fn apply_multi(&mut self, list: &[(Op, TxnBody<'_>)]) -> Code {
         let failed = has_failed(list);
         for (op, body) in list {
             match body {
-                Body::Error(code) => encode_error(self.reply, *code),
+                TxnBody::Error(code) => encode_error(self.reply, *code),
                 _ if failed => encode_error(self.reply, Code::OK),
-                Body::Check(_) => encode_header(self.reply, Op::CHECK.0, false, 0),
+                TxnBody::Check(_) => encode_header(self.reply, Op::CHECK.0, false, 0),
                 _ => {
                     // Every create whose result has a stat is reported as create2.
                     let has_stat = matches!(*op, Op::CREATE_CONTAINER | Op::CREATE_TTL);
                     let start = self.reply.len();
                     let reply_op = if has_stat { Op::CREATE2 } else { *op };
                     encode_header(self.reply, reply_op.0, false, 0);
-                    if let Err(code) = self.change(*op, body) {
+                    if let Err(code) = self.apply_change(*op, body) {
                         self.skip(code);
                         self.reply.truncate(start);
                         encode_error(self.reply, code);
@@ -247,29 +256,30 @@ impl<W: Watchers> Applier<'_, '_, W> {
         encode_end(self.reply);
 
         // Only SESSIONMOVED is reported in the reply header. Other errors appear only in the body.
-        let moved = |(_, body): &(Op, Body<'_>)| matches!(body, Body::Error(Code::SESSION_MOVED));
+        let moved =
+            |(_, body): &(Op, TxnBody<'_>)| matches!(body, TxnBody::Error(Code::SESSION_MOVED));
         if list.iter().any(moved) { Code::SESSION_MOVED } else { Code::OK }
     }
 
-    fn change(&mut self, op: Op, body: &Body<'_>) -> Result<(), Code> {
+    fn apply_change(&mut self, op: Op, body: &TxnBody<'_>) -> Result<(), Code> {
         let tree = &mut self.pipeline.tree;
         let &TxnHeader { session, zxid, time_ms, .. } = self.header;
         let (change, path, number) = match body {
-            Body::Create(txn) => {
+            TxnBody::Create(txn) => {
                 let number = tree.create(txn, session, zxid, time_ms)?;
                 self.cx.measures.counts.ttl_created += u64::from(op == Op::CREATE_TTL);
                 self.reply.put_string(&txn.path);
-                (Change::Created, &txn.path, number)
+                (ZnodeChange::Created, &txn.path, number)
             }
-            Body::SetData(path, data, version) => {
+            TxnBody::SetData(path, data, version) => {
                 let number = tree.set_data(path, *data, *version, zxid, time_ms)?;
                 if op == Op::RECONFIG {
                     self.reply.put_buffer(*data);
                 }
-                (Change::DataChanged, path, number)
+                (ZnodeChange::DataChanged, path, number)
             }
-            Body::Delete(path) => return self.delete(path),
-            Body::SetAcl(path, acl, version) => {
+            TxnBody::Delete(path) => return self.delete(path),
+            TxnBody::SetAcl(path, acl, version) => {
                 let number = tree.set_acl(path, acl.bytes(), *version)?;
                 tree.stat(number).encode(self.reply);
                 return Ok(());
@@ -289,7 +299,7 @@ impl<W: Watchers> Applier<'_, '_, W> {
         let zxid = self.header.zxid;
         self.watchers.before_delete(tree, path);
         let acl = tree.delete(path, zxid)?;
-        self.watchers.fire(self.cx, tree, zxid, Change::Deleted, path, acl);
+        self.watchers.fire(self.cx, tree, zxid, ZnodeChange::Deleted, path, acl);
         Ok(())
     }
 
@@ -312,15 +322,16 @@ impl<W: Watchers> Applier<'_, '_, W> {
             self.skip(code);
         }
         if self.cx.config.audit {
-            self.cx.push(Effect::Audit(Box::new(Audit::ephemeral(self.header.session, path))));
+            self.cx.push(Effect::Audit(Box::new(AuditEntry::ephemeral(self.header.session, path))));
         }
     }
 }
 
-fn has_failed(multi: &[(Op, Body<'_>)]) -> bool {
-    multi.iter().any(|(_, body)| matches!(body, Body::Error(_))) && !bugs::on(Bug::MultiInPart)
+fn has_failed(multi: &[(Op, TxnBody<'_>)]) -> bool {
+    multi.iter().any(|(_, body)| matches!(body, TxnBody::Error(_)))
+        && !bugs::on(PlantedBug::MultiInPart)
 }
 
-fn keeps_ephemerals(duty: Duty) -> bool {
-    bugs::on(Bug::Zk2355) && duty.forwards()
+fn keeps_ephemerals(duty: TxnRole) -> bool {
+    bugs::on(PlantedBug::Zk2355) && duty.forwards()
 }

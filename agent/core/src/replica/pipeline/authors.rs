@@ -20,13 +20,13 @@ const KNOWN_MAX: usize = 16_384;
 const NAMELESS: &str = "(digest)";
 
 #[derive(Debug, Default)]
-pub(super) struct Authors {
+pub(super) struct AuthorEncoder {
     /// Maps the hash of a digest identity to the length of its user name, or to 0 if the name must
     /// not be shown.
-    known: BTreeMap<u64, usize>,
+    name_lengths: BTreeMap<u64, usize>,
 }
 
-impl Authors {
+impl AuthorEncoder {
     /// Appends the author after a transaction's digest.
     ///
     /// Nothing is appended if a member may be running ZooKeeper, which could drop the extra bytes
@@ -86,18 +86,19 @@ impl Authors {
     /// Returns the user name from a `user:hash` identity, if it is safe to show. If the client's
     /// credentials had no colon, the name is the entire secret.
     fn user<'i>(&mut self, config: &Config, id: &'i str) -> &'i str {
-        if self.known.len() == KNOWN_MAX {
-            self.known.clear();
+        if self.name_lengths.len() == KNOWN_MAX {
+            self.name_lengths.clear();
         }
-        let length = self.known.entry(hash(config.seed, id.as_bytes())).or_insert_with(|| {
-            let (user, hash) = id.split_once(':').unwrap_or_default();
-            let user_digest = config.password_digest.map(|digest| digest(user.as_bytes()));
-            // A different length means that the client's server uses another hash algorithm, so the
-            // name cannot be checked.
-            let is_safe =
-                user_digest.is_some_and(|digest| digest.len() == hash.len() && digest != hash);
-            if is_safe { user.len() } else { 0 }
-        });
+        let length =
+            self.name_lengths.entry(hash(config.seed, id.as_bytes())).or_insert_with(|| {
+                let (user, hash) = id.split_once(':').unwrap_or_default();
+                let user_digest = config.password_digest.map(|digest| digest(user.as_bytes()));
+                // A different length means that the client's server uses another hash algorithm, so the
+                // name cannot be checked.
+                let is_safe =
+                    user_digest.is_some_and(|digest| digest.len() == hash.len() && digest != hash);
+                if is_safe { user.len() } else { 0 }
+            });
         id.get(..*length).filter(|user| !user.is_empty()).unwrap_or(NAMELESS)
     }
 }
@@ -120,7 +121,7 @@ mod tests {
         let config = Config { password_digest: Some(digest), ..Config::default() };
         let ids = Vec::from_iter(ids.iter().map(|(scheme, id)| Id::new(scheme, id)));
         let mut out = Vec::new();
-        Authors::default().encode(&config, &ids, false, &mut out);
+        AuthorEncoder::default().encode(&config, &ids, false, &mut out);
         assert_eq!(out[..6], [b'z', b'k', b'b', b'y', 0, (out.len() - 6) as u8]);
         String::from_utf8(out.split_off(6)).unwrap()
     }

@@ -18,29 +18,29 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use zk_wire::header::RequestHeader;
 use zk_wire::{Op, Zxid};
 
-use super::context::Cx;
+use super::context::StepContext;
 use super::rate_limit::LogRateLimit;
 use crate::config::Config;
-use crate::effect::{Effect, Level};
+use crate::effect::{Effect, LogLevel};
 use crate::log_events::{LOG_FULL, LOG_HAS_SPACE};
-use crate::members::Members;
-use crate::pending::{PendingQueue, Request};
-use crate::request::Outstanding;
+use crate::members::EnsembleMembership;
+use crate::pending::{PendingQueue, PendingRequest};
+use crate::request::OutstandingChanges;
 use crate::request::prepare::CONFIG_PATH;
 use crate::session::SessionTable;
 use crate::time::Now;
 use crate::tree::DataTree;
-use crate::zab::message::Comparison;
+use crate::zab::message::DigestComparison;
 
-pub use apply::{Change, Watchers};
-pub use sequencer::{Duty, Sequencer};
-pub use write::Write;
+pub use apply::{TreeListener, ZnodeChange};
+pub use sequencer::{TxnRole, TxnSequencer};
+pub use write::WriteRequest;
 
 /// The replicated state and the transactions that are about to change it.
 ///
 /// The invariants `durable <= logged` and `applied <= committed` always hold.
 #[derive(Debug)]
-pub struct Pipeline {
+pub struct CommitPipeline {
     /// The tree as of the last applied transaction.
     tree: DataTree,
     /// Whether the tree is known to be consistent. A leader's snapshot may be fuzzy, so this is
@@ -53,7 +53,7 @@ pub struct Pipeline {
     pending: PendingQueue,
     /// The changes from pending transactions that this server prepared. It is empty whenever
     /// `pending` is empty.
-    outstanding: Outstanding,
+    outstanding: OutstandingChanges,
     /// The newest logged zxid. It decreases only if the state is replaced or an epoch rollover
     /// fails.
     logged: Zxid,
@@ -70,17 +70,17 @@ pub struct Pipeline {
     mismatch_logged: bool,
     /// Limits the warnings about transactions that are too large.
     size_warnings: LogRateLimit,
-    comparison: Comparison,
+    comparison: DigestComparison,
     /// The first zxid included in `comparison`. Older transactions carry digests from earlier
     /// leaders.
     compare_from: Zxid,
-    authors: authors::Authors,
-    ending: session_close::Ending,
-    snapshots: snapshots::Snapshots,
-    reaper: reaper::Reaper,
+    authors: authors::AuthorEncoder,
+    ending: session_close::SessionCleanup,
+    snapshots: snapshots::SnapshotScheduler,
+    reaper: reaper::ZnodeReaper,
 }
 
-impl Pipeline {
+impl CommitPipeline {
     /// Creates a pipeline from recovered state. `replayed` is the number of transactions logged
     /// since the last snapshot.
     pub fn new(
@@ -89,27 +89,27 @@ impl Pipeline {
         recovered_sessions: BTreeMap<i64, i32>,
         replayed: u64,
         now: Now,
-    ) -> Pipeline {
+    ) -> CommitPipeline {
         let mut sessions = SessionTable::new(config.tick_ms, config.session_tag, now);
         sessions.advance(now);
         sessions.replace(recovered_sessions);
 
         // A ZooKeeper snapshot may contain ephemerals whose session is unknown. Add such sessions
         // so that they expire and their ephemerals are deleted, unless the client reconnects.
-        for (session, _) in tree.owners() {
+        for (session, _) in tree.ephemerals_by_session() {
             if sessions.find(session).is_none() {
                 sessions.add(session, config.session_timeout_min_ms);
             }
         }
 
         let last = tree.last_zxid();
-        Pipeline {
+        CommitPipeline {
             tree,
             consistent: true,
             sessions,
             closed_early: BTreeSet::new(),
             pending: PendingQueue::default(),
-            outstanding: Outstanding::default(),
+            outstanding: OutstandingChanges::default(),
             logged: last,
             durable: last,
             committed: last,
@@ -118,12 +118,12 @@ impl Pipeline {
             digests: VecDeque::new(),
             mismatch_logged: false,
             size_warnings: LogRateLimit::default(),
-            comparison: Comparison::default(),
+            comparison: DigestComparison::default(),
             compare_from: Zxid::ZERO,
-            authors: authors::Authors::default(),
-            ending: session_close::Ending::default(),
-            snapshots: snapshots::Snapshots::new(config, replayed),
-            reaper: reaper::Reaper::default(),
+            authors: authors::AuthorEncoder::default(),
+            ending: session_close::SessionCleanup::default(),
+            snapshots: snapshots::SnapshotScheduler::new(config, replayed),
+            reaper: reaper::ZnodeReaper::default(),
         }
     }
 
@@ -163,12 +163,12 @@ impl Pipeline {
         self.digests.iter().copied()
     }
 
-    pub fn comparison(&self) -> Comparison {
+    pub fn comparison(&self) -> DigestComparison {
         self.comparison
     }
 
     /// Records how much this tree's digest differs from the digest that a quorum agrees on.
-    pub fn set_difference(&mut self, difference: u64) {
+    pub fn set_digest_difference(&mut self, difference: u64) {
         self.comparison.difference = difference;
     }
 
@@ -217,11 +217,13 @@ impl Pipeline {
         self.ahead.on_durable(zxid);
     }
 
-    pub fn on_disk_space(&mut self, cx: &mut Cx, available: bool) {
+    pub fn on_disk_space(&mut self, cx: &mut StepContext, available: bool) {
         match (std::mem::replace(&mut self.disk_has_room, available), available) {
-            (false, true) => cx.log(Level::Info, format!("{LOG_HAS_SPACE}: writes are accepted")),
+            (false, true) => {
+                cx.log(LogLevel::Info, format!("{LOG_HAS_SPACE}: writes are accepted"))
+            }
             (true, false) => cx.log(
-                Level::Error,
+                LogLevel::Error,
                 format!(
                     "{LOG_FULL}: its disk is full, and writes and new sessions are refused \
                  until space is freed"
@@ -237,17 +239,17 @@ impl Pipeline {
     }
 
     /// Logs a transaction that the leader has proposed.
-    pub fn log_proposal(&mut self, cx: &mut Cx, zxid: Zxid, op: Op, txn: &[u8]) {
-        self.enqueue(zxid, Request::new(None, RequestHeader { xid: 0, op }, cx.now), txn);
+    pub fn log_proposal(&mut self, cx: &mut StepContext, zxid: Zxid, op: Op, txn: &[u8]) {
+        self.enqueue(zxid, PendingRequest::new(None, RequestHeader { xid: 0, op }, cx.now), txn);
         let txn = cx.encode(|out| out.extend_from_slice(txn));
         cx.push(Effect::Append { zxid, txn });
     }
 
-    fn enqueue(&mut self, zxid: Zxid, request: Request, txn: &[u8]) {
+    fn enqueue(&mut self, zxid: Zxid, request: PendingRequest, txn: &[u8]) {
         assert!(zxid > self.logged, "{zxid} was logged out of order, after {}", self.logged);
         self.logged = zxid;
         self.pending.push(zxid, request, txn);
-        self.snapshots.count(txn.len());
+        self.snapshots.record_txn(txn.len());
     }
 
     /// Advances to the first zxid of a new epoch, which has no transaction. All earlier
@@ -260,7 +262,7 @@ impl Pipeline {
         self.logged = self.logged.max(first);
         self.durable = first;
         self.committed = first;
-        self.tree.applied(first);
+        self.tree.mark_applied(first);
     }
 
     /// Discards the transactions after `last`, which were prepared for an epoch that never began.
@@ -273,7 +275,7 @@ impl Pipeline {
     /// up with the leader.
     pub fn on_caught_up(&mut self) {
         self.consistent = true;
-        self.sessions.restart();
+        self.sessions.restart_timeouts();
     }
 
     /// Detaches the pending transactions from their clients when this server stops serving.
@@ -284,11 +286,11 @@ impl Pipeline {
 
     /// Discards the session and transaction state that was specific to the previous role.
     pub fn forget_role(&mut self) {
-        self.outstanding = Outstanding::default();
-        self.sessions.disown();
+        self.outstanding = OutstandingChanges::default();
+        self.sessions.detach_all();
         self.closed_early.clear();
         self.snapshots.waits_for_log = false;
-        self.ending = session_close::Ending::default();
+        self.ending = session_close::SessionCleanup::default();
     }
 
     /// Replaces the tree and the sessions, and discards all pending transactions.
@@ -300,18 +302,18 @@ impl Pipeline {
         self.tree = tree;
         self.sessions.replace(sessions);
         self.pending = PendingQueue::default();
-        self.outstanding = Outstanding::default();
+        self.outstanding = OutstandingChanges::default();
         self.digests.clear();
-        self.comparison = Comparison::default();
+        self.comparison = DigestComparison::default();
         self.mismatch_logged = false;
-        self.reaper.found.clear();
+        self.reaper.candidates.clear();
     }
 
     /// Writes the active membership to `/zookeeper/config` without a transaction.
     ///
     /// This is needed at startup, after receiving a snapshot, and when a membership arrives with
     /// NEWLEADER or during an election.
-    pub fn show_members(&mut self, members: &Members, now: Now) {
+    pub fn update_config_znode(&mut self, members: &EnsembleMembership, now: Now) {
         let text = members.text.as_bytes();
         let zxid = Zxid(members.version);
         let result = self.tree.set_data(CONFIG_PATH, Some(text), -1, zxid, now.wall_ms);
@@ -324,7 +326,7 @@ impl Pipeline {
 
     /// Frees unused ACLs, unless a pending transaction or a snapshot may still need them.
     pub fn sweep_acls(&mut self) {
-        if self.pending.is_empty() && self.tree.acls.len() > 1 && !self.tree.snapshot_runs() {
+        if self.pending.is_empty() && self.tree.acls.len() > 1 && !self.tree.is_snapshot_running() {
             self.tree.acls.sweep();
         }
     }
@@ -333,7 +335,7 @@ impl Pipeline {
     /// `makes_txns` is true.
     pub fn deadline_ms(&self, now: Now, makes_txns: bool) -> i64 {
         let deadline_ms = self.snapshots.deadline_ms();
-        let deadline_ms = deadline_ms.min(self.sessions.reading_due_ms().unwrap_or(i64::MAX));
+        let deadline_ms = deadline_ms.min(self.sessions.clock_update_due_ms().unwrap_or(i64::MAX));
         if !makes_txns || !self.disk_has_room {
             return deadline_ms;
         }
@@ -346,12 +348,12 @@ impl Pipeline {
 }
 
 #[cfg(test)]
-impl Pipeline {
+impl CommitPipeline {
     pub fn assume_fuzzy(&mut self) {
         self.consistent = false;
     }
 
     pub fn found_by_reaper(&mut self) -> &mut VecDeque<(u32, i64)> {
-        &mut self.reaper.found
+        &mut self.reaper.candidates
     }
 }

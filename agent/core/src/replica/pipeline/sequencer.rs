@@ -7,43 +7,43 @@ use zk_wire::request::ReconfigRequest;
 use zk_wire::{Code, Zxid};
 
 use crate::config::Config;
-use crate::members::Members;
-use crate::replica::context::Cx;
+use crate::members::EnsembleMembership;
+use crate::replica::context::StepContext;
 
 /// The server's role in creating and applying transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Duty {
+pub enum TxnRole {
     /// The server creates and commits transactions on its own.
     Standalone,
     /// The server creates transactions, and a quorum commits them.
-    Leads,
+    Leading,
     /// The server is receiving the transactions that it missed. A snapshot from a ZooKeeper leader
     /// is fuzzy, so the tree may already include some of them.
-    CatchesUp,
+    CatchingUp,
     /// The server is catching up while it holds its clients. Its tree is consistent.
-    Rejoins,
+    Rejoining,
     /// The server receives transactions from the leader and serves clients.
-    Follows,
+    Following,
     /// The server has no leader.
-    Looks,
+    Looking,
 }
 
-impl Duty {
+impl TxnRole {
     /// Returns whether writes are forwarded to a leader.
     pub fn forwards(self) -> bool {
-        matches!(self, Duty::CatchesUp | Duty::Rejoins | Duty::Follows)
+        matches!(self, TxnRole::CatchingUp | TxnRole::Rejoining | TxnRole::Following)
     }
 
     /// Returns whether incoming transactions may be old and carry digests from earlier leaders.
-    pub fn receives_history(self) -> bool {
-        matches!(self, Duty::CatchesUp | Duty::Rejoins)
+    pub fn is_catching_up(self) -> bool {
+        matches!(self, TxnRole::CatchingUp | TxnRole::Rejoining)
     }
 }
 
 /// The role-specific part of ordering and proposing transactions. The default implementations suit
 /// a server without peers.
-pub trait Sequencer {
-    fn duty(&self) -> Duty;
+pub trait TxnSequencer {
+    fn txn_role(&self) -> TxnRole;
 
     /// Returns the first zxid of the next epoch during a rollover. New transactions then get zxids
     /// from that epoch, but are not logged or proposed until it begins.
@@ -52,10 +52,10 @@ pub trait Sequencer {
     }
 
     /// Proposes a transaction to the followers. The range refers to the effects buffer.
-    fn propose(&mut self, _: &mut Cx, _: Zxid, _txn: Range<usize>) {}
+    fn propose(&mut self, _: &mut StepContext, _: Zxid, _txn: Range<usize>) {}
 
     /// Returns whether any member may be running ZooKeeper.
-    fn has_apache_member(&self) -> bool {
+    fn has_zookeeper_member(&self) -> bool {
         false
     }
 
@@ -65,7 +65,7 @@ pub trait Sequencer {
     }
 
     /// Returns whether closing a session may be split into several transactions.
-    fn all_know_endings(&self) -> bool {
+    fn can_split_session_close(&self) -> bool {
         true
     }
 
@@ -75,7 +75,7 @@ pub trait Sequencer {
     }
 
     /// Returns an error code if the request is too large for one of the members.
-    fn check_size(&mut self, _: &mut Cx, _body_bytes: usize) -> Option<Code> {
+    fn check_size(&mut self, _: &mut StepContext, _body_bytes: usize) -> Option<Code> {
         None
     }
 
@@ -86,12 +86,12 @@ pub trait Sequencer {
 
     /// Handles a new reconfig transaction. Its membership must be stored before the effect at the
     /// given index is carried out.
-    fn on_reconfig(&mut self, _: &mut Cx, _: Members, _effect_index: usize) {}
+    fn on_reconfig(&mut self, _: &mut StepContext, _: EnsembleMembership, _effect_index: usize) {}
 }
 
 /// This implementation serves a standalone server, or a member that has no leader.
-impl Sequencer for Duty {
-    fn duty(&self) -> Duty {
+impl TxnSequencer for TxnRole {
+    fn txn_role(&self) -> TxnRole {
         *self
     }
 }

@@ -11,12 +11,12 @@
 
 use zk_wire::{Op, Writer, Zxid};
 
-use super::Pipeline;
-use super::sequencer::Sequencer;
-use super::write::{Prepared, Write};
-use crate::effect::Level;
+use super::CommitPipeline;
+use super::sequencer::TxnSequencer;
+use super::write::{PrepareOutcome, WriteRequest};
+use crate::effect::LogLevel;
 use crate::log_events::SESSION_EXPIRED;
-use crate::replica::context::Cx;
+use crate::replica::context::StepContext;
 use crate::session::table::ENDING_TIMEOUT_MS;
 use crate::txn::TxnHeader;
 
@@ -25,26 +25,35 @@ const MULTIS_PER_LIMIT: usize = 5;
 
 /// The leader's progress in deleting the ephemerals of an ending session.
 #[derive(Debug, Default)]
-pub(super) struct Ending {
+pub(super) struct SessionCleanup {
     /// The zxid that must be applied before the next transaction is created.
     after: Zxid,
     /// The znodes that remain to be deleted. Entries may have become stale since they were listed.
-    left: Vec<u32>,
+    remaining: Vec<u32>,
 }
 
-impl Pipeline {
+impl CommitPipeline {
     /// Closes a session on the server's own initiative, with no client waiting for a reply.
-    pub fn close_session(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, session: i64) {
-        self.end_session(cx, sequencer, Write::of_server(Op::CLOSE_SESSION, session, cx.now));
+    pub fn close_session(
+        &mut self,
+        cx: &mut StepContext,
+        sequencer: &mut dyn TxnSequencer,
+        session: i64,
+    ) {
+        self.end_session(cx, sequencer, WriteRequest::internal(Op::CLOSE_SESSION, session, cx.now));
     }
 
     /// Closes expired sessions and returns how many it closed.
     ///
     /// Once their ephemerals add up to `ephemerals_per_txn_max`, the remaining sessions wait for
     /// the next tick.
-    pub fn expire_sessions(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer) -> usize {
+    pub fn expire_sessions(
+        &mut self,
+        cx: &mut StepContext,
+        sequencer: &mut dyn TxnSequencer,
+    ) -> usize {
         let mut ephemerals = 0;
-        let expired = self.sessions.expired_until(|session| {
+        let expired = self.sessions.take_expired_until(|session| {
             ephemerals += self.tree.owned_by(session).0;
             ephemerals >= cx.config.ephemerals_per_txn_max
         });
@@ -52,7 +61,7 @@ impl Pipeline {
         for session in &expired {
             let timeout_ms = self.sessions.find(*session).map_or(0, |entry| entry.timeout_ms);
             cx.log(
-                Level::Info,
+                LogLevel::Info,
                 format!("{SESSION_EXPIRED} session={session:#x} timeout_ms={timeout_ms}"),
             );
             self.close_session(cx, sequencer, *session);
@@ -62,17 +71,22 @@ impl Pipeline {
 
     /// Creates the transaction that closes a session or marks it as ending. Later writes from the
     /// session are refused.
-    pub(super) fn end_session(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, write: Write) {
+    pub(super) fn end_session(
+        &mut self,
+        cx: &mut StepContext,
+        sequencer: &mut dyn TxnSequencer,
+        write: WriteRequest,
+    ) {
         let session = write.session;
         let pending = self.outstanding.ephemerals(session).filter(|(_, exists)| *exists).count();
         let ephemerals = self.tree.owned_by(session).0 + pending;
-        if ephemerals > cx.config.ephemerals_per_txn_max && sequencer.all_know_endings() {
+        if ephemerals > cx.config.ephemerals_per_txn_max && sequencer.can_split_session_close() {
             let line = format!("session={session:#x} ephemerals={ephemerals}");
-            cx.log(Level::Info, format!("session: ending in several txns {line}"));
-            let result = self.make(cx, sequencer, write, |_, out| {
+            cx.log(LogLevel::Info, format!("session: ending in several txns {line}"));
+            let result = self.make_txn(cx, sequencer, write, |_, out| {
                 TxnHeader::set_op(out, Op::CREATE_SESSION);
                 out.put_int(ENDING_TIMEOUT_MS);
-                Prepared::Body { digest: true }
+                PrepareOutcome::Body { digest: true }
             });
             result.expect("marking a session as ending always produces a transaction");
         } else {
@@ -86,8 +100,13 @@ impl Pipeline {
         }
     }
 
-    fn make_close(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, write: Write) {
-        let result = self.make(cx, sequencer, write, |preparer, out| Prepared::Body {
+    fn make_close(
+        &mut self,
+        cx: &mut StepContext,
+        sequencer: &mut dyn TxnSequencer,
+        write: WriteRequest,
+    ) {
+        let result = self.make_txn(cx, sequencer, write, |preparer, out| PrepareOutcome::Body {
             digest: preparer.close_session(out),
         });
         result.expect("closeSession always produces a transaction");
@@ -102,29 +121,33 @@ impl Pipeline {
     }
 
     /// Creates the next transaction for an ending session, if one is due.
-    pub fn continue_ending(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer) {
+    pub fn continue_ending(&mut self, cx: &mut StepContext, sequencer: &mut dyn TxnSequencer) {
         let Some(session) = self.due_ending() else { return };
-        let mut left = std::mem::take(&mut self.ending.left);
+        let mut remaining = std::mem::take(&mut self.ending.remaining);
         let limit = cx.config.ephemerals_per_txn_max;
 
         if self.tree.owned_by(session).0 <= limit {
-            left = Vec::new();
-            self.make_close(cx, sequencer, Write::of_server(Op::CLOSE_SESSION, session, cx.now));
+            remaining = Vec::new();
+            self.make_close(
+                cx,
+                sequencer,
+                WriteRequest::internal(Op::CLOSE_SESSION, session, cx.now),
+            );
         } else {
-            if left.is_empty() {
-                left.extend(self.tree.owned_by(session).1);
+            if remaining.is_empty() {
+                remaining.extend(self.tree.owned_by(session).1);
             }
-            let write = Write::of_server(Op::MULTI, session, cx.now);
+            let write = WriteRequest::internal(Op::MULTI, session, cx.now);
             // No transaction is created if pending transactions already delete all chosen znodes.
-            let _ = self.make(cx, sequencer, write, |preparer, out| {
+            let _ = self.make_txn(cx, sequencer, write, |preparer, out| {
                 let chosen =
-                    std::iter::from_fn(|| left.pop()).take(limit.div_ceil(MULTIS_PER_LIMIT));
+                    std::iter::from_fn(|| remaining.pop()).take(limit.div_ceil(MULTIS_PER_LIMIT));
                 match preparer.delete_ephemerals(chosen, out) {
-                    0 => Prepared::Nothing,
-                    _ => Prepared::Body { digest: true },
+                    0 => PrepareOutcome::Nothing,
+                    _ => PrepareOutcome::Body { digest: true },
                 }
             });
         }
-        self.ending = Ending { after: self.logged, left };
+        self.ending = SessionCleanup { after: self.logged, remaining };
     }
 }

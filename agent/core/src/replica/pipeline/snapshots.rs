@@ -2,14 +2,14 @@
 
 use zk_wire::Zxid;
 
-use super::Pipeline;
-use crate::bugs::{self, Bug};
+use super::CommitPipeline;
+use crate::bugs::{self, PlantedBug};
 use crate::config::Config;
-use crate::effect::{Effect, Level};
-use crate::hash::Rng;
+use crate::effect::{Effect, LogLevel};
+use crate::hash::SeededRng;
 use crate::ids::PeerId;
 use crate::log_events::SNAPSHOT_TAKEN;
-use crate::replica::context::Cx;
+use crate::replica::context::StepContext;
 use crate::time::Now;
 
 /// The bounds of the exponential backoff after a failed snapshot. The first delay is short because
@@ -27,7 +27,7 @@ const TXN_BYTES: u64 = 128;
 /// The snapshot in progress. A disk snapshot remains in progress after its last piece has been
 /// encoded, until the shell reports the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Running {
+enum ActiveSnapshot {
     None,
     ToDisk,
     /// A snapshot from the leader is being written. It replaces the log and all other snapshots.
@@ -48,8 +48,8 @@ struct LogAmount {
 }
 
 #[derive(Debug)]
-pub(super) struct Snapshots {
-    running: Running,
+pub(super) struct SnapshotScheduler {
+    running: ActiveSnapshot,
     /// Whether a snapshot is waiting for the log to catch up with the tree.
     pub waits_for_log: bool,
     /// The zxid of the last snapshot that was written.
@@ -62,14 +62,14 @@ pub(super) struct Snapshots {
     retry_at_ms: Option<i64>,
     /// The retry delay to use after the next failure.
     retry_ms: i64,
-    rng: Rng,
+    rng: SeededRng,
 }
 
-impl Snapshots {
-    pub fn new(config: &Config, replayed: u64) -> Snapshots {
-        let mut rng = Rng::new(config.seed);
-        Snapshots {
-            running: Running::None,
+impl SnapshotScheduler {
+    pub fn new(config: &Config, replayed: u64) -> SnapshotScheduler {
+        let mut rng = SeededRng::new(config.seed);
+        SnapshotScheduler {
+            running: ActiveSnapshot::None,
             waits_for_log: false,
             last: Zxid::NONE,
             logged: LogAmount { txns: replayed, bytes: 0 },
@@ -80,7 +80,7 @@ impl Snapshots {
         }
     }
 
-    pub fn count(&mut self, txn_bytes: usize) {
+    pub fn record_txn(&mut self, txn_bytes: usize) {
         self.logged.txns += 1;
         self.logged.bytes += txn_bytes as u64;
     }
@@ -92,16 +92,18 @@ impl Snapshots {
     /// Marks the disk snapshot as finished. Returns whether it had been received from the leader.
     fn end_on_disk(&mut self) -> bool {
         let next = match self.running {
-            Running::Sending { peer, .. } => Running::Sending { peer, disk_busy: false },
-            _ => Running::None,
+            ActiveSnapshot::Sending { peer, .. } => {
+                ActiveSnapshot::Sending { peer, disk_busy: false }
+            }
+            _ => ActiveSnapshot::None,
         };
-        std::mem::replace(&mut self.running, next) == Running::Received
+        std::mem::replace(&mut self.running, next) == ActiveSnapshot::Received
     }
 }
 
 /// Picks random limits between 50% and 100% of the configured values, so that the servers do not
 /// all take snapshots at the same time.
-fn draw_limits(config: &Config, rng: &mut Rng) -> LogAmount {
+fn draw_limits(config: &Config, rng: &mut SeededRng) -> LogAmount {
     let mut draw = |half: u64| if half == 0 { u64::MAX } else { half + rng.below(half) };
     LogAmount {
         txns: draw(u64::from(config.snapshot_txns.max(2)) / 2),
@@ -109,9 +111,9 @@ fn draw_limits(config: &Config, rng: &mut Rng) -> LogAmount {
     }
 }
 
-impl Pipeline {
+impl CommitPipeline {
     pub fn is_snapshot_due(&self) -> bool {
-        let Snapshots { logged, limits, retry_at_ms, .. } = self.snapshots;
+        let SnapshotScheduler { logged, limits, retry_at_ms, .. } = self.snapshots;
         let exceeds_limit = logged.txns > limits.txns || logged.bytes > limits.bytes;
         (exceeds_limit && retry_at_ms.is_none()) || self.snapshot_waits_for_log()
     }
@@ -126,8 +128,8 @@ impl Pipeline {
         txns.saturating_mul(TXN_BYTES).saturating_add(bytes) > bytes_max
     }
 
-    pub fn writes_snapshot(&self) -> bool {
-        self.snapshots.running == Running::ToDisk || self.snapshot_waits_for_log()
+    pub fn is_writing_snapshot(&self) -> bool {
+        self.snapshots.running == ActiveSnapshot::ToDisk || self.snapshot_waits_for_log()
     }
 
     pub fn end_snapshot_pause(&mut self, now: Now) {
@@ -139,35 +141,35 @@ impl Pipeline {
     /// A snapshot that is ahead of the log would leave a gap in the log after a power failure. If
     /// the tree is ahead, it therefore stops advancing, and the snapshot waits for the disk to
     /// catch up.
-    pub fn begin_snapshot_if_idle(&mut self, cx: &mut Cx) {
+    pub fn begin_snapshot_if_idle(&mut self, cx: &mut StepContext) {
         let is_useful =
-            self.snapshots.running == Running::None && self.snapshots.last != self.applied();
-        let is_ahead = self.applied() > self.durable && !bugs::on(Bug::Zk4882);
+            self.snapshots.running == ActiveSnapshot::None && self.snapshots.last != self.applied();
+        let is_ahead = self.applied() > self.durable && !bugs::on(PlantedBug::Zk4882);
         self.snapshots.waits_for_log = is_useful && is_ahead;
         if is_useful && !is_ahead {
-            self.begin_snapshot(cx, Running::ToDisk);
+            self.begin_snapshot(cx, ActiveSnapshot::ToDisk);
         }
     }
 
     /// Starts writing the newly installed snapshot from the leader to disk.
-    pub fn write_received(&mut self, cx: &mut Cx) {
+    pub fn write_received_snapshot(&mut self, cx: &mut StepContext) {
         self.consistent = false;
-        self.begin_snapshot(cx, Running::Received);
+        self.begin_snapshot(cx, ActiveSnapshot::Received);
     }
 
     /// Returns whether a snapshot from the leader is still being written.
-    pub fn writes_received(&self) -> bool {
-        self.snapshots.running == Running::Received
+    pub fn is_writing_received_snapshot(&self) -> bool {
+        self.snapshots.running == ActiveSnapshot::Received
     }
 
-    fn begin_snapshot(&mut self, cx: &mut Cx, running: Running) {
+    fn begin_snapshot(&mut self, cx: &mut StepContext, running: ActiveSnapshot) {
         let snapshots = &mut self.snapshots;
         snapshots.running = running;
         snapshots.logged = LogAmount::default();
         snapshots.limits = draw_limits(cx.config, &mut snapshots.rng);
 
         let zxid = self.tree.last_zxid();
-        let replaces = running == Running::Received;
+        let replaces = running == ActiveSnapshot::Received;
         cx.push(Effect::SnapshotBegin { zxid, replaces });
         self.tree.snapshot_begin(self.sessions.iter(), |piece| {
             let piece = cx.encode(|out| out.extend_from_slice(piece));
@@ -176,21 +178,24 @@ impl Pipeline {
     }
 
     /// Cancels the disk snapshot because the state is about to be replaced.
-    pub fn abandon_snapshot(&mut self, cx: &mut Cx) {
-        if self.tree.snapshot_runs() {
+    pub fn abandon_snapshot(&mut self, cx: &mut StepContext) {
+        if self.tree.is_snapshot_running() {
             self.tree.snapshot_abort();
         }
-        if std::mem::replace(&mut self.snapshots.running, Running::None) != Running::None {
+        if std::mem::replace(&mut self.snapshots.running, ActiveSnapshot::None)
+            != ActiveSnapshot::None
+        {
             cx.push(Effect::SnapshotAbandon);
         }
     }
 
     /// Returns whether the disk snapshot has pieces left to encode.
     pub fn has_snapshot_pieces(&self) -> bool {
-        self.tree.snapshot_runs() && !matches!(self.snapshots.running, Running::Sending { .. })
+        self.tree.is_snapshot_running()
+            && !matches!(self.snapshots.running, ActiveSnapshot::Sending { .. })
     }
 
-    pub fn on_snapshot_slice(&mut self, cx: &mut Cx, bytes_max: usize) {
+    pub fn on_snapshot_slice(&mut self, cx: &mut StepContext, bytes_max: usize) {
         if !self.has_snapshot_pieces() {
             return;
         }
@@ -204,10 +209,10 @@ impl Pipeline {
     }
 
     /// Records a successful snapshot. Returns whether it had been received from the leader.
-    pub fn on_snapshot_taken(&mut self, cx: &mut Cx, zxid: Zxid) -> bool {
+    pub fn on_snapshot_taken(&mut self, cx: &mut StepContext, zxid: Zxid) -> bool {
         self.snapshots.last = zxid;
         self.snapshots.retry_ms = RETRY_MS_MIN;
-        cx.log(Level::Info, format!("{SNAPSHOT_TAKEN} zxid={zxid}"));
+        cx.log(LogLevel::Info, format!("{SNAPSHOT_TAKEN} zxid={zxid}"));
         self.snapshots.end_on_disk()
     }
 
@@ -228,41 +233,41 @@ impl Pipeline {
     }
 
     /// Returns the learner that is currently receiving a snapshot, if any.
-    pub fn database_receiver(&self) -> Option<PeerId> {
+    pub fn snapshot_receiver(&self) -> Option<PeerId> {
         match self.snapshots.running {
-            Running::Sending { peer, .. } => peer,
+            ActiveSnapshot::Sending { peer, .. } => peer,
             _ => None,
         }
     }
 
     /// Starts sending a snapshot to a learner. The tree's snapshot cursor must be free.
-    pub fn begin_sending(&mut self, cx: &mut Cx, peer: PeerId) {
-        cx.send_peer(peer, |out| self.begin_wire(Some(peer), out));
+    pub fn begin_sending(&mut self, cx: &mut StepContext, peer: PeerId) {
+        cx.send_peer(peer, |out| self.begin_transfer(Some(peer), out));
     }
 
     /// Starts exporting a snapshot for an operator. The tree's snapshot cursor must be free.
     pub fn begin_export(&mut self, out: &mut Vec<u8>) {
-        self.begin_wire(None, out);
+        self.begin_transfer(None, out);
     }
 
-    fn begin_wire(&mut self, peer: Option<PeerId>, out: &mut Vec<u8>) {
-        let disk_busy = self.snapshots.running != Running::None;
-        self.snapshots.running = Running::Sending { peer, disk_busy };
+    fn begin_transfer(&mut self, peer: Option<PeerId>, out: &mut Vec<u8>) {
+        let disk_busy = self.snapshots.running != ActiveSnapshot::None;
+        self.snapshots.running = ActiveSnapshot::Sending { peer, disk_busy };
         let sessions: Vec<(i64, i32)> = self.sessions.iter().collect();
-        self.tree.wire_begin(&sessions, out);
+        self.tree.transfer_begin(&sessions, out);
     }
 
-    fn exports(&self) -> bool {
-        matches!(self.snapshots.running, Running::Sending { peer: None, .. })
+    fn is_exporting(&self) -> bool {
+        matches!(self.snapshots.running, ActiveSnapshot::Sending { peer: None, .. })
     }
 
     /// Writes the next slice of the export. Returns whether it was the last one, or `None` if no
     /// export is in progress.
     pub fn export_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> Option<bool> {
-        if !self.exports() {
+        if !self.is_exporting() {
             return None;
         }
-        let last = self.tree.wire_slice(bytes_max, out);
+        let last = self.tree.transfer_slice(bytes_max, out);
         if last {
             self.end_sending();
         }
@@ -270,15 +275,15 @@ impl Pipeline {
     }
 
     pub fn end_export(&mut self) {
-        if self.exports() {
+        if self.is_exporting() {
             self.end_sending();
         }
     }
 
     /// Sends the next snapshot slice to a learner. Returns whether it was the last one.
-    pub fn send_slice(&mut self, cx: &mut Cx, peer: PeerId) -> bool {
+    pub fn send_slice(&mut self, cx: &mut StepContext, peer: PeerId) -> bool {
         let mut last = false;
-        cx.send_peer(peer, |out| last = self.tree.wire_slice(SLICE_BYTES, out));
+        cx.send_peer(peer, |out| last = self.tree.transfer_slice(SLICE_BYTES, out));
         if last {
             self.end_sending();
         }
@@ -287,9 +292,10 @@ impl Pipeline {
 
     /// Ends the snapshot transfer or export, if one is in progress.
     pub fn end_sending(&mut self) {
-        let Running::Sending { disk_busy, .. } = self.snapshots.running else { return };
-        self.snapshots.running = if disk_busy { Running::ToDisk } else { Running::None };
-        if self.tree.snapshot_runs() {
+        let ActiveSnapshot::Sending { disk_busy, .. } = self.snapshots.running else { return };
+        self.snapshots.running =
+            if disk_busy { ActiveSnapshot::ToDisk } else { ActiveSnapshot::None };
+        if self.tree.is_snapshot_running() {
             self.tree.snapshot_abort();
         }
     }

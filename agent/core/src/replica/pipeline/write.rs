@@ -12,18 +12,18 @@ use zk_wire::request::{
 };
 use zk_wire::{Code, DecodeError, Id, Op, Writer, Zxid};
 
-use super::Pipeline;
-use super::sequencer::{Duty, Sequencer};
-use crate::bugs::{self, Bug};
+use super::CommitPipeline;
+use super::sequencer::{TxnRole, TxnSequencer};
+use crate::bugs::{self, PlantedBug};
 use crate::config::{APACHE_REQUEST_BYTES_MAX, Config};
-use crate::effect::{Effect, Level};
+use crate::effect::{Effect, LogLevel};
 use crate::ids::PeerId;
 use crate::log_events::SOFT_QUOTA;
-use crate::pending::Request;
-use crate::replica::context::Cx;
-use crate::request::prepare::Preparer;
-use crate::session::auth::Permits;
-use crate::session::table::Session;
+use crate::pending::PendingRequest;
+use crate::replica::context::StepContext;
+use crate::request::prepare::TxnPreparer;
+use crate::session::auth::PermissionCache;
+use crate::session::table::SessionEntry;
 use crate::time::Now;
 use crate::tree::weight;
 use crate::txn::{RESUME_XID, TxnHeader, encode_digest};
@@ -39,29 +39,29 @@ const SPARE_BYTES: usize = 1024;
 const WARNING_INTERVAL_MS: i64 = 60_000;
 
 /// A write request's header, session and credentials. The body is passed separately.
-pub struct Write<'a> {
+pub struct WriteRequest<'a> {
     /// The request. Its `client` is `None` if a learner forwarded it or the server itself issued
     /// it.
-    pub request: Request,
+    pub request: PendingRequest,
     pub session: i64,
     pub ids: &'a [Id],
     /// The error for an ephemeral create, if the session is not allowed to own ephemerals.
-    pub no_ephemerals: Option<Code>,
+    pub ephemeral_error: Option<Code>,
 }
 
-impl Write<'static> {
+impl WriteRequest<'static> {
     /// Creates a write that needs no authentication.
-    pub fn new(request: Request, session: i64) -> Write<'static> {
-        Write { request, session, ids: &[], no_ephemerals: None }
+    pub fn new(request: PendingRequest, session: i64) -> WriteRequest<'static> {
+        WriteRequest { request, session, ids: &[], ephemeral_error: None }
     }
 
-    pub(super) fn of_server(op: Op, session: i64, now: Now) -> Write<'static> {
-        Write::new(Request::new(None, RequestHeader { xid: 0, op }, now), session)
+    pub(super) fn internal(op: Op, session: i64, now: Now) -> WriteRequest<'static> {
+        WriteRequest::new(PendingRequest::new(None, RequestHeader { xid: 0, op }, now), session)
     }
 }
 
 /// The result of preparing a write.
-pub(super) enum Prepared {
+pub(super) enum PrepareOutcome {
     /// The transaction body has been encoded. `digest` is false if no digest may be appended.
     Body { digest: bool },
     /// The write produces an error transaction.
@@ -71,11 +71,11 @@ pub(super) enum Prepared {
 }
 
 fn prepare(
-    preparer: &mut Preparer<'_>,
+    preparer: &mut TxnPreparer<'_>,
     op: Op,
     mut body: Reader<'_>,
     out: &mut Vec<u8>,
-) -> Prepared {
+) -> PrepareOutcome {
     let body = &mut body;
     let result = match op {
         Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER => {
@@ -97,19 +97,19 @@ fn prepare(
         }
         Op::MULTI => match preparer.multi(SubRequests::new(body.clone()), out) {
             // In ZooKeeper, a malformed multi consumes a zxid unless the problem is a null list.
-            Err(DecodeError::Null { .. }) => return Prepared::Nothing,
+            Err(DecodeError::Null { .. }) => return PrepareOutcome::Nothing,
             decoded => Ok(decoded.unwrap_or(Err(Code::MARSHALLING_ERROR))),
         },
         other => unreachable!("{other:?} is not a client write"),
     };
     match result {
-        Ok(Ok(())) => Prepared::Body { digest: true },
-        Ok(Err(code)) => Prepared::Error(code),
-        Err(_) => Prepared::Nothing,
+        Ok(Ok(())) => PrepareOutcome::Body { digest: true },
+        Ok(Err(code)) => PrepareOutcome::Error(code),
+        Err(_) => PrepareOutcome::Nothing,
     }
 }
 
-impl Pipeline {
+impl CommitPipeline {
     /// Creates the transaction for a client's write, or an error transaction if `refused` is set.
     ///
     /// # Errors
@@ -118,12 +118,12 @@ impl Pipeline {
     /// exactly one transaction for each write.
     pub fn write(
         &mut self,
-        cx: &mut Cx,
-        sequencer: &mut dyn Sequencer,
-        write: Write<'_>,
+        cx: &mut StepContext,
+        sequencer: &mut dyn TxnSequencer,
+        write: WriteRequest<'_>,
         body: Reader<'_>,
         refused: Option<Code>,
-    ) -> Result<(), Request> {
+    ) -> Result<(), PendingRequest> {
         let op = write.request.op;
         let forwarded = write.request.client.is_none();
         let refused = refused.or_else(|| sequencer.check_size(cx, body.rest().len()));
@@ -135,13 +135,15 @@ impl Pipeline {
             return Ok(());
         }
 
-        self.make(cx, sequencer, write, |preparer, out| {
+        self.make_txn(cx, sequencer, write, |preparer, out| {
             let prepared = match refused {
-                Some(code) => Prepared::Error(code),
+                Some(code) => PrepareOutcome::Error(code),
                 None => prepare(preparer, op, body, out),
             };
             match prepared {
-                Prepared::Nothing if forwarded => Prepared::Error(Code::MARSHALLING_ERROR),
+                PrepareOutcome::Nothing if forwarded => {
+                    PrepareOutcome::Error(Code::MARSHALLING_ERROR)
+                }
                 prepared => prepared,
             }
         })
@@ -149,12 +151,12 @@ impl Pipeline {
 
     fn reconfig(
         &mut self,
-        cx: &mut Cx,
-        sequencer: &mut dyn Sequencer,
-        write: Write<'_>,
+        cx: &mut StepContext,
+        sequencer: &mut dyn TxnSequencer,
+        write: WriteRequest<'_>,
         mut body: Reader<'_>,
         refused: Option<Code>,
-    ) -> Result<(), Request> {
+    ) -> Result<(), PendingRequest> {
         // Session errors take precedence. The learner could mistake any other error for the reply
         // to a write on the session's next connection.
         if let Some(code @ (Code::SESSION_MOVED | Code::SESSION_EXPIRED)) = refused
@@ -176,28 +178,35 @@ impl Pipeline {
     }
 
     /// Creates the transaction for a reconfig that an operator has requested.
-    pub fn reconfigure(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, next: Ensemble) {
-        let write =
-            Write { ids: &[Id::new("super", "")], ..Write::of_server(Op::RECONFIG, 0, cx.now) };
+    pub fn reconfigure(
+        &mut self,
+        cx: &mut StepContext,
+        sequencer: &mut dyn TxnSequencer,
+        next: Ensemble,
+    ) {
+        let write = WriteRequest {
+            ids: &[Id::new("super", "")],
+            ..WriteRequest::internal(Op::RECONFIG, 0, cx.now)
+        };
         self.make_reconfig(cx, sequencer, write, Ok(next))
             .expect("a reconfig always produces a transaction");
     }
 
     fn make_reconfig(
         &mut self,
-        cx: &mut Cx,
-        sequencer: &mut dyn Sequencer,
-        write: Write<'_>,
+        cx: &mut StepContext,
+        sequencer: &mut dyn TxnSequencer,
+        write: WriteRequest<'_>,
         planned: Result<Ensemble, Code>,
-    ) -> Result<(), Request> {
+    ) -> Result<(), PendingRequest> {
         let first_effect = cx.effects.list.len();
         let mut next = None;
-        self.make(cx, sequencer, write, |preparer, out| {
+        self.make_txn(cx, sequencer, write, |preparer, out| {
             match planned.and_then(|membership| preparer.reconfig(membership, out)) {
                 Ok(members) => next = Some(members),
-                Err(code) => return Prepared::Error(code),
+                Err(code) => return PrepareOutcome::Error(code),
             }
-            Prepared::Body { digest: true }
+            PrepareOutcome::Body { digest: true }
         })?;
         if let Some(next) = next {
             sequencer.on_reconfig(cx, next, first_effect);
@@ -207,35 +216,46 @@ impl Pipeline {
 
     pub fn create_session(
         &mut self,
-        cx: &mut Cx,
-        sequencer: &mut dyn Sequencer,
-        write: Write<'_>,
+        cx: &mut StepContext,
+        sequencer: &mut dyn TxnSequencer,
+        write: WriteRequest<'_>,
         timeout_ms: i32,
     ) {
-        let result = self.make(cx, sequencer, write, |_, out| {
+        let result = self.make_txn(cx, sequencer, write, |_, out| {
             out.put_int(timeout_ms);
-            Prepared::Body { digest: true }
+            PrepareOutcome::Body { digest: true }
         });
         result.expect("createSession always produces a transaction");
     }
 
     /// Logs a transaction for a resumed session, if this server is a leader that logs resumes.
-    pub fn log_resume(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, session: i64) {
-        if sequencer.logs_resumes() && !bugs::on(Bug::ResumeUnlogged) {
+    pub fn log_resume(
+        &mut self,
+        cx: &mut StepContext,
+        sequencer: &mut dyn TxnSequencer,
+        session: i64,
+    ) {
+        if sequencer.logs_resumes() && !bugs::on(PlantedBug::ResumeUnlogged) {
             self.make_resume(cx, sequencer, session);
         }
     }
 
     /// Logs a transaction that has no effect on either zk-agent or ZooKeeper. It is encoded as the
     /// resume of a nonexistent session.
-    pub fn log_no_op(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer) {
+    pub fn log_no_op(&mut self, cx: &mut StepContext, sequencer: &mut dyn TxnSequencer) {
         self.make_resume(cx, sequencer, 0);
     }
 
-    fn make_resume(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, session: i64) {
+    fn make_resume(
+        &mut self,
+        cx: &mut StepContext,
+        sequencer: &mut dyn TxnSequencer,
+        session: i64,
+    ) {
         let header = RequestHeader { xid: RESUME_XID, op: Op::ERROR };
-        let write = Write::new(Request::new(None, header, cx.now), session);
-        let result = self.make(cx, sequencer, write, |_, _| Prepared::Error(Code::SESSION_MOVED));
+        let write = WriteRequest::new(PendingRequest::new(None, header, cx.now), session);
+        let result =
+            self.make_txn(cx, sequencer, write, |_, _| PrepareOutcome::Error(Code::SESSION_MOVED));
         result.expect("a resume always produces a transaction");
     }
 
@@ -257,7 +277,10 @@ impl Pipeline {
         if refuses_writes(entry) {
             return Some(Code::SESSION_EXPIRED);
         }
-        if learner.is_some() && entry.learner.is_none() && entry.owner.is_none() && !entry.was_here
+        if learner.is_some()
+            && entry.learner.is_none()
+            && entry.owner.is_none()
+            && !entry.was_connected_here
         {
             entry.learner = learner;
         }
@@ -268,33 +291,33 @@ impl Pipeline {
     ///
     /// # Errors
     /// Returns the request, without consuming a zxid, if `body` produces no transaction.
-    pub(super) fn make(
+    pub(super) fn make_txn(
         &mut self,
-        cx: &mut Cx,
-        sequencer: &mut dyn Sequencer,
-        write: Write<'_>,
-        body: impl FnOnce(&mut Preparer<'_>, &mut Vec<u8>) -> Prepared,
-    ) -> Result<(), Request> {
-        let Write { request, session, ids, no_ephemerals } = write;
+        cx: &mut StepContext,
+        sequencer: &mut dyn TxnSequencer,
+        write: WriteRequest<'_>,
+        body: impl FnOnce(&mut TxnPreparer<'_>, &mut Vec<u8>) -> PrepareOutcome,
+    ) -> Result<(), PendingRequest> {
+        let WriteRequest { request, session, ids, ephemeral_error } = write;
         let next_epoch = sequencer.next_epoch();
-        let apache = sequencer.has_apache_member();
-        let zxid = self.next_zxid(sequencer.duty(), next_epoch);
+        let has_zookeeper_member = sequencer.has_zookeeper_member();
+        let zxid = self.next_zxid(sequencer.txn_role(), next_epoch);
 
         let out = &mut cx.effects.bytes;
         let time_ms = cx.now.wall_ms;
         let start = out.len();
-        let bytes_max = txn_bytes_max(cx.config, apache);
+        let bytes_max = txn_bytes_max(cx.config, has_zookeeper_member);
         let header = TxnHeader { session, cxid: request.xid, zxid, time_ms, op: request.op };
         header.encode(out);
 
         // Assume that every pending byte is added to the tree, and that every two changes are one
         // create.
         let pending = weight::of(self.outstanding.len() as u64 / 2, self.pending.bytes() as u64);
-        let mut preparer = Preparer {
+        let mut preparer = TxnPreparer {
             end_max: start + bytes_max,
             is_too_large: false,
-            permits: Permits::default(),
-            room_bytes: cx.config.tree_bytes_max.saturating_sub(self.tree.weight() + pending),
+            permits: PermissionCache::default(),
+            available_bytes: cx.config.tree_bytes_max.saturating_sub(self.tree.weight() + pending),
             added_bytes: 0,
             digest: self.outstanding.digest(&self.tree),
             config: cx.config,
@@ -306,28 +329,28 @@ impl Pipeline {
             time_ms,
             soft_quota: false,
             quota_refusals: &mut cx.measures.quota_refusals,
-            no_ephemerals,
-            apache,
+            ephemeral_error,
+            has_zookeeper_member,
             hides_create2: request.op == Op::MULTI && sequencer.hides_create2(cx.config),
         };
 
         let prepared = body(&mut preparer, out);
-        let Preparer { digest, soft_quota, is_too_large, .. } = preparer;
+        let TxnPreparer { digest, soft_quota, is_too_large, .. } = preparer;
         match prepared {
-            Prepared::Nothing => {
+            PrepareOutcome::Nothing => {
                 out.truncate(start);
                 return Err(request);
             }
-            Prepared::Error(code) => {
+            PrepareOutcome::Error(code) => {
                 out.truncate(start + TxnHeader::BYTES);
                 TxnHeader::set_op(out, Op::ERROR);
                 out.put_int(code.0);
             }
-            Prepared::Body { digest: allows_digest } => {
+            PrepareOutcome::Body { digest: allows_digest } => {
                 self.outstanding.set_digest(digest);
                 if allows_digest && cx.config.digest_enabled {
                     encode_digest(out, digest);
-                    self.authors.encode(cx.config, ids, apache, out);
+                    self.authors.encode(cx.config, ids, has_zookeeper_member, out);
                 }
             }
         }
@@ -335,7 +358,7 @@ impl Pipeline {
         let txn = start..out.len();
         self.enqueue(zxid, request, &out[start..]);
         if soft_quota {
-            cx.log(Level::Warn, format!("{SOFT_QUOTA} is exceeded"));
+            cx.log(LogLevel::Warn, format!("{SOFT_QUOTA} is exceeded"));
         }
         if is_too_large {
             self.warn_of_size(cx, session, bytes_max);
@@ -348,9 +371,9 @@ impl Pipeline {
     }
 
     #[inline]
-    fn next_zxid(&self, duty: Duty, next_epoch: Option<Zxid>) -> Zxid {
+    fn next_zxid(&self, duty: TxnRole, next_epoch: Option<Zxid>) -> Zxid {
         assert!(
-            matches!(duty, Duty::Standalone | Duty::Leads),
+            matches!(duty, TxnRole::Standalone | TxnRole::Leading),
             "a server in the role {duty:?} must not create transactions"
         );
         let last = next_epoch.map_or(self.logged, |first| self.logged.max(first));
@@ -358,11 +381,11 @@ impl Pipeline {
     }
 
     #[cold]
-    fn warn_of_size(&mut self, cx: &mut Cx, session: i64, bytes_max: usize) {
+    fn warn_of_size(&mut self, cx: &mut StepContext, session: i64, bytes_max: usize) {
         if self.size_warnings.try_acquire(cx.now, WARNING_INTERVAL_MS) {
             let reason = "the transaction would be too large; split the multi, or use shorter ACLs";
             let line = format!("session={session:#x} txn_bytes_max={bytes_max} reason={reason:?}");
-            cx.log(Level::Warn, format!("session: write_refused {line}"));
+            cx.log(LogLevel::Warn, format!("session: write_refused {line}"));
         }
     }
 }
@@ -371,7 +394,7 @@ impl Pipeline {
 /// sequence numbers are appended and `auth` ACL entries are expanded.
 #[inline]
 fn txn_bytes_max(config: &Config, is_mixed: bool) -> usize {
-    if bugs::on(Bug::TxnUnbounded) {
+    if bugs::on(PlantedBug::TxnUnbounded) {
         return usize::MAX / 2;
     }
     if is_mixed {
@@ -381,6 +404,6 @@ fn txn_bytes_max(config: &Config, is_mixed: bool) -> usize {
     if config.ensemble.is_some() { limit.min(packet::DATA_BYTES_MAX) } else { limit }
 }
 
-fn refuses_writes(session: &Session) -> bool {
-    session.closing && !bugs::on(Bug::Zk1208)
+fn refuses_writes(session: &SessionEntry) -> bool {
+    session.closing && !bugs::on(PlantedBug::Zk1208)
 }

@@ -2,23 +2,23 @@
 
 use zk_wire::{Code, Op};
 
-use super::standalone::Driver;
+use super::standalone::StandaloneDriver;
 use crate::config::{Config, SaslConfig};
 use crate::event::{Event, SaslStep};
 use crate::ids::ConnId;
 
 const CLIENT: ConnId = ConnId(0);
 
-fn connected(admits_failed: bool, enforced: &[&str]) -> Driver {
+fn connected(admits_failed: bool, enforced: &[&str]) -> StandaloneDriver {
     let sasl = SaslConfig { admits_failed, ..SaslConfig::default() };
     let enforced_schemes = enforced.iter().map(|name| (*name).to_owned()).collect();
     let config = Config { sasl: Some(sasl), enforced_schemes, ..Config::default() };
-    let mut driver = Driver::new(config);
+    let mut driver = StandaloneDriver::new(config);
     driver.connect(0);
     driver
 }
 
-impl Driver {
+impl StandaloneDriver {
     fn token(&mut self, xid: i32, step: SaslStep<'_>) {
         self.request(0, xid, Op::SASL, |out| out.extend_from_slice(&[0, 0, 0, 1, 7]));
         assert_eq!(self.tokens.pop(), Some(vec![7]));

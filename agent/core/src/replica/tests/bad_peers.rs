@@ -5,38 +5,38 @@ use zk_wire::multi;
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Writer, Zxid};
 
-use super::testbed::Testbed;
+use super::testbed::TestEnsemble;
 use crate::event::Event;
-use crate::ids::{Cluster, ConnId, PeerId, Port};
+use crate::ids::{ConnId, EnsembleId, PeerId, PeerPort};
 use crate::members::Sid;
 use crate::txn::{TxnHeader, WAS_CREATE2};
 use crate::zab::packet::{self, kind};
 
 const GUEST: ConnId = ConnId(7);
 
-fn lines_with(bed: &Testbed, sid: Sid, text: &str) -> usize {
+fn lines_with(bed: &TestEnsemble, sid: Sid, text: &str) -> usize {
     bed.nodes[&sid].lines.iter().filter(|line| line.contains(text)).count()
 }
 
 /// Three servers that keep two txns in memory and do not send their log: a learner that lacks more gets
 /// the database.
-fn brief() -> Testbed {
-    Testbed::with(&[1, 2, 3], |config| {
-        config.history_txns_min = 2;
-        config.history_bytes_max = 0;
+fn brief() -> TestEnsemble {
+    TestEnsemble::with(&[1, 2, 3], |config| {
+        config.cache_txns_min = 2;
+        config.cache_bytes_max = 0;
         config.log_sync_permille = None;
     })
 }
 
 /// More txns than such servers keep.
-fn write_four(bed: &mut Testbed) {
+fn write_four(bed: &mut TestEnsemble) {
     for path in ["/a", "/b", "/c", "/d"] {
         bed.create(2, path);
     }
 }
 
 /// Server 1 needs the database and has no room for it.
-fn without_room() -> Testbed {
+fn without_room() -> TestEnsemble {
     let mut bed = brief();
     bed.crash(1);
     write_four(&mut bed);
@@ -46,7 +46,7 @@ fn without_room() -> Testbed {
 }
 
 /// How often server 1 could not write a database.
-fn failed(bed: &Testbed) -> usize {
+fn failed(bed: &TestEnsemble) -> usize {
     lines_with(bed, 1, "the received snapshot could not be written")
 }
 
@@ -55,23 +55,23 @@ fn failed(bed: &Testbed) -> usize {
 #[test]
 fn an_impossible_epoch_stops_nobody_else() {
     for current in [0, i64::from(i32::MAX) - 1] {
-        let mut bed = Testbed::of(&[1, 2, 3]);
+        let mut bed = TestEnsemble::of(&[1, 2, 3]);
         bed.create(1, "/a");
         bed.crash(3);
         let node = bed.nodes.get_mut(&3).unwrap();
         (node.epochs.accepted, node.epochs.current) = (i64::from(i32::MAX), current);
         bed.start(3);
-        bed.pass(3_000);
+        bed.advance_time(3_000);
         bed.crash(2);
         bed.start(2);
-        bed.pass(10_000);
-        assert!(bed.nodes[&1].serves && bed.nodes[&2].serves, "{}", bed.story());
-        assert!(!bed.nodes[&3].serves, "{}", bed.story());
+        bed.advance_time(10_000);
+        assert!(bed.nodes[&1].serves && bed.nodes[&2].serves, "{}", bed.logs());
+        assert!(!bed.nodes[&3].serves, "{}", bed.logs());
         let xid = bed.create(1, "/b");
         assert_eq!(bed.answer(1, xid), Some(Code::OK));
         let told: usize =
             [1, 2].map(|sid| lines_with(&bed, sid, "epoch files are damaged")).iter().sum();
-        assert!(told > 0, "{}", bed.story());
+        assert!(told > 0, "{}", bed.logs());
     }
 }
 
@@ -79,7 +79,7 @@ fn an_impossible_epoch_stops_nobody_else() {
 /// does not decode, is acknowledged and changes nothing.
 #[test]
 fn a_repeated_error_txn_is_passed_over() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.create(1, "/a");
     let peer = *bed.peers(1).inbox.keys().next().unwrap();
     let zxid = bed.replica(1).pipeline.logged();
@@ -89,28 +89,28 @@ fn a_repeated_error_txn_is_passed_over() {
     packet::put(kind::PROPOSAL, zxid, Some(&txn), &mut bytes);
     packet::put(kind::COMMIT, zxid, None, &mut bytes);
     bed.step(1, Event::PeerBytes { peer, bytes: &bytes });
-    bed.pass(100);
-    assert!(bed.nodes[&1].serves, "{}", bed.story());
+    bed.advance_time(100);
+    assert!(bed.nodes[&1].serves, "{}", bed.logs());
     let xid = bed.create(1, "/b");
-    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.story());
+    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.logs());
     // A proposal that is no error, or of another epoch than the leader's, is a fault.
     let mut bytes = Vec::new();
     packet::put(kind::PROPOSAL, Zxid(i64::MAX), Some(&txn), &mut bytes);
     bed.step(1, Event::PeerBytes { peer, bytes: &bytes });
     assert!(!bed.nodes[&1].serves);
-    bed.pass(3_000);
-    assert!(bed.nodes[&1].serves, "it follows again: {}", bed.story());
+    bed.advance_time(3_000);
+    assert!(bed.nodes[&1].serves, "it follows again: {}", bed.logs());
 }
 
 /// Goal: a session that begins and ends while the disk of its server hangs costs the client its
 /// connection, and the server nothing.
 #[test]
 fn a_session_may_end_before_its_connection_is_open() {
-    let mut bed = Testbed::with(&[1, 2, 3], |config| {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
         (config.tick_ms, config.session_timeout_min_ms) = (500, 500);
         config.ensemble.as_mut().unwrap().sync_ticks = 20;
         // The server has no room to apply anything ahead of its disk.
-        config.history_bytes_max = 1;
+        config.cache_bytes_max = 1;
     });
     assert_eq!(bed.leader(), Some(3));
     bed.slow.insert(1);
@@ -122,14 +122,14 @@ fn a_session_may_end_before_its_connection_is_open() {
         password: None,
         read_only: Some(false),
     };
-    bed.greet(1, GUEST, &request);
-    bed.pass(4_000);
-    assert_eq!(lines_with(&bed, 3, "session: expired"), 1, "{}", bed.story());
-    bed.hurry(1);
-    bed.pass(100);
-    let guest = &bed.nodes[&1].guests[&GUEST];
-    assert!(guest.closed && guest.greeted.is_none());
-    assert!(bed.nodes[&1].serves, "{}", bed.story());
+    bed.connect_client(1, GUEST, &request);
+    bed.advance_time(4_000);
+    assert_eq!(lines_with(&bed, 3, "session: expired"), 1, "{}", bed.logs());
+    bed.resume_disk(1);
+    bed.advance_time(100);
+    let guest = &bed.nodes[&1].extra_clients[&GUEST];
+    assert!(guest.closed && guest.connect_response.is_none());
+    assert!(bed.nodes[&1].serves, "{}", bed.logs());
 }
 
 /// Goal: a learner with a full disk asks for the database at growing intervals, and follows when it
@@ -137,15 +137,15 @@ fn a_session_may_end_before_its_connection_is_open() {
 #[test]
 fn a_database_without_room_is_asked_for_at_growing_intervals() {
     let mut bed = without_room();
-    bed.pass(20_000);
+    bed.advance_time(20_000);
     let first = failed(&bed);
-    assert!((2..=6).contains(&first), "{first} attempts: {}", bed.story());
-    bed.pass(60_000);
+    assert!((2..=6).contains(&first), "{first} attempts: {}", bed.logs());
+    bed.advance_time(60_000);
     let then = failed(&bed) - first;
-    assert!((1..=3).contains(&then), "{then} further attempts: {}", bed.story());
+    assert!((1..=3).contains(&then), "{then} further attempts: {}", bed.logs());
     bed.full.clear();
-    bed.pass(70_000);
-    assert!(bed.nodes[&1].serves && bed.has(1, "/a"), "{}", bed.story());
+    bed.advance_time(70_000);
+    assert!(bed.nodes[&1].serves && bed.has(1, "/a"), "{}", bed.logs());
 }
 
 /// Goal: that pause holds although the others elect the same leader again meanwhile.
@@ -153,15 +153,15 @@ fn a_database_without_room_is_asked_for_at_growing_intervals() {
 fn who_has_no_room_elects_nobody_who_sends_it_a_database() {
     let mut bed = without_room();
     // Attempts after 0, 1, 3, 7 and 15 s, about; the next one is 16 s later.
-    bed.pass(20_000);
+    bed.advance_time(20_000);
     let before = failed(&bed);
-    assert!(before >= 3, "{}", bed.story());
+    assert!(before >= 3, "{}", bed.logs());
     bed.crash(3);
     bed.start(3);
-    bed.pass(3_000);
-    assert!(bed.nodes[&3].serves && bed.nodes[&2].serves, "{}", bed.story());
+    bed.advance_time(3_000);
+    assert!(bed.nodes[&3].serves && bed.nodes[&2].serves, "{}", bed.logs());
     assert_eq!(bed.leader(), Some(3));
-    assert_eq!(failed(&bed), before, "{}", bed.story());
+    assert_eq!(failed(&bed), before, "{}", bed.logs());
 }
 
 /// Goal: a server that led, and had found containers to delete, does not look for them in the database
@@ -169,18 +169,18 @@ fn who_has_no_room_elects_nobody_who_sends_it_a_database() {
 #[test]
 fn what_was_found_in_a_tree_goes_with_it() {
     let mut bed = brief();
-    let reaper = |bed: &mut Testbed| {
+    let reaper = |bed: &mut TestEnsemble| {
         let replica = bed.replica(1);
         std::mem::take(replica.pipeline.found_by_reaper())
     };
     let replica = bed.replica(1);
     replica.pipeline.found_by_reaper().push_back((1_000, 1));
-    bed.held.insert(1);
+    bed.delayed.insert(1);
     write_four(&mut bed);
-    bed.lose_held();
-    bed.held.clear();
-    bed.pass(20_000);
-    assert_eq!(lines_with(&bed, 1, "syncing kind=15"), 1, "{}", bed.story());
+    bed.drop_delayed();
+    bed.delayed.clear();
+    bed.advance_time(20_000);
+    assert_eq!(lines_with(&bed, 1, "syncing kind=15"), 1, "{}", bed.logs());
     assert!(bed.has(1, "/d") && reaper(&mut bed).is_empty());
 }
 
@@ -188,18 +188,18 @@ fn what_was_found_in_a_tree_goes_with_it() {
 /// it is. Method: the leader is made to believe that server 1 is Apache's.
 #[test]
 fn a_write_that_an_apache_member_cannot_read_is_refused() {
-    let mut bed = Testbed::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
-    let create = |bed: &mut Testbed, sid: Sid, path: &str, bytes: usize| {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
+    let create = |bed: &mut TestEnsemble, sid: Sid, path: &str, bytes: usize| {
         let data = vec![0; bytes];
-        let xid = bed.ask(sid, Op::CREATE, |out| {
+        let xid = bed.request(sid, Op::CREATE, |out| {
             encode_create(out, path, Some(&data), &Acl::open(), 0, None);
         });
         bed.answer(sid, xid)
     };
     assert_eq!(create(&mut bed, 2, "/ours", 3 << 20), Some(Code::OK));
-    let met = |bed: &mut Testbed, is_ours: bool| {
+    let met = |bed: &mut TestEnsemble, is_ours: bool| {
         let leader = bed.replica(3);
-        leader.ensemble.as_mut().unwrap().peers_mut().kinds.meet(1, is_ours);
+        leader.ensemble.as_mut().unwrap().peers_mut().implementations.record(1, is_ours);
     };
     met(&mut bed, false);
     for sid in 1..=3 {
@@ -207,7 +207,7 @@ fn a_write_that_an_apache_member_cannot_read_is_refused() {
         assert_eq!(create(&mut bed, sid, &path, 1 << 20), Some(Code::CONNECTION_LOSS));
         assert_eq!(create(&mut bed, sid, &path, 1_000_000), Some(Code::OK));
     }
-    assert_eq!(lines_with(&bed, 3, "write_refused"), 1, "{}", bed.story());
+    assert_eq!(lines_with(&bed, 3, "write_refused"), 1, "{}", bed.logs());
     met(&mut bed, true);
     assert_eq!(create(&mut bed, 1, "/again", 3 << 20), Some(Code::OK));
 }
@@ -216,11 +216,11 @@ fn a_write_that_an_apache_member_cannot_read_is_refused() {
 /// in a multi. Without such a member it is accepted.
 #[test]
 fn a_quota_that_ends_an_apache_member_is_refused() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     let limits = "/zookeeper/quota/zookeeper_limits";
-    let create = |bed: &mut Testbed, sid: Sid, multi: bool| {
+    let create = |bed: &mut TestEnsemble, sid: Sid, multi: bool| {
         let op = if multi { Op::MULTI } else { Op::CREATE };
-        let xid = bed.ask(sid, op, |out| {
+        let xid = bed.request(sid, op, |out| {
             if multi {
                 multi::encode_header(out, Op::CREATE.0, false, -1);
             }
@@ -231,10 +231,10 @@ fn a_quota_that_ends_an_apache_member_is_refused() {
         });
         bed.answer(sid, xid)
     };
-    let met = |bed: &mut Testbed, is_ours: bool| {
+    let met = |bed: &mut TestEnsemble, is_ours: bool| {
         for (sid, other) in [(1, 3), (3, 1)] {
             let replica = bed.replica(sid);
-            replica.ensemble.as_mut().unwrap().peers_mut().kinds.meet(other, is_ours);
+            replica.ensemble.as_mut().unwrap().peers_mut().implementations.record(other, is_ours);
         }
     };
     met(&mut bed, false);
@@ -251,8 +251,8 @@ fn a_quota_that_ends_an_apache_member_is_refused() {
 /// Goal: an earlier release of ours gets a create2 in a multi as such, unless a member is Apache's.
 #[test]
 fn a_create2_is_not_hidden_during_an_upgrade() {
-    let is_hidden = |bed: &mut Testbed, path: &str| {
-        let xid = bed.ask(3, Op::MULTI, |out| {
+    let is_hidden = |bed: &mut TestEnsemble, path: &str| {
+        let xid = bed.request(3, Op::MULTI, |out| {
             multi::encode_header(out, Op::CREATE2.0, false, -1);
             encode_create(out, path, None, &Acl::open(), 0, None);
             multi::encode_header(out, -1, true, -1);
@@ -263,7 +263,7 @@ fn a_create2_is_not_hidden_during_an_upgrade() {
         txn[..txn.len() - digest_bytes].ends_with(&WAS_CREATE2)
     };
     // Without its author a txn ends with the digest.
-    let mut bed = Testbed::with(&[1, 2, 3], |config| config.logs_authors = false);
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.logs_authors = false);
     assert!(is_hidden(&mut bed, "/a"));
     let (peer, mut info, mut bytes) = (PeerId(PeerId::ACCEPTED + 1_000), Vec::new(), Vec::new());
     info.put_long(4);
@@ -271,43 +271,43 @@ fn a_create2_is_not_hidden_during_an_upgrade() {
     info.put_long(0);
     info.extend_from_slice(b"zkag\0\0\0\x01");
     packet::put(kind::OBSERVERINFO, Zxid::ZERO, Some(&info), &mut bytes);
-    bed.step(3, Event::PeerAccepted { peer, port: Port::Quorum });
+    bed.step(3, Event::PeerAccepted { peer, port: PeerPort::Quorum });
     bed.step(3, Event::PeerBytes { peer, bytes: &bytes });
     assert!(!is_hidden(&mut bed, "/b"));
-    bed.peers(3).kinds.meet(1, false);
+    bed.peers(3).implementations.record(1, false);
     assert!(is_hidden(&mut bed, "/c"));
 }
 
 /// Goal: a member that has not been seen yet counts as Apache's, until all voters have agreed on an id.
 #[test]
 fn a_member_that_was_not_met_may_be_apaches() {
-    let mut bed = Testbed::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
     bed.crash(1);
     for sid in [2, 3] {
         bed.crash(sid);
         let config = &mut bed.nodes.get_mut(&sid).unwrap().config;
-        config.ensemble.as_mut().unwrap().cluster = Cluster::default();
+        config.ensemble.as_mut().unwrap().cluster = EnsembleId::default();
     }
     [2, 3].iter().for_each(|sid| bed.start(*sid));
-    bed.pass(3_000);
-    let large = |bed: &mut Testbed, path: &str| {
-        let xid = bed.ask(2, Op::CREATE, |out| {
+    bed.advance_time(3_000);
+    let large = |bed: &mut TestEnsemble, path: &str| {
+        let xid = bed.request(2, Op::CREATE, |out| {
             encode_create(out, path, Some(&vec![0; 3 << 20]), &Acl::open(), 0, None);
         });
         bed.answer(2, xid)
     };
-    assert_eq!(large(&mut bed, "/a"), Some(Code::CONNECTION_LOSS), "{}", bed.story());
-    assert_eq!(lines_with(&bed, 3, "server 1 has not been seen yet"), 1, "{}", bed.story());
+    assert_eq!(large(&mut bed, "/a"), Some(Code::CONNECTION_LOSS), "{}", bed.logs());
+    assert_eq!(lines_with(&bed, 3, "server 1 has not been seen yet"), 1, "{}", bed.logs());
     bed.start(1);
-    bed.pass(3_000);
-    assert_eq!(large(&mut bed, "/a"), Some(Code::OK), "{}", bed.story());
+    bed.advance_time(3_000);
+    assert_eq!(large(&mut bed, "/a"), Some(Code::OK), "{}", bed.logs());
 }
 
 /// Goal: followers that acknowledge what was never proposed lose their connection, and the leader goes
 /// on. Method: both followers of three, which are a quorum without it.
 #[test]
 fn an_acknowledgement_of_nothing_costs_the_connection() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     let peers: Vec<_> = bed.peers(3).inbox.keys().copied().collect();
     let mut bytes = Vec::new();
     packet::put(kind::ACK, Zxid::new(1, 1_000), None, &mut bytes);
@@ -315,33 +315,33 @@ fn an_acknowledgement_of_nothing_costs_the_connection() {
     for peer in peers {
         bed.step(3, Event::PeerBytes { peer, bytes: &bytes });
     }
-    assert_eq!(lines_with(&bed, 3, "is the last proposal"), 2, "{}", bed.story());
-    bed.pass(10_000);
+    assert_eq!(lines_with(&bed, 3, "is the last proposal"), 2, "{}", bed.logs());
+    bed.advance_time(10_000);
     let xid = bed.create(1, "/a");
-    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.story());
+    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.logs());
 }
 
 /// Goal: an ensemble whose files of epochs are older than its logs elects a leader all the same.
 #[test]
 fn an_old_file_of_epochs_stops_no_leader() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     for sid in [3, 2] {
         bed.crash(sid);
-        bed.pass(6_000);
+        bed.advance_time(6_000);
         bed.start(sid);
-        bed.pass(6_000);
+        bed.advance_time(6_000);
     }
     bed.create(1, "/a");
     for sid in 1..=3 {
         bed.crash(sid);
         let node = bed.nodes.get_mut(&sid).unwrap();
-        assert!(node.epochs.current > 1, "{}", bed.story());
+        assert!(node.epochs.current > 1, "{}", bed.logs());
         (node.epochs.accepted, node.epochs.current) = (1, 1);
     }
     (1..=3).for_each(|sid| bed.start(sid));
-    bed.pass(6_000);
+    bed.advance_time(6_000);
     let xid = bed.create(1, "/b");
-    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.story());
+    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.logs());
     assert!(bed.has(2, "/a"));
 }
 
@@ -349,11 +349,11 @@ fn an_old_file_of_epochs_stops_no_leader() {
 /// Apache leader would commit nothing more after it.
 #[test]
 fn a_record_that_does_not_decode_goes_to_no_leader() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.create(1, "/a");
     let before = bed.nodes[&3].replica.as_ref().unwrap().pipeline.logged();
-    let bad = bed.ask(1, Op::CREATE, |out| out.put_string("/cut off"));
-    assert_eq!(bed.answer(1, bad), Some(Code::MARSHALLING_ERROR), "{}", bed.story());
+    let bad = bed.request(1, Op::CREATE, |out| out.put_string("/cut off"));
+    assert_eq!(bed.answer(1, bad), Some(Code::MARSHALLING_ERROR), "{}", bed.logs());
     assert_eq!(bed.nodes[&3].replica.as_ref().unwrap().pipeline.logged(), before);
 }
 
@@ -362,9 +362,9 @@ fn a_record_that_does_not_decode_goes_to_no_leader() {
 /// its packet made by hand.
 #[test]
 fn an_error_without_a_zxid_is_the_clients_answer() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.create(1, "/a");
-    bed.held.insert(3);
+    bed.delayed.insert(3);
     let bad = bed.create(1, "/bad");
     let good = bed.create(1, "/b");
     let replica = bed.replica(1);
@@ -376,8 +376,8 @@ fn an_error_without_a_zxid_is_the_clients_answer() {
     txn.put_int(Code::MARSHALLING_ERROR.0);
     packet::put(kind::PROPOSAL, zxid, Some(&txn), &mut bytes);
     bed.step(1, Event::PeerBytes { peer, bytes: &bytes });
-    assert_eq!(bed.answer(1, bad), Some(Code::MARSHALLING_ERROR), "{}", bed.story());
+    assert_eq!(bed.answer(1, bad), Some(Code::MARSHALLING_ERROR), "{}", bed.logs());
     assert_eq!(bed.answer(1, good), None);
     bed.release(3);
-    assert_eq!(bed.answer(1, good), Some(Code::OK), "{}", bed.story());
+    assert_eq!(bed.answer(1, good), Some(Code::OK), "{}", bed.logs());
 }

@@ -2,20 +2,20 @@
 
 use zk_wire::{Code, Zxid};
 
-use super::testbed::Testbed;
+use super::testbed::TestEnsemble;
 use crate::event::Event;
 use crate::members::Sid;
 
 /// The newest txn that a server's disk holds, in its log or in a received database.
-fn on_disk(bed: &Testbed, sid: Sid) -> Zxid {
+fn on_disk(bed: &TestEnsemble, sid: Sid) -> Zxid {
     let node = &bed.nodes[&sid];
     let logged = node.log.last().map_or(Zxid::ZERO, |(zxid, _)| *zxid);
     logged.max(node.base.as_ref().map_or(Zxid::ZERO, |(zxid, _)| *zxid))
 }
 
 /// Its log is of no use to the next leader: it asks for the whole database.
-fn wants_database(bed: &mut Testbed, sid: Sid) {
-    bed.peers(sid).attempts.needs_database = true;
+fn wants_database(bed: &mut TestEnsemble, sid: Sid) {
+    bed.peers(sid).attempts.needs_snapshot = true;
 }
 
 /// Goal: a database that takes the place of a learner's log holds what the learner acknowledged,
@@ -23,7 +23,7 @@ fn wants_database(bed: &mut Testbed, sid: Sid) {
 #[test]
 fn a_database_holds_what_is_committed() {
     // The leader has no room to apply anything ahead of its disk.
-    let mut bed = Testbed::with(&[1, 2, 3], |config| config.history_bytes_max = 1);
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.cache_bytes_max = 1);
     assert_eq!(bed.leader(), Some(3));
     bed.create(1, "/a");
     bed.slow.insert(3);
@@ -33,56 +33,56 @@ fn a_database_holds_what_is_committed() {
     bed.crash(1);
     bed.start(1);
     wants_database(&mut bed, 1);
-    bed.pass(700);
-    assert!(on_disk(&bed, 1) >= promised, "it has lost what it acknowledged: {}", bed.story());
+    bed.advance_time(700);
+    assert!(on_disk(&bed, 1) >= promised, "it has lost what it acknowledged: {}", bed.logs());
     assert!(!bed.nodes[&1].serves, "it waits for the leader's disk");
-    bed.hurry(3);
-    bed.pass(700);
+    bed.resume_disk(3);
+    bed.advance_time(700);
     let (zxid, _) = bed.nodes[&1].base.as_ref().expect("it was sent the database");
     assert!(*zxid >= promised, "the database stands at {zxid}");
     let xid = bed.create(1, "/c");
-    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.story());
+    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.logs());
 }
 
 /// Goal: the same while a new leader brings its quorum up, and has not applied all of its log.
 #[test]
 fn a_database_of_a_new_leader_holds_its_whole_log() {
-    let mut bed = Testbed::of(&[1, 2, 3, 4, 5]);
+    let mut bed = TestEnsemble::of(&[1, 2, 3, 4, 5]);
     bed.create(4, "/a");
     bed.slow.insert(5);
-    bed.held.extend([1, 2, 3]);
+    bed.delayed.extend([1, 2, 3]);
     bed.create(4, "/b");
     assert!(!bed.has(4, "/b"), "one of five has it");
     let logged = on_disk(&bed, 4);
     bed.crash(5);
-    bed.lose_held();
+    bed.drop_delayed();
     wants_database(&mut bed, 1);
     for sid in 1..=3 {
         // They notice only by a timeout that the leader is gone.
         bed.release(sid);
     }
-    bed.pass(10_000);
-    assert_eq!(bed.leader(), Some(4), "{}", bed.story());
+    bed.advance_time(10_000);
+    assert_eq!(bed.leader(), Some(4), "{}", bed.logs());
     let (zxid, _) = bed.nodes[&1].base.as_ref().expect("it was sent the database");
-    assert_eq!(*zxid, logged, "{}", bed.story());
+    assert_eq!(*zxid, logged, "{}", bed.logs());
     assert!(bed.has(1, "/b") && bed.nodes[&1].serves);
 }
 
 /// Three servers under server 3 that keep two txns in memory. Server 1 goes; then much is written.
 /// `permille`: how much of the log may be sent for the database.
-fn one_is_away(permille: Option<u32>) -> Testbed {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+fn one_is_away(permille: Option<u32>) -> TestEnsemble {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     for sid in 1..=3 {
         bed.crash(sid);
         let config = &mut bed.nodes.get_mut(&sid).unwrap().config;
-        config.history_txns_min = 2;
-        config.history_bytes_max = 0;
-        config.history_pinned_bytes_max = 1_000;
+        config.cache_txns_min = 2;
+        config.cache_bytes_max = 0;
+        config.cache_pinned_bytes_max = 1_000;
         config.log_sync_permille = permille;
     }
     (1..=3).for_each(|sid| bed.start(sid));
-    bed.pass(1_000);
-    assert_eq!(bed.leader(), Some(3), "{}", bed.story());
+    bed.advance_time(1_000);
+    assert_eq!(bed.leader(), Some(3), "{}", bed.logs());
     for number in 0..5 {
         bed.create(1, &format!("/a{number}"));
     }
@@ -94,14 +94,14 @@ fn one_is_away(permille: Option<u32>) -> Testbed {
     bed
 }
 
-fn how(bed: &Testbed, sid: Sid) -> Vec<String> {
+fn how(bed: &TestEnsemble, sid: Sid) -> Vec<String> {
     let word = format!("syncing server={sid} ");
     let lines = bed.nodes[&3].lines.iter().filter(|line| line.contains(&word));
     lines.cloned().collect()
 }
 
-fn is_whole(bed: &mut Testbed) {
-    assert!(bed.nodes[&1].serves, "{}", bed.story());
+fn is_whole(bed: &mut TestEnsemble) {
+    assert!(bed.nodes[&1].serves, "{}", bed.logs());
     assert!((0..40).all(|number| bed.has(1, &format!("/b{number}"))));
     let digest = |sid| bed.nodes[&sid].replica.as_ref().unwrap().tree().digest();
     assert_eq!(digest(1), digest(3));
@@ -116,9 +116,9 @@ fn the_log_on_disk_brings_a_learner_up() {
     bed.start(1);
     for number in 0..40 {
         bed.create(2, &format!("/d{number}"));
-        bed.pass(5);
+        bed.advance_time(5);
     }
-    bed.pass(1_000);
+    bed.advance_time(1_000);
     is_whole(&mut bed);
     let story = how(&bed, 1);
     let last = story.last().expect("it was brought up");
@@ -132,9 +132,9 @@ fn a_long_log_gives_way_to_the_database() {
     for (permille, log) in [(None, false), (Some(1), false), (Some(1_000_000), true)] {
         let mut bed = one_is_away(permille);
         bed.start(1);
-        bed.pass(2_000);
+        bed.advance_time(2_000);
         is_whole(&mut bed);
-        assert_eq!(bed.nodes[&1].base.is_none(), log, "{}", bed.story());
+        assert_eq!(bed.nodes[&1].base.is_none(), log, "{}", bed.logs());
     }
 }
 
@@ -149,7 +149,7 @@ fn a_log_that_cannot_be_read_gives_way_to_the_database() {
             txns => node.log[node.log.len() - 40 + txns].0,
         };
         bed.start(1);
-        bed.pass(5_000);
+        bed.advance_time(5_000);
         is_whole(&mut bed);
         let story = how(&bed, 1);
         assert!(story.last().unwrap().contains("by=SNAP"), "{story:?}");
@@ -165,8 +165,8 @@ fn much_is_written_while_the_database_is_sent() {
         let mut bed = one_is_away(None);
         bed.stuck.insert(3);
         bed.start(1);
-        bed.pass(500);
-        assert!(how(&bed, 1).iter().any(|line| line.contains("by=SNAP")), "{}", bed.story());
+        bed.advance_time(500);
+        assert!(how(&bed, 1).iter().any(|line| line.contains("by=SNAP")), "{}", bed.logs());
         for number in 0..40 {
             let xid = bed.create(2, &format!("/e{number}"));
             assert_eq!(bed.answer(2, xid), Some(Code::OK));
@@ -175,27 +175,27 @@ fn much_is_written_while_the_database_is_sent() {
             bed.nodes.get_mut(&3).unwrap().log_damaged_after = Zxid::ZERO;
         }
         bed.release(3);
-        bed.pass(5_000);
+        bed.advance_time(5_000);
         is_whole(&mut bed);
-        assert!((0..40).all(|number| bed.has(1, &format!("/e{number}"))), "{}", bed.story());
+        assert!((0..40).all(|number| bed.has(1, &format!("/e{number}"))), "{}", bed.logs());
     }
 }
 
 /// Goal: a learner can shorten its log before all of a long DIFF is on its disk, where it may not fit.
 #[test]
 fn a_learner_takes_a_snapshot_while_it_catches_up() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.create(2, "/a");
     bed.crash(1);
     bed.create(2, "/b");
     bed.start(1);
     bed.slow.insert(1);
-    bed.pass(700);
-    assert!(!bed.nodes[&1].serves, "{}", bed.story());
+    bed.advance_time(700);
+    assert!(!bed.nodes[&1].serves, "{}", bed.logs());
     bed.step(1, Event::SnapshotWanted);
     let is_taken = bed.nodes[&1].lines.iter().any(|line| line.starts_with("snapshot: taken"));
-    assert!(is_taken, "{}", bed.story());
-    bed.hurry(1);
-    bed.pass(700);
-    assert!(bed.nodes[&1].serves && bed.has(1, "/b"), "{}", bed.story());
+    assert!(is_taken, "{}", bed.logs());
+    bed.resume_disk(1);
+    bed.advance_time(700);
+    assert!(bed.nodes[&1].serves && bed.has(1, "/b"), "{}", bed.logs());
 }

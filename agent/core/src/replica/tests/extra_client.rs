@@ -6,21 +6,21 @@ use zk_wire::header::ReplyHeader;
 use zk_wire::jute::Reader;
 
 #[derive(Debug, Default)]
-pub(super) struct Guest {
+pub(super) struct ExtraClient {
     /// The response to the client's handshake.
-    pub greeted: Option<ConnectResponse>,
+    pub connect_response: Option<ConnectResponse>,
     /// The headers of all replies received so far.
     pub replies: Vec<ReplyHeader>,
     /// Whether the server has closed the connection.
     pub closed: bool,
 }
 
-impl Guest {
-    pub fn hear(&mut self, mut frames: &[u8]) {
-        while let frame::Cut::Frame { length } = frame::cut(frames, usize::MAX) {
+impl ExtraClient {
+    pub fn receive(&mut self, mut frames: &[u8]) {
+        while let frame::FrameStatus::Complete { length } = frame::peek(frames, usize::MAX) {
             let mut reader = Reader::new(&frames[4..4 + length]);
-            match self.greeted {
-                None => self.greeted = Some(ConnectResponse::decode(&mut reader).unwrap()),
+            match self.connect_response {
+                None => self.connect_response = Some(ConnectResponse::decode(&mut reader).unwrap()),
                 Some(_) => self.replies.push(ReplyHeader::decode(&mut reader).unwrap()),
             }
             frames = &frames[4 + length..];

@@ -2,23 +2,23 @@
 
 use zk_wire::Zxid;
 
-use super::testbed::Testbed;
+use super::testbed::TestEnsemble;
 use crate::event::Event;
 use crate::zab::packet::{self, kind};
 
 /// Whether there is a new leader 10 ms after the old one has crashed; one follows in any case.
 fn is_replaced_at_once(among_apache: bool) -> bool {
-    let mut bed = Testbed::of(&[1, 2, 3]);
-    bed.pass(1_000);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.advance_time(1_000);
     assert_eq!(bed.leader(), Some(3));
     for sid in [1, 2] {
-        bed.peers(sid).kinds.meet(3, !among_apache);
+        bed.peers(sid).implementations.record(3, !among_apache);
     }
     bed.crash(3);
-    bed.pass(10);
+    bed.advance_time(10);
     let at_once = bed.leader().is_some();
-    bed.pass(50);
-    assert_eq!(bed.leader(), Some(2), "{}", bed.story());
+    bed.advance_time(50);
+    assert_eq!(bed.leader(), Some(2), "{}", bed.logs());
     at_once
 }
 
@@ -34,16 +34,16 @@ fn the_wait_stays_while_a_member_is_apaches() {
 
 #[test]
 fn a_leader_whose_packet_is_still_arriving_is_not_silent() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     let to_leader = bed.links.iter().filter(|(here, there)| (here.0, there.0) == (1, 3));
     let peers: Vec<_> = to_leader.map(|(here, _)| here.1).collect();
     let peer = *peers.iter().find(|peer| bed.peers(1).inbox.contains_key(peer)).unwrap();
     let mut long = Vec::new();
     packet::put(kind::PING, Zxid::ZERO, Some(&[0; 100]), &mut long);
-    bed.held.insert(1);
+    bed.delayed.insert(1);
     for bytes in long.chunks(5).take(10) {
         bed.step(1, Event::PeerBytes { peer, bytes });
-        bed.pass(200);
+        bed.advance_time(200);
     }
-    assert!(bed.nodes[&1].serves, "{}", bed.story());
+    assert!(bed.nodes[&1].serves, "{}", bed.logs());
 }

@@ -5,10 +5,10 @@ use zk_wire::header::ReplyHeader;
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Zxid};
 
-use super::testbed::Testbed;
+use super::testbed::TestEnsemble;
 use crate::config::LocalSessions;
 use crate::event::Event;
-use crate::hash::Rng;
+use crate::hash::SeededRng;
 use crate::ids::ConnId;
 use crate::members::Sid;
 
@@ -17,11 +17,11 @@ const BEN: ConnId = ConnId(2);
 const TIMEOUT_MS: i32 = 6_000;
 
 /// Three servers under server 3.
-fn three(sessions: LocalSessions) -> Testbed {
-    let mut bed = Testbed::with(&[1, 2, 3], move |config| config.local_sessions = sessions);
-    assert_eq!(bed.leader(), Some(3), "{}", bed.story());
+fn three(sessions: LocalSessions) -> TestEnsemble {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], move |config| config.local_sessions = sessions);
+    assert_eq!(bed.leader(), Some(3), "{}", bed.logs());
     let xid = bed.create(2, "/first");
-    assert_eq!(bed.answer(2, xid), Some(Code::OK), "{}", bed.story());
+    assert_eq!(bed.answer(2, xid), Some(Code::OK), "{}", bed.logs());
     bed
 }
 
@@ -42,50 +42,50 @@ fn create(path: &str, flags: i32) -> Vec<u8> {
     body
 }
 
-fn session_of(bed: &Testbed, sid: Sid, conn: ConnId) -> ConnectResponse {
-    let guest = &bed.nodes[&sid].guests[&conn];
-    guest.greeted.clone().unwrap_or_else(|| panic!("no answer: {}", bed.story()))
+fn session_of(bed: &TestEnsemble, sid: Sid, conn: ConnId) -> ConnectResponse {
+    let guest = &bed.nodes[&sid].extra_clients[&conn];
+    guest.connect_response.clone().unwrap_or_else(|| panic!("no answer: {}", bed.logs()))
 }
 
 /// A new session on a server.
-fn open(bed: &mut Testbed, sid: Sid, conn: ConnId) -> ConnectResponse {
-    bed.greet(sid, conn, &hello(None));
+fn open(bed: &mut TestEnsemble, sid: Sid, conn: ConnId) -> ConnectResponse {
+    bed.connect_client(sid, conn, &hello(None));
     session_of(bed, sid, conn)
 }
 
 /// A client comes back to its session on some server; whether that was granted.
-fn reattach(bed: &mut Testbed, sid: Sid, conn: ConnId, old: &ConnectResponse) -> bool {
-    bed.greet(sid, conn, &hello(Some(old)));
+fn reattach(bed: &mut TestEnsemble, sid: Sid, conn: ConnId, old: &ConnectResponse) -> bool {
+    bed.connect_client(sid, conn, &hello(Some(old)));
     bed.deliver();
     session_of(bed, sid, conn).session_id == old.session_id
 }
 
-fn replies(bed: &Testbed, sid: Sid, conn: ConnId) -> &[ReplyHeader] {
-    &bed.nodes[&sid].guests[&conn].replies
+fn replies(bed: &TestEnsemble, sid: Sid, conn: ConnId) -> &[ReplyHeader] {
+    &bed.nodes[&sid].extra_clients[&conn].replies
 }
 
-fn codes(bed: &Testbed, sid: Sid, conn: ConnId) -> Vec<(i32, Code)> {
+fn codes(bed: &TestEnsemble, sid: Sid, conn: ConnId) -> Vec<(i32, Code)> {
     replies(bed, sid, conn).iter().map(|reply| (reply.xid, reply.code)).collect()
 }
 
-fn zxid(bed: &Testbed, sid: Sid) -> Zxid {
+fn zxid(bed: &TestEnsemble, sid: Sid) -> Zxid {
     bed.nodes[&sid].replica.as_ref().unwrap().tree().last_zxid()
 }
 
-fn knows(bed: &Testbed, sid: Sid, session: &ConnectResponse) -> bool {
+fn knows(bed: &TestEnsemble, sid: Sid, session: &ConnectResponse) -> bool {
     bed.nodes[&sid].replica.as_ref().unwrap().knows_session(session.session_id)
 }
 
-fn locals(bed: &Testbed, sid: Sid) -> usize {
+fn locals(bed: &TestEnsemble, sid: Sid) -> usize {
     bed.nodes[&sid].replica.as_ref().unwrap().status().local_sessions
 }
 
 /// Every ephemeral belongs to an existing session.
-fn assert_owned(bed: &Testbed) {
+fn assert_owned(bed: &TestEnsemble) {
     for node in bed.nodes.values() {
         let Some(replica) = &node.replica else { continue };
         for (session, paths) in replica.ephemerals() {
-            assert!(replica.knows_session(session), "{paths:?} of {session:#x}: {}", bed.story());
+            assert!(replica.knows_session(session), "{paths:?} of {session:#x}: {}", bed.logs());
         }
     }
 }
@@ -97,7 +97,7 @@ fn a_local_session_is_in_no_txn_and_writes_all_the_same() {
         let before = zxid(&bed, sid);
         let ann = open(&mut bed, sid, ANN);
         assert_eq!(ann.session_id >> 56, sid);
-        bed.pass(500);
+        bed.advance_time(500);
         assert_eq!((zxid(&bed, sid), locals(&bed, sid)), (before, 1));
         assert!(!knows(&bed, sid, &ann));
         bed.send(sid, ANN, 1, Op::CREATE, &create("/a", 0));
@@ -108,8 +108,8 @@ fn a_local_session_is_in_no_txn_and_writes_all_the_same() {
         bed.send(sid, ANN, 4, Op::CREATE, &create("/late", 1));
         bed.deliver();
         let expected = [1, 2, 3].map(|xid| (xid, Code::OK));
-        assert_eq!(codes(&bed, sid, ANN), expected, "{}", bed.story());
-        assert!(bed.nodes[&sid].guests[&ANN].closed);
+        assert_eq!(codes(&bed, sid, ANN), expected, "{}", bed.logs());
+        assert!(bed.nodes[&sid].extra_clients[&ANN].closed);
         // There were only two txns.
         assert_eq!(replies(&bed, sid, ANN)[2].zxid, Zxid(before.0 + 2));
         for sid in 1..=3 {
@@ -124,14 +124,14 @@ fn a_local_session_lives_and_ends_with_its_server() {
     let (ann, ben) = (open(&mut bed, 1, ANN), open(&mut bed, 1, BEN));
     // Ann is heard of, from two connections one after the other; Ben is not.
     for _ in 0..8 {
-        bed.pass(1_000);
+        bed.advance_time(1_000);
         bed.send(1, ANN, -2, Op::PING, &[]);
     }
-    assert!(bed.nodes[&1].guests[&BEN].closed, "{}", bed.story());
-    assert!(!bed.nodes[&1].guests[&ANN].closed, "{}", bed.story());
+    assert!(bed.nodes[&1].extra_clients[&BEN].closed, "{}", bed.logs());
+    assert!(!bed.nodes[&1].extra_clients[&ANN].closed, "{}", bed.logs());
     assert!(!reattach(&mut bed, 1, BEN, &ben), "it has expired");
     assert!(reattach(&mut bed, 1, BEN, &ann));
-    assert!(bed.nodes[&1].guests[&ANN].closed, "one connection at a time");
+    assert!(bed.nodes[&1].extra_clients[&ANN].closed, "one connection at a time");
     for elsewhere in [2, 3] {
         assert!(!reattach(&mut bed, elsewhere, ANN, &ann), "only server 1 knows it");
     }
@@ -143,8 +143,8 @@ fn a_local_session_lives_and_ends_with_its_server() {
     assert!(!reattach(&mut bed, 2, ConnId(5), &at_leader), "the leader's own is local, too");
     // Another leader: local sessions do not outlive the role of their server.
     bed.crash(3);
-    bed.pass(5_000);
-    assert!(bed.leader().is_some(), "{}", bed.story());
+    bed.advance_time(5_000);
+    assert!(bed.leader().is_some(), "{}", bed.logs());
     assert_eq!(locals(&bed, 1), 0);
     assert!(!reattach(&mut bed, 1, ConnId(6), &ann));
 }
@@ -167,7 +167,7 @@ fn an_ephemeral_is_refused_without_upgrading() {
         let expected =
             [Code::OK, local, local, Code::BAD_ARGUMENTS, Code::SESSION_EXPIRED, Code::OK];
         let found: Vec<Code> = replies(&bed, sid, ANN).iter().map(|reply| reply.code).collect();
-        assert_eq!(found, expected, "{}", bed.story());
+        assert_eq!(found, expected, "{}", bed.logs());
         assert_eq!(zxid(&bed, sid).0, before.0 + 6);
     }
 }
@@ -184,7 +184,7 @@ fn an_ephemeral_makes_a_session_the_ensembles() {
         bed.send(sid, ANN, 4, Op::CREATE2, &create("/f", 1));
         bed.deliver();
         let expected = [1, 2, 3, 4].map(|xid| (xid, Code::OK));
-        assert_eq!(codes(&bed, sid, ANN), expected, "{}", bed.story());
+        assert_eq!(codes(&bed, sid, ANN), expected, "{}", bed.logs());
         // The session has a txn of its own between the two.
         let zxids: Vec<i64> = replies(&bed, sid, ANN).iter().map(|r| r.zxid.0).collect();
         let at = before.0;
@@ -194,10 +194,10 @@ fn an_ephemeral_makes_a_session_the_ensembles() {
         assert!((1..=3).all(|sid| knows(&bed, sid, &ann)));
         // It moves like any other, and its old connection ends with its next write.
         let elsewhere = if sid == 1 { 2 } else { 1 };
-        assert!(reattach(&mut bed, elsewhere, BEN, &ann), "{}", bed.story());
+        assert!(reattach(&mut bed, elsewhere, BEN, &ann), "{}", bed.logs());
         bed.send(sid, ANN, 5, Op::CREATE, &create("/g", 0));
         bed.deliver();
-        assert!(bed.nodes[&sid].guests[&ANN].closed && !bed.has(1, "/g"));
+        assert!(bed.nodes[&sid].extra_clients[&ANN].closed && !bed.has(1, "/g"));
         bed.send(elsewhere, BEN, 1, Op::CLOSE_SESSION, &[]);
         bed.deliver();
         assert!((1..=3).all(|sid| !bed.has(sid, "/e") && !knows(&bed, sid, &ann)));
@@ -211,7 +211,7 @@ fn a_session_that_is_upgraded_and_closed_at_once_leaves_nothing() {
     for sid in [1, 3] {
         let mut bed = three(LocalSessions::Upgraded);
         let ann = open(&mut bed, sid, ANN);
-        bed.held.extend([2]);
+        bed.delayed.extend([2]);
         for (xid, path) in [(1, "/e"), (2, "/f")] {
             bed.send(sid, ANN, xid, Op::CREATE, &create(path, 1));
         }
@@ -219,9 +219,9 @@ fn a_session_that_is_upgraded_and_closed_at_once_leaves_nothing() {
         bed.send(sid, ANN, 4, Op::CREATE, &create("/g", 1));
         bed.deliver();
         bed.release(2);
-        bed.pass(100);
+        bed.advance_time(100);
         let codes = codes(&bed, sid, ANN);
-        assert_eq!(codes, [1, 2, 3].map(|xid| (xid, Code::OK)), "{}", bed.story());
+        assert_eq!(codes, [1, 2, 3].map(|xid| (xid, Code::OK)), "{}", bed.logs());
         assert_owned(&bed);
         for other in 1..=3 {
             assert!(!knows(&bed, other, &ann));
@@ -236,21 +236,21 @@ fn a_client_that_comes_back_while_it_is_upgraded_keeps_its_session() {
         let mut bed = three(LocalSessions::Upgraded);
         let ann = open(&mut bed, sid, ANN);
         // Nobody acknowledges for now.
-        bed.held.extend((1..=3).filter(|other| *other != sid));
+        bed.delayed.extend((1..=3).filter(|other| *other != sid));
         bed.send(sid, ANN, 1, Op::CREATE, &create("/e", 1));
         bed.deliver();
-        bed.greet(sid, BEN, &hello(Some(&ann)));
+        bed.connect_client(sid, BEN, &hello(Some(&ann)));
         bed.deliver();
-        assert!(bed.nodes[&sid].guests[&ANN].closed, "one connection at a time");
+        assert!(bed.nodes[&sid].extra_clients[&ANN].closed, "one connection at a time");
         for other in (1..=3).filter(|other| *other != sid) {
             bed.release(other);
         }
-        bed.pass(200);
+        bed.advance_time(200);
         let again = session_of(&bed, sid, BEN);
-        assert_eq!(again.session_id, ann.session_id, "{}", bed.story());
+        assert_eq!(again.session_id, ann.session_id, "{}", bed.logs());
         bed.send(sid, BEN, 2, Op::CREATE, &create("/f", 1));
         bed.deliver();
-        assert_eq!(codes(&bed, sid, BEN), [(2, Code::OK)], "{}", bed.story());
+        assert_eq!(codes(&bed, sid, BEN), [(2, Code::OK)], "{}", bed.logs());
         assert_owned(&bed);
         assert!(bed.has(1, "/e") && knows(&bed, 2, &ann) && locals(&bed, sid) == 0);
     }
@@ -265,26 +265,26 @@ fn a_leader_that_goes_in_the_middle_of_an_upgrade_leaves_all_or_nothing() {
     for (at, held) in [(1, &[3][..]), (1, &[1, 2]), (1, &[1]), (3, &[1, 2]), (3, &[1])] {
         let mut bed = three(LocalSessions::Upgraded);
         let ann = open(&mut bed, at, ANN);
-        bed.held.extend(held);
+        bed.delayed.extend(held);
         bed.send(at, ANN, 1, Op::CREATE, &create("/e", 1));
         bed.deliver();
         bed.crash(3);
-        bed.lose_held();
-        bed.held.clear();
-        bed.pass(5_000);
-        let leader = bed.leader().unwrap_or_else(|| panic!("{}", bed.story()));
+        bed.drop_delayed();
+        bed.delayed.clear();
+        bed.advance_time(5_000);
+        let leader = bed.leader().unwrap_or_else(|| panic!("{}", bed.logs()));
         assert_owned(&bed);
         let happened = knows(&bed, leader, &ann);
-        assert_eq!(happened, held.len() == 1 && held != [3], "{held:?} {}", bed.story());
-        assert_eq!(happened, bed.has(leader, "/e"), "{held:?} {}", bed.story());
-        assert_eq!(reattach(&mut bed, 1, BEN, &ann), happened, "{held:?} {}", bed.story());
+        assert_eq!(happened, held.len() == 1 && held != [3], "{held:?} {}", bed.logs());
+        assert_eq!(happened, bed.has(leader, "/e"), "{held:?} {}", bed.logs());
+        assert_eq!(reattach(&mut bed, 1, BEN, &ann), happened, "{held:?} {}", bed.logs());
         bed.start(3);
-        bed.pass(3_000);
+        bed.advance_time(3_000);
         assert_owned(&bed);
-        assert_eq!(bed.has(3, "/e"), happened, "{held:?} {}", bed.story());
+        assert_eq!(bed.has(3, "/e"), happened, "{held:?} {}", bed.logs());
         // A session whose client does not return expires.
         bed.step(1, Event::ClientClosed { conn: BEN });
-        bed.pass(i64::from(TIMEOUT_MS) + 3_000);
+        bed.advance_time(i64::from(TIMEOUT_MS) + 3_000);
         assert!((1..=3).all(|sid| !bed.has(sid, "/e") && !knows(&bed, sid, &ann)));
     }
 }
@@ -294,31 +294,31 @@ fn a_leader_that_goes_in_the_middle_of_an_upgrade_leaves_all_or_nothing() {
 #[test]
 fn an_end_that_waits_in_the_throttle_is_carried_out() {
     for sessions in [LocalSessions::Off, LocalSessions::On] {
-        let mut bed = Testbed::with(&[1, 2, 3], move |config| {
+        let mut bed = TestEnsemble::with(&[1, 2, 3], move |config| {
             config.local_sessions = sessions;
             config.throttle_requests_max = 1;
         });
         for (sid, path) in [(1, "/at1"), (2, "/at2")] {
             let xid = bed.create(sid, path);
-            assert_eq!(bed.answer(sid, xid), Some(Code::OK), "{}", bed.story());
+            assert_eq!(bed.answer(sid, xid), Some(Code::OK), "{}", bed.logs());
         }
         for (sid, conn) in [(1, ANN), (3, BEN)] {
-            bed.greet(sid, conn, &hello(None));
+            bed.connect_client(sid, conn, &hello(None));
             bed.deliver();
         }
         let ann = session_of(&bed, 1, ANN);
         // Server 1 has an uncommitted txn while the leader receives nothing.
         bed.send(3, BEN, 1, Op::CREATE, &create("/b", 0));
-        bed.held.insert(3);
+        bed.delayed.insert(3);
         bed.deliver();
         assert_eq!(bed.replica(1).status().outstanding, 1, "the throttle is not reached");
         bed.send(1, ANN, 1, Op::CLOSE_SESSION, &[]);
         bed.step(1, Event::ClientClosed { conn: ANN });
         bed.deliver();
         bed.release(3);
-        bed.pass(200);
-        assert!(bed.has(1, "/b") && !knows(&bed, 1, &ann), "{}", bed.story());
-        assert!((1..=3).all(|sid| zxid(&bed, sid) == zxid(&bed, 1)), "{}", bed.story());
+        bed.advance_time(200);
+        assert!(bed.has(1, "/b") && !knows(&bed, 1, &ann), "{}", bed.logs());
+        assert!((1..=3).all(|sid| zxid(&bed, sid) == zxid(&bed, 1)), "{}", bed.logs());
         assert_eq!(locals(&bed, 1), usize::from(sessions == LocalSessions::On));
     }
 }
@@ -342,8 +342,8 @@ fn a_leader_knows_its_own() {
 
 /// Random actions of clients, and what the clients must find.
 struct Workload {
-    bed: Testbed,
-    rng: Rng,
+    bed: TestEnsemble,
+    rng: SeededRng,
     next_conn: u32,
     /// Server, connection and xids of creates of ephemerals, with their paths.
     asked: Vec<(Sid, ConnId, i32, String)>,
@@ -361,9 +361,9 @@ impl Workload {
     fn greet(&mut self, sid: Sid, session: Option<&ConnectResponse>) {
         let conn = ConnId(self.next_conn);
         self.next_conn += 1;
-        self.bed.greet(sid, conn, &hello(session));
+        self.bed.connect_client(sid, conn, &hello(session));
         self.conns.push((sid, conn));
-        if let Some(greeted) = &self.bed.nodes[&sid].guests[&conn].greeted
+        if let Some(greeted) = &self.bed.nodes[&sid].extra_clients[&conn].connect_response
             && session.is_none()
         {
             self.sessions.push(greeted.clone());
@@ -407,9 +407,9 @@ impl Workload {
                 self.conns.retain(|(at, _)| *at != sid);
             }
             13..=14 if !runs => self.bed.start(sid),
-            15 => drop(self.bed.held.insert(sid)),
+            15 => drop(self.bed.delayed.insert(sid)),
             16 => self.bed.release(sid),
-            17 => self.bed.pass(self.rng.below(3_000) as i64),
+            17 => self.bed.advance_time(self.rng.below(3_000) as i64),
             _ => self.bed.deliver(),
         }
     }
@@ -419,19 +419,19 @@ impl Workload {
         assert_owned(&self.bed);
         for (sid, conn, xid, path) in std::mem::take(&mut self.asked) {
             let node = &self.bed.nodes[&sid];
-            let Some(guest) = node.guests.get(&conn) else { continue };
+            let Some(guest) = node.extra_clients.get(&conn) else { continue };
             let Some(reply) = guest.replies.iter().find(|reply| reply.xid == xid) else {
                 self.asked.push((sid, conn, xid, path));
                 continue;
             };
-            let session = guest.greeted.as_ref().expect("it was answered").session_id;
+            let session = guest.connect_response.as_ref().expect("it was answered").session_id;
             let replica = node.replica.as_ref().expect("its guests are there");
             let owned =
                 replica.tree().find(&path).map(|at| replica.tree().stat(at).ephemeral_owner);
             assert!(
                 reply.code != Code::OK || owned == Some(session) || !replica.knows_session(session),
                 "{path} of {session:#x} belongs to {owned:?}: {}",
-                self.bed.story()
+                self.bed.logs()
             );
         }
     }
@@ -444,7 +444,7 @@ fn upgrades_by_chance_leave_no_ephemeral_without_a_session() {
         let bed = three(LocalSessions::Upgraded);
         let mut many = Workload {
             bed,
-            rng: Rng::new(seed),
+            rng: SeededRng::new(seed),
             next_conn: 1,
             asked: Vec::new(),
             sessions: Vec::new(),
@@ -466,23 +466,23 @@ fn upgrades_by_chance_leave_no_ephemeral_without_a_session() {
             upgraded += bed.nodes[&sid].lines.iter().filter(count).count();
         }
         // All clients leave; only persistent znodes remain.
-        bed.pass(20_000);
+        bed.advance_time(20_000);
         for (sid, conn) in conns {
             bed.step(sid, Event::ClientClosed { conn });
         }
         for node in bed.nodes.values() {
-            assert!(node.serves, "{}", bed.story());
+            assert!(node.serves, "{}", bed.logs());
         }
-        bed.pass(25_000);
+        bed.advance_time(25_000);
         let xid = bed.create(1, "/last");
-        assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.story());
+        assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.logs());
         for sid in 1..=3 {
             let replica = bed.nodes[&sid].replica.as_ref().unwrap();
-            assert_eq!(replica.sessions().count(), 0, "{}", bed.story());
+            assert_eq!(replica.sessions().count(), 0, "{}", bed.logs());
             // The one that has just written, and is not upgraded for that.
-            assert_eq!(locals(&bed, sid), usize::from(sid == 1), "{}", bed.story());
-            assert_eq!(replica.ephemerals(), [], "{}", bed.story());
-            assert_eq!(zxid(&bed, sid), zxid(&bed, 1), "{}", bed.story());
+            assert_eq!(locals(&bed, sid), usize::from(sid == 1), "{}", bed.logs());
+            assert_eq!(replica.ephemerals(), [], "{}", bed.logs());
+            assert_eq!(zxid(&bed, sid), zxid(&bed, 1), "{}", bed.logs());
         }
     }
     assert!(upgraded > 200, "{upgraded} were upgraded");

@@ -2,10 +2,10 @@
 
 use zk_wire::{Code, Zxid};
 
-use super::testbed::{Testbed, line, voters};
+use super::testbed::{TestEnsemble, line, voters};
 use crate::members::Sid;
 
-fn serve(bed: &Testbed, sids: &[Sid]) -> bool {
+fn serve(bed: &TestEnsemble, sids: &[Sid]) -> bool {
     sids.iter().all(|sid| bed.nodes[sid].serves)
 }
 
@@ -13,10 +13,10 @@ fn serve(bed: &Testbed, sids: &[Sid]) -> bool {
 /// because nothing was acknowledged without it.
 #[test]
 fn a_proposed_configuration_goes_with_its_txn() {
-    let mut bed = Testbed::of(&[1]);
-    bed.enter(2, voters(&[1, 2]));
-    bed.pass(1_000);
-    assert!(serve(&bed, &[1, 2]), "{}", bed.story());
+    let mut bed = TestEnsemble::of(&[1]);
+    bed.add_server(2, voters(&[1, 2]));
+    bed.advance_time(1_000);
+    assert!(serve(&bed, &[1, 2]), "{}", bed.logs());
     // Its client has a session before the disk is slow.
     bed.create(1, "/s");
     bed.slow.insert(1);
@@ -28,65 +28,65 @@ fn a_proposed_configuration_goes_with_its_txn() {
     assert_eq!(node.log.pop().unwrap().0, Zxid(proposed));
     bed.slow.clear();
     bed.start(1);
-    bed.pass(20_000);
-    assert!(serve(&bed, &[1, 2]), "{}", bed.story());
+    bed.advance_time(20_000);
+    assert!(serve(&bed, &[1, 2]), "{}", bed.logs());
     assert_eq!((bed.members(1), bed.members(2)), (vec![1], vec![1]));
     let xid = bed.create(2, "/a");
-    assert_eq!(bed.answer(2, xid), Some(Code::OK), "{}", bed.story());
+    assert_eq!(bed.answer(2, xid), Some(Code::OK), "{}", bed.logs());
 }
 
 /// Goal: a server that was removed, and is started with an old list, leads no ensemble together with one
 /// that missed the change.
 #[test]
 fn who_was_removed_makes_no_second_ensemble() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
-    bed.enter(4, voters(&[1, 2, 3, 4]));
-    bed.pass(1_000);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.add_server(4, voters(&[1, 2, 3, 4]));
+    bed.advance_time(1_000);
     bed.crash(1);
     let xid = bed.reconfigure(2, &[line(4, "participant")], "3");
-    assert_eq!(bed.answer(2, xid), Some(Code::OK), "{}", bed.story());
-    bed.pass(2_000);
+    assert_eq!(bed.answer(2, xid), Some(Code::OK), "{}", bed.logs());
+    bed.advance_time(2_000);
     (2..=4).for_each(|sid| bed.crash(sid));
     let ensemble = bed.nodes.get_mut(&3).unwrap().config.ensemble.as_mut().unwrap();
     (ensemble.members, ensemble.proposed) = (voters(&[1, 2, 3]), None);
     bed.start(3);
     bed.start(1);
-    bed.pass(20_000);
-    assert!(!bed.nodes[&1].serves && !bed.nodes[&3].serves, "{}", bed.story());
+    bed.advance_time(20_000);
+    assert!(!bed.nodes[&1].serves && !bed.nodes[&3].serves, "{}", bed.logs());
     bed.start(2);
     bed.start(4);
-    bed.pass(20_000);
-    assert!(serve(&bed, &[1, 2, 3, 4]), "{}", bed.story());
-    assert!((1..=4).all(|sid| bed.members(sid) == [1, 2, 4]), "{}", bed.story());
+    bed.advance_time(20_000);
+    assert!(serve(&bed, &[1, 2, 3, 4]), "{}", bed.logs());
+    assert!((1..=4).all(|sid| bed.members(sid) == [1, 2, 4]), "{}", bed.logs());
 }
 
 /// Goal: a log can be cut to the beginning of an epoch, which has no txn of its own.
 #[test]
 fn a_log_is_cut_to_where_an_epoch_begins() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.create(3, "/a");
     bed.crash(3);
-    bed.pass(8_000);
+    bed.advance_time(8_000);
     let leader = bed.leader().unwrap();
     let follower = 3 - leader;
     bed.start(3);
-    bed.pass(3_000);
+    bed.advance_time(3_000);
     // Only one other server has the epoch's first txn.
-    bed.held.extend([follower, 3]);
+    bed.delayed.extend([follower, 3]);
     bed.create(leader, "/b");
-    bed.held.insert(leader);
+    bed.delayed.insert(leader);
     bed.release(follower);
     let logged = bed.nodes[&follower].log.last().unwrap().0;
-    assert_eq!(logged.counter(), 1, "{}", bed.story());
+    assert_eq!(logged.counter(), 1, "{}", bed.logs());
     bed.crash(follower);
-    bed.lose_held();
-    bed.held.clear();
+    bed.drop_delayed();
+    bed.delayed.clear();
     bed.start(follower);
-    bed.pass(500);
+    bed.advance_time(500);
     let told = |text: &str| bed.nodes[&follower].lines.iter().any(|line| line.contains(text));
-    assert!(told("kind=14") && !told("cannot be truncated"), "{}", bed.story());
-    bed.pass(8_000);
-    assert!(serve(&bed, &[follower, leader]), "{}", bed.story());
+    assert!(told("kind=14") && !told("cannot be truncated"), "{}", bed.logs());
+    bed.advance_time(8_000);
+    assert!(serve(&bed, &[follower, leader]), "{}", bed.logs());
 }
 
 /// Goal: a server without a vote that has promised an epoch above the leader's is let in at once, whether the
@@ -94,22 +94,22 @@ fn a_log_is_cut_to_where_an_epoch_begins() {
 #[test]
 fn a_newer_promise_of_a_server_without_a_vote_begins_a_new_epoch() {
     for txns in [0, 3] {
-        let mut bed = Testbed::of(&[1, 2, 3]);
+        let mut bed = TestEnsemble::of(&[1, 2, 3]);
         for number in 0..txns {
             bed.create(1, &format!("/{number}"));
         }
-        let looked = |bed: &Testbed| {
+        let looked = |bed: &TestEnsemble| {
             let lines = bed.nodes.values().take(3).flat_map(|node| &node.lines);
             lines.filter(|line| line.contains("looking for a leader")).count()
         };
         let before = looked(&bed);
-        bed.enter(4, voters(&[1, 2, 3, 4]));
+        bed.add_server(4, voters(&[1, 2, 3, 4]));
         bed.crash(4);
         bed.nodes.get_mut(&4).unwrap().epochs.accepted = 9;
         bed.start(4);
-        bed.pass(5_000);
-        assert!(serve(&bed, &[1, 2, 3, 4]), "{txns} txns: {}", bed.story());
-        assert_eq!((bed.nodes[&1].epochs.current, looked(&bed)), (10, before), "{}", bed.story());
+        bed.advance_time(5_000);
+        assert!(serve(&bed, &[1, 2, 3, 4]), "{txns} txns: {}", bed.logs());
+        assert_eq!((bed.nodes[&1].epochs.current, looked(&bed)), (10, before), "{}", bed.logs());
     }
 }
 
@@ -117,9 +117,9 @@ fn a_newer_promise_of_a_server_without_a_vote_begins_a_new_epoch() {
 /// quorum can: the first leads, and the second cuts it off.
 #[test]
 fn a_new_voter_cuts_off_what_no_quorum_can_have() {
-    let mut bed = Testbed::of(&[1]);
-    bed.enter(2, voters(&[1, 2]));
-    bed.pass(1_000);
+    let mut bed = TestEnsemble::of(&[1]);
+    bed.add_server(2, voters(&[1, 2]));
+    bed.advance_time(1_000);
     bed.create(1, "/s");
     bed.slow.insert(2);
     let xid = bed.reconfigure(1, &[line(2, "participant")], "");
@@ -130,14 +130,14 @@ fn a_new_voter_cuts_off_what_no_quorum_can_have() {
     bed.crash(1);
     let log = &mut bed.nodes.get_mut(&1).unwrap().log;
     log.retain(|(zxid, _)| *zxid <= kept);
-    assert!(bed.nodes[&2].log.last().unwrap().0 > kept, "{}", bed.story());
+    assert!(bed.nodes[&2].log.last().unwrap().0 > kept, "{}", bed.logs());
     bed.slow.clear();
-    bed.hurry(2);
+    bed.resume_disk(2);
     bed.start(1);
-    bed.pass(30_000);
-    assert!(serve(&bed, &[1, 2]), "{}", bed.story());
+    bed.advance_time(30_000);
+    assert!(serve(&bed, &[1, 2]), "{}", bed.logs());
     let xid = bed.create(2, "/a");
-    assert_eq!(bed.answer(2, xid), Some(Code::OK), "{}", bed.story());
+    assert_eq!(bed.answer(2, xid), Some(Code::OK), "{}", bed.logs());
     let digest = |sid| bed.nodes[&sid].replica.as_ref().unwrap().tree().digest();
     assert_eq!(digest(1), digest(2));
 }

@@ -3,27 +3,27 @@
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Writer};
 
-use super::testbed::Testbed;
+use super::testbed::TestEnsemble;
 use crate::event::Event;
 
 const BYTES_MAX: u64 = 20_000;
 /// Where large writes end.
 const LARGE_BYTES_MAX: u64 = 19_000;
 
-fn create(bed: &mut Testbed, number: usize) -> Option<Code> {
+fn create(bed: &mut TestEnsemble, number: usize) -> Option<Code> {
     create_with(bed, number, &[0; 1000])
 }
 
-fn create_with(bed: &mut Testbed, number: usize, data: &[u8]) -> Option<Code> {
-    let xid = bed.ask(1, Op::CREATE, |out| {
+fn create_with(bed: &mut TestEnsemble, number: usize, data: &[u8]) -> Option<Code> {
+    let xid = bed.request(1, Op::CREATE, |out| {
         encode_create(out, &format!("/{number}"), Some(data), &Acl::open(), 0, None);
     });
     bed.answer(1, xid)
 }
 
 /// Changes `/0` through server 2, whose session is opened by the first call.
-fn change(bed: &mut Testbed, op: Op, middle: impl FnOnce(&mut Vec<u8>)) -> Option<Code> {
-    let xid = bed.ask(2, op, |out| {
+fn change(bed: &mut TestEnsemble, op: Op, middle: impl FnOnce(&mut Vec<u8>)) -> Option<Code> {
+    let xid = bed.request(2, op, |out| {
         out.put_string("/0");
         middle(out);
         out.put_int(-1);
@@ -35,11 +35,11 @@ fn change(bed: &mut Testbed, op: Op, middle: impl FnOnce(&mut Vec<u8>)) -> Optio
 /// Method: the leader's disk is slow, so it has to count txns that it has not applied.
 #[test]
 fn only_growth_is_refused() {
-    let bed = &mut Testbed::with(&[1, 2, 3], |config| config.tree_bytes_max = BYTES_MAX);
+    let bed = &mut TestEnsemble::with(&[1, 2, 3], |config| config.tree_bytes_max = BYTES_MAX);
     assert_eq!((bed.leader(), create(bed, 0)), (Some(3), Some(Code::OK)));
     bed.slow.insert(3);
     (1..30).for_each(|number| assert!(create(bed, number).is_some()));
-    bed.hurry(3);
+    bed.resume_disk(3);
     let last = (30..40).map(|number| create(bed, number)).fold(None, |_, code| code);
     assert_eq!(last, Some(Code::SYSTEM_ERROR));
     assert!((LARGE_BYTES_MAX - 1300..=LARGE_BYTES_MAX).contains(&bed.replica(1).tree().weight()));
@@ -60,9 +60,9 @@ fn only_growth_is_refused() {
 /// Method: values of falling size take all the room that a large write can get.
 #[test]
 fn small_writes_go_on_after_large_ones() {
-    let bed = &mut Testbed::with(&[1, 2, 3], |config| config.tree_bytes_max = BYTES_MAX);
+    let bed = &mut TestEnsemble::with(&[1, 2, 3], |config| config.tree_bytes_max = BYTES_MAX);
     let mut numbers = 0..;
-    let mut fill = |bed: &mut Testbed, bytes: usize| {
+    let mut fill = |bed: &mut TestEnsemble, bytes: usize| {
         let codes = numbers.by_ref().take(100).map(|it| create_with(bed, it, &vec![0; bytes]));
         codes.take_while(|code| *code == Some(Code::OK)).count()
     };
@@ -78,10 +78,10 @@ fn small_writes_go_on_after_large_ones() {
 /// Method: counted with their full paths, fewer than 30 of these znodes would fit.
 #[test]
 fn a_long_parent_path_counts_once() {
-    let bed = &mut Testbed::with(&[1, 2, 3], |config| config.tree_bytes_max = BYTES_MAX);
+    let bed = &mut TestEnsemble::with(&[1, 2, 3], |config| config.tree_bytes_max = BYTES_MAX);
     let parent = format!("/{}", "p".repeat(500));
     let mut create_at = |path: &str| {
-        let xid = bed.ask(1, Op::CREATE, |out| {
+        let xid = bed.request(1, Op::CREATE, |out| {
             encode_create(out, path, None, &Acl::open(), 0, None);
         });
         bed.answer(1, xid)

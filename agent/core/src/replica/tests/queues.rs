@@ -1,18 +1,18 @@
 //! What a leader measures of its learners' queues.
 
-use super::testbed::Testbed;
+use super::testbed::TestEnsemble;
 
 /// Goal: a leader counts the packets that waited for the network, and the wait of the first one.
 /// Method: the leader hears of no drained connection during five writes and 30 ms.
 #[test]
 fn a_queue_is_measured_when_the_network_has_emptied_it() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     let leader = bed.leader().unwrap();
     bed.create(leader, "/session");
     bed.replica(leader).measures().queues.clear();
     bed.stuck.insert(leader);
     (0..5).for_each(|number| _ = bed.create(leader, &format!("/n{number}")));
-    bed.pass(30);
+    bed.advance_time(30);
     assert!(bed.replica(leader).measures().queues.is_empty());
     bed.release(leader);
     let queues = &bed.replica(leader).measures().queues;

@@ -3,19 +3,19 @@
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op};
 
-use super::testbed::Testbed;
+use super::testbed::TestEnsemble;
 use crate::members::Sid;
 
 /// Three servers under server 3 that enforce quotas, with room for two znodes below `/w`.
-fn walled() -> Testbed {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+fn walled() -> TestEnsemble {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     for sid in 1..=3 {
         bed.crash(sid);
         bed.nodes.get_mut(&sid).unwrap().config.enforce_quota = true;
     }
     (1..=3).for_each(|sid| bed.start(sid));
-    bed.pass(1_000);
-    assert_eq!(bed.leader(), Some(3), "{}", bed.story());
+    bed.advance_time(1_000);
+    assert_eq!(bed.leader(), Some(3), "{}", bed.logs());
     for (path, data) in [
         ("/w", ""),
         ("/zookeeper/quota/w", ""),
@@ -23,7 +23,7 @@ fn walled() -> Testbed {
         ("/zookeeper/quota/w/zookeeper_stats", "count=0,bytes=0"),
     ] {
         let data = Some(data.as_bytes());
-        let xid = bed.ask(1, Op::CREATE, |out| {
+        let xid = bed.request(1, Op::CREATE, |out| {
             encode_create(out, path, data, &Acl::open(), 0, None);
         });
         assert_eq!(bed.answer(1, xid), Some(Code::OK), "{path}");
@@ -31,7 +31,7 @@ fn walled() -> Testbed {
     bed
 }
 
-fn create(bed: &mut Testbed, sid: Sid, path: &str) -> Option<Code> {
+fn create(bed: &mut TestEnsemble, sid: Sid, path: &str) -> Option<Code> {
     let xid = bed.create(sid, path);
     bed.answer(sid, xid)
 }

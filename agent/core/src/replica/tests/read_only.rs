@@ -3,7 +3,7 @@
 use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
 use zk_wire::{Code, Op};
 
-use super::testbed::Testbed;
+use super::testbed::TestEnsemble;
 use crate::config::LocalSessions;
 use crate::event::Event;
 use crate::ids::ConnId;
@@ -13,13 +13,13 @@ const ANN: ConnId = ConnId(1);
 const BEN: ConnId = ConnId(2);
 
 /// Three servers under server 3, of which 2 and 3 have gone, and a znode.
-fn alone(sessions: LocalSessions) -> Testbed {
-    let mut bed = Testbed::with(&[1, 2, 3], move |config| {
+fn alone(sessions: LocalSessions) -> TestEnsemble {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], move |config| {
         config.local_sessions = sessions;
         config.read_only_after_ms = Some(2_000);
     });
     let xid = bed.create(1, "/a");
-    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.story());
+    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.logs());
     for sid in [2, 3] {
         bed.crash(sid);
     }
@@ -27,11 +27,11 @@ fn alone(sessions: LocalSessions) -> Testbed {
     bed
 }
 
-fn role(bed: &Testbed) -> ServerRole {
+fn role(bed: &TestEnsemble) -> ServerRole {
     bed.nodes[&1].replica.as_ref().unwrap().role()
 }
 
-fn greet(bed: &mut Testbed, conn: ConnId, session: (i64, &[u8]), read_only: Option<bool>) {
+fn greet(bed: &mut TestEnsemble, conn: ConnId, session: (i64, &[u8]), read_only: Option<bool>) {
     let request = ConnectRequest {
         protocol_version: 0,
         last_zxid_seen: 0,
@@ -40,29 +40,29 @@ fn greet(bed: &mut Testbed, conn: ConnId, session: (i64, &[u8]), read_only: Opti
         password: Some(session.1),
         read_only,
     };
-    bed.greet(1, conn, &request);
+    bed.connect_client(1, conn, &request);
     bed.deliver();
 }
 
-fn greeted(bed: &Testbed, conn: ConnId) -> Option<ConnectResponse> {
-    bed.nodes[&1].guests[&conn].greeted.clone()
+fn greeted(bed: &TestEnsemble, conn: ConnId) -> Option<ConnectResponse> {
+    bed.nodes[&1].extra_clients[&conn].connect_response.clone()
 }
 
-fn closed(bed: &Testbed, conn: ConnId) -> bool {
-    bed.nodes[&1].guests[&conn].closed
+fn closed(bed: &TestEnsemble, conn: ConnId) -> bool {
+    bed.nodes[&1].extra_clients[&conn].closed
 }
 
 #[test]
 fn it_begins_after_a_while_and_ends_with_the_election() {
     for sessions in [LocalSessions::Off, LocalSessions::On] {
         let mut bed = alone(sessions);
-        assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.story());
-        bed.pass(1_900);
-        assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.story());
+        assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.logs());
+        bed.advance_time(1_900);
+        assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.logs());
         greet(&mut bed, ANN, (0, &[]), Some(true));
         assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none());
-        bed.pass(200);
-        assert_eq!(role(&bed), ServerRole::ReadOnly, "{}", bed.story());
+        bed.advance_time(200);
+        assert_eq!(role(&bed), ServerRole::ReadOnly, "{}", bed.logs());
         // A client that does not accept read-only mode gets no session.
         for would_write in [Some(false), None] {
             greet(&mut bed, ANN, (0, &[]), would_write);
@@ -71,11 +71,11 @@ fn it_begins_after_a_while_and_ends_with_the_election() {
         greet(&mut bed, ANN, (0, &[]), Some(true));
         let ann = greeted(&bed, ANN).expect("an answer");
         assert!(ann.session_id >> 56 == 1 && ann.read_only == Some(true) && !closed(&bed, ANN));
-        bed.pass(1_000);
+        bed.advance_time(1_000);
         bed.start(2);
-        bed.pass(3_000);
-        assert!(bed.leader().is_some(), "{}", bed.story());
-        assert!(closed(&bed, ANN), "{}", bed.story());
+        bed.advance_time(3_000);
+        assert!(bed.leader().is_some(), "{}", bed.logs());
+        assert!(closed(&bed, ANN), "{}", bed.logs());
         assert_ne!(role(&bed), ServerRole::ReadOnly);
         // The session has ended with read-only mode.
         greet(&mut bed, BEN, (ann.session_id, &ann.password), Some(true));
@@ -88,44 +88,44 @@ fn it_begins_after_a_while_and_ends_with_the_election() {
 #[test]
 fn it_neither_renews_nor_ends_a_session_of_the_ensemble() {
     let mut bed = alone(LocalSessions::On);
-    bed.pass(2_100);
-    assert_eq!(role(&bed), ServerRole::ReadOnly, "{}", bed.story());
+    bed.advance_time(2_100);
+    assert_eq!(role(&bed), ServerRole::ReadOnly, "{}", bed.logs());
     let id = 0x0200_0000_0000_0007;
     greet(&mut bed, ANN, (id, &session_password(id)), Some(true));
-    assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none(), "{}", bed.story());
+    assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none(), "{}", bed.logs());
 }
 
 #[test]
 fn a_database_that_came_in_part_is_shown_to_nobody() {
     let mut bed = alone(LocalSessions::On);
     bed.replica(1).pipeline.assume_fuzzy();
-    bed.pass(5_000);
-    assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.story());
+    bed.advance_time(5_000);
+    assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.logs());
     bed.start(2);
-    bed.pass(3_000);
-    assert!(bed.leader().is_some(), "{}", bed.story());
+    bed.advance_time(3_000);
+    assert!(bed.leader().is_some(), "{}", bed.logs());
     bed.crash(2);
-    bed.pass(3_500);
-    assert_eq!(role(&bed), ServerRole::ReadOnly, "it was whole in between: {}", bed.story());
+    bed.advance_time(3_500);
+    assert_eq!(role(&bed), ServerRole::ReadOnly, "it was whole in between: {}", bed.logs());
 }
 
 #[test]
 fn a_server_that_stops_serves_nobody_read_only() {
     for after_ms in [500, 2_500] {
         let mut bed = alone(LocalSessions::On);
-        bed.pass(after_ms);
+        bed.advance_time(after_ms);
         bed.step(1, Event::Stopping);
         bed.step(1, Event::Stopped);
-        assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.story());
-        bed.pass(5_000);
-        assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.story());
+        assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.logs());
+        bed.advance_time(5_000);
+        assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.logs());
     }
 }
 
 #[test]
 fn what_changes_something_is_refused() {
     let mut bed = alone(LocalSessions::On);
-    bed.pass(2_500);
+    bed.advance_time(2_500);
     let zxid = bed.nodes[&1].replica.as_ref().unwrap().tree().last_zxid();
     greet(&mut bed, ANN, (0, &[]), Some(true));
     let writes = [
@@ -146,7 +146,7 @@ fn what_changes_something_is_refused() {
     bed.send(1, ANN, 20, Op::EXISTS, b"\0\0\0\x02/a\0");
     bed.send(1, ANN, -2, Op::PING, &[]);
     bed.send(1, ANN, 21, Op::CLOSE_SESSION, &[]);
-    let replies = &bed.nodes[&1].guests[&ANN].replies;
+    let replies = &bed.nodes[&1].extra_clients[&ANN].replies;
     assert!(replies.iter().all(|reply| reply.zxid == zxid));
     let (refused, done) = replies.split_at(writes.len());
     assert!(refused.iter().all(|reply| reply.code == Code::NOT_READ_ONLY), "{refused:?}");
@@ -161,22 +161,22 @@ fn sessions_here_are_its_own_and_those_of_the_ensemble_are_not_touched() {
     let mut bed = alone(LocalSessions::Off);
     let replica = bed.nodes[&1].replica.as_ref().unwrap();
     let (session, _) = replica.sessions().next().expect("the first client's");
-    bed.pass(2_500);
+    bed.advance_time(2_500);
     let password = zk_wire::connect::session_password(session);
     greet(&mut bed, ANN, (session, &password), Some(true));
     assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none(), "no answer is no refusal");
     // Local sessions can be resumed, and they expire.
     greet(&mut bed, ANN, (0, &[]), Some(true));
     let ann = greeted(&bed, ANN).expect("an answer");
-    bed.pass(4_000);
+    bed.advance_time(4_000);
     greet(&mut bed, BEN, (ann.session_id, &ann.password), Some(true));
     assert_eq!(greeted(&bed, BEN).map(|again| again.session_id), Some(ann.session_id));
     assert!(closed(&bed, ANN) && !closed(&bed, BEN));
-    bed.pass(8_000);
-    assert!(closed(&bed, BEN), "{}", bed.story());
+    bed.advance_time(8_000);
+    assert!(closed(&bed, BEN), "{}", bed.logs());
     greet(&mut bed, ANN, (ann.session_id, &ann.password), Some(true));
     // Only a server with a leader reports that it has expired.
-    assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none(), "{}", bed.story());
+    assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none(), "{}", bed.logs());
     // Without a leader no global session expires.
     assert!(bed.nodes[&1].replica.as_ref().unwrap().knows_session(session));
 }

@@ -3,8 +3,8 @@
 
 use zk_wire::Code;
 
-use super::testbed::{Testbed, line, voters};
-use crate::hash::Rng;
+use super::testbed::{TestEnsemble, line, voters};
+use crate::hash::SeededRng;
 use crate::members::Sid;
 use crate::replica::ServerRole;
 
@@ -13,14 +13,14 @@ fn participant(sid: Sid) -> String {
 }
 
 /// Three servers under server 3, and two more that follow without a vote.
-fn three_and_two() -> Testbed {
-    let mut bed = Testbed::of(&[1, 2, 3]);
-    assert_eq!(bed.leader(), Some(3), "{}", bed.story());
+fn three_and_two() -> TestEnsemble {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    assert_eq!(bed.leader(), Some(3), "{}", bed.logs());
     for sid in [4, 5] {
-        bed.enter(sid, voters(&[1, 2, 3, sid]));
+        bed.add_server(sid, voters(&[1, 2, 3, sid]));
     }
-    bed.pass(1_000);
-    assert!([4, 5].iter().all(|sid| bed.nodes[sid].serves), "{}", bed.story());
+    bed.advance_time(1_000);
+    assert!([4, 5].iter().all(|sid| bed.nodes[sid].serves), "{}", bed.logs());
     assert_eq!(bed.members(4), [1, 2, 3], "the joiner has heard of the others' configuration");
     // Sessions are there before anything is held.
     for sid in 1..=3 {
@@ -32,7 +32,7 @@ fn three_and_two() -> Testbed {
 
 #[test]
 fn a_configuration_of_a_file_gets_the_epochs_version() {
-    let bed = Testbed::of(&[1, 2, 3]);
+    let bed = TestEnsemble::of(&[1, 2, 3]);
     for node in bed.nodes.values() {
         let members = &node.config.ensemble.as_ref().unwrap().members;
         assert_eq!((members.version, members.servers.len()), (0x1_0000_0000, 3));
@@ -48,7 +48,7 @@ fn a_configuration_of_a_file_gets_the_epochs_version() {
 fn followers_without_a_vote_join_and_count_from_then_on() {
     let mut bed = three_and_two();
     let xid = bed.reconfigure(1, &[participant(4), participant(5)], "");
-    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.story());
+    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.logs());
     for sid in 1..=5 {
         assert_eq!(bed.members(sid), [1, 2, 3, 4, 5]);
         assert!(bed.nodes[&sid].serves, "nobody leaves its leader for it");
@@ -69,13 +69,13 @@ fn followers_without_a_vote_join_and_count_from_then_on() {
 fn both_configurations_decide_while_one_is_on_its_way() {
     let mut bed = three_and_two();
     for sid in [4, 5] {
-        bed.held.insert(sid);
+        bed.delayed.insert(sid);
     }
     let before = bed.create(3, "/before");
     let xid = bed.reconfigure(3, &[participant(4), participant(5)], "1,2");
     let behind = bed.create(3, "/behind");
-    assert_eq!(bed.answer(3, before), Some(Code::OK), "{}", bed.story());
-    assert_eq!((bed.answer(3, xid), bed.answer(3, behind)), (None, None), "{}", bed.story());
+    assert_eq!(bed.answer(3, before), Some(Code::OK), "{}", bed.logs());
+    assert_eq!((bed.answer(3, xid), bed.answer(3, behind)), (None, None), "{}", bed.logs());
     let second = bed.reconfigure(3, &[], "1");
     bed.release(4);
     assert_eq!(bed.answer(3, xid), Some(Code::OK), "3 and 4 of 3, 4, 5; 1, 2, 3 of 1, 2, 3");
@@ -84,7 +84,7 @@ fn both_configurations_decide_while_one_is_on_its_way() {
     // A server that has lost its vote still follows.
     assert!(bed.nodes[&1].serves && bed.has(1, "/behind"));
     for sid in [1, 2] {
-        bed.held.insert(sid);
+        bed.delayed.insert(sid);
     }
     let xid = bed.create(3, "/alone");
     assert_eq!(bed.answer(3, xid), Some(Code::OK), "1 and 2 are not asked any more");
@@ -94,17 +94,17 @@ fn both_configurations_decide_while_one_is_on_its_way() {
 fn a_leader_that_leaves_names_the_next_one() {
     let mut bed = three_and_two();
     let epochs = bed.nodes[&1].epochs;
-    bed.held.insert(1);
+    bed.delayed.insert(1);
     let first = bed.create(3, "/first");
     let xid = bed.reconfigure(3, &[], "3");
     // Server 1 has acknowledged nothing, so it is not the next leader.
     assert_eq!((bed.answer(3, first), bed.answer(3, xid)), (Some(Code::OK), None));
     bed.release(1);
-    bed.pass(600);
-    assert_eq!(bed.answer(3, xid), Some(Code::OK), "{}", bed.story());
-    assert!(matches!(bed.leader(), Some(1 | 2)), "{}", bed.story());
+    bed.advance_time(600);
+    assert_eq!(bed.answer(3, xid), Some(Code::OK), "{}", bed.logs());
+    assert!(matches!(bed.leader(), Some(1 | 2)), "{}", bed.logs());
     assert_eq!(bed.nodes[&1].epochs.current, epochs.current + 1, "one epoch later");
-    assert!(bed.nodes[&3].serves, "it follows without a vote: {}", bed.story());
+    assert!(bed.nodes[&3].serves, "it follows without a vote: {}", bed.logs());
     assert_eq!(bed.members(3), [1, 2]);
     let xid = bed.create(3, "/a");
     assert_eq!(bed.answer(3, xid), Some(Code::OK));
@@ -116,20 +116,20 @@ fn the_named_leader_is_dead_and_another_is_elected() {
     let xid = bed.reconfigure(1, &[participant(4), participant(5)], "");
     assert_eq!(bed.answer(1, xid), Some(Code::OK));
     for sid in [1, 2, 4, 5] {
-        bed.held.insert(sid);
+        bed.delayed.insert(sid);
     }
     bed.reconfigure(3, &[], "3");
     // The proposal is acknowledged; then the designated leader fails.
     for sid in [1, 2, 4, 5] {
         bed.release(sid);
-        bed.held.insert(sid);
+        bed.delayed.insert(sid);
     }
     bed.crash(1);
     for sid in [2, 4, 5] {
         bed.release(sid);
     }
-    bed.pass(8_000);
-    assert!(matches!(bed.leader(), Some(2 | 4 | 5)), "{}", bed.story());
+    bed.advance_time(8_000);
+    assert!(matches!(bed.leader(), Some(2 | 4 | 5)), "{}", bed.logs());
     let leader = bed.leader().unwrap();
     assert_eq!(bed.members(leader), [1, 2, 4, 5]);
     let xid = bed.create(leader, "/a");
@@ -143,32 +143,33 @@ fn a_reconfig_of_a_dead_leader_is_completed_or_forgotten() {
     for heard in [true, false] {
         let mut bed = three_and_two();
         for sid in [1, 2, 4, 5] {
-            bed.held.insert(sid);
+            bed.delayed.insert(sid);
         }
         bed.reconfigure(3, &[participant(4), participant(5)], "");
         if heard {
             // It logs and acknowledges, and the acknowledgement is lost.
-            bed.held.insert(3);
+            bed.delayed.insert(3);
             bed.release(2);
         }
-        bed.lose_held();
+        bed.drop_delayed();
         bed.crash(3);
         for sid in [1, 2, 4, 5] {
             bed.release(sid);
         }
-        bed.pass(8_000);
-        let leader = bed.leader().unwrap_or_else(|| panic!("nobody leads: {}", bed.story()));
+        bed.advance_time(8_000);
+        let leader = bed.leader().unwrap_or_else(|| panic!("nobody leads: {}", bed.logs()));
         let expected: &[Sid] = if heard { &[1, 2, 3, 4, 5] } else { &[1, 2, 3] };
-        assert_eq!(bed.members(leader), expected, "heard: {heard}\n{}", bed.story());
-        bed.held.clear();
+        assert_eq!(bed.members(leader), expected, "heard: {heard}\n{}", bed.logs());
+        bed.delayed.clear();
         bed.start(3);
-        bed.pass(8_000);
+        bed.advance_time(8_000);
         let leader = bed.leader().expect("somebody leads");
         for sid in 1..=5 {
-            assert!(bed.nodes[&sid].serves, "{sid}: {}", bed.story());
-            assert_eq!(bed.members(sid), bed.members(leader), "{sid}: {}", bed.story());
+            assert!(bed.nodes[&sid].serves, "{sid}: {}", bed.logs());
+            assert_eq!(bed.members(sid), bed.members(leader), "{sid}: {}", bed.logs());
             let ensemble = bed.nodes[&sid].config.ensemble.as_ref().unwrap();
-            let newer = |next: &crate::members::Members| next.version > ensemble.members.version;
+            let newer =
+                |next: &crate::members::EnsembleMembership| next.version > ensemble.members.version;
             assert!(!ensemble.proposed.as_ref().is_some_and(newer), "{sid} waits for another");
         }
         let xid = bed.create(leader, "/a");
@@ -180,21 +181,21 @@ fn a_reconfig_of_a_dead_leader_is_completed_or_forgotten() {
 #[test]
 fn a_leader_dies_between_two_commits() {
     let mut bed = three_and_two();
-    bed.held.insert(1);
-    bed.held.insert(2);
+    bed.delayed.insert(1);
+    bed.delayed.insert(2);
     let xid = bed.reconfigure(3, &[participant(4), participant(5)], "");
     bed.release(2);
     // 4, 5 and 2 have acknowledged; 1 has not even heard of it.
-    assert_eq!(bed.answer(3, xid), Some(Code::OK), "{}", bed.story());
-    bed.held.insert(2);
+    assert_eq!(bed.answer(3, xid), Some(Code::OK), "{}", bed.logs());
+    bed.delayed.insert(2);
     bed.crash(3);
     bed.crash(4);
     bed.release(1);
     bed.release(2);
-    bed.pass(8_000);
-    assert_eq!(bed.leader(), Some(5), "{}", bed.story());
+    bed.advance_time(8_000);
+    assert_eq!(bed.leader(), Some(5), "{}", bed.logs());
     for sid in [1, 2, 5] {
-        assert_eq!(bed.members(sid), [1, 2, 3, 4, 5], "{}", bed.story());
+        assert_eq!(bed.members(sid), [1, 2, 3, 4, 5], "{}", bed.logs());
     }
 }
 
@@ -203,19 +204,19 @@ fn a_leader_dies_between_two_commits() {
 fn a_leader_completes_a_configuration_without_itself() {
     let mut bed = three_and_two();
     for sid in [1, 2, 4, 5] {
-        bed.held.insert(sid);
+        bed.delayed.insert(sid);
     }
     bed.reconfigure(3, &[participant(4), participant(5)], "1");
-    bed.held.insert(3);
+    bed.delayed.insert(3);
     bed.release(1);
-    bed.lose_held();
+    bed.drop_delayed();
     bed.crash(3);
-    bed.held.clear();
-    bed.pass(8_000);
-    assert!(matches!(bed.leader(), Some(2 | 4 | 5)), "{}", bed.story());
+    bed.delayed.clear();
+    bed.advance_time(8_000);
+    assert!(matches!(bed.leader(), Some(2 | 4 | 5)), "{}", bed.logs());
     for sid in [1, 2, 4, 5] {
-        assert_eq!(bed.members(sid), [2, 3, 4, 5], "{sid}: {}", bed.story());
-        assert!(bed.nodes[&sid].serves, "{sid}: {}", bed.story());
+        assert_eq!(bed.members(sid), [2, 3, 4, 5], "{sid}: {}", bed.logs());
+        assert!(bed.nodes[&sid].serves, "{sid}: {}", bed.logs());
     }
     assert!(bed.nodes[&1].lines.iter().any(|line| line.contains("leading epoch")), "it led");
 }
@@ -225,22 +226,22 @@ fn roles_change_without_a_restart() {
     let mut bed = three_and_two();
     let xid = bed.reconfigure(2, &[line(4, "observer"), participant(5)], "");
     assert_eq!(bed.answer(2, xid), Some(Code::OK));
-    bed.pass(500);
-    assert!(bed.nodes[&4].serves, "{}", bed.story());
+    bed.advance_time(500);
+    assert!(bed.nodes[&4].serves, "{}", bed.logs());
     assert_eq!(bed.nodes[&4].replica.as_ref().unwrap().role(), ServerRole::Observing);
     // The observer and a voter change places; the new configuration has a quorum without it.
     let xid = bed.reconfigure(2, &[participant(4), line(1, "observer")], "");
     assert_eq!(bed.answer(2, xid), Some(Code::OK));
-    bed.pass(500);
+    bed.advance_time(500);
     let role = |sid: Sid| bed.nodes[&sid].replica.as_ref().unwrap().role();
     assert_eq!(role(1), ServerRole::Observing);
     assert_eq!(role(4), ServerRole::Following);
     // The leader becomes an observer.
     let xid = bed.reconfigure(3, &[line(3, "observer")], "");
     assert_eq!(bed.answer(3, xid), Some(Code::OK));
-    bed.pass(1_500);
+    bed.advance_time(1_500);
     let role = |sid: Sid| bed.nodes[&sid].replica.as_ref().unwrap().role();
-    assert_eq!(role(3), ServerRole::Observing, "{}", bed.story());
+    assert_eq!(role(3), ServerRole::Observing, "{}", bed.logs());
     let leader = bed.leader().unwrap();
     let xid = bed.create(leader, "/a");
     assert_eq!(bed.answer(leader, xid), Some(Code::OK));
@@ -251,33 +252,33 @@ fn roles_change_without_a_restart() {
 #[test]
 fn a_follower_that_was_just_made_an_observer_is_not_counted_on() {
     let mut bed = three_and_two();
-    bed.held.insert(2);
+    bed.delayed.insert(2);
     let xid = bed.reconfigure(3, &[line(2, "observer")], "");
     assert_eq!(bed.answer(3, xid), Some(Code::OK));
     let xid = bed.reconfigure(3, &[participant(2)], "1");
     assert_eq!(bed.answer(3, xid), Some(Code::NEW_CONFIG_NO_QUORUM));
     bed.release(2);
-    bed.pass(500);
+    bed.advance_time(500);
     let xid = bed.create(2, "/a");
-    assert_eq!(bed.answer(2, xid), Some(Code::OK), "{}", bed.story());
+    assert_eq!(bed.answer(2, xid), Some(Code::OK), "{}", bed.logs());
 }
 
 #[test]
 fn a_leader_that_moves_does_not_lead_on() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     let moved = "server.3=h3b:1:2;0.0.0.0:3".to_owned();
     let xid = bed.reconfigure(3, &[moved], "");
     assert_eq!(bed.answer(3, xid), Some(Code::OK));
-    bed.pass(1_500);
-    assert!(matches!(bed.leader(), Some(1 | 2)), "{}", bed.story());
-    assert!((1..=3).all(|sid| bed.nodes[&sid].serves), "{}", bed.story());
+    bed.advance_time(1_500);
+    assert!(matches!(bed.leader(), Some(1 | 2)), "{}", bed.logs());
+    assert!((1..=3).all(|sid| bed.nodes[&sid].serves), "{}", bed.logs());
     // It is found where it is now.
     let others: Vec<Sid> = [1, 2].into_iter().filter(|sid| Some(*sid) != bed.leader()).collect();
     bed.crash(bed.leader().unwrap());
-    bed.pass(8_000);
+    bed.advance_time(8_000);
     let xid = bed.create(others[0], "/a");
-    bed.pass(100);
-    assert_eq!(bed.answer(others[0], xid), Some(Code::OK), "{}", bed.story());
+    bed.advance_time(100);
+    assert_eq!(bed.answer(others[0], xid), Some(Code::OK), "{}", bed.logs());
 }
 
 /// Goal: a server that missed reconfigs learns them from the others, and a new server waits until
@@ -289,12 +290,12 @@ fn who_was_away_hears_of_the_new_configuration() {
     let xid = bed.reconfigure(2, &[participant(4), participant(5)], "1");
     assert_eq!(bed.answer(2, xid), Some(Code::OK));
     let xid = bed.reconfigure(2, &[], "3");
-    assert_eq!(bed.answer(2, xid), Some(Code::OK), "two in a row: {}", bed.story());
-    bed.pass(1_500);
+    assert_eq!(bed.answer(2, xid), Some(Code::OK), "two in a row: {}", bed.logs());
+    bed.advance_time(1_500);
     bed.start(1);
-    bed.pass(3_000);
-    assert_eq!(bed.members(1), [2, 4, 5], "{}", bed.story());
-    assert!(bed.nodes[&1].serves && bed.has(1, "/zookeeper"), "{}", bed.story());
+    bed.advance_time(3_000);
+    assert_eq!(bed.members(1), [2, 4, 5], "{}", bed.logs());
+    assert!(bed.nodes[&1].serves && bed.has(1, "/zookeeper"), "{}", bed.logs());
     let xid = bed.reconfigure(1, &[participant(1)], "");
     assert_eq!(bed.answer(1, xid), Some(Code::OK));
     assert_eq!(bed.members(5), [1, 2, 4, 5]);
@@ -305,23 +306,23 @@ fn who_was_away_hears_of_the_new_configuration() {
 fn all_start_again_in_the_middle_of_a_reconfig() {
     let mut bed = three_and_two();
     for sid in [1, 2, 4, 5] {
-        bed.held.insert(sid);
+        bed.delayed.insert(sid);
     }
     bed.reconfigure(3, &[participant(4), participant(5)], "");
     bed.release(4);
     for sid in 1..=5 {
         bed.crash(sid);
     }
-    bed.held.clear();
+    bed.delayed.clear();
     for sid in 1..=5 {
         bed.start(sid);
     }
-    bed.pass(8_000);
-    assert!(bed.leader().is_some(), "{}", bed.story());
+    bed.advance_time(8_000);
+    assert!(bed.leader().is_some(), "{}", bed.logs());
     let leader = bed.leader().unwrap();
     for sid in 1..=5 {
-        assert!(bed.nodes[&sid].serves, "{sid}: {}", bed.story());
-        assert_eq!(bed.members(sid), bed.members(leader), "{sid}: {}", bed.story());
+        assert!(bed.nodes[&sid].serves, "{sid}: {}", bed.logs());
+        assert_eq!(bed.members(sid), bed.members(leader), "{sid}: {}", bed.logs());
     }
 }
 
@@ -330,7 +331,7 @@ fn all_start_again_in_the_middle_of_a_reconfig() {
 #[test]
 fn changes_by_chance_lose_nothing() {
     for seed in 1..=100 {
-        let mut rng = Rng::new(seed);
+        let mut rng = SeededRng::new(seed);
         let mut bed = three_and_two();
         let mut asked: Vec<(Sid, i32, String)> = Vec::new();
         for number in 0..60 {
@@ -351,9 +352,9 @@ fn changes_by_chance_lose_nothing() {
                 }
                 6 if runs => bed.crash(sid),
                 7..=8 if !runs => bed.start(sid),
-                9 => drop(bed.held.insert(sid)),
+                9 => drop(bed.delayed.insert(sid)),
                 10 => bed.release(sid),
-                _ => bed.pass((rng.below(1_500)) as i64),
+                _ => bed.advance_time((rng.below(1_500)) as i64),
             }
         }
         for sid in 1..=5 {
@@ -364,18 +365,18 @@ fn changes_by_chance_lose_nothing() {
         }
         for sid in 1..=5 {
             if bed.nodes[&sid].replica.is_none() {
-                bed.start_with_a_list(sid);
+                bed.start_with_latest_membership(sid);
             }
         }
-        bed.pass(40_000);
+        bed.advance_time(40_000);
         let leader = bed.leader();
-        let leader = leader.unwrap_or_else(|| panic!("seed {seed}: no leader {}", bed.story()));
+        let leader = leader.unwrap_or_else(|| panic!("seed {seed}: no leader {}", bed.logs()));
         for (sid, xid, path) in asked {
             let lost = bed.answer(sid, xid) == Some(Code::OK) && !bed.has(leader, &path);
-            assert!(!lost, "seed {seed}: {path} of {sid} is lost: {}", bed.story());
+            assert!(!lost, "seed {seed}: {path} of {sid} is lost: {}", bed.logs());
         }
         for sid in 1..=5 {
-            let story = || format!("seed {seed}: server {sid}: {}", bed.story());
+            let story = || format!("seed {seed}: server {sid}: {}", bed.logs());
             assert!(bed.nodes[&sid].serves, "{}", story());
             assert_eq!(bed.members(sid), bed.members(leader), "{}", story());
         }

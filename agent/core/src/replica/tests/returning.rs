@@ -7,15 +7,15 @@ use zk_wire::connect::{ConnectRequest, session_password};
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Writer};
 
-use super::extra_client::Guest;
-use super::testbed::Testbed;
+use super::extra_client::ExtraClient;
+use super::testbed::TestEnsemble;
 use crate::ids::ConnId;
 use crate::members::Sid;
 
 const OLD: ConnId = ConnId(1);
 const NEW: ConnId = ConnId(2);
 
-fn connect(bed: &mut Testbed, sid: Sid, conn: ConnId, session_id: i64) {
+fn connect(bed: &mut TestEnsemble, sid: Sid, conn: ConnId, session_id: i64) {
     let password = session_password(session_id);
     let request = ConnectRequest {
         protocol_version: 0,
@@ -25,29 +25,29 @@ fn connect(bed: &mut Testbed, sid: Sid, conn: ConnId, session_id: i64) {
         password: Some(&password),
         read_only: Some(false),
     };
-    bed.greet(sid, conn, &request);
+    bed.connect_client(sid, conn, &request);
     bed.deliver();
 }
 
-fn guest(bed: &Testbed, sid: Sid, conn: ConnId) -> &Guest {
-    &bed.nodes[&sid].guests[&conn]
+fn guest(bed: &TestEnsemble, sid: Sid, conn: ConnId) -> &ExtraClient {
+    &bed.nodes[&sid].extra_clients[&conn]
 }
 
-fn open(sid: Sid) -> (Testbed, i64) {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+fn open(sid: Sid) -> (TestEnsemble, i64) {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     connect(&mut bed, sid, OLD, 0);
-    let session = guest(&bed, sid, OLD).greeted.as_ref().unwrap().session_id;
+    let session = guest(&bed, sid, OLD).connect_response.as_ref().unwrap().session_id;
     (bed, session)
 }
 
-fn create(bed: &mut Testbed, sid: Sid, conn: ConnId, path: &str) {
+fn create(bed: &mut TestEnsemble, sid: Sid, conn: ConnId, path: &str) {
     let mut body = Vec::new();
     encode_create(&mut body, path, None, &Acl::open(), 0, None);
     bed.send(sid, conn, 1, Op::CREATE, &body);
     bed.deliver();
 }
 
-fn codes(bed: &Testbed, sid: Sid, conn: ConnId) -> Vec<Code> {
+fn codes(bed: &TestEnsemble, sid: Sid, conn: ConnId) -> Vec<Code> {
     guest(bed, sid, conn).replies.iter().map(|reply| reply.code).collect()
 }
 
@@ -63,7 +63,7 @@ fn a_returning_client_sees_its_write_and_gets_its_own_reply() {
         exists.put_boolean(false);
         bed.send(to, NEW, 7, Op::EXISTS, &exists);
         create(&mut bed, to, NEW, "/no/parent");
-        bed.hurry(to);
+        bed.resume_disk(to);
         assert_eq!(codes(&bed, to, NEW), [Code::OK, Code::NO_NODE], "from {from} to {to}");
     }
 }
@@ -71,10 +71,10 @@ fn a_returning_client_sees_its_write_and_gets_its_own_reply() {
 #[test]
 fn a_leader_lets_a_returning_client_in_only_when_a_quorum_still_follows_it() {
     let (mut bed, session) = open(1);
-    bed.held.extend([1, 2]);
+    bed.delayed.extend([1, 2]);
     connect(&mut bed, 3, NEW, session);
     create(&mut bed, 3, NEW, "/a");
-    assert!(guest(&bed, 3, NEW).greeted.is_none());
+    assert!(guest(&bed, 3, NEW).connect_response.is_none());
     bed.release(2);
     assert_eq!(codes(&bed, 3, NEW), [Code::OK]);
 }
@@ -83,7 +83,7 @@ fn a_leader_lets_a_returning_client_in_only_when_a_quorum_still_follows_it() {
 fn the_earlier_connection_gets_no_reply_of_the_later_one() {
     for to in [2, 3] {
         let (mut bed, session) = open(1);
-        bed.held.insert(1);
+        bed.delayed.insert(1);
         connect(&mut bed, to, NEW, session);
         create(&mut bed, to, NEW, "/a");
         create(&mut bed, 1, OLD, "/no/parent");
@@ -96,7 +96,7 @@ fn the_earlier_connection_gets_no_reply_of_the_later_one() {
 #[test]
 fn a_late_write_is_refused_also_when_the_client_has_left_the_leader_again() {
     let (mut bed, session) = open(1);
-    bed.held.insert(1);
+    bed.delayed.insert(1);
     connect(&mut bed, 3, NEW, session);
     bed.step(3, crate::event::Event::ClientClosed { conn: NEW });
     create(&mut bed, 1, OLD, "/late");

@@ -2,31 +2,31 @@
 
 use zk_wire::{Code, Zxid};
 
-use super::testbed::Testbed;
+use super::testbed::TestEnsemble;
 use crate::members::Sid;
 
 /// Three servers under server 3, whose epochs have few txns.
-fn short_epochs() -> Testbed {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+fn short_epochs() -> TestEnsemble {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     for sid in 1..=3 {
         bed.crash(sid);
         bed.nodes.get_mut(&sid).unwrap().config.epoch_txns_max = 10;
     }
     (1..=3).for_each(|sid| bed.start(sid));
-    bed.pass(1_000);
-    assert_eq!(epochs(&bed), [2; 3], "{}", bed.story());
+    bed.advance_time(1_000);
+    assert_eq!(epochs(&bed), [2; 3], "{}", bed.logs());
     bed
 }
 
-fn epochs(bed: &Testbed) -> [i64; 3] {
+fn epochs(bed: &TestEnsemble) -> [i64; 3] {
     [1, 2, 3].map(|sid| bed.nodes[&sid].epochs.current)
 }
 
-fn logged(bed: &Testbed, sid: Sid) -> Zxid {
+fn logged(bed: &TestEnsemble, sid: Sid) -> Zxid {
     bed.nodes[&sid].log.last().unwrap().0
 }
 
-fn lines(bed: &Testbed, text: &str) -> usize {
+fn lines(bed: &TestEnsemble, text: &str) -> usize {
     let all = bed.nodes.values().flat_map(|node| &node.lines);
     all.filter(|line| line.contains(text)).count()
 }
@@ -41,18 +41,18 @@ fn epochs_change_while_everybody_is_served() {
         for sid in 1..=3 {
             asked.push((sid, bed.create(sid, &format!("/{sid}-{number}"))));
         }
-        bed.pass(20);
+        bed.advance_time(20);
     }
-    bed.pass(500);
+    bed.advance_time(500);
     assert!(asked.iter().all(|(sid, xid)| bed.answer(*sid, *xid) == Some(Code::OK)));
-    assert_eq!(lines(&bed, "looking for a leader"), 0, "{}", bed.story());
+    assert_eq!(lines(&bed, "looking for a leader"), 0, "{}", bed.logs());
     let [first, ..] = epochs(&bed);
     assert!(first > 10, "{first}");
     assert_eq!(epochs(&bed), [first; 3]);
     let digest = |sid| bed.nodes[&sid].replica.as_ref().unwrap().tree().digest();
     assert!((1..=2).all(|sid| digest(sid) == digest(3) && logged(&bed, sid) == logged(&bed, 3)));
     bed.crash(3);
-    bed.pass(1_000);
+    bed.advance_time(1_000);
     assert_eq!(epochs(&bed)[..2], [first + 1; 2], "the next election builds on that");
 }
 
@@ -65,14 +65,14 @@ fn writes_wait_for_the_next_epoch() {
     }
     bed.slow.insert(3);
     let last = bed.create(2, "/last-of-the-epoch");
-    bed.pass(300);
+    bed.advance_time(300);
     let xid = bed.create(1, "/b");
     let other = bed.create(3, "/c");
     assert_eq!(bed.answer(2, last), Some(Code::OK));
     assert_eq!(bed.answer(1, xid), None, "the leader's disk is behind");
     assert!(logged(&bed, 1).epoch() == 2 && logged(&bed, 3).epoch() == 2);
-    bed.hurry(3);
-    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.story());
+    bed.resume_disk(3);
+    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.logs());
     assert_eq!(bed.answer(3, other), Some(Code::OK));
     // A session, and two znodes.
     assert_eq!(logged(&bed, 1), Zxid::new(3, 3));
@@ -87,9 +87,9 @@ fn a_member_with_another_next_epoch_keeps_its_txns() {
     for bed in [&mut before, &mut restored] {
         (0..12).for_each(|number| _ = bed.create(3, &format!("/a{number}")));
     }
-    before.pass(300);
+    before.advance_time(300);
     before.create(3, "/kept");
-    before.pass(2_000);
+    before.advance_time(2_000);
     before.crash(1);
     let last = logged(&before, 1);
     assert_eq!(last, Zxid::new(3, 1));
@@ -97,15 +97,15 @@ fn a_member_with_another_next_epoch_keeps_its_txns() {
     restored.nodes.insert(1, before.nodes.remove(&1).unwrap());
     restored.slow.insert(3);
     restored.create(3, "/last-of-the-epoch");
-    restored.pass(300);
+    restored.advance_time(300);
     restored.create(3, "/other");
     restored.start(1);
-    restored.pass(300);
+    restored.advance_time(300);
     assert_eq!(restored.nodes[&3].epochs.current, 2);
-    restored.hurry(3);
-    restored.pass(2_000);
-    assert!(restored.has(2, "/other") && restored.has(1, "/kept"), "{}", restored.story());
-    assert!(lines(&restored, "keeps its files and does not join") > 0, "{}", restored.story());
+    restored.resume_disk(3);
+    restored.advance_time(2_000);
+    assert!(restored.has(2, "/other") && restored.has(1, "/kept"), "{}", restored.logs());
+    assert!(lines(&restored, "keeps its files and does not join") > 0, "{}", restored.logs());
 }
 
 /// Goal: whenever the leader fails during the change, the ensemble goes on with every acknowledged
@@ -118,11 +118,11 @@ fn a_leader_may_go_at_any_moment_of_it() {
             for number in 0..12 {
                 bed.create(3, &format!("/a{number}"));
             }
-            bed.held.extend(held);
-            bed.pass(400);
+            bed.delayed.extend(held);
+            bed.advance_time(400);
             let xid = bed.create(3, "/b");
             let answered = bed.answer(3, xid) == Some(Code::OK);
-            assert_eq!(answered, held.len() < 2, "{held:?} {}", bed.story());
+            assert_eq!(answered, held.len() < 2, "{held:?} {}", bed.logs());
             bed.crash(3);
             for sid in held {
                 bed.release(*sid);
@@ -130,13 +130,13 @@ fn a_leader_may_go_at_any_moment_of_it() {
             if back {
                 bed.start(3);
             }
-            bed.pass(12_000);
-            assert!(bed.leader().is_some(), "{held:?} {}", bed.story());
+            bed.advance_time(12_000);
+            assert!(bed.leader().is_some(), "{held:?} {}", bed.logs());
             assert!((1..=2).all(|sid| bed.has(sid, "/a11")));
-            assert!(!answered || (1..=2).all(|sid| bed.has(sid, "/b")), "{}", bed.story());
+            assert!(!answered || (1..=2).all(|sid| bed.has(sid, "/b")), "{}", bed.logs());
             assert_eq!(bed.has(1, "/b"), bed.has(2, "/b"));
             let xid = bed.create(1, "/c");
-            assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.story());
+            assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.logs());
         }
     }
 }
@@ -152,46 +152,46 @@ fn nobody_holds_it_up_for_long() {
     bed.slow.insert(1);
     let last = bed.create(3, "/b");
     assert_eq!(bed.answer(3, last), Some(Code::OK));
-    bed.pass(2_000);
-    assert_eq!(lines(&bed, "the follower is delaying the next epoch"), 1, "{}", bed.story());
+    bed.advance_time(2_000);
+    assert_eq!(lines(&bed, "the follower is delaying the next epoch"), 1, "{}", bed.logs());
     assert_eq!(bed.nodes[&3].epochs.current, 3);
     let xid = bed.create(3, "/c");
     assert_eq!(bed.answer(3, xid), Some(Code::OK));
-    bed.hurry(1);
-    bed.pass(2_000);
+    bed.resume_disk(1);
+    bed.advance_time(2_000);
     assert!(bed.has(1, "/c"));
 
     let mut bed = short_epochs();
     for number in 0..12 {
         bed.create(3, &format!("/a{number}"));
     }
-    bed.held.extend([1, 2]);
-    bed.pass(300);
+    bed.delayed.extend([1, 2]);
+    bed.advance_time(300);
     let xid = bed.create(3, "/b");
     let end = logged(&bed, 3);
-    bed.pass(1_200);
+    bed.advance_time(1_200);
     assert!(bed.nodes[&3].serves);
-    bed.pass(4_000);
-    assert!(!bed.nodes[&3].serves && bed.answer(3, xid).is_none(), "{}", bed.story());
+    bed.advance_time(4_000);
+    assert!(!bed.nodes[&3].serves && bed.answer(3, xid).is_none(), "{}", bed.logs());
     assert_eq!(logged(&bed, 3), end, "what waited was never logged");
     bed.release(1);
     bed.release(2);
-    bed.pass(6_000);
+    bed.advance_time(6_000);
     assert!((1..=3).all(|sid| bed.nodes[&sid].serves && !bed.has(sid, "/b")));
 }
 
 /// Goal: a server that has promised a newer epoch to a forgotten leader is admitted by a rollover.
 #[test]
 fn a_voter_that_has_promised_more_disturbs_nobody() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.crash(1);
     bed.create(2, "/before");
     bed.nodes.get_mut(&1).unwrap().epochs.accepted = 7;
     bed.start(1);
-    bed.pass(1_000);
-    assert_eq!(epochs(&bed), [8; 3], "{}", bed.story());
+    bed.advance_time(1_000);
+    assert_eq!(epochs(&bed), [8; 3], "{}", bed.logs());
     assert!(bed.nodes[&1].serves && bed.has(1, "/before"));
-    assert_eq!(lines(&bed, "promised a newer epoch"), 0, "{}", bed.story());
+    assert_eq!(lines(&bed, "promised a newer epoch"), 0, "{}", bed.logs());
     let xid = bed.create(1, "/after");
     assert_eq!(bed.answer(1, xid), Some(Code::OK));
 }
@@ -199,7 +199,7 @@ fn a_voter_that_has_promised_more_disturbs_nobody() {
 /// Goal: a new leader does not step down for the counter of the epoch before, however long its followers take.
 #[test]
 fn a_leader_is_elected_after_a_spent_counter() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.create(3, "/a");
     (1..=3).for_each(|sid| bed.crash(sid));
     for (zxid, txn) in bed.nodes.values_mut().flat_map(|node| &mut node.log) {
@@ -208,11 +208,11 @@ fn a_leader_is_elected_after_a_spent_counter() {
         txn[12..20].copy_from_slice(&zxid.0.to_be_bytes());
     }
     (1..=3).for_each(|sid| bed.start(sid));
-    bed.pass(10);
-    bed.held.extend([1, 2]);
-    bed.pass(300);
+    bed.advance_time(10);
+    bed.delayed.extend([1, 2]);
+    bed.advance_time(300);
     (1..=2).for_each(|sid| bed.release(sid));
-    bed.pass(1_000);
-    assert_eq!(lines(&bed, "nearly exhausted"), 0, "{}", bed.story());
-    assert_eq!(bed.leader(), Some(3), "{}", bed.story());
+    bed.advance_time(1_000);
+    assert_eq!(lines(&bed, "nearly exhausted"), 0, "{}", bed.logs());
+    assert_eq!(bed.leader(), Some(3), "{}", bed.logs());
 }

@@ -12,13 +12,13 @@ use crate::config::Config;
 use crate::effect::{Effect, Effects};
 use crate::event::Event;
 use crate::ids::ConnId;
-use crate::load::Loader;
+use crate::load::StateLoader;
 use crate::replica::Replica;
 use crate::session::table::EXPIRING_MAX;
 use crate::time::Now;
 
 /// A standalone replica with an in-memory disk. It records everything that is sent and logged.
-pub(super) struct Driver {
+pub(super) struct StandaloneDriver {
     pub(super) replica: Replica,
     pub(super) now: Now,
     pub(super) sent: Vec<(ConnId, Vec<u8>)>,
@@ -27,14 +27,14 @@ pub(super) struct Driver {
     pub(super) log: Vec<(Zxid, Vec<u8>)>,
     pub(super) pieces: Vec<Vec<u8>>,
     pub(super) snapshot: Option<Zxid>,
-    pub(super) hold: bool,
+    pub(super) is_disk_stalled: bool,
 }
 
-impl Driver {
-    pub(super) fn new(config: Config) -> Driver {
+impl StandaloneDriver {
+    pub(super) fn new(config: Config) -> StandaloneDriver {
         let now = Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000 };
-        let recovered = Loader::new(&config).finish();
-        Driver {
+        let recovered = StateLoader::new(&config).finish();
+        StandaloneDriver {
             replica: Replica::new(config, recovered, now),
             now,
             sent: Vec::new(),
@@ -43,7 +43,7 @@ impl Driver {
             log: Vec::new(),
             pieces: Vec::new(),
             snapshot: None,
-            hold: false,
+            is_disk_stalled: false,
         }
     }
 
@@ -59,7 +59,9 @@ impl Driver {
                 }
                 Effect::Send { conn, frames } => {
                     let mut rest = &effects.bytes[frames.clone()];
-                    while let frame::Cut::Frame { length } = frame::cut(rest, usize::MAX) {
+                    while let frame::FrameStatus::Complete { length } =
+                        frame::peek(rest, usize::MAX)
+                    {
                         self.sent.push((*conn, rest[4..4 + length].to_vec()));
                         rest = &rest[4 + length..];
                     }
@@ -81,7 +83,7 @@ impl Driver {
                 other => panic!("a standalone server produced the unexpected effect {other:?}"),
             }
         }
-        if !self.hold
+        if !self.is_disk_stalled
             && let Some(zxid) = durable
         {
             self.step(Event::Durable { zxid });
@@ -137,9 +139,9 @@ impl Driver {
 
 #[test]
 fn a_write_is_answered_when_it_is_durable_and_reads_keep_their_place() {
-    let mut driver = Driver::new(Config::default());
+    let mut driver = StandaloneDriver::new(Config::default());
     driver.connect(0);
-    driver.hold = true;
+    driver.is_disk_stalled = true;
     driver.create(0, 1, "/a", 0);
     driver.request(0, 2, Op::GET_DATA, |out| {
         out.put_string("/a");
@@ -158,7 +160,7 @@ fn a_write_is_answered_when_it_is_durable_and_reads_keep_their_place() {
 
 #[test]
 fn an_event_comes_before_the_reply_that_shows_the_change() {
-    let mut driver = Driver::new(Config::default());
+    let mut driver = StandaloneDriver::new(Config::default());
     driver.connect(0);
     driver.connect(1);
     driver.request(1, 1, Op::EXISTS, |out| {
@@ -179,7 +181,7 @@ fn an_event_comes_before_the_reply_that_shows_the_change() {
 
 #[test]
 fn a_session_that_is_silent_expires_with_its_ephemerals() {
-    let mut driver = Driver::new(Config::default());
+    let mut driver = StandaloneDriver::new(Config::default());
     driver.connect(0);
     driver.create(0, 1, "/e", 1);
     for _ in 0..20 {
@@ -195,12 +197,12 @@ fn a_session_that_is_silent_expires_with_its_ephemerals() {
 /// Method: the disk is held back while time passes from deadline to deadline.
 #[test]
 fn many_sessions_expire_in_batches() {
-    let mut driver = Driver::new(Config::default());
+    let mut driver = StandaloneDriver::new(Config::default());
     let count = 3 * EXPIRING_MAX;
     for conn in 0..count as u32 {
         driver.connect(conn);
     }
-    driver.hold = true;
+    driver.is_disk_stalled = true;
     for batches in 1..=3 {
         for _ in 0..30 {
             driver.now.mono_ms = driver.replica.deadline(driver.now).max(driver.now.mono_ms);
@@ -219,7 +221,7 @@ fn many_sessions_expire_in_batches() {
 fn a_silent_session_expires_on_an_idle_server() {
     let config = Config::default();
     let tick_ms = i64::from(config.tick_ms);
-    let mut driver = Driver::new(config);
+    let mut driver = StandaloneDriver::new(config);
     driver.connect(0);
     let begun_ms = driver.now.mono_ms;
     while driver.closed.is_empty() {
@@ -234,11 +236,11 @@ fn a_silent_session_expires_on_an_idle_server() {
 /// expires, and sends a request before its end is on disk.
 #[test]
 fn a_session_that_expires_is_not_answered_any_more() {
-    let mut driver = Driver::new(Config::default());
+    let mut driver = StandaloneDriver::new(Config::default());
     driver.connect(1);
     driver.now.mono_ms += 1_000;
     driver.step(Event::Tick);
-    driver.hold = true;
+    driver.is_disk_stalled = true;
     while driver.log.len() < 2 {
         driver.now.mono_ms += 1_000;
         driver.step(Event::Tick);
@@ -255,10 +257,10 @@ fn a_session_that_expires_is_not_answered_any_more() {
 /// Goal: a closing session deletes its ephemerals, and no znode that has replaced one.
 #[test]
 fn a_session_takes_nothing_with_it_that_is_not_its_own() {
-    let mut driver = Driver::new(Config::default());
+    let mut driver = StandaloneDriver::new(Config::default());
     driver.connect(0);
     driver.connect(1);
-    let delete = |driver: &mut Driver, path: &str| {
+    let delete = |driver: &mut StandaloneDriver, path: &str| {
         driver.request(0, 9, Op::DELETE, |out| {
             out.put_string(path);
             out.put_int(-1);
@@ -267,7 +269,7 @@ fn a_session_takes_nothing_with_it_that_is_not_its_own() {
     for path in ["/kept", "/others", "/own"] {
         driver.create(0, 1, path, 1);
     }
-    driver.hold = true;
+    driver.is_disk_stalled = true;
     delete(&mut driver, "/kept");
     driver.create(0, 2, "/kept", 0);
     delete(&mut driver, "/others");
@@ -285,7 +287,7 @@ fn a_session_takes_nothing_with_it_that_is_not_its_own() {
 #[test]
 fn a_snapshot_stands_at_one_zxid_while_writes_go_on() {
     let config = Config::default();
-    let mut driver = Driver::new(config.clone());
+    let mut driver = StandaloneDriver::new(config.clone());
     driver.connect(0);
     for n in 0..300 {
         driver.create(0, n, &format!("/n{n}"), n % 2);
@@ -306,16 +308,16 @@ fn a_snapshot_stands_at_one_zxid_while_writes_go_on() {
         });
         driver.create(0, 2000 + n, &format!("/new{n}"), 0);
     }
-    while driver.replica.snapshot_runs() {
+    while driver.replica.has_snapshot_slices() {
         driver.step(Event::SnapshotSlice { bytes_max: 200 });
     }
-    let mut loader = Loader::new(&config);
+    let mut loader = StateLoader::new(&config);
     for piece in &driver.pieces {
-        loader.piece(piece).expect("our own snapshot loads");
+        loader.load_piece(piece).expect("our own snapshot loads");
     }
     loader.snapshot_end(at).unwrap();
     for (zxid, txn) in driver.log.iter().filter(|(zxid, _)| *zxid > at) {
-        loader.txn(*zxid, txn).unwrap();
+        loader.replay_txn(*zxid, txn).unwrap();
     }
     let recovered = loader.finish();
     assert_ne!(recovered.tree.digest(), digest);
@@ -329,7 +331,7 @@ fn a_snapshot_stands_at_one_zxid_while_writes_go_on() {
 #[test]
 fn the_log_alone_gives_the_tree_and_a_failed_multi_changes_nothing() {
     let config = Config::default();
-    let mut driver = Driver::new(config.clone());
+    let mut driver = StandaloneDriver::new(config.clone());
     driver.connect(0);
     driver.create(0, 1, "/q-", 2);
     driver.request(0, 2, Op::MULTI, |out| {
@@ -343,9 +345,9 @@ fn the_log_alone_gives_the_tree_and_a_failed_multi_changes_nothing() {
     driver.create(0, 3, "/q-", 2);
     assert!(driver.replica.tree().find("/q-0000000001").is_some());
     assert!(driver.replica.tree().find("/q-0000000002").is_none());
-    let mut loader = Loader::new(&config);
+    let mut loader = StateLoader::new(&config);
     for (zxid, txn) in &driver.log {
-        loader.txn(*zxid, txn).unwrap();
+        loader.replay_txn(*zxid, txn).unwrap();
     }
     let recovered = loader.finish();
     assert_eq!(recovered.mismatches, None);
@@ -355,7 +357,7 @@ fn the_log_alone_gives_the_tree_and_a_failed_multi_changes_nothing() {
 /// The bytes of zab.md's golden log: createSession, create of an ephemeral, closeSession.
 #[test]
 fn txns_are_apaches_to_the_byte() {
-    let mut loader = Loader::new(&Config::default());
+    let mut loader = StateLoader::new(&Config::default());
     let hex = |text: &str| -> Vec<u8> {
         let text: String = text.split_whitespace().collect();
         let digits = |at: usize| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
@@ -369,7 +371,7 @@ fn txns_are_apaches_to_the_byte() {
     let close = "0100000000000001 00000000 0000000100000003 0000018bcfe56802 fffffff5
         00000001 00000002 2f61  00000002 00000000b9a74ca4";
     for (counter, text) in [(1, session), (2, create), (3, close)] {
-        loader.txn(Zxid::new(1, counter), &hex(text)).unwrap();
+        loader.replay_txn(Zxid::new(1, counter), &hex(text)).unwrap();
     }
     let recovered = loader.finish();
     assert_eq!(recovered.mismatches, None, "the digests are those of Apache's server");
@@ -380,7 +382,7 @@ fn txns_are_apaches_to_the_byte() {
 #[test]
 fn a_ttl_needs_the_switch() {
     for (ttl_znodes, expected) in [(false, Code::UNIMPLEMENTED), (true, Code::OK)] {
-        let mut driver = Driver::new(Config { ttl_znodes, ..Config::default() });
+        let mut driver = StandaloneDriver::new(Config { ttl_znodes, ..Config::default() });
         driver.connect(0);
         driver.request(0, 1, Op::CREATE_TTL, |out| {
             encode_create(out, "/lease", None, &Acl::open(), flags::PERSISTENT_TTL, Some(60_000));
@@ -394,9 +396,9 @@ fn a_ttl_needs_the_switch() {
 /// piece may be given to the disk long before.
 #[test]
 fn one_snapshot_at_a_time() {
-    let mut driver = Driver::new(Config { snapshot_txns: 20, ..Config::default() });
+    let mut driver = StandaloneDriver::new(Config { snapshot_txns: 20, ..Config::default() });
     driver.connect(0);
-    let write = |driver: &mut Driver, from: i32| {
+    let write = |driver: &mut StandaloneDriver, from: i32| {
         for n in from..from + 30 {
             driver.create(0, n, &format!("/n{n}"), 0);
             driver.step(Event::SnapshotSlice { bytes_max: usize::MAX });

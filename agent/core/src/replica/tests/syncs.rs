@@ -4,21 +4,21 @@
 
 use zk_wire::{Code, Op, Writer};
 
-use super::testbed::Testbed;
+use super::testbed::TestEnsemble;
 use crate::members::Sid;
-use crate::provenance::Repair;
+use crate::provenance::RepairPhase;
 
-fn sync(bed: &mut Testbed) -> i32 {
-    bed.ask(1, Op::SYNC, |out| out.put_string("/"))
+fn sync(bed: &mut TestEnsemble) -> i32 {
+    bed.request(1, Op::SYNC, |out| out.put_string("/"))
 }
 
 fn answer_after_one_round_trip(sids: &[Sid]) -> Option<Code> {
-    let mut bed = Testbed::of(sids);
+    let mut bed = TestEnsemble::of(sids);
     let leader = bed.leader().unwrap();
     bed.create(1, "/opens-the-session");
-    bed.held.extend(sids.iter().filter(|sid| **sid != leader));
+    bed.delayed.extend(sids.iter().filter(|sid| **sid != leader));
     let xid = sync(&mut bed);
-    bed.held.insert(leader);
+    bed.delayed.insert(leader);
     bed.release(1);
     let answer = bed.answer(1, xid);
     sids.iter().for_each(|sid| bed.release(*sid));
@@ -35,16 +35,16 @@ fn two_of_three_confirm_a_sync_and_two_of_more_do_not() {
 
 #[test]
 fn a_member_has_ended_its_repair_when_it_answers_a_sync() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.create(2, "/a");
     bed.crash(1);
     let member = bed.nodes.get_mut(&1).unwrap().config.ensemble.as_mut().unwrap();
-    member.provenance.repair = Some(Repair::Fetching);
+    member.provenance.repair = Some(RepairPhase::Fetching);
     bed.start(1);
     while !bed.nodes[&1].serves {
-        bed.pass(1);
+        bed.advance_time(1);
     }
-    assert_eq!(bed.peers(1).custody.repair(), Some(Repair::CatchingUp));
+    assert_eq!(bed.peers(1).provenance.repair(), Some(RepairPhase::CatchingUp));
     let xid = sync(&mut bed);
-    assert_eq!((bed.answer(1, xid), bed.peers(1).custody.repair()), (Some(Code::OK), None));
+    assert_eq!((bed.answer(1, xid), bed.peers(1).provenance.repair()), (Some(Code::OK), None));
 }

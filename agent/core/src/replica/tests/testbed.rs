@@ -10,14 +10,14 @@ use zk_wire::jute::Reader;
 use zk_wire::request::{ReconfigRequest, encode_create};
 use zk_wire::{Acl, Code, Op, Zxid, frame};
 
-use super::extra_client::Guest;
-use crate::config::{Config, EmptyDisk, EnsembleConfig};
+use super::extra_client::ExtraClient;
+use crate::config::{Config, EmptyDiskPolicy, EnsembleConfig};
 use crate::effect::{Effect, Effects};
 use crate::event::Event;
-use crate::ids::{ConnId, Epochs, PeerId, Port};
-use crate::load::{Loader, Recovered};
-use crate::members::{Members, Sid};
-use crate::replica::ensemble::peers::Peers;
+use crate::ids::{ConnId, PeerId, PeerPort, StoredEpochs};
+use crate::load::{LoadedState, StateLoader};
+use crate::members::{EnsembleMembership, Sid};
+use crate::replica::ensemble::peers::PeerState;
 use crate::txn_cache::LogPiece;
 use crate::{Now, Replica};
 
@@ -25,8 +25,8 @@ const CONN: ConnId = ConnId(0);
 
 /// A network event that is waiting to be delivered to a server.
 #[derive(Clone, Debug)]
-enum Mail {
-    Accepted(PeerId, Port),
+enum NetworkEvent {
+    Accepted(PeerId, PeerPort),
     Connected(PeerId),
     Bytes(PeerId, Vec<u8>),
     Drained(PeerId),
@@ -34,10 +34,10 @@ enum Mail {
 }
 
 /// A server with its disk and one client.
-pub(super) struct Node {
+pub(super) struct TestServer {
     pub replica: Option<Replica>,
     pub config: Config,
-    pub epochs: Epochs,
+    pub epochs: StoredEpochs,
     pub log: Vec<(Zxid, Vec<u8>)>,
     /// The zxid and pieces of the last snapshot received from a leader.
     pub base: Option<(Zxid, Vec<Vec<u8>>)>,
@@ -52,25 +52,25 @@ pub(super) struct Node {
     /// The result code of each reply to the default client, keyed by xid.
     pub answers: BTreeMap<i32, Code>,
     /// The clients other than the default client.
-    pub guests: BTreeMap<ConnId, Guest>,
+    pub extra_clients: BTreeMap<ConnId, ExtraClient>,
     pub lines: Vec<String>,
 }
 
-impl Node {
+impl TestServer {
     fn stored(&mut self) -> &mut EnsembleConfig {
         self.config.ensemble.as_mut().unwrap()
     }
 
-    fn recover(&self) -> Recovered {
-        let mut loader = Loader::new(&self.config);
+    fn recover(&self) -> LoadedState {
+        let mut loader = StateLoader::new(&self.config);
         if let Some((zxid, pieces)) = &self.base {
             for piece in pieces {
-                loader.piece(piece).unwrap();
+                loader.load_piece(piece).unwrap();
             }
             loader.snapshot_end(*zxid).unwrap();
         }
         for (zxid, txn) in &self.log {
-            loader.txn(*zxid, txn).unwrap();
+            loader.replay_txn(*zxid, txn).unwrap();
         }
         let mut recovered = loader.finish();
         recovered.epochs = self.epochs;
@@ -89,12 +89,12 @@ impl Node {
         (after < self.log_damaged_after).then_some(piece)
     }
 
-    fn hear(&mut self, conn: ConnId, mut frames: &[u8]) {
+    fn receive(&mut self, conn: ConnId, mut frames: &[u8]) {
         if conn != CONN {
-            self.guests.entry(conn).or_default().hear(frames);
+            self.extra_clients.entry(conn).or_default().receive(frames);
             return;
         }
-        while let frame::Cut::Frame { length } = frame::cut(frames, usize::MAX) {
+        while let frame::FrameStatus::Complete { length } = frame::peek(frames, usize::MAX) {
             let header = ReplyHeader::decode(&mut Reader::new(&frames[4..4 + length]));
             if let Ok(header) = header
                 && self.connected
@@ -118,8 +118,8 @@ impl Node {
 }
 
 /// The completion of an effect, which is reported back to the server as an event.
-enum Done {
-    Epochs(Epochs),
+enum EffectCompletion {
+    Epochs(StoredEpochs),
     Slice,
     Taken(Zxid),
     Failed,
@@ -129,10 +129,10 @@ enum Done {
 }
 
 /// All servers, and the network between them.
-pub(super) struct Testbed {
-    pub nodes: BTreeMap<Sid, Node>,
+pub(super) struct TestEnsemble {
+    pub nodes: BTreeMap<Sid, TestServer>,
     now: Now,
-    mail: VecDeque<(Sid, Mail)>,
+    in_flight: VecDeque<(Sid, NetworkEvent)>,
     pub links: BTreeMap<(Sid, PeerId), (Sid, PeerId)>,
     /// The host names in each server's certificate. Servers without an entry do not use TLS.
     pub certificates: BTreeMap<Sid, Vec<String>>,
@@ -142,10 +142,10 @@ pub(super) struct Testbed {
     /// Servers that have no disk space for a snapshot.
     pub full: BTreeSet<Sid>,
     /// Servers whose incoming network events are delayed.
-    pub held: BTreeSet<Sid>,
+    pub delayed: BTreeSet<Sid>,
     /// Servers that get no `PeerDrained`.
     pub stuck: BTreeSet<Sid>,
-    waiting: Vec<(Sid, Mail)>,
+    waiting: Vec<(Sid, NetworkEvent)>,
     /// A function that adjusts the settings of each new server.
     change: Box<dyn Fn(&mut Config)>,
 }
@@ -156,43 +156,43 @@ pub(super) fn line(sid: Sid, role: &str) -> String {
 }
 
 /// Returns a membership with version 0 in which all the given servers are voters.
-pub(super) fn voters(sids: &[Sid]) -> Members {
+pub(super) fn voters(sids: &[Sid]) -> EnsembleMembership {
     let lines: Vec<String> = sids.iter().map(|sid| line(*sid, "participant")).collect();
-    Members::parse(&lines.join("\n")).unwrap()
+    EnsembleMembership::parse(&lines.join("\n")).unwrap()
 }
 
-impl Testbed {
+impl TestEnsemble {
     /// Starts an ensemble of the given servers and waits for it to elect a leader.
-    pub fn of(sids: &[Sid]) -> Testbed {
-        Testbed::with(sids, |_| {})
+    pub fn of(sids: &[Sid]) -> TestEnsemble {
+        TestEnsemble::with(sids, |_| {})
     }
 
     /// Starts an ensemble with settings adjusted by `change` and waits for it to elect a leader.
-    pub fn with(sids: &[Sid], change: impl Fn(&mut Config) + 'static) -> Testbed {
-        let mut bed = Testbed {
+    pub fn with(sids: &[Sid], change: impl Fn(&mut Config) + 'static) -> TestEnsemble {
+        let mut bed = TestEnsemble {
             nodes: BTreeMap::new(),
             now: Now { mono_ms: 1, wall_ms: 1_700_000_000_000 },
-            mail: VecDeque::new(),
+            in_flight: VecDeque::new(),
             links: BTreeMap::new(),
             certificates: BTreeMap::new(),
             next_accepted: PeerId::ACCEPTED,
             slow: BTreeSet::new(),
             full: BTreeSet::new(),
-            held: BTreeSet::new(),
+            delayed: BTreeSet::new(),
             stuck: BTreeSet::new(),
             waiting: Vec::new(),
             change: Box::new(change),
         };
         for sid in sids {
-            bed.enter(*sid, voters(sids));
+            bed.add_server(*sid, voters(sids));
         }
-        bed.pass(1_000);
-        assert!(bed.leader().is_some(), "no leader was elected: {}", bed.story());
+        bed.advance_time(1_000);
+        assert!(bed.leader().is_some(), "no leader was elected: {}", bed.logs());
         bed
     }
 
     /// Adds and starts a server with an empty disk and the given membership.
-    pub fn enter(&mut self, sid: Sid, members: Members) {
+    pub fn add_server(&mut self, sid: Sid, members: EnsembleMembership) {
         let ensemble = EnsembleConfig {
             me: sid,
             members,
@@ -203,8 +203,8 @@ impl Testbed {
             list: None,
             provenance: Default::default(),
             cluster: Default::default(),
-            fresh_cluster: 100 + sid as u128,
-            empty_disk: EmptyDisk::Votes,
+            startup_nonce: 100 + sid as u128,
+            empty_disk: EmptyDiskPolicy::Votes,
         };
         let mut config = Config {
             session_tag: sid as u8,
@@ -216,10 +216,10 @@ impl Testbed {
         };
         (self.change)(&mut config);
 
-        let node = Node {
+        let node = TestServer {
             replica: None,
             config,
-            epochs: Epochs::default(),
+            epochs: StoredEpochs::default(),
             log: Vec::new(),
             base: None,
             writing: None,
@@ -229,7 +229,7 @@ impl Testbed {
             connected: false,
             xid: 0,
             answers: BTreeMap::new(),
-            guests: BTreeMap::new(),
+            extra_clients: BTreeMap::new(),
             lines: Vec::new(),
         };
         self.nodes.insert(sid, node);
@@ -249,14 +249,14 @@ impl Testbed {
     }
 
     /// Starts a removed server with the latest membership plus its own entry, as an operator would.
-    pub fn start_with_a_list(&mut self, sid: Sid) {
+    pub fn start_with_latest_membership(&mut self, sid: Sid) {
         let lists = self.nodes.values().filter(|node| node.replica.is_some());
         let lists = lists.map(|node| &node.config.ensemble.as_ref().unwrap().members);
         let newest = lists.max_by_key(|members| members.version).expect("a server is running");
         let mut text = newest.with_version(0).text;
         text.push_str(&format!("\n{}", line(sid, "participant")));
         let ensemble = self.nodes.get_mut(&sid).unwrap().config.ensemble.as_mut().unwrap();
-        ensemble.members = Members::parse(&text).unwrap();
+        ensemble.members = EnsembleMembership::parse(&text).unwrap();
         ensemble.proposed = None;
         self.start(sid);
     }
@@ -268,20 +268,20 @@ impl Testbed {
         node.serves = false;
         node.opened = false;
         node.connected = false;
-        node.guests.clear();
+        node.extra_clients.clear();
         node.writing = None;
-        self.mail.retain(|(to, _)| *to != sid);
+        self.in_flight.retain(|(to, _)| *to != sid);
         self.waiting.retain(|(to, _)| *to != sid);
         let is_own_end = |end: &&(Sid, PeerId)| end.0 == sid;
         for end in self.links.keys().filter(is_own_end).copied().collect::<Vec<_>>() {
-            self.part(end);
+            self.disconnect(end);
         }
     }
 
-    fn part(&mut self, end: (Sid, PeerId)) {
+    fn disconnect(&mut self, end: (Sid, PeerId)) {
         if let Some((to, peer)) = self.links.remove(&end) {
             self.links.remove(&(to, peer));
-            self.mail.push_back((to, Mail::Closed(peer)));
+            self.in_flight.push_back((to, NetworkEvent::Closed(peer)));
         }
     }
 
@@ -299,16 +299,18 @@ impl Testbed {
 
         for done in done {
             match done {
-                Done::Epochs(epochs) => self.step(sid, Event::EpochsSaved { epochs }),
-                Done::Slice => self.step(sid, Event::SnapshotSlice { bytes_max: usize::MAX }),
-                Done::Taken(zxid) => self.step(sid, Event::SnapshotTaken { zxid }),
-                Done::Failed => self.step(sid, Event::SnapshotFailed),
-                Done::Read(peer, after, piece) => {
+                EffectCompletion::Epochs(epochs) => self.step(sid, Event::EpochsSaved { epochs }),
+                EffectCompletion::Slice => {
+                    self.step(sid, Event::SnapshotSlice { bytes_max: usize::MAX })
+                }
+                EffectCompletion::Taken(zxid) => self.step(sid, Event::SnapshotTaken { zxid }),
+                EffectCompletion::Failed => self.step(sid, Event::SnapshotFailed),
+                EffectCompletion::Read(peer, after, piece) => {
                     let piece = piece.as_ref();
                     self.step(sid, Event::LogRead { peer, after, piece });
                 }
-                Done::Closed(conn) => self.step(sid, Event::ClientClosed { conn }),
-                Done::Reloaded => {
+                EffectCompletion::Closed(conn) => self.step(sid, Event::ClientClosed { conn }),
+                EffectCompletion::Reloaded => {
                     let mut recovered = Some(Box::new(self.nodes[&sid].recover()));
                     self.step(sid, Event::Reloaded { recovered: &mut recovered });
                 }
@@ -329,25 +331,31 @@ impl Testbed {
         }
     }
 
-    fn carry_out(&mut self, sid: Sid, effect: Effect, bytes: &[u8], done: &mut VecDeque<Done>) {
+    fn carry_out(
+        &mut self,
+        sid: Sid,
+        effect: Effect,
+        bytes: &[u8],
+        done: &mut VecDeque<EffectCompletion>,
+    ) {
         let node = self.nodes.get_mut(&sid).unwrap();
         match effect {
             Effect::Append { zxid, txn } => node.log.push((zxid, bytes[txn].to_vec())),
-            Effect::Send { conn, frames } => node.hear(conn, &bytes[frames]),
+            Effect::Send { conn, frames } => node.receive(conn, &bytes[frames]),
             Effect::Close { conn } if conn != CONN => {
-                node.guests.entry(conn).or_default().closed = true;
-                done.push_back(Done::Closed(conn));
+                node.extra_clients.entry(conn).or_default().closed = true;
+                done.push_back(EffectCompletion::Closed(conn));
             }
             Effect::Close { conn } => {
                 node.opened = false;
                 node.connected = false;
-                done.push_back(Done::Closed(conn));
+                done.push_back(EffectCompletion::Closed(conn));
             }
             Effect::Serve { on } => node.serves = on,
             Effect::Log { line, .. } => node.lines.push(line),
             Effect::SaveEpochs { epochs } => {
                 node.epochs = epochs;
-                done.push_back(Done::Epochs(epochs));
+                done.push_back(EffectCompletion::Epochs(epochs));
             }
             Effect::SaveCluster { cluster } => node.stored().cluster = cluster,
             Effect::SaveList { list } => node.stored().list = Some(*list),
@@ -355,36 +363,37 @@ impl Testbed {
             Effect::MembersProposed { members } => node.stored().proposed = Some(*members),
             Effect::MembersInForce { members, kept } if kept => node.stored().members = *members,
             Effect::ReadLog { peer, after, through, .. } => {
-                done.push_back(Done::Read(peer, after, node.read_log(after, through)));
+                done.push_back(EffectCompletion::Read(peer, after, node.read_log(after, through)));
             }
             Effect::Reload { cut } => {
                 node.log.retain(|(zxid, _)| cut.is_none_or(|cut| *zxid <= cut));
-                done.push_back(Done::Reloaded);
+                done.push_back(EffectCompletion::Reloaded);
             }
             Effect::SnapshotBegin { zxid, replaces } => {
                 node.writing = Some((zxid, replaces, Vec::new()));
-                done.push_back(Done::Slice);
+                done.push_back(EffectCompletion::Slice);
             }
             Effect::SnapshotBytes { piece, last } => {
                 let (_, _, pieces) = node.writing.as_mut().expect("a snapshot is in progress");
                 pieces.push(bytes[piece].to_vec());
                 if !last {
-                    done.push_back(Done::Slice);
+                    done.push_back(EffectCompletion::Slice);
                 } else if self.full.contains(&sid) {
-                    done.push_back(Done::Failed);
+                    done.push_back(EffectCompletion::Failed);
                 } else {
-                    done.push_back(Done::Taken(node.publish()));
+                    done.push_back(EffectCompletion::Taken(node.publish()));
                 }
             }
             Effect::SnapshotAbandon => node.writing = None,
             Effect::Dial { peer, addresses, port } => self.dial((sid, peer), &addresses, port),
             Effect::SendPeer { peer, bytes: range } => {
                 if let Some((to, remote)) = self.links.get(&(sid, peer)).copied() {
-                    self.mail.push_back((to, Mail::Bytes(remote, bytes[range].to_vec())));
-                    self.mail.push_back((sid, Mail::Drained(peer)));
+                    self.in_flight
+                        .push_back((to, NetworkEvent::Bytes(remote, bytes[range].to_vec())));
+                    self.in_flight.push_back((sid, NetworkEvent::Drained(peer)));
                 }
             }
-            Effect::ClosePeer { peer } => self.part((sid, peer)),
+            Effect::ClosePeer { peer } => self.disconnect((sid, peer)),
             Effect::Pause { .. } | Effect::Resume { .. } | Effect::MembersInForce { .. } => {}
             Effect::Refused { .. } => {}
             Effect::SetAside | Effect::Repaired => {}
@@ -393,7 +402,7 @@ impl Testbed {
     }
 
     /// Connects two servers. A host name consists of `h`, the server ID and an optional letter.
-    fn dial(&mut self, from: (Sid, PeerId), addresses: &[(String, u16)], port: Port) {
+    fn dial(&mut self, from: (Sid, PeerId), addresses: &[(String, u16)], port: PeerPort) {
         let resolve = |(host, _): &(String, u16)| {
             let sid = host.trim_matches(|c: char| c.is_alphabetic()).parse::<Sid>().ok()?;
             let node = self.nodes.get(&sid).filter(|node| node.replica.is_some())?;
@@ -403,7 +412,7 @@ impl Testbed {
             own.then_some(sid)
         };
         let Some(to) = addresses.iter().find_map(resolve) else {
-            self.mail.push_back((from.0, Mail::Closed(from.1)));
+            self.in_flight.push_back((from.0, NetworkEvent::Closed(from.1)));
             return;
         };
 
@@ -411,35 +420,37 @@ impl Testbed {
         let remote = (to, PeerId(self.next_accepted));
         self.links.insert(from, remote);
         self.links.insert(remote, from);
-        self.mail.push_back((to, Mail::Accepted(remote.1, port)));
-        self.mail.push_back((from.0, Mail::Connected(from.1)));
+        self.in_flight.push_back((to, NetworkEvent::Accepted(remote.1, port)));
+        self.in_flight.push_back((from.0, NetworkEvent::Connected(from.1)));
     }
 
     pub fn deliver(&mut self) {
         let mut count = 0;
-        while let Some((sid, mail)) = self.mail.pop_front() {
+        while let Some((sid, mail)) = self.in_flight.pop_front() {
             count += 1;
             assert!(
                 count < 100_000,
                 "the servers never stop exchanging messages: {mail:?} to {sid} {}",
-                self.story()
+                self.logs()
             );
-            let stuck = matches!(mail, Mail::Drained(_)) && self.stuck.contains(&sid);
-            if stuck || self.held.contains(&sid) {
+            let stuck = matches!(mail, NetworkEvent::Drained(_)) && self.stuck.contains(&sid);
+            if stuck || self.delayed.contains(&sid) {
                 self.waiting.push((sid, mail));
                 continue;
             }
-            if let Mail::Accepted(peer, _) | Mail::Connected(peer) = mail {
+            if let NetworkEvent::Accepted(peer, _) | NetworkEvent::Connected(peer) = mail {
                 self.show_certificate(sid, peer);
             }
             match mail {
-                Mail::Accepted(peer, port) => self.step(sid, Event::PeerAccepted { peer, port }),
-                Mail::Connected(peer) => self.step(sid, Event::PeerConnected { peer }),
-                Mail::Bytes(peer, bytes) => {
+                NetworkEvent::Accepted(peer, port) => {
+                    self.step(sid, Event::PeerAccepted { peer, port })
+                }
+                NetworkEvent::Connected(peer) => self.step(sid, Event::PeerConnected { peer }),
+                NetworkEvent::Bytes(peer, bytes) => {
                     self.step(sid, Event::PeerBytes { peer, bytes: &bytes });
                 }
-                Mail::Drained(peer) => self.step(sid, Event::PeerDrained { peer }),
-                Mail::Closed(peer) => {
+                NetworkEvent::Drained(peer) => self.step(sid, Event::PeerDrained { peer }),
+                NetworkEvent::Closed(peer) => {
                     self.links.remove(&(sid, peer));
                     self.step(sid, Event::PeerClosed { peer });
                 }
@@ -449,32 +460,32 @@ impl Testbed {
 
     /// Delivers the network events that were delayed for a server.
     pub fn release(&mut self, sid: Sid) {
-        self.held.remove(&sid);
+        self.delayed.remove(&sid);
         self.stuck.remove(&sid);
         let waiting = std::mem::take(&mut self.waiting);
         // Delayed events must arrive before any that were sent later.
         let (mut now, later): (Vec<_>, Vec<_>) =
             waiting.into_iter().partition(|(to, _)| *to == sid);
         self.waiting = later;
-        now.extend(std::mem::take(&mut self.mail));
-        self.mail = now.into();
+        now.extend(std::mem::take(&mut self.in_flight));
+        self.in_flight = now.into();
         self.deliver();
     }
 
     /// Ends a server's disk stall and syncs its log.
-    pub fn hurry(&mut self, sid: Sid) {
+    pub fn resume_disk(&mut self, sid: Sid) {
         self.slow.remove(&sid);
         self.sync_disk(sid);
         self.deliver();
     }
 
     /// Discards all delayed network events.
-    pub fn lose_held(&mut self) {
+    pub fn drop_delayed(&mut self) {
         self.waiting.clear();
     }
 
     /// Advances the clock, firing timers and delivering messages along the way.
-    pub fn pass(&mut self, ms: i64) {
+    pub fn advance_time(&mut self, ms: i64) {
         let end_ms = self.now.mono_ms + ms;
         self.deliver();
         while self.now.mono_ms < end_ms {
@@ -489,7 +500,7 @@ impl Testbed {
         }
     }
 
-    fn is_due(&self, node: &Node) -> bool {
+    fn is_due(&self, node: &TestServer) -> bool {
         // Like the real event loop, every server wakes up at least once per second.
         let wakes = self.now.mono_ms % 1_000 < 5;
         node.replica
@@ -499,13 +510,15 @@ impl Testbed {
 
     /// Returns the established leader with the highest epoch.
     pub fn leader(&self) -> Option<Sid> {
-        let leads = |(sid, node): (&Sid, &Node)| Some((node.replica.as_ref()?.leads()?, *sid));
+        let leads = |(sid, node): (&Sid, &TestServer)| {
+            Some((node.replica.as_ref()?.leading_epoch()?, *sid))
+        };
         self.nodes.iter().filter_map(leads).max().map(|(_, sid)| sid)
     }
 
     /// Sends a request from a server's default client, connecting first if necessary. Returns the
     /// xid.
-    pub fn ask(&mut self, sid: Sid, op: Op, body: impl FnOnce(&mut Vec<u8>)) -> i32 {
+    pub fn request(&mut self, sid: Sid, op: Op, body: impl FnOnce(&mut Vec<u8>)) -> i32 {
         if !std::mem::replace(&mut self.nodes.get_mut(&sid).unwrap().opened, true) {
             let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);
             self.step(sid, Event::ClientOpened { conn: CONN, peer, certificate: None });
@@ -535,8 +548,8 @@ impl Testbed {
     }
 
     /// Connects an additional client.
-    pub fn greet(&mut self, sid: Sid, conn: ConnId, request: &ConnectRequest<'_>) {
-        self.nodes.get_mut(&sid).unwrap().guests.insert(conn, Guest::default());
+    pub fn connect_client(&mut self, sid: Sid, conn: ConnId, request: &ConnectRequest<'_>) {
+        self.nodes.get_mut(&sid).unwrap().extra_clients.insert(conn, ExtraClient::default());
         let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);
         self.step(sid, Event::ClientOpened { conn, peer, certificate: None });
         let mut bytes = Vec::new();
@@ -554,7 +567,9 @@ impl Testbed {
 
     /// Sends a create request and returns its xid.
     pub fn create(&mut self, sid: Sid, path: &str) -> i32 {
-        self.ask(sid, Op::CREATE, |out| encode_create(out, path, Some(b"x"), &Acl::open(), 0, None))
+        self.request(sid, Op::CREATE, |out| {
+            encode_create(out, path, Some(b"x"), &Acl::open(), 0, None)
+        })
     }
 
     /// Sends a reconfig request and returns its xid.
@@ -562,7 +577,7 @@ impl Testbed {
         let joining = (!joining.is_empty()).then(|| joining.join(",").into());
         let leaving = (!leaving.is_empty()).then(|| leaving.to_owned().into());
         let request = ReconfigRequest { joining, leaving, members: None, config_id: -1 };
-        self.ask(sid, Op::RECONFIG, |out| request.encode(out))
+        self.request(sid, Op::RECONFIG, |out| request.encode(out))
     }
 
     pub fn answer(&self, sid: Sid, xid: i32) -> Option<Code> {
@@ -573,7 +588,7 @@ impl Testbed {
         self.nodes.get_mut(&sid).unwrap().replica.as_mut().expect("the server is running")
     }
 
-    pub fn peers(&mut self, sid: Sid) -> &mut Peers {
+    pub fn peers(&mut self, sid: Sid) -> &mut PeerState {
         self.replica(sid).ensemble.as_mut().unwrap().peers_mut()
     }
 
@@ -589,9 +604,9 @@ impl Testbed {
     }
 
     /// Returns the log messages of all servers, for use in assertion messages.
-    pub fn story(&self) -> String {
+    pub fn logs(&self) -> String {
         let format_log =
-            |(sid, node): (&Sid, &Node)| format!("{sid}:\n  {}", node.lines.join("\n  "));
+            |(sid, node): (&Sid, &TestServer)| format!("{sid}:\n  {}", node.lines.join("\n  "));
         self.nodes.iter().map(format_log).collect::<Vec<_>>().join("\n")
     }
 }

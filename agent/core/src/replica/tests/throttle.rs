@@ -2,26 +2,26 @@
 
 use zk_wire::{Code, Op, Writer, Zxid};
 
-use super::standalone::Driver;
+use super::standalone::StandaloneDriver;
 use crate::config::Config;
 use crate::event::Event;
 use crate::ids::ConnId;
 
-fn throttled(config: Config) -> Driver {
-    let mut driver = Driver::new(Config { throttle_requests_max: 1, ..config });
+fn throttled(config: Config) -> StandaloneDriver {
+    let mut driver = StandaloneDriver::new(Config { throttle_requests_max: 1, ..config });
     driver.connect(0);
     driver.connect(1);
-    driver.hold = true;
+    driver.is_disk_stalled = true;
     driver
 }
 
 /// The newest txn is on disk.
-fn sync(driver: &mut Driver) {
+fn sync(driver: &mut StandaloneDriver) {
     let (zxid, _) = *driver.log.last().expect("something was logged");
     driver.step(Event::Durable { zxid });
 }
 
-fn get(driver: &mut Driver, conn: u32, xid: i32) {
+fn get(driver: &mut StandaloneDriver, conn: u32, xid: i32) {
     driver.request(conn, xid, Op::EXISTS, |out| {
         out.put_string("/a");
         out.put_boolean(false);

@@ -3,29 +3,29 @@
 use std::collections::VecDeque;
 
 use super::*;
-use crate::members::Members;
+use crate::members::EnsembleMembership;
 
 const SETTLE_MS: i64 = 25;
 
-fn members(voters: Sid, observers: Sid) -> Members {
+fn members(voters: Sid, observers: Sid) -> EnsembleMembership {
     let line = |sid: Sid| {
         let role = if sid > voters { "observer" } else { "participant" };
         format!("server.{sid}=h{sid}:1:2:{role}")
     };
     let lines: Vec<String> = (1..=voters + observers).map(line).collect();
-    Members::parse(&lines.join("\n")).unwrap()
+    EnsembleMembership::parse(&lines.join("\n")).unwrap()
 }
 
 /// A group of servers whose notifications are delivered without delay.
 struct TestNetwork {
-    members: Members,
-    elections: BTreeMap<Sid, Election>,
-    queue: VecDeque<(Sid, Heard)>,
+    members: EnsembleMembership,
+    elections: BTreeMap<Sid, LeaderElection>,
+    queue: VecDeque<(Sid, VoteNotification)>,
     settled: BTreeMap<Sid, Sid>,
 }
 
 impl TestNetwork {
-    fn new(members: Members) -> TestNetwork {
+    fn new(members: EnsembleMembership) -> TestNetwork {
         TestNetwork {
             members,
             elections: BTreeMap::new(),
@@ -34,8 +34,8 @@ impl TestNetwork {
         }
     }
 
-    fn join(&mut self, now_ms: i64, sid: Sid, candidate: Option<Candidate>) {
-        let mut election = Election::new(sid, SETTLE_MS);
+    fn join(&mut self, now_ms: i64, sid: Sid, candidate: Option<ElectionCandidate>) {
+        let mut election = LeaderElection::new(sid, SETTLE_MS);
         let mut actions = Vec::new();
         let electorate = self.members.electorate();
         election.start(now_ms, candidate, &electorate, &mut actions);
@@ -47,16 +47,21 @@ impl TestNetwork {
     fn enqueue(&mut self, from: Sid, actions: Vec<ElectionAction>) {
         for action in actions {
             match action {
-                ElectionAction::To(to, state, vote) => {
-                    self.queue.push_back((to, Heard { from, state, vote, version: 2 }));
+                ElectionAction::Send(to, state, vote) => {
+                    self.queue.push_back((to, VoteNotification { from, state, vote, version: 2 }));
                 }
-                ElectionAction::All(vote) => {
+                ElectionAction::Broadcast(vote) => {
                     for to in self.members.voters().filter(|to| *to != from) {
-                        let notification = Heard { from, state: State::Looking, vote, version: 2 };
+                        let notification = VoteNotification {
+                            from,
+                            state: ElectionState::Looking,
+                            vote,
+                            version: 2,
+                        };
                         self.queue.push_back((to, notification));
                     }
                 }
-                ElectionAction::Redial | ElectionAction::Waits => {}
+                ElectionAction::Redial | ElectionAction::ReportMissingVoters => {}
                 ElectionAction::Settled(leader) => {
                     assert_eq!(self.settled.insert(from, leader), None);
                 }
@@ -69,7 +74,7 @@ impl TestNetwork {
             let Some(election) = self.elections.get_mut(&to) else { continue };
             let mut actions = Vec::new();
             let electorate = self.members.electorate();
-            election.on_heard(now_ms, notification, &electorate, &mut actions);
+            election.on_notification(now_ms, notification, &electorate, &mut actions);
             self.enqueue(to, actions);
         }
     }
@@ -88,12 +93,16 @@ impl TestNetwork {
     }
 }
 
-fn candidate(epoch: i64, counter: u32) -> Option<Candidate> {
-    Some(Candidate { zxid: Zxid::new(epoch as i32, counter), epoch, disk: EmptyDisk::Votes })
+fn candidate(epoch: i64, counter: u32) -> Option<ElectionCandidate> {
+    Some(ElectionCandidate {
+        zxid: Zxid::new(epoch as i32, counter),
+        epoch,
+        disk: EmptyDiskPolicy::Votes,
+    })
 }
 
-fn empty_candidate() -> Option<Candidate> {
-    Some(Candidate { zxid: Zxid::ZERO, epoch: 0, disk: EmptyDisk::Asks })
+fn empty_candidate() -> Option<ElectionCandidate> {
+    Some(ElectionCandidate { zxid: Zxid::ZERO, epoch: 0, disk: EmptyDiskPolicy::WaitsForAllVotes })
 }
 
 #[test]
@@ -108,7 +117,7 @@ fn the_longest_history_leads_and_the_largest_id_among_equals() {
     network.advance_to(RESEND_MS_MIN);
     assert_eq!(network.settled, BTreeMap::from([(1, 2), (2, 2), (3, 2)]));
     let leader = &network.elections[&2];
-    assert_eq!((leader.state(), leader.current().leader), (State::Leading, 2));
+    assert_eq!((leader.state(), leader.current().leader), (ElectionState::Leading, 2));
 }
 
 #[test]
@@ -135,7 +144,7 @@ fn who_comes_late_joins_the_leader_that_there_is() {
     network.join(0, 2, candidate(1, 1));
     network.advance_to(SETTLE_MS);
     for sid in [1, 2] {
-        network.elections.get_mut(&sid).unwrap().established(2);
+        network.elections.get_mut(&sid).unwrap().on_established(2);
     }
     // Server 3 has a longer log, but must not disrupt the established leader.
     network.join(1000, 3, candidate(1, 50));
@@ -157,7 +166,7 @@ fn who_lost_its_disk_elects_nobody_who_may_have_less() {
     assert!(network.settled.is_empty(), "{:?}", network.settled);
     assert!(!network.elections[&1].is_trusted());
     assert_eq!(
-        network.elections[&1].unheard(&network.members.electorate()).collect::<Vec<_>>(),
+        network.elections[&1].missing_voters(&network.members.electorate()).collect::<Vec<_>>(),
         [2]
     );
     network.join(60_000, 2, candidate(4, 9));
@@ -188,14 +197,16 @@ fn who_lost_its_disk_remembers_the_best_that_it_heard() {
 fn an_empty_server_votes_only_for_a_voter_of_its_own_configuration() {
     let three = members(3, 0);
     let four = members(4, 0);
-    let hear = |election: &mut Election, members: &Members, from, leader, counter| {
-        let vote = Vote { leader, zxid: Zxid::new(6, counter), round: 1, epoch: 6 };
-        let notification = Heard { from, state: State::Looking, vote, version: 2 };
-        election.on_heard(0, notification, &members.electorate(), &mut Vec::new());
-    };
+    let hear =
+        |election: &mut LeaderElection, members: &EnsembleMembership, from, leader, counter| {
+            let vote = Vote { leader, zxid: Zxid::new(6, counter), round: 1, epoch: 6 };
+            let notification =
+                VoteNotification { from, state: ElectionState::Looking, vote, version: 2 };
+            election.on_notification(0, notification, &members.electorate(), &mut Vec::new());
+        };
     // Server 4 either was never a voter, or was a voter until the membership changed.
     for first in [&three, &four] {
-        let mut election = Election::new(3, SETTLE_MS);
+        let mut election = LeaderElection::new(3, SETTLE_MS);
         election.start(0, empty_candidate(), &first.electorate(), &mut Vec::new());
         hear(&mut election, first, 2, 4, 11);
         if first.is_voter(4) {
@@ -222,7 +233,7 @@ fn empty_servers_begin_an_ensemble_once_all_of_them_are_there() {
         network.advance_to(now_ms);
     }
     assert_eq!(network.settled, BTreeMap::from([(1, 3), (2, 3), (3, 3)]));
-    assert!(network.elections.values().all(Election::is_trusted));
+    assert!(network.elections.values().all(LeaderElection::is_trusted));
 }
 
 #[test]
@@ -251,15 +262,15 @@ fn one_voter_is_a_quorum_by_itself() {
 fn nobody_votes_for_itself_with_what_it_lost() {
     let members = members(3, 0);
     let electorate = members.electorate();
-    let mut election = Election::new(1, SETTLE_MS);
+    let mut election = LeaderElection::new(1, SETTLE_MS);
     let mut actions = Vec::new();
-    let candidate = Candidate { zxid: Zxid(5), epoch: 1, disk: EmptyDisk::Votes };
+    let candidate = ElectionCandidate { zxid: Zxid(5), epoch: 1, disk: EmptyDiskPolicy::Votes };
     election.start(0, Some(candidate), &electorate, &mut actions);
     let remembered = Vote { leader: 1, zxid: Zxid(9), round: 1, epoch: 1 };
-    for state in [State::Looking, State::Following] {
+    for state in [ElectionState::Looking, ElectionState::Following] {
         for from in [2, 3] {
-            let notification = Heard { from, state, vote: remembered, version: 2 };
-            election.on_heard(1, notification, &electorate, &mut actions);
+            let notification = VoteNotification { from, state, vote: remembered, version: 2 };
+            election.on_notification(1, notification, &electorate, &mut actions);
             assert_eq!(election.current(), Vote { zxid: Zxid(5), ..remembered });
         }
     }
@@ -276,16 +287,19 @@ fn an_empty_server_counts_when_its_leader_settles_first() {
     let vote = Vote { leader: 3, zxid: Zxid::ZERO, round: 1, epoch: 0 };
     let longer = Vote { leader: 2, zxid: Zxid(9), ..vote };
     for (second_vote, counts) in [(Some(vote), true), (None, false), (Some(longer), false)] {
-        let mut election = Election::new(1, SETTLE_MS);
+        let mut election = LeaderElection::new(1, SETTLE_MS);
         let mut actions = Vec::new();
         election.start(0, empty_candidate(), &electorate, &mut actions);
-        let first = second_vote.map(|vote| (2, State::Looking, vote));
-        let then =
-            [(3, State::Looking, vote), (3, State::Leading, vote), (2, State::Following, vote)];
+        let first = second_vote.map(|vote| (2, ElectionState::Looking, vote));
+        let then = [
+            (3, ElectionState::Looking, vote),
+            (3, ElectionState::Leading, vote),
+            (2, ElectionState::Following, vote),
+        ];
         for (from, state, vote) in first.into_iter().chain(then) {
-            election.on_heard(
+            election.on_notification(
                 1,
-                Heard { from, state, vote, version: 2 },
+                VoteNotification { from, state, vote, version: 2 },
                 &electorate,
                 &mut actions,
             );
@@ -316,13 +330,14 @@ fn the_wait_ends_when_no_better_vote_can_come() {
         (&[], &[2, 3, 4], false),
     ];
     for (votes, down, ends) in cases {
-        let mut election = Election::new(1, SETTLE_MS);
+        let mut election = LeaderElection::new(1, SETTLE_MS);
         let mut actions = Vec::new();
         election.start(0, candidate(1, 1), &electorate, &mut actions);
         for &(from, leader) in [(5, 5), (4, 5)].iter().chain(votes) {
             let vote = Vote { leader, ..best };
-            let notification = Heard { from, state: State::Looking, vote, version: 2 };
-            election.on_heard(0, notification, &electorate, &mut actions);
+            let notification =
+                VoteNotification { from, state: ElectionState::Looking, vote, version: 2 };
+            election.on_notification(0, notification, &electorate, &mut actions);
         }
         election.stop_waiting_if_complete(0, &electorate, |sid| down.contains(&sid));
         let expected_ms = if ends { 0 } else { SETTLE_MS };
@@ -337,7 +352,10 @@ fn elections_go_on_after_the_highest_round() {
     network.join(0, 1, candidate(1, 1));
     network.join(0, 2, candidate(1, 1));
     let vote = Vote { leader: 2, zxid: Zxid::new(1, 1), round: i64::MAX, epoch: 1 };
-    network.queue.push_back((1, Heard { from: 3, state: State::Looking, vote, version: 2 }));
+    network.queue.push_back((
+        1,
+        VoteNotification { from: 3, state: ElectionState::Looking, vote, version: 2 },
+    ));
     network.deliver_all(0);
     assert!(network.elections.values().all(|election| election.round == i64::MAX));
     for sid in [1, 2] {

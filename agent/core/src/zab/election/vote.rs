@@ -2,7 +2,7 @@
 
 use zk_wire::Zxid;
 
-use crate::config::EmptyDisk;
+use crate::config::EmptyDiskPolicy;
 use crate::members::{Electorate, Sid};
 
 /// The placeholder candidate in the vote of a server that cannot lead.
@@ -10,29 +10,34 @@ pub const NOBODY: Sid = i64::MIN;
 
 /// The state that a server reports in its notifications.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub enum ElectionState {
     Looking,
     Following,
     Leading,
     Observing,
 }
 
-impl State {
+impl ElectionState {
     /// Returns the number that represents this state on the wire.
     pub fn number(self) -> i32 {
         match self {
-            State::Looking => 0,
-            State::Following => 1,
-            State::Leading => 2,
-            State::Observing => 3,
+            ElectionState::Looking => 0,
+            ElectionState::Following => 1,
+            ElectionState::Leading => 2,
+            ElectionState::Observing => 3,
         }
     }
 
     /// Returns the state that `number` represents on the wire, if any.
-    pub fn from_number(number: i32) -> Option<State> {
-        [State::Looking, State::Following, State::Leading, State::Observing]
-            .into_iter()
-            .find(|state| state.number() == number)
+    pub fn from_number(number: i32) -> Option<ElectionState> {
+        [
+            ElectionState::Looking,
+            ElectionState::Following,
+            ElectionState::Leading,
+            ElectionState::Observing,
+        ]
+        .into_iter()
+        .find(|state| state.number() == number)
     }
 }
 
@@ -66,10 +71,10 @@ impl Vote {
 
 /// A decoded election notification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Heard {
+pub struct VoteNotification {
     pub from: Sid,
     /// The sender's state.
-    pub state: State,
+    pub state: ElectionState,
     /// The sender's vote, which names its leader if its election has ended.
     pub vote: Vote,
     /// The version of the notification format.
@@ -78,19 +83,19 @@ pub struct Heard {
 
 /// The state with which a voter stands for election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Candidate {
+pub struct ElectionCandidate {
     /// The newest zxid in the voter's log.
     pub zxid: Zxid,
     /// The latest epoch that the voter has entered.
     pub epoch: i64,
     /// The restriction on voting that applies if the voter has lost its data.
-    pub disk: EmptyDisk,
+    pub disk: EmptyDiskPolicy,
 }
 
 /// A vote together with its sender's state and notification format.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReceivedVote {
-    pub state: State,
+    pub state: ElectionState,
     pub vote: Vote,
     pub version: i32,
 }
@@ -99,7 +104,7 @@ impl ReceivedVote {
     /// Returns whether two votes count as the same. If both senders have a leader but only one uses
     /// a versioned format, only the leaders are compared.
     pub fn equals(&self, other: &ReceivedVote) -> bool {
-        if self.state == State::Looking || other.state == State::Looking {
+        if self.state == ElectionState::Looking || other.state == ElectionState::Looking {
             self.vote == other.vote
         } else if (self.version > 0) != (other.version > 0) {
             self.vote.leader == other.vote.leader

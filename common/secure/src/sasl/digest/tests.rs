@@ -34,24 +34,24 @@ const JAVA_EXCHANGES: [[&str; 4]; 5] = [
     ],
 ];
 
-fn users() -> Users {
-    let mut users = Users::default();
+fn users() -> DigestUsers {
+    let mut users = DigestUsers::default();
     for [user, password, ..] in JAVA_EXCHANGES {
         users.passwords.insert(user.to_string(), password.to_string());
     }
     users
 }
 
-fn challenge(server: &mut Server) -> Vec<u8> {
+fn challenge(server: &mut DigestServer) -> Vec<u8> {
     match server.step(&users(), b"") {
-        Step::Continue(token) => token,
+        ServerStep::Continue(token) => token,
         other => panic!("no challenge but {other:?}"),
     }
 }
 
 /// Builds the token that Java's client sent in a recorded exchange.
 fn response([user, _, cnonce, response]: [&str; 4]) -> String {
-    let user = quoted(user);
+    let user = escape_quotes(user);
     let nonce = "dGhpcnR5IGJ5dGVzIG9mIGEgZml4ZWQgbm9uY2Uh";
     format!(
         "charset=utf-8,username=\"{user}\",realm=\"zk-sasl-md5\",nonce=\"{nonce}\",nc=00000001,\
@@ -61,15 +61,15 @@ fn response([user, _, cnonce, response]: [&str; 4]) -> String {
 }
 
 /// Passes a response to a new server and returns the result.
-fn verify(response: &str) -> Step {
-    let mut server = Server::new(*NONCE);
+fn verify(response: &str) -> ServerStep {
+    let mut server = DigestServer::new(*NONCE);
     challenge(&mut server);
     server.step(&users(), response.as_bytes())
 }
 
 fn refusal(response: &str) -> String {
     match verify(response) {
-        Step::Refused(reason) => reason,
+        ServerStep::Refused(reason) => reason,
         other => panic!("{response} gave {other:?}"),
     }
 }
@@ -83,7 +83,7 @@ fn signed(user: &str, password: &str, authzid: Option<&str>, rest: &str) -> Stri
     let nonce = "dGhpcnR5IGJ5dGVzIG9mIGEgZml4ZWQgbm9uY2Uh";
     let secret = secret(user.as_bytes(), b"zk-sasl-md5", password.as_bytes());
     let a1 = a1(&secret, nonce.as_bytes(), b"c", authzid.map(str::as_bytes));
-    let response = answer_of(&a1, nonce, b"c", "AUTHENTICATE:", "zookeeper/zk-sasl-md5");
+    let response = response_hash(&a1, nonce, b"c", "AUTHENTICATE:", "zookeeper/zk-sasl-md5");
     let authzid = authzid.map(|id| format!(",authzid=\"{id}\"")).unwrap_or_default();
     format!(
         "username=\"{user}\",realm=\"zk-sasl-md5\",nonce=\"{nonce}\",nc=00000001,cnonce=\"c\",\
@@ -98,32 +98,35 @@ fn the_hash_is_that_of_the_rfc() {
     let a1 =
         a1(&secret(b"chris", b"elwood.innosoft.com", b"secret"), nonce.as_bytes(), cnonce, None);
     let uri = "imap/elwood.innosoft.com";
-    let response = answer_of(&a1, nonce, cnonce, "AUTHENTICATE:", uri);
+    let response = response_hash(&a1, nonce, cnonce, "AUTHENTICATE:", uri);
     assert_eq!(response, "d388dad90d4bbd760a152321f2143af7");
-    assert_eq!(answer_of(&a1, nonce, cnonce, ":", uri), "ea40f60335c427b5527b84dbabcdfffd");
+    assert_eq!(response_hash(&a1, nonce, cnonce, ":", uri), "ea40f60335c427b5527b84dbabcdfffd");
 }
 
 #[test]
 fn the_server_takes_what_java_clients_send() {
-    let mut server = Server::new(*NONCE);
+    let mut server = DigestServer::new(*NONCE);
     let expected = "realm=\"zk-sasl-md5\",nonce=\"dGhpcnR5IGJ5dGVzIG9mIGEgZml4ZWQgbm9uY2Uh\",\
                     charset=utf-8,algorithm=md5-sess";
     assert_eq!(challenge(&mut server), expected.as_bytes());
     for user in JAVA_EXCHANGES {
         let step = verify(&response(user));
-        assert!(matches!(&step, Step::Done { token: Some(_), id } if id == user[0]), "{step:?}");
+        assert!(
+            matches!(&step, ServerStep::Done { token: Some(_), id } if id == user[0]),
+            "{step:?}"
+        );
     }
 }
 
 #[test]
 fn the_client_sends_what_java_clients_send() {
     for user in JAVA_EXCHANGES {
-        let mut server = Server::new(*NONCE);
-        let mut client = Client::new(user[0], user[1], cnonce(user[2]), CLIENTS);
+        let mut server = DigestServer::new(*NONCE);
+        let mut client = DigestClient::new(user[0], user[1], cnonce(user[2]), CLIENTS);
         assert_eq!(client.step(b""), ClientStep::Continue(Vec::new()));
         let sent = client.step(&challenge(&mut server));
         assert_eq!(sent, ClientStep::Continue(response(user).into_bytes()));
-        let Step::Done { token: Some(answer), .. } =
+        let ServerStep::Done { token: Some(answer), .. } =
             server.step(&users(), response(user).as_bytes())
         else {
             panic!("the server refused {user:?}");
@@ -147,7 +150,7 @@ fn order_unknown_fields_blanks_and_missing_options_do_not_matter() {
         signed("carol", "ring the bell", Some("dave"), ",qop=\"auth\""),
     ] {
         let step = verify(&text);
-        assert!(matches!(&step, Step::Done { id, .. } if id == "carol"), "{text}: {step:?}");
+        assert!(matches!(&step, ServerStep::Done { id, .. } if id == "carol"), "{text}: {step:?}");
     }
 }
 
@@ -155,14 +158,14 @@ fn order_unknown_fields_blanks_and_missing_options_do_not_matter() {
 #[test]
 fn hashes_of_utf_8_are_taken_too() {
     let step = verify(&signed("müller", "straße", None, ",charset=utf-8"));
-    assert!(matches!(&step, Step::Done { id, .. } if id == "müller"), "{step:?}");
+    assert!(matches!(&step, ServerStep::Done { id, .. } if id == "müller"), "{step:?}");
     assert!(refusal(&signed("müller", "straße", None, "")).starts_with("no such user"));
 }
 
 #[test]
 fn a_first_token_with_text_is_answered_with_the_challenge() {
-    let mut server = Server::new(*NONCE);
-    assert!(matches!(server.step(&users(), b"hello"), Step::Continue(_)));
+    let mut server = DigestServer::new(*NONCE);
+    assert!(matches!(server.step(&users(), b"hello"), ServerStep::Continue(_)));
 }
 
 #[test]
@@ -206,20 +209,20 @@ fn any_bytes_are_refused_and_none_panic() {
     for bytes in
         [&b"username=\"\xff\",charset=utf-8"[..], b"=", b"\0", b"\\", b"\"", b"username=\""]
     {
-        let mut server = Server::new(*NONCE);
+        let mut server = DigestServer::new(*NONCE);
         challenge(&mut server);
-        assert!(matches!(server.step(&users(), bytes), Step::Refused(_)), "{bytes:?}");
+        assert!(matches!(server.step(&users(), bytes), ServerStep::Refused(_)), "{bytes:?}");
     }
 }
 
 #[test]
 fn a_connection_authenticates_once() {
     for first in [response(CAROL), "nonsense".to_string()] {
-        let mut server = Server::new(*NONCE);
+        let mut server = DigestServer::new(*NONCE);
         challenge(&mut server);
         server.step(&users(), first.as_bytes());
         let again = server.step(&users(), response(CAROL).as_bytes());
-        assert!(matches!(again, Step::Refused(_)), "{again:?}");
+        assert!(matches!(again, ServerStep::Refused(_)), "{again:?}");
     }
 }
 
@@ -230,37 +233,39 @@ fn the_password_that_stands_in_for_unknown_users_is_refused() {
 
 #[test]
 fn a_server_may_not_act_as_another_user() {
-    let mut users = Users::default();
+    let mut users = DigestUsers::default();
     users.add_lines("zk:peers").unwrap();
     let exchange = |change: fn(String) -> String| {
-        let mut server = Server::quorum([7; 30]);
-        let mut client = Client::new("zk", "peers", [8; 30], QUORUM);
+        let mut server = DigestServer::quorum([7; 30]);
+        let mut client = DigestClient::new("zk", "peers", [8; 30], QUORUM);
         client.step(b"");
-        let Step::Continue(challenge) = server.step(&users, b"") else { panic!("no challenge") };
+        let ServerStep::Continue(challenge) = server.step(&users, b"") else {
+            panic!("no challenge")
+        };
         let ClientStep::Continue(response) = client.step(&challenge) else { panic!("no response") };
         server.step(&users, change(String::from_utf8(response).unwrap()).as_bytes())
     };
     let done = exchange(|response| response);
-    assert!(matches!(&done, Step::Done { id, .. } if id == "zk"), "{done:?}");
+    assert!(matches!(&done, ServerStep::Done { id, .. } if id == "zk"), "{done:?}");
     let other = exchange(|_| {
         let nonce = base64::engine::general_purpose::STANDARD.encode([7; 30]);
         let uri = QUORUM.uri();
         let a1 =
             a1(&secret(b"zk", b"zk-quorum-sasl-md5", b"peers"), nonce.as_bytes(), b"c", Some(b"x"));
-        let response = answer_of(&a1, &nonce, b"c", "AUTHENTICATE:", &uri);
+        let response = response_hash(&a1, &nonce, b"c", "AUTHENTICATE:", &uri);
         format!(
             "username=zk,realm={},nonce=\"{nonce}\",nc=00000001,cnonce=c,digest-uri=\"{uri}\",\
              response={response},authzid=x",
             QUORUM.host
         )
     });
-    assert_eq!(other, Step::Refused("zk tried to act as another user".to_string()));
+    assert_eq!(other, ServerStep::Refused("zk tried to act as another user".to_string()));
 }
 
 #[test]
 fn the_client_refuses_a_server_that_does_not_know_the_password() {
     let start = || {
-        let mut client = Client::new("carol", "ring the bell", cnonce(CAROL[2]), CLIENTS);
+        let mut client = DigestClient::new("carol", "ring the bell", cnonce(CAROL[2]), CLIENTS);
         client.step(b"");
         client
     };
@@ -268,7 +273,7 @@ fn the_client_refuses_a_server_that_does_not_know_the_password() {
         ClientStep::Refused(reason) => reason,
         other => panic!("not refused: {other:?}"),
     };
-    let good = String::from_utf8(challenge(&mut Server::new(*NONCE))).unwrap();
+    let good = String::from_utf8(challenge(&mut DigestServer::new(*NONCE))).unwrap();
     let mut client = start();
     client.step(good.as_bytes());
     let answer = b"rspauth=00000000000000000000000000000000";
@@ -295,7 +300,7 @@ fn users_come_from_sections_lines_and_the_super_password() {
     let text =
         "Server { a.DigestLoginModule required user_bob=\"b1\" user_super=\"s1\" other=\"x\"; };";
     let file = jaas::parse(text, &|_| None).unwrap();
-    let mut users = Users::from_section(&file.sections[0]);
+    let mut users = DigestUsers::from_section(&file.sections[0]);
     users.set_super_password("s2");
     users.add_lines("# operators\n\ncarol:with: colon \r\nbob:b2").unwrap();
     let known: Vec<_> =
@@ -323,7 +328,7 @@ fn users_come_from_sections_lines_and_the_super_password() {
 #[test]
 fn a_users_file_can_have_any_line_endings() {
     for text in ["#\na:1\n\nb:2\n", "#\r\na:1\r\nb:2\r\n", "#\ra:1\r\rb:2\r", "#\ra:1\r\nb:2"] {
-        let mut users = Users::default();
+        let mut users = DigestUsers::default();
         users.add_lines(text).unwrap();
         assert_eq!(Vec::from_iter(users.iter()), [("a", "1"), ("b", "2")], "{text:?}");
     }

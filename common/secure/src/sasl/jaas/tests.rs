@@ -22,11 +22,11 @@ fn options(text: &str) -> Result<(String, Vec<String>), String> {
 fn another_module_with_passwords_means_digest_md5() {
     let mechanism =
         |text: &str| parse(&format!("S {{ {text} }};"), &property).unwrap().sections[0].mechanism();
-    assert_eq!(mechanism("a.B required user_bob=x;"), Some(Mechanism::DigestMd5));
-    assert_eq!(mechanism("a.B required username=bob password=x;"), Some(Mechanism::DigestMd5));
+    assert_eq!(mechanism("a.B required user_bob=x;"), Some(SaslMechanism::DigestMd5));
+    assert_eq!(mechanism("a.B required username=bob password=x;"), Some(SaslMechanism::DigestMd5));
     assert_eq!(mechanism("a.B required debug=true;"), None);
     let both = "a.B required user_bob=x; a.Krb5LoginModule required;";
-    assert_eq!(mechanism(both), Some(Mechanism::Gssapi));
+    assert_eq!(mechanism(both), Some(SaslMechanism::Gssapi));
 }
 
 #[test]
@@ -57,10 +57,10 @@ fn a_file_has_sections_modules_and_options() {
     let names: Vec<&str> = file.sections.iter().map(|section| section.name.as_str()).collect();
     assert_eq!(names, ["Server", "zk-client", "Empty"]);
     let server = file.section("Server").unwrap();
-    assert_eq!(server.mechanism(), Some(Mechanism::DigestMd5));
+    assert_eq!(server.mechanism(), Some(SaslMechanism::DigestMd5));
     assert_eq!(server.option("user_bob"), Some("bob secret"));
     let client = file.section("zk-client").unwrap();
-    assert_eq!(client.mechanism(), Some(Mechanism::Gssapi));
+    assert_eq!(client.mechanism(), Some(SaslMechanism::Gssapi));
     assert_eq!((client.modules.len(), client.option("useKeyTab")), (2, Some("true")));
     assert_eq!(file.section("Empty").unwrap().mechanism(), None);
     assert!(file.section("server").is_none(), "names differ by case");

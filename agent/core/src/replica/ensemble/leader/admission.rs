@@ -15,10 +15,10 @@
 
 use zk_wire::Zxid;
 
-use super::{Follower, Leader};
-use crate::ids::{Cluster, PeerId};
+use super::{Leader, LearnerHandler};
+use crate::ids::{EnsembleId, PeerId};
 use crate::members::Sid;
-use crate::replica::ensemble::context::{Host, PacketResult, duplicate_id, refuse};
+use crate::replica::ensemble::context::{PacketResult, RoleContext, duplicate_id_message, refuse};
 use crate::zab::epoch::first_zxid;
 use crate::zab::extension;
 use crate::zab::packet::{PROTOCOL, kind};
@@ -30,13 +30,13 @@ const ACTIVE_MS: i64 = 1_000;
 #[derive(Debug)]
 pub(super) struct EnsembleIdState {
     /// The ID that the learner has stored, or `None` if it does not support ensemble IDs.
-    stored: Option<Cluster>,
+    stored: Option<EnsembleId>,
     /// An ID that was sent in a ping, and the number of ping replies until it is confirmed.
-    in_flight: Option<(Cluster, usize)>,
+    in_flight: Option<(EnsembleId, usize)>,
 }
 
 impl EnsembleIdState {
-    pub fn new(stored: Option<Cluster>) -> EnsembleIdState {
+    pub fn new(stored: Option<EnsembleId>) -> EnsembleIdState {
         EnsembleIdState { stored, in_flight: None }
     }
 
@@ -50,7 +50,7 @@ impl EnsembleIdState {
 }
 
 /// Returns whether a learner has sent a packet recently.
-pub(super) fn is_active(host: &Host, learner: &Follower) -> bool {
+pub(super) fn is_active(host: &RoleContext, learner: &LearnerHandler) -> bool {
     let window_ms = if learner.supports(extension::PINGS) {
         ACTIVE_MS
     } else {
@@ -65,14 +65,14 @@ impl Leader {
     /// log the reason.
     pub(super) fn check_ensemble(
         &self,
-        host: &mut Host,
+        host: &mut RoleContext,
         peer: PeerId,
         sid: Sid,
-        theirs: Cluster,
+        theirs: EnsembleId,
     ) -> PacketResult {
         if let Err(reason) = host.peers.check_id(host.cx.now, sid, theirs) {
             let mut data = PROTOCOL.to_be_bytes().to_vec();
-            extension::put(host.peers.id, &mut data);
+            extension::put_marker(host.peers.id, &mut data);
             host.cx.send_packet(peer, kind::LEADERINFO, first_zxid(self.epoch), Some(&data));
             return refuse(reason);
         }
@@ -82,7 +82,7 @@ impl Leader {
     /// Rejects a learner whose server ID is in use, and otherwise closes its older connections.
     pub(super) fn check_duplicate(
         &mut self,
-        host: &mut Host,
+        host: &mut RoleContext,
         peer: PeerId,
         sid: Sid,
         extensions: u32,
@@ -103,7 +103,7 @@ impl Leader {
             } else {
                 "the server at that member's address"
             };
-            return refuse(format!("{}; {holder} already uses this id", duplicate_id(sid)));
+            return refuse(format!("{}; {holder} already uses this id", duplicate_id_message(sid)));
         }
 
         // Acknowledgments from an older connection must no longer count, because the learner may
@@ -115,9 +115,9 @@ impl Leader {
     }
 
     /// Drops the learners that were admitted before a probe showed them to be duplicates.
-    pub fn drop_duplicates(&mut self, host: &mut Host) {
+    pub fn drop_duplicates(&mut self, host: &mut RoleContext) {
         let probes = &host.peers.voting.probes;
-        let is_duplicate = |learner: &Follower| {
+        let is_duplicate = |learner: &LearnerHandler| {
             probes.is_duplicate(learner.sid, learner.process.id, host.now_ms())
         };
         for peer in self.peers_where(is_duplicate) {
@@ -127,12 +127,14 @@ impl Leader {
 
     /// Probes the voters that are not connected. Such a voter may have gone through disaster
     /// recovery, in which case it would never contact this ensemble.
-    pub(super) fn probe_missing_voters(&self, host: &mut Host) {
+    pub(super) fn probe_missing_voters(&self, host: &mut RoleContext) {
         let is_missing = |sid: &Sid| {
             *sid != self.me && self.learners.values().all(|learner| learner.sid != *sid)
         };
         // ZooKeeper would log an error for each probe.
-        if !host.peers.kinds.has_met_apache() || host.peers.apache_member().is_none() {
+        if !host.peers.implementations.has_seen_zookeeper()
+            || host.peers.zookeeper_member().is_none()
+        {
             for sid in Vec::from_iter(host.peers.known().committed.voters().filter(is_missing)) {
                 host.probe(sid);
             }
@@ -140,7 +142,7 @@ impl Leader {
     }
 
     /// Advances the agreement on the ensemble ID, and sends the ID to the learners that lack it.
-    pub(super) fn agree_on_id(&mut self, host: &mut Host) {
+    pub(super) fn agree_on_id(&mut self, host: &mut RoleContext) {
         if let Some(next) = self.next_id(host) {
             host.peers.save_id(&mut host.cx, next);
         }
@@ -159,7 +161,7 @@ impl Leader {
     }
 
     /// Returns the ensemble ID that this server should store next, or `None` if nothing changes.
-    fn next_id(&self, host: &Host) -> Option<Cluster> {
+    fn next_id(&self, host: &RoleContext) -> Option<EnsembleId> {
         let ours = host.peers.id;
         if ours.agreed {
             return None;
@@ -173,17 +175,17 @@ impl Leader {
 
         let id_of = |sid| theirs.clone().find(|(other, _)| *other == sid).map(|(_, id)| id);
         let electorate = host.peers.electorate();
-        let voter_ids: Vec<Cluster> =
+        let voter_ids: Vec<EnsembleId> =
             electorate.voters().filter(|sid| *sid != self.me).map(id_of).collect::<Option<_>>()?;
         if ours.id != 0 {
             return voter_ids
                 .iter()
                 .all(|id| *id == ours)
-                .then_some(Cluster { agreed: true, ..ours });
+                .then_some(EnsembleId { agreed: true, ..ours });
         }
 
         let existing = theirs.map(|(_, theirs)| theirs.id).find(|id| *id != 0);
-        let fresh = host.cx.config.ensemble.as_ref()?.fresh_cluster;
-        Some(Cluster { id: existing.unwrap_or(fresh), agreed: false })
+        let fresh = host.cx.config.ensemble.as_ref()?.startup_nonce;
+        Some(EnsembleId { id: existing.unwrap_or(fresh), agreed: false })
     }
 }

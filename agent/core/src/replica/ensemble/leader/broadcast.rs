@@ -4,14 +4,14 @@ use std::ops::Range;
 
 use zk_wire::Zxid;
 
-use super::{Follower, Leader, Leading};
-use crate::bugs::{self, Bug};
+use super::{Leader, LeaderHandle, LearnerHandler};
+use crate::bugs::{self, PlantedBug};
 use crate::effect::Effect;
 use crate::ids::PeerId;
-use crate::members::{Electorate, Known, Sid};
+use crate::members::{Electorate, KnownMemberships, Sid};
 use crate::replica::clients::ServerContext;
-use crate::replica::context::Cx;
-use crate::replica::ensemble::context::{Host, PacketResult, RoleResult, refuse};
+use crate::replica::context::StepContext;
+use crate::replica::ensemble::context::{PacketResult, RoleContext, RoleResult, refuse};
 use crate::zab::packet::{self, kind};
 
 /// The state that determines when the leader commits next.
@@ -40,7 +40,7 @@ impl CommitState {
 
 impl Leader {
     /// Sends a new transaction to the followers. `txn` is its range in the effect buffer.
-    pub fn propose(&mut self, cx: &mut Cx, zxid: Zxid, txn: Range<usize>) {
+    pub fn propose(&mut self, cx: &mut StepContext, zxid: Zxid, txn: Range<usize>) {
         let bytes = cx.encode(|out| packet::put_within(kind::PROPOSAL, zxid, txn, out));
         for (peer, learner) in
             self.learners.iter_mut().filter(|(_, learner)| learner.acknowledges())
@@ -52,9 +52,14 @@ impl Leader {
     }
 
     /// Records that a follower has all transactions through `zxid` on disk.
-    pub(super) fn on_ack(&mut self, host: &mut Host, peer: PeerId, zxid: Zxid) -> PacketResult {
+    pub(super) fn on_ack(
+        &mut self,
+        host: &mut RoleContext,
+        peer: PeerId,
+        zxid: Zxid,
+    ) -> PacketResult {
         let last = self.last_proposed(host.pipeline);
-        let learner = self.follower(peer);
+        let learner = self.learner_mut(peer);
         if zxid.counter() == 0 || zxid <= learner.acked {
             return Ok(());
         }
@@ -78,7 +83,7 @@ impl Leader {
         &self,
         electorate: &Electorate<'_>,
         own: T,
-        value_of: impl Fn(&Follower) -> T,
+        value_of: impl Fn(&LearnerHandler) -> T,
     ) -> Option<T> {
         let followers = self.learners.values().filter(|learner| learner.acknowledges());
         let values =
@@ -94,7 +99,7 @@ impl Leader {
 
     /// Returns the newest transaction that a quorum has on disk.
     fn durable_on_quorum(&self, electorate: &Electorate<'_>, durable: Zxid) -> Option<Zxid> {
-        if bugs::on(Bug::CommitAlone) {
+        if bugs::on(PlantedBug::CommitAlone) {
             return Some(durable);
         }
         self.reached_by_quorum(electorate, durable, |learner| learner.acked)
@@ -104,7 +109,12 @@ impl Leader {
     ///
     /// Transactions before a reconfig need a quorum of the old membership, and those after it need
     /// a quorum of the new one. The reconfig is committed on its own and needs both quorums.
-    fn committable(&self, known: &Known, durable: Zxid, committed: Zxid) -> Option<Zxid> {
+    fn committable(
+        &self,
+        known: &KnownMemberships,
+        durable: Zxid,
+        committed: Zxid,
+    ) -> Option<Zxid> {
         let is_due = |zxid: &Zxid| *zxid > committed && *zxid >= self.commits.barrier;
         let acked_by = |electorate| self.durable_on_quorum(&electorate, durable).filter(is_due);
         match known.proposed.as_ref().map(|next| next.version) {
@@ -120,7 +130,7 @@ impl Leader {
     }
 
     /// Commits and applies the transactions that a quorum has on disk.
-    pub(super) fn commit(&mut self, host: &mut Host) -> RoleResult {
+    pub(super) fn commit(&mut self, host: &mut RoleContext) -> RoleResult {
         if !self.serves() {
             return self.advance(host);
         }
@@ -150,7 +160,13 @@ impl Leader {
 
     /// Sends the commits that follow `before`, up to and including `last`. If one of them is a
     /// reconfig, `leader` names the next leader.
-    pub(super) fn send_commits(&mut self, host: &mut Host, before: Zxid, last: Zxid, leader: Sid) {
+    pub(super) fn send_commits(
+        &mut self,
+        host: &mut RoleContext,
+        before: Zxid,
+        last: Zxid,
+        leader: Sid,
+    ) {
         let txns = host.pipeline.pending().txns_after(before).take_while(|(zxid, _)| *zxid <= last);
         // The zxids of an epoch have no gaps.
         let earlier = if before.epoch() == last.epoch() { before.counter() } else { 0 };
@@ -176,8 +192,8 @@ impl Leader {
         }
     }
 
-    pub(super) fn apply(&mut self, host: &mut Host) {
-        let upstream = &mut Leading { leader: self, peers: host.peers };
+    pub(super) fn apply(&mut self, host: &mut RoleContext) {
+        let upstream = &mut LeaderHandle { leader: self, peers: host.peers };
         let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
         if host.clients.apply_committed(server) {
             self.on_applied(host);
@@ -185,11 +201,11 @@ impl Leader {
     }
 
     /// Resumes the work that was waiting for transactions to be applied.
-    pub(super) fn on_applied(&mut self, host: &mut Host) {
+    pub(super) fn on_applied(&mut self, host: &mut RoleContext) {
         self.answer_syncs(host);
         self.answer_revalidations(host);
         if self.serves() {
-            self.bring_up_waiting(host);
+            self.synchronize_waiting(host);
             self.continue_rollover(host);
         }
     }

@@ -3,35 +3,35 @@
 //! An operator requests a membership change either with a command or by editing the members'
 //! configuration files.
 
-use zk_wire::ensemble::{Ensemble, Rules};
+use zk_wire::ensemble::{Ensemble, MembershipRules};
 
 use super::admission::is_active;
-use super::learner_handler::Stage;
-use super::{Follower, Leader, Leading};
-use crate::effect::Level;
-use crate::leader_command::{Answer, Order};
+use super::learner_handler::LearnerStage;
+use super::{Leader, LeaderHandle, LearnerHandler};
+use crate::effect::LogLevel;
+use crate::leader_command::{LeaderCommand, LeaderCommandResult};
 use crate::log_events::HANDING_OVER;
-use crate::members::{LENIENT, Members, Sid};
-use crate::replica::ensemble::context::{Host, RoleResult, leave_routinely};
+use crate::members::{EnsembleMembership, LENIENT_RULES, Sid};
+use crate::replica::ensemble::context::{RoleContext, RoleResult, leave_routinely};
 use crate::zab::extension;
-use crate::zab::message::Message;
+use crate::zab::message::ExtensionMessage;
 
 /// The membership in a learner's configuration file, as reported by that learner.
 #[derive(Debug, Default)]
 pub(super) struct ReportedFile {
-    members: Option<Members>,
+    members: Option<EnsembleMembership>,
     /// Whether the file contains an edit that is waiting for a reconfig.
     has_edit: bool,
 }
 
 impl ReportedFile {
-    pub fn new(members: Members, has_edit: bool) -> ReportedFile {
+    pub fn new(members: EnsembleMembership, has_edit: bool) -> ReportedFile {
         ReportedFile { members: Some(members), has_edit }
     }
 
     /// Returns the membership, which a learner only reports once it is serving and is not repairing
     /// itself.
-    pub fn members(&self) -> Option<&Members> {
+    pub fn members(&self) -> Option<&EnsembleMembership> {
         self.members.as_ref()
     }
 
@@ -41,49 +41,56 @@ impl ReportedFile {
 }
 
 /// Returns whether a learner is up to date, responsive and free of digest mismatches.
-fn is_healthy(host: &Host, learner: &Follower) -> bool {
+fn is_healthy(host: &RoleContext, learner: &LearnerHandler) -> bool {
     learner.is_settled() && !learner.digest.has_mismatch() && is_active(host, learner)
 }
 
 impl Leader {
     /// Executes an operator's command. The answer is passed to `reply` rather than returned,
     /// because it must be sent before a handover ends this role.
-    pub fn on_order(
+    pub fn on_command(
         &mut self,
-        host: &mut Host,
-        order: &Order,
-        reply: impl FnOnce(&mut Host, Answer),
+        host: &mut RoleContext,
+        order: &LeaderCommand,
+        reply: impl FnOnce(&mut RoleContext, LeaderCommandResult),
     ) -> RoleResult {
         let outcome = match order {
-            Order::Status => Ok(()),
-            Order::Members { text, version } => self.order_members(host, text, *version),
-            Order::Leader(sid) => self.check_successor(host, *sid),
+            LeaderCommand::Status => Ok(()),
+            LeaderCommand::Members { text, version } => {
+                self.request_membership(host, text, *version)
+            }
+            LeaderCommand::Leader(sid) => self.check_successor(host, *sid),
         };
         let is_accepted = outcome.is_ok();
-        let healthy = self.with_leader(|learner| is_healthy(host, learner));
+        let healthy = self.ids_with_leader(|learner| is_healthy(host, learner));
         reply(host, outcome.map(|()| Vec::from_iter(healthy)));
         match order {
-            Order::Leader(sid) if is_accepted && *sid != self.me => {
+            LeaderCommand::Leader(sid) if is_accepted && *sid != self.me => {
                 self.hand_over(host, *sid, |_| false)
             }
             _ => Ok(()),
         }
     }
 
-    fn check_idle(&self, host: &Host) -> Result<(), String> {
+    fn check_idle(&self, host: &RoleContext) -> Result<(), String> {
         if self.is_changing(host.peers.known()) || host.peers.stopping {
             return Err("the leader is busy with another change; try again".to_owned());
         }
         Ok(())
     }
 
-    fn order_members(&mut self, host: &mut Host, text: &str, version: i64) -> Result<(), String> {
+    fn request_membership(
+        &mut self,
+        host: &mut RoleContext,
+        text: &str,
+        version: i64,
+    ) -> Result<(), String> {
         let config = host.cx.config;
         let active = &host.peers.known().committed;
-        let rules = Rules {
+        let rules = MembershipRules {
             standalone: false,
             several_addresses: config.several_addresses,
-            secure_clients: host.peers.apache_member().is_none() || !config.reconfig_enabled,
+            secure_clients: host.peers.zookeeper_member().is_none() || !config.reconfig_enabled,
         };
         let next = Ensemble::parse(text, &rules).map_err(|error| format!("the list: {error}"))?;
         if version != -1 && version != active.version {
@@ -95,9 +102,9 @@ impl Leader {
         self.change_members(host, next)
     }
 
-    fn change_members(&mut self, host: &mut Host, next: Ensemble) -> Result<(), String> {
+    fn change_members(&mut self, host: &mut RoleContext, next: Ensemble) -> Result<(), String> {
         self.check_idle(host)?;
-        if let Some(sid) = host.peers.members.voter_without_list() {
+        if let Some(sid) = host.peers.members.legacy_voter() {
             return Err(format!(
                 "server {sid} runs Apache's server or an earlier release; upgrade it, or edit the \
                  list on all members and restart them in turn"
@@ -106,8 +113,9 @@ impl Leader {
         if !host.pipeline.disk_has_room() {
             return Err("the leader's disk is full; free some space".to_owned());
         }
-        let healthy = self.with_leader(|learner| is_healthy(host, learner) && !learner.observer);
-        if !Members::of(&next).is_quorum(&healthy) {
+        let healthy =
+            self.ids_with_leader(|learner| is_healthy(host, learner) && !learner.observer);
+        if !EnsembleMembership::from_ensemble(&next).is_quorum(&healthy) {
             let healthy = Vec::from_iter(healthy);
             return Err(format!(
                 "only servers {healthy:?} follow, which are no quorum of the new list; start the \
@@ -115,7 +123,7 @@ impl Leader {
             ));
         }
 
-        let upstream = &mut Leading { leader: self, peers: host.peers };
+        let upstream = &mut LeaderHandle { leader: self, peers: host.peers };
         host.pipeline.reconfigure(&mut host.cx, upstream, next);
         Ok(())
     }
@@ -124,7 +132,10 @@ impl Leader {
     ///
     /// Removed voters are not asked for their agreement, so an edit that removes voters is only
     /// accepted from the process at the voter's stored address.
-    fn pending_edit<'a>(host: &mut Host, learner: &'a Follower) -> Option<&'a Members> {
+    fn pending_edit<'a>(
+        host: &mut RoleContext,
+        learner: &'a LearnerHandler,
+    ) -> Option<&'a EnsembleMembership> {
         let active = &host.peers.known().committed;
         if !learner.file.has_edit || !active.is_voter(learner.sid) {
             return None;
@@ -136,20 +147,22 @@ impl Leader {
 
     /// Starts the reconfig that a voter's edited file asks for, once the new voters are following
     /// and their files agree with it.
-    pub(super) fn follow_edits(&mut self, host: &mut Host) {
+    pub(super) fn apply_file_edits(&mut self, host: &mut RoleContext) {
         let edits = Vec::from_iter(
             self.learners.values().filter_map(|learner| Leader::pending_edit(host, learner)),
         );
         let members = &host.peers.members;
         let known = members.known();
-        let is_agreed = |edit: &&Members| {
+        let is_agreed = |edit: &&EnsembleMembership| {
             // A joining server does not have a file with the current version yet.
-            let file_agrees = |sid, file: &Members| {
+            let file_agrees = |sid, file: &EnsembleMembership| {
                 file.same_quorums(edit)
                     && !(known.committed.is_voter(sid) && members.supersedes(file))
             };
-            let agrees = |learner: &Follower| match learner.file.members() {
-                _ if learner.stage == Stage::Connected || !edit.is_voter(learner.sid) => true,
+            let agrees = |learner: &LearnerHandler| match learner.file.members() {
+                _ if learner.stage == LearnerStage::Connected || !edit.is_voter(learner.sid) => {
+                    true
+                }
                 Some(file) => file_agrees(learner.sid, file),
                 None => learner.is_settled(),
             };
@@ -169,7 +182,7 @@ impl Leader {
 
         let agreed = known.edited.iter().chain(edits).filter(is_agreed);
         let agreed: Vec<_> =
-            agreed.flat_map(|edit| Ensemble::parse(&edit.text, &LENIENT)).collect();
+            agreed.flat_map(|edit| Ensemble::parse(&edit.text, &LENIENT_RULES)).collect();
         // A rejected change is retried later. Until then, the server with the edited file shows a
         // warning.
         for next in agreed {
@@ -184,17 +197,18 @@ impl Leader {
     /// If this leader's history is already past that zxid, the learner's membership dates from
     /// before a restore. A reconfig to the same members then makes the active membership the newer
     /// one.
-    pub(super) fn supersede_list(&mut self, host: &mut Host, version: i64) {
+    pub(super) fn supersede_membership(&mut self, host: &mut RoleContext, version: i64) {
         if self.serves()
             && version <= host.pipeline.committed().0
-            && let Ok(unchanged) = Ensemble::parse(&host.peers.known().committed.text, &LENIENT)
+            && let Ok(unchanged) =
+                Ensemble::parse(&host.peers.known().committed.text, &LENIENT_RULES)
         {
             // If the reconfig is rejected, it is retried when the learner reconnects.
             let _ = self.change_members(host, unchanged);
         }
     }
 
-    fn check_successor(&self, host: &Host, sid: Sid) -> Result<(), String> {
+    fn check_successor(&self, host: &RoleContext, sid: Sid) -> Result<(), String> {
         self.check_idle(host)?;
         let electorate = host.peers.electorate();
         let successor = self.learners.values().find(|learner| learner.sid == sid);
@@ -214,15 +228,17 @@ impl Leader {
     /// selects the learners whose tree a quorum has confirmed.
     pub(super) fn hand_over(
         &self,
-        host: &mut Host,
+        host: &mut RoleContext,
         next: Sid,
-        has_correct_tree: impl Fn(&Follower) -> bool,
+        has_correct_tree: impl Fn(&LearnerHandler) -> bool,
     ) -> RoleResult {
-        for (peer, learner) in self.learners.iter().filter(|(_, learner)| learner.takes_messages())
+        for (peer, learner) in
+            self.learners.iter().filter(|(_, learner)| learner.accepts_messages())
         {
-            host.cx.send_message(*peer, &Message::HandOver(next, has_correct_tree(learner)));
+            host.cx
+                .send_message(*peer, &ExtensionMessage::HandOver(next, has_correct_tree(learner)));
         }
-        host.cx.log(Level::Info, format!("{HANDING_OVER} to={next}"));
+        host.cx.log(LogLevel::Info, format!("{HANDING_OVER} to={next}"));
         host.peers.voting.designated = Some(next);
         leave_routinely("this server has handed over leadership")
     }

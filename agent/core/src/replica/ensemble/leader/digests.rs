@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 
 use zk_wire::Zxid;
 
-use super::{Follower, Leader};
-use crate::bugs::{self, Bug};
+use super::{Leader, LearnerHandler};
+use crate::bugs::{self, PlantedBug};
 use crate::ids::PeerId;
-use crate::replica::ensemble::context::{Host, RoleResult};
+use crate::replica::ensemble::context::{RoleContext, RoleResult};
 use crate::zab::extension;
-use crate::zab::message::{Comparison, Message};
+use crate::zab::message::{DigestComparison, ExtensionMessage};
 
 /// How long a learner has to reconnect after it is told to repair itself.
 const RECONNECT_MS: i64 = 2_000;
@@ -21,7 +21,7 @@ const RECONNECT_MS: i64 = 2_000;
 /// The results of one learner's digest comparisons.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct DigestCheck {
-    latest: Option<Comparison>,
+    latest: Option<DigestComparison>,
     /// The transaction at which the learner first reported the current mismatch.
     differs_since: Option<Zxid>,
     /// Whether the learner is currently allowed to repair itself.
@@ -55,9 +55,14 @@ impl RepairPacing {
 }
 
 impl Leader {
-    pub(super) fn on_compared(&mut self, peer: PeerId, comparison: Comparison, may_repair: bool) {
+    pub(super) fn on_compared(
+        &mut self,
+        peer: PeerId,
+        comparison: DigestComparison,
+        may_repair: bool,
+    ) {
         if comparison.zxid.epoch() == self.epoch {
-            let digest = &mut self.follower(peer).digest;
+            let digest = &mut self.learner_mut(peer).digest;
             digest.latest = Some(comparison);
             digest.may_repair = may_repair;
             let since = digest.differs_since.unwrap_or(comparison.zxid);
@@ -66,19 +71,19 @@ impl Leader {
     }
 
     /// Polls the learners' digests while any server has a mismatch, and acts once a quorum agrees.
-    pub(super) fn compare_trees(&mut self, host: &mut Host) -> RoleResult {
+    pub(super) fn compare_trees(&mut self, host: &mut RoleContext) -> RoleResult {
         let differing = self.peers_where(|learner| learner.digest.has_mismatch());
         if differing.is_empty() && host.pipeline.comparison().difference == 0 {
             return Ok(());
         }
 
-        for peer in self.peers_where(Follower::takes_messages) {
-            host.cx.send_message(peer, &Message::Compare);
+        for peer in self.peers_where(LearnerHandler::accepts_messages) {
+            host.cx.send_message(peer, &ExtensionMessage::Compare);
         }
 
-        let agreeing = self.with_leader(|learner| learner.digest.is_match());
+        let agreeing = self.ids_with_leader(|learner| learner.digest.is_match());
         if host.peers.electorate().is_quorum(&agreeing) {
-            host.pipeline.set_difference(0);
+            host.pipeline.set_digest_difference(0);
         }
         for peer in differing {
             self.step_down_if_outvoted(host, peer)?;
@@ -89,12 +94,12 @@ impl Leader {
 
     /// Hands leadership over to a learner if a quorum has that learner's tree rather than the
     /// leader's.
-    fn step_down_if_outvoted(&self, host: &mut Host, peer: PeerId) -> RoleResult {
+    fn step_down_if_outvoted(&self, host: &mut RoleContext, peer: PeerId) -> RoleResult {
         let learner = &self.learners[&peer];
         let electorate = host.peers.electorate();
         let difference = learner.digest.difference();
         let has_same_tree =
-            |other: &Follower| other.digest.difference() == difference && other.is_settled();
+            |other: &LearnerHandler| other.digest.difference() == difference && other.is_settled();
         let agreeing: BTreeSet<_> = self
             .learners
             .values()
@@ -103,35 +108,38 @@ impl Leader {
             .collect();
         if !electorate.is_quorum(&agreeing)
             || !electorate.committed.is_voter(learner.sid)
-            || bugs::on(Bug::LeaderAlwaysRight)
+            || bugs::on(PlantedBug::LeaderAlwaysRight)
         {
             return Ok(());
         }
 
-        host.pipeline.set_difference(difference.wrapping_neg());
-        if host.peers.custody.may_repair(&host.cx) {
-            host.peers.custody.repair_tree(&mut host.cx);
+        host.pipeline.set_digest_difference(difference.wrapping_neg());
+        if host.peers.provenance.may_repair(&host.cx) {
+            host.peers.provenance.repair_tree(&mut host.cx);
         }
         self.hand_over(host, learner.sid, has_same_tree)
     }
 
     /// Tells a learner to repair itself if a quorum has the leader's tree. Only one learner is
     /// repaired at a time.
-    fn order_repair_if_outvoted(&mut self, host: &mut Host, peer: PeerId) {
+    fn order_repair_if_outvoted(&mut self, host: &mut RoleContext, peer: PeerId) {
         let DigestCheck { differs_since, may_repair, .. } = self.learners[&peer].digest;
-        let agrees = |comparison: Comparison| {
+        let agrees = |comparison: DigestComparison| {
             comparison.difference == 0 && Some(comparison.zxid) >= differs_since
         };
-        let agreeing = self.with_leader(|learner| learner.digest.latest.is_some_and(agrees));
+        let agreeing = self.ids_with_leader(|learner| learner.digest.latest.is_some_and(agrees));
         let no_repair_running = host.now_ms() >= self.repairs.next_allowed_ms
             && self
                 .learners
                 .values()
                 .all(|learner| learner.is_settled() || !learner.supports(extension::PROVENANCE));
         let is_outvoted = host.peers.electorate().is_quorum(&agreeing);
-        if may_repair && no_repair_running && (is_outvoted || bugs::on(Bug::LeaderAlwaysRight)) {
+        if may_repair
+            && no_repair_running
+            && (is_outvoted || bugs::on(PlantedBug::LeaderAlwaysRight))
+        {
             self.repairs.next_allowed_ms = host.now_ms() + RECONNECT_MS;
-            host.cx.send_message(peer, &Message::Repair);
+            host.cx.send_message(peer, &ExtensionMessage::Repair);
         }
     }
 }

@@ -9,18 +9,18 @@ use zk_wire::Zxid;
 use zk_wire::jute::Reader;
 
 use super::admission::EnsembleIdState;
-use super::learner_handler::Stage;
-use super::{Leader, Phase};
-use crate::bugs::{self, Bug};
-use crate::effect::Level;
+use super::learner_handler::LearnerStage;
+use super::{Leader, LeaderPhase};
+use crate::bugs::{self, PlantedBug};
+use crate::effect::LogLevel;
 use crate::ids::PeerId;
 use crate::log_events::LEADING;
-use crate::members::{Electorate, Known, Sid};
-use crate::replica::ensemble::context::{Host, PacketResult, RoleResult, leave, refuse};
-use crate::zab::epoch::{first_zxid, is_credible};
+use crate::members::{Electorate, KnownMemberships, Sid};
+use crate::replica::ensemble::context::{PacketResult, RoleContext, RoleResult, leave, refuse};
+use crate::zab::epoch::{first_zxid, is_plausible};
 use crate::zab::extension;
 use crate::zab::message::read_claim;
-use crate::zab::packet::{PROTOCOL, Packet, kind};
+use crate::zab::packet::{PROTOCOL, QuorumPacket, kind};
 
 /// How long a new leader waits for the next voter to connect.
 ///
@@ -44,7 +44,7 @@ pub(super) struct PhaseDeadlines {
 }
 
 impl PhaseDeadlines {
-    pub fn new(host: &Host) -> PhaseDeadlines {
+    pub fn new(host: &RoleContext) -> PhaseDeadlines {
         PhaseDeadlines { phase_ms: host.now_ms() + connect_wait_ms(host), deserted_ms: None }
     }
 
@@ -52,7 +52,7 @@ impl PhaseDeadlines {
         self.phase_ms.min(self.deserted_ms.unwrap_or(i64::MAX))
     }
 
-    pub fn on_quorum_lost(&mut self, host: &Host) {
+    pub fn on_quorum_lost(&mut self, host: &RoleContext) {
         let wait_ms = DESERTED_MS << host.peers.attempts.desertions.min(16);
         self.deserted_ms = Some(host.now_ms() + wait_ms);
     }
@@ -60,7 +60,7 @@ impl PhaseDeadlines {
 
 /// The servers that have completed each step. The leader itself must be among them.
 #[derive(Debug, Default)]
-pub(super) struct Quorums {
+pub(super) struct StartupQuorums {
     /// The leader's current epoch and last zxid when it was elected.
     own: (i64, Zxid),
     elected_ms: i64,
@@ -73,14 +73,14 @@ pub(super) struct Quorums {
     synced: BTreeSet<Sid>,
 }
 
-impl Quorums {
-    pub fn new(host: &Host) -> Quorums {
-        Quorums {
+impl StartupQuorums {
+    pub fn new(host: &RoleContext) -> StartupQuorums {
+        StartupQuorums {
             own: (host.peers.epochs.saved.current, host.pipeline.logged()),
             elected_ms: host.now_ms(),
             reported: BTreeSet::from([host.peers.me]),
             covered: BTreeSet::from([host.peers.me]),
-            ..Quorums::default()
+            ..StartupQuorums::default()
         }
     }
 
@@ -89,7 +89,13 @@ impl Quorums {
     /// If no quorum can have the learner's extra transactions, they were never committed and the
     /// learner truncates them. `history` is the learner's current epoch and last zxid, and
     /// `version` is the version of its membership.
-    fn is_ahead(&mut self, known: &Known, sid: Sid, history: (i64, Zxid), version: i64) -> bool {
+    fn is_ahead(
+        &mut self,
+        known: &KnownMemberships,
+        sid: Sid,
+        history: (i64, Zxid),
+        version: i64,
+    ) -> bool {
         if history <= self.own {
             // A learner that reports no zxid does not know what it has acknowledged.
             if history.1 != Zxid::NONE {
@@ -100,7 +106,7 @@ impl Quorums {
         // If the proposed membership is already active on the learner, its voters may have
         // committed transactions without the old voters.
         let has_newer_membership =
-            version > known.committed.version && !bugs::on(Bug::NewListTruncated);
+            version > known.committed.version && !bugs::on(PlantedBug::NewListTruncated);
         has_newer_membership || known.electorate().is_quorum(&(&known.voters() - &self.covered))
     }
 
@@ -109,14 +115,14 @@ impl Quorums {
     /// The missing voters may have newer transactions if they form a quorum together with servers
     /// that may have lost their disks. Those servers have forgotten the proposed membership, so
     /// they cannot wait for its voters themselves.
-    fn awaited(&self, known: &Known) -> Vec<Sid> {
+    fn awaited(&self, known: &KnownMemberships) -> Vec<Sid> {
         let changed =
             known.proposed.as_ref().filter(|proposed| !proposed.same_quorums(&known.committed));
         let Some(proposed) = changed else { return Vec::new() };
         let missing: BTreeSet<Sid> =
             proposed.voters().filter(|sid| !self.promised.contains(sid)).collect();
         let may_have_more = proposed.is_quorum(&(&missing | &self.without_epoch));
-        if may_have_more && !bugs::on(Bug::EmptyJoinerCounts) {
+        if may_have_more && !bugs::on(PlantedBug::EmptyJoinerCounts) {
             Vec::from_iter(missing)
         } else {
             Vec::new()
@@ -124,30 +130,31 @@ impl Quorums {
     }
 
     fn is_synced(&self, electorate: &Electorate<'_>) -> bool {
-        electorate.is_quorum(&self.synced) || bugs::on(Bug::ServesEarly)
+        electorate.is_quorum(&self.synced) || bugs::on(PlantedBug::ServesEarly)
     }
 }
 
-fn connect_wait_ms(host: &Host) -> i64 {
-    (CONNECT_MS << host.peers.attempts.unreached.min(16)).min(host.peers.limits.init_ms)
+fn connect_wait_ms(host: &RoleContext) -> i64 {
+    (CONNECT_MS << host.peers.attempts.wins_without_quorum.min(16)).min(host.peers.limits.init_ms)
 }
 
 fn epoch_after(accepted: i64) -> i64 {
-    if bugs::on(Bug::EpochReused) { accepted.max(1) } else { accepted + 1 }
+    if bugs::on(PlantedBug::EpochReused) { accepted.max(1) } else { accepted + 1 }
 }
 
 /// Returns the epoch that a new leader chooses before any learner has reported its own.
-pub(super) fn initial_epoch(host: &Host) -> i64 {
+pub(super) fn initial_epoch(host: &RoleContext) -> i64 {
     // The epoch file may be an old copy, so the log can have a newer epoch.
     let epochs = &host.peers.epochs;
-    let mut newest = epochs.saved.accepted.max(epochs.heard).max(host.pipeline.logged().epoch());
-    if host.peers.custody.lineage().skipped_epoch() == Some(newest + 1) {
+    let mut newest =
+        epochs.saved.accepted.max(epochs.newest_reported).max(host.pipeline.logged().epoch());
+    if host.peers.provenance.lineage().skipped_epoch() == Some(newest + 1) {
         newest += 1;
     }
 
     // A restore does not roll back the membership version, so its epoch can be newer too.
     let membership_epoch = Zxid(host.peers.known().newest().version).epoch();
-    if is_credible(0, membership_epoch) && !bugs::on(Bug::EpochBelowVersion) {
+    if is_plausible(0, membership_epoch) && !bugs::on(PlantedBug::EpochBelowVersion) {
         newest = newest.max(membership_epoch);
     }
     epoch_after(newest)
@@ -155,24 +162,24 @@ pub(super) fn initial_epoch(host: &Host) -> i64 {
 
 /// Starts a snapshot if the planted bug `Zk4837` is enabled. That bug only appears when a snapshot
 /// contains uncommitted transactions.
-fn provoke_bug_4837(host: &mut Host) {
-    if bugs::on(Bug::Zk4837) {
+fn provoke_bug_4837(host: &mut RoleContext) {
+    if bugs::on(PlantedBug::Zk4837) {
         host.pipeline.begin_snapshot_if_idle(&mut host.cx);
     }
 }
 
 impl Leader {
     /// Starts discovery with the learners that connected during the election.
-    pub fn begin(&mut self, host: &mut Host) -> RoleResult {
+    pub fn begin(&mut self, host: &mut RoleContext) -> RoleResult {
         provoke_bug_4837(host);
         for peer in host.peers.inbox.keys().copied().collect::<Vec<_>>() {
             self.add_learner(host.peers.limits, peer, host.now_ms());
-            self.take_packets(host, peer)?;
+            self.process_packets(host, peer)?;
         }
         self.advance(host)
     }
 
-    fn enter(&mut self, host: &Host, phase: Phase) {
+    fn enter(&mut self, host: &RoleContext, phase: LeaderPhase) {
         assert!(phase > self.phase, "cannot go back from phase {:?} to {phase:?}", self.phase);
         self.phase = phase;
         let due_ms = host.now_ms() + host.peers.limits.init_ms;
@@ -180,22 +187,22 @@ impl Leader {
     }
 
     /// Returns whether the leader and the learners that have introduced themselves form a quorum.
-    pub(super) fn has_quorum_connected(&self, host: &Host) -> bool {
+    pub(super) fn has_quorum_connected(&self, host: &RoleContext) -> bool {
         host.peers
             .electorate()
-            .is_quorum(&self.with_leader(|learner| learner.stage > Stage::Connected))
+            .is_quorum(&self.ids_with_leader(|learner| learner.stage > LearnerStage::Connected))
     }
 
     /// Shortens the discovery deadline when voter `sid` starts another election. That voter will
     /// only connect to this leader if a quorum already follows it.
-    pub fn on_later_election(&mut self, now_ms: i64, known: &Known, sid: Sid) {
-        if self.phase == Phase::Discovery && known.electorate().counts(sid) {
+    pub fn on_later_election(&mut self, now_ms: i64, known: &KnownMemberships, sid: Sid) {
+        if self.phase == LeaderPhase::Discovery && known.electorate().counts(sid) {
             self.deadlines.phase_ms = self.deadlines.phase_ms.min(now_ms + CONNECT_MS);
         }
     }
 
     /// Steps down if a phase has taken too long or a lost quorum has not been regained in time.
-    pub(super) fn check_deadlines(&self, host: &mut Host) -> RoleResult {
+    pub(super) fn check_deadlines(&self, host: &mut RoleContext) -> RoleResult {
         let now_ms = host.now_ms();
         if now_ms >= self.deadlines.phase_ms {
             return self.on_phase_timeout(host);
@@ -210,15 +217,15 @@ impl Leader {
         Ok(())
     }
 
-    fn on_phase_timeout(&self, host: &mut Host) -> RoleResult {
-        if self.phase != Phase::Discovery {
+    fn on_phase_timeout(&self, host: &mut RoleContext) -> RoleResult {
+        if self.phase != LeaderPhase::Discovery {
             return leave(self.describe_missing_quorum(host));
         }
         if host.peers.electorate().is_quorum(&self.quorums.reported) {
             return leave("this server lacks the reconfig that created its membership");
         }
 
-        host.peers.attempts.unreached += 1;
+        host.peers.attempts.wins_without_quorum += 1;
         if !host.peers.attempts.seems_unreachable() {
             return leave("this server was elected, but no quorum connected to it in time");
         }
@@ -231,7 +238,7 @@ impl Leader {
     }
 
     /// Returns the reason to log when a phase times out.
-    fn describe_missing_quorum(&self, host: &Host) -> String {
+    fn describe_missing_quorum(&self, host: &RoleContext) -> String {
         let reason = format!("no quorum within initLimit, in phase {:?}", self.phase);
         let awaited = self.quorums.awaited(host.peers.known());
         let empty = &self.quorums.without_epoch;
@@ -247,21 +254,21 @@ impl Leader {
     }
 
     /// Enters the next phase if a quorum has completed the current one.
-    pub(super) fn advance(&mut self, host: &mut Host) -> RoleResult {
+    pub(super) fn advance(&mut self, host: &mut RoleContext) -> RoleResult {
         let electorate = host.peers.electorate();
         let epoch = self.epoch;
         match self.phase {
-            Phase::Discovery if electorate.is_quorum(&self.quorums.reported) => {
+            LeaderPhase::Discovery if electorate.is_quorum(&self.quorums.reported) => {
                 if super::lineage::lacks_reconfig(host) {
                     return Ok(());
                 }
-                self.enter(host, Phase::Promising);
-                host.peers.attempts.unreached = 0;
+                self.enter(host, LeaderPhase::Promising);
+                host.peers.attempts.wins_without_quorum = 0;
                 let peers = &mut *host.peers;
-                peers.members.give_version(&mut host.cx, &mut peers.voting, first_zxid(epoch));
+                peers.members.assign_version(&mut host.cx, &mut peers.voting, first_zxid(epoch));
                 host.save_epochs(epoch, host.peers.epochs.saved.current);
             }
-            Phase::EpochAck if electorate.is_quorum(&self.quorums.promised) => {
+            LeaderPhase::EpochAck if electorate.is_quorum(&self.quorums.promised) => {
                 if !self.quorums.awaited(host.peers.known()).is_empty() {
                     return Ok(());
                 }
@@ -274,12 +281,12 @@ impl Leader {
                     previous_epoch,
                     self.resumes.is_logging(),
                 );
-                self.enter(host, Phase::Entering);
-                host.store_list();
-                host.peers.custody.set_lineage(&mut host.cx, lineage);
+                self.enter(host, LeaderPhase::Entering);
+                host.store_membership();
+                host.peers.provenance.set_lineage(&mut host.cx, lineage);
                 host.save_epochs(epoch, epoch);
             }
-            Phase::Synchronizing if host.pipeline.is_all_durable() => {
+            LeaderPhase::Synchronizing if host.pipeline.is_all_durable() => {
                 self.quorums.synced.insert(self.me);
                 if self.quorums.is_synced(&electorate) {
                     return self.establish(host);
@@ -290,30 +297,30 @@ impl Leader {
         Ok(())
     }
 
-    pub(super) fn on_epochs_saved(&mut self, host: &mut Host) -> RoleResult {
+    pub(super) fn on_epochs_saved(&mut self, host: &mut RoleContext) -> RoleResult {
         match self.phase {
-            Phase::Promising => {
-                self.enter(host, Phase::EpochAck);
+            LeaderPhase::Promising => {
+                self.enter(host, LeaderPhase::EpochAck);
                 self.quorums.promised.insert(self.me);
                 self.send_epoch_to_waiting(host);
             }
-            Phase::Entering => {
-                self.enter(host, Phase::Synchronizing);
-                self.bring_up_waiting(host);
+            LeaderPhase::Entering => {
+                self.enter(host, LeaderPhase::Synchronizing);
+                self.synchronize_waiting(host);
             }
             phase => unreachable!("no epoch write is pending in phase {phase:?}"),
         }
         self.advance(host)
     }
 
-    pub(super) fn send_epoch_to_waiting(&mut self, host: &mut Host) {
-        for peer in self.peers_where(|learner| learner.stage == Stage::Introduced) {
+    pub(super) fn send_epoch_to_waiting(&mut self, host: &mut RoleContext) {
+        for peer in self.peers_where(|learner| learner.stage == LearnerStage::Introduced) {
             self.send_epoch(host, peer);
         }
     }
 
-    fn send_epoch(&mut self, host: &mut Host, peer: PeerId) {
-        self.follower(peer).stage = Stage::EpochSent;
+    fn send_epoch(&mut self, host: &mut RoleContext, peer: PeerId) {
+        self.learner_mut(peer).stage = LearnerStage::EpochSent;
         let data = self.leader_info(host, &self.learners[&peer], self.offered_lineage(host));
         host.cx.send_packet(peer, kind::LEADERINFO, first_zxid(self.epoch), Some(&data));
     }
@@ -324,9 +331,9 @@ impl Leader {
     /// joins.
     pub(super) fn on_introduction(
         &mut self,
-        host: &mut Host,
+        host: &mut RoleContext,
         peer: PeerId,
-        packet: &Packet<'_>,
+        packet: &QuorumPacket<'_>,
     ) -> PacketResult {
         let mut reader = Reader::new(packet.data.unwrap_or_default());
         let sid = reader.long("LearnerInfo.serverid")?;
@@ -349,28 +356,28 @@ impl Leader {
         host.peers.check_epoch(host.cx.now, sid, accepted)?;
         self.check_ensemble(host, peer, sid, id.unwrap_or_default())?;
 
-        self.follower(peer).extensions = extensions;
+        self.learner_mut(peer).extensions = extensions;
         if let Some((version, claim)) =
-            extension::after_mark(reader.rest()).map(read_claim).transpose()?
+            extension::after_marker(reader.rest()).map(read_claim).transpose()?
         {
             membership_version = version;
             self.check_claim(host, peer, sid, &claim)?;
         }
         if membership_version > host.peers.known().newest().version {
-            self.supersede_list(host, membership_version);
+            self.supersede_membership(host, membership_version);
             return refuse(format!(
                 "server {sid} has a newer membership (version {membership_version:#x})"
             ));
         }
 
         self.check_duplicate(host, peer, sid, extensions)?;
-        host.peers.kinds.meet(sid, extensions & extension::PINGS != 0);
-        let learner = self.follower(peer);
+        host.peers.implementations.record(sid, extensions & extension::PINGS != 0);
+        let learner = self.learner_mut(peer);
         learner.sid = sid;
         learner.ensemble_id = EnsembleIdState::new(id);
-        learner.list_version = membership_version;
+        learner.membership_version = membership_version;
         learner.observer = packet.kind == kind::OBSERVERINFO;
-        learner.stage = Stage::Introduced;
+        learner.stage = LearnerStage::Introduced;
         self.register_session_owner(peer);
 
         if self.has_quorum_connected(host) {
@@ -378,7 +385,7 @@ impl Leader {
         }
         self.on_report(host, sid, accepted)?;
         // During a rollover, a new learner waits for the next epoch.
-        if self.phase >= Phase::EpochAck && self.rollover.is_none() {
+        if self.phase >= LeaderPhase::EpochAck && self.rollover.is_none() {
             self.send_epoch(host, peer);
         }
         Ok(self.advance(host)?)
@@ -386,13 +393,13 @@ impl Leader {
 
     /// Handles a learner's report of its accepted epoch. The leader's epoch must be higher, even if
     /// the learner has no vote.
-    fn on_report(&mut self, host: &mut Host, sid: Sid, accepted: i64) -> RoleResult {
+    fn on_report(&mut self, host: &mut RoleContext, sid: Sid, accepted: i64) -> RoleResult {
         let is_voter = host.peers.electorate().counts(sid);
-        if self.phase == Phase::Discovery {
+        if self.phase == LeaderPhase::Discovery {
             self.epoch = self.epoch.max(epoch_after(accepted));
             if self.quorums.reported.insert(if is_voter { sid } else { -1 }) {
                 let mut due_ms = self.quorums.elected_ms + host.peers.limits.init_ms;
-                if !bugs::on(Bug::MinorityLeaderWaits) {
+                if !bugs::on(PlantedBug::MinorityLeaderWaits) {
                     due_ms = due_ms.min(host.now_ms() + connect_wait_ms(host));
                 }
                 self.deadlines.phase_ms = due_ms;
@@ -403,7 +410,7 @@ impl Leader {
         // not possible, a voter forces an election, while any other learner has to wait for one.
         let has_newer_epoch = self.serves() && self.rollover.is_none() && accepted > self.epoch;
         if has_newer_epoch && !self.begin_rollover(host, accepted + 1) && is_voter {
-            host.peers.epochs.heard = host.peers.epochs.heard.max(accepted);
+            host.peers.epochs.newest_reported = host.peers.epochs.newest_reported.max(accepted);
             return leave("a voter has promised a newer epoch");
         }
         Ok(())
@@ -415,21 +422,21 @@ impl Leader {
     /// promise, possibly to another leader.
     pub(super) fn on_promise(
         &mut self,
-        host: &mut Host,
+        host: &mut RoleContext,
         peer: PeerId,
-        packet: &Packet<'_>,
+        packet: &QuorumPacket<'_>,
     ) -> PacketResult {
         let data = packet.data.and_then(|data| data.first_chunk());
         let current =
             i64::from(i32::from_be_bytes(*data.ok_or("received a promise without an epoch")?));
-        let learner = self.follower(peer);
+        let learner = self.learner_mut(peer);
         let last = packet.zxid;
         learner.position = last;
-        learner.stage = Stage::Promised;
+        learner.stage = LearnerStage::Promised;
         let sid = learner.sid;
-        let version = learner.list_version;
+        let version = learner.membership_version;
 
-        let is_new_promise = self.phase == Phase::EpochAck && current != -1;
+        let is_new_promise = self.phase == LeaderPhase::EpochAck && current != -1;
         if is_new_promise
             && self.quorums.is_ahead(host.peers.known(), sid, (current, last), version)
         {
@@ -445,40 +452,45 @@ impl Leader {
             }
         }
 
-        if self.phase >= Phase::Synchronizing {
-            self.bring_up(host, peer);
+        if self.phase >= LeaderPhase::Synchronizing {
+            self.synchronize(host, peer);
         }
         Ok(self.advance(host)?)
     }
 
     /// Handles the acknowledgment of NEWLEADER, which means that the learner has the history on
     /// disk.
-    pub(super) fn on_synced(&mut self, host: &mut Host, peer: PeerId, zxid: Zxid) -> RoleResult {
+    pub(super) fn on_synced(
+        &mut self,
+        host: &mut RoleContext,
+        peer: PeerId,
+        zxid: Zxid,
+    ) -> RoleResult {
         let epoch = self.epoch;
         if zxid != first_zxid(epoch) {
             // Some ZooKeeper versions acknowledge a proposal first (ZOOKEEPER-4685).
             return Ok(());
         }
 
-        let learner = self.follower(peer);
-        learner.stage = Stage::Synced;
-        learner.entered = epoch;
+        let learner = self.learner_mut(peer);
+        learner.stage = LearnerStage::Synced;
+        learner.entered_epoch = epoch;
         learner.acked = learner.position;
         let sid = learner.sid;
         if host.peers.electorate().counts(sid) {
             self.quorums.synced.insert(sid);
         }
         if self.serves() {
-            self.let_serve(host, peer);
+            self.send_up_to_date(host, peer);
         }
         self.advance(host)
     }
 
     /// Commits the leader's history and starts serving. A quorum must have that history on disk.
-    fn establish(&mut self, host: &mut Host) -> RoleResult {
+    fn establish(&mut self, host: &mut RoleContext) -> RoleResult {
         let epoch = self.epoch;
         let history_end = host.pipeline.logged();
-        self.enter(host, Phase::Serving);
+        self.enter(host, LeaderPhase::Serving);
         self.deadlines.deserted_ms = None;
         host.peers.attempts.desertions = 0;
 
@@ -492,12 +504,12 @@ impl Leader {
 
         host.pipeline.begin_epoch(first_zxid(epoch));
         host.pipeline.on_caught_up();
-        host.peers.voting.election.established(epoch);
-        host.cx.log(Level::Info, format!("{LEADING} epoch={epoch} history={history_end}"));
+        host.peers.voting.election.on_established(epoch);
+        host.cx.log(LogLevel::Info, format!("{LEADING} epoch={epoch} history={history_end}"));
 
         let remains_leader = self.activate_inherited(host);
-        for peer in self.peers_where(|learner| learner.stage == Stage::Synced) {
-            self.let_serve(host, peer);
+        for peer in self.peers_where(|learner| learner.stage == LearnerStage::Synced) {
+            self.send_up_to_date(host, peer);
         }
         if !remains_leader {
             return leave("the new membership requires a different leader");
@@ -516,16 +528,17 @@ impl Leader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::members::Members;
+    use crate::members::EnsembleMembership;
 
     #[test]
     fn a_learner_without_a_zxid_may_have_had_what_the_leader_lacks() {
-        let committed = Members::parse("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2").unwrap();
-        let known = Known { committed, ..Known::default() };
+        let committed =
+            EnsembleMembership::parse("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2").unwrap();
+        let known = KnownMemberships { committed, ..KnownMemberships::default() };
         for (reported, is_refused) in [(Zxid::new(1, 4), false), (Zxid::NONE, true)] {
             let own = (1, Zxid::new(1, 5));
             let covered = [1].into();
-            let mut quorums = Quorums { own, covered, ..Quorums::default() };
+            let mut quorums = StartupQuorums { own, covered, ..StartupQuorums::default() };
             assert!(!quorums.is_ahead(&known, 2, (1, reported), 0));
             assert_eq!(quorums.is_ahead(&known, 3, (1, Zxid::new(1, 6)), 0), is_refused);
         }

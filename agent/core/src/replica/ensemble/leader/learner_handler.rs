@@ -2,16 +2,16 @@
 
 use zk_wire::Zxid;
 
-use super::Follower;
-use crate::bugs::{self, Bug};
+use super::LearnerHandler;
+use crate::bugs::{self, PlantedBug};
 use crate::ids::PeerId;
-use crate::members::Members;
+use crate::members::EnsembleMembership;
 use crate::replica::ensemble::report::LearnerStatus;
 use crate::zab::extension;
 
 /// A learner's progress in joining the leader. See `synchronize.rs` for the state diagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Stage {
+pub enum LearnerStage {
     Connected,
     /// The learner has sent its ID and is waiting for the new epoch.
     Introduced,
@@ -60,15 +60,15 @@ impl LearnerTraffic {
     }
 }
 
-impl Follower {
+impl LearnerHandler {
     pub fn status(&self, peer: PeerId) -> LearnerStatus {
         LearnerStatus {
             sid: self.sid,
             peer,
             observer: self.observer,
             serves: self.serves(),
-            has: self.acked.max(self.position),
-            owes_since_ms: self.lag.map(|(_, sent_ms)| sent_ms),
+            last_zxid: self.acked.max(self.position),
+            unacked_since_ms: self.lag.map(|(_, sent_ms)| sent_ms),
             since_ms: self.traffic.since_ms.unwrap_or(0),
             packets: self.traffic.packets,
             requests: self.traffic.requests,
@@ -80,16 +80,16 @@ impl Follower {
     }
 
     pub fn serves(&self) -> bool {
-        self.stage == Stage::Serving
+        self.stage == LearnerStage::Serving
     }
 
-    pub fn takes_messages(&self) -> bool {
+    pub fn accepts_messages(&self) -> bool {
         self.serves() && self.supports(extension::PROVENANCE)
     }
 
     /// Returns whether the learner is serving, is not repairing itself and has not been demoted.
     pub fn is_settled(&self) -> bool {
-        let is_repairing = self.takes_messages() && self.file.members().is_none();
+        let is_repairing = self.accepts_messages() && self.file.members().is_none();
         self.serves() && !self.is_demoted && !is_repairing
     }
 
@@ -97,9 +97,9 @@ impl Follower {
     ///
     /// If `file_applies` is set, a server that is not in `next` takes its role from its own
     /// configuration file.
-    pub fn on_roles_changed(&mut self, next: &Members, file_applies: bool) {
+    pub fn on_roles_changed(&mut self, next: &EnsembleMembership, file_applies: bool) {
         let in_file = if file_applies { self.file.members() } else { None };
-        self.is_demoted |= !self.observer && next.makes_observer(self.sid, in_file);
+        self.is_demoted |= !self.observer && next.is_observer(self.sid, in_file);
     }
 
     /// Returns whether the learner receives proposals, or will receive them once it is up to date.
@@ -107,7 +107,8 @@ impl Follower {
     /// This depends on how the learner introduced itself rather than on the membership, because a
     /// voter that has connected as an observer cannot help to commit anything.
     pub fn follows(&self) -> bool {
-        self.stage > Stage::Connected && (!self.observer || bugs::on(Bug::ObserverKeepsLeader))
+        self.stage > LearnerStage::Connected
+            && (!self.observer || bugs::on(PlantedBug::ObserverKeepsLeader))
     }
 
     /// Returns whether the learner currently receives and acknowledges proposals.
@@ -119,7 +120,7 @@ impl Follower {
     ///
     /// The first zxid of an epoch has no transaction, so a learner reaches it by entering the
     /// epoch.
-    pub fn has(&self, last: Zxid) -> bool {
-        self.acked >= last || (last.counter() == 0 && self.entered == last.epoch())
+    pub fn has_on_disk(&self, last: Zxid) -> bool {
+        self.acked >= last || (last.counter() == 0 && self.entered_epoch == last.epoch())
     }
 }

@@ -4,18 +4,20 @@ use std::collections::BTreeSet;
 
 use zk_wire::Zxid;
 
-use super::{Follower, Leader, Phase};
-use crate::bugs::{self, Bug};
+use super::{Leader, LeaderPhase, LearnerHandler};
+use crate::bugs::{self, PlantedBug};
 use crate::hash::hash;
 use crate::ids::PeerId;
 use crate::log_events::QUORUM_WAS_EMPTY;
 use crate::members::Sid;
-use crate::provenance::{Branch, Claim, Found, Lineage, Position, Verdict};
-use crate::replica::ensemble::context::{Host, PacketResult, refuse};
+use crate::provenance::{
+    LearnerClaim, Lineage, LineageBranch, LineageMatch, LineagePosition, SyncVerdict,
+};
+use crate::replica::ensemble::context::{PacketResult, RoleContext, refuse};
 use crate::txn::Txn;
 use crate::zab::epoch::first_zxid;
 use crate::zab::extension;
-use crate::zab::message::Terms;
+use crate::zab::message::JoinTerms;
 use crate::zab::packet::{PROTOCOL, kind};
 
 /// Detects when a quorum of the voters has lost its data, so that the leader can warn about it.
@@ -29,9 +31,14 @@ pub(super) struct EmptyDiskTracker {
 }
 
 impl EmptyDiskTracker {
-    pub fn on_quorum_promised(&mut self, host: &Host, promised: &BTreeSet<Sid>, lineage: &Lineage) {
+    pub fn on_quorum_promised(
+        &mut self,
+        host: &RoleContext,
+        promised: &BTreeSet<Sid>,
+        lineage: &Lineage,
+    ) {
         let with_data = promised - &self.learners;
-        if host.peers.members.binds() && !host.peers.electorate().is_quorum(&with_data) {
+        if host.peers.members.is_binding() && !host.peers.electorate().is_quorum(&with_data) {
             let last = lineage.txn_through(host.pipeline.logged());
             self.last_txn = (last.epoch() > 0).then_some(last);
         }
@@ -39,13 +46,13 @@ impl EmptyDiskTracker {
 }
 
 /// Returns this server's lineage with a new branch for `epoch`, which follows the zxid `after`.
-pub(super) fn lineage_with(host: &Host, epoch: i64, after: Zxid) -> Lineage {
-    let mut lineage = host.peers.custody.lineage().clone();
-    let random = host.cx.config.ensemble.as_ref().map_or(0, |ensemble| ensemble.fresh_cluster);
+pub(super) fn lineage_with(host: &RoleContext, epoch: i64, after: Zxid) -> Lineage {
+    let mut lineage = host.peers.provenance.lineage().clone();
+    let random = host.cx.config.ensemble.as_ref().map_or(0, |ensemble| ensemble.startup_nonce);
     let id = hash(epoch as u64, &random.to_be_bytes()).max(1);
     let parent_epoch = host.peers.epochs.saved.current.max(after.epoch());
     let after = lineage.txn_through(after);
-    lineage.push(Branch { first: first_zxid(epoch), after, parent_epoch, id });
+    lineage.push(LineageBranch { first: first_zxid(epoch), after, parent_epoch, id });
     lineage
 }
 
@@ -53,17 +60,17 @@ pub(super) fn lineage_with(host: &Host, epoch: i64, after: Zxid) -> Lineage {
 ///
 /// A quorum of that membership has the reconfig unless disks were replaced, so the problem is also
 /// reported to the operator.
-pub(super) fn lacks_reconfig(host: &mut Host) -> bool {
+pub(super) fn lacks_reconfig(host: &mut RoleContext) -> bool {
     let required = host.peers.members.required();
-    let is_missing = host.history_end() < required && !bugs::on(Bug::ReconfigUnchecked);
+    let is_missing = host.history_end() < required && !bugs::on(PlantedBug::ReconfigUnchecked);
     if is_missing {
-        host.peers.custody.on_reconfig_missing(&mut host.cx, required);
+        host.peers.provenance.on_reconfig_missing(&mut host.cx, required);
     }
     is_missing
 }
 
 /// Returns the transaction `zxid` if it is still in memory.
-fn txn_at<'a>(host: &'a Host, zxid: Zxid) -> Option<Txn<'a>> {
+fn txn_at<'a>(host: &'a RoleContext, zxid: Zxid) -> Option<Txn<'a>> {
     let applied = host.peers.history.after(Zxid(zxid.0.saturating_sub(1))).take(1);
     let (_, txn) =
         applied.chain(host.pipeline.pending().txns()).find(|(txn_zxid, _)| *txn_zxid == zxid)?;
@@ -72,7 +79,7 @@ fn txn_at<'a>(host: &'a Host, zxid: Zxid) -> Option<Txn<'a>> {
 
 /// Compares tree digests to verify a learner whose last transaction is not covered by both
 /// lineages.
-fn verify_by_digest(host: &Host, claim: &Claim) -> Verdict {
+fn verify_by_digest(host: &RoleContext, claim: &LearnerClaim) -> SyncVerdict {
     let (zxid, digest) = claim.tree;
     let own = if zxid == host.peers.history.last() {
         Some(host.pipeline.tree().digest())
@@ -80,10 +87,10 @@ fn verify_by_digest(host: &Host, claim: &Claim) -> Verdict {
         txn_at(host, zxid).and_then(|txn| txn.digest)
     };
     match (own.map(|own| own == digest), claim.was_standalone) {
-        (Some(true), _) => Verdict::Continues,
-        (Some(false), true) => Verdict::Diverged,
-        (Some(false), false) | (None, true) => Verdict::SetsAside,
-        (None, false) => Verdict::Database,
+        (Some(true), _) => SyncVerdict::Continues,
+        (Some(false), true) => SyncVerdict::Diverged,
+        (Some(false), false) | (None, true) => SyncVerdict::SetsAside,
+        (None, false) => SyncVerdict::Database,
     }
 }
 
@@ -95,27 +102,32 @@ fn refuse_diverged(sid: Sid, last: Zxid) -> PacketResult {
 }
 
 impl Leader {
-    fn end_of_history(&self, host: &Host) -> (i64, Zxid) {
+    fn end_of_history(&self, host: &RoleContext) -> (i64, Zxid) {
         (host.peers.epochs.saved.current, self.last_proposed(host.pipeline))
     }
 
     /// Encodes the payload of the LEADERINFO packet for a learner.
-    pub(super) fn leader_info(&self, host: &Host, learner: &Follower, lineage: Lineage) -> Vec<u8> {
+    pub(super) fn leader_info(
+        &self,
+        host: &RoleContext,
+        learner: &LearnerHandler,
+        lineage: Lineage,
+    ) -> Vec<u8> {
         let mut data = PROTOCOL.to_be_bytes().to_vec();
         if learner.supports(extension::PINGS) {
             let flags = if self.resumes.is_logging() { extension::RESUMES } else { 0 };
-            extension::put_with(flags, host.peers.id, &mut data);
-            let is_binding = host.peers.members.voter_without_list().is_none();
-            let list = is_binding.then(|| host.peers.known().committed.text.clone());
-            Terms { verdict: learner.verdict, list, lineage }.encode(&mut data);
+            extension::put_marker_with(flags, host.peers.id, &mut data);
+            let is_binding = host.peers.members.legacy_voter().is_none();
+            let membership = is_binding.then(|| host.peers.known().committed.text.clone());
+            JoinTerms { verdict: learner.verdict, membership, lineage }.encode(&mut data);
         }
         data
     }
 
     /// Returns the lineage that a learner stores when it follows this leader.
-    pub(super) fn offered_lineage(&self, host: &Host) -> Lineage {
-        if self.phase >= Phase::Entering {
-            host.peers.custody.lineage().clone()
+    pub(super) fn offered_lineage(&self, host: &RoleContext) -> Lineage {
+        if self.phase >= LeaderPhase::Entering {
+            host.peers.provenance.lineage().clone()
         } else {
             lineage_with(host, self.epoch, host.pipeline.logged())
         }
@@ -125,10 +137,10 @@ impl Leader {
     /// before it is disconnected, so that it can report the problem.
     pub(super) fn check_claim(
         &mut self,
-        host: &mut Host,
+        host: &mut RoleContext,
         peer: PeerId,
         sid: Sid,
-        claim: &Claim,
+        claim: &LearnerClaim,
     ) -> PacketResult {
         if host.suspects_copy(sid, claim.process) {
             return refuse(format!(
@@ -137,12 +149,12 @@ impl Leader {
             ));
         }
 
-        self.follower(peer).process = claim.process;
-        let lineage = host.peers.custody.lineage();
+        self.learner_mut(peer).process = claim.process;
+        let lineage = host.peers.provenance.lineage();
         let end = self.end_of_history(host);
         let verdict = lineage.verify(claim, end, || verify_by_digest(host, claim));
-        self.follower(peer).verdict = verdict;
-        if verdict != Verdict::Diverged {
+        self.learner_mut(peer).verdict = verdict;
+        if verdict != SyncVerdict::Diverged {
             if claim.end.zxid.max(claim.floor.zxid) == Zxid::ZERO {
                 self.empty_disks.learners.insert(sid);
             }
@@ -160,33 +172,33 @@ impl Leader {
     }
 
     /// Verifies a learner that has sent no claim, using only the last zxid that it has reported.
-    pub(super) fn check_position(&mut self, host: &Host, peer: PeerId) -> PacketResult {
+    pub(super) fn check_position(&mut self, host: &RoleContext, peer: PeerId) -> PacketResult {
         let end = self.end_of_history(host);
-        let learner = self.follower(peer);
-        let lineage = host.peers.custody.lineage();
+        let learner = self.learner_mut(peer);
+        let lineage = host.peers.provenance.lineage();
         let zxid = learner.position;
         if learner.supports(extension::PROVENANCE) || zxid <= Zxid::ZERO {
             return Ok(());
         }
 
-        let relation = lineage.find(Position { zxid, branch: 0 }, end);
-        if relation == Found::Apart && zxid.counter() != 0 {
+        let relation = lineage.find(LineagePosition { zxid, branch: 0 }, end);
+        if relation == LineageMatch::Apart && zxid.counter() != 0 {
             return refuse_diverged(learner.sid, zxid);
         }
         let written_standalone =
             lineage.branch_of(zxid).is_some_and(|branch| branch.first.counter() != 0);
-        if matches!(relation, Found::Apart | Found::Reused)
+        if matches!(relation, LineageMatch::Apart | LineageMatch::Reused)
             || written_standalone
             || zxid.epoch() == 0
         {
-            learner.verdict = Verdict::Database;
+            learner.verdict = SyncVerdict::Database;
         }
         Ok(())
     }
 
     /// Warns once if this leader was elected with the help of empty voters that form a quorum. Such
     /// a quorum may have held the only copies of committed transactions.
-    pub(super) fn warn_of_empty_quorum(&mut self, host: &mut Host) {
+    pub(super) fn warn_of_empty_quorum(&mut self, host: &mut RoleContext) {
         let Some(last) = self.empty_disks.last_txn else { return };
         if !host.peers.known().committed.is_quorum(&self.empty_disks.learners) {
             return;
@@ -205,6 +217,6 @@ impl Leader {
              this server's data; writes after {last}{time} may be missing",
             Vec::from_iter(&self.empty_disks.learners)
         );
-        host.peers.custody.warn(&mut host.cx, QUORUM_WAS_EMPTY, text);
+        host.peers.provenance.warn(&mut host.cx, QUORUM_WAS_EMPTY, text);
     }
 }

@@ -26,23 +26,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::Zxid;
 
-use super::context::{Host, PacketResult, RoleResult, Stop, refuse};
+use super::context::{PacketError, PacketResult, RoleContext, RoleResult, refuse};
 use super::membership;
-use super::peers::{Limits, Peers};
+use super::peers::{PeerState, QuorumTimeouts};
 use super::report::{LearnerStatus, ZabPhase};
 use crate::event::Event;
 use crate::ids::PeerId;
 use crate::members::Sid;
-use crate::metrics::Queued;
-use crate::provenance::{ServerProcess, Verdict};
-use crate::replica::pipeline::Pipeline;
-use crate::zab::message::Message;
-use crate::zab::packet::{Packet, kind};
+use crate::metrics::QueuedPackets;
+use crate::provenance::{ServerProcess, SyncVerdict};
+use crate::replica::pipeline::CommitPipeline;
+use crate::zab::message::ExtensionMessage;
+use crate::zab::packet::{QuorumPacket, kind};
 
-use learner_handler::Stage;
+use learner_handler::LearnerStage;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Phase {
+enum LeaderPhase {
     /// Learners report the epochs that they have accepted.
     Discovery,
     /// The new epoch is being stored as the accepted one.
@@ -60,22 +60,22 @@ enum Phase {
 pub struct Leader {
     me: Sid,
     /// The current phase, which only moves forward.
-    phase: Phase,
+    phase: LeaderPhase,
     deadlines: discovery::PhaseDeadlines,
     /// The epoch that this server leads. During discovery, it rises to stay above every epoch that
     /// a learner reports.
     epoch: i64,
-    quorums: discovery::Quorums,
+    quorums: discovery::StartupQuorums,
     /// The state of each connection on the quorum port.
-    learners: BTreeMap<PeerId, Follower>,
-    clock: pings::Clock,
+    learners: BTreeMap<PeerId, LearnerHandler>,
+    clock: pings::LeaderTimers,
     syncs: requests::PendingSyncs,
     commits: broadcast::CommitState,
     /// The newest zxid at which a read of the transaction log has failed. Learners at or before
     /// this zxid receive a snapshot instead.
-    unreadable: Zxid,
+    unreadable_log_zxid: Zxid,
     /// The change to the next epoch, if one is in progress. Only a serving leader has one.
-    rollover: Option<rollover::Rollover>,
+    rollover: Option<rollover::EpochRollover>,
     empty_disks: lineage::EmptyDiskTracker,
     repairs: digests::RepairPacing,
     resumes: resumes::ResumeTracker,
@@ -83,10 +83,10 @@ pub struct Leader {
 
 /// The leader's state for one connected follower or observer.
 #[derive(Debug)]
-pub struct Follower {
+pub struct LearnerHandler {
     /// The learner's server ID, or a negative number if it has none.
     sid: Sid,
-    stage: Stage,
+    stage: LearnerStage,
     observer: bool,
     /// Whether a reconfig has turned this follower into an observer. The follower closes the
     /// connection when it learns of the change.
@@ -94,20 +94,20 @@ pub struct Follower {
     /// The `zab::extension` flags that the learner supports, or 0 if it runs ZooKeeper.
     extensions: u32,
     /// The result of comparing the learner's history with the leader's.
-    verdict: Verdict,
+    verdict: SyncVerdict,
     process: ServerProcess,
     /// The version of the learner's active membership when it introduced itself.
-    list_version: i64,
+    membership_version: i64,
     /// The last zxid that the learner has reported or has been sent during synchronization.
     position: Zxid,
     /// The newest epoch that the learner has entered under this leader, or -1.
-    entered: i64,
+    entered_epoch: i64,
     /// The zxid through which the learner has all transactions on disk.
     acked: Zxid,
     /// An unacknowledged proposal, and the time at which the leader began to wait for it.
     lag: Option<(Zxid, i64)>,
     /// Metrics about the packets that are waiting to be sent to the learner.
-    queued: Queued,
+    queued: QueuedPackets,
     traffic: learner_handler::LearnerTraffic,
     pings: pings::PingState,
     ensemble_id: admission::EnsembleIdState,
@@ -116,22 +116,22 @@ pub struct Follower {
     resumes: resumes::ResumeState,
 }
 
-impl Follower {
-    fn new(deadline_tick: i64, now_ms: i64) -> Follower {
-        Follower {
+impl LearnerHandler {
+    fn new(deadline_tick: i64, now_ms: i64) -> LearnerHandler {
+        LearnerHandler {
             sid: -1,
-            stage: Stage::Connected,
+            stage: LearnerStage::Connected,
             observer: false,
             is_demoted: false,
             extensions: 0,
-            verdict: Verdict::Continues,
+            verdict: SyncVerdict::Continues,
             process: ServerProcess::default(),
-            list_version: 0,
+            membership_version: 0,
             position: Zxid::NONE,
-            entered: -1,
+            entered_epoch: -1,
             acked: Zxid::NONE,
             lag: None,
-            queued: Queued::default(),
+            queued: QueuedPackets::default(),
             traffic: learner_handler::LearnerTraffic::default(),
             pings: pings::PingState::new(deadline_tick, now_ms),
             ensemble_id: admission::EnsembleIdState::new(None),
@@ -143,9 +143,9 @@ impl Follower {
 }
 
 /// The handle through which the pipeline and the client layer call the leader.
-pub struct Leading<'a> {
+pub struct LeaderHandle<'a> {
     pub leader: &'a mut Leader,
-    pub peers: &'a mut Peers,
+    pub peers: &'a mut PeerState,
 }
 
 /// The statistics that a leader reports to operators.
@@ -166,19 +166,19 @@ pub struct LeadingStatus {
 }
 
 impl Leader {
-    pub fn new(host: &Host) -> Leader {
+    pub fn new(host: &RoleContext) -> Leader {
         let now_ms = host.now_ms();
         Leader {
             me: host.peers.me,
-            phase: Phase::Discovery,
+            phase: LeaderPhase::Discovery,
             deadlines: discovery::PhaseDeadlines::new(host),
             epoch: discovery::initial_epoch(host),
-            quorums: discovery::Quorums::new(host),
+            quorums: discovery::StartupQuorums::new(host),
             learners: BTreeMap::new(),
-            clock: pings::Clock::new(now_ms),
+            clock: pings::LeaderTimers::new(now_ms),
             syncs: requests::PendingSyncs::default(),
             commits: broadcast::CommitState::new(),
-            unreadable: Zxid::NONE,
+            unreadable_log_zxid: Zxid::NONE,
             rollover: None,
             empty_disks: lineage::EmptyDiskTracker::default(),
             repairs: digests::RepairPacing::new(now_ms),
@@ -187,24 +187,25 @@ impl Leader {
     }
 
     /// Returns the leader's epoch once a quorum has synchronized with it.
-    pub fn established(&self) -> Option<i64> {
+    pub fn established_epoch(&self) -> Option<i64> {
         self.serves().then_some(self.epoch)
     }
 
     fn serves(&self) -> bool {
-        self.phase == Phase::Serving
+        self.phase == LeaderPhase::Serving
     }
 
-    pub fn is_idle(&self, pipeline: &Pipeline) -> bool {
+    pub fn is_idle(&self, pipeline: &CommitPipeline) -> bool {
         !self.serves() || (pipeline.pending().is_empty() && self.syncs.is_empty())
     }
 
     pub fn deadline_ms(&self) -> i64 {
-        let rollover_ms = self.rollover.as_ref().map_or(i64::MAX, rollover::Rollover::deadline_ms);
+        let rollover_ms =
+            self.rollover.as_ref().map_or(i64::MAX, rollover::EpochRollover::deadline_ms);
         self.clock.deadline_ms().min(self.deadlines.earliest_ms()).min(rollover_ms)
     }
 
-    pub fn status(&self, peers: &Peers) -> LeadingStatus {
+    pub fn status(&self, peers: &PeerState) -> LeadingStatus {
         let serving = self.learners.values().filter(|learner| learner.serves());
         let followers = serving.clone().filter(|learner| !learner.observer);
         let voters = followers
@@ -223,8 +224,8 @@ impl Leader {
 
     pub fn zab_phase(&self) -> ZabPhase {
         match self.phase {
-            Phase::Serving => ZabPhase::Broadcast,
-            Phase::Synchronizing => ZabPhase::Synchronization,
+            LeaderPhase::Serving => ZabPhase::Broadcast,
+            LeaderPhase::Synchronizing => ZabPhase::Synchronization,
             _ => ZabPhase::Discovery,
         }
     }
@@ -232,7 +233,7 @@ impl Leader {
     pub fn learner_statuses(&self) -> Vec<LearnerStatus> {
         self.learners
             .iter()
-            .filter(|(_, learner)| learner.stage != Stage::Connected)
+            .filter(|(_, learner)| learner.stage != LearnerStage::Connected)
             .map(|(peer, learner)| learner.status(*peer))
             .collect()
     }
@@ -244,11 +245,11 @@ impl Leader {
     }
 
     /// Returns the learner on connection `peer`, which must be open.
-    fn follower(&mut self, peer: PeerId) -> &mut Follower {
+    fn learner_mut(&mut self, peer: PeerId) -> &mut LearnerHandler {
         self.learners.get_mut(&peer).expect("every open connection has a learner")
     }
 
-    fn peers_where(&self, predicate: impl Fn(&Follower) -> bool) -> Vec<PeerId> {
+    fn peers_where(&self, predicate: impl Fn(&LearnerHandler) -> bool) -> Vec<PeerId> {
         self.learners
             .iter()
             .filter(|(_, learner)| predicate(learner))
@@ -257,7 +258,7 @@ impl Leader {
     }
 
     /// Returns the IDs of the leader and of the learners that match `predicate`.
-    fn with_leader(&self, predicate: impl Fn(&Follower) -> bool) -> BTreeSet<Sid> {
+    fn ids_with_leader(&self, predicate: impl Fn(&LearnerHandler) -> bool) -> BTreeSet<Sid> {
         self.learners
             .values()
             .filter(|learner| predicate(learner))
@@ -266,18 +267,18 @@ impl Leader {
             .collect()
     }
 
-    pub fn add_learner(&mut self, limits: Limits, peer: PeerId, now_ms: i64) {
+    pub fn add_learner(&mut self, limits: QuorumTimeouts, peer: PeerId, now_ms: i64) {
         let ticks = (limits.init_ms + limits.sync_ms) / limits.tick_ms;
-        self.learners.insert(peer, Follower::new(self.clock.tick() + ticks, now_ms));
+        self.learners.insert(peer, LearnerHandler::new(self.clock.tick() + ticks, now_ms));
     }
 
-    fn drop_learner(&mut self, host: &mut Host, peer: PeerId, reason: &str) {
+    fn drop_learner(&mut self, host: &mut RoleContext, peer: PeerId, reason: &str) {
         host.peers.close(&mut host.cx, peer, Some(reason));
         self.on_learner_gone(host, peer);
     }
 
-    pub fn on_learner_gone(&mut self, host: &mut Host, peer: PeerId) {
-        if host.pipeline.database_receiver() == Some(peer) {
+    pub fn on_learner_gone(&mut self, host: &mut RoleContext, peer: PeerId) {
+        if host.pipeline.snapshot_receiver() == Some(peer) {
             host.pipeline.end_sending();
         }
         let had_quorum = self.has_quorum_connected(host);
@@ -287,12 +288,12 @@ impl Leader {
         }
 
         self.syncs.remove_learner(peer);
-        self.pin_history(host.peers);
-        self.bring_up_waiting(host);
+        self.pin_txn_cache(host.peers);
+        self.synchronize_waiting(host);
     }
 
     /// Handles a timer tick or the completion of a disk or network operation.
-    pub fn on_progress(&mut self, host: &mut Host, event: &Event<'_>) -> RoleResult {
+    pub fn on_progress(&mut self, host: &mut RoleContext, event: &Event<'_>) -> RoleResult {
         match *event {
             Event::Durable { .. } => {
                 self.commit(host)?;
@@ -309,13 +310,13 @@ impl Leader {
     }
 
     /// Handles the bytes that have arrived in a learner's inbox.
-    pub fn on_bytes(&mut self, host: &mut Host, peer: PeerId) -> RoleResult {
+    pub fn on_bytes(&mut self, host: &mut RoleContext, peer: PeerId) -> RoleResult {
         // On a slow link, a single forwarded write can take longer to arrive than the learner's
         // timeout, so a partial packet also extends the timeout.
-        if self.learners.get(&peer).is_some_and(Follower::serves) {
-            self.extend_time(host.peers.limits, peer);
+        if self.learners.get(&peer).is_some_and(LearnerHandler::serves) {
+            self.extend_timeout(host.peers.limits, peer);
         }
-        self.take_packets(host, peer)?;
+        self.process_packets(host, peer)?;
         // Acknowledgments often arrive in batches, so commit once for the whole batch.
         if self.commits.take_new_acks() {
             self.commit(host)?;
@@ -324,71 +325,93 @@ impl Leader {
         Ok(())
     }
 
-    fn take_packets(&mut self, host: &mut Host, peer: PeerId) -> RoleResult {
+    fn process_packets(&mut self, host: &mut RoleContext, peer: PeerId) -> RoleResult {
         let Some(bytes) = host.peers.inbox.get_mut(&peer).map(std::mem::take) else {
             return Ok(());
         };
 
         let mut used = 0;
         while self.learners.contains_key(&peer) {
-            let Some(decoded) = Packet::cut(&bytes[used..]).transpose() else { break };
-            let handled = decoded.map_err(Stop::from).and_then(|(packet, length)| {
+            let Some(decoded) = QuorumPacket::decode_prefix(&bytes[used..]).transpose() else {
+                break;
+            };
+            let handled = decoded.map_err(PacketError::from).and_then(|(packet, length)| {
                 used += length;
                 self.on_packet(host, peer, &packet)
             });
             match handled {
                 Ok(()) => {}
-                Err(Stop::Close(reason)) => self.drop_learner(host, peer, &reason),
-                Err(Stop::Leave(leave)) => return Err(leave),
+                Err(PacketError::Close(reason)) => self.drop_learner(host, peer, &reason),
+                Err(PacketError::Leave(leave)) => return Err(leave),
             }
         }
 
-        host.peers.keep_rest(peer, bytes, used);
+        host.peers.restore_inbox(peer, bytes, used);
         Ok(())
     }
 
-    fn on_packet(&mut self, host: &mut Host, peer: PeerId, packet: &Packet<'_>) -> PacketResult {
-        self.extend_time(host.peers.limits, peer);
-        let learner = self.follower(peer);
+    fn on_packet(
+        &mut self,
+        host: &mut RoleContext,
+        peer: PeerId,
+        packet: &QuorumPacket<'_>,
+    ) -> PacketResult {
+        self.extend_timeout(host.peers.limits, peer);
+        let learner = self.learner_mut(peer);
         learner.pings.on_packet(host.now_ms());
         learner.traffic.count_packet(host.cx.now.wall_ms);
         host.cx.measures.counts.revalidations += u64::from(packet.kind == kind::REVALIDATE);
 
         match (learner.stage, packet.kind) {
-            (Stage::Connected, kind::FOLLOWERINFO | kind::OBSERVERINFO) => {
+            (LearnerStage::Connected, kind::FOLLOWERINFO | kind::OBSERVERINFO) => {
                 self.on_introduction(host, peer, packet)
             }
-            (Stage::EpochSent, kind::ACKEPOCH) => self.on_promise(host, peer, packet),
-            (Stage::Offered, kind::ACK) => Ok(self.on_synced(host, peer, packet.zxid)?),
-            (Stage::Offered | Stage::Synced, kind::PING) => Ok(()),
-            (Stage::Serving, kind::ACKEPOCH) => self.on_rollover_ack(host, peer, packet),
-            (Stage::Serving, kind::ACK) if self.is_epoch_ack(packet.zxid) => {
+            (LearnerStage::EpochSent, kind::ACKEPOCH) => self.on_promise(host, peer, packet),
+            (LearnerStage::Offered, kind::ACK) => Ok(self.on_synced(host, peer, packet.zxid)?),
+            (LearnerStage::Offered | LearnerStage::Synced, kind::PING) => Ok(()),
+            (LearnerStage::Serving, kind::ACKEPOCH) => self.on_rollover_ack(host, peer, packet),
+            (LearnerStage::Serving, kind::ACK) if self.is_epoch_ack(packet.zxid) => {
                 self.on_rollover_ack(host, peer, packet)
             }
-            (Stage::Serving | Stage::Synced, kind::ACK) => self.on_ack(host, peer, packet.zxid),
-            (Stage::Serving, kind::PING) => self.on_ping_reply(host, peer, packet),
-            (Stage::Serving, kind::REQUEST) => self.on_request(host, peer, packet),
-            (Stage::Serving, kind::REVALIDATE) => self.on_revalidate(host, peer, packet),
-            (Stage::Serving, kind::MESSAGE) => {
-                self.on_message(host, peer, Message::decode(packet.data.unwrap_or_default())?)
+            (LearnerStage::Serving | LearnerStage::Synced, kind::ACK) => {
+                self.on_ack(host, peer, packet.zxid)
             }
+            (LearnerStage::Serving, kind::PING) => self.on_ping_reply(host, peer, packet),
+            (LearnerStage::Serving, kind::REQUEST) => self.on_request(host, peer, packet),
+            (LearnerStage::Serving, kind::REVALIDATE) => self.on_revalidate(host, peer, packet),
+            (LearnerStage::Serving, kind::MESSAGE) => self.on_message(
+                host,
+                peer,
+                ExtensionMessage::decode(packet.data.unwrap_or_default())?,
+            ),
             (stage, kind) => {
                 refuse(format!("unexpected packet {kind} from a learner in stage {stage:?}"))
             }
         }
     }
 
-    fn on_message(&mut self, host: &mut Host, peer: PeerId, message: Message) -> PacketResult {
+    fn on_message(
+        &mut self,
+        host: &mut RoleContext,
+        peer: PeerId,
+        message: ExtensionMessage,
+    ) -> PacketResult {
         match message {
-            Message::File(text, has_edit) => {
+            ExtensionMessage::File(text, has_edit) => {
                 let members = membership::parse(text.as_bytes())?;
-                self.follower(peer).file = commands::ReportedFile::new(members, has_edit);
+                self.learner_mut(peer).file = commands::ReportedFile::new(members, has_edit);
             }
-            Message::Order(number, order) => self.on_order(host, &order, |host, answer| {
-                host.cx.send_message(peer, &Message::Answer(number, answer));
-            })?,
-            Message::Compared(compared, may_repair) => self.on_compared(peer, compared, may_repair),
-            Message::Active(at_ms, sessions) => self.on_active(host, peer, at_ms, sessions),
+            ExtensionMessage::Order(number, order) => {
+                self.on_command(host, &order, |host, answer| {
+                    host.cx.send_message(peer, &ExtensionMessage::Answer(number, answer));
+                })?
+            }
+            ExtensionMessage::Compared(compared, may_repair) => {
+                self.on_compared(peer, compared, may_repair)
+            }
+            ExtensionMessage::Active(at_ms, sessions) => {
+                self.on_active(host, peer, at_ms, sessions)
+            }
             _ => return refuse("the learner sent a message that only a leader may send"),
         }
         Ok(())

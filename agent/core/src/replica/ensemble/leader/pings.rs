@@ -6,20 +6,20 @@ use std::collections::{BTreeSet, VecDeque};
 use zk_wire::Zxid;
 use zk_wire::jute::Reader;
 
-use super::{Follower, Leader};
+use super::{Leader, LearnerHandler};
 use crate::effect::Effect;
 use crate::ids::PeerId;
 use crate::members::Sid;
-use crate::replica::context::Cx;
-use crate::replica::ensemble::context::{Host, PacketResult, RoleResult, leave};
-use crate::replica::ensemble::peers::Limits;
-use crate::replica::pipeline::Pipeline;
+use crate::replica::context::StepContext;
+use crate::replica::ensemble::context::{PacketResult, RoleContext, RoleResult, leave};
+use crate::replica::ensemble::peers::QuorumTimeouts;
+use crate::replica::pipeline::CommitPipeline;
 use crate::zab::extension;
-use crate::zab::packet::{self, Packet, kind};
+use crate::zab::packet::{self, QuorumPacket, kind};
 
 /// The leader's periodic timers. All times are on the monotonic clock.
 #[derive(Debug)]
-pub(super) struct Clock {
+pub(super) struct LeaderTimers {
     /// The number of half ticks since the election. All learners are pinged every half tick.
     half_ticks: i64,
     next_half_tick_ms: i64,
@@ -32,9 +32,9 @@ pub(super) struct Clock {
     lagging: Option<(Zxid, i64)>,
 }
 
-impl Clock {
-    pub fn new(now_ms: i64) -> Clock {
-        Clock {
+impl LeaderTimers {
+    pub fn new(now_ms: i64) -> LeaderTimers {
+        LeaderTimers {
             half_ticks: 0,
             next_half_tick_ms: now_ms,
             round: 0,
@@ -110,9 +110,9 @@ impl PingState {
 impl Leader {
     /// Resets a learner's timeout to `syncLimit` ticks. A learner that is not serving yet keeps the
     /// rest of `initLimit` if that is longer.
-    pub(super) fn extend_time(&mut self, limits: Limits, peer: PeerId) {
+    pub(super) fn extend_timeout(&mut self, limits: QuorumTimeouts, peer: PeerId) {
         let deadline_tick = self.clock.tick() + limits.sync_ms / limits.tick_ms;
-        let learner = self.follower(peer);
+        let learner = self.learner_mut(peer);
         if learner.serves() || deadline_tick > learner.pings.deadline_tick {
             learner.pings.deadline_tick = deadline_tick;
         }
@@ -120,18 +120,23 @@ impl Leader {
 
     /// Returns the IDs of the leader and of the serving followers that have not timed out.
     pub(super) fn up_to_date(&self) -> BTreeSet<Sid> {
-        self.with_leader(|learner| {
+        self.ids_with_leader(|learner| {
             learner.acknowledges() && learner.pings.deadline_tick >= self.clock.tick()
         })
     }
 
     /// Starts a new round by pinging every serving learner.
-    pub(super) fn begin_round(&mut self, cx: &mut Cx, pipeline: &Pipeline) {
+    pub(super) fn begin_round(&mut self, cx: &mut StepContext, pipeline: &CommitPipeline) {
         self.clock.round += 1;
         self.ping(cx, pipeline, |_| true);
     }
 
-    fn ping(&mut self, cx: &mut Cx, pipeline: &Pipeline, predicate: impl Fn(&Follower) -> bool) {
+    fn ping(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+        predicate: impl Fn(&LearnerHandler) -> bool,
+    ) {
         let bytes = cx.encode(|out| packet::put(kind::PING, pipeline.logged(), None, out));
         for (peer, learner) in
             self.learners.iter_mut().filter(|(_, learner)| learner.serves() && predicate(learner))
@@ -145,9 +150,9 @@ impl Leader {
     /// Handles a ping reply, which lists the sessions that have been active on the learner.
     pub(super) fn on_ping_reply(
         &mut self,
-        host: &mut Host,
+        host: &mut RoleContext,
         peer: PeerId,
-        packet: &Packet<'_>,
+        packet: &QuorumPacket<'_>,
     ) -> PacketResult {
         let mut reader =
             Reader::new(packet.data.ok_or("received a ping without a list of sessions")?);
@@ -157,7 +162,7 @@ impl Leader {
         }
         host.pipeline.sessions_mut().touch_reported(active_sessions);
 
-        let learner = self.follower(peer);
+        let learner = self.learner_mut(peer);
         if let Some((round, sent_ms)) = learner.pings.unanswered.pop_front() {
             learner.pings.answered_round = round;
             learner.pings.answered_ms = sent_ms;
@@ -167,7 +172,7 @@ impl Leader {
         Ok(())
     }
 
-    pub(super) fn on_tick(&mut self, host: &mut Host) -> RoleResult {
+    pub(super) fn on_tick(&mut self, host: &mut RoleContext) -> RoleResult {
         let now_ms = host.now_ms();
         if now_ms >= self.clock.next_check_ms {
             self.clock.next_check_ms = now_ms + extension::PING_MS;
@@ -180,12 +185,12 @@ impl Leader {
                 self.renew_revalidating_sessions(host);
                 self.agree_on_id(host);
                 self.warn_of_empty_quorum(host);
-                self.follow_edits(host);
+                self.apply_file_edits(host);
                 self.probe_missing_voters(host);
                 self.compare_trees(host)?;
             }
             // A local snapshot may have finished and released the snapshot cursor.
-            self.bring_up_waiting(host);
+            self.synchronize_waiting(host);
             self.check_counter(host)?;
         }
 
@@ -200,15 +205,15 @@ impl Leader {
         if self.serves() { self.on_half_tick(host) } else { Ok(()) }
     }
 
-    fn on_half_tick(&mut self, host: &mut Host) -> RoleResult {
+    fn on_half_tick(&mut self, host: &mut RoleContext) -> RoleResult {
         let tick = self.clock.tick();
         let oldest_ms = host.now_ms() - host.peers.limits.sync_ms;
         let is_responsive =
-            |learner: &Follower| learner.pings.deadline_tick >= tick && learner.follows();
+            |learner: &LearnerHandler| learner.pings.deadline_tick >= tick && learner.follows();
         if self.clock.half_ticks % 2 == 0
-            && !host.peers.electorate().is_quorum(&self.with_leader(is_responsive))
+            && !host.peers.electorate().is_quorum(&self.ids_with_leader(is_responsive))
         {
-            let connected = self.with_leader(Follower::follows);
+            let connected = self.ids_with_leader(LearnerHandler::follows);
             if host.peers.electorate().is_quorum(&connected) {
                 return leave("no quorum has answered within syncLimit");
             }
@@ -218,7 +223,8 @@ impl Leader {
         }
 
         self.start_ack_timers(host);
-        let lags = |learner: &Follower| learner.lag.is_some_and(|(_, sent_ms)| sent_ms < oldest_ms);
+        let lags =
+            |learner: &LearnerHandler| learner.lag.is_some_and(|(_, sent_ms)| sent_ms < oldest_ms);
         for peer in self.peers_where(|learner| learner.pings.deadline_tick < tick || lags(learner))
         {
             self.drop_learner(host, peer, "the learner is lagging or not responding");
@@ -233,9 +239,9 @@ impl Leader {
     ///
     /// Normally, only a new proposal starts the timer. If a follower's disk hung after the first of
     /// two proposals, the follower would then serve stale data until the next write.
-    fn start_ack_timers(&mut self, host: &Host) {
+    fn start_ack_timers(&mut self, host: &RoleContext) {
         let last = self.last_proposed(host.pipeline);
-        let owes_ack = |learner: &Follower| {
+        let owes_ack = |learner: &LearnerHandler| {
             learner.acknowledges() && last.counter() > 0 && learner.acked < last
         };
         for learner in self.learners.values_mut().filter(|learner| owes_ack(learner)) {
@@ -247,7 +253,7 @@ impl Leader {
     ///
     /// Writes through the followers still succeed in the meantime, so the timeout is only shortened
     /// if sync requests are waiting for this disk.
-    fn check_disk(&mut self, host: &Host) -> RoleResult {
+    fn check_disk(&mut self, host: &RoleContext) -> RoleResult {
         let durable = host.pipeline.durable();
         let now_ms = host.now_ms();
         let followers_acked =

@@ -2,15 +2,15 @@
 
 use std::cmp::Reverse;
 
-use zk_wire::ensemble::{Ensemble, Rules};
+use zk_wire::ensemble::{Ensemble, MembershipRules};
 use zk_wire::request::ReconfigRequest;
 use zk_wire::{Code, Zxid};
 
-use super::{Follower, Leader, Leading};
-use crate::bugs::{self, Bug};
+use super::{Leader, LeaderHandle, LearnerHandler};
+use crate::bugs::{self, PlantedBug};
 use crate::config::Config;
-use crate::members::{Known, Members, Sid};
-use crate::replica::ensemble::context::{Host, RoleResult, leave_routinely};
+use crate::members::{EnsembleMembership, KnownMemberships, Sid};
+use crate::replica::ensemble::context::{RoleContext, RoleResult, leave_routinely};
 use crate::request::reconfig;
 
 impl Leader {
@@ -19,14 +19,14 @@ impl Leader {
     ///
     /// During a rollover, the new membership version would belong to an epoch that another leader
     /// could still claim.
-    pub(super) fn is_changing(&self, known: &Known) -> bool {
+    pub(super) fn is_changing(&self, known: &KnownMemberships) -> bool {
         known.proposed.is_some() || self.rollover.is_some()
     }
 
     pub fn plan_members(
         &self,
         config: &Config,
-        known: &Known,
+        known: &KnownMemberships,
         request: &ReconfigRequest<'_>,
     ) -> Result<Ensemble, Code> {
         if self.is_changing(known) {
@@ -36,15 +36,15 @@ impl Leader {
             return Err(Code::BAD_VERSION);
         }
 
-        let rules = Rules {
+        let rules = MembershipRules {
             standalone: config.standalone_enabled,
             several_addresses: config.several_addresses,
             // ZooKeeper before 3.10 rejects a membership with secure ports and leaves its leader.
             secure_clients: false,
         };
         let next = reconfig::next(&known.committed.text, request, &rules)?;
-        let available = &self.up_to_date() & &self.with_leader(Follower::is_settled);
-        let has_quorum = Members::of(&next).is_quorum(&available);
+        let available = &self.up_to_date() & &self.ids_with_leader(LearnerHandler::is_settled);
+        let has_quorum = EnsembleMembership::from_ensemble(&next).is_quorum(&available);
         if has_quorum { Ok(next) } else { Err(Code::NEW_CONFIG_NO_QUORUM) }
     }
 
@@ -52,9 +52,9 @@ impl Leader {
     /// last commit that has been sent to the learners.
     pub(super) fn commit_reconfig(
         &mut self,
-        host: &mut Host,
+        host: &mut RoleContext,
         sent: Zxid,
-        next: Members,
+        next: EnsembleMembership,
     ) -> RoleResult {
         let leader = if host.peers.members.may_lead(&next) {
             self.me
@@ -76,7 +76,7 @@ impl Leader {
             && !next.same_quorums(&host.peers.known().committed);
         host.activate(next, Some(leader));
         if leader == self.me {
-            if needs_barrier && !bugs::on(Bug::NewListUnstored) {
+            if needs_barrier && !bugs::on(PlantedBug::NewListUnstored) {
                 self.propose_barrier(host);
             }
             return Ok(());
@@ -91,13 +91,14 @@ impl Leader {
     /// may have those transactions without knowing that they are voters, and would then let the old
     /// voters elect a leader that lacks them. Each server logs the no-op only after it has stored
     /// the new membership.
-    fn propose_barrier(&mut self, host: &mut Host) {
-        host.pipeline.log_no_op(&mut host.cx, &mut Leading { leader: self, peers: host.peers });
+    fn propose_barrier(&mut self, host: &mut RoleContext) {
+        host.pipeline
+            .log_no_op(&mut host.cx, &mut LeaderHandle { leader: self, peers: host.peers });
         self.commits.set_barrier(host.pipeline.logged());
     }
 
     /// Returns the most up-to-date voter of `next` that has the reconfig on disk.
-    fn successor(&self, next: &Members) -> Option<Sid> {
+    fn successor(&self, next: &EnsembleMembership) -> Option<Sid> {
         let followers = self
             .learners
             .values()
@@ -113,11 +114,11 @@ impl Leader {
     /// both the old and the new membership have acknowledged it by then.
     ///
     /// Returns false if this server cannot lead the new membership.
-    pub(super) fn activate_inherited(&self, host: &mut Host) -> bool {
+    pub(super) fn activate_inherited(&self, host: &mut RoleContext) -> bool {
         let Some(next) = host.peers.known().proposed.clone() else { return true };
         let remains_leader = host.peers.members.may_lead(&next);
         host.activate(next, remains_leader.then_some(self.me));
-        host.show_members();
+        host.update_config_znode();
         remains_leader
     }
 }

@@ -9,29 +9,29 @@ use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
 use zk_wire::{Code, Op, Writer, Zxid};
 
-use super::{Leader, Leading};
-use crate::bugs::{self, Bug};
+use super::{Leader, LeaderHandle};
+use crate::bugs::{self, PlantedBug};
 use crate::config::LocalSessions;
-use crate::ids::{Client, PeerId};
-use crate::pending::Request;
+use crate::ids::{ClientHandle, PeerId};
+use crate::pending::PendingRequest;
 use crate::replica::clients::{ServerContext, is_write};
-use crate::replica::context::Cx;
-use crate::replica::ensemble::context::{Host, PacketResult};
-use crate::replica::ensemble::peers::Peers;
-use crate::replica::pipeline::{Pipeline, Write};
+use crate::replica::context::StepContext;
+use crate::replica::ensemble::context::{PacketResult, RoleContext};
+use crate::replica::ensemble::peers::PeerState;
+use crate::replica::pipeline::{CommitPipeline, WriteRequest};
 use crate::zab::extension;
-use crate::zab::message::Message;
-use crate::zab::packet::{Packet, kind};
+use crate::zab::message::ExtensionMessage;
+use crate::zab::packet::{QuorumPacket, kind};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SyncFrom {
+pub enum SyncOrigin {
     Learner(PeerId),
-    Client(Client),
+    Client(ClientHandle),
 }
 
 #[derive(Clone, Copy, Debug)]
 struct PendingSync {
-    from: SyncFrom,
+    from: SyncOrigin,
     /// The newest proposal at the time when the sync arrived.
     after: Zxid,
     /// The round of pings that confirms the sync, or 0 if no round is needed.
@@ -54,7 +54,7 @@ impl PendingSyncs {
     }
 
     pub fn remove_learner(&mut self, peer: PeerId) {
-        self.queue.retain(|sync| sync.from != SyncFrom::Learner(peer));
+        self.queue.retain(|sync| sync.from != SyncOrigin::Learner(peer));
     }
 }
 
@@ -62,9 +62,9 @@ impl Leader {
     /// Handles a forwarded write or sync. Every write becomes exactly one transaction.
     pub(super) fn on_request(
         &mut self,
-        host: &mut Host,
+        host: &mut RoleContext,
         peer: PeerId,
-        packet: &Packet<'_>,
+        packet: &QuorumPacket<'_>,
     ) -> PacketResult {
         if host.peers.stopping {
             // The request is retried under the next leader.
@@ -77,15 +77,15 @@ impl Leader {
         let op = Op(body.int("REQUEST.type")?);
         // A sync without a session comes from the learner itself, so it is not a client request.
         if session != 0 {
-            self.follower(peer).traffic.count_request();
+            self.learner_mut(peer).traffic.count_request();
         }
         if op == Op::SYNC {
             self.on_sync(host, peer);
             return Ok(());
         }
 
-        let Host { cx, peers, pipeline, clients } = host;
-        let request = Request::new(None, RequestHeader { xid, op }, cx.now);
+        let RoleContext { cx, peers, pipeline, clients } = host;
+        let request = PendingRequest::new(None, RequestHeader { xid, op }, cx.now);
         // An unknown session is local to the learner and cannot own ephemeral znodes.
         let may_create = matches!(
             op,
@@ -95,13 +95,13 @@ impl Leader {
             && cx.config.local_sessions != LocalSessions::Off
             && pipeline.sessions().find(session).is_none()
             && !pipeline.pending().opens_session(session);
-        let no_ephemerals = is_local.then_some(Code::SESSION_EXPIRED);
-        let write = Write { request, session, ids: &packet.auth, no_ephemerals };
+        let ephemeral_error = is_local.then_some(Code::SESSION_EXPIRED);
+        let write = WriteRequest { request, session, ids: &packet.auth, ephemeral_error };
 
         let owner = self.owner(peer);
-        let upstream = &mut Leading { leader: self, peers };
+        let upstream = &mut LeaderHandle { leader: self, peers };
         if op == Op::CREATE_SESSION {
-            let write = Write::new(write.request, session);
+            let write = WriteRequest::new(write.request, session);
             pipeline.create_session(cx, upstream, write, body.int("createSession.timeout")?);
             return Ok(());
         }
@@ -121,13 +121,13 @@ impl Leader {
     /// A follower accepts the reply only while it still follows this leader, which confirms the
     /// leadership just as a ping reply would. So if the two servers form a quorum, no round of
     /// pings is needed.
-    fn on_sync(&mut self, host: &mut Host, peer: PeerId) {
-        let from = SyncFrom::Learner(peer);
+    fn on_sync(&mut self, host: &mut RoleContext, peer: PeerId) {
+        let from = SyncOrigin::Learner(peer);
         let learner = &self.learners[&peer];
         // A follower that is repairing itself needs a ping to finish the repair.
         let can_confirm = learner.acknowledges() && learner.is_settled();
         let confirms = |sid| sid == self.me || (can_confirm && sid == learner.sid);
-        if host.peers.electorate().has_quorum(confirms) || bugs::on(Bug::SyncOfMinority) {
+        if host.peers.electorate().has_quorum(confirms) || bugs::on(PlantedBug::SyncOfMinority) {
             self.syncs.queue.push_back(PendingSync {
                 from,
                 after: host.pipeline.logged(),
@@ -142,9 +142,9 @@ impl Leader {
     /// Handles REVALIDATE, which a learner sends when a client tries to resume its session.
     pub(super) fn on_revalidate(
         &mut self,
-        host: &mut Host,
+        host: &mut RoleContext,
         peer: PeerId,
-        packet: &Packet<'_>,
+        packet: &QuorumPacket<'_>,
     ) -> PacketResult {
         let mut body = Reader::new(packet.data.ok_or("received a revalidation without a session")?);
         let session = body.long("REVALIDATE.session")?;
@@ -172,15 +172,21 @@ impl Leader {
 
     /// Tells the other learners that a session has moved. They must know this before they receive a
     /// transaction from the session's new connection.
-    pub fn announce_move(&self, cx: &mut Cx, session: i64, to: Option<PeerId>) {
+    pub fn announce_move(&self, cx: &mut StepContext, session: i64, to: Option<PeerId>) {
         for (peer, learner) in &self.learners {
             if Some(*peer) != to && learner.serves() && learner.supports(extension::MOVES) {
-                cx.send_message(*peer, &Message::Moved(session));
+                cx.send_message(*peer, &ExtensionMessage::Moved(session));
             }
         }
     }
 
-    pub fn answer_revalidate(&self, cx: &mut Cx, peer: PeerId, session: i64, is_alive: bool) {
+    pub fn answer_revalidate(
+        &self,
+        cx: &mut StepContext,
+        peer: PeerId,
+        session: i64,
+        is_alive: bool,
+    ) {
         if self.learners.contains_key(&peer) {
             let mut answer = Vec::new();
             answer.put_long(session);
@@ -189,7 +195,12 @@ impl Leader {
         }
     }
 
-    pub fn begin_sync(&mut self, cx: &mut Cx, pipeline: &Pipeline, from: SyncFrom) {
+    pub fn begin_sync(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+        from: SyncOrigin,
+    ) {
         let round = self.clock.round() + 1;
         self.syncs.queue.push_back(PendingSync { from, after: pipeline.logged(), round });
         // If an earlier sync is still waiting for its round, the next round starts when that one
@@ -200,8 +211,8 @@ impl Leader {
     }
 
     /// Answers the confirmed syncs whose preceding transactions have been applied.
-    pub(super) fn answer_syncs(&mut self, host: &mut Host) {
-        let upstream = &mut Leading { leader: self, peers: host.peers };
+    pub(super) fn answer_syncs(&mut self, host: &mut RoleContext) {
+        let upstream = &mut LeaderHandle { leader: self, peers: host.peers };
         let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
         host.clients.answer_synced(server);
         host.clients.release_syncs(server);
@@ -211,10 +222,10 @@ impl Leader {
     /// that precede it in the queue.
     pub fn next_synced(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &Pipeline,
-        peers: &Peers,
-    ) -> Option<Client> {
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+        peers: &PeerState,
+    ) -> Option<ClientHandle> {
         loop {
             let first = *self.syncs.queue.front()?;
             let is_confirmed = first.round <= self.confirmed_round(peers);
@@ -226,16 +237,16 @@ impl Leader {
             }
             self.syncs.queue.pop_front();
             match first.from {
-                SyncFrom::Learner(peer) => cx.send_packet(peer, kind::SYNC, Zxid::ZERO, None),
-                SyncFrom::Client(client) => return Some(client),
+                SyncOrigin::Learner(peer) => cx.send_packet(peer, kind::SYNC, Zxid::ZERO, None),
+                SyncOrigin::Client(client) => return Some(client),
             }
         }
     }
 
     /// Returns the latest round of pings that a quorum has answered.
-    pub(super) fn confirmed_round(&self, peers: &Peers) -> u64 {
+    pub(super) fn confirmed_round(&self, peers: &PeerState) -> u64 {
         let round = self.clock.round();
-        if bugs::on(Bug::SyncUnconfirmed) {
+        if bugs::on(PlantedBug::SyncUnconfirmed) {
             return round + 1;
         }
         self.reached_by_quorum(&peers.electorate(), round, |learner| learner.pings.answered_round())
@@ -250,13 +261,13 @@ impl Leader {
     /// sent so far, and the function returns its new value.
     pub(super) fn answer_syncs_before(
         &mut self,
-        host: &mut Host,
+        host: &mut RoleContext,
         mut sent: Zxid,
         last: Zxid,
     ) -> Zxid {
         let mut syncs = std::mem::take(&mut self.syncs.queue);
         syncs.retain(|sync| match sync.from {
-            SyncFrom::Learner(peer) if sync.after < last => {
+            SyncOrigin::Learner(peer) if sync.after < last => {
                 if sync.after > sent {
                     self.send_commits(host, sent, sync.after, -1);
                     sent = sync.after;

@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, VecDeque};
 
 use zk_wire::Zxid;
 
-use super::{Follower, Leader, Leading};
+use super::{Leader, LeaderHandle, LearnerHandler};
 use crate::ids::PeerId;
 use crate::members::Sid;
-use crate::replica::clients::Contact;
-use crate::replica::ensemble::context::Host;
-use crate::replica::ensemble::peers::Peers;
+use crate::replica::clients::LeaderContact;
+use crate::replica::ensemble::context::RoleContext;
+use crate::replica::ensemble::peers::PeerState;
 use crate::zab::extension;
-use crate::zab::message::Message;
+use crate::zab::message::ExtensionMessage;
 
 /// The leader's state for resuming sessions and confirming its quorum to the learners.
 #[derive(Debug)]
@@ -70,14 +70,15 @@ struct PendingRevalidation {
 impl Leader {
     /// Returns the latest contact with a quorum, or `None` unless this leader is serving and logs
     /// resumes.
-    pub fn contact(&self, peers: &Peers, now_ms: i64) -> Option<Contact> {
-        let contact = Contact { epoch: self.epoch, confirmed_ms: self.confirmed_ms(peers, now_ms) };
+    pub fn contact(&self, peers: &PeerState, now_ms: i64) -> Option<LeaderContact> {
+        let contact =
+            LeaderContact { epoch: self.epoch, confirmed_ms: self.confirmed_ms(peers, now_ms) };
         (self.serves() && self.resumes.is_logging).then_some(contact)
     }
 
     /// Returns the send time of the latest ping that a quorum has answered. No newer leader can
     /// have served before that time.
-    pub(super) fn confirmed_ms(&self, peers: &Peers, now_ms: i64) -> i64 {
+    pub(super) fn confirmed_ms(&self, peers: &PeerState, now_ms: i64) -> i64 {
         let previous_ms = self.resumes.confirmed_ms;
         let newest = self
             .reached_by_quorum(&peers.electorate(), now_ms, |learner| learner.pings.answered_ms());
@@ -86,7 +87,7 @@ impl Leader {
 
     /// Sends each learner the latest time at which this leader had both a quorum and the learner's
     /// report of active sessions. The time is expressed on the learner's clock.
-    pub(super) fn send_confirmations(&mut self, host: &mut Host) {
+    pub(super) fn send_confirmations(&mut self, host: &mut RoleContext) {
         let confirmed_ms = self.confirmed_ms(host.peers, host.now_ms());
         // Without this check, a report that merely arrived faster would look like a new
         // confirmation.
@@ -94,7 +95,8 @@ impl Leader {
         self.resumes.confirmed_ms = confirmed_ms;
         host.clients.on_leader_confirmed(&host.cx, confirmed_ms);
 
-        let can_hold = |learner: &Follower| learner.serves() && learner.supports(extension::HOLDS);
+        let can_hold =
+            |learner: &LearnerHandler| learner.serves() && learner.supports(extension::HOLDS);
         for (peer, learner) in self.learners.iter().filter(|(_, learner)| can_hold(learner)) {
             let at_ms = match learner.resumes.last_report {
                 Some((learner_ms, arrived_ms)) if has_advanced => {
@@ -102,20 +104,20 @@ impl Leader {
                 }
                 _ => i64::MIN,
             };
-            host.cx.send_message(*peer, &Message::Confirmed(at_ms));
+            host.cx.send_message(*peer, &ExtensionMessage::Confirmed(at_ms));
         }
     }
 
     /// Handles a report of active sessions that a learner sent at `learner_ms` on its own clock.
     pub(super) fn on_active(
         &mut self,
-        host: &mut Host,
+        host: &mut RoleContext,
         peer: PeerId,
         learner_ms: i64,
         sessions: Vec<(i64, i32)>,
     ) {
         host.pipeline.sessions_mut().touch_reported(sessions);
-        self.follower(peer).resumes.last_report = Some((learner_ms, host.now_ms()));
+        self.learner_mut(peer).resumes.last_report = Some((learner_ms, host.now_ms()));
     }
 
     /// Determines the ID under which a newly introduced learner owns sessions.
@@ -123,7 +125,7 @@ impl Leader {
         let learner = &self.learners[&peer];
         if self.resumes.is_logging && learner.supports(extension::HOLDS) {
             let first_peer = *self.resumes.first_peers.entry(learner.sid).or_insert(peer);
-            self.follower(peer).resumes.first_peer = Some(first_peer);
+            self.learner_mut(peer).resumes.first_peer = Some(first_peer);
         }
     }
 
@@ -139,10 +141,10 @@ impl Leader {
     ///
     /// A zk-agent learner syncs before it accepts the client, so it gets its reply immediately. Any
     /// other learner has to wait for the commit.
-    pub(super) fn on_resumed_at(&mut self, host: &mut Host, peer: PeerId, session: i64) {
-        let upstream = &mut Leading { leader: self, peers: host.peers };
+    pub(super) fn on_resumed_at(&mut self, host: &mut RoleContext, peer: PeerId, session: i64) {
+        let upstream = &mut LeaderHandle { leader: self, peers: host.peers };
         host.pipeline.log_resume(&mut host.cx, upstream, session);
-        if self.follower(peer).supports(extension::MOVES) {
+        if self.learner_mut(peer).supports(extension::MOVES) {
             self.answer_revalidate(&mut host.cx, peer, session, true);
             return;
         }
@@ -158,8 +160,8 @@ impl Leader {
 
     /// Tells a learner that a session has ended. If the session is still closing, the reply waits
     /// until the close has been applied.
-    pub(super) fn refuse_resume(&mut self, host: &mut Host, peer: PeerId, session: i64) {
-        if !self.follower(peer).supports(extension::MOVES) {
+    pub(super) fn refuse_resume(&mut self, host: &mut RoleContext, peer: PeerId, session: i64) {
+        if !self.learner_mut(peer).supports(extension::MOVES) {
             self.resumes.revalidations.push_back(PendingRevalidation {
                 zxid: Zxid::ZERO,
                 peer,
@@ -168,7 +170,7 @@ impl Leader {
             });
             self.answer_revalidations(host);
         } else if let Some(closing) = host.pipeline.sessions_mut().find_mut(session) {
-            closing.asked.push(peer);
+            closing.waiting_learners.push(peer);
         } else {
             self.answer_revalidate(&mut host.cx, peer, session, false);
         }
@@ -176,7 +178,7 @@ impl Leader {
 
     /// Renews the sessions whose handshake is waiting for a commit, because their clients cannot
     /// ping.
-    pub(super) fn renew_revalidating_sessions(&self, host: &mut Host) {
+    pub(super) fn renew_revalidating_sessions(&self, host: &mut RoleContext) {
         let sessions = host.pipeline.sessions_mut();
         let waiting =
             self.resumes.revalidations.iter().filter_map(|pending| sessions.find(pending.session));
@@ -184,7 +186,7 @@ impl Leader {
         sessions.touch_reported(waiting);
     }
 
-    pub(super) fn answer_revalidations(&mut self, host: &mut Host) {
+    pub(super) fn answer_revalidations(&mut self, host: &mut RoleContext) {
         while let Some(&PendingRevalidation { zxid, peer, session, was_alive }) =
             self.resumes.revalidations.front()
             && zxid <= host.pipeline.applied()

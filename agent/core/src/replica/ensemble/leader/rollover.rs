@@ -14,18 +14,18 @@ use std::collections::BTreeSet;
 
 use zk_wire::Zxid;
 
-use super::learner_handler::Stage;
+use super::learner_handler::LearnerStage;
 use super::lineage::lineage_with;
-use super::{Follower, Leader};
-use crate::effect::{Effect, Level};
+use super::{Leader, LearnerHandler};
+use crate::effect::{Effect, LogLevel};
 use crate::ids::PeerId;
 use crate::log_events::LEADING;
 use crate::members::Sid;
-use crate::replica::ensemble::context::{Host, PacketResult, RoleResult, leave, refuse};
-use crate::replica::pipeline::Pipeline;
+use crate::replica::ensemble::context::{PacketResult, RoleContext, RoleResult, leave, refuse};
+use crate::replica::pipeline::CommitPipeline;
 use crate::zab::epoch::first_zxid;
 use crate::zab::extension;
-use crate::zab::packet::{Packet, kind};
+use crate::zab::packet::{QuorumPacket, kind};
 
 /// How long a follower may take to acknowledge the transactions of the old epoch.
 const DRAIN_MS: i64 = 1_000;
@@ -45,7 +45,7 @@ enum RolloverStep {
 }
 
 #[derive(Debug)]
-pub(super) struct Rollover {
+pub(super) struct EpochRollover {
     epoch: i64,
     /// The last zxid of the old epoch.
     last: Zxid,
@@ -57,7 +57,7 @@ pub(super) struct Rollover {
     done: BTreeSet<Sid>,
 }
 
-impl Rollover {
+impl EpochRollover {
     pub fn deadline_ms(&self) -> i64 {
         self.due_ms
     }
@@ -74,7 +74,7 @@ impl Leader {
     /// This excludes writes that are waiting for the next epoch, because no learner has them and
     /// their epoch is not in the lineage yet. After a restore, a learner may even have different
     /// transactions with the same zxids.
-    pub(super) fn last_proposed(&self, pipeline: &Pipeline) -> Zxid {
+    pub(super) fn last_proposed(&self, pipeline: &CommitPipeline) -> Zxid {
         self.rollover.as_ref().map_or(pipeline.logged(), |rollover| rollover.last)
     }
 
@@ -86,7 +86,7 @@ impl Leader {
 
     /// Starts a rollover if one is due. If that is not possible, steps down before the counter
     /// overflows.
-    pub(super) fn check_counter(&mut self, host: &mut Host) -> RoleResult {
+    pub(super) fn check_counter(&mut self, host: &mut RoleContext) -> RoleResult {
         let counter = host.pipeline.logged().counter();
         let limit = host.cx.config.epoch_txns_max;
         // Until a new leader is serving, the counter belongs to the previous epoch.
@@ -103,12 +103,12 @@ impl Leader {
 
     /// Starts a rollover to `epoch`, or returns false if that is not possible now. The leader must
     /// be serving, and no other rollover may be in progress.
-    pub(super) fn begin_rollover(&mut self, host: &mut Host, epoch: i64) -> bool {
-        let is_ready = |learner: &Follower| {
+    pub(super) fn begin_rollover(&mut self, host: &mut RoleContext, epoch: i64) -> bool {
+        let is_ready = |learner: &LearnerHandler| {
             let can_follow = learner.supports(extension::EPOCHS)
                 && learner.serves()
-                && learner.entered == self.epoch;
-            can_follow || learner.stage <= Stage::Introduced
+                && learner.entered_epoch == self.epoch;
+            can_follow || learner.stage <= LearnerStage::Introduced
         };
         let is_busy = host.peers.known().proposed.is_some() || host.peers.stopping;
         if is_busy || epoch > i64::from(i32::MAX) || !self.learners.values().all(is_ready) {
@@ -116,7 +116,7 @@ impl Leader {
         }
 
         let now_ms = host.now_ms();
-        self.rollover = Some(Rollover {
+        self.rollover = Some(EpochRollover {
             epoch,
             last: host.pipeline.logged(),
             step: RolloverStep::Draining,
@@ -129,7 +129,7 @@ impl Leader {
     }
 
     /// Starts the next step of the rollover if the current step is complete.
-    pub(super) fn continue_rollover(&mut self, host: &mut Host) {
+    pub(super) fn continue_rollover(&mut self, host: &mut RoleContext) {
         let Some(rollover) = &mut self.rollover else { return };
         let epoch = rollover.epoch;
         let last = rollover.last;
@@ -138,12 +138,14 @@ impl Leader {
         let is_drained = host.pipeline.applied() == last && host.pipeline.durable() == last;
 
         let (step, current) = match rollover.step {
-            RolloverStep::Draining if is_drained && followers.all(|learner| learner.has(last)) => {
+            RolloverStep::Draining
+                if is_drained && followers.all(|learner| learner.has_on_disk(last)) =>
+            {
                 (RolloverStep::Promising, host.peers.epochs.saved.current)
             }
             RolloverStep::Promised if has_quorum => {
                 let lineage = lineage_with(host, epoch, last);
-                host.peers.custody.set_lineage(&mut host.cx, lineage);
+                host.peers.provenance.set_lineage(&mut host.cx, lineage);
                 (RolloverStep::Entering, epoch)
             }
             RolloverStep::Offered if has_quorum => {
@@ -157,7 +159,7 @@ impl Leader {
         host.save_epochs(epoch, current);
     }
 
-    pub(super) fn on_rollover_saved(&mut self, host: &mut Host) {
+    pub(super) fn on_rollover_saved(&mut self, host: &mut RoleContext) {
         let Some(rollover) = &mut self.rollover else { return };
         let (step, kind) = match rollover.step {
             RolloverStep::Promising => (RolloverStep::Promised, kind::LEADERINFO),
@@ -167,7 +169,7 @@ impl Leader {
         rollover.step = step;
         rollover.done = [self.me].into();
 
-        let Rollover { epoch, last, .. } = *rollover;
+        let EpochRollover { epoch, last, .. } = *rollover;
         for (peer, learner) in self.learners.iter().filter(|(_, learner)| learner.serves()) {
             let data = match step {
                 RolloverStep::Promised => {
@@ -184,11 +186,11 @@ impl Leader {
     /// (ACK).
     pub(super) fn on_rollover_ack(
         &mut self,
-        host: &mut Host,
+        host: &mut RoleContext,
         peer: PeerId,
-        packet: &Packet<'_>,
+        packet: &QuorumPacket<'_>,
     ) -> PacketResult {
-        let learner = self.follower(peer);
+        let learner = self.learner_mut(peer);
         let zxid = packet.zxid;
         let step = if packet.kind == kind::ACKEPOCH {
             RolloverStep::Promised
@@ -196,12 +198,12 @@ impl Leader {
             RolloverStep::Offered
         };
         if step == RolloverStep::Offered {
-            learner.entered = zxid.epoch();
+            learner.entered_epoch = zxid.epoch();
         }
         let sid = learner.sid;
 
         // The rollover may be past this step already if a quorum answered before this learner did.
-        if let Some(Rollover { last, done, .. }) =
+        if let Some(EpochRollover { last, done, .. }) =
             self.rollover.as_mut().filter(|rollover| rollover.step == step)
         {
             // If the old epoch has no transactions, a learner's log ends before its first zxid.
@@ -216,19 +218,21 @@ impl Leader {
     }
 
     /// Establishes the next epoch, then logs and proposes the writes that were waiting for it.
-    fn finish_rollover(&mut self, host: &mut Host) {
-        let Some(Rollover { epoch, last, begun_ms, .. }) = self.rollover.take() else { return };
+    fn finish_rollover(&mut self, host: &mut RoleContext) {
+        let Some(EpochRollover { epoch, last, begun_ms, .. }) = self.rollover.take() else {
+            return;
+        };
         self.epoch = epoch;
         host.pipeline.begin_epoch(first_zxid(epoch));
-        host.peers.voting.election.established(epoch);
+        host.peers.voting.election.on_established(epoch);
 
         let took_ms = host.now_ms() - begun_ms;
         let waited = host.pipeline.pending().len();
         let line =
             format!("{LEADING} epoch={epoch} history={last} took_ms={took_ms} waited={waited}");
-        host.cx.log(Level::Info, line);
+        host.cx.log(LogLevel::Info, line);
 
-        for peer in self.peers_where(Follower::serves) {
+        for peer in self.peers_where(LearnerHandler::serves) {
             host.cx.send_packet(peer, kind::UPTODATE, Zxid::NONE, None);
         }
         for (zxid, txn) in host.pipeline.pending().txns() {
@@ -242,25 +246,26 @@ impl Leader {
     }
 
     /// Discards the writes that were waiting for the next epoch. Called when the leader steps down.
-    pub fn abandon_rollover(&self, pipeline: &mut Pipeline) {
+    pub fn abandon_rollover(&self, pipeline: &mut CommitPipeline) {
         if let Some(rollover) = &self.rollover {
             pipeline.discard_after(rollover.last);
         }
     }
 
-    pub(super) fn on_rollover_tick(&mut self, host: &mut Host) -> RoleResult {
+    pub(super) fn on_rollover_tick(&mut self, host: &mut RoleContext) -> RoleResult {
         let now_ms = host.now_ms();
         let Some(rollover) = self.rollover.as_mut().filter(|rollover| now_ms >= rollover.due_ms)
         else {
             return Ok(());
         };
-        let Rollover { epoch, last, step, begun_ms, .. } = *rollover;
+        let EpochRollover { epoch, last, step, begun_ms, .. } = *rollover;
         if step != RolloverStep::Draining {
             return leave(format!("the rollover to epoch {epoch} timed out in step {step:?}"));
         }
 
         rollover.due_ms = now_ms + DRAIN_MS;
-        for peer in self.peers_where(|learner| learner.acknowledges() && !learner.has(last)) {
+        for peer in self.peers_where(|learner| learner.acknowledges() && !learner.has_on_disk(last))
+        {
             self.drop_learner(host, peer, "the follower is delaying the next epoch");
         }
 

@@ -7,10 +7,10 @@
 use zk_wire::Zxid;
 
 use super::Leader;
-use super::learner_handler::Stage;
-use crate::effect::{Effect, Level};
+use super::learner_handler::LearnerStage;
+use crate::effect::{Effect, LogLevel};
 use crate::ids::PeerId;
-use crate::replica::ensemble::context::Host;
+use crate::replica::ensemble::context::RoleContext;
 use crate::txn_cache::LogPiece;
 use crate::zab::packet::{self, kind};
 
@@ -24,7 +24,7 @@ const SHORT_LOG_FACTOR: u64 = 5;
 
 impl Leader {
     /// Asks the shell to read the chunk of the log that follows a learner's position.
-    pub(super) fn read_log(&mut self, host: &mut Host, peer: PeerId, stage: Stage) {
+    pub(super) fn read_log(&mut self, host: &mut RoleContext, peer: PeerId, stage: LearnerStage) {
         let after = self.learners[&peer].position;
         let through = host.pipeline.applied().min(host.pipeline.durable());
         self.move_to(host.peers, peer, stage, after);
@@ -33,7 +33,7 @@ impl Leader {
 
     pub(super) fn on_log_read(
         &mut self,
-        host: &mut Host,
+        host: &mut RoleContext,
         peer: PeerId,
         after: Zxid,
         chunk: Option<&LogPiece>,
@@ -44,12 +44,14 @@ impl Leader {
         };
         let chunk = chunk.and_then(|chunk| Some((chunk, chunk.txns().next()?.0)));
         match (learner.stage, chunk) {
-            (Stage::ReadingFirst, _) => self.on_first_chunk(host, peer, after, chunk),
-            (Stage::ReadingNext, Some((chunk, first))) if follows_directly(chunk, first, after) => {
+            (LearnerStage::ReadingFirst, _) => self.on_first_chunk(host, peer, after, chunk),
+            (LearnerStage::ReadingNext, Some((chunk, first)))
+                if follows_directly(chunk, first, after) =>
+            {
                 self.send_chunk(host, peer, chunk);
             }
-            (Stage::ReadingNext, _) => {
-                self.unreadable = self.unreadable.max(after);
+            (LearnerStage::ReadingNext, _) => {
+                self.unreadable_log_zxid = self.unreadable_log_zxid.max(after);
                 self.drop_learner(host, peer, "the rest of the log cannot be read");
             }
             _ => {}
@@ -60,12 +62,12 @@ impl Leader {
     /// transaction.
     fn on_first_chunk(
         &mut self,
-        host: &mut Host,
+        host: &mut RoleContext,
         peer: PeerId,
         after: Zxid,
         chunk: Option<(&LogPiece, Zxid)>,
     ) {
-        let target = self.top(host.pipeline);
+        let target = self.sync_target(host.pipeline);
         let sid = self.learners[&peer].sid;
         let chunk = chunk.filter(|(chunk, _)| is_worth_sending(host, chunk));
         let method = chunk.and_then(|(chunk, first)| match chunk.before? {
@@ -77,38 +79,38 @@ impl Leader {
             _ => None,
         });
         let Some((chunk, method_name, kind, zxid)) = method else {
-            self.follower(peer).stage = Stage::LogUseless;
-            self.bring_up(host, peer);
+            self.learner_mut(peer).stage = LearnerStage::LogUseless;
+            self.synchronize(host, peer);
             return;
         };
 
         let line = format!(
             "ensemble: syncing server={sid} by={method_name} from={after} to={target} log=disk"
         );
-        host.cx.log(Level::Info, line);
+        host.cx.log(LogLevel::Info, line);
         host.cx.measures.counts.diffs += 1;
         host.cx.send_packet(peer, kind, zxid, None);
         self.send_chunk(host, peer, chunk);
     }
 
-    fn send_chunk(&mut self, host: &mut Host, peer: PeerId, chunk: &LogPiece) {
+    fn send_chunk(&mut self, host: &mut RoleContext, peer: PeerId, chunk: &LogPiece) {
         let (last, _) = chunk.txns().last().expect("empty chunks are never sent");
         host.cx.send_peer(peer, |out| {
             for (zxid, txn) in chunk.txns() {
                 packet::put_committed(zxid, txn, out);
             }
         });
-        self.move_to(host.peers, peer, Stage::SendingPiece, last);
+        self.move_to(host.peers, peer, LearnerStage::SendingPiece, last);
     }
 }
 
 /// Returns whether the rest of the log is small enough to send, either in absolute terms or
 /// relative to a snapshot (`snapshotSizeFactor`).
-fn is_worth_sending(host: &Host, chunk: &LogPiece) -> bool {
+fn is_worth_sending(host: &RoleContext, chunk: &LogPiece) -> bool {
     let tree = host.pipeline.tree();
     let database_bytes = tree.content_bytes() + tree.len() as u64 * ZNODE_BYTES;
     let permille = host.cx.config.log_sync_permille.map(u64::from);
-    let is_short = chunk.bytes_above < SHORT_LOG_FACTOR * host.cx.config.history_bytes_max as u64;
+    let is_short = chunk.bytes_above < SHORT_LOG_FACTOR * host.cx.config.cache_bytes_max as u64;
     permille.is_some_and(|permille| {
         is_short || permille == 0 || chunk.bytes_above <= database_bytes / 1000 * permille
     })

@@ -19,15 +19,15 @@
 
 use zk_wire::Zxid;
 
-use super::learner_handler::Stage;
-use super::{Leader, Phase};
-use crate::bugs::{self, Bug};
-use crate::effect::Level;
+use super::learner_handler::LearnerStage;
+use super::{Leader, LeaderPhase};
+use crate::bugs::{self, PlantedBug};
+use crate::effect::LogLevel;
 use crate::ids::PeerId;
-use crate::provenance::Verdict;
-use crate::replica::ensemble::context::Host;
-use crate::replica::ensemble::peers::Peers;
-use crate::replica::pipeline::Pipeline;
+use crate::provenance::SyncVerdict;
+use crate::replica::ensemble::context::RoleContext;
+use crate::replica::ensemble::peers::PeerState;
+use crate::replica::pipeline::CommitPipeline;
 use crate::zab::epoch::first_zxid;
 use crate::zab::extension;
 use crate::zab::packet::{self, kind};
@@ -43,15 +43,15 @@ enum SyncMethod {
 }
 
 fn truncate_to(zxid: Zxid) -> SyncMethod {
-    if bugs::on(Bug::TailKept) { SyncMethod::Diff } else { SyncMethod::Trunc(zxid) }
+    if bugs::on(PlantedBug::TailKept) { SyncMethod::Diff } else { SyncMethod::Trunc(zxid) }
 }
 
 /// Returns the zxid from which synchronization continues after a snapshot that ends at `last`. This
 /// is `last` itself unless a planted bug is enabled.
-fn after_database(last: Zxid, target: Zxid) -> Zxid {
-    if bugs::on(Bug::Zk3104) {
+fn resume_after_snapshot(last: Zxid, target: Zxid) -> Zxid {
+    if bugs::on(PlantedBug::Zk3104) {
         target
-    } else if bugs::on(Bug::TxnTwice) && last.counter() > 1 {
+    } else if bugs::on(PlantedBug::TxnTwice) && last.counter() > 1 {
         Zxid(last.0 - 1)
     } else {
         last
@@ -63,23 +63,23 @@ impl Leader {
     ///
     /// This includes committed transactions that have not reached the leader's own disk, because no
     /// learner may truncate them.
-    pub(super) fn top(&self, pipeline: &Pipeline) -> Zxid {
+    pub(super) fn sync_target(&self, pipeline: &CommitPipeline) -> Zxid {
         if !self.serves() {
             pipeline.logged()
-        } else if bugs::on(Bug::CommittedCutOff) {
+        } else if bugs::on(PlantedBug::CommittedCutOff) {
             pipeline.applied()
         } else {
             pipeline.committed()
         }
     }
 
-    fn choose_sync_method(&self, host: &Host, peer: PeerId) -> SyncMethod {
+    fn choose_sync_method(&self, host: &RoleContext, peer: PeerId) -> SyncMethod {
         let learner = &self.learners[&peer];
         let history = &host.peers.history;
         let position = learner.position;
-        let target = self.top(host.pipeline);
+        let target = self.sync_target(host.pipeline);
         let begins_epoch = position.counter() == 0;
-        if learner.verdict != Verdict::Continues {
+        if learner.verdict != SyncVerdict::Continues {
             return SyncMethod::Snap;
         }
         if position >= target {
@@ -91,8 +91,8 @@ impl Leader {
         }
         if position < history.before() {
             let may_read = host.cx.config.log_sync_permille.is_some()
-                && learner.stage != Stage::LogUseless
-                && position > Zxid::ZERO.max(self.unreadable);
+                && learner.stage != LearnerStage::LogUseless
+                && position > Zxid::ZERO.max(self.unreadable_log_zxid);
             return if may_read { SyncMethod::Log } else { SyncMethod::Snap };
         }
 
@@ -115,21 +115,21 @@ impl Leader {
         }
     }
 
-    pub(super) fn bring_up_waiting(&mut self, host: &mut Host) {
-        if self.phase >= Phase::Synchronizing {
-            for peer in self
-                .peers_where(|learner| matches!(learner.stage, Stage::Promised | Stage::LogUseless))
-            {
-                self.bring_up(host, peer);
+    pub(super) fn synchronize_waiting(&mut self, host: &mut RoleContext) {
+        if self.phase >= LeaderPhase::Synchronizing {
+            for peer in self.peers_where(|learner| {
+                matches!(learner.stage, LearnerStage::Promised | LearnerStage::LogUseless)
+            }) {
+                self.synchronize(host, peer);
             }
         }
     }
 
-    pub(super) fn bring_up(&mut self, host: &mut Host, peer: PeerId) {
+    pub(super) fn synchronize(&mut self, host: &mut RoleContext, peer: PeerId) {
         if self.rollover.is_some() {
             return;
         }
-        let target = self.top(host.pipeline);
+        let target = self.sync_target(host.pipeline);
         let learner = &self.learners[&peer];
         let sid = learner.sid;
         let position = learner.position;
@@ -137,33 +137,33 @@ impl Leader {
             SyncMethod::Diff => (kind::DIFF, target.max(position), position, "DIFF"),
             SyncMethod::Trunc(to) => (kind::TRUNC, to, to, "TRUNC"),
             SyncMethod::Log => {
-                self.read_log(host, peer, Stage::ReadingFirst);
+                self.read_log(host, peer, LearnerStage::ReadingFirst);
                 return;
             }
             SyncMethod::Snap => {
-                self.send_database(host, peer);
+                self.send_snapshot(host, peer);
                 return;
             }
         };
 
         let line =
             format!("ensemble: syncing server={sid} by={method_name} from={position} to={target}");
-        host.cx.log(Level::Info, line);
+        host.cx.log(LogLevel::Info, line);
         host.cx.measures.counts.diffs += 1;
         host.cx.send_packet(peer, kind, zxid, None);
         self.offer(host, peer, from);
     }
 
     /// Sends the transactions after `from`, followed by NEWLEADER. They must all be in memory.
-    fn offer(&mut self, host: &mut Host, peer: PeerId, from: Zxid) {
-        let target = self.top(host.pipeline);
+    fn offer(&mut self, host: &mut RoleContext, peer: PeerId, from: Zxid) {
+        let target = self.sync_target(host.pipeline);
         let cache_start = host.peers.history.before();
         assert!(
             from >= cache_start.min(target),
             "{peer} needs transactions after {from}, but the cache begins after {cache_start}"
         );
-        let was_database = self.learners[&peer].stage == Stage::SendingDatabase;
-        let from = if was_database { after_database(from, target) } else { from };
+        let was_database = self.learners[&peer].stage == LearnerStage::SendingDatabase;
+        let from = if was_database { resume_after_snapshot(from, target) } else { from };
 
         // A serving leader sends a proposed membership later, with its transaction after UPTODATE.
         let known = host.peers.known();
@@ -171,7 +171,7 @@ impl Leader {
         let members = if self.learners[&peer].supports(extension::PROVENANCE) {
             members
         } else {
-            &host.peers.members.disguised(members)
+            &host.peers.members.for_legacy_peer(members)
         };
 
         let txns =
@@ -187,7 +187,7 @@ impl Leader {
                 out,
             );
         });
-        self.move_to(host.peers, peer, Stage::Offered, target);
+        self.move_to(host.peers, peer, LearnerStage::Offered, target);
     }
 
     /// Starts sending a snapshot, unless the snapshot cursor is in use or some committed
@@ -195,9 +195,9 @@ impl Leader {
     ///
     /// The snapshot replaces the learner's log, and the transactions after it may never arrive. It
     /// must therefore contain everything that the learner has acknowledged.
-    fn send_database(&mut self, host: &mut Host, peer: PeerId) {
+    fn send_snapshot(&mut self, host: &mut RoleContext, peer: PeerId) {
         host.pipeline.end_export();
-        if host.pipeline.tree().snapshot_runs() {
+        if host.pipeline.tree().is_snapshot_running() {
             return;
         }
         if !self.serves() && host.pipeline.is_all_durable() {
@@ -209,67 +209,70 @@ impl Leader {
 
         let zxid = host.pipeline.applied();
         let sid = self.learners[&peer].sid;
-        if zxid >= self.top(host.pipeline) {
-            host.cx.log(Level::Info, format!("ensemble: syncing server={sid} by=SNAP to={zxid}"));
+        if zxid >= self.sync_target(host.pipeline) {
+            host.cx
+                .log(LogLevel::Info, format!("ensemble: syncing server={sid} by=SNAP to={zxid}"));
             host.cx.measures.counts.databases += 1;
             host.cx.send_packet(peer, kind::SNAP, zxid, None);
             host.pipeline.begin_sending(&mut host.cx, peer);
-            self.move_to(host.peers, peer, Stage::SendingDatabase, zxid);
+            self.move_to(host.peers, peer, LearnerStage::SendingDatabase, zxid);
         }
     }
 
     /// Continues synchronization once all queued bytes have been written to a learner's socket.
-    pub(super) fn on_drained(&mut self, host: &mut Host, peer: PeerId) {
+    pub(super) fn on_drained(&mut self, host: &mut RoleContext, peer: PeerId) {
         let Some(learner) = self.learners.get_mut(&peer) else { return };
         let stage = learner.stage;
         let queued = std::mem::take(&mut learner.queued);
         host.cx.measures.add_drained(learner.sid, queued, host.cx.now.mono_ms);
-        if (Stage::ReadingFirst..Stage::Offered).contains(&stage) {
-            self.extend_time(host.peers.limits, peer);
+        if (LearnerStage::ReadingFirst..LearnerStage::Offered).contains(&stage) {
+            self.extend_timeout(host.peers.limits, peer);
         }
 
-        if stage == Stage::SendingPiece {
+        if stage == LearnerStage::SendingPiece {
             self.send_rest(host, peer);
-        } else if stage == Stage::SendingDatabase && host.pipeline.send_slice(&mut host.cx, peer) {
+        } else if stage == LearnerStage::SendingDatabase
+            && host.pipeline.send_slice(&mut host.cx, peer)
+        {
             // Transactions that were committed during the transfer may no longer be in memory.
             self.send_rest(host, peer);
-            self.bring_up_waiting(host);
+            self.synchronize_waiting(host);
         }
     }
 
     /// Sends the remaining transactions from memory if they are all cached, and otherwise from the
     /// log.
-    fn send_rest(&mut self, host: &mut Host, peer: PeerId) {
+    fn send_rest(&mut self, host: &mut RoleContext, peer: PeerId) {
         let position = self.learners[&peer].position;
         if position >= host.peers.history.before() {
             self.offer(host, peer, position);
         } else {
-            self.read_log(host, peer, Stage::ReadingNext);
+            self.read_log(host, peer, LearnerStage::ReadingNext);
         }
     }
 
     pub(super) fn move_to(
         &mut self,
-        peers: &mut Peers,
+        peers: &mut PeerState,
         peer: PeerId,
-        stage: Stage,
+        stage: LearnerStage,
         position: Zxid,
     ) {
-        let learner = self.follower(peer);
+        let learner = self.learner_mut(peer);
         learner.stage = stage;
         learner.position = position;
-        self.pin_history(peers);
+        self.pin_txn_cache(peers);
     }
 
     /// Prevents the cache from evicting the transactions that synchronizing learners still need.
-    pub(super) fn pin_history(&self, peers: &mut Peers) {
-        let stages = Stage::ReadingFirst..Stage::Serving;
+    pub(super) fn pin_txn_cache(&self, peers: &mut PeerState) {
+        let stages = LearnerStage::ReadingFirst..LearnerStage::Serving;
         let catching_up = self.learners.values().filter(|learner| stages.contains(&learner.stage));
         peers.history.pin(catching_up.map(|learner| learner.position).min());
     }
 
     /// Sends UPTODATE, followed by the transactions that the learner has missed since NEWLEADER.
-    pub(super) fn let_serve(&mut self, host: &mut Host, peer: PeerId) {
+    pub(super) fn send_up_to_date(&mut self, host: &mut RoleContext, peer: PeerId) {
         let learner = &self.learners[&peer];
         let sid = learner.sid;
         let observer = learner.observer;
@@ -287,7 +290,7 @@ impl Leader {
                 match (observer, zxid <= committed) {
                     (true, true) => packet::put_inform(zxid, txn, self.me, out),
                     (true, false) => {}
-                    (false, true) => packet::put_both(zxid, txn, self.me, out),
+                    (false, true) => packet::put_proposal_and_commit(zxid, txn, self.me, out),
                     (false, false) => packet::put(kind::PROPOSAL, zxid, Some(txn), out),
                 }
             }
@@ -295,15 +298,15 @@ impl Leader {
 
         let line =
             format!("ensemble: serving server={sid} observer={observer} from={}", learner.acked);
-        host.cx.log(Level::Info, line);
-        self.move_to(host.peers, peer, Stage::Serving, position);
+        host.cx.log(LogLevel::Info, line);
+        self.move_to(host.peers, peer, LearnerStage::Serving, position);
     }
 }
 
 /// Returns the applied and pending transactions after `from`.
 fn txns_after<'a>(
-    peers: &'a Peers,
-    pipeline: &'a Pipeline,
+    peers: &'a PeerState,
+    pipeline: &'a CommitPipeline,
     from: Zxid,
 ) -> impl Iterator<Item = (Zxid, &'a [u8])> {
     peers.history.after(from).chain(pipeline.pending().txns().filter(move |(zxid, _)| *zxid > from))

@@ -6,35 +6,35 @@ use zk_wire::ensemble::Ensemble;
 use zk_wire::request::ReconfigRequest;
 use zk_wire::{Code, Zxid};
 
-use super::learner_handler::Stage;
-use super::requests::SyncFrom;
-use super::{Follower, Leading};
+use super::learner_handler::LearnerStage;
+use super::requests::SyncOrigin;
+use super::{LeaderHandle, LearnerHandler};
 use crate::config::Config;
-use crate::ids::{Client, PeerId};
-use crate::members::Members;
-use crate::pending::Request;
-use crate::replica::clients::Upstream;
-use crate::replica::context::Cx;
+use crate::ids::{ClientHandle, PeerId};
+use crate::members::EnsembleMembership;
+use crate::pending::PendingRequest;
+use crate::replica::clients::UpstreamRole;
+use crate::replica::context::StepContext;
 use crate::replica::ensemble::zookeeper_peers;
-use crate::replica::pipeline::{Duty, Pipeline, Sequencer};
+use crate::replica::pipeline::{CommitPipeline, TxnRole, TxnSequencer};
 use crate::txn::TxnHeader;
 use crate::zab::extension;
 
-impl Sequencer for Leading<'_> {
-    fn duty(&self) -> Duty {
-        Duty::Leads
+impl TxnSequencer for LeaderHandle<'_> {
+    fn txn_role(&self) -> TxnRole {
+        TxnRole::Leading
     }
 
     fn next_epoch(&self) -> Option<Zxid> {
         self.leader.next_epoch()
     }
 
-    fn propose(&mut self, cx: &mut Cx, zxid: Zxid, txn: Range<usize>) {
+    fn propose(&mut self, cx: &mut StepContext, zxid: Zxid, txn: Range<usize>) {
         self.leader.propose(cx, zxid, txn);
     }
 
-    fn has_apache_member(&self) -> bool {
-        self.peers.apache_member().is_some()
+    fn has_zookeeper_member(&self) -> bool {
+        self.peers.zookeeper_member().is_some()
     }
 
     fn logs_resumes(&self) -> bool {
@@ -43,10 +43,11 @@ impl Sequencer for Leading<'_> {
 
     /// Returns whether all servers support closing a session in several transactions. If a server
     /// without that support became the leader midway, it would let the client resume the session.
-    fn all_know_endings(&self) -> bool {
+    fn can_split_session_close(&self) -> bool {
         let mut learners =
-            self.leader.learners.values().filter(|learner| learner.stage > Stage::Connected);
-        !self.has_apache_member() && learners.all(|learner| learner.supports(extension::OPERATIONS))
+            self.leader.learners.values().filter(|learner| learner.stage > LearnerStage::Connected);
+        !self.has_zookeeper_member()
+            && learners.all(|learner| learner.supports(extension::OPERATIONS))
     }
 
     /// Returns whether a `create2` in a multi is logged as a plain `create`.
@@ -55,20 +56,20 @@ impl Sequencer for Leading<'_> {
     /// ZooKeeper and then receive the transaction in a DIFF. It does not apply during an upgrade,
     /// because earlier zk-agent releases would reply without the stat.
     fn hides_create2(&self, config: &Config) -> bool {
-        let is_earlier_release = |learner: &Follower| {
+        let is_earlier_release = |learner: &LearnerHandler| {
             learner.supports(extension::PINGS) && !learner.supports(extension::PROVENANCE)
         };
         let is_upgrade =
-            !self.has_apache_member() && self.leader.learners.values().any(is_earlier_release);
+            !self.has_zookeeper_member() && self.leader.learners.values().any(is_earlier_release);
         !config.create2_in_multi && !is_upgrade
     }
 
-    fn check_size(&mut self, cx: &mut Cx, body_bytes: usize) -> Option<Code> {
+    fn check_size(&mut self, cx: &mut StepContext, body_bytes: usize) -> Option<Code> {
         if !zookeeper_peers::is_too_large(body_bytes) {
             return None;
         }
-        let member = self.peers.apache_member()?;
-        Some(self.peers.kinds.refuse(cx, member, body_bytes))
+        let member = self.peers.zookeeper_member()?;
+        Some(self.peers.implementations.reject_oversized_write(cx, member, body_bytes))
     }
 
     fn plan_members(
@@ -79,40 +80,54 @@ impl Sequencer for Leading<'_> {
         self.leader.plan_members(config, self.peers.known(), request)
     }
 
-    fn on_reconfig(&mut self, cx: &mut Cx, members: Members, effect_index: usize) {
+    fn on_reconfig(
+        &mut self,
+        cx: &mut StepContext,
+        members: EnsembleMembership,
+        effect_index: usize,
+    ) {
         self.peers.members.propose_before(cx, &mut self.peers.voting, members, effect_index);
     }
 }
 
-impl Upstream for Leading<'_> {
-    fn on_applying(&mut self, header: &TxnHeader, txn: &[u8]) -> Option<Request> {
+impl UpstreamRole for LeaderHandle<'_> {
+    fn on_applying(&mut self, header: &TxnHeader, txn: &[u8]) -> Option<PendingRequest> {
         self.peers.history.push(header.zxid, txn);
         None
     }
 
-    fn begin_sync(&mut self, cx: &mut Cx, pipeline: &Pipeline, client: Client) {
-        self.leader.begin_sync(cx, pipeline, SyncFrom::Client(client));
+    fn begin_sync(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+        client: ClientHandle,
+    ) {
+        self.leader.begin_sync(cx, pipeline, SyncOrigin::Client(client));
     }
 
     fn quorum_confirmed_ms(&self, now_ms: i64) -> Option<i64> {
         self.leader.serves().then(|| self.leader.confirmed_ms(self.peers, now_ms))
     }
 
-    fn ping_quorum(&mut self, cx: &mut Cx, pipeline: &Pipeline) {
+    fn ping_quorum(&mut self, cx: &mut StepContext, pipeline: &CommitPipeline) {
         if self.leader.confirmed_round(self.peers) >= self.leader.clock.round() {
             self.leader.begin_round(cx, pipeline);
         }
     }
 
-    fn next_synced(&mut self, cx: &mut Cx, pipeline: &Pipeline) -> Option<Client> {
+    fn next_synced(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+    ) -> Option<ClientHandle> {
         self.leader.next_synced(cx, pipeline, self.peers)
     }
 
-    fn on_session_moved(&mut self, cx: &mut Cx, session: i64) {
+    fn on_session_moved(&mut self, cx: &mut StepContext, session: i64) {
         self.leader.announce_move(cx, session, None);
     }
 
-    fn on_session_ended(&mut self, cx: &mut Cx, session: i64, learners: &[PeerId]) {
+    fn on_session_ended(&mut self, cx: &mut StepContext, session: i64, learners: &[PeerId]) {
         for peer in learners {
             self.leader.answer_revalidate(cx, *peer, session, false);
         }

@@ -5,14 +5,16 @@ use std::collections::VecDeque;
 use zk_wire::{Op, Writer, Zxid};
 
 use super::Learner;
-use super::proposal::{Proposal, next_leader};
+use super::proposal::{ReceivedProposal, next_leader};
 use crate::members::Sid;
-use crate::replica::ensemble::context::{Host, PacketResult, RoleResult, leave_routinely, refuse};
+use crate::replica::ensemble::context::{
+    PacketResult, RoleContext, RoleResult, leave_routinely, refuse,
+};
 use crate::replica::ensemble::membership;
-use crate::txn::Body;
+use crate::txn::TxnBody;
 use crate::zab::extension;
-use crate::zab::message::Message;
-use crate::zab::packet::{self, Packet, kind};
+use crate::zab::message::ExtensionMessage;
+use crate::zab::packet::{self, QuorumPacket, kind};
 
 /// The proposals and commits that a learner has not finished processing.
 #[derive(Debug, Default)]
@@ -37,7 +39,11 @@ impl BroadcastState {
 }
 
 impl Learner {
-    pub(super) fn on_broadcast(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
+    pub(super) fn on_broadcast(
+        &mut self,
+        host: &mut RoleContext,
+        packet: &QuorumPacket<'_>,
+    ) -> PacketResult {
         if host.peers.stopping && self.skip_during_shutdown(host, packet) {
             return Ok(());
         }
@@ -57,7 +63,7 @@ impl Learner {
             }
             kind::LEADERINFO | kind::NEWLEADER => self.on_next_epoch(host, packet),
             kind::MESSAGE => {
-                self.on_message(host, Message::decode(packet.data.unwrap_or_default())?)
+                self.on_message(host, ExtensionMessage::decode(packet.data.unwrap_or_default())?)
             }
             kind => refuse(format!("unexpected packet {kind} from the leader while serving")),
         }
@@ -69,7 +75,7 @@ impl Learner {
     /// proposals that it has already logged. The next process then loads exactly the state that the
     /// clients have seen.
     #[cold]
-    fn skip_during_shutdown(&mut self, host: &Host, packet: &Packet<'_>) -> bool {
+    fn skip_during_shutdown(&mut self, host: &RoleContext, packet: &QuorumPacket<'_>) -> bool {
         let is_txn = matches!(packet.kind, kind::PROPOSAL | kind::INFORM | kind::INFORMANDACTIVATE);
         let may_hold = host.cx.config.hold_ms > 0 && self.contact().is_some();
         self.broadcast.is_draining |= is_txn && may_hold && self.requests.is_empty();
@@ -82,8 +88,8 @@ impl Learner {
         }
     }
 
-    fn on_proposal(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
-        let proposal = Proposal::read(packet)?;
+    fn on_proposal(&mut self, host: &mut RoleContext, packet: &QuorumPacket<'_>) -> PacketResult {
+        let proposal = ReceivedProposal::read(packet)?;
         let logged = host.pipeline.logged();
         let zxid = proposal.zxid;
         if proposal.repeats(logged) {
@@ -95,7 +101,7 @@ impl Learner {
         }
         proposal.check_follows(logged, self.epoch)?;
 
-        self.note_reconfig(host, &proposal)?;
+        self.record_reconfig(host, &proposal)?;
         host.pipeline.log_proposal(&mut host.cx, zxid, proposal.txn.header.op, proposal.bytes);
         if self.observer {
             host.pipeline.commit(zxid);
@@ -107,7 +113,11 @@ impl Learner {
     }
 
     /// Handles COMMIT or COMMITANDACTIVATE, both before and after UPTODATE.
-    pub(super) fn on_commit(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
+    pub(super) fn on_commit(
+        &mut self,
+        host: &mut RoleContext,
+        packet: &QuorumPacket<'_>,
+    ) -> PacketResult {
         let leader =
             if packet.kind == kind::COMMITANDACTIVATE { Some(next_leader(packet)?) } else { None };
         let zxid = packet.zxid;
@@ -130,7 +140,7 @@ impl Learner {
     }
 
     /// Applies consecutive commits as one batch, so that their CPU cache misses overlap.
-    pub(super) fn apply_new_commits(&mut self, host: &mut Host) {
+    pub(super) fn apply_new_commits(&mut self, host: &mut RoleContext) {
         if std::mem::take(&mut self.broadcast.has_new_commits) {
             self.apply(host);
         }
@@ -138,7 +148,7 @@ impl Learner {
 
     /// Acknowledges the proposals that have become durable. A ZooKeeper leader needs an ACK for
     /// each proposal, while a zk-agent leader treats ACKs as cumulative.
-    pub(super) fn on_durable(&mut self, host: &mut Host) {
+    pub(super) fn on_durable(&mut self, host: &mut RoleContext) {
         let to_ack = &mut self.broadcast.to_ack;
         let count = to_ack.iter().take_while(|zxid| **zxid <= host.pipeline.durable()).count();
         if count > 0 {
@@ -157,7 +167,7 @@ impl Learner {
 
     /// Replies to a ping with the recently active sessions. A ping from a zk-agent leader may also
     /// carry the ensemble ID.
-    fn on_ping(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
+    fn on_ping(&mut self, host: &mut RoleContext, packet: &QuorumPacket<'_>) -> PacketResult {
         if let Some(id) = packet.data.and_then(extension::read_cluster)
             && host.peers.id.yields_to(id)
         {
@@ -180,16 +190,20 @@ impl Learner {
     }
 
     /// Returns whether this server accepts memberships from its leader.
-    pub(super) fn takes_lists(&self, host: &Host) -> bool {
+    pub(super) fn accepts_memberships(&self, host: &RoleContext) -> bool {
         host.cx.config.reconfig_enabled || self.terms.is_some()
     }
 
     /// Stores the membership that a reconfig proposes. This must happen before the transaction is
     /// logged.
-    pub(super) fn note_reconfig(&self, host: &mut Host, proposal: &Proposal<'_>) -> PacketResult {
+    pub(super) fn record_reconfig(
+        &self,
+        host: &mut RoleContext,
+        proposal: &ReceivedProposal<'_>,
+    ) -> PacketResult {
         if proposal.txn.header.op == Op::RECONFIG
-            && self.takes_lists(host)
-            && let Body::SetData(_, text, _) = proposal.txn.body
+            && self.accepts_memberships(host)
+            && let TxnBody::SetData(_, text, _) = proposal.txn.body
         {
             let members = membership::parse(text.unwrap_or_default())?;
             if members.version > host.peers.known().committed.version {
@@ -201,7 +215,7 @@ impl Learner {
 
     /// Activates the proposed membership if the committed transaction `zxid` is its reconfig. Only
     /// the commit of a reconfig names the next `leader`.
-    pub(super) fn activate(host: &mut Host, zxid: Zxid, leader: Option<Sid>) -> RoleResult {
+    pub(super) fn activate(host: &mut RoleContext, zxid: Zxid, leader: Option<Sid>) -> RoleResult {
         let proposed = host.peers.known().proposed.as_ref();
         let next = proposed.filter(|next| leader.is_some() && next.version == zxid.0).cloned();
         if next.is_some_and(|next| host.activate(next, leader)) {

@@ -4,25 +4,27 @@ use std::collections::VecDeque;
 
 use zk_wire::{Op, Zxid};
 
-use super::proposal::Proposal;
-use super::{Learner, Phase};
-use crate::effect::{Effect, Level};
-use crate::load::Loader;
+use super::proposal::ReceivedProposal;
+use super::{Learner, LearnerPhase};
+use crate::effect::{Effect, LogLevel};
+use crate::load::StateLoader;
 use crate::log_events::FOLLOWING;
-use crate::members::Members;
-use crate::replica::ensemble::context::{Host, PacketResult, RoleResult, Stop, leave, refuse};
+use crate::members::EnsembleMembership;
+use crate::replica::ensemble::context::{
+    PacketError, PacketResult, RoleContext, RoleResult, leave, refuse,
+};
 use crate::replica::ensemble::membership;
-use crate::replica::ensemble::peers::Peers;
+use crate::replica::ensemble::peers::PeerState;
 use crate::zab::epoch::first_zxid;
-use crate::zab::packet::{Packet, kind};
-use crate::zab::snapshot_stream::{Progress, Receiver};
+use crate::zab::packet::{QuorumPacket, kind};
+use crate::zab::snapshot_stream::{SnapshotReceiver, TransferProgress};
 
 /// The maximum size of the buffered proposals, beyond which the learner disconnects. It exceeds the
 /// amount that a leader caches for a learner and sends at once.
 const BUFFERED_BYTES_MAX: usize = 256 << 20;
 
 #[derive(Debug)]
-pub(super) struct CatchUp {
+pub(super) struct CatchUpState {
     /// The zxid of the received snapshot, or `Zxid::NONE` if there is none.
     snapshot: Zxid,
     /// The newest proposal that has arrived.
@@ -37,12 +39,12 @@ pub(super) struct CatchUp {
     buffered: VecDeque<(Zxid, Op, Box<[u8]>)>,
     buffered_bytes: usize,
     /// The membership from NEWLEADER, which becomes active with UPTODATE.
-    offered: Option<Members>,
+    offered: Option<EnsembleMembership>,
 }
 
-impl CatchUp {
-    pub fn new() -> CatchUp {
-        CatchUp {
+impl CatchUpState {
+    pub fn new() -> CatchUpState {
+        CatchUpState {
             snapshot: Zxid::NONE,
             newest: None,
             committed: Zxid::NONE,
@@ -55,28 +57,33 @@ impl CatchUp {
 
 impl Learner {
     /// Handles the DIFF, TRUNC or SNAP packet that starts synchronization.
-    pub(super) fn on_method(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
+    pub(super) fn on_sync_start(
+        &mut self,
+        host: &mut RoleContext,
+        packet: &QuorumPacket<'_>,
+    ) -> PacketResult {
         let kind = packet.kind;
         let zxid = packet.zxid;
         let logged = host.pipeline.logged();
         let is_verified = self.terms.is_some() || self.sets_aside;
-        if kind != kind::DIFF && zxid < host.peers.custody.floor() && !is_verified {
-            return self.keep_history(host);
+        if kind != kind::DIFF && zxid < host.peers.provenance.floor() && !is_verified {
+            return self.leave_diverged(host);
         }
 
-        self.store_list(host)?;
+        self.store_membership(host)?;
         self.phase = match kind {
-            kind::SNAP => {
-                Phase::Receiving(Box::new(Receiver::new(Loader::new(host.cx.config))), zxid)
-            }
-            _ if self.needs_database(host) => {
+            kind::SNAP => LearnerPhase::Receiving(
+                Box::new(SnapshotReceiver::new(StateLoader::new(host.cx.config))),
+                zxid,
+            ),
+            _ if self.needs_snapshot(host) => {
                 return refuse(format!("received packet {kind}, but this server needs a snapshot"));
             }
             kind::DIFF => {
                 // The entire local log is a prefix of the leader's history.
                 self.catch_up.committed = logged;
-                self.take_lineage(host);
-                Phase::Syncing
+                self.store_lineage(host);
+                LearnerPhase::Syncing
             }
             _ if zxid > logged => {
                 return refuse(format!("received a TRUNC to {zxid}, but the log ends at {logged}"));
@@ -85,7 +92,7 @@ impl Learner {
                 host.peers.reloading = true;
                 host.pipeline.abandon_snapshot(&mut host.cx);
                 host.cx.push(Effect::Reload { cut: Some(zxid) });
-                Phase::Truncating(zxid)
+                LearnerPhase::Truncating(zxid)
             }
         };
 
@@ -101,35 +108,36 @@ impl Learner {
         };
         let line =
             format!("ensemble: syncing kind={kind} by={method_name} zxid={zxid} from={logged}");
-        host.cx.log(Level::Info, line);
+        host.cx.log(LogLevel::Info, line);
         Ok(())
     }
 
     /// Stores the leader's membership with the data, regardless of the local configuration file.
-    fn store_list(&self, host: &mut Host) -> PacketResult {
-        if let Some(text) = self.terms.as_ref().and_then(|terms| terms.list.as_ref()) {
-            let Peers { members, voting, .. } = host.peers;
-            if members.take(&mut host.cx, voting, membership::parse(text.as_bytes())?) {
-                host.show_members();
+    fn store_membership(&self, host: &mut RoleContext) -> PacketResult {
+        if let Some(text) = self.terms.as_ref().and_then(|terms| terms.membership.as_ref()) {
+            let PeerState { members, voting, .. } = host.peers;
+            if members.adopt_from_leader(&mut host.cx, voting, membership::parse(text.as_bytes())?)
+            {
+                host.update_config_znode();
             }
         }
-        host.store_list();
+        host.store_membership();
         self.check_role(host)
     }
 
     /// Stores the leader's lineage. This must happen after the log has become a prefix of the
     /// leader's history, and before any more transactions are logged.
-    pub(super) fn take_lineage(&self, host: &mut Host) {
-        let Host { cx, peers, pipeline, .. } = host;
+    pub(super) fn store_lineage(&self, host: &mut RoleContext) {
+        let RoleContext { cx, peers, pipeline, .. } = host;
         match &self.terms {
-            Some(terms) => peers.custody.set_lineage(cx, terms.lineage.clone()),
-            None => peers.custody.keep_lineage_through(cx, pipeline.logged()),
+            Some(terms) => peers.provenance.set_lineage(cx, terms.lineage.clone()),
+            None => peers.provenance.keep_lineage_through(cx, pipeline.logged()),
         }
     }
 
     /// Continues synchronization after the state has been reloaded from the truncated log.
-    pub(super) fn on_truncated(&mut self, host: &mut Host) -> RoleResult {
-        let Phase::Truncating(target) = self.phase else { return Ok(()) };
+    pub(super) fn on_truncated(&mut self, host: &mut RoleContext) -> RoleResult {
+        let LearnerPhase::Truncating(target) = self.phase else { return Ok(()) };
         let last = host.pipeline.logged();
         let entered = host.peers.epochs.saved.current;
         // The first zxid of an epoch has no transaction. A server that has entered the epoch has
@@ -139,37 +147,42 @@ impl Learner {
             // There is no snapshot old enough for the truncation. Keep the data until the leader's
             // snapshot replaces it, because it may contain transactions that this server has
             // acknowledged.
-            host.peers.attempts.needs_database = true;
+            host.peers.attempts.needs_snapshot = true;
             return leave(format!(
                 "the log cannot be truncated to {target} and still ends at {last}"
             ));
         }
 
-        self.phase = Phase::Syncing;
+        self.phase = LearnerPhase::Syncing;
         self.catch_up.committed = last;
-        self.take_lineage(host);
-        self.take_packets(host)
+        self.store_lineage(host);
+        self.process_packets(host)
     }
 
     /// Processes the next bytes of a snapshot transfer, and returns how many of them were consumed.
-    pub(super) fn on_database(&mut self, host: &mut Host, bytes: &[u8]) -> Result<usize, Stop> {
-        let Phase::Receiving(mut receiver, zxid) =
-            std::mem::replace(&mut self.phase, Phase::Syncing)
+    pub(super) fn on_snapshot_bytes(
+        &mut self,
+        host: &mut RoleContext,
+        bytes: &[u8],
+    ) -> Result<usize, PacketError> {
+        let LearnerPhase::Receiving(mut receiver, zxid) =
+            std::mem::replace(&mut self.phase, LearnerPhase::Syncing)
         else {
             unreachable!("the caller has checked the phase");
         };
-        let progress = receiver.take(bytes).map_err(|error| Stop::Close(error.to_string()))?;
-        let Progress::Complete(used) = progress else {
-            self.phase = Phase::Receiving(receiver, zxid);
+        let progress =
+            receiver.feed(bytes).map_err(|error| PacketError::Close(error.to_string()))?;
+        let TransferProgress::Complete(used) = progress else {
+            self.phase = LearnerPhase::Receiving(receiver, zxid);
             return Ok(bytes.len());
         };
 
         self.catch_up.snapshot = zxid;
         self.catch_up.committed = zxid;
         let mut recovered = receiver.finish();
-        recovered.tree.applied(zxid);
+        recovered.tree.mark_applied(zxid);
         host.pipeline.abandon_snapshot(&mut host.cx);
-        host.peers.custody.on_database_received(
+        host.peers.provenance.on_snapshot_received(
             &mut host.cx,
             host.pipeline.logged(),
             self.sets_aside,
@@ -177,22 +190,26 @@ impl Learner {
         host.install(recovered);
 
         let attempts = &mut host.peers.attempts;
-        attempts.sender = Some(self.leader);
-        attempts.needs_database = false;
+        attempts.snapshot_sender = Some(self.leader);
+        attempts.needs_snapshot = false;
         attempts.lineage = self.terms.as_ref().map(|terms| terms.lineage.clone());
         attempts.sets_aside = self.sets_aside;
-        host.pipeline.write_received(&mut host.cx);
+        host.pipeline.write_received_snapshot(&mut host.cx);
         Ok(used)
     }
 
-    pub(super) fn on_database_written(&mut self, host: &mut Host) {
+    pub(super) fn on_snapshot_written(&mut self, host: &mut RoleContext) {
         self.log_committed(host);
         self.enter_if_flushed(host);
     }
 
     /// Handles a proposal that arrives before UPTODATE.
-    pub(super) fn on_history(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
-        let proposal = Proposal::read(packet)?;
+    pub(super) fn on_sync_proposal(
+        &mut self,
+        host: &mut RoleContext,
+        packet: &QuorumPacket<'_>,
+    ) -> PacketResult {
+        let proposal = ReceivedProposal::read(packet)?;
         let state = &mut self.catch_up;
         let zxid = proposal.zxid;
         let last = state.newest.unwrap_or(host.pipeline.logged());
@@ -215,24 +232,24 @@ impl Learner {
             return refuse("too many proposals arrived while the snapshot was being written");
         }
 
-        self.note_reconfig(host, &proposal)?;
+        self.record_reconfig(host, &proposal)?;
         if packet.kind != kind::PROPOSAL {
             self.commit_history(host, zxid)?;
             return Ok(Learner::activate(host, zxid, proposal.leader)?);
         }
-        if matches!(self.phase, Phase::Offered) {
+        if matches!(self.phase, LearnerPhase::Offered) {
             self.log_buffered(host);
         }
         Ok(())
     }
 
     /// Handles a commit that arrives before UPTODATE.
-    pub(super) fn commit_history(&mut self, host: &mut Host, zxid: Zxid) -> PacketResult {
+    pub(super) fn commit_history(&mut self, host: &mut RoleContext, zxid: Zxid) -> PacketResult {
         let state = &mut self.catch_up;
         if zxid <= state.committed {
             return Ok(());
         }
-        if zxid <= host.pipeline.logged() && !host.pipeline.writes_received() {
+        if zxid <= host.pipeline.logged() && !host.pipeline.is_writing_received_snapshot() {
             state.committed = zxid;
             host.pipeline.commit(zxid);
             self.apply(host);
@@ -251,9 +268,9 @@ impl Learner {
         Ok(())
     }
 
-    fn log_committed(&mut self, host: &mut Host) {
+    fn log_committed(&mut self, host: &mut RoleContext) {
         let state = &mut self.catch_up;
-        while !host.pipeline.writes_received()
+        while !host.pipeline.is_writing_received_snapshot()
             && state.buffered.front().is_some_and(|(zxid, ..)| *zxid <= state.committed)
             && let Some((zxid, op, txn)) = state.buffered.pop_front()
         {
@@ -264,15 +281,19 @@ impl Learner {
         self.apply(host);
     }
 
-    pub(super) fn on_new_leader(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
+    pub(super) fn on_new_leader(
+        &mut self,
+        host: &mut RoleContext,
+        packet: &QuorumPacket<'_>,
+    ) -> PacketResult {
         if packet.zxid != first_zxid(self.epoch) {
             return refuse(format!(
                 "received a NEWLEADER of zxid {}, but expected epoch {}",
                 packet.zxid, self.epoch
             ));
         }
-        self.phase = Phase::Flushing;
-        let text = packet.data.filter(|data| data.len() > 1 && self.takes_lists(host));
+        self.phase = LearnerPhase::Flushing;
+        let text = packet.data.filter(|data| data.len() > 1 && self.accepts_memberships(host));
         match text.map(membership::parse) {
             Some(Ok(members)) => {
                 self.catch_up.offered = Some(members.clone());
@@ -280,7 +301,7 @@ impl Learner {
             }
             // ZooKeeper also continues if it cannot parse the membership.
             Some(Err(reason)) => {
-                host.cx.log(Level::Error, format!("ensemble: offer_unreadable {reason}"))
+                host.cx.log(LogLevel::Error, format!("ensemble: offer_unreadable {reason}"))
             }
             None => {}
         }
@@ -290,22 +311,23 @@ impl Learner {
 
     /// Stores the new epoch as the current epoch once NEWLEADER has arrived and the history is on
     /// disk.
-    pub(super) fn enter_if_flushed(&mut self, host: &mut Host) {
-        let is_flushed = host.pipeline.is_all_durable() && !host.pipeline.writes_received();
-        if matches!(self.phase, Phase::Flushing) && is_flushed {
-            self.phase = Phase::Entering;
+    pub(super) fn enter_if_flushed(&mut self, host: &mut RoleContext) {
+        let is_flushed =
+            host.pipeline.is_all_durable() && !host.pipeline.is_writing_received_snapshot();
+        if matches!(self.phase, LearnerPhase::Flushing) && is_flushed {
+            self.phase = LearnerPhase::Entering;
             host.save_epochs(host.peers.epochs.saved.accepted, self.epoch);
         }
     }
 
-    pub(super) fn on_entered(&mut self, host: &mut Host) {
-        self.phase = Phase::Offered;
+    pub(super) fn on_entered(&mut self, host: &mut RoleContext) {
+        self.phase = LearnerPhase::Offered;
         self.ack_leader(host);
         self.log_buffered(host);
     }
 
     /// Logs the buffered proposals, which have not been committed yet.
-    fn log_buffered(&mut self, host: &mut Host) {
+    fn log_buffered(&mut self, host: &mut RoleContext) {
         self.catch_up.buffered_bytes = 0;
         for (zxid, op, txn) in std::mem::take(&mut self.catch_up.buffered) {
             host.pipeline.log_proposal(&mut host.cx, zxid, op, &txn);
@@ -315,22 +337,22 @@ impl Learner {
         }
     }
 
-    pub(super) fn on_up_to_date(&mut self, host: &mut Host) -> PacketResult {
+    pub(super) fn on_up_to_date(&mut self, host: &mut RoleContext) -> PacketResult {
         if let Some(members) = self.catch_up.offered.take() {
             let changes_role = host.activate(members, None);
-            host.show_members();
+            host.update_config_znode();
             if changes_role {
                 return refuse("the leader's membership changes this server's role or its leader");
             }
         }
 
-        self.phase = Phase::Serving(None);
+        self.phase = LearnerPhase::Serving(None);
         self.restart_timeout(host);
         self.ack_leader(host);
         host.peers.attempts.pause_ms = 0;
         host.peers.attempts.desertions = 0;
-        host.peers.attempts.unreached = 0;
-        host.peers.voting.election.established(self.epoch);
+        host.peers.attempts.wins_without_quorum = 0;
+        host.peers.voting.election.on_established(self.epoch);
         host.pipeline.compare_from(first_zxid(self.epoch));
         self.send_file(host);
 
@@ -344,7 +366,8 @@ impl Learner {
         let leader = self.leader;
         let epoch = self.epoch;
         let zxid = host.pipeline.applied();
-        host.cx.log(Level::Info, format!("{FOLLOWING} leader={leader} epoch={epoch} zxid={zxid}"));
+        host.cx
+            .log(LogLevel::Info, format!("{FOLLOWING} leader={leader} epoch={epoch} zxid={zxid}"));
         self.serve_clients(host);
         Ok(())
     }

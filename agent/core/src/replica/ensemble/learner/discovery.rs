@@ -2,19 +2,19 @@
 
 use zk_wire::{DecodeError, Writer, Zxid};
 
-use super::{Learner, Phase};
+use super::{Learner, LearnerPhase};
 use crate::effect::Effect;
-use crate::ids::Port;
+use crate::ids::PeerPort;
 use crate::members::Sid;
-use crate::provenance::{Claim, Verdict};
+use crate::provenance::{LearnerClaim, SyncVerdict};
 use crate::replica::ensemble::context::{
-    Host, PacketResult, RoleResult, duplicate_id, leave, leave_routinely, refuse,
+    PacketResult, RoleContext, RoleResult, duplicate_id_message, leave, leave_routinely, refuse,
 };
-use crate::replica::ensemble::peers::Peers;
+use crate::replica::ensemble::peers::PeerState;
 use crate::zab::epoch::first_zxid;
 use crate::zab::extension;
-use crate::zab::message::{Terms, put_claim};
-use crate::zab::packet::{PROTOCOL, Packet, kind};
+use crate::zab::message::{JoinTerms, put_claim};
+use crate::zab::packet::{PROTOCOL, QuorumPacket, kind};
 
 /// The maximum number of attempts to connect to a leader before starting another election.
 const DIALS_MAX: u32 = 5;
@@ -29,15 +29,15 @@ const DUPLICATE_BACKOFF_MS: (i64, i64) = (250, 4_000);
 const DIVERGED_BACKOFF_MS: (i64, i64) = (1_000, 10_000);
 
 #[derive(Debug)]
-pub(super) struct Dialing {
+pub(super) struct DialState {
     count: u32,
     retry_at_ms: Option<i64>,
     /// Whether the leader was named without an election. If so, it may not know yet that it leads.
     designated: bool,
 }
 
-impl Dialing {
-    pub fn new(host: &Host, designated: bool) -> Dialing {
+impl DialState {
+    pub fn new(host: &RoleContext, designated: bool) -> DialState {
         let retry_at_ms = match host.peers.attempts.hangups {
             0 => None,
             hangups => {
@@ -45,7 +45,7 @@ impl Dialing {
                 Some(host.now_ms() + pause_ms.min(HANGUP_PAUSE_MS_MAX))
             }
         };
-        Dialing { count: 1, retry_at_ms, designated }
+        DialState { count: 1, retry_at_ms, designated }
     }
 
     pub fn deadline_ms(&self) -> i64 {
@@ -53,19 +53,19 @@ impl Dialing {
     }
 }
 
-fn claim(host: &Host) -> Claim {
-    let history = host.peers.custody.claim(host.pipeline, host.peers.epochs.saved.current);
-    Claim { process: host.peers.voting.trailer.process, ..history }
+fn claim(host: &RoleContext) -> LearnerClaim {
+    let history = host.peers.provenance.claim(host.pipeline, host.peers.epochs.saved.current);
+    LearnerClaim { process: host.peers.voting.trailer.process, ..history }
 }
 
 /// Decodes the leader's terms from a LEADERINFO packet, if the packet contains any.
-pub(super) fn terms_of(packet: &Packet<'_>) -> Result<Option<Terms>, DecodeError> {
+pub(super) fn decode_terms(packet: &QuorumPacket<'_>) -> Result<Option<JoinTerms>, DecodeError> {
     let marker = packet.data.and_then(|data| data.get(4..)).unwrap_or_default();
-    extension::after_mark(marker).map(Terms::decode).transpose()
+    extension::after_marker(marker).map(JoinTerms::decode).transpose()
 }
 
 impl Learner {
-    pub fn begin(&mut self, host: &mut Host) -> RoleResult {
+    pub fn begin(&mut self, host: &mut RoleContext) -> RoleResult {
         if self.observer {
             host.peers.voting.election.observe();
         }
@@ -73,43 +73,43 @@ impl Learner {
         if self.dialing.retry_at_ms.is_none() { self.dial(host) } else { Ok(()) }
     }
 
-    pub(super) fn dial_again_if_due(&mut self, host: &mut Host) -> RoleResult {
+    pub(super) fn dial_again_if_due(&mut self, host: &mut RoleContext) -> RoleResult {
         if self.dialing.retry_at_ms.take_if(|at_ms| host.now_ms() >= *at_ms).is_none() {
             return Ok(());
         }
         self.dialing.count += 1;
-        self.peer = host.peers.fresh_peer();
+        self.peer = host.peers.allocate_peer_id();
         self.dial(host)
     }
 
-    fn dial(&self, host: &mut Host) -> RoleResult {
+    fn dial(&self, host: &mut RoleContext) -> RoleResult {
         if !host.peers.known().has_member(self.leader) {
             return leave("the elected leader is not in this server's membership");
         }
         host.cx.push(Effect::Dial {
             peer: self.peer,
-            addresses: host.peers.known().addresses(self.leader, Port::Quorum),
-            port: Port::Quorum,
+            addresses: host.peers.known().addresses(self.leader, PeerPort::Quorum),
+            port: PeerPort::Quorum,
         });
         host.peers.inbox.insert(self.peer, Vec::new());
         Ok(())
     }
 
-    pub fn on_connected(&mut self, host: &mut Host) -> RoleResult {
+    pub fn on_connected(&mut self, host: &mut RoleContext) -> RoleResult {
         if host.peers.is_impostor(&mut host.cx, self.peer, Some(self.leader)) {
             host.peers.close(&mut host.cx, self.peer, None);
             return self.on_leader_gone(host);
         }
         host.peers.certificates.forget(self.peer);
-        self.phase = Phase::Introduced;
+        self.phase = LearnerPhase::Introduced;
         self.restart_timeout(host);
 
         let mut info = Vec::new();
         info.put_long(host.peers.me);
         info.put_int(PROTOCOL);
         let members = &host.peers.known().committed;
-        info.put_long(host.peers.members.disguised(members).version);
-        extension::put(host.peers.id, &mut info);
+        info.put_long(host.peers.members.for_legacy_peer(members).version);
+        extension::put_marker(host.peers.id, &mut info);
         put_claim(members.version, &claim(host), &mut info);
         let kind = if self.observer { kind::OBSERVERINFO } else { kind::FOLLOWERINFO };
         host.cx.send_packet(
@@ -123,19 +123,19 @@ impl Learner {
 
     /// Stops waiting for the leader if it is the server `sid` that has started another election.
     pub fn on_later_election(&self, sid: Sid) -> RoleResult {
-        let is_connecting = matches!(self.phase, Phase::Dialing | Phase::Introduced);
+        let is_connecting = matches!(self.phase, LearnerPhase::Dialing | LearnerPhase::Introduced);
         if is_connecting && sid == self.leader && !self.dialing.designated {
             return leave_routinely("the elected leader has started another election");
         }
         Ok(())
     }
 
-    pub fn on_leader_gone(&mut self, host: &mut Host) -> RoleResult {
-        let hung_up = matches!(self.phase, Phase::Introduced);
+    pub fn on_leader_gone(&mut self, host: &mut RoleContext) -> RoleResult {
+        let hung_up = matches!(self.phase, LearnerPhase::Introduced);
         let may_be_starting =
-            matches!(self.phase, Phase::Dialing) || (hung_up && self.dialing.designated);
+            matches!(self.phase, LearnerPhase::Dialing) || (hung_up && self.dialing.designated);
         if may_be_starting && self.dialing.count < DIALS_MAX {
-            self.phase = Phase::Dialing;
+            self.phase = LearnerPhase::Dialing;
             self.dialing.retry_at_ms = Some(host.now_ms() + DIAL_PAUSE_MS);
             return Ok(());
         }
@@ -150,16 +150,20 @@ impl Learner {
         let is_routine = self.serves() || (hung_up && *hangups == 1);
         match self.phase {
             _ if is_routine => leave_routinely("the leader has closed the connection"),
-            Phase::Dialing => leave("the leader cannot be reached"),
+            LearnerPhase::Dialing => leave("the leader cannot be reached"),
             _ => leave(format!(
                 "the leader has closed the connection while this server was {}",
-                self.phase.name()
+                self.phase.description()
             )),
         }
     }
 
     /// Handles LEADERINFO, in which the leader announces its epoch.
-    pub(super) fn on_epoch(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
+    pub(super) fn on_epoch(
+        &mut self,
+        host: &mut RoleContext,
+        packet: &QuorumPacket<'_>,
+    ) -> PacketResult {
         let peers = &mut *host.peers;
         let now = host.cx.now;
         let leader = self.leader;
@@ -171,20 +175,20 @@ impl Learner {
             let reason = format!("the leader, server {leader}, refuses this server");
             return refuse(format!(
                 "{reason}: {}; retrying in {pause_ms} ms",
-                duplicate_id(peers.me)
+                duplicate_id_message(peers.me)
             ));
         }
         if let Err(reason) =
             peers.check_id(now, leader, extension::cluster(marker).unwrap_or_default())
         {
-            peers.custody.on_diverged(&mut host.cx, leader, host.pipeline.logged());
+            peers.provenance.on_diverged(&mut host.cx, leader, host.pipeline.logged());
             return refuse(reason);
         }
 
-        self.terms = terms_of(packet)?;
+        self.terms = decode_terms(packet)?;
         self.sets_aside = match self.terms.as_ref().map(|terms| terms.verdict) {
-            Some(Verdict::Diverged) => return self.keep_history(host),
-            Some(verdict) => verdict == Verdict::SetsAside,
+            Some(SyncVerdict::Diverged) => return self.leave_diverged(host),
+            Some(verdict) => verdict == SyncVerdict::SetsAside,
             // A leader that sends no terms only compares zxids. If its zxid equals this server's,
             // it is assumed to have a copy of the same data.
             None => {
@@ -206,14 +210,14 @@ impl Learner {
 
         self.epoch = epoch;
         self.extensions = extension::supported(marker);
-        peers.kinds.meet(leader, self.extensions & extension::PINGS != 0);
+        peers.implementations.record(leader, self.extensions & extension::PINGS != 0);
         let previous_epoch =
             self.terms.as_ref().and_then(|terms| terms.lineage.epoch_before(epoch));
         let logs_resumes = self.extensions & extension::RESUMES != 0;
         host.clients.on_epoch(&mut host.cx, epoch, previous_epoch, logs_resumes);
 
         if epoch > saved.accepted {
-            self.phase = Phase::Promising;
+            self.phase = LearnerPhase::Promising;
             host.save_epochs(epoch, saved.current);
         } else {
             // This server has already promised to follow this epoch, possibly to another leader.
@@ -225,35 +229,37 @@ impl Learner {
 
     /// Leaves a leader that lacks transactions which this server must not discard. The server tries
     /// again later, because that leader may simply have been deposed.
-    pub(super) fn keep_history(&self, host: &mut Host) -> PacketResult {
-        host.peers.custody.on_diverged(&mut host.cx, self.leader, host.pipeline.logged());
+    pub(super) fn leave_diverged(&self, host: &mut RoleContext) -> PacketResult {
+        host.peers.provenance.on_diverged(&mut host.cx, self.leader, host.pipeline.logged());
         host.peers.back_off(host.cx.now, self.leader, DIVERGED_BACKOFF_MS.0, DIVERGED_BACKOFF_MS.1);
         Ok(leave("this server's history has diverged from the leader's")?)
     }
 
     /// Returns whether this server needs a full snapshot, regardless of its last zxid.
-    pub(super) fn needs_database(&self, host: &Host) -> bool {
-        let Peers { attempts, custody, .. } = &*host.peers;
-        attempts.needs_database || custody.abstains() || (self.sets_aside && self.terms.is_none())
+    pub(super) fn needs_snapshot(&self, host: &RoleContext) -> bool {
+        let PeerState { attempts, provenance, .. } = &*host.peers;
+        attempts.needs_snapshot
+            || provenance.abstains()
+            || (self.sets_aside && self.terms.is_none())
     }
 
-    pub(super) fn promise(&mut self, host: &mut Host, current: i64) {
+    pub(super) fn promise(&mut self, host: &mut RoleContext, current: i64) {
         // A server that reports no zxid receives a snapshot and does not count toward the quorum.
         let peers = &host.peers;
         let trusted = peers.epochs.saved.current > 0 || peers.voting.election.is_trusted();
         let last =
-            if trusted && !self.needs_database(host) { host.pipeline.logged() } else { Zxid::NONE };
-        self.phase = Phase::Promised;
+            if trusted && !self.needs_snapshot(host) { host.pipeline.logged() } else { Zxid::NONE };
+        self.phase = LearnerPhase::Promised;
         self.send_ack_epoch(host, last, current);
     }
 
-    pub(super) fn send_ack_epoch(&self, host: &mut Host, last: Zxid, current: i64) {
+    pub(super) fn send_ack_epoch(&self, host: &mut RoleContext, last: Zxid, current: i64) {
         let current = i32::try_from(current).expect("an epoch fits in 32 bits").to_be_bytes();
         host.cx.send_packet(self.peer, kind::ACKEPOCH, last, Some(&current));
     }
 
     /// Acknowledges NEWLEADER or UPTODATE.
-    pub(super) fn ack_leader(&self, host: &mut Host) {
+    pub(super) fn ack_leader(&self, host: &mut RoleContext) {
         host.cx.send_packet(self.peer, kind::ACK, first_zxid(self.epoch), None);
     }
 }

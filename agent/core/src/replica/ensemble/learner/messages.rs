@@ -3,9 +3,11 @@
 use zk_wire::Zxid;
 
 use super::Learner;
-use crate::bugs::{self, Bug};
-use crate::replica::ensemble::context::{Host, PacketResult, leave, leave_routinely, refuse};
-use crate::zab::message::Message;
+use crate::bugs::{self, PlantedBug};
+use crate::replica::ensemble::context::{
+    PacketResult, RoleContext, leave, leave_routinely, refuse,
+};
+use crate::zab::message::ExtensionMessage;
 
 /// The progress of a repaired server in catching up with its leader.
 #[derive(Debug, Default)]
@@ -17,7 +19,7 @@ pub(super) struct RepairProgress {
 impl Learner {
     /// Sends a message to the leader. Returns false if this server is not serving yet or the leader
     /// does not support messages.
-    pub fn send_message(&self, host: &mut Host, message: &Message) -> bool {
+    pub fn send_message(&self, host: &mut RoleContext, message: &ExtensionMessage) -> bool {
         let can_send = self.serves() && self.terms.is_some();
         if can_send {
             host.cx.send_message(self.peer, message);
@@ -27,43 +29,50 @@ impl Learner {
 
     /// Sends the membership from the configuration file to the leader. The first such message also
     /// tells the leader that this server is not repairing itself.
-    pub fn send_file(&self, host: &mut Host) {
-        if host.peers.custody.repair().is_none() {
+    pub fn send_file(&self, host: &mut RoleContext) {
+        if host.peers.provenance.repair().is_none() {
             let text = host.peers.members.file().text.clone();
             let known = host.peers.known();
-            self.send_message(host, &Message::File(text, known.edited.is_some()));
+            self.send_message(host, &ExtensionMessage::File(text, known.edited.is_some()));
         }
     }
 
-    pub(super) fn send_comparison(&self, host: &mut Host) {
-        let may_repair = host.peers.custody.may_repair(&host.cx);
-        self.send_message(host, &Message::Compared(host.pipeline.comparison(), may_repair));
+    pub(super) fn send_comparison(&self, host: &mut RoleContext) {
+        let may_repair = host.peers.provenance.may_repair(&host.cx);
+        self.send_message(
+            host,
+            &ExtensionMessage::Compared(host.pipeline.comparison(), may_repair),
+        );
     }
 
-    pub(super) fn on_message(&mut self, host: &mut Host, message: Message) -> PacketResult {
+    pub(super) fn on_message(
+        &mut self,
+        host: &mut RoleContext,
+        message: ExtensionMessage,
+    ) -> PacketResult {
         match message {
-            Message::Answer(number, answer) => host.peers.keep_answer(number, answer),
-            Message::Moved(session) => {
+            ExtensionMessage::Answer(number, answer) => host.peers.keep_answer(number, answer),
+            ExtensionMessage::Moved(session) => {
                 host.clients.on_session_moved(&mut host.cx, host.pipeline, session);
             }
-            Message::Confirmed(at_ms) => self.on_confirmed(host, at_ms),
-            Message::Compare => self.send_comparison(host),
-            Message::Repair if host.peers.custody.may_repair(&host.cx) => {
-                host.peers.custody.repair_tree(&mut host.cx);
+            ExtensionMessage::Confirmed(at_ms) => self.on_confirmed(host, at_ms),
+            ExtensionMessage::Compare => self.send_comparison(host),
+            ExtensionMessage::Repair if host.peers.provenance.may_repair(&host.cx) => {
+                host.peers.provenance.repair_tree(&mut host.cx);
                 leave("this server is repairing its tree")?;
             }
-            Message::Repair => {}
-            Message::HandOver(next, has_correct_tree) => {
+            ExtensionMessage::Repair => {}
+            ExtensionMessage::HandOver(next, has_correct_tree) => {
                 if has_correct_tree {
-                    host.pipeline.set_difference(0);
+                    host.pipeline.set_digest_difference(0);
                 }
                 host.peers.voting.designated = Some(next);
                 leave_routinely("the leader has handed over leadership")?;
             }
-            Message::File(..)
-            | Message::Order(..)
-            | Message::Compared(..)
-            | Message::Active(..) => {
+            ExtensionMessage::File(..)
+            | ExtensionMessage::Order(..)
+            | ExtensionMessage::Compared(..)
+            | ExtensionMessage::Active(..) => {
                 return refuse("the leader sent a message that only a learner may send");
             }
         }
@@ -75,12 +84,12 @@ impl Learner {
     ///
     /// The repair cannot end earlier, because a ZooKeeper leader still counts the acknowledgments
     /// that this server sent before the repair.
-    pub(super) fn end_repair_if_caught_up(&mut self, host: &mut Host, proposed: Zxid) {
-        if host.peers.custody.repair().is_some() {
+    pub(super) fn end_repair_if_caught_up(&mut self, host: &mut RoleContext, proposed: Zxid) {
+        if host.peers.provenance.repair().is_some() {
             let target = *self.repair.target.get_or_insert(proposed);
             let is_caught_up = target.counter() == 0 || target <= host.pipeline.durable();
-            if is_caught_up || bugs::on(Bug::RepairEndsEarly) {
-                host.peers.custody.end_repair(&mut host.cx);
+            if is_caught_up || bugs::on(PlantedBug::RepairEndsEarly) {
+                host.peers.provenance.end_repair(&mut host.cx);
                 self.send_file(host);
             }
         }

@@ -18,22 +18,22 @@ mod rollover;
 
 use zk_wire::Zxid;
 
-use super::context::{Host, PacketResult, RoleResult, Stop, leave, refuse};
-use super::peers::{Limits, Peers};
+use super::context::{PacketError, PacketResult, RoleContext, RoleResult, leave, refuse};
+use super::peers::{PeerState, QuorumTimeouts};
 use super::report::ZabPhase;
 use crate::event::Event;
 use crate::ids::PeerId;
 use crate::members::Sid;
 use crate::replica::clients::ServerContext;
 use crate::zab::extension;
-use crate::zab::message::Terms;
-use crate::zab::packet::{Packet, kind};
-use crate::zab::snapshot_stream::Receiver;
+use crate::zab::message::JoinTerms;
+use crate::zab::packet::{QuorumPacket, kind};
+use crate::zab::snapshot_stream::SnapshotReceiver;
 
-use rollover::Rollover;
+use rollover::LearnerRollover;
 
 #[derive(Debug)]
-enum Phase {
+enum LearnerPhase {
     Dialing,
     /// The learner has sent its ID and is waiting for the leader's epoch.
     Introduced,
@@ -42,7 +42,7 @@ enum Phase {
     /// The learner has sent ACKEPOCH and is waiting for DIFF, TRUNC or SNAP.
     Promised,
     /// The learner is receiving a snapshot as of this zxid.
-    Receiving(Box<Receiver>, Zxid),
+    Receiving(Box<SnapshotReceiver>, Zxid),
     /// The shell is truncating the log to this zxid and reloading the state.
     Truncating(Zxid),
     /// The learner is receiving the transactions that it lacks.
@@ -54,24 +54,24 @@ enum Phase {
     /// The learner has acknowledged NEWLEADER and is waiting for UPTODATE.
     Offered,
     /// The learner is serving clients, possibly during a rollover to the next epoch.
-    Serving(Option<Rollover>),
+    Serving(Option<LearnerRollover>),
 }
 
-impl Phase {
+impl LearnerPhase {
     /// Describes the phase for log messages, in a form that can follow "while this server was".
-    fn name(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         match self {
-            Phase::Dialing => "connecting",
-            Phase::Introduced => "waiting for the new epoch",
-            Phase::Promising => "storing the new epoch",
-            Phase::Promised => "waiting to synchronize",
-            Phase::Receiving(..) => "receiving a snapshot",
-            Phase::Truncating(_) => "truncating its log",
-            Phase::Syncing => "receiving transactions",
-            Phase::Flushing => "writing transactions to disk",
-            Phase::Entering => "entering the epoch",
-            Phase::Offered => "waiting to serve",
-            Phase::Serving(_) => "serving",
+            LearnerPhase::Dialing => "connecting",
+            LearnerPhase::Introduced => "waiting for the new epoch",
+            LearnerPhase::Promising => "storing the new epoch",
+            LearnerPhase::Promised => "waiting to synchronize",
+            LearnerPhase::Receiving(..) => "receiving a snapshot",
+            LearnerPhase::Truncating(_) => "truncating its log",
+            LearnerPhase::Syncing => "receiving transactions",
+            LearnerPhase::Flushing => "writing transactions to disk",
+            LearnerPhase::Entering => "entering the epoch",
+            LearnerPhase::Offered => "waiting to serve",
+            LearnerPhase::Serving(_) => "serving",
         }
     }
 
@@ -79,8 +79,10 @@ impl Phase {
     /// progress.
     fn waits_for_disk(&self) -> bool {
         match self {
-            Phase::Promising | Phase::Truncating(_) => true,
-            Phase::Serving(Some(rollover)) => !matches!(rollover, Rollover::Promised(_)),
+            LearnerPhase::Promising | LearnerPhase::Truncating(_) => true,
+            LearnerPhase::Serving(Some(rollover)) => {
+                !matches!(rollover, LearnerRollover::Promised(_))
+            }
             _ => false,
         }
     }
@@ -92,48 +94,48 @@ pub struct Learner {
     /// The connection to the leader.
     peer: PeerId,
     observer: bool,
-    phase: Phase,
+    phase: LearnerPhase,
     /// The leader's epoch, or -1 until it is known.
     epoch: i64,
     /// The `zab::extension` flags that the leader supports, or 0 if it runs ZooKeeper.
     extensions: u32,
     /// The leader's reply to this server's claim. ZooKeeper and earlier releases do not send one.
-    terms: Option<Terms>,
+    terms: Option<JoinTerms>,
     /// Whether the local files may contain a different history, and must be set aside when a
     /// snapshot replaces them.
     sets_aside: bool,
-    dialing: discovery::Dialing,
+    dialing: discovery::DialState,
     timeout: timeout::LeaderTimeout,
-    catch_up: catch_up::CatchUp,
+    catch_up: catch_up::CatchUpState,
     broadcast: broadcast::BroadcastState,
-    requests: requests::Requests,
+    requests: requests::ForwardedRequests,
     confirmation: requests::LeaderConfirmation,
     repair: messages::RepairProgress,
 }
 
 /// The handle through which the client layer calls the learner.
-pub struct Following<'a> {
+pub struct FollowingHandle<'a> {
     pub learner: &'a mut Learner,
-    pub peers: &'a mut Peers,
+    pub peers: &'a mut PeerState,
 }
 
 impl Learner {
-    pub fn new(host: &mut Host, leader: Sid, designated: bool) -> Learner {
+    pub fn new(host: &mut RoleContext, leader: Sid, designated: bool) -> Learner {
         let now_ms = host.now_ms();
         Learner {
             leader,
-            peer: host.peers.fresh_peer(),
+            peer: host.peers.allocate_peer_id(),
             observer: host.peers.members.is_observer(),
-            phase: Phase::Dialing,
+            phase: LearnerPhase::Dialing,
             epoch: -1,
             extensions: 0,
             terms: None,
             sets_aside: false,
-            dialing: discovery::Dialing::new(host, designated),
+            dialing: discovery::DialState::new(host, designated),
             timeout: timeout::LeaderTimeout::new(now_ms + host.peers.limits.init_ms),
-            catch_up: catch_up::CatchUp::new(),
+            catch_up: catch_up::CatchUpState::new(),
             broadcast: broadcast::BroadcastState::default(),
-            requests: requests::Requests::default(),
+            requests: requests::ForwardedRequests::default(),
             confirmation: requests::LeaderConfirmation::new(now_ms),
             repair: messages::RepairProgress::default(),
         }
@@ -149,8 +151,10 @@ impl Learner {
 
     pub fn zab_phase(&self) -> ZabPhase {
         match self.phase {
-            Phase::Dialing | Phase::Introduced | Phase::Promising => ZabPhase::Discovery,
-            Phase::Serving(_) => ZabPhase::Broadcast,
+            LearnerPhase::Dialing | LearnerPhase::Introduced | LearnerPhase::Promising => {
+                ZabPhase::Discovery
+            }
+            LearnerPhase::Serving(_) => ZabPhase::Broadcast,
             _ => ZabPhase::Synchronization,
         }
     }
@@ -161,7 +165,7 @@ impl Learner {
 
     /// Ends the role if this server has changed between follower and observer. It has to reconnect,
     /// because the leader only learns the role from the first packet.
-    fn check_role(&self, host: &Host) -> PacketResult {
+    fn check_role(&self, host: &RoleContext) -> PacketResult {
         if host.peers.members.is_observer() != self.observer {
             leave("the new membership has changed this server's role")?;
         }
@@ -170,11 +174,17 @@ impl Learner {
 
     /// Returns whether this server has a prefix of the leader's history and is receiving the rest.
     pub fn is_catching_up(&self) -> bool {
-        matches!(self.phase, Phase::Syncing | Phase::Flushing | Phase::Entering | Phase::Offered)
+        matches!(
+            self.phase,
+            LearnerPhase::Syncing
+                | LearnerPhase::Flushing
+                | LearnerPhase::Entering
+                | LearnerPhase::Offered
+        )
     }
 
     pub fn serves(&self) -> bool {
-        matches!(self.phase, Phase::Serving(_))
+        matches!(self.phase, LearnerPhase::Serving(_))
     }
 
     pub fn is_idle(&self) -> bool {
@@ -186,34 +196,34 @@ impl Learner {
     }
 
     /// Restarts the timeout for hearing from the leader.
-    fn restart_timeout(&mut self, host: &Host) {
-        let Limits { init_ms, sync_ms, .. } = host.peers.limits;
+    fn restart_timeout(&mut self, host: &RoleContext) {
+        let QuorumTimeouts { init_ms, sync_ms, .. } = host.peers.limits;
         let pings_often = self.extensions & extension::PINGS != 0;
         let serving_ms = if pings_often { sync_ms.min(extension::HUNG_MS) } else { sync_ms };
         let timeout_ms = if self.serves() { serving_ms } else { init_ms };
         self.timeout.set_deadline(host.now_ms() + timeout_ms);
     }
 
-    fn apply(&mut self, host: &mut Host) {
-        let upstream = &mut Following { learner: self, peers: host.peers };
+    fn apply(&mut self, host: &mut RoleContext) {
+        let upstream = &mut FollowingHandle { learner: self, peers: host.peers };
         let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
         host.clients.apply_committed(server);
     }
 
     /// Handles a timer tick or the completion of a disk operation.
-    pub fn on_progress(&mut self, host: &mut Host, event: &Event<'_>) -> RoleResult {
+    pub fn on_progress(&mut self, host: &mut RoleContext, event: &Event<'_>) -> RoleResult {
         match event {
             Event::Durable { .. } => self.on_durable(host),
             Event::Tick => return self.on_tick(host),
             Event::EpochsSaved { .. } => return self.on_epochs_saved(host),
             Event::Reloaded { .. } => return self.on_truncated(host),
-            Event::SnapshotTaken { .. } => self.on_database_written(host),
+            Event::SnapshotTaken { .. } => self.on_snapshot_written(host),
             _ => {}
         }
         Ok(())
     }
 
-    fn on_tick(&mut self, host: &mut Host) -> RoleResult {
+    fn on_tick(&mut self, host: &mut RoleContext) -> RoleResult {
         let now_ms = host.now_ms();
         if self.serves() {
             self.timeout.extend_if_stalled(now_ms);
@@ -221,37 +231,37 @@ impl Learner {
         if now_ms >= self.timeout.deadline_ms() {
             return leave(format!(
                 "the leader stopped responding while this server was {}",
-                self.phase.name()
+                self.phase.description()
             ));
         }
         self.dial_again_if_due(host)
     }
 
-    fn on_epochs_saved(&mut self, host: &mut Host) -> RoleResult {
+    fn on_epochs_saved(&mut self, host: &mut RoleContext) -> RoleResult {
         match self.phase {
-            Phase::Promising => self.promise(host, host.peers.epochs.saved.current),
-            Phase::Serving(rollover) => self.on_rollover_saved(host, rollover),
-            Phase::Entering => {
+            LearnerPhase::Promising => self.promise(host, host.peers.epochs.saved.current),
+            LearnerPhase::Serving(rollover) => self.on_rollover_saved(host, rollover),
+            LearnerPhase::Entering => {
                 self.on_entered(host);
                 return Ok(());
             }
             _ => return Ok(()),
         }
-        self.take_packets(host)
+        self.process_packets(host)
     }
 
     /// Handles bytes from the leader. A partial packet also restarts the timeout, because on a slow
     /// link a single packet can take longer than the timeout to arrive.
-    pub fn on_bytes(&mut self, host: &mut Host) -> RoleResult {
+    pub fn on_bytes(&mut self, host: &mut RoleContext) -> RoleResult {
         if !self.phase.waits_for_disk() {
             self.restart_timeout(host);
         }
-        self.take_packets(host)
+        self.process_packets(host)
     }
 
     /// Handles the buffered bytes from the leader until they run out or the learner must wait for
     /// its disk.
-    pub fn take_packets(&mut self, host: &mut Host) -> RoleResult {
+    pub fn process_packets(&mut self, host: &mut RoleContext) -> RoleResult {
         let Some(bytes) = host.peers.inbox.get_mut(&self.peer).map(std::mem::take) else {
             return Ok(());
         };
@@ -265,28 +275,32 @@ impl Learner {
             match result {
                 Ok(Some(length)) => used += length,
                 Ok(None) => break,
-                Err(Stop::Close(reason)) => {
+                Err(PacketError::Close(reason)) => {
                     host.peers.close(&mut host.cx, self.peer, Some(&reason));
                     return self.on_leader_gone(host);
                 }
-                Err(Stop::Leave(leave)) => return Err(leave),
+                Err(PacketError::Leave(leave)) => return Err(leave),
             }
         }
 
         self.apply_new_commits(host);
-        host.peers.keep_rest(self.peer, bytes, used);
+        host.peers.restore_inbox(self.peer, bytes, used);
         Ok(())
     }
 
     /// Handles one packet or a part of a snapshot. Returns the number of bytes consumed, or `None`
     /// if the packet is incomplete.
-    fn process_next(&mut self, host: &mut Host, bytes: &[u8]) -> Result<Option<usize>, Stop> {
-        if matches!(self.phase, Phase::Receiving(..)) {
+    fn process_next(
+        &mut self,
+        host: &mut RoleContext,
+        bytes: &[u8],
+    ) -> Result<Option<usize>, PacketError> {
+        if matches!(self.phase, LearnerPhase::Receiving(..)) {
             self.restart_timeout(host);
-            return Ok(Some(self.on_database(host, bytes)?));
+            return Ok(Some(self.on_snapshot_bytes(host, bytes)?));
         }
 
-        let Some((packet, length)) = Packet::cut(bytes)? else { return Ok(None) };
+        let Some((packet, length)) = QuorumPacket::decode_prefix(bytes)? else { return Ok(None) };
         self.restart_timeout(host);
         self.timeout.on_packet();
         if packet.kind != kind::COMMIT {
@@ -296,26 +310,26 @@ impl Learner {
         Ok(Some(length))
     }
 
-    fn on_packet(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
+    fn on_packet(&mut self, host: &mut RoleContext, packet: &QuorumPacket<'_>) -> PacketResult {
         let is_syncing = self.is_catching_up();
         match (&self.phase, packet.kind) {
-            (Phase::Serving(_), _) => self.on_broadcast(host, packet),
-            (Phase::Introduced, kind::LEADERINFO) => self.on_epoch(host, packet),
-            (Phase::Promised, kind::DIFF | kind::TRUNC | kind::SNAP) => {
-                self.on_method(host, packet)
+            (LearnerPhase::Serving(_), _) => self.on_broadcast(host, packet),
+            (LearnerPhase::Introduced, kind::LEADERINFO) => self.on_epoch(host, packet),
+            (LearnerPhase::Promised, kind::DIFF | kind::TRUNC | kind::SNAP) => {
+                self.on_sync_start(host, packet)
             }
             (_, kind::PROPOSAL | kind::INFORM | kind::INFORMANDACTIVATE) if is_syncing => {
-                self.on_history(host, packet)
+                self.on_sync_proposal(host, packet)
             }
             (_, kind::COMMIT | kind::COMMITANDACTIVATE) if is_syncing => {
                 self.on_commit(host, packet)
             }
-            (Phase::Syncing, kind::NEWLEADER) => self.on_new_leader(host, packet),
-            (Phase::Offered, kind::UPTODATE) => self.on_up_to_date(host),
+            (LearnerPhase::Syncing, kind::NEWLEADER) => self.on_new_leader(host, packet),
+            (LearnerPhase::Offered, kind::UPTODATE) => self.on_up_to_date(host),
             (_, kind::PING) => Ok(()),
             (phase, kind) => refuse(format!(
                 "unexpected packet {kind} from the leader while this server was {}",
-                phase.name()
+                phase.description()
             )),
         }
     }

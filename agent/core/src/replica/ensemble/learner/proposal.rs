@@ -3,12 +3,12 @@
 use zk_wire::Zxid;
 
 use crate::members::Sid;
-use crate::replica::ensemble::context::{PacketResult, Stop, refuse};
-use crate::txn::{Body, Txn};
-use crate::zab::packet::{Packet, kind};
+use crate::replica::ensemble::context::{PacketError, PacketResult, refuse};
+use crate::txn::{Txn, TxnBody};
+use crate::zab::packet::{QuorumPacket, kind};
 
 /// The contents of a PROPOSAL, INFORM or INFORMANDACTIVATE packet.
-pub struct Proposal<'a> {
+pub struct ReceivedProposal<'a> {
     pub zxid: Zxid,
     pub bytes: &'a [u8],
     pub txn: Txn<'a>,
@@ -17,13 +17,13 @@ pub struct Proposal<'a> {
 }
 
 /// Reads the ID of the next leader from the packet that commits a reconfig.
-pub fn next_leader(packet: &Packet<'_>) -> Result<Sid, Stop> {
+pub fn next_leader(packet: &QuorumPacket<'_>) -> Result<Sid, PacketError> {
     let bytes = packet.data.and_then(|data| data.first_chunk());
     Ok(Sid::from_be_bytes(*bytes.ok_or("the commit of a reconfig does not name a leader")?))
 }
 
-impl<'a> Proposal<'a> {
-    pub fn read(packet: &Packet<'a>) -> Result<Proposal<'a>, Stop> {
+impl<'a> ReceivedProposal<'a> {
+    pub fn read(packet: &QuorumPacket<'a>) -> Result<ReceivedProposal<'a>, PacketError> {
         let zxid = packet.zxid;
         let data = packet.data.ok_or("received a proposal without a transaction")?;
         let (leader, bytes) = match packet.kind {
@@ -39,13 +39,13 @@ impl<'a> Proposal<'a> {
             )
             .into());
         }
-        Ok(Proposal { zxid, bytes, txn, leader })
+        Ok(ReceivedProposal { zxid, bytes, txn, leader })
     }
 
     /// Returns whether this is an error transaction that reuses the zxid `last`. A ZooKeeper leader
     /// proposes one in response to a malformed request.
     pub fn repeats(&self, last: Zxid) -> bool {
-        self.zxid == last && matches!(self.txn.body, Body::Error(_))
+        self.zxid == last && matches!(self.txn.body, TxnBody::Error(_))
     }
 
     /// Checks that the proposal leaves no gap after `last` and is not newer than the leader's

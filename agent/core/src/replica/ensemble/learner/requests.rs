@@ -6,20 +6,20 @@ use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
 use zk_wire::{Code, Id, Op, Writer, Zxid};
 
-use super::proposal::Proposal;
-use super::{Following, Learner, Phase};
-use crate::bugs::{self, Bug};
-use crate::ids::Client;
-use crate::pending::{ENTRIES_KEPT, Request};
-use crate::replica::clients::forwarded::{Forwarded, put_request};
-use crate::replica::clients::{Contact, ServerContext, Upstream};
-use crate::replica::context::Cx;
-use crate::replica::ensemble::context::{Host, PacketResult};
-use crate::replica::pipeline::{Duty, Sequencer};
-use crate::txn::{Body, TxnHeader};
+use super::proposal::ReceivedProposal;
+use super::{FollowingHandle, Learner, LearnerPhase};
+use crate::bugs::{self, PlantedBug};
+use crate::ids::ClientHandle;
+use crate::pending::{ENTRIES_KEPT, PendingRequest};
+use crate::replica::clients::forwarded::{ForwardedWrites, put_request};
+use crate::replica::clients::{LeaderContact, ServerContext, UpstreamRole};
+use crate::replica::context::StepContext;
+use crate::replica::ensemble::context::{PacketResult, RoleContext};
+use crate::replica::pipeline::{TxnRole, TxnSequencer};
+use crate::txn::{TxnBody, TxnHeader};
 use crate::zab::extension;
-use crate::zab::message::Message;
-use crate::zab::packet::{self, Packet, kind};
+use crate::zab::message::ExtensionMessage;
+use crate::zab::packet::{self, QuorumPacket, kind};
 
 /// The latest time at which the leader had a quorum and knew this server's active sessions.
 #[derive(Debug)]
@@ -35,18 +35,18 @@ impl LeaderConfirmation {
 
 /// The requests that the leader has not answered yet. Each queue has its oldest entry first.
 #[derive(Debug, Default)]
-pub(super) struct Requests {
-    writes: Forwarded,
+pub(super) struct ForwardedRequests {
+    writes: ForwardedWrites,
     /// The error transactions from a ZooKeeper leader that reuse the previous zxid. They may belong
     /// to clients of any server.
     refusals: VecDeque<(TxnHeader, Code)>,
     /// The clients that are waiting for a sync. `None` is this server's own sync, which confirms a
     /// report of active sessions and ends a hold.
-    syncs: VecDeque<Option<Client>>,
-    revalidations: VecDeque<(i64, Client)>,
+    syncs: VecDeque<Option<ClientHandle>>,
+    revalidations: VecDeque<(i64, ClientHandle)>,
 }
 
-impl Requests {
+impl ForwardedRequests {
     pub fn is_empty(&self) -> bool {
         self.writes.is_empty() && self.syncs.is_empty()
     }
@@ -61,18 +61,25 @@ impl Requests {
     }
 }
 
-impl Sequencer for Following<'_> {
-    fn duty(&self) -> Duty {
-        if self.learner.serves() { Duty::Follows } else { Duty::CatchesUp }
+impl TxnSequencer for FollowingHandle<'_> {
+    fn txn_role(&self) -> TxnRole {
+        if self.learner.serves() { TxnRole::Following } else { TxnRole::CatchingUp }
     }
 
-    fn has_apache_member(&self) -> bool {
-        self.peers.apache_member().is_some()
+    fn has_zookeeper_member(&self) -> bool {
+        self.peers.zookeeper_member().is_some()
     }
 }
 
-impl Upstream for Following<'_> {
-    fn forward(&mut self, cx: &mut Cx, request: Request, session: i64, ids: &[Id], body: &[u8]) {
+impl UpstreamRole for FollowingHandle<'_> {
+    fn forward(
+        &mut self,
+        cx: &mut StepContext,
+        request: PendingRequest,
+        session: i64,
+        ids: &[Id],
+        body: &[u8],
+    ) {
         let Learner { peer, requests, .. } = self.learner;
         let mut sync = Vec::new();
         let data = if request.op == Op::SYNC {
@@ -82,22 +89,28 @@ impl Upstream for Following<'_> {
         } else {
             requests.writes.push(session, request, ids.len(), body)
         };
-        cx.send_peer(*peer, |out| packet::put_for(kind::REQUEST, Zxid::NONE, data, ids, out));
+        cx.send_peer(*peer, |out| packet::put_with_auth(kind::REQUEST, Zxid::NONE, data, ids, out));
     }
 
-    fn report_and_sync(&mut self, cx: &mut Cx, active: Vec<(i64, i32)>) {
-        cx.send_message(self.learner.peer, &Message::Active(cx.now.mono_ms, active));
-        let request = Request::new(None, RequestHeader { xid: 0, op: Op::SYNC }, cx.now);
+    fn report_and_sync(&mut self, cx: &mut StepContext, active: Vec<(i64, i32)>) {
+        cx.send_message(self.learner.peer, &ExtensionMessage::Active(cx.now.mono_ms, active));
+        let request = PendingRequest::new(None, RequestHeader { xid: 0, op: Op::SYNC }, cx.now);
         let mut path = Vec::new();
         path.put_string("/");
         self.forward(cx, request, 0, &[], &path);
     }
 
-    fn leader_has_operations(&self) -> bool {
+    fn leader_supports_extensions(&self) -> bool {
         self.learner.extensions & extension::OPERATIONS != 0
     }
 
-    fn revalidate(&mut self, cx: &mut Cx, client: Client, session: i64, timeout_ms: i32) {
+    fn revalidate(
+        &mut self,
+        cx: &mut StepContext,
+        client: ClientHandle,
+        session: i64,
+        timeout_ms: i32,
+    ) {
         self.learner.requests.revalidations.push_back((session, client));
         let mut data = Vec::new();
         data.put_long(session);
@@ -105,7 +118,7 @@ impl Upstream for Following<'_> {
         cx.send_packet(self.learner.peer, kind::REVALIDATE, Zxid::NONE, Some(&data));
     }
 
-    fn next_refused(&mut self, applied: Zxid) -> Option<(Request, Zxid, Code)> {
+    fn next_refused(&mut self, applied: Zxid) -> Option<(PendingRequest, Zxid, Code)> {
         let requests = &mut self.learner.requests;
         loop {
             let (header, code) =
@@ -117,7 +130,7 @@ impl Upstream for Following<'_> {
         }
     }
 
-    fn on_applying(&mut self, header: &TxnHeader, txn: &[u8]) -> Option<Request> {
+    fn on_applying(&mut self, header: &TxnHeader, txn: &[u8]) -> Option<PendingRequest> {
         if self.learner.keeps_history() {
             self.peers.history.push(header.zxid, txn);
         }
@@ -127,66 +140,68 @@ impl Upstream for Following<'_> {
 
 impl Learner {
     fn keeps_history(&self) -> bool {
-        self.serves() || !bugs::on(Bug::Zk4925)
+        self.serves() || !bugs::on(PlantedBug::Zk4925)
     }
 
     /// Handles an error transaction that a ZooKeeper leader has proposed with the previous zxid.
     ///
     /// The transaction changes nothing and is not logged, but the leader commits nothing more until
     /// it is acknowledged.
-    pub(super) fn on_repeated(&mut self, host: &mut Host, proposal: &Proposal<'_>) {
-        if let Body::Error(code) = proposal.txn.body {
+    pub(super) fn on_repeated(&mut self, host: &mut RoleContext, proposal: &ReceivedProposal<'_>) {
+        if let TxnBody::Error(code) = proposal.txn.body {
             self.requests.refusals.push_back((proposal.txn.header, code));
         }
-        if matches!(self.phase, Phase::Offered | Phase::Serving(_)) && !self.observer {
+        if matches!(self.phase, LearnerPhase::Offered | LearnerPhase::Serving(_)) && !self.observer
+        {
             if proposal.zxid > host.pipeline.durable() {
                 self.broadcast.ack_when_durable(proposal.zxid);
             } else {
                 host.cx.send_packet(self.peer, kind::ACK, proposal.zxid, None);
             }
         }
-        let upstream = &mut Following { learner: self, peers: host.peers };
+        let upstream = &mut FollowingHandle { learner: self, peers: host.peers };
         let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
         host.clients.answer_refused(server);
     }
 
     /// Returns the latest confirmed contact with the leader, or `None` unless this server is
     /// serving under a leader that logs resumes.
-    pub fn contact(&self) -> Option<Contact> {
-        let contact = Contact { epoch: self.epoch, confirmed_ms: self.confirmation.at_ms };
+    pub fn contact(&self) -> Option<LeaderContact> {
+        let contact = LeaderContact { epoch: self.epoch, confirmed_ms: self.confirmation.at_ms };
         (self.serves() && self.extensions & extension::RESUMES != 0).then_some(contact)
     }
 
-    pub fn into_unanswered(self) -> Forwarded {
+    pub fn into_unanswered(self) -> ForwardedWrites {
         self.requests.writes
     }
 
     /// Starts serving clients after UPTODATE. Held clients have to wait until the leader has
     /// renewed their sessions and answered a sync.
-    pub(super) fn serve_clients(&mut self, host: &mut Host) {
+    pub(super) fn serve_clients(&mut self, host: &mut RoleContext) {
         self.confirmation.at_ms = host.now_ms();
         let leader_confirms = self.extensions & (extension::RESUMES | extension::CONFIRMS) != 0;
         host.clients.begin_lease(&host.cx, leader_confirms);
         if host.clients.on_joined(&mut host.cx, host.pipeline, self.epoch) {
             let active = host.clients.begin_synced_report(&host.cx, host.pipeline);
-            Following { learner: self, peers: host.peers }.report_and_sync(&mut host.cx, active);
+            FollowingHandle { learner: self, peers: host.peers }
+                .report_and_sync(&mut host.cx, active);
         }
     }
 
     /// Records a confirmation from the leader, and replies with the active sessions.
-    pub(super) fn on_confirmed(&mut self, host: &mut Host, at_ms: i64) {
+    pub(super) fn on_confirmed(&mut self, host: &mut RoleContext, at_ms: i64) {
         let at_ms = at_ms.min(host.now_ms());
         self.confirmation.at_ms = self.confirmation.at_ms.max(at_ms);
         host.clients.on_leader_confirmed(&host.cx, at_ms);
 
         let active = host.clients.take_active_sessions(&host.cx, host.pipeline);
-        host.cx.send_message(self.peer, &Message::Active(host.now_ms(), active));
+        host.cx.send_message(self.peer, &ExtensionMessage::Active(host.now_ms(), active));
     }
 
-    pub(super) fn on_synced(&mut self, host: &mut Host) {
+    pub(super) fn on_synced(&mut self, host: &mut RoleContext) {
         match self.requests.syncs.pop_front() {
             Some(Some(client)) => {
-                let upstream = &mut Following { learner: self, peers: host.peers };
+                let upstream = &mut FollowingHandle { learner: self, peers: host.peers };
                 let server =
                     &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
                 host.clients.on_sync_confirmed(server, client);
@@ -199,7 +214,11 @@ impl Learner {
         }
     }
 
-    pub(super) fn on_revalidated(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
+    pub(super) fn on_revalidated(
+        &mut self,
+        host: &mut RoleContext,
+        packet: &QuorumPacket<'_>,
+    ) -> PacketResult {
         let mut answer =
             Reader::new(packet.data.ok_or("received a revalidation reply without a body")?);
         let session = answer.long("REVALIDATE.session")?;
@@ -207,7 +226,7 @@ impl Learner {
         let waiting = &mut self.requests.revalidations;
         let index = waiting.iter().position(|(pending, _)| *pending == session);
         if let Some((_, client)) = index.and_then(|index| waiting.remove(index)) {
-            let upstream = &mut Following { learner: self, peers: host.peers };
+            let upstream = &mut FollowingHandle { learner: self, peers: host.peers };
             let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
             host.clients.on_revalidated(server, client, session, alive);
         }
@@ -222,8 +241,8 @@ mod tests {
 
     #[test]
     fn memory_returns_when_many_clients_are_answered() {
-        let mut requests = Requests::default();
-        let client = Client { conn: ConnId(0), serial: 1 };
+        let mut requests = ForwardedRequests::default();
+        let client = ClientHandle { conn: ConnId(0), serial: 1 };
         requests.revalidations.extend((0..20_000).map(|session| (session, client)));
         requests.revalidations.clear();
         requests.shrink();

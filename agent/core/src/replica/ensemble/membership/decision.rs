@@ -16,7 +16,7 @@ pub enum StoredState {
     Absent,
     /// An earlier release, which does not update the stored membership, has since entered an epoch
     /// with this data.
-    Outrun,
+    Outdated,
     /// Another voter stores no membership and follows its own file, so no reconfig is possible.
     Mixed,
     /// The stored membership takes precedence over the configuration file.
@@ -103,7 +103,7 @@ pub fn decide(facts: FileFacts) -> FileDecision {
         (_, _, Superseded, _) => RoleSource::Stored,
         (_, Absent, _, _) => RoleSource::File,
         (Startup, _, Newer, _) => RoleSource::File,
-        (Startup, Outrun, _, _) => RoleSource::File,
+        (Startup, Outdated, _, _) => RoleSource::File,
         (Startup, Mixed, _, Edited | Wider) => RoleSource::File,
         (_, _, _, Edited) => RoleSource::StoredUntilReconfig,
         (_, _, _, Same | Wider | Narrower) => RoleSource::Stored,
@@ -128,7 +128,7 @@ mod tests {
     fn check(applies: fn(FileFacts) -> bool, holds: fn(FileFacts, FileDecision) -> bool) {
         let all = (0..2 * 4 * 3 * 4 * 3).map(|number| FileFacts {
             read_at: [Startup, Reload][number % 2],
-            stored: [Absent, Outrun, Mixed, Binding][number / 2 % 4],
+            stored: [Absent, Outdated, Mixed, Binding][number / 2 % 4],
             age: [Newer, Current, Superseded][number / 8 % 3],
             roles: [Same, Edited, Wider, Narrower][number / 24 % 4],
             hosts: [Shared, OwnOnly, Other][number / 96],
@@ -197,7 +197,7 @@ mod tests {
     fn the_file_replaces_a_missing_or_outrun_membership() {
         check(
             |facts| {
-                let is_outrun = facts.stored == Outrun || facts.age == Newer;
+                let is_outrun = facts.stored == Outdated || facts.age == Newer;
                 facts.age != Superseded
                     && (facts.stored == Absent || (facts.read_at == Startup && is_outrun))
             },

@@ -8,14 +8,18 @@ use super::decision::{
     AddressSource, FileAge, FileFacts, FileHosts, FileRoles, ReadAt, RoleSource, StoredState,
     decide,
 };
-use super::{Membership, Source};
-use crate::bugs::{self, Bug};
-use crate::members::{Member, Members, Sid};
+use super::{MembershipSource, MembershipState};
+use crate::bugs::{self, PlantedBug};
+use crate::members::{EnsembleMembership, MemberEntry, Sid};
 
-impl Membership {
+impl MembershipState {
     /// Records the contents of the configuration file, and returns the membership that should be
     /// active.
-    pub(super) fn reconcile(&mut self, file: Members, read_at: ReadAt) -> Members {
+    pub(super) fn reconcile(
+        &mut self,
+        file: EnsembleMembership,
+        read_at: ReadAt,
+    ) -> EnsembleMembership {
         let facts = self.facts(&file, read_at);
         let decision = decide(facts);
         let previous = std::mem::replace(&mut self.file, file);
@@ -23,7 +27,7 @@ impl Membership {
 
         let file = &self.file;
         let known = &mut self.known;
-        let readdress = |members: &Members| match decision.addresses {
+        let readdress = |members: &EnsembleMembership| match decision.addresses {
             AddressSource::FileOnly => members.with_addresses_only_of(file),
             AddressSource::ChangedLines => {
                 members.with_addresses(file, |sid| file.line(sid) != previous.line(sid))
@@ -62,19 +66,19 @@ impl Membership {
 
     /// Returns whether `reconfigEnabled` is set and a reconfig has replaced the membership in
     /// `file`.
-    pub fn supersedes(&self, file: &Members) -> bool {
+    pub fn supersedes(&self, file: &EnsembleMembership) -> bool {
         let active = &self.known.committed;
         self.is_dynamic
             && file.version < active.version
             && (file.version > 0 || active.reconfig_zxid() != Zxid::ZERO)
     }
 
-    pub(super) fn facts(&self, file: &Members, read_at: ReadAt) -> FileFacts {
-        let stored = if self.source == Source::File {
+    pub(super) fn facts(&self, file: &EnsembleMembership, read_at: ReadAt) -> FileFacts {
+        let stored = if self.source == MembershipSource::File {
             StoredState::Absent
-        } else if self.is_outrun {
-            StoredState::Outrun
-        } else if self.voter_without_list().is_some() || bugs::on(Bug::FileTrusted) {
+        } else if self.is_outdated {
+            StoredState::Outdated
+        } else if self.legacy_voter().is_some() || bugs::on(PlantedBug::FileTrusted) {
             StoredState::Mixed
         } else {
             StoredState::Binding
@@ -89,7 +93,7 @@ impl Membership {
         FileFacts { read_at, stored, age, roles: self.roles_of(file), hosts: self.hosts_of(file) }
     }
 
-    fn roles_of(&self, file: &Members) -> FileRoles {
+    fn roles_of(&self, file: &EnsembleMembership) -> FileRoles {
         let active = &self.known.committed;
         if file.same_roles(active) {
             FileRoles::Same
@@ -102,16 +106,18 @@ impl Membership {
         }
     }
 
-    fn hosts_of(&self, file: &Members) -> FileHosts {
-        let is_stored =
-            |sid: Sid| self.known.both().any(|members| members.shares_address(file, sid));
+    fn hosts_of(&self, file: &EnsembleMembership) -> FileHosts {
+        let is_stored = |sid: Sid| {
+            self.known.active_and_proposed().any(|members| members.shares_address(file, sid))
+        };
         // Behind NAT, the addresses in the file have always differed from the stored ones.
         let is_known = |sid: Sid| is_stored(sid) || self.file.shares_address(file, sid);
-        let members = self.known.both().flat_map(|members| members.servers.keys().copied());
+        let members =
+            self.known.active_and_proposed().flat_map(|members| members.servers.keys().copied());
         let others = Vec::from_iter(members.filter(|sid| *sid != self.me));
         let is_current = !self.supersedes(file);
         let is_shared = |sid: &Sid| if is_current { is_known(*sid) } else { is_stored(*sid) };
-        if others.iter().any(is_shared) || bugs::on(Bug::CopyTrusted) {
+        if others.iter().any(is_shared) || bugs::on(PlantedBug::CopyTrusted) {
             return FileHosts::Shared;
         }
 
@@ -123,7 +129,7 @@ impl Membership {
             file.servers.contains_key(sid) && !is_known(*sid) && !predates_reconfig(*sid)
         };
         // If a superseded file names this host, it may simply predate the other members' moves.
-        let names_this_host = !file.servers.get(&self.me).is_some_and(Member::has_wildcard);
+        let names_this_host = !file.servers.get(&self.me).is_some_and(MemberEntry::has_wildcard);
         if has_moved(&self.me) || (others.iter().any(has_moved) && (is_current || !names_this_host))
         {
             FileHosts::Other
@@ -139,19 +145,19 @@ impl Membership {
 mod tests {
     use super::*;
     use crate::config::EnsembleConfig;
-    use crate::ids::{Epochs, Port};
-    use crate::provenance::StoredList;
+    use crate::ids::{PeerPort, StoredEpochs};
+    use crate::provenance::StoredMembership;
 
-    fn on_hosts(hosts: &str) -> Members {
+    fn on_hosts(hosts: &str) -> EnsembleMembership {
         let lines =
             hosts.split(' ').zip(1..).map(|(host, sid)| format!("server.{sid}={host}:1:2\n"));
-        Members::parse(&String::from_iter(lines)).unwrap()
+        EnsembleMembership::parse(&String::from_iter(lines)).unwrap()
     }
 
     /// Starts server 1 with the hosts `stored` from a reconfig and the hosts `file` in an
     /// unversioned configuration file.
-    fn started(stored: &str, file: &str, is_dynamic: bool) -> Membership {
-        let list = StoredList {
+    fn started(stored: &str, file: &str, is_dynamic: bool) -> MembershipState {
+        let list = StoredMembership {
             committed: on_hosts(stored).with_version(0x1_0000_0005),
             proposed: None,
             file: on_hosts(stored).with_version(i64::from(is_dynamic) * 0x1_0000_0005),
@@ -170,10 +176,10 @@ mod tests {
             sync_ticks: 1,
             settle_ms: 1,
             cluster: Default::default(),
-            fresh_cluster: 1,
+            startup_nonce: 1,
             empty_disk: Default::default(),
         };
-        Membership::new(&config, is_dynamic, Epochs::default())
+        MembershipState::new(&config, is_dynamic, StoredEpochs::default())
     }
 
     #[test]
@@ -193,7 +199,8 @@ mod tests {
             ("0.0.0.0 b c", "0.0.0.0 y z", true, "y z", false),
         ] {
             let membership = started(stored, file, is_dynamic);
-            let addresses = (2..=5).flat_map(|sid| membership.known.addresses(sid, Port::Election));
+            let addresses =
+                (2..=5).flat_map(|sid| membership.known.addresses(sid, PeerPort::Election));
             let hosts = Vec::from_iter(addresses.map(|(host, _)| host)).join(" ");
             assert_eq!(
                 (&*hosts, membership.may_be_copy),

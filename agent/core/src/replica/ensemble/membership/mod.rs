@@ -13,20 +13,20 @@ use std::collections::BTreeSet;
 
 use zk_wire::Zxid;
 
-use super::voting::{Voting, own_address};
-use crate::bugs::{self, Bug};
-use crate::effect::{Effect, Level};
+use super::voting::{ElectionDriver, own_address};
+use crate::bugs::{self, PlantedBug};
+use crate::effect::{Effect, LogLevel};
 use crate::log_events::CONFIGURATION_IN_FORCE;
-use crate::members::{Known, Member, Members, Sid};
-use crate::replica::context::Cx;
-use crate::replica::pipeline::Pipeline;
+use crate::members::{EnsembleMembership, KnownMemberships, MemberEntry, Sid};
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::CommitPipeline;
 use crate::request::prepare::CONFIG_PATH;
 use crate::time::Now;
-use crate::zab::notification::{self, Trailer};
+use crate::zab::notification::{self, NotificationTrailer};
 
 /// The origin of the active membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Source {
+enum MembershipSource {
     /// The membership comes from the configuration file. Any other server's stored membership
     /// replaces it.
     File,
@@ -37,26 +37,26 @@ enum Source {
 }
 
 #[derive(Debug)]
-pub struct Membership {
+pub struct MembershipState {
     me: Sid,
     /// The active and proposed memberships. A proposed membership is always the newer of the two.
-    known: Known,
+    known: KnownMemberships,
     /// The membership in the loaded tree. The configuration file may have an older one, for example
     /// when an operator configures a server that was removed.
-    loaded: Option<Members>,
+    loaded: Option<EnsembleMembership>,
     /// Whether this server has been part of an active membership.
     was_member: bool,
-    source: Source,
+    source: MembershipSource,
     /// The membership in the configuration file when it was last read.
-    file: Members,
+    file: EnsembleMembership,
     /// With `reconfigEnabled`, the latest unversioned membership in the configuration file.
     /// Configuration management may restore it, which must not look like a move to other hosts.
-    template: Option<Members>,
+    template: Option<EnsembleMembership>,
     /// Whether `reconfigEnabled` is set. If so, all members share the same membership text, and
     /// ZooKeeper servers take part in reconfigs.
     is_dynamic: bool,
     /// The voters that do not store a membership, according to their latest notifications.
-    without_list: BTreeSet<Sid>,
+    legacy_voters: BTreeSet<Sid>,
     /// The voters in the configuration file that have sent a notification since startup.
     heard: BTreeSet<Sid>,
     /// Whether the stored record was changed at startup and still has to be written.
@@ -66,7 +66,7 @@ pub struct Membership {
     must_move_ports: bool,
     /// Whether an earlier release has entered an epoch with this data without updating the stored
     /// membership. It is cleared once the server has a leader.
-    is_outrun: bool,
+    is_outdated: bool,
     /// Whether this server may be running on a copy of a member's data. It is cleared once the
     /// server has a leader.
     may_be_copy: bool,
@@ -78,8 +78,8 @@ pub struct Membership {
     required: Zxid,
 }
 
-impl Membership {
-    pub fn known(&self) -> &Known {
+impl MembershipState {
+    pub fn known(&self) -> &KnownMemberships {
         &self.known
     }
 
@@ -95,41 +95,47 @@ impl Membership {
         if self.known.edited.as_ref().is_some_and(|edited| edited.is_voter(self.me)) {
             return false;
         }
-        self.known.committed.makes_observer(self.me, (!self.is_dynamic).then_some(&self.file))
+        self.known.committed.is_observer(self.me, (!self.is_dynamic).then_some(&self.file))
     }
 
     /// Returns whether this server can remain the leader under `next`, which requires it to stay a
     /// voter at the same address.
-    pub fn may_lead(&self, next: &Members) -> bool {
-        let address = next.voter_place(self.me);
-        address.is_some() && address == self.known.committed.voter_place(self.me)
+    pub fn may_lead(&self, next: &EnsembleMembership) -> bool {
+        let address = next.voter_addresses(self.me);
+        address.is_some() && address == self.known.committed.voter_addresses(self.me)
     }
 
     /// Records the membership in a newly loaded tree, and overwrites it with the active membership.
-    pub fn on_loaded(&mut self, pipeline: &mut Pipeline, now: Now) {
+    pub fn on_loaded(&mut self, pipeline: &mut CommitPipeline, now: Now) {
         let text =
             pipeline.tree().find(CONFIG_PATH).and_then(|number| pipeline.tree().data(number));
         self.loaded = text.and_then(|text| parse(text).ok());
-        let is_newer = |loaded: &Members| loaded.reconfig_zxid().0 > self.known.newest().version;
-        if self.is_outrun && self.is_dynamic && self.loaded.as_ref().is_some_and(is_newer) {
+        let is_newer =
+            |loaded: &EnsembleMembership| loaded.reconfig_zxid().0 > self.known.newest().version;
+        if self.is_outdated && self.is_dynamic && self.loaded.as_ref().is_some_and(is_newer) {
             // The earlier release has logged a reconfig that neither the file nor the stored record
             // has.
             self.known.proposed.clone_from(&self.loaded);
         }
-        pipeline.show_members(&self.known.committed, now);
+        pipeline.update_config_znode(&self.known.committed, now);
     }
 
     /// Records a proposed membership. It is stored before any later effect is carried out.
-    pub fn propose(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) {
+    pub fn propose(
+        &mut self,
+        cx: &mut StepContext,
+        voting: &mut ElectionDriver,
+        members: EnsembleMembership,
+    ) {
         self.propose_before(cx, voting, members, cx.effects.list.len());
     }
 
     /// Records a proposed membership, and stores it before the effect at `effect_index`.
     pub fn propose_before(
         &mut self,
-        cx: &mut Cx,
-        voting: &mut Voting,
-        members: Members,
+        cx: &mut StepContext,
+        voting: &mut ElectionDriver,
+        members: EnsembleMembership,
         effect_index: usize,
     ) {
         let committed = &self.known.committed;
@@ -142,7 +148,7 @@ impl Membership {
             .list
             .insert(effect_index, Effect::MembersProposed { members: Box::new(members.clone()) });
         let text = members.text.replace('\n', " ");
-        cx.log(Level::Info, format!("ensemble: configuration_proposed {text}"));
+        cx.log(LogLevel::Info, format!("ensemble: configuration_proposed {text}"));
 
         let sids = members.servers.keys().copied();
         let joining: Vec<Sid> = sids.filter(|sid| !committed.servers.contains_key(sid)).collect();
@@ -157,8 +163,13 @@ impl Membership {
 
     /// Proposes the active membership again with `version` if it has no version yet. The first
     /// leader does this for a membership that comes from a configuration file.
-    pub fn give_version(&mut self, cx: &mut Cx, voting: &mut Voting, version: Zxid) {
-        let Known { committed, proposed, .. } = &self.known;
+    pub fn assign_version(
+        &mut self,
+        cx: &mut StepContext,
+        voting: &mut ElectionDriver,
+        version: Zxid,
+    ) {
+        let KnownMemberships { committed, proposed, .. } = &self.known;
         if cx.config.reconfig_enabled && committed.version == 0 && proposed.is_none() {
             self.propose(cx, voting, committed.with_version(version.0));
         }
@@ -168,9 +179,9 @@ impl Membership {
     /// `leader` is the next leader, if the previous leader has named one.
     pub fn activate(
         &mut self,
-        cx: &mut Cx,
-        voting: &mut Voting,
-        members: Members,
+        cx: &mut StepContext,
+        voting: &mut ElectionDriver,
+        members: EnsembleMembership,
         leader: Option<Sid>,
     ) -> bool {
         if members.version <= self.known.committed.version {
@@ -179,7 +190,7 @@ impl Membership {
 
         let members = self.localized(members);
         let was_observer = self.is_observer();
-        cx.log(Level::Info, format!("{CONFIGURATION_IN_FORCE} version={:x}", members.version));
+        cx.log(LogLevel::Info, format!("{CONFIGURATION_IN_FORCE} version={:x}", members.version));
         // An older edit must not undo this change.
         if self.is_dynamic && members.reconfig_zxid() != Zxid::ZERO {
             // The server is about to rewrite its dynamic configuration file.
@@ -196,8 +207,8 @@ impl Membership {
         }
 
         let current = voting.election.current().leader;
-        let address = self.known.committed.voter_place(current);
-        let has_moved = address.is_none() || address != before.voter_place(current);
+        let address = self.known.committed.voter_addresses(current);
+        let has_moved = address.is_none() || address != before.voter_addresses(current);
         let leader_changes = match leader {
             Some(next) => next != current,
             None => has_moved,
@@ -210,12 +221,17 @@ impl Membership {
     ///
     /// Memberships with the same version come from configuration files, which are allowed to list
     /// different observers.
-    pub fn take(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> bool {
+    pub fn adopt_from_leader(
+        &mut self,
+        cx: &mut StepContext,
+        voting: &mut ElectionDriver,
+        members: EnsembleMembership,
+    ) -> bool {
         self.require_reconfig_of(&members);
         self.adopt_unproven(cx, voting, members)
     }
 
-    fn require_reconfig_of(&mut self, members: &Members) {
+    fn require_reconfig_of(&mut self, members: &EnsembleMembership) {
         if members.version > self.known.committed.version {
             self.required = members.reconfig_zxid();
         }
@@ -225,7 +241,12 @@ impl Membership {
     ///
     /// The membership may come from a dynamic configuration file that has outlived its data, for
     /// example after a restore. In that case, no server has the reconfig.
-    fn adopt_unproven(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> bool {
+    fn adopt_unproven(
+        &mut self,
+        cx: &mut StepContext,
+        voting: &mut ElectionDriver,
+        members: EnsembleMembership,
+    ) -> bool {
         let own = &self.known.committed;
         if members.version > own.version {
             self.activate(cx, voting, members, None);
@@ -235,12 +256,12 @@ impl Membership {
         let is_same =
             if own.is_voter(self.me) { members.same_quorums(own) } else { members.same_roles(own) };
         let differs = members.version == own.version && !is_same;
-        if !differs || self.voter_without_list().is_some() || bugs::on(Bug::FileTrusted) {
+        if !differs || self.legacy_voter().is_some() || bugs::on(PlantedBug::FileTrusted) {
             return false;
         }
 
         // If a server starts without data, a differing file does not count as an edit.
-        let is_edit = self.source == Source::Data
+        let is_edit = self.source == MembershipSource::Data
             && !self.file.same_roles(&members)
             && !self.supersedes(&self.file);
         self.known.edited = is_edit.then(|| self.file.clone());
@@ -249,7 +270,12 @@ impl Membership {
     }
 
     /// Replaces the active membership and returns the previous one.
-    fn replace(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> Members {
+    fn replace(
+        &mut self,
+        cx: &mut StepContext,
+        voting: &mut ElectionDriver,
+        members: EnsembleMembership,
+    ) -> EnsembleMembership {
         let before = std::mem::replace(&mut self.known.committed, members);
         let members = &self.known.committed;
         self.known.proposed.take_if(|next| next.version <= members.version);
@@ -284,10 +310,10 @@ impl Membership {
     /// it has heard from every voter in its file. A skipped voter may have a newer membership and
     /// newer data.
     pub fn would_skip_voter(&self, payload: &[u8]) -> bool {
-        if self.source != Source::File {
+        if self.source != MembershipSource::File {
             return false;
         }
-        let Some(Ok(theirs)) = notification::config(payload).map(Members::parse) else {
+        let Some(Ok(theirs)) = notification::config(payload).map(EnsembleMembership::parse) else {
             return false;
         };
         let is_skipped = |sid| !theirs.is_voter(sid) && !self.heard.contains(&sid);
@@ -296,25 +322,25 @@ impl Membership {
 
     /// Adopts the membership in a notification if it is newer, or if it is binding and this server
     /// only has its configuration file. Returns whether the set of servers has changed.
-    pub fn adopt(
+    pub fn adopt_from_notification(
         &mut self,
-        cx: &mut Cx,
-        voting: &mut Voting,
-        pipeline: &mut Pipeline,
+        cx: &mut StepContext,
+        voting: &mut ElectionDriver,
+        pipeline: &mut CommitPipeline,
         payload: &[u8],
     ) -> bool {
         self.learn_addresses(cx, voting, pipeline, payload);
 
         let own_version = self.known.committed.version;
-        let trailer = Trailer::of(payload);
+        let trailer = NotificationTrailer::decode(payload);
         let text = notification::config(payload).filter(|text| match trailer {
             Some(trailer) if trailer.version == own_version => {
-                trailer.binds && self.source == Source::File
+                trailer.is_binding && self.source == MembershipSource::File
             }
             Some(trailer) => trailer.version > own_version,
             None => self.is_dynamic && may_be_newer(text, own_version),
         });
-        let Some(Ok(members)) = text.map(Members::parse) else { return false };
+        let Some(Ok(members)) = text.map(EnsembleMembership::parse) else { return false };
         let version = trailer.map_or(members.version, |trailer| trailer.version);
         if trailer.is_none() && version <= own_version {
             return false;
@@ -324,14 +350,14 @@ impl Membership {
         let before = self.known.committed.clone();
         voting.trailer.recovery = voting.trailer.recovery.max(trailer.unwrap_or_default().recovery);
         let vote = notification::decode(self.me, payload).map(|received| received.vote);
-        if trailer.is_some_and(|trailer| trailer.binds)
+        if trailer.is_some_and(|trailer| trailer.is_binding)
             || vote.is_some_and(|vote| vote.zxid.0 >= version)
         {
             self.require_reconfig_of(&members);
         }
         self.adopt_unproven(cx, voting, self.with_own_address(members));
-        if self.source == Source::File {
-            self.source = Source::Peer;
+        if self.source == MembershipSource::File {
+            self.source = MembershipSource::Peer;
         }
 
         // A server that has logged an even newer membership needs a quorum of that membership too.
@@ -347,13 +373,13 @@ impl Membership {
             self.save(cx);
         }
 
-        pipeline.show_members(&self.known.committed, cx.now);
+        pipeline.update_config_znode(&self.known.committed, cx.now);
         !before.same_servers(&self.known.committed)
     }
 
     /// Returns `members` with this server's address taken from its own file, unless a reconfig
     /// created `members`. The other members also take a moved server's address from their files.
-    fn with_own_address(&self, members: Members) -> Members {
+    fn with_own_address(&self, members: EnsembleMembership) -> EnsembleMembership {
         let has_moved = !members.shares_address(&self.file, self.me)
             && self.file.servers.get(&self.me).is_some_and(|own| !own.has_wildcard());
         if has_moved && members.reconfig_zxid() == Zxid::ZERO {
@@ -366,21 +392,21 @@ impl Membership {
     /// from other copies that have discarded the same addresses.
     fn learn_addresses(
         &mut self,
-        cx: &mut Cx,
-        voting: &mut Voting,
-        pipeline: &mut Pipeline,
+        cx: &mut StepContext,
+        voting: &mut ElectionDriver,
+        pipeline: &mut CommitPipeline,
         payload: &[u8],
     ) {
         let active = &self.known.committed;
-        if active.servers.values().any(Member::lacks_address)
-            && let Some(Ok(theirs)) = notification::config(payload).map(Members::parse)
+        if active.servers.values().any(MemberEntry::lacks_address)
+            && let Some(Ok(theirs)) = notification::config(payload).map(EnsembleMembership::parse)
         {
             let completed = active.with_addresses(&theirs, |sid| {
-                active.servers.get(&sid).is_some_and(Member::lacks_address)
+                active.servers.get(&sid).is_some_and(MemberEntry::lacks_address)
                     && !theirs.servers[&sid].has_wildcard()
             });
             if completed != *active {
-                pipeline.show_members(&completed, cx.now);
+                pipeline.update_config_znode(&completed, cx.now);
                 self.replace(cx, voting, completed);
             }
         }
@@ -391,7 +417,7 @@ impl Membership {
     ///
     /// If the server kept the membership, it could be the only possible leader and still find no
     /// quorum. It would need a new voter that has the transaction and is therefore ahead of it.
-    pub fn forget_lost_proposal(&mut self, cx: &mut Cx, logged: Zxid) {
+    pub fn forget_lost_proposal(&mut self, cx: &mut StepContext, logged: Zxid) {
         // A membership from a file has no transaction. Its version is the first zxid of an epoch.
         let is_lost = |version: Zxid| version.counter() != 0 && logged < version;
         let Some(lost) = self.known.proposed.take_if(|next| is_lost(Zxid(next.version))) else {
@@ -401,7 +427,7 @@ impl Membership {
         cx.push(Effect::MembersProposed { members: Box::new(self.known.committed.clone()) });
         self.save(cx);
         let line = format!("ensemble: configuration_forgotten version={:x}", lost.version);
-        cx.log(Level::Warn, format!("{line} reason=\"its transaction is not in the log\""));
+        cx.log(LogLevel::Warn, format!("{line} reason=\"its transaction is not in the log\""));
     }
 }
 
@@ -412,7 +438,7 @@ fn may_be_newer(text: &str, version: i64) -> bool {
     i64::from_str_radix(digits.trim(), 16).is_ok_and(|theirs| theirs > version)
 }
 
-pub fn parse(data: &[u8]) -> Result<Members, String> {
+pub fn parse(data: &[u8]) -> Result<EnsembleMembership, String> {
     let text = std::str::from_utf8(data).map_err(|_| "the membership is not valid UTF-8")?;
-    Members::parse(text).map_err(|error| error.to_string())
+    EnsembleMembership::parse(text).map_err(|error| error.to_string())
 }

@@ -9,49 +9,52 @@ use std::collections::BTreeSet;
 use zk_wire::Zxid;
 
 use super::decision::{ReadAt, RoleSource, decide};
-use super::{Membership, Source};
-use crate::bugs::{self, Bug};
+use super::{MembershipSource, MembershipState};
+use crate::bugs::{self, PlantedBug};
 use crate::config::EnsembleConfig;
 use crate::effect::Effect;
-use crate::ids::Epochs;
-use crate::members::{Known, Member, Members, Sid};
-use crate::provenance::StoredList;
-use crate::replica::context::Cx;
-use crate::replica::ensemble::voting::Voting;
-use crate::request::reconfig::is_special;
+use crate::ids::StoredEpochs;
+use crate::members::{EnsembleMembership, KnownMemberships, MemberEntry, Sid};
+use crate::provenance::StoredMembership;
+use crate::replica::context::StepContext;
+use crate::replica::ensemble::voting::ElectionDriver;
+use crate::request::reconfig::is_loopback_or_wildcard;
 
-impl Membership {
-    pub fn new(config: &EnsembleConfig, is_dynamic: bool, epochs: Epochs) -> Membership {
+impl MembershipState {
+    pub fn new(config: &EnsembleConfig, is_dynamic: bool, epochs: StoredEpochs) -> MembershipState {
         let file = &config.members;
         // The version must be at least as high as that of any membership from before a recovery.
         let recovery = config.provenance.lineage.recovery().0;
         let version =
-            file.version.max(if bugs::on(Bug::ForeignListAdopted) { 0 } else { recovery });
-        let mut membership = Membership {
+            file.version.max(if bugs::on(PlantedBug::ForeignListAdopted) { 0 } else { recovery });
+        let mut membership = MembershipState {
             me: config.me,
-            known: Known { committed: file.with_version(version), ..Known::default() },
+            known: KnownMemberships {
+                committed: file.with_version(version),
+                ..KnownMemberships::default()
+            },
             loaded: None,
             was_member: file.version > 0,
-            source: Source::File,
+            source: MembershipSource::File,
             file: file.clone(),
             template: None,
             is_dynamic,
-            without_list: BTreeSet::new(),
+            legacy_voters: BTreeSet::new(),
             heard: BTreeSet::new(),
             is_unsaved: false,
             must_move_ports: false,
-            is_outrun: false,
+            is_outdated: false,
             may_be_copy: false,
             is_file_ignored: false,
             required: Zxid::ZERO,
         };
 
         if let Some(stored) = &config.list {
-            membership.is_outrun = stored.is_outrun(&config.provenance, epochs.current);
+            membership.is_outdated = stored.is_outdated(&config.provenance, epochs.current);
             membership.resume(stored.clone());
         }
         if membership.known.proposed.is_none()
-            || membership.is_outrun
+            || membership.is_outdated
             || file.version > membership.known.committed.version
         {
             membership.known.proposed.clone_from(&config.proposed);
@@ -66,38 +69,43 @@ impl Membership {
         membership
     }
 
-    fn resume(&mut self, stored: StoredList) {
-        self.source = Source::Data;
+    fn resume(&mut self, stored: StoredMembership) {
+        self.source = MembershipSource::Data;
         self.known.committed = stored.committed;
         self.known.proposed = stored.proposed;
         self.known.edited = stored.edited.then(|| stored.file.clone());
         self.file = stored.file;
         self.template = stored.template;
         self.remember_template();
-        self.without_list = stored.without_list;
+        self.legacy_voters = stored.without_list;
         self.required = stored.required;
     }
 
     /// Applies the configuration file after a reload.
-    pub fn on_file_read(&mut self, cx: &mut Cx, voting: &mut Voting, file: &Members) {
+    pub fn on_file_read(
+        &mut self,
+        cx: &mut StepContext,
+        voting: &mut ElectionDriver,
+        file: &EnsembleMembership,
+    ) {
         if *file != self.file {
             let members = self.reconcile(file.clone(), ReadAt::Reload);
             self.replace(cx, voting, members);
         }
     }
 
-    pub fn file(&self) -> &Members {
+    pub fn file(&self) -> &EnsembleMembership {
         &self.file
     }
 
     /// Returns a warning with a suggested fix if the configuration file differs from the active
     /// membership.
     pub fn warning(&self) -> Option<String> {
-        let Known { committed, edited, .. } = &self.known;
+        let KnownMemberships { committed, edited, .. } = &self.known;
         let listed = Vec::from_iter(self.file.voters());
         let voters = Vec::from_iter(committed.voters());
         let remedy = match edited {
-            _ if committed.servers.values().any(Member::lacks_address) => {
+            _ if committed.servers.values().any(MemberEntry::lacks_address) => {
                 "the data comes from an ensemble on other hosts, which this server does not \
                  contact; list every member in the configuration file, or, to use a copy of the \
                  data on its own, run `zk-agent recover`"
@@ -112,7 +120,7 @@ impl Membership {
                 "with reconfigEnabled, server lines without a version do not override a reconfig; \
                  change members and addresses with `zkctl reconfig` or `zkctl cluster`"
             }
-            Some(_) if !self.binds() => {
+            Some(_) if !self.is_binding() => {
                 "a voter runs ZooKeeper or an earlier release of zk-agent, so restart this server \
                  to apply the change"
             }
@@ -140,31 +148,31 @@ impl Membership {
         ))
     }
 
-    fn stored(&self) -> Option<StoredList> {
-        let Known { committed, proposed, edited, .. } = self.known.clone();
-        let list = StoredList {
+    fn stored(&self) -> Option<StoredMembership> {
+        let KnownMemberships { committed, proposed, edited, .. } = self.known.clone();
+        let list = StoredMembership {
             committed,
             proposed,
             file: self.file.clone(),
             template: self.template.clone(),
             edited: edited.is_some(),
-            without_list: self.without_list.clone(),
+            without_list: self.legacy_voters.clone(),
             required: self.required,
         };
-        (self.source == Source::Data).then_some(list)
+        (self.source == MembershipSource::Data).then_some(list)
     }
 
-    pub(super) fn save_before(&self, cx: &mut Cx, effect_index: usize) {
+    pub(super) fn save_before(&self, cx: &mut StepContext, effect_index: usize) {
         if let Some(list) = self.stored() {
             cx.effects.list.insert(effect_index, Effect::SaveList { list: Box::new(list) });
         }
     }
 
-    pub(super) fn save(&self, cx: &mut Cx) {
+    pub(super) fn save(&self, cx: &mut StepContext) {
         self.save_before(cx, cx.effects.list.len());
     }
 
-    pub fn save_if_changed(&mut self, cx: &mut Cx) {
+    pub fn save_if_changed(&mut self, cx: &mut StepContext) {
         if std::mem::take(&mut self.must_move_ports) {
             cx.push(Effect::MembersInForce {
                 members: Box::new(self.known.committed.clone()),
@@ -178,10 +186,11 @@ impl Membership {
 
     /// Stores the membership with the data when this server takes part in an epoch. Returns whether
     /// the active membership has changed as a result.
-    pub fn store(&mut self, cx: &mut Cx, voting: &mut Voting) -> bool {
-        self.is_outrun = false;
+    pub fn store(&mut self, cx: &mut StepContext, voting: &mut ElectionDriver) -> bool {
+        self.is_outdated = false;
         self.may_be_copy = false;
-        let is_new = std::mem::replace(&mut self.source, Source::Data) != Source::Data;
+        let is_new =
+            std::mem::replace(&mut self.source, MembershipSource::Data) != MembershipSource::Data;
         self.announce(voting);
         if !is_new {
             return false;
@@ -201,27 +210,33 @@ impl Membership {
     }
 
     /// Returns a voter that follows its own configuration file and cannot take part in a reconfig.
-    pub fn voter_without_list(&self) -> Option<Sid> {
-        let mut sids = self.without_list.iter().copied();
+    pub fn legacy_voter(&self) -> Option<Sid> {
+        let mut sids = self.legacy_voters.iter().copied();
         sids.find(|sid| !self.is_dynamic && self.known.committed.is_voter(*sid))
     }
 
     /// Returns whether the stored membership takes precedence over the configuration file.
-    pub fn binds(&self) -> bool {
-        self.source == Source::Data && self.voter_without_list().is_none()
+    pub fn is_binding(&self) -> bool {
+        self.source == MembershipSource::Data && self.legacy_voter().is_none()
     }
 
     /// Records that server `sid` has sent a notification, and whether it stores its membership.
-    pub fn meet(&mut self, cx: &mut Cx, voting: &mut Voting, sid: Sid, stores_membership: bool) {
+    pub fn record_peer(
+        &mut self,
+        cx: &mut StepContext,
+        voting: &mut ElectionDriver,
+        sid: Sid,
+        stores_membership: bool,
+    ) {
         if self.file.is_voter(sid) {
             self.heard.insert(sid);
         }
 
         let is_voter = self.known.electorate().is_voter(sid) || self.file.is_voter(sid);
         let has_changed = if stores_membership || !is_voter {
-            self.without_list.remove(&sid)
+            self.legacy_voters.remove(&sid)
         } else {
-            self.without_list.insert(sid)
+            self.legacy_voters.insert(sid)
         };
         if has_changed {
             self.save(cx);
@@ -231,23 +246,23 @@ impl Membership {
 
     /// Returns `members` in the form expected by servers that do not store a membership. Without
     /// `reconfigEnabled`, they expect the version from the configuration file.
-    pub fn disguised(&self, members: &Members) -> Members {
+    pub fn for_legacy_peer(&self, members: &EnsembleMembership) -> EnsembleMembership {
         if self.is_dynamic { members.clone() } else { members.with_version(self.file.version) }
     }
 
     /// Updates the membership that this server advertises in its notifications.
-    pub fn announce(&self, voting: &mut Voting) {
+    pub fn announce(&self, voting: &mut ElectionDriver) {
         voting.trailer.process.may_be_copy = self.may_be_copy;
-        voting.list = self.disguised(&self.known.committed).text;
+        voting.membership_text = self.for_legacy_peer(&self.known.committed).text;
         voting.trailer.version = self.known.committed.version;
-        voting.trailer.binds = self.binds();
+        voting.trailer.is_binding = self.is_binding();
     }
 
     /// Returns another server's membership with the addresses that are valid on this host.
     ///
     /// Addresses can differ between configuration files, most often because a server has 0.0.0.0 in
     /// its own line.
-    pub(super) fn localized(&self, members: Members) -> Members {
+    pub(super) fn localized(&self, members: EnsembleMembership) -> EnsembleMembership {
         if self.is_dynamic {
             return members.without_wildcards(self.me, &[&self.known.committed, &self.file]);
         }
@@ -256,10 +271,12 @@ impl Membership {
         let known = &self.known;
         // After a reconfig, an unedited file may have another server's address under the same ID.
         let is_current = members.version == 0 || known.edited.is_some();
-        let is_local = |member: &Member| member.quorum.iter().any(|(host, _)| is_special(host));
+        let is_local = |member: &MemberEntry| {
+            member.quorum.iter().any(|(host, _)| is_loopback_or_wildcard(host))
+        };
         let from_file =
             |sid| is_current || sid == self.me || members.servers.get(&sid).is_some_and(is_local);
         let members = members.with_addresses(file, from_file);
-        members.with_addresses(&known.committed, |_| self.source == Source::Data)
+        members.with_addresses(&known.committed, |_| self.source == MembershipSource::Data)
     }
 }
