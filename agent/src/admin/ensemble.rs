@@ -111,7 +111,7 @@ impl EnsembleInfo {
             }
         }
         if failures.is_empty() {
-            "the other voters accept connections; see the log for the cause".to_owned()
+            "the others accept connections, so see the log".to_owned()
         } else {
             failures.join(", ")
         }

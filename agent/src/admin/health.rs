@@ -30,10 +30,9 @@ pub struct Check {
 pub fn of_view(view: &View<'_>) -> Vec<Check> {
     let check = |name, is_vital, failure| Check { name, is_vital, failure };
     let busy_ms = view.disk.busy_ms();
-    let log =
-        (busy_ms > STUCK_MS).then(|| format!("a log write has been blocked for {busy_ms} ms"));
+    let log = (busy_ms > STUCK_MS).then(|| format!("a write has not returned for {busy_ms} ms"));
     let remedy = view.disk.snapshots.kept().obstacles.as_deref().unwrap_or("free some space");
-    let disk_full = format!("the transaction log disk is full, so writes are refused; {remedy}");
+    let disk_full = format!("the log's disk is full, and writes are refused; {remedy}");
     let trouble =
         |kind| view.core.trouble().filter(|(actual, _)| *actual == kind).map(|(_, reason)| reason);
 

@@ -43,7 +43,7 @@ impl std::fmt::Display for Unanswered {
         match self {
             Unanswered::Starting => f.write_str("the server is loading its data; try again soon"),
             Unanswered::Stalled(ms) => {
-                write!(f, "the event loop has been busy for {ms} ms; see the server's log")
+                write!(f, "the server's loop has been busy for {ms} ms; see its log")
             }
             Unanswered::Ended => f.write_str("the server has stopped"),
         }

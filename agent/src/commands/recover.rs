@@ -100,10 +100,7 @@ pub fn run(
         if options.json {
             return Ok(RecoverReport::default().into_json_line());
         }
-        return Ok(format!(
-            "{} already contains data, which was kept\n",
-            folders.data_dir.display()
-        ));
+        return Ok(format!("{} has data, which stays\n", folders.data_dir.display()));
     }
 
     let Stored { mut recovered, txn, lack } = load(folders, config, options)?;

@@ -43,10 +43,7 @@ fn signal_and_wait(pid: i32) -> Result<String, String> {
     kill(Pid::from_raw(pid), Signal::SIGHUP)
         .map_err(|error| format!("cannot signal {pid}: {error}"))?;
     if file().is_none() {
-        return Ok(
-            "reload requested; the result is unknown because $RUNTIME_DIRECTORY is not set\n"
-                .to_owned(),
-        );
+        return Ok("asked; without $RUNTIME_DIRECTORY the result is not known\n".to_owned());
     }
 
     let deadline = Instant::now() + RELOAD_TIMEOUT;

@@ -230,7 +230,7 @@ impl Settings {
     pub fn list(&self) -> Vec<String> {
         let Some(EnsembleConfig { members, me, .. }) = &self.core.ensemble else {
             return match &self.lone_line {
-                Some(line) => vec!["# this server, which is standalone".to_owned(), line.clone()],
+                Some(line) => vec!["# this server, which stands alone".to_owned(), line.clone()],
                 None => Vec::new(),
             };
         };
@@ -238,7 +238,7 @@ impl Settings {
         let observers = members.servers.len() - voters;
         let role = if members.is_voter(*me) { "a voter" } else { "an observer" };
         let me = match *me {
-            ensemble::UNKNOWN_ID => "unknown server".to_owned(),
+            ensemble::UNKNOWN_ID => "not known here which server".to_owned(),
             me => format!("server {me}, {role}"),
         };
         let comment = format!("# {me}, of {voters} voters and {observers} observers");

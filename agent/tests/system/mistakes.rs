@@ -67,7 +67,7 @@ fn a_lone_server_line_is_named() {
     let place = ConfigDir::new();
     let settings = place.load(&format!("{MEMBER}server.1=a:2888:3888\n")).unwrap();
     assert!(warnings(&settings).contains(":5: server.1: is the only server"), "{settings:?}");
-    assert!(settings.to_string().contains("is standalone\nserver.1=a:2888:3888\n"), "{settings}");
+    assert!(settings.to_string().contains("stands alone\nserver.1=a:2888:3888\n"), "{settings}");
     let meant = format!("{MEMBER}server.1=a:2888:3888\nstandaloneEnabled=true\n");
     assert_eq!(warnings(&place.load(&meant).unwrap()), "");
 }
@@ -258,7 +258,7 @@ fn a_file_is_checked_away_from_its_hosts() {
     assert_eq!(code, Some(0), "{text}");
     for wanted in [
         "\nclientPortAddress=zk1..invalid\n",
-        "\n# unknown server, of 4 voters and 0 observers\n",
+        "\n# not known here which server, of 4 voters and 0 observers\n",
         "\nserver.3=240.0.0.3:1:2:participant\n",
         "# warning: zoo.cfg:8: server.4: 4 voters survive no more failures than 3",
         "# warning: myid: myid: the file is missing, and no server.N line matches an address",

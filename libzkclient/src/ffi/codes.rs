@@ -106,7 +106,7 @@ pub(super) fn text(code: i32) -> &'static CStr {
         ZKC_INVALID_ACL => c"invalid acl",
         ZKC_AUTH_FAILED => c"authentication failed",
         ZKC_CLOSING => c"the handle is closed",
-        ZKC_NOTHING => c"no result is available",
+        ZKC_NOTHING => c"the wait has ended without a result, or there is none",
         ZKC_SESSION_MOVED => c"session moved to another server",
         ZKC_NOT_READ_ONLY => c"a write was sent to a read-only server",
         ZKC_EPHEMERAL_ON_LOCAL_SESSION => c"no ephemerals on a local session",
@@ -115,7 +115,7 @@ pub(super) fn text(code: i32) -> &'static CStr {
         ZKC_RECONFIG_DISABLED => c"reconfiguration is disabled",
         ZKC_REQUIRE_SASL_AUTH => c"the server requires authentication",
         ZKC_QUOTA_EXCEEDED => c"quota exceeded",
-        ZKC_THROTTLED => c"too many outstanding requests",
+        ZKC_THROTTLED => c"too many requests under way",
         _ => c"unknown error",
     }
 }

@@ -56,8 +56,8 @@ impl std::fmt::Display for ConnectFailure {
                  many connections, or the port may be wrong or need TLS)"
             }
             ConnectFailure::Foreign => {
-                "the response does not use the ZooKeeper protocol (is this the client port, and \
-                 does it need TLS?)"
+                "the answer is not ZooKeeper's protocol (is this the client port, and does it \
+                 need TLS?)"
             }
         })
     }

@@ -287,8 +287,8 @@ fn attribute_reply(
 
     let reason = match (reply.status.mode(), reply.member(ensemble)) {
         (Some(ServerMode::Standalone), _) => "is a standalone server".to_owned(),
-        (_, Some(other)) => format!("is server {other}; list each member's client port in -s"),
-        _ if is_anonymous => "does not accept sessions, so its ID is unknown".to_owned(),
+        (_, Some(other)) => format!("is server {other}; name each member's client port in -s"),
+        _ if is_anonymous => "opens no session, so its id is unknown".to_owned(),
         _ => "is another server".to_owned(),
     };
     let status = Status::Silent(NoAnswer::Other(format!("{address} {reason}")));

@@ -32,13 +32,13 @@ const PROBES_MAX: usize = 16;
 
 /// The reason why a member is not serving, as a machine-readable code and a message.
 type OutageCause = (&'static str, &'static str);
-const REFUSED: OutageCause = ("refused", "connection refused; the server is not running");
-const NO_ROUTE: OutageCause = ("no_route", "there is no route to the member's host");
-const NO_NAME: OutageCause = ("no_name", "the member's host name cannot be resolved");
+const REFUSED: OutageCause = ("refused", "it refuses connections: its process does not run");
+const NO_ROUTE: OutageCause = ("no_route", "there is no route to its host");
+const NO_NAME: OutageCause = ("no_name", "the name of its host does not resolve");
 const SILENT: OutageCause =
-    ("silent", "no response; the host is down or unreachable, or the server is hung");
-const NO_QUORUM: OutageCause = ("no_quorum", "the member is running but has no quorum");
-const NOT_CONNECTED: OutageCause = ("not_connected", "the member is not connected to this server");
+    ("silent", "it does not answer: its host is down or cut off, or its process hangs");
+const NO_QUORUM: OutageCause = ("no_quorum", "it runs, and has no quorum");
+const NOT_CONNECTED: OutageCause = ("not_connected", "it is not connected to this server");
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ObservedState {

@@ -152,7 +152,7 @@ fn verify_tells_what_is_needed_from_what_a_start_passes_over() {
     let skipped = |file: &str| {
         let lines = show().unwrap();
         let line = lines.lines().find(|line| line.contains(file)).unwrap().to_owned();
-        assert!(line.starts_with("skip ") && line.contains("skipped at startup"), "{line}");
+        assert!(line.starts_with("skip ") && line.contains("skips it"), "{line}");
     };
     damage(&test, 1, 3);
     skipped("log-0000000000000001");

@@ -104,7 +104,7 @@ impl DirectoryVerifier<'_> {
             if needed {
                 self.report(false, line);
             } else {
-                let line = format!("{line}; not needed, and skipped at startup");
+                let line = format!("{line}; not needed, a start skips it");
                 (self.on_finding)(Finding { verdict: Verdict::PassedOver, line, summary: None });
             }
         }
@@ -146,9 +146,7 @@ impl DirectoryVerifier<'_> {
             let cause = refusal.cause();
             damaged.retain(|line| *line != cause);
             damaged.push(if refusal.is_damage() && identity.server_id > 0 {
-                format!(
-                    "{cause}; do not truncate a member's log; fetch its data from the other members"
-                )
+                format!("{cause}; a member gets its data from the others, never by a cut")
             } else {
                 refusal.to_string()
             });
@@ -162,8 +160,8 @@ impl DirectoryVerifier<'_> {
                 None => damaged.push(format!("the log from {oldest} to {began} is missing")),
                 Some(1..) if !is_from_start => {
                     let line = format!(
-                        "the history begins at {oldest}: the snapshot that the older log depends \
-                         on is missing, or a purge has not finished"
+                        "the history begins at {oldest}: the state that the older log continues \
+                         is missing, or a purge has not finished"
                     );
                     self.report(true, line);
                 }
@@ -173,7 +171,7 @@ impl DirectoryVerifier<'_> {
 
         self.report_damaged(false, damaged);
         if let Some(base) = newest {
-            self.report(true, format!("the log continues from the snapshot at {base}"));
+            self.report(true, format!("the log goes on from the snapshot at {base}"));
         }
         let is_unused = snapshots.is_empty() && set.began().is_none();
         Ok(newest.is_none() && (identity.imported_zxid.is_some() || is_unused))
@@ -246,8 +244,8 @@ impl DirectoryVerifier<'_> {
                 (Err(error), _) => return Err(error),
                 (Ok(_), Some(gap)) => damaged.push(DiskError::from(gap).cause()),
                 (Ok(_), None) => {
-                    let first = segment.first.map(|first| format!("starts at {}", first.zxid));
-                    let contents = first.as_deref().unwrap_or("no transactions");
+                    let first = segment.first.map(|first| format!("txns from {} on", first.zxid));
+                    let contents = first.as_deref().unwrap_or("no txns");
                     self.report_intact(&segment.path, Some(contents));
                 }
             }
@@ -314,7 +312,7 @@ impl DirectoryVerifier<'_> {
             (self.progress)(self.done_bytes + offset, self.total_bytes);
             match reader.next_record().context("read", path)? {
                 Next::Record(_) => txns += 1,
-                Next::End => return Ok((true, format!("{txns} transactions"))),
+                Next::End => return Ok((true, format!("{txns} txns"))),
                 Next::Bad(detail) => return Ok((false, format!("offset {offset}: {detail}"))),
             }
         }
@@ -348,7 +346,7 @@ fn load_as_at_startup(dirs: &Folders, is_running: bool) -> Result<()> {
     check_folders(dirs)?;
     check_end(dirs, last, stored, false)?;
     if last < committed && !dirs.logs.join(WAS_CUT).exists() {
-        let detail = format!("the data ends at {last}, but {committed} was committed");
+        let detail = format!("the data ends at {last}, and {committed} was committed");
         return Err(DiskError::Damaged { detail, remedy: if_lost(dirs) });
     }
     Ok(())

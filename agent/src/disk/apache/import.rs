@@ -61,10 +61,7 @@ pub fn import(data: &Path, logs: &Path, replay: &mut dyn Replay) -> Result<Optio
 
     let mut notes = Vec::new();
     for path in &files.strange {
-        notes.push(format!(
-            "{} is ignored because of its name, although ZooKeeper would read it",
-            path.display()
-        ));
+        notes.push(format!("{} is not read, though Apache's server would", path.display()));
     }
     let snapshot = load_snapshot(&files, replay, &mut notes)?;
     check_complete(&files, snapshot, data, logs)?;
@@ -89,17 +86,15 @@ pub fn import(data: &Path, logs: &Path, replay: &mut dyn Replay) -> Result<Optio
 
     let LogImporter { last, txns, mut notes, closes_without_paths, duplicates, .. } = logs;
     if duplicates > 0 {
-        notes.push(format!("{duplicates} transactions appear more than once in the logs"));
+        notes.push(format!("{duplicates} txns of the logs are there more than once"));
     }
     if closes_without_paths > 0 {
         notes.push(format!(
-            "{closes_without_paths} closeSession transactions have a digest but no path list"
+            "{closes_without_paths} closeSession txns without a list, but with a digest"
         ));
     }
     if snapshot.is_none() && txns == 0 {
-        notes.push(
-            "the logs are empty and there is no snapshot, so there is nothing to import".into(),
-        );
+        notes.push("there are logs without a txn and no snapshot: nothing to read".into());
     }
     let epochs = import_epochs(data, last, &mut notes)?;
     Ok(Some(Imported { last, snapshot, txns, epochs, notes }))
@@ -401,11 +396,10 @@ fn import_epochs(data: &Path, last: Zxid, notes: &mut Vec<String>) -> Result<Epo
         let raised = unfinished.filter(|epoch| *epoch >= txn_epoch).unwrap_or(txn_epoch);
         if unfinished.is_none() && !updating && accepted.is_some_and(|epoch| epoch < txn_epoch) {
             notes.push(format!(
-                "acceptedEpoch and currentEpoch are below the epoch {txn_epoch} of the last \
-                 transaction"
+                "acceptedEpoch and currentEpoch are below the epoch {txn_epoch} of the newest txn"
             ));
         }
-        notes.push(format!("currentEpoch raised from {current} to {raised} to match the log"));
+        notes.push(format!("currentEpoch raised from {current} to {raised} by the log"));
         current = raised;
     }
     Ok(Epochs { accepted: accepted.unwrap_or(current).max(current), current })

@@ -143,7 +143,7 @@ fn gaps_and_going_back_are_refused_and_harmless_repeats_are_said() {
     fixture.log(START + 1, &repeated);
     let (imported, state) = fixture.import().unwrap();
     assert_eq!((zxids(&state), imported.notes.len()), (vec![1, 2, 3, 4], 1));
-    assert!(imported.notes[0].starts_with("3 transactions"), "{:?}", imported.notes);
+    assert!(imported.notes[0].starts_with("3 txns"), "{:?}", imported.notes);
 }
 
 #[test]

@@ -113,7 +113,7 @@ int main(int argc, char **argv) {
   not_reached(unknown, "unknown host");
   not_reached(argv[2], "connection refused");
   not_reached(argv[3], "accepts the connection but does not answer");
-  not_reached(argv[4], "does not use the ZooKeeper protocol");
+  not_reached(argv[4], "not ZooKeeper's protocol");
   wrong_options(argv[1]);
   while_it_tries(argv[2]);
   connected(argv[1]);

@@ -167,8 +167,9 @@ fn k10_no_hold_outlasts_a_standalone_period() {
     for (writes, effects) in (0..30).flat_map(|effects| [(0, effects), (1, effects)]) {
         let world = World::client_moves_to_standalone(writes, effects);
         // If the leader loses power while the observer is connecting, the hold runs out first.
-        let has_run_out =
-            world.has_logged("silent in discovery") && world.has_logged("count=0 closed=1");
+        let has_run_out = world
+            .has_logged("stopped responding while this server was waiting for the new epoch")
+            && world.has_logged("count=0 closed=1");
         assert!(world.has_logged("has missed a leader") || has_run_out, "{:#?}", world.trace);
         assert!(!world.has(0, "/lost") && !world.has(1, "/lost"), "{writes}, {effects}");
         assert_eq!(world.has(1, "/new0"), writes > 0, "{effects}");

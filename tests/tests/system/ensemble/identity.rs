@@ -145,6 +145,8 @@ fn a_second_process_with_one_id_is_refused() {
     }
     assert_eq!(ensemble.leader(), Some(leader));
     assert!(!ensemble.printed(member, 0).contains("looking for a leader reason=\"the leader"));
+    assert!(!ensemble.printed(member, 0).contains("history has diverged"));
+    assert!(!ensemble.printed(member, 0).contains("the elected leader is not in"));
     ensemble.servers[member].kill();
     ensemble.wait_until("the other in its place", |_| {
         four_letter::mode(twin.address()).as_deref() == Some("follower")

@@ -142,7 +142,7 @@ fn settings_are_checked_up_to_the_other_members() {
     let (name, hosts) = ("web".to_owned(), vec!["127.0.0.1".to_owned()]);
     ca.issue(Wish { name, hosts, usage: (true, false), ..Wish::default() });
     for (own, cause) in [
-        ("zk2.pem", "it names 127.0.0.2, but the membership lists 127.0.0.1"),
+        ("zk2.pem", "it names 127.0.0.2, and the server list has 127.0.0.1"),
         ("web.pem", "usage"),
         ("none.pem", "No such file"),
     ] {

@@ -164,7 +164,7 @@ pub fn server(ca: PathBuf, cert: PathBuf, address: &str) -> Result<Option<String
 fn check_server(args: &Check, address: &str) -> Found {
     let Some((host, Ok(port))) = address.rsplit_once(':').map(|(host, port)| (host, port.parse()))
     else {
-        let reason = "there is no such file, and the argument is not of the form host:port";
+        let reason = "there is no such file, and it does not read host:port";
         return Err(Failure::new(exit::NOT_REACHED, reason.to_owned()));
     };
     let settings = settings(args, args.cert.as_deref())?;

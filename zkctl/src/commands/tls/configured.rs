@@ -55,7 +55,7 @@ pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
     }
 
     if results.is_empty() {
-        return Err(Failure::new(exit::NO, "the file has no TLS settings; see zkctl tls init"));
+        return Err(Failure::new(exit::NO, "it has no settings for TLS; see zkctl tls init"));
     }
     Ok(results)
 }
@@ -217,8 +217,8 @@ impl CheckedConfig {
         let names = printable(&names.join(", "));
         let hosts = hosts.join(", ");
         Some(format!(
-            "it names {names}, but the membership lists {hosts}; issue a certificate with that \
-             name, unless this host has not joined yet"
+            "it names {names}, and the server list has {hosts}; issue one with that name, unless \
+             this host has yet to join"
         ))
     }
 }

@@ -119,12 +119,12 @@ fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     let dir = args.dir.display();
     let first = &subjects[0].name;
     ctx.printer.text(&format!(
-        "{dir}/ca.key signs all certificates. Back it up, and do not copy it to the servers.\n\
-         To install the files and enable TLS on running servers:\n\n\
+        "{dir}/ca.key signs everything else: keep it off the servers, and keep a copy.\n\
+         Servers that run get the files and TLS by one command:\n\n\
          zkctl -s {first}:{port} tls enable --dir {dir}\n\n\
-         For manual setup, give each host {dir}/ca.pem and its own file, readable only by the \
-         user zk-agent.\n\
-         On {first}, add these lines to zoo.cfg to open a TLS port:\n\n\
+         By hand: copy {dir}/ca.pem to each host, and to each its own file, readable by the user \
+         zk-agent alone.\n\
+         On {first} these lines of zoo.cfg open a port for TLS:\n\n\
          secureClientPort=2281\n\
          ssl.keyStore.location=/etc/zk-agent/{first}.pem\n\
          ssl.trustStore.location=/etc/zk-agent/ca.pem\n\n\

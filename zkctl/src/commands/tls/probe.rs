@@ -66,7 +66,7 @@ pub fn verified(info: Info, fault: Option<String>) -> Found {
         days_left @ 0..=EXPIRY_WARNING_DAYS => Some(format!("it ends in {days_left} days")),
         _ => None,
     };
-    Ok((info, fault.or(expiry_warning.map(|text| text + "; issue a new one with zkctl tls renew"))))
+    Ok((info, fault.or(expiry_warning.map(|text| text + "; issue a new one by zkctl tls renew"))))
 }
 
 /// Connects with TLS, sends `word`, and returns the server's certificate.
@@ -93,7 +93,7 @@ pub fn dial(settings: &Settings, host: &str, port: u16, word: &[u8]) -> Result<I
     let session = handshake().map_err(|error| {
         let was_closed =
             [ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset].contains(&error.kind());
-        let hint = if was_closed { "; this port may not accept TLS yet" } else { "" };
+        let hint = if was_closed { "; this port may take no TLS yet" } else { "" };
         Failure::new(exit::NOT_REACHED, format!("{error}{hint}"))
     })?;
     leaf(session.certificates().unwrap_or_default())

@@ -116,17 +116,16 @@ impl Custody {
         let last = last.max(self.floor());
         let recovery = self.lineage().recovery();
         let remedy = if recovery != Zxid::ZERO && recovery >= self.lineage().txn_through(last) {
-            "this server was just restored or recovered: to continue from its data, run `zkctl \
-             cluster init HOST... --set-aside` on the other members; to discard its data, run \
-             `zkctl cluster replace` here"
+            "it was just restored or recovered: to go on from that, run `zkctl cluster init \
+             HOST... --set-aside` on the others; to give it up, run `zkctl cluster replace` here"
         } else {
-            "to set its data aside, run `zkctl cluster replace` here; to continue from its data, \
-             stop the other members and run `zkctl cluster recover` here"
+            "run `zkctl cluster replace` here to set them aside, or stop the others and run \
+             `zkctl cluster recover` here to go on from them"
         };
         let reason = format!(
-            "this server has transactions through {last} (committed through at least {floor}), \
-             some of which are missing on the leader, server {leader}, so it keeps its files and \
-             does not join; {remedy}"
+            "this server has txns through {last} (committed: {floor} at least) that are not all \
+             in the history of the leader, server {leader}, so it keeps its files and does not \
+             join; {remedy}"
         );
         self.set_diverged(cx, reason);
     }
@@ -142,9 +141,9 @@ impl Custody {
         if predates {
             let reason = format!(
                 "the ensemble was recovered without this server, whose history ends at {last}, so \
-                 it keeps its files and does not join; to set the files aside, run `zkctl cluster \
-                 init` here with the new hosts, or `zkctl cluster join --set-aside` if this host \
-                 is not among them"
+                 it keeps its files and does not join; to set them aside, run `zkctl cluster init` \
+                 here with the new hosts, or `zkctl cluster join --set-aside` if this host is not \
+                 among them"
             );
             self.set_diverged(cx, reason);
         }
@@ -168,7 +167,7 @@ impl Custody {
         if let Some(sid) = recovered {
             let reason = format!(
                 "the ensemble was recovered without this server and now runs at the address of \
-                 server {sid}, so this server keeps its files and does not serve; to set the files \
+                 server {sid}, so this server keeps its files and does not serve; to set them \
                  aside, run `zkctl cluster init` here with the new hosts, or `zkctl cluster join \
                  --set-aside` if this host is not among them; if the recovery was a mistake, stop \
                  the recovered servers and restart this one"

@@ -216,23 +216,20 @@ impl Ensemble {
             (Some(reason), _) => (Trouble::Diverged, reason),
             (_, Some(Repair::Waiting | Repair::Fetching)) => (
                 Trouble::Repairing,
-                "this server's data is damaged, and it is waiting for a snapshot from a leader \
-                 that a quorum of the other members follows; if no such leader can be elected, for \
-                 example because all members were restored from copies of running servers, see \
-                 `zkctl cluster recover`, whose option --from DATADIR continues from the last \
-                 complete state",
+                "this server's data is damaged, and it waits for the database of a leader that a \
+                 quorum of the others follows; if there can be none, for example because all \
+                 members were restored from copies of running servers, see `zkctl cluster \
+                 recover`, whose option --from DATADIR continues from the last complete state",
             ),
             (_, Some(Repair::CatchingUp)) => (
                 Trouble::Repairing,
-                "this server has repaired its data and is catching up; it does not vote until it \
-                 has caught up, so if the other members cannot elect a leader, see `zkctl cluster \
-                 recover`",
+                "this server has repaired its data, and catches up; until then it does not vote, \
+                 so if the other members cannot elect a leader, see `zkctl cluster recover`",
             ),
             _ if comparison.difference != 0 => (
                 Trouble::WrongTree,
-                "digest mismatch: this server's tree differs from the leader's; unless the server \
-                 repairs itself, find out which tree is correct and run `zkctl cluster replace` on \
-                 the other server",
+                "digest mismatch: this server's tree is not the leader's; unless it repairs \
+                 itself, find out which is right, and run `zkctl cluster replace` on the other",
             ),
             _ => return None,
         };
