@@ -43,7 +43,7 @@ impl std::fmt::Display for QueryError {
         match self {
             QueryError::Starting => f.write_str("the server is loading its data; try again soon"),
             QueryError::Stalled(ms) => {
-                write!(f, "the event loop has been busy for {ms} ms; see the server's log")
+                write!(f, "the server's loop has been busy for {ms} ms; see its log")
             }
             QueryError::Stopped => f.write_str("the server has stopped"),
         }

@@ -101,10 +101,7 @@ pub fn run(
         if options.json {
             return Ok(RecoverReport::default().into_json_line());
         }
-        return Ok(format!(
-            "{} already contains data, which was kept\n",
-            folders.data_dir.display()
-        ));
+        return Ok(format!("{} has data, which stays\n", folders.data_dir.display()));
     }
 
     let StoredState { mut recovered, last_txn, startup_error } = load(folders, config, options)?;

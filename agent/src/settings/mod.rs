@@ -241,7 +241,7 @@ impl ServerSettings {
     pub fn membership_lines(&self) -> Vec<String> {
         let Some(EnsembleConfig { members, me, .. }) = &self.core.ensemble else {
             return match &self.standalone_line {
-                Some(line) => vec!["# this server, which is standalone".to_owned(), line.clone()],
+                Some(line) => vec!["# this server, which stands alone".to_owned(), line.clone()],
                 None => Vec::new(),
             };
         };
@@ -249,7 +249,7 @@ impl ServerSettings {
         let observers = members.servers.len() - voters;
         let role = if members.is_voter(*me) { "a voter" } else { "an observer" };
         let me = match *me {
-            ensemble::UNKNOWN_ID => "unknown server".to_owned(),
+            ensemble::UNKNOWN_ID => "not known here which server".to_owned(),
             me => format!("server {me}, {role}"),
         };
         let comment = format!("# {me}, of {voters} voters and {observers} observers");

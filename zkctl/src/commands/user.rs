@@ -45,7 +45,7 @@ pub struct UserConfigArgs {
 #[derive(Clone, Debug, clap::Args)]
 pub struct UserArgs {
     /// The user name. Its identity in ACLs is sasl:NAME
-    #[arg(value_parser = parse_name_argument)]
+    #[arg(value_parser = parse_user_name)]
     pub name: String,
     #[command(flatten)]
     pub conf: UserConfigArgs,
@@ -72,7 +72,7 @@ struct UserFiles {
     lines: Vec<String>,
 }
 
-fn parse_name_argument(line: &str) -> Option<&str> {
+fn user_in_line(line: &str) -> Option<&str> {
     if line.starts_with('#') {
         return None;
     }
@@ -128,7 +128,7 @@ impl UserFiles {
     }
 
     fn add(&mut self, name: &str, password: &str, is_super: bool) -> Result<()> {
-        self.lines.retain(|line| parse_user_name(line) != Some(name));
+        self.lines.retain(|line| user_in_line(line) != Some(name));
         self.lines.push(format!("{name}:{password}"));
         if self.settings.value(USERS).is_none() {
             self.settings.set(USERS, &self.path.to_string_lossy());
@@ -143,12 +143,12 @@ impl UserFiles {
     }
 
     fn remove(&mut self, name: &str) -> Result<()> {
-        if !self.lines.iter().any(|line| parse_user_name(line) == Some(name)) {
+        if !self.lines.iter().any(|line| user_in_line(line) == Some(name)) {
             let message =
                 format!("{} has no user {name}; see zkctl user list", self.path.display());
             return Err(CommandFailure::new(exit::CHECK_FAILED, message));
         }
-        self.lines.retain(|line| parse_user_name(line) != Some(name));
+        self.lines.retain(|line| user_in_line(line) != Some(name));
         let keys = self.super_keys(name);
         self.settings.remove(|key| keys.iter().any(|super_key| super_key == key));
         Ok(())
@@ -261,7 +261,7 @@ pub fn run(ctx: &mut CommandContext<'_>, command: &UserCommand) -> Result<()> {
                 let row = |name| {
                     vec![json!(name), json!(!files.super_keys(name).is_empty()), json!(files.path)]
                 };
-                rows.extend(files.lines.iter().filter_map(|line| parse_user_name(line)).map(row));
+                rows.extend(files.lines.iter().filter_map(|line| user_in_line(line)).map(row));
             }
             ctx.printer.rows(&["user", "super", "file"], rows)
         }

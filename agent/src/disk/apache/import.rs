@@ -65,10 +65,7 @@ pub fn import(
 
     let mut notes = Vec::new();
     for path in &files.nonstandard {
-        notes.push(format!(
-            "{} is ignored because of its name, although ZooKeeper would read it",
-            path.display()
-        ));
+        notes.push(format!("{} is not read, though Apache's server would", path.display()));
     }
     let snapshot = load_snapshot(&files, replay, &mut notes)?;
     check_complete(&files, snapshot, data, logs)?;
@@ -93,17 +90,15 @@ pub fn import(
 
     let LogImporter { last, txns, mut notes, closes_without_paths, duplicates, .. } = logs;
     if duplicates > 0 {
-        notes.push(format!("{duplicates} transactions appear more than once in the logs"));
+        notes.push(format!("{duplicates} txns of the logs are there more than once"));
     }
     if closes_without_paths > 0 {
         notes.push(format!(
-            "{closes_without_paths} closeSession transactions have a digest but no path list"
+            "{closes_without_paths} closeSession txns without a list, but with a digest"
         ));
     }
     if snapshot.is_none() && txns == 0 {
-        notes.push(
-            "the logs are empty and there is no snapshot, so there is nothing to import".into(),
-        );
+        notes.push("there are logs without a txn and no snapshot: nothing to read".into());
     }
     let epochs = import_epochs(data, last, &mut notes)?;
     Ok(Some(ImportSummary { last, snapshot, txns, epochs, notes }))
@@ -410,11 +405,10 @@ fn import_epochs(data: &Path, last: Zxid, notes: &mut Vec<String>) -> Result<Sto
         let raised = unfinished.filter(|epoch| *epoch >= txn_epoch).unwrap_or(txn_epoch);
         if unfinished.is_none() && !updating && accepted.is_some_and(|epoch| epoch < txn_epoch) {
             notes.push(format!(
-                "acceptedEpoch and currentEpoch are below the epoch {txn_epoch} of the last \
-                 transaction"
+                "acceptedEpoch and currentEpoch are below the epoch {txn_epoch} of the newest txn"
             ));
         }
-        notes.push(format!("currentEpoch raised from {current} to {raised} to match the log"));
+        notes.push(format!("currentEpoch raised from {current} to {raised} by the log"));
         current = raised;
     }
     Ok(StoredEpochs { accepted: accepted.unwrap_or(current).max(current), current })

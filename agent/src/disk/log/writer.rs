@@ -78,13 +78,7 @@ impl LogWriter {
     /// Fails if the segment cannot be opened or created, or if a thread cannot be started.
     pub fn start(position: LogPosition, force_sync: bool, wake: WakeFn) -> Result<LogWriter> {
         let LogPosition {
-            folders,
-            mut segment_dir,
-            last,
-            current,
-            mut segments,
-            mut spares,
-            ..
+            folders, mut segment_dir, last, current, mut segments, mut spares, ..
         } = position;
         segment_dir.force_sync = force_sync;
         let dir = segment_dir.dir.clone();

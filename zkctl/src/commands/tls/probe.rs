@@ -70,7 +70,7 @@ pub fn with_expiry_check(info: CertificateInfo, fault: Option<String>) -> Certif
         days_left @ 0..=EXPIRY_WARNING_DAYS => Some(format!("it ends in {days_left} days")),
         _ => None,
     };
-    Ok((info, fault.or(expiry_warning.map(|text| text + "; issue a new one with zkctl tls renew"))))
+    Ok((info, fault.or(expiry_warning.map(|text| text + "; issue a new one by zkctl tls renew"))))
 }
 
 /// Connects with TLS, sends `word`, and returns the server's certificate.
@@ -102,7 +102,7 @@ pub fn fetch_certificate(
     let session = handshake().map_err(|error| {
         let was_closed =
             [ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset].contains(&error.kind());
-        let hint = if was_closed { "; this port may not accept TLS yet" } else { "" };
+        let hint = if was_closed { "; this port may take no TLS yet" } else { "" };
         CommandFailure::new(exit::UNREACHABLE, format!("{error}{hint}"))
     })?;
     leaf(session.certificates().unwrap_or_default())
