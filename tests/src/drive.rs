@@ -11,7 +11,9 @@ pub mod model;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
-use zk_core::{Config, ConnId, Effect, Effects, Event, LoadedState, Now, Replica, StateLoader};
+use zk_core::{
+    Config, ConnId, Effect, Effects, Event, LoadError, LoadedState, Now, Replica, StateLoader,
+};
 use zk_wire::frame::{self, FrameStatus};
 use zk_wire::{Code, Op, Stat, Zxid};
 
@@ -231,7 +233,7 @@ pub fn load(
     config: &Config,
     snapshot: Option<&CollectedSnapshot>,
     log: &[(Zxid, Vec<u8>)],
-) -> Result<LoadedState, String> {
+) -> Result<LoadedState, LoadError> {
     let mut loader = StateLoader::new(config);
     let mut snapshot_zxid = Zxid::ZERO;
     if let Some(snapshot) = snapshot {

@@ -42,7 +42,7 @@ pub use config::{
 pub use effect::{Effect, Effects};
 pub use event::{Event, SaslStep};
 pub use ids::{ConnId, EnsembleId, PeerId, PeerPort, StoredEpochs};
-pub use load::{LoadedState, StateLoader};
+pub use load::{LoadError, LoadedState, StateLoader};
 pub use members::{EnsembleMembership, MemberEntry, host_matches_name};
 pub use replica::Replica;
 pub use time::Now;

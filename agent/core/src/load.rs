@@ -4,14 +4,15 @@
 //! Replay therefore tolerates changes that have already been applied.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
-use zk_wire::jute::Reader;
+use zk_wire::jute::{DecodeError, Reader};
 use zk_wire::request::AclList;
-use zk_wire::{Acl, StatPersisted, Zxid};
+use zk_wire::{Acl, Code, StatPersisted, Zxid};
 
 use crate::config::Config;
 use crate::ids::StoredEpochs;
-use crate::tree::assembly::SnapshotAssembler;
+use crate::tree::assembly::{AssemblyError, SnapshotAssembler};
 use crate::tree::preallocation::PreallocatedChunks;
 use crate::tree::{DataTree, acl_table};
 use crate::txn::{Txn, TxnBody, TxnHeader};
@@ -127,10 +128,10 @@ impl StateLoader {
     }
 
     /// Loads the next piece of a zk-agent snapshot.
-    pub fn load_piece(&mut self, bytes: &[u8]) -> Result<(), String> {
+    pub fn load_piece(&mut self, bytes: &[u8]) -> Result<(), LoadError> {
         self.begun = true;
         let assembly = self.assembly.get_or_insert_default();
-        assembly.add_piece(&mut self.tree, bytes).map_err(|error| error.to_string())
+        assembly.add_piece(&mut self.tree, bytes).map_err(LoadError::Assembly)
     }
 
     /// Loads several pieces into preallocated memory. Fill `chunks` again before the next call.
@@ -138,14 +139,14 @@ impl StateLoader {
         &mut self,
         mut pieces: impl Iterator<Item = &'a [u8]>,
         chunks: &mut PreallocatedChunks,
-    ) -> Result<(), String> {
+    ) -> Result<(), LoadError> {
         self.begun = true;
         let assembly = self.assembly.get_or_insert_default();
         self.tree
             .with_preallocated(chunks, |tree| {
                 pieces.try_for_each(|bytes| assembly.add_piece(tree, bytes))
             })
-            .map_err(|error| error.to_string())
+            .map_err(LoadError::Assembly)
     }
 
     /// Loads a session from a ZooKeeper snapshot.
@@ -155,10 +156,10 @@ impl StateLoader {
     }
 
     /// Loads a jute-encoded ACL from a ZooKeeper snapshot.
-    pub fn load_acl(&mut self, number: i64, list: &[u8]) -> Result<(), String> {
+    pub fn load_acl(&mut self, number: i64, list: &[u8]) -> Result<(), LoadError> {
         self.begun = true;
         let list = AclList::scan(&mut Reader::new(list))
-            .map_err(|error| format!("cannot decode ACL {number}: {error}"))?;
+            .map_err(|source| LoadError::InvalidAcl { number, source })?;
         self.acls.insert(number, self.tree.acls.intern(list.bytes()));
         Ok(())
     }
@@ -175,7 +176,7 @@ impl StateLoader {
         data: Option<&[u8]>,
         acl: i64,
         stat: &StatPersisted,
-    ) -> Result<(), String> {
+    ) -> Result<(), LoadError> {
         self.begun = true;
         let acl = match acl {
             -1 => acl_table::OPEN,
@@ -189,26 +190,24 @@ impl StateLoader {
         };
         self.tree
             .load(path, data, acl, stat)
-            .map_err(|code| format!("cannot load znode {path:?}: {code}"))?;
+            .map_err(|code| LoadError::InvalidZnode { path: path.to_owned(), code })?;
         Ok(())
     }
 
     /// Finishes loading a snapshot, and verifies that it is complete and was taken at `zxid`.
-    pub fn snapshot_end(&mut self, zxid: Zxid) -> Result<(), String> {
+    pub fn snapshot_end(&mut self, zxid: Zxid) -> Result<(), LoadError> {
         if let Some(assembly) = self.assembly.take() {
             if !assembly.is_complete() {
-                return Err("the snapshot has no end marker".to_owned());
+                return Err(LoadError::MissingEndMarker);
             }
             let actual = assembly.head().expect("a complete snapshot has a header").zxid;
             if actual != zxid {
-                return Err(format!(
-                    "the snapshot was taken at zxid {actual}, but is named {zxid}"
-                ));
+                return Err(LoadError::WrongSnapshotZxid { actual, expected: zxid });
             }
             self.sessions.extend(assembly.sessions);
         }
         if self.tree.is_empty() {
-            return Err("the snapshot has no root znode".to_owned());
+            return Err(LoadError::MissingRoot);
         }
         self.tree.reclassify_ephemerals(&self.sessions);
         self.tree.mark_applied(zxid);
@@ -241,11 +240,10 @@ impl StateLoader {
     }
 
     /// Replays a transaction that follows the snapshot.
-    pub fn replay_txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), String> {
-        let txn = Txn::decode(bytes)
-            .map_err(|error| format!("cannot decode transaction {zxid}: {error}"))?;
+    pub fn replay_txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), LoadError> {
+        let txn = Txn::decode(bytes).map_err(|source| LoadError::InvalidTxn { zxid, source })?;
         if txn.header.zxid != zxid {
-            return Err(format!("log record {zxid} contains transaction {}", txn.header.zxid));
+            return Err(LoadError::WrongTxnZxid { actual: txn.header.zxid, expected: zxid });
         }
 
         self.begin();
@@ -329,6 +327,62 @@ impl StateLoader {
         self.tree.load(path, Some(b""), acl, &stat).expect("parents are inserted first");
     }
 }
+
+/// The reason why a snapshot or a transaction cannot be loaded.
+#[derive(Debug)]
+pub enum LoadError {
+    Assembly(AssemblyError),
+    /// A record is malformed. The caller adds the record's location to the message.
+    Decode(DecodeError),
+    InvalidAcl {
+        number: i64,
+        source: DecodeError,
+    },
+    InvalidZnode {
+        path: String,
+        code: Code,
+    },
+    InvalidTxn {
+        zxid: Zxid,
+        source: DecodeError,
+    },
+    MissingEndMarker,
+    MissingRoot,
+    WrongSnapshotZxid {
+        actual: Zxid,
+        expected: Zxid,
+    },
+    WrongTxnZxid {
+        actual: Zxid,
+        expected: Zxid,
+    },
+}
+
+impl fmt::Display for LoadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Assembly(error) => write!(f, "{error}"),
+            Self::Decode(error) => write!(f, "{error}"),
+            Self::InvalidAcl { number, source } => {
+                write!(f, "cannot decode ACL {number}: {source}")
+            }
+            Self::InvalidZnode { path, code } => write!(f, "cannot load znode {path:?}: {code}"),
+            Self::InvalidTxn { zxid, source } => {
+                write!(f, "cannot decode transaction {zxid}: {source}")
+            }
+            Self::MissingEndMarker => f.write_str("the snapshot has no end marker"),
+            Self::MissingRoot => f.write_str("the snapshot has no root znode"),
+            Self::WrongSnapshotZxid { actual, expected } => {
+                write!(f, "the snapshot was taken at zxid {actual}, but is named {expected}")
+            }
+            Self::WrongTxnZxid { actual, expected } => {
+                write!(f, "log record {expected} contains transaction {actual}")
+            }
+        }
+    }
+}
+
+impl std::error::Error for LoadError {}
 
 #[cfg(test)]
 mod tests {

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use zk_core::LoadError;
 use zk_core::tree::preallocation::PreallocatedChunks;
 use zk_wire::{StatPersisted, Zxid};
 
@@ -16,11 +17,10 @@ pub struct SnapshotBatch {
     pub stock: PreallocatedChunks,
 }
 
-/// Receives the state that is read from disk. The default methods ignore their input. Errors are
-/// one-line descriptions of invalid input.
+/// Receives the state that is read from disk. The default methods ignore their input.
 pub trait ReplayTarget {
     /// Receives the next pieces of a zk-agent snapshot.
-    fn pieces(&mut self, _batch: &mut SnapshotBatch) -> Result<(), String> {
+    fn pieces(&mut self, _batch: &mut SnapshotBatch) -> Result<(), LoadError> {
         Ok(())
     }
 
@@ -28,7 +28,7 @@ pub trait ReplayTarget {
     fn session(&mut self, _id: i64, _timeout_ms: i32) {}
 
     /// Receives an entry from a ZooKeeper snapshot's ACL table. The list is a Jute `vector<ACL>`.
-    fn acl(&mut self, _id: i64, _list: &[u8]) -> Result<(), String> {
+    fn acl(&mut self, _id: i64, _list: &[u8]) -> Result<(), LoadError> {
         Ok(())
     }
 
@@ -43,7 +43,7 @@ pub trait ReplayTarget {
         _data: Option<&[u8]>,
         _acl_id: i64,
         _stat: &StatPersisted,
-    ) -> Result<(), String> {
+    ) -> Result<(), LoadError> {
         Ok(())
     }
 
@@ -52,7 +52,7 @@ pub trait ReplayTarget {
     fn compare_digests_from(&mut self, _zxid: Zxid) {}
 
     /// Signals the end of a snapshot in either format.
-    fn snapshot_end(&mut self, _zxid: Zxid) -> Result<(), String> {
+    fn snapshot_end(&mut self, _zxid: Zxid) -> Result<(), LoadError> {
         Ok(())
     }
 
@@ -60,5 +60,5 @@ pub trait ReplayTarget {
     fn reset(&mut self) {}
 
     /// Receives the next transaction after the snapshot, including its header and digest.
-    fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), String>;
+    fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), LoadError>;
 }

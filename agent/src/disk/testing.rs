@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Instant;
 
+use zk_core::LoadError;
 use zk_wire::{StatPersisted, Zxid};
 
 use super::recovery::recover::{RecoveryOutcome, recover};
@@ -29,7 +30,7 @@ pub struct CollectedState {
 }
 
 impl ReplayTarget for CollectedState {
-    fn pieces(&mut self, batch: &mut SnapshotBatch) -> Result<(), String> {
+    fn pieces(&mut self, batch: &mut SnapshotBatch) -> Result<(), LoadError> {
         self.pieces.extend(batch.pieces.iter().map(|piece| batch.bytes[piece.clone()].to_vec()));
         Ok(())
     }
@@ -38,7 +39,7 @@ impl ReplayTarget for CollectedState {
         self.sessions.push((id, timeout_ms));
     }
 
-    fn acl(&mut self, id: i64, list: &[u8]) -> Result<(), String> {
+    fn acl(&mut self, id: i64, list: &[u8]) -> Result<(), LoadError> {
         self.acls.push((id, list.to_vec()));
         Ok(())
     }
@@ -49,7 +50,7 @@ impl ReplayTarget for CollectedState {
         data: Option<&[u8]>,
         acl_id: i64,
         stat: &StatPersisted,
-    ) -> Result<(), String> {
+    ) -> Result<(), LoadError> {
         self.znodes.push((path.to_owned(), data.map(<[u8]>::to_vec), acl_id, *stat));
         Ok(())
     }
@@ -58,7 +59,7 @@ impl ReplayTarget for CollectedState {
         self.digest = Some(zxid);
     }
 
-    fn snapshot_end(&mut self, zxid: Zxid) -> Result<(), String> {
+    fn snapshot_end(&mut self, zxid: Zxid) -> Result<(), LoadError> {
         self.snapshot = Some(zxid);
         Ok(())
     }
@@ -67,7 +68,7 @@ impl ReplayTarget for CollectedState {
         *self = CollectedState::default();
     }
 
-    fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), String> {
+    fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), LoadError> {
         self.txns.push((zxid, bytes.to_vec()));
         Ok(())
     }

@@ -30,7 +30,9 @@ pub fn load_before(
         return Err(HistoryError::InGap(*gap));
     }
 
-    let mut replay = |zxid, bytes: &[u8]| load.txn(zxid, bytes).map(ControlFlow::Continue);
+    let mut replay = |zxid, bytes: &[u8]| {
+        load.txn(zxid, bytes).map(ControlFlow::Continue).map_err(|error| error.to_string())
+    };
     history.read(Zxid(base.0 + 1)..zxid, &mut replay)?;
     let txn = load.newest_txn.filter(|txn| !txn.is_empty());
     let epochs = load_epochs(&history.search.folders.epochs_path())?.unwrap_or_default();

@@ -16,6 +16,7 @@ use zk_agent::disk::log::scan::scan_log;
 use zk_agent::disk::log::segment::{RECORDS_START, SegmentHeader};
 use zk_agent::disk::snapshots::snapshot::{SnapshotFile, SnapshotReader};
 use zk_agent::disk::{ReplayTarget, SnapshotBatch};
+use zk_core::LoadError;
 use zk_wire::{StatPersisted, Zxid};
 
 use crate::scratch::ScratchDir;
@@ -176,8 +177,8 @@ struct ZnodeRecorder {
 }
 
 impl ReplayTarget for ZnodeRecorder {
-    fn pieces(&mut self, _: &mut SnapshotBatch) -> Result<(), String> {
-        Err("unexpected zk-agent data in a ZooKeeper snapshot".to_owned())
+    fn pieces(&mut self, _: &mut SnapshotBatch) -> Result<(), LoadError> {
+        panic!("unexpected zk-agent data in a ZooKeeper snapshot")
     }
 
     fn znode(
@@ -186,12 +187,12 @@ impl ReplayTarget for ZnodeRecorder {
         data: Option<&[u8]>,
         _: i64,
         _: &StatPersisted,
-    ) -> Result<(), String> {
+    ) -> Result<(), LoadError> {
         self.znodes.push((path.to_owned(), data.map(<[u8]>::to_vec)));
         Ok(())
     }
 
-    fn snapshot_end(&mut self, _: Zxid) -> Result<(), String> {
+    fn snapshot_end(&mut self, _: Zxid) -> Result<(), LoadError> {
         self.ended = true;
         Ok(())
     }
@@ -200,8 +201,8 @@ impl ReplayTarget for ZnodeRecorder {
         *self = ZnodeRecorder::default();
     }
 
-    fn txn(&mut self, _: Zxid, _: &[u8]) -> Result<(), String> {
-        Err("unexpected transaction in a snapshot".to_owned())
+    fn txn(&mut self, _: Zxid, _: &[u8]) -> Result<(), LoadError> {
+        panic!("unexpected transaction in a snapshot")
     }
 }
 

@@ -14,7 +14,9 @@ use std::rc::Rc;
 use zk_core::bugs::{self, PlantedBug};
 use zk_core::start::StoredMetadata;
 use zk_core::tree::DataTree;
-use zk_core::{Config, Effect, Event, LoadedState, LogPiece, PeerId, StateLoader, StoredEpochs};
+use zk_core::{
+    Config, Effect, Event, LoadError, LoadedState, LogPiece, PeerId, StateLoader, StoredEpochs,
+};
 use zk_wire::Zxid;
 
 use crate::rng::Rng;
@@ -356,7 +358,7 @@ impl SimDisk {
     ///
     /// # Errors
     /// Fails if the snapshot or a transaction cannot be loaded.
-    pub fn load(&self, config: &Config) -> Result<LoadedState, String> {
+    pub fn load(&self, config: &Config) -> Result<LoadedState, LoadError> {
         self.load_watched(config, &mut |_, _| {})
     }
 
@@ -369,7 +371,7 @@ impl SimDisk {
         &self,
         config: &Config,
         show: &mut dyn FnMut(&DataTree, Option<&SimLogRecord>),
-    ) -> Result<LoadedState, String> {
+    ) -> Result<LoadedState, LoadError> {
         let mut loader = StateLoader::new(config);
         if self.is_damaged {
             return Ok(LoadedState { epochs: self.epochs, ..loader.finish() });

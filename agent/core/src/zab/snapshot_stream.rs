@@ -9,7 +9,7 @@ use zk_wire::StatPersisted;
 use zk_wire::jute::{DecodeError, Reader};
 use zk_wire::request::AclList;
 
-use crate::load::{LoadedState, StateLoader};
+use crate::load::{LoadError, LoadedState, StateLoader};
 use crate::tree::transfer::SIGNATURE;
 
 /// The maximum size of one record, beyond which the snapshot is rejected. ZooKeeper can send znodes
@@ -142,7 +142,7 @@ impl SnapshotReceiver {
 #[derive(Debug)]
 pub enum SnapshotStreamError {
     Decode(DecodeError),
-    Load(String),
+    Load(LoadError),
     RecordTooLarge,
     BadSignature,
 }

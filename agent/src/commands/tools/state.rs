@@ -44,7 +44,7 @@ pub fn load_snapshot(path: &Path, config: &Config) -> Result<LoadedState> {
             let zxid_from_name = digits.and_then(|digits| i64::from_str_radix(digits, 16).ok());
             read_snapshot(path, packing, &mut load).and_then(|summary| {
                 let zxid = zxid_from_name.map(Zxid).or(summary.last_zxid).unwrap_or(Zxid::ZERO);
-                load.snapshot_end(zxid)
+                load.snapshot_end(zxid).map_err(|error| error.to_string())
             })
         }
     };
@@ -73,7 +73,7 @@ fn load_native(path: &Path, load: &mut LoaderAdapter<'_>) -> std::result::Result
     let reader = SnapshotReader::new(file).map_err(|error| error.to_string())?;
     let zxid = reader.zxid();
     replay_pieces(reader, load).map_err(|error| error.to_string())?;
-    load.snapshot_end(zxid)
+    load.snapshot_end(zxid).map_err(|error| error.to_string())
 }
 
 fn newest_snapshot(dir: &Path) -> Result<std::path::PathBuf> {

@@ -368,7 +368,7 @@ fn load_as_at_startup(dirs: &DataPaths, is_running: bool) -> Result<()> {
 struct DiscardingReplay;
 
 impl ReplayTarget for DiscardingReplay {
-    fn txn(&mut self, _: Zxid, bytes: &[u8]) -> std::result::Result<(), String> {
-        zk_core::txn::Txn::decode(bytes).map(|_| ()).map_err(|error| error.to_string())
+    fn txn(&mut self, _: Zxid, bytes: &[u8]) -> std::result::Result<(), zk_core::LoadError> {
+        zk_core::txn::Txn::decode(bytes).map(|_| ()).map_err(zk_core::LoadError::Decode)
     }
 }

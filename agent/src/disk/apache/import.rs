@@ -195,7 +195,7 @@ fn load_snapshot(
                 {
                     replay.compare_digests_from(digest_zxid);
                 }
-                replay.snapshot_end(*zxid)
+                replay.snapshot_end(*zxid).map_err(|error| error.to_string())
             })
         } else {
             Err("the file is not complete".into())

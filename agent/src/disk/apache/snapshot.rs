@@ -145,7 +145,9 @@ impl<R: Read> SnapshotDecoder<'_, R> {
                 return Err(invalid_data(format!("ACL {id} has more than {ACL_BYTES_MAX} bytes")));
             }
         }
-        self.replay.acl(id, &list).map_err(invalid_data)
+        self.replay
+            .acl(id, &list)
+            .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
     }
 
     /// Reads one znode. Returns `false` at the end marker.
@@ -167,7 +169,9 @@ impl<R: Read> SnapshotDecoder<'_, R> {
         let stat = self.stream.take(StatPersisted::BYTES)?;
         let stat = StatPersisted::decode(&mut Reader::new(stat)).map_err(bad_stat)?;
         let data = has_data.then_some(&self.data[..]);
-        self.replay.znode(&path, data, acl_id, &stat).map_err(invalid_data)?;
+        self.replay
+            .znode(&path, data, acl_id, &stat)
+            .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
         Ok(true)
     }
 

@@ -1,7 +1,7 @@
 //! Connects recovery to the core's loader. Both the server and the tools load all snapshots and
 //! logs through this adapter.
 
-use zk_core::{Config, StateLoader};
+use zk_core::{Config, LoadError, StateLoader};
 use zk_wire::{StatPersisted, Zxid};
 
 use crate::disk::replay::{ReplayTarget, SnapshotBatch};
@@ -42,7 +42,7 @@ impl ReplayTarget for LoaderAdapter<'_> {
     fn pieces(
         &mut self,
         SnapshotBatch { bytes, pieces, stock }: &mut SnapshotBatch,
-    ) -> Result<(), String> {
+    ) -> Result<(), LoadError> {
         self.report_progress(bytes.len());
         self.loader.load_pieces(pieces.iter().map(|piece| &bytes[piece.clone()]), stock)
     }
@@ -51,7 +51,7 @@ impl ReplayTarget for LoaderAdapter<'_> {
         self.loader.load_session(id, timeout_ms);
     }
 
-    fn acl(&mut self, id: i64, list: &[u8]) -> Result<(), String> {
+    fn acl(&mut self, id: i64, list: &[u8]) -> Result<(), LoadError> {
         self.loader.load_acl(id, list)
     }
 
@@ -61,7 +61,7 @@ impl ReplayTarget for LoaderAdapter<'_> {
         data: Option<&[u8]>,
         acl_id: i64,
         stat: &StatPersisted,
-    ) -> Result<(), String> {
+    ) -> Result<(), LoadError> {
         self.report_progress(path.len() + data.map_or(0, <[u8]>::len));
         self.loader.load_znode(path, data, acl_id, stat)
     }
@@ -70,7 +70,7 @@ impl ReplayTarget for LoaderAdapter<'_> {
         self.loader.compare_from(zxid);
     }
 
-    fn snapshot_end(&mut self, zxid: Zxid) -> Result<(), String> {
+    fn snapshot_end(&mut self, zxid: Zxid) -> Result<(), LoadError> {
         self.snapshot_end_ms = Some(clock::now().mono_ms);
         self.loader.snapshot_end(zxid)
     }
@@ -79,7 +79,7 @@ impl ReplayTarget for LoaderAdapter<'_> {
         self.loader.reset();
     }
 
-    fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), String> {
+    fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), LoadError> {
         self.report_progress(bytes.len());
         self.replayed_bytes += bytes.len() as u64;
         if let Some(newest) = &mut self.newest_txn {

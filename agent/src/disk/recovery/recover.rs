@@ -273,7 +273,7 @@ pub(crate) fn load_snapshot(
 ) -> std::result::Result<(), SnapshotError> {
     let reader = SnapshotReader::open(path, zxid, cluster)?;
     replay_pieces(reader, replay)?;
-    replay.snapshot_end(zxid).map_err(SnapshotError::Refused)
+    replay.snapshot_end(zxid).map_err(SnapshotError::Load)
 }
 
 /// The state on top of which the log is replayed.
@@ -393,7 +393,9 @@ fn replay_log(
     let from = set.index_above(base).unwrap_or(0);
     let files = set.segments[from..].iter().map(ListedSegment::open).collect::<Result<Vec<_>>>()?;
     let parts = Vec::from_iter(files.iter().map(SegmentFile::view));
-    let mut visit = |_: &Path, _: u64, zxid: Zxid, bytes: &[u8]| replay.txn(zxid, bytes);
+    let mut visit = |_: &Path, _: u64, zxid: Zxid, bytes: &[u8]| {
+        replay.txn(zxid, bytes).map_err(|error| error.to_string())
+    };
     let mut outcome = scan_through(&parts, Some(base), cut, &mut visit)?;
     if let Some((index, offset)) = outcome.skipped {
         let path = parts[index].path.display();

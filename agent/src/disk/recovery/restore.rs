@@ -29,7 +29,7 @@ pub fn load(snapshot: impl Read, config: &Config) -> Result<LoadedState, String>
     if let Some(path) = loading.loader.without_acl().first() {
         return Err(format!("the ACL of {path:?} is missing"));
     }
-    loading.loader.snapshot_end(Zxid::ZERO)?;
+    loading.loader.snapshot_end(Zxid::ZERO).map_err(|error| error.to_string())?;
     let mut state = loading.loader.finish();
 
     // Snapshots from `zk-agent backup` and from ZooKeeper before 3.9 store their zxid only in the

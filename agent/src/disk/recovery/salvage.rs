@@ -37,7 +37,7 @@ pub fn salvage(folders: &DataPaths, replay: &mut dyn ReplayTarget) -> Result<Zxi
         }
         if head.zxid > last {
             let refused = |detail| DiskError::Replay { path: folders.logs.clone(), detail };
-            replay.txn(head.zxid, txn).map_err(refused)?;
+            replay.txn(head.zxid, txn).map_err(|error| refused(error.to_string()))?;
             last = head.zxid;
         }
         Ok(ControlFlow::Continue(()))

@@ -26,7 +26,7 @@ pub fn replay_pieces(
         worker.submit(SnapshotBatch::default());
     }
     while let Some(mut batch) = worker.wait_for_report()? {
-        replay.pieces(&mut batch).map_err(SnapshotError::Refused)?;
+        replay.pieces(&mut batch).map_err(SnapshotError::Load)?;
         worker.submit(batch);
     }
     Ok(())

@@ -17,6 +17,7 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
+use zk_core::LoadError;
 use zk_wire::Zxid;
 
 use crate::disk::directory::layout::{snapshot_path, temporary_path};
@@ -192,8 +193,10 @@ pub enum SnapshotError {
         offset: u64,
         detail: String,
     },
-    /// The file is intact, but it belongs to another directory or the core rejected it.
+    /// The file is intact, but it belongs to another directory.
     Refused(String),
+    /// The file is intact, but the core rejected its contents.
+    Load(LoadError),
 }
 
 impl std::fmt::Display for SnapshotError {
@@ -201,6 +204,7 @@ impl std::fmt::Display for SnapshotError {
         match self {
             SnapshotError::Io(error) => write!(f, "cannot be read: {error}"),
             SnapshotError::Corrupt { offset, detail } => write!(f, "offset {offset}: {detail}"),
+            SnapshotError::Load(error) => write!(f, "{error}"),
             SnapshotError::Refused(detail) => f.write_str(detail),
         }
     }

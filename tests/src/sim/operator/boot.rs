@@ -21,7 +21,7 @@ impl SimWorld {
         }
 
         let disk = &mut state.disk;
-        let mut recovered = disk.load(&config)?;
+        let mut recovered = disk.load(&config).map_err(|error| error.to_string())?;
         let mut stored = disk.stored.clone();
         let verified = if disk.is_damaged {
             StartupDecision::Damaged("a bit has flipped".to_owned())
@@ -44,7 +44,7 @@ impl SimWorld {
                 if bugs::on(PlantedBug::FilesMovedFirst) {
                     disk.lose_log();
                 }
-                recovered = disk.load(&config)?;
+                recovered = disk.load(&config).map_err(|error| error.to_string())?;
             }
         }
 
