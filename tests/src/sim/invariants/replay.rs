@@ -127,7 +127,9 @@ impl InvariantMonitor {
         let loaded = disk.load_watched(config, &mut |tree, logged| replay.check_tree(tree, logged));
         match replay.violation {
             Some(broken) => Err(broken),
-            None => loaded.map(|_| ()).map_err(|text| broken("i22_versions_never_decrease", text)),
+            None => loaded
+                .map(|_| ())
+                .map_err(|error| broken("i22_versions_never_decrease", error.to_string())),
         }
     }
 }
