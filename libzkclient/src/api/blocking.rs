@@ -7,9 +7,9 @@ use zk_wire::request::{ReconfigRequest, encode_path_int};
 use zk_wire::{Code, Op, Stat};
 
 use crate::api::calls::{self, AddWatchMode, Data, Mode, WatcherType};
-use crate::api::client::{Client, Done, Wait, Watcher};
+use crate::api::client::{Client, ReplyHandler, ReplyWaiter, Watcher};
 use crate::error::{Error, Result};
-use crate::session::{Extra, Session, Ticket};
+use crate::session::{RequestOptions, Session, Ticket};
 
 impl Client {
     /// Creates a znode with the open ACL. Returns its path, including any sequence number, and its
@@ -233,7 +233,7 @@ impl Client {
     /// also apply.
     pub fn unwatch(&self, path: &str, mode: AddWatchMode, watcher: &Watcher) -> Result<()> {
         let server_path = self.server_path(path, false)?;
-        let wait = Arc::new(Wait::default());
+        let wait = Arc::new(ReplyWaiter::default());
         // Both steps run under one lock, so another thread cannot add a watch between them.
         let ticket = self.handle().change(|now_ms, session| {
             match remove_local_watcher(session, &server_path, mode, watcher) {
@@ -241,7 +241,7 @@ impl Client {
                 Some(false) => Ok(None),
                 Some(true) => {
                     self.check_may_block()?;
-                    let done = Done::Wait(Arc::clone(&wait));
+                    let done = ReplyHandler::Wait(Arc::clone(&wait));
                     remove_server_watch(session, now_ms, &server_path, mode, done).map(Some)
                 }
             }
@@ -259,7 +259,7 @@ impl Client {
         // Both steps run under one lock, so another thread cannot add a watch between them.
         self.handle().change(|now_ms, session| {
             if remove_local_watcher(session, &path, mode, watcher) == Some(true) {
-                let done = Done::Then(Box::new(|_| ()));
+                let done = ReplyHandler::Then(Box::new(|_| ()));
                 // If this fails, the server keeps the watch and the client ignores its events.
                 let _ = remove_server_watch(session, now_ms, &path, mode, done);
             }
@@ -342,7 +342,7 @@ impl Client {
 /// Returns whether the watch on the server is now unused, or `None` if the watcher was not
 /// registered.
 fn remove_local_watcher(
-    session: &mut Session<Done, Watcher>,
+    session: &mut Session<ReplyHandler, Watcher>,
     server_path: &str,
     mode: AddWatchMode,
     watcher: &Watcher,
@@ -360,14 +360,15 @@ fn remove_local_watcher(
 
 /// Queues the request that removes a persistent watch from the server.
 fn remove_server_watch(
-    session: &mut Session<Done, Watcher>,
+    session: &mut Session<ReplyHandler, Watcher>,
     now_ms: u64,
     server_path: &str,
     mode: AddWatchMode,
-    done: Done,
+    done: ReplyHandler,
 ) -> Result<Ticket> {
     let body = |out: &mut Vec<u8>| encode_path_int(out, server_path, mode.watcher_type() as i32);
-    let submitted = session.submit(now_ms, Op::REMOVE_WATCHES, body, Extra::default(), done);
+    let submitted =
+        session.submit(now_ms, Op::REMOVE_WATCHES, body, RequestOptions::default(), done);
     submitted.map_err(|(error, _)| error)
 }
 

@@ -5,7 +5,7 @@
 
 use std::ffi::{c_char, c_int, c_void};
 
-/// The opaque C type `zhandle_t`. A pointer to it actually points to a `zoo::Zoo`.
+/// The opaque C type `zhandle_t`. A pointer to it actually points to a `zoo::CompatClient`.
 #[repr(C)]
 pub struct ZHandle([u8; 0]);
 

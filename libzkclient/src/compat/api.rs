@@ -9,14 +9,14 @@ use std::sync::atomic::Ordering;
 
 use super::abi::*;
 use super::completion::{CompletionActions, CompletionCallback, CompletionFn, ReplyRecipient};
-use super::open::{IN_ORDER, Settings};
-use super::secure::{self, Callback, Parameters, PasswordSource};
-use super::zoo::{self, Zoo};
+use super::open::{IN_ORDER, InitArguments};
+use super::secure::{self, PasswordSource, SaslCallback, SaslParameters};
+use super::zoo::{self, CompatClient};
 use super::{errors, log, memory};
 
 /// Returns the handle that `zh` points to. Fails if it is NULL or was inherited through a fork.
-pub fn alive(zh: *const Zoo) -> Result<Arc<Zoo>, c_int> {
-    let zoo = Zoo::enter(zh).ok_or(rc::BAD_ARGUMENTS)?;
+pub fn alive(zh: *const CompatClient) -> Result<Arc<CompatClient>, c_int> {
+    let zoo = CompatClient::enter(zh).ok_or(rc::BAD_ARGUMENTS)?;
     if zoo.is_foreign() { Err(rc::INVALID_STATE) } else { Ok(zoo) }
 }
 
@@ -37,9 +37,9 @@ export! {
         flags: c_int,
         log: Option<LogFn>,
         tls: *const c_char,
-        sasl: *const Parameters,
-    ) -> *const Zoo [std::ptr::null()] {
-        let opened = Zoo::open(&Settings {
+        sasl: *const SaslParameters,
+    ) -> *const CompatClient [std::ptr::null()] {
+        let opened = CompatClient::open(&InitArguments {
             threaded: threaded != 0,
             host: memory::c_str(host),
             watcher,
@@ -65,7 +65,7 @@ export! {
         user: *const c_char,
         realm: *const c_char,
         password_file: *const c_char,
-    ) -> *const Callback [std::ptr::null()] {
+    ) -> *const SaslCallback [std::ptr::null()] {
         let password = PasswordSource { file: password_file, context: null_mut(), decrypt: None };
         secure::make_callbacks(user, realm, password)
     }
@@ -75,57 +75,60 @@ export! {
         user: *const c_char,
         realm: *const c_char,
         password: *const PasswordSource,
-    ) -> *const Callback [std::ptr::null()] {
+    ) -> *const SaslCallback [std::ptr::null()] {
         let Some(password) = memory::get(password) else { return std::ptr::null() };
         secure::make_callbacks(user, realm, password)
     }
 
     /// Ends the session and releases the handle.
-    fn zookeeper_close(zh: *const Zoo) -> c_int [rc::SYSTEM_ERROR] {
-        Zoo::close(zh)
+    fn zookeeper_close(zh: *const CompatClient) -> c_int [rc::SYSTEM_ERROR] {
+        CompatClient::close(zh)
     }
 
     /// Returns the connection state, or 0 if the handle is unusable.
-    fn zoo_state(zh: *const Zoo) -> c_int [0] {
+    fn zoo_state(zh: *const CompatClient) -> c_int [0] {
         alive(zh).map_or(0, |zoo| zoo.state())
     }
 
     /// Returns `ZINVALIDSTATE` if the handle has failed permanently and must be closed.
-    fn is_unrecoverable(zh: *const Zoo) -> c_int [rc::INVALID_STATE] {
+    fn is_unrecoverable(zh: *const CompatClient) -> c_int [rc::INVALID_STATE] {
         code(alive(zh).map(|zoo| if zoo.state() < 0 { rc::INVALID_STATE } else { rc::OK }))
     }
 
     /// Returns the ID and password that are needed to resume the session.
-    fn zoo_client_id(zh: *const Zoo) -> *const ClientId [std::ptr::null()] {
-        Zoo::enter(zh).map_or(std::ptr::null(), |zoo| zoo.client_id())
+    fn zoo_client_id(zh: *const CompatClient) -> *const ClientId [std::ptr::null()] {
+        CompatClient::enter(zh).map_or(std::ptr::null(), |zoo| zoo.client_id())
     }
 
     /// Returns the session timeout in milliseconds.
-    fn zoo_recv_timeout(zh: *const Zoo) -> c_int [rc::SYSTEM_ERROR] {
+    fn zoo_recv_timeout(zh: *const CompatClient) -> c_int [rc::SYSTEM_ERROR] {
         code(alive(zh).map(|zoo| zoo.core().with(|session| session.timeout_ms())))
     }
 
     /// Returns the context that is passed to the default watcher.
-    fn zoo_get_context(zh: *const Zoo) -> *const c_void [std::ptr::null()] {
-        Zoo::enter(zh).map_or(std::ptr::null(), |zoo| zoo.context().cast_const())
+    fn zoo_get_context(zh: *const CompatClient) -> *const c_void [std::ptr::null()] {
+        CompatClient::enter(zh).map_or(std::ptr::null(), |zoo| zoo.context().cast_const())
     }
 
     /// Sets the context that is passed to the default watcher.
-    fn zoo_set_context(zh: *const Zoo, context: *mut c_void) -> () [()] {
-        if let Some(zoo) = Zoo::enter(zh) {
+    fn zoo_set_context(zh: *const CompatClient, context: *mut c_void) -> () [()] {
+        if let Some(zoo) = CompatClient::enter(zh) {
             zoo.set_context(context);
         }
     }
 
     /// Replaces the default watcher and returns the previous one.
-    fn zoo_set_watcher(zh: *const Zoo, watcher: Option<WatcherFn>) -> Option<WatcherFn> [None] {
-        Zoo::enter(zh).map(|zoo| zoo.set_watcher(watcher.unwrap_or(zoo::nobody)))
+    fn zoo_set_watcher(
+        zh: *const CompatClient,
+        watcher: Option<WatcherFn>,
+    ) -> Option<WatcherFn> [None] {
+        CompatClient::enter(zh).map(|zoo| zoo.set_watcher(watcher.unwrap_or(zoo::nobody)))
     }
 
     /// Writes the server's address to `out`. Returns NULL if the client is not connected or the
     /// buffer is too small.
     fn zookeeper_get_connected_host(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         out: *mut libc::sockaddr,
         length: *mut libc::socklen_t,
     ) -> *mut libc::sockaddr [null_mut()] {
@@ -141,7 +144,7 @@ export! {
     }
 
     /// Replaces the server list with a comma-separated list of `host:port` pairs.
-    fn zoo_set_servers(zh: *const Zoo, hosts: *const c_char) -> c_int [rc::SYSTEM_ERROR] {
+    fn zoo_set_servers(zh: *const CompatClient, hosts: *const c_char) -> c_int [rc::SYSTEM_ERROR] {
         code(alive(zh).map(|zoo| match memory::c_str(hosts) {
             Some(hosts) => zoo.set_servers(hosts),
             None => rc::BAD_ARGUMENTS,
@@ -152,7 +155,7 @@ export! {
     ///
     /// In ZooKeeper's client, this function limits how often hostnames are resolved. This library
     /// only resolves them again after losing a connection.
-    fn zoo_set_servers_resolution_delay(zh: *const Zoo, delay_ms: c_int) -> c_int
+    fn zoo_set_servers_resolution_delay(zh: *const CompatClient, delay_ms: c_int) -> c_int
         [rc::SYSTEM_ERROR]
     {
         match alive(zh) {
@@ -163,7 +166,7 @@ export! {
     }
 
     /// Makes the next connection attempt skip one server in the list.
-    fn zoo_cycle_next_server(zh: *const Zoo) -> () [()] {
+    fn zoo_cycle_next_server(zh: *const CompatClient) -> () [()] {
         if let Ok(zoo) = alive(zh) {
             zoo.core().change(|_, session| session.skip_server());
         }
@@ -171,7 +174,7 @@ export! {
 
     /// Returns the current server's address, which is valid until this thread's next call to this
     /// function.
-    fn zoo_get_current_server(zh: *const Zoo) -> *const c_char [std::ptr::null()] {
+    fn zoo_get_current_server(zh: *const CompatClient) -> *const c_char [std::ptr::null()] {
         thread_local! {
             static ADDRESS_BUFFER: RefCell<CString> = RefCell::default();
         }
@@ -190,7 +193,7 @@ export! {
 
     /// Adds credentials to the session.
     fn zoo_add_auth(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         scheme: *const c_char,
         cert: *const c_char,
         length: c_int,
@@ -201,7 +204,10 @@ export! {
         let Some(scheme) = memory::c_str(scheme) else { return rc::BAD_ARGUMENTS };
         let auth = memory::bytes(cert, length).unwrap_or(b"");
         let done = completion.map(|completion| CompletionActions {
-            completion: ReplyRecipient::Callback(CompletionCallback { function: CompletionFn::Void(completion), data }),
+            completion: ReplyRecipient::Callback(CompletionCallback {
+                function: CompletionFn::Void(completion),
+                data,
+            }),
             unwatch: None,
         });
         let scheme = String::from_utf8_lossy(scheme);
@@ -215,7 +221,7 @@ export! {
     /// Reports the descriptor, events and timeout that the application's event loop should wait
     /// for. Only the single-threaded library provides this function.
     fn zookeeper_interest(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         fd: *mut c_int,
         interest: *mut c_int,
         wait: *mut libc::timeval,
@@ -242,7 +248,7 @@ export! {
     }
 
     /// Performs pending I/O and runs callbacks in the single-threaded library.
-    fn zookeeper_process(zh: *const Zoo, events: c_int) -> c_int [rc::SYSTEM_ERROR] {
+    fn zookeeper_process(zh: *const CompatClient, events: c_int) -> c_int [rc::SYSTEM_ERROR] {
         let result = alive(zh).map(|zoo| zoo.turn().map_or(rc::INVALID_STATE, |turn| turn.2));
         match code(result) {
             rc::NOTHING if events & INTEREST_READ == 0 => rc::OK,
@@ -271,13 +277,13 @@ export! {
     }
 
     /// Returns the handle's log callback, if it has one.
-    fn zoo_get_log_callback(zh: *const Zoo) -> Option<LogFn> [None] {
-        Zoo::enter(zh).and_then(|zoo| zoo.log())
+    fn zoo_get_log_callback(zh: *const CompatClient) -> Option<LogFn> [None] {
+        CompatClient::enter(zh).and_then(|zoo| zoo.log())
     }
 
     /// Sets a callback that receives the handle's log messages instead of the log stream.
-    fn zoo_set_log_callback(zh: *const Zoo, callback: Option<LogFn>) -> () [()] {
-        if let Some(zoo) = Zoo::enter(zh) {
+    fn zoo_set_log_callback(zh: *const CompatClient, callback: Option<LogFn>) -> () [()] {
+        if let Some(zoo) = CompatClient::enter(zh) {
             zoo.set_log(callback);
         }
     }

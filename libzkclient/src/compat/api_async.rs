@@ -11,16 +11,16 @@ use super::abi::*;
 use super::api::{alive, code};
 use super::completion::CompletionFn;
 use super::request::{self, CreateArgs, EncodeResult, RemoveWatchesArgs, default_watcher, watcher};
-use super::zoo::Zoo;
+use super::zoo::CompatClient;
 use crate::session::WatchWish;
 
 /// Builds and sends an asynchronous request. Returns `ZBADARGUMENTS` if `completion` is NULL.
 fn call<F>(
-    zh: *const Zoo,
+    zh: *const CompatClient,
     completion: Option<F>,
     data: *const c_void,
     shape: impl FnOnce(F) -> CompletionFn,
-    build_request: impl FnOnce(&Zoo) -> EncodeResult,
+    build_request: impl FnOnce(&CompatClient) -> EncodeResult,
 ) -> c_int {
     code(alive(zh).and_then(|zoo| {
         let completion = completion.ok_or(rc::BAD_ARGUMENTS)?;
@@ -31,7 +31,7 @@ fn call<F>(
 export! {
     /// Creates a znode, and passes its path to the completion.
     fn zoo_acreate(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         value: *const c_char,
         length: c_int,
@@ -47,7 +47,7 @@ export! {
 
     /// Creates a znode with a time to live, and passes its path to the completion.
     fn zoo_acreate_ttl(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         value: *const c_char,
         length: c_int,
@@ -64,7 +64,7 @@ export! {
 
     /// Creates a znode, and passes its path and stat to the completion.
     fn zoo_acreate2(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         value: *const c_char,
         length: c_int,
@@ -80,7 +80,7 @@ export! {
 
     /// Creates a znode with a time to live, and passes its path and stat to the completion.
     fn zoo_acreate2_ttl(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         value: *const c_char,
         length: c_int,
@@ -97,7 +97,7 @@ export! {
 
     /// Deletes a znode.
     fn zoo_adelete(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         version: c_int,
         completion: Option<VoidFn>,
@@ -110,7 +110,7 @@ export! {
 
     /// Checks whether a znode exists.
     fn zoo_aexists(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         watch: c_int,
         completion: Option<StatFn>,
@@ -124,7 +124,7 @@ export! {
 
     /// Checks whether a znode exists, and sets a watch with a custom watcher.
     fn zoo_awexists(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         function: Option<WatcherFn>,
         context: *mut c_void,
@@ -139,7 +139,7 @@ export! {
 
     /// Reads a znode's data and stat.
     fn zoo_aget(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         watch: c_int,
         completion: Option<DataFn>,
@@ -153,7 +153,7 @@ export! {
 
     /// Reads a znode's data and stat, and sets a watch with a custom watcher.
     fn zoo_awget(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         function: Option<WatcherFn>,
         context: *mut c_void,
@@ -168,7 +168,7 @@ export! {
 
     /// Lists a znode's children.
     fn zoo_aget_children(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         watch: c_int,
         completion: Option<StringsFn>,
@@ -182,7 +182,7 @@ export! {
 
     /// Lists a znode's children, and sets a watch with a custom watcher.
     fn zoo_awget_children(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         function: Option<WatcherFn>,
         context: *mut c_void,
@@ -197,7 +197,7 @@ export! {
 
     /// Reads a znode's child list and stat.
     fn zoo_aget_children2(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         watch: c_int,
         completion: Option<StringsStatFn>,
@@ -211,7 +211,7 @@ export! {
 
     /// Reads a znode's child list and stat, and sets a watch with a custom watcher.
     fn zoo_awget_children2(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         function: Option<WatcherFn>,
         context: *mut c_void,
@@ -226,28 +226,32 @@ export! {
 
     /// Reads the ensemble's configuration.
     fn zoo_agetconfig(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         watch: c_int,
         completion: Option<DataFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, CompletionFn::Data, |zoo| request::get_config(default_watcher(zoo, watch)))
+        call(zh, completion, data, CompletionFn::Data, |zoo| {
+            request::get_config(default_watcher(zoo, watch))
+        })
     }
 
     /// Reads the ensemble's configuration, and sets a watch with a custom watcher.
     fn zoo_awgetconfig(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         function: Option<WatcherFn>,
         context: *mut c_void,
         completion: Option<DataFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, CompletionFn::Data, |_| request::get_config(watcher(function, context)))
+        call(zh, completion, data, CompletionFn::Data, |_| {
+            request::get_config(watcher(function, context))
+        })
     }
 
     /// Changes the ensemble's membership.
     fn zoo_areconfig(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         joining: *const c_char,
         leaving: *const c_char,
         members: *const c_char,
@@ -262,7 +266,7 @@ export! {
 
     /// Sets a znode's data.
     fn zoo_aset(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         value: *const c_char,
         length: c_int,
@@ -277,27 +281,31 @@ export! {
 
     /// Makes the connected server catch up with the leader.
     fn zoo_async(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         completion: Option<StringFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, CompletionFn::String, |zoo| request::with_path(zoo, Op::SYNC, path))
+        call(zh, completion, data, CompletionFn::String, |zoo| {
+            request::with_path(zoo, Op::SYNC, path)
+        })
     }
 
     /// Reads a znode's ACL and stat.
     fn zoo_aget_acl(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         completion: Option<AclFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        call(zh, completion, data, CompletionFn::Acl, |zoo| request::with_path(zoo, Op::GET_ACL, path))
+        call(zh, completion, data, CompletionFn::Acl, |zoo| {
+            request::with_path(zoo, Op::GET_ACL, path)
+        })
     }
 
     /// Replaces a znode's ACL.
     fn zoo_aset_acl(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         version: c_int,
         acl: *const AclVector,
@@ -311,7 +319,7 @@ export! {
 
     /// Executes several operations atomically.
     fn zoo_amulti(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         count: c_int,
         ops: *const ZooOp,
         results: *mut ZooOpResult,
@@ -330,7 +338,7 @@ export! {
     /// The header declares `completion` as `void_completion_t *`, but callers pass the function
     /// itself.
     fn zoo_aremove_watches(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         kind: c_int,
         function: Option<WatcherFn>,
@@ -349,7 +357,7 @@ export! {
     /// The header declares `completion` as `void_completion_t *`, but callers pass the function
     /// itself.
     fn zoo_aremove_all_watches(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         kind: c_int,
         local: c_int,
@@ -363,7 +371,7 @@ export! {
 }
 
 fn remove(
-    zh: *const Zoo,
+    zh: *const CompatClient,
     removal: &RemoveWatchesArgs,
     completion: Option<VoidFn>,
     data: *const c_void,

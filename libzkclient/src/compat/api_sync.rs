@@ -10,15 +10,15 @@ use super::abi::*;
 use super::api::{alive, code};
 use super::completion::{self, decode_reply};
 use super::request::{self, CreateArgs, EncodeResult, RemoveWatchesArgs, default_watcher, watcher};
-use super::zoo::Zoo;
+use super::zoo::CompatClient;
 use super::{memory, multi, paths};
 use crate::session::WatchWish;
 
 /// Builds and sends a request, waits for the reply, and passes its body to `read_reply`.
 fn wait(
-    zh: *const Zoo,
-    build_request: impl FnOnce(&Zoo) -> EncodeResult,
-    read_reply: impl FnOnce(&Zoo, &mut Reader<'_>) -> Option<()>,
+    zh: *const CompatClient,
+    build_request: impl FnOnce(&CompatClient) -> EncodeResult,
+    read_reply: impl FnOnce(&CompatClient, &mut Reader<'_>) -> Option<()>,
 ) -> c_int {
     code(alive(zh).and_then(|zoo| {
         let (rc, body) = build_request(&zoo)?.send_and_wait(&zoo);
@@ -26,12 +26,12 @@ fn wait(
     }))
 }
 
-fn ignore_reply(_: &Zoo, _: &mut Reader<'_>) -> Option<()> {
+fn ignore_reply(_: &CompatClient, _: &mut Reader<'_>) -> Option<()> {
     Some(())
 }
 
 fn create(
-    zh: *const Zoo,
+    zh: *const CompatClient,
     create: &CreateArgs,
     buffer: (*mut c_char, c_int),
     stat: *mut Stat,
@@ -66,11 +66,11 @@ fn copy_data(
 }
 
 fn get(
-    zh: *const Zoo,
+    zh: *const CompatClient,
     buffer: *mut c_char,
     length: *mut c_int,
     stat: *mut Stat,
-    build_request: impl FnOnce(&Zoo) -> EncodeResult,
+    build_request: impl FnOnce(&CompatClient) -> EncodeResult,
 ) -> c_int {
     if length.is_null() {
         return rc::BAD_ARGUMENTS;
@@ -79,10 +79,10 @@ fn get(
 }
 
 fn children(
-    zh: *const Zoo,
+    zh: *const CompatClient,
     strings: *mut StringVector,
     stat: Option<*mut Stat>,
-    build_request: impl FnOnce(&Zoo) -> EncodeResult,
+    build_request: impl FnOnce(&CompatClient) -> EncodeResult,
 ) -> c_int {
     wait(zh, build_request, |_, reader| {
         let mut names = memory::decode_string_vector(reader)?;
@@ -102,7 +102,7 @@ fn children(
     })
 }
 
-fn remove(zh: *const Zoo, removal: &RemoveWatchesArgs) -> c_int {
+fn remove(zh: *const CompatClient, removal: &RemoveWatchesArgs) -> c_int {
     code(alive(zh).and_then(|zoo| match request::remove_watches(&zoo, removal)? {
         Some(request) => Ok(request.send_and_wait(&zoo).0),
         None => Ok(rc::OK),
@@ -112,7 +112,7 @@ fn remove(zh: *const Zoo, removal: &RemoveWatchesArgs) -> c_int {
 export! {
     /// Creates a znode, and writes its path to `buffer`.
     fn zoo_create(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         value: *const c_char,
         length: c_int,
@@ -128,7 +128,7 @@ export! {
 
     /// Creates a znode with a time to live, and writes its path to `buffer`.
     fn zoo_create_ttl(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         value: *const c_char,
         length: c_int,
@@ -145,7 +145,7 @@ export! {
 
     /// Creates a znode, and retrieves its path and stat.
     fn zoo_create2(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         value: *const c_char,
         length: c_int,
@@ -162,7 +162,7 @@ export! {
 
     /// Creates a znode with a time to live, and retrieves its path and stat.
     fn zoo_create2_ttl(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         value: *const c_char,
         length: c_int,
@@ -180,7 +180,7 @@ export! {
 
     /// Deletes a znode.
     fn zoo_delete(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         version: c_int,
     ) -> c_int [rc::SYSTEM_ERROR] {
@@ -189,7 +189,7 @@ export! {
 
     /// Checks whether a znode exists.
     fn zoo_exists(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         watch: c_int,
         stat: *mut Stat,
@@ -209,7 +209,7 @@ export! {
 
     /// Reads a znode's data and stat.
     fn zoo_get(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         watch: c_int,
         buffer: *mut c_char,
@@ -224,7 +224,7 @@ export! {
 
     /// Reads the ensemble's configuration.
     fn zoo_getconfig(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         watch: c_int,
         buffer: *mut c_char,
         length: *mut c_int,
@@ -235,7 +235,7 @@ export! {
 
     /// Lists a znode's children.
     fn zoo_get_children(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         watch: c_int,
         strings: *mut StringVector,
@@ -248,7 +248,7 @@ export! {
 
     /// Reads a znode's child list and stat.
     fn zoo_get_children2(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         watch: c_int,
         strings: *mut StringVector,
@@ -262,7 +262,7 @@ export! {
 
     /// Checks whether a znode exists, and sets a watch with a custom watcher.
     fn zoo_wexists(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         function: Option<WatcherFn>,
         context: *mut c_void,
@@ -283,7 +283,7 @@ export! {
 
     /// Reads a znode's data and stat, and sets a watch with a custom watcher.
     fn zoo_wget(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         function: Option<WatcherFn>,
         context: *mut c_void,
@@ -299,7 +299,7 @@ export! {
 
     /// Reads the ensemble's configuration, and sets a watch with a custom watcher.
     fn zoo_wgetconfig(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         function: Option<WatcherFn>,
         context: *mut c_void,
         buffer: *mut c_char,
@@ -311,7 +311,7 @@ export! {
 
     /// Lists a znode's children, and sets a watch with a custom watcher.
     fn zoo_wget_children(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         function: Option<WatcherFn>,
         context: *mut c_void,
@@ -325,7 +325,7 @@ export! {
 
     /// Reads a znode's child list and stat, and sets a watch with a custom watcher.
     fn zoo_wget_children2(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         function: Option<WatcherFn>,
         context: *mut c_void,
@@ -340,7 +340,7 @@ export! {
 
     /// Changes the ensemble's membership, and writes the new configuration to `buffer`.
     fn zoo_reconfig(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         joining: *const c_char,
         leaving: *const c_char,
         members: *const c_char,
@@ -356,7 +356,7 @@ export! {
 
     /// Sets a znode's data.
     fn zoo_set(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         value: *const c_char,
         length: c_int,
@@ -367,7 +367,7 @@ export! {
 
     /// Sets a znode's data, and retrieves its new stat.
     fn zoo_set2(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         value: *const c_char,
         length: c_int,
@@ -386,7 +386,7 @@ export! {
 
     /// Reads a znode's ACL and stat.
     fn zoo_get_acl(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         acl: *mut AclVector,
         stat: *mut Stat,
@@ -413,7 +413,7 @@ export! {
 
     /// Replaces a znode's ACL.
     fn zoo_set_acl(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         version: c_int,
         acl: *const AclVector,
@@ -423,7 +423,7 @@ export! {
 
     /// Executes several operations atomically.
     fn zoo_multi(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         count: c_int,
         ops: *const ZooOp,
         results: *mut ZooOpResult,
@@ -437,7 +437,7 @@ export! {
 
     /// Removes one watcher from a path.
     fn zoo_remove_watches(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         kind: c_int,
         function: Option<WatcherFn>,
@@ -450,7 +450,7 @@ export! {
 
     /// Removes all watchers from a path.
     fn zoo_remove_all_watches(
-        zh: *const Zoo,
+        zh: *const CompatClient,
         path: *const c_char,
         kind: c_int,
         local: c_int,

@@ -10,6 +10,10 @@ use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU32, Ordering};
 use super::abi::LogFn;
 use super::memory;
 
+// Earlier releases used this name.
+#[doc(hidden)]
+pub use LogLine as Line;
+
 /// The log level for errors (`ZOO_LOG_LEVEL_ERROR`).
 pub const ERROR: c_int = 1;
 /// The log level for warnings (`ZOO_LOG_LEVEL_WARN`).
@@ -76,7 +80,7 @@ pub fn stream() -> *mut libc::FILE {
 /// A log message that is deferred until no lock is held, because a log callback may call back into
 /// the library.
 #[derive(Debug)]
-pub struct Line {
+pub struct LogLine {
     /// The log level, such as [`ERROR`].
     pub level: c_int,
     /// The source line that produced the message.
@@ -88,7 +92,7 @@ pub struct Line {
 }
 
 /// Writes deferred messages to `callback`, or to the log stream if there is no callback.
-pub fn write_all(callback: Option<LogFn>, lines: Vec<Line>) {
+pub fn write_all(callback: Option<LogFn>, lines: Vec<LogLine>) {
     for line in lines {
         let text = line.text.as_bytes();
         write(callback, line.level, line.line as c_int, line.function.as_bytes(), text);

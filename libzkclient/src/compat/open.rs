@@ -8,12 +8,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use zk_wire::Zxid;
 
 use super::abi::{self, ClientId, LogFn, WatcherFn};
-use super::log::{self, Line};
-use super::secure::{self, Parameters};
-use crate::runtime::resolver::{self, Server};
-use crate::runtime::security::Security;
+use super::log::{self, LogLine};
+use super::secure::{self, SaslParameters};
+use crate::runtime::resolver::{self, ResolvedServer};
+use crate::runtime::security::ClientSecurity;
 use crate::session::hosts::HostPort;
-use crate::session::{Config, Identity};
+use crate::session::{Identity, SessionConfig};
+
+// Earlier releases used this name.
+#[doc(hidden)]
+pub use InitArguments as Settings;
 
 /// The limits on outstanding requests and unsent bytes. ZooKeeper's client has no such limits, and
 /// can run out of memory.
@@ -24,7 +28,7 @@ const QUEUED_BYTES_MAX: usize = 1 << 30;
 pub static IN_ORDER: AtomicBool = AtomicBool::new(false);
 
 /// The arguments of `zookeeper_init` and its variants.
-pub struct Settings<'a> {
+pub struct InitArguments<'a> {
     /// Whether the application is linked with the multithreaded library.
     pub threaded: bool,
     /// The connection string.
@@ -44,29 +48,29 @@ pub struct Settings<'a> {
     /// The comma-separated list of TLS files that was passed to `zookeeper_init_ssl`.
     pub tls: Option<&'a [u8]>,
     /// The SASL parameters that were passed to `zookeeper_init_sasl`.
-    pub sasl: Option<Parameters>,
+    pub sasl: Option<SaslParameters>,
 }
 
 /// Loads the TLS and SASL credentials. On failure, logs the reason and returns an `errno` value.
 ///
 /// ZooKeeper's client does not detect these errors until it connects.
-pub fn security(settings: &Settings<'_>) -> Result<Security, c_int> {
+pub fn security(settings: &InitArguments<'_>) -> Result<ClientSecurity, c_int> {
     let tls = settings.tls.map(secure::tls).transpose();
     let sasl = settings.sasl.as_ref().map(secure::sasl).transpose();
     let opened = tls.and_then(|tls| {
         let sasl = sasl?;
-        Security::open(tls.as_ref(), sasl.as_ref()).map_err(|error| error.to_string())
+        ClientSecurity::open(tls.as_ref(), sasl.as_ref()).map_err(|error| error.to_string())
     });
     opened.map_err(|text| {
         let function = "zookeeper_init_internal";
-        let line = Line { level: log::ERROR, line: line!(), function, text };
+        let line = LogLine { level: log::ERROR, line: line!(), function, text };
         log::write_all(settings.log, vec![line]);
         libc::EINVAL
     })
 }
 
 /// Builds the session configuration for a new handle.
-pub fn config(settings: &Settings<'_>) -> Config {
+pub fn config(settings: &InitArguments<'_>) -> SessionConfig {
     let identity = match settings.id {
         None => Identity::new(),
         Some(id) => {
@@ -75,7 +79,7 @@ pub fn config(settings: &Settings<'_>) -> Config {
     };
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     let now = now.unwrap_or_default();
-    Config {
+    SessionConfig {
         timeout_ms: settings.timeout_ms,
         identity,
         read_only: settings.flags & abi::FLAG_READ_ONLY != 0,
@@ -85,14 +89,14 @@ pub fn config(settings: &Settings<'_>) -> Config {
         pending_max: PENDING_MAX,
         queued_bytes_max: QUEUED_BYTES_MAX,
         first_xid: now.as_secs() as i32 & i32::MAX,
-        ..Config::default()
+        ..SessionConfig::default()
     }
 }
 
 /// Resolves the servers' hostnames. If none resolves, returns the `errno` of the last failure.
-pub fn look_up(servers: Vec<(String, u16)>) -> Result<Vec<Server>, c_int> {
+pub fn look_up(servers: Vec<(String, u16)>) -> Result<Vec<ResolvedServer>, c_int> {
     let hosts = servers.into_iter().map(|(host, port)| HostPort { host, port });
-    let mut servers: Vec<Server> = hosts.map(Server::new).collect();
+    let mut servers: Vec<ResolvedServer> = hosts.map(ResolvedServer::new).collect();
     let mut failure = None;
     for server in servers.iter_mut().filter(|server| server.addresses.is_empty()) {
         failure = server.look_up().err();
@@ -122,14 +126,14 @@ fn resolver_errno(error: &io::Error) -> c_int {
 }
 
 /// Logs the host's environment and the settings of a new handle.
-pub fn say_hello(settings: &Settings<'_>, host: &[u8]) {
+pub fn say_hello(settings: &InitArguments<'_>, host: &[u8]) {
     if !log::enabled(log::INFO) {
         return;
     }
 
     let mut lines = Vec::new();
     let mut add_line = |function, text| {
-        lines.push(Line { level: log::INFO, line: line!(), function, text });
+        lines.push(LogLine { level: log::INFO, line: line!(), function, text });
     };
     if settings.flags & abi::FLAG_NO_LOG_CLIENTENV == 0 {
         for text in log::environment() {

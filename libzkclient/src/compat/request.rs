@@ -16,9 +16,9 @@ use super::log;
 use super::memory;
 use super::multi::{self, MultiOutputs, is_sequential};
 use super::paths;
-use super::zoo::Zoo;
+use super::zoo::CompatClient;
 use crate::error::Error;
-use crate::session::{Extra, WatchWish};
+use crate::session::{RequestOptions, WatchWish};
 
 /// The maximum time to live, which must fit in 40 bits of the znode's `ephemeralOwner` field.
 const TTL_MS_MAX: i64 = 0xff_ffff_ffff;
@@ -49,7 +49,12 @@ impl EncodedRequest {
     }
 
     /// Sends the request without waiting. The completion callback receives the reply.
-    pub fn send_async(self, zoo: &Zoo, function: CompletionFn, data: *const c_void) -> c_int {
+    pub fn send_async(
+        self,
+        zoo: &CompatClient,
+        function: CompletionFn,
+        data: *const c_void,
+    ) -> c_int {
         match self.send(zoo, ReplyRecipient::Callback(CompletionCallback { function, data })) {
             Ok(()) => rc::OK,
             Err(code) => code,
@@ -57,7 +62,7 @@ impl EncodedRequest {
     }
 
     /// Sends the request and blocks until the reply arrives. Returns its result code and body.
-    pub fn send_and_wait(self, zoo: &Zoo) -> (c_int, Vec<u8>) {
+    pub fn send_and_wait(self, zoo: &CompatClient) -> (c_int, Vec<u8>) {
         thread_local! {
             static SLOT: Arc<ReplyCell> = Arc::default();
         }
@@ -75,13 +80,13 @@ impl EncodedRequest {
         slot.wait()
     }
 
-    fn send(self, zoo: &Zoo, completion: ReplyRecipient) -> Result<(), c_int> {
+    fn send(self, zoo: &CompatClient, completion: ReplyRecipient) -> Result<(), c_int> {
         if zoo.is_foreign() {
             return Err(rc::INVALID_STATE);
         }
 
         let done = CompletionActions { completion, unwatch: self.unwatch };
-        let extra = Extra { watch: self.watch, ..Extra::default() };
+        let extra = RequestOptions { watch: self.watch, ..RequestOptions::default() };
         let body = self.body;
         if log::enabled(log::DEBUG) {
             let text = format!("Sending a request of {} bytes", body.len());
@@ -124,7 +129,7 @@ pub fn watcher(function: Option<WatcherFn>, context: *mut c_void) -> Option<Watc
 }
 
 /// Returns the handle's default watcher if the call's `watch` flag is set.
-pub fn default_watcher(zoo: &Zoo, watch: c_int) -> Option<WatcherCallback> {
+pub fn default_watcher(zoo: &CompatClient, watch: c_int) -> Option<WatcherCallback> {
     if watch == 0 { None } else { Some(zoo.default_watcher()) }
 }
 
@@ -144,7 +149,7 @@ pub struct CreateArgs {
 
 /// Builds a `create`, `create2`, `createContainer` or `createTTL` request, depending on the
 /// arguments.
-pub fn create(zoo: &Zoo, create: &CreateArgs) -> EncodeResult {
+pub fn create(zoo: &CompatClient, create: &CreateArgs) -> EncodeResult {
     let has_ttl = matches!(create.mode, 5 | 6);
     let is_ttl_valid =
         if has_ttl { (1..=TTL_MS_MAX).contains(&create.ttl) } else { create.ttl == -1 };
@@ -172,12 +177,17 @@ pub fn create(zoo: &Zoo, create: &CreateArgs) -> EncodeResult {
 }
 
 /// Builds a request whose body is a path.
-pub fn with_path(zoo: &Zoo, op: Op, path: *const c_char) -> EncodeResult {
+pub fn with_path(zoo: &CompatClient, op: Op, path: *const c_char) -> EncodeResult {
     Ok(EncodedRequest::of_path(op, &paths::server_path(zoo.chroot(), memory::c_str(path), false)?))
 }
 
 /// Builds a request whose body is a path followed by an integer.
-pub fn with_path_and_int(zoo: &Zoo, op: Op, path: *const c_char, number: c_int) -> EncodeResult {
+pub fn with_path_and_int(
+    zoo: &CompatClient,
+    op: Op,
+    path: *const c_char,
+    number: c_int,
+) -> EncodeResult {
     let mut request = with_path(zoo, op, path)?;
     request.body.put_int(number);
     Ok(request)
@@ -185,7 +195,7 @@ pub fn with_path_and_int(zoo: &Zoo, op: Op, path: *const c_char, number: c_int) 
 
 /// Builds a read request, which sets a watch if `watcher` is given.
 pub fn read(
-    zoo: &Zoo,
+    zoo: &CompatClient,
     op: Op,
     watch_kind: WatchWish,
     path: *const c_char,
@@ -214,7 +224,7 @@ fn read_request(
 }
 
 pub fn set_data(
-    zoo: &Zoo,
+    zoo: &CompatClient,
     path: *const c_char,
     value: (*const c_char, c_int),
     version: c_int,
@@ -226,7 +236,7 @@ pub fn set_data(
 }
 
 pub fn set_acl(
-    zoo: &Zoo,
+    zoo: &CompatClient,
     path: *const c_char,
     version: c_int,
     acl: *const AclVector,
@@ -253,7 +263,7 @@ pub fn reconfig(
 
 /// Builds a `multi` request, and returns it with the buffers that will receive its results.
 pub fn multi(
-    zoo: &Zoo,
+    zoo: &CompatClient,
     count: c_int,
     ops: *const ZooOp,
     results: *mut ZooOpResult,
@@ -279,7 +289,7 @@ pub struct RemoveWatchesArgs {
 /// Builds a `checkWatches` or `removeWatches` request. A local removal takes effect immediately and
 /// returns `None`.
 pub fn remove_watches(
-    zoo: &Zoo,
+    zoo: &CompatClient,
     removal: &RemoveWatchesArgs,
 ) -> Result<Option<EncodedRequest>, c_int> {
     if !(1..=3).contains(&removal.kind) {

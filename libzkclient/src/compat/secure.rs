@@ -11,6 +11,10 @@ use std::os::unix::ffi::OsStrExt;
 use super::memory;
 use crate::runtime::security::{Sasl, Tls};
 
+// Earlier releases used these names.
+#[doc(hidden)]
+pub use self::{DecryptFn as Decrypt, SaslCallback as Callback, SaslParameters as Parameters};
+
 // These callback IDs and result codes come from Cyrus SASL's `sasl.h`.
 const SASL_CB_GETREALM: c_ulong = 0x4008;
 const SASL_CB_USER: c_ulong = 0x4001;
@@ -29,7 +33,7 @@ const PASSWORD_BYTES_MAX: usize = 1023;
 /// An entry in an array of SASL callbacks (`sasl_callback_t`).
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
-pub struct Callback {
+pub struct SaslCallback {
     /// The callback's `SASL_CB_*` ID. An ID of 0 terminates the array.
     pub id: c_ulong,
     /// The function, whose type depends on `id`.
@@ -49,7 +53,7 @@ struct SaslSecret {
 /// The SASL parameters of `zookeeper_init_sasl` (`zoo_sasl_params_t`).
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
-pub struct Parameters {
+pub struct SaslParameters {
     /// The Kerberos service name, or NULL to use `zookeeper`.
     pub service: *const c_char,
     /// The hostname in the servers' Kerberos principal, or NULL to use each server's own name.
@@ -57,13 +61,13 @@ pub struct Parameters {
     /// The names of the SASL mechanisms, separated by spaces or commas.
     pub mechanisms: *const c_char,
     /// The callbacks that supply the credentials.
-    pub callbacks: *const Callback,
+    pub callbacks: *const SaslCallback,
 }
 
 type GetTextFn = extern "C" fn(*mut c_void, c_int, *mut *const c_char, *mut c_uint) -> c_int;
 type GetSecretFn = extern "C" fn(*mut c_void, *mut c_void, c_int, *mut *mut SaslSecret) -> c_int;
 /// A callback that derives a password from a file's contents (`zoo_sasl_password_callback_t`).
-pub type Decrypt =
+pub type DecryptFn =
     extern "C" fn(*const c_char, usize, *mut c_void, *mut c_char, usize, *mut usize) -> c_int;
 
 /// A password file and the optional callback that decrypts it (`zoo_sasl_password_t`).
@@ -75,11 +79,11 @@ pub struct PasswordSource {
     /// The context pointer that is passed to `decrypt`.
     pub context: *mut c_void,
     /// The callback that derives the password from the file, or NULL to use the file's first line.
-    pub decrypt: Option<Decrypt>,
+    pub decrypt: Option<DecryptFn>,
 }
 
 const _: () = {
-    assert!(size_of::<Callback>() == 24 && size_of::<Parameters>() == 32);
+    assert!(size_of::<SaslCallback>() == 24 && size_of::<SaslParameters>() == 32);
     assert!(size_of::<PasswordSource>() == 24 && size_of::<SaslSecret>() == 8);
 };
 
@@ -102,7 +106,7 @@ pub fn tls(text: &[u8]) -> Result<Tls, String> {
 }
 
 /// Converts the parameters of `zookeeper_init_sasl`, using the first supported mechanism.
-pub fn sasl(parameters: &Parameters) -> Result<Sasl, String> {
+pub fn sasl(parameters: &SaslParameters) -> Result<Sasl, String> {
     let text =
         |pointer| memory::c_str(pointer).map(|text| String::from_utf8_lossy(text).into_owned());
     let mechanisms = text(parameters.mechanisms).unwrap_or_default().to_ascii_uppercase();
@@ -125,7 +129,7 @@ pub fn sasl(parameters: &Parameters) -> Result<Sasl, String> {
     }
 }
 
-fn digest_credentials(callbacks: *const Callback) -> Result<Sasl, String> {
+fn digest_credentials(callbacks: *const SaslCallback) -> Result<Sasl, String> {
     let user =
         query_text(callbacks, SASL_CB_AUTHNAME).or_else(|| query_text(callbacks, SASL_CB_USER));
     let user = user.ok_or("the SASL callbacks returned no user name (SASL_CB_AUTHNAME)")?;
@@ -134,7 +138,7 @@ fn digest_credentials(callbacks: *const Callback) -> Result<Sasl, String> {
     Ok(Sasl::Digest { user, password })
 }
 
-fn find_callback(callbacks: *const Callback, id: c_ulong) -> Option<Callback> {
+fn find_callback(callbacks: *const SaslCallback, id: c_ulong) -> Option<SaslCallback> {
     for index in 0..CALLBACKS_MAX {
         let callback = memory::get(callbacks.wrapping_add(index))?;
         if callback.id == SASL_CB_LIST_END {
@@ -147,7 +151,7 @@ fn find_callback(callbacks: *const Callback, id: c_ulong) -> Option<Callback> {
     None
 }
 
-fn query_text(callbacks: *const Callback, id: c_ulong) -> Option<String> {
+fn query_text(callbacks: *const SaslCallback, id: c_ulong) -> Option<String> {
     let callback = find_callback(callbacks, id)?;
     // SAFETY: Cyrus SASL specifies this signature for callbacks with this ID.
     let function: GetTextFn = unsafe { std::mem::transmute(callback.function) };
@@ -159,7 +163,7 @@ fn query_text(callbacks: *const Callback, id: c_ulong) -> Option<String> {
     memory::c_str(text).map(|text| String::from_utf8_lossy(text).into_owned())
 }
 
-fn query_password(callbacks: *const Callback) -> Option<String> {
+fn query_password(callbacks: *const SaslCallback) -> Option<String> {
     let callback = find_callback(callbacks, SASL_CB_PASS)?;
     // SAFETY: Cyrus SASL specifies this signature for `SASL_CB_PASS` callbacks.
     let function: GetSecretFn = unsafe { std::mem::transmute(callback.function) };
@@ -189,7 +193,7 @@ fn query_password(callbacks: *const Callback) -> Option<String> {
 /// `free`.
 #[repr(C)]
 struct CallbackAllocation {
-    callbacks: [Callback; 5],
+    callbacks: [SaslCallback; 5],
     password: PasswordSource,
     secret: SaslSecret,
     secret_bytes: [u8; PASSWORD_BYTES_MAX + 1],
@@ -201,7 +205,7 @@ pub fn make_callbacks(
     user: *const c_char,
     realm: *const c_char,
     password: PasswordSource,
-) -> *const Callback {
+) -> *const SaslCallback {
     let texts = [user, realm, password.file].map(memory::c_str);
     let sizes = texts.map(|text| text.map_or(0, |text| text.len() + 1));
     let size = size_of::<CallbackAllocation>() + sizes.iter().sum::<usize>();
@@ -222,7 +226,7 @@ pub fn make_callbacks(
 
     let or_null = |text: Option<*mut c_char>| text.unwrap_or(std::ptr::null_mut());
     let callback =
-        |id, function: *const c_void, context: *mut c_void| Callback { id, function, context };
+        |id, function: *const c_void, context: *mut c_void| SaslCallback { id, function, context };
     let user = or_null(user).cast();
     let text = get_user as GetTextFn as *const c_void;
     let secret = get_secret as GetSecretFn as *const c_void;
@@ -237,7 +241,7 @@ pub fn make_callbacks(
     memory::put(block.cast(), callbacks);
     let field = block.wrapping_byte_add(std::mem::offset_of!(CallbackAllocation, password));
     memory::put(field.cast(), PasswordSource { file: or_null(file), ..password });
-    block.cast::<Callback>().cast_const()
+    block.cast::<SaslCallback>().cast_const()
 }
 
 type GetRealmFn =

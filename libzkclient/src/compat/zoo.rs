@@ -15,18 +15,22 @@ use super::completion::{
     self, CallbackJob, CompletionActions, CompletionCallback, CompletionFn, ReplyCell,
     ReplyRecipient, WatchSelector, WatcherCallback,
 };
-use super::log::{self, Line};
-use super::open::{self, Settings};
+use super::log::{self, LogLine};
+use super::open::{self, InitArguments};
 use super::paths;
 use crate::error::Error;
-use crate::runtime::dispatch::Lane;
-use crate::runtime::handle::{Handle, Kind};
+use crate::runtime::dispatch::CallbackLane;
+use crate::runtime::handle::{ApiFrontend, Handle};
 use crate::runtime::reactor::Reactor;
 use crate::runtime::sync::{Mutex, MutexGuard};
-use crate::runtime::worker::Lease;
-use crate::session::Outcome;
+use crate::runtime::worker::WorkerLease;
+use crate::session::SessionOutcome;
 use crate::session::watches::WatchKind;
 use crate::state::State;
+
+// Earlier releases used these names.
+#[doc(hidden)]
+pub use self::{CompatClient as Zoo, CompatFrontend as Port};
 
 /// The maximum time to wait for the server to confirm a close. ZooKeeper's client allows 3000 ms to
 /// send the request and 1500 ms for the reply.
@@ -50,7 +54,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// The mechanism that performs a handle's I/O and runs its callbacks.
 enum IoEngine {
     /// The library's background threads.
-    Threads { lane: Arc<Lane>, _lease: Lease },
+    Threads { lane: Arc<CallbackLane>, _lease: WorkerLease },
     /// The application's own event loop.
     ExternalLoop(ExternalLoop),
 }
@@ -76,21 +80,21 @@ struct AtomicClientId {
     password: [AtomicU8; 16],
 }
 
-/// The adapter through which the runtime delivers replies and events to a [`Zoo`].
-pub struct Port {
-    zoo: Weak<Zoo>,
-    lane: Option<Arc<Lane>>,
+/// The adapter through which the runtime delivers replies and events to a [`CompatClient`].
+pub struct CompatFrontend {
+    zoo: Weak<CompatClient>,
+    lane: Option<Arc<CallbackLane>>,
     running: Arc<AtomicBool>,
 }
 
-impl Kind for Port {
+impl ApiFrontend for CompatFrontend {
     type Done = CompletionActions;
     type Watcher = WatcherCallback;
 
     fn deliver(
         &self,
         bytes: &[u8],
-        outcomes: &mut Vec<Outcome<CompletionActions, WatcherCallback>>,
+        outcomes: &mut Vec<SessionOutcome<CompletionActions, WatcherCallback>>,
     ) {
         if let Some(zoo) = self.zoo.upgrade() {
             zoo.deliver(bytes, outcomes);
@@ -114,8 +118,8 @@ impl Kind for Port {
 }
 
 /// The client that a `zhandle_t` pointer refers to.
-pub struct Zoo {
-    core: OnceLock<Arc<Handle<Port>>>,
+pub struct CompatClient {
+    core: OnceLock<Arc<Handle<CompatFrontend>>>,
     engine: IoEngine,
     chroot: Vec<u8>,
     id: AtomicClientId,
@@ -129,9 +133,9 @@ pub struct Zoo {
     fork_count: u32,
 }
 
-impl Zoo {
+impl CompatClient {
     /// Creates a handle and starts connecting. On failure, returns an `errno` value.
-    pub fn open(settings: &Settings<'_>) -> Result<Arc<Zoo>, c_int> {
+    pub fn open(settings: &InitArguments<'_>) -> Result<Arc<CompatClient>, c_int> {
         static AT_FORK: Once = Once::new();
         AT_FORK.call_once(|| {
             // SAFETY: the handler lives as long as the process, and only increments an atomic
@@ -147,7 +151,7 @@ impl Zoo {
         let servers = open::look_up(servers)?;
 
         let (engine, shared) = IoEngine::new(settings.threaded)?;
-        let zoo = Arc::new(Zoo {
+        let zoo = Arc::new(CompatClient {
             core: OnceLock::new(),
             engine,
             chroot,
@@ -160,28 +164,29 @@ impl Zoo {
             fork_count: FORK_COUNT.load(Ordering::Relaxed),
         });
 
-        let port = zoo.port();
-        let core = Handle::prepare(shared, open::config(settings), servers, true, security, port);
+        let frontend = zoo.frontend();
+        let core =
+            Handle::prepare(shared, open::config(settings), servers, true, security, frontend);
         // This cannot fail, because the cell was just created.
         let _ = zoo.core.set(core.clone());
         core.begin();
         Ok(zoo)
     }
 
-    fn port(self: &Arc<Zoo>) -> Port {
+    fn frontend(self: &Arc<CompatClient>) -> CompatFrontend {
         let zoo = Arc::downgrade(self);
         match &self.engine {
             IoEngine::Threads { lane, .. } => {
-                Port { zoo, lane: Some(lane.clone()), running: Arc::default() }
+                CompatFrontend { zoo, lane: Some(lane.clone()), running: Arc::default() }
             }
             IoEngine::ExternalLoop(event_loop) => {
-                Port { zoo, lane: None, running: event_loop.running.clone() }
+                CompatFrontend { zoo, lane: None, running: event_loop.running.clone() }
             }
         }
     }
 
     /// Returns a new reference to the handle at `pointer`, or `None` if the pointer is NULL.
-    pub fn enter(pointer: *const Zoo) -> Option<Arc<Zoo>> {
+    pub fn enter(pointer: *const CompatClient) -> Option<Arc<CompatClient>> {
         if pointer.is_null() {
             return None;
         }
@@ -193,14 +198,14 @@ impl Zoo {
     }
 
     /// Drops the application's reference to the handle.
-    fn release(pointer: *const Zoo) {
+    fn release(pointer: *const CompatClient) {
         // SAFETY: this is the reference that `zookeeper_init` returned. The `closing` flag ensures
         // that it is released only once.
         drop(unsafe { Arc::from_raw(pointer) });
     }
 
     /// Returns the underlying runtime handle.
-    pub fn core(&self) -> &Arc<Handle<Port>> {
+    pub fn core(&self) -> &Arc<Handle<CompatFrontend>> {
         self.core.get().expect("the runtime handle is set before `open` returns")
     }
 
@@ -313,35 +318,35 @@ impl Zoo {
 
     /// Writes a message to the handle's log, regardless of the log level.
     pub fn say(&self, level: c_int, line: u32, function: &'static str, text: String) {
-        log::write_all(self.log(), vec![Line { level, line, function, text }]);
+        log::write_all(self.log(), vec![LogLine { level, line, function, text }]);
     }
 
     /// Delivers replies and events. Blocked callers are woken immediately, and callbacks are
     /// queued.
     fn deliver(
-        self: &Arc<Zoo>,
+        self: &Arc<CompatClient>,
         bytes: &[u8],
-        outcomes: &mut Vec<Outcome<CompletionActions, WatcherCallback>>,
+        outcomes: &mut Vec<SessionOutcome<CompletionActions, WatcherCallback>>,
     ) {
         let mut jobs = Vec::new();
         let mut closed = false;
         for outcome in outcomes.drain(..) {
             match outcome {
-                Outcome::Reply { done, code, body, .. } => {
+                SessionOutcome::Reply { done, code, body, .. } => {
                     jobs.extend(self.complete_request(done, code.0, &bytes[body]));
                 }
-                Outcome::Failed { done, error } => {
+                SessionOutcome::Failed { done, error } => {
                     jobs.extend(self.complete_request(done, error.code().0, &[]));
                 }
-                Outcome::Event { watchers, kind, state, path, .. } => {
+                SessionOutcome::Event { watchers, kind, state, path, .. } => {
                     let path = paths::strip_chroot(&self.chroot, path.as_bytes());
                     let path = CString::new(path).unwrap_or_default();
                     jobs.push(CallbackJob::Event { kind, state, path, watchers });
                 }
-                Outcome::State { state, watchers } => {
+                SessionOutcome::State { state, watchers } => {
                     jobs.extend(self.session_event(state, watchers));
                 }
-                Outcome::Closed { .. } => closed = true,
+                SessionOutcome::Closed { .. } => closed = true,
             }
         }
 
@@ -432,7 +437,7 @@ impl Zoo {
     }
 
     /// Queues a completion that needs no reply from the server.
-    pub fn call_later(self: &Arc<Zoo>, function: CompletionFn, data: *const c_void) {
+    pub fn call_later(self: &Arc<CompatClient>, function: CompletionFn, data: *const c_void) {
         let job = CallbackJob::Completion {
             call: CompletionCallback { function, data },
             rc: rc::OK,
@@ -460,7 +465,7 @@ impl Zoo {
     }
 
     /// Completes a close in the multithreaded library. This is the last job that runs for a handle.
-    fn finish_close(self: Arc<Zoo>) {
+    fn finish_close(self: Arc<CompatClient>) {
         let waiting = locked(&self.close_waiter).take();
         match waiting {
             Some(slot) => {
@@ -468,19 +473,19 @@ impl Zoo {
                 slot.set(rc::OK, &[]);
             }
             // The handle was closed from a callback, so no caller is waiting to release it.
-            None => Zoo::release(Arc::as_ptr(&self)),
+            None => CompatClient::release(Arc::as_ptr(&self)),
         }
     }
 
     /// Implements `zookeeper_close`, which ends the session and releases the handle.
-    pub fn close(pointer: *const Zoo) -> c_int {
-        let Some(zoo) = Zoo::enter(pointer) else { return rc::BAD_ARGUMENTS };
+    pub fn close(pointer: *const CompatClient) -> c_int {
+        let Some(zoo) = CompatClient::enter(pointer) else { return rc::BAD_ARGUMENTS };
         if zoo.closing.swap(true, Ordering::AcqRel) {
             return rc::INVALID_STATE;
         }
         if zoo.is_foreign() {
             zoo.core().disown();
-            Zoo::release(pointer);
+            CompatClient::release(pointer);
             return rc::OK;
         }
 
@@ -496,7 +501,7 @@ impl Zoo {
                 zoo.end_session();
                 drop(zoo);
                 slot.wait();
-                Zoo::release(pointer);
+                CompatClient::release(pointer);
             }
             IoEngine::ExternalLoop(_) if zoo.in_callback() => {}
             IoEngine::ExternalLoop(_) => zoo.close_external_loop(),
@@ -526,7 +531,7 @@ impl Zoo {
             self.run_queued_jobs(event_loop);
         }
         self.run_queued_jobs(event_loop);
-        Zoo::release(self);
+        CompatClient::release(self);
     }
 
     /// Runs the queued callbacks on the application's thread, unless a callback is already running.
@@ -581,9 +586,11 @@ impl Zoo {
 }
 
 impl IoEngine {
-    fn new(threaded: bool) -> Result<(IoEngine, Arc<crate::runtime::reactor::Shared>), c_int> {
+    fn new(
+        threaded: bool,
+    ) -> Result<(IoEngine, Arc<crate::runtime::reactor::ReactorHandle>), c_int> {
         if threaded {
-            let lease = Lease::take().map_err(|error| match error {
+            let lease = WorkerLease::take().map_err(|error| match error {
                 Error::Io { errno, .. } if errno != 0 => errno,
                 _ => libc::EAGAIN,
             })?;

@@ -18,8 +18,12 @@ use std::thread::JoinHandle;
 use crate::runtime::clock::now_ms;
 use crate::runtime::sync::{Condvar, Mutex, MutexGuard};
 
+// Earlier releases used these names.
+#[doc(hidden)]
+pub use self::{CallbackDispatcher as Dispatch, CallbackLane as Lane, LaneJob as Job};
+
 /// A unit of work on a lane.
-pub type Job = Box<dyn FnOnce() + Send>;
+pub type LaneJob = Box<dyn FnOnce() + Send>;
 
 /// The stack size of a callback thread. It matches the pthread default, because C callbacks may put
 /// large arrays on the stack. The memory is only committed when it is used.
@@ -49,7 +53,7 @@ pub fn inline(run: impl FnOnce()) {
 }
 
 /// The thread pool that runs the jobs of all lanes.
-pub struct Dispatch {
+pub struct CallbackDispatcher {
     state: Mutex<DispatchState>,
     wake: Condvar,
     /// The number of lanes with queued or running jobs.
@@ -58,7 +62,7 @@ pub struct Dispatch {
 
 #[derive(Default)]
 struct DispatchState {
-    ready: VecDeque<(Arc<Lane>, u64)>,
+    ready: VecDeque<(Arc<CallbackLane>, u64)>,
     threads: Vec<JoinHandle<()>>,
     running: usize,
     idle: usize,
@@ -80,15 +84,15 @@ impl DispatchState {
 }
 
 /// The callback queue of one handle.
-pub struct Lane {
+pub struct CallbackLane {
     number: usize,
-    dispatch: Arc<Dispatch>,
+    dispatch: Arc<CallbackDispatcher>,
     jobs: Mutex<JobQueue>,
 }
 
 #[derive(Default)]
 struct JobQueue {
-    queue: VecDeque<Job>,
+    queue: VecDeque<LaneJob>,
     /// Whether the lane is in `ready` or is being run.
     scheduled: bool,
 }
@@ -98,10 +102,10 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().expect("the dispatcher lock should not be poisoned")
 }
 
-impl Dispatch {
+impl CallbackDispatcher {
     /// Creates a dispatcher. Its first thread starts when the first job is queued.
-    pub fn new() -> Arc<Dispatch> {
-        Arc::new(Dispatch {
+    pub fn new() -> Arc<CallbackDispatcher> {
+        Arc::new(CallbackDispatcher {
             state: Mutex::default(),
             wake: Condvar::new(),
             busy: AtomicUsize::new(0),
@@ -109,10 +113,10 @@ impl Dispatch {
     }
 
     /// Creates a lane for a new handle.
-    pub fn lane(self: &Arc<Dispatch>) -> Arc<Lane> {
+    pub fn lane(self: &Arc<CallbackDispatcher>) -> Arc<CallbackLane> {
         static NEXT_NUMBER: AtomicUsize = AtomicUsize::new(1);
         let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
-        Arc::new(Lane { number, dispatch: self.clone(), jobs: Mutex::default() })
+        Arc::new(CallbackLane { number, dispatch: self.clone(), jobs: Mutex::default() })
     }
 
     /// Returns whether any callback is running or queued.
@@ -122,14 +126,14 @@ impl Dispatch {
 
     /// Starts another thread when a lane has waited too long for one. Call it periodically while
     /// the dispatcher is busy.
-    pub fn relieve(self: &Arc<Dispatch>) {
+    pub fn relieve(self: &Arc<CallbackDispatcher>) {
         let mut state = locked(&self.state);
         if state.needs_extra_thread(now_ms()) {
             self.start(&mut state);
         }
     }
 
-    fn start(self: &Arc<Dispatch>, state: &mut DispatchState) {
+    fn start(self: &Arc<CallbackDispatcher>, state: &mut DispatchState) {
         state.started_ms = now_ms();
         let dispatch = self.clone();
         let builder = std::thread::Builder::new().name("zkc-callbacks".to_owned());
@@ -145,7 +149,7 @@ impl Dispatch {
         }
     }
 
-    fn schedule(self: &Arc<Dispatch>, lane: Arc<Lane>) {
+    fn schedule(self: &Arc<CallbackDispatcher>, lane: Arc<CallbackLane>) {
         self.busy.fetch_add(1, Ordering::Relaxed);
         let mut state = locked(&self.state);
         state.ready.push_back((lane, now_ms()));
@@ -203,9 +207,9 @@ impl Dispatch {
     }
 }
 
-impl Lane {
+impl CallbackLane {
     /// Appends a job to this lane.
-    pub fn push(self: &Arc<Lane>, job: Job) {
+    pub fn push(self: &Arc<CallbackLane>, job: LaneJob) {
         let mut jobs = locked(&self.jobs);
         jobs.queue.push_back(job);
         if !std::mem::replace(&mut jobs.scheduled, true) {
@@ -250,7 +254,7 @@ mod tests {
 
     #[test]
     fn a_lane_runs_in_order_and_survives_a_panic() {
-        let dispatch = Dispatch::new();
+        let dispatch = CallbackDispatcher::new();
         let lane = dispatch.lane();
         let (sender, receiver) = mpsc::channel();
         for number in 0..100 {
@@ -269,7 +273,10 @@ mod tests {
     }
 
     /// Calls `relieve` until a message arrives.
-    fn recv_while_relieving<T>(dispatch: &Arc<Dispatch>, receiver: &mpsc::Receiver<T>) -> T {
+    fn recv_while_relieving<T>(
+        dispatch: &Arc<CallbackDispatcher>,
+        receiver: &mpsc::Receiver<T>,
+    ) -> T {
         loop {
             dispatch.relieve();
             match receiver.recv_timeout(Duration::from_millis(5)) {
@@ -283,7 +290,7 @@ mod tests {
     /// While one callback is blocked, the other handles wait for an extra thread only once.
     #[test]
     fn a_second_thread_stays_while_the_first_is_held_up() {
-        let dispatch = Dispatch::new();
+        let dispatch = CallbackDispatcher::new();
         let slow = dispatch.lane();
         let other = dispatch.lane();
         let (release, wait) = mpsc::channel::<()>();
@@ -317,7 +324,7 @@ mod tests {
     /// in the meantime.
     #[test]
     fn a_thread_that_has_not_begun_is_waited_for() {
-        let lane = Dispatch::new().lane();
+        let lane = CallbackDispatcher::new().lane();
         let ready = VecDeque::from([(lane, 0)]);
         let mut state =
             DispatchState { ready, running: 2, starting: true, ..DispatchState::default() };
@@ -335,7 +342,7 @@ mod tests {
     /// because it has a thread per handle.
     #[test]
     fn lanes_may_wait_for_each_other() {
-        let dispatch = Dispatch::new();
+        let dispatch = CallbackDispatcher::new();
         let first = dispatch.lane();
         let second = dispatch.lane();
         let (sender, wait) = mpsc::channel();

@@ -2,7 +2,7 @@
 //!
 //! A reactor is driven either by a dedicated thread ([`crate::runtime::worker`]) or by the caller's
 //! event loop, which polls [`Reactor::fd`] and calls [`Reactor::turn`]. It sees handles only as
-//! [`Task`]s, and blocks only while polling.
+//! [`ReactorTask`]s, and blocks only while polling.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -16,9 +16,16 @@ use mio::{Events, Poll, Registry, Token, Waker};
 use zk_secure::sasl::ClientStep;
 
 use crate::runtime::clock::now_ms;
-use crate::runtime::resolver::Server;
-use crate::runtime::security::Exchange;
+use crate::runtime::resolver::ResolvedServer;
+use crate::runtime::security::SaslExchange;
 use crate::runtime::sync::{Mutex, MutexGuard};
+
+// Earlier releases used these names.
+#[doc(hidden)]
+pub use self::{
+    ReactorHandle as Shared, ReactorTask as Task, SaslStepResult as Stepped, TaskContext as Turn,
+    WakeReason as Why,
+};
 
 /// The size of the read buffer that all handles share.
 const READ_BYTES: usize = 256 << 10;
@@ -31,7 +38,7 @@ const WAKER: Token = Token(0);
 
 /// The reason for running a task.
 #[derive(Debug)]
-pub enum Why {
+pub enum WakeReason {
     /// The task was just added to the reactor.
     Start,
     /// The task's connection may be readable or writable.
@@ -48,18 +55,18 @@ pub enum Why {
     /// The task's deadline has been reached.
     Timer,
     /// The DNS lookup with this ID has finished and returned these servers.
-    Servers(u64, Vec<Server>),
+    Servers(u64, Vec<ResolvedServer>),
     /// A SASL step has finished on a background thread.
-    Token(Box<Stepped>),
+    Token(Box<SaslStepResult>),
 }
 
 /// The result of one step of a SASL exchange.
 #[derive(Debug)]
-pub struct Stepped {
+pub struct SaslStepResult {
     /// The ID of the connection that the step belongs to.
     pub connection: u64,
     /// The state of the exchange, which is needed for the next step.
-    pub exchange: Exchange,
+    pub exchange: SaslExchange,
     /// Whether the server's token for this step was null.
     pub was_null: bool,
     /// The client's next action.
@@ -67,7 +74,7 @@ pub struct Stepped {
 }
 
 /// The resources that a task may use while it runs.
-pub struct Turn<'a> {
+pub struct TaskContext<'a> {
     /// The registry for the task's sockets.
     pub registry: &'a Registry,
     /// The token for the task's connection. Its probe uses the following token.
@@ -79,35 +86,35 @@ pub struct Turn<'a> {
 }
 
 /// The interface through which the reactor drives a handle.
-pub trait Task: Send + Sync {
+pub trait ReactorTask: Send + Sync {
     /// Records the task's slot in the reactor.
     fn placed(&self, slot: usize);
     /// Does the pending work. Returns the time of the next turn in ms, or `None` when the task has
     /// finished.
-    fn turn(&self, turn: &mut Turn<'_>, why: Why) -> Option<u64>;
+    fn turn(&self, turn: &mut TaskContext<'_>, wake_reason: WakeReason) -> Option<u64>;
 }
 
 /// Messages from other threads to a reactor.
 #[derive(Default)]
 struct ReactorInbox {
-    new: Vec<Arc<dyn Task>>,
+    new: Vec<Arc<dyn ReactorTask>>,
     dirty: Vec<usize>,
     /// Results from background threads, each with the slot and task that it belongs to.
-    answers: Vec<(usize, Arc<dyn Task>, Why)>,
+    answers: Vec<(usize, Arc<dyn ReactorTask>, WakeReason)>,
     stop: bool,
     /// Whether the reactor was dropped, so that the inbox is no longer read.
     is_closed: bool,
 }
 
 /// The part of a reactor that other threads use to send it work.
-pub struct Shared {
+pub struct ReactorHandle {
     waker: Waker,
     /// Whether a wakeup is already pending, which makes another one unnecessary.
     woken: AtomicBool,
     inbox: Mutex<ReactorInbox>,
 }
 
-impl Shared {
+impl ReactorHandle {
     fn inbox(&self) -> MutexGuard<'_, ReactorInbox> {
         self.inbox.lock().expect("the inbox lock should not be poisoned")
     }
@@ -121,7 +128,7 @@ impl Shared {
     }
 
     /// Adds a task to the reactor and schedules its first turn.
-    pub fn add(&self, task: Arc<dyn Task>) {
+    pub fn add(&self, task: Arc<dyn ReactorTask>) {
         self.inbox().new.push(task);
         self.wake();
     }
@@ -139,7 +146,7 @@ impl Shared {
     ///
     /// If the reactor no longer exists, the task is dropped instead. The task holds a reference to
     /// this inbox, so storing it would create a cycle.
-    pub fn answer(&self, slot: usize, task: Arc<dyn Task>, result: Why) {
+    pub fn answer(&self, slot: usize, task: Arc<dyn ReactorTask>, result: WakeReason) {
         let mut inbox = self.inbox();
         if !inbox.is_closed {
             inbox.answers.push((slot, task, result));
@@ -156,7 +163,7 @@ impl Shared {
 }
 
 struct TaskSlot {
-    task: Arc<dyn Task>,
+    task: Arc<dyn ReactorTask>,
     due_ms: u64,
 }
 
@@ -164,7 +171,7 @@ struct TaskSlot {
 pub struct Reactor {
     poll: Poll,
     events: Events,
-    shared: Arc<Shared>,
+    shared: Arc<ReactorHandle>,
     slots: Vec<Option<TaskSlot>>,
     free: Vec<usize>,
     timers: BinaryHeap<Reverse<(u64, usize)>>,
@@ -189,7 +196,8 @@ impl Reactor {
     pub fn new() -> io::Result<Reactor> {
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), WAKER)?;
-        let shared = Shared { waker, woken: AtomicBool::new(false), inbox: Mutex::default() };
+        let shared =
+            ReactorHandle { waker, woken: AtomicBool::new(false), inbox: Mutex::default() };
         Ok(Reactor {
             poll,
             events: Events::with_capacity(EVENTS_MAX),
@@ -202,7 +210,7 @@ impl Reactor {
     }
 
     /// Returns the interface that other threads use to send work to this reactor.
-    pub fn shared(&self) -> Arc<Shared> {
+    pub fn shared(&self) -> Arc<ReactorHandle> {
         self.shared.clone()
     }
 
@@ -224,7 +232,7 @@ impl Reactor {
 
     /// Waits up to `wait_ms` for events, and runs every task that has work.
     ///
-    /// A wait of `u64::MAX` means no limit. Returns false after [`Shared::stop`].
+    /// A wait of `u64::MAX` means no limit. Returns false after [`ReactorHandle::stop`].
     ///
     /// # Errors
     ///
@@ -246,8 +254,8 @@ impl Reactor {
             let slot = (event.token().0 - 1) / 2;
             let is_probe = (event.token().0 - 1) % 2 == 1;
             let closed = event.is_read_closed() || event.is_error();
-            let ready = Why::Ready { readable: event.is_readable() || closed, closed };
-            self.run_task(slot, if is_probe { Why::Probe } else { ready });
+            let ready = WakeReason::Ready { readable: event.is_readable() || closed, closed };
+            self.run_task(slot, if is_probe { WakeReason::Probe } else { ready });
         }
         self.events = events;
 
@@ -257,7 +265,7 @@ impl Reactor {
         let now = now_ms();
         while self.deadline_ms() <= now {
             let Some(Reverse((_, slot))) = self.timers.pop() else { break };
-            self.run_task(slot, Why::Timer);
+            self.run_task(slot, WakeReason::Timer);
         }
         Ok(keep_running)
     }
@@ -275,7 +283,7 @@ impl Reactor {
             }
             task.placed(slot);
             self.slots[slot] = Some(TaskSlot { task, due_ms: u64::MAX });
-            self.run_task(slot, Why::Start);
+            self.run_task(slot, WakeReason::Start);
         }
 
         for (slot, task, result) in inbox.answers {
@@ -285,7 +293,7 @@ impl Reactor {
             }
         }
         for slot in inbox.dirty {
-            self.run_task(slot, Why::Dirty);
+            self.run_task(slot, WakeReason::Dirty);
         }
         !inbox.stop
     }
@@ -295,19 +303,19 @@ impl Reactor {
         !self.shared.inbox().dirty.is_empty()
     }
 
-    fn task_at(&self, slot: usize) -> Option<Arc<dyn Task>> {
+    fn task_at(&self, slot: usize) -> Option<Arc<dyn ReactorTask>> {
         self.slots.get(slot)?.as_ref().map(|entry| entry.task.clone())
     }
 
-    fn run_task(&mut self, slot: usize, why: Why) {
+    fn run_task(&mut self, slot: usize, wake_reason: WakeReason) {
         let Some(task) = self.task_at(slot) else { return };
-        let mut turn = Turn {
+        let mut turn = TaskContext {
             registry: self.poll.registry(),
             token: Token(1 + slot * 2),
             buffer: &mut self.buffer,
             now_ms: now_ms(),
         };
-        match task.turn(&mut turn, why) {
+        match task.turn(&mut turn, wake_reason) {
             Some(due_ms) => {
                 let entry = self.slots[slot].as_mut().expect("the slot was checked above");
                 // If the deadline has moved later, keep the earlier timer and reschedule when it
@@ -332,12 +340,14 @@ mod tests {
     use super::*;
 
     /// A task that holds a reference to its reactor, as every handle does.
-    struct ReactorHolder(#[allow(dead_code, reason = "only keeps the reactor alive")] Arc<Shared>);
+    struct ReactorHolder(
+        #[allow(dead_code, reason = "only keeps the reactor alive")] Arc<ReactorHandle>,
+    );
 
-    impl Task for ReactorHolder {
+    impl ReactorTask for ReactorHolder {
         fn placed(&self, _: usize) {}
 
-        fn turn(&self, _: &mut Turn<'_>, _: Why) -> Option<u64> {
+        fn turn(&self, _: &mut TaskContext<'_>, _: WakeReason) -> Option<u64> {
             None
         }
     }
@@ -348,9 +358,9 @@ mod tests {
         let reactor = Reactor::new().unwrap();
         let shared = reactor.shared();
         let task = || Arc::new(ReactorHolder(shared.clone()));
-        shared.answer(0, task(), Why::Dirty);
+        shared.answer(0, task(), WakeReason::Dirty);
         drop(reactor);
-        shared.answer(0, task(), Why::Dirty);
+        shared.answer(0, task(), WakeReason::Dirty);
         assert_eq!(Arc::strong_count(&shared), 1);
     }
 }

@@ -11,25 +11,29 @@ use std::sync::Arc;
 use crate::runtime::sync::Mutex;
 use crate::session::hosts::HostPort;
 
+// Earlier releases used this name.
+#[doc(hidden)]
+pub use ResolvedServer as Server;
+
 /// A server from the connection string, with its resolved addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Server {
+pub struct ResolvedServer {
     /// The host and port as written in the connection string.
     pub host: HostPort,
     /// The result of the last successful lookup, or an empty list if there was none.
     pub addresses: Vec<SocketAddr>,
 }
 
-impl Server {
+impl ResolvedServer {
     /// Creates an entry that is unresolved, unless the host is a literal IP address.
-    pub fn new(host: HostPort) -> Server {
+    pub fn new(host: HostPort) -> ResolvedServer {
         let addresses = host.address().into_iter().collect();
-        Server { host, addresses }
+        ResolvedServer { host, addresses }
     }
 
     /// Resolves the host name. On failure, this logs a warning and keeps the known addresses.
     pub(crate) fn look_up(&mut self) -> io::Result<()> {
-        let Server { host, addresses } = self;
+        let ResolvedServer { host, addresses } = self;
         let resolved = (host.host.as_str(), host.port).to_socket_addrs().inspect_err(|error| {
             let count = addresses.len();
             log::warn!("servers: {host} was not found, keeping {count} known addresses: {error}");
@@ -40,7 +44,7 @@ impl Server {
 }
 
 /// Returns the addresses of all servers, in list order.
-pub fn addresses(servers: &[Server]) -> Vec<SocketAddr> {
+pub fn addresses(servers: &[ResolvedServer]) -> Vec<SocketAddr> {
     servers.iter().flat_map(|server| server.addresses.iter().copied()).collect()
 }
 
@@ -50,13 +54,13 @@ pub fn without_look_up(hosts: &[HostPort]) -> Option<Vec<SocketAddr>> {
 }
 
 /// Returns whether any server is specified by name rather than by IP address.
-pub fn has_names(servers: &[Server]) -> bool {
+pub fn has_names(servers: &[ResolvedServer]) -> bool {
     servers.iter().any(|server| server.host.address().is_none())
 }
 
 /// Resolves all host names in turn. If a lookup fails, the error is logged and the host keeps its
 /// addresses.
-pub fn look_up(servers: &mut [Server]) {
+pub fn look_up(servers: &mut [ResolvedServer]) {
     for server in servers {
         // The error has been logged.
         let _ = server.look_up();
@@ -64,7 +68,10 @@ pub fn look_up(servers: &mut [Server]) {
 }
 
 /// Resolves the host names on a new thread and passes the servers to `then`.
-pub fn look_up_aside(mut servers: Vec<Server>, then: impl FnOnce(Vec<Server>) + Send + 'static) {
+pub fn look_up_aside(
+    mut servers: Vec<ResolvedServer>,
+    then: impl FnOnce(Vec<ResolvedServer>) + Send + 'static,
+) {
     let unchanged = servers.clone();
     let builder = std::thread::Builder::new().name("zkc-names".to_owned());
     // A failed spawn drops its closure, so `then` is shared with the error path.
@@ -92,8 +99,8 @@ mod tests {
     /// Host names cannot contain spaces, so this name fails without a DNS query.
     const INVALID_NAME: &str = "no such name.";
 
-    fn server(host: &str) -> Server {
-        Server::new(HostPort { host: host.to_owned(), port: 7 })
+    fn server(host: &str) -> ResolvedServer {
+        ResolvedServer::new(HostPort { host: host.to_owned(), port: 7 })
     }
 
     #[test]

@@ -16,6 +16,10 @@ pub use zk_secure::tls::{TlsStream, TlsStream as Sealed};
 use crate::error::{Error, Result};
 use crate::runtime::clock;
 
+// Earlier releases used these names.
+#[doc(hidden)]
+pub use self::{ClientSecurity as Security, SaslExchange as Exchange};
+
 /// A source of certificates or keys in PEM, PKCS#12 or JKS format. The format is detected from the
 /// contents.
 #[derive(Clone)]
@@ -220,7 +224,7 @@ enum SaslMechanism {
     },
 }
 
-/// An error from [`Security::load`].
+/// An error from [`ClientSecurity::load`].
 #[derive(Debug)]
 pub enum SecurityError {
     /// The password of a key store or trust store is missing or wrong.
@@ -246,29 +250,29 @@ impl From<Error> for SecurityError {
 
 /// The loaded TLS and SASL configuration of a handle. By default, both are disabled.
 #[derive(Clone, Default)]
-pub struct Security {
+pub struct ClientSecurity {
     tls: Option<tls::TlsClient>,
     sasl: Option<SaslMechanism>,
 }
 
-impl fmt::Debug for Security {
+impl fmt::Debug for ClientSecurity {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "Security(tls: {}, sasl: {})", self.has_tls(), self.has_sasl())
     }
 }
 
-impl Security {
+impl ClientSecurity {
     /// Reads the files and checks everything that can be checked without a server.
     ///
     /// # Errors
     ///
     /// Fails with [`Error::BadArgument`] if a setting is invalid, or if a file or the Kerberos
     /// library cannot be loaded.
-    pub fn open(tls: Option<&Tls>, sasl: Option<&Sasl>) -> Result<Security> {
-        Security::load(tls, sasl).map_err(SecurityError::into_error)
+    pub fn open(tls: Option<&Tls>, sasl: Option<&Sasl>) -> Result<ClientSecurity> {
+        ClientSecurity::load(tls, sasl).map_err(SecurityError::into_error)
     }
 
-    /// Loads the configuration like [`Security::open`], but with a more specific error.
+    /// Loads the configuration like [`ClientSecurity::open`], but with a more specific error.
     ///
     /// # Errors
     ///
@@ -277,10 +281,10 @@ impl Security {
     pub fn load(
         tls: Option<&Tls>,
         sasl: Option<&Sasl>,
-    ) -> std::result::Result<Security, SecurityError> {
+    ) -> std::result::Result<ClientSecurity, SecurityError> {
         let tls = tls.map(Tls::open).transpose()?;
         let sasl = sasl.map(SaslMechanism::open).transpose()?;
-        Ok(Security { tls, sasl })
+        Ok(ClientSecurity { tls, sasl })
     }
 
     /// Returns whether connections use TLS.
@@ -305,7 +309,7 @@ impl Security {
     }
 
     /// Starts a SASL exchange for a new connection, or returns `None` if SASL is disabled.
-    pub fn exchange(&self, host: &str) -> Option<Exchange> {
+    pub fn exchange(&self, host: &str) -> Option<SaslExchange> {
         self.sasl.as_ref().map(|sasl| sasl.exchange(host))
     }
 
@@ -351,7 +355,7 @@ impl SaslMechanism {
         }
     }
 
-    fn exchange(&self, host: &str) -> Exchange {
+    fn exchange(&self, host: &str) -> SaslExchange {
         match self {
             SaslMechanism::Digest { user, password } => {
                 let mut random = [0; 32];
@@ -360,7 +364,7 @@ impl SaslMechanism {
                 }
                 let cnonce = std::array::from_fn(|index| random[index]);
                 let client = digest::DigestClient::new(user, password, cnonce, digest::CLIENTS);
-                Exchange::Digest(Box::new(client))
+                SaslExchange::Digest(Box::new(client))
             }
             SaslMechanism::Kerberos { library, service, keytab, principal } => {
                 let service = if service.contains('/') {
@@ -371,14 +375,14 @@ impl SaslMechanism {
                 let keytab = keytab.as_deref();
                 let principal = principal.as_deref();
                 let initiator = gssapi::GssapiInitiator::new(*library, &service, keytab, principal);
-                Exchange::Kerberos(Box::new(initiator.open()))
+                SaslExchange::Kerberos(Box::new(initiator.open()))
             }
         }
     }
 }
 
 /// The state of the SASL exchange on one connection.
-pub enum Exchange {
+pub enum SaslExchange {
     /// A DIGEST-MD5 exchange, whose steps only compute a few hashes.
     Digest(Box<digest::DigestClient>),
     /// A Kerberos exchange. Its steps may read files and contact a KDC, so they should run on a
@@ -386,22 +390,22 @@ pub enum Exchange {
     Kerberos(Box<gssapi::GssapiClient>),
 }
 
-impl Exchange {
+impl SaslExchange {
     /// Returns whether a step may block.
     pub fn is_slow(&self) -> bool {
-        matches!(self, Exchange::Kerberos(_))
+        matches!(self, SaslExchange::Kerberos(_))
     }
 
     /// Processes the server's next token. Pass an empty token in the first call.
     pub fn step(&mut self, token: &[u8]) -> ClientStep {
         match self {
-            Exchange::Digest(client) => client.step(token),
-            Exchange::Kerberos(client) => client.step(token),
+            SaslExchange::Digest(client) => client.step(token),
+            SaslExchange::Kerberos(client) => client.step(token),
         }
     }
 }
 
-impl fmt::Debug for Exchange {
+impl fmt::Debug for SaslExchange {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(if self.is_slow() { "Kerberos" } else { "Digest" })
     }

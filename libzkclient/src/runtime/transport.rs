@@ -10,6 +10,10 @@ use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use zk_secure::tls::TlsStream;
 
+// Earlier releases used this name.
+#[doc(hidden)]
+pub use BlockingStream as Stream;
+
 /// A non-blocking connection that is established or still being set up.
 #[derive(Debug)]
 pub struct Transport {
@@ -168,20 +172,23 @@ fn advance_handshake(tls: &mut TlsStream, socket: &mut (impl Read + Write)) -> i
 /// A blocking connection for tools that query a server without a session. It uses the socket's
 /// timeouts.
 #[derive(Debug)]
-pub struct Stream {
+pub struct BlockingStream {
     /// The underlying TCP socket.
     pub socket: std::net::TcpStream,
     /// The TLS state, or `None` for a plaintext connection.
     pub sealed: Option<Box<TlsStream>>,
 }
 
-impl Stream {
+impl BlockingStream {
     /// Wraps a connected socket, and completes the TLS handshake before it returns.
     ///
     /// # Errors
     ///
     /// Fails if the TLS handshake fails or times out.
-    pub fn new(mut socket: std::net::TcpStream, tls: Option<TlsStream>) -> io::Result<Stream> {
+    pub fn new(
+        mut socket: std::net::TcpStream,
+        tls: Option<TlsStream>,
+    ) -> io::Result<BlockingStream> {
         let mut tls = tls.map(Box::new);
         if let Some(tls) = &mut tls
             && !advance_handshake(tls, &mut socket)?
@@ -189,11 +196,11 @@ impl Stream {
             let reason = "the TLS handshake timed out; is this the server's TLS port?";
             return Err(io::Error::other(reason));
         }
-        Ok(Stream { socket, sealed: tls })
+        Ok(BlockingStream { socket, sealed: tls })
     }
 }
 
-impl Read for Stream {
+impl Read for BlockingStream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match &mut self.sealed {
             None => self.socket.read(buffer),
@@ -202,7 +209,7 @@ impl Read for Stream {
     }
 }
 
-impl Write for Stream {
+impl Write for BlockingStream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut self.sealed {
             None => self.socket.write(bytes),

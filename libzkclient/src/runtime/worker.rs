@@ -8,9 +8,13 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use crate::error::{Error, Result};
-use crate::runtime::dispatch::{Dispatch, in_callback};
-use crate::runtime::reactor::{Reactor, Shared};
+use crate::runtime::dispatch::{CallbackDispatcher, in_callback};
+use crate::runtime::reactor::{Reactor, ReactorHandle};
 use crate::runtime::sync::Mutex;
+
+// Earlier releases used this name.
+#[doc(hidden)]
+pub use WorkerLease as Lease;
 
 /// How often the reactor checks for blocked callbacks while any is running, in ms.
 const STALL_CHECK_MS: u64 = 2;
@@ -21,8 +25,8 @@ thread_local! {
 
 struct WorkerThreads {
     process: u32,
-    shared: Arc<Shared>,
-    dispatch: Arc<Dispatch>,
+    shared: Arc<ReactorHandle>,
+    dispatch: Arc<CallbackDispatcher>,
     thread: JoinHandle<()>,
     users: usize,
 }
@@ -30,21 +34,21 @@ struct WorkerThreads {
 static RUNNING: Mutex<Option<WorkerThreads>> = Mutex::new(None);
 
 /// A reference that keeps the library's threads running. They stop when the last lease is dropped.
-pub struct Lease {
+pub struct WorkerLease {
     /// The interface to the reactor on the I/O thread.
-    pub shared: Arc<Shared>,
+    pub shared: Arc<ReactorHandle>,
     /// The dispatcher that runs callbacks.
-    pub dispatch: Arc<Dispatch>,
+    pub dispatch: Arc<CallbackDispatcher>,
     process: u32,
 }
 
-impl Lease {
+impl WorkerLease {
     /// Acquires a lease, starting the threads if they are not already running.
     ///
     /// # Errors
     ///
     /// Fails with [`Error::Io`] if the reactor or its thread cannot be created.
-    pub fn take() -> Result<Lease> {
+    pub fn take() -> Result<WorkerLease> {
         let process = std::process::id();
         let mut running = RUNNING.lock().expect("the worker lock should not be poisoned");
         // After a fork the parent's threads do not exist here and cannot be joined.
@@ -57,14 +61,18 @@ impl Lease {
             none => none.insert(start(process)?),
         };
         running.users += 1;
-        Ok(Lease { shared: running.shared.clone(), dispatch: running.dispatch.clone(), process })
+        Ok(WorkerLease {
+            shared: running.shared.clone(),
+            dispatch: running.dispatch.clone(),
+            process,
+        })
     }
 }
 
 fn start(process: u32) -> Result<WorkerThreads> {
     let mut reactor = Reactor::new().map_err(|error| Error::io("creating the reactor", &error))?;
     let shared = reactor.shared();
-    let dispatch = Dispatch::new();
+    let dispatch = CallbackDispatcher::new();
     let callbacks = dispatch.clone();
     let builder = std::thread::Builder::new().name("zkc-io".to_owned());
     let spawned = builder.spawn(move || {
@@ -89,7 +97,7 @@ fn start(process: u32) -> Result<WorkerThreads> {
     Ok(WorkerThreads { process, shared, dispatch, thread, users: 0 })
 }
 
-impl Drop for Lease {
+impl Drop for WorkerLease {
     fn drop(&mut self) {
         if self.process != std::process::id() {
             return;

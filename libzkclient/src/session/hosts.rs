@@ -8,6 +8,10 @@ use std::net::SocketAddr;
 
 use crate::error::{Error, Result};
 
+// Earlier releases used this name.
+#[doc(hidden)]
+pub use SeededRng as Chance;
+
 /// The default port.
 pub const PORT: u16 = 2181;
 
@@ -135,12 +139,12 @@ fn parse_host_port(part: &str) -> std::result::Result<HostPort, String> {
 
 /// A small deterministic random number generator (splitmix64).
 #[derive(Clone, Debug)]
-pub struct Chance(u64);
+pub struct SeededRng(u64);
 
-impl Chance {
+impl SeededRng {
     /// Creates a generator from a seed.
-    pub fn new(seed: u64) -> Chance {
-        Chance(seed)
+    pub fn new(seed: u64) -> SeededRng {
+        SeededRng(seed)
     }
 
     /// Returns the next 64 random bits.
@@ -181,7 +185,7 @@ pub struct HostList {
     /// The index of the next address. It equals the length of the list at the end of a round.
     next: usize,
     shuffle: bool,
-    chance: Chance,
+    chance: SeededRng,
     moving: Option<RebalancePlan>,
 }
 
@@ -192,7 +196,7 @@ impl HostList {
             addresses: Vec::new(),
             next: 0,
             shuffle,
-            chance: Chance::new(seed),
+            chance: SeededRng::new(seed),
             moving: None,
         }
     }
@@ -203,7 +207,7 @@ impl HostList {
     }
 
     /// Returns the list's random number generator, which is also used for retry jitter.
-    pub fn chance(&mut self) -> &mut Chance {
+    pub fn chance(&mut self) -> &mut SeededRng {
         &mut self.chance
     }
 

@@ -1,9 +1,9 @@
 //! Implements the client side of the session protocol as a state machine without I/O.
 //!
 //! The session has no sockets, clocks, threads or resolver. Its caller transfers the bytes,
-//! performs each [`Ask`] and delivers each [`Outcome`]. Replies are matched to requests in order,
-//! and an out-of-order reply closes the connection. Each completion is returned exactly once,
-//! either in an outcome or in the error from [`Session::submit`].
+//! performs each [`IoAction`] and delivers each [`SessionOutcome`]. Replies are matched to requests
+//! in order, and an out-of-order reply closes the connection. Each completion is returned exactly
+//! once, either in an outcome or in the error from [`Session::submit`].
 //!
 //! `T` is the type of a request's completion, and `W` is the watcher type. Times are monotonic
 //! milliseconds. The same sequence of calls always produces the same bytes and outcomes.
@@ -28,14 +28,21 @@ use zk_wire::{Code, Op, Zxid};
 
 use crate::error::{Error, Result};
 use crate::session::hosts::HostList;
-use crate::session::watches::{WatchKind, Watches};
+use crate::session::watches::{WatchKind, WatchRegistry};
 use crate::state::State;
 use failure::ConnectFailures;
 pub use failure::{ConnectFailure, ConnectFailure as Setback, REQUEST_BYTES_DEFAULT};
 use queue::PendingRequest;
 pub(crate) use queue::QueueLimits;
 pub use receive::KEEPER_REFUSES;
-pub use sasl::Proof;
+pub use sasl::SaslProgress;
+
+// Earlier releases used these names.
+#[doc(hidden)]
+pub use self::{
+    IoAction as Ask, RequestOptions as Extra, SaslProgress as Proof, SessionConfig as Config,
+    SessionOutcome as Outcome,
+};
 
 /// The output buffer capacity that an idle session keeps.
 const OUT_BYTES_KEPT: usize = 4096;
@@ -66,7 +73,7 @@ impl Default for Identity {
 
 /// The configuration of a session.
 #[derive(Clone, Debug)]
-pub struct Config {
+pub struct SessionConfig {
     /// The requested session timeout in milliseconds. The server may grant a different value.
     pub timeout_ms: i32,
     /// The session to resume, or `Identity::new()` to create a new session.
@@ -98,9 +105,9 @@ pub struct Config {
     pub sasl: bool,
 }
 
-impl Default for Config {
-    fn default() -> Config {
-        Config {
+impl Default for SessionConfig {
+    fn default() -> SessionConfig {
+        SessionConfig {
             timeout_ms: 30_000,
             identity: Identity::new(),
             read_only: false,
@@ -120,7 +127,7 @@ impl Default for Config {
 
 /// An action that the session asks its caller to carry out.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ask {
+pub enum IoAction {
     /// Connect to this address, then call `on_connected` or `on_disconnected`.
     Dial(SocketAddr),
     /// Close the connection or abort the connection attempt. No response is expected.
@@ -139,7 +146,7 @@ pub enum Ask {
 
 /// A result or event for the owner of the session.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome<T, W> {
+pub enum SessionOutcome<T, W> {
     /// The server has answered.
     Reply {
         /// The request's completion.
@@ -187,16 +194,16 @@ pub enum Outcome<T, W> {
 
 /// The options of a request.
 #[derive(Clone, Debug)]
-pub struct Extra<W> {
+pub struct RequestOptions<W> {
     /// The time at which the request times out, or `u64::MAX` for no timeout.
     pub deadline_ms: u64,
     /// A watch to register when the request succeeds.
     pub watch: Option<Box<(WatchWish, String, W)>>,
 }
 
-impl<W> Default for Extra<W> {
-    fn default() -> Extra<W> {
-        Extra { deadline_ms: u64::MAX, watch: None }
+impl<W> Default for RequestOptions<W> {
+    fn default() -> RequestOptions<W> {
+        RequestOptions { deadline_ms: u64::MAX, watch: None }
     }
 }
 
@@ -243,7 +250,7 @@ struct AuthEntry<T> {
 
 /// The protocol state machine for one client session.
 pub struct Session<T, W> {
-    config: Config,
+    config: SessionConfig,
     identity: Identity,
     /// Whether `identity` comes from a writable server. A session ID from a read-only server is
     /// valid only on that server.
@@ -281,7 +288,7 @@ pub struct Session<T, W> {
     /// The indices in `auths` of the unanswered auth requests, in the order in which they were
     /// sent.
     auth_pending: VecDeque<usize>,
-    watches: Watches<W>,
+    watches: WatchRegistry<W>,
     /// The deadline and ticket of each outstanding request that has a timeout.
     deadlines: BTreeSet<(u64, u64)>,
     /// Set while a SASL exchange is in progress. The value is true if the server is read-only.
@@ -293,15 +300,15 @@ pub struct Session<T, W> {
     /// Set while a close is in progress. It contains the optional completion for the close.
     closing: Option<Option<T>>,
     close_deadline_ms: u64,
-    asks: VecDeque<Ask>,
-    outcomes: Vec<Outcome<T, W>>,
+    asks: VecDeque<IoAction>,
+    outcomes: Vec<SessionOutcome<T, W>>,
     counters: Counters,
     failures: ConnectFailures,
 }
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Creates a session with no server addresses. Supply them with `on_addresses`.
-    pub fn new(config: Config) -> Session<T, W> {
+    pub fn new(config: SessionConfig) -> Session<T, W> {
         let has_global_id = config.identity.id != 0;
         Session {
             identity: config.identity.clone(),
@@ -329,7 +336,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             canceled_bytes: 0,
             auths: Vec::new(),
             auth_pending: VecDeque::new(),
-            watches: Watches::default(),
+            watches: WatchRegistry::default(),
             deadlines: BTreeSet::new(),
             authenticating: None,
             was_authenticated: false,
@@ -367,12 +374,12 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     }
 
     /// Returns the registered watches.
-    pub fn watches(&self) -> &Watches<W> {
+    pub fn watches(&self) -> &WatchRegistry<W> {
         &self.watches
     }
 
     /// Returns the registered watches for modification. Changes are not sent to the server.
-    pub fn watches_mut(&mut self) -> &mut Watches<W> {
+    pub fn watches_mut(&mut self) -> &mut WatchRegistry<W> {
         &mut self.watches
     }
 
@@ -387,7 +394,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     }
 
     /// Removes and returns the next action that the caller must perform.
-    pub fn next_ask(&mut self) -> Option<Ask> {
+    pub fn next_ask(&mut self) -> Option<IoAction> {
         self.asks.pop_front()
     }
 
@@ -400,7 +407,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     ///
     /// Call this before the next `on_bytes`, because the ranges in the outcomes refer to the
     /// previous input.
-    pub fn take_outcomes(&mut self, outcomes: &mut Vec<Outcome<T, W>>) {
+    pub fn take_outcomes(&mut self, outcomes: &mut Vec<SessionOutcome<T, W>>) {
         outcomes.append(&mut self.outcomes);
     }
 
@@ -475,8 +482,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Closes the session after earlier requests have been answered.
     ///
     /// The close completes when the server confirms it, `wait_ms` has passed, or there is no
-    /// connection. Any remaining requests then fail with `Error::Closing`, and [`Outcome::Closed`]
-    /// is the last outcome.
+    /// connection. Any remaining requests then fail with `Error::Closing`, and
+    /// [`SessionOutcome::Closed`] is the last outcome.
     ///
     /// # Errors
     ///
@@ -504,7 +511,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     fn finish_close(&mut self) {
         self.fail_all(|_| Error::Closing);
         if self.address.take().is_some() {
-            self.asks.push_back(Ask::HangUp);
+            self.asks.push_back(IoAction::HangUp);
         }
         self.clear_connection();
         self.state = State::Closed;
@@ -512,7 +519,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.close_deadline_ms = u64::MAX;
         self.watches.clear();
         let done = self.closing.take().flatten();
-        self.outcomes.push(Outcome::Closed { done });
+        self.outcomes.push(SessionOutcome::Closed { done });
     }
 
     fn watch_kind_for(wish: WatchWish, code: Code) -> Option<WatchKind> {

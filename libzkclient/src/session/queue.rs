@@ -9,7 +9,7 @@ use zk_wire::Op;
 use zk_wire::frame;
 use zk_wire::header::{RequestHeader, xid};
 
-use super::{Extra, Outcome, Session, Ticket, WatchWish};
+use super::{RequestOptions, Session, SessionOutcome, Ticket, WatchWish};
 use crate::error::Error;
 
 /// Whether `pending_max` and `queued_bytes_max` apply to a request.
@@ -83,7 +83,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         now_ms: u64,
         op: Op,
         body: impl FnOnce(&mut Vec<u8>),
-        extra: Extra<W>,
+        extra: RequestOptions<W>,
         done: T,
     ) -> Result<Ticket, (Error, T)> {
         self.submit_with(now_ms, op, body, extra, QueueLimits::Enforced, done)
@@ -95,7 +95,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         now_ms: u64,
         op: Op,
         body: impl FnOnce(&mut Vec<u8>),
-        extra: Extra<W>,
+        extra: RequestOptions<W>,
         limits: QueueLimits,
         done: T,
     ) -> Result<Ticket, (Error, T)> {
@@ -244,7 +244,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                 unsent.push(pending);
             } else if let Some(done) = pending.done.take() {
                 forget_deadline(&mut self.deadlines, &pending);
-                self.outcomes.push(Outcome::Failed { done, error: error(sent) });
+                self.outcomes.push(SessionOutcome::Failed { done, error: error(sent) });
             }
         }
 
@@ -269,7 +269,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         for pending in std::mem::take(&mut self.waiting) {
             forget_deadline(&mut self.deadlines, &pending);
             if let Some(done) = pending.done {
-                self.outcomes.push(Outcome::Failed { done, error: error(false) });
+                self.outcomes.push(SessionOutcome::Failed { done, error: error(false) });
             }
         }
     }
@@ -280,7 +280,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let sent = std::mem::take(&mut self.auth_pending);
         for index in sent {
             if let Some(done) = self.auths[index].done.take() {
-                self.outcomes.push(Outcome::Failed { done, error: error(true) });
+                self.outcomes.push(SessionOutcome::Failed { done, error: error(true) });
             }
         }
     }
@@ -293,13 +293,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             if let Some(done) = pending.done.take() {
                 forget_deadline(&mut self.deadlines, pending);
                 let error = error(pending.stream_offset < written);
-                self.outcomes.push(Outcome::Failed { done, error });
+                self.outcomes.push(SessionOutcome::Failed { done, error });
             }
         }
         self.fail_waiting(&error);
         for auth in &mut self.auths {
             if let Some(done) = auth.done.take() {
-                self.outcomes.push(Outcome::Failed { done, error: error(true) });
+                self.outcomes.push(SessionOutcome::Failed { done, error: error(true) });
             }
         }
     }
@@ -321,7 +321,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             self.canceled_bytes += pending.bytes as usize;
             forget_deadline(&mut self.deadlines, pending);
             let error = error(false, pending.submitted_ms);
-            self.outcomes.push(Outcome::Failed { done, error });
+            self.outcomes.push(SessionOutcome::Failed { done, error });
             // Compact only when more than half of the buffer is canceled, to amortize the copying.
             if 2 * self.canceled_bytes > self.queued.len() {
                 self.remove_canceled();
@@ -340,7 +340,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         // A failed call registers no watch, even if its late reply is a success.
         pending.watch = None;
         let error = error(true, pending.submitted_ms);
-        self.outcomes.push(Outcome::Failed { done, error });
+        self.outcomes.push(SessionOutcome::Failed { done, error });
         true
     }
 }

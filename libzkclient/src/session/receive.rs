@@ -10,7 +10,7 @@ use zk_wire::{Code, Op, Reader};
 
 use super::failure::RESPONSE_BYTES_MAX;
 use super::queue::forget_deadline;
-use super::{ConnectFailure, Outcome, Session};
+use super::{ConnectFailure, Session, SessionOutcome};
 use crate::error::{Error, Result};
 use crate::state::State;
 
@@ -173,7 +173,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             self.counters.replies += 1;
             let body = frame.start + ReplyHeader::BYTES..frame.end;
             let ReplyHeader { zxid, code, .. } = header;
-            self.outcomes.push(Outcome::Reply { done, zxid, code, body });
+            self.outcomes.push(SessionOutcome::Reply { done, zxid, code, body });
         }
         Ok(())
     }
@@ -185,7 +185,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if !watchers.is_empty() {
             let WatcherEvent { kind, state, path } = event;
             let zxid = header.zxid.0;
-            self.outcomes.push(Outcome::Event { watchers, kind, state, zxid, path });
+            self.outcomes.push(SessionOutcome::Event { watchers, kind, state, zxid, path });
         }
         Ok(())
     }
@@ -205,7 +205,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             self.counters.replies += 1;
             let body = frame.start + ReplyHeader::BYTES..frame.end;
             let ReplyHeader { zxid, code, .. } = header;
-            self.outcomes.push(Outcome::Reply { done, zxid, code, body });
+            self.outcomes.push(SessionOutcome::Reply { done, zxid, code, body });
         }
         Ok(())
     }

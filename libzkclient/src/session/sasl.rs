@@ -2,20 +2,20 @@
 //!
 //! As in ZooKeeper's clients, the session already exists during the exchange. However, it is only
 //! reported as connected after authentication. The caller computes the tokens
-//! ([`super::Ask::Token`]).
+//! ([`super::IoAction::Token`]).
 
 use std::hash::Hash;
 
 use zk_wire::header::ReplyHeader;
 use zk_wire::{Code, Op, Reader, Writer};
 
-use super::{Ask, Session};
+use super::{IoAction, Session};
 use crate::error::{Error, Result};
 use crate::state::State;
 
 /// The result of processing a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Proof {
+pub enum SaslProgress {
     /// The next token to send to the server, which may be empty.
     Token(Vec<u8>),
     /// The exchange is complete, and the session can proceed.
@@ -30,32 +30,33 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// covers the exchange.
     pub(super) fn authenticate(&mut self, read_only: bool) {
         self.authenticating = Some(read_only);
-        self.asks.push_back(Ask::Token(Some(Vec::new())));
+        self.asks.push_back(IoAction::Token(Some(Vec::new())));
     }
 
-    /// Handles the response to [`Ask::Token`], unless the connection has ended in the meantime.
-    pub fn on_proof(&mut self, now_ms: u64, proof: Proof) {
+    /// Handles the response to [`IoAction::Token`], unless the connection has ended in the
+    /// meantime.
+    pub fn on_proof(&mut self, now_ms: u64, proof: SaslProgress) {
         if self.state != State::Associating {
             return;
         }
         let Some(read_only) = self.authenticating else { return };
 
         match proof {
-            Proof::Token(token) => {
+            SaslProgress::Token(token) => {
                 let xid = self.take_xid();
                 self.send_internal(now_ms, xid, Op::SASL, |out| out.put_buffer(Some(&token)));
             }
-            Proof::Done => {
+            SaslProgress::Done => {
                 self.authenticating = None;
                 self.was_authenticated = true;
                 self.on_established(now_ms, read_only);
             }
             // SASL has worked before, so the failure is probably temporary, such as an unreachable
             // KDC.
-            Proof::Failed if self.was_authenticated => {
+            SaslProgress::Failed if self.was_authenticated => {
                 self.hang_up(now_ms, |maybe_executed| Error::ConnectionLoss { maybe_executed });
             }
-            Proof::Failed => self.on_auth_failed(),
+            SaslProgress::Failed => self.on_auth_failed(),
         }
     }
 
@@ -77,10 +78,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         match header.code {
             Code::OK => {
                 let token = reader.buffer("SetSASLResponse.token")?.map(<[u8]>::to_vec);
-                self.asks.push_back(Ask::Token(token));
+                self.asks.push_back(IoAction::Token(token));
             }
             // The server does not support SASL.
-            Code::UNIMPLEMENTED => self.asks.push_back(Ask::Token(None)),
+            Code::UNIMPLEMENTED => self.asks.push_back(IoAction::Token(None)),
             Code::AUTH_FAILED | Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => self.on_auth_failed(),
             code => return Err(Error::Server(code)),
         }

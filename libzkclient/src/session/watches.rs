@@ -11,6 +11,10 @@ use std::hash::Hash;
 use zk_wire::request::SetWatchesRequest;
 use zk_wire::watch::event;
 
+// Earlier releases used this name.
+#[doc(hidden)]
+pub use WatchRegistry as Watches;
+
 /// The kind of a watch, which determines the table that stores it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum WatchKind {
@@ -43,17 +47,17 @@ type WatchTable<W> = BTreeMap<String, Vec<W>>;
 
 /// All watches of a handle.
 #[derive(Debug)]
-pub struct Watches<W> {
+pub struct WatchRegistry<W> {
     tables: [WatchTable<W>; 5],
 }
 
-impl<W> Default for Watches<W> {
-    fn default() -> Watches<W> {
-        Watches { tables: Default::default() }
+impl<W> Default for WatchRegistry<W> {
+    fn default() -> WatchRegistry<W> {
+        WatchRegistry { tables: Default::default() }
     }
 }
 
-impl<W: Clone + Eq + Hash> Watches<W> {
+impl<W: Clone + Eq + Hash> WatchRegistry<W> {
     /// Adds a watcher, unless it is already registered for this path and kind.
     pub fn add(&mut self, kind: WatchKind, path: &str, watcher: W) {
         let table = &mut self.tables[kind as usize];
@@ -227,7 +231,7 @@ mod tests {
 
     #[test]
     fn each_event_reaches_its_tables_once() {
-        let mut watches = Watches::default();
+        let mut watches = WatchRegistry::default();
         watches.add(WatchKind::Data, "/a", 1);
         watches.add(WatchKind::Data, "/a", 1);
         watches.add(WatchKind::Exist, "/a", 2);
@@ -248,7 +252,7 @@ mod tests {
 
     #[test]
     fn watchers_are_forgotten_one_by_one_or_all() {
-        let mut watches = Watches::default();
+        let mut watches = WatchRegistry::default();
         watches.add(WatchKind::Data, "/a", 1);
         watches.add(WatchKind::Data, "/a", 2);
         assert!(!watches.forget(WatchKind::Data, "/a", Some(&3)));
@@ -261,7 +265,7 @@ mod tests {
 
     #[test]
     fn watches_are_left_again_in_pieces() {
-        let mut watches = Watches::default();
+        let mut watches = WatchRegistry::default();
         for number in 0..20_000 {
             watches.add(WatchKind::Children, &format!("/a/path/of/some/length/{number}"), 1);
         }
@@ -277,6 +281,6 @@ mod tests {
             paths += request.lists.iter().flatten().map(Vec::len).sum::<usize>();
         }
         assert_eq!(paths, 20_001);
-        assert!(Watches::<u8>::default().again(1).is_empty());
+        assert!(WatchRegistry::<u8>::default().again(1).is_empty());
     }
 }

@@ -9,7 +9,7 @@ use zk_wire::request::{self, AclList};
 use zk_wire::status::{MemberStatus, ServerStatus};
 use zk_wire::{Acl, Op, Reader, path as paths};
 use zkclient::State;
-use zkclient::session::{Config, Extra, Outcome, Session, WatchWish};
+use zkclient::session::{RequestOptions, Session, SessionConfig, SessionOutcome, WatchWish};
 
 /// Checks that a stream yields the same frames whether it arrives at once or incrementally.
 pub fn frame_cut(bytes: &[u8]) {
@@ -146,12 +146,12 @@ pub fn reply(bytes: &[u8]) {
 /// Feeds `bytes` to a session with three pending requests. Returns the resulting state and the
 /// requests that were completed.
 fn feed_session(bytes: &[u8], chunk_size: usize) -> (State, Vec<u32>) {
-    let mut session: Session<u32, u32> = Session::new(Config::default());
+    let mut session: Session<u32, u32> = Session::new(SessionConfig::default());
     session.open();
     session.on_addresses(0, vec![([127, 0, 0, 1], 1).into()]);
     for (done, op) in [Op::EXISTS, Op::MULTI, Op::GET_DATA].into_iter().enumerate() {
         let watch = Some(Box::new((WatchWish::DataOrExist, "/a".to_owned(), done as u32)));
-        let extra = Extra { watch, ..Extra::default() };
+        let extra = RequestOptions { watch, ..RequestOptions::default() };
         session
             .submit(0, op, |_| (), extra, done as u32)
             .expect("the request queue should have space");
@@ -170,11 +170,11 @@ fn feed_session(bytes: &[u8], chunk_size: usize) -> (State, Vec<u32>) {
         session.take_outcomes(&mut outcomes);
         for outcome in outcomes.drain(..) {
             match outcome {
-                Outcome::Reply { done, body, .. } => {
+                SessionOutcome::Reply { done, body, .. } => {
                     assert!(body.end <= tail.len(), "the reply body extends beyond the input");
                     completed.push(done);
                 }
-                Outcome::Failed { done, .. } => completed.push(done),
+                SessionOutcome::Failed { done, .. } => completed.push(done),
                 _ => {}
             }
         }
@@ -186,7 +186,7 @@ fn feed_session(bytes: &[u8], chunk_size: usize) -> (State, Vec<u32>) {
     session.on_timer(u64::MAX);
     session.take_outcomes(&mut outcomes);
     let failed = outcomes.into_iter().filter_map(|outcome| match outcome {
-        Outcome::Failed { done, .. } => Some(done),
+        SessionOutcome::Failed { done, .. } => Some(done),
         _ => None,
     });
     let mut all: Vec<u32> = completed.iter().copied().chain(failed).collect();

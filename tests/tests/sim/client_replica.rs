@@ -14,7 +14,9 @@ use zk_wire::frame::{self, FrameStatus};
 use zk_wire::request::{encode_create, encode_path_watch, encode_set_data, flags};
 use zk_wire::{Acl, Code, Op, Reader, Stat};
 use zkclient::State;
-use zkclient::session::{Ask, Config, Extra, Outcome, Session, WatchWish};
+use zkclient::session::{
+    IoAction, RequestOptions, Session, SessionConfig, SessionOutcome, WatchWish,
+};
 
 const CLIENTS: usize = 4;
 const STEPS: usize = 4_000;
@@ -74,12 +76,12 @@ impl World {
     fn new(seed: u64) -> World {
         let address = ([127, 0, 0, 1], 2181).into();
         let clients = (0..=CLIENTS).map(|number| {
-            let config = Config {
+            let config = SessionConfig {
                 timeout_ms: 4_000,
                 recreate: number % 2 == 0,
                 fail_unsent: number == 1,
                 seed: seed + number as u64,
-                ..Config::default()
+                ..SessionConfig::default()
             };
             let mut session = Session::new(config);
             session.open();
@@ -103,7 +105,7 @@ impl World {
         let token = self.next_token;
         self.next_token += 1;
         let client = &mut self.clients[at];
-        let mut extra = Extra::default();
+        let mut extra = RequestOptions::default();
         if self.rng.one_in(10) && asked != Asked::List {
             extra.deadline_ms = self.now_ms + self.rng.below(2_000) as u64;
         }
@@ -207,17 +209,17 @@ impl World {
     fn settle(&mut self, at: usize) {
         while let Some(ask) = self.clients[at].session.next_ask() {
             match ask {
-                Ask::HangUp => {
+                IoAction::HangUp => {
                     if let Some(conn) = self.clients[at].conn.take() {
                         self.driver.step(&DriverEvent::Closed(conn));
                     }
                     self.clients[at].up = vec![];
                     self.clients[at].down = vec![];
                 }
-                Ask::Dial(_) if !self.healthy && self.rng.one_in(4) => {
+                IoAction::Dial(_) if !self.healthy && self.rng.one_in(4) => {
                     self.clients[at].session.on_disconnected(self.now_ms);
                 }
-                Ask::Dial(_) => {
+                IoAction::Dial(_) => {
                     let conn = self.next_conn % 50;
                     self.next_conn += 1;
                     if self.driver.open.contains(&conn) {
@@ -230,12 +232,12 @@ impl World {
                     self.clients[at].conn = Some(conn);
                     self.clients[at].session.on_connected(self.now_ms);
                 }
-                Ask::Resolve => {
+                IoAction::Resolve => {
                     let address = ([127, 0, 0, 1], 2181).into();
                     self.clients[at].session.on_addresses(self.now_ms, vec![address]);
                 }
-                Ask::Probe(_) => unreachable!("no session is read-only here"),
-                Ask::Token(_) => unreachable!("no session authenticates by SASL here"),
+                IoAction::Probe(_) => unreachable!("no session is read-only here"),
+                IoAction::Token(_) => unreachable!("no session authenticates by SASL here"),
             }
             self.book(at, &[]);
         }
@@ -336,9 +338,9 @@ impl SettleLog for ReplicaDriver {
 }
 
 impl Book {
-    fn take(&mut self, at: usize, outcome: Outcome<u64, u64>, bytes: &[u8], last_set: u64) {
+    fn take(&mut self, at: usize, outcome: SessionOutcome<u64, u64>, bytes: &[u8], last_set: u64) {
         match outcome {
-            Outcome::Reply { done, code, body, .. } => {
+            SessionOutcome::Reply { done, code, body, .. } => {
                 self.end(done);
                 self.replies += 1;
                 let mut reader = Reader::new(&bytes[body]);
@@ -370,22 +372,24 @@ impl Book {
                     }
                 }
             }
-            Outcome::Failed { done, error } => {
+            SessionOutcome::Failed { done, error } => {
                 self.end(done);
                 self.losses += 1;
                 if !error.maybe_executed() && self.asked[&done] == Asked::Create {
                     self.not_created.insert(done);
                 }
             }
-            Outcome::Event { watchers, path, .. } => {
+            SessionOutcome::Event { watchers, path, .. } => {
                 self.events += 1;
                 let of: usize = path.trim_start_matches("/r").parse().expect("a register");
                 for watcher in watchers {
                     assert!(self.watched.remove(&(watcher, of)).is_some(), "told twice: {watcher}");
                 }
             }
-            Outcome::State { state, .. } => self.expiries += usize::from(state == State::Expired),
-            Outcome::Closed { .. } => self.closed = true,
+            SessionOutcome::State { state, .. } => {
+                self.expiries += usize::from(state == State::Expired)
+            }
+            SessionOutcome::Closed { .. } => self.closed = true,
         }
     }
 

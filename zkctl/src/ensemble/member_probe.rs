@@ -13,7 +13,7 @@ use zk_wire::Zxid;
 use zk_wire::ensemble::{Ensemble, MemberSpec};
 use zk_wire::status::{MemberStatus, ServerMode, ServerStatus};
 use zkclient::Tls;
-use zkclient::security::Security;
+use zkclient::security::ClientSecurity;
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::client_addresses::ClientAddresses;
@@ -161,7 +161,7 @@ impl ProbeReply {
 /// The connection settings for querying members through their client ports.
 pub struct MemberProber {
     target: ConnectOptions,
-    security: Security,
+    security: ClientSecurity,
     /// Candidate member addresses. Their ports also serve as guesses for the other members.
     named: Vec<String>,
 }
@@ -189,7 +189,7 @@ impl MemberProber {
 
     /// Replaces the TLS settings from the command line.
     pub fn with_tls(mut self, tls: Tls) -> Result<MemberProber> {
-        let security = Security::open(Some(&tls), None);
+        let security = ClientSecurity::open(Some(&tls), None);
         self.security =
             security.map_err(|error| CommandFailure::new(exit::FAILED, error.to_string()))?;
         self.target.tls = Some(tls);

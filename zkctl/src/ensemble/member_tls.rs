@@ -10,7 +10,7 @@ use zk_config::hosts::is_wildcard;
 use zk_wire::ensemble::HostPort;
 use zk_wire::properties::PropertiesDocument;
 use zkclient::Tls;
-use zkclient::security::Security;
+use zkclient::security::ClientSecurity;
 
 use crate::base::failure::Result;
 use crate::base::zoo_cfg;
@@ -26,7 +26,7 @@ use crate::session::secure;
 /// The TLS addresses of one or more servers, and the certificates for connecting to them.
 pub struct TlsRoute {
     target: ConnectOptions,
-    security: Security,
+    security: ClientSecurity,
 }
 
 impl TlsRoute {
@@ -96,7 +96,7 @@ impl TlsRoute {
             Some(tls) => tls.clone(),
             None => Tls { checks_names, ..stores::client_tls(config).ok()?? },
         };
-        let security = Security::open(Some(&tls), ctx.target.sasl.as_ref()).ok()?;
+        let security = ClientSecurity::open(Some(&tls), ctx.target.sasl.as_ref()).ok()?;
         Some(TlsRoute {
             target: ConnectOptions { servers, tls: Some(tls), ..ctx.target.clone() },
             security,

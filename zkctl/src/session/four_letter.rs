@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use zk_wire::status::{NOT_WHITELISTED, ServerStatus, is_not_serving};
 use zk_wire::wording::without_errno;
-use zkclient::security::Security;
-use zkclient::transport::Stream;
+use zkclient::security::ClientSecurity;
+use zkclient::transport::BlockingStream;
 
 use crate::session::secure;
 
@@ -105,11 +105,15 @@ pub fn connect(server: &str, timeout: Duration) -> std::io::Result<TcpStream> {
 }
 
 /// Connects to a server, sets read and write timeouts, and enables TLS if `security` requires it.
-pub fn open(server: &str, security: &Security, timeout: Duration) -> std::io::Result<Stream> {
+pub fn open(
+    server: &str,
+    security: &ClientSecurity,
+    timeout: Duration,
+) -> std::io::Result<BlockingStream> {
     let socket = connect(server, timeout)?;
     socket.set_read_timeout(Some(timeout))?;
     socket.set_write_timeout(Some(timeout))?;
-    Stream::new(socket, security.seal(host(server))?)
+    BlockingStream::new(socket, security.seal(host(server))?)
 }
 
 /// Returns the host part of `host:port`, without the brackets of an IPv6 address.
@@ -121,7 +125,7 @@ pub fn host(server: &str) -> &str {
 fn exchange(
     server: &str,
     word: &str,
-    security: &Security,
+    security: &ClientSecurity,
     timeout: Duration,
 ) -> std::io::Result<String> {
     let mut stream = open(server, security, timeout)?;
@@ -138,7 +142,7 @@ pub fn ask(address: &str, word: &str, timeout: Duration) -> WordResponse {
 
 /// Sends a word using the given TLS settings instead of the command-line options.
 pub fn ask_with_security(
-    security: Security,
+    security: ClientSecurity,
     address: &str,
     word: &str,
     timeout: Duration,
@@ -151,10 +155,15 @@ pub fn ask_with_security(
 
 /// Sends a word without TLS, for ports that are known to be plaintext.
 pub fn ask_plain(address: &str, word: &str, timeout: Duration) -> WordResponse {
-    ask_with(&Security::default(), address, word, timeout)
+    ask_with(&ClientSecurity::default(), address, word, timeout)
 }
 
-fn ask_with(security: &Security, address: &str, word: &str, timeout: Duration) -> WordResponse {
+fn ask_with(
+    security: &ClientSecurity,
+    address: &str,
+    word: &str,
+    timeout: Duration,
+) -> WordResponse {
     let timeout = timeout.max(Duration::from_millis(1));
     match exchange(address, word, security, timeout) {
         Ok(text) if text.contains(NOT_WHITELISTED) => WordResponse::Forbidden,

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 
 use clap::builder::FalseyValueParser;
 use zk_config::password::{PasswordExtent, PasswordFile};
-use zkclient::security::{Security, SecurityError};
+use zkclient::security::{ClientSecurity, SecurityError};
 use zkclient::{Sasl, Tls};
 
 use crate::base::failure::{CommandFailure, Result};
@@ -19,7 +19,7 @@ const SYSTEM_CAS: [&str; 3] =
 
 const NO_PANIC: &str = "no code panics while it holds the lock";
 
-static SECURITY: Mutex<Option<Security>> = Mutex::new(None);
+static SECURITY: Mutex<Option<ClientSecurity>> = Mutex::new(None);
 
 /// Options for TLS and SASL.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -93,7 +93,7 @@ impl SecurityOptions {
         let tls = self.tls()?.or(java_tls);
         let sasl = self.sasl()?.or(java_sasl);
 
-        let opened = Security::load(tls.as_ref(), sasl.as_ref()).map_err(|error| match error {
+        let opened = ClientSecurity::load(tls.as_ref(), sasl.as_ref()).map_err(|error| match error {
             SecurityError::StoreLocked(error) if self.ca.is_some() => {
                 CommandFailure::usage(format!(
                     "{error}; supply the password with --key-password-file or --ca-password-file"
@@ -177,12 +177,12 @@ pub fn password(path: Option<&Path>) -> Result<String> {
 }
 
 /// Returns the process-wide security settings.
-pub fn security() -> Security {
+pub fn security() -> ClientSecurity {
     SECURITY.lock().expect(NO_PANIC).clone().unwrap_or_default()
 }
 
 /// Replaces the security settings of this process, and returns the previous ones.
-pub fn replace_security(security: Security) -> Security {
+pub fn replace_security(security: ClientSecurity) -> ClientSecurity {
     SECURITY.lock().expect(NO_PANIC).replace(security).unwrap_or_default()
 }
 
@@ -194,7 +194,7 @@ mod tests {
     fn only_a_locked_store_needs_a_password() {
         let store = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/fuzz/corpus/key_store/java.p12");
         let needs_password = |tls: &Tls| {
-            matches!(Security::load(Some(tls), None), Err(SecurityError::StoreLocked(_)))
+            matches!(ClientSecurity::load(Some(tls), None), Err(SecurityError::StoreLocked(_)))
         };
         assert!(needs_password(&Tls { ca_password: "wrong".to_owned(), ..Tls::new(store) }));
         assert!(!needs_password(&Tls::new("/missing/password/ca.pem")));

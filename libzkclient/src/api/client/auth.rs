@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::delivery::{Answer, Done, ReplyCallback, Wait};
+use super::delivery::{RawReply, ReplyCallback, ReplyHandler, ReplyWaiter};
 use super::{Client, deadline};
 use crate::error::{Error, Result};
 
@@ -18,8 +18,8 @@ impl Client {
     /// session. The [common errors](Client#errors) also apply.
     pub fn auth(&self, scheme: &str, auth: &[u8]) -> Result<()> {
         self.check_may_block()?;
-        let wait = Arc::new(Wait::default());
-        self.add_auth(scheme, auth, Some(Done::Wait(wait.clone())))?;
+        let wait = Arc::new(ReplyWaiter::default());
+        self.add_auth(scheme, auth, Some(ReplyHandler::Wait(wait.clone())))?;
         match wait.take(deadline(self.call_timeout_ms())) {
             Some(answer) => answer.map(|_| ()),
             None => {
@@ -41,11 +41,11 @@ impl Client {
         then: impl FnOnce(Result<()>) + Send + 'static,
     ) -> Result<()> {
         let then: ReplyCallback =
-            Box::new(move |answer| then(answer.and_then(Answer::into_body).map(|_| ())));
-        self.add_auth(scheme, auth, Some(Done::Then(then)))
+            Box::new(move |answer| then(answer.and_then(RawReply::into_body).map(|_| ())));
+        self.add_auth(scheme, auth, Some(ReplyHandler::Then(then)))
     }
 
-    fn add_auth(&self, scheme: &str, auth: &[u8], done: Option<Done>) -> Result<()> {
+    fn add_auth(&self, scheme: &str, auth: &[u8], done: Option<ReplyHandler>) -> Result<()> {
         self.check_same_process()?;
         let added =
             self.shared.handle.change(|now, session| session.add_auth(now, scheme, auth, done));

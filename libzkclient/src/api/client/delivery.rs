@@ -12,16 +12,16 @@ use zk_wire::{Code, Zxid};
 use super::settings::Watcher;
 use crate::api::call::strip;
 use crate::error::{Error, Result};
-use crate::runtime::dispatch::{self, Lane};
-use crate::runtime::handle::{Handle, Kind};
+use crate::runtime::dispatch::{self, CallbackLane};
+use crate::runtime::handle::{ApiFrontend, Handle};
 use crate::runtime::sync::{Condvar, Mutex, MutexGuard};
-use crate::runtime::worker::Lease;
-use crate::session::Outcome;
+use crate::runtime::worker::WorkerLease;
+use crate::session::SessionOutcome;
 use crate::state::{State, WatchEvent};
 
 /// A reply from the server whose body has not been decoded yet.
 #[derive(Clone, Copy, Debug)]
-pub struct Answer<'a> {
+pub struct RawReply<'a> {
     /// The server's zxid when it answered.
     pub zxid: Zxid,
     /// The result code.
@@ -30,7 +30,7 @@ pub struct Answer<'a> {
     pub body: &'a [u8],
 }
 
-impl<'a> Answer<'a> {
+impl<'a> RawReply<'a> {
     pub(super) fn into_body(self) -> Result<&'a [u8]> {
         match self.code {
             Code::OK => Ok(self.body),
@@ -39,12 +39,12 @@ impl<'a> Answer<'a> {
     }
 }
 
-pub(super) type ReplyCallback = Box<dyn for<'a> FnOnce(Result<Answer<'a>>) + Send>;
+pub(super) type ReplyCallback = Box<dyn for<'a> FnOnce(Result<RawReply<'a>>) + Send>;
 
 /// The receiver of a reply.
-pub enum Done {
+pub enum ReplyHandler {
     /// A thread that is blocked until the reply arrives.
-    Wait(Arc<Wait>),
+    Wait(Arc<ReplyWaiter>),
     /// A callback that is invoked with the reply.
     Then(ReplyCallback),
 }
@@ -54,12 +54,12 @@ pub(super) type OwnedReply = Result<(Zxid, Code, Vec<u8>)>;
 
 /// The slot on which a thread waits for its reply.
 #[derive(Default)]
-pub struct Wait {
+pub struct ReplyWaiter {
     answer: Mutex<Option<OwnedReply>>,
     answered: Condvar,
 }
 
-impl Wait {
+impl ReplyWaiter {
     fn set(&self, answer: OwnedReply) {
         *locked(&self.answer) = Some(answer);
         self.answered.notify_one();
@@ -107,34 +107,34 @@ pub struct ClientKind {
     /// Whether an expired session is replaced.
     pub(super) recreates: bool,
     /// The queue for callbacks. If this is `None`, callbacks run on the reactor's thread.
-    pub(super) lane: Option<Arc<Lane>>,
-    pub(super) lease: Mutex<Option<Lease>>,
+    pub(super) lane: Option<Arc<CallbackLane>>,
+    pub(super) lease: Mutex<Option<WorkerLease>>,
     pub(super) state: Mutex<State>,
     pub(super) state_changed: Condvar,
     pub(super) handle: OnceLock<Weak<Handle<ClientKind>>>,
 }
 
 impl ClientKind {
-    fn deliver_one(&self, bytes: &[u8], outcome: Outcome<Done, Watcher>) {
+    fn deliver_one(&self, bytes: &[u8], outcome: SessionOutcome<ReplyHandler, Watcher>) {
         match outcome {
-            Outcome::State { state, .. } => self.notify_observers(state),
-            Outcome::Closed { .. } => self.notify_observers(State::Closed),
+            SessionOutcome::State { state, .. } => self.notify_observers(state),
+            SessionOutcome::Closed { .. } => self.notify_observers(State::Closed),
             _ => {}
         }
 
         match outcome {
-            Outcome::Reply { done: Done::Then(then), zxid, code, body } => {
-                then(Ok(Answer { zxid, code, body: &bytes[body] }));
+            SessionOutcome::Reply { done: ReplyHandler::Then(then), zxid, code, body } => {
+                then(Ok(RawReply { zxid, code, body: &bytes[body] }));
             }
-            Outcome::Failed { done: Done::Then(then), error } => then(Err(error)),
-            Outcome::Event { watchers, kind, path, zxid, .. } => {
+            SessionOutcome::Failed { done: ReplyHandler::Then(then), error } => then(Err(error)),
+            SessionOutcome::Event { watchers, kind, path, zxid, .. } => {
                 let path = strip(&self.chroot, path);
                 let event = WatchEvent::Node { kind, path, zxid };
                 for watcher in &watchers {
                     (watcher.0)(&event);
                 }
             }
-            Outcome::State { state, watchers } => {
+            SessionOutcome::State { state, watchers } => {
                 let event = WatchEvent::Session(state);
                 for watcher in &watchers {
                     (watcher.0)(&event);
@@ -145,20 +145,22 @@ impl ClientKind {
                     (default.0)(&event);
                 }
             }
-            Outcome::Closed { done: Some(Done::Then(then)) } => {
-                then(Ok(Answer { zxid: Zxid::ZERO, code: Code::OK, body: &[] }));
+            SessionOutcome::Closed { done: Some(ReplyHandler::Then(then)) } => {
+                then(Ok(RawReply { zxid: Zxid::ZERO, code: Code::OK, body: &[] }));
                 self.release_lease();
             }
-            Outcome::Closed { done: None } => self.release_lease(),
+            SessionOutcome::Closed { done: None } => self.release_lease(),
             // A blocked caller releases the lease itself, so that it can join the library's
             // threads.
-            Outcome::Closed { done: Some(Done::Wait(wait)) } => {
+            SessionOutcome::Closed { done: Some(ReplyHandler::Wait(wait)) } => {
                 wait.set(Ok((Zxid::ZERO, Code::OK, Vec::new())));
             }
-            Outcome::Reply { done: Done::Wait(wait), zxid, code, body } => {
+            SessionOutcome::Reply { done: ReplyHandler::Wait(wait), zxid, code, body } => {
                 wait.set(Ok((zxid, code, bytes[body].to_vec())));
             }
-            Outcome::Failed { done: Done::Wait(wait), error } => wait.set(Err(error)),
+            SessionOutcome::Failed { done: ReplyHandler::Wait(wait), error } => {
+                wait.set(Err(error))
+            }
         }
     }
 
@@ -194,28 +196,30 @@ impl ClientKind {
     }
 }
 
-impl Kind for ClientKind {
-    type Done = Done;
+impl ApiFrontend for ClientKind {
+    type Done = ReplyHandler;
     type Watcher = Watcher;
 
-    fn deliver(&self, bytes: &[u8], outcomes: &mut Vec<Outcome<Done, Watcher>>) {
+    fn deliver(&self, bytes: &[u8], outcomes: &mut Vec<SessionOutcome<ReplyHandler, Watcher>>) {
         let mut batch = Vec::new();
         let mut has_replies = false;
         for outcome in outcomes.drain(..) {
             match outcome {
                 // Blocked callers are woken directly, without going through the lane.
-                Outcome::Reply { done: Done::Wait(_), .. }
-                | Outcome::Failed { done: Done::Wait(_), .. } => self.deliver_one(bytes, outcome),
-                Outcome::State { state, ref watchers } => {
+                SessionOutcome::Reply { done: ReplyHandler::Wait(_), .. }
+                | SessionOutcome::Failed { done: ReplyHandler::Wait(_), .. } => {
+                    self.deliver_one(bytes, outcome)
+                }
+                SessionOutcome::State { state, ref watchers } => {
                     self.set_state(state);
                     let is_observed = !locked(&self.observers).is_empty();
                     if !watchers.is_empty() || self.watcher.is_some() || is_observed {
                         batch.push(outcome);
                     }
                 }
-                Outcome::Closed { ref done } => {
+                SessionOutcome::Closed { ref done } => {
                     self.set_state(State::Closed);
-                    let has_waiter = matches!(done, Some(Done::Wait(_)));
+                    let has_waiter = matches!(done, Some(ReplyHandler::Wait(_)));
                     let is_idle = self.lane.as_ref().is_none_or(|lane| lane.is_idle());
                     // Observers call the program's listeners, which must run on the lane.
                     let is_observed = !locked(&self.observers).is_empty();
@@ -226,7 +230,7 @@ impl Kind for ClientKind {
                     }
                 }
                 outcome => {
-                    has_replies |= matches!(outcome, Outcome::Reply { .. });
+                    has_replies |= matches!(outcome, SessionOutcome::Reply { .. });
                     batch.push(outcome);
                 }
             }

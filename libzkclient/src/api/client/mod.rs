@@ -22,18 +22,22 @@ use zk_wire::header::ReplyHeader;
 use crate::api::call::{Call, Encode, join};
 use crate::error::{Error, Result};
 use crate::runtime::clock;
-use crate::runtime::dispatch::{self, Lane};
+use crate::runtime::dispatch::{self, CallbackLane};
 use crate::runtime::handle::Handle;
-use crate::runtime::resolver::Server;
-use crate::runtime::security::Security;
+use crate::runtime::resolver::ResolvedServer;
+use crate::runtime::security::ClientSecurity;
 use crate::runtime::sync::{Condvar, Mutex};
-use crate::runtime::worker::Lease;
+use crate::runtime::worker::WorkerLease;
 use crate::session::hosts::{ConnectString, repeated_chroot_warning};
-use crate::session::{Config, Counters, Extra, Identity, QueueLimits, Ticket};
+use crate::session::{Counters, Identity, QueueLimits, RequestOptions, SessionConfig, Ticket};
 use crate::state::State;
-pub use delivery::{Answer, ClientKind, Done, Wait};
+pub use delivery::{ClientKind, RawReply, ReplyHandler, ReplyWaiter};
 use delivery::{OwnedReply, locked, wait};
 pub use settings::{Settings, Watcher};
+
+// Earlier releases used these names.
+#[doc(hidden)]
+pub use self::{RawReply as Answer, ReplyHandler as Done, ReplyWaiter as Wait};
 
 /// The maximum time to wait for the server to confirm a close, in milliseconds.
 pub const CLOSE_WAIT_MS: u64 = 3000;
@@ -112,7 +116,7 @@ impl Client {
     /// Fails with [`Error::BadArgument`] if a setting is invalid, or [`Error::Io`] if the library's
     /// threads cannot be started.
     pub fn open(settings: Settings) -> Result<Client> {
-        let lease = Lease::take()?;
+        let lease = WorkerLease::take()?;
         let reactor = lease.shared.clone();
         let lane = lease.dispatch.lane();
         Client::open_on_reactor(settings, reactor, Some(lane), Some(lease))
@@ -121,9 +125,9 @@ impl Client {
     /// Opens a session on a given reactor.
     pub(crate) fn open_on_reactor(
         settings: Settings,
-        reactor: Arc<crate::runtime::reactor::Shared>,
-        lane: Option<Arc<Lane>>,
-        lease: Option<Lease>,
+        reactor: Arc<crate::runtime::reactor::ReactorHandle>,
+        lane: Option<Arc<CallbackLane>>,
+        lease: Option<WorkerLease>,
     ) -> Result<Client> {
         let ConnectString { hosts, chroot } = ConnectString::parse(&settings.servers)?;
         if let Some(warning) = repeated_chroot_warning(&chroot) {
@@ -141,7 +145,7 @@ impl Client {
             return Err(Error::argument("identity", reason));
         }
 
-        let config = Config {
+        let config = SessionConfig {
             timeout_ms: settings.session_timeout_ms,
             identity: settings.identity,
             read_only: settings.read_only,
@@ -150,9 +154,9 @@ impl Client {
             seed: clock::seed(),
             pending_max: settings.pending_max,
             queued_bytes_max: settings.queued_bytes_max,
-            ..Config::default()
+            ..SessionConfig::default()
         };
-        let security = Security::open(settings.tls.as_ref(), settings.sasl.as_ref())?;
+        let security = ClientSecurity::open(settings.tls.as_ref(), settings.sasl.as_ref())?;
         let kind = ClientKind {
             chroot,
             watcher: settings.watcher,
@@ -166,7 +170,7 @@ impl Client {
             handle: OnceLock::new(),
         };
 
-        let servers = hosts.into_iter().map(Server::new).collect();
+        let servers = hosts.into_iter().map(ResolvedServer::new).collect();
         let handle = Handle::prepare(reactor, config, servers, false, security, kind);
         // This cannot fail, because the cell was just created.
         let _ = handle.kind.handle.set(Arc::downgrade(&handle));
@@ -299,7 +303,9 @@ impl Client {
         if !parsed.chroot.is_empty() {
             return Err(Error::argument("servers", "a chroot cannot be changed; leave it out"));
         }
-        self.shared.handle.set_servers(parsed.hosts.into_iter().map(Server::new).collect(), false);
+        self.shared
+            .handle
+            .set_servers(parsed.hosts.into_iter().map(ResolvedServer::new).collect(), false);
         Ok(())
     }
 
@@ -321,7 +327,7 @@ impl Client {
         watcher: Option<Watcher>,
         deadline_ms: u64,
         limits: QueueLimits,
-        done: Done,
+        done: ReplyHandler,
     ) -> Result<Ticket> {
         self.check_same_process()?;
         let path = match call.path {
@@ -334,7 +340,7 @@ impl Client {
             _ => None,
         };
 
-        let extra = Extra { deadline_ms, watch };
+        let extra = RequestOptions { deadline_ms, watch };
         let chroot = self.chroot();
         let encode = call.encode;
         let body = |out: &mut Vec<u8>| encode(out, &path, chroot);
@@ -383,7 +389,7 @@ impl Client {
         let decode = call.decode;
         let submit = |wait| self.submit(call, watcher, u64::MAX, QueueLimits::Enforced, wait);
         let (zxid, code, body) = self.wait_for(timeout_ms, submit)?;
-        decode(Answer { zxid, code, body: &body }.into_body()?, self.chroot())
+        decode(RawReply { zxid, code, body: &body }.into_body()?, self.chroot())
     }
 
     /// Starts a call and passes its result to `then`, which runs exactly once on the library's
@@ -438,24 +444,33 @@ impl Client {
         &self,
         decode: fn(&[u8], &str) -> Result<R>,
         then: impl FnOnce(Result<R>) + Send + 'static,
-    ) -> Done {
+    ) -> ReplyHandler {
         // The chroot never changes, and copying an empty one allocates nothing.
         let chroot: Box<str> = self.chroot().into();
-        Done::Then(Box::new(move |answer: Result<Answer<'_>>| {
-            then(answer.and_then(Answer::into_body).and_then(|body| decode(body, &chroot)));
+        ReplyHandler::Then(Box::new(move |answer: Result<RawReply<'_>>| {
+            then(answer.and_then(RawReply::into_body).and_then(|body| decode(body, &chroot)));
         }))
     }
 
     /// Waits for the request that `submit` sends, and cancels it on timeout.
-    fn wait_for(&self, waited_ms: u64, submit: impl FnOnce(Done) -> Result<Ticket>) -> OwnedReply {
+    fn wait_for(
+        &self,
+        waited_ms: u64,
+        submit: impl FnOnce(ReplyHandler) -> Result<Ticket>,
+    ) -> OwnedReply {
         self.check_may_block()?;
-        let wait = Arc::new(Wait::default());
-        let ticket = submit(Done::Wait(wait.clone()))?;
+        let wait = Arc::new(ReplyWaiter::default());
+        let ticket = submit(ReplyHandler::Wait(wait.clone()))?;
         self.wait_for_reply(&wait, ticket, waited_ms)
     }
 
     /// Waits for a request that is already queued, and cancels it on timeout.
-    pub(super) fn wait_for_reply(&self, wait: &Wait, ticket: Ticket, waited_ms: u64) -> OwnedReply {
+    pub(super) fn wait_for_reply(
+        &self,
+        wait: &ReplyWaiter,
+        ticket: Ticket,
+        waited_ms: u64,
+    ) -> OwnedReply {
         if let Some(answer) = wait.take(deadline(waited_ms)) {
             return answer;
         }
@@ -490,7 +505,7 @@ impl Client {
     /// server is returned in the header.
     pub fn raw(&self, op: Op, body: impl FnOnce(&mut Vec<u8>)) -> Result<(ReplyHeader, Vec<u8>)> {
         let answer = self.wait_for(self.call_timeout_ms(), |done| {
-            let submitted = self.shared.handle.submit(op, body, Extra::default(), done);
+            let submitted = self.shared.handle.submit(op, body, RequestOptions::default(), done);
             submitted.map_err(|(error, _)| error)
         });
         answer.map(|(zxid, code, body)| (ReplyHeader { xid: 0, zxid, code }, body))
@@ -543,8 +558,8 @@ impl Client {
             return self.start_close(|| ());
         }
 
-        let wait = Arc::new(Wait::default());
-        let done = Some(Done::Wait(wait.clone()));
+        let wait = Arc::new(ReplyWaiter::default());
+        let done = Some(ReplyHandler::Wait(wait.clone()));
         self.shared.handle.change(|now, session| session.close(now, CLOSE_WAIT_MS, done))?;
         let answer = wait.take(None).expect("a wait without a deadline cannot time out");
         self.shared.handle.kind.release_lease();
@@ -558,7 +573,7 @@ impl Client {
     /// See [`Client::close`].
     pub fn start_close(&self, then: impl FnOnce() + Send + 'static) -> Result<()> {
         self.check_same_process()?;
-        let done = Some(Done::Then(Box::new(move |_| then())));
+        let done = Some(ReplyHandler::Then(Box::new(move |_| then())));
         self.shared.handle.change(|now, session| session.close(now, CLOSE_WAIT_MS, done))
     }
 }

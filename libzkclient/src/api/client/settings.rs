@@ -4,7 +4,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::runtime::security::{Sasl, Tls};
-use crate::session::{Config, Identity};
+use crate::session::{Identity, SessionConfig};
 use crate::state::WatchEvent;
 
 /// The settings of a client. Only `servers` is required.
@@ -46,7 +46,7 @@ pub struct Settings {
 
 impl Default for Settings {
     fn default() -> Settings {
-        let config = Config::default();
+        let config = SessionConfig::default();
         Settings {
             servers: "localhost:2181".to_owned(),
             session_timeout_ms: config.timeout_ms,

@@ -7,18 +7,18 @@ use std::sync::atomic::Ordering;
 use mio::{Registry, Token};
 use zk_secure::sasl::ClientStep;
 
-use super::{Handle, HandleState, Kind, WritableProbe};
-use crate::runtime::reactor::{Stepped, Turn, Why};
+use super::{ApiFrontend, Handle, HandleState, WritableProbe};
+use crate::runtime::reactor::{SaslStepResult, TaskContext, WakeReason};
 use crate::runtime::resolver;
 use crate::runtime::transport::Transport;
-use crate::session::Proof;
+use crate::session::SaslProgress;
 use crate::state::State;
 
 /// The maximum number of failure reasons that are remembered to avoid duplicate log messages. Once
 /// the limit is reached, a new reason replaces the most recent one, which may then be logged again.
 const FAILURES_MAX: usize = 16;
 
-impl<K: Kind> HandleState<K> {
+impl<K: ApiFrontend> HandleState<K> {
     /// Writes as much as the socket accepts. The next read reports any error.
     pub(super) fn write_out(&mut self) {
         let Some(transport) = &mut self.transport else { return };
@@ -31,7 +31,7 @@ impl<K: Kind> HandleState<K> {
         transport.flush();
     }
 
-    pub(super) fn hang_up(&mut self, turn: &Turn<'_>) {
+    pub(super) fn hang_up(&mut self, turn: &TaskContext<'_>) {
         if let Some(transport) = self.transport.take() {
             transport.hang_up(turn.registry);
         }
@@ -40,7 +40,7 @@ impl<K: Kind> HandleState<K> {
     }
 
     /// Handles a connection that broke or could not be established.
-    pub(super) fn fail(&mut self, turn: &Turn<'_>, error: &io::Error) {
+    pub(super) fn fail(&mut self, turn: &TaskContext<'_>, error: &io::Error) {
         match error.get_ref() {
             Some(reason) => self.record_failure(format!("{}: {reason}", self.host)),
             None => log::debug!("session: the connection has failed: {error}"),
@@ -94,7 +94,7 @@ impl<K: Kind> HandleState<K> {
         Ok(transport)
     }
 
-    pub(super) fn dial(&mut self, turn: &Turn<'_>, address: SocketAddr) {
+    pub(super) fn dial(&mut self, turn: &TaskContext<'_>, address: SocketAddr) {
         self.host = self.host_of(address);
         self.connection_id += 1;
         match self.connect(turn.registry, turn.token, address) {
@@ -103,7 +103,7 @@ impl<K: Kind> HandleState<K> {
         }
     }
 
-    pub(super) fn begin_probe(&mut self, turn: &Turn<'_>, address: SocketAddr) {
+    pub(super) fn begin_probe(&mut self, turn: &TaskContext<'_>, address: SocketAddr) {
         if let Some(probe) = self.probe.take() {
             probe.transport.hang_up(turn.registry);
         }
@@ -113,7 +113,7 @@ impl<K: Kind> HandleState<K> {
     }
 
     /// Advances the `isro` probe, to which a server replies with `rw`, `ro` or nothing.
-    pub(super) fn advance_probe(&mut self, turn: &Turn<'_>) {
+    pub(super) fn advance_probe(&mut self, turn: &TaskContext<'_>) {
         let Some(probe) = &mut self.probe else { return };
         let mut answer = [0u8; 16];
         let is_writable = match probe.transport.connected() {
@@ -150,7 +150,7 @@ impl<K: Kind> HandleState<K> {
     }
 
     /// Passes the result of a SASL step to the session.
-    pub(super) fn on_sasl_step(&mut self, now_ms: u64, stepped: Stepped) {
+    pub(super) fn on_sasl_step(&mut self, now_ms: u64, stepped: SaslStepResult) {
         let is_stale = stepped.connection != self.connection_id || self.transport.is_none();
         if is_stale || self.session.state() != State::Associating {
             return;
@@ -158,26 +158,26 @@ impl<K: Kind> HandleState<K> {
 
         self.exchange = Some(stepped.exchange);
         let proof = match stepped.step {
-            ClientStep::Continue(token) => Proof::Token(token),
-            ClientStep::Done => Proof::Done,
+            ClientStep::Continue(token) => SaslProgress::Token(token),
+            ClientStep::Done => SaslProgress::Done,
             // The server accepted the client without authentication, as ZooKeeper does when SASL is
             // not configured. The server still decides what the client may do.
             ClientStep::Refused(reason) if stepped.was_null => {
                 if !std::mem::replace(&mut self.logged_no_sasl, true) {
                     self.to_log.push(format!("{}: continuing without SASL: {reason}", self.host));
                 }
-                Proof::Done
+                SaslProgress::Done
             }
             ClientStep::Refused(reason) => {
                 self.record_failure(format!("{}: {reason}", self.host));
-                Proof::Failed
+                SaslProgress::Failed
             }
         };
         self.session.on_proof(now_ms, proof);
     }
 }
 
-impl<K: Kind> Handle<K> {
+impl<K: ApiFrontend> Handle<K> {
     /// Explains for each server why the session is not connected, or returns `None` if it is
     /// connected.
     pub fn why_not_connected(&self) -> Option<String> {
@@ -218,7 +218,7 @@ impl<K: Kind> Handle<K> {
     /// Kerberos may have to contact the KDC, so its steps run on a short-lived thread.
     pub(super) fn run_sasl_step(
         &self,
-        turn: &Turn<'_>,
+        turn: &TaskContext<'_>,
         inner: &mut HandleState<K>,
         token: Option<Vec<u8>>,
     ) {
@@ -230,7 +230,7 @@ impl<K: Kind> Handle<K> {
             let was_null = token.is_none();
             let token = token.unwrap_or_default();
             let step = exchange.step(&token);
-            Stepped { connection, exchange, was_null, step }
+            SaslStepResult { connection, exchange, was_null, step }
         };
         if !is_slow {
             inner.on_sasl_step(turn.now_ms, work());
@@ -242,7 +242,7 @@ impl<K: Kind> Handle<K> {
         let Some(handle) = self.weak_self.upgrade() else { return };
         let builder = std::thread::Builder::new().name("zkc-sasl".to_owned());
         let spawned = builder.spawn(move || {
-            shared.answer(slot, handle, Why::Token(Box::new(work())));
+            shared.answer(slot, handle, WakeReason::Token(Box::new(work())));
         });
         if let Err(error) = spawned {
             // The connection attempt times out, and the session tries again.

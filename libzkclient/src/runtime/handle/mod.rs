@@ -2,7 +2,7 @@
 //!
 //! If no request is outstanding, the caller writes to the socket itself, which saves waking another
 //! thread. Otherwise the reactor writes the requests of several callers together. Replies are
-//! passed to the handle's [`Kind`] with no lock held.
+//! passed to the handle's [`ApiFrontend`] with no lock held.
 
 mod connection;
 
@@ -16,16 +16,22 @@ use zk_wire::Op;
 
 use crate::error::Error;
 use crate::runtime::clock::now_ms;
-use crate::runtime::reactor::{Shared, Task, Turn, Why};
-use crate::runtime::resolver::{self, Server};
-use crate::runtime::security::{Exchange, Security};
+use crate::runtime::reactor::{ReactorHandle, ReactorTask, TaskContext, WakeReason};
+use crate::runtime::resolver::{self, ResolvedServer};
+use crate::runtime::security::{ClientSecurity, SaslExchange};
 use crate::runtime::sync::{Mutex, MutexGuard};
 use crate::runtime::transport::Transport;
-use crate::session::{Ask, Config, Extra, Outcome, QueueLimits, Session, Ticket};
+use crate::session::{
+    IoAction, QueueLimits, RequestOptions, Session, SessionConfig, SessionOutcome, Ticket,
+};
 use crate::state::State;
 
+// Earlier releases used this name.
+#[doc(hidden)]
+pub use ApiFrontend as Kind;
+
 /// The API-specific part of a handle, which delivers replies and events to the application.
-pub trait Kind: Send + Sync + Sized + 'static {
+pub trait ApiFrontend: Send + Sync + Sized + 'static {
     /// The completion of a request.
     type Done: Send;
     /// The receiver of watch events.
@@ -35,12 +41,12 @@ pub trait Kind: Send + Sync + Sized + 'static {
     ///
     /// This is called on the reactor's thread with no lock held, and never concurrently for the
     /// same handle.
-    fn deliver(&self, bytes: &[u8], outcomes: &mut Vec<Outcome<Self::Done, Self::Watcher>>);
+    fn deliver(&self, bytes: &[u8], outcomes: &mut Vec<SessionOutcome<Self::Done, Self::Watcher>>);
 
     /// Logs why the session could not be established. This is called once per reason, under the
     /// same conditions as `deliver`.
-    fn note(&self, why: &str) {
-        log::warn!("session: {why}");
+    fn note(&self, wake_reason: &str) {
+        log::warn!("session: {wake_reason}");
     }
 
     /// Called after the session has closed a connection itself and its outcomes were delivered.
@@ -58,13 +64,13 @@ pub trait Kind: Send + Sync + Sized + 'static {
 /// The slot number of a handle that has not been added to its reactor yet.
 const NO_SLOT: usize = usize::MAX;
 
-struct HandleState<K: Kind> {
+struct HandleState<K: ApiFrontend> {
     session: Session<K::Done, K::Watcher>,
-    security: Security,
-    servers: Vec<Server>,
+    security: ClientSecurity,
+    servers: Vec<ResolvedServer>,
     /// The servers whose addresses the session is using. This differs from `servers` while a lookup
     /// is pending. It is only maintained for TLS and SASL, which need the host names.
-    active_servers: Vec<Server>,
+    active_servers: Vec<ResolvedServer>,
     /// Whether the caller has just resolved the host names, so the next lookup can be skipped.
     looked_up: bool,
     /// The ID of the latest DNS lookup. Results of older lookups are ignored.
@@ -77,13 +83,13 @@ struct HandleState<K: Kind> {
     host: String,
     /// The ID of the latest connection. Results for older connections are ignored.
     connection_id: u64,
-    exchange: Option<Exchange>,
+    exchange: Option<SaslExchange>,
     /// TLS and SASL failures that have prevented a session, newest last. Cleared when the session
     /// is established.
     failures: Vec<String>,
     /// Messages to log once the lock is released.
     to_log: Vec<String>,
-    /// Whether to call [`Kind::on_hang_up`] once the lock is released.
+    /// Whether to call [`ApiFrontend::on_hang_up`] once the lock is released.
     has_hung_up: bool,
     /// Whether the warning about a server without SASL has been logged.
     logged_no_sasl: bool,
@@ -104,28 +110,28 @@ struct WritableProbe {
 }
 
 /// A thread-safe session together with its connection.
-pub struct Handle<K: Kind> {
+pub struct Handle<K: ApiFrontend> {
     /// The API-specific state.
     pub kind: K,
     inner: Mutex<HandleState<K>>,
-    shared: Arc<Shared>,
+    shared: Arc<ReactorHandle>,
     slot: AtomicUsize,
     weak_self: Weak<Handle<K>>,
 }
 
-impl<K: Kind> Handle<K> {
+impl<K: ApiFrontend> Handle<K> {
     /// Creates a handle, which stays inactive until `begin` is called. Set `looked_up` if the host
     /// names have already been resolved.
     pub fn prepare(
-        shared: Arc<Shared>,
-        config: Config,
-        servers: Vec<Server>,
+        shared: Arc<ReactorHandle>,
+        config: SessionConfig,
+        servers: Vec<ResolvedServer>,
         looked_up: bool,
-        security: Security,
+        security: ClientSecurity,
         kind: K,
     ) -> Arc<Handle<K>> {
         let inner = HandleState {
-            session: Session::new(Config { sasl: security.has_sasl(), ..config }),
+            session: Session::new(SessionConfig { sasl: security.has_sasl(), ..config }),
             security,
             servers,
             active_servers: Vec::new(),
@@ -198,7 +204,7 @@ impl<K: Kind> Handle<K> {
         &self,
         op: Op,
         body: impl FnOnce(&mut Vec<u8>),
-        extra: Extra<K::Watcher>,
+        extra: RequestOptions<K::Watcher>,
         done: K::Done,
     ) -> Result<Ticket, (Error, K::Done)> {
         self.submit_with(op, body, extra, QueueLimits::Enforced, done)
@@ -209,7 +215,7 @@ impl<K: Kind> Handle<K> {
         &self,
         op: Op,
         body: impl FnOnce(&mut Vec<u8>),
-        extra: Extra<K::Watcher>,
+        extra: RequestOptions<K::Watcher>,
         limits: QueueLimits,
         done: K::Done,
     ) -> Result<Ticket, (Error, K::Done)> {
@@ -256,7 +262,7 @@ impl<K: Kind> Handle<K> {
 
     /// Replaces the server list. If the names are already resolved, any switch to another server
     /// takes effect before the next request.
-    pub fn set_servers(&self, mut servers: Vec<Server>, looked_up: bool) {
+    pub fn set_servers(&self, mut servers: Vec<ResolvedServer>, looked_up: bool) {
         let mut inner = self.inner();
         // A host that is in both lists but is currently unresolved keeps its old addresses.
         for server in servers.iter_mut().filter(|server| server.addresses.is_empty()) {
@@ -294,10 +300,10 @@ impl<K: Kind> Handle<K> {
     }
 }
 
-impl<K: Kind> Handle<K> {
+impl<K: ApiFrontend> Handle<K> {
     /// Reads until the socket is drained, and delivers the outcomes. No lock is held during
     /// delivery, because a callback may submit requests.
-    fn read(&self, turn: &mut Turn<'_>, closed: bool) {
+    fn read(&self, turn: &mut TaskContext<'_>, closed: bool) {
         loop {
             let mut inner = self.inner();
             if inner.session.has_outcomes() {
@@ -361,7 +367,7 @@ impl<K: Kind> Handle<K> {
         }
     }
 
-    fn deliver(&self, bytes: &[u8], outcomes: &mut Vec<Outcome<K::Done, K::Watcher>>) {
+    fn deliver(&self, bytes: &[u8], outcomes: &mut Vec<SessionOutcome<K::Done, K::Watcher>>) {
         if !outcomes.is_empty() {
             self.kind.deliver(bytes, outcomes);
         }
@@ -369,7 +375,7 @@ impl<K: Kind> Handle<K> {
 
     /// Performs the session's actions, writes its output and delivers its outcomes until no work
     /// remains. Returns the next deadline, or `None` if the session is closed.
-    fn run_until_idle(&self, turn: &mut Turn<'_>) -> Option<u64> {
+    fn run_until_idle(&self, turn: &mut TaskContext<'_>) -> Option<u64> {
         loop {
             let mut inner = self.inner();
             inner.dirty = false;
@@ -403,25 +409,25 @@ impl<K: Kind> Handle<K> {
     }
 
     /// Performs the I/O actions that the session has requested.
-    fn perform_actions(&self, turn: &mut Turn<'_>, inner: &mut HandleState<K>) {
+    fn perform_actions(&self, turn: &mut TaskContext<'_>, inner: &mut HandleState<K>) {
         while let Some(ask) = inner.session.next_ask() {
             match ask {
-                Ask::HangUp => {
+                IoAction::HangUp => {
                     inner.hang_up(turn);
                     inner.has_hung_up = true;
                 }
-                Ask::Dial(address) => {
+                IoAction::Dial(address) => {
                     inner.hang_up(turn);
                     inner.dial(turn, address);
                 }
-                Ask::Probe(address) => inner.begin_probe(turn, address),
-                Ask::Resolve => self.resolve(turn, inner),
-                Ask::Token(token) => self.run_sasl_step(turn, inner, token),
+                IoAction::Probe(address) => inner.begin_probe(turn, address),
+                IoAction::Resolve => self.resolve(turn, inner),
+                IoAction::Token(token) => self.run_sasl_step(turn, inner, token),
             }
         }
     }
 
-    fn resolve(&self, turn: &Turn<'_>, inner: &mut HandleState<K>) {
+    fn resolve(&self, turn: &TaskContext<'_>, inner: &mut HandleState<K>) {
         if std::mem::take(&mut inner.looked_up) || !resolver::has_names(&inner.servers) {
             inner.update_addresses(turn.now_ms);
             return;
@@ -433,32 +439,32 @@ impl<K: Kind> Handle<K> {
         inner.lookup_id += 1;
         let lookup_id = inner.lookup_id;
         resolver::look_up_aside(inner.servers.clone(), move |servers| {
-            shared.answer(slot, handle, Why::Servers(lookup_id, servers));
+            shared.answer(slot, handle, WakeReason::Servers(lookup_id, servers));
         });
     }
 }
 
-impl<K: Kind> Task for Handle<K> {
+impl<K: ApiFrontend> ReactorTask for Handle<K> {
     fn placed(&self, slot: usize) {
         self.slot.store(slot, Ordering::Release);
     }
 
-    fn turn(&self, turn: &mut Turn<'_>, why: Why) -> Option<u64> {
+    fn turn(&self, turn: &mut TaskContext<'_>, wake_reason: WakeReason) -> Option<u64> {
         // Another thread may have made the session switch servers. Apply that first, because a
         // readiness event would then refer to the old connection.
-        if !matches!(why, Why::Start) {
+        if !matches!(wake_reason, WakeReason::Start) {
             self.perform_actions(turn, &mut self.inner());
         }
 
-        match why {
+        match wake_reason {
             // A handle may have been closed before its first turn.
-            Why::Start => {
+            WakeReason::Start => {
                 let mut inner = self.inner();
                 if inner.session.usable().is_ok() {
                     inner.session.open();
                 }
             }
-            Why::Ready { readable, closed } => {
+            WakeReason::Ready { readable, closed } => {
                 let mut inner = self.inner();
                 if inner.session.state() == State::Connecting {
                     match inner.transport.as_mut().map(Transport::connected) {
@@ -475,15 +481,15 @@ impl<K: Kind> Task for Handle<K> {
                     self.read(turn, closed);
                 }
             }
-            Why::Probe => self.inner().advance_probe(turn),
-            Why::Dirty => {}
-            Why::Timer => {
+            WakeReason::Probe => self.inner().advance_probe(turn),
+            WakeReason::Dirty => {}
+            WakeReason::Timer => {
                 let mut inner = self.inner();
                 if turn.now_ms >= inner.session.deadline_ms() {
                     inner.session.on_timer(turn.now_ms);
                 }
             }
-            Why::Servers(lookup_id, servers) => {
+            WakeReason::Servers(lookup_id, servers) => {
                 let mut inner = self.inner();
                 if lookup_id == inner.lookup_id {
                     inner.servers = servers;
@@ -491,7 +497,7 @@ impl<K: Kind> Task for Handle<K> {
                     inner.update_addresses(turn.now_ms);
                 }
             }
-            Why::Token(stepped) => self.inner().on_sasl_step(turn.now_ms, *stepped),
+            WakeReason::Token(stepped) => self.inner().on_sasl_step(turn.now_ms, *stepped),
         }
         self.run_until_idle(turn)
     }

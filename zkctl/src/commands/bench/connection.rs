@@ -12,9 +12,9 @@ use zk_wire::frame::{self, FrameStatus};
 use zk_wire::header::{ReplyHeader, RequestHeader, xid};
 use zk_wire::request::encode_auth;
 use zk_wire::{Code, Op, Reader, Writer};
-use zkclient::security::{ClientStep, Exchange, TlsStream};
+use zkclient::security::{ClientStep, SaslExchange, TlsStream};
 use zkclient::session::KEEPER_REFUSES;
-use zkclient::transport::Stream;
+use zkclient::transport::BlockingStream;
 
 use crate::session::client_session::ConnectOptions;
 use crate::session::four_letter::{host, open};
@@ -61,7 +61,7 @@ pub struct BenchConnection {
     pub error: Option<String>,
 }
 
-fn read_handshake_frame(stream: &mut Stream, bytes: &mut Vec<u8>) -> io::Result<()> {
+fn read_handshake_frame(stream: &mut BlockingStream, bytes: &mut Vec<u8>) -> io::Result<()> {
     let mut head = [0; 4];
     stream.read_exact(&mut head)?;
     let length = u32::from_be_bytes(head) as usize;
@@ -73,7 +73,7 @@ fn read_handshake_frame(stream: &mut Stream, bytes: &mut Vec<u8>) -> io::Result<
 }
 
 /// Performs the SASL exchange, sending one request for each token.
-fn authenticate(stream: &mut Stream, mut exchange: Exchange) -> io::Result<()> {
+fn authenticate(stream: &mut BlockingStream, mut exchange: SaslExchange) -> io::Result<()> {
     let mut body = Vec::new();
     let mut token = Vec::new();
     for xid in 1.. {
@@ -147,7 +147,7 @@ impl BenchConnection {
         }
 
         out.clear();
-        let Stream { socket, sealed } = stream;
+        let BlockingStream { socket, sealed } = stream;
         socket.set_nonblocking(true)?;
         Ok(BenchConnection {
             stream: mio::net::TcpStream::from_std(socket),

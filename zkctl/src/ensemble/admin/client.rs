@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use zk_wire::tool_output::is_no_session;
 use zkclient::Sasl;
-use zkclient::security::Security;
+use zkclient::security::ClientSecurity;
 
 use super::address::{AdminAddress, SERVICE_SOCKET};
 use super::http::{self, HttpResponse, ResponseHead};
@@ -294,7 +294,7 @@ impl AdminClient {
                 (request.encode(login, "localhost", "", true), Box::new(stream))
             }
             AdminAddress::Port { server, tls, prefix } => {
-                let security = if *tls { secure::security() } else { Security::default() };
+                let security = if *tls { secure::security() } else { ClientSecurity::default() };
                 let stream = four_letter::open(server, &security, self.limit)?;
                 let is_local = stream.socket.peer_addr()?.ip().to_canonical().is_loopback();
                 (request.encode(login, server, prefix, *tls || is_local), Box::new(stream))
