@@ -42,6 +42,7 @@ mod multi;
 mod completion;
 pub mod secure;
 pub mod open;
+mod engine;
 pub mod zoo;
 mod request;
 pub mod api;

@@ -5,7 +5,6 @@
 //! single-threaded library, each handle has its own reactor, which the application drives. No lock
 //! is held while an application callback runs.
 
-use std::collections::VecDeque;
 use std::ffi::{CString, c_char, c_int, c_void};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicPtr, AtomicU8, AtomicU32, Ordering};
 use std::sync::{Arc, Once, OnceLock, PoisonError, Weak};
@@ -15,15 +14,14 @@ use super::completion::{
     self, CallbackJob, CompletionActions, CompletionCallback, CompletionFn, ReplyCell,
     ReplyRecipient, WatchSelector, WatcherCallback,
 };
+use super::engine::{ExternalLoop, IoEngine};
 use super::log::{self, LogLine};
 use super::open::{self, InitArguments};
 use super::paths;
 use crate::error::Error;
 use crate::runtime::dispatch::CallbackLane;
 use crate::runtime::handle::{ApiFrontend, Handle};
-use crate::runtime::reactor::Reactor;
 use crate::runtime::sync::{Mutex, MutexGuard};
-use crate::runtime::worker::WorkerLease;
 use crate::session::SessionOutcome;
 use crate::session::watches::WatchKind;
 use crate::state::State;
@@ -49,27 +47,6 @@ pub extern "C" fn nobody(_: *const ZHandle, _: c_int, _: c_int, _: *const c_char
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// The mechanism that performs a handle's I/O and runs its callbacks.
-enum IoEngine {
-    /// The library's background threads.
-    Threads { lane: Arc<CallbackLane>, _lease: WorkerLease },
-    /// The application's own event loop.
-    ExternalLoop(ExternalLoop),
-}
-
-/// The state of a handle that the application's event loop drives.
-struct ExternalLoop {
-    reactor: Mutex<Reactor>,
-    jobs: Mutex<VecDeque<CallbackJob>>,
-    /// Whether a callback is currently running, which prevents nested calls from running others.
-    running: Arc<AtomicBool>,
-    /// Whether the latest turn of the reactor queued any callbacks.
-    has_new_jobs: AtomicBool,
-    /// Whether the connection was lost during the latest turn of the reactor.
-    lost_connection: AtomicBool,
-    is_closed: AtomicBool,
 }
 
 /// A `clientid_t` that can be updated in place while the application holds a pointer to it.
@@ -582,35 +559,6 @@ impl CompatClient {
             rc::NOTHING
         };
         Some((reactor.fd(), wait_ms, result))
-    }
-}
-
-impl IoEngine {
-    fn new(
-        threaded: bool,
-    ) -> Result<(IoEngine, Arc<crate::runtime::reactor::ReactorHandle>), c_int> {
-        if threaded {
-            let lease = WorkerLease::take().map_err(|error| match error {
-                Error::Io { errno, .. } if errno != 0 => errno,
-                _ => libc::EAGAIN,
-            })?;
-            let lane = lease.dispatch.lane();
-            let shared = lease.shared.clone();
-            return Ok((IoEngine::Threads { lane, _lease: lease }, shared));
-        }
-
-        let reactor =
-            Reactor::new().map_err(|error| error.raw_os_error().unwrap_or(libc::EMFILE))?;
-        let shared = reactor.shared();
-        let event_loop = ExternalLoop {
-            reactor: Mutex::new(reactor),
-            jobs: Mutex::default(),
-            running: Arc::default(),
-            has_new_jobs: AtomicBool::new(false),
-            lost_connection: AtomicBool::new(false),
-            is_closed: AtomicBool::new(false),
-        };
-        Ok((IoEngine::ExternalLoop(event_loop), shared))
     }
 }
 
