@@ -15,7 +15,8 @@ use super::record::{
     ClientHistory, CommittedKind, CommittedTxn, HistoryEntry, RecordedEvent, RecordedReply,
     RecordedRequest, ZnodeChange,
 };
-use crate::drive::model::{ChangeResult, TreeChange, TreeModel};
+use super::watch_rules::{ModelWatchKind, WatchKey, touch_of, triggered_kinds, watch_of};
+use crate::drive::model::{TreeChange, TreeModel};
 use crate::rng::Rng;
 
 const TIMEOUT_MS: i64 = 4_000;
@@ -30,16 +31,6 @@ pub struct HistorySize {
     /// The number of random steps to simulate.
     pub steps: usize,
 }
-
-/// The kind of a watch, as client libraries distinguish them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum ModelWatchKind {
-    Data,
-    Exists,
-    Children,
-}
-
-type WatchKey = (String, ModelWatchKind);
 
 struct ModelTxn {
     committed: CommittedTxn,
@@ -414,17 +405,8 @@ impl HistoryGenerator {
     }
 
     fn fire(&mut self, server: usize, path: &str, touch: ZnodeChange, zxid: i64) {
-        let kinds: &[ModelWatchKind] = match touch {
-            ZnodeChange::Children => &[ModelWatchKind::Children],
-            ZnodeChange::Deleted => {
-                &[ModelWatchKind::Data, ModelWatchKind::Exists, ModelWatchKind::Children]
-            }
-            ZnodeChange::Created | ZnodeChange::Data => {
-                &[ModelWatchKind::Data, ModelWatchKind::Exists]
-            }
-        };
         let mut watchers = BTreeSet::new();
-        for kind in kinds {
+        for kind in triggered_kinds(touch) {
             let removed = self.servers[server].watches.remove(&(path.to_owned(), *kind));
             watchers.extend(removed.unwrap_or_default());
         }
@@ -449,16 +431,7 @@ impl HistoryGenerator {
         let client = &mut self.clients[client_index];
         match &event {
             RecordedEvent::Watch { touch, path, .. } => {
-                let kinds: &[ModelWatchKind] = match touch {
-                    ZnodeChange::Children => &[ModelWatchKind::Children],
-                    ZnodeChange::Deleted => {
-                        &[ModelWatchKind::Data, ModelWatchKind::Exists, ModelWatchKind::Children]
-                    }
-                    ZnodeChange::Created | ZnodeChange::Data => {
-                        &[ModelWatchKind::Data, ModelWatchKind::Exists]
-                    }
-                };
-                for kind in kinds {
+                for kind in triggered_kinds(*touch) {
                     client.watches.remove(&(path.clone(), *kind));
                 }
             }
@@ -588,7 +561,8 @@ impl HistoryGenerator {
                 let event = RecordedEvent::Watch { session, zxid: None, touch, path: path.clone() };
                 // One event reports the deletion, whichever watches were set.
                 let is_queued = self.clients[client_index].inbox.iter().any(|(event, _)| {
-                    matches!(event, RecordedEvent::Watch { path: queued_path, touch: queued_touch, .. }
+                    matches!(event,
+                        RecordedEvent::Watch { path: queued_path, touch: queued_touch, .. }
                         if *queued_path == path && *queued_touch == touch)
                 });
                 if !is_queued {
@@ -600,26 +574,5 @@ impl HistoryGenerator {
                 watchers.insert(session);
             }
         }
-    }
-}
-
-fn watch_of(request: &RecordedRequest, reply: &RecordedReply) -> Option<ModelWatchKind> {
-    let absent = *reply == RecordedReply::Failed(Code::NO_NODE);
-    match request {
-        RecordedRequest::Exists(..) if absent => Some(ModelWatchKind::Exists),
-        _ if absent => None,
-        RecordedRequest::Children(..) => Some(ModelWatchKind::Children),
-        _ => Some(ModelWatchKind::Data),
-    }
-}
-
-fn touch_of(change: &TreeChange, answer: &ChangeResult) -> Option<(String, ZnodeChange)> {
-    match (change, answer) {
-        (TreeChange::Create(..), ChangeResult::Created(path, _)) => {
-            Some((path.clone(), ZnodeChange::Created))
-        }
-        (TreeChange::Delete(path, _), _) => Some((path.clone(), ZnodeChange::Deleted)),
-        (TreeChange::SetData(path, ..), _) => Some((path.clone(), ZnodeChange::Data)),
-        _ => None,
     }
 }

@@ -1,10 +1,10 @@
 //! Checks whether a correct ZooKeeper ensemble could have produced what clients observed.
 //!
-//! A [`ClientHistory`] contains client events in real-time order and the transactions that the ensemble
-//! committed. [`check`] replays the transactions in zxid order on a model tree, compares every
-//! reply with the state at the reply's zxid, and verifies that this order is consistent with real
-//! time. No search is needed, so the check is exact and takes about O(n log n) time. The zxids do
-//! not have to be trusted, because any consistent order is valid, whatever its source.
+//! A [`ClientHistory`] contains client events in real-time order and the transactions that the
+//! ensemble committed. [`check`] replays the transactions in zxid order on a model tree, compares
+//! every reply with the state at the reply's zxid, and verifies that this order is consistent with
+//! real time. No search is needed, so the check is exact and takes about O(n log n) time. The zxids
+//! do not have to be trusted, because any consistent order is valid, whatever its source.
 //!
 //! To test the checker itself, [`mod@generate`] produces correct histories and [`mutate`] plants an
 //! anomaly in them. This module uses no servers, sockets or clocks.
@@ -14,6 +14,7 @@ pub mod replay;
 pub mod sessions;
 mod order;
 pub mod search;
+mod watch_rules;
 pub mod generate;
 pub mod mutate;
 

@@ -11,28 +11,12 @@ use zk_wire::watch::{WatcherEvent, event};
 use zk_wire::{Code, Op, frame};
 
 use super::mirror::WatchMirror;
+use super::recorder::HistoryRecorder;
 use super::requests;
 use crate::drive::model::{ChangeResult, TreeChange};
 use crate::history::record::ZnodeChange;
-use crate::history::{HistoryEntry, RecordedEvent, RecordedReply, RecordedRequest};
+use crate::history::{RecordedEvent, RecordedReply, RecordedRequest};
 use crate::rng::Rng;
-
-/// A chronological record of all client requests, replies and session events.
-#[derive(Debug, Default)]
-pub struct HistoryRecorder {
-    pub entries: Vec<HistoryEntry>,
-    /// Sessions that a read-only server granted.
-    pub read_only_sessions: BTreeSet<i64>,
-    /// The current simulated time.
-    pub now_ms: i64,
-    calls: u64,
-}
-
-impl HistoryRecorder {
-    fn add(&mut self, event: RecordedEvent) {
-        self.entries.push(HistoryEntry { at_ms: self.now_ms, event });
-    }
-}
 
 /// The state of a client's connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

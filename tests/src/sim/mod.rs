@@ -9,6 +9,7 @@ pub mod plan;
 mod fingerprint;
 mod requests;
 mod mirror;
+pub mod recorder;
 pub mod client;
 pub mod disk;
 mod net;
@@ -42,7 +43,7 @@ use zk_core::{Config, Effects, EnsembleConfig, EnsembleMembership, LocalSessions
 use zk_wire::Zxid;
 
 use crate::rng::Rng;
-use client::{ClientWorkload, HistoryRecorder, ReconnectStyle, SimClient};
+use client::{ClientWorkload, ReconnectStyle, SimClient};
 use disk::SimDisk;
 pub use fingerprint::EffectFingerprint;
 pub use holds::HOLD_EVENTS;
@@ -50,6 +51,7 @@ use invariants::{InvariantMonitor, InvariantViolation};
 use net::{SimEndpoint, SimNetwork, SimPacket};
 pub use operator::CopyKind;
 pub use plan::{OperatorActivity, SimFault, SimPlan};
+use recorder::HistoryRecorder;
 
 /// The number of recent trace lines to keep.
 const TRACE_LINES: usize = 400;

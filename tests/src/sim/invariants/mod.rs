@@ -8,7 +8,9 @@
 mod logs;
 mod replay;
 mod served;
+mod votes;
 mod wire;
+mod log_messages;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

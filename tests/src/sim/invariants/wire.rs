@@ -8,6 +8,7 @@ use zk_core::zab::packet::{QuorumPacket, kind};
 use zk_wire::jute::Reader;
 use zk_wire::{Op, Zxid};
 
+use super::votes::ElectionStream;
 use super::{InvariantMonitor, InvariantResult, ProposedTxn, broken, server_name};
 use crate::sim::disk::SimDisk;
 use crate::sim::net::SimEndpoint;
@@ -45,18 +46,11 @@ pub(super) struct QuorumLink {
     syncs: VecDeque<usize>,
 }
 
-/// One direction of a connection on the election port.
-#[derive(Debug, Default)]
-struct ElectionStream {
-    bytes: Vec<u8>,
-    greeted: bool,
-}
-
 /// All connections between servers.
 #[derive(Debug, Default)]
 pub(super) struct PeerTraffic {
     quorum_links: BTreeMap<SimEndpoint, QuorumLink>,
-    votes: BTreeMap<SimEndpoint, ElectionStream>,
+    pub votes: BTreeMap<SimEndpoint, ElectionStream>,
     /// The servers that promised to follow a leader in an epoch.
     promised: BTreeMap<(i64, usize), BTreeSet<usize>>,
     /// The zxid that each server has acknowledged as durable, by epoch.
@@ -64,7 +58,7 @@ pub(super) struct PeerTraffic {
     /// The number of snapshots sent to each server.
     databases: BTreeMap<usize, usize>,
     /// The boot count and election round of each server's latest vote for itself.
-    rounds: BTreeMap<usize, (u64, i64)>,
+    pub rounds: BTreeMap<usize, (u64, i64)>,
 }
 
 impl PeerTraffic {
@@ -543,129 +537,5 @@ impl InvariantMonitor {
             }
         }
         Ok(())
-    }
-
-    pub(super) fn on_votes(
-        &mut self,
-        from: SimEndpoint,
-        bytes: &[u8],
-        disk: &SimDisk,
-    ) -> InvariantResult {
-        let votes = self.wire.votes.entry(from).or_default();
-        votes.bytes.extend_from_slice(bytes);
-        let dialed = from.peer.0 < PeerId::ACCEPTED;
-        if dialed && !votes.greeted {
-            let Some(head) = votes.bytes.get(16..20) else { return Ok(()) };
-            let length = 20 + u32::from_be_bytes(head.try_into().expect("four bytes")) as usize;
-            if votes.bytes.len() < length {
-                return Ok(());
-            }
-            votes.bytes.drain(..length);
-            votes.greeted = true;
-        }
-
-        let buffer = std::mem::take(&mut votes.bytes);
-        let mut used = 0;
-        while let Some(head) = buffer[used..].first_chunk::<4>() {
-            let length = 4 + u32::from_be_bytes(*head) as usize;
-            let Some(frame) = buffer.get(used + 4..used + length) else { break };
-            used += length;
-            self.i14_votes_are_true(from, frame, disk)?;
-        }
-        let votes = self.wire.votes.entry(from).or_default();
-        votes.bytes = buffer[used..].to_vec();
-        Ok(())
-    }
-
-    /// Invariant 14: when a server votes for itself, its zxid is no newer than its durable data and
-    /// no older than its last acknowledgment.
-    fn i14_votes_are_true(
-        &mut self,
-        from: SimEndpoint,
-        frame: &[u8],
-        disk: &SimDisk,
-    ) -> InvariantResult {
-        use zk_core::zab::election::ElectionState;
-        let server = from.server;
-        let me = server as i64 + 1;
-        let Some(notification) = zk_core::zab::notification::decode(me, frame) else {
-            return Ok(());
-        };
-        let vote = notification.vote;
-        let seen = self.wire.rounds.entry(server).or_insert((0, 0));
-        // The last vote is repeated on a new connection, and may be old.
-        let abstains = vote.zxid == Zxid::NONE;
-        let old = (from.boot, vote.round) <= *seen;
-        if notification.state != ElectionState::Looking || vote.leader != me || old || abstains {
-            return Ok(());
-        }
-
-        *seen = (from.boot, vote.round);
-        let epochs = disk.epochs();
-        let base = Zxid::new(epochs.current as i32, 0);
-        let acked = self.servers[server].acked;
-        let last = disk.durable_last().max(base);
-        if vote.epoch > epochs.current || vote.zxid > last || vote.zxid < acked {
-            let text = format!(
-                "{}: {vote:?} contradicts durable {last}, {epochs:?}, acked {acked}",
-                server_name(server)
-            );
-            return Err(broken("i14_votes_are_true", text));
-        }
-        Ok(())
-    }
-
-    /// Invariant 28: a zk-agent server never receives an unexpected packet from another zk-agent
-    /// server.
-    pub(super) fn i28_nothing_is_out_of_phase(&self, server: usize, line: &str) -> InvariantResult {
-        const CONTRADICTIONS: [&str; 12] = [
-            "packet ",
-            "COMMIT of",
-            "is proposed again",
-            "comes after",
-            "contains transaction",
-            "cannot be decoded",
-            "TRUNC to",
-            "NEWLEADER of",
-            "a promise without",
-            "a proposal without",
-            "without a list",
-            "a malformed notification",
-        ];
-        let closed = line.contains("closed peer") || line.starts_with("election:");
-        if closed && CONTRADICTIONS.iter().any(|text| line.contains(text)) {
-            let text = format!("{}: {line}", server_name(server));
-            return Err(broken("i28_nothing_is_out_of_phase", text));
-        }
-        Ok(())
-    }
-
-    /// Invariant 30: a learner that failed to write a leader's snapshot backs off before it
-    /// retries, because each attempt costs the leader a full transfer.
-    pub(super) fn i30_who_has_no_room_pauses(
-        &mut self,
-        server: usize,
-        line: &str,
-        now_ms: i64,
-    ) -> InvariantResult {
-        const PAUSE_MS_MIN: i64 = 1_000;
-        let known = &mut self.servers[server];
-        if let Some(leader) = line.strip_prefix("ensemble: elected leader=") {
-            known.leader = leader.parse().ok();
-        }
-
-        let asked = line.starts_with(&format!("ensemble: syncing kind={} ", kind::SNAP));
-        match (known.refused, known.leader) {
-            (Some((leader, at_ms)), Some(current)) if asked && leader == current => {
-                if now_ms - at_ms >= PAUSE_MS_MIN {
-                    return Ok(());
-                }
-                let ms = now_ms - at_ms;
-                let text =
-                    format!("{} was sent another snapshot after only {ms} ms", server_name(server));
-                Err(broken("i30_who_has_no_room_pauses", text))
-            }
-            _ => Ok(()),
-        }
     }
 }
