@@ -86,14 +86,14 @@ impl EncodedRequest {
         }
 
         let done = CompletionActions { completion, unwatch: self.unwatch };
-        let extra = RequestOptions { watch: self.watch, ..RequestOptions::default() };
+        let options = RequestOptions { watch: self.watch, ..RequestOptions::default() };
         let body = self.body;
         if log::enabled(log::DEBUG) {
             let text = format!("Sending a request of {} bytes", body.len());
             zoo.say(log::DEBUG, line!(), c_function_name(self.op), text);
         }
 
-        match zoo.core().submit(self.op, |out| out.extend_from_slice(&body), extra, done) {
+        match zoo.core().submit(self.op, |out| out.extend_from_slice(&body), options, done) {
             Ok(_) => Ok(()),
             Err((Error::SessionExpired | Error::AuthFailed, _)) => Err(rc::INVALID_STATE),
             Err(_) => Err(rc::MARSHALLING_ERROR),

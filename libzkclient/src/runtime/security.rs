@@ -257,7 +257,7 @@ pub struct ClientSecurity {
 
 impl fmt::Debug for ClientSecurity {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "Security(tls: {}, sasl: {})", self.has_tls(), self.has_sasl())
+        write!(out, "ClientSecurity(tls: {}, sasl: {})", self.has_tls(), self.has_sasl())
     }
 }
 

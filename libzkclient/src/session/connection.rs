@@ -35,7 +35,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     fn ask_resolve(&mut self) {
         if !self.resolving {
             self.resolving = true;
-            self.asks.push_back(IoAction::Resolve);
+            self.actions.push_back(IoAction::Resolve);
         }
     }
 
@@ -66,14 +66,14 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     pub fn look_up_again(&mut self) {
         // Ask even if a lookup is in flight, because that lookup is for the old list.
         self.resolving = true;
-        self.asks.push_back(IoAction::Resolve);
+        self.actions.push_back(IoAction::Resolve);
     }
 
     /// Moves the session to another server without notifying the watchers. Requests that are in
     /// flight fail.
     fn switch_server(&mut self, now_ms: u64, target: Option<SocketAddr>) {
         self.failures.on_server_switch();
-        self.asks.push_back(IoAction::HangUp);
+        self.actions.push_back(IoAction::HangUp);
         self.fail_sent(|maybe_executed| Error::ConnectionLoss { maybe_executed });
         self.clear_connection();
         self.state = State::Disconnected;
@@ -120,7 +120,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.attempt_started_ms = now_ms;
         self.failures.saw_other_protocol = false;
         self.counters.dials += 1;
-        self.asks.push_back(IoAction::Dial(address));
+        self.actions.push_back(IoAction::Dial(address));
     }
 
     /// Makes the next connection attempt skip one server in the list.
@@ -212,7 +212,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Closes the connection from this side.
     pub(super) fn hang_up(&mut self, now_ms: u64, error: impl Fn(bool) -> Error) {
         self.address = None;
-        self.asks.push_back(IoAction::HangUp);
+        self.actions.push_back(IoAction::HangUp);
         self.on_connection_lost(now_ms, error);
     }
 
@@ -262,7 +262,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// close.
     fn end(&mut self, state: State, error: &Error) {
         self.address = None;
-        self.asks.push_back(IoAction::HangUp);
+        self.actions.push_back(IoAction::HangUp);
         self.state = state;
         self.notify(state);
         self.fail_all(|_| error.clone());
@@ -373,7 +373,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             let others: Vec<_> =
                 addresses.iter().filter(|other| Some(**other) != self.address).collect();
             if let Some(address) = others.get(self.probe_count % others.len().max(1)) {
-                self.asks.push_back(IoAction::Probe(**address));
+                self.actions.push_back(IoAction::Probe(**address));
                 self.probe_count += 1;
             }
         }

@@ -185,7 +185,7 @@ pub struct HostList {
     /// The index of the next address. It equals the length of the list at the end of a round.
     next: usize,
     shuffle: bool,
-    chance: SeededRng,
+    rng: SeededRng,
     moving: Option<RebalancePlan>,
 }
 
@@ -196,7 +196,7 @@ impl HostList {
             addresses: Vec::new(),
             next: 0,
             shuffle,
-            chance: SeededRng::new(seed),
+            rng: SeededRng::new(seed),
             moving: None,
         }
     }
@@ -208,7 +208,7 @@ impl HostList {
 
     /// Returns the list's random number generator, which is also used for retry jitter.
     pub fn chance(&mut self) -> &mut SeededRng {
-        &mut self.chance
+        &mut self.rng
     }
 
     /// Replaces the addresses. `current` is the server that the client is connected or connecting
@@ -230,7 +230,7 @@ impl HostList {
 
         if self.shuffle {
             for index in (1..list.len()).rev() {
-                list.swap(index, self.chance.below(index + 1));
+                list.swap(index, self.rng.below(index + 1));
             }
         }
         self.addresses = list;
@@ -245,7 +245,7 @@ impl HostList {
         let is_current_listed = self.addresses.contains(&current);
         let new_probability = if after > before {
             // The list grew, so move just enough clients to give the new servers their share.
-            if is_current_listed && self.chance.fraction() < before / after {
+            if is_current_listed && self.rng.fraction() < before / after {
                 return false;
             }
             1.0
@@ -266,7 +266,7 @@ impl HostList {
     /// empty.
     pub fn take_next(&mut self) -> Option<(SocketAddr, bool)> {
         if let Some(moving) = &mut self.moving {
-            let to_new = self.chance.fraction() <= moving.new_probability;
+            let to_new = self.rng.fraction() <= moving.new_probability;
             let pick = if to_new {
                 moving.new.pop().or_else(|| moving.old.pop())
             } else {

@@ -300,7 +300,7 @@ pub struct Session<T, W> {
     /// Set while a close is in progress. It contains the optional completion for the close.
     closing: Option<Option<T>>,
     close_deadline_ms: u64,
-    asks: VecDeque<IoAction>,
+    actions: VecDeque<IoAction>,
     outcomes: Vec<SessionOutcome<T, W>>,
     counters: Counters,
     failures: ConnectFailures,
@@ -344,7 +344,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             next_seq: 1,
             closing: None,
             close_deadline_ms: u64::MAX,
-            asks: VecDeque::new(),
+            actions: VecDeque::new(),
             outcomes: Vec::new(),
             counters: Counters::default(),
             failures: ConnectFailures::default(),
@@ -395,7 +395,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Removes and returns the next action that the caller must perform.
     pub fn next_ask(&mut self) -> Option<IoAction> {
-        self.asks.pop_front()
+        self.actions.pop_front()
     }
 
     /// Returns whether any outcomes are waiting to be taken.
@@ -511,7 +511,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     fn finish_close(&mut self) {
         self.fail_all(|_| Error::Closing);
         if self.address.take().is_some() {
-            self.asks.push_back(IoAction::HangUp);
+            self.actions.push_back(IoAction::HangUp);
         }
         self.clear_connection();
         self.state = State::Closed;

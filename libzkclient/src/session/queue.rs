@@ -83,10 +83,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         now_ms: u64,
         op: Op,
         body: impl FnOnce(&mut Vec<u8>),
-        extra: RequestOptions<W>,
+        options: RequestOptions<W>,
         done: T,
     ) -> Result<Ticket, (Error, T)> {
-        self.submit_with(now_ms, op, body, extra, QueueLimits::Enforced, done)
+        self.submit_with(now_ms, op, body, options, QueueLimits::Enforced, done)
     }
 
     /// Queues a request like [`Session::submit`], optionally ignoring the queue limits.
@@ -95,7 +95,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         now_ms: u64,
         op: Op,
         body: impl FnOnce(&mut Vec<u8>),
-        extra: RequestOptions<W>,
+        options: RequestOptions<W>,
         limits: QueueLimits,
         done: T,
     ) -> Result<Ticket, (Error, T)> {
@@ -121,13 +121,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             stream_offset: self.stream_bytes,
             bytes: u32::try_from(bytes).expect("a frame is smaller than 2 GiB"),
             submitted_ms: now_ms,
-            deadline_ms: extra.deadline_ms,
+            deadline_ms: options.deadline_ms,
             done: Some(done),
-            watch: extra.watch,
+            watch: options.watch,
         };
 
-        if extra.deadline_ms != u64::MAX {
-            self.deadlines.insert((extra.deadline_ms, seq));
+        if options.deadline_ms != u64::MAX {
+            self.deadlines.insert((options.deadline_ms, seq));
         }
         if connected {
             self.stream_bytes += bytes as u64;

@@ -30,18 +30,18 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// covers the exchange.
     pub(super) fn authenticate(&mut self, read_only: bool) {
         self.authenticating = Some(read_only);
-        self.asks.push_back(IoAction::Token(Some(Vec::new())));
+        self.actions.push_back(IoAction::Token(Some(Vec::new())));
     }
 
     /// Handles the response to [`IoAction::Token`], unless the connection has ended in the
     /// meantime.
-    pub fn on_proof(&mut self, now_ms: u64, proof: SaslProgress) {
+    pub fn on_proof(&mut self, now_ms: u64, progress: SaslProgress) {
         if self.state != State::Associating {
             return;
         }
         let Some(read_only) = self.authenticating else { return };
 
-        match proof {
+        match progress {
             SaslProgress::Token(token) => {
                 let xid = self.take_xid();
                 self.send_internal(now_ms, xid, Op::SASL, |out| out.put_buffer(Some(&token)));
@@ -78,10 +78,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         match header.code {
             Code::OK => {
                 let token = reader.buffer("SetSASLResponse.token")?.map(<[u8]>::to_vec);
-                self.asks.push_back(IoAction::Token(token));
+                self.actions.push_back(IoAction::Token(token));
             }
             // The server does not support SASL.
-            Code::UNIMPLEMENTED => self.asks.push_back(IoAction::Token(None)),
+            Code::UNIMPLEMENTED => self.actions.push_back(IoAction::Token(None)),
             Code::AUTH_FAILED | Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => self.on_auth_failed(),
             code => return Err(Error::Server(code)),
         }

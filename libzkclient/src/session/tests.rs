@@ -62,7 +62,7 @@ fn sent(session: &mut TestSession) -> Vec<(i32, Op)> {
     requests
 }
 
-fn asks(session: &mut TestSession) -> Vec<IoAction> {
+fn actions(session: &mut TestSession) -> Vec<IoAction> {
     std::iter::from_fn(|| session.next_ask()).collect()
 }
 
@@ -75,9 +75,9 @@ fn outcomes(session: &mut TestSession) -> Vec<SessionOutcome<u32, u32>> {
 fn opened(config: SessionConfig, ports: &[u16]) -> TestSession {
     let mut session = Session::new(SessionConfig { shuffle: false, ..config });
     session.open();
-    assert_eq!(asks(&mut session), [IoAction::Resolve]);
+    assert_eq!(actions(&mut session), [IoAction::Resolve]);
     session.on_addresses(0, ports.iter().map(|port| address(*port)).collect());
-    assert_eq!(asks(&mut session), [IoAction::Dial(address(ports[0]))]);
+    assert_eq!(actions(&mut session), [IoAction::Dial(address(ports[0]))]);
     session
 }
 
@@ -102,9 +102,9 @@ fn connected(config: SessionConfig) -> TestSession {
 
 fn get(session: &mut TestSession, now_ms: u64, path: &str, done: u32) -> Ticket {
     let watch = Some(Box::new((WatchWish::Data, path.to_owned(), done + 100)));
-    let extra = RequestOptions { watch, ..RequestOptions::default() };
+    let options = RequestOptions { watch, ..RequestOptions::default() };
     let body = |out: &mut Vec<u8>| encode_path_watch(out, path, true);
-    session.submit(now_ms, Op::GET_DATA, body, extra, done).unwrap()
+    session.submit(now_ms, Op::GET_DATA, body, options, done).unwrap()
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn pings_go_out_after_a_third_and_silence_ends_the_connection_after_two() {
     assert_eq!(delivered[0], SessionOutcome::State { state: State::Connecting, watchers: vec![] });
     let error = Error::Timeout { waited_ms: 4000, maybe_executed: true };
     assert_eq!(delivered[1..], [SessionOutcome::Failed { done: 1, error }]);
-    assert_eq!(asks(&mut session)[..2], [IoAction::HangUp, IoAction::Resolve]);
+    assert_eq!(actions(&mut session)[..2], [IoAction::HangUp, IoAction::Resolve]);
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn a_lost_connection_tells_fails_what_was_sent_and_keeps_the_rest() {
     assert!(matches!(delivered[0], SessionOutcome::State { state: State::Connecting, .. }));
     let failed = |done| SessionOutcome::Failed { done, error: loss.clone() };
     assert_eq!(delivered[1..], [failed(1), failed(2)]);
-    assert_eq!(asks(&mut session), [IoAction::Resolve, IoAction::Dial(address(1))]);
+    assert_eq!(actions(&mut session), [IoAction::Resolve, IoAction::Dial(address(1))]);
     get(&mut session, 3, "/d", 4);
     let request = handshake(&mut session, 4, 5);
     assert_eq!(request.session_id, 5);
@@ -188,7 +188,7 @@ fn apaches_way_fails_what_was_never_sent_too() {
     session.on_disconnected(1);
     let error = Error::ConnectionLoss { maybe_executed: false };
     assert_eq!(outcomes(&mut session), [SessionOutcome::Failed { done: 1, error }]);
-    assert_eq!(asks(&mut session), [IoAction::Resolve, IoAction::Dial(address(2))]);
+    assert_eq!(actions(&mut session), [IoAction::Resolve, IoAction::Dial(address(2))]);
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn an_expired_session_fails_everything_and_is_made_anew_when_asked_for() {
         session.on_disconnected(2);
         get(&mut session, 3, "/b", 2);
         outcomes(&mut session);
-        asks(&mut session);
+        actions(&mut session);
         session.on_connected(4);
         let bytes = session.output().len();
         session.sent(bytes);
@@ -271,12 +271,12 @@ fn an_expired_session_fails_everything_and_is_made_anew_when_asked_for() {
         let error = Error::SessionExpired;
         assert_eq!(delivered[1..], [SessionOutcome::Failed { done: 2, error: error.clone() }]);
         if !recreate {
-            assert_eq!(asks(&mut session), [IoAction::HangUp]);
+            assert_eq!(actions(&mut session), [IoAction::HangUp]);
             let refused = session.submit(6, Op::SYNC, |_| (), RequestOptions::default(), 3);
             assert_eq!(refused, Err((error, 3)));
             continue;
         }
-        assert_eq!(asks(&mut session), [IoAction::HangUp, IoAction::Dial(address(1))]);
+        assert_eq!(actions(&mut session), [IoAction::HangUp, IoAction::Dial(address(1))]);
         let request = handshake(&mut session, 7, 6);
         assert_eq!((request.session_id, request.last_zxid_seen), (0, 8));
         assert_eq!(sent(&mut session), [(xid::SET_WATCHES, Op::SET_WATCHES)]);
@@ -317,7 +317,7 @@ fn a_goodbye_without_an_answer_has_an_end() {
     let mut session = opened(SessionConfig::default(), &[1]);
     session.close(1, 1000, Some(2)).unwrap();
     assert_eq!(outcomes(&mut session), [SessionOutcome::Closed { done: Some(2) }]);
-    assert_eq!(asks(&mut session), [IoAction::HangUp]);
+    assert_eq!(actions(&mut session), [IoAction::HangUp]);
 }
 
 #[test]
@@ -338,9 +338,9 @@ fn calls_that_are_given_up_are_moved_out_in_bulk_and_never_sent() {
 #[test]
 fn deadlines_and_cancellations_end_a_call_once() {
     let mut session = opened(SessionConfig::default(), &[1]);
-    let extra = || RequestOptions { deadline_ms: 50, watch: None };
+    let options = || RequestOptions { deadline_ms: 50, watch: None };
     let body = |out: &mut Vec<u8>| encode_set_data(out, "/a", Some(b"x"), -1);
-    session.submit(10, Op::SET_DATA, body, extra(), 1).unwrap();
+    session.submit(10, Op::SET_DATA, body, options(), 1).unwrap();
     let second = session.submit(10, Op::SET_DATA, body, RequestOptions::default(), 2).unwrap();
     assert_eq!(session.deadline_ms(), 50);
     session.on_timer(50);
@@ -368,8 +368,8 @@ fn deadlines_and_cancellations_end_a_call_once() {
 fn a_call_that_is_over_leaves_no_deadline() {
     let mut session = connected(SessionConfig::default());
     let submit = |session: &mut TestSession, deadline_ms, done| {
-        let extra = RequestOptions { deadline_ms, watch: None };
-        session.submit(1, Op::SYNC, |_| (), extra, done).unwrap()
+        let options = RequestOptions { deadline_ms, watch: None };
+        session.submit(1, Op::SYNC, |_| (), options, done).unwrap()
     };
     // The first call to be answered has the latest deadline, so its entry is not first in the set.
     submit(&mut session, 900, 1);
@@ -406,7 +406,7 @@ fn a_refusal_is_no_session_and_leads_to_the_next_server() {
         let bytes = answer(42, -1, false);
         assert_eq!(session.on_bytes(0, &bytes), bytes.len());
         assert_eq!(
-            asks(&mut session),
+            actions(&mut session),
             [IoAction::HangUp, IoAction::Resolve, IoAction::Dial(address(2))]
         );
         assert_eq!(outcomes(&mut session), [], "the session must not be reported as expired");
@@ -438,7 +438,7 @@ fn bytes_that_make_no_sense_cost_the_connection() {
             "{bytes:?}"
         );
         assert!(matches!(delivered[1], SessionOutcome::Failed { done: 1, .. }), "{bytes:?}");
-        assert_eq!(asks(&mut session)[0], IoAction::HangUp);
+        assert_eq!(actions(&mut session)[0], IoAction::HangUp);
     }
 }
 
@@ -470,12 +470,12 @@ fn a_read_only_server_will_do_until_another_is_found() {
     assert_eq!(session.deadline_ms(), 200);
     session.on_timer(200);
     // The connected server has moved to the end of the list.
-    assert_eq!(asks(&mut session), [IoAction::Probe(address(2))]);
+    assert_eq!(actions(&mut session), [IoAction::Probe(address(2))]);
     session.on_probed(201, address(2), false);
     session.on_timer(600);
-    assert_eq!(asks(&mut session), [IoAction::Probe(address(3))]);
+    assert_eq!(actions(&mut session), [IoAction::Probe(address(3))]);
     session.on_probed(601, address(3), true);
-    assert_eq!(asks(&mut session), [IoAction::HangUp, IoAction::Dial(address(3))]);
+    assert_eq!(actions(&mut session), [IoAction::HangUp, IoAction::Dial(address(3))]);
     assert_eq!(outcomes(&mut session), [], "switching servers must not notify watchers");
     // A session ID from a read-only server is not valid on other servers.
     assert_eq!(handshake(&mut session, 602, 4).session_id, 0);
@@ -486,18 +486,18 @@ fn a_round_without_success_waits_and_looks_names_up_again() {
     let mut session =
         opened(SessionConfig { timeout_ms: 6000, ..SessionConfig::default() }, &[1, 2]);
     session.on_disconnected(1);
-    assert_eq!(asks(&mut session), [IoAction::Resolve, IoAction::Dial(address(2))]);
+    assert_eq!(actions(&mut session), [IoAction::Resolve, IoAction::Dial(address(2))]);
     session.on_disconnected(2);
-    assert_eq!(asks(&mut session), [], "a lookup is already in progress");
+    assert_eq!(actions(&mut session), [], "a lookup is already in progress");
     let due_ms = session.deadline_ms();
     assert!((102..=127).contains(&due_ms), "expected a sixtieth of the timeout, got {due_ms}");
     session.on_addresses(3, vec![]);
     session.on_timer(due_ms);
-    assert_eq!(asks(&mut session), [IoAction::Resolve, IoAction::Dial(address(1))]);
+    assert_eq!(actions(&mut session), [IoAction::Resolve, IoAction::Dial(address(1))]);
     // A hanging connection attempt has the same timeout as a silent connection.
     assert_eq!(session.deadline_ms(), due_ms + 4000);
     session.on_timer(due_ms + 4000);
-    assert_eq!(asks(&mut session), [IoAction::HangUp, IoAction::Dial(address(2))]);
+    assert_eq!(actions(&mut session), [IoAction::HangUp, IoAction::Dial(address(2))]);
 }
 
 #[test]
@@ -506,9 +506,9 @@ fn another_list_moves_the_session_quietly() {
     get(&mut session, 1, "/a", 1);
     sent(&mut session);
     session.look_up_again();
-    assert_eq!(asks(&mut session), [IoAction::Resolve]);
+    assert_eq!(actions(&mut session), [IoAction::Resolve]);
     session.on_addresses(2, vec![address(7)]);
-    assert_eq!(asks(&mut session), [IoAction::HangUp, IoAction::Dial(address(7))]);
+    assert_eq!(actions(&mut session), [IoAction::HangUp, IoAction::Dial(address(7))]);
     let error = Error::ConnectionLoss { maybe_executed: true };
     assert_eq!(outcomes(&mut session), [SessionOutcome::Failed { done: 1, error }]);
     assert_eq!(handshake(&mut session, 3, 5).session_id, 5);
@@ -527,7 +527,7 @@ fn authenticating() -> TestSession {
     get(&mut session, 0, "/a", 1);
     handshake(&mut session, 0, 5);
     assert_eq!((session.state(), sent(&mut session)), (State::Associating, vec![]));
-    assert_eq!(asks(&mut session), [IoAction::Token(Some(vec![]))]);
+    assert_eq!(actions(&mut session), [IoAction::Token(Some(vec![]))]);
     session
 }
 
@@ -537,11 +537,11 @@ fn sasl_comes_before_requests_on_each_connection() {
     session.on_proof(1, SaslProgress::Token(vec![]));
     assert_eq!(sent(&mut session), [(2, Op::SASL)]);
     session.on_bytes(2, &token(2, Code::OK, Some(b"challenge")));
-    assert_eq!(asks(&mut session), [IoAction::Token(Some(b"challenge".to_vec()))]);
+    assert_eq!(actions(&mut session), [IoAction::Token(Some(b"challenge".to_vec()))]);
     session.on_proof(3, SaslProgress::Token(b"response".to_vec()));
     assert_eq!(sent(&mut session), [(3, Op::SASL)]);
     session.on_bytes(4, &token(3, Code::OK, None));
-    assert_eq!(asks(&mut session), [IoAction::Token(None)]);
+    assert_eq!(actions(&mut session), [IoAction::Token(None)]);
     assert!(outcomes(&mut session).is_empty());
     session.on_proof(5, SaslProgress::Done);
     assert_eq!((session.state(), sent(&mut session)), (State::Connected, vec![(1, Op::GET_DATA)]));
@@ -549,10 +549,10 @@ fn sasl_comes_before_requests_on_each_connection() {
 
     // After an earlier success, a client-side failure ends the connection but not the session.
     session.on_disconnected(6);
-    asks(&mut session);
+    actions(&mut session);
     outcomes(&mut session);
     handshake(&mut session, 3000, 5);
-    assert_eq!(asks(&mut session), [IoAction::Token(Some(vec![]))]);
+    assert_eq!(actions(&mut session), [IoAction::Token(Some(vec![]))]);
     outcomes(&mut session);
     session.on_proof(3001, SaslProgress::Failed);
     assert_eq!(session.state(), State::Disconnected);

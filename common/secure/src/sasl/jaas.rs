@@ -121,7 +121,7 @@ impl LoginModule {
 impl fmt::Debug for LoginModule {
     fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
         let keys: Vec<&str> = self.options.iter().map(|(key, _)| key.as_str()).collect();
-        out.debug_struct("Module").field("class", &self.class).field("options", &keys).finish()
+        out.debug_struct("LoginModule").field("class", &self.class).field("options", &keys).finish()
     }
 }
 

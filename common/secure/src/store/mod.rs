@@ -33,8 +33,8 @@ pub use error::{KeyError, StoreError};
 pub const BYTES_MAX: usize = 4 << 20;
 /// The warning for a PKCS#12 trust store that was written by OpenSSL. Every release of
 /// `zkctl migrate` searches for this text, so it must not change.
-pub const NO_TRUST_ATTRIBUTE_WARNING: &str = "Java would trust none of its certificates, but they are trusted here; \
-    import the intended certificates with keytool -importcert, or use a PEM file";
+pub const NO_TRUST_ATTRIBUTE_WARNING: &str = "Java would trust none of its certificates, but they \
+    are trusted here; import the intended certificates with keytool -importcert, or use a PEM file";
 
 /// The maximum number of password hashing rounds per store, which amounts to a few seconds of CPU
 /// time.
@@ -65,7 +65,7 @@ impl fmt::Debug for TlsIdentity {
     /// Omits the private key, because the output may be logged.
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = self.chain.first().and_then(|leaf| certificate::subject(leaf).ok());
-        out.debug_struct("Identity").field("subject", &subject).finish_non_exhaustive()
+        out.debug_struct("TlsIdentity").field("subject", &subject).finish_non_exhaustive()
     }
 }
 

@@ -341,11 +341,11 @@ impl Client {
             _ => None,
         };
 
-        let extra = RequestOptions { deadline_ms, watch };
+        let options = RequestOptions { deadline_ms, watch };
         let chroot = self.chroot();
         let encode = call.encode;
         let body = |out: &mut Vec<u8>| encode(out, &path, chroot);
-        self.handle().submit_with(call.op, body, extra, limits, done).map_err(|(error, _)| error)
+        self.handle().submit_with(call.op, body, options, limits, done).map_err(|(error, _)| error)
     }
 
     fn default_watcher_if(&self, watch: bool) -> Option<Watcher> {

@@ -150,19 +150,19 @@ impl<K: ApiFrontend> HandleState<K> {
     }
 
     /// Passes the result of a SASL step to the session.
-    pub(super) fn on_sasl_step(&mut self, now_ms: u64, stepped: SaslStepResult) {
-        let is_stale = stepped.connection != self.connection_id || self.transport.is_none();
+    pub(super) fn on_sasl_step(&mut self, now_ms: u64, step_result: SaslStepResult) {
+        let is_stale = step_result.connection != self.connection_id || self.transport.is_none();
         if is_stale || self.session.state() != State::Associating {
             return;
         }
 
-        self.exchange = Some(stepped.exchange);
-        let proof = match stepped.step {
+        self.exchange = Some(step_result.exchange);
+        let progress = match step_result.step {
             ClientStep::Continue(token) => SaslProgress::Token(token),
             ClientStep::Done => SaslProgress::Done,
             // The server accepted the client without authentication, as ZooKeeper does when SASL is
             // not configured. The server still decides what the client may do.
-            ClientStep::Refused(reason) if stepped.was_null => {
+            ClientStep::Refused(reason) if step_result.was_null => {
                 if !std::mem::replace(&mut self.logged_no_sasl, true) {
                     self.to_log.push(format!("{}: continuing without SASL: {reason}", self.host));
                 }
@@ -173,7 +173,7 @@ impl<K: ApiFrontend> HandleState<K> {
                 SaslProgress::Failed
             }
         };
-        self.session.on_proof(now_ms, proof);
+        self.session.on_proof(now_ms, progress);
     }
 }
 

@@ -204,10 +204,10 @@ impl<K: ApiFrontend> Handle<K> {
         &self,
         op: Op,
         body: impl FnOnce(&mut Vec<u8>),
-        extra: RequestOptions<K::Watcher>,
+        options: RequestOptions<K::Watcher>,
         done: K::Done,
     ) -> Result<Ticket, (Error, K::Done)> {
-        self.submit_with(op, body, extra, QueueLimits::Enforced, done)
+        self.submit_with(op, body, options, QueueLimits::Enforced, done)
     }
 
     /// Submits a request like [`Handle::submit`], optionally ignoring the queue limits.
@@ -215,15 +215,15 @@ impl<K: ApiFrontend> Handle<K> {
         &self,
         op: Op,
         body: impl FnOnce(&mut Vec<u8>),
-        extra: RequestOptions<K::Watcher>,
+        options: RequestOptions<K::Watcher>,
         limits: QueueLimits,
         done: K::Done,
     ) -> Result<Ticket, (Error, K::Done)> {
         let now_ms = now_ms();
-        let deadline_ms = extra.deadline_ms;
+        let deadline_ms = options.deadline_ms;
         let mut inner = self.inner();
         let was_idle = inner.session.outstanding() == 0 && inner.session.output().is_empty();
-        let ticket = inner.session.submit_with(now_ms, op, body, extra, limits, done)?;
+        let ticket = inner.session.submit_with(now_ms, op, body, options, limits, done)?;
 
         let connected = inner.session.state().is_connected();
         if self.kind.holds_back() {
@@ -410,8 +410,8 @@ impl<K: ApiFrontend> Handle<K> {
 
     /// Performs the I/O actions that the session has requested.
     fn perform_actions(&self, turn: &mut TaskContext<'_>, inner: &mut HandleState<K>) {
-        while let Some(ask) = inner.session.next_ask() {
-            match ask {
+        while let Some(action) = inner.session.next_ask() {
+            match action {
                 IoAction::HangUp => {
                     inner.hang_up(turn);
                     inner.has_hung_up = true;
@@ -497,7 +497,7 @@ impl<K: ApiFrontend> ReactorTask for Handle<K> {
                     inner.update_addresses(turn.now_ms);
                 }
             }
-            WakeReason::Token(stepped) => self.inner().on_sasl_step(turn.now_ms, *stepped),
+            WakeReason::Token(step_result) => self.inner().on_sasl_step(turn.now_ms, *step_result),
         }
         self.run_until_idle(turn)
     }
