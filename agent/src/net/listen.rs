@@ -20,10 +20,11 @@ const ATTEMPTS_MAX: u32 = 16;
 /// The meaning of the address `0.0.0.0`. The address `::` always means both IPv4 and IPv6.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ipv4Wildcard {
-    /// Used for the client ports, which may be protected only by an IPv4 firewall.
+    /// Only IPv4. This is used for the client ports, which may be protected only by an IPv4
+    /// firewall.
     Ipv4Only,
-    /// Used for the HTTP ports, to match Java. IPv6 is skipped if another program uses the IPv6
-    /// port.
+    /// Both IPv4 and IPv6. This is used for the HTTP ports, to match Java. IPv6 is skipped if
+    /// another program uses the IPv6 port.
     AlsoIpv6,
 }
 
@@ -44,7 +45,7 @@ pub struct PortListener {
 }
 
 impl PortListener {
-    /// Calls [`PortListener::open`] with [`Ipv4Wildcard::Ipv4Only`].
+    /// Listens on a TCP address like [`PortListener::open`], treating `0.0.0.0` as IPv4 only.
     pub fn bind(address: SocketAddr, backlog: Option<i32>) -> io::Result<PortListener> {
         PortListener::open(address, Ipv4Wildcard::Ipv4Only, backlog)
     }

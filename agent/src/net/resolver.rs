@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use crate::settings::hosts;
 use crate::worker::{ThreadPool, WakeFn};
 
-/// There are several threads so that one slow lookup does not delay the others.
+/// The number of resolver threads. With several threads, a slow lookup does not delay the others.
 const THREADS: usize = 3;
 
 /// A host name or IP address, and a port.

@@ -22,7 +22,7 @@ pub struct AdminFrontend {
     pub(super) info: ServerInfo,
     pub(super) meters: LoopMeters,
     pub(super) whitelist: CommandWhitelist,
-    /// `None` if no HTTP endpoint is enabled.
+    /// The admin listener, or `None` if no HTTP endpoint is enabled.
     port: Option<AdminListener>,
 }
 

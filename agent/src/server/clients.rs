@@ -32,7 +32,7 @@ pub struct ClientFrontend {
     pub(super) ports: ClientListeners,
     pub(super) table: ClientTable,
     pub(super) sasl: SaslAuthenticator,
-    /// `None` if no client port accepts TLS.
+    /// The certificate watcher, or `None` if no client port accepts TLS.
     certificates: Option<CertificateWatcher>,
     throttle: ConnectionThrottle,
     /// The state of the random number generator that chooses which handshakes the throttle drops.

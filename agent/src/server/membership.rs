@@ -24,7 +24,8 @@ const RETRY_INTERVAL_MS: i64 = 1000;
 #[derive(Debug)]
 pub struct MembershipUpdater {
     me: i64,
-    /// `None` if there is no configuration file or `reconfigEnabled` is off.
+    /// The dynamic configuration files, or `None` if there is no configuration file or
+    /// `reconfigEnabled` is off.
     files: Option<DynamicFiles>,
     /// Whether a membership change can move this server's ports. This requires `reconfigEnabled`.
     pub moves_ports: bool,

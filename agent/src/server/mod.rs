@@ -87,7 +87,7 @@ pub struct RunningServer {
     core: CoreDriver,
     disk: DiskService,
     clients: ClientFrontend,
-    /// `None` for a standalone server.
+    /// The connections to other members, or `None` for a standalone server.
     peers: Option<PeerFrontend>,
     memory: memory::MemoryMonitor,
     lifecycle: ServiceLifecycle,

@@ -64,12 +64,14 @@ impl ClientBufferLimits {
     }
 }
 
-/// The bounds that include kernel socket buffers, which cgroup v2 charges to the memory limit.
+/// The memory limits for client sockets. They include kernel buffers, because cgroup v2 charges
+/// those to the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SocketBounds {
-    /// The unread replies of all clients, in the server's queues and in the kernel together.
+    /// The limit on the unread replies of all clients, in the server's queues and in the kernel
+    /// together.
     pub unread_bytes: usize,
-    /// The receive buffer of each client, or `None` to let the kernel size it.
+    /// The receive buffer size for each client, or `None` to let the kernel size it.
     pub receive_buffer_bytes: Option<usize>,
 }
 
@@ -266,7 +268,7 @@ impl MemoryMonitor {
         self.limit.is_some() && now_ms >= self.next_check_ms
     }
 
-    /// Reads the limit again, logs it if it has changed, and returns the bounds.
+    /// Rereads the memory limit, logs any change, and returns the resulting client buffer limits.
     pub fn refresh_limit(&mut self) -> ClientBufferLimits {
         // Keep the previous limit if its file is unreadable, for example because the server has run
         // out of file descriptors.

@@ -18,7 +18,7 @@ pub struct NetworkRestrictions {
 }
 
 impl NetworkRestrictions {
-    /// Returns `None` if the service manager provides no fingerprint.
+    /// Reads the current fingerprint. Returns `None` if the service manager does not provide one.
     pub fn from_environment() -> Option<NetworkRestrictions> {
         Some(NetworkRestrictions {
             fingerprint: std::env::var("UNIT_NETWORK_FINGERPRINT").ok()?,

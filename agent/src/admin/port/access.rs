@@ -370,7 +370,7 @@ pub fn has_local_host_header(shared: &AdminState, request: &HttpRequest) -> bool
 /// Returns whether a browser sent the request on behalf of another site.
 ///
 /// Browsers omit `Sec-Fetch-Site` from plain HTTP requests to remote hosts. The check then relies
-/// on `CallerOrigin` and `Referer`, which a page can suppress.
+/// on `Origin` and `Referer`, which a page can suppress.
 pub fn is_cross_site(request: &HttpRequest) -> bool {
     if let Some(site) = request.header("sec-fetch-site") {
         return site.ends_with("-site");

@@ -136,7 +136,7 @@ pub fn handle_request(
 
 /// Waits for the pacer, then answers `OPTIONS` requests and rejects invalid or cross-site requests.
 ///
-/// Returns `None` if the request should go on to its handler.
+/// Returns `None` if the request should be passed to its handler.
 fn early_response(
     shared: &AdminState,
     offer: RouteSet,

@@ -20,7 +20,7 @@ use crate::sys::socket_memory;
 const TRACKED_BYTES_MIN: u16 = 16 << 10;
 /// A measurement is due after this many more clients are tracked, which keeps each one short.
 const NEWLY_TRACKED_MAX: usize = 256;
-/// A measurement is also due after this fraction of the budget has been sent.
+/// The budget is divided into this many steps, and a measurement is also due after each step.
 const STEPS_PER_BUDGET: usize = 16;
 /// The time between two measurements while the budget is exhausted.
 const CHECK_INTERVAL_MS: i64 = 5;
@@ -38,16 +38,16 @@ const COPIES_WITH_THREADS: usize = 3;
 /// The accounting of unread replies under a memory limit.
 #[derive(Debug, Default)]
 pub(super) struct OutputBudget {
-    /// `None` without a memory limit.
+    /// The socket memory limits, or `None` if the server has no memory limit.
     bounds: Option<SocketBounds>,
     /// Every client whose `unread_estimate_bytes` has reached [`TRACKED_BYTES_MIN`].
     tracked: Vec<TrackedClient>,
     /// The number of clients that remained tracked after the last measurement.
     still_tracked: usize,
-    /// Bytes sent to all clients since the last measurement.
+    /// The number of bytes sent to all clients since the last measurement.
     unmeasured_bytes: usize,
     is_exhausted: bool,
-    /// Consecutive checks that have found the budget exhausted.
+    /// The number of consecutive checks that have found the budget exhausted.
     failed_checks: u32,
     next_check_ms: i64,
     overloaded_until_ms: i64,
@@ -62,7 +62,7 @@ struct TrackedClient {
 }
 
 impl OutputBudget {
-    /// Returns when [`ClientTable::check_budget`] is due.
+    /// Returns the time at which [`ClientTable::check_budget`] is due.
     pub fn deadline_ms(&self) -> Option<i64> {
         self.is_exhausted.then_some(self.next_check_ms)
     }
@@ -107,7 +107,8 @@ impl ClientTable {
         self.budget.is_exhausted
     }
 
-    /// Resumes serving if enough replies were read, or else eventually disconnects slow readers.
+    /// Resumes serving once clients have read enough replies. Disconnects slow readers if the
+    /// budget stays exhausted for too long.
     #[inline]
     pub fn check_budget(&mut self, now_ms: i64) {
         let Some(bounds) = self.budget.bounds else { return };

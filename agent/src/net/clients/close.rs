@@ -134,8 +134,8 @@ impl ClientTable {
         }
     }
 
-    /// Returns the monotonic time at which [`ClientTable::expire`], [`ClientTable::check_liveness`] or
-    /// [`ClientTable::check_budget`] must next be called.
+    /// Returns the monotonic time at which [`ClientTable::expire`], [`ClientTable::check_liveness`]
+    /// or [`ClientTable::check_budget`] must next be called.
     pub fn deadline_ms(&self) -> Option<i64> {
         let expiry = self.deadlines.front().map(|&(deadline, ..)| deadline);
         [expiry, self.liveness.deadline_ms(), self.budget.deadline_ms()].into_iter().flatten().min()

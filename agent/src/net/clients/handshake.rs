@@ -176,7 +176,8 @@ impl ClientTable {
         self.tls.as_ref().map_or(0, |tls| tls.in_progress)
     }
 
-    /// Returns whether [`ClientTable::advance_handshakes`] has work to do without waiting for an event.
+    /// Returns whether [`ClientTable::advance_handshakes`] has work to do without waiting for an
+    /// event.
     pub fn has_handshakes(&self) -> bool {
         self.tls.as_deref().is_some_and(ClientHandshakes::has_work)
     }

@@ -1,8 +1,8 @@
 //! Manages the table of client connections, and schedules them for reading and flushing.
 //!
 //! A client is identified by its slot in the table. The slot of a closed connection is reused only
-//! after [`ClientTable::release`], so the core never confuses two clients. Queue entries can outlive a
-//! connection, so they contain its generation as well as its slot.
+//! after [`ClientTable::release`], so the core never confuses two clients. Queue entries can
+//! outlive a connection, so they contain its generation as well as its slot.
 
 pub mod framing;
 pub mod batch;

@@ -37,8 +37,8 @@ impl ClientTable {
 
     /// Removes a connection, and returns its socket, unprocessed input and unsent output.
     ///
-    /// Check [`ClientTable::handover_obstacle`] first. The table's totals are not updated, so it must
-    /// not serve clients afterward.
+    /// Check [`ClientTable::handover_obstacle`] first. The table's totals are not updated, so it
+    /// must not serve clients afterward.
     pub fn take_for_handover(&mut self, slot: u32) -> Option<(OwnedFd, Vec<u8>, Vec<u8>)> {
         let ClientConnection { owner, input, queue, .. } =
             *self.slots.get_mut(slot as usize)?.take()?;

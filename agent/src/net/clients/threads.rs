@@ -214,7 +214,7 @@ impl Drop for NetworkThreads {
 
 impl fmt::Debug for NetworkThreads {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Threads({})", self.threads.len())
+        write!(f, "NetworkThreads({})", self.threads.len())
     }
 }
 

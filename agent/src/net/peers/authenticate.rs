@@ -50,7 +50,7 @@ pub(super) struct PeerAuthenticator {
 }
 
 impl PeerAuthenticator {
-    /// Returns `None` if SASL between servers is disabled.
+    /// Creates the authenticator, or returns `None` if SASL between servers is disabled.
     pub fn new(sasl: Option<&QuorumSasl>, wake: &WakeFn) -> Option<Box<PeerAuthenticator>> {
         let sasl = sasl?;
         Some(Box::new(PeerAuthenticator {

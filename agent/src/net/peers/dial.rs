@@ -22,7 +22,8 @@ use crate::sys::clock;
 
 /// The maximum number of addresses tried at the same time. The others wait until an attempt fails.
 const ATTEMPTS_MAX: usize = 8;
-/// A shorter outage is logged without a warning, because the peer may just be restarting.
+/// The outage duration after which a warning is logged. Until then, the peer may just be
+/// restarting.
 const OUTAGE_WARNING_MS: i64 = 5_000;
 /// How long to wait for a lookup before trying the last known addresses. They are not tried
 /// immediately because they may now belong to another host.

@@ -119,7 +119,7 @@ enum ExchangeRole {
 
 impl fmt::Debug for PeerSaslExchange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Party({} packets)", self.packets)
+        write!(f, "PeerSaslExchange({} packets)", self.packets)
     }
 }
 

@@ -36,7 +36,7 @@ pub(super) struct PeerTls {
 }
 
 impl PeerTls {
-    /// Returns `None` if TLS between servers is disabled.
+    /// Creates the TLS state, or returns `None` if TLS between servers is disabled.
     pub fn new(tls: Option<&QuorumTls>, wake: &WakeFn) -> Option<Box<PeerTls>> {
         let tls = tls?;
         let in_use = LoadedCertificates::for_peers(tls)

@@ -17,7 +17,8 @@ const LOG_INTERVAL_MS: i64 = 5_000;
 /// The maximum interval between log messages about the same failure.
 const LOG_INTERVAL_MS_MAX: i64 = 600_000;
 
-/// A longer gap between attempts means that this server had stopped trying to reach the peer.
+/// The longest expected gap between attempts. A longer gap means that this server had stopped
+/// trying to reach the peer.
 const DIALS_GAP_MS: i64 = 5_000;
 
 /// The reason why a connection to another server could not be established.
