@@ -219,10 +219,10 @@ fn gauges(
 
 fn counters(view: &mut ServerView<'_>) -> MetricValues {
     let expired = view.core.status().stats.sessions_expired;
-    let measures = view.core.measures();
+    let core_metrics = view.core.measures();
     let meters = &*view.meters;
     let net = &view.clients.counters;
-    let counts = &measures.counts;
+    let counts = &core_metrics.counts;
     let commits = &meters.commits;
 
     let unlabeled = [
@@ -258,7 +258,8 @@ fn counters(view: &mut ServerView<'_>) -> MetricValues {
         (Metric::watch_bytes, counts.watch_bytes),
     ];
     let mut values = int_values(unlabeled.map(|(name, count)| (name, count as i64)));
-    let refusals = measures.quota_refusals.iter().map(|(key, count)| (key.clone(), *count as i64));
+    let refusals =
+        core_metrics.quota_refusals.iter().map(|(key, count)| (key.clone(), *count as i64));
     values
         .push((Metric::quota_exceeded_error_per_namespace, MetricValue::Keyed(refusals.collect())));
 
@@ -275,11 +276,11 @@ fn counters(view: &mut ServerView<'_>) -> MetricValues {
 
 fn agent_values(view: &mut ServerView<'_>) -> MetricValues {
     let [znodes, data, index] = view.core.tree().memory_bytes();
-    let history = view.core.txn_cache_bytes();
+    let txn_cache = view.core.txn_cache_bytes();
     let (input, output) = view.clients.buffered_bytes();
     let log_queue = view.disk.queued_bytes();
     let kinds = ["znodes", "data", "index", "history", "input", "output", "log_queue"];
-    let memory = kinds.iter().zip([znodes, data, index, history, input, output, log_queue]);
+    let memory = kinds.iter().zip([znodes, data, index, txn_cache, input, output, log_queue]);
     let memory = memory.map(|(kind, bytes)| ((*kind).to_owned(), bytes as i64));
 
     let info = view.info.ensemble.as_ref();
@@ -312,18 +313,18 @@ fn agent_values(view: &mut ServerView<'_>) -> MetricValues {
 }
 
 fn summaries(view: &mut ServerView<'_>) -> MetricValues {
-    let measures = view.core.measures();
+    let core_metrics = view.core.measures();
     let meters = &*view.meters;
     let phases = &meters.phases;
-    let started = &meters.startup;
+    let startup = &meters.startup;
     let [created, deleted, changed, children] =
-        measures.watchers.each_ref().map(MetricValue::summary);
+        core_metrics.watchers.each_ref().map(MetricValue::summary);
     let single_sample = |value: i64| {
         MetricValue::Summary(vec![(String::new(), HistogramSnapshot::of_one(value))], 1.0)
     };
 
     vec![
-        (Metric::dbinittime, single_sample(started.took_ms)),
+        (Metric::dbinittime, single_sample(startup.took_ms)),
         (Metric::election_time, MetricValue::summary(&phases.election_ms)),
         (Metric::follower_sync_time, MetricValue::summary(&phases.follower_sync_ms)),
         (Metric::fsynctime, MetricValue::summary_from_us(&meters.sync_us)),
@@ -336,12 +337,12 @@ fn summaries(view: &mut ServerView<'_>) -> MetricValues {
         (Metric::observer_sync_time, MetricValue::summary(&phases.observer_sync_ms)),
         (Metric::readlatency, MetricValue::summary_from_us(&meters.read_us)),
         (Metric::snapshottime, MetricValue::summary(&meters.snapshots.took_ms)),
-        (Metric::startup_snap_load_time, single_sample(started.snapshot_ms)),
-        (Metric::startup_txns_load_time, single_sample(started.took_ms - started.snapshot_ms)),
-        (Metric::startup_txns_loaded, single_sample(started.txns as i64)),
+        (Metric::startup_snap_load_time, single_sample(startup.snapshot_ms)),
+        (Metric::startup_txns_load_time, single_sample(startup.took_ms - startup.snapshot_ms)),
+        (Metric::startup_txns_loaded, single_sample(startup.txns as i64)),
         (Metric::unavailable_time, MetricValue::summary(&phases.unavailable_ms)),
         (Metric::zk_agent_loop_turn_seconds, MetricValue::summary_from_us(&meters.turn_us)),
-        (Metric::zk_agent_hold_seconds, MetricValue::summary_from_us(&measures.hold_us)),
+        (Metric::zk_agent_hold_seconds, MetricValue::summary_from_us(&core_metrics.hold_us)),
         (Metric::zk_agent_admin_loop_seconds, MetricValue::summary_from_us(&meters.admin_us)),
     ]
 }
@@ -350,23 +351,23 @@ fn summaries(view: &mut ServerView<'_>) -> MetricValues {
 ///
 /// These are kept apart from the other summaries so that no query copies too many histograms.
 fn write_summaries(view: &mut ServerView<'_>) -> MetricValues {
-    let measures = view.core.measures();
+    let core_metrics = view.core.measures();
     let commits = &view.meters.commits;
     let per_learner = |select: fn(&SendQueueMetrics) -> &Histogram| {
-        MetricValue::by_key(measures.queues.iter().map(|(sid, queue)| (sid, select(queue))))
+        MetricValue::by_key(core_metrics.queues.iter().map(|(sid, queue)| (sid, select(queue))))
     };
     vec![
-        (Metric::ack_latency, MetricValue::by_key(&measures.ack_ms)),
+        (Metric::ack_latency, MetricValue::by_key(&core_metrics.ack_ms)),
         (Metric::learner_handler_qp_size, per_learner(|queue| &queue.packets)),
         (Metric::learner_handler_qp_time_ms, per_learner(|queue| &queue.wait_ms)),
-        (Metric::propagation_latency, MetricValue::summary(&measures.propagation_ms)),
+        (Metric::propagation_latency, MetricValue::summary(&core_metrics.propagation_ms)),
         (Metric::quorum_ack_latency, MetricValue::summary_from_us(&commits.leader_total_us)),
         (Metric::sync_processor_batch_size, MetricValue::summary(&commits.batch_txns)),
         (
             Metric::sync_processor_queue_and_flush_time_ms,
             MetricValue::summary_from_us(&commits.log_us),
         ),
-        (Metric::updatelatency, MetricValue::summary(&measures.write_ms)),
+        (Metric::updatelatency, MetricValue::summary(&core_metrics.write_ms)),
         (
             Metric::zk_agent_commit_seconds,
             MetricValue::by_key([("quorum", &commits.quorum_us), ("total", &commits.total_us)]),

@@ -262,11 +262,11 @@ impl CertificateWatcher {
                 self.stamps = stamps;
                 is_replaced.then_some(&self.in_use)
             }
-            CertificateReload::Refused(stamps, fault) => {
-                if !fault.is_transient {
+            CertificateReload::Refused(stamps, error) => {
+                if !error.is_transient {
                     self.stamps = stamps;
                 }
-                self.refuse(&fault.text);
+                self.refuse(&error.text);
                 None
             }
         }
@@ -309,7 +309,7 @@ fn reload_if_changed(stores: &TlsStores, previous_stamps: &[FileStamp]) -> Certi
     }
     match LoadedCertificates::open(stores) {
         Ok(in_use) => CertificateReload::New(stamps, Box::new(in_use)),
-        Err(fault) => CertificateReload::Refused(stamps, fault),
+        Err(error) => CertificateReload::Refused(stamps, error),
     }
 }
 

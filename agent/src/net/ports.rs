@@ -51,7 +51,7 @@ impl ClientListeners {
 
     /// Returns whether `accept` should be called now.
     #[inline]
-    pub fn have_work(&self, now_ms: i64) -> bool {
+    pub fn has_work(&self, now_ms: i64) -> bool {
         self.main.has_work(now_ms) || self.secure.as_ref().is_some_and(|port| port.has_work(now_ms))
     }
 

@@ -69,7 +69,7 @@ impl ClientFrontend {
             || table.dirty_count() > 0
             || table.has_handshakes()
             || self.sasl.has_verified()
-            || self.ports.have_work(now_ms);
+            || self.ports.has_work(now_ms);
         if has_work {
             return AT_ONCE;
         }
@@ -117,11 +117,11 @@ impl ClientFrontend {
     /// has to complete a TLS handshake first.
     pub(super) fn admit(
         &mut self,
-        arrival: AcceptedClient,
+        accepted: AcceptedClient,
         registry: &Registry,
         now: Now,
     ) -> Option<u32> {
-        self.table.admit(arrival, registry, now, FIRST_CLIENT_TOKEN)
+        self.table.admit(accepted, registry, now, FIRST_CLIENT_TOKEN)
     }
 
     /// Advances the pending TLS handshakes, after reloading the certificates if they have changed.

@@ -29,7 +29,7 @@ impl RunningServer {
     /// Returns a view of the server's state for admin requests and status reports.
     pub fn view(&mut self) -> ServerView<'_> {
         ServerView {
-            last_step_ms: self.core.stepped_ms(),
+            last_step_ms: self.core.last_step_ms(),
             core: &mut self.core.replica,
             clients: &mut self.clients.table,
             info: &mut self.admin.info,
@@ -175,7 +175,7 @@ impl RunningServer {
         if self.lifecycle.is_stopping() || !self.lifecycle.systemd.wants_status(self.now.mono_ms) {
             return;
         }
-        let memory_percent = self.memory.scarce();
+        let memory_percent = self.memory.high_usage_percent();
         let (line, lacks_quorum) = status_line(&self.view(), memory_percent);
         self.lifecycle.systemd.status(&line);
         if lacks_quorum {
@@ -201,14 +201,14 @@ impl RunningServer {
         let began_us = clock::mono_us();
         let mut view = self.view();
         query(&mut view);
-        let order = view.action;
+        let action = view.action;
         self.admin.meters.admin_us.add(clock::mono_us() - began_us);
 
-        match order {
+        match action {
             None => {}
             Some(AdminAction::Snapshot) => self.step(Event::SnapshotWanted),
-            Some(AdminAction::ForwardToLeader(number, order)) => {
-                self.step(Event::Order { number, order: &order });
+            Some(AdminAction::ForwardToLeader(number, command)) => {
+                self.step(Event::Order { number, order: &command });
                 // The disk and the peers were already flushed in this turn, so flush them again.
                 self.disk.submit();
                 self.flush_peers();
@@ -220,8 +220,9 @@ impl RunningServer {
             }
             Some(AdminAction::Restore(state)) => self.restore(*state),
             Some(AdminAction::AdmitClient(socket, caller)) => {
-                let arrival = (socket, caller.address, PortKind::Plain);
-                let Some(slot) = self.clients.admit(arrival, self.poll.registry(), self.now) else {
+                let accepted = (socket, caller.address, PortKind::Plain);
+                let Some(slot) = self.clients.admit(accepted, self.poll.registry(), self.now)
+                else {
                     return;
                 };
                 self.clients.table.set_internal(slot);

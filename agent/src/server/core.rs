@@ -55,7 +55,7 @@ impl CoreDriver {
         self.replica.step(now, event, &mut self.effects);
     }
 
-    pub(super) fn stepped_ms(&self) -> i64 {
+    pub(super) fn last_step_ms(&self) -> i64 {
         self.last_step.mono_ms
     }
 
@@ -127,9 +127,9 @@ impl CoreDriver {
 
     /// Replaces the replica's state while keeping its configuration and metrics.
     pub(super) fn replace(&mut self, state: LoadedState, now: Now) {
-        let measures = std::mem::take(self.replica.measures());
+        let metrics = std::mem::take(self.replica.measures());
         self.replica = Replica::new(self.replica.config().clone(), state, now);
-        *self.replica.measures() = measures;
+        *self.replica.measures() = metrics;
         self.last_step = now;
     }
 }

@@ -129,14 +129,14 @@ impl RunningServer {
 
         let count_max = self.clients.accepts_max();
         let mut count = 0;
-        while is_open && self.clients.ports.have_work(now.mono_ms) && count < count_max {
+        while is_open && self.clients.ports.has_work(now.mono_ms) && count < count_max {
             count += 1;
             match self.clients.ports.accept(now.mono_ms) {
                 Ok(None) => break,
                 Err(error) => log::warn!("net: accept_failed error={error}"),
-                Ok(Some(arrival)) => {
-                    let peer = arrival.1.ip();
-                    if let Some(slot) = self.clients.admit(arrival, self.poll.registry(), now) {
+                Ok(Some(accepted)) => {
+                    let peer = accepted.1.ip();
+                    if let Some(slot) = self.clients.admit(accepted, self.poll.registry(), now) {
                         self.step(Event::ClientOpened {
                             conn: ConnId(slot),
                             peer,
@@ -260,10 +260,10 @@ impl RunningServer {
 
     /// Reports closed connections to the core, and then frees their slots.
     pub(super) fn release_closed_clients(&mut self) {
-        while let Some((slot, lost)) = self.clients.table.pop_closed() {
+        while let Some((slot, lost_peer)) = self.clients.table.pop_closed() {
             // If the session expires later, only this message links it to a client address.
             let status = self.core.replica.conn_status(ConnId(slot));
-            if let Some(peer) = lost
+            if let Some(peer) = lost_peer
                 && let Some(ConnStatus { session, timeout_ms, .. }) = status
                 && session != 0
             {

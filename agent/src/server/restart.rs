@@ -70,7 +70,7 @@ impl RunningServer {
             && !conns.is_empty()
         {
             let mut admission = self.reloader.admission().clone();
-            admission.users.extend(self.clients.sasl.users_ever());
+            admission.users.extend(self.clients.sasl.loaded_user_hashes());
             let directory = self.disk.dir().identity().cluster;
             let state = HandoverState { directory, admission, head, conns };
             if let Err(error) = handover::store(&self.lifecycle.systemd, &state, &sockets) {
@@ -110,8 +110,8 @@ impl RunningServer {
         let mut states = Vec::new();
         for (conn, socket) in kept {
             let KeptConn { peer, accepted_wall_ms, received, input, output, core, .. } = conn;
-            let arrival = (mio::net::TcpStream::from_std(socket.into()), peer, PortKind::Plain);
-            if let Some(slot) = self.clients.admit(arrival, self.poll.registry(), self.now) {
+            let accepted = (mio::net::TcpStream::from_std(socket.into()), peer, PortKind::Plain);
+            if let Some(slot) = self.clients.admit(accepted, self.poll.registry(), self.now) {
                 self.clients.table.restore_connection(
                     slot,
                     input,

@@ -39,7 +39,7 @@ pub struct SaslAuthenticator {
     waiting_bytes: usize,
     verified: Vec<TokenVerification>,
     /// The hashes of all users that any reload has loaded.
-    users_ever: BTreeSet<u64>,
+    loaded_user_hashes: BTreeSet<u64>,
 }
 
 #[derive(Debug)]
@@ -85,7 +85,7 @@ impl SaslAuthenticator {
             workers: ThreadPool::new("sasl", THREADS, wake),
             waiting_bytes: 0,
             verified: Vec::new(),
-            users_ever: BTreeSet::new(),
+            loaded_user_hashes: BTreeSet::new(),
         }
     }
 
@@ -103,7 +103,7 @@ impl SaslAuthenticator {
             (SaslVerifier::DigestMd5(old), SaslVerifier::DigestMd5(new)) => old != new,
             _ => false,
         };
-        self.users_ever.extend(user_hashes(Some(&new)));
+        self.loaded_user_hashes.extend(user_hashes(Some(&new)));
         *settings = new;
         if changed {
             log::info!("{SETTINGS_RELOADED} users of SASL");
@@ -111,8 +111,8 @@ impl SaslAuthenticator {
         changed.then(|| "users of SASL".to_owned())
     }
 
-    pub fn users_ever(&self) -> &BTreeSet<u64> {
-        &self.users_ever
+    pub fn loaded_user_hashes(&self) -> &BTreeSet<u64> {
+        &self.loaded_user_hashes
     }
 
     /// Returns whether the server is waiting for the client's next token.
@@ -125,7 +125,7 @@ impl SaslAuthenticator {
     /// Starts verifying a client's token. [`Self::next_verified`] returns the result once it is
     /// ready.
     pub fn verify(&mut self, slot: u32, token: &[u8]) {
-        let (number, side) = match self.exchanges.get_mut(&slot) {
+        let (number, mechanism) = match self.exchanges.get_mut(&slot) {
             Some(exchange) => {
                 (exchange.number, std::mem::replace(&mut exchange.state, MechanismState::None))
             }
@@ -136,7 +136,7 @@ impl SaslAuthenticator {
                     ClientSaslExchange { number: self.exchange_count, state: MechanismState::None },
                 );
                 match self.begin() {
-                    Ok(side) => (self.exchange_count, side),
+                    Ok(mechanism) => (self.exchange_count, mechanism),
                     Err(reason) => {
                         self.refuse(slot, self.exchange_count, reason);
                         return;
@@ -150,7 +150,7 @@ impl SaslAuthenticator {
             return;
         }
 
-        match side {
+        match mechanism {
             MechanismState::DigestMd5(mut server, users) => {
                 let step = server.step(&users, token);
                 let state = MechanismState::DigestMd5(server, users);

@@ -14,17 +14,17 @@ use crate::service::logging::AUDIT_TARGET as TARGET;
 /// The writer for audit messages.
 #[derive(Debug)]
 pub struct AuditLog {
-    on: bool,
+    is_enabled: bool,
     /// The user that runs the server.
     user: String,
 }
 
 impl AuditLog {
-    /// Creates the writer. Startup and shutdown are logged only if `on` is true.
-    pub fn new(on: bool) -> AuditLog {
-        let user = if on { User::from_uid(Uid::current()).ok().flatten() } else { None };
+    /// Creates the writer. Startup and shutdown are logged only if `is_enabled` is true.
+    pub fn new(is_enabled: bool) -> AuditLog {
+        let user = if is_enabled { User::from_uid(Uid::current()).ok().flatten() } else { None };
         let user = user.map_or_else(|| Uid::current().to_string(), |user| user.name);
-        AuditLog { on, user }
+        AuditLog { is_enabled, user }
     }
 
     pub fn change(&self, audit: &AuditEntry) {
@@ -48,7 +48,7 @@ impl AuditLog {
     }
 
     fn server(&self, level: Level, operation: &str, result: &str) {
-        if self.on {
+        if self.is_enabled {
             let user = &self.user;
             log::log!(
                 target: TARGET,
@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn lines_are_those_of_an_apache_server() {
-        let log = AuditLog { on: true, user: "zk".to_owned() };
+        let log = AuditLog { is_enabled: true, user: "zk".to_owned() };
         let mut audit = AuditEntry {
             session: 0x1_0000,
             by: AuditAuthor::Client("10.0.0.1,ann".to_owned(), "10.0.0.1".parse().unwrap()),

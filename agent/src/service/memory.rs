@@ -203,7 +203,7 @@ pub struct MemoryMonitor {
     /// The earliest monotonic time at which the tree size warning may be repeated.
     next_tree_warning_ms: i64,
     /// The percentage of the limit in use, if memory is running low.
-    scarce: Option<u64>,
+    high_usage_percent: Option<u64>,
     /// The monotonic time of the next check.
     next_check_ms: i64,
     pub peak: ConnectionPeak,
@@ -298,18 +298,18 @@ impl MemoryMonitor {
         self.next_check_ms = now_ms + CHECK_INTERVAL_MS;
 
         let used = used();
-        let scarce = used >= limit.bytes / 10 * WARNING_TENTHS;
-        if scarce && self.scarce.is_none() {
+        let is_high = used >= limit.bytes / 10 * WARNING_TENTHS;
+        if is_high && self.high_usage_percent.is_none() {
             let bytes = limit.bytes;
             let file = limit.file.display();
             log::error!("{MEMORY_SCARCE} used_bytes={used} limit_bytes={bytes} file={file}");
         }
-        self.scarce = scarce.then(|| used.saturating_mul(100) / limit.bytes.max(1));
+        self.high_usage_percent = is_high.then(|| used.saturating_mul(100) / limit.bytes.max(1));
     }
 
     /// Returns the percentage of the limit in use, if memory was running low at the last check.
-    pub fn scarce(&self) -> Option<u64> {
-        self.scarce
+    pub fn high_usage_percent(&self) -> Option<u64> {
+        self.high_usage_percent
     }
 }
 
@@ -410,11 +410,11 @@ mod tests {
         let limit = |bytes| Some(MemoryLimit { bytes, file: PathBuf::new() });
         let mut monitor = MemoryMonitor { limit: limit(1), ..MemoryMonitor::default() };
         monitor.check_usage(0);
-        assert!(monitor.scarce().is_some_and(|percent| percent > 100));
+        assert!(monitor.high_usage_percent().is_some_and(|percent| percent > 100));
         monitor.limit = limit(u64::MAX);
         monitor.check_usage(CHECK_INTERVAL_MS - 1);
-        assert!(monitor.scarce().is_some(), "the next check is not due yet");
+        assert!(monitor.high_usage_percent().is_some(), "the next check is not due yet");
         monitor.check_usage(CHECK_INTERVAL_MS);
-        assert_eq!(monitor.scarce(), None);
+        assert_eq!(monitor.high_usage_percent(), None);
     }
 }

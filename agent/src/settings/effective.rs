@@ -16,8 +16,8 @@ use crate::settings::values::SettingValues;
 #[derive(Clone, Debug, Default)]
 pub struct EffectiveSettings {
     /// The settings, in the same order as in the settings table.
-    lines: Vec<EffectiveEntry>,
-    parts: Vec<ServerComponent>,
+    entries: Vec<EffectiveEntry>,
+    components: Vec<ServerComponent>,
 }
 
 #[derive(Clone, Debug)]
@@ -46,10 +46,10 @@ pub struct SettingChange {
 }
 
 impl EffectiveSettings {
-    /// Captures the effective values once all settings have been read. `parts` lists the enabled
-    /// components.
-    pub fn of(values: &SettingValues, parts: Vec<ServerComponent>) -> EffectiveSettings {
-        let mut lines = Vec::new();
+    /// Captures the effective values once all settings have been read. `components` lists the
+    /// enabled components.
+    pub fn of(values: &SettingValues, components: Vec<ServerComponent>) -> EffectiveSettings {
+        let mut entries = Vec::new();
         for key in keys::all().filter(|key| key.support == SupportLevel::Supported) {
             let names = match key.prefix() {
                 // The membership is printed separately, in its parsed form.
@@ -67,21 +67,27 @@ impl EffectiveSettings {
                     Some(text) => EffectiveValue::Text(escaped(&text)),
                 };
                 let is_printed =
-                    is_set || (key.is_always_printed && parts.contains(&key.component));
-                lines.push(EffectiveEntry { name: escaped(name), key, value, is_set, is_printed });
+                    is_set || (key.is_always_printed && components.contains(&key.component));
+                entries.push(EffectiveEntry {
+                    name: escaped(name),
+                    key,
+                    value,
+                    is_set,
+                    is_printed,
+                });
             }
         }
-        EffectiveSettings { lines, parts }
+        EffectiveSettings { entries, components }
     }
 
-    pub fn has(&self, part: ServerComponent) -> bool {
-        self.parts.contains(&part)
+    pub fn has(&self, component: ServerComponent) -> bool {
+        self.components.contains(&component)
     }
 
     /// Returns the name and value hash of each configured setting that `include` selects.
     pub fn hashes(&self, include: fn(&SettingKey) -> bool) -> impl Iterator<Item = (String, u64)> {
-        let lines = self.lines.iter().filter(move |line| line.is_set && include(&line.key));
-        lines.filter_map(|EffectiveEntry { name, value, .. }| match value {
+        let entries = self.entries.iter().filter(move |entry| entry.is_set && include(&entry.key));
+        entries.filter_map(|EffectiveEntry { name, value, .. }| match value {
             EffectiveValue::Unset => None,
             EffectiveValue::Text(text) => {
                 Some((name.clone(), zk_core::hash::hash(0, text.as_bytes())))
@@ -91,13 +97,13 @@ impl EffectiveSettings {
     }
 
     /// Returns whether the reloadable settings of the given components are the same in `other`.
-    pub fn agrees_with(&self, other: &EffectiveSettings, parts: &[ServerComponent]) -> bool {
+    pub fn agrees_with(&self, other: &EffectiveSettings, components: &[ServerComponent]) -> bool {
         let reloadable_values = |settings: &EffectiveSettings| -> Vec<(String, EffectiveValue)> {
-            let lines = settings
-                .lines
+            let entries = settings
+                .entries
                 .iter()
-                .filter(|line| line.key.reloads && parts.contains(&line.key.component));
-            lines.map(|line| (line.name.clone(), line.value.clone())).collect()
+                .filter(|entry| entry.key.reloads && components.contains(&entry.key.component));
+            entries.map(|entry| (entry.name.clone(), entry.value.clone())).collect()
         };
         reloadable_values(self) == reloadable_values(other)
     }
@@ -107,34 +113,35 @@ impl EffectiveSettings {
     /// A setting that requires a restart keeps its old value, so every later reload reports it
     /// again.
     pub fn reload(&mut self, new: &EffectiveSettings, ignored_keys: &[&str]) -> Vec<SettingChange> {
-        for line in &new.lines {
-            if self.line(&line.name).is_none() {
-                self.lines.push(EffectiveEntry { value: EffectiveValue::Unset, ..line.clone() });
+        for entry in &new.entries {
+            if self.entry(&entry.name).is_none() {
+                self.entries.push(EffectiveEntry { value: EffectiveValue::Unset, ..entry.clone() });
             }
         }
 
         let mut changes = Vec::new();
-        for line in self.lines.iter_mut().filter(|line| !ignored_keys.contains(&&*line.name)) {
-            let value = new.line(&line.name).map_or(&EffectiveValue::Unset, |line| &line.value);
-            if *value == line.value {
+        for entry in self.entries.iter_mut().filter(|entry| !ignored_keys.contains(&&*entry.name)) {
+            let value = new.entry(&entry.name).map_or(&EffectiveValue::Unset, |entry| &entry.value);
+            if *value == entry.value {
                 continue;
             }
             let text = match value {
-                EffectiveValue::Text(text) => format!("{}={text}", line.name),
-                _ => line.name.clone(),
+                EffectiveValue::Text(text) => format!("{}={text}", entry.name),
+                _ => entry.name.clone(),
             };
-            let part = line.key.component;
-            let is_applied = line.key.reloads && self.parts.contains(&part) && new.has(part);
+            let component = entry.key.component;
+            let is_applied =
+                entry.key.reloads && self.components.contains(&component) && new.has(component);
             if is_applied {
-                line.value = value.clone();
+                entry.value = value.clone();
             }
             changes.push(SettingChange { text, is_applied });
         }
         changes
     }
 
-    fn line(&self, name: &str) -> Option<&EffectiveEntry> {
-        self.lines.iter().find(|line| line.name == name)
+    fn entry(&self, name: &str) -> Option<&EffectiveEntry> {
+        self.entries.iter().find(|entry| entry.name == name)
     }
 }
 
@@ -152,7 +159,7 @@ impl fmt::Display for EffectiveSettings {
     /// Writes the settings in `zoo.cfg` syntax.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for EffectiveEntry { name, key, value, .. } in
-            self.lines.iter().filter(|line| line.is_printed)
+            self.entries.iter().filter(|entry| entry.is_printed)
         {
             match value {
                 EffectiveValue::Secret(_) => writeln!(f, "# {name} is set")?,

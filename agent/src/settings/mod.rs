@@ -210,7 +210,7 @@ impl ServerSettings {
         };
         let peer_tls = self.peers.as_ref().is_some_and(|peers| peers.tls.is_some());
         let peer_sasl = self.peers.as_ref().is_some_and(|peers| peers.sasl.is_some());
-        let parts = [
+        let components = [
             (ServerComponent::Server, true),
             (ServerComponent::Ensemble, self.peers.is_some()),
             (ServerComponent::ClientTls, self.secure.is_some()),
@@ -233,7 +233,11 @@ impl ServerSettings {
                 has_stores(&self.admin.metrics_port, admin::METRICS_TLS),
             ),
         ];
-        parts.into_iter().filter(|(_, has)| *has).map(|(part, _)| part).collect()
+        components
+            .into_iter()
+            .filter(|(_, is_enabled)| *is_enabled)
+            .map(|(component, _)| component)
+            .collect()
     }
 
     /// Returns the membership as `zoo.cfg` lines, preceded by a comment with this server's ID and

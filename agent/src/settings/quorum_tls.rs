@@ -87,7 +87,7 @@ pub fn read(
     values.set_effective(QUORUM_MEMBERS, setting_value(members));
     let accepts = if is_unified { PortKind::Either } else { PortKind::Secure };
     let mut tls = QuorumTls { dials, accepts, stores, opened: None, members };
-    let (ends, opened) = match open(&tls.stores) {
+    let (endpoints, opened) = match open(&tls.stores) {
         Ok(opened) => opened,
         // This may be a configuration check for another host, where the files do exist.
         Err(error) => {
@@ -104,7 +104,7 @@ pub fn read(
     for (key, text) in opened.warnings {
         values.warn(&key, text);
     }
-    tls.opened = Some((ends, opened.certificate.map(|own| own.not_after)));
+    tls.opened = Some((endpoints, opened.certificate.map(|own| own.not_after)));
     Ok(Some(tls))
 }
 

@@ -15,7 +15,7 @@ pub(super) use zk_config::stores::{admin_uses_tls, is_off};
 use zk_secure::certificate::{self, CertificateInfo};
 use zk_secure::store::{self, LoadedStore, StoreError};
 use zk_secure::tls::{
-    CipherSuites, ClientCertificates, HostnameVerification, TlsConfig as Tls, TlsVersions,
+    CipherSuites, ClientCertificates, HostnameVerification, TlsConfig, TlsVersions,
 };
 
 use crate::settings::values::{ErrorScope, SettingError, SettingValues};
@@ -59,7 +59,7 @@ pub struct TlsStoreError {
 #[derive(Debug)]
 pub struct OpenedStores {
     /// The configuration from which a TLS server or client is built.
-    pub tls: Tls,
+    pub tls: TlsConfig,
     /// This server's certificate.
     pub certificate: Option<CertificateInfo>,
     /// The warnings from loading the stores, as pairs of a setting name and a message.
@@ -167,13 +167,13 @@ impl TlsStores {
     /// # Errors
     /// Fails if a store cannot be read, or if its contents are unusable.
     pub fn open(&self) -> Result<OpenedStores, TlsStoreError> {
-        let mut tls = Tls {
+        let mut tls = TlsConfig {
             protocols: self.protocols,
             ciphers: self.ciphers.clone(),
             client_certificates: self.clients,
             clients_are_hosts: self.checks_hosts || self.family == "ssl.quorum.",
             hostname_verification: HostnameVerification::Unchecked,
-            ..Tls::default()
+            ..TlsConfig::default()
         };
         let mut warnings = Vec::new();
         let mut own = None;
@@ -189,14 +189,15 @@ impl TlsStores {
                 self.load_store("trustStore", file, &mut warnings, store::load_trusted)?;
         }
         if let Some(path) = &self.revoked {
-            let fault = |text: String| self.fault("crlFile", path, text);
+            let store_error = |text: String| self.store_error("crlFile", path, text);
             let bytes = read(path, store::BYTES_MAX as u64);
             let bytes = bytes.map_err(|error| TlsStoreError {
                 is_transient: files::is_transient(&error),
                 scope: files::error_scope(path, &error),
-                ..fault(files::describe_read_error(&error))
+                ..store_error(files::describe_read_error(&error))
             })?;
-            tls.revoked = store::load_crls(&bytes).map_err(|error| fault(error.to_string()))?;
+            tls.revoked =
+                store::load_crls(&bytes).map_err(|error| store_error(error.to_string()))?;
         }
         Ok(OpenedStores { tls, certificate: own, warnings })
     }
@@ -212,7 +213,11 @@ impl TlsStores {
         let read_error = |path: &Path, error: io::Error| TlsStoreError {
             is_transient: files::is_transient(&error),
             scope: files::error_scope(path, &error),
-            ..self.fault(&format!("{name}.location"), path, files::describe_read_error(&error))
+            ..self.store_error(
+                &format!("{name}.location"),
+                path,
+                files::describe_read_error(&error),
+            )
         };
 
         let bytes = read(&file.path, store::BYTES_MAX as u64);
@@ -231,7 +236,7 @@ impl TlsStores {
         };
         let bytes = bytes.map_err(|error| read_error(&file.path, error))?;
 
-        let fault = |error: StoreError| {
+        let store_error = |error: StoreError| {
             // The password may be a credential that only the server's systemd unit can read.
             let is_locked = matches!(
                 error,
@@ -239,21 +244,21 @@ impl TlsStores {
             ) && password.is_empty();
             let location = format!("{name}.location");
             if !is_locked {
-                return self.fault(&location, &file.path, error.to_string());
+                return self.store_error(&location, &file.path, error.to_string());
             }
             let text = format!("the store needs a password; set {}{name}.password", self.family);
             let scope =
                 if Path::new(SYSTEMD).exists() { ErrorScope::Process } else { ErrorScope::Host };
-            TlsStoreError { scope, ..self.fault(&location, &file.path, text) }
+            TlsStoreError { scope, ..self.store_error(&location, &file.path, text) }
         };
-        let loaded = open(&bytes, &password).map_err(fault)?;
+        let loaded = open(&bytes, &password).map_err(store_error)?;
         for text in loaded.warnings {
             warnings.push((key("location"), format!("{}: {text}", file.path.display())));
         }
         Ok(loaded.value)
     }
 
-    fn fault(&self, name: &str, path: &Path, text: String) -> TlsStoreError {
+    fn store_error(&self, name: &str, path: &Path, text: String) -> TlsStoreError {
         let text = format!("{}: {text}", path.display());
         TlsStoreError {
             key: format!("{}{name}", self.family),

@@ -267,7 +267,7 @@ fn server_status(
     core: &Replica,
     clients: &ClientTable,
     info: &ServerInfo,
-    obstacles: Option<&str>,
+    space_warning: Option<&str>,
     now: Now,
 ) -> ServerStatus {
     let status = core.status();
@@ -298,7 +298,7 @@ fn server_status(
         proposal_bytes,
         memory_warning: crate::service::memory::tree_warning(core),
         is_disk_full: !status.has_disk_space,
-        space_warning: obstacles.map(str::to_owned),
+        space_warning: space_warning.map(str::to_owned),
         certificate_days: info.tls_metrics.certificate_days(now),
         trouble: None,
     }
@@ -337,9 +337,9 @@ fn hash(core: &Replica) -> String {
     out
 }
 
-fn dump(core: &Replica, clients: &ClientTable, now: Now, stepped_ms: i64) -> String {
+fn dump(core: &Replica, clients: &ClientTable, now: Now, last_step_ms: i64) -> String {
     let mut out = String::from("SessionTracker dump:\n");
-    dump_sessions(&mut out, core, now, stepped_ms);
+    dump_sessions(&mut out, core, now, last_step_ms);
 
     let ephemerals = core.ephemerals();
     out.push_str("ephemeral nodes dump:\n");
@@ -359,10 +359,10 @@ fn dump(core: &Replica, clients: &ClientTable, now: Now, stepped_ms: i64) -> Str
 /// Writes the session section of `dump`.
 ///
 /// A learner does not know when global sessions expire, so it lists their timeouts instead.
-fn dump_sessions(out: &mut String, core: &Replica, now: Now, stepped_ms: i64) {
+fn dump_sessions(out: &mut String, core: &Replica, now: Now, last_step_ms: i64) {
     let format_ids = |ids: Vec<i64>| ids.into_iter().map(session).collect();
     let format_sets = |sets: BTreeMap<i64, Vec<i64>>| -> Vec<(i64, Vec<String>)> {
-        sets.into_iter().map(|(left_ms, ids)| (stepped_ms + left_ms, format_ids(ids))).collect()
+        sets.into_iter().map(|(left_ms, ids)| (last_step_ms + left_ms, format_ids(ids))).collect()
     };
     let locals = core.local_sessions_by_expiry();
     if let Some(sets) = &locals {

@@ -11,7 +11,7 @@ const TRAILERS_MAX: usize = 32;
 
 /// A request body that is read from the connection on demand.
 pub struct RequestBody<'a, L> {
-    link: &'a mut L,
+    connection: &'a mut L,
     /// The body's framing, or `None` if there is nothing left to read.
     framing: Option<BodyFraming>,
     /// Whether the caller is waiting for `100 Continue` before it sends the body.
@@ -19,13 +19,13 @@ pub struct RequestBody<'a, L> {
 }
 
 impl<'a, L: BufRead + Write> RequestBody<'a, L> {
-    /// Prepares to read the body of `request`, whose headers have just been read from `link`.
-    pub fn new(request: &HttpRequest, link: &'a mut L) -> RequestBody<'a, L> {
+    /// Prepares to read the body of `request`, whose headers have just been read from `connection`.
+    pub fn new(request: &HttpRequest, connection: &'a mut L) -> RequestBody<'a, L> {
         let expects_continue = request
             .header("expect")
             .is_some_and(|value| value.eq_ignore_ascii_case("100-continue"));
         let has_body = request.framing != BodyFraming::Length(0);
-        RequestBody { link, framing: has_body.then_some(request.framing), expects_continue }
+        RequestBody { connection, framing: has_body.then_some(request.framing), expects_continue }
     }
 
     /// Returns whether the entire body has been read, so that the connection can be reused.
@@ -45,8 +45,8 @@ impl<'a, L: BufRead + Write> RequestBody<'a, L> {
         }
 
         if self.expects_continue {
-            self.link.write_all(b"HTTP/1.1 100 Continue\r\n\r\n")?;
-            self.link.flush()?;
+            self.connection.write_all(b"HTTP/1.1 100 Continue\r\n\r\n")?;
+            self.connection.flush()?;
         }
 
         let length = match framing {
@@ -58,7 +58,7 @@ impl<'a, L: BufRead + Write> RequestBody<'a, L> {
     }
 
     fn copy_exactly(&mut self, out: &mut impl Write, length: u64) -> io::Result<u64> {
-        let copied = io::copy(&mut self.link.take(length), out)?;
+        let copied = io::copy(&mut self.connection.take(length), out)?;
         if copied == length { Ok(length) } else { Err(ErrorKind::UnexpectedEof.into()) }
     }
 
@@ -93,7 +93,7 @@ impl<'a, L: BufRead + Write> RequestBody<'a, L> {
 
     fn read_line(&mut self) -> io::Result<String> {
         let mut line = String::new();
-        self.link.take(LINE_BYTES_MAX).read_line(&mut line)?;
+        self.connection.take(LINE_BYTES_MAX).read_line(&mut line)?;
         line.strip_suffix("\r\n").map(str::to_owned).ok_or_else(malformed)
     }
 }
@@ -109,10 +109,10 @@ mod tests {
     fn chunked(bytes: &str, bytes_max: u64) -> Result<Vec<u8>, ErrorKind> {
         let request =
             HttpRequest::parse(b"POST / HTTP/1.1\nHost: h\nTransfer-Encoding: chunked\n\n");
-        let mut link = io::Cursor::new(bytes.as_bytes().to_vec());
+        let mut connection = io::Cursor::new(bytes.as_bytes().to_vec());
         let mut out = Vec::new();
         let copied =
-            RequestBody::new(&request.ok().unwrap(), &mut link).copy_to(&mut out, bytes_max);
+            RequestBody::new(&request.ok().unwrap(), &mut connection).copy_to(&mut out, bytes_max);
         copied.map(|_| out).map_err(|error| error.kind())
     }
 

@@ -63,8 +63,8 @@ impl HttpConnection {
     pub fn handshake(&mut self, tls: &TlsServer) -> io::Result<()> {
         self.deadline = Some(Instant::now() + HEAD_TIMEOUT);
         self.stream.set_tls(Box::new(tls.open()));
-        while let (socket, Some(sealed)) = self.stream.parts()
-            && !sealed.shake_hands(socket)?
+        while let (socket, Some(tls_stream)) = self.stream.parts()
+            && !tls_stream.shake_hands(socket)?
         {
             self.wait(if self.stream.has_tls_output() {
                 PollFlags::POLLOUT

@@ -78,7 +78,7 @@ impl HttpResponse {
     ///
     /// # Errors
     /// Fails if the connection breaks or the client stops reading.
-    pub fn send(self, out: &mut impl Write, has_body: bool, keeps_alive: bool) -> io::Result<()> {
+    pub fn send(self, out: &mut impl Write, has_body: bool, keep_alive: bool) -> io::Result<()> {
         let mut response =
             self.with_header("Date", UtcDateTime::from_ms(clock::now().wall_ms).format_http());
         if response.status == 401 {
@@ -96,7 +96,7 @@ impl HttpResponse {
              X-Content-Type-Options: nosniff\r\nReferrer-Policy: no-referrer\r\n\
              Content-Security-Policy: {POLICY}\r\n{}\r\n",
             reason_phrase(status),
-            if keeps_alive { "" } else { "Connection: close\r\n" },
+            if keep_alive { "" } else { "Connection: close\r\n" },
         );
 
         match content {

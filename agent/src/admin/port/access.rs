@@ -228,14 +228,14 @@ impl AdminCaller {
             [anonymous, claimed, verified].map(|rights| has_full_access(view.core.tree(), rights))
         })?;
 
-        let doubt =
+        let distrust_reason =
             self.distrust_reason.as_deref().unwrap_or("the caller is not on the server's host");
         let reason = if !allows_claimed {
             NOT_AUTHORIZED.to_owned()
         } else if allows_anyone && !is_trusted {
-            format!("Not authorized: {OPEN_ROOT}, and {doubt}; {REMEDY}")
+            format!("Not authorized: {OPEN_ROOT}, and {distrust_reason}; {REMEDY}")
         } else if !allows_verified {
-            format!("Not authorized by IP address: {doubt}; {REMEDY}")
+            format!("Not authorized by IP address: {distrust_reason}; {REMEDY}")
         } else {
             return Ok(None);
         };
@@ -312,13 +312,13 @@ impl AdminCaller {
         if is_public || self.origin.certificate.is_some() {
             return Ok(());
         }
-        let Some(doubt) = &self.distrust_reason else { return Ok(()) };
+        let Some(distrust_reason) = &self.distrust_reason else { return Ok(()) };
         if self.login.is_some() && self.refusal_as_administrator()?.is_none() {
             return Ok(());
         }
         Err(HttpResponse::error(
             403,
-            format!("{doubt}; {REMEDY}, or set admin.console.enabled=true"),
+            format!("{distrust_reason}; {REMEDY}, or set admin.console.enabled=true"),
         ))
     }
 

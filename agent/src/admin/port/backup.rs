@@ -326,10 +326,10 @@ fn replace_state(
     restore::write_received(&mut state, &dir, cluster).map_err(write_error)?;
 
     let zxid = state.tree.last_zxid();
-    let order = AdminAction::Restore(Box::new(state));
+    let action = AdminAction::Restore(Box::new(state));
     shared
         .queries
-        .ask_without_timeout(|view| view.action = Some(order))
+        .ask_without_timeout(|view| view.action = Some(action))
         .map_err(service_unavailable)?;
     // The event loop runs this second query only after the new state is installed on disk.
     shared.queries.ask_without_timeout(|_| ()).map_err(service_unavailable)?;

@@ -91,7 +91,7 @@ pub fn start(
     wake: &WakeFn,
 ) -> Result<Option<AdminListener>, AdminBindError> {
     let admin = &settings.admin;
-    let mut secured = TlsMetrics::new(settings);
+    let mut tls_metrics = TlsMetrics::new(settings);
     let mut endpoints = Vec::new();
     let mut certificates = [None, None];
     let ports =
@@ -99,12 +99,12 @@ pub fn start(
     for (index, (key, port)) in ports.into_iter().enumerate() {
         let Some(port) = port else { continue };
         let is_admin_port = index == 0;
-        let offer = if is_admin_port {
+        let routes = if is_admin_port {
             RouteSet::All { checks_host: port.address.ip().is_loopback() }
         } else {
             RouteSet::Metrics
         };
-        let listener = match bind(port, offer) {
+        let listener = match bind(port, routes) {
             Ok(listener) => Some(listener),
             Err(error) if is_admin_port && settings.peers.is_none() => {
                 return Err((key, port.address, error));
@@ -120,15 +120,15 @@ pub fn start(
 
         let mut endpoint = AdminEndpoint::new(
             ListeningSocket::Tcp(Box::new(port.clone()), listener),
-            offer,
+            routes,
             CONNECTIONS_MAX[index],
         );
         if let Some(in_use) = LoadedCertificates::for_http(port) {
             if is_admin_port {
-                secured = secured.with_admin(Arc::clone(in_use.server.stats()));
+                tls_metrics = tls_metrics.with_admin(Arc::clone(in_use.server.stats()));
             }
-            let watched = CertificateWatcher::new(in_use, &(Arc::new(|| ()) as WakeFn));
-            certificates[index] = Some(Arc::new(Mutex::new(watched)));
+            let watcher = CertificateWatcher::new(in_use, &(Arc::new(|| ()) as WakeFn));
+            certificates[index] = Some(Arc::new(Mutex::new(watcher)));
             endpoint.certificates = certificates[index].clone();
         }
         endpoints.push(endpoint);
@@ -139,7 +139,7 @@ pub fn start(
     }
 
     let (queue, queries) = queries::open(wake);
-    let shared = Arc::new(AdminState::new(settings, secured, queries));
+    let shared = Arc::new(AdminState::new(settings, tls_metrics, queries));
     let started = UnixStream::pair().and_then(|(stop, stopped)| {
         let shared = Arc::clone(&shared);
         Ok((stop, spawn("zk-admin", move || accept_loop(&shared, endpoints, &stopped))?))
@@ -157,14 +157,14 @@ fn unix_endpoints(private: Option<PathBuf>) -> impl Iterator<Item = AdminEndpoin
         (private, RouteSet::All { checks_host: false }, 0o600, " (see agent.adminSocket)"),
         (in_runtime_dir("health.sock"), RouteSet::Probes, 0o666, ""),
     ];
-    sockets.into_iter().filter_map(|(path, offer, mode, remedy)| {
+    sockets.into_iter().filter_map(|(path, routes, mode, remedy)| {
         let path = path.filter(|path| !path.as_os_str().is_empty())?;
         let socket = bind_socket(&path, mode).inspect_err(|error| {
             log::warn!("admin: no_socket file={} error=\"{error}\"{remedy}", path.display());
         });
         Some(AdminEndpoint::new(
             ListeningSocket::Unix(socket.ok()?, path),
-            offer,
+            routes,
             CONNECTIONS_MAX[2],
         ))
     })
@@ -203,14 +203,14 @@ fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHan
     thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES).spawn(work)
 }
 
-fn bind(port: &HttpPort, offer: RouteSet) -> io::Result<PortListener> {
+fn bind(port: &HttpPort, routes: RouteSet) -> io::Result<PortListener> {
     let mut listener = PortListener::open(port.address, Ipv4Wildcard::AlsoIpv6, None)?;
     if memory::limit().is_some() {
         // The port remains usable without this limit.
         let _ = limit_unsent(listener.source(), memory::SOCKET_UNSENT_BYTES_MAX);
     }
     let scheme = if port.kind == PortKind::Secure { "https" } else { "http" };
-    let page = if offer == RouteSet::Metrics { "metrics" } else { "console/" };
+    let page = if routes == RouteSet::Metrics { "metrics" } else { "console/" };
     log::info!("admin: listening url={scheme}://{}/{page}", listener.address());
     Ok(listener)
 }
@@ -320,8 +320,8 @@ impl AdminEndpoint {
         let (distrust_reason, is_server_user) = match (&self.socket, self.routes) {
             (ListeningSocket::Tcp(..), RouteSet::All { .. }) => match socket.local_addr() {
                 Ok(local) => {
-                    let doubt = shared.trusted_users.distrust_reason(local, address);
-                    (doubt, origin::is_server_user(local, address))
+                    let reason = shared.trusted_users.distrust_reason(local, address);
+                    (reason, origin::is_server_user(local, address))
                 }
                 Err(_) => return,
             },
@@ -338,7 +338,7 @@ impl AdminEndpoint {
         };
 
         let connection = AdminConnection {
-            link: HttpConnection::new(
+            http: HttpConnection::new(
                 SocketStream::new(socket, false),
                 Duration::from_millis(shared.settings.idle_ms),
             ),
@@ -363,7 +363,7 @@ impl AdminEndpoint {
 }
 
 struct AdminConnection {
-    link: HttpConnection,
+    http: HttpConnection,
     shared: Arc<AdminState>,
     routes: RouteSet,
     origin: CallerOrigin,
@@ -371,7 +371,7 @@ struct AdminConnection {
 
 impl AdminConnection {
     fn run(mut self, kind: PortKind, tls: Option<TlsServer>, refusals: &Mutex<LogLimit>) {
-        let Ok(has_tls) = self.link.begins_with_tls() else { return };
+        let Ok(has_tls) = self.http.begins_with_tls() else { return };
         let refusal = match (has_tls, tls) {
             (true, Some(tls)) => match self.handshake(&tls) {
                 // When a browser is asked for a certificate, it disconnects and then reconnects
@@ -385,7 +385,7 @@ impl AdminConnection {
             (true, None) => Some("TLS is not enabled on this port; use http://".to_owned()),
             (false, _) if kind == PortKind::Secure => {
                 let reason = "this port requires TLS; use https://";
-                let _ = HttpResponse::error(400, reason).send(&mut self.link, true, false);
+                let _ = HttpResponse::error(400, reason).send(&mut self.http, true, false);
                 Some(reason.to_owned())
             }
             (false, tls) => {
@@ -405,15 +405,15 @@ impl AdminConnection {
             ),
             None => while self.serve_request(refusals) {},
         }
-        self.link.close();
+        self.http.close();
     }
 
     fn handshake(&mut self, tls: &TlsServer) -> io::Result<()> {
         self.shared.probe_pacer.wait(REQUEST_COST);
-        self.link.handshake(tls)?;
+        self.http.handshake(tls)?;
         self.origin.has_tls = true;
         self.origin.certificate = self
-            .link
+            .http
             .stream
             .certificate()
             .and_then(|leaf| lock(&self.shared.clients).ids.extract_id(leaf).ok());
@@ -422,11 +422,11 @@ impl AdminConnection {
 
     /// Reads and answers one request. Returns whether the connection can be reused.
     fn serve_request(&mut self, refusals: &Mutex<LogLimit>) -> bool {
-        let (name, mut response, has_body, keeps_alive) = match self.link.read_request() {
+        let (name, mut response, has_body, keep_alive) = match self.http.read_request() {
             Ok(None) => return false,
             Err((status, reason)) => ("other", HttpResponse::error(status, reason), true, false),
             Ok(Some(request)) => {
-                let mut body = RequestBody::new(&request, &mut self.link);
+                let mut body = RequestBody::new(&request, &mut self.http);
                 let (name, mut response) = route::handle_request(
                     &self.shared,
                     self.routes,
@@ -472,7 +472,7 @@ impl AdminConnection {
 
         *lock(&self.shared.counts).requests.entry((name, response.status)).or_default() += 1;
         let is_backup = has_body && response.is_download();
-        let is_sent = response.send(&mut self.link, has_body, keeps_alive).is_ok();
+        let is_sent = response.send(&mut self.http, has_body, keep_alive).is_ok();
         if is_backup && is_sent {
             // This fails only during shutdown, when the backup time no longer matters.
             let _ = self
@@ -480,7 +480,7 @@ impl AdminConnection {
                 .queries
                 .ask_without_timeout(|view| view.info.last_backup_ms = Some(view.now.wall_ms));
         }
-        is_sent && keeps_alive
+        is_sent && keep_alive
     }
 }
 

@@ -47,11 +47,11 @@ fn serving_overview(view: &mut ServerView<'_>) -> Option<EnsembleOverview> {
 /// Sends a request to the leader. Returns `None` if there is no leader or it does not reply.
 fn ask_leader(
     shared: &AdminState,
-    order: LeaderCommand,
+    command: LeaderCommand,
 ) -> HandlerResult<Option<LeaderCommandResult>> {
     let number = NEXT_REQUEST_NUMBER.fetch_add(1, Relaxed);
     shared.queries.ask_unpaced(move |view| {
-        view.action = Some(view::AdminAction::ForwardToLeader(number, order))
+        view.action = Some(view::AdminAction::ForwardToLeader(number, command))
     })?;
     let answer = wait_for(shared, REPLY_TIMEOUT, move |view| {
         let answer = view.core.answer(number).cloned();
@@ -128,8 +128,8 @@ pub fn change_members(
         return Err(HttpResponse::error(409, reason));
     }
 
-    let order = LeaderCommand::Members { text: requested.text.clone(), version };
-    apply_change(shared, order, move |EnsembleOverview { members, proposed, .. }| {
+    let command = LeaderCommand::Members { text: requested.text.clone(), version };
+    apply_change(shared, command, move |EnsembleOverview { members, proposed, .. }| {
         proposed.is_none()
             && members.same_roles(&requested)
             && (!is_dynamic || members.same_servers(&requested))
@@ -163,7 +163,7 @@ fn check_caller(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<()> 
 /// change is already in effect.
 fn apply_change(
     shared: &AdminState,
-    order: LeaderCommand,
+    command: LeaderCommand,
     is_done: impl Fn(&EnsembleOverview) -> bool + Clone + Send + 'static,
 ) -> HandlerResult<Json> {
     let done = move |view: &mut ServerView<'_>| serving_overview(view).filter(&is_done);
@@ -172,7 +172,7 @@ fn apply_change(
             HttpResponse::error(503, format!("{reason}; see zkctl cluster status, and try again"))
         };
         let answer =
-            ask_leader(shared, order)?.ok_or_else(|| unavailable("no leader responded"))?;
+            ask_leader(shared, command)?.ok_or_else(|| unavailable("no leader responded"))?;
         answer.map_err(|reason| HttpResponse::error(409, reason))?;
         wait_for(shared, CHANGE_TIMEOUT, done)?
             .ok_or_else(|| unavailable("the change has not taken effect yet"))?;

@@ -84,12 +84,12 @@ pub enum RouteSet {
 /// Handles a request. Returns the route's label for the request counter, and the response.
 pub fn handle_request(
     shared: &Arc<AdminState>,
-    offer: RouteSet,
+    routes: RouteSet,
     origin: &CallerOrigin,
     request: &HttpRequest,
     body: &mut RequestBody<'_, HttpConnection>,
 ) -> (&'static str, HttpResponse) {
-    if let Some(response) = early_response(shared, offer, request) {
+    if let Some(response) = early_response(shared, routes, request) {
         return ("other", response);
     }
 
@@ -98,7 +98,7 @@ pub fn handle_request(
     let command = path.strip_prefix(&shared.settings.command_path);
     let requested = command.and_then(|rest| rest.strip_prefix('/'));
     let api_name = API_PATHS.into_iter().find(|name| *name == path);
-    let (name, outcome) = match (path, offer) {
+    let (name, outcome) = match (path, routes) {
         ("/metrics", RouteSet::Metrics) => ("/metrics", metrics(shared, request)),
         (_, RouteSet::Metrics) => {
             ("other", Err(HttpResponse::error(404, "this port serves only /metrics")))
@@ -139,7 +139,7 @@ pub fn handle_request(
 /// Returns `None` if the request should be passed to its handler.
 fn early_response(
     shared: &AdminState,
-    offer: RouteSet,
+    routes: RouteSet,
     request: &HttpRequest,
 ) -> Option<HttpResponse> {
     let path = request.path.as_str();
@@ -149,7 +149,7 @@ fn early_response(
         _ => shared.pacer.wait(REQUEST_COST),
     }
 
-    if offer == (RouteSet::All { checks_host: true }) && !has_local_host_header(shared, request) {
+    if routes == (RouteSet::All { checks_host: true }) && !has_local_host_header(shared, request) {
         let reason =
             "the Host header names another host; connect to localhost or a loopback address";
         return Some(HttpResponse::error(403, reason));

@@ -132,9 +132,9 @@ fn end_and_wait(shared: &AdminState, id: i64) -> HandlerResult<()> {
         core.knows_session(id)
             || core.sessions_from(true, id).next().is_some_and(|session| session.id == id)
     };
-    let (serves, is_known) =
+    let (is_serving, is_known) =
         shared.queries.ask(move |view| (view.is_serving(), exists(view.core)))?;
-    if !serves {
+    if !is_serving {
         return Err(HttpResponse::error(503, NO_QUORUM));
     }
     if !is_known {
@@ -196,12 +196,12 @@ fn connect(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<UnixStrea
     let server_end = mio::net::TcpStream::from_std(OwnedFd::from(server_end).into());
     let CallerOrigin { address, certificate, is_socket, .. } = caller.origin.clone();
     let sasl_user = caller.sasl_user().map(str::to_owned);
-    let order = AdminAction::AdmitClient(
+    let action = AdminAction::AdmitClient(
         server_end,
         CallerIdentity { address, certificate, sasl_user, is_socket },
     );
     let is_serving = shared.queries.ask(|view| {
-        view.action = Some(order);
+        view.action = Some(action);
         view.is_serving()
     })?;
     if is_serving { Ok(client_end) } else { Err(HttpResponse::error(503, NO_QUORUM)) }

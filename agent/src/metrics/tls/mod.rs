@@ -41,7 +41,7 @@ impl TlsMetrics {
         let servers = settings.peers.as_ref().and_then(|peers| peers.tls.as_ref()?.opened.as_ref());
         TlsMetrics {
             clients: clients.map(|(server, _)| Arc::clone(server.stats())),
-            servers: servers.map(|(ends, _)| Arc::clone(ends.server.stats())),
+            servers: servers.map(|(endpoints, _)| Arc::clone(endpoints.server.stats())),
             admin: None,
             me: settings.core.ensemble.as_ref().map(|ensemble| ensemble.me),
             has_sasl: settings.sasl.is_some(),

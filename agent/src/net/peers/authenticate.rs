@@ -142,7 +142,7 @@ impl PeerConnections {
 
         let host = link.dialing.names.first().map_or("", |(host, _)| host);
         match PeerSaslExchange::dialing(&sasl.logins, host) {
-            Ok(party) => self.run_sasl_step(peer, party, None),
+            Ok(exchange) => self.run_sasl_step(peer, exchange, None),
             Err(error) => {
                 self.fail_connection(peer, &format!("cannot generate a SASL nonce: {error}"))
             }
@@ -161,27 +161,27 @@ impl PeerConnections {
     fn run_sasl_step(
         &mut self,
         peer: PeerId,
-        mut party: PeerSaslExchange,
+        mut exchange: PeerSaslExchange,
         packet: Option<SaslPacket>,
     ) {
         let (Some(sasl), Some(link)) = (&mut self.sasl, self.links.get_mut(&peer)) else {
             return;
         };
-        let step = move |party: &mut PeerSaslExchange, hosts: &MemberHosts| match &packet {
-            Some(packet) => party.on_packet(packet, hosts),
-            None => party.begin(),
+        let step = move |exchange: &mut PeerSaslExchange, hosts: &MemberHosts| match &packet {
+            Some(packet) => exchange.on_packet(packet, hosts),
+            None => exchange.begin(),
         };
-        if !party.may_block() {
-            let action = step(&mut party, &sasl.hosts);
-            self.apply_sasl_action(peer, party, action);
+        if !exchange.may_block() {
+            let action = step(&mut exchange, &sasl.hosts);
+            self.apply_sasl_action(peer, exchange, action);
             return;
         }
 
         link.auth.as_mut().expect("authentication is in progress").is_on_worker = true;
         let hosts = sasl.hosts.clone();
         let work = move || {
-            let action = step(&mut party, &hosts);
-            (peer, party, action)
+            let action = step(&mut exchange, &hosts);
+            (peer, exchange, action)
         };
         match sasl.workers.run(work) {
             Ok(()) => self.set_timeout(peer, WORKER_TIMEOUT_MS),
@@ -194,19 +194,24 @@ impl PeerConnections {
     /// Continues the exchanges for which a worker has finished a step.
     pub(super) fn take_sasl_results(&mut self) {
         while let Some(result) = self.sasl.as_mut().and_then(|sasl| sasl.workers.next_result()) {
-            let (peer, party, action) = result;
-            self.apply_sasl_action(peer, party, action);
+            let (peer, exchange, action) = result;
+            self.apply_sasl_action(peer, exchange, action);
         }
     }
 
-    fn apply_sasl_action(&mut self, peer: PeerId, party: PeerSaslExchange, action: ExchangeAction) {
+    fn apply_sasl_action(
+        &mut self,
+        peer: PeerId,
+        exchange: PeerSaslExchange,
+        action: ExchangeAction,
+    ) {
         // The connection may have timed out, or the core may have closed it.
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(auth) = &mut link.auth else { return };
         auth.is_on_worker = false;
         match action {
             ExchangeAction::Send(packet) => {
-                auth.exchange = Some(party);
+                auth.exchange = Some(exchange);
                 auth.packet = packet;
                 let timeout_ms = if link.accepted { SILENCE_MS } else { REPLY_TIMEOUT_MS };
                 self.set_timeout(peer, timeout_ms);
@@ -242,9 +247,9 @@ impl PeerConnections {
             return;
         };
         if !link.accepted {
-            let Some(opening) = auth.initial_message.as_mut() else { return };
-            if !opening.is_empty() {
-                link.output.push(&std::mem::take(opening));
+            let Some(initial_message) = auth.initial_message.as_mut() else { return };
+            if !initial_message.is_empty() {
+                link.output.push(&std::mem::take(initial_message));
             }
         }
         link.output.push(&std::mem::take(&mut auth.packet));
@@ -260,8 +265,8 @@ impl PeerConnections {
         if auth.initial_message.is_none() {
             let length = initial_message_length(bytes, link.port).ok().flatten();
             let length = length.expect("the core first sends a complete initial message");
-            let (opening, rest) = bytes.split_at(length);
-            auth.initial_message = Some(opening.to_vec());
+            let (initial_message, rest) = bytes.split_at(length);
+            auth.initial_message = Some(initial_message.to_vec());
             bytes = rest;
         }
         link.needs_drained_event = true;
@@ -316,12 +321,12 @@ impl PeerConnections {
 
     fn on_sasl_packet(&mut self, peer: PeerId, packet: SaslPacket) {
         let (Some(sasl), Some(link)) = (&self.sasl, self.links.get_mut(&peer)) else { return };
-        let party = match link.auth.as_mut().and_then(|auth| auth.exchange.take()) {
-            Some(party) => Ok(party),
+        let exchange = match link.auth.as_mut().and_then(|auth| auth.exchange.take()) {
+            Some(exchange) => Ok(exchange),
             None => PeerSaslExchange::accepting(&sasl.logins),
         };
-        match party {
-            Ok(party) => self.run_sasl_step(peer, party, Some(packet)),
+        match exchange {
+            Ok(exchange) => self.run_sasl_step(peer, exchange, Some(packet)),
             Err(error) => {
                 self.fail_connection(peer, &format!("cannot generate a SASL nonce: {error}"))
             }
@@ -452,10 +457,10 @@ impl PeerConnections {
         }
 
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let fault = link.tls_error();
+        let tls_error = link.tls_error();
         let auth = link.auth.as_ref().expect("authentication is in progress");
-        let reason = match fault {
-            Some(fault) => fault,
+        let reason = match tls_error {
+            Some(tls_error) => tls_error,
             None if link.accepted && auth.is_undecided() => {
                 self.on_sasl_timeout(peer);
                 return;
@@ -491,7 +496,10 @@ impl PeerConnections {
             return;
         }
 
-        let has_begun = auth.initial_message.as_ref().is_some_and(|opening| !opening.is_empty());
+        let has_begun = auth
+            .initial_message
+            .as_ref()
+            .is_some_and(|initial_message| !initial_message.is_empty());
         if has_begun || !auth.input.is_empty() {
             self.fail_connection(peer, NO_SASL);
         } else {

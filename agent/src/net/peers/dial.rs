@@ -218,7 +218,7 @@ impl PeerConnections {
         link.address = Some(address);
         link.set_timeout(self.connect_ms);
 
-        let uses_tls = self.tls.as_ref().is_some_and(|secure| secure.dials);
+        let uses_tls = self.tls.as_ref().is_some_and(|tls| tls.dials);
         if uses_tls || self.sasl.as_ref().is_some_and(|sasl| sasl.dials) {
             link.dialing.names = dialed.names;
         } else {

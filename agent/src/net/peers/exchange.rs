@@ -139,8 +139,8 @@ impl PeerSaslExchange {
     ///
     /// # Errors
     /// Fails if the system cannot provide random bytes.
-    pub fn accepting(logins: &QuorumCredentials) -> io::Result<PeerSaslExchange> {
-        let role = match &logins.incoming {
+    pub fn accepting(credentials: &QuorumCredentials) -> io::Result<PeerSaslExchange> {
+        let role = match &credentials.incoming {
             QuorumSaslVerifier::DigestMd5(users) => ExchangeRole::VerifiesPassword(
                 digest::DigestServer::quorum(random_bytes()?),
                 Arc::clone(users),
@@ -156,8 +156,8 @@ impl PeerSaslExchange {
     ///
     /// # Errors
     /// Fails if the system cannot provide random bytes.
-    pub fn dialing(logins: &QuorumCredentials, host: &str) -> io::Result<PeerSaslExchange> {
-        let role = match &logins.outgoing {
+    pub fn dialing(credentials: &QuorumCredentials, host: &str) -> io::Result<PeerSaslExchange> {
+        let role = match &credentials.outgoing {
             OutgoingCredentials::DigestMd5(user, password) => ExchangeRole::HasPassword(
                 digest::DigestClient::new(user, password, random_bytes()?, QUORUM),
             ),
@@ -301,11 +301,11 @@ mod tests {
         }
     }
 
-    fn take(party: &mut PeerSaslExchange, bytes: &[u8]) -> ExchangeAction {
+    fn take(exchange: &mut PeerSaslExchange, bytes: &[u8]) -> ExchangeAction {
         let mut input = bytes.to_vec();
         let packet = SaslPacket::take(&mut input).unwrap().unwrap();
         assert_eq!(input, b"");
-        party.on_packet(&packet, &MemberHosts::default())
+        exchange.on_packet(&packet, &MemberHosts::default())
     }
 
     #[test]
@@ -357,13 +357,13 @@ mod tests {
         for bad in ["5f2435013501edcc0000000000010001", "5f2435013501edcc00000000fffffffe", "00"] {
             assert!(SaslPacket::take(&mut packet(bad, "")).is_err(), "{bad}");
         }
-        let opening = packet("ffffffffffff0000000000000000000200000008", "zk1:3888");
-        let both = [&opening[..], &null].concat();
+        let initial_message = packet("ffffffffffff0000000000000000000200000008", "zk1:3888");
+        let both = [&initial_message[..], &null].concat();
         assert!(
             contains_packet(&both, PeerPort::Election) && contains_packet(&null, PeerPort::Quorum)
         );
         assert!(
-            !contains_packet(&opening, PeerPort::Election)
+            !contains_packet(&initial_message, PeerPort::Election)
                 && !contains_packet(b"", PeerPort::Quorum)
         );
     }

@@ -87,7 +87,7 @@ pub struct PeerConnections {
     accepted: usize,
     next_accepted: u64,
     /// Whether reaching [`ACCEPTED_MAX`] has already been logged.
-    full: bool,
+    has_logged_full: bool,
     resolver: NameResolver<LookupPurpose>,
     dialed_hosts: BTreeMap<String, dial::DialedHost>,
     connect_ms: i64,
@@ -155,7 +155,7 @@ impl PeerConnections {
             links: BTreeMap::new(),
             accepted: 0,
             next_accepted: PeerId::ACCEPTED,
-            full: false,
+            has_logged_full: false,
             tls: PeerTls::new(settings.tls.as_ref(), wake),
             sasl: PeerAuthenticator::new(settings.sasl.as_ref(), wake),
             resolver: NameResolver::new(wake),
@@ -241,7 +241,7 @@ impl PeerConnections {
     fn remove_link(&mut self, peer: PeerId) {
         if self.links.remove(&peer).is_some_and(|link| link.accepted) {
             self.accepted -= 1;
-            self.full = false;
+            self.has_logged_full = false;
         }
     }
 
@@ -343,7 +343,7 @@ impl PeerConnections {
                 }
             };
             if self.accepted >= ACCEPTED_MAX {
-                if !std::mem::replace(&mut self.full, true) {
+                if !std::mem::replace(&mut self.has_logged_full, true) {
                     log::warn!("peers: full connections={} refused={address}", self.accepted);
                 }
                 reset_on_close(&socket);
@@ -509,8 +509,8 @@ impl PeerConnections {
     /// Returns the monotonic time by which the next turn must start.
     pub fn deadline_ms(&self) -> i64 {
         let accepts = self.listeners.iter().filter_map(|(_, listener)| listener.deadline_ms());
-        let secure = self.tls.as_ref().map(|secure| secure.deadline_ms());
-        accepts.chain(secure).fold(self.due_ms, i64::min)
+        let tls_due_ms = self.tls.as_ref().map(|tls| tls.deadline_ms());
+        accepts.chain(tls_due_ms).fold(self.due_ms, i64::min)
     }
 
     /// Returns a port's listening sockets for the service manager to keep, excluding socket units.

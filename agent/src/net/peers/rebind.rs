@@ -44,11 +44,11 @@ impl RebindState {
     /// Creates the state for the listeners that were bound at startup.
     pub fn new(settings: &PeerSettings) -> RebindState {
         let listen_on_all = settings.listen_on_all;
-        let places = listen_endpoints(&settings.election, listen_on_all)
+        let endpoints = listen_endpoints(&settings.election, listen_on_all)
             .chain(listen_endpoints(&settings.quorum, listen_on_all));
         RebindState {
             listen_on_all,
-            endpoints: places.cloned().collect(),
+            endpoints: endpoints.cloned().collect(),
             wanted: Vec::new(),
             resolving: Vec::new(),
             due_ms: None,

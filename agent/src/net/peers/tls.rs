@@ -89,7 +89,7 @@ impl PeerConnections {
     /// Fails if the new certificate has expired. The current certificates then stay in use.
     pub fn set_certificates(&mut self, new: LoadedCertificates) -> Result<(), String> {
         match &mut self.tls {
-            Some(secure) => secure.certificates.replace(new),
+            Some(peer_tls) => peer_tls.certificates.replace(new),
             None => Ok(()),
         }
     }
@@ -97,21 +97,23 @@ impl PeerConnections {
     /// Checks for new certificates, and continues the handshakes for which a worker has finished a
     /// step.
     pub(super) fn advance_handshakes(&mut self, now_ms: i64) {
-        if let Some(secure) = &mut self.tls {
+        if let Some(peer_tls) = &mut self.tls {
             // The result is not needed, because each new connection fetches the current
             // certificates.
-            secure.certificates.check_files(now_ms);
+            peer_tls.certificates.check_files(now_ms);
         }
-        while let Some(result) = self.tls.as_mut().and_then(|secure| secure.workers.next_result()) {
+        while let Some(result) =
+            self.tls.as_mut().and_then(|peer_tls| peer_tls.workers.next_result())
+        {
             self.on_handshake_step(result);
         }
     }
 
     /// Starts the TLS handshake on an outgoing connection.
     pub(super) fn begin_handshake(&mut self, peer: PeerId) {
-        let (Some(secure), Some(link)) = (&self.tls, self.links.get_mut(&peer)) else { return };
+        let (Some(peer_tls), Some(link)) = (&self.tls, self.links.get_mut(&peer)) else { return };
         let host = link.dialing.names.first().map_or("", |(host, _)| host);
-        let client = secure.certificates.in_use().client.as_ref();
+        let client = peer_tls.certificates.in_use().client.as_ref();
         let tls_stream = client.expect("quorum TLS always has a client configuration").open(host);
         match (tls_stream, &mut link.stream) {
             (Ok(tls_stream), Some(stream)) => stream.set_tls(Box::new(tls_stream)),
@@ -127,20 +129,20 @@ impl PeerConnections {
 
     /// Continues the handshake after the socket has become readable or writable.
     pub(super) fn continue_handshake(&mut self, peer: PeerId) {
-        let (Some(secure), Some(link)) = (&self.tls, self.links.get_mut(&peer)) else { return };
+        let (Some(peer_tls), Some(link)) = (&self.tls, self.links.get_mut(&peer)) else { return };
         let Some(stream) = &mut link.stream else { return };
         if link.phase == LinkPhase::Detecting {
             match stream.begins_with_tls() {
                 Ok(Some(true)) => {
-                    stream.set_tls(Box::new(secure.certificates.in_use().server.open()));
+                    stream.set_tls(Box::new(peer_tls.certificates.in_use().server.open()));
                     link.phase = LinkPhase::Handshaking;
                 }
-                Ok(Some(false)) if secure.accepts == PortKind::Either => {
+                Ok(Some(false)) if peer_tls.accepts == PortKind::Either => {
                     self.authenticate_or_open(peer, None);
                     return;
                 }
                 Ok(Some(false)) => {
-                    secure.certificates.in_use().server.stats().count_plain_text();
+                    peer_tls.certificates.in_use().server.stats().count_plain_text();
                     let reason = "it connects without TLS; set sslQuorum=true there, or \
                                   portUnification=true here until it has TLS";
                     self.fail_connection(peer, reason);
@@ -175,14 +177,14 @@ impl PeerConnections {
 
     /// Runs the next handshake step on a worker thread.
     fn start_handshake_step(&mut self, peer: PeerId) {
-        let (Some(secure), Some(link)) = (&mut self.tls, self.links.get_mut(&peer)) else {
+        let (Some(peer_tls), Some(link)) = (&mut self.tls, self.links.get_mut(&peer)) else {
             return;
         };
         let Some(step) = link.stream.as_mut().and_then(SocketStream::take_handshake_step) else {
             return;
         };
         link.phase = LinkPhase::Computing;
-        if let Err(error) = secure.workers.run(move || (peer, step())) {
+        if let Err(error) = peer_tls.workers.run(move || (peer, step())) {
             self.fail_connection(
                 peer,
                 &format!("cannot start a thread for the TLS handshake: {error}"),
@@ -194,7 +196,7 @@ impl PeerConnections {
     fn on_handshake_step(&mut self, (peer, (tls_stream, result)): (PeerId, HandshakeStepResult)) {
         // The connection may have timed out, or the core may have closed it.
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let (Some(stream), Some(secure)) = (&mut link.stream, &mut self.tls) else { return };
+        let (Some(stream), Some(peer_tls)) = (&mut link.stream, &mut self.tls) else { return };
         stream.set_tls(tls_stream);
         link.phase = LinkPhase::Handshaking;
 
@@ -203,7 +205,7 @@ impl PeerConnections {
                 self.continue_handshake(peer);
                 return;
             }
-            Ok(true) => peer_certificate(stream, link.address, &mut secure.certificates),
+            Ok(true) => peer_certificate(stream, link.address, &mut peer_tls.certificates),
             Err(error) => {
                 // Send any pending alert, because it is the only explanation that the peer
                 // receives.
@@ -306,8 +308,8 @@ impl PeerConnections {
             return;
         }
         match link.tls_error() {
-            Some(fault) if link.dialing.names.is_empty() => self.log_refusal(peer, &fault),
-            Some(fault) => self.record_dial_failure(peer, &DialFailure::Other(fault)),
+            Some(reason) if link.dialing.names.is_empty() => self.log_refusal(peer, &reason),
+            Some(reason) => self.record_dial_failure(peer, &DialFailure::Other(reason)),
             None => self.unreachable.forget(&link.dialing.names),
         }
     }
