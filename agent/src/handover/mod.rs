@@ -22,7 +22,7 @@ use std::time::Duration;
 use crate::log_events::NOT_ADOPTED;
 use crate::net::socket_activation::{CONNECTION, STATE};
 use crate::service::systemd::SystemdNotifier;
-use crate::settings::admission::AdmissionFingerprint;
+use crate::settings::admission::{AdmissionChange, AdmissionFingerprint};
 use crate::sys::{clock, pass_fds};
 use state::{HandoverDecodeError, HandoverState, KeptConn};
 
@@ -66,8 +66,8 @@ enum AdoptError {
         bytes: u64,
     },
     Decode(HandoverDecodeError),
-    /// The authentication or access control settings have changed, as described in the message.
-    SettingsChanged(String),
+    /// The authentication or access control settings have changed.
+    SettingsChanged(AdmissionChange),
     SocketCountMismatch {
         expected: usize,
     },
@@ -86,7 +86,7 @@ impl fmt::Display for AdoptError {
                 write!(f, "the state file is too large ({bytes} bytes)")
             }
             Self::Decode(error) => write!(f, "{error}"),
-            Self::SettingsChanged(change) => f.write_str(change),
+            Self::SettingsChanged(change) => write!(f, "{change}"),
             Self::SocketCountMismatch { expected } => write!(
                 f,
                 "the state has {expected} connections, but a different number of sockets arrived"

@@ -5,6 +5,7 @@
 //! again. Expiry warnings also cover the certificates of other servers.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 
 use zk_secure::certificate::{self, CertificateInfo, printable};
@@ -65,6 +66,22 @@ pub struct LoadedCertificates {
     /// The expiry time of this server's certificate, as a Unix timestamp.
     pub expires_s: Option<i64>,
 }
+
+/// The error for a replacement certificate that has already expired.
+#[derive(Debug)]
+pub struct ExpiredCertificate {
+    file: String,
+    expired_s: i64,
+}
+
+impl fmt::Display for ExpiredCertificate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let day = certificate::format_date(self.expired_s);
+        write!(f, "{} was not loaded: it expired on {day}; issue a new certificate", self.file)
+    }
+}
+
+impl std::error::Error for ExpiredCertificate {}
 
 /// The result of checking the certificate files for changes.
 #[derive(Debug)]
@@ -187,18 +204,16 @@ impl CertificateWatcher {
     /// # Errors
     /// Fails if the certificate has changed and the new one has already expired. The current
     /// certificates then stay in use.
-    pub fn replace(&mut self, mut in_use: LoadedCertificates) -> Result<(), String> {
+    pub fn replace(&mut self, mut in_use: LoadedCertificates) -> Result<(), ExpiredCertificate> {
         let has_changed = in_use.expires_s != self.in_use.expires_s;
         if let Some(at_s) = in_use.expires_s
             && has_changed
             && at_s < now_s()
         {
             let file = in_use.stores.key_store_path();
-            let day = certificate::format_date(at_s);
-            let reason =
-                format!("{file} was not loaded: it expired on {day}; issue a new certificate");
-            self.refuse(&reason);
-            return Err(reason);
+            let error = ExpiredCertificate { file, expired_s: at_s };
+            self.refuse(&error.to_string());
+            return Err(error);
         }
 
         in_use.attach_stats(self.in_use.server.stats());

@@ -168,7 +168,9 @@ impl ClientFrontend {
         limits.connections_max = new.limits.connections_max;
         let in_use = new.secure.as_ref().and_then(LoadedCertificates::for_clients);
         if let Some((certificates, new)) = self.certificates.as_mut().zip(in_use) {
-            changes.extend(certificates.replace(new).err());
+            if let Err(error) = certificates.replace(new) {
+                changes.push(error.to_string());
+            }
             self.table.set_certificates(certificates.in_use());
         }
     }

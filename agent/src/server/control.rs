@@ -78,14 +78,17 @@ impl RunningServer {
 
     fn reload(&mut self) {
         if let Err(error) = self.reloader.begin(&self.lifecycle.systemd) {
-            self.end_reload(&Err(error));
+            self.end_reload(&Err(error.to_string()));
         }
     }
 
     #[inline]
     pub(super) fn take_reloaded(&mut self) {
         if let Some(reloaded) = self.reloader.next(&mut self.clients.sasl, self.now.mono_ms) {
-            let outcome = reloaded.map(|new| self.apply_settings(*new));
+            let outcome = match reloaded {
+                Ok(new) => Ok(self.apply_settings(*new)),
+                Err(error) => Err(error.to_string()),
+            };
             self.end_reload(&outcome);
         }
     }

@@ -73,7 +73,7 @@ impl RunningServer {
                     let peers = peers.as_mut().expect("only ensemble members emit peer effects");
                     if let Err(error) = peers.carry_out(other, bytes, disk, info, self.now.mono_ms)
                     {
-                        self.exit_reason = Some(LoopExit::DiskFailed(error));
+                        self.exit_reason = Some(LoopExit::DiskFailed(error.to_string()));
                         break;
                     }
                 }

@@ -76,7 +76,7 @@ impl RunningServer {
         let Some(peers) = &mut self.peers else { return };
         peers.links.reachability.advance(&self.core.replica, self.now.mono_ms);
         if let Err(error) = peers.begin_turn(&mut self.disk, self.now.mono_ms) {
-            self.exit_reason = Some(LoopExit::DiskFailed(error));
+            self.exit_reason = Some(LoopExit::DiskFailed(error.to_string()));
         }
 
         let paused = self.peers_are_paused();

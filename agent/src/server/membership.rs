@@ -11,6 +11,7 @@ use mio::{Interest, Registry};
 use zk_core::EnsembleMembership;
 
 use crate::admin::ServerInfo;
+use crate::disk::DiskError;
 use crate::dynamic::DynamicFiles;
 use crate::log_events::{CLIENT_PORT_REFUSED, SOCKET_DIFFERS};
 use crate::net::resolver::{self, NameResolver};
@@ -72,7 +73,11 @@ impl MembershipUpdater {
     /// # Errors
     /// Fails on any other write error. The server must then stop, because it would not know the
     /// voters after a restart.
-    pub fn propose(&mut self, members: &EnsembleMembership, now_ms: i64) -> Result<bool, String> {
+    pub fn propose(
+        &mut self,
+        members: &EnsembleMembership,
+        now_ms: i64,
+    ) -> Result<bool, DiskError> {
         let Some(files) = &mut self.files else { return Ok(true) };
         let waited = self.unsaved_proposal.take().is_some();
         match files.propose(members) {
@@ -95,7 +100,7 @@ impl MembershipUpdater {
                 self.write_at_ms = now_ms + RETRY_INTERVAL_MS;
                 Ok(false)
             }
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(error),
         }
     }
 
@@ -103,7 +108,7 @@ impl MembershipUpdater {
     ///
     /// # Errors
     /// Fails under the same conditions as [`Self::propose`].
-    pub fn retry_writes(&mut self, now_ms: i64) -> Result<bool, String> {
+    pub fn retry_writes(&mut self, now_ms: i64) -> Result<bool, DiskError> {
         if now_ms < self.write_at_ms {
             return Ok(false);
         }
@@ -286,16 +291,12 @@ mod tests {
         let mut updater = membership(dir);
         let next = EnsembleMembership::parse(NEXT).unwrap();
         with_full_disk(dir, "zoo.cfg.dynamic.next", || {
-            assert_eq!(updater.propose(&next, 0), Ok(false));
+            assert!(!updater.propose(&next, 0).unwrap());
             assert_eq!(updater.deadline_ms(), Some(RETRY_INTERVAL_MS));
-            assert_eq!(updater.retry_writes(RETRY_INTERVAL_MS), Ok(false));
+            assert!(!updater.retry_writes(RETRY_INTERVAL_MS).unwrap());
         });
-        assert_eq!(
-            updater.retry_writes(RETRY_INTERVAL_MS),
-            Ok(false),
-            "the next retry is not due yet"
-        );
-        assert_eq!(updater.retry_writes(2 * RETRY_INTERVAL_MS), Ok(true));
+        assert!(!updater.retry_writes(RETRY_INTERVAL_MS).unwrap(), "the next retry is not due yet");
+        assert!(updater.retry_writes(2 * RETRY_INTERVAL_MS).unwrap());
         assert_eq!(updater.deadline_ms(), None);
         let text = std::fs::read_to_string(dir.join("zoo.cfg.dynamic.next")).unwrap();
         assert!(text.ends_with("version=100000005"), "{text}");
@@ -311,7 +312,7 @@ mod tests {
         assert!(!dir.join("zoo.cfg.dynamic.100000005").exists());
         let settings = || std::fs::read_to_string(dir.join("zoo.cfg")).unwrap();
         assert!(!settings().contains("dynamic"));
-        assert_eq!(updater.retry_writes(RETRY_INTERVAL_MS), Ok(false));
+        assert!(!updater.retry_writes(RETRY_INTERVAL_MS).unwrap());
         assert_eq!(updater.deadline_ms(), None);
         assert!(settings().contains("zoo.cfg.dynamic.100000005"), "{}", settings());
     }

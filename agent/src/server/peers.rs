@@ -6,7 +6,7 @@ use zk_core::{Effect, Now, Replica};
 use super::membership::MembershipUpdater;
 use super::{AT_ONCE, NEVER};
 use crate::admin::ServerInfo;
-use crate::disk::DiskService;
+use crate::disk::{DiskError, DiskService};
 use crate::net::certificates::LoadedCertificates;
 use crate::net::{ClientListeners, PeerConnections};
 use crate::settings::{PeerSettings, PortKind};
@@ -38,7 +38,11 @@ impl PeerFrontend {
     ///
     /// # Errors
     /// Fails if a proposed membership cannot be saved for a reason other than a full disk.
-    pub(super) fn begin_turn(&mut self, disk: &mut DiskService, now_ms: i64) -> Result<(), String> {
+    pub(super) fn begin_turn(
+        &mut self,
+        disk: &mut DiskService,
+        now_ms: i64,
+    ) -> Result<(), DiskError> {
         self.links.begin_turn(now_ms);
         if self.members.retry_writes(now_ms)? {
             disk.defer_writes(false);
@@ -58,7 +62,7 @@ impl PeerFrontend {
         disk: &mut DiskService,
         info: &mut ServerInfo,
         now_ms: i64,
-    ) -> Result<(), String> {
+    ) -> Result<(), DiskError> {
         match effect {
             Effect::SendPeer { peer, bytes: range } => self.links.send(peer, &bytes[range]),
             Effect::Dial { peer, addresses, port } => {
@@ -115,8 +119,10 @@ impl PeerFrontend {
     pub(super) fn reload(&mut self, new: Option<PeerSettings>, changes: &mut Vec<String>) {
         let (sasl, tls) = new.map_or((None, None), |new| (new.sasl, new.tls));
         changes.extend(self.links.reload_logins(sasl));
-        if let Some(new) = tls.as_ref().and_then(LoadedCertificates::for_peers) {
-            changes.extend(self.links.set_certificates(new).err());
+        if let Some(new) = tls.as_ref().and_then(LoadedCertificates::for_peers)
+            && let Err(error) = self.links.set_certificates(new)
+        {
+            changes.push(error.to_string());
         }
     }
 

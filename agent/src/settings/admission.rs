@@ -7,6 +7,7 @@
 //! with additional settings still produces the same fingerprint.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use zk_core::hash::hash;
 
@@ -22,6 +23,26 @@ pub struct AdmissionFingerprint {
     /// A hash of the name and password of every SASL user that this process has ever loaded.
     pub users: BTreeSet<u64>,
 }
+
+/// A configuration change that invalidates existing connections.
+#[derive(Debug, PartialEq, Eq)]
+pub enum AdmissionChange {
+    /// The setting with this name has a different value.
+    Setting(String),
+    /// A SASL user was removed or has a new password.
+    SaslUser,
+}
+
+impl fmt::Display for AdmissionChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Setting(name) => write!(f, "{name} has changed"),
+            Self::SaslUser => f.write_str("a SASL user was removed or has a different password"),
+        }
+    }
+}
+
+impl std::error::Error for AdmissionChange {}
 
 fn affects_admission(key: &SettingKey) -> bool {
     let applies_to_clients = matches!(
@@ -78,13 +99,13 @@ impl AdmissionFingerprint {
     /// allowed.
     ///
     /// # Errors
-    /// Returns a description of the first incompatible change.
-    pub fn check(&self, new: &AdmissionFingerprint) -> Result<(), String> {
+    /// Returns the first incompatible change.
+    pub fn check(&self, new: &AdmissionFingerprint) -> Result<(), AdmissionChange> {
         if let Some(name) = self.differing(new).next() {
-            return Err(format!("{name} has changed"));
+            return Err(AdmissionChange::Setting(name.clone()));
         }
         if !self.users.is_subset(&new.users) {
-            return Err("a SASL user was removed or has a different password".to_owned());
+            return Err(AdmissionChange::SaslUser);
         }
         Ok(())
     }

@@ -185,7 +185,7 @@ impl AdminListener {
             |(old, port): (&Option<Arc<Mutex<CertificateWatcher>>>, &Option<HttpPort>)| {
                 lock(old.as_ref()?).replace(LoadedCertificates::for_http(port.as_ref()?)?).err()
             };
-        ports.filter_map(replace).collect()
+        ports.filter_map(replace).map(|error| error.to_string()).collect()
     }
 }
 

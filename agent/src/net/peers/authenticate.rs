@@ -368,8 +368,8 @@ impl PeerConnections {
         match SaslPacket::take(&mut auth.input) {
             Ok(Some(packet)) => Ok(SaslInput::Packet(packet)),
             Ok(None) => Ok(SaslInput::Incomplete),
-            Err(reason) if link.accepted => Err((exchange::refusal_packet(), reason)),
-            Err(reason) => Err((Vec::new(), reason)),
+            Err(error) if link.accepted => Err((exchange::refusal_packet(), error.to_string())),
+            Err(error) => Err((Vec::new(), error.to_string())),
         }
     }
 

@@ -35,6 +35,26 @@ const IN_PROGRESS: i32 = 0;
 const DONE: i32 = 1;
 const REFUSED: i32 = -1;
 
+/// The reason why input could not be parsed as a SASL packet.
+#[derive(Debug, PartialEq, Eq)]
+pub enum SaslPacketError {
+    WrongMagic,
+    TokenTooLarge,
+}
+
+impl fmt::Display for SaslPacketError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::WrongMagic => f.write_str("the peer sent data that is not a SASL packet"),
+            Self::TokenTooLarge => {
+                write!(f, "the peer's SASL token is larger than {TOKEN_BYTES_MAX} bytes")
+            }
+        }
+    }
+}
+
+impl std::error::Error for SaslPacketError {}
+
 /// A SASL packet received from the peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SaslPacket {
@@ -54,9 +74,9 @@ impl SaslPacket {
     ///
     /// # Errors
     /// Fails if the input is not a valid packet.
-    pub fn take(input: &mut Vec<u8>) -> Result<Option<SaslPacket>, String> {
+    pub fn take(input: &mut Vec<u8>) -> Result<Option<SaslPacket>, SaslPacketError> {
         if !could_start_packet(input) {
-            return Err("the peer sent data that is not a SASL packet".to_owned());
+            return Err(SaslPacketError::WrongMagic);
         }
         let Some((head, rest)) = input.split_first_chunk::<HEADER_BYTES>() else { return Ok(None) };
         let mut reader = Reader::new(&head[MAGIC.len()..]);
@@ -66,7 +86,7 @@ impl SaslPacket {
         // A null token is treated as empty.
         let length = if length == -1 { Ok(0) } else { usize::try_from(length) };
         let Some(length) = length.ok().filter(|length| *length <= TOKEN_BYTES_MAX) else {
-            return Err(format!("the peer's SASL token is larger than {TOKEN_BYTES_MAX} bytes"));
+            return Err(SaslPacketError::TokenTooLarge);
         };
         let Some(token) = rest.get(..length).map(<[u8]>::to_vec) else { return Ok(None) };
         input.drain(..HEADER_BYTES + length);

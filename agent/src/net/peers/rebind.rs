@@ -4,6 +4,7 @@
 //! an address was unavailable at startup. Established connections stay open, and the old listener
 //! stays open until a new one is bound. A failed bind is retried every second with a fresh lookup.
 
+use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 
@@ -22,6 +23,33 @@ use crate::settings::PeerSettings;
 const RETRY_INTERVAL_MS: i64 = 1000;
 /// The interval between lookups of a host name that this server listens on.
 const LOOKUP_INTERVAL_MS: i64 = 5000;
+
+/// The reason why a listener could not be opened.
+#[derive(Debug)]
+enum RebindError {
+    UnknownHost,
+    TooManyListeners,
+    Io(io::Error),
+}
+
+impl fmt::Display for RebindError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::UnknownHost => f.write_str("no such host"),
+            Self::TooManyListeners => f.write_str("too many listening addresses"),
+            Self::Io(error) => write!(f, "{error}"),
+        }
+    }
+}
+
+impl std::error::Error for RebindError {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        match self {
+            Self::Io(error) => Some(error),
+            _ => None,
+        }
+    }
+}
 
 /// The current and the desired addresses of the listeners.
 #[derive(Debug)]
@@ -190,10 +218,10 @@ impl PeerConnections {
         if old.is_none_or(|index| has_moved(&self.listeners[index].1, addresses)) {
             let bound = match addresses.first() {
                 Some(address) => self.bind_at(port, &endpoint, *address),
-                None => Err("no such host".to_owned()),
+                None => Err(RebindError::UnknownHost),
             };
-            if let Err(reason) = bound {
-                self.retry_bind_later(port, &endpoint, &reason, now_ms);
+            if let Err(error) = bound {
+                self.retry_bind_later(port, &endpoint, &error.to_string(), now_ms);
                 return;
             }
             if let Some(index) = old {
@@ -221,11 +249,11 @@ impl PeerConnections {
         port: PeerPort,
         endpoint: &HostPort,
         address: SocketAddr,
-    ) -> Result<(), String> {
+    ) -> Result<(), RebindError> {
         let free = self.listeners.iter().position(|(_, listener)| listener.is_closed());
         let index = free.unwrap_or(self.listeners.len());
         if index >= LISTENERS_MAX {
-            return Err("too many listening addresses".to_owned());
+            return Err(RebindError::TooManyListeners);
         }
 
         let mut bound = PortListener::bind(address, None);
@@ -233,13 +261,13 @@ impl PeerConnections {
             self.close_unwanted(|_, old| old.address().port() == address.port());
             bound = PortListener::bind(address, None);
         }
-        let mut listener = bound.map_err(|error| error.to_string())?;
+        let mut listener = bound.map_err(RebindError::Io)?;
         let registered = self.registry.register(
             listener.source(),
             Token(FIRST_PEER_TOKEN + index),
             Interest::READABLE,
         );
-        registered.map_err(|error| error.to_string())?;
+        registered.map_err(RebindError::Io)?;
 
         log::info!("peers: listening port={port:?} address={}", listener.address());
         self.rebind.moved = true;

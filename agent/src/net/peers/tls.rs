@@ -15,7 +15,7 @@ use super::exchange;
 use super::link::{LinkPhase, PeerCertificate, PeerLink};
 use super::unreachable::DialFailure;
 use super::{PeerConnections, PeerEvent, token_of};
-use crate::net::certificates::{CertificateWatcher, LoadedCertificates};
+use crate::net::certificates::{CertificateWatcher, ExpiredCertificate, LoadedCertificates};
 use crate::net::socket_activation;
 use crate::net::stream::{HandshakeStepResult, SocketStream, TLS_FIRST_BYTE};
 use crate::settings::{PortKind, QuorumTls};
@@ -87,7 +87,7 @@ impl PeerConnections {
     ///
     /// # Errors
     /// Fails if the new certificate has expired. The current certificates then stay in use.
-    pub fn set_certificates(&mut self, new: LoadedCertificates) -> Result<(), String> {
+    pub fn set_certificates(&mut self, new: LoadedCertificates) -> Result<(), ExpiredCertificate> {
         match &mut self.tls {
             Some(peer_tls) => peer_tls.certificates.replace(new),
             None => Ok(()),

@@ -5,6 +5,8 @@
 
 mod users;
 
+use std::io;
+
 use crate::log_events::{NEEDS_RESTART, RELOAD_REFUSED, SETTINGS_RELOADED};
 use crate::server::sasl::SaslAuthenticator;
 use crate::service::logging;
@@ -13,12 +15,12 @@ use crate::service::systemd::SystemdNotifier;
 use crate::settings::admission::AdmissionFingerprint;
 use crate::settings::effective::{EffectiveSettings, SettingChange};
 use crate::settings::keys::ServerComponent;
-use crate::settings::{self, ServerSettings, SettingsSource};
+use crate::settings::{self, ServerSettings, SettingError, SettingsSource};
 use crate::worker::{ThreadPool, WakeFn};
 use users::UsersFileWatcher;
 
 /// The new settings, or the reason why they were rejected.
-type SettingsLoadResult = Result<Box<ServerSettings>, String>;
+type SettingsLoadResult = Result<Box<ServerSettings>, SettingError>;
 
 /// The keys that a reconfig removes from the configuration file. The last two are removed only if
 /// this server's membership entry includes a client address.
@@ -77,15 +79,15 @@ impl SettingsReloader {
     ///
     /// # Errors
     /// Fails if the worker thread cannot be started.
-    pub(super) fn begin(&mut self, systemd: &SystemdNotifier) -> Result<(), String> {
+    pub(super) fn begin(&mut self, systemd: &SystemdNotifier) -> io::Result<()> {
         self.is_reload_queued = self.pool.pending() > 0;
         if self.is_reload_queued {
             return Ok(());
         }
         systemd.reloading();
         let source = self.source.clone();
-        let read = move || settings::load(&source).map(Box::new).map_err(|error| error.to_string());
-        self.pool.run(read).map_err(|error| error.to_string())
+        let read = move || settings::load(&source).map(Box::new);
+        self.pool.run(read)
     }
 
     /// Returns the result of a finished reload, and applies any changed users to `sasl`. Call this
