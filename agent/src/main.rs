@@ -13,7 +13,7 @@ use zk_agent::commands::tools::json_lines::mark_incomplete;
 use zk_agent::commands::tools::run::{self, FileTool, ToolArguments, ToolError};
 use zk_agent::commands::{check, container, history, reload};
 use zk_agent::disk::directory::aside::log_dir_of;
-use zk_agent::disk::directory::folders::is_same_dir;
+use zk_agent::disk::directory::paths::is_same_dir;
 use zk_agent::service::logging;
 use zk_agent::settings::offline::OfflineSettings;
 use zk_agent::start;
@@ -117,8 +117,8 @@ fn run_in_container() -> ExitCode {
     let variables = environment();
     match container::prepare(&variables, &container::ContainerHost::current()) {
         Ok(prepared) => {
-            for remark in &prepared.warnings {
-                logging::print_message(remark);
+            for warning in &prepared.warnings {
+                logging::print_message(warning);
             }
             if let Some(error) = container::adjust_environment(&variables, &prepared) {
                 logging::print_message(&format!(

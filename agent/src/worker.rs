@@ -235,7 +235,7 @@ impl<R: Send + 'static> ThreadPool<R> {
 
 impl<R: Send + 'static> fmt::Debug for ThreadPool<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Pool({}, {} pending)", self.name, self.pending)
+        write!(f, "ThreadPool({}, {} pending)", self.name, self.pending)
     }
 }
 

@@ -6,8 +6,8 @@
 
 use std::os::unix::fs::MetadataExt;
 
-use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::identity::DirectoryIdentity;
+use crate::disk::directory::paths::DataPaths;
 
 /// The two halves of the random ID in a data directory's `identity` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,9 +21,9 @@ pub struct DirectoryId {
 
 impl DirectoryId {
     /// Reads the ID of a data directory. Returns `None` if the `identity` file cannot be read.
-    pub fn read(folders: &DataPaths) -> Option<DirectoryId> {
-        let random = DirectoryIdentity::load(&folders.identity_path()).ok()??.cluster;
-        let inode = folders.data.metadata().ok()?.ino();
+    pub fn read(paths: &DataPaths) -> Option<DirectoryId> {
+        let random = DirectoryIdentity::load(&paths.identity_path()).ok()??.cluster;
+        let inode = paths.data.metadata().ok()?.ino();
         Some(DirectoryId { public: random as u64 ^ inode, backup_token: (random >> 64) as i64 })
     }
 

@@ -7,7 +7,7 @@ use zk_core::Now;
 
 use crate::admin::directory_id::DirectoryId;
 use crate::admin::ensemble::EnsembleInfo;
-use crate::disk::directory::folders::DataPaths;
+use crate::disk::directory::paths::DataPaths;
 use crate::metrics::readings::MetricsBaseline;
 use crate::metrics::tls::TlsMetrics;
 use crate::settings::ServerSettings;

@@ -14,8 +14,8 @@ use crate::commands::tools::backup_writer::{
     BackupOptions, BackupSummary, stream_backup, write_backup,
 };
 use crate::commands::tools::run::ToolError;
-use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::layout::list_segments;
+use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::IoContext;
 use crate::history::HistoryMoment;
 use crate::settings::offline::OfflineSettings;
@@ -58,7 +58,7 @@ pub fn run(
         keep,
         now_ms: clock::now().wall_ms,
     };
-    let BackupSummary { path, zxid, znodes, removed, member_id: member } = if to_stdout {
+    let BackupSummary { path, zxid, znodes, removed, member_id } = if to_stdout {
         let written = stream_backup(&options, past_state, &settings.core, &mut stdout().lock())?;
         sync_stdout().context("sync", Path::new("standard output"))?;
         written
@@ -71,7 +71,7 @@ pub fn run(
     }
     if is_newest
         && through.is_none()
-        && let Some(member) = member
+        && let Some(member) = member_id
     {
         print_notice(&format!(
             "warning: server {member} is not serving or cannot be reached, so its latest \

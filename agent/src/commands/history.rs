@@ -15,8 +15,8 @@ use super::server_query::committed_zxid;
 use super::tools::json_lines::{write_subtree, write_znode};
 use super::tools::run::ToolError;
 use super::tools::stored_state::StoredState;
-use crate::disk::directory::folders::{DataPaths, LOCK};
 use crate::disk::directory::identity::DirectoryIdentity;
+use crate::disk::directory::paths::{DataPaths, LOCK};
 use crate::disk::error::IoContext;
 use crate::history::deletions::{DeletionRun, newest_run};
 use crate::history::list::{ChangeList, HistoryQuery};
@@ -165,20 +165,20 @@ fn warn_if_in_future(moment: HistoryMoment) {
     }
 }
 
-fn folders(settings: &OfflineSettings) -> DataPaths {
+fn paths(settings: &OfflineSettings) -> DataPaths {
     DataPaths::for_reading(&settings.data_dir, Some(&settings.log_dir))
 }
 
 /// Waits until the server has applied a transaction from `session`. This proves that its files
 /// belong to the same ensemble as the session, and contain all earlier transactions.
 fn wait_for_txn(settings: &OfflineSettings, session: i64) -> Result<(), HistoryError> {
-    let folders = &folders(settings);
+    let paths = &paths(settings);
     let started = Instant::now();
     loop {
         let is_last_attempt = started.elapsed() > LAG_MAX;
-        let is_running = is_locked(&folders.data.join(LOCK));
+        let is_running = is_locked(&paths.data.join(LOCK));
         let through = if is_running { committed_zxid(settings) } else { None };
-        let search = HistorySearch { folders, through, should_continue: &|_| true };
+        let search = HistorySearch { paths, through, should_continue: &|_| true };
         if search.run(|history| history.has_recent_txn_of(session))? {
             return Ok(());
         }
@@ -196,11 +196,11 @@ fn search<T>(
     work: impl FnOnce(HistorySearch<'_>) -> Result<T, HistoryError>,
 ) -> Result<T, HistoryError> {
     lower_thread_priority(NICE);
-    let folders = &folders(settings);
+    let paths = &paths(settings);
     let dir = settings.data_dir.display();
-    let is_running = is_locked(&folders.data.join(LOCK));
+    let is_running = is_locked(&paths.data.join(LOCK));
     let through = if is_running { committed_zxid(settings) } else { None };
-    match DirectoryIdentity::load(&folders.identity_path())? {
+    match DirectoryIdentity::load(&paths.identity_path())? {
         Some(identity) if through.is_none() && identity.ensemble.is_some() => {
             print_message(&format!(
                 "warning: the member that uses {dir} is not serving or cannot be reached, so it may be \
@@ -225,7 +225,7 @@ fn search<T>(
         true
     };
 
-    let result = work(HistorySearch { folders, through, should_continue: &on_segment });
+    let result = work(HistorySearch { paths, through, should_continue: &on_segment });
     show_progress("");
     result
 }

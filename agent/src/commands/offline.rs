@@ -7,8 +7,8 @@ use zk_wire::tool_output::ASIDE_DIRECTORY;
 use super::tools::run::ToolError;
 use super::{backup, recover};
 use crate::disk::directory::aside::set_aside;
-use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::moving::move_data;
+use crate::disk::directory::paths::DataPaths;
 use crate::history::HistoryMoment;
 use crate::settings::offline::OfflineSettings;
 use crate::sys::clock;
@@ -37,20 +37,20 @@ pub fn run(
     print_notice: &mut dyn FnMut(&str),
 ) -> Result<String, ToolError> {
     let OfflineSettings { data_dir, log_dir, core, .. } = settings;
-    let folders = DataPaths::new(data_dir, Some(log_dir));
+    let paths = DataPaths::new(data_dir, Some(log_dir));
     let data = data_dir.display();
     let log = log_dir.display();
     Ok(match job {
         DirectoryJob::Backup { to, keep, before } => {
             backup::run(settings, to, *keep, *before, print_notice)?
         }
-        DirectoryJob::Recover(options) => recover::run(&folders, core, options, print_notice)?,
+        DirectoryJob::Recover(options) => recover::run(&paths, core, options, print_notice)?,
         DirectoryJob::SetAside => match set_aside(data_dir, Some(log_dir), clock::now().wall_ms)? {
             Some(aside) => format!("{ASIDE_DIRECTORY}{}\n", aside.display()),
             None => format!("{data} holds no data\n"),
         },
         DirectoryJob::MoveData { from, from_log } => {
-            match move_data(&folders, from.as_deref(), from_log.as_deref())? {
+            match move_data(&paths, from.as_deref(), from_log.as_deref())? {
                 Some(old) => format!(
                     "moved from={} from_log={} dataDir={data} dataLogDir={log}\n",
                     old.data_dir.display(),

@@ -19,9 +19,9 @@ use crate::disk::apache::file_names::ApacheFiles;
 use crate::disk::apache::import::read_epoch;
 use crate::disk::apache::log::{ApacheLogReader, NextRecord};
 use crate::disk::directory::extent::LogExtent;
-use crate::disk::directory::folders::{DataPaths, EPOCHS, IDENTITY};
 use crate::disk::directory::identity::{DirectoryIdentity, EPOCH_MAX, load_epochs, save_epochs};
 use crate::disk::directory::layout::{list_snapshots, snapshot_path};
+use crate::disk::directory::paths::{DataPaths, EPOCHS, IDENTITY};
 use crate::disk::directory::{aside, completeness, provenance};
 use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::files;
@@ -84,7 +84,7 @@ pub struct RecoverOptions {
 /// Fails if a server is using the directory, the source cannot be loaded, or the requested epoch is
 /// out of range.
 pub fn run(
-    folders: &DataPaths,
+    paths: &DataPaths,
     config: &Config,
     options: &RecoverOptions,
     print_notice: &mut dyn FnMut(&str),
@@ -92,32 +92,31 @@ pub fn run(
     // The data is unreadable while a directory swap is unfinished, so even a dry run completes the
     // swap, just as the server would at startup.
     let mut _locks = Vec::new();
-    if !options.dry_run || aside::is_unfinished(folders)? {
-        _locks = folders.lock()?;
-        aside::finish(folders)?;
+    if !options.dry_run || aside::is_unfinished(paths)? {
+        _locks = paths.lock()?;
+        aside::finish(paths)?;
     }
-    if options.if_empty && (has_data(folders)? || completeness::check_directories(folders).is_err())
-    {
+    if options.if_empty && (has_data(paths)? || completeness::check_directories(paths).is_err()) {
         if options.json {
             return Ok(RecoverReport::default().into_json_line());
         }
-        return Ok(format!("{} has data, which stays\n", folders.data_dir.display()));
+        return Ok(format!("{} has data, which stays\n", paths.data_dir.display()));
     }
 
-    let StoredState { mut recovered, last_txn, startup_error } = load(folders, config, options)?;
-    let warning = startup_error.map(|lack| lack.cause());
+    let StoredState { mut recovered, last_txn, startup_error } = load(paths, config, options)?;
+    let warning = startup_error.map(|error| error.cause());
     if let Some(cause) = &warning {
         print_notice(&format!("warning: {cause}"));
     }
-    let (members, old_cluster) = membership(folders);
+    let (members, old_cluster) = membership(paths);
     let all_znodes = recovered.tree.len();
     let found_znodes = count_client_znodes(&recovered.tree);
     let zxid = recovered.tree.last_zxid();
     let time_ms = newest_time_ms(&recovered, last_txn.as_deref());
 
-    let epoch = highest_epoch(folders).max(recovered.epochs.accepted).max(zxid.epoch());
+    let epoch = highest_epoch(paths).max(recovered.epochs.accepted).max(zxid.epoch());
     let new_epoch = options.epoch.unwrap_or(epoch + EPOCH_INCREMENT);
-    check_epoch(folders, epoch, new_epoch)?;
+    check_epoch(paths, epoch, new_epoch)?;
     begin_epoch(&mut recovered, new_epoch);
     let tree = &recovered.tree;
     let reserved = tree.find("/zookeeper").map_or(0, |number| 1 + tree.descendants(number));
@@ -127,7 +126,7 @@ pub fn run(
     let aside = if options.dry_run {
         None
     } else {
-        aside::swap_data(folders, now_ms, |dir| {
+        aside::swap_data(paths, now_ms, |dir| {
             write_data_dir(&mut recovered, old_cluster, dir, now_ms)
         })?
     };
@@ -158,8 +157,8 @@ pub fn run(
     ))
 }
 
-fn check_epoch(folders: &DataPaths, epoch: i64, new_epoch: i64) -> Result<()> {
-    let minimum = if is_unused(folders, epoch) { epoch } else { epoch + 1 };
+fn check_epoch(paths: &DataPaths, epoch: i64, new_epoch: i64) -> Result<()> {
+    let minimum = if is_unused(paths, epoch) { epoch } else { epoch + 1 };
     if (minimum..EPOCH_MAX).contains(&new_epoch) {
         return Ok(());
     }
@@ -172,9 +171,9 @@ fn check_epoch(folders: &DataPaths, epoch: i64, new_epoch: i64) -> Result<()> {
 }
 
 /// Returns the stored membership and ensemble ID. Missing or unreadable files yield default values.
-fn membership(folders: &DataPaths) -> (Option<String>, EnsembleId) {
-    let list = provenance::load(&folders.data).ok().and_then(|stored| stored.list);
-    let identity = DirectoryIdentity::load(&folders.identity_path()).ok().flatten();
+fn membership(paths: &DataPaths) -> (Option<String>, EnsembleId) {
+    let list = provenance::load(&paths.data).ok().and_then(|stored| stored.list);
+    let identity = DirectoryIdentity::load(&paths.identity_path()).ok().flatten();
     let (id, agreed) = identity.and_then(|identity| identity.ensemble).unwrap_or_default();
     (list.map(|list| list.committed.text), EnsembleId { id, agreed })
 }
@@ -228,20 +227,20 @@ fn txn_of_backup(backup: &DataPaths, zxid: Zxid) -> Option<Vec<u8>> {
 }
 
 /// Returns whether the directories have ever stored a transaction or a snapshot.
-fn has_data(folders: &DataPaths) -> Result<bool> {
-    let mut found = !list_snapshots(&folders.data)?.is_empty()
-        || completeness::stored_zxid(folders)? != Zxid::ZERO;
-    for dir in [&folders.zookeeper_data, &folders.zookeeper_logs] {
+fn has_data(paths: &DataPaths) -> Result<bool> {
+    let mut found =
+        !list_snapshots(&paths.data)?.is_empty() || completeness::stored_zxid(paths)? != Zxid::ZERO;
+    for dir in [&paths.zookeeper_data, &paths.zookeeper_logs] {
         found |= !ApacheFiles::list(dir).context("list", dir)?.is_empty();
     }
-    let SegmentSet { segments, unfinished } = SegmentSet::list(&folders.logs)?;
+    let SegmentSet { segments, unfinished } = SegmentSet::list(&paths.logs)?;
     let is_used = segments.iter().any(|segment| segment.first.is_some() || segment.header.is_err());
     Ok(found || is_used || unfinished.is_some())
 }
 
 /// Returns the highest epoch in any readable file, including files that were set aside.
-fn highest_epoch(folders: &DataPaths) -> i64 {
-    let aside = std::fs::read_dir(&folders.data).into_iter().flatten().flatten();
+fn highest_epoch(paths: &DataPaths) -> i64 {
+    let aside = std::fs::read_dir(&paths.data).into_iter().flatten().flatten();
     let dirs = aside
         .map(|entry| entry.path())
         .filter(|path| path.is_dir() && !path.ends_with(aside::PREPARED));
@@ -249,8 +248,8 @@ fn highest_epoch(folders: &DataPaths) -> i64 {
         let accepted = load_epochs(&dir.join(EPOCHS)).ok().flatten().map(|epochs| epochs.accepted);
         accepted.max(LogExtent::load(&dir).ok().flatten().map(|extent| extent.zxid.epoch()))
     };
-    let zookeeper_epoch = read_epoch(&folders.zookeeper_data.join("acceptedEpoch")).ok().flatten();
-    dirs.chain([folders.data.clone()])
+    let zookeeper_epoch = read_epoch(&paths.zookeeper_data.join("acceptedEpoch")).ok().flatten();
+    dirs.chain([paths.data.clone()])
         .filter_map(stored_epoch)
         .chain(zookeeper_epoch)
         .max()
@@ -259,10 +258,10 @@ fn highest_epoch(folders: &DataPaths) -> i64 {
 
 /// Returns whether an earlier recovery created the directory with `epoch` and no server has used it
 /// since. In that case, it is safe to repeat the command with the same epoch.
-fn is_unused(folders: &DataPaths, epoch: i64) -> bool {
-    let identity = DirectoryIdentity::load(&folders.identity_path()).ok().flatten();
+fn is_unused(paths: &DataPaths, epoch: i64) -> bool {
+    let identity = DirectoryIdentity::load(&paths.identity_path()).ok().flatten();
     identity.is_some_and(|identity| identity.recovered_epoch == Some(epoch))
-        && matches!(LogExtent::load(&folders.data), Ok(Some(LogExtent { has_log: false, .. })))
+        && matches!(LogExtent::load(&paths.data), Ok(Some(LogExtent { has_log: false, .. })))
 }
 
 /// Returns the time of the last transaction. If only a snapshot is available, falls back to the

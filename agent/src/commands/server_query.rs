@@ -13,7 +13,7 @@ use zk_wire::status::{MemberStatus, ServerStatus};
 
 use crate::admin::directory_id::DirectoryId;
 use crate::disk::directory::extent::wait_until_logged;
-use crate::disk::directory::folders::{DataPaths, LOCK};
+use crate::disk::directory::paths::{DataPaths, LOCK};
 use crate::settings::ClientTlsSettings;
 use crate::settings::offline::OfflineSettings;
 use crate::sys::file::is_locked;
@@ -28,12 +28,12 @@ const RESPONSE_BYTES_MAX: u64 = 64 << 10;
 ///
 /// Returns `None` if the data directory's server is not serving on the configured port.
 pub fn committed_zxid(settings: &OfflineSettings) -> Option<Zxid> {
-    let folders = DataPaths::new(&settings.data_dir, Some(&settings.log_dir));
-    if !is_served_on_port(settings, &folders) {
+    let paths = DataPaths::new(&settings.data_dir, Some(&settings.log_dir));
+    if !is_served_on_port(settings, &paths) {
         return None;
     }
     let applied = ServerStatus::parse(&query(settings, b"srvr")?).zxid?;
-    wait_until_logged(&folders, applied);
+    wait_until_logged(&paths, applied);
     Some(applied)
 }
 
@@ -46,15 +46,15 @@ pub fn report_backup(settings: &OfflineSettings) {
     }
 }
 
-fn is_served_on_port(settings: &OfflineSettings, folders: &DataPaths) -> bool {
-    if !is_locked(&folders.data.join(LOCK)) {
+fn is_served_on_port(settings: &OfflineSettings, paths: &DataPaths) -> bool {
+    if !is_locked(&paths.data.join(LOCK)) {
         return false;
     }
     let Some(response) = query(settings, b"self") else { return false };
     let Some(status) = MemberStatus::parse(&response) else { return false };
     match status.directory {
         Some(served) => {
-            DirectoryId::read(folders).is_some_and(|directory| directory.public_id() == served)
+            DirectoryId::read(paths).is_some_and(|directory| directory.public_id() == served)
         }
         // An older release, which may still be running during an upgrade, does not report its
         // directory.

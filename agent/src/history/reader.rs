@@ -11,8 +11,8 @@ use super::error::{HistoryError, Result};
 use super::moment::HistoryMoment;
 use super::segments::{HistoryFiles, HistoryGap, HistorySegment, HistoryVisitor};
 use crate::disk::directory::completeness;
-use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::identity::DirectoryIdentity;
+use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{DiskError, IoContext};
 use crate::disk::files::exists;
 use crate::disk::log::writer::IDLE_MARK_DELAY;
@@ -24,7 +24,7 @@ const ATTEMPTS_MAX: u32 = 10;
 /// The location and limits of a history search.
 #[derive(Clone, Copy)]
 pub struct HistorySearch<'a> {
-    pub folders: &'a DataPaths,
+    pub paths: &'a DataPaths,
     /// The last transaction to include, or `None` to read to the end of the log.
     pub through: Option<Zxid>,
     /// A callback that receives the size of each segment before it is read, and returns `false` to
@@ -81,36 +81,36 @@ impl HistorySearch<'_> {
 
 impl<'a> HistoryReader<'a> {
     fn open(search: HistorySearch<'a>) -> Result<HistoryReader<'a>> {
-        let folders = search.folders;
-        let dir = folders.data_dir.display();
-        let Some(identity) = DirectoryIdentity::load(&folders.identity_path())? else {
+        let paths = search.paths;
+        let dir = paths.data_dir.display();
+        let Some(identity) = DirectoryIdentity::load(&paths.identity_path())? else {
             let remedy = "specify the server's configuration file with --config";
             return Err(refusal(format!("{dir} contains no zk-agent data"), remedy));
         };
-        completeness::check_directories(folders)?;
-        if exists(&folders.data.join("rewrite"))? {
+        completeness::check_directories(paths)?;
+        if exists(&paths.data.join("rewrite"))? {
             let detail = format!("the data in {dir} is being truncated or replaced");
             return Err(refusal(detail, "try again when the server is serving clients"));
         }
 
-        let files = HistoryFiles::list(folders, identity.cluster)?;
+        let files = HistoryFiles::list(paths, identity.cluster)?;
         let newest = files.newest_snapshot();
-        let began = files.base_zxid();
+        let log_base = files.base_zxid();
         let HistoryFiles { snapshots, segments, gaps, damage } = files;
         let current = segments.last().filter(|segment| segment.end.is_none());
         let mut bases = vec![(Zxid::ZERO, None)];
         bases.extend(snapshots.into_iter().map(|(zxid, path)| (zxid, Some(path))));
-        bases.retain(|(zxid, _)| *zxid >= began);
+        bases.retain(|(zxid, _)| *zxid >= log_base);
 
         let last = match search.through {
             Some(through) => through,
             None => {
                 let logged = current.map_or(Ok(newest), HistorySegment::last)?;
-                logged.max(completeness::stored_zxid(folders)?)
+                logged.max(completeness::stored_zxid(paths)?)
             }
         };
         if current.is_none() && last.counter() != 0 {
-            completeness::check_end(folders, newest, last, false)?;
+            completeness::check_end(paths, newest, last, false)?;
         }
 
         let oldest_base = if damage.is_none() { bases.first() } else { None };
@@ -119,7 +119,7 @@ impl<'a> HistoryReader<'a> {
                 (*zxid, modified_ms(&path.metadata().context("read", path)?))
             }
             Some((zxid, None)) => (*zxid, identity.created_ms),
-            None => (began, crate::sys::clock::now().wall_ms),
+            None => (log_base, crate::sys::clock::now().wall_ms),
         };
         let cluster = identity.cluster;
         let txns = next_zxid(base)..next_zxid(last.max(base));

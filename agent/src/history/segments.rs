@@ -9,9 +9,9 @@ use std::path::PathBuf;
 
 use zk_wire::Zxid;
 
-use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::layout::list_snapshots;
 use crate::disk::directory::past::list_past;
+use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{DiskError, Result};
 use crate::disk::log::segment_set::{ListedSegment, LogItem, SegmentSet};
 
@@ -66,12 +66,12 @@ pub struct HistoryFiles {
 
 impl HistoryFiles {
     /// Lists the history files, going back in time until a file cannot be read.
-    pub fn list(folders: &DataPaths, cluster: u128) -> Result<HistoryFiles> {
+    pub fn list(paths: &DataPaths, cluster: u128) -> Result<HistoryFiles> {
         let mut files = HistoryFiles::default();
-        let current = SegmentSet::list(&folders.logs)?;
-        files.snapshots = list_snapshots(&folders.data)?;
+        let current = SegmentSet::list(&paths.logs)?;
+        files.snapshots = list_snapshots(&paths.data)?;
         files.prepend(current, None, cluster)?;
-        for past in list_past(folders)?.into_iter().rev() {
+        for past in list_past(paths)?.into_iter().rev() {
             let gap = HistoryGap { after: past.through, through: files.base_zxid() };
             if files.damage.is_some() || past.segments.is_empty() || gap.after > gap.through {
                 break;

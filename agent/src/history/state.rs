@@ -35,7 +35,7 @@ pub fn load_before(
     };
     history.read(Zxid(base.0 + 1)..zxid, &mut replay)?;
     let txn = load.newest_txn.filter(|txn| !txn.is_empty());
-    let epochs = load_epochs(&history.search.folders.epochs_path())?.unwrap_or_default();
+    let epochs = load_epochs(&history.search.paths.epochs_path())?.unwrap_or_default();
     let state = LoadedState { epochs, ..load.loader.finish() };
 
     // A snapshot from a ZooKeeper leader is fuzzy, so it may include the effects of later

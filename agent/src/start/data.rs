@@ -9,9 +9,9 @@ use zk_wire::Zxid;
 
 use super::{ServerError, random_seed, system_error};
 use crate::disk::directory::completeness::has_new_log_disk;
-use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::identity::{DirectoryIdentity, load_epochs};
 use crate::disk::directory::layout::LOCK_PAUSE;
+use crate::disk::directory::paths::DataPaths;
 use crate::disk::directory::{aside, provenance};
 use crate::disk::recovery::load::{LoadSummary, load, without_data};
 use crate::disk::recovery::lost_files;
@@ -46,13 +46,13 @@ pub fn recover(
     let server_id = config.ensemble.as_ref().map_or(0, |ensemble| ensemble.me);
     let wall_ms = clock::now().wall_ms;
     let pause = || std::thread::sleep(LOCK_PAUSE);
-    let folders = DataPaths::new(&settings.data_dir, log_dir);
-    let prepare = |folders: &DataPaths| lost_files::recreate(folders, &config);
+    let paths = DataPaths::new(&settings.data_dir, log_dir);
+    let prepare = |paths: &DataPaths| lost_files::recreate(paths, &config);
     let opened =
         DataDir::open_waiting(&settings.data_dir, log_dir, server_id, wall_ms, prepare, pause);
     let mut dir = match opened {
-        Err(DiskError::Inconsistent { .. }) if may_repair_log(&folders, &config, wall_ms)? => {
-            DataDir::open_for_repair(folders, server_id, wall_ms)?
+        Err(DiskError::Inconsistent { .. }) if may_repair_log(&paths, &config, wall_ms)? => {
+            DataDir::open_for_repair(paths, server_id, wall_ms)?
         }
         opened => opened?,
     };
@@ -113,12 +113,12 @@ pub fn recover(
 }
 
 /// Returns whether this member has a new log disk and may fetch its data from the other members.
-fn may_repair_log(folders: &DataPaths, config: &Config, wall_ms: i64) -> Result<bool, DiskError> {
-    if !has_new_log_disk(folders)? {
+fn may_repair_log(paths: &DataPaths, config: &Config, wall_ms: i64) -> Result<bool, DiskError> {
+    if !has_new_log_disk(paths)? {
         return Ok(false);
     }
-    let epochs = load_epochs(&folders.epochs_path())?.unwrap_or_default();
-    Ok(provenance::load(&folders.data)?.on_damage(config, epochs, wall_ms).is_ok())
+    let epochs = load_epochs(&paths.epochs_path())?.unwrap_or_default();
+    Ok(provenance::load(&paths.data)?.on_damage(config, epochs, wall_ms).is_ok())
 }
 
 /// Loads and verifies the data. Returns `None` if the existing files must be set aside.
@@ -133,7 +133,7 @@ fn verify(
         stored.on_recovered(epoch, id as u64);
     }
 
-    let loaded = if has_new_log_disk(dir.folders())? {
+    let loaded = if has_new_log_disk(dir.paths())? {
         let detail = format!("{} holds no log, but this server had one", dir.logs().display());
         Err(DiskError::Damaged { detail, remedy: "mount dataLogDir".to_owned() })
     } else {

@@ -8,7 +8,7 @@ use nix::unistd::{AccessFlags, Uid, User, eaccess, geteuid};
 
 use super::ServerError;
 use crate::disk::directory::extent::LogExtent;
-use crate::disk::directory::folders::{AGENT_DIR, ZOOKEEPER_DIR};
+use crate::disk::directory::paths::{AGENT_DIR, ZOOKEEPER_DIR};
 use crate::settings::ServerSettings;
 
 /// ZooKeeper's exit code for an inaccessible data directory.

@@ -208,9 +208,9 @@ pub fn assemble(
 
     let mut passed = PassedSockets::take().map_err(ServerError::Sockets)?;
     let handed_over = std::mem::take(&mut passed.handed_over);
-    let mut arrived =
+    let mut inherited =
         InheritedConnections::take(handed_over, &AdmissionFingerprint::of(&settings), descriptors);
-    ports::apply_restrictions(&mut passed, &mut arrived);
+    ports::apply_restrictions(&mut passed, &mut inherited);
 
     // Bind the ports before the potentially slow recovery, so that conflicts are reported early.
     let ports = open_ports(&settings, &mut passed)?;
@@ -230,7 +230,8 @@ pub fn assemble(
     directories::warn_of_data_left_behind(&settings, source.state_dir.as_deref());
     let members = membership(&settings, wake)?;
     let (core, disk, loaded, epoch) = data::recover(&settings, wake)?;
-    let adopted = arrived.and_then(|arrived| arrived.on_loaded(disk.dir().identity().cluster));
+    let adopted =
+        inherited.and_then(|inherited| inherited.on_loaded(disk.dir().identity().cluster));
     warn_of_ttls(&core);
 
     let mut clients = ClientTable::new(settings.limits.clone(), descriptors as usize);
@@ -243,16 +244,17 @@ pub fn assemble(
         PeerFrontend::new(links, members.expect("a server with peers has a membership"))
     });
     let core = CoreDriver::new(core, loaded.wants_snapshot);
-    let manager = ServiceLifecycle::new(systemd, AuditLog::new(settings.core.audit), signals);
+    let lifecycle = ServiceLifecycle::new(systemd, AuditLog::new(settings.core.audit), signals);
     let reloader = SettingsReloader::new(source.clone(), &settings, wake);
     let info = ServerInfo { secure_address, ..ServerInfo::new(&settings, address, epoch, started) };
     let id = info.ensemble.as_ref().map_or(0, |ensemble| ensemble.my_id);
-    let operators = AdminFrontend::new(info, LoopMeters::new(loaded), settings.whitelist, admin);
+    let admin_frontend =
+        AdminFrontend::new(info, LoopMeters::new(loaded), settings.whitelist, admin);
     let mut server = RunningServer::new(
         poll,
         (core, disk, memory),
         (clients, peers),
-        (manager, reloader, operators),
+        (lifecycle, reloader, admin_frontend),
     )
     .map_err(system_error("register with the poll"))?;
 

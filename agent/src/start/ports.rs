@@ -21,14 +21,14 @@ use crate::worker::WakeFn;
 /// Closes the previous process's sockets if the unit's network restrictions have changed.
 pub(super) fn apply_restrictions(
     passed: &mut PassedSockets,
-    arrived: &mut Option<InheritedConnections>,
+    inherited: &mut Option<InheritedConnections>,
 ) {
     let Some(restrictions) = NetworkRestrictions::from_environment() else { return };
     if !restrictions.have_changed() {
         return;
     }
     let reason = "the unit's network restrictions have changed or cannot apply to kept sockets";
-    if let Some(connections) = arrived.take() {
+    if let Some(connections) = inherited.take() {
         connections.discard(reason);
     }
     let listeners = passed.close_kept();

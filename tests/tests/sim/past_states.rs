@@ -172,7 +172,7 @@ fn the_state_before_each_zxid_is_the_one_that_was_served() {
         let after = base.map_or(Zxid::ZERO, |base| write_replaced_log(&mut dir, &world, base));
         write_files(&mut dir, disk, after, &mut Rng::new(seed));
         let through = Some(applied);
-        let search = HistorySearch { folders: dir.folders(), through, should_continue: &|_| true };
+        let search = HistorySearch { paths: dir.paths(), through, should_continue: &|_| true };
         states +=
             compare(&world, search, HistoryGap { after, through: base.unwrap_or_default() }, seed);
         cut += cuts(disk);

@@ -37,8 +37,8 @@ pub fn history(
         return Err(busy.with_header("Retry-After", "5"));
     };
 
-    let (folders, through) = shared.queries.ask(|view| {
-        (view.disk.dir().folders().clone(), view.is_serving().then(|| view.core.tree().last_zxid()))
+    let (paths, through) = shared.queries.ask(|view| {
+        (view.disk.dir().paths().clone(), view.is_serving().then(|| view.core.tree().last_zxid()))
     })?;
     let Some(applied) = through else {
         return Err(HttpResponse::error(
@@ -46,11 +46,11 @@ pub fn history(
             "this server is not serving requests; ask another member",
         ));
     };
-    wait_until_logged(&folders, applied);
+    wait_until_logged(&paths, applied);
 
     let started = Instant::now();
     let search = HistorySearch {
-        folders: &folders,
+        paths: &paths,
         through,
         should_continue: &|_| started.elapsed() < SEARCH_TIMEOUT,
     };

@@ -444,8 +444,8 @@ pub fn overridden_variable_warnings(given: &EnvVariables, file: &Path) -> Vec<St
             && (has_image_prefix(name) || JAVA_OPTIONS.contains(&name.as_str()))
             && !STILL_APPLIED.contains(&name.as_str())
     };
-    let remark = |(name, _)| format!("${name} has no effect: {} is used instead", file.display());
-    given.iter().filter(is_overridden).map(remark).collect()
+    let warning = |(name, _)| format!("${name} has no effect: {} is used instead", file.display());
+    given.iter().filter(is_overridden).map(warning).collect()
 }
 
 #[cfg(test)]

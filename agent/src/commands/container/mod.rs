@@ -88,8 +88,8 @@ impl PreparedConfig {
         PreparedConfig { config, warnings, runtime_directory: None }
     }
 
-    fn with_warning(mut self, remark: String) -> PreparedConfig {
-        self.warnings.push(remark);
+    fn with_warning(mut self, warning: String) -> PreparedConfig {
+        self.warnings.push(warning);
         self
     }
 }
@@ -229,8 +229,8 @@ pub fn prepare(variables: &EnvVariables, host: &ContainerHost) -> Result<Prepare
     let mounted = directory.join("zoo.cfg");
     let is_mounted = mounted.is_file();
     let mut prepared = if is_mounted {
-        let remarks = images::overridden_variable_warnings(variables, &mounted);
-        PreparedConfig::new(mounted, remarks)
+        let warnings = images::overridden_variable_warnings(variables, &mounted);
+        PreparedConfig::new(mounted, warnings)
     } else {
         generate(variables, host, &[])?
     };
@@ -289,8 +289,8 @@ fn generate(
     if let Some(reason) = unusable_confluent_id(given, &requested, &data) {
         let mut reduced = given.clone();
         reduced.remove(CONFLUENT_ID);
-        let remark = format!("${CONFLUENT_ID} has no effect: {reason}");
-        return generate(&reduced, host, rejected).map(|prepared| prepared.with_warning(remark));
+        let warning = format!("${CONFLUENT_ID} has no effect: {reason}");
+        return generate(&reduced, host, rejected).map(|prepared| prepared.with_warning(warning));
     }
 
     let extra = extra_members(&requested);

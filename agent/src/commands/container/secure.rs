@@ -115,8 +115,8 @@ pub fn from_variables(variables: &EnvVariables, conf: &Path) -> Result<SecurityS
             QUORUM if is_on => secure.add_quorum(variables, conf)?,
             _ => {
                 let given = details.iter().find(|name| file_or_text(variables, name).is_some());
-                let remark = |name| format!("${name} has no effect: ${switch} is not yes");
-                secure.warnings.extend(given.map(remark));
+                let warning = |name| format!("${name} has no effect: ${switch} is not yes");
+                secure.warnings.extend(given.map(warning));
             }
         }
     }

@@ -15,8 +15,8 @@ use zk_wire::Zxid;
 use super::state::{load_snapshot, write_state};
 use super::stored_state::{self, BACKUP_PREFIX, StoredState, is_backup_name};
 use crate::disk::apache::export::ExportDirectory;
-use crate::disk::directory::folders::{DataPaths, timestamped_name};
 use crate::disk::directory::identity::DirectoryIdentity;
+use crate::disk::directory::paths::{DataPaths, timestamped_name};
 use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::files::create_dirs;
 use crate::disk::recovery::restore;
@@ -198,8 +198,8 @@ fn load_source(
     past: Option<StoredState>,
     config: &Config,
 ) -> Result<(StoredState, Option<i64>)> {
-    let folders = DataPaths::new(options.data_dir, Some(options.log_dir));
-    let Some(identity) = DirectoryIdentity::load(&folders.identity_path())? else {
+    let paths = DataPaths::new(options.data_dir, Some(options.log_dir));
+    let Some(identity) = DirectoryIdentity::load(&paths.identity_path())? else {
         return Err(refusal(
             format!("{} contains no zk-agent data", options.data_dir.display()),
             "specify the configuration file of a server that has been started before",
@@ -208,7 +208,7 @@ fn load_source(
     let stored = match past {
         Some(past) => past,
         None => {
-            stored_state::load_directories(&folders, options.through, config)?.require_complete()?
+            stored_state::load_directories(&paths, options.through, config)?.require_complete()?
         }
     };
     Ok((stored, (identity.server_id > 0).then_some(identity.server_id)))

@@ -17,7 +17,7 @@ use super::state::{
 use super::stored_state;
 use super::txn_format::DataDisplay;
 use super::verify::{FileVerdict, verify};
-use crate::disk::directory::folders::DataPaths;
+use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::DiskError;
 use crate::history::HistoryError;
 
@@ -234,7 +234,7 @@ fn run_export(
     let target = arguments.path.ok_or_else(|| usage("export needs a directory to write to"))?;
     // Exporting a configured server is a rollback, which must not lose any znodes. An export with
     // `--data-dir` may be meant only for inspection, so a warning is enough.
-    let ttls = match (arguments.extended_types, &arguments.data_dir) {
+    let ttl_policy = match (arguments.extended_types, &arguments.data_dir) {
         (true, _) => TtlPolicy::Allow,
         (false, Some(_)) => TtlPolicy::Warn,
         (false, None) => TtlPolicy::Reject,
@@ -242,13 +242,13 @@ fn run_export(
     let from = arguments.data_dir.or(default_dir);
     let from = from.ok_or_else(|| usage("no data directory was specified"))?;
     let source =
-        ExportSource { data_dir: &from, log_dir: arguments.log_dir.as_deref(), ttl_policy: ttls };
-    let ExportSummary { zxid, znodes, sessions, member_id, ttl_warning: ttls } =
+        ExportSource { data_dir: &from, log_dir: arguments.log_dir.as_deref(), ttl_policy };
+    let ExportSummary { zxid, znodes, sessions, member_id, ttl_warning } =
         export(source, config, &target)?;
 
-    if let Some(ttls) = ttls {
+    if let Some(warning) = ttl_warning {
         print_notice(&format!(
-            "warning: {ttls}; start ZooKeeper with -Dzookeeper.extendedTypesEnabled=true"
+            "warning: {warning}; start ZooKeeper with -Dzookeeper.extendedTypesEnabled=true"
         ));
     }
     if let Some(member) = member_id {

@@ -38,11 +38,11 @@ pub fn load_snapshot(path: &Path, config: &Config) -> Result<LoadedState> {
     let mut load = LoaderAdapter::new(config, None);
     let loaded = match detect_compression(path)? {
         None => load_native(path, &mut load),
-        Some(packing) => {
+        Some(compression) => {
             let name = path.file_name().map(|name| name.to_string_lossy().into_owned());
             let digits = name.as_deref().and_then(|name| name.split('.').nth(1));
             let zxid_from_name = digits.and_then(|digits| i64::from_str_radix(digits, 16).ok());
-            read_snapshot(path, packing, &mut load).and_then(|summary| {
+            read_snapshot(path, compression, &mut load).and_then(|summary| {
                 let zxid = zxid_from_name.map(Zxid).or(summary.last_zxid).unwrap_or(Zxid::ZERO);
                 load.snapshot_end(zxid).map_err(|error| error.to_string())
             })

@@ -9,8 +9,8 @@ use zk_wire::Zxid;
 use super::state::{detect_compression, load_snapshot};
 use crate::disk::apache::stream::open;
 use crate::disk::directory::completeness;
-use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::identity::load_epochs;
+use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::recovery::loader_adapter::LoaderAdapter;
 use crate::disk::recovery::{recover, restore, salvage};
@@ -47,25 +47,25 @@ impl StoredState {
 /// # Errors
 /// Fails if the files are unreadable or inconsistent.
 pub fn load_directories(
-    folders: &DataPaths,
+    paths: &DataPaths,
     through: Option<Zxid>,
     config: &Config,
 ) -> Result<StoredState> {
-    let initial_zxid = completeness::stored_zxid(folders)?;
+    let initial_zxid = completeness::stored_zxid(paths)?;
     let mut end = through;
     for _ in 1..ATTEMPTS_MAX {
-        if let Ok(stored) = read(folders, end, config) {
+        if let Ok(stored) = read(paths, end, config) {
             return Ok(stored);
         }
         // The tail of a log that is being written can look damaged. If the log has grown, the next
         // attempt stops at the last durable transaction.
         std::thread::sleep(crate::disk::log::writer::IDLE_MARK_DELAY);
-        let stored_zxid = completeness::stored_zxid(folders)?;
+        let stored_zxid = completeness::stored_zxid(paths)?;
         if through.is_none() {
             end = if stored_zxid == initial_zxid { None } else { Some(stored_zxid) };
         }
     }
-    read(folders, end, config)
+    read(paths, end, config)
 }
 
 /// Loads the state like [`load_directories`], but falls back to the last complete state if the
@@ -73,8 +73,8 @@ pub fn load_directories(
 ///
 /// # Errors
 /// Fails if the files are unreadable or contain no complete state.
-pub fn load_last_complete(folders: &DataPaths, config: &Config) -> Result<StoredState> {
-    let refusal = match load_directories(folders, None, config) {
+pub fn load_last_complete(paths: &DataPaths, config: &Config) -> Result<StoredState> {
+    let refusal = match load_directories(paths, None, config) {
         Err(error) if error.is_damage() || matches!(error, DiskError::InvalidMetadata { .. }) => {
             error
         }
@@ -82,18 +82,18 @@ pub fn load_last_complete(folders: &DataPaths, config: &Config) -> Result<Stored
     };
     let mut load =
         LoaderAdapter { newest_txn: Some(Vec::new()), ..LoaderAdapter::new(config, None) };
-    salvage::salvage(folders, &mut load)?;
+    salvage::salvage(paths, &mut load)?;
     // The epoch file is optional here, because recovery chooses an epoch far above that of the last
     // transaction anyway.
-    let epochs = load_epochs(&folders.epochs_path()).ok().flatten().unwrap_or_default();
+    let epochs = load_epochs(&paths.epochs_path()).ok().flatten().unwrap_or_default();
     finish(load, epochs, Some(refusal))
 }
 
-fn read(folders: &DataPaths, through: Option<Zxid>, config: &Config) -> Result<StoredState> {
-    let stored = completeness::stored_zxid(folders)?;
+fn read(paths: &DataPaths, through: Option<Zxid>, config: &Config) -> Result<StoredState> {
+    let stored = completeness::stored_zxid(paths)?;
     let mut load =
         LoaderAdapter { newest_txn: Some(Vec::new()), ..LoaderAdapter::new(config, None) };
-    let (zxid, epochs) = recover::read(folders, through, &mut load)?;
+    let (zxid, epochs) = recover::read(paths, through, &mut load)?;
     // The first zxid of an epoch has no transaction, so the log may end before it.
     if through.is_some_and(|through| zxid < through && through.counter() != 0) {
         return Err(DiskError::Inconsistent {
@@ -105,9 +105,9 @@ fn read(folders: &DataPaths, through: Option<Zxid>, config: &Config) -> Result<S
     }
 
     let needed = if through.is_some_and(|through| stored > through) { zxid } else { stored };
-    let lack = completeness::check_directories(folders)
-        .and_then(|()| completeness::check_end(folders, zxid, needed, false));
-    finish(load, epochs, lack.err())
+    let checked = completeness::check_directories(paths)
+        .and_then(|()| completeness::check_end(paths, zxid, needed, false));
+    finish(load, epochs, checked.err())
 }
 
 fn finish(
@@ -138,8 +138,10 @@ fn finish(
 /// Returns [`DiskError::Replay`] if the input is not a complete snapshot.
 pub fn load_file(path: &Path, config: &Config) -> Result<LoadedState> {
     let loaded = if path != Path::new("-") {
-        let Some(packing) = detect_compression(path)? else { return load_snapshot(path, config) };
-        restore::load(open(path, packing).context("open", path)?, config)
+        let Some(compression) = detect_compression(path)? else {
+            return load_snapshot(path, config);
+        };
+        restore::load(open(path, compression).context("open", path)?, config)
     } else if io::stdin().is_terminal() {
         Err("standard input is a terminal; redirect a backup to it".into())
     } else {

@@ -14,10 +14,10 @@ use crate::disk::directory::completeness::{
     check_directories, check_end, lost_files_remedy, stored_zxid,
 };
 use crate::disk::directory::extent::WAS_CUT;
-use crate::disk::directory::folders::{DataPaths, LOCK};
 use crate::disk::directory::identity::{DirectoryIdentity, load_epochs};
 use crate::disk::directory::layout::{list_segments, list_snapshots};
 use crate::disk::directory::past::list_past;
+use crate::disk::directory::paths::{DataPaths, LOCK};
 use crate::disk::directory::provenance;
 use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::log::segment_set::{LogItem, SegmentSet};
@@ -273,8 +273,8 @@ impl DirectoryVerifier<'_> {
         self.add_to_total(files.logs.iter().map(|(_, path)| path));
 
         let mut damaged = Vec::new();
-        for (_, path, packing) in &files.snapshots {
-            match read_snapshot(path, *packing, &mut DiscardingReplay) {
+        for (_, path, compression) in &files.snapshots {
+            match read_snapshot(path, *compression, &mut DiscardingReplay) {
                 Ok(summary) => {
                     self.report_intact(path, Some(&format!("{} znodes", summary.znodes)));
                 }

@@ -53,8 +53,8 @@ impl ApacheFiles {
             let path = entry.path();
             match parse(&entry.file_name().to_string_lossy()) {
                 ParsedFileName::Log(zxid) => files.logs.push((zxid, path)),
-                ParsedFileName::Snapshot(zxid, packing) => {
-                    files.snapshots.push((zxid, path, packing))
+                ParsedFileName::Snapshot(zxid, compression) => {
+                    files.snapshots.push((zxid, path, compression))
                 }
                 ParsedFileName::Nonstandard => files.nonstandard.push(path),
                 ParsedFileName::Other => {}

@@ -184,10 +184,10 @@ fn load_snapshot(
     replay: &mut dyn ReplayTarget,
     notes: &mut Vec<String>,
 ) -> Result<Option<Zxid>> {
-    for (zxid, path, packing) in files.snapshots.iter().rev().take(SNAPSHOT_ATTEMPTS_MAX) {
-        let complete = looks_complete(path, *packing).context("read", path)?;
+    for (zxid, path, compression) in files.snapshots.iter().rev().take(SNAPSHOT_ATTEMPTS_MAX) {
+        let complete = looks_complete(path, *compression).context("read", path)?;
         let loaded = if complete {
-            read_snapshot(path, *packing, replay).and_then(|summary| {
+            read_snapshot(path, *compression, replay).and_then(|summary| {
                 // A digest from before the snapshot's zxid does not describe its contents.
                 if let Some((digest_zxid, _)) =
                     summary.digest.filter(|(digest_zxid, _)| digest_zxid >= zxid)

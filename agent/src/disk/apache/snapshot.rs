@@ -48,9 +48,9 @@ pub struct SnapshotSummary {
 }
 
 /// Performs the same quick completeness check that ZooKeeper makes before loading a snapshot.
-pub fn looks_complete(path: &Path, packing: SnapshotCompression) -> io::Result<bool> {
-    if packing != SnapshotCompression::Plain {
-        return Ok(open(path, packing).is_ok());
+pub fn looks_complete(path: &Path, compression: SnapshotCompression) -> io::Result<bool> {
+    if compression != SnapshotCompression::Plain {
+        return Ok(open(path, compression).is_ok());
     }
     let file = File::open(path)?;
     let size = file.metadata()?.len();
@@ -68,10 +68,10 @@ pub fn looks_complete(path: &Path, packing: SnapshotCompression) -> io::Result<b
 /// Returns a message that includes the offset in the decompressed stream.
 pub fn read_snapshot(
     path: &Path,
-    packing: SnapshotCompression,
+    compression: SnapshotCompression,
     replay: &mut dyn ReplayTarget,
 ) -> Result<SnapshotSummary, String> {
-    let reader = open(path, packing).map_err(|error| error.to_string())?;
+    let reader = open(path, compression).map_err(|error| error.to_string())?;
     read_stream(reader, replay)
 }
 
@@ -302,13 +302,13 @@ pub(crate) mod tests {
         assert_eq!((none.digest, none.last_zxid), (None, None));
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("snapshot");
-        for (packing, packed) in
+        for (compression, packed) in
             [(SnapshotCompression::Gzip, gzip(&both)), (SnapshotCompression::Snappy, snappy(&both))]
         {
             std::fs::write(&path, packed).unwrap();
-            assert!(looks_complete(&path, packing).unwrap());
+            assert!(looks_complete(&path, compression).unwrap());
             let mut unpacked = CollectedState::default();
-            assert_eq!(read_snapshot(&path, packing, &mut unpacked), Ok(summary));
+            assert_eq!(read_snapshot(&path, compression, &mut unpacked), Ok(summary));
             assert_eq!(unpacked, state);
         }
         std::fs::write(&path, &both).unwrap();

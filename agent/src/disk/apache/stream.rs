@@ -135,10 +135,10 @@ pub fn invalid_data(detail: String) -> io::Error {
 ///
 /// # Errors
 /// Returns `InvalidData` if the file is not in the expected compression format.
-pub fn open(path: &Path, packing: SnapshotCompression) -> io::Result<Box<dyn Read>> {
+pub fn open(path: &Path, compression: SnapshotCompression) -> io::Result<Box<dyn Read>> {
     let file = File::open(path)?;
     crate::sys::file::advise_sequential(&file);
-    match packing {
+    match compression {
         SnapshotCompression::Plain => Ok(Box::new(file)),
         SnapshotCompression::Gzip => {
             let mut reader = BufReader::with_capacity(CHUNK_BYTES / 4, file);

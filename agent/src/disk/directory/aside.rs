@@ -8,8 +8,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::extent::{LogExtent, generation_of};
-use super::folders::{AGENT_DIR, DataPaths, LOCK, LOG_PREFIX, ZOOKEEPER_DIR, timestamped_name};
 use super::identity::{MetadataFields, append_checksum, read_metadata_file, replace_file};
+use super::paths::{AGENT_DIR, DataPaths, LOCK, LOG_PREFIX, ZOOKEEPER_DIR, timestamped_name};
 use crate::disk::error::{IoContext, Result};
 use crate::disk::files::{exists, file_names, make_dir, move_all, remove};
 
@@ -29,57 +29,57 @@ const REMEDY: &str = "remove the file, and repeat the command that was interrupt
 /// Returns [`DiskError::Locked`](crate::disk::DiskError::Locked) if the directory is in use, even
 /// by this process.
 pub fn set_aside(data_dir: &Path, log_dir: Option<&Path>, wall_ms: i64) -> Result<Option<PathBuf>> {
-    let folders = DataPaths::new(data_dir, log_dir);
-    let _locks = folders.lock()?;
-    let earlier = finish(&folders)?;
-    Ok(swap_data(&folders, wall_ms, |_| Ok(()))?.or(earlier))
+    let paths = DataPaths::new(data_dir, log_dir);
+    let _locks = paths.lock()?;
+    let earlier = finish(&paths)?;
+    Ok(swap_data(&paths, wall_ms, |_| Ok(()))?.or(earlier))
 }
 
 /// Sets the data aside and installs the files that `prepare` writes to the given staging directory.
 ///
 /// The caller must have locked the directories and finished any earlier operation.
 pub(crate) fn swap_data(
-    folders: &DataPaths,
+    paths: &DataPaths,
     wall_ms: i64,
     prepare: impl FnOnce(&Path) -> Result<()>,
 ) -> Result<Option<PathBuf>> {
-    super::completeness::check_no_move(folders)?;
-    let prepared = folders.data.join(PREPARED);
+    super::completeness::check_no_move(paths)?;
+    let prepared = paths.data.join(PREPARED);
     if exists(&prepared)? {
         fs::remove_dir_all(&prepared).context("remove", &prepared)?;
     }
     make_dir(&prepared)?;
     prepare(&prepared)?;
-    save_intent(folders, folders.unused_timestamp(PREFIX, wall_ms), "out")?;
-    finish(folders)
+    save_intent(paths, paths.unused_timestamp(PREFIX, wall_ms), "out")?;
+    finish(paths)
 }
 
-fn save_intent(folders: &DataPaths, time_ms: i64, step: &str) -> Result<()> {
+fn save_intent(paths: &DataPaths, time_ms: i64, step: &str) -> Result<()> {
     replace_file(
-        &folders.data.join(INTENT),
+        &paths.data.join(INTENT),
         &append_checksum(format!("{TITLE}\ntime_ms={time_ms}\nstep={step}\n")),
     )
 }
 
 /// Returns whether an operation to set the data aside was interrupted.
-pub fn is_unfinished(folders: &DataPaths) -> Result<bool> {
-    exists(&folders.data.join(INTENT))
+pub fn is_unfinished(paths: &DataPaths) -> Result<bool> {
+    exists(&paths.data.join(INTENT))
 }
 
 /// Carries out the saved intent, if any, and returns the directory that received the old files. The
 /// caller must have locked the directories.
-pub(crate) fn finish(folders: &DataPaths) -> Result<Option<PathBuf>> {
-    let path = folders.data.join(INTENT);
+pub(crate) fn finish(paths: &DataPaths) -> Result<Option<PathBuf>> {
+    let path = paths.data.join(INTENT);
     let Some(text) = read_metadata_file(&path)? else { return Ok(None) };
     let fields = MetadataFields::parse(&path, &text, TITLE, REMEDY)?;
     let time_ms = fields.number("time_ms", 10)?;
     let [data, logs] =
-        [&folders.data, &folders.logs].map(|dir| dir.join(timestamped_name(PREFIX, time_ms)));
+        [&paths.data, &paths.logs].map(|dir| dir.join(timestamped_name(PREFIX, time_ms)));
 
     if fields.get("step") == Some("out") {
         for (agent_dir, zookeeper_dir, aside) in [
-            (&folders.logs, &folders.zookeeper_logs, &logs),
-            (&folders.data, &folders.zookeeper_data, &data),
+            (&paths.logs, &paths.zookeeper_logs, &logs),
+            (&paths.data, &paths.zookeeper_data, &data),
         ] {
             if !file_names(zookeeper_dir)?.is_empty() {
                 make_dir(aside)?;
@@ -90,13 +90,13 @@ pub(crate) fn finish(folders: &DataPaths) -> Result<Option<PathBuf>> {
             move_all(agent_dir, aside, |name| name != LOCK && name != INTENT)?;
         }
         // The `initialize` file would let the member vote immediately, although it has no data.
-        move_all(&folders.log_dir, &logs, |name| name == "initialize")?;
-        save_intent(folders, time_ms, "in")?;
+        move_all(&paths.log_dir, &logs, |name| name == "initialize")?;
+        save_intent(paths, time_ms, "in")?;
     }
 
-    let prepared = folders.data.join(PREPARED);
+    let prepared = paths.data.join(PREPARED);
     if exists(&prepared)? {
-        move_all(&prepared, &folders.data, |_| true)?;
+        move_all(&prepared, &paths.data, |_| true)?;
         fs::remove_dir(&prepared).context("remove", &prepared)?;
     }
     remove(&path)?;

@@ -9,8 +9,8 @@ use std::path::Path;
 use zk_wire::Zxid;
 
 use super::extent::{EXTENT, GENERATION, LogExtent, WAS_CUT, generation_of, mount_depth};
-use super::folders::{DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, REWRITE, SNAPSHOT_PREFIX};
 use super::identity::DirectoryIdentity;
+use super::paths::{DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, REWRITE, SNAPSHOT_PREFIX};
 use crate::disk::error::{DiskError, Result};
 use crate::disk::files::{exists, file_names};
 
@@ -28,11 +28,11 @@ fn refuse(detail: String, remedy: String) -> Result<()> {
 }
 
 /// Fails if a move into or out of these directories is unfinished.
-pub(crate) fn check_no_move(folders: &DataPaths) -> Result<()> {
-    if !exists(&folders.data.join(MOVING))? && !exists(&folders.logs.join(MOVING))? {
+pub(crate) fn check_no_move(paths: &DataPaths) -> Result<()> {
+    if !exists(&paths.data.join(MOVING))? && !exists(&paths.logs.join(MOVING))? {
         return Ok(());
     }
-    let detail = format!("a data move involving {} was interrupted", folders.data_dir.display());
+    let detail = format!("a data move involving {} was interrupted", paths.data_dir.display());
     refuse(
         detail,
         format!(
@@ -42,20 +42,20 @@ pub(crate) fn check_no_move(folders: &DataPaths) -> Result<()> {
 }
 
 /// Checks that neither directory is missing, unexpectedly empty, outdated or from another server.
-pub fn check_directories(folders: &DataPaths) -> Result<()> {
-    check_no_move(folders)?;
-    let data = file_names(&folders.data)?;
-    let logs = file_names(&folders.logs)?;
-    let extent = LogExtent::load(&folders.data)?;
-    let is_split = folders.has_separate_log();
-    let Some(identity) = DirectoryIdentity::load(&folders.identity_path())? else {
+pub fn check_directories(paths: &DataPaths) -> Result<()> {
+    check_no_move(paths)?;
+    let data = file_names(&paths.data)?;
+    let logs = file_names(&paths.logs)?;
+    let extent = LogExtent::load(&paths.data)?;
+    let is_split = paths.has_separate_log();
+    let Some(identity) = DirectoryIdentity::load(&paths.identity_path())? else {
         let was_used = [SNAPSHOT_PREFIX, LOG_PREFIX].iter().any(|prefix| has_prefix(&data, prefix))
             || [LOG_PREFIX, IDENTITY].iter().any(|prefix| has_prefix(&logs, prefix))
             || extent.is_some_and(|extent| extent.has_log);
-        return if was_used { refuse_missing_data(folders) } else { check_not_inner_dir(folders) };
+        return if was_used { refuse_missing_data(paths) } else { check_not_inner_dir(paths) };
     };
 
-    let path = folders.logs.join(IDENTITY);
+    let path = paths.logs.join(IDENTITY);
     if is_split
         && DirectoryIdentity::load(&path)?
             .is_some_and(|log_identity| log_identity.cluster != identity.cluster)
@@ -69,12 +69,12 @@ pub fn check_directories(folders: &DataPaths) -> Result<()> {
     if has_data_files(&logs) && !has_data_files(&data) && has_prefix(&data, LOG_PREFIX) {
         let detail = format!(
             "dataDir {} contains the log, and dataLogDir contains the other data files",
-            folders.data_dir.display()
+            paths.data_dir.display()
         );
         return refuse(detail, "swap the two settings".into());
     }
     if has_prefix(&logs, GENERATION) && !has_prefix(&data, EXTENT) {
-        return refuse_missing_data(folders);
+        return refuse_missing_data(paths);
     }
 
     let is_rewritten = has_prefix(&data, REWRITE);
@@ -86,30 +86,30 @@ pub fn check_directories(folders: &DataPaths) -> Result<()> {
         None => {
             has_data_files(&data)
                 || identity.imported_zxid.is_some()
-                || file_names(&folders.zookeeper_data)?.is_empty()
+                || file_names(&paths.zookeeper_data)?.is_empty()
         }
     };
     if had_log && !has_prefix(&logs, LOG_PREFIX) && !has_prefix(&logs, WAS_CUT) {
-        let previous_dir = has_prefix(&data, LOG_PREFIX).then_some(folders.data_dir.as_path());
+        let previous_dir = has_prefix(&data, LOG_PREFIX).then_some(paths.data_dir.as_path());
         let previous_dir =
             extent.as_ref().and_then(|extent| extent.log_dir.as_deref()).or(previous_dir);
         return refuse_missing_log(
-            folders,
-            previous_dir.filter(|previous_dir| *previous_dir != folders.log_dir),
+            paths,
+            previous_dir.filter(|previous_dir| *previous_dir != paths.log_dir),
         );
     }
 
-    match (extent, generation_of(&folders.logs)?) {
+    match (extent, generation_of(&paths.logs)?) {
         (Some(extent), Some(generation)) if generation != extent.generation && !is_rewritten => {
             refuse(
                 format!(
                     "the log in {} does not match the snapshots in {}: one of them is an old copy",
-                    folders.logs.display(),
-                    folders.data.display()
+                    paths.logs.display(),
+                    paths.data.display()
                 ),
                 format!(
                     "set dataDir and dataLogDir to the values used at the last startup; {}",
-                    lost_files_remedy(folders)
+                    lost_files_remedy(paths)
                 ),
             )
         }
@@ -119,90 +119,90 @@ pub fn check_directories(folders: &DataPaths) -> Result<()> {
 
 /// Returns whether the only problem is an empty `dataLogDir` at its usual path, which happens when
 /// the log disk is replaced.
-pub fn has_new_log_disk(folders: &DataPaths) -> Result<bool> {
-    let extent = LogExtent::load(&folders.data)?.unwrap_or_default();
+pub fn has_new_log_disk(paths: &DataPaths) -> Result<bool> {
+    let extent = LogExtent::load(&paths.data)?.unwrap_or_default();
     if !extent.has_log {
         return Ok(false);
     }
     let Some(recorded) = extent.log_dir else { return Ok(false) };
-    let Some(identity) = DirectoryIdentity::load(&folders.identity_path())? else {
+    let Some(identity) = DirectoryIdentity::load(&paths.identity_path())? else {
         return Ok(false);
     };
     // An interrupted repair may already have written the identity file to the new disk.
-    let log_identity = DirectoryIdentity::load(&folders.logs.join(IDENTITY))?;
-    Ok(std::path::absolute(&folders.log_dir).is_ok_and(|path| path == recorded)
+    let log_identity = DirectoryIdentity::load(&paths.logs.join(IDENTITY))?;
+    Ok(std::path::absolute(&paths.log_dir).is_ok_and(|path| path == recorded)
         && mount_depth(&recorded) >= extent.mount_depth
-        && file_names(&folders.logs)?.iter().all(|name| name == LOCK || name == IDENTITY)
+        && file_names(&paths.logs)?.iter().all(|name| name == LOCK || name == IDENTITY)
         && log_identity.is_none_or(|log_identity| log_identity.cluster == identity.cluster)
-        && !exists(&folders.data.join(MOVING))?)
+        && !exists(&paths.data.join(MOVING))?)
 }
 
 /// Fails if `dataDir` points to the `zk-agent` subdirectory instead of its parent.
-fn check_not_inner_dir(folders: &DataPaths) -> Result<()> {
-    if !matches!(DirectoryIdentity::load(&folders.data_dir.join(IDENTITY)), Ok(Some(_))) {
+fn check_not_inner_dir(paths: &DataPaths) -> Result<()> {
+    if !matches!(DirectoryIdentity::load(&paths.data_dir.join(IDENTITY)), Ok(Some(_))) {
         return Ok(());
     }
     refuse(
         format!(
             "{} contains a server's data files directly instead of in a subdirectory",
-            folders.data_dir.display()
+            paths.data_dir.display()
         ),
-        format!("correct dataDir, or move the files into {}", folders.data.display()),
+        format!("correct dataDir, or move the files into {}", paths.data.display()),
     )
 }
 
-fn refuse_missing_data(folders: &DataPaths) -> Result<()> {
+fn refuse_missing_data(paths: &DataPaths) -> Result<()> {
     refuse(
         format!(
             "the identity or extent file is missing from {}, but {} contains files from an \
              earlier run",
-            folders.data.display(),
-            folders.logs.display()
+            paths.data.display(),
+            paths.logs.display()
         ),
         format!(
             "mount or correct dataDir; if you changed that setting, run {MOVE} --from \
              OLD_DATADIR`; to start without any data, run `zk-agent set-aside --config FILE`; {}",
-            lost_files_remedy(folders)
+            lost_files_remedy(paths)
         ),
     )
 }
 
-fn refuse_missing_log(folders: &DataPaths, previous_dir: Option<&Path>) -> Result<()> {
+fn refuse_missing_log(paths: &DataPaths, previous_dir: Option<&Path>) -> Result<()> {
     let (place, option) = match previous_dir {
         Some(previous_dir) => (format!(" in {}", previous_dir.display()), ""),
         None => (String::new(), " --from-log OLD_DATALOGDIR"),
     };
     refuse(
-        format!("{} holds no log, but this server had one{place}", folders.logs.display()),
+        format!("{} holds no log, but this server had one{place}", paths.logs.display()),
         format!(
             "mount or correct dataLogDir; if you changed that setting, run {MOVE}{option}`; {}",
-            lost_files_remedy(folders)
+            lost_files_remedy(paths)
         ),
     )
 }
 
 /// Returns the advice for an operator who cannot restore the missing files.
-pub fn lost_files_remedy(folders: &DataPaths) -> String {
+pub fn lost_files_remedy(paths: &DataPaths) -> String {
     format!(
         "if the files are lost, run `zkctl cluster replace` on a member, or continue with only \
          this server's remaining data: `zk-agent recover --config FILE --from {}`",
-        folders.data_dir.display()
+        paths.data_dir.display()
     )
 }
 
 /// Returns the zxid that the stored data must reach. If the server is running, call this before
 /// reading the log.
-pub fn stored_zxid(folders: &DataPaths) -> Result<Zxid> {
-    if exists(&folders.logs.join(WAS_CUT))? || exists(&folders.data.join(REWRITE))? {
+pub fn stored_zxid(paths: &DataPaths) -> Result<Zxid> {
+    if exists(&paths.logs.join(WAS_CUT))? || exists(&paths.data.join(REWRITE))? {
         return Ok(Zxid::ZERO);
     }
-    Ok(LogExtent::load(&folders.data)?.unwrap_or_default().zxid)
+    Ok(LogExtent::load(&paths.data)?.unwrap_or_default().zxid)
 }
 
 /// Checks that the loaded data, which ends at `last`, reaches the [`stored_zxid`].
 ///
 /// `saw_damage` means that the missing transactions may have been in a damaged record or snapshot.
-pub fn check_end(folders: &DataPaths, last: Zxid, stored: Zxid, saw_damage: bool) -> Result<()> {
+pub fn check_end(paths: &DataPaths, last: Zxid, stored: Zxid, saw_damage: bool) -> Result<()> {
     if last >= stored {
         return Ok(());
     }
@@ -215,12 +215,12 @@ pub fn check_end(folders: &DataPaths, last: Zxid, stored: Zxid, saw_damage: bool
     let detail = format!(
         "this server has stored transactions up to {stored}, but its snapshots and the log in {} \
          end at {last}: files {reason}",
-        folders.logs.display()
+        paths.logs.display()
     );
     let remedy = format!(
         "restore the correct files, or correct dataLogDir; if an earlier release has run here \
          after a downgrade, remove only the files extent and generation; {}",
-        lost_files_remedy(folders)
+        lost_files_remedy(paths)
     );
     if saw_damage { Err(DiskError::Damaged { detail, remedy }) } else { refuse(detail, remedy) }
 }
@@ -232,18 +232,18 @@ mod tests {
     #[test]
     fn an_unmounted_log_disk_is_not_a_new_one() {
         let home = tempfile::tempdir().unwrap();
-        let folders = DataPaths::new(&home.path().join("data"), Some(&home.path().join("log")));
-        for dir in [&folders.data, &folders.logs] {
+        let paths = DataPaths::new(&home.path().join("data"), Some(&home.path().join("log")));
+        for dir in [&paths.data, &paths.logs] {
             std::fs::create_dir_all(dir).unwrap();
         }
-        DirectoryIdentity::generate(1, 0).unwrap().save(&folders.identity_path()).unwrap();
-        LogExtent::start_generation(&folders, Zxid(1), true).unwrap();
-        std::fs::remove_dir_all(&folders.logs).unwrap();
-        assert!(has_new_log_disk(&folders).unwrap());
+        DirectoryIdentity::generate(1, 0).unwrap().save(&paths.identity_path()).unwrap();
+        LogExtent::start_generation(&paths, Zxid(1), true).unwrap();
+        std::fs::remove_dir_all(&paths.logs).unwrap();
+        assert!(has_new_log_disk(&paths).unwrap());
 
-        let mut extent = LogExtent::load(&folders.data).unwrap().unwrap();
+        let mut extent = LogExtent::load(&paths.data).unwrap().unwrap();
         extent.mount_depth += 1;
-        extent.save(&folders.data).unwrap();
-        assert!(!has_new_log_disk(&folders).unwrap());
+        extent.save(&paths.data).unwrap();
+        assert!(!has_new_log_disk(&paths).unwrap());
     }
 }

@@ -23,8 +23,8 @@ use std::time::{Duration, Instant};
 
 use zk_wire::Zxid;
 
-use super::folders::DataPaths;
 use super::identity::{MetadataFields, append_checksum, read_metadata_file, replace_file};
+use super::paths::DataPaths;
 use crate::disk::error::{IoContext, Result};
 use crate::disk::files::{exists, remove};
 use crate::sys::file::random_u64;
@@ -77,24 +77,21 @@ impl LogExtent {
     }
 
     /// Records the log's current location, and durably writes the extent and generation files.
-    pub(crate) fn save_in(&mut self, folders: &DataPaths) -> Result<()> {
-        self.log_dir = if folders.has_separate_log() {
-            std::path::absolute(&folders.log_dir).ok()
-        } else {
-            None
-        };
+    pub(crate) fn save_in(&mut self, paths: &DataPaths) -> Result<()> {
+        self.log_dir =
+            if paths.has_separate_log() { std::path::absolute(&paths.log_dir).ok() } else { None };
         self.mount_depth = self.log_dir.as_deref().map_or(0, mount_depth);
-        self.save(&folders.data)?;
-        if generation_of(&folders.logs)? == Some(self.generation) {
+        self.save(&paths.data)?;
+        if generation_of(&paths.logs)? == Some(self.generation) {
             return Ok(());
         }
-        overwrite(&folders.logs.join(GENERATION), &encode_sector(self.generation, ""))
+        overwrite(&paths.logs.join(GENERATION), &encode_sector(self.generation, ""))
     }
 
     /// Starts a new generation whose last transaction is `zxid`.
-    pub(crate) fn start_generation(folders: &DataPaths, zxid: Zxid, has_log: bool) -> Result<()> {
-        let generation = random_u64().context("generate an ID for", &folders.logs)?;
-        LogExtent { generation, zxid, has_log, ..LogExtent::default() }.save_in(folders)
+    pub(crate) fn start_generation(paths: &DataPaths, zxid: Zxid, has_log: bool) -> Result<()> {
+        let generation = random_u64().context("generate an ID for", &paths.logs)?;
+        LogExtent { generation, zxid, has_log, ..LogExtent::default() }.save_in(paths)
     }
 
     fn decode(path: &Path, text: &str) -> Option<LogExtent> {
@@ -132,10 +129,9 @@ pub(super) fn mount_depth(path: &Path) -> usize {
 ///
 /// A member may reply to a write before the write has reached its own disk. If the wait times out,
 /// the missing transactions are reported when the log is read.
-pub fn wait_until_logged(folders: &DataPaths, applied: Zxid) {
+pub fn wait_until_logged(paths: &DataPaths, applied: Zxid) {
     let began = Instant::now();
-    let lags =
-        || matches!(LogExtent::load(&folders.data), Ok(Some(extent)) if extent.zxid < applied);
+    let lags = || matches!(LogExtent::load(&paths.data), Ok(Some(extent)) if extent.zxid < applied);
     // No transaction has a counter of 0, so there is nothing to wait for in that case.
     while applied.counter() != 0 && lags() && began.elapsed() < LOG_WAIT_MAX {
         std::thread::sleep(RECORD_EVERY / 2);
@@ -190,7 +186,7 @@ enum ExtentCommand {
 }
 
 struct ExtentTask {
-    folders: DataPaths,
+    paths: DataPaths,
     extent: LogExtent,
     file: File,
     progress: Arc<DurableProgress>,
@@ -201,26 +197,23 @@ struct ExtentTask {
 impl ExtentRecorder {
     /// Records that the log has a segment and ends at `zxid`, and starts the thread. Returns `None`
     /// if the disk is full, which must not prevent the server from starting.
-    pub(crate) fn start(folders: &DataPaths, zxid: Zxid) -> Result<Option<ExtentRecorder>> {
-        let mut extent = LogExtent {
-            zxid,
-            has_log: true,
-            ..LogExtent::load(&folders.data)?.unwrap_or_default()
-        };
-        match extent.save_in(folders) {
+    pub(crate) fn start(paths: &DataPaths, zxid: Zxid) -> Result<Option<ExtentRecorder>> {
+        let mut extent =
+            LogExtent { zxid, has_log: true, ..LogExtent::load(&paths.data)?.unwrap_or_default() };
+        match extent.save_in(paths) {
             Err(error) if error.is_full() => {
                 log::warn!("disk: extent_not_saved error=\"{error}\"");
                 return Ok(None);
             }
             other => other?,
         }
-        remove(&folders.logs.join(WAS_CUT))?;
+        remove(&paths.logs.join(WAS_CUT))?;
 
-        let path = folders.data.join(EXTENT);
+        let path = paths.data.join(EXTENT);
         let file = open(&path).context("open", &path)?;
         let progress = Arc::new(DurableProgress { zxid: zxid.0.into(), is_awake: false.into() });
         let task = ExtentTask {
-            folders: folders.clone(),
+            paths: paths.clone(),
             extent,
             file,
             progress: Arc::clone(&progress),
@@ -281,9 +274,9 @@ impl Drop for ExtentTask {
 
 impl ExtentTask {
     fn restore(&mut self) -> Result<()> {
-        let path = self.folders.data.join(EXTENT);
-        if !exists(&path)? || !exists(&self.folders.logs.join(GENERATION))? {
-            self.extent.save_in(&self.folders)?;
+        let path = self.paths.data.join(EXTENT);
+        if !exists(&path)? || !exists(&self.paths.logs.join(GENERATION))? {
+            self.extent.save_in(&self.paths)?;
             self.file = open(&path).context("open", &path)?;
         }
         Ok(())

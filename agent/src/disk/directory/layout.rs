@@ -26,10 +26,10 @@ use zk_wire::Zxid;
 use super::aside;
 use super::completeness::{check_directories, has_new_log_disk};
 use super::extent::{LogExtent, WAS_CUT};
-use super::folders::{
+use super::identity::DirectoryIdentity;
+use super::paths::{
     DataPaths, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, lock, parse_file_number,
 };
-use super::identity::DirectoryIdentity;
 use super::provenance::PROVENANCE;
 use crate::disk::error::{DiskError, IoContext, Result};
 pub use crate::disk::files::temporary_path;
@@ -47,7 +47,7 @@ pub const LOCK_PAUSE: Duration = Duration::from_millis(100);
 /// The directories of one server, locked for this process.
 #[derive(Debug)]
 pub struct DataDir {
-    folders: DataPaths,
+    paths: DataPaths,
     identity: DirectoryIdentity,
     locks: Vec<FileLock>,
 }
@@ -77,23 +77,23 @@ impl DataDir {
 
     /// Like [`DataDir::open`], but accepts a [new log disk](has_new_log_disk). In that case the
     /// caller must not load the data, and may only replace it with a copy from the leader.
-    pub fn open_for_repair(folders: DataPaths, server_id: i64, wall_ms: i64) -> Result<DataDir> {
-        DataDir::open_checked(folders, server_id, wall_ms, |folders| {
-            if has_new_log_disk(folders)? { Ok(()) } else { check_directories(folders) }
+    pub fn open_for_repair(paths: DataPaths, server_id: i64, wall_ms: i64) -> Result<DataDir> {
+        DataDir::open_checked(paths, server_id, wall_ms, |paths| {
+            if has_new_log_disk(paths)? { Ok(()) } else { check_directories(paths) }
         })
     }
 
     fn open_checked(
-        folders: DataPaths,
+        paths: DataPaths,
         server_id: i64,
         wall_ms: i64,
         check: impl Fn(&DataPaths) -> Result<()>,
     ) -> Result<DataDir> {
-        let locks = folders.lock()?;
-        aside::finish(&folders)?;
-        check(&folders)?;
+        let locks = paths.lock()?;
+        aside::finish(&paths)?;
+        check(&paths)?;
 
-        let DataPaths { data, logs, .. } = &folders;
+        let DataPaths { data, logs, .. } = &paths;
         let path = data.join(IDENTITY);
         let mut identity = match DirectoryIdentity::load(&path)? {
             Some(identity) => identity,
@@ -124,7 +124,7 @@ impl DataDir {
             return Err(DiskError::InvalidMetadata { path, detail });
         }
 
-        if folders.has_separate_log() && !exists(&logs.join(IDENTITY))? {
+        if paths.has_separate_log() && !exists(&logs.join(IDENTITY))? {
             identity.save(&logs.join(IDENTITY))?;
         }
         if exists(&logs.join(WAS_CUT))? {
@@ -133,7 +133,7 @@ impl DataDir {
         }
         remove_temporaries(data)?;
         remove_temporaries(logs)?;
-        Ok(DataDir { folders, identity, locks })
+        Ok(DataDir { paths, identity, locks })
     }
 
     /// Like [`DataDir::open`], but waits for the lock. A server that was killed may hold the lock
@@ -149,8 +149,7 @@ impl DataDir {
         prepare: impl Fn(&DataPaths) -> Result<()>,
         mut pause: impl FnMut(),
     ) -> Result<DataDir> {
-        let check =
-            |folders: &DataPaths| prepare(folders).and_then(|()| check_directories(folders));
+        let check = |paths: &DataPaths| prepare(paths).and_then(|()| check_directories(paths));
         let open =
             || DataDir::open_checked(DataPaths::new(data_dir, log_dir), server_id, wall_ms, check);
         for attempt in 1..LOCK_ATTEMPTS {
@@ -167,28 +166,28 @@ impl DataDir {
         open()
     }
 
-    pub fn folders(&self) -> &DataPaths {
-        &self.folders
+    pub fn paths(&self) -> &DataPaths {
+        &self.paths
     }
 
     /// Returns the directory that contains the snapshots and metadata files.
     pub fn data(&self) -> &Path {
-        &self.folders.data
+        &self.paths.data
     }
 
     /// Returns the directory that contains the log segments.
     pub fn logs(&self) -> &Path {
-        &self.folders.logs
+        &self.paths.logs
     }
 
     /// Returns the directory for ZooKeeper's snapshots and epoch files, which may not exist.
     pub fn zookeeper_data(&self) -> &Path {
-        &self.folders.zookeeper_data
+        &self.paths.zookeeper_data
     }
 
     /// Returns the directory for ZooKeeper's transaction logs, which may not exist.
     pub fn zookeeper_logs(&self) -> &Path {
-        &self.folders.zookeeper_logs
+        &self.paths.zookeeper_logs
     }
 
     pub fn identity(&self) -> &DirectoryIdentity {
@@ -215,14 +214,14 @@ impl DataDir {
     }
 
     fn save(&mut self, identity: DirectoryIdentity) -> Result<()> {
-        identity.save(&self.folders.identity_path())?;
+        identity.save(&self.paths.identity_path())?;
         self.identity = identity;
         Ok(())
     }
 
     /// Recreates the identity and lock files if another program has removed them.
     pub(crate) fn restore_removed_files(&mut self) -> Result<()> {
-        for dir in [&self.folders.data, &self.folders.logs] {
+        for dir in [&self.paths.data, &self.paths.logs] {
             if !exists(&dir.join(IDENTITY))? {
                 self.identity.save(&dir.join(IDENTITY))?;
             }
@@ -235,7 +234,7 @@ impl DataDir {
     }
 
     pub fn epochs_path(&self) -> PathBuf {
-        self.folders.epochs_path()
+        self.paths.epochs_path()
     }
 }
 

@@ -1,6 +1,6 @@
 //! Manages the data directory's layout, locks and metadata files.
 
-pub mod folders;
+pub mod paths;
 pub mod identity;
 pub mod provenance;
 pub mod extent;

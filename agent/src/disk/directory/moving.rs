@@ -18,11 +18,11 @@ use std::path::{Path, PathBuf};
 use super::aside;
 use super::completeness::{MOVING, check_directories};
 use super::extent::{EXTENT, GENERATION, LogExtent, WAS_CUT};
-use super::folders::{
-    DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, is_same_dir, lock,
-};
 use super::identity::{DirectoryIdentity, replace_file};
 use super::layout::{SPARE_PREFIX, list_segments, list_snapshots, remove_temporaries};
+use super::paths::{
+    DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, is_same_dir, lock,
+};
 use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::files::{
     TEMPORARY_PREFIX, copy, copy_owner, exists, file_names, make_dir, move_all, remove,
@@ -336,7 +336,7 @@ fn move_files(old: &DataPaths, new: &DataPaths) -> Result<()> {
     }
     if !is_same_dir(&old.data, &new.data) {
         copy(&old.identity_path(), &new.identity_path())?;
-        let [myid, new_myid] = [old, new].map(|folders| folders.data_dir.join("myid"));
+        let [myid, new_myid] = [old, new].map(|paths| paths.data_dir.join("myid"));
         if exists(&myid)? && !exists(&new_myid)? {
             copy(&myid, &new_myid)?;
             copy_owner(&new_myid, &myid)?;

@@ -14,8 +14,8 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
 
-use super::folders::{DataPaths, LOG_PREFIX, SNAPSHOT_PREFIX};
 use super::layout::list;
+use super::paths::{DataPaths, LOG_PREFIX, SNAPSHOT_PREFIX};
 use crate::disk::error::{IoContext, Result};
 use crate::disk::files::{file_names, remove};
 
@@ -42,13 +42,13 @@ pub fn parse_name(name: &str) -> Option<(Zxid, &str)> {
 }
 
 /// Lists the groups of past files, oldest first.
-pub fn list_past(folders: &DataPaths) -> Result<Vec<PastFiles>> {
-    let all = [file_names(&folders.data)?, file_names(&folders.logs)?].concat();
+pub fn list_past(paths: &DataPaths) -> Result<Vec<PastFiles>> {
+    let all = [file_names(&paths.data)?, file_names(&paths.logs)?].concat();
     let ends: BTreeSet<Zxid> = all.iter().filter_map(|name| Some(parse_name(name)?.0)).collect();
     let files_of = |through| {
-        let snapshots = list(&folders.data, &(prefix(through) + SNAPSHOT_PREFIX))?;
+        let snapshots = list(&paths.data, &(prefix(through) + SNAPSHOT_PREFIX))?;
         let snapshots = snapshots.into_iter().map(|(zxid, path)| (Zxid(zxid as i64), path));
-        let segments = list(&folders.logs, &(prefix(through) + LOG_PREFIX))?;
+        let segments = list(&paths.logs, &(prefix(through) + LOG_PREFIX))?;
         Ok(PastFiles { through, snapshots: snapshots.collect(), segments })
     };
     ends.into_iter().map(files_of).collect()
@@ -61,8 +61,8 @@ pub(crate) fn keep_as_past(path: &Path, through: Zxid) -> Result<()> {
 }
 
 /// Removes all past files. Call this when the current data no longer descends from them.
-pub(crate) fn remove_past(folders: &DataPaths) -> Result<()> {
-    for PastFiles { snapshots, segments, .. } in list_past(folders)? {
+pub(crate) fn remove_past(paths: &DataPaths) -> Result<()> {
+    for PastFiles { snapshots, segments, .. } in list_past(paths)? {
         for (_, path) in snapshots {
             remove(&path)?;
         }

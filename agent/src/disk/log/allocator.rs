@@ -291,8 +291,8 @@ impl SegmentAllocator {
     }
 
     /// Recycles or removes old segments.
-    pub fn release(&self, release: LogAllowance) {
-        self.worker.submit(AllocatorCommand::Release(release));
+    pub fn release(&self, allowance: LogAllowance) {
+        self.worker.submit(AllocatorCommand::Release(allowance));
     }
 
     /// Stops [`SegmentAllocator::take`] from waiting for free space, so that the log can close.
@@ -331,8 +331,8 @@ impl WorkerTask for AllocatorTask {
             AllocatorCommand::SetBase(zxid) => {
                 self.segments.last_mut()?.after.get_or_insert(zxid);
             }
-            AllocatorCommand::Release(release) => {
-                self.release(release);
+            AllocatorCommand::Release(allowance) => {
+                self.release(allowance);
                 // The release may have freed enough space for a pending request.
                 return self.on_deadline();
             }
@@ -360,12 +360,12 @@ impl AllocatorTask {
     ///
     /// Segments are removed durably and oldest first, so that the serial numbers never have a gap.
     /// After a failure, the remaining segments are kept until the next call.
-    fn release(&mut self, release: LogAllowance) {
-        self.allowed = release;
+    fn release(&mut self, allowance: LogAllowance) {
+        self.allowed = allowance;
         let mut spare_bytes = 0;
         self.spares.retain(|spare| {
             let size = file_bytes(spare);
-            let fits = spare_bytes + size <= release.spare_bytes;
+            let fits = spare_bytes + size <= allowance.spare_bytes;
             if fits {
                 spare_bytes += size;
             } else {
@@ -375,13 +375,13 @@ impl AllocatorTask {
         });
 
         let can_be_oldest =
-            |segment: &SegmentInfo| segment.after.is_some_and(|after| after <= release.through);
+            |segment: &SegmentInfo| segment.after.is_some_and(|after| after <= allowance.through);
         let count = self.segments.iter().rposition(can_be_oldest).unwrap_or(0);
         spare_bytes += self.segments[..count].iter().map(|segment| segment.size).sum::<u64>();
         for _ in 0..count {
             let SegmentInfo { serial, path, size, .. } = &self.segments[0];
             let spare = spare_path(&self.segment_dir.dir, *serial);
-            let is_wanted = *size > 0 && spare_bytes <= release.spare_bytes;
+            let is_wanted = *size > 0 && spare_bytes <= allowance.spare_bytes;
             spare_bytes -= size;
             // The rename can fail on btrfs, where it needs free space. The file is then removed.
             if is_wanted && fs::rename(path, &spare).is_ok() {

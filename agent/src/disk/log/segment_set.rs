@@ -137,21 +137,21 @@ impl ListedSegment {
         let mut file = self.open()?;
         // Megabytes of read-ahead would delay the syncs of a running server.
         file.source.limit_read_ahead();
-        let part = file.view();
+        let view = file.view();
         let mut cursor = LogCursor::after(None);
         loop {
             let run_end =
-                cursor.read_run(&part, &mut |head, txn| visit(LogItem::Txn(head, txn)))?;
+                cursor.read_run(&view, &mut |head, txn| visit(LogItem::Txn(head, txn)))?;
             let last_good = cursor.last.unwrap_or(Zxid::ZERO);
             let (detail, resumes_at) = match run_end {
                 RunEnd::Declined => return Ok(ControlFlow::Break(())),
                 RunEnd::Discontinuity(next) => (next.describe_gap(last_good), Some(next)),
                 RunEnd::NoRecord if end.is_some() && cursor.last >= end => break,
                 RunEnd::NoRecord => {
-                    let later = part.search_from(cursor.offset)?;
+                    let later = view.search_from(cursor.offset)?;
                     // Records are written in order. If the record exists now, the log has only
                     // grown and is not damaged.
-                    if part.head_at(cursor.offset)?.is_some() {
+                    if view.head_at(cursor.offset)?.is_some() {
                         return Ok(ControlFlow::Break(()));
                     }
                     if later.watermark_max > last_good {

@@ -21,7 +21,7 @@ use super::segment::{ActiveSegment, SEGMENT_BYTES_MIN, SegmentHeader, SegmentInf
 pub use super::writer_thread::IDLE_MARK_DELAY;
 use super::writer_thread::{LogThread, SharedLogState, next_size};
 use crate::disk::directory::extent::ExtentRecorder;
-use crate::disk::directory::folders::DataPaths;
+use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{IoContext, Result};
 use crate::worker::WakeFn;
 
@@ -31,7 +31,7 @@ const STACK_BYTES: usize = 128 << 10;
 #[derive(Debug)]
 pub struct LogPosition {
     /// The directories in which to record the log's extent, if any.
-    pub folders: Option<DataPaths>,
+    pub paths: Option<DataPaths>,
     pub segment_dir: SegmentDir,
     /// The zxid of the state that was loaded before the log was replayed, usually from a snapshot.
     pub base: Zxid,
@@ -77,9 +77,8 @@ impl LogWriter {
     /// # Errors
     /// Fails if the segment cannot be opened or created, or if a thread cannot be started.
     pub fn start(position: LogPosition, force_sync: bool, wake: WakeFn) -> Result<LogWriter> {
-        let LogPosition {
-            folders, mut segment_dir, last, current, mut segments, mut spares, ..
-        } = position;
+        let LogPosition { paths, mut segment_dir, last, current, mut segments, mut spares, .. } =
+            position;
         segment_dir.force_sync = force_sync;
         let dir = segment_dir.dir.clone();
         let segment = match current {
@@ -100,8 +99,8 @@ impl LogWriter {
             }
         };
 
-        let recorder = match folders {
-            Some(folders) => ExtentRecorder::start(&folders, last)?,
+        let recorder = match paths {
+            Some(paths) => ExtentRecorder::start(&paths, last)?,
             None => None,
         };
         let has_records = segments.last().is_some_and(|segment| segment.after.is_some());

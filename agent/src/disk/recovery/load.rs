@@ -41,15 +41,15 @@ pub fn load(
     let began_ms = clock::now().mono_ms;
     let systemd = SystemdNotifier::from_environment();
     let mut progress = systemd.progress(began_ms);
-    let mut loading = LoaderAdapter::new(config, Some(Box::new(move |bytes| progress.add(bytes))));
-    let recovery = recover(dir, &mut loading)?;
+    let mut adapter = LoaderAdapter::new(config, Some(Box::new(move |bytes| progress.add(bytes))));
+    let recovery = recover(dir, &mut adapter)?;
     for note in &recovery.notes {
         log::warn!("disk: {note}");
     }
 
-    let replayed_bytes = loading.replayed_bytes;
-    let snapshot_ms = loading.snapshot_end_ms.map_or(0, |end_ms| end_ms - began_ms);
-    let without_acl = loading.loader.without_acl();
+    let replayed_bytes = adapter.replayed_bytes;
+    let snapshot_ms = adapter.snapshot_end_ms.map_or(0, |end_ms| end_ms - began_ms);
+    let without_acl = adapter.loader.without_acl();
     if let Some(first) = without_acl.first() {
         log::error!(
             "disk: acl_missing znodes={} first={first:?} (their ACLs are missing from ZooKeeper's \
@@ -58,7 +58,7 @@ pub fn load(
         );
     }
 
-    let mut recovered = loading.loader.finish();
+    let mut recovered = adapter.loader.finish();
     recovered.epochs = recovery.epochs;
     if let Some((first, count)) = recovered.mismatches {
         log::warn!("{STORED_DIGEST_MISMATCH} first_zxid={first} txns={count}");

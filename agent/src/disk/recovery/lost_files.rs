@@ -7,9 +7,9 @@ use zk_core::Config;
 use zk_wire::Zxid;
 
 use crate::disk::directory::extent::{EXTENT, LogExtent, generation_of};
-use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::layout::list_snapshots;
+use crate::disk::directory::paths::DataPaths;
 use crate::disk::directory::{completeness, provenance};
 use crate::disk::error::Result;
 use crate::disk::files::exists;
@@ -22,20 +22,20 @@ use crate::sys::clock;
 ///
 /// # Errors
 /// Fails if a file cannot be read, or the stored identity is damaged.
-pub fn identity(folders: &DataPaths) -> Result<DirectoryIdentity> {
-    match DirectoryIdentity::load(&folders.identity_path())? {
+pub fn identity(paths: &DataPaths) -> Result<DirectoryIdentity> {
+    match DirectoryIdentity::load(&paths.identity_path())? {
         Some(identity) => Ok(identity),
-        None => Ok(implied_identity(folders)?.unwrap_or_default()),
+        None => Ok(implied_identity(paths)?.unwrap_or_default()),
     }
 }
 
 /// Builds an identity from the directory ID in the newest snapshot or segment. Returns `None` if no
 /// header is readable.
-pub(super) fn implied_identity(folders: &DataPaths) -> Result<Option<DirectoryIdentity>> {
-    let snapshot_id = list_snapshots(&folders.data)?.iter().rev().find_map(|(_, path)| {
+pub(super) fn implied_identity(paths: &DataPaths) -> Result<Option<DirectoryIdentity>> {
+    let snapshot_id = list_snapshots(&paths.data)?.iter().rev().find_map(|(_, path)| {
         Some(SnapshotReader::new(MappedFile::open(path).ok()?).ok()?.cluster())
     });
-    let SegmentSet { segments, .. } = SegmentSet::list(&folders.logs)?;
+    let SegmentSet { segments, .. } = SegmentSet::list(&paths.logs)?;
     let log_id = segments.iter().rev().find_map(|segment| Some(segment.header.ok()?.cluster));
     let created_ms = clock::now().wall_ms;
     Ok(snapshot_id.or(log_id).map(|cluster| DirectoryIdentity {
@@ -51,40 +51,38 @@ pub(super) fn implied_identity(folders: &DataPaths) -> Result<Option<DirectoryId
 /// Without `epochs` or `extent`, a member does not know what it has promised or acknowledged, so it
 /// does not vote until it has caught up. A standalone server without `extent` cannot tell whether
 /// its log is complete, so the operator must decide how to proceed.
-pub fn recreate(folders: &DataPaths, config: &Config) -> Result<()> {
-    completeness::check_no_move(folders)?;
-    let identity_path = folders.identity_path();
+pub fn recreate(paths: &DataPaths, config: &Config) -> Result<()> {
+    completeness::check_no_move(paths)?;
+    let identity_path = paths.identity_path();
     let lacks_identity = !exists(&identity_path)?;
-    let generation = generation_of(&folders.logs)?;
+    let generation = generation_of(&paths.logs)?;
     // Older releases write neither `extent` nor `generation`.
     let lacks_extent =
-        !exists(&folders.data.join(EXTENT))? && (lacks_identity || generation.is_some());
-    let lacks_epochs = config.ensemble.is_some() && !exists(&folders.epochs_path())?;
+        !exists(&paths.data.join(EXTENT))? && (lacks_identity || generation.is_some());
+    let lacks_epochs = config.ensemble.is_some() && !exists(&paths.epochs_path())?;
     if !(lacks_identity || lacks_extent || lacks_epochs) {
         return Ok(());
     }
 
-    let snapshot = list_snapshots(&folders.data)?.pop().map(|(zxid, _)| zxid);
-    let SegmentSet { segments, .. } = SegmentSet::list(&folders.logs)?;
+    let snapshot = list_snapshots(&paths.data)?.pop().map(|(zxid, _)| zxid);
+    let SegmentSet { segments, .. } = SegmentSet::list(&paths.logs)?;
     let may_be_unmounted =
-        lacks_identity && lacks_extent && folders.has_separate_log() && snapshot.is_none();
+        lacks_identity && lacks_extent && paths.has_separate_log() && snapshot.is_none();
     if segments.is_empty() || may_be_unmounted {
         return Ok(());
     }
 
     let logged = segments.iter().rev().find_map(|segment| Some(segment.first?.zxid));
-    let newest =
-        snapshot.max(logged).unwrap_or(Zxid::ZERO).max(completeness::stored_zxid(folders)?);
-    let abstains =
-        (lacks_epochs || lacks_extent) && newest.epoch() > 0 && abstain(folders, config)?;
+    let newest = snapshot.max(logged).unwrap_or(Zxid::ZERO).max(completeness::stored_zxid(paths)?);
+    let abstains = (lacks_epochs || lacks_extent) && newest.epoch() > 0 && abstain(paths, config)?;
     if lacks_extent {
         if !abstains {
             return Ok(());
         }
         let generation = generation.unwrap_or_default();
-        LogExtent { generation, has_log: true, ..LogExtent::default() }.save_in(folders)?;
+        LogExtent { generation, has_log: true, ..LogExtent::default() }.save_in(paths)?;
     }
-    if lacks_identity && let Some(identity) = implied_identity(folders)? {
+    if lacks_identity && let Some(identity) = implied_identity(paths)? {
         identity.save(&identity_path)?;
         log::warn!(
             "disk: identity_recreated file={} (it was missing; exclude this directory from \
@@ -97,15 +95,15 @@ pub fn recreate(folders: &DataPaths, config: &Config) -> Result<()> {
 
 /// Durably stops this member from voting until it has caught up. Returns `false` if that does not
 /// apply to this server.
-fn abstain(folders: &DataPaths, config: &Config) -> Result<bool> {
-    let mut stored = provenance::load(&folders.data)?;
+fn abstain(paths: &DataPaths, config: &Config) -> Result<bool> {
+    let mut stored = provenance::load(&paths.data)?;
     let Some(abstaining) = stored.on_records_lost(config) else { return Ok(false) };
-    provenance::save(&folders.data, abstaining)?;
+    provenance::save(&paths.data, abstaining)?;
     log::warn!(
         "disk: abstaining dir={} (the epochs or extent file is missing, so this member does not \
          vote until it has caught up with a leader; if it is missing on all members, see `zkctl \
          cluster recover`)",
-        folders.data.display()
+        paths.data.display()
     );
     Ok(true)
 }

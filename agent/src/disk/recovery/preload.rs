@@ -9,8 +9,8 @@ use std::path::Path;
 
 use zk_wire::Zxid;
 
-use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::layout::list_snapshots;
+use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{IoContext, Result};
 use crate::disk::log::segment_set::SegmentSet;
 
@@ -23,11 +23,11 @@ const READ_BYTES: usize = 256 << 10;
 ///
 /// # Errors
 /// Fails if a file is unreadable or is purged concurrently.
-pub fn preload(folders: &DataPaths, pending_snapshot: Option<Zxid>) -> Result<()> {
-    let newest = list_snapshots(&folders.data)?.pop();
+pub fn preload(paths: &DataPaths, pending_snapshot: Option<Zxid>) -> Result<()> {
+    let newest = list_snapshots(&paths.data)?.pop();
     let snapshot = if pending_snapshot.is_none() { newest } else { None };
     let base = pending_snapshot.or(snapshot.as_ref().map(|(zxid, _)| *zxid));
-    for segment in SegmentSet::list(&folders.logs)?.above(base.unwrap_or(Zxid::ZERO)) {
+    for segment in SegmentSet::list(&paths.logs)?.above(base.unwrap_or(Zxid::ZERO)) {
         read_into_cache(&segment.path)?;
     }
     if let Some((_, path)) = snapshot {

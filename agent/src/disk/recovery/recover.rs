@@ -17,11 +17,11 @@ use crate::disk::apache::file_names::ApacheFiles;
 use crate::disk::apache::import::import;
 use crate::disk::directory::completeness::{check_end, stored_zxid};
 use crate::disk::directory::extent::LogExtent;
-use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::identity::{DirectoryIdentity, check_epoch, load_epochs, save_epochs};
 use crate::disk::directory::layout::{
     DataDir, list_snapshots, list_spares, snapshot_path, spare_path,
 };
+use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::files::{exists, remove};
 use crate::disk::log::allocator::SegmentDir;
@@ -70,16 +70,16 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn ReplayTarget) -> Result<Recov
     }
     let cut = rewrite.and_then(RewriteIntent::cut);
 
-    let folders = dir.folders();
-    let set = SegmentSet::list(&folders.logs)?;
+    let paths = dir.paths();
+    let set = SegmentSet::list(&paths.logs)?;
     // Sync the segments before reading them, so that only durable data is recovered. If an earlier
     // write failed, `LogFile` has already evicted the cached pages.
     for ListedSegment { path, .. } in &set.segments {
         open_for_writing(path)?.sync_data().context("sync", path)?;
     }
-    sync_dir(&folders.logs).context("sync", &folders.logs)?;
+    sync_dir(&paths.logs).context("sync", &paths.logs)?;
 
-    let replayed = replay_files(folders, dir.identity(), set, cut, None, replay, &mut notes)?;
+    let replayed = replay_files(paths, dir.identity(), set, cut, None, replay, &mut notes)?;
     let ReplayedFiles { set, older, loaded, base, outcome, last } = replayed;
     let BaseState { base, wants_snapshot, epochs } = base;
     let SegmentSet { segments, unfinished } = set;
@@ -89,7 +89,7 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn ReplayTarget) -> Result<Recov
 
     let is_torn = outcome.is_broken || unfinished.is_some();
     let has_skipped = list_snapshots(dir.data())?.pop().map(|(zxid, _)| zxid) > loaded;
-    check_end(folders, last, stored_zxid(folders)?, is_torn || has_skipped)?;
+    check_end(paths, last, stored_zxid(paths)?, is_torn || has_skipped)?;
     if let Some(cut) = cut {
         if last > cut {
             return Err(DiskError::Inconsistent {
@@ -115,7 +115,7 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn ReplayTarget) -> Result<Recov
     }
     if cut.is_some() {
         tail::save(dir, last);
-        LogExtent::start_generation(dir.folders(), last, !segments.is_empty())?;
+        LogExtent::start_generation(dir.paths(), last, !segments.is_empty())?;
     }
     let mut log = prepare_log(dir, segments, &outcome, base, cut, &mut notes)?;
     log.segments.splice(..0, older.iter().map(ListedSegment::info));
@@ -289,12 +289,12 @@ pub(super) struct BaseState {
 fn load_initial_state(
     dir: &DataPaths,
     identity: &DirectoryIdentity,
-    began: Option<Zxid>,
+    log_base: Option<Zxid>,
     replay: &mut dyn ReplayTarget,
     notes: &mut Vec<String>,
 ) -> Result<BaseState> {
     let has_snapshots = !list_snapshots(&dir.data)?.is_empty();
-    let has_own_data = began.is_some() || has_snapshots || identity.ended_import.is_some();
+    let has_own_data = log_base.is_some() || has_snapshots || identity.ended_import.is_some();
     let imported = identity.imported_zxid;
     let mut state =
         BaseState { base: Zxid::ZERO, wants_snapshot: false, epochs: StoredEpochs::default() };
@@ -332,7 +332,7 @@ fn load_initial_state(
         }
     }
 
-    if has_own_data && began != Some(state.base) {
+    if has_own_data && log_base != Some(state.base) {
         let detail = format!(
             "{} holds no snapshot that can be read, and the log does not begin at the first \
              transaction",
@@ -392,13 +392,13 @@ fn replay_log(
 ) -> Result<ScanOutcome> {
     let from = set.index_above(base).unwrap_or(0);
     let files = set.segments[from..].iter().map(ListedSegment::open).collect::<Result<Vec<_>>>()?;
-    let parts = Vec::from_iter(files.iter().map(SegmentFile::view));
+    let views = Vec::from_iter(files.iter().map(SegmentFile::view));
     let mut visit = |_: &Path, _: u64, zxid: Zxid, bytes: &[u8]| {
         replay.txn(zxid, bytes).map_err(|error| error.to_string())
     };
-    let mut outcome = scan_through(&parts, Some(base), cut, &mut visit)?;
+    let mut outcome = scan_through(&views, Some(base), cut, &mut visit)?;
     if let Some((index, offset)) = outcome.skipped {
-        let path = parts[index].path.display();
+        let path = views[index].path.display();
         notes.push(format!("{path} is damaged at offset {offset}; {ONLY_HISTORY_LOST}"));
     }
     // If there are no records, writing starts in the first scanned segment.
@@ -469,7 +469,7 @@ fn prepare_log(
 
     let spares = list_spares(dir.logs())?;
     Ok(LogPosition {
-        folders: Some(dir.folders().clone()),
+        paths: Some(dir.paths().clone()),
         segment_dir,
         base,
         last,

@@ -24,13 +24,13 @@ const PIECE_BYTES: usize = 64 << 10;
 /// Returns a one-line message if the snapshot is invalid.
 pub fn load(snapshot: impl Read, config: &Config) -> Result<LoadedState, String> {
     let seed = crate::sys::file::random_u64().map_err(|error| error.to_string())?;
-    let mut loading = LoaderAdapter::new(&Config { seed, ..config.clone() }, None);
-    let summary = read_stream(snapshot, &mut loading)?;
-    if let Some(path) = loading.loader.without_acl().first() {
+    let mut adapter = LoaderAdapter::new(&Config { seed, ..config.clone() }, None);
+    let summary = read_stream(snapshot, &mut adapter)?;
+    if let Some(path) = adapter.loader.without_acl().first() {
         return Err(format!("the ACL of {path:?} is missing"));
     }
-    loading.loader.snapshot_end(Zxid::ZERO).map_err(|error| error.to_string())?;
-    let mut state = loading.loader.finish();
+    adapter.loader.snapshot_end(Zxid::ZERO).map_err(|error| error.to_string())?;
+    let mut state = adapter.loader.finish();
 
     // Snapshots from `zk-agent backup` and from ZooKeeper before 3.9 store their zxid only in the
     // file name, so it has to be derived from the znodes.

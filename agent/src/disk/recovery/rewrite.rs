@@ -11,9 +11,6 @@ use std::path::{Path, PathBuf};
 use zk_wire::Zxid;
 
 use crate::disk::directory::extent::LogExtent;
-use crate::disk::directory::folders::{
-    EPOCHS, IDENTITY, LOG_PREFIX, RECEIVED, REWRITE, SNAPSHOT_PREFIX, timestamped_name,
-};
 use crate::disk::directory::identity::{
     MetadataFields, append_checksum, read_metadata_file, replace_file,
 };
@@ -21,6 +18,9 @@ use crate::disk::directory::layout::{
     DataDir, list_segments, list_snapshots, list_spares, snapshot_path, spare_path,
 };
 use crate::disk::directory::past::{keep_as_past, list_past, remove_past};
+use crate::disk::directory::paths::{
+    EPOCHS, IDENTITY, LOG_PREFIX, RECEIVED, REWRITE, SNAPSHOT_PREFIX, timestamped_name,
+};
 use crate::disk::directory::provenance::{MEMBERS, PROVENANCE};
 use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::files::{copy, exists, make_dir, move_all, remove};
@@ -144,7 +144,7 @@ impl RewriteIntent {
             });
         }
 
-        LogExtent::start_generation(dir.folders(), zxid, false)?;
+        LogExtent::start_generation(dir.paths(), zxid, false)?;
         if *replacement == received {
             if let Some(committed) = committed {
                 self.keep_history(dir, committed.min(zxid))?;
@@ -177,7 +177,7 @@ impl RewriteIntent {
             let before_needed = set.above(*needed).first().and_then(|segment| segment.after());
             through = through.min(before_needed.unwrap_or(Zxid::ZERO));
         }
-        if list_past(dir.folders())?.last().is_some_and(|newest| newest.through >= through) {
+        if list_past(dir.paths())?.last().is_some_and(|newest| newest.through >= through) {
             return Ok(());
         }
 
@@ -256,7 +256,7 @@ pub fn replace_and_set_aside(
 ) -> Result<(LogPosition, PathBuf)> {
     let time_ms = match RewriteIntent::load(dir)? {
         Some(RewriteIntent::Repair(begun, time_ms)) if begun == zxid => time_ms,
-        _ => dir.folders().unused_timestamp(DAMAGED_PREFIX, crate::sys::clock::now().wall_ms),
+        _ => dir.paths().unused_timestamp(DAMAGED_PREFIX, crate::sys::clock::now().wall_ms),
     };
     let position = install(dir, RewriteIntent::Repair(zxid, time_ms), zxid, committed)?;
     Ok((position, dir.data().join(timestamped_name(DAMAGED_PREFIX, time_ms))))
@@ -269,7 +269,7 @@ fn install(
     committed: Option<Zxid>,
 ) -> Result<LogPosition> {
     if committed.is_none() {
-        remove_past(dir.folders())?;
+        remove_past(dir.paths())?;
     }
     rewrite.save(dir)?;
     rewrite.perform_keeping(dir, committed)?;
@@ -277,7 +277,7 @@ fn install(
     let cluster = dir.identity().cluster;
     let spares = list_spares(dir.logs())?;
     Ok(LogPosition {
-        folders: Some(dir.folders().clone()),
+        paths: Some(dir.paths().clone()),
         segment_dir: SegmentDir { dir: dir.logs().to_owned(), cluster, force_sync: true },
         base: zxid,
         last: zxid,
@@ -553,7 +553,7 @@ mod tests {
             match step {
                 0 => {}
                 1 => {
-                    LogExtent::start_generation(dir.folders(), zxid, false).unwrap();
+                    LogExtent::start_generation(dir.paths(), zxid, false).unwrap();
                     keep_damaged(&dir, &name).unwrap();
                 }
                 2 => RewriteIntent::Repair(zxid, 0).perform(&mut dir).unwrap(),

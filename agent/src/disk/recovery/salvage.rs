@@ -9,7 +9,7 @@ use zk_wire::Zxid;
 
 use super::lost_files::{identity, implied_identity};
 use super::recover::load_base;
-use crate::disk::directory::folders::DataPaths;
+use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{DiskError, Result};
 use crate::disk::log::segment_set::{LogItem, SegmentSet};
 use crate::disk::replay::ReplayTarget;
@@ -19,11 +19,11 @@ use crate::disk::replay::ReplayTarget;
 ///
 /// # Errors
 /// Fails if there is no base state from which to replay the log, or if a file cannot be read.
-pub fn salvage(folders: &DataPaths, replay: &mut dyn ReplayTarget) -> Result<Zxid> {
-    let identity = identity(folders).or_else(|error| implied_identity(folders)?.ok_or(error))?;
-    let set = SegmentSet::list(&folders.logs)?;
+pub fn salvage(paths: &DataPaths, replay: &mut dyn ReplayTarget) -> Result<Zxid> {
+    let identity = identity(paths).or_else(|error| implied_identity(paths)?.ok_or(error))?;
+    let set = SegmentSet::list(&paths.logs)?;
     set.check_owner(identity.cluster)?;
-    let (_, state) = load_base(folders, &identity, &set, None, None, replay, &mut Vec::new())?;
+    let (_, state) = load_base(paths, &identity, &set, None, None, replay, &mut Vec::new())?;
     let mut last = state.base;
 
     let mut is_new_run = true;
@@ -36,7 +36,7 @@ pub fn salvage(folders: &DataPaths, replay: &mut dyn ReplayTarget) -> Result<Zxi
             return Ok(ControlFlow::Break(()));
         }
         if head.zxid > last {
-            let refused = |detail| DiskError::Replay { path: folders.logs.clone(), detail };
+            let refused = |detail| DiskError::Replay { path: paths.logs.clone(), detail };
             replay.txn(head.zxid, txn).map_err(|error| refused(error.to_string()))?;
             last = head.zxid;
         }

@@ -132,10 +132,10 @@ impl DiskService {
             // Unless this is a repair, the old files may belong to a different lineage.
             let committed =
                 stored.filter(|stored| stored.repair.is_some()).map(|stored| stored.floor);
-            let (position, folder) = replace_and_set_aside(&mut self.dir, zxid, committed)?;
-            log::warn!("disk: set_aside folder={}", folder.display());
+            let (position, aside_dir) = replace_and_set_aside(&mut self.dir, zxid, committed)?;
+            log::warn!("disk: set_aside folder={}", aside_dir.display());
             self.sets_aside = false;
-            self.aside = Some(folder);
+            self.aside = Some(aside_dir);
             position
         } else {
             let committed = stored.map(|stored| stored.floor);

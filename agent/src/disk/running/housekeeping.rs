@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use zk_core::Now;
 
 use crate::disk::directory::extent::{EXTENT, GENERATION};
-use crate::disk::directory::folders::{DataPaths, EPOCHS, IDENTITY, LOCK};
+use crate::disk::directory::paths::{DataPaths, EPOCHS, IDENTITY, LOCK};
 use crate::disk::directory::provenance::{MEMBERS, PROVENANCE};
 use crate::disk::snapshots::purge::{FreeSpace, PurgeOutcome, RetentionPolicy};
 use crate::log_events::{FILES_REMOVED, HISTORY_SHORTENED};
@@ -56,10 +56,10 @@ pub struct DirectoryHousekeeper {
 }
 
 impl DirectoryHousekeeper {
-    pub fn new(folders: &DataPaths, retention: RetentionPolicy) -> DirectoryHousekeeper {
-        let data_files = [IDENTITY, EPOCHS, LOCK, EXTENT, PROVENANCE, MEMBERS]
-            .map(|name| folders.data.join(name));
-        let log_files = [IDENTITY, LOCK, GENERATION].map(|name| folders.logs.join(name));
+    pub fn new(paths: &DataPaths, retention: RetentionPolicy) -> DirectoryHousekeeper {
+        let data_files =
+            [IDENTITY, EPOCHS, LOCK, EXTENT, PROVENANCE, MEMBERS].map(|name| paths.data.join(name));
+        let log_files = [IDENTITY, LOCK, GENERATION].map(|name| paths.logs.join(name));
         DirectoryHousekeeper {
             retention,
             clock: SteadyClock::new(clock::now()),

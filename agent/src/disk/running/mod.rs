@@ -168,7 +168,7 @@ impl DiskService {
         let options = SnapshotOptions {
             dir: dir.data().to_owned(),
             cluster: dir.identity().cluster,
-            housekeeping: DirectoryHousekeeper::new(dir.folders(), retention),
+            housekeeping: DirectoryHousekeeper::new(dir.paths(), retention),
         };
         let snapshots = SnapshotWriter::start(options.clone(), wake);
 
@@ -327,9 +327,9 @@ impl DiskService {
 
     /// Starts reading the files needed for a restart into the page cache.
     pub fn preload(&mut self) {
-        let folders = self.dir.folders().clone();
+        let paths = self.dir.paths().clone();
         let pending_snapshot = self.snapshots.running();
-        if let Err(error) = self.preloader.run(move || preload(&folders, pending_snapshot)) {
+        if let Err(error) = self.preloader.run(move || preload(&paths, pending_snapshot)) {
             log_preload_failure(error);
         }
     }

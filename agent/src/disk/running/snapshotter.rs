@@ -112,7 +112,7 @@ struct SnapshotReport {
     /// The sequence number and outcome of a snapshot that has ended.
     end: Option<(u64, SnapshotOutcome)>,
     /// The result of the purge, if one ran.
-    kept: Option<PurgeOutcome>,
+    purged: Option<PurgeOutcome>,
     /// The result of the check for removed files, if one ran.
     lacks_metadata_files: Option<bool>,
 }
@@ -234,7 +234,7 @@ impl SnapshotWriter {
     /// ended. This also reclaims buffers and passes purge results on to the log.
     pub fn next_outcome(&mut self, log: Option<&LogWriter>) -> Option<SnapshotOutcome> {
         loop {
-            let SnapshotReport { buffer, end, kept, lacks_metadata_files } =
+            let SnapshotReport { buffer, end, purged, lacks_metadata_files } =
                 self.worker.next_report()?;
             if let Some(lacks_metadata_files) = lacks_metadata_files {
                 self.is_checking = false;
@@ -243,16 +243,16 @@ impl SnapshotWriter {
                     log.check_files();
                 }
             }
-            if let (Some(kept), Some(log)) = (kept, log) {
-                if kept.log.through != self.last_purge.log.through
-                    || kept.log.spare_bytes < self.last_purge.log.spare_bytes / 2
+            if let (Some(purged), Some(log)) = (purged, log) {
+                if purged.log.through != self.last_purge.log.through
+                    || purged.log.spare_bytes < self.last_purge.log.spare_bytes / 2
                 {
                     log.hurry();
                 }
                 // The log is not rolled over here, because that would leave its segment partly
                 // unused.
-                log.purge(kept.log);
-                self.last_purge = kept;
+                log.purge(purged.log);
+                self.last_purge = purged;
             }
 
             if let Some(mut buffer) = buffer {
@@ -300,7 +300,7 @@ impl WorkerTask for SnapshotTask {
         });
         let housekeeping = &mut self.options.housekeeping;
         Some(SnapshotReport {
-            kept: free_space.map(|free_space| housekeeping.purge(free_space)),
+            purged: free_space.map(|free_space| housekeeping.purge(free_space)),
             lacks_metadata_files: matches!(order, SnapshotCommand::Check)
                 .then(|| housekeeping.lacks_metadata_files()),
             buffer: if let SnapshotCommand::Piece { buffer, .. } = order {
@@ -393,7 +393,7 @@ mod tests {
         let dir = DataDir::open(test.path(), None, 1, 0).unwrap();
         let retention =
             RetentionPolicy::new(&dir, SnapshotsKept::Default, HistoryLimits::default());
-        let housekeeping = DirectoryHousekeeper::new(dir.folders(), retention);
+        let housekeeping = DirectoryHousekeeper::new(dir.paths(), retention);
         let options = SnapshotOptions { dir: dir.data().to_owned(), cluster: 1, housekeeping };
         let mut writer = SnapshotWriter::start(options, &no_wake()).unwrap();
         writer.begin(Zxid(4), false);
@@ -414,8 +414,8 @@ mod tests {
         writer.begin(Zxid(6), false);
         writer.piece(b"", true);
         assert!(matches!(wait(|| writer.next_outcome(None)), SnapshotOutcome::Taken(Zxid(6))));
-        let kept: Vec<i64> = list_snapshots(dir.data()).unwrap().iter().map(|s| s.0.0).collect();
-        assert_eq!(kept, [4, 6], "the abandoned one is gone");
+        let purged: Vec<i64> = list_snapshots(dir.data()).unwrap().iter().map(|s| s.0.0).collect();
+        assert_eq!(purged, [4, 6], "the abandoned one is gone");
         // Snapshot 8 may already be on disk when it is abandoned, but it must not be reported.
         writer.begin(Zxid(8), false);
         writer.piece(b"", true);

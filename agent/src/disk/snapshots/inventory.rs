@@ -7,11 +7,11 @@ use zk_wire::Zxid;
 use super::bases::ReplayBase;
 use super::budget::DiskUsage;
 use super::snapshot::looks_complete;
-use crate::disk::directory::folders::{
-    DataPaths, LOG_PREFIX, RECEIVED, SNAPSHOT_PREFIX, parse_file_number,
-};
 use crate::disk::directory::layout::{SPARE_PREFIX, list_segments, list_snapshots};
 use crate::disk::directory::past::{list_past, parse_name};
+use crate::disk::directory::paths::{
+    DataPaths, LOG_PREFIX, RECEIVED, SNAPSHOT_PREFIX, parse_file_number,
+};
 use crate::disk::error::Result;
 use crate::disk::files::{TEMPORARY_PREFIX, file_names};
 use crate::disk::log::segment_set::{ListedSegment, SegmentSet};
@@ -98,22 +98,19 @@ pub struct FileInventory {
 
 impl FileInventory {
     /// Measures the files, and reads their headers again if any has changed.
-    pub fn refresh(&mut self, folders: &DataPaths) -> Result<()> {
-        let snapshots = measure(&folders.data, &[SNAPSHOT_PREFIX, RECEIVED])?;
-        let segments = measure(&folders.logs, &[LOG_PREFIX, SPARE_PREFIX])?;
+    pub fn refresh(&mut self, paths: &DataPaths) -> Result<()> {
+        let snapshots = measure(&paths.data, &[SNAPSHOT_PREFIX, RECEIVED])?;
+        let segments = measure(&paths.logs, &[LOG_PREFIX, SPARE_PREFIX])?;
         let total = |files: &[(String, u64)]| files.iter().map(|(_, size)| size).sum();
         self.used = DiskUsage { snapshot_bytes: total(&snapshots), log_bytes: total(&segments) };
         let files = [snapshots, segments].concat();
         if files != self.files {
-            let past = list_past(folders)?.into_iter();
+            let past = list_past(paths)?.into_iter();
             self.past = past
                 .map(|chain| FileChain::read(chain.snapshots, &chain.segments, Some(chain.through)))
                 .collect();
-            self.current = FileChain::read(
-                list_snapshots(&folders.data)?,
-                &list_segments(&folders.logs)?,
-                None,
-            );
+            self.current =
+                FileChain::read(list_snapshots(&paths.data)?, &list_segments(&paths.logs)?, None);
             self.files = files;
         }
         Ok(())

@@ -14,8 +14,8 @@ use zk_wire::Zxid;
 use super::bases::{self, ReplayBase};
 use super::budget::{DiskUsage, KEEP_MIN, SpaceBudget, SpaceMargin, VolumeSpace};
 use super::inventory::FileInventory;
-use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::layout::DataDir;
+use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::Result;
 use crate::disk::files::remove;
 use crate::disk::log::allocator::LogAllowance;
@@ -41,7 +41,7 @@ pub enum SnapshotsKept {
 /// Decides which of a server's files to keep, and removes the rest.
 #[derive(Clone, Debug)]
 pub struct RetentionPolicy {
-    folders: DataPaths,
+    paths: DataPaths,
     created_ms: i64,
     /// The zxid from which the log starts while there is no snapshot.
     origin: Zxid,
@@ -90,7 +90,7 @@ pub struct PurgeOutcome {
 impl RetentionPolicy {
     pub fn new(dir: &DataDir, snapshots: SnapshotsKept, history: HistoryLimits) -> RetentionPolicy {
         RetentionPolicy {
-            folders: dir.folders().clone(),
+            paths: dir.paths().clone(),
             created_ms: dir.identity().created_ms,
             origin: dir.identity().imported_zxid.unwrap_or(Zxid::ZERO),
             snapshots,
@@ -113,7 +113,7 @@ impl RetentionPolicy {
     /// # Errors
     /// Fails if a directory cannot be read or synced, or if a file cannot be removed.
     pub fn purge(&mut self, free_space: FreeSpace, now_ms: i64) -> Result<PurgeOutcome> {
-        self.inventory.refresh(&self.folders)?;
+        self.inventory.refresh(&self.paths)?;
         let budget = self.budget(free_space);
         let (wanted, history_count, required_from) = self.wanted_states(&budget, now_ms);
         let mut first = if free_space == FreeSpace::Exhausted { history_count } else { 0 };
@@ -160,7 +160,7 @@ impl RetentionPolicy {
     }
 
     fn budget(&self, free_space: FreeSpace) -> SpaceBudget {
-        let DataPaths { data, logs, .. } = &self.folders;
+        let DataPaths { data, logs, .. } = &self.paths;
         let volume = |dir: &Path| {
             // Some filesystems do not report a size. Treat them as unlimited until a write fails.
             let reported = space(dir).ok().filter(|(_, size_bytes)| *size_bytes > 0);
@@ -284,7 +284,7 @@ impl RetentionPolicy {
     }
 
     fn obstacles(&self) -> Option<String> {
-        let DataPaths { data, logs, zookeeper_data, zookeeper_logs, .. } = &self.folders;
+        let DataPaths { data, logs, zookeeper_data, zookeeper_logs, .. } = &self.paths;
         let entries = [data, logs].into_iter().flat_map(fs::read_dir).flatten().flatten();
         let set_aside = entries.filter(|entry| {
             SET_ASIDE_PREFIXES

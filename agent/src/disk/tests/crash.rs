@@ -68,7 +68,7 @@ fn record_images(
     let path = segment.0.clone();
     let current = Some((segment.0, segment.1, RECORDS_START));
     let position = LogPosition {
-        folders: None,
+        paths: None,
         segment_dir: segment_dir(test),
         base: Zxid::ZERO,
         last: Zxid::ZERO,

@@ -14,9 +14,9 @@ use zk_wire::Zxid;
 
 use crate::disk::apache::import_tests::{log_of, typed};
 use crate::disk::directory::extent::{EXTENT, GENERATION};
-use crate::disk::directory::folders::DataPaths;
 use crate::disk::directory::layout::{list_segments, list_snapshots, snapshot_path};
 use crate::disk::directory::moving::move_data;
+use crate::disk::directory::paths::DataPaths;
 use crate::disk::files::file_names;
 use crate::disk::recover;
 use crate::disk::recovery::rewrite::{RewriteIntent, received_path, replace_data};
@@ -28,7 +28,7 @@ use crate::search_size::search_size;
 struct OperatorScenario {
     top: tempfile::TempDir,
     random: u64,
-    folders: DataPaths,
+    paths: DataPaths,
     /// One byte per acknowledged transaction, so the length equals the last zxid.
     acknowledged: Vec<u8>,
     copies: Vec<DataPaths>,
@@ -36,8 +36,8 @@ struct OperatorScenario {
     keeps_import: bool,
 }
 
-fn start(folders: &DataPaths) -> Result<(DataDir, RecoveryOutcome, Vec<u8>), DiskError> {
-    let mut dir = DataDir::open(&folders.data_dir, Some(&folders.log_dir), 0, 0)?;
+fn start(paths: &DataPaths) -> Result<(DataDir, RecoveryOutcome, Vec<u8>), DiskError> {
+    let mut dir = DataDir::open(&paths.data_dir, Some(&paths.log_dir), 0, 0)?;
     let mut state = CollectedState::default();
     let recovery = recover(&mut dir, &mut state)?;
     let txns = state.txns.into_iter().map(|(_, txn)| txn[txn.len() - 1]);
@@ -46,11 +46,11 @@ fn start(folders: &DataPaths) -> Result<(DataDir, RecoveryOutcome, Vec<u8>), Dis
 
 /// Writes a ZooKeeper log with one createSession transaction for each byte in `txns`. Each
 /// transaction ends with its byte.
-fn write_apache_log(folders: &DataPaths, txns: &[u8]) {
+fn write_apache_log(paths: &DataPaths, txns: &[u8]) {
     let txns = (1..).zip(txns).map(|(zxid, last)| typed(zxid, -10, (*last).into()));
     let log = log_of(&txns.collect::<Vec<_>>());
-    fs::create_dir_all(&folders.zookeeper_logs).unwrap();
-    fs::write(folders.zookeeper_logs.join("log.1"), log).unwrap();
+    fs::create_dir_all(&paths.zookeeper_logs).unwrap();
+    fs::write(paths.zookeeper_logs.join("log.1"), log).unwrap();
 }
 
 fn remove_all(dir: &Path, prefix: &str) {
@@ -59,8 +59,8 @@ fn remove_all(dir: &Path, prefix: &str) {
     }
 }
 
-fn listing(folders: &DataPaths) -> Vec<String> {
-    let all = [&folders.data, &folders.logs].into_iter().flat_map(|dir| file_names(dir).unwrap());
+fn listing(paths: &DataPaths) -> Vec<String> {
+    let all = [&paths.data, &paths.logs].into_iter().flat_map(|dir| file_names(dir).unwrap());
     all.filter(|name| name != "lock").collect()
 }
 
@@ -108,7 +108,7 @@ impl OperatorScenario {
     }
 
     fn serve(&mut self) {
-        let (mut dir, recovery, recovered) = start(&self.folders).unwrap();
+        let (mut dir, recovery, recovered) = start(&self.paths).unwrap();
         assert_eq!(recovered, self.acknowledged);
         if recovery.wants_snapshot {
             self.snapshot(&dir, snapshot_path(dir.data(), self.last()));
@@ -154,29 +154,29 @@ impl OperatorScenario {
 
     /// Moves the directories manually or with `move-data`, possibly back to an earlier location.
     fn relocate(&mut self) {
-        let old = self.folders.clone();
+        let old = self.paths.clone();
         let places =
             [old.data_dir.clone(), old.log_dir.clone(), self.empty_dir(), self.empty_dir()];
         if self.draw(4) == 0 {
-            self.folders = self.copy(&old);
+            self.paths = self.copy(&old);
             return;
         }
-        self.folders = DataPaths::new(&places[self.draw(4)], Some(&places[self.draw(4)]));
+        self.paths = DataPaths::new(&places[self.draw(4)], Some(&places[self.draw(4)]));
         if self.draw(3) == 0 && self.fail_to_move(&old) {
             move_data(&old, None, None).unwrap();
-            self.verify(&self.copy(&self.folders), "the settings of a move that was taken back");
-            self.folders = old;
+            self.verify(&self.copy(&self.paths), "the settings of a move that was taken back");
+            self.paths = old;
             return;
         }
-        move_data(&self.folders, Some(&old.data_dir), None).unwrap();
-        assert!(move_data(&self.folders, Some(&old.data_dir), None).unwrap().is_none());
+        move_data(&self.paths, Some(&old.data_dir), None).unwrap();
+        assert!(move_data(&self.paths, Some(&old.data_dir), None).unwrap().is_none());
         self.verify(&self.copy(&old), "the settings from before a move");
     }
 
     /// Interrupts a move by creating a directory at one file's destination. Returns false if there
     /// is no file to block.
     fn fail_to_move(&mut self, old: &DataPaths) -> bool {
-        let new = self.folders.clone();
+        let new = self.paths.clone();
         let (from, to, prefix) = match self.draw(2) {
             0 => (&old.logs, &new.logs, "log-"),
             _ => (&old.data, &new.data, "snapshot-"),
@@ -198,7 +198,7 @@ impl OperatorScenario {
     fn make_mistake(&mut self) {
         let earlier = self.draw(self.copies.len());
         let kind = self.draw(9);
-        let current = &self.folders;
+        let current = &self.paths;
         let old = &self.copies[earlier];
         let (data, logs, mistake) = match kind {
             0 => (&current.data_dir, &self.empty_dir(), "an empty dataLogDir"),
@@ -236,7 +236,7 @@ impl OperatorScenario {
     /// Damages the newest snapshot. The server may fall back to an older snapshot or to ZooKeeper's
     /// files only if the log continues from there.
     fn damage_snapshot(&self) {
-        let wrong = self.copy(&self.folders);
+        let wrong = self.copy(&self.paths);
         let Some((_, newest)) = list_snapshots(&wrong.data).unwrap().into_iter().max() else {
             return;
         };
@@ -247,41 +247,41 @@ impl OperatorScenario {
         }
     }
 
-    fn verify(&self, folders: &DataPaths, mistake: &str) {
-        let before = listing(folders);
-        match start(folders) {
+    fn verify(&self, paths: &DataPaths, mistake: &str) {
+        let before = listing(paths);
+        match start(paths) {
             Ok((.., recovered)) => assert_eq!(recovered, self.acknowledged, "{mistake}"),
             Err(error) => {
                 assert_eq!(error.exit_code(), crate::disk::EXIT_REFUSED, "{mistake}: {error}");
                 assert!(!error.is_damage(), "{mistake}: {error}");
-                assert_eq!(listing(folders), before, "{mistake}");
+                assert_eq!(listing(paths), before, "{mistake}");
             }
         }
-        remove_all(&folders.data, "");
-        remove_all(&folders.logs, "");
+        remove_all(&paths.data, "");
+        remove_all(&paths.logs, "");
     }
 }
 
 fn search(seed: u64, keeps_import: bool) {
     println!("seed {seed}");
     let top = tempfile::tempdir().unwrap();
-    let folders = DataPaths::new(&top.path().join("data"), None);
+    let paths = DataPaths::new(&top.path().join("data"), None);
     let mut scenario = OperatorScenario {
         top,
         random: seed,
-        folders,
+        paths,
         acknowledged: Vec::new(),
         copies: Vec::new(),
         keeps_import,
     };
     if seed % 2 == 1 {
         scenario.acknowledged = (0..=scenario.draw(4)).map(|_| scenario.draw(256) as u8).collect();
-        write_apache_log(&scenario.folders, &scenario.acknowledged);
+        write_apache_log(&scenario.paths, &scenario.acknowledged);
     }
     for _ in 0..6 {
         scenario.serve();
         scenario.damage_snapshot();
-        scenario.copies.push(scenario.copy(&scenario.folders));
+        scenario.copies.push(scenario.copy(&scenario.paths));
         for _ in 0..8 {
             scenario.make_mistake();
         }
@@ -342,7 +342,7 @@ fn an_idle_log_gets_a_mark() {
                 Ok(())
             });
         if scanned.is_err()
-            && crate::disk::directory::completeness::stored_zxid(dir.folders()).unwrap() == Zxid(1)
+            && crate::disk::directory::completeness::stored_zxid(dir.paths()).unwrap() == Zxid(1)
         {
             return;
         }

@@ -5,8 +5,8 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use serde_json::Value;
-use zk_agent::disk::directory::folders::DataPaths;
 use zk_agent::disk::directory::layout::{list_segments, list_snapshots};
+use zk_agent::disk::directory::paths::DataPaths;
 use zk_agent::history::list::{ChangeList, HistoryQuery};
 use zk_agent::history::{HistoryError, HistoryMoment, HistorySearch};
 use zk_tests::ensemble::{TestEnsemble, compare};
@@ -41,12 +41,12 @@ fn tool(server: &TestServer, line: &str) -> String {
     run(command.current_dir(server.home()).args(line.split(' ')).args(["--config", "zoo.cfg"]))
 }
 
-fn folders(server: &TestServer) -> DataPaths {
+fn paths(server: &TestServer) -> DataPaths {
     DataPaths::new(&server.home().join("data"), None)
 }
 
 fn segment(server: &TestServer, index: usize) -> PathBuf {
-    list_segments(&folders(server).logs).unwrap().swap_remove(index).1
+    list_segments(&paths(server).logs).unwrap().swap_remove(index).1
 }
 
 /// A server with 120 versions of `/n` in several segments, and many snapshots. Also returns their zxids.
@@ -58,8 +58,7 @@ fn with_long_log() -> (TestServer, Vec<Zxid>) {
         zxids.push(
             conn.call(Op::SET_DATA, &record::set_data("/n", Some(&[7; 50_000]), -1)).header.zxid,
         );
-        let newest =
-            || list_snapshots(&folders(&server).data).unwrap().pop().map_or(0, |it| it.0.0);
+        let newest = || list_snapshots(&paths(&server).data).unwrap().pop().map_or(0, |it| it.0.0);
         wait::until("the snapshots keep up", || zxids[version].0 - newest() <= 14);
     }
     (server, zxids)
@@ -197,12 +196,12 @@ fn a_search_goes_on_where_it_was_stopped_and_notices_a_purge() {
         server.restart();
         let old_data = format!("history /n --data --before {}", zxids[1]);
         assert_eq!(on_files(&server, &old_data).out, "first");
-        let (folders, first, reads) = (&folders(&server), segment(&server, 0), Cell::new(0));
+        let (paths, first, reads) = (&paths(&server), segment(&server, 0), Cell::new(0));
         let query =
             HistoryQuery { path: "/n".into(), limit: 500, since, ..HistoryQuery::default() };
         let list = |query: &HistoryQuery, should_continue: &dyn Fn(u64) -> bool| {
             ChangeList::search(
-                HistorySearch { folders, through: zxids.last().copied(), should_continue },
+                HistorySearch { paths, through: zxids.last().copied(), should_continue },
                 query,
             )
             .unwrap()
@@ -228,7 +227,7 @@ fn a_search_goes_on_where_it_was_stopped_and_notices_a_purge() {
             purged.error.map(|it| matches!(it, HistoryError::TooEarly { .. })),
             since.map(|_| true)
         );
-        assert_eq!(list_snapshots(&folders.data).unwrap().len(), 3);
+        assert_eq!(list_snapshots(&paths.data).unwrap().len(), 3);
         assert!(on_files(&server, &old_data).error.contains("earlier than the history"));
         good(&server, &["set", "/n", "x"]);
         assert!(listed(&server, "/n -n 1", &["by"])[0].starts_with("session 0x"));
