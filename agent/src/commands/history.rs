@@ -203,8 +203,8 @@ fn search<T>(
     match DirectoryIdentity::load(&paths.identity_path())? {
         Some(identity) if through.is_none() && identity.ensemble.is_some() => {
             print_message(&format!(
-                "warning: the member that uses {dir} is not serving or cannot be reached, so it may be \
-             missing transactions, and its latest transactions may not be committed"
+                "warning: the member that uses {dir} is not serving or cannot be reached, so it \
+                 may be missing transactions, and its latest transactions may not be committed"
             ))
         }
         Some(_) if !is_running => print_message(&format!("warning: no server is running on {dir}")),

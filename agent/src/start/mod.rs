@@ -153,7 +153,7 @@ fn start_and_serve(source: &SettingsSource) -> Result<(), ServerError> {
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval between checks for a stop signal while waiting to retry.
 const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// The interval between log messages about the wait doubles until it reaches this limit.
+/// The maximum interval between warnings while waiting. The interval doubles after each warning.
 const LOG_INTERVAL_MAX: Duration = Duration::from_secs(300);
 
 /// Loads the settings, retrying while a host name does not resolve. After a reboot, DNS often

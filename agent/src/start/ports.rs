@@ -75,7 +75,7 @@ pub(super) fn explain_bind_error(key: &str, address: SocketAddr, error: &Error) 
     }
 }
 
-/// Opens the admin port. This happens before data loading, so that probes are answered during it.
+/// Opens the admin port. Call this before recovery, so that probes are answered while data loads.
 pub(super) fn open_admin(
     settings: &ServerSettings,
     wake: &WakeFn,

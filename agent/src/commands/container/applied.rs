@@ -16,12 +16,12 @@ pub struct AppliedSettings {
 }
 
 impl AppliedSettings {
-    /// Returns `None` for a file that the server will refuse at startup.
+    /// Parses a configuration file. Returns `None` if the server would reject it at startup.
     pub fn of(text: &[u8], variables: &EnvVariables) -> Option<AppliedSettings> {
         Some(AppliedSettings { config: ServerConfig::parse(&java_options(variables), text).ok()? })
     }
 
-    /// Returns `None` for a file that is unreadable, or that the server will refuse at startup.
+    /// Reads a configuration file. Returns `None` if it is unreadable or invalid.
     pub fn read(file: &Path, variables: &EnvVariables) -> Option<AppliedSettings> {
         let source = SettingsSource { file: Some(file.to_owned()), ..java_options(variables) };
         Some(AppliedSettings { config: ServerConfig::read(&source).ok()? })

@@ -223,7 +223,7 @@ impl RequestedSettings {
         Ok(())
     }
 
-    /// Returns the setting that `variable` made for `key`, if the server may start without it.
+    /// Returns the `key` setting that came from `variable`, if the server can start without it.
     pub fn dispensable(&self, variable: &str, key: &str) -> Option<VariableSetting> {
         let is_strict = OFFICIAL_KEYS.iter().any(|(name, _)| *name == variable)
             || secure::handles_variable(variable);

@@ -90,10 +90,9 @@ fn newest_snapshot(dir: &Path) -> Result<std::path::PathBuf> {
     }
     Err(DiskError::Refused {
         detail: format!("{} holds no snapshot", dir.display()),
-        remedy:
-            "specify a snapshot file, a dataDir, or a version-2 directory; if the server has no \
-             snapshot yet, create one with zk-agent backup"
-                .into(),
+        remedy: "specify a snapshot file, a dataDir, or a version-2 directory; if the server has \
+                 no snapshot yet, create one with zk-agent backup"
+            .into(),
     })
 }
 
@@ -194,7 +193,7 @@ pub struct ExportSummary {
     pub ttl_warning: Option<String>,
 }
 
-/// The way in which an export handles TTL znodes.
+/// The policy for exporting TTL znodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TtlPolicy {
     /// Export TTL znodes, because ZooKeeper will run with `zookeeper.extendedTypesEnabled=true`.
@@ -220,7 +219,7 @@ pub struct ExportSource<'a> {
 /// An unfinished batch at the end of the source log is wiped, as it would be at startup.
 ///
 /// # Errors
-/// Returns [`DiskError::Locked`] if a server is running, and [`DiskError::Reject`] if ZooKeeper
+/// Returns [`DiskError::Locked`] if a server is running, and [`DiskError::Refused`] if ZooKeeper
 /// would delete some of the data or could not run with it. Recovery and write errors are passed on.
 pub fn export(source: ExportSource<'_>, config: &Config, out: &Path) -> Result<ExportSummary> {
     let ExportSource { data_dir, log_dir, ttl_policy } = source;
@@ -254,10 +253,9 @@ pub fn export(source: ExportSource<'_>, config: &Config, out: &Path) -> Result<E
                 "nothing was exported: ZooKeeper would crash because of these limits: {}",
                 limits.join(", ")
             ),
-            remedy:
-                "delete them first, or rewrite them as count=N,bytes=N (-1 for no limit); limits \
-                 directly under /zookeeper/quota have no effect"
-                    .into(),
+            remedy: "delete them first, or rewrite them as count=N,bytes=N (-1 for no limit); \
+                     limits directly under /zookeeper/quota have no effect"
+                .into(),
         });
     }
 

@@ -7,7 +7,7 @@ use zk_wire::{Acl, Op, Zxid};
 use crate::json::{Json, object, quoted};
 use crate::sys::date::UtcDateTime;
 
-/// The way in which znode data, which may be confidential, is displayed.
+/// The display format for znode data, which may be confidential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataDisplay {
     /// Show only the length.

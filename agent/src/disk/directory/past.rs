@@ -21,7 +21,7 @@ use crate::disk::files::{file_names, remove};
 
 const PREFIX: &str = "past-";
 
-/// The files that one snapshot from a leader has replaced.
+/// The files that were replaced when a leader's snapshot was installed.
 #[derive(Clone, Debug)]
 pub struct PastFiles {
     /// The last transaction known to be committed. The files may also contain later, uncommitted

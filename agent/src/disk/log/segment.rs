@@ -35,8 +35,8 @@ pub const SEGMENT_BYTES_MIN: u64 = 1 << 20;
 /// The size at which new segments stop growing.
 pub const SEGMENT_BYTES_MAX: u64 = 64 << 20;
 
-/// The write size from which zero-filling in advance costs more than the metadata update that it
-/// avoids.
+/// For writes of at least this size, zero-filling in advance costs more than the metadata update
+/// that it avoids.
 pub const LARGE_WRITE_BYTES: usize = 256 << 10;
 
 const MAGIC: &[u8; 8] = b"zkag.log";

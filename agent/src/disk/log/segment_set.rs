@@ -14,7 +14,7 @@ use super::segment::{HeaderError, RECORDS_START, SegmentHeader, SegmentInfo};
 use crate::disk::directory::layout::list_segments;
 use crate::disk::error::{DiskError, IoContext, Result};
 
-/// A place where transactions are missing.
+/// A gap in the log, where transactions are missing or unreadable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogGap {
     /// The segments between `before` and `after` do not exist.

@@ -46,7 +46,7 @@ pub struct ProvenanceWriter {
     wake: WakeFn,
     running: Option<PendingFiles>,
     waiting: Option<PendingFiles>,
-    /// The newest contents of both files, in case they are removed.
+    /// The latest contents of both files, kept so that the files can be recreated.
     newest: BTreeMap<&'static str, Vec<u8>>,
     /// The time of the next attempt, set while the disk is full.
     retry_at: Option<Instant>,

@@ -414,8 +414,8 @@ mod tests {
         writer.begin(Zxid(6), false);
         writer.piece(b"", true);
         assert!(matches!(wait(|| writer.next_outcome(None)), SnapshotOutcome::Taken(Zxid(6))));
-        let purged: Vec<i64> = list_snapshots(dir.data()).unwrap().iter().map(|s| s.0.0).collect();
-        assert_eq!(purged, [4, 6], "the abandoned one is gone");
+        let kept: Vec<i64> = list_snapshots(dir.data()).unwrap().iter().map(|s| s.0.0).collect();
+        assert_eq!(kept, [4, 6], "the abandoned one is gone");
         // Snapshot 8 may already be on disk when it is abandoned, but it must not be reported.
         writer.begin(Zxid(8), false);
         writer.piece(b"", true);

@@ -9,7 +9,7 @@ use crate::disk::log::segment::{SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 
 /// The number of snapshots to keep if space allows, so that an unreadable snapshot has a fallback.
 pub const KEEP_MIN: usize = 3;
-/// The log's share of the capacity holds at least this many segments.
+/// The minimum number of segments that should fit in the log's share of the capacity.
 const SEGMENTS_MIN: u64 = 16;
 /// The number of segments included in the reserve, so that the log can grow while a snapshot is
 /// written.

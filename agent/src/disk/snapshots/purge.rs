@@ -75,7 +75,7 @@ pub struct PurgeOutcome {
     pub newest: Zxid,
     /// The size of the newest snapshot.
     pub snapshot_bytes: u64,
-    /// The amount of log growth after which a snapshot is needed to free space, or `Exhausted` if
+    /// The amount of log growth after which a snapshot is needed to free space, or `None` if
     /// purging is disabled.
     pub snapshot_interval_bytes: Option<u64>,
     /// The total size of the full segments written since the newest snapshot.
