@@ -145,7 +145,7 @@ pub enum Event<'a> {
         /// The transactions, or `None` if the log is unreadable or has been purged.
         piece: Option<&'a LogPiece>,
     },
-    /// The epochs are on disk.
+    /// The accepted and current epochs have been written to disk.
     EpochsSaved { epochs: StoredEpochs },
     /// The log has been durably truncated and the state has been reloaded.
     Reloaded {

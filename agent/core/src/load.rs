@@ -300,7 +300,7 @@ impl StateLoader {
         // This is repeated here because a database from the leader does not use `snapshot_end`.
         self.tree.reclassify_ephemerals(&self.sessions);
 
-        // For a received database the caller sets the zxid.
+        // For a database received from the leader, the caller sets the zxid.
         let last = self.tree.last_zxid();
         let is_cache_current = self.in_ensemble && self.recent.last() == last;
         LoadedState {

@@ -30,7 +30,8 @@ pub struct MemberEntry {
 }
 
 impl MemberEntry {
-    /// Returns whether [`EnsembleMembership::with_addresses_only_of`] removed this member's address.
+    /// Returns whether [`EnsembleMembership::with_addresses_only_of`] removed this member's
+    /// address.
     pub fn lacks_address(&self) -> bool {
         self.quorum.iter().any(|(host, _)| host == UNKNOWN_HOST)
     }

@@ -90,7 +90,7 @@ impl ClientManager {
         true
     }
 
-    /// Returns the request behind a transaction that a member is about to apply, and answers the
+    /// Returns the request for a transaction that a member is about to apply, and answers the
     /// syncs that precede it.
     ///
     /// This is the forwarded write with the same session and xid if there is one, or else
@@ -246,8 +246,8 @@ impl ClientManager {
 
     /// Answers the syncs that this leader's quorum has confirmed.
     ///
-    /// Handshakes are left to [`ClientManager::release_syncs`], because their parked requests may include
-    /// further syncs.
+    /// Handshakes are left to [`ClientManager::release_syncs`], because their parked requests may
+    /// include further syncs.
     pub fn answer_synced(&mut self, server: &mut ServerContext) {
         while let Some(client) = server.upstream.next_synced(server.cx, server.pipeline) {
             match self.conns.find_client(client).map(|conn| conn.phase) {

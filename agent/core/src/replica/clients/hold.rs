@@ -405,7 +405,10 @@ impl ClientManager {
 
         let is_over = |hold: &mut Box<ClientHold>| {
             hold.conns.is_empty()
-                || matches!(hold.stage, HoldStage::Confirmed(zxid) if zxid <= server.pipeline.applied())
+                || matches!(
+                    hold.stage,
+                    HoldStage::Confirmed(zxid) if zxid <= server.pipeline.applied()
+                )
         };
         if let Some(hold) = self.hold.take_if(is_over) {
             self.release(server, *hold);

@@ -158,8 +158,8 @@ impl ClientManager {
         active
     }
 
-    /// Works like [`ClientManager::take_active_sessions`], but the caller must follow the report with a
-    /// sync.
+    /// Works like [`ClientManager::take_active_sessions`], but the caller must follow the report
+    /// with a sync.
     pub fn begin_synced_report(
         &mut self,
         cx: &StepContext,

@@ -1,7 +1,7 @@
 //! Decides when the shell stops and resumes reading from a client.
 //!
-//! Only this module changes `Conn::paused`. A connection resumes when no [`PauseReason`] applies.
-//! The reasons are derived from the current state, so they cannot become stale.
+//! Only this module changes `ClientConn::paused`. A connection resumes when no [`PauseReason`]
+//! applies. The reasons are derived from the current state, so they cannot become stale.
 //!
 //! Leases are checked separately, at the end of each step. That check pauses a connection whose
 //! output it delays, and cancels any attempt to resume the connection until the output is sent.

@@ -24,8 +24,8 @@ pub(super) struct StallDetector {
 }
 
 impl ClientManager {
-    /// Returns when [`ClientManager::check_for_stall`] must next run. `is_busy` indicates whether writes
-    /// or syncs are in progress.
+    /// Returns when [`ClientManager::check_for_stall`] must next run. `is_busy` indicates whether
+    /// writes or syncs are in progress.
     pub fn stall_deadline_ms(&self, is_busy: bool) -> i64 {
         if is_busy || self.stall.waiting_at.is_some() { self.stall.next_check_ms } else { i64::MAX }
     }

@@ -2,7 +2,7 @@
 //!
 //! [`PeerState`] contains the state that outlives a role. A leader or a learner owns the state of
 //! its role and borrows everything else through a [`RoleContext`]. It ends its role by returning a
-//! [`host::RoleExit`]. See `agent/core/README.md` for the design.
+//! [`context::RoleExit`]. See `agent/core/README.md` for the design.
 
 mod report;
 mod zookeeper_peers;

@@ -93,8 +93,8 @@ impl AuthorEncoder {
             self.name_lengths.entry(hash(config.seed, id.as_bytes())).or_insert_with(|| {
                 let (user, hash) = id.split_once(':').unwrap_or_default();
                 let user_digest = config.password_digest.map(|digest| digest(user.as_bytes()));
-                // A different length means that the client's server uses another hash algorithm, so the
-                // name cannot be checked.
+                // A different length means that the client's server uses another hash algorithm, so
+                // the name cannot be checked.
                 let is_safe =
                     user_digest.is_some_and(|digest| digest.len() == hash.len() && digest != hash);
                 if is_safe { user.len() } else { 0 }

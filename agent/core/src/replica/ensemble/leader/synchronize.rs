@@ -4,7 +4,7 @@
 //! Connected --its id--> Introduced --LEADERINFO--> EpochSent --ACKEPOCH--> Promised
 //!                                                                             |
 //!      +------------------------------+---------------------------------------+
-//!      | memory has what it lacks     | the log may have it                   | otherwise
+//!      | the cache covers the gap     | the log may cover the gap             | otherwise
 //!      | DIFF or TRUNC                v                                       v SNAP
 //!      |                        ReadingFirst ------> LogUseless ------> SendingDatabase
 //!      |                              | DIFF or TRUNC                         |
