@@ -167,13 +167,13 @@ impl std::fmt::Display for MemberSpec {
     }
 }
 
-fn number(text: &str, fault: MembershipErrorKind) -> Result<i64, MembershipErrorKind> {
-    text.parse().map_err(|_| fault)
+fn number(text: &str, kind: MembershipErrorKind) -> Result<i64, MembershipErrorKind> {
+    text.parse().map_err(|_| kind)
 }
 
 /// Parses the number after the first dot in a key such as `server.3`.
-fn key_number(key: &str, fault: MembershipErrorKind) -> Result<i64, MembershipErrorKind> {
-    number(key.split_once('.').map_or(key, |(_, rest)| rest), fault)
+fn key_number(key: &str, kind: MembershipErrorKind) -> Result<i64, MembershipErrorKind> {
+    number(key.split_once('.').map_or(key, |(_, rest)| rest), kind)
 }
 
 impl Ensemble {
@@ -193,7 +193,7 @@ impl Ensemble {
         let entries: BTreeMap<String, String> = entries.collect();
         let mut ensemble = Ensemble::default();
         for (key, value) in &entries {
-            ensemble.add(key, value, rules).map_err(|fault| fault.at(key))?;
+            ensemble.add(key, value, rules).map_err(|kind| kind.at(key))?;
         }
         ensemble.complete(rules)?;
         Ok(ensemble)

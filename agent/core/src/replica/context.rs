@@ -17,7 +17,7 @@ pub struct StepContext<'a> {
     pub now: Now,
     pub config: &'a Config,
     pub effects: &'a mut Effects,
-    pub measures: &'a mut CoreMetrics,
+    pub metrics: &'a mut CoreMetrics,
 }
 
 impl StepContext<'_> {
@@ -26,7 +26,7 @@ impl StepContext<'_> {
             now: self.now,
             config: self.config,
             effects: self.effects,
-            measures: self.measures,
+            metrics: self.metrics,
         }
     }
 

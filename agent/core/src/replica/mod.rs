@@ -47,7 +47,7 @@ pub struct Replica {
     clients: ClientManager,
     /// The replication state, or `None` on a standalone server.
     ensemble: Option<Box<EnsembleMember>>,
-    measures: CoreMetrics,
+    metrics: CoreMetrics,
 }
 
 impl Replica {
@@ -60,8 +60,8 @@ impl Replica {
             Box::new(EnsembleMember::new(&config, member, epochs, txn_cache, &mut pipeline, now))
         });
         let clients = ClientManager::new(&config, now);
-        let measures = CoreMetrics::default();
-        Replica { config, pipeline, clients, ensemble, measures }
+        let metrics = CoreMetrics::default();
+        Replica { config, pipeline, clients, ensemble, metrics }
     }
 
     /// Handles one event and appends its effects to `effects` in order.
@@ -69,9 +69,9 @@ impl Replica {
     /// The same state and event always produce the same effects.
     #[inline(never)] // `tests/bench/instructions` measures this symbol.
     pub fn step(&mut self, now: Now, event: Event<'_>, effects: &mut Effects) {
-        let Replica { config, pipeline, clients, ensemble, measures } = self;
+        let Replica { config, pipeline, clients, ensemble, metrics } = self;
         let first_effect = effects.list.len();
-        let cx = &mut StepContext { now, config, effects, measures };
+        let cx = &mut StepContext { now, config, effects, metrics };
         pipeline.sessions_mut().advance(now);
         clients.advance(now);
 
@@ -141,8 +141,8 @@ impl Replica {
     /// Withholds the output that clients must not get yet, and checks the invariants.
     #[inline(always)]
     fn end_step(&mut self, now: Now, first_effect: usize, effects: &mut Effects) {
-        let Replica { config, pipeline, clients, ensemble, measures } = self;
-        let cx = &mut StepContext { now, config, effects, measures };
+        let Replica { config, pipeline, clients, ensemble, metrics } = self;
+        let cx = &mut StepContext { now, config, effects, metrics };
         if clients.has_hold() {
             with_server(cx, pipeline, ensemble, |server| {
                 clients.continue_hold(server, first_effect)
@@ -161,8 +161,8 @@ impl Replica {
     }
 
     fn on_durable(&mut self, now: Now, zxid: Zxid, effects: &mut Effects) {
-        let Replica { config, pipeline, clients, ensemble, measures } = self;
-        let cx = &mut StepContext { now, config, effects, measures };
+        let Replica { config, pipeline, clients, ensemble, metrics } = self;
+        let cx = &mut StepContext { now, config, effects, metrics };
         pipeline.on_durable(zxid);
         if let Some(ensemble) = ensemble {
             ensemble.step(cx, pipeline, clients, Event::Durable { zxid });
@@ -181,8 +181,8 @@ impl Replica {
 
     fn on_tick(&mut self, now: Now, effects: &mut Effects) {
         let is_busy = self.has_requests_in_progress();
-        let Replica { config, pipeline, clients, ensemble, measures } = self;
-        let cx = &mut StepContext { now, config, effects, measures };
+        let Replica { config, pipeline, clients, ensemble, metrics } = self;
+        let cx = &mut StepContext { now, config, effects, metrics };
         clients.check_for_stall(cx, pipeline, is_busy);
         with_server(cx, pipeline, ensemble, |server| clients.continue_listing(server));
         if let Some(ensemble) = ensemble {

@@ -151,8 +151,8 @@ impl Replica {
         effects: &mut Effects,
     ) {
         let checked = self.check_handover_header(now, head);
-        let Replica { config, pipeline, clients, ensemble, measures } = self;
-        let cx = &mut StepContext { now, config, effects, measures };
+        let Replica { config, pipeline, clients, ensemble, metrics } = self;
+        let cx = &mut StepContext { now, config, effects, metrics };
         assert_eq!(clients.count(), 0, "connections must be adopted before any are opened");
 
         let head = match checked {

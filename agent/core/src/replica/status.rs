@@ -76,7 +76,7 @@ impl Replica {
     /// Returns the collected metrics, which the caller may drain or reset.
     #[inline]
     pub fn measures(&mut self) -> &mut CoreMetrics {
-        &mut self.measures
+        &mut self.metrics
     }
 
     /// Returns the current ZAB phase. A standalone server is always in the broadcast phase.

@@ -70,7 +70,7 @@ pub struct TxnPreparer<'a> {
     /// Whether the write was refused because its transaction would be too large.
     pub is_too_large: bool,
     /// The cached results of this write's permission checks.
-    pub permits: PermissionCache,
+    pub permissions: PermissionCache,
 }
 
 type PrepareResult = Result<(), Code>;
@@ -108,7 +108,7 @@ impl TxnPreparer<'_> {
 
     #[inline(always)]
     fn check_permission(&mut self, view: &ZnodeView, required: i32) -> PrepareResult {
-        if self.permits.check(self.config, &self.tree.acls, view.acl, required, self.ids) {
+        if self.permissions.check(self.config, &self.tree.acls, view.acl, required, self.ids) {
             Ok(())
         } else {
             Err(Code::NO_AUTH)

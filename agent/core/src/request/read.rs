@@ -64,7 +64,7 @@ pub struct ReadHandler<'a> {
     pub conn: ConnId,
     pub session: i64,
     /// The cached results of permission checks. It is set only inside a multi.
-    pub permits: Option<&'a mut PermissionCache>,
+    pub permissions: Option<&'a mut PermissionCache>,
 }
 
 fn require_path(path: Option<Cow<'_, str>>) -> Result<Cow<'_, str>, ReadRefusal> {
@@ -128,8 +128,8 @@ impl ReadHandler<'_> {
                 Ok(())
             }
             Op::MULTI_READ => {
-                let permits = Some(&mut PermissionCache::default());
-                ReadHandler { watches: self.watches, cache: self.cache, permits, ..*self }
+                let permissions = Some(&mut PermissionCache::default());
+                ReadHandler { watches: self.watches, cache: self.cache, permissions, ..*self }
                     .multi_read(reader, out)
             }
             other => unreachable!("{other:?} is not a read"),
@@ -140,8 +140,8 @@ impl ReadHandler<'_> {
     fn check_permission(&mut self, number: u32, required: i32) -> ReadResult {
         let acls = &self.tree.acls;
         let acl = self.tree.node(number).acl;
-        let is_permitted = match &mut self.permits {
-            Some(permits) => permits.check(self.config, acls, acl, required, self.ids),
+        let is_permitted = match &mut self.permissions {
+            Some(permissions) => permissions.check(self.config, acls, acl, required, self.ids),
             None => permitted(self.config, acls, acl, required, self.ids),
         };
         if is_permitted { Ok(()) } else { Err(ReadRefusal::new(Code::NO_AUTH)) }
@@ -192,7 +192,7 @@ impl ReadHandler<'_> {
         let path = request.path.as_deref().ok_or(ReadRefusal::new(Code::MARSHALLING_ERROR))?;
         let number = self.find_readable(path)?;
         match self.tree.node(number).children as usize {
-            count if count > self.config.listed_at_once_max && self.permits.is_none() => {
+            count if count > self.config.listed_at_once_max && self.permissions.is_none() => {
                 self.put_long_list(ListingSource::Children(number), out)?;
             }
             ..CACHED_FROM => encode_children(self.tree, number, out),
@@ -337,7 +337,7 @@ impl ReadHandler<'_> {
         out: &mut Vec<u8>,
     ) -> (u64, ReadResult) {
         let mut events = 0;
-        let mut permits = PermissionCache::default();
+        let mut permissions = PermissionCache::default();
         for (list_index, list) in request.lists.iter().enumerate() {
             let Some(list) = list else {
                 return (events, Err(ReadRefusal::new(Code::MARSHALLING_ERROR)));
@@ -354,7 +354,7 @@ impl ReadHandler<'_> {
                 };
                 match self.check_missed_event(list_index, path, request.relative_zxid) {
                     Ok(marks) => self.watches.add(self.conn, path, marks),
-                    Err(_) if !self.may_notify(path, &mut permits) => {}
+                    Err(_) if !self.may_notify(path, &mut permissions) => {}
                     Err(kind) => {
                         put_event(out, Zxid::NONE, kind, path);
                         events += 1;
@@ -366,10 +366,10 @@ impl ReadHandler<'_> {
     }
 
     /// Returns whether the client may receive a missed event. A deleted znode has no ACL to check.
-    fn may_notify(&self, path: &str, permits: &mut PermissionCache) -> bool {
+    fn may_notify(&self, path: &str, permissions: &mut PermissionCache) -> bool {
         self.tree.find(path).is_none_or(|number| {
             let acl = self.tree.node(number).acl;
-            permits.check(self.config, &self.tree.acls, acl, perms::READ, self.ids)
+            permissions.check(self.config, &self.tree.acls, acl, perms::READ, self.ids)
         })
     }
 

@@ -38,8 +38,8 @@ pub fn next(
 
 /// Maps a parse error to ZooKeeper's error code. MARSHALLINGERROR is used for input that would also
 /// cause an exception in ZooKeeper's election thread.
-fn error_code(fault: MembershipErrorKind) -> Code {
-    if fault.stops_elections() { Code::MARSHALLING_ERROR } else { Code::BAD_ARGUMENTS }
+fn error_code(kind: MembershipErrorKind) -> Code {
+    if kind.stops_elections() { Code::MARSHALLING_ERROR } else { Code::BAD_ARGUMENTS }
 }
 
 fn apply_incremental(

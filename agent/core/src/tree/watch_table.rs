@@ -70,7 +70,7 @@ pub struct WatchTable {
     /// The peak number of paths since the index was built. The index never shrinks by itself.
     paths_peak: usize,
     by_conn: Vec<CompactSet>,
-    tally: WatchTotals,
+    totals: WatchTotals,
     /// For each connection, the last round in which it was notified.
     notified_round: Vec<u32>,
     round: u32,
@@ -92,12 +92,12 @@ impl WatchTable {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.tally.counts == WatchCounts::default()
+        self.totals.counts == WatchCounts::default()
     }
 
     /// Returns the watch counts. A persistent watch counts as both a data and a child watch.
     pub fn counts(&self) -> WatchCounts {
-        self.tally.counts
+        self.totals.counts
     }
 
     fn find(&self, path: &str) -> Option<u32> {
@@ -109,7 +109,7 @@ impl WatchTable {
     pub fn add(&mut self, conn: ConnId, path: &str, marks: u32) {
         let number = self.find(path).unwrap_or_else(|| self.insert_path(path));
         let before = self.entries[number].watchers.add(conn.0, marks);
-        self.tally.count(before, before | marks);
+        self.totals.count(before, before | marks);
         if before == 0 {
             let conn_index = conn.0 as usize;
             if self.by_conn.len() <= conn_index {
@@ -155,7 +155,7 @@ impl WatchTable {
         let watchers = &mut self.entries[number].watchers;
         let before = watchers.remove(conn.0, marks);
         let empty = watchers.is_empty();
-        self.tally.count(before, before & !marks);
+        self.totals.count(before, before & !marks);
         if before & !marks == 0 && before != 0 {
             self.by_conn[conn.0 as usize].remove(number, 1);
         }
@@ -174,7 +174,7 @@ impl WatchTable {
             let watchers = &mut self.entries[number].watchers;
             let before = watchers.remove(conn.0, mark::ALL);
             let empty = watchers.is_empty();
-            self.tally.count(before, 0);
+            self.totals.count(before, 0);
             if empty {
                 self.remove_path(number);
             }
@@ -202,7 +202,7 @@ impl WatchTable {
             let one_shot = exact & (mark::DATA | mark::CHILD);
             self.consume(number, one_shot);
         }
-        if ancestors && self.tally.recursive > 0 && path.len() > 1 {
+        if ancestors && self.totals.recursive > 0 && path.len() > 1 {
             let mut prefixes = PrefixHasher::new(self.seed);
             for (end, _) in path.match_indices('/') {
                 let ancestor = if end == 0 { "/" } else { &path[..end] };
@@ -237,7 +237,7 @@ impl WatchTable {
         let watchers = &mut self.entries[number].watchers;
         let mut former_watchers = Vec::new();
         watchers.remove_from_all(one_shot, |conn, before| {
-            self.tally.count(before, before & !one_shot);
+            self.totals.count(before, before & !one_shot);
             if before & !one_shot == 0 {
                 former_watchers.push(conn);
             }

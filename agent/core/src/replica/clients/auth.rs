@@ -34,7 +34,7 @@ impl ClientManager {
         let scheme = packet.scheme.as_deref().unwrap_or("");
         match authenticate(cx.config, scheme, packet.auth, &conn.ids) {
             AuthOutcome::Accepted(ids) => {
-                cx.measures.counts.ensemble_right += u64::from(scheme == "ensemble");
+                cx.metrics.counts.ensemble_right += u64::from(scheme == "ensemble");
                 for identity in ids {
                     conn.add_id(identity);
                 }
@@ -51,7 +51,7 @@ impl ClientManager {
                 self.reject(cx, id, RefusalCause::Auth, reason);
             }
             AuthOutcome::CloseNow => {
-                cx.measures.counts.ensemble_wrong += 1;
+                cx.metrics.counts.ensemble_wrong += 1;
                 let reason = "the client expects another ensemble; check ensembleAuthName";
                 self.reject(cx, id, RefusalCause::Auth, reason);
             }

@@ -22,11 +22,11 @@ impl ClientManager {
         else {
             return false;
         };
-        let mut duty = server.upstream.txn_role();
+        let mut role = server.upstream.txn_role();
         let mut body = std::mem::take(&mut self.scratch);
         let is_held = self.are_held();
-        if is_held && duty == TxnRole::CatchingUp {
-            duty = TxnRole::Rejoining;
+        if is_held && role == TxnRole::CatchingUp {
+            role = TxnRole::Rejoining;
         }
 
         // New sessions are opened after the batch, because their parked requests may create
@@ -38,13 +38,13 @@ impl ClientManager {
             let txn = Txn::decode(bytes).expect("a transaction is validated before it is logged");
             let session = txn.header.session;
             let zxid = pending.zxid;
-            if duty != TxnRole::Standalone {
+            if role != TxnRole::Standalone {
                 request = self.find_request(server, &txn, bytes, request);
             }
 
             body.clear();
-            let code = server.pipeline.apply(server.cx, duty, &txn, &request, self, &mut body);
-            record_metrics(server.cx, duty, &txn, &request);
+            let code = server.pipeline.apply(server.cx, role, &txn, &request, self, &mut body);
+            record_metrics(server.cx, role, &txn, &request);
 
             match txn.body {
                 TxnBody::CreateSession(_)
@@ -76,7 +76,7 @@ impl ClientManager {
             if matches!(txn.body, TxnBody::CloseSession(_)) {
                 self.on_session_ended(server, session);
             }
-            if duty.forwards() {
+            if role.forwards() {
                 self.answer_refused(server);
             }
         }
@@ -330,20 +330,20 @@ fn has_lost_session(body: &TxnBody<'_>) -> bool {
 
 /// Records the metrics for a newly applied transaction and the write that produced it.
 #[inline]
-fn record_metrics(cx: &mut StepContext, duty: TxnRole, txn: &Txn<'_>, request: &PendingRequest) {
-    if !duty.is_catching_up() {
-        cx.measures.propagation_ms.add(cx.now.wall_ms.saturating_sub(txn.header.time_ms));
+fn record_metrics(cx: &mut StepContext, role: TxnRole, txn: &Txn<'_>, request: &PendingRequest) {
+    if !role.is_catching_up() {
+        cx.metrics.propagation_ms.add(cx.now.wall_ms.saturating_sub(txn.header.time_ms));
     }
 
     let Some(client) = request.client else { return };
     let &PendingRequest { op, arrived_ms, .. } = request;
-    cx.measures.write_ms.add(cx.now.mono_ms - arrived_ms);
-    if cx.measures.written.is_due() {
-        record_written_bytes(&mut cx.measures.written, &txn.body);
+    cx.metrics.write_ms.add(cx.now.mono_ms - arrived_ms);
+    if cx.metrics.written.is_due() {
+        record_written_bytes(&mut cx.metrics.written, &txn.body);
     }
     if cx.config.slow_request_ms.is_some_and(|ms| cx.now.mono_ms - arrived_ms >= ms) {
         let write = SlowWrite { conn: client.conn, op, zxid: txn.header.zxid, arrived_ms };
-        cx.measures.add_slow(write, first_path(&txn.body).unwrap_or(""));
+        cx.metrics.add_slow(write, first_path(&txn.body).unwrap_or(""));
     }
 }
 

@@ -27,9 +27,9 @@ use crate::session::table::ENDING_TIMEOUT_MS;
 
 impl ClientManager {
     pub(super) fn on_connect(&mut self, server: &mut ServerContext, id: ConnId, bytes: &[u8]) {
-        server.cx.measures.counts.connects += 1;
+        server.cx.metrics.counts.connects += 1;
         if self.is_off() {
-            server.cx.measures.counts.connects_unserved += 1;
+            server.cx.metrics.counts.connects_unserved += 1;
             self.reject(server.cx, id, RefusalCause::Unavailable, "this server has no quorum");
             return;
         }
@@ -72,7 +72,7 @@ impl ClientManager {
         conn.lease.renew(server.cx.now.mono_ms, conn.timeout_ms);
 
         if request.session_id != 0 {
-            server.cx.measures.counts.resumes += 1;
+            server.cx.metrics.counts.resumes += 1;
             self.resume(server, id, &request);
         } else if self.uses_local_sessions(server.cx.config) {
             self.open_local(server.cx, server.pipeline, id);
@@ -355,6 +355,6 @@ impl ClientManager {
     }
 }
 
-fn skips_wait_by_planted_bug(duty: TxnRole) -> bool {
-    bugs::on(if duty.forwards() { PlantedBug::ReplyOfAnother } else { PlantedBug::ReturnOvertakes })
+fn skips_wait_by_planted_bug(role: TxnRole) -> bool {
+    bugs::on(if role.forwards() { PlantedBug::ReplyOfAnother } else { PlantedBug::ReturnOvertakes })
 }

@@ -141,7 +141,7 @@ impl ClientManager {
         &mut self,
         cx: &mut StepContext,
         pipeline: &mut CommitPipeline,
-        duty: TxnRole,
+        role: TxnRole,
         effect: Effect,
     ) {
         let (id, frames) = match &effect {
@@ -172,7 +172,7 @@ impl ClientManager {
             }
         }
 
-        if !is_delayed && self.try_lease(cx, pipeline, duty, id, is_response) {
+        if !is_delayed && self.try_lease(cx, pipeline, role, id, is_response) {
             cx.push(effect);
             return;
         }
@@ -209,7 +209,7 @@ impl ClientManager {
         &mut self,
         cx: &StepContext,
         pipeline: &mut CommitPipeline,
-        duty: TxnRole,
+        role: TxnRole,
         id: ConnId,
         is_response: bool,
     ) -> bool {
@@ -222,13 +222,13 @@ impl ClientManager {
         // A watch event alone must not keep the session of a silent client alive.
         let is_pinging = conn.lease.heard_ms >= now_ms - i64::from(conn.timeout_ms) / 3;
         let is_unreported =
-            duty != TxnRole::Leading && is_pinging && conn.lease.has_unconfirmed_activity();
+            role != TxnRole::Leading && is_pinging && conn.lease.has_unconfirmed_activity();
         // A watch event also must not make a client trust a session that has already expired.
         let is_closing =
             || pipeline.sessions().find(conn.session).is_some_and(|session| session.closing);
         if !is_renewed(conn, now_ms) && (is_response || is_unreported || is_closing()) {
             let is_alive = self.touch(pipeline, id);
-            if !is_alive || duty != TxnRole::Leading {
+            if !is_alive || role != TxnRole::Leading {
                 return false;
             }
             let conn = &mut self.conns[id];
@@ -241,14 +241,14 @@ impl ClientManager {
         &mut self,
         cx: &mut StepContext,
         pipeline: &mut CommitPipeline,
-        duty: TxnRole,
+        role: TxnRole,
     ) {
         let ids: Vec<ConnId> = self.delayed.outputs.keys().copied().collect();
         for id in ids {
             let DelayedOutput { has_response, close_at_ms, .. } = self.delayed.outputs[&id];
             if self.conns[id].phase == ConnPhase::Closing {
                 self.delayed.take_frames(id);
-            } else if self.are_served() && self.try_lease(cx, pipeline, duty, id, has_response) {
+            } else if self.are_served() && self.try_lease(cx, pipeline, role, id, has_response) {
                 self.send_delayed(cx, id);
                 self.resume_if_possible(cx, pipeline, id);
             } else if cx.now.mono_ms >= close_at_ms {

@@ -134,9 +134,9 @@ impl ClientHold {
         let count = self.conns.len();
         let held_ms = cx.now.mono_ms - self.began_ms;
         let closed = self.initial_count - count;
-        cx.measures.hold_us.add(held_ms * 1000);
-        cx.measures.counts.held_released += count as u64;
-        cx.measures.counts.held_closed += closed as u64;
+        cx.metrics.hold_us.add(held_ms * 1000);
+        cx.metrics.counts.held_released += count as u64;
+        cx.metrics.counts.held_closed += closed as u64;
 
         let mut line =
             format!("{CLIENTS_RELEASED} count={count} closed={closed} held_ms={held_ms}");
@@ -491,7 +491,7 @@ impl ClientManager {
             return;
         };
 
-        server.cx.measures.counts.writes_sent_again += 1;
+        server.cx.metrics.counts.writes_sent_again += 1;
         let op = request.op;
         let ids = &self.conns[id].ids[..identity_count];
         let reader = Reader::new(body);

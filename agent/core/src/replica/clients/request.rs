@@ -279,7 +279,7 @@ impl ClientManager {
             ids: &conn.ids,
             conn: id,
             session: conn.session,
-            permits: None,
+            permissions: None,
         };
 
         let out = &mut cx.effects.bytes;
@@ -320,7 +320,7 @@ impl ClientManager {
         }
 
         frame::end(out, frame_start);
-        cx.measures.replies.add(out.len() - frame_start - 4);
+        cx.metrics.replies.add(out.len() - frame_start - 4);
         cx.effects.send(id, start);
         self.stats.record_reply(cx.now, cx.now.mono_ms);
         conn.stats.record_reply(cx.now, cx.now.mono_ms, op_abbreviation(op), xid, zxid);
@@ -354,7 +354,7 @@ impl ClientManager {
         header.encode(out);
         out.extend_from_slice(body);
         frame::end(out, start);
-        cx.measures.replies.add(ReplyHeader::BYTES + body.len());
+        cx.metrics.replies.add(ReplyHeader::BYTES + body.len());
         cx.effects.send(id, start);
         self.stats.record_reply(cx.now, arrived_ms);
         self.conns[id].stats.record_reply(cx.now, arrived_ms, op, header.xid, header.zxid);

@@ -94,7 +94,7 @@ impl ClientManager {
         let reply_bytes = estimate_reply_bytes(conn, pipeline, frame);
         conn.outstanding += u32::from(frame.header.xid > 0);
         conn.throttled += 1;
-        cx.measures.counts.throttled += 1;
+        cx.metrics.counts.throttled += 1;
         conn.waiting_bytes += frame.bytes.len() + reply_bytes;
 
         self.throttled.push_back(ThrottledRequest {
@@ -123,7 +123,7 @@ impl ClientManager {
             let waited_ms = server.cx.now.mono_ms - next.arrived_ms;
             let is_stale = waited_ms > i64::from(conn.timeout_ms) && next.op != Op::CLOSE_SESSION;
             if is_stale && server.cx.config.throttle_drops_late {
-                server.cx.measures.counts.throttled_dropped += 1;
+                server.cx.metrics.counts.throttled_dropped += 1;
                 let reason = "a request waited in the throttle for longer than the session timeout";
                 self.reject(server.cx, id, RefusalCause::Late, reason);
                 continue;
@@ -132,7 +132,7 @@ impl ClientManager {
             let wait_max_ms = server.cx.config.throttled_op_wait_ms;
             let is_exempt = matches!(next.op, Op::PING | Op::CLOSE_SESSION);
             let is_late = wait_max_ms > 0 && waited_ms > wait_max_ms && !is_exempt;
-            server.cx.measures.counts.throttled_refused += u64::from(is_late);
+            server.cx.metrics.counts.throttled_refused += u64::from(is_late);
             let frame = RequestFrame::decode(&next.frame)
                 .expect("the frame was decoded before it was queued");
             if let Some(code) = next.refused.or(is_late.then_some(Code::THROTTLED_OP)) {

@@ -89,9 +89,9 @@ impl ClientManager {
 
         let frames = cx
             .encode(|out| put_event(out, notification.zxid, notification.kind, notification.path));
-        cx.measures.watchers[(notification.kind - event::CREATED) as usize]
+        cx.metrics.watchers[(notification.kind - event::CREATED) as usize]
             .add(watchers.len() as i64);
-        cx.measures.counts.watch_bytes += (frames.len() * watchers.len()) as u64;
+        cx.metrics.counts.watch_bytes += (frames.len() * watchers.len()) as u64;
         for id in watchers {
             let Some(conn) = self.conns.get_mut(*id) else { continue };
             let may_read =

@@ -28,7 +28,7 @@ impl ClientManager {
     ) {
         let RequestFrame { header, body, .. } = frame.clone();
         let op = header.op;
-        server.cx.measures.counts.writes += 1;
+        server.cx.metrics.counts.writes += 1;
         if !server.pipeline.disk_has_room() {
             self.refuse(server.cx, server.pipeline, id, header, Code::SYSTEM_ERROR);
             if op == Op::CLOSE_SESSION {

@@ -87,27 +87,27 @@ impl EnsembleMember {
         clients: &mut ClientManager,
         event: Event<'_>,
     ) {
-        let host =
+        let replica =
             &mut RoleContext { cx: cx.reborrow(), peers: &mut self.peers, pipeline, clients };
         let has_stopped = matches!(event, Event::Stopped | Event::HandingOver);
-        host.peers.members.save_if_changed(&mut host.cx);
-        let result = self.role.on_event(host, event);
+        replica.peers.members.save_if_changed(&mut replica.cx);
+        let result = self.role.on_event(replica, event);
 
-        if host.clients.are_served() {
+        if replica.clients.are_served() {
             // A commit floor beyond the durable log would look like data loss after a power
             // failure.
-            let mut served = host.peers.history.last();
+            let mut served = replica.peers.history.last();
             if !bugs::on(PlantedBug::FloorAheadOfLog) {
-                served = served.min(host.pipeline.durable());
+                served = served.min(replica.pipeline.durable());
             }
-            host.peers.provenance.on_served(served);
+            replica.peers.provenance.on_served(served);
         }
 
-        role::warn_if_not_serving(host);
-        self.role.leave_if_asked(host, result);
-        host.peers.provenance.save_floor_if_due(&mut host.cx, has_stopped);
+        role::warn_if_not_serving(replica);
+        self.role.leave_if_asked(replica, result);
+        replica.peers.provenance.save_floor_if_due(&mut replica.cx, has_stopped);
         if matches!(self.role, MemberRole::Looking) {
-            role::end_election_early(host);
+            role::end_election_early(replica);
         }
     }
 
@@ -212,9 +212,9 @@ impl EnsembleMember {
     /// Returns the problem with this server's data, if there is one, and an explanation for
     /// operators.
     pub fn data_problem(&self, pipeline: &CommitPipeline) -> Option<(DataProblem, String)> {
-        let custody = &self.peers.provenance;
+        let provenance = &self.peers.provenance;
         let comparison = pipeline.comparison();
-        let (trouble, text) = match (custody.diverged(), custody.repair()) {
+        let (problem, text) = match (provenance.diverged(), provenance.repair()) {
             (Some(reason), _) => (DataProblem::Diverged, reason),
             (_, Some(RepairPhase::Waiting | RepairPhase::Fetching)) => (
                 DataProblem::Repairing,
@@ -235,7 +235,7 @@ impl EnsembleMember {
             ),
             _ => return None,
         };
-        Some((trouble, text.to_owned()))
+        Some((problem, text.to_owned()))
     }
 
     pub fn warnings(&self, now: Now) -> Vec<String> {

@@ -61,52 +61,54 @@ impl MemberRole {
         }
     }
 
-    pub fn on_event(&mut self, host: &mut RoleContext, event: Event<'_>) -> RoleResult {
+    pub fn on_event(&mut self, replica: &mut RoleContext, event: Event<'_>) -> RoleResult {
         match event {
-            Event::PeerBytes { peer, bytes } => self.on_bytes(host, peer, bytes),
+            Event::PeerBytes { peer, bytes } => self.on_bytes(replica, peer, bytes),
             Event::PeerAccepted { peer, port } => {
-                self.on_accepted(host, peer, port);
+                self.on_accepted(replica, peer, port);
                 Ok(())
             }
-            Event::PeerConnected { peer } => self.on_connected(host, peer),
-            Event::PeerClosed { peer } => self.on_closed(host, peer),
+            Event::PeerConnected { peer } => self.on_connected(replica, peer),
+            Event::PeerClosed { peer } => self.on_closed(replica, peer),
             Event::PeerCertified { peer, subject, names } => {
-                host.peers.certificates.add(&host.cx, peer, subject, names);
+                replica.peers.certificates.add(&replica.cx, peer, subject, names);
                 Ok(())
             }
             Event::Stopping => {
-                host.peers.stopping = true;
+                replica.peers.stopping = true;
                 if matches!(self, MemberRole::Leading(_)) {
-                    host.cx.log(LogLevel::Info, HANDING_OVER);
+                    replica.cx.log(LogLevel::Info, HANDING_OVER);
                 }
                 Ok(())
             }
-            Event::Order { number, order } => self.on_order(host, number, order),
-            Event::FileRead { members } => self.on_file_read(host, members),
+            Event::Order { number, order } => self.on_order(replica, number, order),
+            Event::FileRead { members } => self.on_file_read(replica, members),
             Event::Stopped => {
-                host.clients.stop_serving(&mut host.cx, host.pipeline);
+                replica.clients.stop_serving(&mut replica.cx, replica.pipeline);
                 leave("this server is stopping")
             }
             Event::HandingOver => leave("this server is stopping"),
-            Event::SnapshotFailed => MemberRole::on_snapshot_write_failed(host),
-            other => self.on_progress(host, other),
+            Event::SnapshotFailed => MemberRole::on_snapshot_write_failed(replica),
+            other => self.on_progress(replica, other),
         }
     }
 
     fn on_order(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         number: i64,
         order: &LeaderCommand,
     ) -> RoleResult {
         match self {
             MemberRole::Leading(leader) if leader.established_epoch().is_some() => leader
-                .on_command(host, order, |host, answer| host.peers.keep_answer(number, answer)),
+                .on_command(replica, order, |replica, answer| {
+                    replica.peers.keep_answer(number, answer)
+                }),
             MemberRole::Learning(learner) if learner.serves() => {
-                if !learner.send_message(host, &ExtensionMessage::Order(number, order.clone())) {
+                if !learner.send_message(replica, &ExtensionMessage::Order(number, order.clone())) {
                     let reason =
                         "the leader runs ZooKeeper or an earlier release; upgrade it first";
-                    host.peers.keep_answer(number, Err(reason.to_owned()));
+                    replica.peers.keep_answer(number, Err(reason.to_owned()));
                 }
                 Ok(())
             }
@@ -114,50 +116,51 @@ impl MemberRole {
         }
     }
 
-    fn on_file_read(&mut self, host: &mut RoleContext, file: &EnsembleMembership) -> RoleResult {
-        let before = host.peers.known().committed.clone();
-        host.peers.members.on_file_read(&mut host.cx, &mut host.peers.voting, file);
-        if before != host.peers.known().committed {
-            host.update_config_znode();
+    fn on_file_read(&mut self, replica: &mut RoleContext, file: &EnsembleMembership) -> RoleResult {
+        let before = replica.peers.known().committed.clone();
+        replica.peers.members.on_file_read(&mut replica.cx, &mut replica.peers.voting, file);
+        if before != replica.peers.known().committed {
+            replica.update_config_znode();
         }
         if let MemberRole::Learning(learner) = self {
-            learner.send_file(host);
+            learner.send_file(replica);
         }
-        if !before.same_roles(&host.peers.known().committed) {
+        if !before.same_roles(&replica.peers.known().committed) {
             return leave("the membership of a new ensemble was edited");
         }
         Ok(())
     }
 
     /// Handles a timer tick or the completion of a disk or network operation.
-    fn on_progress(&mut self, host: &mut RoleContext, mut event: Event<'_>) -> RoleResult {
+    fn on_progress(&mut self, replica: &mut RoleContext, mut event: Event<'_>) -> RoleResult {
         match &mut event {
             Event::EpochsSaved { epochs } => {
-                host.peers.epochs.saved = *epochs;
-                host.peers.epochs.saving = false;
+                replica.peers.epochs.saved = *epochs;
+                replica.peers.epochs.saving = false;
             }
             Event::Reloaded { recovered } => {
-                host.peers.reloading = false;
-                host.install(*recovered.take().expect("a reload event contains the loaded state"));
+                replica.peers.reloading = false;
+                replica
+                    .install(*recovered.take().expect("a reload event contains the loaded state"));
             }
-            Event::SnapshotTaken { .. } => host.on_snapshot_written(),
-            Event::Tick => self.process_notifications(host, Vec::new()),
+            Event::SnapshotTaken { .. } => replica.on_snapshot_written(),
+            Event::Tick => self.process_notifications(replica, Vec::new()),
             _ => {}
         }
 
         match (&mut *self, event) {
-            (MemberRole::Leading(leader), event) => leader.on_progress(host, &event),
-            (MemberRole::Learning(learner), event) => learner.on_progress(host, &event),
+            (MemberRole::Leading(leader), event) => leader.on_progress(replica, &event),
+            (MemberRole::Learning(learner), event) => learner.on_progress(replica, &event),
             (MemberRole::Flushing, Event::PeerDrained { .. } | Event::LogRead { .. }) => Ok(()),
-            (MemberRole::Flushing, _) => self.elect_if_flushed(host),
+            (MemberRole::Flushing, _) => self.elect_if_flushed(replica),
             (MemberRole::Looking, Event::Tick) => {
-                let now_ms = host.now_ms();
-                let PeerState { voting, members, .. } = &mut *host.peers;
+                let now_ms = replica.now_ms();
+                let PeerState { voting, members, .. } = &mut *replica.peers;
                 let elected =
-                    voting.with_election(&mut host.cx, members.known(), |election, out| {
+                    voting.with_election(&mut replica.cx, members.known(), |election, out| {
                         election.on_time(now_ms, out);
                     });
-                self.enter_if_elected(host, elected)
+                self.enter_if_elected(replica, elected)
             }
             (MemberRole::Looking, _) => Ok(()),
         }
@@ -165,127 +168,139 @@ impl MemberRole {
 
     /// Reloads the previous state, which is still valid on disk, after a received snapshot could
     /// not be written.
-    fn on_snapshot_write_failed(host: &mut RoleContext) -> RoleResult {
+    fn on_snapshot_write_failed(replica: &mut RoleContext) -> RoleResult {
         // Back off, because each attempt costs the leader a full snapshot transfer. A slow disk may
         // report the failure after the connection has closed, so the sender is tracked outside the
         // role.
-        if let Some(leader) = host.peers.attempts.snapshot_sender.take() {
-            host.peers.back_off(host.cx.now, leader, SNAPSHOT_BACKOFF_MS.0, SNAPSHOT_BACKOFF_MS.1);
+        if let Some(leader) = replica.peers.attempts.snapshot_sender.take() {
+            replica.peers.back_off(
+                replica.cx.now,
+                leader,
+                SNAPSHOT_BACKOFF_MS.0,
+                SNAPSHOT_BACKOFF_MS.1,
+            );
         }
-        host.peers.reloading = true;
-        host.cx.push(Effect::Reload { cut: None });
+        replica.peers.reloading = true;
+        replica.cx.push(Effect::Reload { cut: None });
         leave("the received snapshot could not be written")
     }
 
     /// Leaves the role if `result` is an error, and starts an election once all writes are on disk.
-    pub fn leave_if_asked(&mut self, host: &mut RoleContext, mut result: RoleResult) {
+    pub fn leave_if_asked(&mut self, replica: &mut RoleContext, mut result: RoleResult) {
         while let Err(RoleExit { reason, is_routine }) = result {
             let level =
-                if is_routine || host.peers.stopping { LogLevel::Info } else { LogLevel::Warn };
+                if is_routine || replica.peers.stopping { LogLevel::Info } else { LogLevel::Warn };
             if is_routine {
-                host.peers.attempts.left_ms.get_or_insert(host.cx.now.mono_ms);
+                replica.peers.attempts.left_ms.get_or_insert(replica.cx.now.mono_ms);
             }
-            host.cx.log(level, format!("{LOOKING} reason={reason:?}"));
+            replica.cx.log(level, format!("{LOOKING} reason={reason:?}"));
 
-            let contact = self.contact(host.peers, host.now_ms());
+            let contact = self.contact(replica.peers, replica.now_ms());
             let unanswered = match std::mem::replace(self, MemberRole::Flushing) {
                 MemberRole::Leading(leader) => {
-                    leader.abandon_rollover(host.pipeline);
+                    leader.abandon_rollover(replica.pipeline);
                     ForwardedWrites::default()
                 }
                 MemberRole::Learning(learner) => learner.into_unanswered(),
                 MemberRole::Flushing | MemberRole::Looking => ForwardedWrites::default(),
             };
 
-            host.clients.on_role_ended(&mut host.cx, host.pipeline, contact, unanswered);
-            host.peers.history.pin(None);
-            host.peers.close_quorum_port(&mut host.cx);
-            host.pipeline.end_sending();
-            result = self.elect_if_flushed(host);
+            replica.clients.on_role_ended(&mut replica.cx, replica.pipeline, contact, unanswered);
+            replica.peers.history.pin(None);
+            replica.peers.close_quorum_port(&mut replica.cx);
+            replica.pipeline.end_sending();
+            result = self.elect_if_flushed(replica);
         }
     }
 
-    fn elect_if_flushed(&mut self, host: &mut RoleContext) -> RoleResult {
-        if host.peers.stopping || !is_flushed(host.peers, host.pipeline) {
+    fn elect_if_flushed(&mut self, replica: &mut RoleContext) -> RoleResult {
+        if replica.peers.stopping || !is_flushed(replica.peers, replica.pipeline) {
             return Ok(());
         }
 
         *self = MemberRole::Looking;
-        host.peers.members.forget_lost_proposal(&mut host.cx, host.pipeline.logged());
-        if host.peers.provenance.may_serve_readers() && host.pipeline.comparison().difference == 0 {
-            host.clients.on_election_begun(&host.cx);
+        replica.peers.members.forget_lost_proposal(&mut replica.cx, replica.pipeline.logged());
+        if replica.peers.provenance.may_serve_readers()
+            && replica.pipeline.comparison().difference == 0
+        {
+            replica.clients.on_election_begun(&replica.cx);
         }
-        if host.peers.attempts.seems_unreachable() {
-            host.peers.voting.election.withdraw();
+        if replica.peers.attempts.seems_unreachable() {
+            replica.peers.voting.election.withdraw();
         }
 
-        let now_ms = host.now_ms();
-        let candidate = candidate(host);
-        let PeerState { me, voting, members, provenance, .. } = &mut *host.peers;
+        let now_ms = replica.now_ms();
+        let candidate = candidate(replica);
+        let PeerState { me, voting, members, provenance, .. } = &mut *replica.peers;
         if let Some(leader) = voting.designated.take() {
             voting.election.designate(leader, candidate.zxid);
-            return self.enter(host, leader, true);
+            return self.enter(replica, leader, true);
         }
 
         let known = members.known();
         let may_vote = known.committed.is_voter(*me) && provenance.replaced_by().is_none();
         let own = may_vote.then_some(candidate);
-        let elected = voting.with_election(&mut host.cx, known, |election, out| {
+        let elected = voting.with_election(&mut replica.cx, known, |election, out| {
             election.start(now_ms, own, &known.electorate(), out);
         });
-        self.enter_if_elected(host, elected)
+        self.enter_if_elected(replica, elected)
     }
 
-    fn enter_if_elected(&mut self, host: &mut RoleContext, elected: Option<Sid>) -> RoleResult {
+    fn enter_if_elected(&mut self, replica: &mut RoleContext, elected: Option<Sid>) -> RoleResult {
         match elected {
-            Some(leader) => self.enter(host, leader, false),
+            Some(leader) => self.enter(replica, leader, false),
             None => Ok(()),
         }
     }
 
     /// Starts leading or following. `designated` means that the previous leader named `leader`
     /// without an election.
-    fn enter(&mut self, host: &mut RoleContext, leader: Sid, designated: bool) -> RoleResult {
-        if leader == host.peers.me && host.peers.provenance.abstains() {
+    fn enter(&mut self, replica: &mut RoleContext, leader: Sid, designated: bool) -> RoleResult {
+        if leader == replica.peers.me && replica.peers.provenance.abstains() {
             return leave("this server cannot lead while it repairs itself");
         }
 
-        host.cx.log(LogLevel::Info, format!("{ELECTED} leader={leader}"));
-        host.clients.on_election_ended(&mut host.cx, host.pipeline);
-        host.peers.voting.links.forget_votes();
+        replica.cx.log(LogLevel::Info, format!("{ELECTED} leader={leader}"));
+        replica.clients.on_election_ended(&mut replica.cx, replica.pipeline);
+        replica.peers.voting.links.forget_votes();
 
         let result;
-        if leader == host.peers.me {
-            let mut leader = Box::new(Leader::new(host));
-            result = leader.begin(host);
+        if leader == replica.peers.me {
+            let mut leader = Box::new(Leader::new(replica));
+            result = leader.begin(replica);
             *self = MemberRole::Leading(leader);
         } else {
-            let mut learner = Box::new(Learner::new(host, leader, designated));
-            result = learner.begin(host);
+            let mut learner = Box::new(Learner::new(replica, leader, designated));
+            result = learner.begin(replica);
             *self = MemberRole::Learning(learner);
         }
         result
     }
 
     /// Handles the deferred notifications, and then the new ones.
-    fn process_notifications(&mut self, host: &mut RoleContext, received: Vec<(Sid, Vec<u8>)>) {
-        let deferred = std::mem::take(&mut host.peers.voting.deferred);
+    fn process_notifications(&mut self, replica: &mut RoleContext, received: Vec<(Sid, Vec<u8>)>) {
+        let deferred = std::mem::take(&mut replica.peers.voting.deferred);
         for (from, payload) in deferred.into_iter().chain(received) {
-            host.peers.voting.deferred.remove(&from);
-            if host.admits_notification(from, &payload, matches!(self, MemberRole::Looking)) {
-                let result = self.on_notification(host, from, &payload);
-                self.leave_if_asked(host, result);
+            replica.peers.voting.deferred.remove(&from);
+            if replica.admits_notification(from, &payload, matches!(self, MemberRole::Looking)) {
+                let result = self.on_notification(replica, from, &payload);
+                self.leave_if_asked(replica, result);
             }
         }
     }
 
-    fn on_notification(&mut self, host: &mut RoleContext, from: Sid, payload: &[u8]) -> RoleResult {
-        let has_empty_disk =
-            matches!(self, MemberRole::Looking) && candidate(host).disk != EmptyDiskPolicy::Votes;
-        let history_end = host.history_end();
-        let now = host.cx.now;
-        let cx = &mut host.cx;
-        let peers = &mut *host.peers;
+    fn on_notification(
+        &mut self,
+        replica: &mut RoleContext,
+        from: Sid,
+        payload: &[u8],
+    ) -> RoleResult {
+        let has_empty_disk = matches!(self, MemberRole::Looking)
+            && candidate(replica).disk != EmptyDiskPolicy::Votes;
+        let history_end = replica.history_end();
+        let now = replica.cx.now;
+        let cx = &mut replica.cx;
+        let peers = &mut *replica.peers;
         if peers.voting.ignores(now, from) {
             return Ok(());
         }
@@ -305,7 +320,7 @@ impl MemberRole {
 
         let trailer = NotificationTrailer::decode(payload);
         let origin = trailer.unwrap_or_default();
-        let logged = host.pipeline.logged();
+        let logged = replica.pipeline.logged();
         let is_foreign = peers.is_foreign(cx, from, &origin);
         // A looking server ignores votes and memberships from a different history. A server that
         // has a leader still replies, so that the sender learns why it cannot join.
@@ -332,10 +347,10 @@ impl MemberRole {
                 {
                     return Ok(());
                 }
-                if members.adopt_from_notification(cx, voting, host.pipeline, payload) {
+                if members.adopt_from_notification(cx, voting, replica.pipeline, payload) {
                     // Restart the election with the new voters.
                     *self = MemberRole::Flushing;
-                    return self.elect_if_flushed(host);
+                    return self.elect_if_flushed(replica);
                 }
                 if voting.ignores(now, received.vote.leader) {
                     return Ok(());
@@ -351,19 +366,19 @@ impl MemberRole {
         let elected = voting.with_election(cx, members.known(), |election, out| {
             election.on_notification(now.mono_ms, received, &members.known().electorate(), out);
         });
-        self.enter_if_elected(host, elected)
+        self.enter_if_elected(replica, elected)
     }
 
     /// Handles a newly established outgoing connection.
-    fn on_connected(&mut self, host: &mut RoleContext, peer: PeerId) -> RoleResult {
+    fn on_connected(&mut self, replica: &mut RoleContext, peer: PeerId) -> RoleResult {
         if let MemberRole::Learning(learner) = self
             && learner.peer() == peer
         {
-            return learner.on_connected(host);
+            return learner.on_connected(replica);
         }
 
-        let cx = &mut host.cx;
-        let peers = &mut *host.peers;
+        let cx = &mut replica.cx;
+        let peers = &mut *replica.peers;
         let links = &peers.voting.links;
         if links.contains(peer) && peers.is_impostor(cx, peer, peers.voting.links.dialed(peer)) {
             peers.close(cx, peer, None);
@@ -376,9 +391,9 @@ impl MemberRole {
         Ok(())
     }
 
-    fn on_accepted(&mut self, host: &mut RoleContext, peer: PeerId, port: PeerPort) {
-        let cx = &mut host.cx;
-        let peers = &mut *host.peers;
+    fn on_accepted(&mut self, replica: &mut RoleContext, peer: PeerId, port: PeerPort) {
+        let cx = &mut replica.cx;
+        let peers = &mut *replica.peers;
         if peers.is_impostor(cx, peer, None) {
             peers.close(cx, peer, None);
             return;
@@ -401,32 +416,32 @@ impl MemberRole {
         peers.inbox.insert(peer, Vec::new());
     }
 
-    fn on_closed(&mut self, host: &mut RoleContext, peer: PeerId) -> RoleResult {
-        let is_election = host.peers.voting.links.contains(peer);
-        host.peers.forget(peer);
+    fn on_closed(&mut self, replica: &mut RoleContext, peer: PeerId) -> RoleResult {
+        let is_election = replica.peers.voting.links.contains(peer);
+        replica.peers.forget(peer);
         match self {
-            _ if is_election => self.process_notifications(host, Vec::new()),
-            MemberRole::Leading(leader) => leader.on_learner_gone(host, peer),
+            _ if is_election => self.process_notifications(replica, Vec::new()),
+            MemberRole::Leading(leader) => leader.on_learner_gone(replica, peer),
             MemberRole::Learning(learner) if learner.peer() == peer => {
-                return learner.on_leader_gone(host);
+                return learner.on_leader_gone(replica);
             }
             _ => {}
         }
         Ok(())
     }
 
-    fn on_bytes(&mut self, host: &mut RoleContext, peer: PeerId, bytes: &[u8]) -> RoleResult {
-        let Some(received) = host.peers.inbox.get_mut(&peer) else {
-            self.on_election_bytes(host, peer, bytes);
+    fn on_bytes(&mut self, replica: &mut RoleContext, peer: PeerId, bytes: &[u8]) -> RoleResult {
+        let Some(received) = replica.peers.inbox.get_mut(&peer) else {
+            self.on_election_bytes(replica, peer, bytes);
             return Ok(());
         };
         received.extend_from_slice(bytes);
         match self {
-            MemberRole::Leading(leader) => return leader.on_bytes(host, peer),
-            MemberRole::Learning(learner) => return learner.on_bytes(host),
+            MemberRole::Leading(leader) => return leader.on_bytes(replica, peer),
+            MemberRole::Learning(learner) => return learner.on_bytes(replica),
             _ if received.len() <= WAITING_BYTES_MAX => {}
-            _ => host.peers.close(
-                &mut host.cx,
+            _ => replica.peers.close(
+                &mut replica.cx,
                 peer,
                 Some("the peer sent too much data before the election ended"),
             ),
@@ -434,9 +449,9 @@ impl MemberRole {
         Ok(())
     }
 
-    fn on_election_bytes(&mut self, host: &mut RoleContext, peer: PeerId, bytes: &[u8]) {
-        let cx = &mut host.cx;
-        let peers = &mut *host.peers;
+    fn on_election_bytes(&mut self, replica: &mut RoleContext, peer: PeerId, bytes: &[u8]) {
+        let cx = &mut replica.cx;
+        let peers = &mut *replica.peers;
         if peers.voting.links.contains(peer) && peers.certificates.is_unchecked(peer) {
             let Some(claimed) = peers.certificates.buffer_initial_message(peer, bytes) else {
                 return;
@@ -446,7 +461,7 @@ impl MemberRole {
                 return;
             }
             let buffered = peers.certificates.forget(peer);
-            self.on_election_bytes(host, peer, &buffered);
+            self.on_election_bytes(replica, peer, &buffered);
             return;
         }
 
@@ -454,13 +469,13 @@ impl MemberRole {
         let received = voting.with_links(cx, members.known(), |links, out| {
             links.on_bytes(peer, bytes, out);
         });
-        self.process_notifications(host, received);
+        self.process_notifications(replica, received);
 
         if let MemberRole::Leading(leader) = self {
-            leader.drop_duplicates(host);
+            leader.drop_duplicates(replica);
         }
-        let result = host.check_for_recovery();
-        self.leave_if_asked(host, result);
+        let result = replica.check_for_recovery();
+        self.leave_if_asked(replica, result);
     }
 }
 
@@ -468,17 +483,17 @@ impl MemberRole {
 ///
 /// A learner cannot tell whether its leader shut down or crashed, so losing the leader only causes
 /// a warning if no new leader takes over soon.
-pub fn warn_if_not_serving(host: &mut RoleContext) {
-    let Some(left_ms) = host.peers.attempts.left_ms else { return };
-    let elapsed_ms = host.now_ms() - left_ms;
-    if host.clients.are_served() || host.peers.stopping {
-        host.peers.attempts.left_ms = None;
+pub fn warn_if_not_serving(replica: &mut RoleContext) {
+    let Some(left_ms) = replica.peers.attempts.left_ms else { return };
+    let elapsed_ms = replica.now_ms() - left_ms;
+    if replica.clients.are_served() || replica.peers.stopping {
+        replica.peers.attempts.left_ms = None;
     } else if elapsed_ms >= ROLE_CHANGE_MS_MAX {
-        host.peers.attempts.left_ms = None;
+        replica.peers.attempts.left_ms = None;
         let reason = "this server has not joined a new leader yet; check that a quorum of the \
                       members is running";
         let line = format!("ensemble: not_serving for_s={} reason={reason:?}", elapsed_ms / 1000);
-        host.cx.log(LogLevel::Warn, line);
+        replica.cx.log(LogLevel::Warn, line);
     }
 }
 
@@ -486,28 +501,28 @@ pub fn warn_if_not_serving(host: &mut RoleContext) {
 ///
 /// This is skipped in a mixed ensemble, because ZooKeeper always waits for the full time, and a
 /// ZooKeeper leader rejects learners that connect early.
-pub fn end_election_early(host: &mut RoleContext) {
-    if host.peers.zookeeper_member().is_none() {
-        let now_ms = host.now_ms();
-        let PeerState { voting, members, .. } = &mut *host.peers;
+pub fn end_election_early(replica: &mut RoleContext) {
+    if replica.peers.zookeeper_member().is_none() {
+        let now_ms = replica.now_ms();
+        let PeerState { voting, members, .. } = &mut *replica.peers;
         let is_down = |sid| voting.links.is_down(sid);
         voting.election.stop_waiting_if_complete(now_ms, &members.known().electorate(), is_down);
     }
 }
 
 /// Returns the state that this server claims to have in an election.
-fn candidate(host: &RoleContext) -> ElectionCandidate {
-    let epochs = host.peers.epochs.saved;
-    let pipeline = &host.pipeline;
+fn candidate(replica: &RoleContext) -> ElectionCandidate {
+    let epochs = replica.peers.epochs.saved;
+    let pipeline = &replica.pipeline;
     let zxid = if bugs::on(PlantedBug::Zk2845) { pipeline.applied() } else { pipeline.logged() };
     let epoch = if bugs::on(PlantedBug::Zk1549) { epochs.accepted } else { epochs.current };
 
     // If the first epoch was accepted but never entered, the log may contain only part of the
     // history.
     let is_empty = epoch == 0 && (zxid == Zxid::ZERO || epochs.accepted > 0);
-    let disk = if host.peers.provenance.abstains() {
+    let disk = if replica.peers.provenance.abstains() {
         EmptyDiskPolicy::Abstains
-    } else if is_empty && let Some(ensemble) = &host.cx.config.ensemble {
+    } else if is_empty && let Some(ensemble) = &replica.cx.config.ensemble {
         ensemble.empty_disk
     } else {
         EmptyDiskPolicy::Votes

@@ -59,13 +59,13 @@ pub struct ApplyBatch {
 
 impl CommitPipeline {
     /// Starts a batch of committed transactions. Returns `None` if no transaction is pending.
-    pub fn begin_batch(&mut self, cx: &StepContext, duty: TxnRole) -> Option<ApplyBatch> {
+    pub fn begin_batch(&mut self, cx: &StepContext, role: TxnRole) -> Option<ApplyBatch> {
         if self.pending.is_empty() {
             return None;
         }
         let through = if self.committed <= self.durable {
             self.committed
-        } else if matches!(duty, TxnRole::Leading | TxnRole::Following)
+        } else if matches!(role, TxnRole::Leading | TxnRole::Following)
             && !bugs::on(PlantedBug::WaitsForOwnDisk)
         {
             self.advance_past_disk(cx)
@@ -94,7 +94,7 @@ impl CommitPipeline {
     pub fn apply(
         &mut self,
         cx: &mut StepContext,
-        duty: TxnRole,
+        role: TxnRole,
         txn: &Txn<'_>,
         request: &PendingRequest,
         watchers: &mut impl TreeListener,
@@ -103,23 +103,23 @@ impl CommitPipeline {
         let header = &txn.header;
         let zxid = txn.header.zxid;
         let code =
-            TxnApplier { pipeline: self, cx, duty, header, watchers, reply }.apply_body(&txn.body);
+            TxnApplier { pipeline: self, cx, role, header, watchers, reply }.apply_body(&txn.body);
         if cx.config.audit {
-            self.audit(cx, duty, txn, request);
+            self.audit(cx, role, txn, request);
         }
         self.tree.mark_applied(zxid);
         self.outstanding.remove_applied(zxid);
 
         if txn.digest.is_some_and(|digest| digest != self.tree.digest()) {
             assert!(
-                duty != TxnRole::Standalone,
+                role != TxnRole::Standalone,
                 "the tree digest does not match transaction {zxid}"
             );
             if cx.config.digest_enabled {
-                self.on_digest_mismatch(cx, duty, zxid);
+                self.on_digest_mismatch(cx, role, zxid);
             }
         }
-        if duty == TxnRole::Following
+        if role == TxnRole::Following
             && cx.config.digest_enabled
             && let Some(digest) = txn.digest
             && zxid >= self.compare_from
@@ -130,7 +130,7 @@ impl CommitPipeline {
         }
 
         // While catching up, the tree may come from a fuzzy snapshot, so its digest is meaningless.
-        if zxid.0 % DIGEST_EVERY == 0 && cx.config.digest_enabled && duty != TxnRole::CatchingUp {
+        if zxid.0 % DIGEST_EVERY == 0 && cx.config.digest_enabled && role != TxnRole::CatchingUp {
             if self.digests.len() == DIGESTS_MAX {
                 self.digests.pop_front();
             }
@@ -140,18 +140,18 @@ impl CommitPipeline {
     }
 
     #[cold]
-    fn audit(&self, cx: &mut StepContext, duty: TxnRole, txn: &Txn<'_>, request: &PendingRequest) {
+    fn audit(&self, cx: &mut StepContext, role: TxnRole, txn: &Txn<'_>, request: &PendingRequest) {
         let TxnHeader { session, op, .. } = txn.header;
         if let Some(audited) = &request.audited {
             cx.effects.audit(audited.entries(session, Some(&txn.body)));
         }
-        if duty == TxnRole::Leading && op == Op::RECONFIG && session == 0 {
+        if role == TxnRole::Leading && op == Op::RECONFIG && session == 0 {
             cx.push(Effect::Audit(Box::new(AuditEntry::reconfig())));
         }
 
         let is_ending = |entry: &SessionEntry| entry.timeout_ms == ENDING_TIMEOUT_MS;
         if let TxnBody::Multi(list) = &txn.body
-            && duty != TxnRole::CatchingUp
+            && role != TxnRole::CatchingUp
             && self.sessions.find(session).is_some_and(is_ending)
         {
             for (_, body) in list {
@@ -163,9 +163,9 @@ impl CommitPipeline {
 
     /// Reports that this tree differs from the leader's. The server cannot tell which is correct.
     #[cold]
-    fn on_digest_mismatch(&mut self, cx: &mut StepContext, duty: TxnRole, zxid: Zxid) {
-        cx.measures.counts.mismatches += u64::from(!duty.is_catching_up());
-        if !duty.is_catching_up() && !std::mem::replace(&mut self.mismatch_logged, true) {
+    fn on_digest_mismatch(&mut self, cx: &mut StepContext, role: TxnRole, zxid: Zxid) {
+        cx.metrics.counts.mismatches += u64::from(!role.is_catching_up());
+        if !role.is_catching_up() && !std::mem::replace(&mut self.mismatch_logged, true) {
             let line =
                 format!("{DIGEST_MISMATCH} zxid={zxid}: this tree differs from the leader's");
             cx.log(LogLevel::Error, line);
@@ -177,7 +177,7 @@ impl CommitPipeline {
 struct TxnApplier<'a, 'cx, W> {
     pipeline: &'a mut CommitPipeline,
     cx: &'a mut StepContext<'cx>,
-    duty: TxnRole,
+    role: TxnRole,
     header: &'a TxnHeader,
     watchers: &'a mut W,
     reply: &'a mut Vec<u8>,
@@ -195,12 +195,12 @@ impl<W: TreeListener> TxnApplier<'_, '_, W> {
                 }
             }
             TxnBody::Error(code) => return *code,
-            _ if self.duty == TxnRole::CatchingUp => {
+            _ if self.role == TxnRole::CatchingUp => {
                 tree.replaying = true;
                 replay(tree, self.header, body);
                 tree.replaying = false;
             }
-            TxnBody::CloseSession(_) if keeps_ephemerals(self.duty) => {}
+            TxnBody::CloseSession(_) if keeps_ephemerals(self.role) => {}
             TxnBody::CloseSession(paths) => self.close_session(paths.as_deref()),
             TxnBody::Multi(list) => return self.apply_multi(list),
             TxnBody::Check(_) => {}
@@ -225,10 +225,10 @@ impl<W: TreeListener> TxnApplier<'_, '_, W> {
     fn skip(&mut self, code: Code) -> Code {
         let zxid = self.header.zxid;
         assert!(
-            self.duty.forwards(),
+            self.role.forwards(),
             "transaction {zxid} was valid when it was prepared, but now fails with {code}"
         );
-        self.pipeline.on_digest_mismatch(self.cx, self.duty, zxid);
+        self.pipeline.on_digest_mismatch(self.cx, self.role, zxid);
         code
     }
 
@@ -267,7 +267,7 @@ impl<W: TreeListener> TxnApplier<'_, '_, W> {
         let (change, path, number) = match body {
             TxnBody::Create(txn) => {
                 let number = tree.create(txn, session, zxid, time_ms)?;
-                self.cx.measures.counts.ttl_created += u64::from(op == Op::CREATE_TTL);
+                self.cx.metrics.counts.ttl_created += u64::from(op == Op::CREATE_TTL);
                 self.reply.put_string(&txn.path);
                 (ZnodeChange::Created, &txn.path, number)
             }
@@ -332,6 +332,6 @@ fn has_failed(multi: &[(Op, TxnBody<'_>)]) -> bool {
         && !bugs::on(PlantedBug::MultiInPart)
 }
 
-fn keeps_ephemerals(duty: TxnRole) -> bool {
-    bugs::on(PlantedBug::Zk2355) && duty.forwards()
+fn keeps_ephemerals(role: TxnRole) -> bool {
+    bugs::on(PlantedBug::Zk2355) && role.forwards()
 }

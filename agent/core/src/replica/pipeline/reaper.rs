@@ -58,7 +58,7 @@ impl CommitPipeline {
                         Err(_) => PrepareOutcome::Nothing,
                     }
                 });
-                cx.measures.counts.ttl_deleted += u64::from(is_ttl && result.is_ok());
+                cx.metrics.counts.ttl_deleted += u64::from(is_ttl && result.is_ok());
             }
         }
     }

@@ -316,7 +316,7 @@ impl CommitPipeline {
         let mut preparer = TxnPreparer {
             end_max: start + bytes_max,
             is_too_large: false,
-            permits: PermissionCache::default(),
+            permissions: PermissionCache::default(),
             available_bytes: cx.config.tree_bytes_max.saturating_sub(self.tree.weight() + pending),
             added_bytes: 0,
             digest: self.outstanding.digest(&self.tree),
@@ -328,7 +328,7 @@ impl CommitPipeline {
             zxid,
             time_ms,
             soft_quota: false,
-            quota_refusals: &mut cx.measures.quota_refusals,
+            quota_refusals: &mut cx.metrics.quota_refusals,
             ephemeral_error,
             has_zookeeper_member,
             hides_create2: request.op == Op::MULTI && sequencer.hides_create2(cx.config),
@@ -371,10 +371,10 @@ impl CommitPipeline {
     }
 
     #[inline]
-    fn next_zxid(&self, duty: TxnRole, next_epoch: Option<Zxid>) -> Zxid {
+    fn next_zxid(&self, role: TxnRole, next_epoch: Option<Zxid>) -> Zxid {
         assert!(
-            matches!(duty, TxnRole::Standalone | TxnRole::Leading),
-            "a server in the role {duty:?} must not create transactions"
+            matches!(role, TxnRole::Standalone | TxnRole::Leading),
+            "a server in the role {role:?} must not create transactions"
         );
         let last = next_epoch.map_or(self.logged, |first| self.logged.max(first));
         last.next().expect("a server never reaches 2^63 transactions")

@@ -50,14 +50,14 @@ impl EnsembleIdState {
 }
 
 /// Returns whether a learner has sent a packet recently.
-pub(super) fn is_active(host: &RoleContext, learner: &LearnerHandler) -> bool {
+pub(super) fn is_active(replica: &RoleContext, learner: &LearnerHandler) -> bool {
     let window_ms = if learner.supports(extension::PINGS) {
         ACTIVE_MS
     } else {
         // ZooKeeper learners are pinged only twice per tick.
-        ACTIVE_MS.max(host.peers.limits.tick_ms / 2 + ACTIVE_MS / 2)
+        ACTIVE_MS.max(replica.peers.limits.tick_ms / 2 + ACTIVE_MS / 2)
     };
-    host.now_ms() < learner.pings.last_packet_ms() + window_ms
+    replica.now_ms() < learner.pings.last_packet_ms() + window_ms
 }
 
 impl Leader {
@@ -65,15 +65,15 @@ impl Leader {
     /// log the reason.
     pub(super) fn check_ensemble(
         &self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         sid: Sid,
         theirs: EnsembleId,
     ) -> PacketResult {
-        if let Err(reason) = host.peers.check_id(host.cx.now, sid, theirs) {
+        if let Err(reason) = replica.peers.check_id(replica.cx.now, sid, theirs) {
             let mut data = PROTOCOL.to_be_bytes().to_vec();
-            extension::put_marker(host.peers.id, &mut data);
-            host.cx.send_packet(peer, kind::LEADERINFO, first_zxid(self.epoch), Some(&data));
+            extension::put_marker(replica.peers.id, &mut data);
+            replica.cx.send_packet(peer, kind::LEADERINFO, first_zxid(self.epoch), Some(&data));
             return refuse(reason);
         }
         Ok(())
@@ -82,19 +82,19 @@ impl Leader {
     /// Rejects a learner whose server ID is in use, and otherwise closes its older connections.
     pub(super) fn check_duplicate(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         sid: Sid,
         extensions: u32,
     ) -> PacketResult {
         let older = self.peers_where(|learner| learner.sid == sid && sid >= 0);
-        let is_connected = older.iter().any(|other| is_active(host, &self.learners[other]));
-        let is_duplicate = host.check_for_duplicate(sid, self.learners[&peer].process);
+        let is_connected = older.iter().any(|other| is_active(replica, &self.learners[other]));
+        let is_duplicate = replica.check_for_duplicate(sid, self.learners[&peer].process);
         if sid == self.me || is_connected || is_duplicate {
             if extensions & extension::DUPLICATES != 0 {
                 let mut data = PROTOCOL.to_be_bytes().to_vec();
                 extension::put_refusal(&mut data);
-                host.cx.send_packet(peer, kind::LEADERINFO, Zxid::ZERO, Some(&data));
+                replica.cx.send_packet(peer, kind::LEADERINFO, Zxid::ZERO, Some(&data));
             }
             let holder = if sid == self.me {
                 "this server"
@@ -109,60 +109,60 @@ impl Leader {
         // Acknowledgments from an older connection must no longer count, because the learner may
         // truncate those transactions while it synchronizes again.
         for other in older {
-            self.drop_learner(host, other, "the server has reconnected");
+            self.drop_learner(replica, other, "the server has reconnected");
         }
         Ok(())
     }
 
     /// Drops the learners that were admitted before a probe showed them to be duplicates.
-    pub fn drop_duplicates(&mut self, host: &mut RoleContext) {
-        let probes = &host.peers.voting.probes;
+    pub fn drop_duplicates(&mut self, replica: &mut RoleContext) {
+        let probes = &replica.peers.voting.probes;
         let is_duplicate = |learner: &LearnerHandler| {
-            probes.is_duplicate(learner.sid, learner.process.id, host.now_ms())
+            probes.is_duplicate(learner.sid, learner.process.id, replica.now_ms())
         };
         for peer in self.peers_where(is_duplicate) {
-            self.drop_learner(host, peer, "another process is running at this member's address");
+            self.drop_learner(replica, peer, "another process is running at this member's address");
         }
     }
 
     /// Probes the voters that are not connected. Such a voter may have gone through disaster
     /// recovery, in which case it would never contact this ensemble.
-    pub(super) fn probe_missing_voters(&self, host: &mut RoleContext) {
+    pub(super) fn probe_missing_voters(&self, replica: &mut RoleContext) {
         let is_missing = |sid: &Sid| {
             *sid != self.me && self.learners.values().all(|learner| learner.sid != *sid)
         };
         // ZooKeeper would log an error for each probe.
-        if !host.peers.implementations.has_seen_zookeeper()
-            || host.peers.zookeeper_member().is_none()
+        if !replica.peers.implementations.has_seen_zookeeper()
+            || replica.peers.zookeeper_member().is_none()
         {
-            for sid in Vec::from_iter(host.peers.known().committed.voters().filter(is_missing)) {
-                host.probe(sid);
+            for sid in Vec::from_iter(replica.peers.known().committed.voters().filter(is_missing)) {
+                replica.probe(sid);
             }
         }
     }
 
     /// Advances the agreement on the ensemble ID, and sends the ID to the learners that lack it.
-    pub(super) fn agree_on_id(&mut self, host: &mut RoleContext) {
-        if let Some(next) = self.next_id(host) {
-            host.peers.save_id(&mut host.cx, next);
+    pub(super) fn agree_on_id(&mut self, replica: &mut RoleContext) {
+        if let Some(next) = self.next_id(replica) {
+            replica.peers.save_id(&mut replica.cx, next);
         }
-        let ours = host.peers.id;
+        let ours = replica.peers.id;
         let round = self.clock.round();
         for (peer, learner) in &mut self.learners {
             let lacks_id = learner.ensemble_id.stored.is_some_and(|theirs| theirs.yields_to(ours));
             if lacks_id && learner.serves() && learner.ensemble_id.in_flight.is_none() {
                 let mut data = Vec::new();
                 extension::put_cluster(ours, &mut data);
-                host.cx.send_packet(*peer, kind::PING, host.pipeline.logged(), Some(&data));
-                learner.pings.on_sent(round, host.cx.now.mono_ms);
+                replica.cx.send_packet(*peer, kind::PING, replica.pipeline.logged(), Some(&data));
+                learner.pings.on_sent(round, replica.cx.now.mono_ms);
                 learner.ensemble_id.in_flight = Some((ours, learner.pings.unanswered_count()));
             }
         }
     }
 
     /// Returns the ensemble ID that this server should store next, or `None` if nothing changes.
-    fn next_id(&self, host: &RoleContext) -> Option<EnsembleId> {
-        let ours = host.peers.id;
+    fn next_id(&self, replica: &RoleContext) -> Option<EnsembleId> {
+        let ours = replica.peers.id;
         if ours.agreed {
             return None;
         }
@@ -174,7 +174,7 @@ impl Leader {
         }
 
         let id_of = |sid| theirs.clone().find(|(other, _)| *other == sid).map(|(_, id)| id);
-        let electorate = host.peers.electorate();
+        let electorate = replica.peers.electorate();
         let voter_ids: Vec<EnsembleId> =
             electorate.voters().filter(|sid| *sid != self.me).map(id_of).collect::<Option<_>>()?;
         if ours.id != 0 {
@@ -185,7 +185,7 @@ impl Leader {
         }
 
         let existing = theirs.map(|(_, theirs)| theirs.id).find(|id| *id != 0);
-        let fresh = host.cx.config.ensemble.as_ref()?.startup_nonce;
+        let fresh = replica.cx.config.ensemble.as_ref()?.startup_nonce;
         Some(EnsembleId { id: existing.unwrap_or(fresh), agreed: false })
     }
 }

@@ -54,11 +54,11 @@ impl Leader {
     /// Records that a follower has all transactions through `zxid` on disk.
     pub(super) fn on_ack(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         zxid: Zxid,
     ) -> PacketResult {
-        let last = self.last_proposed(host.pipeline);
+        let last = self.last_proposed(replica.pipeline);
         let learner = self.learner_mut(peer);
         if zxid.counter() == 0 || zxid <= learner.acked {
             return Ok(());
@@ -71,7 +71,7 @@ impl Leader {
 
         learner.acked = zxid;
         if let Some((_, sent_ms)) = learner.lag.take_if(|(oldest, _)| *oldest <= zxid) {
-            host.cx.measures.add_ack(learner.sid, host.cx.now.mono_ms - sent_ms);
+            replica.cx.metrics.add_ack(learner.sid, replica.cx.now.mono_ms - sent_ms);
         }
         self.commits.has_new_acks = true;
         Ok(())
@@ -130,31 +130,34 @@ impl Leader {
     }
 
     /// Commits and applies the transactions that a quorum has on disk.
-    pub(super) fn commit(&mut self, host: &mut RoleContext) -> RoleResult {
+    pub(super) fn commit(&mut self, replica: &mut RoleContext) -> RoleResult {
         if !self.serves() {
-            return self.advance(host);
+            return self.advance(replica);
         }
 
-        while let before = host.pipeline.committed()
+        while let before = replica.pipeline.committed()
             && let Some(zxid) =
-                self.committable(host.peers.known(), host.pipeline.durable(), before)
+                self.committable(replica.peers.known(), replica.pipeline.durable(), before)
         {
-            assert!(zxid <= host.pipeline.logged(), "{zxid} was acknowledged but never proposed");
-            host.pipeline.commit(zxid);
-            let sent = self.answer_syncs_before(host, before, zxid);
-            match &host.peers.known().proposed {
+            assert!(
+                zxid <= replica.pipeline.logged(),
+                "{zxid} was acknowledged but never proposed"
+            );
+            replica.pipeline.commit(zxid);
+            let sent = self.answer_syncs_before(replica, before, zxid);
+            match &replica.peers.known().proposed {
                 Some(next) if next.version == zxid.0 => {
-                    self.commit_reconfig(host, sent, next.clone())?
+                    self.commit_reconfig(replica, sent, next.clone())?
                 }
-                Some(_) => self.send_commits(host, sent, zxid, -1),
+                Some(_) => self.send_commits(replica, sent, zxid, -1),
                 None => {
-                    self.send_commits(host, sent, zxid, -1);
+                    self.send_commits(replica, sent, zxid, -1);
                     break;
                 }
             }
         }
 
-        self.apply(host);
+        self.apply(replica);
         Ok(())
     }
 
@@ -162,12 +165,13 @@ impl Leader {
     /// reconfig, `leader` names the next leader.
     pub(super) fn send_commits(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         before: Zxid,
         last: Zxid,
         leader: Sid,
     ) {
-        let txns = host.pipeline.pending().txns_after(before).take_while(|(zxid, _)| *zxid <= last);
+        let txns =
+            replica.pipeline.pending().txns_after(before).take_while(|(zxid, _)| *zxid <= last);
         // The zxids of an epoch have no gaps.
         let earlier = if before.epoch() == last.epoch() { before.counter() } else { 0 };
         let count = u64::from(last.counter().saturating_sub(earlier));
@@ -185,28 +189,29 @@ impl Leader {
             };
             let mut encoded = None;
             for (peer, learner) in receivers {
-                learner.queued.add(count, host.cx.now.mono_ms);
-                let bytes = encoded.get_or_insert_with(|| host.cx.encode(encode)).clone();
-                host.cx.push(Effect::SendPeer { peer: *peer, bytes });
+                learner.queued.add(count, replica.cx.now.mono_ms);
+                let bytes = encoded.get_or_insert_with(|| replica.cx.encode(encode)).clone();
+                replica.cx.push(Effect::SendPeer { peer: *peer, bytes });
             }
         }
     }
 
-    pub(super) fn apply(&mut self, host: &mut RoleContext) {
-        let upstream = &mut LeaderHandle { leader: self, peers: host.peers };
-        let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
-        if host.clients.apply_committed(server) {
-            self.on_applied(host);
+    pub(super) fn apply(&mut self, replica: &mut RoleContext) {
+        let upstream = &mut LeaderHandle { leader: self, peers: replica.peers };
+        let server =
+            &mut ServerContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
+        if replica.clients.apply_committed(server) {
+            self.on_applied(replica);
         }
     }
 
     /// Resumes the work that was waiting for transactions to be applied.
-    pub(super) fn on_applied(&mut self, host: &mut RoleContext) {
-        self.answer_syncs(host);
-        self.answer_revalidations(host);
+    pub(super) fn on_applied(&mut self, replica: &mut RoleContext) {
+        self.answer_syncs(replica);
+        self.answer_revalidations(replica);
         if self.serves() {
-            self.synchronize_waiting(host);
-            self.continue_rollover(host);
+            self.synchronize_waiting(replica);
+            self.continue_rollover(replica);
         }
     }
 }

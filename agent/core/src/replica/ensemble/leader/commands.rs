@@ -41,8 +41,8 @@ impl ReportedFile {
 }
 
 /// Returns whether a learner is up to date, responsive and free of digest mismatches.
-fn is_healthy(host: &RoleContext, learner: &LearnerHandler) -> bool {
-    learner.is_settled() && !learner.digest.has_mismatch() && is_active(host, learner)
+fn is_healthy(replica: &RoleContext, learner: &LearnerHandler) -> bool {
+    learner.is_settled() && !learner.digest.has_mismatch() && is_active(replica, learner)
 }
 
 impl Leader {
@@ -50,30 +50,30 @@ impl Leader {
     /// because it must be sent before a handover ends this role.
     pub fn on_command(
         &mut self,
-        host: &mut RoleContext,
-        order: &LeaderCommand,
+        replica: &mut RoleContext,
+        command: &LeaderCommand,
         reply: impl FnOnce(&mut RoleContext, LeaderCommandResult),
     ) -> RoleResult {
-        let outcome = match order {
+        let outcome = match command {
             LeaderCommand::Status => Ok(()),
             LeaderCommand::Members { text, version } => {
-                self.request_membership(host, text, *version)
+                self.request_membership(replica, text, *version)
             }
-            LeaderCommand::Leader(sid) => self.check_successor(host, *sid),
+            LeaderCommand::Leader(sid) => self.check_successor(replica, *sid),
         };
         let is_accepted = outcome.is_ok();
-        let healthy = self.ids_with_leader(|learner| is_healthy(host, learner));
-        reply(host, outcome.map(|()| Vec::from_iter(healthy)));
-        match order {
+        let healthy = self.ids_with_leader(|learner| is_healthy(replica, learner));
+        reply(replica, outcome.map(|()| Vec::from_iter(healthy)));
+        match command {
             LeaderCommand::Leader(sid) if is_accepted && *sid != self.me => {
-                self.hand_over(host, *sid, |_| false)
+                self.hand_over(replica, *sid, |_| false)
             }
             _ => Ok(()),
         }
     }
 
-    fn check_idle(&self, host: &RoleContext) -> Result<(), String> {
-        if self.is_changing(host.peers.known()) || host.peers.stopping {
+    fn check_idle(&self, replica: &RoleContext) -> Result<(), String> {
+        if self.is_changing(replica.peers.known()) || replica.peers.stopping {
             return Err("the leader is busy with another change; try again".to_owned());
         }
         Ok(())
@@ -81,16 +81,16 @@ impl Leader {
 
     fn request_membership(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         text: &str,
         version: i64,
     ) -> Result<(), String> {
-        let config = host.cx.config;
-        let active = &host.peers.known().committed;
+        let config = replica.cx.config;
+        let active = &replica.peers.known().committed;
         let rules = MembershipRules {
             standalone: false,
             several_addresses: config.several_addresses,
-            secure_clients: host.peers.zookeeper_member().is_none() || !config.reconfig_enabled,
+            secure_clients: replica.peers.zookeeper_member().is_none() || !config.reconfig_enabled,
         };
         let next = Ensemble::parse(text, &rules).map_err(|error| format!("the list: {error}"))?;
         if version != -1 && version != active.version {
@@ -99,22 +99,22 @@ impl Leader {
                 "the list has version {actual:#x}, not {version:#x}; read it again"
             ));
         }
-        self.change_members(host, next)
+        self.change_members(replica, next)
     }
 
-    fn change_members(&mut self, host: &mut RoleContext, next: Ensemble) -> Result<(), String> {
-        self.check_idle(host)?;
-        if let Some(sid) = host.peers.members.legacy_voter() {
+    fn change_members(&mut self, replica: &mut RoleContext, next: Ensemble) -> Result<(), String> {
+        self.check_idle(replica)?;
+        if let Some(sid) = replica.peers.members.legacy_voter() {
             return Err(format!(
                 "server {sid} runs Apache's server or an earlier release; upgrade it, or edit the \
                  list on all members and restart them in turn"
             ));
         }
-        if !host.pipeline.disk_has_room() {
+        if !replica.pipeline.disk_has_room() {
             return Err("the leader's disk is full; free some space".to_owned());
         }
         let healthy =
-            self.ids_with_leader(|learner| is_healthy(host, learner) && !learner.observer);
+            self.ids_with_leader(|learner| is_healthy(replica, learner) && !learner.observer);
         if !EnsembleMembership::from_ensemble(&next).is_quorum(&healthy) {
             let healthy = Vec::from_iter(healthy);
             return Err(format!(
@@ -123,8 +123,8 @@ impl Leader {
             ));
         }
 
-        let upstream = &mut LeaderHandle { leader: self, peers: host.peers };
-        host.pipeline.reconfigure(&mut host.cx, upstream, next);
+        let upstream = &mut LeaderHandle { leader: self, peers: replica.peers };
+        replica.pipeline.reconfigure(&mut replica.cx, upstream, next);
         Ok(())
     }
 
@@ -133,25 +133,25 @@ impl Leader {
     /// Removed voters are not asked for their agreement, so an edit that removes voters is only
     /// accepted from the process at the voter's stored address.
     fn pending_edit<'a>(
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         learner: &'a LearnerHandler,
     ) -> Option<&'a EnsembleMembership> {
-        let active = &host.peers.known().committed;
+        let active = &replica.peers.known().committed;
         if !learner.file.has_edit || !active.is_voter(learner.sid) {
             return None;
         }
-        let edit = learner.file.members().filter(|file| !host.peers.members.supersedes(file))?;
+        let edit = learner.file.members().filter(|file| !replica.peers.members.supersedes(file))?;
         let keeps_voters = active.voters().all(|sid| edit.is_voter(sid));
-        (keeps_voters || host.confirm_address(learner.sid, learner.process)).then_some(edit)
+        (keeps_voters || replica.confirm_address(learner.sid, learner.process)).then_some(edit)
     }
 
     /// Starts the reconfig that a voter's edited file asks for, once the new voters are following
     /// and their files agree with it.
-    pub(super) fn apply_file_edits(&mut self, host: &mut RoleContext) {
+    pub(super) fn apply_file_edits(&mut self, replica: &mut RoleContext) {
         let edits = Vec::from_iter(
-            self.learners.values().filter_map(|learner| Leader::pending_edit(host, learner)),
+            self.learners.values().filter_map(|learner| Leader::pending_edit(replica, learner)),
         );
-        let members = &host.peers.members;
+        let members = &replica.peers.members;
         let known = members.known();
         let is_agreed = |edit: &&EnsembleMembership| {
             // A joining server does not have a file with the current version yet.
@@ -170,7 +170,7 @@ impl Leader {
             let follows = |sid| {
                 self.learners
                     .values()
-                    .any(|learner| learner.sid == sid && is_healthy(host, learner))
+                    .any(|learner| learner.sid == sid && is_healthy(replica, learner))
             };
             // Every added voter must be running. If two of five voters had never started, the
             // ensemble could not tolerate a failure.
@@ -186,7 +186,7 @@ impl Leader {
         // A rejected change is retried later. Until then, the server with the edited file shows a
         // warning.
         for next in agreed {
-            if self.change_members(host, next).is_ok() {
+            if self.change_members(replica, next).is_ok() {
                 break;
             }
         }
@@ -197,20 +197,20 @@ impl Leader {
     /// If this leader's history is already past that zxid, the learner's membership dates from
     /// before a restore. A reconfig to the same members then makes the active membership the newer
     /// one.
-    pub(super) fn supersede_membership(&mut self, host: &mut RoleContext, version: i64) {
+    pub(super) fn supersede_membership(&mut self, replica: &mut RoleContext, version: i64) {
         if self.serves()
-            && version <= host.pipeline.committed().0
+            && version <= replica.pipeline.committed().0
             && let Ok(unchanged) =
-                Ensemble::parse(&host.peers.known().committed.text, &LENIENT_RULES)
+                Ensemble::parse(&replica.peers.known().committed.text, &LENIENT_RULES)
         {
             // If the reconfig is rejected, it is retried when the learner reconnects.
-            let _ = self.change_members(host, unchanged);
+            let _ = self.change_members(replica, unchanged);
         }
     }
 
-    fn check_successor(&self, host: &RoleContext, sid: Sid) -> Result<(), String> {
-        self.check_idle(host)?;
-        let electorate = host.peers.electorate();
+    fn check_successor(&self, replica: &RoleContext, sid: Sid) -> Result<(), String> {
+        self.check_idle(replica)?;
+        let electorate = replica.peers.electorate();
         let successor = self.learners.values().find(|learner| learner.sid == sid);
         let problem = match successor {
             _ if sid == self.me => return Ok(()),
@@ -218,7 +218,7 @@ impl Leader {
             Some(learner) if !learner.supports(extension::PROVENANCE) => {
                 "is Apache's or of an earlier release"
             }
-            Some(learner) if is_healthy(host, learner) => return Ok(()),
+            Some(learner) if is_healthy(replica, learner) => return Ok(()),
             _ => "is not up to date",
         };
         Err(format!("server {sid} {problem}; choose another leader"))
@@ -228,18 +228,19 @@ impl Leader {
     /// selects the learners whose tree a quorum has confirmed.
     pub(super) fn hand_over(
         &self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         next: Sid,
         has_correct_tree: impl Fn(&LearnerHandler) -> bool,
     ) -> RoleResult {
         for (peer, learner) in
             self.learners.iter().filter(|(_, learner)| learner.accepts_messages())
         {
-            host.cx
+            replica
+                .cx
                 .send_message(*peer, &ExtensionMessage::HandOver(next, has_correct_tree(learner)));
         }
-        host.cx.log(LogLevel::Info, format!("{HANDING_OVER} to={next}"));
-        host.peers.voting.designated = Some(next);
+        replica.cx.log(LogLevel::Info, format!("{HANDING_OVER} to={next}"));
+        replica.peers.voting.designated = Some(next);
         leave_routinely("this server has handed over leadership")
     }
 }

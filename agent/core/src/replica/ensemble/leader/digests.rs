@@ -71,32 +71,32 @@ impl Leader {
     }
 
     /// Polls the learners' digests while any server has a mismatch, and acts once a quorum agrees.
-    pub(super) fn compare_trees(&mut self, host: &mut RoleContext) -> RoleResult {
+    pub(super) fn compare_trees(&mut self, replica: &mut RoleContext) -> RoleResult {
         let differing = self.peers_where(|learner| learner.digest.has_mismatch());
-        if differing.is_empty() && host.pipeline.comparison().difference == 0 {
+        if differing.is_empty() && replica.pipeline.comparison().difference == 0 {
             return Ok(());
         }
 
         for peer in self.peers_where(LearnerHandler::accepts_messages) {
-            host.cx.send_message(peer, &ExtensionMessage::Compare);
+            replica.cx.send_message(peer, &ExtensionMessage::Compare);
         }
 
         let agreeing = self.ids_with_leader(|learner| learner.digest.is_match());
-        if host.peers.electorate().is_quorum(&agreeing) {
-            host.pipeline.set_digest_difference(0);
+        if replica.peers.electorate().is_quorum(&agreeing) {
+            replica.pipeline.set_digest_difference(0);
         }
         for peer in differing {
-            self.step_down_if_outvoted(host, peer)?;
-            self.order_repair_if_outvoted(host, peer);
+            self.step_down_if_outvoted(replica, peer)?;
+            self.order_repair_if_outvoted(replica, peer);
         }
         Ok(())
     }
 
     /// Hands leadership over to a learner if a quorum has that learner's tree rather than the
     /// leader's.
-    fn step_down_if_outvoted(&self, host: &mut RoleContext, peer: PeerId) -> RoleResult {
+    fn step_down_if_outvoted(&self, replica: &mut RoleContext, peer: PeerId) -> RoleResult {
         let learner = &self.learners[&peer];
-        let electorate = host.peers.electorate();
+        let electorate = replica.peers.electorate();
         let difference = learner.digest.difference();
         let has_same_tree =
             |other: &LearnerHandler| other.digest.difference() == difference && other.is_settled();
@@ -113,33 +113,33 @@ impl Leader {
             return Ok(());
         }
 
-        host.pipeline.set_digest_difference(difference.wrapping_neg());
-        if host.peers.provenance.may_repair(&host.cx) {
-            host.peers.provenance.repair_tree(&mut host.cx);
+        replica.pipeline.set_digest_difference(difference.wrapping_neg());
+        if replica.peers.provenance.may_repair(&replica.cx) {
+            replica.peers.provenance.repair_tree(&mut replica.cx);
         }
-        self.hand_over(host, learner.sid, has_same_tree)
+        self.hand_over(replica, learner.sid, has_same_tree)
     }
 
     /// Tells a learner to repair itself if a quorum has the leader's tree. Only one learner is
     /// repaired at a time.
-    fn order_repair_if_outvoted(&mut self, host: &mut RoleContext, peer: PeerId) {
+    fn order_repair_if_outvoted(&mut self, replica: &mut RoleContext, peer: PeerId) {
         let DigestCheck { differs_since, may_repair, .. } = self.learners[&peer].digest;
         let agrees = |comparison: DigestComparison| {
             comparison.difference == 0 && Some(comparison.zxid) >= differs_since
         };
         let agreeing = self.ids_with_leader(|learner| learner.digest.latest.is_some_and(agrees));
-        let no_repair_running = host.now_ms() >= self.repairs.next_allowed_ms
+        let no_repair_running = replica.now_ms() >= self.repairs.next_allowed_ms
             && self
                 .learners
                 .values()
                 .all(|learner| learner.is_settled() || !learner.supports(extension::PROVENANCE));
-        let is_outvoted = host.peers.electorate().is_quorum(&agreeing);
+        let is_outvoted = replica.peers.electorate().is_quorum(&agreeing);
         if may_repair
             && no_repair_running
             && (is_outvoted || bugs::on(PlantedBug::LeaderAlwaysRight))
         {
-            self.repairs.next_allowed_ms = host.now_ms() + RECONNECT_MS;
-            host.cx.send_message(peer, &ExtensionMessage::Repair);
+            self.repairs.next_allowed_ms = replica.now_ms() + RECONNECT_MS;
+            replica.cx.send_message(peer, &ExtensionMessage::Repair);
         }
     }
 }

@@ -44,17 +44,17 @@ pub(super) struct PhaseDeadlines {
 }
 
 impl PhaseDeadlines {
-    pub fn new(host: &RoleContext) -> PhaseDeadlines {
-        PhaseDeadlines { phase_ms: host.now_ms() + connect_wait_ms(host), deserted_ms: None }
+    pub fn new(replica: &RoleContext) -> PhaseDeadlines {
+        PhaseDeadlines { phase_ms: replica.now_ms() + connect_wait_ms(replica), deserted_ms: None }
     }
 
     pub fn earliest_ms(&self) -> i64 {
         self.phase_ms.min(self.deserted_ms.unwrap_or(i64::MAX))
     }
 
-    pub fn on_quorum_lost(&mut self, host: &RoleContext) {
-        let wait_ms = DESERTED_MS << host.peers.attempts.desertions.min(16);
-        self.deserted_ms = Some(host.now_ms() + wait_ms);
+    pub fn on_quorum_lost(&mut self, replica: &RoleContext) {
+        let wait_ms = DESERTED_MS << replica.peers.attempts.desertions.min(16);
+        self.deserted_ms = Some(replica.now_ms() + wait_ms);
     }
 }
 
@@ -74,12 +74,12 @@ pub(super) struct StartupQuorums {
 }
 
 impl StartupQuorums {
-    pub fn new(host: &RoleContext) -> StartupQuorums {
+    pub fn new(replica: &RoleContext) -> StartupQuorums {
         StartupQuorums {
-            own: (host.peers.epochs.saved.current, host.pipeline.logged()),
-            elected_ms: host.now_ms(),
-            reported: BTreeSet::from([host.peers.me]),
-            covered: BTreeSet::from([host.peers.me]),
+            own: (replica.peers.epochs.saved.current, replica.pipeline.logged()),
+            elected_ms: replica.now_ms(),
+            reported: BTreeSet::from([replica.peers.me]),
+            covered: BTreeSet::from([replica.peers.me]),
             ..StartupQuorums::default()
         }
     }
@@ -134,8 +134,9 @@ impl StartupQuorums {
     }
 }
 
-fn connect_wait_ms(host: &RoleContext) -> i64 {
-    (CONNECT_MS << host.peers.attempts.wins_without_quorum.min(16)).min(host.peers.limits.init_ms)
+fn connect_wait_ms(replica: &RoleContext) -> i64 {
+    (CONNECT_MS << replica.peers.attempts.wins_without_quorum.min(16))
+        .min(replica.peers.limits.init_ms)
 }
 
 fn epoch_after(accepted: i64) -> i64 {
@@ -143,17 +144,17 @@ fn epoch_after(accepted: i64) -> i64 {
 }
 
 /// Returns the epoch that a new leader chooses before any learner has reported its own.
-pub(super) fn initial_epoch(host: &RoleContext) -> i64 {
+pub(super) fn initial_epoch(replica: &RoleContext) -> i64 {
     // The epoch file may be an old copy, so the log can have a newer epoch.
-    let epochs = &host.peers.epochs;
+    let epochs = &replica.peers.epochs;
     let mut newest =
-        epochs.saved.accepted.max(epochs.newest_reported).max(host.pipeline.logged().epoch());
-    if host.peers.provenance.lineage().skipped_epoch() == Some(newest + 1) {
+        epochs.saved.accepted.max(epochs.newest_reported).max(replica.pipeline.logged().epoch());
+    if replica.peers.provenance.lineage().skipped_epoch() == Some(newest + 1) {
         newest += 1;
     }
 
     // A restore does not roll back the membership version, so its epoch can be newer too.
-    let membership_epoch = Zxid(host.peers.known().newest().version).epoch();
+    let membership_epoch = Zxid(replica.peers.known().newest().version).epoch();
     if is_plausible(0, membership_epoch) && !bugs::on(PlantedBug::EpochBelowVersion) {
         newest = newest.max(membership_epoch);
     }
@@ -162,33 +163,34 @@ pub(super) fn initial_epoch(host: &RoleContext) -> i64 {
 
 /// Starts a snapshot if the planted bug `Zk4837` is enabled. That bug only appears when a snapshot
 /// contains uncommitted transactions.
-fn provoke_bug_4837(host: &mut RoleContext) {
+fn provoke_bug_4837(replica: &mut RoleContext) {
     if bugs::on(PlantedBug::Zk4837) {
-        host.pipeline.begin_snapshot_if_idle(&mut host.cx);
+        replica.pipeline.begin_snapshot_if_idle(&mut replica.cx);
     }
 }
 
 impl Leader {
     /// Starts discovery with the learners that connected during the election.
-    pub fn begin(&mut self, host: &mut RoleContext) -> RoleResult {
-        provoke_bug_4837(host);
-        for peer in host.peers.inbox.keys().copied().collect::<Vec<_>>() {
-            self.add_learner(host.peers.limits, peer, host.now_ms());
-            self.process_packets(host, peer)?;
+    pub fn begin(&mut self, replica: &mut RoleContext) -> RoleResult {
+        provoke_bug_4837(replica);
+        for peer in replica.peers.inbox.keys().copied().collect::<Vec<_>>() {
+            self.add_learner(replica.peers.limits, peer, replica.now_ms());
+            self.process_packets(replica, peer)?;
         }
-        self.advance(host)
+        self.advance(replica)
     }
 
-    fn enter(&mut self, host: &RoleContext, phase: LeaderPhase) {
+    fn enter(&mut self, replica: &RoleContext, phase: LeaderPhase) {
         assert!(phase > self.phase, "cannot go back from phase {:?} to {phase:?}", self.phase);
         self.phase = phase;
-        let due_ms = host.now_ms() + host.peers.limits.init_ms;
+        let due_ms = replica.now_ms() + replica.peers.limits.init_ms;
         self.deadlines.phase_ms = if self.serves() { i64::MAX } else { due_ms };
     }
 
     /// Returns whether the leader and the learners that have introduced themselves form a quorum.
-    pub(super) fn has_quorum_connected(&self, host: &RoleContext) -> bool {
-        host.peers
+    pub(super) fn has_quorum_connected(&self, replica: &RoleContext) -> bool {
+        replica
+            .peers
             .electorate()
             .is_quorum(&self.ids_with_leader(|learner| learner.stage > LearnerStage::Connected))
     }
@@ -202,13 +204,13 @@ impl Leader {
     }
 
     /// Steps down if a phase has taken too long or a lost quorum has not been regained in time.
-    pub(super) fn check_deadlines(&self, host: &mut RoleContext) -> RoleResult {
-        let now_ms = host.now_ms();
+    pub(super) fn check_deadlines(&self, replica: &mut RoleContext) -> RoleResult {
+        let now_ms = replica.now_ms();
         if now_ms >= self.deadlines.phase_ms {
-            return self.on_phase_timeout(host);
+            return self.on_phase_timeout(replica);
         }
         if self.deadlines.deserted_ms.is_some_and(|due_ms| now_ms >= due_ms) {
-            host.peers.attempts.desertions += 1;
+            replica.peers.attempts.desertions += 1;
             return leave(format!(
                 "a voter that the quorum needs has left in phase {:?}",
                 self.phase
@@ -217,19 +219,19 @@ impl Leader {
         Ok(())
     }
 
-    fn on_phase_timeout(&self, host: &mut RoleContext) -> RoleResult {
+    fn on_phase_timeout(&self, replica: &mut RoleContext) -> RoleResult {
         if self.phase != LeaderPhase::Discovery {
-            return leave(self.describe_missing_quorum(host));
+            return leave(self.describe_missing_quorum(replica));
         }
-        if host.peers.electorate().is_quorum(&self.quorums.reported) {
+        if replica.peers.electorate().is_quorum(&self.quorums.reported) {
             return leave("this server lacks the reconfig that created its membership");
         }
 
-        host.peers.attempts.wins_without_quorum += 1;
-        if !host.peers.attempts.seems_unreachable() {
+        replica.peers.attempts.wins_without_quorum += 1;
+        if !replica.peers.attempts.seems_unreachable() {
             return leave("this server was elected, but no quorum connected to it in time");
         }
-        let missing = Vec::from_iter(&host.peers.known().voters() - &self.quorums.reported);
+        let missing = Vec::from_iter(&replica.peers.known().voters() - &self.quorums.reported);
         leave(format!(
             "this server was elected again, but servers {missing:?} did not connect to its quorum \
              port; check its address, DNS name and firewall; meanwhile it votes only for another \
@@ -238,9 +240,9 @@ impl Leader {
     }
 
     /// Returns the reason to log when a phase times out.
-    fn describe_missing_quorum(&self, host: &RoleContext) -> String {
+    fn describe_missing_quorum(&self, replica: &RoleContext) -> String {
         let reason = format!("no quorum within initLimit, in phase {:?}", self.phase);
-        let awaited = self.quorums.awaited(host.peers.known());
+        let awaited = self.quorums.awaited(replica.peers.known());
         let empty = &self.quorums.without_epoch;
         if awaited.is_empty() || empty.is_empty() {
             return reason;
@@ -254,42 +256,42 @@ impl Leader {
     }
 
     /// Enters the next phase if a quorum has completed the current one.
-    pub(super) fn advance(&mut self, host: &mut RoleContext) -> RoleResult {
-        let electorate = host.peers.electorate();
+    pub(super) fn advance(&mut self, replica: &mut RoleContext) -> RoleResult {
+        let electorate = replica.peers.electorate();
         let epoch = self.epoch;
         match self.phase {
             LeaderPhase::Discovery if electorate.is_quorum(&self.quorums.reported) => {
-                if super::lineage::lacks_reconfig(host) {
+                if super::lineage::lacks_reconfig(replica) {
                     return Ok(());
                 }
-                self.enter(host, LeaderPhase::Promising);
-                host.peers.attempts.wins_without_quorum = 0;
-                let peers = &mut *host.peers;
-                peers.members.assign_version(&mut host.cx, &mut peers.voting, first_zxid(epoch));
-                host.save_epochs(epoch, host.peers.epochs.saved.current);
+                self.enter(replica, LeaderPhase::Promising);
+                replica.peers.attempts.wins_without_quorum = 0;
+                let peers = &mut *replica.peers;
+                peers.members.assign_version(&mut replica.cx, &mut peers.voting, first_zxid(epoch));
+                replica.save_epochs(epoch, replica.peers.epochs.saved.current);
             }
             LeaderPhase::EpochAck if electorate.is_quorum(&self.quorums.promised) => {
-                if !self.quorums.awaited(host.peers.known()).is_empty() {
+                if !self.quorums.awaited(replica.peers.known()).is_empty() {
                     return Ok(());
                 }
-                let lineage = self.offered_lineage(host);
-                self.empty_disks.on_quorum_promised(host, &self.quorums.promised, &lineage);
+                let lineage = self.offered_lineage(replica);
+                self.empty_disks.on_quorum_promised(replica, &self.quorums.promised, &lineage);
                 let previous_epoch = lineage.epoch_before(epoch);
-                host.clients.on_epoch(
-                    &mut host.cx,
+                replica.clients.on_epoch(
+                    &mut replica.cx,
                     epoch,
                     previous_epoch,
                     self.resumes.is_logging(),
                 );
-                self.enter(host, LeaderPhase::Entering);
-                host.store_membership();
-                host.peers.provenance.set_lineage(&mut host.cx, lineage);
-                host.save_epochs(epoch, epoch);
+                self.enter(replica, LeaderPhase::Entering);
+                replica.store_membership();
+                replica.peers.provenance.set_lineage(&mut replica.cx, lineage);
+                replica.save_epochs(epoch, epoch);
             }
-            LeaderPhase::Synchronizing if host.pipeline.is_all_durable() => {
+            LeaderPhase::Synchronizing if replica.pipeline.is_all_durable() => {
                 self.quorums.synced.insert(self.me);
                 if self.quorums.is_synced(&electorate) {
-                    return self.establish(host);
+                    return self.establish(replica);
                 }
             }
             _ => {}
@@ -297,32 +299,32 @@ impl Leader {
         Ok(())
     }
 
-    pub(super) fn on_epochs_saved(&mut self, host: &mut RoleContext) -> RoleResult {
+    pub(super) fn on_epochs_saved(&mut self, replica: &mut RoleContext) -> RoleResult {
         match self.phase {
             LeaderPhase::Promising => {
-                self.enter(host, LeaderPhase::EpochAck);
+                self.enter(replica, LeaderPhase::EpochAck);
                 self.quorums.promised.insert(self.me);
-                self.send_epoch_to_waiting(host);
+                self.send_epoch_to_waiting(replica);
             }
             LeaderPhase::Entering => {
-                self.enter(host, LeaderPhase::Synchronizing);
-                self.synchronize_waiting(host);
+                self.enter(replica, LeaderPhase::Synchronizing);
+                self.synchronize_waiting(replica);
             }
             phase => unreachable!("no epoch write is pending in phase {phase:?}"),
         }
-        self.advance(host)
+        self.advance(replica)
     }
 
-    pub(super) fn send_epoch_to_waiting(&mut self, host: &mut RoleContext) {
+    pub(super) fn send_epoch_to_waiting(&mut self, replica: &mut RoleContext) {
         for peer in self.peers_where(|learner| learner.stage == LearnerStage::Introduced) {
-            self.send_epoch(host, peer);
+            self.send_epoch(replica, peer);
         }
     }
 
-    fn send_epoch(&mut self, host: &mut RoleContext, peer: PeerId) {
+    fn send_epoch(&mut self, replica: &mut RoleContext, peer: PeerId) {
         self.learner_mut(peer).stage = LearnerStage::EpochSent;
-        let data = self.leader_info(host, &self.learners[&peer], self.offered_lineage(host));
-        host.cx.send_packet(peer, kind::LEADERINFO, first_zxid(self.epoch), Some(&data));
+        let data = self.leader_info(replica, &self.learners[&peer], self.offered_lineage(replica));
+        replica.cx.send_packet(peer, kind::LEADERINFO, first_zxid(self.epoch), Some(&data));
     }
 
     /// Handles FOLLOWERINFO or OBSERVERINFO.
@@ -331,7 +333,7 @@ impl Leader {
     /// joins.
     pub(super) fn on_introduction(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
@@ -343,35 +345,35 @@ impl Leader {
             return refuse(format!("server {sid} speaks protocol {version:#x}, not {PROTOCOL:#x}"));
         }
 
-        if host.peers.is_impostor(&mut host.cx, peer, Some(sid)) {
-            host.peers.close(&mut host.cx, peer, None);
-            self.on_learner_gone(host, peer);
+        if replica.peers.is_impostor(&mut replica.cx, peer, Some(sid)) {
+            replica.peers.close(&mut replica.cx, peer, None);
+            self.on_learner_gone(replica, peer);
             return Ok(());
         }
-        host.peers.certificates.forget(peer);
+        replica.peers.certificates.forget(peer);
 
         let mut membership_version = reader.long("LearnerInfo.configVersion").unwrap_or(0);
         let extensions = extension::supported(reader.rest());
         let id = extension::cluster(reader.rest());
-        host.peers.check_epoch(host.cx.now, sid, accepted)?;
-        self.check_ensemble(host, peer, sid, id.unwrap_or_default())?;
+        replica.peers.check_epoch(replica.cx.now, sid, accepted)?;
+        self.check_ensemble(replica, peer, sid, id.unwrap_or_default())?;
 
         self.learner_mut(peer).extensions = extensions;
         if let Some((version, claim)) =
             extension::after_marker(reader.rest()).map(read_claim).transpose()?
         {
             membership_version = version;
-            self.check_claim(host, peer, sid, &claim)?;
+            self.check_claim(replica, peer, sid, &claim)?;
         }
-        if membership_version > host.peers.known().newest().version {
-            self.supersede_membership(host, membership_version);
+        if membership_version > replica.peers.known().newest().version {
+            self.supersede_membership(replica, membership_version);
             return refuse(format!(
                 "server {sid} has a newer membership (version {membership_version:#x})"
             ));
         }
 
-        self.check_duplicate(host, peer, sid, extensions)?;
-        host.peers.implementations.record(sid, extensions & extension::PINGS != 0);
+        self.check_duplicate(replica, peer, sid, extensions)?;
+        replica.peers.implementations.record(sid, extensions & extension::PINGS != 0);
         let learner = self.learner_mut(peer);
         learner.sid = sid;
         learner.ensemble_id = EnsembleIdState::new(id);
@@ -380,27 +382,27 @@ impl Leader {
         learner.stage = LearnerStage::Introduced;
         self.register_session_owner(peer);
 
-        if self.has_quorum_connected(host) {
+        if self.has_quorum_connected(replica) {
             self.deadlines.deserted_ms = None;
         }
-        self.on_report(host, sid, accepted)?;
+        self.on_report(replica, sid, accepted)?;
         // During a rollover, a new learner waits for the next epoch.
         if self.phase >= LeaderPhase::EpochAck && self.rollover.is_none() {
-            self.send_epoch(host, peer);
+            self.send_epoch(replica, peer);
         }
-        Ok(self.advance(host)?)
+        Ok(self.advance(replica)?)
     }
 
     /// Handles a learner's report of its accepted epoch. The leader's epoch must be higher, even if
     /// the learner has no vote.
-    fn on_report(&mut self, host: &mut RoleContext, sid: Sid, accepted: i64) -> RoleResult {
-        let is_voter = host.peers.electorate().counts(sid);
+    fn on_report(&mut self, replica: &mut RoleContext, sid: Sid, accepted: i64) -> RoleResult {
+        let is_voter = replica.peers.electorate().counts(sid);
         if self.phase == LeaderPhase::Discovery {
             self.epoch = self.epoch.max(epoch_after(accepted));
             if self.quorums.reported.insert(if is_voter { sid } else { -1 }) {
-                let mut due_ms = self.quorums.elected_ms + host.peers.limits.init_ms;
+                let mut due_ms = self.quorums.elected_ms + replica.peers.limits.init_ms;
                 if !bugs::on(PlantedBug::MinorityLeaderWaits) {
-                    due_ms = due_ms.min(host.now_ms() + connect_wait_ms(host));
+                    due_ms = due_ms.min(replica.now_ms() + connect_wait_ms(replica));
                 }
                 self.deadlines.phase_ms = due_ms;
             }
@@ -409,8 +411,9 @@ impl Leader {
         // A learner that has accepted a newer epoch cannot follow the current one. If a rollover is
         // not possible, a voter forces an election, while any other learner has to wait for one.
         let has_newer_epoch = self.serves() && self.rollover.is_none() && accepted > self.epoch;
-        if has_newer_epoch && !self.begin_rollover(host, accepted + 1) && is_voter {
-            host.peers.epochs.newest_reported = host.peers.epochs.newest_reported.max(accepted);
+        if has_newer_epoch && !self.begin_rollover(replica, accepted + 1) && is_voter {
+            replica.peers.epochs.newest_reported =
+                replica.peers.epochs.newest_reported.max(accepted);
             return leave("a voter has promised a newer epoch");
         }
         Ok(())
@@ -422,7 +425,7 @@ impl Leader {
     /// promise, possibly to another leader.
     pub(super) fn on_promise(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
@@ -438,14 +441,14 @@ impl Leader {
 
         let is_new_promise = self.phase == LeaderPhase::EpochAck && current != -1;
         if is_new_promise
-            && self.quorums.is_ahead(host.peers.known(), sid, (current, last), version)
+            && self.quorums.is_ahead(replica.peers.known(), sid, (current, last), version)
         {
             return refuse(format!(
                 "server {sid} is ahead of this leader, at epoch {current} and zxid {last}"
             ));
         }
-        self.check_position(host, peer)?;
-        if is_new_promise && last != Zxid::NONE && host.peers.electorate().counts(sid) {
+        self.check_position(replica, peer)?;
+        if is_new_promise && last != Zxid::NONE && replica.peers.electorate().counts(sid) {
             self.quorums.promised.insert(sid);
             if current == 0 {
                 self.quorums.without_epoch.insert(sid);
@@ -453,16 +456,16 @@ impl Leader {
         }
 
         if self.phase >= LeaderPhase::Synchronizing {
-            self.synchronize(host, peer);
+            self.synchronize(replica, peer);
         }
-        Ok(self.advance(host)?)
+        Ok(self.advance(replica)?)
     }
 
     /// Handles the acknowledgment of NEWLEADER, which means that the learner has the history on
     /// disk.
     pub(super) fn on_synced(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         zxid: Zxid,
     ) -> RoleResult {
@@ -477,50 +480,51 @@ impl Leader {
         learner.entered_epoch = epoch;
         learner.acked = learner.position;
         let sid = learner.sid;
-        if host.peers.electorate().counts(sid) {
+        if replica.peers.electorate().counts(sid) {
             self.quorums.synced.insert(sid);
         }
         if self.serves() {
-            self.send_up_to_date(host, peer);
+            self.send_up_to_date(replica, peer);
         }
-        self.advance(host)
+        self.advance(replica)
     }
 
     /// Commits the leader's history and starts serving. A quorum must have that history on disk.
-    fn establish(&mut self, host: &mut RoleContext) -> RoleResult {
+    fn establish(&mut self, replica: &mut RoleContext) -> RoleResult {
         let epoch = self.epoch;
-        let history_end = host.pipeline.logged();
-        self.enter(host, LeaderPhase::Serving);
+        let history_end = replica.pipeline.logged();
+        self.enter(replica, LeaderPhase::Serving);
         self.deadlines.deserted_ms = None;
-        host.peers.attempts.desertions = 0;
+        replica.peers.attempts.desertions = 0;
 
-        host.pipeline.commit(history_end);
-        self.apply(host);
+        replica.pipeline.commit(history_end);
+        self.apply(replica);
         assert!(
-            host.pipeline.pending().is_empty(),
+            replica.pipeline.pending().is_empty(),
             "the history must be applied before the epoch begins"
         );
         assert!(first_zxid(epoch) > history_end, "epoch {epoch} begins below {history_end}");
 
-        host.pipeline.begin_epoch(first_zxid(epoch));
-        host.pipeline.on_caught_up();
-        host.peers.voting.election.on_established(epoch);
-        host.cx.log(LogLevel::Info, format!("{LEADING} epoch={epoch} history={history_end}"));
+        replica.pipeline.begin_epoch(first_zxid(epoch));
+        replica.pipeline.on_caught_up();
+        replica.peers.voting.election.on_established(epoch);
+        replica.cx.log(LogLevel::Info, format!("{LEADING} epoch={epoch} history={history_end}"));
 
-        let remains_leader = self.activate_inherited(host);
+        let remains_leader = self.activate_inherited(replica);
         for peer in self.peers_where(|learner| learner.stage == LearnerStage::Synced) {
-            self.send_up_to_date(host, peer);
+            self.send_up_to_date(replica, peer);
         }
         if !remains_leader {
             return leave("the new membership requires a different leader");
         }
 
-        if !host.cx.config.leader_serves {
-            host.clients
-                .close_held(&mut host.cx, "this server is the leader, and leaderServes is off");
+        if !replica.cx.config.leader_serves {
+            replica
+                .clients
+                .close_held(&mut replica.cx, "this server is the leader, and leaderServes is off");
         }
-        host.clients.begin_lease(&host.cx, true);
-        host.clients.on_confirmed(&mut host.cx, history_end);
+        replica.clients.begin_lease(&replica.cx, true);
+        replica.clients.on_confirmed(&mut replica.cx, history_end);
         Ok(())
     }
 }

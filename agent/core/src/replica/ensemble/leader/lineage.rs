@@ -33,24 +33,24 @@ pub(super) struct EmptyDiskTracker {
 impl EmptyDiskTracker {
     pub fn on_quorum_promised(
         &mut self,
-        host: &RoleContext,
+        replica: &RoleContext,
         promised: &BTreeSet<Sid>,
         lineage: &Lineage,
     ) {
         let with_data = promised - &self.learners;
-        if host.peers.members.is_binding() && !host.peers.electorate().is_quorum(&with_data) {
-            let last = lineage.txn_through(host.pipeline.logged());
+        if replica.peers.members.is_binding() && !replica.peers.electorate().is_quorum(&with_data) {
+            let last = lineage.txn_through(replica.pipeline.logged());
             self.last_txn = (last.epoch() > 0).then_some(last);
         }
     }
 }
 
 /// Returns this server's lineage with a new branch for `epoch`, which follows the zxid `after`.
-pub(super) fn lineage_with(host: &RoleContext, epoch: i64, after: Zxid) -> Lineage {
-    let mut lineage = host.peers.provenance.lineage().clone();
-    let random = host.cx.config.ensemble.as_ref().map_or(0, |ensemble| ensemble.startup_nonce);
+pub(super) fn lineage_with(replica: &RoleContext, epoch: i64, after: Zxid) -> Lineage {
+    let mut lineage = replica.peers.provenance.lineage().clone();
+    let random = replica.cx.config.ensemble.as_ref().map_or(0, |ensemble| ensemble.startup_nonce);
     let id = hash(epoch as u64, &random.to_be_bytes()).max(1);
-    let parent_epoch = host.peers.epochs.saved.current.max(after.epoch());
+    let parent_epoch = replica.peers.epochs.saved.current.max(after.epoch());
     let after = lineage.txn_through(after);
     lineage.push(LineageBranch { first: first_zxid(epoch), after, parent_epoch, id });
     lineage
@@ -60,31 +60,31 @@ pub(super) fn lineage_with(host: &RoleContext, epoch: i64, after: Zxid) -> Linea
 ///
 /// A quorum of that membership has the reconfig unless disks were replaced, so the problem is also
 /// reported to the operator.
-pub(super) fn lacks_reconfig(host: &mut RoleContext) -> bool {
-    let required = host.peers.members.required();
-    let is_missing = host.history_end() < required && !bugs::on(PlantedBug::ReconfigUnchecked);
+pub(super) fn lacks_reconfig(replica: &mut RoleContext) -> bool {
+    let required = replica.peers.members.required();
+    let is_missing = replica.history_end() < required && !bugs::on(PlantedBug::ReconfigUnchecked);
     if is_missing {
-        host.peers.provenance.on_reconfig_missing(&mut host.cx, required);
+        replica.peers.provenance.on_reconfig_missing(&mut replica.cx, required);
     }
     is_missing
 }
 
 /// Returns the transaction `zxid` if it is still in memory.
-fn txn_at<'a>(host: &'a RoleContext, zxid: Zxid) -> Option<Txn<'a>> {
-    let applied = host.peers.history.after(Zxid(zxid.0.saturating_sub(1))).take(1);
+fn txn_at<'a>(replica: &'a RoleContext, zxid: Zxid) -> Option<Txn<'a>> {
+    let applied = replica.peers.history.after(Zxid(zxid.0.saturating_sub(1))).take(1);
     let (_, txn) =
-        applied.chain(host.pipeline.pending().txns()).find(|(txn_zxid, _)| *txn_zxid == zxid)?;
+        applied.chain(replica.pipeline.pending().txns()).find(|(txn_zxid, _)| *txn_zxid == zxid)?;
     Txn::decode(txn).ok()
 }
 
 /// Compares tree digests to verify a learner whose last transaction is not covered by both
 /// lineages.
-fn verify_by_digest(host: &RoleContext, claim: &LearnerClaim) -> SyncVerdict {
+fn verify_by_digest(replica: &RoleContext, claim: &LearnerClaim) -> SyncVerdict {
     let (zxid, digest) = claim.tree;
-    let own = if zxid == host.peers.history.last() {
-        Some(host.pipeline.tree().digest())
+    let own = if zxid == replica.peers.history.last() {
+        Some(replica.pipeline.tree().digest())
     } else {
-        txn_at(host, zxid).and_then(|txn| txn.digest)
+        txn_at(replica, zxid).and_then(|txn| txn.digest)
     };
     match (own.map(|own| own == digest), claim.was_standalone) {
         (Some(true), _) => SyncVerdict::Continues,
@@ -102,34 +102,34 @@ fn refuse_diverged(sid: Sid, last: Zxid) -> PacketResult {
 }
 
 impl Leader {
-    fn end_of_history(&self, host: &RoleContext) -> (i64, Zxid) {
-        (host.peers.epochs.saved.current, self.last_proposed(host.pipeline))
+    fn end_of_history(&self, replica: &RoleContext) -> (i64, Zxid) {
+        (replica.peers.epochs.saved.current, self.last_proposed(replica.pipeline))
     }
 
     /// Encodes the payload of the LEADERINFO packet for a learner.
     pub(super) fn leader_info(
         &self,
-        host: &RoleContext,
+        replica: &RoleContext,
         learner: &LearnerHandler,
         lineage: Lineage,
     ) -> Vec<u8> {
         let mut data = PROTOCOL.to_be_bytes().to_vec();
         if learner.supports(extension::PINGS) {
             let flags = if self.resumes.is_logging() { extension::RESUMES } else { 0 };
-            extension::put_marker_with(flags, host.peers.id, &mut data);
-            let is_binding = host.peers.members.legacy_voter().is_none();
-            let membership = is_binding.then(|| host.peers.known().committed.text.clone());
+            extension::put_marker_with(flags, replica.peers.id, &mut data);
+            let is_binding = replica.peers.members.legacy_voter().is_none();
+            let membership = is_binding.then(|| replica.peers.known().committed.text.clone());
             JoinTerms { verdict: learner.verdict, membership, lineage }.encode(&mut data);
         }
         data
     }
 
     /// Returns the lineage that a learner stores when it follows this leader.
-    pub(super) fn offered_lineage(&self, host: &RoleContext) -> Lineage {
+    pub(super) fn offered_lineage(&self, replica: &RoleContext) -> Lineage {
         if self.phase >= LeaderPhase::Entering {
-            host.peers.provenance.lineage().clone()
+            replica.peers.provenance.lineage().clone()
         } else {
-            lineage_with(host, self.epoch, host.pipeline.logged())
+            lineage_with(replica, self.epoch, replica.pipeline.logged())
         }
     }
 
@@ -137,12 +137,12 @@ impl Leader {
     /// before it is disconnected, so that it can report the problem.
     pub(super) fn check_claim(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         sid: Sid,
         claim: &LearnerClaim,
     ) -> PacketResult {
-        if host.suspects_copy(sid, claim.process) {
+        if replica.suspects_copy(sid, claim.process) {
             return refuse(format!(
                 "server {sid} has not been reached at its stored address, and may be running on a \
                  copy of that member's data"
@@ -150,9 +150,9 @@ impl Leader {
         }
 
         self.learner_mut(peer).process = claim.process;
-        let lineage = host.peers.provenance.lineage();
-        let end = self.end_of_history(host);
-        let verdict = lineage.verify(claim, end, || verify_by_digest(host, claim));
+        let lineage = replica.peers.provenance.lineage();
+        let end = self.end_of_history(replica);
+        let verdict = lineage.verify(claim, end, || verify_by_digest(replica, claim));
         self.learner_mut(peer).verdict = verdict;
         if verdict != SyncVerdict::Diverged {
             if claim.end.zxid.max(claim.floor.zxid) == Zxid::ZERO {
@@ -164,18 +164,18 @@ impl Leader {
         // A learner that is ahead of a leader that is not serving yet has not diverged. The
         // election merely ended too early.
         if self.serves() || claim.last.zxid <= end.1 {
-            let data = self.leader_info(host, &self.learners[&peer], Lineage::default());
-            host.cx.send_packet(peer, kind::LEADERINFO, Zxid::ZERO, Some(&data));
+            let data = self.leader_info(replica, &self.learners[&peer], Lineage::default());
+            replica.cx.send_packet(peer, kind::LEADERINFO, Zxid::ZERO, Some(&data));
             return refuse_diverged(sid, claim.last.zxid);
         }
         refuse(format!("server {sid} is ahead of this leader, at zxid {}", claim.last.zxid))
     }
 
     /// Verifies a learner that has sent no claim, using only the last zxid that it has reported.
-    pub(super) fn check_position(&mut self, host: &RoleContext, peer: PeerId) -> PacketResult {
-        let end = self.end_of_history(host);
+    pub(super) fn check_position(&mut self, replica: &RoleContext, peer: PeerId) -> PacketResult {
+        let end = self.end_of_history(replica);
         let learner = self.learner_mut(peer);
-        let lineage = host.peers.provenance.lineage();
+        let lineage = replica.peers.provenance.lineage();
         let zxid = learner.position;
         if learner.supports(extension::PROVENANCE) || zxid <= Zxid::ZERO {
             return Ok(());
@@ -198,16 +198,16 @@ impl Leader {
 
     /// Warns once if this leader was elected with the help of empty voters that form a quorum. Such
     /// a quorum may have held the only copies of committed transactions.
-    pub(super) fn warn_of_empty_quorum(&mut self, host: &mut RoleContext) {
+    pub(super) fn warn_of_empty_quorum(&mut self, replica: &mut RoleContext) {
         let Some(last) = self.empty_disks.last_txn else { return };
-        if !host.peers.known().committed.is_quorum(&self.empty_disks.learners) {
+        if !replica.peers.known().committed.is_quorum(&self.empty_disks.learners) {
             return;
         }
         self.empty_disks.last_txn = None;
 
-        let time = match txn_at(host, last) {
+        let time = match txn_at(replica, last) {
             Some(Txn { header, .. }) => {
-                let age_s = host.cx.now.wall_ms.saturating_sub(header.time_ms) / 1000;
+                let age_s = replica.cx.now.wall_ms.saturating_sub(header.time_ms) / 1000;
                 format!(" (Unix time {}, {age_s} s before this election)", header.time_ms / 1000)
             }
             None => String::new(),
@@ -217,6 +217,6 @@ impl Leader {
              this server's data; writes after {last}{time} may be missing",
             Vec::from_iter(&self.empty_disks.learners)
         );
-        host.peers.provenance.warn(&mut host.cx, QUORUM_WAS_EMPTY, text);
+        replica.peers.provenance.warn(&mut replica.cx, QUORUM_WAS_EMPTY, text);
     }
 }

@@ -166,14 +166,14 @@ pub struct LeadingStatus {
 }
 
 impl Leader {
-    pub fn new(host: &RoleContext) -> Leader {
-        let now_ms = host.now_ms();
+    pub fn new(replica: &RoleContext) -> Leader {
+        let now_ms = replica.now_ms();
         Leader {
-            me: host.peers.me,
+            me: replica.peers.me,
             phase: LeaderPhase::Discovery,
-            deadlines: discovery::PhaseDeadlines::new(host),
-            epoch: discovery::initial_epoch(host),
-            quorums: discovery::StartupQuorums::new(host),
+            deadlines: discovery::PhaseDeadlines::new(replica),
+            epoch: discovery::initial_epoch(replica),
+            quorums: discovery::StartupQuorums::new(replica),
             learners: BTreeMap::new(),
             clock: pings::LeaderTimers::new(now_ms),
             syncs: requests::PendingSyncs::default(),
@@ -182,7 +182,7 @@ impl Leader {
             rollover: None,
             empty_disks: lineage::EmptyDiskTracker::default(),
             repairs: digests::RepairPacing::new(now_ms),
-            resumes: resumes::ResumeTracker::new(host.cx.config.hold_ms > 0, now_ms),
+            resumes: resumes::ResumeTracker::new(replica.cx.config.hold_ms > 0, now_ms),
         }
     }
 
@@ -272,61 +272,61 @@ impl Leader {
         self.learners.insert(peer, LearnerHandler::new(self.clock.tick() + ticks, now_ms));
     }
 
-    fn drop_learner(&mut self, host: &mut RoleContext, peer: PeerId, reason: &str) {
-        host.peers.close(&mut host.cx, peer, Some(reason));
-        self.on_learner_gone(host, peer);
+    fn drop_learner(&mut self, replica: &mut RoleContext, peer: PeerId, reason: &str) {
+        replica.peers.close(&mut replica.cx, peer, Some(reason));
+        self.on_learner_gone(replica, peer);
     }
 
-    pub fn on_learner_gone(&mut self, host: &mut RoleContext, peer: PeerId) {
-        if host.pipeline.snapshot_receiver() == Some(peer) {
-            host.pipeline.end_sending();
+    pub fn on_learner_gone(&mut self, replica: &mut RoleContext, peer: PeerId) {
+        if replica.pipeline.snapshot_receiver() == Some(peer) {
+            replica.pipeline.end_sending();
         }
-        let had_quorum = self.has_quorum_connected(host);
+        let had_quorum = self.has_quorum_connected(replica);
         self.learners.remove(&peer);
-        if had_quorum && !self.serves() && !self.has_quorum_connected(host) {
-            self.deadlines.on_quorum_lost(host);
+        if had_quorum && !self.serves() && !self.has_quorum_connected(replica) {
+            self.deadlines.on_quorum_lost(replica);
         }
 
         self.syncs.remove_learner(peer);
-        self.pin_txn_cache(host.peers);
-        self.synchronize_waiting(host);
+        self.pin_txn_cache(replica.peers);
+        self.synchronize_waiting(replica);
     }
 
     /// Handles a timer tick or the completion of a disk or network operation.
-    pub fn on_progress(&mut self, host: &mut RoleContext, event: &Event<'_>) -> RoleResult {
+    pub fn on_progress(&mut self, replica: &mut RoleContext, event: &Event<'_>) -> RoleResult {
         match *event {
             Event::Durable { .. } => {
-                self.commit(host)?;
-                self.continue_rollover(host);
+                self.commit(replica)?;
+                self.continue_rollover(replica);
             }
-            Event::Tick => return self.on_tick(host),
-            Event::EpochsSaved { .. } if self.serves() => self.on_rollover_saved(host),
-            Event::EpochsSaved { .. } => return self.on_epochs_saved(host),
-            Event::PeerDrained { peer } => self.on_drained(host, peer),
-            Event::LogRead { peer, after, piece } => self.on_log_read(host, peer, after, piece),
+            Event::Tick => return self.on_tick(replica),
+            Event::EpochsSaved { .. } if self.serves() => self.on_rollover_saved(replica),
+            Event::EpochsSaved { .. } => return self.on_epochs_saved(replica),
+            Event::PeerDrained { peer } => self.on_drained(replica, peer),
+            Event::LogRead { peer, after, piece } => self.on_log_read(replica, peer, after, piece),
             _ => {}
         }
         Ok(())
     }
 
     /// Handles the bytes that have arrived in a learner's inbox.
-    pub fn on_bytes(&mut self, host: &mut RoleContext, peer: PeerId) -> RoleResult {
+    pub fn on_bytes(&mut self, replica: &mut RoleContext, peer: PeerId) -> RoleResult {
         // On a slow link, a single forwarded write can take longer to arrive than the learner's
         // timeout, so a partial packet also extends the timeout.
         if self.learners.get(&peer).is_some_and(LearnerHandler::serves) {
-            self.extend_timeout(host.peers.limits, peer);
+            self.extend_timeout(replica.peers.limits, peer);
         }
-        self.process_packets(host, peer)?;
+        self.process_packets(replica, peer)?;
         // Acknowledgments often arrive in batches, so commit once for the whole batch.
         if self.commits.take_new_acks() {
-            self.commit(host)?;
-            self.continue_rollover(host);
+            self.commit(replica)?;
+            self.continue_rollover(replica);
         }
         Ok(())
     }
 
-    fn process_packets(&mut self, host: &mut RoleContext, peer: PeerId) -> RoleResult {
-        let Some(bytes) = host.peers.inbox.get_mut(&peer).map(std::mem::take) else {
+    fn process_packets(&mut self, replica: &mut RoleContext, peer: PeerId) -> RoleResult {
+        let Some(bytes) = replica.peers.inbox.get_mut(&peer).map(std::mem::take) else {
             return Ok(());
         };
 
@@ -337,50 +337,50 @@ impl Leader {
             };
             let handled = decoded.map_err(PacketError::from).and_then(|(packet, length)| {
                 used += length;
-                self.on_packet(host, peer, &packet)
+                self.on_packet(replica, peer, &packet)
             });
             match handled {
                 Ok(()) => {}
-                Err(PacketError::Close(reason)) => self.drop_learner(host, peer, &reason),
+                Err(PacketError::Close(reason)) => self.drop_learner(replica, peer, &reason),
                 Err(PacketError::Leave(leave)) => return Err(leave),
             }
         }
 
-        host.peers.restore_inbox(peer, bytes, used);
+        replica.peers.restore_inbox(peer, bytes, used);
         Ok(())
     }
 
     fn on_packet(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
-        self.extend_timeout(host.peers.limits, peer);
+        self.extend_timeout(replica.peers.limits, peer);
         let learner = self.learner_mut(peer);
-        learner.pings.on_packet(host.now_ms());
-        learner.traffic.count_packet(host.cx.now.wall_ms);
-        host.cx.measures.counts.revalidations += u64::from(packet.kind == kind::REVALIDATE);
+        learner.pings.on_packet(replica.now_ms());
+        learner.traffic.count_packet(replica.cx.now.wall_ms);
+        replica.cx.metrics.counts.revalidations += u64::from(packet.kind == kind::REVALIDATE);
 
         match (learner.stage, packet.kind) {
             (LearnerStage::Connected, kind::FOLLOWERINFO | kind::OBSERVERINFO) => {
-                self.on_introduction(host, peer, packet)
+                self.on_introduction(replica, peer, packet)
             }
-            (LearnerStage::EpochSent, kind::ACKEPOCH) => self.on_promise(host, peer, packet),
-            (LearnerStage::Offered, kind::ACK) => Ok(self.on_synced(host, peer, packet.zxid)?),
+            (LearnerStage::EpochSent, kind::ACKEPOCH) => self.on_promise(replica, peer, packet),
+            (LearnerStage::Offered, kind::ACK) => Ok(self.on_synced(replica, peer, packet.zxid)?),
             (LearnerStage::Offered | LearnerStage::Synced, kind::PING) => Ok(()),
-            (LearnerStage::Serving, kind::ACKEPOCH) => self.on_rollover_ack(host, peer, packet),
+            (LearnerStage::Serving, kind::ACKEPOCH) => self.on_rollover_ack(replica, peer, packet),
             (LearnerStage::Serving, kind::ACK) if self.is_epoch_ack(packet.zxid) => {
-                self.on_rollover_ack(host, peer, packet)
+                self.on_rollover_ack(replica, peer, packet)
             }
             (LearnerStage::Serving | LearnerStage::Synced, kind::ACK) => {
-                self.on_ack(host, peer, packet.zxid)
+                self.on_ack(replica, peer, packet.zxid)
             }
-            (LearnerStage::Serving, kind::PING) => self.on_ping_reply(host, peer, packet),
-            (LearnerStage::Serving, kind::REQUEST) => self.on_request(host, peer, packet),
-            (LearnerStage::Serving, kind::REVALIDATE) => self.on_revalidate(host, peer, packet),
+            (LearnerStage::Serving, kind::PING) => self.on_ping_reply(replica, peer, packet),
+            (LearnerStage::Serving, kind::REQUEST) => self.on_request(replica, peer, packet),
+            (LearnerStage::Serving, kind::REVALIDATE) => self.on_revalidate(replica, peer, packet),
             (LearnerStage::Serving, kind::MESSAGE) => self.on_message(
-                host,
+                replica,
                 peer,
                 ExtensionMessage::decode(packet.data.unwrap_or_default())?,
             ),
@@ -392,7 +392,7 @@ impl Leader {
 
     fn on_message(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         message: ExtensionMessage,
     ) -> PacketResult {
@@ -402,15 +402,15 @@ impl Leader {
                 self.learner_mut(peer).file = commands::ReportedFile::new(members, has_edit);
             }
             ExtensionMessage::Order(number, order) => {
-                self.on_command(host, &order, |host, answer| {
-                    host.cx.send_message(peer, &ExtensionMessage::Answer(number, answer));
+                self.on_command(replica, &order, |replica, answer| {
+                    replica.cx.send_message(peer, &ExtensionMessage::Answer(number, answer));
                 })?
             }
             ExtensionMessage::Compared(compared, may_repair) => {
                 self.on_compared(peer, compared, may_repair)
             }
             ExtensionMessage::Active(at_ms, sessions) => {
-                self.on_active(host, peer, at_ms, sessions)
+                self.on_active(replica, peer, at_ms, sessions)
             }
             _ => return refuse("the learner sent a message that only a leader may send"),
         }

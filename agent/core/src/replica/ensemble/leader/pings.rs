@@ -150,7 +150,7 @@ impl Leader {
     /// Handles a ping reply, which lists the sessions that have been active on the learner.
     pub(super) fn on_ping_reply(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
@@ -160,7 +160,7 @@ impl Leader {
         while !reader.is_empty() {
             active_sessions.push((reader.long("PING.session")?, reader.int("PING.timeout")?));
         }
-        host.pipeline.sessions_mut().touch_reported(active_sessions);
+        replica.pipeline.sessions_mut().touch_reported(active_sessions);
 
         let learner = self.learner_mut(peer);
         if let Some((round, sent_ms)) = learner.pings.unanswered.pop_front() {
@@ -168,53 +168,53 @@ impl Leader {
             learner.pings.answered_ms = sent_ms;
             learner.ensemble_id.on_ping_reply();
         }
-        self.answer_syncs(host);
+        self.answer_syncs(replica);
         Ok(())
     }
 
-    pub(super) fn on_tick(&mut self, host: &mut RoleContext) -> RoleResult {
-        let now_ms = host.now_ms();
+    pub(super) fn on_tick(&mut self, replica: &mut RoleContext) -> RoleResult {
+        let now_ms = replica.now_ms();
         if now_ms >= self.clock.next_check_ms {
             self.clock.next_check_ms = now_ms + extension::PING_MS;
             if self.serves() {
-                self.check_disk(host)?;
-                self.ping(&mut host.cx, host.pipeline, |learner| {
+                self.check_disk(replica)?;
+                self.ping(&mut replica.cx, replica.pipeline, |learner| {
                     learner.supports(extension::PINGS)
                 });
-                self.send_confirmations(host);
-                self.renew_revalidating_sessions(host);
-                self.agree_on_id(host);
-                self.warn_of_empty_quorum(host);
-                self.apply_file_edits(host);
-                self.probe_missing_voters(host);
-                self.compare_trees(host)?;
+                self.send_confirmations(replica);
+                self.renew_revalidating_sessions(replica);
+                self.agree_on_id(replica);
+                self.warn_of_empty_quorum(replica);
+                self.apply_file_edits(replica);
+                self.probe_missing_voters(replica);
+                self.compare_trees(replica)?;
             }
             // A local snapshot may have finished and released the snapshot cursor.
-            self.synchronize_waiting(host);
-            self.check_counter(host)?;
+            self.synchronize_waiting(replica);
+            self.check_counter(replica)?;
         }
 
-        self.on_rollover_tick(host)?;
-        self.check_deadlines(host)?;
+        self.on_rollover_tick(replica)?;
+        self.check_deadlines(replica)?;
 
         if now_ms < self.clock.next_half_tick_ms {
             return Ok(());
         }
-        self.clock.next_half_tick_ms = now_ms + (host.peers.limits.tick_ms / 2).max(1);
+        self.clock.next_half_tick_ms = now_ms + (replica.peers.limits.tick_ms / 2).max(1);
         self.clock.half_ticks += 1;
-        if self.serves() { self.on_half_tick(host) } else { Ok(()) }
+        if self.serves() { self.on_half_tick(replica) } else { Ok(()) }
     }
 
-    fn on_half_tick(&mut self, host: &mut RoleContext) -> RoleResult {
+    fn on_half_tick(&mut self, replica: &mut RoleContext) -> RoleResult {
         let tick = self.clock.tick();
-        let oldest_ms = host.now_ms() - host.peers.limits.sync_ms;
+        let oldest_ms = replica.now_ms() - replica.peers.limits.sync_ms;
         let is_responsive =
             |learner: &LearnerHandler| learner.pings.deadline_tick >= tick && learner.follows();
         if self.clock.half_ticks % 2 == 0
-            && !host.peers.electorate().is_quorum(&self.ids_with_leader(is_responsive))
+            && !replica.peers.electorate().is_quorum(&self.ids_with_leader(is_responsive))
         {
             let connected = self.ids_with_leader(LearnerHandler::follows);
-            if host.peers.electorate().is_quorum(&connected) {
+            if replica.peers.electorate().is_quorum(&connected) {
                 return leave("no quorum has answered within syncLimit");
             }
             return leave(format!(
@@ -222,16 +222,16 @@ impl Leader {
             ));
         }
 
-        self.start_ack_timers(host);
+        self.start_ack_timers(replica);
         let lags =
             |learner: &LearnerHandler| learner.lag.is_some_and(|(_, sent_ms)| sent_ms < oldest_ms);
         for peer in self.peers_where(|learner| learner.pings.deadline_tick < tick || lags(learner))
         {
-            self.drop_learner(host, peer, "the learner is lagging or not responding");
+            self.drop_learner(replica, peer, "the learner is lagging or not responding");
         }
 
-        self.begin_round(&mut host.cx, host.pipeline);
-        self.answer_syncs(host);
+        self.begin_round(&mut replica.cx, replica.pipeline);
+        self.answer_syncs(replica);
         Ok(())
     }
 
@@ -239,13 +239,13 @@ impl Leader {
     ///
     /// Normally, only a new proposal starts the timer. If a follower's disk hung after the first of
     /// two proposals, the follower would then serve stale data until the next write.
-    fn start_ack_timers(&mut self, host: &RoleContext) {
-        let last = self.last_proposed(host.pipeline);
+    fn start_ack_timers(&mut self, replica: &RoleContext) {
+        let last = self.last_proposed(replica.pipeline);
         let owes_ack = |learner: &LearnerHandler| {
             learner.acknowledges() && last.counter() > 0 && learner.acked < last
         };
         for learner in self.learners.values_mut().filter(|learner| owes_ack(learner)) {
-            learner.lag.get_or_insert((last, host.now_ms()));
+            learner.lag.get_or_insert((last, replica.now_ms()));
         }
     }
 
@@ -253,19 +253,21 @@ impl Leader {
     ///
     /// Writes through the followers still succeed in the meantime, so the timeout is only shortened
     /// if sync requests are waiting for this disk.
-    fn check_disk(&mut self, host: &RoleContext) -> RoleResult {
-        let durable = host.pipeline.durable();
-        let now_ms = host.now_ms();
+    fn check_disk(&mut self, replica: &RoleContext) -> RoleResult {
+        let durable = replica.pipeline.durable();
+        let now_ms = replica.now_ms();
         let followers_acked =
-            self.reached_by_quorum(&host.peers.electorate(), Zxid::NONE, |learner| learner.acked);
+            self.reached_by_quorum(&replica.peers.electorate(), Zxid::NONE, |learner| {
+                learner.acked
+            });
         let since =
             self.clock.lagging.filter(|(zxid, _)| *zxid == durable).unwrap_or((durable, now_ms));
         self.clock.lagging = (followers_acked > Some(durable)).then_some(since);
 
         let blocks_syncs =
-            !self.syncs.is_empty() && host.pipeline.applied() < host.pipeline.committed();
+            !self.syncs.is_empty() && replica.pipeline.applied() < replica.pipeline.committed();
         let short_limit_ms = if blocks_syncs { extension::HUNG_MS } else { i64::MAX };
-        let limit_ms = host.peers.limits.sync_ms.min(short_limit_ms);
+        let limit_ms = replica.peers.limits.sync_ms.min(short_limit_ms);
         match self.clock.lagging {
             Some((_, since_ms)) if now_ms - since_ms > limit_ms => {
                 leave("a quorum is waiting for this server's disk")

@@ -52,36 +52,36 @@ impl Leader {
     /// last commit that has been sent to the learners.
     pub(super) fn commit_reconfig(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         sent: Zxid,
         next: EnsembleMembership,
     ) -> RoleResult {
-        let leader = if host.peers.members.may_lead(&next) {
+        let leader = if replica.peers.members.may_lead(&next) {
             self.me
         } else {
             self.successor(&next).unwrap_or(self.me)
         };
-        self.send_commits(host, sent, Zxid(next.version), leader);
-        self.apply(host);
+        self.send_commits(replica, sent, Zxid(next.version), leader);
+        self.apply(replica);
 
-        let roles_change = !next.same_roles(&host.peers.known().committed);
+        let roles_change = !next.same_roles(&replica.peers.known().committed);
         for learner in self.learners.values_mut() {
             learner.file.clear_edit();
             if roles_change {
-                learner.on_roles_changed(&next, !host.cx.config.reconfig_enabled);
+                learner.on_roles_changed(&next, !replica.cx.config.reconfig_enabled);
             }
         }
 
-        let needs_barrier = host.pipeline.logged().0 > next.version
-            && !next.same_quorums(&host.peers.known().committed);
-        host.activate(next, Some(leader));
+        let needs_barrier = replica.pipeline.logged().0 > next.version
+            && !next.same_quorums(&replica.peers.known().committed);
+        replica.activate(next, Some(leader));
         if leader == self.me {
             if needs_barrier && !bugs::on(PlantedBug::NewListUnstored) {
-                self.propose_barrier(host);
+                self.propose_barrier(replica);
             }
             return Ok(());
         }
-        host.peers.voting.designated = Some(leader);
+        replica.peers.voting.designated = Some(leader);
         leave_routinely("the new membership requires a different leader")
     }
 
@@ -91,10 +91,11 @@ impl Leader {
     /// may have those transactions without knowing that they are voters, and would then let the old
     /// voters elect a leader that lacks them. Each server logs the no-op only after it has stored
     /// the new membership.
-    fn propose_barrier(&mut self, host: &mut RoleContext) {
-        host.pipeline
-            .log_no_op(&mut host.cx, &mut LeaderHandle { leader: self, peers: host.peers });
-        self.commits.set_barrier(host.pipeline.logged());
+    fn propose_barrier(&mut self, replica: &mut RoleContext) {
+        replica
+            .pipeline
+            .log_no_op(&mut replica.cx, &mut LeaderHandle { leader: self, peers: replica.peers });
+        self.commits.set_barrier(replica.pipeline.logged());
     }
 
     /// Returns the most up-to-date voter of `next` that has the reconfig on disk.
@@ -114,11 +115,11 @@ impl Leader {
     /// both the old and the new membership have acknowledged it by then.
     ///
     /// Returns false if this server cannot lead the new membership.
-    pub(super) fn activate_inherited(&self, host: &mut RoleContext) -> bool {
-        let Some(next) = host.peers.known().proposed.clone() else { return true };
-        let remains_leader = host.peers.members.may_lead(&next);
-        host.activate(next, remains_leader.then_some(self.me));
-        host.update_config_znode();
+    pub(super) fn activate_inherited(&self, replica: &mut RoleContext) -> bool {
+        let Some(next) = replica.peers.known().proposed.clone() else { return true };
+        let remains_leader = replica.peers.members.may_lead(&next);
+        replica.activate(next, remains_leader.then_some(self.me));
+        replica.update_config_znode();
         remains_leader
     }
 }

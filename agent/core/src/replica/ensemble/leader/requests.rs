@@ -62,11 +62,11 @@ impl Leader {
     /// Handles a forwarded write or sync. Every write becomes exactly one transaction.
     pub(super) fn on_request(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
-        if host.peers.stopping {
+        if replica.peers.stopping {
             // The request is retried under the next leader.
             return Ok(());
         }
@@ -80,11 +80,11 @@ impl Leader {
             self.learner_mut(peer).traffic.count_request();
         }
         if op == Op::SYNC {
-            self.on_sync(host, peer);
+            self.on_sync(replica, peer);
             return Ok(());
         }
 
-        let RoleContext { cx, peers, pipeline, clients } = host;
+        let RoleContext { cx, peers, pipeline, clients } = replica;
         let request = PendingRequest::new(None, RequestHeader { xid, op }, cx.now);
         // An unknown session is local to the learner and cannot own ephemeral znodes.
         let may_create = matches!(
@@ -121,52 +121,52 @@ impl Leader {
     /// A follower accepts the reply only while it still follows this leader, which confirms the
     /// leadership just as a ping reply would. So if the two servers form a quorum, no round of
     /// pings is needed.
-    fn on_sync(&mut self, host: &mut RoleContext, peer: PeerId) {
+    fn on_sync(&mut self, replica: &mut RoleContext, peer: PeerId) {
         let from = SyncOrigin::Learner(peer);
         let learner = &self.learners[&peer];
         // A follower that is repairing itself needs a ping to finish the repair.
         let can_confirm = learner.acknowledges() && learner.is_settled();
         let confirms = |sid| sid == self.me || (can_confirm && sid == learner.sid);
-        if host.peers.electorate().has_quorum(confirms) || bugs::on(PlantedBug::SyncOfMinority) {
+        if replica.peers.electorate().has_quorum(confirms) || bugs::on(PlantedBug::SyncOfMinority) {
             self.syncs.queue.push_back(PendingSync {
                 from,
-                after: host.pipeline.logged(),
+                after: replica.pipeline.logged(),
                 round: 0,
             });
         } else {
-            self.begin_sync(&mut host.cx, host.pipeline, from);
+            self.begin_sync(&mut replica.cx, replica.pipeline, from);
         }
-        self.answer_syncs(host);
+        self.answer_syncs(replica);
     }
 
     /// Handles REVALIDATE, which a learner sends when a client tries to resume its session.
     pub(super) fn on_revalidate(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
         let mut body = Reader::new(packet.data.ok_or("received a revalidation without a session")?);
         let session = body.long("REVALIDATE.session")?;
         let timeout_ms = body.int("REVALIDATE.timeout")?;
-        let is_alive = match host.pipeline.sessions().find(session) {
+        let is_alive = match replica.pipeline.sessions().find(session) {
             Some(entry) => !entry.closing,
-            None => host.pipeline.pending().opens_session(session),
+            None => replica.pipeline.pending().opens_session(session),
         };
         if !is_alive {
-            self.refuse_resume(host, peer, session);
+            self.refuse_resume(replica, peer, session);
             return Ok(());
         }
 
-        let sessions = host.pipeline.sessions_mut();
+        let sessions = replica.pipeline.sessions_mut();
         let slot = sessions.renew(session, timeout_ms);
         sessions.touch(slot, session, timeout_ms);
         sessions.find_mut(session).expect("the session was just renewed").learner =
             Some(self.owner(peer));
 
-        host.clients.close_owner(&mut host.cx, host.pipeline, session);
-        self.announce_move(&mut host.cx, session, Some(peer));
-        self.on_resumed_at(host, peer, session);
+        replica.clients.close_owner(&mut replica.cx, replica.pipeline, session);
+        self.announce_move(&mut replica.cx, session, Some(peer));
+        self.on_resumed_at(replica, peer, session);
         Ok(())
     }
 
@@ -211,11 +211,12 @@ impl Leader {
     }
 
     /// Answers the confirmed syncs whose preceding transactions have been applied.
-    pub(super) fn answer_syncs(&mut self, host: &mut RoleContext) {
-        let upstream = &mut LeaderHandle { leader: self, peers: host.peers };
-        let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
-        host.clients.answer_synced(server);
-        host.clients.release_syncs(server);
+    pub(super) fn answer_syncs(&mut self, replica: &mut RoleContext) {
+        let upstream = &mut LeaderHandle { leader: self, peers: replica.peers };
+        let server =
+            &mut ServerContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
+        replica.clients.answer_synced(server);
+        replica.clients.release_syncs(server);
     }
 
     /// Returns the next local client whose sync is complete, after answering the learners' syncs
@@ -261,7 +262,7 @@ impl Leader {
     /// sent so far, and the function returns its new value.
     pub(super) fn answer_syncs_before(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         mut sent: Zxid,
         last: Zxid,
     ) -> Zxid {
@@ -269,10 +270,10 @@ impl Leader {
         syncs.retain(|sync| match sync.from {
             SyncOrigin::Learner(peer) if sync.after < last => {
                 if sync.after > sent {
-                    self.send_commits(host, sent, sync.after, -1);
+                    self.send_commits(replica, sent, sync.after, -1);
                     sent = sync.after;
                 }
-                host.cx.send_packet(peer, kind::SYNC, Zxid::ZERO, None);
+                replica.cx.send_packet(peer, kind::SYNC, Zxid::ZERO, None);
                 false
             }
             _ => true,

@@ -87,13 +87,13 @@ impl Leader {
 
     /// Sends each learner the latest time at which this leader had both a quorum and the learner's
     /// report of active sessions. The time is expressed on the learner's clock.
-    pub(super) fn send_confirmations(&mut self, host: &mut RoleContext) {
-        let confirmed_ms = self.confirmed_ms(host.peers, host.now_ms());
+    pub(super) fn send_confirmations(&mut self, replica: &mut RoleContext) {
+        let confirmed_ms = self.confirmed_ms(replica.peers, replica.now_ms());
         // Without this check, a report that merely arrived faster would look like a new
         // confirmation.
         let has_advanced = confirmed_ms > self.resumes.confirmed_ms;
         self.resumes.confirmed_ms = confirmed_ms;
-        host.clients.on_leader_confirmed(&host.cx, confirmed_ms);
+        replica.clients.on_leader_confirmed(&replica.cx, confirmed_ms);
 
         let can_hold =
             |learner: &LearnerHandler| learner.serves() && learner.supports(extension::HOLDS);
@@ -104,20 +104,20 @@ impl Leader {
                 }
                 _ => i64::MIN,
             };
-            host.cx.send_message(*peer, &ExtensionMessage::Confirmed(at_ms));
+            replica.cx.send_message(*peer, &ExtensionMessage::Confirmed(at_ms));
         }
     }
 
     /// Handles a report of active sessions that a learner sent at `learner_ms` on its own clock.
     pub(super) fn on_active(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         learner_ms: i64,
         sessions: Vec<(i64, i32)>,
     ) {
-        host.pipeline.sessions_mut().touch_reported(sessions);
-        self.learner_mut(peer).resumes.last_report = Some((learner_ms, host.now_ms()));
+        replica.pipeline.sessions_mut().touch_reported(sessions);
+        self.learner_mut(peer).resumes.last_report = Some((learner_ms, replica.now_ms()));
     }
 
     /// Determines the ID under which a newly introduced learner owns sessions.
@@ -141,26 +141,26 @@ impl Leader {
     ///
     /// A zk-agent learner syncs before it accepts the client, so it gets its reply immediately. Any
     /// other learner has to wait for the commit.
-    pub(super) fn on_resumed_at(&mut self, host: &mut RoleContext, peer: PeerId, session: i64) {
-        let upstream = &mut LeaderHandle { leader: self, peers: host.peers };
-        host.pipeline.log_resume(&mut host.cx, upstream, session);
+    pub(super) fn on_resumed_at(&mut self, replica: &mut RoleContext, peer: PeerId, session: i64) {
+        let upstream = &mut LeaderHandle { leader: self, peers: replica.peers };
+        replica.pipeline.log_resume(&mut replica.cx, upstream, session);
         if self.learner_mut(peer).supports(extension::MOVES) {
-            self.answer_revalidate(&mut host.cx, peer, session, true);
+            self.answer_revalidate(&mut replica.cx, peer, session, true);
             return;
         }
-        let zxid = if self.resumes.is_logging { host.pipeline.logged() } else { Zxid::ZERO };
+        let zxid = if self.resumes.is_logging { replica.pipeline.logged() } else { Zxid::ZERO };
         self.resumes.revalidations.push_back(PendingRevalidation {
             zxid,
             peer,
             session,
             was_alive: true,
         });
-        self.answer_revalidations(host);
+        self.answer_revalidations(replica);
     }
 
     /// Tells a learner that a session has ended. If the session is still closing, the reply waits
     /// until the close has been applied.
-    pub(super) fn refuse_resume(&mut self, host: &mut RoleContext, peer: PeerId, session: i64) {
+    pub(super) fn refuse_resume(&mut self, replica: &mut RoleContext, peer: PeerId, session: i64) {
         if !self.learner_mut(peer).supports(extension::MOVES) {
             self.resumes.revalidations.push_back(PendingRevalidation {
                 zxid: Zxid::ZERO,
@@ -168,35 +168,35 @@ impl Leader {
                 session,
                 was_alive: false,
             });
-            self.answer_revalidations(host);
-        } else if let Some(closing) = host.pipeline.sessions_mut().find_mut(session) {
+            self.answer_revalidations(replica);
+        } else if let Some(closing) = replica.pipeline.sessions_mut().find_mut(session) {
             closing.waiting_learners.push(peer);
         } else {
-            self.answer_revalidate(&mut host.cx, peer, session, false);
+            self.answer_revalidate(&mut replica.cx, peer, session, false);
         }
     }
 
     /// Renews the sessions whose handshake is waiting for a commit, because their clients cannot
     /// ping.
-    pub(super) fn renew_revalidating_sessions(&self, host: &mut RoleContext) {
-        let sessions = host.pipeline.sessions_mut();
+    pub(super) fn renew_revalidating_sessions(&self, replica: &mut RoleContext) {
+        let sessions = replica.pipeline.sessions_mut();
         let waiting =
             self.resumes.revalidations.iter().filter_map(|pending| sessions.find(pending.session));
         let waiting = waiting.map(|session| (session.id, session.timeout_ms)).collect();
         sessions.touch_reported(waiting);
     }
 
-    pub(super) fn answer_revalidations(&mut self, host: &mut RoleContext) {
+    pub(super) fn answer_revalidations(&mut self, replica: &mut RoleContext) {
         while let Some(&PendingRevalidation { zxid, peer, session, was_alive }) =
             self.resumes.revalidations.front()
-            && zxid <= host.pipeline.applied()
+            && zxid <= replica.pipeline.applied()
         {
-            let entry = host.pipeline.sessions().find(session);
+            let entry = replica.pipeline.sessions().find(session);
             if entry.is_some_and(|entry| entry.closing) {
                 return;
             }
             self.resumes.revalidations.pop_front();
-            self.answer_revalidate(&mut host.cx, peer, session, was_alive && entry.is_some());
+            self.answer_revalidate(&mut replica.cx, peer, session, was_alive && entry.is_some());
         }
     }
 }

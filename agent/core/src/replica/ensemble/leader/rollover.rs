@@ -86,14 +86,14 @@ impl Leader {
 
     /// Starts a rollover if one is due. If that is not possible, steps down before the counter
     /// overflows.
-    pub(super) fn check_counter(&mut self, host: &mut RoleContext) -> RoleResult {
-        let counter = host.pipeline.logged().counter();
-        let limit = host.cx.config.epoch_txns_max;
+    pub(super) fn check_counter(&mut self, replica: &mut RoleContext) -> RoleResult {
+        let counter = replica.pipeline.logged().counter();
+        let limit = replica.cx.config.epoch_txns_max;
         // Until a new leader is serving, the counter belongs to the previous epoch.
         let is_due = counter > limit && self.serves() && self.rollover.is_none();
         // Half of the remaining range is more than any leader can propose between two checks.
         if is_due
-            && !self.begin_rollover(host, self.epoch + 1)
+            && !self.begin_rollover(replica, self.epoch + 1)
             && counter > limit + (u32::MAX - limit) / 2
         {
             return leave("the zxid counter of this epoch is nearly exhausted");
@@ -103,63 +103,63 @@ impl Leader {
 
     /// Starts a rollover to `epoch`, or returns false if that is not possible now. The leader must
     /// be serving, and no other rollover may be in progress.
-    pub(super) fn begin_rollover(&mut self, host: &mut RoleContext, epoch: i64) -> bool {
+    pub(super) fn begin_rollover(&mut self, replica: &mut RoleContext, epoch: i64) -> bool {
         let is_ready = |learner: &LearnerHandler| {
             let can_follow = learner.supports(extension::EPOCHS)
                 && learner.serves()
                 && learner.entered_epoch == self.epoch;
             can_follow || learner.stage <= LearnerStage::Introduced
         };
-        let is_busy = host.peers.known().proposed.is_some() || host.peers.stopping;
+        let is_busy = replica.peers.known().proposed.is_some() || replica.peers.stopping;
         if is_busy || epoch > i64::from(i32::MAX) || !self.learners.values().all(is_ready) {
             return false;
         }
 
-        let now_ms = host.now_ms();
+        let now_ms = replica.now_ms();
         self.rollover = Some(EpochRollover {
             epoch,
-            last: host.pipeline.logged(),
+            last: replica.pipeline.logged(),
             step: RolloverStep::Draining,
             due_ms: now_ms + DRAIN_MS,
             begun_ms: now_ms,
             done: BTreeSet::new(),
         });
-        self.continue_rollover(host);
+        self.continue_rollover(replica);
         true
     }
 
     /// Starts the next step of the rollover if the current step is complete.
-    pub(super) fn continue_rollover(&mut self, host: &mut RoleContext) {
+    pub(super) fn continue_rollover(&mut self, replica: &mut RoleContext) {
         let Some(rollover) = &mut self.rollover else { return };
         let epoch = rollover.epoch;
         let last = rollover.last;
-        let has_quorum = host.peers.electorate().is_quorum(&rollover.done);
+        let has_quorum = replica.peers.electorate().is_quorum(&rollover.done);
         let mut followers = self.learners.values().filter(|learner| learner.acknowledges());
-        let is_drained = host.pipeline.applied() == last && host.pipeline.durable() == last;
+        let is_drained = replica.pipeline.applied() == last && replica.pipeline.durable() == last;
 
         let (step, current) = match rollover.step {
             RolloverStep::Draining
                 if is_drained && followers.all(|learner| learner.has_on_disk(last)) =>
             {
-                (RolloverStep::Promising, host.peers.epochs.saved.current)
+                (RolloverStep::Promising, replica.peers.epochs.saved.current)
             }
             RolloverStep::Promised if has_quorum => {
-                let lineage = lineage_with(host, epoch, last);
-                host.peers.provenance.set_lineage(&mut host.cx, lineage);
+                let lineage = lineage_with(replica, epoch, last);
+                replica.peers.provenance.set_lineage(&mut replica.cx, lineage);
                 (RolloverStep::Entering, epoch)
             }
             RolloverStep::Offered if has_quorum => {
-                self.finish_rollover(host);
+                self.finish_rollover(replica);
                 return;
             }
             _ => return,
         };
         rollover.step = step;
-        rollover.due_ms = host.now_ms() + host.peers.limits.sync_ms;
-        host.save_epochs(epoch, current);
+        rollover.due_ms = replica.now_ms() + replica.peers.limits.sync_ms;
+        replica.save_epochs(epoch, current);
     }
 
-    pub(super) fn on_rollover_saved(&mut self, host: &mut RoleContext) {
+    pub(super) fn on_rollover_saved(&mut self, replica: &mut RoleContext) {
         let Some(rollover) = &mut self.rollover else { return };
         let (step, kind) = match rollover.step {
             RolloverStep::Promising => (RolloverStep::Promised, kind::LEADERINFO),
@@ -173,20 +173,20 @@ impl Leader {
         for (peer, learner) in self.learners.iter().filter(|(_, learner)| learner.serves()) {
             let data = match step {
                 RolloverStep::Promised => {
-                    self.leader_info(host, learner, lineage_with(host, epoch, last))
+                    self.leader_info(replica, learner, lineage_with(replica, epoch, last))
                 }
-                _ => host.peers.known().committed.text.clone().into_bytes(),
+                _ => replica.peers.known().committed.text.clone().into_bytes(),
             };
-            host.cx.send_packet(*peer, kind, first_zxid(epoch), Some(&data));
+            replica.cx.send_packet(*peer, kind, first_zxid(epoch), Some(&data));
         }
-        self.continue_rollover(host);
+        self.continue_rollover(replica);
     }
 
     /// Records that a learner has promised to follow the next epoch (ACKEPOCH) or has entered it
     /// (ACK).
     pub(super) fn on_rollover_ack(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
@@ -213,36 +213,36 @@ impl Leader {
             }
             done.insert(sid);
         }
-        self.continue_rollover(host);
+        self.continue_rollover(replica);
         Ok(())
     }
 
     /// Establishes the next epoch, then logs and proposes the writes that were waiting for it.
-    fn finish_rollover(&mut self, host: &mut RoleContext) {
+    fn finish_rollover(&mut self, replica: &mut RoleContext) {
         let Some(EpochRollover { epoch, last, begun_ms, .. }) = self.rollover.take() else {
             return;
         };
         self.epoch = epoch;
-        host.pipeline.begin_epoch(first_zxid(epoch));
-        host.peers.voting.election.on_established(epoch);
+        replica.pipeline.begin_epoch(first_zxid(epoch));
+        replica.peers.voting.election.on_established(epoch);
 
-        let took_ms = host.now_ms() - begun_ms;
-        let waited = host.pipeline.pending().len();
+        let took_ms = replica.now_ms() - begun_ms;
+        let waited = replica.pipeline.pending().len();
         let line =
             format!("{LEADING} epoch={epoch} history={last} took_ms={took_ms} waited={waited}");
-        host.cx.log(LogLevel::Info, line);
+        replica.cx.log(LogLevel::Info, line);
 
         for peer in self.peers_where(LearnerHandler::serves) {
-            host.cx.send_packet(peer, kind::UPTODATE, Zxid::NONE, None);
+            replica.cx.send_packet(peer, kind::UPTODATE, Zxid::NONE, None);
         }
-        for (zxid, txn) in host.pipeline.pending().txns() {
-            let txn = host.cx.encode(|out| out.extend_from_slice(txn));
-            host.cx.push(Effect::Append { zxid, txn: txn.clone() });
-            self.propose(&mut host.cx, zxid, txn);
+        for (zxid, txn) in replica.pipeline.pending().txns() {
+            let txn = replica.cx.encode(|out| out.extend_from_slice(txn));
+            replica.cx.push(Effect::Append { zxid, txn: txn.clone() });
+            self.propose(&mut replica.cx, zxid, txn);
         }
 
-        self.send_epoch_to_waiting(host);
-        self.on_applied(host);
+        self.send_epoch_to_waiting(replica);
+        self.on_applied(replica);
     }
 
     /// Discards the writes that were waiting for the next epoch. Called when the leader steps down.
@@ -252,8 +252,8 @@ impl Leader {
         }
     }
 
-    pub(super) fn on_rollover_tick(&mut self, host: &mut RoleContext) -> RoleResult {
-        let now_ms = host.now_ms();
+    pub(super) fn on_rollover_tick(&mut self, replica: &mut RoleContext) -> RoleResult {
+        let now_ms = replica.now_ms();
         let Some(rollover) = self.rollover.as_mut().filter(|rollover| now_ms >= rollover.due_ms)
         else {
             return Ok(());
@@ -266,15 +266,15 @@ impl Leader {
         rollover.due_ms = now_ms + DRAIN_MS;
         for peer in self.peers_where(|learner| learner.acknowledges() && !learner.has_on_disk(last))
         {
-            self.drop_learner(host, peer, "the follower is delaying the next epoch");
+            self.drop_learner(replica, peer, "the follower is delaying the next epoch");
         }
 
         // New learners wait for the next epoch, so they cannot restore a lost quorum.
-        let has_quorum = host.peers.electorate().is_quorum(&self.up_to_date());
-        if !has_quorum || now_ms - begun_ms > host.peers.limits.sync_ms {
+        let has_quorum = replica.peers.electorate().is_quorum(&self.up_to_date());
+        if !has_quorum || now_ms - begun_ms > replica.peers.limits.sync_ms {
             return leave("the last transactions of the old epoch were not committed in time");
         }
-        self.continue_rollover(host);
+        self.continue_rollover(replica);
         Ok(())
     }
 }

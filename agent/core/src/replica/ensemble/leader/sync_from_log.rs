@@ -24,16 +24,21 @@ const SHORT_LOG_FACTOR: u64 = 5;
 
 impl Leader {
     /// Asks the shell to read the chunk of the log that follows a learner's position.
-    pub(super) fn read_log(&mut self, host: &mut RoleContext, peer: PeerId, stage: LearnerStage) {
+    pub(super) fn read_log(
+        &mut self,
+        replica: &mut RoleContext,
+        peer: PeerId,
+        stage: LearnerStage,
+    ) {
         let after = self.learners[&peer].position;
-        let through = host.pipeline.applied().min(host.pipeline.durable());
-        self.move_to(host.peers, peer, stage, after);
-        host.cx.push(Effect::ReadLog { peer, after, through, bytes_max: CHUNK_BYTES });
+        let through = replica.pipeline.applied().min(replica.pipeline.durable());
+        self.move_to(replica.peers, peer, stage, after);
+        replica.cx.push(Effect::ReadLog { peer, after, through, bytes_max: CHUNK_BYTES });
     }
 
     pub(super) fn on_log_read(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         after: Zxid,
         chunk: Option<&LogPiece>,
@@ -44,15 +49,15 @@ impl Leader {
         };
         let chunk = chunk.and_then(|chunk| Some((chunk, chunk.txns().next()?.0)));
         match (learner.stage, chunk) {
-            (LearnerStage::ReadingFirst, _) => self.on_first_chunk(host, peer, after, chunk),
+            (LearnerStage::ReadingFirst, _) => self.on_first_chunk(replica, peer, after, chunk),
             (LearnerStage::ReadingNext, Some((chunk, first)))
                 if follows_directly(chunk, first, after) =>
             {
-                self.send_chunk(host, peer, chunk);
+                self.send_chunk(replica, peer, chunk);
             }
             (LearnerStage::ReadingNext, _) => {
                 self.unreadable_log_zxid = self.unreadable_log_zxid.max(after);
-                self.drop_learner(host, peer, "the rest of the log cannot be read");
+                self.drop_learner(replica, peer, "the rest of the log cannot be read");
             }
             _ => {}
         }
@@ -62,14 +67,14 @@ impl Leader {
     /// transaction.
     fn on_first_chunk(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         peer: PeerId,
         after: Zxid,
         chunk: Option<(&LogPiece, Zxid)>,
     ) {
-        let target = self.sync_target(host.pipeline);
+        let target = self.sync_target(replica.pipeline);
         let sid = self.learners[&peer].sid;
-        let chunk = chunk.filter(|(chunk, _)| is_worth_sending(host, chunk));
+        let chunk = chunk.filter(|(chunk, _)| is_worth_sending(replica, chunk));
         let method = chunk.and_then(|(chunk, first)| match chunk.before? {
             // The first zxid of an epoch never appears in a log.
             before if before == after || after.counter() == 0 => {
@@ -80,37 +85,37 @@ impl Leader {
         });
         let Some((chunk, method_name, kind, zxid)) = method else {
             self.learner_mut(peer).stage = LearnerStage::LogUseless;
-            self.synchronize(host, peer);
+            self.synchronize(replica, peer);
             return;
         };
 
         let line = format!(
             "ensemble: syncing server={sid} by={method_name} from={after} to={target} log=disk"
         );
-        host.cx.log(LogLevel::Info, line);
-        host.cx.measures.counts.diffs += 1;
-        host.cx.send_packet(peer, kind, zxid, None);
-        self.send_chunk(host, peer, chunk);
+        replica.cx.log(LogLevel::Info, line);
+        replica.cx.metrics.counts.diffs += 1;
+        replica.cx.send_packet(peer, kind, zxid, None);
+        self.send_chunk(replica, peer, chunk);
     }
 
-    fn send_chunk(&mut self, host: &mut RoleContext, peer: PeerId, chunk: &LogPiece) {
+    fn send_chunk(&mut self, replica: &mut RoleContext, peer: PeerId, chunk: &LogPiece) {
         let (last, _) = chunk.txns().last().expect("empty chunks are never sent");
-        host.cx.send_peer(peer, |out| {
+        replica.cx.send_peer(peer, |out| {
             for (zxid, txn) in chunk.txns() {
                 packet::put_committed(zxid, txn, out);
             }
         });
-        self.move_to(host.peers, peer, LearnerStage::SendingPiece, last);
+        self.move_to(replica.peers, peer, LearnerStage::SendingPiece, last);
     }
 }
 
 /// Returns whether the rest of the log is small enough to send, either in absolute terms or
 /// relative to a snapshot (`snapshotSizeFactor`).
-fn is_worth_sending(host: &RoleContext, chunk: &LogPiece) -> bool {
-    let tree = host.pipeline.tree();
+fn is_worth_sending(replica: &RoleContext, chunk: &LogPiece) -> bool {
+    let tree = replica.pipeline.tree();
     let database_bytes = tree.content_bytes() + tree.len() as u64 * ZNODE_BYTES;
-    let permille = host.cx.config.log_sync_permille.map(u64::from);
-    let is_short = chunk.bytes_above < SHORT_LOG_FACTOR * host.cx.config.cache_bytes_max as u64;
+    let permille = replica.cx.config.log_sync_permille.map(u64::from);
+    let is_short = chunk.bytes_above < SHORT_LOG_FACTOR * replica.cx.config.cache_bytes_max as u64;
     permille.is_some_and(|permille| {
         is_short || permille == 0 || chunk.bytes_above <= database_bytes / 1000 * permille
     })

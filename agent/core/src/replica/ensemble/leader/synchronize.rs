@@ -73,11 +73,11 @@ impl Leader {
         }
     }
 
-    fn choose_sync_method(&self, host: &RoleContext, peer: PeerId) -> SyncMethod {
+    fn choose_sync_method(&self, replica: &RoleContext, peer: PeerId) -> SyncMethod {
         let learner = &self.learners[&peer];
-        let history = &host.peers.history;
+        let history = &replica.peers.history;
         let position = learner.position;
-        let target = self.sync_target(host.pipeline);
+        let target = self.sync_target(replica.pipeline);
         let begins_epoch = position.counter() == 0;
         if learner.verdict != SyncVerdict::Continues {
             return SyncMethod::Snap;
@@ -90,13 +90,13 @@ impl Leader {
             };
         }
         if position < history.before() {
-            let may_read = host.cx.config.log_sync_permille.is_some()
+            let may_read = replica.cx.config.log_sync_permille.is_some()
                 && learner.stage != LearnerStage::LogUseless
                 && position > Zxid::ZERO.max(self.unreadable_log_zxid);
             return if may_read { SyncMethod::Log } else { SyncMethod::Snap };
         }
 
-        let unapplied = host.pipeline.pending().zxids().take_while(|zxid| *zxid <= target);
+        let unapplied = replica.pipeline.pending().zxids().take_while(|zxid| *zxid <= target);
         let before = unapplied.clone().filter(|zxid| *zxid <= position).last();
         let before = before.or(history.at_or_below(position));
         if before == Some(position) || begins_epoch {
@@ -115,49 +115,49 @@ impl Leader {
         }
     }
 
-    pub(super) fn synchronize_waiting(&mut self, host: &mut RoleContext) {
+    pub(super) fn synchronize_waiting(&mut self, replica: &mut RoleContext) {
         if self.phase >= LeaderPhase::Synchronizing {
             for peer in self.peers_where(|learner| {
                 matches!(learner.stage, LearnerStage::Promised | LearnerStage::LogUseless)
             }) {
-                self.synchronize(host, peer);
+                self.synchronize(replica, peer);
             }
         }
     }
 
-    pub(super) fn synchronize(&mut self, host: &mut RoleContext, peer: PeerId) {
+    pub(super) fn synchronize(&mut self, replica: &mut RoleContext, peer: PeerId) {
         if self.rollover.is_some() {
             return;
         }
-        let target = self.sync_target(host.pipeline);
+        let target = self.sync_target(replica.pipeline);
         let learner = &self.learners[&peer];
         let sid = learner.sid;
         let position = learner.position;
-        let (kind, zxid, from, method_name) = match self.choose_sync_method(host, peer) {
+        let (kind, zxid, from, method_name) = match self.choose_sync_method(replica, peer) {
             SyncMethod::Diff => (kind::DIFF, target.max(position), position, "DIFF"),
             SyncMethod::Trunc(to) => (kind::TRUNC, to, to, "TRUNC"),
             SyncMethod::Log => {
-                self.read_log(host, peer, LearnerStage::ReadingFirst);
+                self.read_log(replica, peer, LearnerStage::ReadingFirst);
                 return;
             }
             SyncMethod::Snap => {
-                self.send_snapshot(host, peer);
+                self.send_snapshot(replica, peer);
                 return;
             }
         };
 
         let line =
             format!("ensemble: syncing server={sid} by={method_name} from={position} to={target}");
-        host.cx.log(LogLevel::Info, line);
-        host.cx.measures.counts.diffs += 1;
-        host.cx.send_packet(peer, kind, zxid, None);
-        self.offer(host, peer, from);
+        replica.cx.log(LogLevel::Info, line);
+        replica.cx.metrics.counts.diffs += 1;
+        replica.cx.send_packet(peer, kind, zxid, None);
+        self.offer(replica, peer, from);
     }
 
     /// Sends the transactions after `from`, followed by NEWLEADER. They must all be in memory.
-    fn offer(&mut self, host: &mut RoleContext, peer: PeerId, from: Zxid) {
-        let target = self.sync_target(host.pipeline);
-        let cache_start = host.peers.history.before();
+    fn offer(&mut self, replica: &mut RoleContext, peer: PeerId, from: Zxid) {
+        let target = self.sync_target(replica.pipeline);
+        let cache_start = replica.peers.history.before();
         assert!(
             from >= cache_start.min(target),
             "{peer} needs transactions after {from}, but the cache begins after {cache_start}"
@@ -166,17 +166,17 @@ impl Leader {
         let from = if was_database { resume_after_snapshot(from, target) } else { from };
 
         // A serving leader sends a proposed membership later, with its transaction after UPTODATE.
-        let known = host.peers.known();
+        let known = replica.peers.known();
         let members = if self.serves() { &known.committed } else { known.newest() };
         let members = if self.learners[&peer].supports(extension::PROVENANCE) {
             members
         } else {
-            &host.peers.members.for_legacy_peer(members)
+            &replica.peers.members.for_legacy_peer(members)
         };
 
-        let txns =
-            txns_after(host.peers, host.pipeline, from).take_while(|(zxid, _)| *zxid <= target);
-        host.cx.send_peer(peer, |out| {
+        let txns = txns_after(replica.peers, replica.pipeline, from)
+            .take_while(|(zxid, _)| *zxid <= target);
+        replica.cx.send_peer(peer, |out| {
             for (zxid, txn) in txns {
                 packet::put_committed(zxid, txn, out);
             }
@@ -187,7 +187,7 @@ impl Leader {
                 out,
             );
         });
-        self.move_to(host.peers, peer, LearnerStage::Offered, target);
+        self.move_to(replica.peers, peer, LearnerStage::Offered, target);
     }
 
     /// Starts sending a snapshot, unless the snapshot cursor is in use or some committed
@@ -195,59 +195,60 @@ impl Leader {
     ///
     /// The snapshot replaces the learner's log, and the transactions after it may never arrive. It
     /// must therefore contain everything that the learner has acknowledged.
-    fn send_snapshot(&mut self, host: &mut RoleContext, peer: PeerId) {
-        host.pipeline.end_export();
-        if host.pipeline.tree().is_snapshot_running() {
+    fn send_snapshot(&mut self, replica: &mut RoleContext, peer: PeerId) {
+        replica.pipeline.end_export();
+        if replica.pipeline.tree().is_snapshot_running() {
             return;
         }
-        if !self.serves() && host.pipeline.is_all_durable() {
+        if !self.serves() && replica.pipeline.is_all_durable() {
             // The complete log is the history that this server will lead with, so it can be applied
             // now, just as it would be at startup.
-            host.pipeline.commit(host.pipeline.logged());
-            self.apply(host);
+            replica.pipeline.commit(replica.pipeline.logged());
+            self.apply(replica);
         }
 
-        let zxid = host.pipeline.applied();
+        let zxid = replica.pipeline.applied();
         let sid = self.learners[&peer].sid;
-        if zxid >= self.sync_target(host.pipeline) {
-            host.cx
+        if zxid >= self.sync_target(replica.pipeline) {
+            replica
+                .cx
                 .log(LogLevel::Info, format!("ensemble: syncing server={sid} by=SNAP to={zxid}"));
-            host.cx.measures.counts.databases += 1;
-            host.cx.send_packet(peer, kind::SNAP, zxid, None);
-            host.pipeline.begin_sending(&mut host.cx, peer);
-            self.move_to(host.peers, peer, LearnerStage::SendingDatabase, zxid);
+            replica.cx.metrics.counts.databases += 1;
+            replica.cx.send_packet(peer, kind::SNAP, zxid, None);
+            replica.pipeline.begin_sending(&mut replica.cx, peer);
+            self.move_to(replica.peers, peer, LearnerStage::SendingDatabase, zxid);
         }
     }
 
     /// Continues synchronization once all queued bytes have been written to a learner's socket.
-    pub(super) fn on_drained(&mut self, host: &mut RoleContext, peer: PeerId) {
+    pub(super) fn on_drained(&mut self, replica: &mut RoleContext, peer: PeerId) {
         let Some(learner) = self.learners.get_mut(&peer) else { return };
         let stage = learner.stage;
         let queued = std::mem::take(&mut learner.queued);
-        host.cx.measures.add_drained(learner.sid, queued, host.cx.now.mono_ms);
+        replica.cx.metrics.add_drained(learner.sid, queued, replica.cx.now.mono_ms);
         if (LearnerStage::ReadingFirst..LearnerStage::Offered).contains(&stage) {
-            self.extend_timeout(host.peers.limits, peer);
+            self.extend_timeout(replica.peers.limits, peer);
         }
 
         if stage == LearnerStage::SendingPiece {
-            self.send_rest(host, peer);
+            self.send_rest(replica, peer);
         } else if stage == LearnerStage::SendingDatabase
-            && host.pipeline.send_slice(&mut host.cx, peer)
+            && replica.pipeline.send_slice(&mut replica.cx, peer)
         {
             // Transactions that were committed during the transfer may no longer be in memory.
-            self.send_rest(host, peer);
-            self.synchronize_waiting(host);
+            self.send_rest(replica, peer);
+            self.synchronize_waiting(replica);
         }
     }
 
     /// Sends the remaining transactions from memory if they are all cached, and otherwise from the
     /// log.
-    fn send_rest(&mut self, host: &mut RoleContext, peer: PeerId) {
+    fn send_rest(&mut self, replica: &mut RoleContext, peer: PeerId) {
         let position = self.learners[&peer].position;
-        if position >= host.peers.history.before() {
-            self.offer(host, peer, position);
+        if position >= replica.peers.history.before() {
+            self.offer(replica, peer, position);
         } else {
-            self.read_log(host, peer, LearnerStage::ReadingNext);
+            self.read_log(replica, peer, LearnerStage::ReadingNext);
         }
     }
 
@@ -272,19 +273,19 @@ impl Leader {
     }
 
     /// Sends UPTODATE, followed by the transactions that the learner has missed since NEWLEADER.
-    pub(super) fn send_up_to_date(&mut self, host: &mut RoleContext, peer: PeerId) {
+    pub(super) fn send_up_to_date(&mut self, replica: &mut RoleContext, peer: PeerId) {
         let learner = &self.learners[&peer];
         let sid = learner.sid;
         let observer = learner.observer;
         let position = learner.position;
-        if position < host.peers.history.before() {
-            self.drop_learner(host, peer, "the learner took too long to catch up");
+        if position < replica.peers.history.before() {
+            self.drop_learner(replica, peer, "the learner took too long to catch up");
             return;
         }
 
-        let txns = txns_after(host.peers, host.pipeline, position);
-        let committed = host.pipeline.committed();
-        host.cx.send_peer(peer, |out| {
+        let txns = txns_after(replica.peers, replica.pipeline, position);
+        let committed = replica.pipeline.committed();
+        replica.cx.send_peer(peer, |out| {
             packet::put(kind::UPTODATE, Zxid::NONE, None, out);
             for (zxid, txn) in txns {
                 match (observer, zxid <= committed) {
@@ -298,8 +299,8 @@ impl Leader {
 
         let line =
             format!("ensemble: serving server={sid} observer={observer} from={}", learner.acked);
-        host.cx.log(LogLevel::Info, line);
-        self.move_to(host.peers, peer, LearnerStage::Serving, position);
+        replica.cx.log(LogLevel::Info, line);
+        self.move_to(replica.peers, peer, LearnerStage::Serving, position);
     }
 }
 

@@ -41,29 +41,29 @@ impl BroadcastState {
 impl Learner {
     pub(super) fn on_broadcast(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
-        if host.peers.stopping && self.skip_during_shutdown(host, packet) {
+        if replica.peers.stopping && self.skip_during_shutdown(replica, packet) {
             return Ok(());
         }
         match packet.kind {
-            kind::PROPOSAL if !self.observer => self.on_proposal(host, packet),
+            kind::PROPOSAL if !self.observer => self.on_proposal(replica, packet),
             kind::INFORM | kind::INFORMANDACTIVATE if self.observer => {
-                self.on_proposal(host, packet)
+                self.on_proposal(replica, packet)
             }
             // An observer may still receive proposals at the end of its synchronization.
             kind::PROPOSAL | kind::INFORM | kind::INFORMANDACTIVATE | kind::UPTODATE => Ok(()),
-            kind::COMMIT | kind::COMMITANDACTIVATE => self.on_commit(host, packet),
-            kind::PING => self.on_ping(host, packet),
-            kind::REVALIDATE => self.on_revalidated(host, packet),
+            kind::COMMIT | kind::COMMITANDACTIVATE => self.on_commit(replica, packet),
+            kind::PING => self.on_ping(replica, packet),
+            kind::REVALIDATE => self.on_revalidated(replica, packet),
             kind::SYNC => {
-                self.on_synced(host);
+                self.on_synced(replica);
                 Ok(())
             }
-            kind::LEADERINFO | kind::NEWLEADER => self.on_next_epoch(host, packet),
+            kind::LEADERINFO | kind::NEWLEADER => self.on_next_epoch(replica, packet),
             kind::MESSAGE => {
-                self.on_message(host, ExtensionMessage::decode(packet.data.unwrap_or_default())?)
+                self.on_message(replica, ExtensionMessage::decode(packet.data.unwrap_or_default())?)
             }
             kind => refuse(format!("unexpected packet {kind} from the leader while serving")),
         }
@@ -75,25 +75,29 @@ impl Learner {
     /// proposals that it has already logged. The next process then loads exactly the state that the
     /// clients have seen.
     #[cold]
-    fn skip_during_shutdown(&mut self, host: &RoleContext, packet: &QuorumPacket<'_>) -> bool {
+    fn skip_during_shutdown(&mut self, replica: &RoleContext, packet: &QuorumPacket<'_>) -> bool {
         let is_txn = matches!(packet.kind, kind::PROPOSAL | kind::INFORM | kind::INFORMANDACTIVATE);
-        let may_hold = host.cx.config.hold_ms > 0 && self.contact().is_some();
+        let may_hold = replica.cx.config.hold_ms > 0 && self.contact().is_some();
         self.broadcast.is_draining |= is_txn && may_hold && self.requests.is_empty();
         match packet.kind {
             kind::PING => false,
-            kind::COMMIT | kind::COMMITANDACTIVATE if packet.zxid <= host.pipeline.logged() => {
+            kind::COMMIT | kind::COMMITANDACTIVATE if packet.zxid <= replica.pipeline.logged() => {
                 false
             }
             _ => self.broadcast.is_draining,
         }
     }
 
-    fn on_proposal(&mut self, host: &mut RoleContext, packet: &QuorumPacket<'_>) -> PacketResult {
+    fn on_proposal(
+        &mut self,
+        replica: &mut RoleContext,
+        packet: &QuorumPacket<'_>,
+    ) -> PacketResult {
         let proposal = ReceivedProposal::read(packet)?;
-        let logged = host.pipeline.logged();
+        let logged = replica.pipeline.logged();
         let zxid = proposal.zxid;
         if proposal.repeats(logged) {
-            self.on_repeated(host, &proposal);
+            self.on_repeated(replica, &proposal);
             return Ok(());
         }
         if zxid <= logged {
@@ -101,113 +105,120 @@ impl Learner {
         }
         proposal.check_follows(logged, self.epoch)?;
 
-        self.record_reconfig(host, &proposal)?;
-        host.pipeline.log_proposal(&mut host.cx, zxid, proposal.txn.header.op, proposal.bytes);
+        self.record_reconfig(replica, &proposal)?;
+        replica.pipeline.log_proposal(
+            &mut replica.cx,
+            zxid,
+            proposal.txn.header.op,
+            proposal.bytes,
+        );
         if self.observer {
-            host.pipeline.commit(zxid);
-            self.apply(host);
+            replica.pipeline.commit(zxid);
+            self.apply(replica);
         } else {
             self.broadcast.ack_when_durable(zxid);
         }
-        Ok(Learner::activate(host, zxid, proposal.leader)?)
+        Ok(Learner::activate(replica, zxid, proposal.leader)?)
     }
 
     /// Handles COMMIT or COMMITANDACTIVATE, both before and after UPTODATE.
     pub(super) fn on_commit(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
         let leader =
             if packet.kind == kind::COMMITANDACTIVATE { Some(next_leader(packet)?) } else { None };
         let zxid = packet.zxid;
-        let committed = host.pipeline.committed();
+        let committed = replica.pipeline.committed();
         if !self.serves() {
-            self.commit_history(host, zxid)?;
+            self.commit_history(replica, zxid)?;
         } else if zxid > committed {
             let expected =
-                host.pipeline.pending().txns_after(committed).next().map(|(next, _)| next);
+                replica.pipeline.pending().txns_after(committed).next().map(|(next, _)| next);
             if expected != Some(zxid) {
                 return refuse(format!("received a COMMIT of {zxid}, but expected {expected:?}"));
             }
-            host.pipeline.commit(zxid);
+            replica.pipeline.commit(zxid);
             self.broadcast.has_new_commits = true;
             if leader.is_some() {
-                self.apply_new_commits(host);
+                self.apply_new_commits(replica);
             }
         }
-        Ok(Learner::activate(host, zxid, leader)?)
+        Ok(Learner::activate(replica, zxid, leader)?)
     }
 
     /// Applies consecutive commits as one batch, so that their CPU cache misses overlap.
-    pub(super) fn apply_new_commits(&mut self, host: &mut RoleContext) {
+    pub(super) fn apply_new_commits(&mut self, replica: &mut RoleContext) {
         if std::mem::take(&mut self.broadcast.has_new_commits) {
-            self.apply(host);
+            self.apply(replica);
         }
     }
 
     /// Acknowledges the proposals that have become durable. A ZooKeeper leader needs an ACK for
     /// each proposal, while a zk-agent leader treats ACKs as cumulative.
-    pub(super) fn on_durable(&mut self, host: &mut RoleContext) {
+    pub(super) fn on_durable(&mut self, replica: &mut RoleContext) {
         let to_ack = &mut self.broadcast.to_ack;
-        let count = to_ack.iter().take_while(|zxid| **zxid <= host.pipeline.durable()).count();
+        let count = to_ack.iter().take_while(|zxid| **zxid <= replica.pipeline.durable()).count();
         if count > 0 {
             let implied = if self.terms.is_some() { count - 1 } else { 0 };
-            host.cx.send_peer(self.peer, |out| {
+            replica.cx.send_peer(self.peer, |out| {
                 for zxid in to_ack.drain(..count).skip(implied) {
                     packet::put(kind::ACK, zxid, None, out);
                 }
             });
         }
 
-        self.enter_if_flushed(host);
-        self.enter_next_if_flushed(host);
-        self.apply(host);
+        self.enter_if_flushed(replica);
+        self.enter_next_if_flushed(replica);
+        self.apply(replica);
     }
 
     /// Replies to a ping with the recently active sessions. A ping from a zk-agent leader may also
     /// carry the ensemble ID.
-    fn on_ping(&mut self, host: &mut RoleContext, packet: &QuorumPacket<'_>) -> PacketResult {
+    fn on_ping(&mut self, replica: &mut RoleContext, packet: &QuorumPacket<'_>) -> PacketResult {
         if let Some(id) = packet.data.and_then(extension::read_cluster)
-            && host.peers.id.yields_to(id)
+            && replica.peers.id.yields_to(id)
         {
-            host.peers.save_id(&mut host.cx, id);
+            replica.peers.save_id(&mut replica.cx, id);
         }
 
         let mut active = Vec::new();
-        for (session, timeout_ms) in host.clients.take_active_sessions(&host.cx, host.pipeline) {
+        for (session, timeout_ms) in
+            replica.clients.take_active_sessions(&replica.cx, replica.pipeline)
+        {
             active.put_long(session);
             active.put_int(timeout_ms);
         }
-        host.cx.send_packet(self.peer, kind::PING, packet.zxid, Some(&active));
+        replica.cx.send_packet(self.peer, kind::PING, packet.zxid, Some(&active));
 
         self.requests.shrink();
-        self.end_repair_if_caught_up(host, packet.zxid);
-        if host.pipeline.comparison().difference != 0 {
-            self.send_comparison(host);
+        self.end_repair_if_caught_up(replica, packet.zxid);
+        if replica.pipeline.comparison().difference != 0 {
+            self.send_comparison(replica);
         }
-        self.check_role(host)
+        self.check_role(replica)
     }
 
     /// Returns whether this server accepts memberships from its leader.
-    pub(super) fn accepts_memberships(&self, host: &RoleContext) -> bool {
-        host.cx.config.reconfig_enabled || self.terms.is_some()
+    pub(super) fn accepts_memberships(&self, replica: &RoleContext) -> bool {
+        replica.cx.config.reconfig_enabled || self.terms.is_some()
     }
 
     /// Stores the membership that a reconfig proposes. This must happen before the transaction is
     /// logged.
     pub(super) fn record_reconfig(
         &self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         proposal: &ReceivedProposal<'_>,
     ) -> PacketResult {
         if proposal.txn.header.op == Op::RECONFIG
-            && self.accepts_memberships(host)
+            && self.accepts_memberships(replica)
             && let TxnBody::SetData(_, text, _) = proposal.txn.body
         {
             let members = membership::parse(text.unwrap_or_default())?;
-            if members.version > host.peers.known().committed.version {
-                host.peers.members.propose(&mut host.cx, &mut host.peers.voting, members);
+            if members.version > replica.peers.known().committed.version {
+                replica.peers.members.propose(&mut replica.cx, &mut replica.peers.voting, members);
             }
         }
         Ok(())
@@ -215,11 +226,15 @@ impl Learner {
 
     /// Activates the proposed membership if the committed transaction `zxid` is its reconfig. Only
     /// the commit of a reconfig names the next `leader`.
-    pub(super) fn activate(host: &mut RoleContext, zxid: Zxid, leader: Option<Sid>) -> RoleResult {
-        let proposed = host.peers.known().proposed.as_ref();
+    pub(super) fn activate(
+        replica: &mut RoleContext,
+        zxid: Zxid,
+        leader: Option<Sid>,
+    ) -> RoleResult {
+        let proposed = replica.peers.known().proposed.as_ref();
         let next = proposed.filter(|next| leader.is_some() && next.version == zxid.0).cloned();
-        if next.is_some_and(|next| host.activate(next, leader)) {
-            host.peers.voting.designated = leader;
+        if next.is_some_and(|next| replica.activate(next, leader)) {
+            replica.peers.voting.designated = leader;
             return leave_routinely("the membership has changed");
         }
         Ok(())

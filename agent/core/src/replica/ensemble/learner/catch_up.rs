@@ -59,46 +59,48 @@ impl Learner {
     /// Handles the DIFF, TRUNC or SNAP packet that starts synchronization.
     pub(super) fn on_sync_start(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
         let kind = packet.kind;
         let zxid = packet.zxid;
-        let logged = host.pipeline.logged();
+        let logged = replica.pipeline.logged();
         let is_verified = self.terms.is_some() || self.sets_aside;
-        if kind != kind::DIFF && zxid < host.peers.provenance.floor() && !is_verified {
-            return self.leave_diverged(host);
+        if kind != kind::DIFF && zxid < replica.peers.provenance.floor() && !is_verified {
+            return self.leave_diverged(replica);
         }
 
-        self.store_membership(host)?;
+        self.store_membership(replica)?;
         self.phase = match kind {
             kind::SNAP => LearnerPhase::Receiving(
-                Box::new(SnapshotReceiver::new(StateLoader::new(host.cx.config))),
+                Box::new(SnapshotReceiver::new(StateLoader::new(replica.cx.config))),
                 zxid,
             ),
-            _ if self.needs_snapshot(host) => {
+            _ if self.needs_snapshot(replica) => {
                 return refuse(format!("received packet {kind}, but this server needs a snapshot"));
             }
             kind::DIFF => {
                 // The entire local log is a prefix of the leader's history.
                 self.catch_up.committed = logged;
-                self.store_lineage(host);
+                self.store_lineage(replica);
                 LearnerPhase::Syncing
             }
             _ if zxid > logged => {
                 return refuse(format!("received a TRUNC to {zxid}, but the log ends at {logged}"));
             }
             _ => {
-                host.peers.reloading = true;
-                host.pipeline.abandon_snapshot(&mut host.cx);
-                host.cx.push(Effect::Reload { cut: Some(zxid) });
+                replica.peers.reloading = true;
+                replica.pipeline.abandon_snapshot(&mut replica.cx);
+                replica.cx.push(Effect::Reload { cut: Some(zxid) });
                 LearnerPhase::Truncating(zxid)
             }
         };
 
         if kind != kind::DIFF {
-            host.clients
-                .close_held(&mut host.cx, "this server's data is being replaced by the leader's");
+            replica.clients.close_held(
+                &mut replica.cx,
+                "this server's data is being replaced by the leader's",
+            );
         }
 
         let method_name = match kind {
@@ -108,27 +110,30 @@ impl Learner {
         };
         let line =
             format!("ensemble: syncing kind={kind} by={method_name} zxid={zxid} from={logged}");
-        host.cx.log(LogLevel::Info, line);
+        replica.cx.log(LogLevel::Info, line);
         Ok(())
     }
 
     /// Stores the leader's membership with the data, regardless of the local configuration file.
-    fn store_membership(&self, host: &mut RoleContext) -> PacketResult {
+    fn store_membership(&self, replica: &mut RoleContext) -> PacketResult {
         if let Some(text) = self.terms.as_ref().and_then(|terms| terms.membership.as_ref()) {
-            let PeerState { members, voting, .. } = host.peers;
-            if members.adopt_from_leader(&mut host.cx, voting, membership::parse(text.as_bytes())?)
-            {
-                host.update_config_znode();
+            let PeerState { members, voting, .. } = replica.peers;
+            if members.adopt_from_leader(
+                &mut replica.cx,
+                voting,
+                membership::parse(text.as_bytes())?,
+            ) {
+                replica.update_config_znode();
             }
         }
-        host.store_membership();
-        self.check_role(host)
+        replica.store_membership();
+        self.check_role(replica)
     }
 
     /// Stores the leader's lineage. This must happen after the log has become a prefix of the
     /// leader's history, and before any more transactions are logged.
-    pub(super) fn store_lineage(&self, host: &mut RoleContext) {
-        let RoleContext { cx, peers, pipeline, .. } = host;
+    pub(super) fn store_lineage(&self, replica: &mut RoleContext) {
+        let RoleContext { cx, peers, pipeline, .. } = replica;
         match &self.terms {
             Some(terms) => peers.provenance.set_lineage(cx, terms.lineage.clone()),
             None => peers.provenance.keep_lineage_through(cx, pipeline.logged()),
@@ -136,10 +141,10 @@ impl Learner {
     }
 
     /// Continues synchronization after the state has been reloaded from the truncated log.
-    pub(super) fn on_truncated(&mut self, host: &mut RoleContext) -> RoleResult {
+    pub(super) fn on_truncated(&mut self, replica: &mut RoleContext) -> RoleResult {
         let LearnerPhase::Truncating(target) = self.phase else { return Ok(()) };
-        let last = host.pipeline.logged();
-        let entered = host.peers.epochs.saved.current;
+        let last = replica.pipeline.logged();
+        let entered = replica.peers.epochs.saved.current;
         // The first zxid of an epoch has no transaction. A server that has entered the epoch has
         // all earlier transactions.
         let has_epoch = target.counter() == 0 && last < target && target.epoch() <= entered;
@@ -147,7 +152,7 @@ impl Learner {
             // There is no snapshot old enough for the truncation. Keep the data until the leader's
             // snapshot replaces it, because it may contain transactions that this server has
             // acknowledged.
-            host.peers.attempts.needs_snapshot = true;
+            replica.peers.attempts.needs_snapshot = true;
             return leave(format!(
                 "the log cannot be truncated to {target} and still ends at {last}"
             ));
@@ -155,14 +160,14 @@ impl Learner {
 
         self.phase = LearnerPhase::Syncing;
         self.catch_up.committed = last;
-        self.store_lineage(host);
-        self.process_packets(host)
+        self.store_lineage(replica);
+        self.process_packets(replica)
     }
 
     /// Processes the next bytes of a snapshot transfer, and returns how many of them were consumed.
     pub(super) fn on_snapshot_bytes(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         bytes: &[u8],
     ) -> Result<usize, PacketError> {
         let LearnerPhase::Receiving(mut receiver, zxid) =
@@ -181,45 +186,45 @@ impl Learner {
         self.catch_up.committed = zxid;
         let mut recovered = receiver.finish();
         recovered.tree.mark_applied(zxid);
-        host.pipeline.abandon_snapshot(&mut host.cx);
-        host.peers.provenance.on_snapshot_received(
-            &mut host.cx,
-            host.pipeline.logged(),
+        replica.pipeline.abandon_snapshot(&mut replica.cx);
+        replica.peers.provenance.on_snapshot_received(
+            &mut replica.cx,
+            replica.pipeline.logged(),
             self.sets_aside,
         );
-        host.install(recovered);
+        replica.install(recovered);
 
-        let attempts = &mut host.peers.attempts;
+        let attempts = &mut replica.peers.attempts;
         attempts.snapshot_sender = Some(self.leader);
         attempts.needs_snapshot = false;
         attempts.lineage = self.terms.as_ref().map(|terms| terms.lineage.clone());
         attempts.sets_aside = self.sets_aside;
-        host.pipeline.write_received_snapshot(&mut host.cx);
+        replica.pipeline.write_received_snapshot(&mut replica.cx);
         Ok(used)
     }
 
-    pub(super) fn on_snapshot_written(&mut self, host: &mut RoleContext) {
-        self.log_committed(host);
-        self.enter_if_flushed(host);
+    pub(super) fn on_snapshot_written(&mut self, replica: &mut RoleContext) {
+        self.log_committed(replica);
+        self.enter_if_flushed(replica);
     }
 
     /// Handles a proposal that arrives before UPTODATE.
     pub(super) fn on_sync_proposal(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
         let proposal = ReceivedProposal::read(packet)?;
         let state = &mut self.catch_up;
         let zxid = proposal.zxid;
-        let last = state.newest.unwrap_or(host.pipeline.logged());
+        let last = state.newest.unwrap_or(replica.pipeline.logged());
         if zxid <= state.snapshot {
             // A ZooKeeper leader starts forwarding proposals before it reads the snapshot's zxid,
             // so the snapshot may already contain this transaction.
             return Ok(());
         }
         if proposal.repeats(last) {
-            self.on_repeated(host, &proposal);
+            self.on_repeated(replica, &proposal);
             return Ok(());
         }
         proposal.check_follows(last, self.epoch)?;
@@ -232,27 +237,27 @@ impl Learner {
             return refuse("too many proposals arrived while the snapshot was being written");
         }
 
-        self.record_reconfig(host, &proposal)?;
+        self.record_reconfig(replica, &proposal)?;
         if packet.kind != kind::PROPOSAL {
-            self.commit_history(host, zxid)?;
-            return Ok(Learner::activate(host, zxid, proposal.leader)?);
+            self.commit_history(replica, zxid)?;
+            return Ok(Learner::activate(replica, zxid, proposal.leader)?);
         }
         if matches!(self.phase, LearnerPhase::Offered) {
-            self.log_buffered(host);
+            self.log_buffered(replica);
         }
         Ok(())
     }
 
     /// Handles a commit that arrives before UPTODATE.
-    pub(super) fn commit_history(&mut self, host: &mut RoleContext, zxid: Zxid) -> PacketResult {
+    pub(super) fn commit_history(&mut self, replica: &mut RoleContext, zxid: Zxid) -> PacketResult {
         let state = &mut self.catch_up;
         if zxid <= state.committed {
             return Ok(());
         }
-        if zxid <= host.pipeline.logged() && !host.pipeline.is_writing_received_snapshot() {
+        if zxid <= replica.pipeline.logged() && !replica.pipeline.is_writing_received_snapshot() {
             state.committed = zxid;
-            host.pipeline.commit(zxid);
-            self.apply(host);
+            replica.pipeline.commit(zxid);
+            self.apply(replica);
             return Ok(());
         }
 
@@ -264,26 +269,26 @@ impl Learner {
             ));
         }
         state.committed = zxid;
-        self.log_committed(host);
+        self.log_committed(replica);
         Ok(())
     }
 
-    fn log_committed(&mut self, host: &mut RoleContext) {
+    fn log_committed(&mut self, replica: &mut RoleContext) {
         let state = &mut self.catch_up;
-        while !host.pipeline.is_writing_received_snapshot()
+        while !replica.pipeline.is_writing_received_snapshot()
             && state.buffered.front().is_some_and(|(zxid, ..)| *zxid <= state.committed)
             && let Some((zxid, op, txn)) = state.buffered.pop_front()
         {
             state.buffered_bytes -= txn.len();
-            host.pipeline.log_proposal(&mut host.cx, zxid, op, &txn);
-            host.pipeline.commit(zxid);
+            replica.pipeline.log_proposal(&mut replica.cx, zxid, op, &txn);
+            replica.pipeline.commit(zxid);
         }
-        self.apply(host);
+        self.apply(replica);
     }
 
     pub(super) fn on_new_leader(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
         if packet.zxid != first_zxid(self.epoch) {
@@ -293,82 +298,83 @@ impl Learner {
             ));
         }
         self.phase = LearnerPhase::Flushing;
-        let text = packet.data.filter(|data| data.len() > 1 && self.accepts_memberships(host));
+        let text = packet.data.filter(|data| data.len() > 1 && self.accepts_memberships(replica));
         match text.map(membership::parse) {
             Some(Ok(members)) => {
                 self.catch_up.offered = Some(members.clone());
-                host.peers.members.propose(&mut host.cx, &mut host.peers.voting, members);
+                replica.peers.members.propose(&mut replica.cx, &mut replica.peers.voting, members);
             }
             // ZooKeeper also continues if it cannot parse the membership.
             Some(Err(reason)) => {
-                host.cx.log(LogLevel::Error, format!("ensemble: offer_unreadable {reason}"))
+                replica.cx.log(LogLevel::Error, format!("ensemble: offer_unreadable {reason}"))
             }
             None => {}
         }
-        self.enter_if_flushed(host);
+        self.enter_if_flushed(replica);
         Ok(())
     }
 
     /// Stores the new epoch as the current epoch once NEWLEADER has arrived and the history is on
     /// disk.
-    pub(super) fn enter_if_flushed(&mut self, host: &mut RoleContext) {
+    pub(super) fn enter_if_flushed(&mut self, replica: &mut RoleContext) {
         let is_flushed =
-            host.pipeline.is_all_durable() && !host.pipeline.is_writing_received_snapshot();
+            replica.pipeline.is_all_durable() && !replica.pipeline.is_writing_received_snapshot();
         if matches!(self.phase, LearnerPhase::Flushing) && is_flushed {
             self.phase = LearnerPhase::Entering;
-            host.save_epochs(host.peers.epochs.saved.accepted, self.epoch);
+            replica.save_epochs(replica.peers.epochs.saved.accepted, self.epoch);
         }
     }
 
-    pub(super) fn on_entered(&mut self, host: &mut RoleContext) {
+    pub(super) fn on_entered(&mut self, replica: &mut RoleContext) {
         self.phase = LearnerPhase::Offered;
-        self.ack_leader(host);
-        self.log_buffered(host);
+        self.ack_leader(replica);
+        self.log_buffered(replica);
     }
 
     /// Logs the buffered proposals, which have not been committed yet.
-    fn log_buffered(&mut self, host: &mut RoleContext) {
+    fn log_buffered(&mut self, replica: &mut RoleContext) {
         self.catch_up.buffered_bytes = 0;
         for (zxid, op, txn) in std::mem::take(&mut self.catch_up.buffered) {
-            host.pipeline.log_proposal(&mut host.cx, zxid, op, &txn);
+            replica.pipeline.log_proposal(&mut replica.cx, zxid, op, &txn);
             if !self.observer {
                 self.broadcast.ack_when_durable(zxid);
             }
         }
     }
 
-    pub(super) fn on_up_to_date(&mut self, host: &mut RoleContext) -> PacketResult {
+    pub(super) fn on_up_to_date(&mut self, replica: &mut RoleContext) -> PacketResult {
         if let Some(members) = self.catch_up.offered.take() {
-            let changes_role = host.activate(members, None);
-            host.update_config_znode();
+            let changes_role = replica.activate(members, None);
+            replica.update_config_znode();
             if changes_role {
                 return refuse("the leader's membership changes this server's role or its leader");
             }
         }
 
         self.phase = LearnerPhase::Serving(None);
-        self.restart_timeout(host);
-        self.ack_leader(host);
-        host.peers.attempts.pause_ms = 0;
-        host.peers.attempts.desertions = 0;
-        host.peers.attempts.wins_without_quorum = 0;
-        host.peers.voting.election.on_established(self.epoch);
-        host.pipeline.compare_from(first_zxid(self.epoch));
-        self.send_file(host);
+        self.restart_timeout(replica);
+        self.ack_leader(replica);
+        replica.peers.attempts.pause_ms = 0;
+        replica.peers.attempts.desertions = 0;
+        replica.peers.attempts.wins_without_quorum = 0;
+        replica.peers.voting.election.on_established(self.epoch);
+        replica.pipeline.compare_from(first_zxid(self.epoch));
+        self.send_file(replica);
 
         // A quorum now has the history, including the transactions that were already in the local
         // log.
-        host.pipeline.commit(self.catch_up.committed);
-        self.apply(host);
-        host.pipeline.on_caught_up();
-        host.pipeline.sessions_mut().collect_touches();
+        replica.pipeline.commit(self.catch_up.committed);
+        self.apply(replica);
+        replica.pipeline.on_caught_up();
+        replica.pipeline.sessions_mut().collect_touches();
 
         let leader = self.leader;
         let epoch = self.epoch;
-        let zxid = host.pipeline.applied();
-        host.cx
+        let zxid = replica.pipeline.applied();
+        replica
+            .cx
             .log(LogLevel::Info, format!("{FOLLOWING} leader={leader} epoch={epoch} zxid={zxid}"));
-        self.serve_clients(host);
+        self.serve_clients(replica);
         Ok(())
     }
 }

@@ -37,12 +37,12 @@ pub(super) struct DialState {
 }
 
 impl DialState {
-    pub fn new(host: &RoleContext, designated: bool) -> DialState {
-        let retry_at_ms = match host.peers.attempts.hangups {
+    pub fn new(replica: &RoleContext, designated: bool) -> DialState {
+        let retry_at_ms = match replica.peers.attempts.hangups {
             0 => None,
             hangups => {
                 let pause_ms = DIAL_PAUSE_MS << (hangups - 1).min(8);
-                Some(host.now_ms() + pause_ms.min(HANGUP_PAUSE_MS_MAX))
+                Some(replica.now_ms() + pause_ms.min(HANGUP_PAUSE_MS_MAX))
             }
         };
         DialState { count: 1, retry_at_ms, designated }
@@ -53,9 +53,10 @@ impl DialState {
     }
 }
 
-fn claim(host: &RoleContext) -> LearnerClaim {
-    let history = host.peers.provenance.claim(host.pipeline, host.peers.epochs.saved.current);
-    LearnerClaim { process: host.peers.voting.trailer.process, ..history }
+fn claim(replica: &RoleContext) -> LearnerClaim {
+    let history =
+        replica.peers.provenance.claim(replica.pipeline, replica.peers.epochs.saved.current);
+    LearnerClaim { process: replica.peers.voting.trailer.process, ..history }
 }
 
 /// Decodes the leader's terms from a LEADERINFO packet, if the packet contains any.
@@ -65,57 +66,57 @@ pub(super) fn decode_terms(packet: &QuorumPacket<'_>) -> Result<Option<JoinTerms
 }
 
 impl Learner {
-    pub fn begin(&mut self, host: &mut RoleContext) -> RoleResult {
+    pub fn begin(&mut self, replica: &mut RoleContext) -> RoleResult {
         if self.observer {
-            host.peers.voting.election.observe();
+            replica.peers.voting.election.observe();
         }
-        host.peers.close_quorum_port(&mut host.cx);
-        if self.dialing.retry_at_ms.is_none() { self.dial(host) } else { Ok(()) }
+        replica.peers.close_quorum_port(&mut replica.cx);
+        if self.dialing.retry_at_ms.is_none() { self.dial(replica) } else { Ok(()) }
     }
 
-    pub(super) fn dial_again_if_due(&mut self, host: &mut RoleContext) -> RoleResult {
-        if self.dialing.retry_at_ms.take_if(|at_ms| host.now_ms() >= *at_ms).is_none() {
+    pub(super) fn dial_again_if_due(&mut self, replica: &mut RoleContext) -> RoleResult {
+        if self.dialing.retry_at_ms.take_if(|at_ms| replica.now_ms() >= *at_ms).is_none() {
             return Ok(());
         }
         self.dialing.count += 1;
-        self.peer = host.peers.allocate_peer_id();
-        self.dial(host)
+        self.peer = replica.peers.allocate_peer_id();
+        self.dial(replica)
     }
 
-    fn dial(&self, host: &mut RoleContext) -> RoleResult {
-        if !host.peers.known().has_member(self.leader) {
+    fn dial(&self, replica: &mut RoleContext) -> RoleResult {
+        if !replica.peers.known().has_member(self.leader) {
             return leave("the elected leader is not in this server's membership");
         }
-        host.cx.push(Effect::Dial {
+        replica.cx.push(Effect::Dial {
             peer: self.peer,
-            addresses: host.peers.known().addresses(self.leader, PeerPort::Quorum),
+            addresses: replica.peers.known().addresses(self.leader, PeerPort::Quorum),
             port: PeerPort::Quorum,
         });
-        host.peers.inbox.insert(self.peer, Vec::new());
+        replica.peers.inbox.insert(self.peer, Vec::new());
         Ok(())
     }
 
-    pub fn on_connected(&mut self, host: &mut RoleContext) -> RoleResult {
-        if host.peers.is_impostor(&mut host.cx, self.peer, Some(self.leader)) {
-            host.peers.close(&mut host.cx, self.peer, None);
-            return self.on_leader_gone(host);
+    pub fn on_connected(&mut self, replica: &mut RoleContext) -> RoleResult {
+        if replica.peers.is_impostor(&mut replica.cx, self.peer, Some(self.leader)) {
+            replica.peers.close(&mut replica.cx, self.peer, None);
+            return self.on_leader_gone(replica);
         }
-        host.peers.certificates.forget(self.peer);
+        replica.peers.certificates.forget(self.peer);
         self.phase = LearnerPhase::Introduced;
-        self.restart_timeout(host);
+        self.restart_timeout(replica);
 
         let mut info = Vec::new();
-        info.put_long(host.peers.me);
+        info.put_long(replica.peers.me);
         info.put_int(PROTOCOL);
-        let members = &host.peers.known().committed;
-        info.put_long(host.peers.members.for_legacy_peer(members).version);
-        extension::put_marker(host.peers.id, &mut info);
-        put_claim(members.version, &claim(host), &mut info);
+        let members = &replica.peers.known().committed;
+        info.put_long(replica.peers.members.for_legacy_peer(members).version);
+        extension::put_marker(replica.peers.id, &mut info);
+        put_claim(members.version, &claim(replica), &mut info);
         let kind = if self.observer { kind::OBSERVERINFO } else { kind::FOLLOWERINFO };
-        host.cx.send_packet(
+        replica.cx.send_packet(
             self.peer,
             kind,
-            first_zxid(host.peers.epochs.saved.accepted),
+            first_zxid(replica.peers.epochs.saved.accepted),
             Some(&info),
         );
         Ok(())
@@ -130,20 +131,20 @@ impl Learner {
         Ok(())
     }
 
-    pub fn on_leader_gone(&mut self, host: &mut RoleContext) -> RoleResult {
+    pub fn on_leader_gone(&mut self, replica: &mut RoleContext) -> RoleResult {
         let hung_up = matches!(self.phase, LearnerPhase::Introduced);
         let may_be_starting =
             matches!(self.phase, LearnerPhase::Dialing) || (hung_up && self.dialing.designated);
         if may_be_starting && self.dialing.count < DIALS_MAX {
             self.phase = LearnerPhase::Dialing;
-            self.dialing.retry_at_ms = Some(host.now_ms() + DIAL_PAUSE_MS);
+            self.dialing.retry_at_ms = Some(replica.now_ms() + DIAL_PAUSE_MS);
             return Ok(());
         }
 
         // After a hangup, either the leader is rejecting this server or a proxy has lost its
         // backend. The next election would immediately find the same leader, so the next attempt is
         // delayed.
-        let hangups = &mut host.peers.attempts.hangups;
+        let hangups = &mut replica.peers.attempts.hangups;
         *hangups = hangups.saturating_add(u32::from(hung_up));
         // While the members are starting, the elected server may find a better vote and hang up
         // once.
@@ -161,11 +162,11 @@ impl Learner {
     /// Handles LEADERINFO, in which the leader announces its epoch.
     pub(super) fn on_epoch(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
-        let peers = &mut *host.peers;
-        let now = host.cx.now;
+        let peers = &mut *replica.peers;
+        let now = replica.cx.now;
         let leader = self.leader;
         peers.attempts.hangups = 0;
         let marker = packet.data.and_then(|data| data.get(4..)).unwrap_or_default();
@@ -181,23 +182,23 @@ impl Learner {
         if let Err(reason) =
             peers.check_id(now, leader, extension::cluster(marker).unwrap_or_default())
         {
-            peers.provenance.on_diverged(&mut host.cx, leader, host.pipeline.logged());
+            peers.provenance.on_diverged(&mut replica.cx, leader, replica.pipeline.logged());
             return refuse(reason);
         }
 
         self.terms = decode_terms(packet)?;
         self.sets_aside = match self.terms.as_ref().map(|terms| terms.verdict) {
-            Some(SyncVerdict::Diverged) => return self.leave_diverged(host),
+            Some(SyncVerdict::Diverged) => return self.leave_diverged(replica),
             Some(verdict) => verdict == SyncVerdict::SetsAside,
             // A leader that sends no terms only compares zxids. If its zxid equals this server's,
             // it is assumed to have a copy of the same data.
             None => {
-                peers.voting.election.current().zxid != host.pipeline.logged()
-                    && claim(host).was_standalone
+                peers.voting.election.current().zxid != replica.pipeline.logged()
+                    && claim(replica).was_standalone
             }
         };
 
-        let peers = &mut *host.peers;
+        let peers = &mut *replica.peers;
         let epoch = packet.zxid.epoch();
         let saved = peers.epochs.saved;
         if epoch < saved.accepted {
@@ -214,52 +215,64 @@ impl Learner {
         let previous_epoch =
             self.terms.as_ref().and_then(|terms| terms.lineage.epoch_before(epoch));
         let logs_resumes = self.extensions & extension::RESUMES != 0;
-        host.clients.on_epoch(&mut host.cx, epoch, previous_epoch, logs_resumes);
+        replica.clients.on_epoch(&mut replica.cx, epoch, previous_epoch, logs_resumes);
 
         if epoch > saved.accepted {
             self.phase = LearnerPhase::Promising;
-            host.save_epochs(epoch, saved.current);
+            replica.save_epochs(epoch, saved.current);
         } else {
             // This server has already promised to follow this epoch, possibly to another leader.
             // Reporting -1 lets it synchronize without counting toward the quorum.
-            self.promise(host, -1);
+            self.promise(replica, -1);
         }
         Ok(())
     }
 
     /// Leaves a leader that lacks transactions which this server must not discard. The server tries
     /// again later, because that leader may simply have been deposed.
-    pub(super) fn leave_diverged(&self, host: &mut RoleContext) -> PacketResult {
-        host.peers.provenance.on_diverged(&mut host.cx, self.leader, host.pipeline.logged());
-        host.peers.back_off(host.cx.now, self.leader, DIVERGED_BACKOFF_MS.0, DIVERGED_BACKOFF_MS.1);
+    pub(super) fn leave_diverged(&self, replica: &mut RoleContext) -> PacketResult {
+        replica.peers.provenance.on_diverged(
+            &mut replica.cx,
+            self.leader,
+            replica.pipeline.logged(),
+        );
+        replica.peers.back_off(
+            replica.cx.now,
+            self.leader,
+            DIVERGED_BACKOFF_MS.0,
+            DIVERGED_BACKOFF_MS.1,
+        );
         Ok(leave("this server's history has diverged from the leader's")?)
     }
 
     /// Returns whether this server needs a full snapshot, regardless of its last zxid.
-    pub(super) fn needs_snapshot(&self, host: &RoleContext) -> bool {
-        let PeerState { attempts, provenance, .. } = &*host.peers;
+    pub(super) fn needs_snapshot(&self, replica: &RoleContext) -> bool {
+        let PeerState { attempts, provenance, .. } = &*replica.peers;
         attempts.needs_snapshot
             || provenance.abstains()
             || (self.sets_aside && self.terms.is_none())
     }
 
-    pub(super) fn promise(&mut self, host: &mut RoleContext, current: i64) {
+    pub(super) fn promise(&mut self, replica: &mut RoleContext, current: i64) {
         // A server that reports no zxid receives a snapshot and does not count toward the quorum.
-        let peers = &host.peers;
+        let peers = &replica.peers;
         let trusted = peers.epochs.saved.current > 0 || peers.voting.election.is_trusted();
-        let last =
-            if trusted && !self.needs_snapshot(host) { host.pipeline.logged() } else { Zxid::NONE };
+        let last = if trusted && !self.needs_snapshot(replica) {
+            replica.pipeline.logged()
+        } else {
+            Zxid::NONE
+        };
         self.phase = LearnerPhase::Promised;
-        self.send_ack_epoch(host, last, current);
+        self.send_ack_epoch(replica, last, current);
     }
 
-    pub(super) fn send_ack_epoch(&self, host: &mut RoleContext, last: Zxid, current: i64) {
+    pub(super) fn send_ack_epoch(&self, replica: &mut RoleContext, last: Zxid, current: i64) {
         let current = i32::try_from(current).expect("an epoch fits in 32 bits").to_be_bytes();
-        host.cx.send_packet(self.peer, kind::ACKEPOCH, last, Some(&current));
+        replica.cx.send_packet(self.peer, kind::ACKEPOCH, last, Some(&current));
     }
 
     /// Acknowledges NEWLEADER or UPTODATE.
-    pub(super) fn ack_leader(&self, host: &mut RoleContext) {
-        host.cx.send_packet(self.peer, kind::ACK, first_zxid(self.epoch), None);
+    pub(super) fn ack_leader(&self, replica: &mut RoleContext) {
+        replica.cx.send_packet(self.peer, kind::ACK, first_zxid(self.epoch), None);
     }
 }

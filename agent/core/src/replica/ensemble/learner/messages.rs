@@ -19,54 +19,54 @@ pub(super) struct RepairProgress {
 impl Learner {
     /// Sends a message to the leader. Returns false if this server is not serving yet or the leader
     /// does not support messages.
-    pub fn send_message(&self, host: &mut RoleContext, message: &ExtensionMessage) -> bool {
+    pub fn send_message(&self, replica: &mut RoleContext, message: &ExtensionMessage) -> bool {
         let can_send = self.serves() && self.terms.is_some();
         if can_send {
-            host.cx.send_message(self.peer, message);
+            replica.cx.send_message(self.peer, message);
         }
         can_send
     }
 
     /// Sends the membership from the configuration file to the leader. The first such message also
     /// tells the leader that this server is not repairing itself.
-    pub fn send_file(&self, host: &mut RoleContext) {
-        if host.peers.provenance.repair().is_none() {
-            let text = host.peers.members.file().text.clone();
-            let known = host.peers.known();
-            self.send_message(host, &ExtensionMessage::File(text, known.edited.is_some()));
+    pub fn send_file(&self, replica: &mut RoleContext) {
+        if replica.peers.provenance.repair().is_none() {
+            let text = replica.peers.members.file().text.clone();
+            let known = replica.peers.known();
+            self.send_message(replica, &ExtensionMessage::File(text, known.edited.is_some()));
         }
     }
 
-    pub(super) fn send_comparison(&self, host: &mut RoleContext) {
-        let may_repair = host.peers.provenance.may_repair(&host.cx);
+    pub(super) fn send_comparison(&self, replica: &mut RoleContext) {
+        let may_repair = replica.peers.provenance.may_repair(&replica.cx);
         self.send_message(
-            host,
-            &ExtensionMessage::Compared(host.pipeline.comparison(), may_repair),
+            replica,
+            &ExtensionMessage::Compared(replica.pipeline.comparison(), may_repair),
         );
     }
 
     pub(super) fn on_message(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         message: ExtensionMessage,
     ) -> PacketResult {
         match message {
-            ExtensionMessage::Answer(number, answer) => host.peers.keep_answer(number, answer),
+            ExtensionMessage::Answer(number, answer) => replica.peers.keep_answer(number, answer),
             ExtensionMessage::Moved(session) => {
-                host.clients.on_session_moved(&mut host.cx, host.pipeline, session);
+                replica.clients.on_session_moved(&mut replica.cx, replica.pipeline, session);
             }
-            ExtensionMessage::Confirmed(at_ms) => self.on_confirmed(host, at_ms),
-            ExtensionMessage::Compare => self.send_comparison(host),
-            ExtensionMessage::Repair if host.peers.provenance.may_repair(&host.cx) => {
-                host.peers.provenance.repair_tree(&mut host.cx);
+            ExtensionMessage::Confirmed(at_ms) => self.on_confirmed(replica, at_ms),
+            ExtensionMessage::Compare => self.send_comparison(replica),
+            ExtensionMessage::Repair if replica.peers.provenance.may_repair(&replica.cx) => {
+                replica.peers.provenance.repair_tree(&mut replica.cx);
                 leave("this server is repairing its tree")?;
             }
             ExtensionMessage::Repair => {}
             ExtensionMessage::HandOver(next, has_correct_tree) => {
                 if has_correct_tree {
-                    host.pipeline.set_digest_difference(0);
+                    replica.pipeline.set_digest_difference(0);
                 }
-                host.peers.voting.designated = Some(next);
+                replica.peers.voting.designated = Some(next);
                 leave_routinely("the leader has handed over leadership")?;
             }
             ExtensionMessage::File(..)
@@ -84,13 +84,13 @@ impl Learner {
     ///
     /// The repair cannot end earlier, because a ZooKeeper leader still counts the acknowledgments
     /// that this server sent before the repair.
-    pub(super) fn end_repair_if_caught_up(&mut self, host: &mut RoleContext, proposed: Zxid) {
-        if host.peers.provenance.repair().is_some() {
+    pub(super) fn end_repair_if_caught_up(&mut self, replica: &mut RoleContext, proposed: Zxid) {
+        if replica.peers.provenance.repair().is_some() {
             let target = *self.repair.target.get_or_insert(proposed);
-            let is_caught_up = target.counter() == 0 || target <= host.pipeline.durable();
+            let is_caught_up = target.counter() == 0 || target <= replica.pipeline.durable();
             if is_caught_up || bugs::on(PlantedBug::RepairEndsEarly) {
-                host.peers.provenance.end_repair(&mut host.cx);
-                self.send_file(host);
+                replica.peers.provenance.end_repair(&mut replica.cx);
+                self.send_file(replica);
             }
         }
     }

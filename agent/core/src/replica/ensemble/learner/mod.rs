@@ -120,19 +120,19 @@ pub struct FollowingHandle<'a> {
 }
 
 impl Learner {
-    pub fn new(host: &mut RoleContext, leader: Sid, designated: bool) -> Learner {
-        let now_ms = host.now_ms();
+    pub fn new(replica: &mut RoleContext, leader: Sid, designated: bool) -> Learner {
+        let now_ms = replica.now_ms();
         Learner {
             leader,
-            peer: host.peers.allocate_peer_id(),
-            observer: host.peers.members.is_observer(),
+            peer: replica.peers.allocate_peer_id(),
+            observer: replica.peers.members.is_observer(),
             phase: LearnerPhase::Dialing,
             epoch: -1,
             extensions: 0,
             terms: None,
             sets_aside: false,
-            dialing: discovery::DialState::new(host, designated),
-            timeout: timeout::LeaderTimeout::new(now_ms + host.peers.limits.init_ms),
+            dialing: discovery::DialState::new(replica, designated),
+            timeout: timeout::LeaderTimeout::new(now_ms + replica.peers.limits.init_ms),
             catch_up: catch_up::CatchUpState::new(),
             broadcast: broadcast::BroadcastState::default(),
             requests: requests::ForwardedRequests::default(),
@@ -165,8 +165,8 @@ impl Learner {
 
     /// Ends the role if this server has changed between follower and observer. It has to reconnect,
     /// because the leader only learns the role from the first packet.
-    fn check_role(&self, host: &RoleContext) -> PacketResult {
-        if host.peers.members.is_observer() != self.observer {
+    fn check_role(&self, replica: &RoleContext) -> PacketResult {
+        if replica.peers.members.is_observer() != self.observer {
             leave("the new membership has changed this server's role")?;
         }
         Ok(())
@@ -196,35 +196,36 @@ impl Learner {
     }
 
     /// Restarts the timeout for hearing from the leader.
-    fn restart_timeout(&mut self, host: &RoleContext) {
-        let QuorumTimeouts { init_ms, sync_ms, .. } = host.peers.limits;
+    fn restart_timeout(&mut self, replica: &RoleContext) {
+        let QuorumTimeouts { init_ms, sync_ms, .. } = replica.peers.limits;
         let pings_often = self.extensions & extension::PINGS != 0;
         let serving_ms = if pings_often { sync_ms.min(extension::HUNG_MS) } else { sync_ms };
         let timeout_ms = if self.serves() { serving_ms } else { init_ms };
-        self.timeout.set_deadline(host.now_ms() + timeout_ms);
+        self.timeout.set_deadline(replica.now_ms() + timeout_ms);
     }
 
-    fn apply(&mut self, host: &mut RoleContext) {
-        let upstream = &mut FollowingHandle { learner: self, peers: host.peers };
-        let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
-        host.clients.apply_committed(server);
+    fn apply(&mut self, replica: &mut RoleContext) {
+        let upstream = &mut FollowingHandle { learner: self, peers: replica.peers };
+        let server =
+            &mut ServerContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
+        replica.clients.apply_committed(server);
     }
 
     /// Handles a timer tick or the completion of a disk operation.
-    pub fn on_progress(&mut self, host: &mut RoleContext, event: &Event<'_>) -> RoleResult {
+    pub fn on_progress(&mut self, replica: &mut RoleContext, event: &Event<'_>) -> RoleResult {
         match event {
-            Event::Durable { .. } => self.on_durable(host),
-            Event::Tick => return self.on_tick(host),
-            Event::EpochsSaved { .. } => return self.on_epochs_saved(host),
-            Event::Reloaded { .. } => return self.on_truncated(host),
-            Event::SnapshotTaken { .. } => self.on_snapshot_written(host),
+            Event::Durable { .. } => self.on_durable(replica),
+            Event::Tick => return self.on_tick(replica),
+            Event::EpochsSaved { .. } => return self.on_epochs_saved(replica),
+            Event::Reloaded { .. } => return self.on_truncated(replica),
+            Event::SnapshotTaken { .. } => self.on_snapshot_written(replica),
             _ => {}
         }
         Ok(())
     }
 
-    fn on_tick(&mut self, host: &mut RoleContext) -> RoleResult {
-        let now_ms = host.now_ms();
+    fn on_tick(&mut self, replica: &mut RoleContext) -> RoleResult {
+        let now_ms = replica.now_ms();
         if self.serves() {
             self.timeout.extend_if_stalled(now_ms);
         }
@@ -234,57 +235,57 @@ impl Learner {
                 self.phase.description()
             ));
         }
-        self.dial_again_if_due(host)
+        self.dial_again_if_due(replica)
     }
 
-    fn on_epochs_saved(&mut self, host: &mut RoleContext) -> RoleResult {
+    fn on_epochs_saved(&mut self, replica: &mut RoleContext) -> RoleResult {
         match self.phase {
-            LearnerPhase::Promising => self.promise(host, host.peers.epochs.saved.current),
-            LearnerPhase::Serving(rollover) => self.on_rollover_saved(host, rollover),
+            LearnerPhase::Promising => self.promise(replica, replica.peers.epochs.saved.current),
+            LearnerPhase::Serving(rollover) => self.on_rollover_saved(replica, rollover),
             LearnerPhase::Entering => {
-                self.on_entered(host);
+                self.on_entered(replica);
                 return Ok(());
             }
             _ => return Ok(()),
         }
-        self.process_packets(host)
+        self.process_packets(replica)
     }
 
     /// Handles bytes from the leader. A partial packet also restarts the timeout, because on a slow
     /// link a single packet can take longer than the timeout to arrive.
-    pub fn on_bytes(&mut self, host: &mut RoleContext) -> RoleResult {
+    pub fn on_bytes(&mut self, replica: &mut RoleContext) -> RoleResult {
         if !self.phase.waits_for_disk() {
-            self.restart_timeout(host);
+            self.restart_timeout(replica);
         }
-        self.process_packets(host)
+        self.process_packets(replica)
     }
 
     /// Handles the buffered bytes from the leader until they run out or the learner must wait for
     /// its disk.
-    pub fn process_packets(&mut self, host: &mut RoleContext) -> RoleResult {
-        let Some(bytes) = host.peers.inbox.get_mut(&self.peer).map(std::mem::take) else {
+    pub fn process_packets(&mut self, replica: &mut RoleContext) -> RoleResult {
+        let Some(bytes) = replica.peers.inbox.get_mut(&self.peer).map(std::mem::take) else {
             return Ok(());
         };
 
         let mut used = 0;
         while used < bytes.len() && !self.phase.waits_for_disk() {
-            let result = self.process_next(host, &bytes[used..]);
+            let result = self.process_next(replica, &bytes[used..]);
             if result.is_err() {
-                self.apply_new_commits(host);
+                self.apply_new_commits(replica);
             }
             match result {
                 Ok(Some(length)) => used += length,
                 Ok(None) => break,
                 Err(PacketError::Close(reason)) => {
-                    host.peers.close(&mut host.cx, self.peer, Some(&reason));
-                    return self.on_leader_gone(host);
+                    replica.peers.close(&mut replica.cx, self.peer, Some(&reason));
+                    return self.on_leader_gone(replica);
                 }
                 Err(PacketError::Leave(leave)) => return Err(leave),
             }
         }
 
-        self.apply_new_commits(host);
-        host.peers.restore_inbox(self.peer, bytes, used);
+        self.apply_new_commits(replica);
+        replica.peers.restore_inbox(self.peer, bytes, used);
         Ok(())
     }
 
@@ -292,40 +293,40 @@ impl Learner {
     /// if the packet is incomplete.
     fn process_next(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         bytes: &[u8],
     ) -> Result<Option<usize>, PacketError> {
         if matches!(self.phase, LearnerPhase::Receiving(..)) {
-            self.restart_timeout(host);
-            return Ok(Some(self.on_snapshot_bytes(host, bytes)?));
+            self.restart_timeout(replica);
+            return Ok(Some(self.on_snapshot_bytes(replica, bytes)?));
         }
 
         let Some((packet, length)) = QuorumPacket::decode_prefix(bytes)? else { return Ok(None) };
-        self.restart_timeout(host);
+        self.restart_timeout(replica);
         self.timeout.on_packet();
         if packet.kind != kind::COMMIT {
-            self.apply_new_commits(host);
+            self.apply_new_commits(replica);
         }
-        self.on_packet(host, &packet)?;
+        self.on_packet(replica, &packet)?;
         Ok(Some(length))
     }
 
-    fn on_packet(&mut self, host: &mut RoleContext, packet: &QuorumPacket<'_>) -> PacketResult {
+    fn on_packet(&mut self, replica: &mut RoleContext, packet: &QuorumPacket<'_>) -> PacketResult {
         let is_syncing = self.is_catching_up();
         match (&self.phase, packet.kind) {
-            (LearnerPhase::Serving(_), _) => self.on_broadcast(host, packet),
-            (LearnerPhase::Introduced, kind::LEADERINFO) => self.on_epoch(host, packet),
+            (LearnerPhase::Serving(_), _) => self.on_broadcast(replica, packet),
+            (LearnerPhase::Introduced, kind::LEADERINFO) => self.on_epoch(replica, packet),
             (LearnerPhase::Promised, kind::DIFF | kind::TRUNC | kind::SNAP) => {
-                self.on_sync_start(host, packet)
+                self.on_sync_start(replica, packet)
             }
             (_, kind::PROPOSAL | kind::INFORM | kind::INFORMANDACTIVATE) if is_syncing => {
-                self.on_sync_proposal(host, packet)
+                self.on_sync_proposal(replica, packet)
             }
             (_, kind::COMMIT | kind::COMMITANDACTIVATE) if is_syncing => {
-                self.on_commit(host, packet)
+                self.on_commit(replica, packet)
             }
-            (LearnerPhase::Syncing, kind::NEWLEADER) => self.on_new_leader(host, packet),
-            (LearnerPhase::Offered, kind::UPTODATE) => self.on_up_to_date(host),
+            (LearnerPhase::Syncing, kind::NEWLEADER) => self.on_new_leader(replica, packet),
+            (LearnerPhase::Offered, kind::UPTODATE) => self.on_up_to_date(replica),
             (_, kind::PING) => Ok(()),
             (phase, kind) => refuse(format!(
                 "unexpected packet {kind} from the leader while this server was {}",

@@ -147,21 +147,26 @@ impl Learner {
     ///
     /// The transaction changes nothing and is not logged, but the leader commits nothing more until
     /// it is acknowledged.
-    pub(super) fn on_repeated(&mut self, host: &mut RoleContext, proposal: &ReceivedProposal<'_>) {
+    pub(super) fn on_repeated(
+        &mut self,
+        replica: &mut RoleContext,
+        proposal: &ReceivedProposal<'_>,
+    ) {
         if let TxnBody::Error(code) = proposal.txn.body {
             self.requests.refusals.push_back((proposal.txn.header, code));
         }
         if matches!(self.phase, LearnerPhase::Offered | LearnerPhase::Serving(_)) && !self.observer
         {
-            if proposal.zxid > host.pipeline.durable() {
+            if proposal.zxid > replica.pipeline.durable() {
                 self.broadcast.ack_when_durable(proposal.zxid);
             } else {
-                host.cx.send_packet(self.peer, kind::ACK, proposal.zxid, None);
+                replica.cx.send_packet(self.peer, kind::ACK, proposal.zxid, None);
             }
         }
-        let upstream = &mut FollowingHandle { learner: self, peers: host.peers };
-        let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
-        host.clients.answer_refused(server);
+        let upstream = &mut FollowingHandle { learner: self, peers: replica.peers };
+        let server =
+            &mut ServerContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
+        replica.clients.answer_refused(server);
     }
 
     /// Returns the latest confirmed contact with the leader, or `None` unless this server is
@@ -177,38 +182,41 @@ impl Learner {
 
     /// Starts serving clients after UPTODATE. Held clients have to wait until the leader has
     /// renewed their sessions and answered a sync.
-    pub(super) fn serve_clients(&mut self, host: &mut RoleContext) {
-        self.confirmation.at_ms = host.now_ms();
+    pub(super) fn serve_clients(&mut self, replica: &mut RoleContext) {
+        self.confirmation.at_ms = replica.now_ms();
         let leader_confirms = self.extensions & (extension::RESUMES | extension::CONFIRMS) != 0;
-        host.clients.begin_lease(&host.cx, leader_confirms);
-        if host.clients.on_joined(&mut host.cx, host.pipeline, self.epoch) {
-            let active = host.clients.begin_synced_report(&host.cx, host.pipeline);
-            FollowingHandle { learner: self, peers: host.peers }
-                .report_and_sync(&mut host.cx, active);
+        replica.clients.begin_lease(&replica.cx, leader_confirms);
+        if replica.clients.on_joined(&mut replica.cx, replica.pipeline, self.epoch) {
+            let active = replica.clients.begin_synced_report(&replica.cx, replica.pipeline);
+            FollowingHandle { learner: self, peers: replica.peers }
+                .report_and_sync(&mut replica.cx, active);
         }
     }
 
     /// Records a confirmation from the leader, and replies with the active sessions.
-    pub(super) fn on_confirmed(&mut self, host: &mut RoleContext, at_ms: i64) {
-        let at_ms = at_ms.min(host.now_ms());
+    pub(super) fn on_confirmed(&mut self, replica: &mut RoleContext, at_ms: i64) {
+        let at_ms = at_ms.min(replica.now_ms());
         self.confirmation.at_ms = self.confirmation.at_ms.max(at_ms);
-        host.clients.on_leader_confirmed(&host.cx, at_ms);
+        replica.clients.on_leader_confirmed(&replica.cx, at_ms);
 
-        let active = host.clients.take_active_sessions(&host.cx, host.pipeline);
-        host.cx.send_message(self.peer, &ExtensionMessage::Active(host.now_ms(), active));
+        let active = replica.clients.take_active_sessions(&replica.cx, replica.pipeline);
+        replica.cx.send_message(self.peer, &ExtensionMessage::Active(replica.now_ms(), active));
     }
 
-    pub(super) fn on_synced(&mut self, host: &mut RoleContext) {
+    pub(super) fn on_synced(&mut self, replica: &mut RoleContext) {
         match self.requests.syncs.pop_front() {
             Some(Some(client)) => {
-                let upstream = &mut FollowingHandle { learner: self, peers: host.peers };
-                let server =
-                    &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
-                host.clients.on_sync_confirmed(server, client);
+                let upstream = &mut FollowingHandle { learner: self, peers: replica.peers };
+                let server = &mut ServerContext {
+                    cx: &mut replica.cx,
+                    pipeline: replica.pipeline,
+                    upstream,
+                };
+                replica.clients.on_sync_confirmed(server, client);
             }
             Some(None) => {
-                host.clients.on_report_synced(host.pipeline.committed());
-                host.clients.on_confirmed(&mut host.cx, host.pipeline.committed());
+                replica.clients.on_report_synced(replica.pipeline.committed());
+                replica.clients.on_confirmed(&mut replica.cx, replica.pipeline.committed());
             }
             None => {}
         }
@@ -216,7 +224,7 @@ impl Learner {
 
     pub(super) fn on_revalidated(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
         let mut answer =
@@ -226,9 +234,10 @@ impl Learner {
         let waiting = &mut self.requests.revalidations;
         let index = waiting.iter().position(|(pending, _)| *pending == session);
         if let Some((_, client)) = index.and_then(|index| waiting.remove(index)) {
-            let upstream = &mut FollowingHandle { learner: self, peers: host.peers };
-            let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
-            host.clients.on_revalidated(server, client, session, alive);
+            let upstream = &mut FollowingHandle { learner: self, peers: replica.peers };
+            let server =
+                &mut ServerContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
+            replica.clients.on_revalidated(server, client, session, alive);
         }
         Ok(())
     }

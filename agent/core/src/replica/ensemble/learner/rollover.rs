@@ -23,22 +23,22 @@ impl Learner {
     /// Handles a LEADERINFO or NEWLEADER packet that arrives while the learner is serving.
     pub(super) fn on_next_epoch(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
-        let epochs = host.peers.epochs.saved;
+        let epochs = replica.peers.epochs.saved;
         let epoch = packet.zxid.epoch();
         match (packet.kind, &self.phase) {
             (kind::LEADERINFO, LearnerPhase::Serving(None)) if epoch > epochs.accepted => {
                 self.terms = decode_terms(packet)?;
                 self.phase = LearnerPhase::Serving(Some(LearnerRollover::Promising(epoch)));
-                host.save_epochs(epoch, epochs.current);
+                replica.save_epochs(epoch, epochs.current);
             }
             (kind::NEWLEADER, LearnerPhase::Serving(step))
                 if *step == Some(LearnerRollover::Promised(epoch)) =>
             {
                 self.phase = LearnerPhase::Serving(Some(LearnerRollover::Flushing(epoch)));
-                self.enter_next_if_flushed(host);
+                self.enter_next_if_flushed(replica);
             }
             (kind, phase) => {
                 return refuse(format!(
@@ -49,32 +49,36 @@ impl Learner {
         Ok(())
     }
 
-    pub(super) fn enter_next_if_flushed(&mut self, host: &mut RoleContext) {
+    pub(super) fn enter_next_if_flushed(&mut self, replica: &mut RoleContext) {
         if let LearnerPhase::Serving(Some(LearnerRollover::Flushing(epoch))) = self.phase
-            && host.pipeline.is_all_durable()
+            && replica.pipeline.is_all_durable()
         {
             self.phase = LearnerPhase::Serving(Some(LearnerRollover::Entering(epoch)));
-            self.store_lineage(host);
-            host.save_epochs(host.peers.epochs.saved.accepted, epoch);
+            self.store_lineage(replica);
+            replica.save_epochs(replica.peers.epochs.saved.accepted, epoch);
         }
     }
 
     pub(super) fn on_rollover_saved(
         &mut self,
-        host: &mut RoleContext,
+        replica: &mut RoleContext,
         step: Option<LearnerRollover>,
     ) {
         match step {
             Some(LearnerRollover::Promising(epoch)) => {
                 self.phase = LearnerPhase::Serving(Some(LearnerRollover::Promised(epoch)));
-                self.send_ack_epoch(host, host.pipeline.logged(), host.peers.epochs.saved.current);
+                self.send_ack_epoch(
+                    replica,
+                    replica.pipeline.logged(),
+                    replica.peers.epochs.saved.current,
+                );
             }
             Some(LearnerRollover::Entering(epoch)) => {
                 self.phase = LearnerPhase::Serving(None);
                 self.epoch = epoch;
-                host.peers.voting.election.on_established(epoch);
-                self.ack_leader(host);
-                host.cx.log(LogLevel::Info, format!("{FOLLOWING} epoch={epoch}"));
+                replica.peers.voting.election.on_established(epoch);
+                self.ack_leader(replica);
+                replica.cx.log(LogLevel::Info, format!("{FOLLOWING} epoch={epoch}"));
             }
             step => unreachable!("no epoch write is pending in rollover step {step:?}"),
         }
