@@ -322,7 +322,8 @@ fn replace_state(
 
     file.rewind().map_err(write_error)?;
     let loaded = restore::load(file, &shared.config);
-    let mut state = loaded.map_err(|detail| RestoreError::InvalidSnapshot { detail })?;
+    let mut state =
+        loaded.map_err(|error| RestoreError::InvalidSnapshot { detail: error.to_string() })?;
     restore::write_received(&mut state, &dir, cluster).map_err(write_error)?;
 
     let zxid = state.tree.last_zxid();

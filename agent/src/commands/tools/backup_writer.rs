@@ -162,8 +162,10 @@ pub fn stream_backup(
     let path = options.to;
     let mut bytes = Vec::new();
     write_state(&recovered, config.digest_enabled, &mut bytes).context("write", path)?;
-    let refuse = |detail| DiskError::Replay { path: path.to_owned(), detail };
-    check_copy(path, recovered, || restore::load(&bytes[..], config).map_err(refuse))?;
+    check_copy(path, recovered, || {
+        restore::load(&bytes[..], config)
+            .map_err(|error| DiskError::Replay { path: path.to_owned(), detail: error.to_string() })
+    })?;
 
     out.write_all(&bytes).and_then(|()| out.flush()).context("write the backup to", path)?;
     Ok(BackupSummary { path: path.to_owned(), zxid, znodes, removed: Vec::new(), member_id })

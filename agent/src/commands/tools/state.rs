@@ -13,7 +13,7 @@ use zk_wire::Zxid;
 use super::txn_format::{DataDisplay, acl_json, format_utc, hex_digits};
 use crate::disk::apache::export::{ApacheSnapshotWriter, ExportDirectory};
 use crate::disk::apache::file_names::{ApacheFiles, SnapshotCompression};
-use crate::disk::apache::snapshot::read_snapshot;
+use crate::disk::apache::snapshot::{ApacheSnapshotError, read_snapshot};
 use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::layout::{DataDir, list_snapshots};
 use crate::disk::error::{DiskError, IoContext, Result};
@@ -42,10 +42,11 @@ pub fn load_snapshot(path: &Path, config: &Config) -> Result<LoadedState> {
             let name = path.file_name().map(|name| name.to_string_lossy().into_owned());
             let digits = name.as_deref().and_then(|name| name.split('.').nth(1));
             let zxid_from_name = digits.and_then(|digits| i64::from_str_radix(digits, 16).ok());
-            read_snapshot(path, compression, &mut load).and_then(|summary| {
+            let loaded = read_snapshot(path, compression, &mut load).and_then(|summary| {
                 let zxid = zxid_from_name.map(Zxid).or(summary.last_zxid).unwrap_or(Zxid::ZERO);
-                load.snapshot_end(zxid).map_err(|error| error.to_string())
-            })
+                load.snapshot_end(zxid).map_err(ApacheSnapshotError::Rejected)
+            });
+            loaded.map_err(|error| error.to_string())
         }
     };
     loaded.map_err(|detail| DiskError::Replay { path: path.to_owned(), detail })?;

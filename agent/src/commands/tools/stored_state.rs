@@ -137,17 +137,18 @@ fn finish(
 /// # Errors
 /// Returns [`DiskError::Replay`] if the input is not a complete snapshot.
 pub fn load_file(path: &Path, config: &Config) -> Result<LoadedState> {
+    let invalid = |detail| DiskError::Replay { path: path.to_owned(), detail };
     let loaded = if path != Path::new("-") {
         let Some(compression) = detect_compression(path)? else {
             return load_snapshot(path, config);
         };
         restore::load(open(path, compression).context("open", path)?, config)
     } else if io::stdin().is_terminal() {
-        Err("standard input is a terminal; redirect a backup to it".into())
+        return Err(invalid("standard input is a terminal; redirect a backup to it".to_owned()));
     } else {
         restore::load(io::stdin().lock(), config)
     };
-    loaded.map_err(|detail| DiskError::Replay { path: path.to_owned(), detail })
+    loaded.map_err(|error| invalid(error.to_string()))
 }
 
 /// Returns the newest backup if `path` is a directory of backups, and `path` itself otherwise.

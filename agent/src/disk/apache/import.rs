@@ -19,7 +19,7 @@ use super::super::replay::ReplayTarget;
 use super::super::source::{ByteSource, MappedFile};
 use super::file_names::ApacheFiles;
 use super::log::{ApacheLogReader, ApacheLogRecord, HEADER_BYTES, NextRecord};
-use super::snapshot::{looks_complete, read_snapshot};
+use super::snapshot::{ApacheSnapshotError, looks_complete, read_snapshot};
 
 /// The maximum number of snapshots to try, which is the same as in ZooKeeper.
 const SNAPSHOT_ATTEMPTS_MAX: usize = 100;
@@ -195,15 +195,15 @@ fn load_snapshot(
                 {
                     replay.compare_digests_from(digest_zxid);
                 }
-                replay.snapshot_end(*zxid).map_err(|error| error.to_string())
+                replay.snapshot_end(*zxid).map_err(ApacheSnapshotError::Rejected)
             })
         } else {
-            Err("the file is not complete".into())
+            Err(ApacheSnapshotError::Incomplete)
         };
         match loaded {
             Ok(()) => return Ok(Some(*zxid)),
-            Err(detail) => {
-                notes.push(format!("snapshot {}{SNAPSHOT_SKIPPED}: {detail}", path.display()));
+            Err(error) => {
+                notes.push(format!("snapshot {}{SNAPSHOT_SKIPPED}: {error}", path.display()));
                 replay.reset();
             }
         }

@@ -11,11 +11,13 @@
 //! A seal consists of the Adler-32 checksum of all preceding bytes as an i64, followed by the
 //! ustring "/".
 
+use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use zk_core::LoadError;
 use zk_wire::jute::text;
 use zk_wire::{Reader, StatPersisted, Zxid};
 
@@ -47,6 +49,41 @@ pub struct SnapshotSummary {
     pub last_zxid: Option<Zxid>,
 }
 
+/// An error from loading a snapshot in ZooKeeper's format.
+#[derive(Debug)]
+pub enum ApacheSnapshotError {
+    /// An I/O operation failed before decoding started.
+    Io(io::Error),
+    /// The file failed the [`looks_complete`] check.
+    Incomplete,
+    /// Decoding stopped at this offset in the decompressed stream.
+    Decode { offset: u64, error: io::Error },
+    /// The core rejected the decoded state.
+    Rejected(LoadError),
+    /// A znode refers to an ACL that is not in the snapshot.
+    MissingAcl { path: String },
+    /// The snapshot's zxid is negative, or too high for a server to continue from it.
+    ZxidOutOfRange(Zxid),
+}
+
+impl fmt::Display for ApacheSnapshotError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Io(error) => write!(f, "{error}"),
+            Self::Incomplete => f.write_str("the file is not complete"),
+            Self::Decode { offset, error } if error.kind() == io::ErrorKind::UnexpectedEof => {
+                write!(f, "the snapshot ends too early, at offset {offset}")
+            }
+            Self::Decode { offset, error } => write!(f, "{error}, before offset {offset}"),
+            Self::Rejected(error) => write!(f, "{error}"),
+            Self::MissingAcl { path } => write!(f, "the ACL of {path:?} is missing"),
+            Self::ZxidOutOfRange(zxid) => write!(f, "its zxid {zxid} is out of range"),
+        }
+    }
+}
+
+impl std::error::Error for ApacheSnapshotError {}
+
 /// Performs the same quick completeness check that ZooKeeper makes before loading a snapshot.
 pub fn looks_complete(path: &Path, compression: SnapshotCompression) -> io::Result<bool> {
     if compression != SnapshotCompression::Plain {
@@ -65,13 +102,13 @@ pub fn looks_complete(path: &Path, compression: SnapshotCompression) -> io::Resu
 /// Reads a snapshot file into `replay`, which must be reset after an error.
 ///
 /// # Errors
-/// Returns a message that includes the offset in the decompressed stream.
+/// Fails if the file is unreadable or damaged, or if `replay` rejects its contents.
 pub fn read_snapshot(
     path: &Path,
     compression: SnapshotCompression,
     replay: &mut dyn ReplayTarget,
-) -> Result<SnapshotSummary, String> {
-    let reader = open(path, compression).map_err(|error| error.to_string())?;
+) -> Result<SnapshotSummary, ApacheSnapshotError> {
+    let reader = open(path, compression).map_err(ApacheSnapshotError::Io)?;
     read_stream(reader, replay)
 }
 
@@ -79,17 +116,12 @@ pub fn read_snapshot(
 pub fn read_stream(
     reader: impl Read,
     replay: &mut dyn ReplayTarget,
-) -> Result<SnapshotSummary, String> {
+) -> Result<SnapshotSummary, ApacheSnapshotError> {
     let mut decoder = SnapshotDecoder { stream: JuteStream::new(reader), replay, data: Vec::new() };
     let mut summary = SnapshotSummary::default();
-    decoder.read(&mut summary).map_err(|error| {
-        let offset = decoder.stream.position();
-        match error.kind() {
-            io::ErrorKind::UnexpectedEof => {
-                format!("the snapshot ends too early, at offset {offset}")
-            }
-            _ => format!("{error}, before offset {offset}"),
-        }
+    decoder.read(&mut summary).map_err(|error| ApacheSnapshotError::Decode {
+        offset: decoder.stream.position(),
+        error,
     })?;
     Ok(summary)
 }
@@ -266,7 +298,7 @@ pub(crate) mod tests {
         bytes
     }
 
-    fn read(bytes: &[u8]) -> Result<(SnapshotSummary, CollectedState), String> {
+    fn read(bytes: &[u8]) -> Result<(SnapshotSummary, CollectedState), ApacheSnapshotError> {
         let mut state = CollectedState::default();
         Ok((read_stream(bytes, &mut state)?, state))
     }
@@ -308,7 +340,7 @@ pub(crate) mod tests {
             std::fs::write(&path, packed).unwrap();
             assert!(looks_complete(&path, compression).unwrap());
             let mut unpacked = CollectedState::default();
-            assert_eq!(read_snapshot(&path, compression, &mut unpacked), Ok(summary));
+            assert_eq!(read_snapshot(&path, compression, &mut unpacked).unwrap(), summary);
             assert_eq!(unpacked, state);
         }
         std::fs::write(&path, &both).unwrap();
@@ -329,7 +361,7 @@ pub(crate) mod tests {
         for length in 0..good.len() {
             match read(&good[..length]) {
                 Ok((_, found)) => assert!(found == state && [550, 583].contains(&length)),
-                Err(detail) => assert!(!detail.is_empty()),
+                Err(error) => assert!(!error.to_string().is_empty()),
             }
         }
     }
@@ -339,10 +371,10 @@ pub(crate) mod tests {
         let mut bytes = golden(false)[..16].to_vec();
         bytes.extend_from_slice(&[0, 0, 0, 0, 0, 0, 0, 0]);
         bytes.extend_from_slice(&0x0fff_ffff_i32.to_be_bytes());
-        let error = read(&bytes).unwrap_err();
+        let error = read(&bytes).unwrap_err().to_string();
         assert!(error.contains("ends too early"), "{error}");
         bytes.truncate(24);
         bytes.extend_from_slice(&i32::MAX.to_be_bytes());
-        assert!(read(&bytes).unwrap_err().contains("a length of"));
+        assert!(read(&bytes).unwrap_err().to_string().contains("a length of"));
     }
 }

@@ -5,6 +5,7 @@
 //! reported as durable only after that write has returned. A failed write is fatal, and nothing is
 //! written after it. Buffers are reused, so the steady state needs no allocation.
 
+use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -22,7 +23,7 @@ pub use super::writer_thread::IDLE_MARK_DELAY;
 use super::writer_thread::{LogThread, SharedLogState, next_size};
 use crate::disk::directory::extent::ExtentRecorder;
 use crate::disk::directory::paths::DataPaths;
-use crate::disk::error::{IoContext, Result};
+use crate::disk::error::{DiskError, IoContext, Result};
 use crate::worker::WakeFn;
 
 const STACK_BYTES: usize = 128 << 10;
@@ -54,6 +55,28 @@ pub struct LogStats {
     /// The total duration of all syncs, in microseconds.
     pub sync_us: u64,
 }
+
+/// An error from closing the log.
+#[derive(Debug)]
+pub enum LogCloseError {
+    /// The log thread failed to write or sync a segment.
+    Write(DiskError),
+    /// The disk had no space for the transactions after `durable`.
+    DiskFull { durable: Zxid },
+}
+
+impl fmt::Display for LogCloseError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Write(error) => write!(f, "{error}"),
+            Self::DiskFull { durable } => {
+                write!(f, "no free space on the disk for the transactions after {durable}")
+            }
+        }
+    }
+}
+
+impl std::error::Error for LogCloseError {}
 
 /// The event loop's handle to the log thread.
 pub struct LogWriter {
@@ -211,14 +234,15 @@ impl LogWriter {
         }
         if self.shared.failed.load(Ordering::Acquire) && !self.failure_reported {
             self.failure_reported = true;
-            let error = self.shared.lock().error.clone().unwrap_or_default();
+            let error =
+                self.shared.lock().error.as_ref().map(ToString::to_string).unwrap_or_default();
             reports.push(LogReport::Failed { error });
         }
     }
 
     /// Recycles or removes old segments, in the background.
-    pub fn purge(&self, release: LogAllowance) {
-        self.allocator.release(release);
+    pub fn purge(&self, allowance: LogAllowance) {
+        self.allocator.release(allowance);
     }
 
     /// See [`SegmentAllocator::expect_snapshot`].
@@ -272,15 +296,13 @@ impl LogWriter {
     ///
     /// # Errors
     /// Fails if the remaining transactions cannot be written, for example because the disk is full.
-    pub fn close(mut self) -> std::result::Result<(), String> {
+    pub fn close(mut self) -> std::result::Result<(), LogCloseError> {
         self.submit();
         self.stop();
         let durable = Zxid(self.shared.durable.load(Ordering::Acquire));
         match self.shared.lock().error.take() {
-            Some(error) => Err(error),
-            None if durable < self.appended => {
-                Err(format!("no free space on the disk for the transactions after {durable}"))
-            }
+            Some(error) => Err(LogCloseError::Write(error)),
+            None if durable < self.appended => Err(LogCloseError::DiskFull { durable }),
             None => Ok(()),
         }
     }

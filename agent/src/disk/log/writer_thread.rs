@@ -14,6 +14,7 @@ use super::log_file::LogFile;
 use super::record::{self, RecordKind};
 use super::segment::{ActiveSegment, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SegmentHeader};
 use crate::disk::directory::extent::ExtentRecorder;
+use crate::disk::error::DiskError;
 use crate::log_events::{DISK_FULL, DISK_HAS_SPACE, FILES_REMOVED};
 use crate::sys::file::is_full;
 use crate::worker::WakeFn;
@@ -55,7 +56,7 @@ pub(super) struct BatchQueue {
     pub pool: Vec<Vec<u8>>,
     pub idle: bool,
     pub stop: bool,
-    pub error: Option<String>,
+    pub error: Option<DiskError>,
 }
 
 impl SharedLogState {
@@ -114,7 +115,7 @@ pub(super) struct LogThread {
 
 /// The reason why the log thread exits early.
 enum ExitReason {
-    Failed(String),
+    Failed(DiskError),
     /// The log was closed while the thread was waiting for disk space.
     Stopped,
 }
@@ -253,7 +254,7 @@ impl LogThread {
     fn write(&mut self) -> Result<(), ExitReason> {
         while let Err(error) = self.segment.write() {
             if !is_full(&error) {
-                return Err(failed("write", &self.segment.path, &error));
+                return Err(failed("write", &self.segment.path, error));
             }
             self.wait_for_space(&error)?;
         }
@@ -271,7 +272,7 @@ impl LogThread {
         while self.segment.file.was_truncated(&self.segment.path, self.segment.header.size) {
             match self.segment.restore_size() {
                 Err(error) if is_full(&error) => self.wait_for_space(&error)?,
-                Err(error) => return Err(failed("restore", &self.segment.path, &error)),
+                Err(error) => return Err(failed("restore", &self.segment.path, error)),
                 Ok(()) => {
                     log::error!(
                         "{FILES_REMOVED} file={} (it was truncated, so the server writes a new \
@@ -308,7 +309,7 @@ impl LogThread {
                                  server can save its state there";
                     self.wait_for_space(&std::io::Error::other(cause))?;
                 }
-                Err(error) => return Err(failed("restore", &self.segment.path, &error)),
+                Err(error) => return Err(failed("restore", &self.segment.path, error)),
             }
         }
         Ok(())
@@ -380,7 +381,7 @@ impl LogThread {
         let start = Instant::now();
         self.waited = Duration::ZERO;
         self.write()?;
-        self.segment.sync().map_err(|error| failed("write", &self.segment.path, &error))?;
+        self.segment.sync().map_err(|error| failed("write", &self.segment.path, error))?;
         self.synced = self.copied;
         // Waiting for free space does not count as a slow sync.
         let elapsed_us = start.elapsed().saturating_sub(self.waited).as_micros() as u64;
@@ -400,7 +401,7 @@ impl LogThread {
             record::seal(&mut mark, self.segment.header.salt, offset, self.synced);
             self.append(&mark)?;
             self.write()?;
-            self.segment.sync().map_err(|error| failed("write", &self.segment.path, &error))?;
+            self.segment.sync().map_err(|error| failed("write", &self.segment.path, error))?;
             self.shared.free_bytes.store(self.segment.free_bytes(), Ordering::Release);
         }
         self.marked = self.synced;
@@ -408,6 +409,6 @@ impl LogThread {
     }
 }
 
-fn failed(what: &str, path: &std::path::Path, error: &std::io::Error) -> ExitReason {
-    ExitReason::Failed(format!("cannot {what} {}: {error}", path.display()))
+fn failed(what: &'static str, path: &std::path::Path, error: std::io::Error) -> ExitReason {
+    ExitReason::Failed(DiskError::Io { what, path: path.to_owned(), error })
 }

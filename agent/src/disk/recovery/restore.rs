@@ -12,7 +12,7 @@ use zk_wire::Zxid;
 
 use super::loader_adapter::LoaderAdapter;
 use super::rewrite::received_path;
-use crate::disk::apache::snapshot::read_stream;
+use crate::disk::apache::snapshot::{ApacheSnapshotError, read_stream};
 use crate::disk::snapshots::snapshot::SnapshotFile;
 
 /// The target size of each snapshot piece.
@@ -21,15 +21,15 @@ const PIECE_BYTES: usize = 64 << 10;
 /// Loads a snapshot in ZooKeeper's format.
 ///
 /// # Errors
-/// Returns a one-line message if the snapshot is invalid.
-pub fn load(snapshot: impl Read, config: &Config) -> Result<LoadedState, String> {
-    let seed = crate::sys::file::random_u64().map_err(|error| error.to_string())?;
+/// Fails if the snapshot is unreadable or invalid.
+pub fn load(snapshot: impl Read, config: &Config) -> Result<LoadedState, ApacheSnapshotError> {
+    let seed = crate::sys::file::random_u64().map_err(ApacheSnapshotError::Io)?;
     let mut adapter = LoaderAdapter::new(&Config { seed, ..config.clone() }, None);
     let summary = read_stream(snapshot, &mut adapter)?;
     if let Some(path) = adapter.loader.without_acl().first() {
-        return Err(format!("the ACL of {path:?} is missing"));
+        return Err(ApacheSnapshotError::MissingAcl { path: (*path).to_owned() });
     }
-    adapter.loader.snapshot_end(Zxid::ZERO).map_err(|error| error.to_string())?;
+    adapter.loader.snapshot_end(Zxid::ZERO).map_err(ApacheSnapshotError::Rejected)?;
     let mut state = adapter.loader.finish();
 
     // Snapshots from `zk-agent backup` and from ZooKeeper before 3.9 store their zxid only in the
@@ -40,7 +40,7 @@ pub fn load(snapshot: impl Read, config: &Config) -> Result<LoadedState, String>
         last = last.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
     }
     if last < Zxid::ZERO || last.0 > i64::MAX / 2 {
-        return Err(format!("its zxid {last} is out of range"));
+        return Err(ApacheSnapshotError::ZxidOutOfRange(last));
     }
     state.tree.mark_applied(last);
     Ok(state)

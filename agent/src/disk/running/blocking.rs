@@ -38,7 +38,7 @@ impl DiskService {
                 let report = self.perform(BlockingTask::Reload(cut), false);
                 self.local_reports.extend(report);
             }
-            Err(error) => self.fail(error),
+            Err(error) => self.fail(error.to_string()),
         }
         (self.wake)();
     }
@@ -51,13 +51,12 @@ impl DiskService {
     pub fn restore(&mut self, zxid: Zxid) -> bool {
         let standalone_after = Some(first_zxid(zxid.epoch()));
         self.save_provenance(&Provenance { standalone_after, ..Provenance::default() }, true);
-        let replaced = self.close_log().and_then(|()| {
-            self.end_snapshots()
-                .and_then(|()| self.replace(zxid))
-                .map_err(|error| error.to_string())
-        });
-        if let Err(error) = replaced {
-            self.fail(error);
+        if let Err(error) = self.close_log() {
+            self.fail(error.to_string());
+            return false;
+        }
+        if let Err(error) = self.end_snapshots().and_then(|()| self.replace(zxid)) {
+            self.fail(error.to_string());
             return false;
         }
         true

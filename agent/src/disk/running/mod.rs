@@ -27,7 +27,7 @@ use super::error::{DiskError, IoContext};
 use super::log::reader::{CatchUpReader, LogReadRequest, LogReadResult};
 use super::log::record::bytes_for;
 use super::log::report::LogReport;
-use super::log::writer::{LogPosition, LogStats, LogWriter};
+use super::log::writer::{LogCloseError, LogPosition, LogStats, LogWriter};
 use super::recovery::preload::preload;
 use super::running::epoch_writer::EpochWriter;
 use super::running::housekeeping::DirectoryHousekeeper;
@@ -411,7 +411,7 @@ impl DiskService {
                 }
                 SnapshotOutcome::Received(zxid) => match self.close_log() {
                     Ok(()) => return self.perform(BlockingTask::Replace(zxid), false),
-                    Err(error) => error,
+                    Err(error) => error.to_string(),
                 },
             },
         };
@@ -420,7 +420,7 @@ impl DiskService {
     }
 
     /// Flushes the log and stops its thread.
-    fn close_log(&mut self) -> Result<(), String> {
+    fn close_log(&mut self) -> Result<(), LogCloseError> {
         self.reports.clear();
         // Drop the cached read positions, because the new log may reuse zxids for other
         // transactions.
@@ -435,7 +435,7 @@ impl DiskService {
     }
 
     /// Stops the log thread. Deferred transactions are discarded.
-    fn close_writer(&mut self, mut writer: LogWriter) -> Result<(), String> {
+    fn close_writer(&mut self, mut writer: LogWriter) -> Result<(), LogCloseError> {
         // If the disk is full, the transactions stay deferred. Any other error is reported by the
         // next attempt.
         let _written = self.provenance.flush();
@@ -471,7 +471,7 @@ impl Drop for DiskService {
         if let LogState::Open(writer) = std::mem::replace(&mut self.log, LogState::Closed)
             && let Err(error) = self.close_writer(writer)
         {
-            log::error!("disk: log_not_closed error={error:?}");
+            log::error!("disk: log_not_closed error={:?}", error.to_string());
         }
     }
 }

@@ -267,7 +267,7 @@ fn closing_without_room_says_what_is_not_written() {
     }
     log.writer.submit();
     log.wait(|report| *report == LogReport::Space(false));
-    let error = log.writer.close().unwrap_err();
+    let error = log.writer.close().unwrap_err().to_string();
     assert!(error.contains("no free space"), "{error}");
     fs::remove_dir(obstacle).unwrap();
     drop(dir);
@@ -302,7 +302,7 @@ fn a_write_without_room_waits_and_refuses_the_next_ones() {
     log.writer.submit();
     assert_eq!(log.wait(|_| true), LogReport::Space(false));
     assert!(!log.writer.has_space());
-    let error = log.writer.close().unwrap_err();
+    let error = log.writer.close().unwrap_err().to_string();
     assert!(error.contains("no free space on the disk for the transactions after 0x0"), "{error}");
 }
 
