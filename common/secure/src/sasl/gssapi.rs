@@ -39,7 +39,8 @@ impl KerberosLibrary {
 
     /// Returns the realm that `krb5.conf` specifies for principals without an explicit realm.
     pub fn default_realm(self) -> Result<String, String> {
-        let name = self.gss.principal("any")?.text()?;
+        let name = self.gss.principal("any").and_then(|name| name.text());
+        let name = name.map_err(|error| error.to_string())?;
         let (_, realm) = name.split_once('@').ok_or("krb5.conf has no default_realm")?;
         Ok(realm.to_string())
     }
@@ -168,7 +169,7 @@ impl GssapiServer {
         let choice = context.unwrap(token).map_err(|error| {
             format!("cannot verify the client's choice of security layer: {error}")
         })?;
-        let id = context.initiator()?;
+        let id = context.initiator().map_err(|error| error.to_string())?;
         check_choice(&choice, &id, self.acceptor.is_quorum)?;
         Ok(ServerStep::Done { token: None, id })
     }
@@ -190,7 +191,7 @@ fn check_choice(choice: &[u8], id: &str, is_quorum: bool) -> Result<(), String> 
 }
 
 fn offer(mut context: SecurityContext) -> Result<(GssapiServerState, ServerStep), String> {
-    let offer = context.wrap(&LAYER_OFFER)?;
+    let offer = context.wrap(&LAYER_OFFER).map_err(|error| error.to_string())?;
     Ok((GssapiServerState::LayerOffered(context), ServerStep::Continue(offer)))
 }
 
@@ -241,7 +242,10 @@ impl GssapiInitiator {
         let principal = self.principal.as_deref();
         // Connections with the same keys share their tickets, so that caches do not accumulate.
         let cache = format!("{} {}", principal.unwrap_or_default(), keytab.unwrap_or_default());
-        let name = principal.map(|principal| gss.principal(principal)).transpose()?;
+        let name = principal
+            .map(|principal| gss.principal(principal))
+            .transpose()
+            .map_err(|error| error.to_string())?;
 
         gss.initiator(name.as_ref(), keytab, &cache).map_err(|error| match keytab {
             None => {
@@ -379,8 +383,9 @@ fn choose_layer(mut context: SecurityContext, token: &[u8]) -> Result<Vec<u8>, S
         );
     }
     let mut choice = LAYER_CHOICE.to_vec();
-    choice.extend_from_slice(context.initiator()?.as_bytes());
-    context.wrap(&choice)
+    let principal = context.initiator().map_err(|error| error.to_string())?;
+    choice.extend_from_slice(principal.as_bytes());
+    context.wrap(&choice).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

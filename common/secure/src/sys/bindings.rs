@@ -2,6 +2,7 @@
 
 use std::ffi::{CStr, c_char, c_int, c_void};
 
+use super::error::GssError;
 use super::realms::RealmFunctions;
 
 const LIBRARY: &CStr = c"libgssapi_krb5.so.2";
@@ -124,7 +125,7 @@ pub struct GssFunctions {
 }
 
 impl GssFunctions {
-    pub fn load() -> Result<GssFunctions, String> {
+    pub fn load() -> Result<GssFunctions, GssError> {
         // SAFETY: the name is null-terminated, and the library's initializers have no
         // preconditions.
         let library = unsafe { libc::dlopen(LIBRARY.as_ptr(), libc::RTLD_NOW | libc::RTLD_LOCAL) };
@@ -132,10 +133,12 @@ impl GssFunctions {
             // SAFETY: `dlerror` has no preconditions, and its message is thread-local.
             let text = unsafe { libc::dlerror() };
             if text.is_null() {
-                return Err(format!("{} cannot be opened", LIBRARY.to_string_lossy()));
+                let reason = format!("{} cannot be opened", LIBRARY.to_string_lossy());
+                return Err(GssError::Load(reason));
             }
             // SAFETY: `text` is a non-null, null-terminated string, and is copied immediately.
-            return Err(unsafe { CStr::from_ptr(text) }.to_string_lossy().into_owned());
+            let reason = unsafe { CStr::from_ptr(text) }.to_string_lossy().into_owned();
+            return Err(GssError::Load(reason));
         }
 
         // SAFETY: each field's type matches the function's declaration in the library's header.
@@ -170,16 +173,12 @@ impl GssFunctions {
 ///
 /// # Safety
 /// `F` must be a function pointer type that matches the function's actual signature.
-unsafe fn symbol<F: Copy>(library: GssHandle, name: &CStr) -> Result<F, String> {
+unsafe fn symbol<F: Copy>(library: GssHandle, name: &'static CStr) -> Result<F, GssError> {
     const { assert!(size_of::<F>() == size_of::<GssHandle>()) };
     // SAFETY: the library is loaded, and the name is null-terminated.
     let address = unsafe { libc::dlsym(library, name.as_ptr()) };
     if address.is_null() {
-        return Err(format!(
-            "{} does not export {}",
-            LIBRARY.to_string_lossy(),
-            name.to_string_lossy()
-        ));
+        return Err(GssError::MissingSymbol { library: LIBRARY, symbol: name });
     }
     // SAFETY: the caller guarantees the type. The size and the null case are checked above.
     Ok(unsafe { std::mem::transmute_copy(&address) })

@@ -12,6 +12,7 @@ use std::sync::OnceLock;
 use super::bindings::{
     GssBuffer, GssFunctions, GssHandle, GssOid, KeyValuePair, KeyValueSet, OidSet,
 };
+use super::error::GssError;
 
 /// The OID of Kerberos 5, the only mechanism in use (1.2.840.113554.1.2.2).
 const KERBEROS: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";
@@ -42,7 +43,7 @@ pub struct GssLibrary {
 
 impl GssLibrary {
     /// Loads the library unless it is already loaded. Errors come from the dynamic loader.
-    pub fn load() -> Result<GssLibrary, String> {
+    pub fn load() -> Result<GssLibrary, GssError> {
         static FUNCTIONS: OnceLock<GssFunctions> = OnceLock::new();
         if let Some(functions) = FUNCTIONS.get() {
             return Ok(GssLibrary { functions });
@@ -53,17 +54,17 @@ impl GssLibrary {
 
     /// Imports a name of the form `service/host@REALM`. If the realm is omitted, the default
     /// applies.
-    pub fn principal(self, text: &str) -> Result<GssName, String> {
+    pub fn principal(self, text: &str) -> Result<GssName, GssError> {
         self.import_name(text, PRINCIPAL)
     }
 
     /// Imports the name of a service on a host. The library canonicalizes the host as `krb5.conf`
     /// specifies, which may involve DNS lookups.
-    pub fn host_based_service(self, service: &str, host: &str) -> Result<GssName, String> {
+    pub fn host_based_service(self, service: &str, host: &str) -> Result<GssName, GssError> {
         self.import_name(&format!("{service}@{host}"), HOST_BASED)
     }
 
-    fn import_name(self, text: &str, kind: &[u8]) -> Result<GssName, String> {
+    fn import_name(self, text: &str, kind: &[u8]) -> Result<GssName, GssError> {
         let mut name = GssName { library: self, raw: null_mut() };
         let mut minor = 0;
         // SAFETY: `text` and `kind` outlive the call, which only reads them. `name` takes ownership
@@ -76,7 +77,7 @@ impl GssLibrary {
 
     /// Looks up a host in the `[domain_realm]` section of `krb5.conf`. Returns an empty string if
     /// there is no mapping.
-    pub fn realm_of(self, host: &str) -> Result<String, String> {
+    pub fn realm_of(self, host: &str) -> Result<String, GssError> {
         self.functions.realms.host_realm(host)
     }
 
@@ -85,7 +86,7 @@ impl GssLibrary {
     ///
     /// The replay cache is kept in memory, which requires MIT Kerberos 1.18 or later. Older
     /// versions use their default cache file.
-    pub fn acceptor(self, name: Option<&GssName>, keytab: &str) -> Result<GssCredential, String> {
+    pub fn acceptor(self, name: Option<&GssName>, keytab: &str) -> Result<GssCredential, GssError> {
         let keytab = (c"keytab", keytab);
         if let Some(cache) = super::replay_cache::cache()
             && let Ok(credential) = self.credential(name, ACCEPT, &[keytab, (c"rcache", cache)])
@@ -102,7 +103,7 @@ impl GssLibrary {
         name: Option<&GssName>,
         keytab: Option<&str>,
         cache: &str,
-    ) -> Result<GssCredential, String> {
+    ) -> Result<GssCredential, GssError> {
         match keytab {
             None => self.credential(name, INITIATE, &[]),
             Some(keytab) => {
@@ -117,10 +118,10 @@ impl GssLibrary {
         name: Option<&GssName>,
         usage: c_int,
         store: &[(&CStr, &str)],
-    ) -> Result<GssCredential, String> {
+    ) -> Result<GssCredential, GssError> {
         let values: Result<Vec<CString>, _> =
             store.iter().map(|(_, value)| CString::new(*value)).collect();
-        let values = values.map_err(|_| "a file name contains a null byte")?;
+        let values = values.map_err(|_| GssError::NullInFileName)?;
         let pairs = store.iter().zip(&values);
         let pairs: Vec<KeyValuePair> = pairs
             .map(|((key, _), value)| KeyValuePair { key: key.as_ptr(), value: value.as_ptr() })
@@ -169,14 +170,15 @@ impl GssLibrary {
         (major, bytes)
     }
 
-    fn check(self, major: u32, minor: u32) -> Result<(), String> {
+    fn check(self, major: u32, minor: u32) -> Result<(), GssError> {
         if major & ERROR_MASK == 0 {
             return Ok(());
         }
         // Prefer the mechanism's message, which is more specific. A minor status of 0 means that
         // the error did not come from the mechanism.
         let text = if minor == 0 { String::new() } else { self.status(minor, MECHANISM_STATUS) };
-        Err(if text.is_empty() { self.status(major, GENERAL_STATUS) } else { text })
+        let message = if text.is_empty() { self.status(major, GENERAL_STATUS) } else { text };
+        Err(GssError::Status(message))
     }
 
     fn status(self, status: u32, kind: c_int) -> String {
@@ -225,7 +227,7 @@ unsafe impl Send for GssName {}
 
 impl GssName {
     /// Returns the full principal, including the realm.
-    pub fn text(&self) -> Result<String, String> {
+    pub fn text(&self) -> Result<String, GssError> {
         let functions = self.library.functions;
         let mut full = GssName { library: self.library, raw: null_mut() };
         let mut minor = 0;
@@ -242,7 +244,7 @@ impl GssName {
         };
         let (major, text) = self.library.output(call);
         self.library.check(major, minor)?;
-        String::from_utf8(text).map_err(|_| "the principal is not UTF-8".to_string())
+        String::from_utf8(text).map_err(|_| GssError::PrincipalNotUtf8)
     }
 }
 
@@ -298,7 +300,7 @@ impl SecurityContext {
         &mut self,
         credential: &GssCredential,
         token: &[u8],
-    ) -> Result<HandshakeStep, String> {
+    ) -> Result<HandshakeStep, GssError> {
         let mut minor = 0;
         // SAFETY: the call only reads the token. The context handle is owned by `self`, and is null
         // before the first call. All other null arguments are optional.
@@ -328,7 +330,7 @@ impl SecurityContext {
         credential: &GssCredential,
         service: &GssName,
         token: &[u8],
-    ) -> Result<HandshakeStep, String> {
+    ) -> Result<HandshakeStep, GssError> {
         let mut minor = 0;
         // SAFETY: the call only reads the token and the service name. The context handle is owned
         // by `self`, and is null before the first call. All other null arguments are optional.
@@ -355,7 +357,7 @@ impl SecurityContext {
     }
 
     /// Returns the client's principal once the handshake is complete.
-    pub fn initiator(&self) -> Result<String, String> {
+    pub fn initiator(&self) -> Result<String, GssError> {
         let mut name = GssName { library: self.library, raw: null_mut() };
         let mut minor = 0;
         self.check_open()?;
@@ -379,7 +381,7 @@ impl SecurityContext {
     }
 
     /// Signs a message without encrypting it.
-    pub fn wrap(&mut self, message: &[u8]) -> Result<Vec<u8>, String> {
+    pub fn wrap(&mut self, message: &[u8]) -> Result<Vec<u8>, GssError> {
         self.check_open()?;
         let mut minor = 0;
         // SAFETY: the context is open, the message is only read, and the result is released by
@@ -400,7 +402,7 @@ impl SecurityContext {
     }
 
     /// Verifies a token's signature and sequence number, and returns the message inside it.
-    pub fn unwrap(&mut self, token: &[u8]) -> Result<Vec<u8>, String> {
+    pub fn unwrap(&mut self, token: &[u8]) -> Result<Vec<u8>, GssError> {
         self.check_open()?;
         let mut minor = 0;
         // SAFETY: the context is open, the token is only read, and the result is released by
@@ -419,17 +421,13 @@ impl SecurityContext {
         self.library.check(major, minor)?;
         // The informational bits indicate a duplicate or out-of-order message.
         if major != 0 {
-            return Err("the message was replayed or arrived out of order".to_string());
+            return Err(GssError::OutOfSequence);
         }
         Ok(message)
     }
 
-    fn check_open(&self) -> Result<(), String> {
-        if self.raw.is_null() {
-            Err("the Kerberos handshake has not started".to_string())
-        } else {
-            Ok(())
-        }
+    fn check_open(&self) -> Result<(), GssError> {
+        if self.raw.is_null() { Err(GssError::HandshakeNotStarted) } else { Ok(()) }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Bindings to the system's GSSAPI library. This is the only module in the crate that uses
 //! `unsafe`.
 
+mod error;
 mod realms;
 mod bindings;
 mod replay_cache;

@@ -5,6 +5,8 @@
 use std::ffi::{CStr, CString, c_char, c_void};
 use std::ptr::null_mut;
 
+use super::error::GssError;
+
 type Krb5Context = *mut c_void;
 /// A null-terminated array of C strings.
 type RealmList = *mut *mut c_char;
@@ -20,8 +22,8 @@ pub struct RealmFunctions {
 
 impl RealmFunctions {
     /// Returns the realm that `krb5.conf` maps the host to, or an empty string if there is none.
-    pub fn host_realm(&self, host: &str) -> Result<String, String> {
-        let host = CString::new(host).map_err(|_| "the host name contains a null byte")?;
+    pub fn host_realm(&self, host: &str) -> Result<String, GssError> {
+        let host = CString::new(host).map_err(|_| GssError::NullInHostName)?;
         let mut context = null_mut();
         let mut list = null_mut();
         let mut realm = String::new();
@@ -30,7 +32,7 @@ impl RealmFunctions {
         // freed.
         unsafe {
             if (self.open)(&mut context) != 0 {
-                return Err("krb5.conf cannot be read; run kinit to see the reason".to_string());
+                return Err(GssError::UnreadableConfig);
             }
             if (self.find)(context, host.as_ptr(), &mut list) == 0 {
                 if !(*list).is_null() {
