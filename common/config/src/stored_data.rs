@@ -19,7 +19,7 @@ const ZOOKEEPER_LOG_PREFIX: &str = "log.";
 /// The file that a running server locks.
 pub const LOCK_FILE: &str = "lock";
 
-/// What a server uses a directory for.
+/// The purpose of one of a server's directories.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DirectoryRole {
     Data,
@@ -36,7 +36,8 @@ impl DirectoryRole {
     }
 }
 
-/// What a directory holds, ordered by precedence. zk-agent's files supersede imported ones.
+/// The kind of data in a directory, ordered by precedence. zk-agent's files supersede imported
+/// ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StoredData {
     None,

@@ -45,7 +45,7 @@ pub fn get<T: Copy>(pointer: *const T) -> Option<T> {
     if pointer.is_null() {
         return None;
     }
-    // SAFETY: the pointer is not null, so the C API requires it target point target a valid `T`.
+    // SAFETY: the pointer is not null, so the C API requires it to point to a valid `T`.
     Some(unsafe { pointer.read() })
 }
 

@@ -16,7 +16,7 @@ use crate::error::Error;
 #[derive(Clone, Copy)]
 pub(crate) enum QueueLimits {
     Enforced,
-    /// For the library's background requests, which have no caller that could retry them.
+    /// The limits do not apply. Background requests need this, because no caller can retry them.
     Exempt,
 }
 

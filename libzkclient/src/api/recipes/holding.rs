@@ -39,7 +39,7 @@ pub(super) struct HoldMonitor {
     path: String,
     session: i64,
     is_deleted: AtomicBool,
-    /// Never locked while a listener runs or is dropped.
+    /// This mutex is never locked while a listener runs or is dropped.
     subscription: Mutex<Option<LockSubscription>>,
     /// Locked while the listener runs, so that other threads can wait for it to return. It guards
     /// no data, so poisoning by a listener that panics is harmless.
