@@ -4,9 +4,9 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use zk_config::client::ClientEndpoints;
-pub use zk_config::membership::stored_id as my_id;
+pub use zk_config::membership::stored_id;
 use zk_config::membership::{self, DynamicSearch};
-pub use zk_config::names::DYNAMIC_CONFIG_FILE as DYNAMIC;
+pub use zk_config::names::DYNAMIC_CONFIG_FILE;
 pub use zk_config::servers::RULES;
 use zk_config::servers::ServerList;
 use zk_config::values::SettingError;
@@ -71,7 +71,8 @@ pub fn members(conf: &Path) -> Result<Option<Ensemble>> {
 
 /// Returns the path of the dynamic configuration file, if one is configured and exists.
 pub fn dynamic_file(config: &ServerConfig) -> Option<PathBuf> {
-    DynamicSearch::Tool.find(config.values().text(DYNAMIC)?, config.source().file.as_deref())
+    DynamicSearch::Tool
+        .find(config.values().text(DYNAMIC_CONFIG_FILE)?, config.source().file.as_deref())
 }
 
 /// Reads the `server.N` lines. An unreadable dynamic configuration file is reported as a file
@@ -105,7 +106,7 @@ pub fn member_id(data_dir: Option<&Path>, lines: &ServerList) -> Option<i64> {
         let (id, _) = local_members.next()?;
         local_members.next().is_none().then_some(*id)
     };
-    data_dir.and_then(my_id).or_else(by_address).or_else(by_name)
+    data_dir.and_then(stored_id).or_else(by_address).or_else(by_name)
 }
 
 /// Returns the local server's client endpoints, and its host name in the membership.

@@ -122,9 +122,9 @@ impl DemoDir {
     }
 
     /// Returns the servers that are configured in this directory.
-    fn nodes(&self) -> Result<Vec<DemoServer>> {
+    fn servers(&self) -> Result<Vec<DemoServer>> {
         let root = self.path()?;
-        let mut nodes = Vec::new();
+        let mut servers = Vec::new();
         for id in 1.. {
             let dir = root.join(id.to_string());
             let config = dir.join("zoo.cfg");
@@ -152,7 +152,7 @@ impl DemoDir {
                     .map(|port| format!("127.0.0.1:{port}"))
             };
             let admin = port("admin.serverPort=").map(|address| format!("http://{address}"));
-            nodes.push(DemoServer {
+            servers.push(DemoServer {
                 id,
                 dir,
                 address,
@@ -160,14 +160,17 @@ impl DemoDir {
                 admin,
             });
         }
-        Ok(nodes)
+        Ok(servers)
     }
 }
 
 /// Returns the configuration files of the running servers in the default demo directory.
 pub fn running_configs() -> Vec<PathBuf> {
-    let nodes = DemoDir { dir: None }.nodes().unwrap_or_default().into_iter();
-    nodes.filter(|node| node.process().is_some()).map(|node| node.dir.join("zoo.cfg")).collect()
+    let servers = DemoDir { dir: None }.servers().unwrap_or_default().into_iter();
+    servers
+        .filter(|server| server.process().is_some())
+        .map(|server| server.dir.join("zoo.cfg"))
+        .collect()
 }
 
 impl DemoServer {
@@ -259,18 +262,18 @@ fn generate_configs(count: usize, port: u16, has_tls: bool, root: &Path) -> Resu
 
 /// Creates the files for a new demo. If a demo already exists, checks that it matches the options.
 fn prepare(args: &DemoUpArgs, root: &Path) -> Result<()> {
-    let nodes = args.dir.nodes()?;
-    if let Some(first) = nodes.first() {
+    let servers = args.dir.servers()?;
+    if let Some(first) = servers.first() {
         let tls = if first.tls_address.is_some() { "with" } else { "without" };
         let mismatch = format!(
             "demo: a demo of {} servers {tls} TLS already exists; remove it with zkctl demo down \
              --purge, or use another --dir",
-            nodes.len()
+            servers.len()
         );
         if args.tls && first.tls_address.is_none() {
             return Err(CommandFailure::usage(mismatch));
         }
-        if args.servers.is_some_and(|count| usize::from(count) != nodes.len()) {
+        if args.servers.is_some_and(|count| usize::from(count) != servers.len()) {
             print_notice(&mismatch);
         }
         return Ok(());
@@ -294,23 +297,23 @@ fn up(ctx: &mut CommandContext<'_>, args: &DemoUpArgs) -> Result<()> {
     let agent = find_agent()?;
     let root = args.dir.path()?;
     prepare(args, &root)?;
-    let nodes = args.dir.nodes()?;
-    for node in nodes.iter().filter(|node| node.process().is_none()) {
-        node.start(&agent)?;
+    let servers = args.dir.servers()?;
+    for server in servers.iter().filter(|server| server.process().is_none()) {
+        server.start(&agent)?;
     }
 
     let limit = ctx.limit.unwrap_or(Duration::from_secs(60));
     let mut exited = None;
     let is_ready = wait_for(limit, || {
-        exited = nodes.iter().find(|node| node.process().is_none());
+        exited = servers.iter().find(|server| server.process().is_none());
         exited.is_some()
             || ctx.check_interrupt().is_err()
-            || nodes.iter().all(|node| node.mode().is_some())
+            || servers.iter().all(|server| server.mode().is_some())
     });
     ctx.check_interrupt()?;
 
-    if let Some(node) = exited {
-        let message = format!("demo: server {} has exited: {}", node.id, node.last_log_line());
+    if let Some(server) = exited {
+        let message = format!("demo: server {} has exited: {}", server.id, server.last_log_line());
         return Err(CommandFailure::new(exit::FAILED, message));
     }
     if !is_ready {
@@ -321,7 +324,7 @@ fn up(ctx: &mut CommandContext<'_>, args: &DemoUpArgs) -> Result<()> {
         return Err(CommandFailure::new(exit::TIMEOUT, message));
     }
 
-    show(ctx, &nodes)?;
+    show(ctx, &servers)?;
     if !ctx.printer.is_json() {
         let dir = if args.dir.dir.is_some() {
             format!(" --dir {}", sh_quoted(&root.to_string_lossy()))
@@ -329,7 +332,7 @@ fn up(ctx: &mut CommandContext<'_>, args: &DemoUpArgs) -> Result<()> {
             String::new()
         };
         eprintln!("zkctl: to connect to the demo, run: eval \"$(zkctl demo env{dir})\"");
-        if let Some(url) = &nodes[0].admin {
+        if let Some(url) = &servers[0].admin {
             eprintln!(
                 "zkctl: the console is at {url}/console/ and the metrics are at {url}/metrics"
             );
@@ -347,16 +350,16 @@ fn no_demo_error() -> CommandFailure {
 }
 
 fn env(ctx: &mut CommandContext<'_>, dir: &DemoDir) -> Result<()> {
-    let nodes = dir.nodes()?;
+    let servers = dir.servers()?;
     let tls = dir.path()?.join(TLS_DIR);
-    let has_tls = nodes.first().ok_or_else(no_demo_error)?.tls_address.is_some();
+    let has_tls = servers.first().ok_or_else(no_demo_error)?.tls_address.is_some();
     let list = |field: fn(&DemoServer) -> Option<&str>| {
-        Some(nodes.iter().map(field).collect::<Option<Vec<_>>>()?.join(","))
+        Some(servers.iter().map(field).collect::<Option<Vec<_>>>()?.join(","))
     };
     let file = |name| has_tls.then(|| tls.join(name).display().to_string());
     let variables = [
-        ("ZKCTL_SERVERS", list(|node| node.tls_address.as_deref().or(Some(&node.address)))),
-        ("ZKCTL_ADMIN", list(|node| node.admin.as_deref())),
+        ("ZKCTL_SERVERS", list(|server| server.tls_address.as_deref().or(Some(&server.address)))),
+        ("ZKCTL_ADMIN", list(|server| server.admin.as_deref())),
         ("ZKCTL_CA", file("ca.pem")),
         ("ZKCTL_CERT", file("client.pem")),
         ("ZKCTL_CONTEXT", None),
@@ -377,69 +380,73 @@ fn env(ctx: &mut CommandContext<'_>, dir: &DemoDir) -> Result<()> {
 }
 
 fn kill(ctx: &mut CommandContext<'_>, args: &DemoKillArgs) -> Result<()> {
-    let nodes = args.dir.nodes()?;
-    if nodes.is_empty() {
+    let servers = args.dir.servers()?;
+    if servers.is_empty() {
         return Err(no_demo_error());
     }
 
-    let is_target = |node: &&DemoServer| {
-        node.id.to_string() == args.server
-            || node.mode().is_some_and(|mode| mode.name() == args.server)
+    let is_target = |server: &&DemoServer| {
+        server.id.to_string() == args.server
+            || server.mode().is_some_and(|mode| mode.name() == args.server)
     };
-    let process = nodes.iter().find(is_target).and_then(DemoServer::process).ok_or_else(|| {
-        let message = format!(
-            "demo kill {}: no such server is running; specify leader, follower or an ID from \
+    let process =
+        servers.iter().find(is_target).and_then(DemoServer::process).ok_or_else(|| {
+            let message = format!(
+                "demo kill {}: no such server is running; specify leader, follower or an ID from \
              zkctl demo status",
-            args.server
-        );
-        CommandFailure::new(exit::CHECK_FAILED, message)
-    })?;
+                args.server
+            );
+            CommandFailure::new(exit::CHECK_FAILED, message)
+        })?;
     process.kill();
 
-    let running: Vec<&DemoServer> = nodes.iter().filter(|node| node.process().is_some()).collect();
-    let has_quorum = 2 * running.len() > nodes.len();
+    let running: Vec<&DemoServer> =
+        servers.iter().filter(|server| server.process().is_some()).collect();
+    let has_quorum = 2 * running.len() > servers.len();
     wait_for(ctx.limit.unwrap_or(SHUTDOWN_TIMEOUT), || {
-        let modes: Vec<ServerMode> = running.iter().filter_map(|node| node.mode()).collect();
+        let modes: Vec<ServerMode> = running.iter().filter_map(|server| server.mode()).collect();
         let has_leader = modes.len() == running.len() && modes.contains(&ServerMode::Leader);
         let has_settled = if has_quorum { has_leader } else { modes.is_empty() };
         ctx.check_interrupt().is_err() || has_settled
     });
     ctx.check_interrupt()?;
-    show(ctx, &nodes)
+    show(ctx, &servers)
 }
 
-fn show(ctx: &mut CommandContext<'_>, nodes: &[DemoServer]) -> Result<()> {
-    let rows = nodes.iter().map(|node| {
-        let state = match (node.process().is_some(), node.mode()) {
+fn show(ctx: &mut CommandContext<'_>, servers: &[DemoServer]) -> Result<()> {
+    let rows = servers.iter().map(|server| {
+        let state = match (server.process().is_some(), server.mode()) {
             (_, Some(mode)) => mode.to_string(),
             (true, None) => "does not serve".to_owned(),
             (false, None) => "down".to_owned(),
         };
-        vec![json!(node.id), json!(node.address), json!(state), json!(node.dir)]
+        vec![json!(server.id), json!(server.address), json!(state), json!(server.dir)]
     });
     let rows = rows.collect();
     ctx.printer.rows(&["id", "client", "mode", "folder"], rows)
 }
 
 fn down(args: &DemoDownArgs) -> Result<()> {
-    let nodes = args.dir.nodes()?;
+    let servers = args.dir.servers()?;
     // Stop the servers in parallel. Otherwise, each one would wait in order to preserve the quorum.
     std::thread::scope(|scope| {
-        for process in nodes.iter().filter_map(DemoServer::process) {
+        for process in servers.iter().filter_map(DemoServer::process) {
             scope.spawn(move || process.terminate(SHUTDOWN_TIMEOUT));
         }
     });
-    if let Some(node) = nodes.iter().find(|node| node.process().is_some()) {
-        let message = format!("demo: server {} did not stop; see {}", node.id, node.dir.display());
+    if let Some(server) = servers.iter().find(|server| server.process().is_some()) {
+        let message =
+            format!("demo: server {} did not stop; see {}", server.id, server.dir.display());
         return Err(CommandFailure::new(exit::FAILED, message));
     }
 
     if args.purge {
         // Remove only the servers' directories, because their parent may contain the user's files.
-        for node in &nodes {
-            std::fs::remove_dir_all(&node.dir).map_err(|error| file_failure(&node.dir, &error))?;
+        for server in &servers {
+            std::fs::remove_dir_all(&server.dir)
+                .map_err(|error| file_failure(&server.dir, &error))?;
         }
-        if nodes.first().is_some_and(|node| node.tls_address.is_some()) {
+        if servers.first().is_some_and(|server| server.tls_address.is_some()) {
             let tls = args.dir.path()?.join(TLS_DIR);
             std::fs::remove_dir_all(&tls).map_err(|error| file_failure(&tls, &error))?;
         }
@@ -454,9 +461,9 @@ pub fn run(ctx: &mut CommandContext<'_>, command: &DemoCommand) -> Result<()> {
         DemoCommand::Env(dir) => env(ctx, dir),
         DemoCommand::Kill(args) => kill(ctx, args),
         DemoCommand::Status(dir) => {
-            let nodes = dir.nodes()?;
-            show(ctx, &nodes)?;
-            if nodes.is_empty() || nodes.iter().any(|node| node.mode().is_none()) {
+            let servers = dir.servers()?;
+            show(ctx, &servers)?;
+            if servers.is_empty() || servers.iter().any(|server| server.mode().is_none()) {
                 let message = "demo: not all servers are ready; run zkctl demo up";
                 return Err(CommandFailure::new(exit::CHECK_FAILED, message));
             }

@@ -15,7 +15,7 @@ use crate::base::input_lines::{file_name, for_each_line};
 use crate::output::printer::print_notice;
 use crate::output::progress::ProgressIndicator;
 use crate::session::context::{CommandContext, join};
-use crate::tree::copy::{CopyOptions, print_counts};
+use crate::tree::copy::{CopyOptions, print_summary};
 use crate::tree::counters::SequenceCounters;
 use crate::tree::subtree::{ZnodeRecord, check_acl, from_json};
 use crate::tree::znode::create_parents;
@@ -111,7 +111,7 @@ pub fn import(ctx: &mut CommandContext<'_>, args: &ImportArgs) -> Result<()> {
     let conn = ctx.conn()?;
     let Some(root) = root else {
         print_notice(&format!("{label}: the input contains no znodes"));
-        return print_counts(ctx, Default::default());
+        return print_summary(ctx, Default::default());
     };
 
     input.seek(SeekFrom::Start(start)).map_err(read_error)?;
@@ -124,7 +124,7 @@ pub fn import(ctx: &mut CommandContext<'_>, args: &ImportArgs) -> Result<()> {
         progress.add(1);
         if skips_internal && is_reserved_path(&path) { Ok(()) } else { writer.put(path, node) }
     });
-    let counts = writer.finish(read).map_err(|failure| failure.with_context(&label))?;
+    let summary = writer.finish(read).map_err(|failure| failure.with_context(&label))?;
     drop(progress);
 
     if ephemerals > 0 && ctx.cwd.is_none() {
@@ -132,5 +132,5 @@ pub fn import(ctx: &mut CommandContext<'_>, args: &ImportArgs) -> Result<()> {
             "{label}: {ephemerals} ephemeral znodes will be deleted when this command exits"
         ));
     }
-    print_counts(ctx, counts)
+    print_summary(ctx, summary)
 }

@@ -12,7 +12,7 @@ use crate::session::context::CommandContext;
 
 pub fn members(ctx: &mut CommandContext<'_>) -> Result<()> {
     let local = local_report(ctx)?;
-    let survey = member_prober(ctx, local.as_ref())?;
+    let prober = member_prober(ctx, local.as_ref())?;
     let report = local.map(|(_, report)| report);
     let membership = match &report {
         Some(report) => report.membership.clone(),
@@ -25,7 +25,7 @@ pub fn members(ctx: &mut CommandContext<'_>) -> Result<()> {
         return ctx.printer.rows(&["id"], Vec::new());
     };
 
-    let rows = states(&survey, &membership, report.as_ref()).into_iter().map(|member| {
+    let rows = states(&prober, &membership, report.as_ref()).into_iter().map(|member| {
         let mode = match &member.status {
             ServingState::Serving { mode, .. } => mode.to_string(),
             ServingState::Faulty(fault) => fault.label(),

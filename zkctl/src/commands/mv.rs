@@ -11,7 +11,7 @@ use crate::session::client_session::ClientSession;
 use crate::session::context::{CommandContext, join};
 use crate::tree::copy::{
     CopyArgs, DifferenceKind, close_destination, copy_subtree, differences, load_subtree,
-    open_destination, print_counts, scan_source,
+    open_destination, print_summary, scan_source,
 };
 use crate::tree::subtree::{absolute_path, relative};
 use crate::tree::walk;
@@ -80,10 +80,10 @@ pub fn mv(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
         )));
     }
 
-    let counts = copy_subtree(ctx, &from, &to, args, counters)?;
+    let summary = copy_subtree(ctx, &from, &to, args, counters)?;
     let move_error =
         |reason: String| CommandFailure::new(exit::FAILED, format!("mv {source}: {reason}"));
-    if counts.has_low_counter {
+    if summary.has_low_counter {
         return Err(move_error(
             "nothing was deleted, because sequential creates would fail in the copy".into(),
         ));
@@ -96,7 +96,7 @@ pub fn mv(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
     // Extra znodes in the target are harmless if they were there before the copy. If they were
     // copied and then deleted from the source, the move would bring them back.
     changes.retain(|difference| {
-        difference.kind != DifferenceKind::Added || counts.written > versions.len() as u64
+        difference.kind != DifferenceKind::Added || summary.written > versions.len() as u64
     });
     if let Some(first) = changes.first() {
         return Err(move_error(format!(
@@ -122,5 +122,5 @@ pub fn mv(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
     })?;
 
     close_destination(args.to_servers.as_ref(), to)?;
-    print_counts(ctx, counts)
+    print_summary(ctx, summary)
 }

@@ -169,14 +169,14 @@ pub fn has_reached(zxid: Zxid, goal: Zxid) -> bool {
 /// along with an explanation for each other member. Lagging members are polled again for up to
 /// [`CATCH_UP_TIMEOUT`].
 pub fn up_to_date_members(
-    survey: &MemberProber,
+    prober: &MemberProber,
     ensemble: &Ensemble,
 ) -> (BTreeSet<i64>, Vec<String>) {
-    await_catch_up(survey, ensemble, survey.members(ensemble))
+    await_catch_up(prober, ensemble, prober.members(ensemble))
 }
 
 fn await_catch_up(
-    survey: &MemberProber,
+    prober: &MemberProber,
     ensemble: &Ensemble,
     mut members: Vec<ObservedMember>,
 ) -> (BTreeSet<i64>, Vec<String>) {
@@ -190,7 +190,7 @@ fn await_catch_up(
         && Instant::now() < deadline
     {
         std::thread::sleep(POLL_INTERVAL);
-        members = survey.members(ensemble);
+        members = prober.members(ensemble);
     }
 
     let mut synced_ids = BTreeSet::new();
@@ -210,7 +210,7 @@ fn await_catch_up(
 }
 
 /// Decides whether member `id` is safe to stop, based on a server's report on the ensemble.
-pub fn verdict_from_report(survey: &MemberProber, report: &EnsembleReport, id: i64) -> StopVerdict {
+pub fn verdict_from_report(prober: &MemberProber, report: &EnsembleReport, id: i64) -> StopVerdict {
     let mode = (report.is_serving && id == report.id).then(|| report.mode_of(id));
     let Some(membership) = &report.membership else {
         return StopVerdict::without_members(true, mode, VerdictBasis::Standalone);
@@ -223,12 +223,12 @@ pub fn verdict_from_report(survey: &MemberProber, report: &EnsembleReport, id: i
                 missing.map(|voter| format!("{voter} {}", ServerFault::NotSynced)).collect(),
             )
         }
-        None => up_to_date_members(survey, membership),
+        None => up_to_date_members(prober, membership),
     });
 
     // The client ports may be slow to respond, so query them only if an election would follow.
     let causes_election = verdict.safe && report.leader == Some(id) && !verdict.staying.is_empty();
-    let members = if causes_election { survey.members(membership) } else { Vec::new() };
+    let members = if causes_election { prober.members(membership) } else { Vec::new() };
     let reachability = PeerReachability::from_reports(&members, Some(report));
     let verdict = verdict.with_reachability(membership, &reachability, causes_election);
 
@@ -246,9 +246,9 @@ fn verdict_from_client_ports(
     id: Option<i64>,
     servers: &[String],
 ) -> Result<StopVerdict> {
-    let survey = MemberProber::new(ctx)?.with_candidates(servers);
+    let prober = MemberProber::new(ctx)?.with_candidates(servers);
     let server = &servers[0];
-    let reply = survey.probe(server);
+    let reply = prober.probe(server);
     let mode = reply.status.mode();
     let servers_to_ask = match &reply.status {
         ServingState::Serving { mode: ServerMode::Standalone, .. } => {
@@ -291,8 +291,8 @@ fn verdict_from_client_ports(
 
     let mut members = Vec::new();
     let verdict = verdict_for_member(&ensemble, id, mode, || {
-        members = survey.members(&ensemble);
-        await_catch_up(&survey, &ensemble, members.clone())
+        members = prober.members(&ensemble);
+        await_catch_up(&prober, &ensemble, members.clone())
     });
     let is_leader = members.iter().any(|member| member.id == id && member.status.is_leader());
     Ok(verdict.with_reachability(
@@ -315,11 +315,11 @@ fn evaluate(
         return Ok((verdict, is_safe));
     };
 
-    let survey = crate::ensemble::states::member_prober(ctx, Some(&local))?;
+    let prober = crate::ensemble::states::member_prober(ctx, Some(&local))?;
     let (_, report) = local;
-    let verdict = verdict_from_report(&survey, &report, args.id.unwrap_or(report.id));
+    let verdict = verdict_from_report(&prober, &report, args.id.unwrap_or(report.id));
     let are_reached =
-        |membership: &Ensemble| are_reachable_by_name(&survey, membership, &verdict.staying);
+        |membership: &Ensemble| are_reachable_by_name(&prober, membership, &verdict.staying);
     let is_ready = verdict.safe && (args.wait == 0.0 || report.membership.iter().all(are_reached));
     Ok((verdict, is_ready))
 }
@@ -328,7 +328,7 @@ fn evaluate(
 ///
 /// A member whose IP address has changed can rejoin as a follower immediately. However, it cannot
 /// become the next leader while DNS still returns its old address.
-fn are_reachable_by_name(survey: &MemberProber, membership: &Ensemble, ids: &[i64]) -> bool {
+fn are_reachable_by_name(prober: &MemberProber, membership: &Ensemble, ids: &[i64]) -> bool {
     let reached = in_parallel(ids, |id| {
         let server = &membership.servers[id];
         let election = server
@@ -336,7 +336,7 @@ fn are_reachable_by_name(survey: &MemberProber, membership: &Ensemble, ids: &[i6
             .iter()
             .map(|address| join_host_port(&address.host, &address.election_port.to_string()));
         // Try the client port first, because a member may log connections to its election port.
-        let mut addresses = [survey.address_of(server)].into_iter().chain(election);
+        let mut addresses = [prober.address_of(server)].into_iter().chain(election);
         addresses.any(|address| connect(&address, CONNECT_TIMEOUT).is_ok())
     });
     !reached.contains(&false)

@@ -62,9 +62,9 @@ pub fn tree(ctx: &mut CommandContext<'_>, args: &TreeArgs) -> Result<()> {
         let WalkStep::Readable(visit) = step else {
             return ctx.printer.text(&format!("{line}{name} (not permitted)\n"));
         };
-        let tone = if visit.stat.num_children > 0 { TextStyle::Parent } else { TextStyle::Plain };
+        let style = if visit.stat.num_children > 0 { TextStyle::Parent } else { TextStyle::Plain };
         ctx.printer.text(&std::mem::take(&mut line))?;
-        ctx.printer.styled(tone, name)?;
+        ctx.printer.styled(style, name)?;
         if args.sizes {
             line.push_str(&format!(" ({} bytes)", visit.stat.data_length));
         }

@@ -10,7 +10,7 @@ use std::process::Command;
 use nix::unistd;
 use serde_json::json;
 use zk_config::ServerConfig;
-use zk_config::names::SASL_USERS as USERS;
+use zk_config::names::SASL_USERS;
 use zk_secure::sasl::digest::user_lines;
 use zk_wire::properties::PropertiesDocument;
 
@@ -97,21 +97,21 @@ impl UserFiles {
         } else {
             conf.with_extension("users")
         };
-        let path = settings.path(USERS).map_or(default_path, PathBuf::from);
+        let path = settings.path(SASL_USERS).map_or(default_path, PathBuf::from);
         let refused = |reason: String| {
             Err(CommandFailure::new(exit::FAILED, format!("{}: {reason}", conf.display())))
         };
         if path.is_relative() {
             return refused(format!(
-                "{USERS} depends on the server's working directory; use an absolute path"
+                "{SASL_USERS} depends on the server's working directory; use an absolute path"
             ));
         }
 
         let exists = path.try_exists().map_err(|error| file_failure(&path, &error))?;
         let text = if exists { host::read(&path)? } else { String::new() };
-        if settings.value(USERS).is_none() && !text.is_empty() {
+        if settings.value(SASL_USERS).is_none() && !text.is_empty() {
             return refused(format!(
-                "{} exists but is not in use; set {USERS} to this file, or move the file elsewhere",
+                "{} exists but is not in use; set {SASL_USERS} to this file, or move the file elsewhere",
                 path.display()
             ));
         }
@@ -130,8 +130,8 @@ impl UserFiles {
     fn add(&mut self, name: &str, password: &str, is_super: bool) -> Result<()> {
         self.lines.retain(|line| user_in_line(line) != Some(name));
         self.lines.push(format!("{name}:{password}"));
-        if self.settings.value(USERS).is_none() {
-            self.settings.set(USERS, &self.path.to_string_lossy());
+        if self.settings.value(SASL_USERS).is_none() {
+            self.settings.set(SASL_USERS, &self.path.to_string_lossy());
         }
         if is_super && self.super_keys(name).is_empty() {
             let is_free =

@@ -43,8 +43,8 @@ pub enum ServingState {
 
 impl ServingState {
     /// Interprets a response to `srvr`.
-    pub fn from_response(answer: &WordResponse) -> ServingState {
-        let reported = match answer {
+    pub fn from_response(response: &WordResponse) -> ServingState {
+        let reported = match response {
             WordResponse::Text(text) => ServerStatus::parse(text),
             WordResponse::NotServing => return ServingState::Faulty(ServerFault::NotServing),
             WordResponse::Forbidden => return ServingState::Faulty(ServerFault::SrvrForbidden),

@@ -31,33 +31,36 @@ pub fn standalone_failure(ctx: &CommandContext<'_>) -> CommandFailure {
 /// The correction is needed because zkctl may be unable to reach a member's client port, and
 /// because a member may not have noticed yet that it is partitioned.
 pub fn states(
-    survey: &MemberProber,
-    list: &Ensemble,
+    prober: &MemberProber,
+    membership: &Ensemble,
     report: Option<&EnsembleReport>,
 ) -> Vec<ObservedMember> {
-    let mut members = survey.members(list);
+    let mut members = prober.members(membership);
     let Some(report) = report else { return members };
     for ObservedMember { id, status, address, .. } in &mut members {
         let is_own = *id == report.id;
         let is_synced = report.synced.as_ref().map(|ids| ids.contains(id));
-        *status =
-            match (&*status, is_synced.or(is_own.then_some(report.is_serving)), &report.trouble) {
-                (.., Some(trouble)) if is_own => {
-                    ServingState::Faulty(ServerFault::Unhealthy(trouble.clone()))
-                }
-                (ServingState::Unreachable(_), Some(true), _) => {
-                    *address = plaintext_address(&list.servers[id]);
-                    let mode = report.mode_of(*id);
-                    ServingState::Serving { mode, zxid: Zxid(report.zxid), reported: None }
-                }
-                (ServingState::Unreachable(_), ..) if is_own => {
-                    ServingState::Faulty(ServerFault::NotServing)
-                }
-                (ServingState::Serving { .. }, Some(false), _) => {
-                    ServingState::Faulty(ServerFault::NotSynced)
-                }
-                _ => continue,
-            };
+        *status = match (
+            &*status,
+            is_synced.or(is_own.then_some(report.is_serving)),
+            &report.data_problem,
+        ) {
+            (.., Some(data_problem)) if is_own => {
+                ServingState::Faulty(ServerFault::Unhealthy(data_problem.clone()))
+            }
+            (ServingState::Unreachable(_), Some(true), _) => {
+                *address = plaintext_address(&membership.servers[id]);
+                let mode = report.mode_of(*id);
+                ServingState::Serving { mode, zxid: Zxid(report.zxid), reported: None }
+            }
+            (ServingState::Unreachable(_), ..) if is_own => {
+                ServingState::Faulty(ServerFault::NotServing)
+            }
+            (ServingState::Serving { .. }, Some(false), _) => {
+                ServingState::Faulty(ServerFault::NotSynced)
+            }
+            _ => continue,
+        };
     }
     members
 }
@@ -81,12 +84,12 @@ pub fn member_prober(
         let (config, endpoints) = zoo_cfg::parse_reported(&client.settings().ok()?)?;
         let port = endpoints.tls_only()?.port.to_string();
         let host = &report.membership.as_ref()?.servers.values().next()?.addresses[0].host;
-        let survey =
+        let prober =
             MemberProber::new(ctx).ok()?.with_tls(stores::client_tls(&config).ok()??).ok()?;
-        Some(survey.with_candidates(&[join_host_port(host, &port)]))
+        Some(prober.with_candidates(&[join_host_port(host, &port)]))
     };
     match as_member() {
-        Some(survey) => Ok(survey),
+        Some(prober) => Ok(prober),
         None => MemberProber::new(ctx),
     }
 }

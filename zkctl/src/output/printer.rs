@@ -81,9 +81,9 @@ impl<'a> OutputPrinter<'a> {
     }
 
     /// Prints text in the given style if the output is a colored table, and unstyled otherwise.
-    pub fn styled(&mut self, tone: TextStyle, text: &str) -> Result<()> {
+    pub fn styled(&mut self, style: TextStyle, text: &str) -> Result<()> {
         if self.colors && self.output == OutputFormat::Table {
-            self.write(tone.paint(&printable(text), true).as_bytes())
+            self.write(style.paint(&printable(text), true).as_bytes())
         } else {
             self.text(text)
         }
@@ -270,9 +270,9 @@ pub fn print_notice(text: &str) {
     to_stderr(TextStyle::Notice, text);
 }
 
-fn to_stderr(tone: TextStyle, text: &str) {
+fn to_stderr(style: TextStyle, text: &str) {
     let mut stderr = std::io::stderr();
-    let name = if has_colors(&stderr) { tone.paint("zkctl:", true) } else { "zkctl:".to_owned() };
+    let name = if has_colors(&stderr) { style.paint("zkctl:", true) } else { "zkctl:".to_owned() };
     // If printing fails, there is nowhere to report that.
     let _ = stderr.write_all(format!("{name} {}\n", printable_multiline(text)).as_bytes());
 }
@@ -327,7 +327,7 @@ fn format_table(columns: &[&str], rows: &[Vec<Value>], colors: bool) -> String {
     for (number, cells) in lines.iter().enumerate() {
         let mut line = String::new();
         for (index, text) in cells.iter().enumerate() {
-            let tone = if !colors {
+            let style = if !colors {
                 TextStyle::Plain
             } else if number == 0 {
                 TextStyle::Heading
@@ -335,7 +335,7 @@ fn format_table(columns: &[&str], rows: &[Vec<Value>], colors: bool) -> String {
                 TextStyle::for_cell(columns[index], text)
             };
             let padding = " ".repeat(widths[index] - width(text));
-            let text = tone.paint(text, true);
+            let text = style.paint(text, true);
             if is_numeric[index] {
                 line.push_str(&padding);
                 line.push_str(&text);

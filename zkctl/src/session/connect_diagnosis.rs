@@ -40,8 +40,8 @@ fn ask_each(servers: &[String], limit: Duration) -> Vec<WordResponse> {
     })
 }
 
-fn has_no_quorum(answer: &WordResponse) -> bool {
-    match answer {
+fn has_no_quorum(response: &WordResponse) -> bool {
+    match response {
         WordResponse::NotServing => true,
         WordResponse::Text(text) => ServerStatus::parse(text).mode == Some(ServerMode::ReadOnly),
         WordResponse::Forbidden | WordResponse::Unreachable(_) => false,
@@ -62,16 +62,16 @@ pub fn quorum_is_lost(servers: &[String], limit: Duration) -> bool {
 }
 
 fn is_lost_now(servers: &[String], limit: Duration) -> bool {
-    let answers = ask_each(servers, limit);
-    let is_serving = |answer: &WordResponse| {
-        !matches!(answer, WordResponse::Unreachable(_)) && !has_no_quorum(answer)
+    let responses = ask_each(servers, limit);
+    let is_serving = |response: &WordResponse| {
+        !matches!(response, WordResponse::Unreachable(_)) && !has_no_quorum(response)
     };
-    answers.iter().any(has_no_quorum) && !answers.iter().any(is_serving)
+    responses.iter().any(has_no_quorum) && !responses.iter().any(is_serving)
 }
 
-fn reason(answer: &WordResponse) -> String {
-    match answer {
-        answer if has_no_quorum(answer) => "is running but has no quorum".to_owned(),
+fn reason(response: &WordResponse) -> String {
+    match response {
+        response if has_no_quorum(response) => "is running but has no quorum".to_owned(),
         WordResponse::Text(text) if ServerStatus::parse(text).is_disk_full => {
             format!("is running, but {DISK_IS_FULL}")
         }
@@ -84,9 +84,11 @@ fn reason(answer: &WordResponse) -> String {
 
 /// Explains in one line why each server is not accepting sessions.
 pub fn reasons(servers: &[String], limit: Duration) -> String {
-    let answers = ask_each(servers, limit);
-    let reasons =
-        servers.iter().zip(&answers).map(|(server, answer)| format!("{server} {}", reason(answer)));
+    let responses = ask_each(servers, limit);
+    let reasons = servers
+        .iter()
+        .zip(&responses)
+        .map(|(server, response)| format!("{server} {}", reason(response)));
     reasons.collect::<Vec<_>>().join("; ")
 }
 
@@ -97,7 +99,7 @@ mod tests {
     #[test]
     fn each_state_has_its_words() {
         let text = |text: &str| WordResponse::Text(text.to_owned());
-        for (answer, words) in [
+        for (response, words) in [
             (WordResponse::NotServing, "is running but has no quorum"),
             (text("Zxid: 0x1\nMode: read-only\n"), "is running but has no quorum"),
             (text("Mode: standalone\nDisk: full\n"), "the disk is full: writes and new sessions"),
@@ -108,7 +110,7 @@ mod tests {
                 "was not reached (refused)",
             ),
         ] {
-            assert!(reason(&answer).contains(words), "{answer:?}: {}", reason(&answer));
+            assert!(reason(&response).contains(words), "{response:?}: {}", reason(&response));
         }
     }
 }

@@ -33,8 +33,11 @@ impl<'a> RequestDetails<'a> {
     }
 
     /// Describes a request that carries znode data.
-    pub fn with_data(verb: &'a str, path: &'a str, data: Option<&[u8]>) -> RequestDetails<'a> {
-        RequestDetails { bytes: data.map_or(0, <[u8]>::len), ..RequestDetails::new(verb, path) }
+    pub fn with_data(operation: &'a str, path: &'a str, data: Option<&[u8]>) -> RequestDetails<'a> {
+        RequestDetails {
+            bytes: data.map_or(0, <[u8]>::len),
+            ..RequestDetails::new(operation, path)
+        }
     }
 }
 

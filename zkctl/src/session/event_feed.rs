@@ -32,8 +32,8 @@ pub struct EventFeed {
 impl Default for EventFeed {
     fn default() -> EventFeed {
         let (sender, events) = channel();
-        let tap: Arc<Mutex<Option<EventHandler>>> = Arc::default();
-        let shared_handler = Arc::clone(&tap);
+        let handler: Arc<Mutex<Option<EventHandler>>> = Arc::default();
+        let shared_handler = Arc::clone(&handler);
         let watcher = Watcher::new(move |event| {
             let mut handler = shared_handler.lock().expect("event handlers do not panic");
             match (event, &mut *handler) {
@@ -46,7 +46,7 @@ impl Default for EventFeed {
                 }
             }
         });
-        EventFeed { watcher, events, handler: tap, disconnected_since: Cell::new(None) }
+        EventFeed { watcher, events, handler, disconnected_since: Cell::new(None) }
     }
 }
 

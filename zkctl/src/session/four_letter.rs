@@ -18,7 +18,7 @@ use zkclient::transport::BlockingStream;
 use crate::session::secure;
 
 /// The maximum response size. `cons` and `dump` produce a lot of output on a busy server.
-const ANSWER_BYTES_MAX: u64 = 256 << 20;
+const RESPONSE_BYTES_MAX: u64 = 256 << 20;
 
 /// All four-letter words that servers support.
 pub const WORDS: [&str; 19] = [
@@ -131,7 +131,7 @@ fn exchange(
     let mut stream = open(server, security, timeout)?;
     stream.write_all(word.as_bytes())?;
     let mut bytes = Vec::new();
-    stream.take(ANSWER_BYTES_MAX).read_to_end(&mut bytes)?;
+    stream.take(RESPONSE_BYTES_MAX).read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 

@@ -62,8 +62,8 @@ impl CopyOptions {
 }
 
 /// Prints how many znodes a copy has written and skipped.
-pub fn print_counts(ctx: &mut CommandContext<'_>, counts: WriteSummary) -> Result<()> {
-    let fields = [("written", counts.written), ("skipped", counts.skipped)];
+pub fn print_summary(ctx: &mut CommandContext<'_>, summary: WriteSummary) -> Result<()> {
+    let fields = [("written", summary.written), ("skipped", summary.skipped)];
     ctx.printer
         .record(fields.into_iter().map(|(name, count)| (name.to_owned(), json!(count))).collect())
 }

@@ -102,7 +102,7 @@ pub struct SubtreeWriter<'a> {
     overflowed: Vec<String>,
     /// The znodes that get their final ACL at the end.
     deferred_acls: Vec<(String, Vec<Acl>)>,
-    counts: WriteSummary,
+    summary: WriteSummary,
 }
 
 impl<'a> SubtreeWriter<'a> {
@@ -128,7 +128,7 @@ impl<'a> SubtreeWriter<'a> {
             has_login: None,
             overflowed: Vec::new(),
             deferred_acls: Vec::new(),
-            counts: WriteSummary::default(),
+            summary: WriteSummary::default(),
         }
     }
 
@@ -195,10 +195,10 @@ impl<'a> SubtreeWriter<'a> {
             self.set_acls(acls.iter().map(|(path, acl)| (path.as_str(), acl.as_slice())))
         });
 
-        match (written.and(acls_set), self.counts.written) {
-            (Ok(()), _) if std::ptr::eq(self.conn, self.caller) => Ok(self.counts),
+        match (written.and(acls_set), self.summary.written) {
+            (Ok(()), _) if std::ptr::eq(self.conn, self.caller) => Ok(self.summary),
             // Make the writes visible to the caller's session, which may use a different server.
-            (Ok(()), _) => self.caller.sync("/").map(|()| self.counts),
+            (Ok(()), _) => self.caller.sync("/").map(|()| self.summary),
             (Err(failure), 0) => Err(failure),
             (Err(failure), count) => Err(CommandFailure {
                 message: format!("{failure} ({count} znodes were written)"),
@@ -216,7 +216,7 @@ impl<'a> SubtreeWriter<'a> {
         }
         let message = "versions that have overflowed cannot be restored, and start again at 0";
         counters::warn_about_paths(std::mem::take(&mut self.overflowed), message, "");
-        self.counts.has_low_counter = self.counters.raise_low_counters(self.conn)?;
+        self.summary.has_low_counter = self.counters.raise_low_counters(self.conn)?;
         Ok(())
     }
 
@@ -237,12 +237,12 @@ impl<'a> SubtreeWriter<'a> {
             OnExistingZnode::Refuse if has_other_data || has_other_acl => {
                 return Err(already_exists("/"));
             }
-            OnExistingZnode::Skip => self.counts.skipped += 1,
+            OnExistingZnode::Skip => self.summary.skipped += 1,
             _ => {
                 if self.overwrite("/", node)? {
                     self.deferred_acls.push(("/".to_owned(), node.acl.clone()));
                 }
-                self.counts.written += 1;
+                self.summary.written += 1;
             }
         }
         Ok(true)
@@ -302,7 +302,7 @@ impl<'a> SubtreeWriter<'a> {
         if needs_acl {
             self.deferred_acls.push((entry.path.clone(), entry.node.acl.clone()));
         }
-        self.counts.written += 1;
+        self.summary.written += 1;
     }
 
     /// Returns the ACL change for each znode in `batch`, or `None` for a znode that does not exist.
@@ -364,8 +364,8 @@ impl<'a> SubtreeWriter<'a> {
                 _ => return Ok(false),
             }
         }
-        self.counts.written += writes.len() as u64;
-        self.counts.skipped += (batch.len() - writes.len()) as u64;
+        self.summary.written += writes.len() as u64;
+        self.summary.skipped += (batch.len() - writes.len()) as u64;
 
         let mut immediate_acls = Vec::new();
         for (entry, change) in batch.iter().zip(changes) {
@@ -403,7 +403,7 @@ impl<'a> SubtreeWriter<'a> {
             }
             Err(_) if self.existing == OnExistingZnode::Refuse => return Err(already_exists(path)),
             Err(_) if self.existing == OnExistingZnode::Skip => {
-                self.counts.skipped += 1;
+                self.summary.skipped += 1;
                 return Ok(());
             }
             Err(_) => self.overwrite(path, node)?,

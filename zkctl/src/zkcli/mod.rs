@@ -158,8 +158,8 @@ pub struct ZkcliInvocation {
 }
 
 /// Runs zkCli mode. If the last command fails, the returned failure carries its exit code.
-pub fn run(call: ZkcliInvocation, out: &mut dyn Write) -> Result<()> {
-    let ZkcliInvocation { target, words } = call;
+pub fn run(invocation: ZkcliInvocation, out: &mut dyn Write) -> Result<()> {
+    let ZkcliInvocation { target, words } = invocation;
     let is_terminal = std::io::stdout().is_terminal();
     let mut filtered = EscapingWriter(out);
     let out: &mut dyn Write = if is_terminal { &mut filtered } else { filtered.0 };
@@ -288,13 +288,13 @@ impl ZkcliShell<'_> {
         };
         self.code = match result {
             Ok(()) => 0,
-            Err(stop) if stop.code == exit::PIPE => {
+            Err(error) if error.code == exit::PIPE => {
                 return Err(CommandFailure::new(exit::PIPE, ""));
             }
-            Err(stop) => {
+            Err(error) => {
                 self.out.flush()?;
-                eprintln!("{}", stop.message);
-                stop.code
+                eprintln!("{}", error.message);
+                error.code
             }
         };
         self.out.flush()?;

@@ -32,7 +32,7 @@ pub trait RequestSource {
     fn queue_next(
         &mut self,
         index: usize,
-        link: &mut BenchConnection,
+        connection: &mut BenchConnection,
         intended_ns: u64,
         now_ns: u64,
     ) -> bool;
@@ -103,11 +103,11 @@ impl RunResults {
 }
 
 struct RunState<'a> {
-    links: &'a mut [BenchConnection],
-    load: &'a mut dyn RequestSource,
-    pace: RunSchedule,
+    connections: &'a mut [BenchConnection],
+    workload: &'a mut dyn RequestSource,
+    schedule: RunSchedule,
     start: Instant,
-    outcome: RunResults,
+    results: RunResults,
     /// The number of requests sent so far, which is also an open loop's position in its schedule.
     sent: u64,
     /// Whether the workload has run out of requests.
@@ -120,36 +120,36 @@ struct RunState<'a> {
 ///
 /// After each read, `on_replies` is called with the number of replies received.
 pub fn run(
-    links: &mut [BenchConnection],
-    load: &mut dyn RequestSource,
-    pace: RunSchedule,
+    connections: &mut [BenchConnection],
+    workload: &mut dyn RequestSource,
+    schedule: RunSchedule,
     classes: usize,
     stop: &AtomicBool,
     mut on_replies: impl FnMut(u64),
 ) -> std::io::Result<RunResults> {
     let mut poll = Poll::new()?;
     let mut events = Events::with_capacity(1024);
-    for (index, link) in links.iter_mut().enumerate() {
+    for (index, connection) in connections.iter_mut().enumerate() {
         let interest = Interest::READABLE | Interest::WRITABLE;
-        poll.registry().register(&mut link.stream, Token(index), interest)?;
-        link.sent_ns = 0;
+        poll.registry().register(&mut connection.stream, Token(index), interest)?;
+        connection.sent_ns = 0;
     }
 
     let start = Instant::now();
-    let outcome = RunResults::new(classes);
+    let results = RunResults::new(classes);
     let mut run = RunState {
-        links,
-        load,
-        pace,
+        connections,
+        workload,
+        schedule,
         start,
-        outcome,
+        results,
         sent: 0,
         is_exhausted: false,
         read_buffer: vec![0; READ_BUFFER_BYTES],
     };
-    let end = pace.measured.map(|measured| pace.warmup + measured);
+    let end = schedule.measured.map(|measured| schedule.warmup + measured);
     let mut replies: Vec<CompletedRequest> = Vec::new();
-    for index in 0..run.links.len() {
+    for index in 0..run.connections.len() {
         run.refill(index);
     }
 
@@ -166,22 +166,22 @@ pub fn run(
                 on_replies(replies.len() as u64);
             }
             if event.is_writable() {
-                run.links[index].flush();
+                run.connections[index].flush();
             }
             run.refill(index);
         }
         run.send_due();
         let now_ns = run.now_ns();
-        for link in run.links.iter_mut() {
-            link.ping_if_due(now_ns);
+        for connection in run.connections.iter_mut() {
+            connection.ping_if_due(now_ns);
         }
     }
 
     run.finish(&mut poll, &mut events, stop)?;
-    for link in run.links.iter_mut() {
-        poll.registry().deregister(&mut link.stream)?;
+    for connection in run.connections.iter_mut() {
+        poll.registry().deregister(&mut connection.stream)?;
     }
-    Ok(run.outcome)
+    Ok(run.results)
 }
 
 impl RunState<'_> {
@@ -191,17 +191,17 @@ impl RunState<'_> {
 
     /// Returns `true` once no more replies can arrive.
     fn is_finished(&self) -> bool {
-        let idle = |link: &BenchConnection| {
-            link.error.is_some() || (self.is_exhausted && link.pending.is_empty())
+        let idle = |connection: &BenchConnection| {
+            connection.error.is_some() || (self.is_exhausted && connection.pending.is_empty())
         };
-        self.links.iter().all(idle)
+        self.connections.iter().all(idle)
     }
 
     /// Returns how long the loop can sleep without missing a scheduled request or the end of the
     /// run.
     fn poll_timeout(&self, now: Duration, end: Option<Duration>) -> Duration {
         let to_end = end.map_or(SLEEP_MAX, |end| end.saturating_sub(now)).min(SLEEP_MAX);
-        let Some(rate) = self.pace.rate else { return to_end };
+        let Some(rate) = self.schedule.rate else { return to_end };
         if self.is_exhausted {
             return to_end;
         }
@@ -212,20 +212,20 @@ impl RunState<'_> {
 
     /// Returns the length of the run including the warm-up, or `None` if it has no time limit.
     fn end_ns(&self) -> Option<u64> {
-        self.pace.measured.map(|measured| (self.pace.warmup + measured).as_nanos() as u64)
+        self.schedule.measured.map(|measured| (self.schedule.warmup + measured).as_nanos() as u64)
     }
 
     /// Sends requests until the connection reaches its maximum depth. Does nothing in an open loop.
     fn refill(&mut self, index: usize) {
-        if self.pace.rate.is_some() || self.is_exhausted {
+        if self.schedule.rate.is_some() || self.is_exhausted {
             return;
         }
 
-        let link = &mut self.links[index];
+        let connection = &mut self.connections[index];
         let mut has_queued = false;
-        while link.error.is_none() && link.pending.len() < self.pace.depth {
+        while connection.error.is_none() && connection.pending.len() < self.schedule.depth {
             let now_ns = self.start.elapsed().as_nanos() as u64;
-            if !self.load.queue_next(index, link, now_ns, now_ns) {
+            if !self.workload.queue_next(index, connection, now_ns, now_ns) {
                 self.is_exhausted = true;
                 break;
             }
@@ -233,60 +233,61 @@ impl RunState<'_> {
             has_queued = true;
         }
         if has_queued {
-            link.flush();
+            connection.flush();
         }
     }
 
     /// Sends the requests that are due, skipping connections that have reached their maximum depth.
     /// Does nothing in a closed loop.
     fn send_due(&mut self) {
-        let Some(rate) = self.pace.rate else { return };
+        let Some(rate) = self.schedule.rate else { return };
         let now_ns = self.now_ns();
         let due = match self.end_ns() {
             Some(end_ns) if end_ns <= now_ns => (end_ns as f64 / 1e9 * rate) as u64,
             _ => (now_ns as f64 / 1e9 * rate) as u64 + 1,
         };
 
-        let mut busy_links = 0;
+        let mut busy_connections = 0;
         let mut queued = 0;
-        while self.sent < due && !self.is_exhausted && busy_links < self.links.len() {
-            let index = ((self.sent + busy_links as u64) % self.links.len() as u64) as usize;
-            let link = &mut self.links[index];
-            if link.error.is_some() || link.pending.len() >= self.pace.depth {
-                busy_links += 1;
+        while self.sent < due && !self.is_exhausted && busy_connections < self.connections.len() {
+            let index =
+                ((self.sent + busy_connections as u64) % self.connections.len() as u64) as usize;
+            let connection = &mut self.connections[index];
+            if connection.error.is_some() || connection.pending.len() >= self.schedule.depth {
+                busy_connections += 1;
                 continue;
             }
             let intended_ns = (self.sent as f64 / rate * 1e9) as u64;
-            if !self.load.queue_next(index, link, intended_ns, now_ns) {
+            if !self.workload.queue_next(index, connection, intended_ns, now_ns) {
                 self.is_exhausted = true;
                 break;
             }
             self.sent += 1;
-            busy_links = 0;
+            busy_connections = 0;
             queued += 1;
         }
 
         if queued > 0 {
-            for link in self.links.iter_mut() {
-                link.flush();
+            for connection in self.connections.iter_mut() {
+                connection.flush();
             }
         }
     }
 
     fn receive(&mut self, index: usize, replies: &mut Vec<CompletedRequest>) {
         replies.clear();
-        let was_alive = self.links[index].error.is_none();
-        self.links[index].receive(&mut self.read_buffer, replies);
+        let was_alive = self.connections[index].error.is_none();
+        self.connections[index].receive(&mut self.read_buffer, replies);
 
         let now_ns = self.now_ns();
-        let from_ns = self.pace.warmup.as_nanos() as u64;
+        let from_ns = self.schedule.warmup.as_nanos() as u64;
         let to_ns = self.end_ns().unwrap_or(u64::MAX);
         for reply in replies.iter() {
-            if !self.load.is_success(reply.code) {
-                *self.outcome.errors.entry(reply.code.to_string()).or_default() += 1;
+            if !self.workload.is_success(reply.code) {
+                *self.results.errors.entry(reply.code.to_string()).or_default() += 1;
                 continue;
             }
-            let class = &mut self.outcome.classes[reply.sent.class];
+            let class = &mut self.results.classes[reply.sent.class];
             // A request that was due during the warm-up counts if its reply arrives after the
             // warm-up.
             if now_ns >= from_ns && reply.sent.intended_ns < to_ns {
@@ -297,10 +298,10 @@ impl RunState<'_> {
             }
         }
 
-        if was_alive && let Some(fault) = &self.links[index].error {
+        if was_alive && let Some(fault) = &self.connections[index].error {
             // The outstanding requests are lost with the connection.
-            let lost = self.links[index].pending.len().max(1) as u64;
-            *self.outcome.errors.entry(fault.clone()).or_default() += lost;
+            let lost = self.connections[index].pending.len().max(1) as u64;
+            *self.results.errors.entry(fault.clone()).or_default() += lost;
         }
     }
 
@@ -318,23 +319,23 @@ impl RunState<'_> {
         }
         self.is_exhausted = true;
 
-        let measured = elapsed.saturating_sub(self.pace.warmup);
-        self.outcome.seconds =
-            self.pace.measured.map_or(measured, |limit| measured.min(limit)).as_secs_f64();
-        if let Some(rate) = self.pace.rate {
+        let measured = elapsed.saturating_sub(self.schedule.warmup);
+        self.results.seconds =
+            self.schedule.measured.map_or(measured, |limit| measured.min(limit)).as_secs_f64();
+        if let Some(rate) = self.schedule.rate {
             let end_ns = (elapsed.as_nanos() as u64).min(self.end_ns().unwrap_or(u64::MAX));
             let due = (end_ns as f64 / 1e9 * rate) as u64;
-            self.outcome.unsent = due.saturating_sub(self.sent);
+            self.results.unsent = due.saturating_sub(self.sent);
         }
 
-        let deadline = Instant::now() + self.pace.drain_timeout;
+        let deadline = Instant::now() + self.schedule.drain_timeout;
         let mut replies = Vec::new();
         while !self.is_finished() && Instant::now() < deadline && !stop.load(Ordering::Relaxed) {
             poll.poll(events, Some(SLEEP_MAX))?;
             for event in events.iter() {
                 let Token(index) = event.token();
                 self.receive(index, &mut replies);
-                self.links[index].flush();
+                self.connections[index].flush();
             }
         }
         if stop.load(Ordering::Relaxed) {
@@ -342,17 +343,17 @@ impl RunState<'_> {
         }
 
         let unanswered: usize = self
-            .links
+            .connections
             .iter()
-            .filter(|link| link.error.is_none())
-            .map(|link| link.pending.len())
+            .filter(|connection| connection.error.is_none())
+            .map(|connection| connection.pending.len())
             .sum();
         if unanswered > 0 {
             let message = format!(
                 "still no reply {} s after the run ended",
-                self.pace.drain_timeout.as_secs()
+                self.schedule.drain_timeout.as_secs()
             );
-            *self.outcome.errors.entry(message).or_default() += unanswered as u64;
+            *self.results.errors.entry(message).or_default() += unanswered as u64;
         }
         Ok(())
     }

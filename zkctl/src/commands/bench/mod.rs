@@ -149,12 +149,12 @@ const CLASSES: [&str; 3] = ["read", "write", "create"];
 
 fn open_connections(ctx: &CommandContext<'_>, count: usize) -> Result<Vec<BenchConnection>> {
     let mut servers = addresses(&ctx.target.servers)?;
-    let mut links = Vec::with_capacity(count);
-    while links.len() < count {
+    let mut connections = Vec::with_capacity(count);
+    while connections.len() < count {
         ctx.check_interrupt()?;
-        let index = links.len() % servers.len();
+        let index = connections.len() % servers.len();
         match BenchConnection::open(&servers[index], &ctx.target) {
-            Ok(link) => links.push(link),
+            Ok(connection) => connections.push(connection),
             // Spread this server's share of the connections across the other servers.
             Err(error) if servers.len() > 1 => {
                 eprintln!("zkctl: bench {}: {error}; skipping this server", servers.remove(index));
@@ -164,13 +164,13 @@ fn open_connections(ctx: &CommandContext<'_>, count: usize) -> Result<Vec<BenchC
                     "bench {}: cannot open connection {} of {count}: {error}; reduce -n, or \
                      choose another server with -s",
                     servers[index],
-                    links.len() + 1
+                    connections.len() + 1
                 );
                 return Err(CommandFailure::new(exit::UNREACHABLE, message));
             }
         }
     }
-    Ok(links)
+    Ok(connections)
 }
 
 fn io_failure(error: std::io::Error) -> CommandFailure {
@@ -180,22 +180,23 @@ fn io_failure(error: std::io::Error) -> CommandFailure {
 /// Creates or deletes the benchmark's znodes as fast as possible.
 fn run_bulk(
     ctx: &CommandContext<'_>,
-    links: &mut [BenchConnection],
-    load: &mut BulkWorkload<'_>,
+    connections: &mut [BenchConnection],
+    workload: &mut BulkWorkload<'_>,
     phase: &'static str,
     stop: &AtomicBool,
 ) -> Result<()> {
-    let progress = ProgressIndicator::start(ctx.shows_progress(), phase, load.total());
-    let pace = RunSchedule {
+    let progress = ProgressIndicator::start(ctx.shows_progress(), phase, workload.total());
+    let schedule = RunSchedule {
         depth: BULK_DEPTH,
         rate: None,
         warmup: Duration::ZERO,
         measured: None,
         drain_timeout: Duration::ZERO,
     };
-    let outcome = engine::run(links, load, pace, 1, stop, |count| progress.add(count));
-    let outcome = outcome.map_err(io_failure)?;
-    match outcome.errors.first_key_value() {
+    let results =
+        engine::run(connections, workload, schedule, 1, stop, |count| progress.add(count));
+    let results = results.map_err(io_failure)?;
+    match results.errors.first_key_value() {
         None => Ok(()),
         Some((error, count)) => {
             let message = format!("bench: {count} requests failed while {phase}: {error}");
@@ -208,41 +209,42 @@ fn run_bulk(
 fn measure(
     ctx: &CommandContext<'_>,
     args: &BenchArgs,
-    links: &mut [BenchConnection],
-    mixes: &mut [MeasuredWorkload<'_>],
+    connections: &mut [BenchConnection],
+    workloads: &mut [MeasuredWorkload<'_>],
 ) -> Result<RunResults> {
-    let threads = mixes.len();
-    let links_per_thread = links.len().div_ceil(threads);
+    let threads = workloads.len();
+    let connections_per_thread = connections.len().div_ceil(threads);
     let closed = args.rate.is_none();
-    let pace = RunSchedule {
+    let schedule = RunSchedule {
         depth: args.depth.map_or(if closed { 1 } else { OPEN_LOOP_DEPTH }, |depth| depth as usize),
-        rate: args.rate.map(|rate| rate / links.chunks(links_per_thread).len() as f64),
+        rate: args.rate.map(|rate| rate / connections.chunks(connections_per_thread).len() as f64),
         warmup: Duration::from_secs_f64(args.warmup.clamp(0.0, 3600.0)),
         measured: Some(Duration::from_secs_f64(args.seconds)),
         drain_timeout: Duration::from_millis(ctx.target.call_timeout_ms),
     };
 
     let stop = &*ctx.stop;
-    let run = |links: &mut [BenchConnection], mix: &mut MeasuredWorkload<'_>| {
-        engine::run(links, mix, pace, CLASSES.len(), stop, |_| ())
+    let run = |connections: &mut [BenchConnection], workload: &mut MeasuredWorkload<'_>| {
+        engine::run(connections, workload, schedule, CLASSES.len(), stop, |_| ())
     };
-    let outcomes: Vec<std::io::Result<RunResults>> = std::thread::scope(|scope| {
-        let pairs = links.chunks_mut(links_per_thread).zip(mixes);
-        let handles: Vec<_> =
-            pairs.map(|(links, mix)| scope.spawn(move || run(links, mix))).collect();
+    let thread_results: Vec<std::io::Result<RunResults>> = std::thread::scope(|scope| {
+        let pairs = connections.chunks_mut(connections_per_thread).zip(workloads);
+        let handles: Vec<_> = pairs
+            .map(|(connections, workload)| scope.spawn(move || run(connections, workload)))
+            .collect();
         let join = |handle: std::thread::ScopedJoinHandle<'_, _>| match handle.join() {
-            Ok(outcome) => outcome,
+            Ok(results) => results,
             Err(panic) => std::panic::resume_unwind(panic),
         };
         handles.into_iter().map(join).collect()
     });
 
     let mut sum: Option<RunResults> = None;
-    for outcome in outcomes {
-        let outcome = outcome.map_err(io_failure)?;
+    for results in thread_results {
+        let results = results.map_err(io_failure)?;
         match &mut sum {
-            None => sum = Some(outcome),
-            Some(sum) => sum.merge(&outcome),
+            None => sum = Some(results),
+            Some(sum) => sum.merge(&results),
         }
     }
     Ok(sum.expect("at least one thread has run"))
@@ -259,29 +261,29 @@ pub fn bench(ctx: &mut CommandContext<'_>, args: &BenchArgs) -> Result<()> {
         Mode::Persistent,
     )?;
 
-    let names = BenchPaths::new(&format!("{}{root}", conn.chroot()));
-    let mut mixes = Vec::new();
-    let measured = prepare_and_measure(ctx, args, &names, &mut mixes);
+    let bench_paths = BenchPaths::new(&format!("{}{root}", conn.chroot()));
+    let mut workloads = Vec::new();
+    let measured = prepare_and_measure(ctx, args, &bench_paths, &mut workloads);
 
     // Clean up even after a failure.
-    let created: Vec<(usize, u64)> = mixes.iter().flat_map(MeasuredWorkload::created).collect();
+    let created: Vec<(usize, u64)> = workloads.iter().flat_map(MeasuredWorkload::created).collect();
     let never_stop = AtomicBool::new(false);
-    let cleaned = open_for_cleanup(ctx).and_then(|mut links| {
-        let mut load = BulkWorkload::delete(&names, args.prepared_znodes(), created);
-        let result = run_bulk(ctx, &mut links, &mut load, "cleaning up", &never_stop);
-        for link in links {
-            link.close();
+    let cleaned = open_for_cleanup(ctx).and_then(|mut connections| {
+        let mut workload = BulkWorkload::delete(&bench_paths, args.prepared_znodes(), created);
+        let result = run_bulk(ctx, &mut connections, &mut workload, "cleaning up", &never_stop);
+        for connection in connections {
+            connection.close();
         }
         result
     });
     let removed = cleaned.and_then(|()| conn.delete(&root, -1));
 
-    let outcome = measured?;
+    let results = measured?;
     removed.map_err(|failure| {
         let message = format!("bench: cannot delete {root}: {failure}; remove it with zkctl rm -R");
         CommandFailure { message, ..failure }
     })?;
-    report(ctx, args, &outcome)?;
+    report(ctx, args, &results)?;
     ctx.check_interrupt()
 }
 
@@ -292,7 +294,7 @@ fn open_for_cleanup(ctx: &CommandContext<'_>) -> Result<Vec<BenchConnection>> {
     let mut last_error = None;
     for server in &servers {
         match BenchConnection::open(server, &ctx.target) {
-            Ok(link) => return Ok(vec![link]),
+            Ok(connection) => return Ok(vec![connection]),
             Err(error) => last_error = Some(error),
         }
     }
@@ -317,26 +319,26 @@ impl BenchArgs {
 fn prepare_and_measure<'a>(
     ctx: &CommandContext<'_>,
     args: &BenchArgs,
-    names: &'a BenchPaths,
-    mixes: &mut Vec<MeasuredWorkload<'a>>,
+    bench_paths: &'a BenchPaths,
+    workloads: &mut Vec<MeasuredWorkload<'a>>,
 ) -> Result<RunResults> {
     let count = args.connections as usize;
-    let mut links = open_connections(ctx, count)?;
+    let mut connections = open_connections(ctx, count)?;
 
     let data = vec![b'x'; args.bytes as usize];
-    let mut load = BulkWorkload::create(names, args.prepared_znodes(), &data);
-    run_bulk(ctx, &mut links, &mut load, "preparing", &ctx.stop)?;
+    let mut workload = BulkWorkload::create(bench_paths, args.prepared_znodes(), &data);
+    run_bulk(ctx, &mut connections, &mut workload, "preparing", &ctx.stop)?;
     ctx.check_interrupt()?;
 
     let threads = (args.threads as usize).min(count);
-    let links_per_thread = count.div_ceil(threads);
-    for (thread, links) in links.chunks(links_per_thread).enumerate() {
-        let first = thread * links_per_thread;
+    let connections_per_thread = count.div_ceil(threads);
+    for (thread, connections) in connections.chunks(connections_per_thread).enumerate() {
+        let first = thread * connections_per_thread;
         let creates = args.kind == WorkloadKind::Create;
         let znodes = args.prepared_znodes();
-        mixes.push(MeasuredWorkload::new(
-            names,
-            first..first + links.len(),
+        workloads.push(MeasuredWorkload::new(
+            bench_paths,
+            first..first + connections.len(),
             znodes,
             args.reads_percent(),
             creates,
@@ -344,22 +346,22 @@ fn prepare_and_measure<'a>(
         ));
     }
 
-    let outcome = measure(ctx, args, &mut links, mixes)?;
-    for link in links {
-        link.close();
+    let results = measure(ctx, args, &mut connections, workloads)?;
+    for connection in connections {
+        connection.close();
     }
-    Ok(outcome)
+    Ok(results)
 }
 
-fn report(ctx: &mut CommandContext<'_>, args: &BenchArgs, outcome: &RunResults) -> Result<()> {
+fn report(ctx: &mut CommandContext<'_>, args: &BenchArgs, results: &RunResults) -> Result<()> {
     let us = |ns: u64| json!((ns as f64 / 100.0).round() / 10.0);
     let mut rows = Vec::new();
-    for (name, class) in CLASSES.iter().zip(&outcome.classes) {
+    for (name, class) in CLASSES.iter().zip(&results.classes) {
         let latency = &class.latency;
         if latency.is_empty() && class.answered == 0 {
             continue;
         }
-        let rate = class.answered as f64 / outcome.seconds.max(1e-9);
+        let rate = class.answered as f64 / results.seconds.max(1e-9);
         rows.push(vec![
             json!(name),
             json!(class.answered),
@@ -384,27 +386,27 @@ fn report(ctx: &mut CommandContext<'_>, args: &BenchArgs, outcome: &RunResults) 
             "depth": args.depth,
             "rate": args.rate,
             "bytes": args.bytes,
-            "seconds": outcome.seconds,
+            "seconds": results.seconds,
             "results": rows.into_iter().map(object).collect::<Vec<_>>(),
-            "errors": outcome.errors,
-            "unsent": outcome.unsent,
+            "errors": results.errors,
+            "unsent": results.unsent,
         });
         ctx.printer.value(&value)?;
     } else {
         ctx.printer.rows(&columns, rows)?;
     }
 
-    if outcome.unsent > 0 {
+    if results.unsent > 0 {
         eprintln!(
             "zkctl: bench: {} scheduled requests were not sent: the servers cannot keep up \
              with this rate at this depth",
-            outcome.unsent
+            results.unsent
         );
     }
-    if outcome.errors.is_empty() {
+    if results.errors.is_empty() {
         return Ok(());
     }
     let errors: Vec<String> =
-        outcome.errors.iter().map(|(error, count)| format!("{count} x {error}")).collect();
+        results.errors.iter().map(|(error, count)| format!("{count} x {error}")).collect();
     Err(CommandFailure::new(exit::FAILED, format!("bench: {}", errors.join("; "))))
 }

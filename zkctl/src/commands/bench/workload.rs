@@ -29,9 +29,9 @@ impl BenchPaths {
         format!("{}/z{number}", self.root)
     }
 
-    /// Returns the path of a znode that connection `link` creates during the measurement.
-    fn created(&self, link: usize, number: u64) -> String {
-        format!("{}/c{link}-{number}", self.root)
+    /// Returns the path of a znode that connection `connection` creates during the measurement.
+    fn created(&self, connection: usize, number: u64) -> String {
+        format!("{}/c{connection}-{number}", self.root)
     }
 }
 
@@ -50,8 +50,8 @@ impl XorShiftRng {
 
 /// The workload that one thread sends during the measurement.
 pub struct MeasuredWorkload<'a> {
-    names: &'a BenchPaths,
-    links: Range<usize>,
+    bench_paths: &'a BenchPaths,
+    connections: Range<usize>,
     /// The paths of the prepared znodes, formatted in advance to keep each request cheap.
     paths: Vec<String>,
     reads_percent: u32,
@@ -62,30 +62,30 @@ pub struct MeasuredWorkload<'a> {
 }
 
 impl<'a> MeasuredWorkload<'a> {
-    /// Creates the workload for the connections whose indices are in `links`.
+    /// Creates the workload for the connections whose indices are in `connections`.
     pub fn new(
-        names: &'a BenchPaths,
-        links: Range<usize>,
+        bench_paths: &'a BenchPaths,
+        connections: Range<usize>,
         znodes: u64,
         reads_percent: u32,
         creates: bool,
         data: &[u8],
     ) -> MeasuredWorkload<'a> {
         MeasuredWorkload {
-            names,
-            paths: (0..znodes).map(|number| names.prepared(number)).collect(),
+            bench_paths,
+            paths: (0..znodes).map(|number| bench_paths.prepared(number)).collect(),
             reads_percent,
-            counts: creates.then(|| vec![0; links.len()]),
+            counts: creates.then(|| vec![0; connections.len()]),
             data: data.to_vec(),
-            random: XorShiftRng(0x9e37_79b9_7f4a_7c15 ^ (links.start as u64 + 1)),
-            links,
+            random: XorShiftRng(0x9e37_79b9_7f4a_7c15 ^ (connections.start as u64 + 1)),
+            connections,
         }
     }
 
     /// Returns each connection's index and the number of znodes that it may have created.
     pub fn created(&self) -> Vec<(usize, u64)> {
         match &self.counts {
-            Some(counts) => self.links.clone().zip(counts.iter().copied()).collect(),
+            Some(counts) => self.connections.clone().zip(counts.iter().copied()).collect(),
             None => Vec::new(),
         }
     }
@@ -95,16 +95,16 @@ impl RequestSource for MeasuredWorkload<'_> {
     fn queue_next(
         &mut self,
         index: usize,
-        link: &mut BenchConnection,
+        connection: &mut BenchConnection,
         intended_ns: u64,
         now_ns: u64,
     ) -> bool {
         if let Some(counts) = &mut self.counts {
-            let path = self.names.created(self.links.start + index, counts[index]);
+            let path = self.bench_paths.created(self.connections.start + index, counts[index]);
             counts[index] += 1;
             let data = &self.data;
-            let acl = &self.names.acl;
-            link.queue_request(Op::CREATE, CREATE, intended_ns, now_ns, |out| {
+            let acl = &self.bench_paths.acl;
+            connection.queue_request(Op::CREATE, CREATE, intended_ns, now_ns, |out| {
                 encode_create(out, &path, Some(data), acl, flags::PERSISTENT, None);
             });
             return true;
@@ -112,11 +112,11 @@ impl RequestSource for MeasuredWorkload<'_> {
 
         let path = &self.paths[self.random.below(self.paths.len() as u64) as usize];
         if self.random.below(100) < u64::from(self.reads_percent) {
-            link.queue_request(Op::GET_DATA, READ, intended_ns, now_ns, |out| {
+            connection.queue_request(Op::GET_DATA, READ, intended_ns, now_ns, |out| {
                 encode_path_watch(out, path, false);
             });
         } else {
-            link.queue_request(Op::SET_DATA, WRITE, intended_ns, now_ns, |out| {
+            connection.queue_request(Op::SET_DATA, WRITE, intended_ns, now_ns, |out| {
                 encode_set_data(out, path, Some(&self.data), -1);
             });
         }
@@ -130,7 +130,7 @@ impl RequestSource for MeasuredWorkload<'_> {
 
 /// A workload that creates or deletes all of the benchmark's znodes.
 pub struct BulkWorkload<'a> {
-    names: &'a BenchPaths,
+    bench_paths: &'a BenchPaths,
     /// The number of znodes created during setup.
     znodes: u64,
     /// Each connection's index and the number of znodes that it created during the measurement.
@@ -142,17 +142,17 @@ pub struct BulkWorkload<'a> {
 
 impl<'a> BulkWorkload<'a> {
     /// Returns the setup workload, which creates the znodes that are later read and written.
-    pub fn create(names: &'a BenchPaths, znodes: u64, data: &'a [u8]) -> BulkWorkload<'a> {
-        BulkWorkload { names, znodes, created: Vec::new(), data: Some(data), next: 0 }
+    pub fn create(bench_paths: &'a BenchPaths, znodes: u64, data: &'a [u8]) -> BulkWorkload<'a> {
+        BulkWorkload { bench_paths, znodes, created: Vec::new(), data: Some(data), next: 0 }
     }
 
     /// Returns the cleanup workload, which deletes the znodes from both setup and measurement.
     pub fn delete(
-        names: &'a BenchPaths,
+        bench_paths: &'a BenchPaths,
         znodes: u64,
         created: Vec<(usize, u64)>,
     ) -> BulkWorkload<'a> {
-        BulkWorkload { names, znodes, created, data: None, next: 0 }
+        BulkWorkload { bench_paths, znodes, created, data: None, next: 0 }
     }
 
     /// Returns the number of znodes to create or delete.
@@ -162,12 +162,12 @@ impl<'a> BulkWorkload<'a> {
 
     fn name(&self, mut number: u64) -> Option<String> {
         if number < self.znodes {
-            return Some(self.names.prepared(number));
+            return Some(self.bench_paths.prepared(number));
         }
         number -= self.znodes;
-        for (link, count) in &self.created {
+        for (connection, count) in &self.created {
             if number < *count {
-                return Some(self.names.created(*link, number));
+                return Some(self.bench_paths.created(*connection, number));
             }
             number -= count;
         }
@@ -179,17 +179,24 @@ impl RequestSource for BulkWorkload<'_> {
     fn queue_next(
         &mut self,
         _: usize,
-        link: &mut BenchConnection,
+        connection: &mut BenchConnection,
         intended_ns: u64,
         now_ns: u64,
     ) -> bool {
         let Some(path) = self.name(self.next) else { return false };
         self.next += 1;
         match self.data {
-            Some(data) => link.queue_request(Op::CREATE, 0, intended_ns, now_ns, |out| {
-                encode_create(out, &path, Some(data), &self.names.acl, flags::PERSISTENT, None);
+            Some(data) => connection.queue_request(Op::CREATE, 0, intended_ns, now_ns, |out| {
+                encode_create(
+                    out,
+                    &path,
+                    Some(data),
+                    &self.bench_paths.acl,
+                    flags::PERSISTENT,
+                    None,
+                );
             }),
-            None => link.queue_request(Op::DELETE, 0, intended_ns, now_ns, |out| {
+            None => connection.queue_request(Op::DELETE, 0, intended_ns, now_ns, |out| {
                 encode_path_int(out, &path, -1);
             }),
         }
@@ -210,11 +217,11 @@ mod tests {
 
     #[test]
     fn chores_name_everything_once() {
-        let names = BenchPaths::new("/r");
-        let load = BulkWorkload::delete(&names, 2, vec![(0, 1), (5, 2)]);
-        let all: Vec<String> = (0..load.total()).filter_map(|n| load.name(n)).collect();
+        let bench_paths = BenchPaths::new("/r");
+        let workload = BulkWorkload::delete(&bench_paths, 2, vec![(0, 1), (5, 2)]);
+        let all: Vec<String> = (0..workload.total()).filter_map(|n| workload.name(n)).collect();
         assert_eq!(all, ["/r/z0", "/r/z1", "/r/c0-0", "/r/c5-0", "/r/c5-1"]);
-        assert_eq!(load.name(5), None);
+        assert_eq!(workload.name(5), None);
     }
 
     #[test]

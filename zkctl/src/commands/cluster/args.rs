@@ -252,20 +252,20 @@ impl PortArgs {
         id: Option<i64>,
         is_plain: bool,
     ) -> Result<(Ensemble, i64)> {
-        let mut list = Ensemble::default();
+        let mut membership = Ensemble::default();
         for (id, host) in (1..).zip(hosts) {
             let server = self.server(host, is_plain)?;
-            if list.servers.values().any(|known| *known == server) {
+            if membership.servers.values().any(|known| *known == server) {
                 return Err(CommandFailure::usage(format!("{host} is listed twice")));
             }
-            list.servers.insert(id, server);
+            membership.servers.insert(id, server);
         }
 
         let is_own = |(host_id, host): &(i64, &String)| {
             id.map_or(host::is_local_host(host), |id| id == *host_id)
         };
         let matches = match (1..).zip(hosts).filter(is_own).collect::<Vec<_>>()[..] {
-            [(id, _)] => return Ok((list, id)),
+            [(id, _)] => return Ok((membership, id)),
             [] => "none",
             _ => "more than one",
         };

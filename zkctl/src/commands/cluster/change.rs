@@ -70,7 +70,9 @@ pub fn run_shell(command: &str) -> Result<()> {
 
 fn without_membership(local: &HostServer<'_>) -> PropertiesDocument {
     let mut settings = local.settings.clone();
-    settings.remove(|key| is_membership_key(key) || [zoo_cfg::DYNAMIC, "peerType"].contains(&key));
+    settings.remove(|key| {
+        is_membership_key(key) || [zoo_cfg::DYNAMIC_CONFIG_FILE, "peerType"].contains(&key)
+    });
     if settings.value(names::DATA_DIR).is_none() {
         settings.set(names::DATA_DIR, &local.data_dir.to_string_lossy());
     }
@@ -84,8 +86,8 @@ fn without_membership(local: &HostServer<'_>) -> PropertiesDocument {
     settings
 }
 
-fn add_membership(settings: &mut PropertiesDocument, list: &Ensemble) {
-    for (key, value) in list.to_string().lines().filter_map(|line| line.split_once('=')) {
+fn add_membership(settings: &mut PropertiesDocument, membership: &Ensemble) {
+    for (key, value) in membership.to_string().lines().filter_map(|line| line.split_once('=')) {
         if is_membership_key(key) {
             settings.set(key, &value.replace(";0.0.0.0:", ";"));
         }
@@ -97,32 +99,32 @@ fn add_membership(settings: &mut PropertiesDocument, list: &Ensemble) {
 /// A server that has lost its data can learn the membership only from this file. Members that are
 /// already in the file, including the local server, keep their configured addresses.
 pub fn with_active_membership(local: &HostServer<'_>, active: &Ensemble) -> PropertiesDocument {
-    let mut list = active.clone();
+    let mut membership = active.clone();
     let old = local.membership.clone().unwrap_or_default();
-    for (id, server) in &mut list.servers {
+    for (id, server) in &mut membership.servers {
         if let Some(known) = old.servers.get(id) {
             *server = MemberSpec { observer: server.observer, ..known.clone() };
         }
     }
-    let is_listed = local.id.is_some_and(|id| list.servers.contains_key(&id));
+    let is_listed = local.id.is_some_and(|id| membership.servers.contains_key(&id));
     // With `reconfigEnabled`, the server updates its configuration files itself.
-    if !is_listed || list.same_members(&old) || local.settings.is_on(RECONFIG_ENABLED) {
+    if !is_listed || membership.same_members(&old) || local.settings.is_on(RECONFIG_ENABLED) {
         return local.settings.clone();
     }
 
     let mut settings = without_membership(local);
-    if list.voters().count() == 1 {
+    if membership.voters().count() == 1 {
         settings.set(names::STANDALONE_ENABLED, "false");
     }
-    add_membership(&mut settings, &list);
+    add_membership(&mut settings, &membership);
     settings
 }
 
 impl ServerChange {
-    /// Plans to make the server member `id` of `list`, keeping its unrelated settings.
+    /// Plans to make the server member `id` of `membership`, keeping its unrelated settings.
     pub fn member(
         local: &HostServer<'_>,
-        list: &Ensemble,
+        membership: &Ensemble,
         id: i64,
         data: DataAction,
     ) -> ServerChange {
@@ -139,7 +141,7 @@ impl ServerChange {
                 settings.set(key, value);
             }
         }
-        add_membership(&mut settings, list);
+        add_membership(&mut settings, membership);
         ServerChange { settings, id: Some(id), data }
     }
 
@@ -176,7 +178,7 @@ impl ServerChange {
     /// Checks that the change can be completed, without modifying the server.
     pub fn check(&self, local: &HostServer<'_>) -> Result<()> {
         if let (DataAction::Keep, Some(id), Some(other)) =
-            (&self.data, self.id, zoo_cfg::my_id(&local.data_dir))
+            (&self.data, self.id, zoo_cfg::stored_id(&local.data_dir))
             && id != other
         {
             let message = format!(

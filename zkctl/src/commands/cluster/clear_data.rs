@@ -25,22 +25,22 @@ pub fn replace(ctx: &mut CommandContext<'_>, args: &JoinArgs) -> Result<()> {
         ));
     }
     let local = HostServer::read(ctx, &args.local)?;
-    let list = match local.active_membership() {
+    let membership = match local.active_membership() {
         // A stopped server's configuration file may lack members that joined later, so ask the
         // servers given by `-s`.
         Some(own) if ctx.target.servers != DEFAULT_SERVERS && local.running().is_none() => {
-            let is_same_ensemble = |list: &Ensemble| share_a_member(&own, None, list);
+            let is_same_ensemble = |membership: &Ensemble| share_a_member(&own, None, membership);
             configuration(ctx).ok().flatten().filter(is_same_ensemble).or(Some(own))
         }
         own => own,
     };
-    let (Some(list), Some(id)) = (list, local.id) else {
+    let (Some(membership), Some(id)) = (membership, local.id) else {
         let message = "this host is not configured as a member; to add it, run zkctl -s MEMBER \
                        cluster join. To replace a failed member, specify its ID and -s. To \
                        restore a backup, see zkctl cluster recover";
         return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     };
-    if !list.servers.contains_key(&id) && local.checks_names() {
+    if !membership.servers.contains_key(&id) && local.checks_names() {
         let message = format!(
             "server {id} was removed, and the ensemble accepts only hosts in its membership; to \
              rejoin, run zkctl -s MEMBER cluster join --set-aside"
@@ -48,15 +48,19 @@ pub fn replace(ctx: &mut CommandContext<'_>, args: &JoinArgs) -> Result<()> {
         return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     }
 
-    let mut seen = states(&local.survey(ctx, &list)?, &list, local.report().as_ref());
-    let own_mode = seen.iter().find(|seen| seen.id == id).and_then(|seen| seen.status.mode());
+    let mut observed =
+        states(&local.prober(ctx, &membership)?, &membership, local.report().as_ref());
+    let own_mode =
+        observed.iter().find(|member| member.id == id).and_then(|member| member.status.mode());
     let may_vote = own_mode.is_some() || local.running().is_some_and(|state| state.is_serving);
-    seen.retain(|seen| seen.id != id);
+    observed.retain(|member| member.id != id);
     // The local membership may be outdated. If a leader is serving without this server, the other
     // members must have a quorum.
-    let has_leader = seen.iter().any(|seen| seen.status.is_leader());
-    if !list.is_quorum(&serving(&seen)) && (may_vote || !has_leader || local.socket.is_none()) {
-        let faults = seen
+    let has_leader = observed.iter().any(|member| member.status.is_leader());
+    if !membership.is_quorum(&serving(&observed))
+        && (may_vote || !has_leader || local.socket.is_none())
+    {
+        let faults = observed
             .iter()
             .filter_map(|member| Some(format!("; {} {}", member.id, member.status.fault()?)));
         let message = format!(
@@ -69,7 +73,7 @@ pub fn replace(ctx: &mut CommandContext<'_>, args: &JoinArgs) -> Result<()> {
     }
 
     let change = ServerChange {
-        settings: with_active_membership(&local, &list),
+        settings: with_active_membership(&local, &membership),
         id: Some(id),
         data: DataAction::SetAside,
     };
@@ -91,8 +95,8 @@ pub fn reset(ctx: &mut CommandContext<'_>, args: &ClusterResetArgs) -> Result<()
         "the server will start empty, and its data in {} will be set aside",
         local.data_dir.display()
     ));
-    if let (Some(list), Some(id)) = (local.active_membership(), local.id)
-        && list.servers.contains_key(&id)
+    if let (Some(membership), Some(id)) = (local.active_membership(), local.id)
+        && membership.servers.contains_key(&id)
     {
         print_notice(&format!(
             "this host is server {id} of an ensemble, which may lose its quorum; if that ensemble \

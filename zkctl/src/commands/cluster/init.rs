@@ -25,20 +25,20 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Configures and starts the local server as one of the given hosts.
 pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> {
     let local = HostServer::read(ctx, &args.local)?;
-    let (list, id) = args.ports.membership(&args.hosts, args.id, local.allows_plaintext())?;
+    let (membership, id) = args.ports.membership(&args.hosts, args.id, local.allows_plaintext())?;
     // Query the peers before reading the local data. In the other order, a server that synchronizes
     // in between would appear to be out of date.
-    let others = peers::find_running(ctx, &local, &list, Some(id), true)?;
-    compare_memberships(ctx, &list, &others)?;
+    let peers = peers::find_running(ctx, &local, &membership, Some(id), true)?;
+    compare_memberships(ctx, &membership, &peers)?;
     if !local.serves_as_member() {
-        for warning in check_against_peers(&local, &others)? {
+        for warning in check_against_peers(&local, &peers)? {
             print_progress(ctx, &warning);
         }
     }
 
     let stored = local.own_data(args.set_aside)?;
     let data = match &local.membership {
-        Some(old) => member_data_action(args, &local, (old, &list, id), &stored, &others)?,
+        Some(old) => member_data_action(args, &local, (old, &membership, id), &stored, &peers)?,
         None => DataAction::Keep,
     };
     // Data in epoch 0 has never been part of an ensemble, regardless of the configuration.
@@ -46,13 +46,13 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
         local.membership.is_none() || (stored.zxid.epoch() == 0 && !local.serves_as_member());
     let data = match data {
         DataAction::Keep if has_standalone_data => {
-            standalone_data_action(args, id, &stored, &others)?
+            standalone_data_action(args, id, &stored, &peers)?
         }
         data => data,
     };
 
-    let is_listed = local.membership.as_ref().is_some_and(|old| old.same_members(&list));
-    let mut change = ServerChange::member(&local, &list, id, data);
+    let is_listed = local.membership.as_ref().is_some_and(|old| old.same_members(&membership));
+    let mut change = ServerChange::member(&local, &membership, id, data);
     if is_listed && change.data == DataAction::Keep {
         change.settings = local.settings.clone();
     }
@@ -67,7 +67,7 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
     {
         // Avoid an unnecessary restart, which could break the quorum.
         if change.settings == local.settings {
-            if !has_recovered_data(&stored, &others) {
+            if !has_recovered_data(&stored, &peers) {
                 local.wait(Duration::ZERO)?;
             }
             let text = format!(
@@ -77,7 +77,7 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
             print_progress(ctx, &text);
             return Ok(());
         }
-        check_restart(ctx, &local, &list)?;
+        check_restart(ctx, &local, &membership)?;
     }
 
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
@@ -87,13 +87,12 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
         } else {
             String::new()
         };
-    let is_last = !others.is_empty() && others.len() + 1 == list.servers.len();
-    let text =
-        if is_last && !has_recovered_data(&stored, &others) && local.wait(ELECTION_TIMEOUT)? {
-            " and is serving; see zkctl cluster status"
-        } else {
-            "; start the others, then run: zkctl wait --quorum"
-        };
+    let is_last = !peers.is_empty() && peers.len() + 1 == membership.servers.len();
+    let text = if is_last && !has_recovered_data(&stored, &peers) && local.wait(ELECTION_TIMEOUT)? {
+        " and is serving; see zkctl cluster status"
+    } else {
+        "; start the others, then run: zkctl wait --quorum"
+    };
     print_progress(ctx, &format!("server {id} has started{contribution}{text}"));
     Ok(())
 }
@@ -105,12 +104,12 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
 /// because the other hosts could form a quorum without that data.
 fn compare_memberships(
     ctx: &CommandContext<'_>,
-    list: &Ensemble,
-    others: &[RunningPeer],
+    membership: &Ensemble,
+    peers: &[RunningPeer],
 ) -> Result<()> {
     let refuse = |message: String| Err(CommandFailure::new(exit::CHECK_FAILED, message));
     if let Some(RunningPeer { host, .. }) =
-        others.iter().find(|other| other.is_standalone_with_ensemble_data())
+        peers.iter().find(|peer| peer.is_standalone_with_ensemble_data())
     {
         return refuse(format!(
             "{host} is running standalone with data from a recovery or an ensemble; run this \
@@ -118,14 +117,15 @@ fn compare_memberships(
         ));
     }
 
-    let own_checksum =
-        hosts_checksum(list.servers.iter().map(|(id, server)| (*id, &*server.addresses[0].host)));
+    let own_checksum = hosts_checksum(
+        membership.servers.iter().map(|(id, server)| (*id, &*server.addresses[0].host)),
+    );
     let differs = |status: &&MemberStatus| {
         !status.is_standalone() && status.hosts.is_some_and(|sum| sum != own_checksum)
     };
-    let newest = others.iter().filter_map(RunningPeer::any_status).map(|info| info.last_txn).max();
-    for other @ RunningPeer { host, is_serving, .. } in others {
-        let Some(&MemberStatus { last_txn, .. }) = other.any_status().filter(differs) else {
+    let newest = peers.iter().filter_map(RunningPeer::any_status).map(|info| info.last_txn).max();
+    for peer @ RunningPeer { host, is_serving, .. } in peers {
+        let Some(&MemberStatus { last_txn, .. }) = peer.any_status().filter(differs) else {
             continue;
         };
         if is_just_recovered(last_txn) && !is_serving && Some(last_txn) == newest {
@@ -144,11 +144,16 @@ fn compare_memberships(
     Ok(())
 }
 
-fn check_restart(ctx: &CommandContext<'_>, local: &HostServer<'_>, list: &Ensemble) -> Result<()> {
+fn check_restart(
+    ctx: &CommandContext<'_>,
+    local: &HostServer<'_>,
+    membership: &Ensemble,
+) -> Result<()> {
     let Some(report) = local.report().filter(|report| report.is_serving) else { return Ok(()) };
-    let verdict = safe_to_stop::verdict_from_report(&local.survey(ctx, list)?, &report, report.id);
+    let verdict =
+        safe_to_stop::verdict_from_report(&local.prober(ctx, membership)?, &report, report.id);
     // With fewer than three voters, no restart can preserve the quorum, so allow it anyway.
-    if verdict.safe || report.membership.is_some_and(|list| list.voters().count() < 3) {
+    if verdict.safe || report.membership.is_some_and(|membership| membership.voters().count() < 3) {
         return Ok(());
     }
     Err(CommandFailure::new(
@@ -162,7 +167,7 @@ fn standalone_data_action(
     args: &ClusterInitArgs,
     id: i64,
     stored: &StoredDataSummary,
-    others: &[RunningPeer],
+    peers: &[RunningPeer],
 ) -> Result<DataAction> {
     if args.set_aside {
         return Ok(DataAction::SetAside);
@@ -171,25 +176,24 @@ fn standalone_data_action(
         return Ok(DataAction::Keep);
     }
 
-    let conflict = |other: &RunningPeer| match &other.status {
+    let conflict = |peer: &RunningPeer| match &peer.status {
         Some(info) if info.znodes > 0 => Some(format!("has {} of its own", info.znodes)),
-        _ if other.is_serving => Some("is already serving in an ensemble".to_owned()),
+        _ if peer.is_serving => Some("is already serving in an ensemble".to_owned()),
         Some(info) if info.zxid.epoch() > 0 => Some("has data from an ensemble".to_owned()),
         None if id != 1 => Some("is running but does not report whether it has any".to_owned()),
         _ => None,
     };
-    let Some((other, reason)) = others.iter().find_map(|other| Some((other, conflict(other)?)))
-    else {
+    let Some((peer, reason)) = peers.iter().find_map(|peer| Some((peer, conflict(peer)?))) else {
         return Ok(DataAction::Keep);
     };
     // Never suggest resetting an ensemble member or a recovered server.
     let is_new =
-        !other.is_serving && other.status.as_ref().is_some_and(|info| info.zxid.epoch() == 0);
+        !peer.is_serving && peer.status.as_ref().is_some_and(|info| info.zxid.epoch() == 0);
     let message = format!(
         "this host has {} znodes, and {} {reason}; only one host can contribute data. Save this \
          host's znodes with zkctl export and add --set-aside{}",
         stored.znodes,
-        other.host,
+        peer.host,
         if is_new { ", or run zkctl cluster reset there" } else { "" }
     );
     Err(CommandFailure::new(exit::CHECK_FAILED, message))
@@ -201,29 +205,30 @@ fn member_data_action(
     local: &HostServer<'_>,
     (old, new, id): (&Ensemble, &Ensemble, i64),
     stored: &StoredDataSummary,
-    others: &[RunningPeer],
+    peers: &[RunningPeer],
 ) -> Result<DataAction> {
-    let info = others.iter().filter_map(|other| other.status.as_ref());
+    let info = peers.iter().filter_map(|peer| peer.status.as_ref());
     let epochs_ahead = info.map(|info| info.zxid.epoch() - stored.zxid.epoch()).max().unwrap_or(0);
     // Require only half of the epoch increase, because this host may have seen elections that the
     // recovered host missed.
     let is_recovered = epochs_ahead > RECOVERY_EPOCH_INCREASE / 2;
     let serves = local.serves_as_member();
-    let is_dynamic = local.settings.value(zoo_cfg::DYNAMIC).is_some();
+    let is_dynamic = local.settings.value(zoo_cfg::DYNAMIC_CONFIG_FILE).is_some();
     let is_compatible = old.same_members(new)
         || (!is_dynamic
             && old.servers.iter().all(|(id, server)| new.servers.get(id) == Some(server)));
     // A configuration that was copied from another member has no matching data or `myid` file.
-    let is_copy = zoo_cfg::my_id(&local.data_dir).is_none() && stored.zxid.epoch() == 0 && !serves;
+    let is_copy =
+        zoo_cfg::stored_id(&local.data_dir).is_none() && stored.zxid.epoch() == 0 && !serves;
     let has_own_znodes = stored.zxid.epoch() == 0 && stored.znodes > 0;
     let is_refused = || {
-        !has_recovered_data(stored, others)
+        !has_recovered_data(stored, peers)
             && local.running().is_some_and(|state| state.data_problem.is_some())
     };
 
     let state = if serves { "it is serving in a quorum; " } else { "" };
     let newest = format!("{state}newest write: {}", date(stored.time_ms));
-    let successor = if is_recovered { None } else { successor(stored, serves, others) };
+    let successor = if is_recovered { None } else { successor(stored, serves, peers) };
     if !args.set_aside
         && let Some(RunningPeer { host, .. }) = successor
     {
@@ -278,9 +283,8 @@ fn member_data_action(
 
 /// Returns whether this host was just recovered while old members are still running. The server
 /// then reports that they reject it, but its data must be kept.
-fn has_recovered_data(stored: &StoredDataSummary, others: &[RunningPeer]) -> bool {
-    let epochs =
-        others.iter().filter_map(|other| other.status.as_ref()).map(|info| info.zxid.epoch());
+fn has_recovered_data(stored: &StoredDataSummary, peers: &[RunningPeer]) -> bool {
+    let epochs = peers.iter().filter_map(|peer| peer.status.as_ref()).map(|info| info.zxid.epoch());
     let is_older =
         |epoch: i64| epoch > 0 && epoch < stored.zxid.epoch() - RECOVERY_EPOCH_INCREASE / 2;
     is_just_recovered(stored.zxid) && epochs.max().is_some_and(is_older)
@@ -293,16 +297,16 @@ fn has_recovered_data(stored: &StoredDataSummary, others: &[RunningPeer]) -> boo
 fn successor<'a>(
     stored: &StoredDataSummary,
     serves: bool,
-    others: &'a [RunningPeer],
+    peers: &'a [RunningPeer],
 ) -> Option<&'a RunningPeer> {
     if !serves && is_just_recovered(stored.zxid) {
         return None;
     }
     let own = stored.ensemble.as_ref()?;
-    others.iter().find(|other| {
-        other.status.as_ref().is_some_and(|info| {
+    peers.iter().find(|peer| {
+        peer.status.as_ref().is_some_and(|info| {
             let is_foreign = info.ensemble.as_ref().is_some_and(|id| id != own);
-            is_foreign && (is_just_recovered(info.last_txn) || (other.is_serving && !serves))
+            is_foreign && (is_just_recovered(info.last_txn) || (peer.is_serving && !serves))
         })
     })
 }

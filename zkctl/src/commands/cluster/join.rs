@@ -38,47 +38,47 @@ struct JoiningMember {
 }
 
 impl JoiningMember {
-    /// Returns `list` with this host added and the failed member removed.
-    fn added_to(&self, list: &Ensemble) -> Ensemble {
-        let mut list = list.clone();
+    /// Returns `membership` with this host added and the failed member removed.
+    fn added_to(&self, membership: &Ensemble) -> Ensemble {
+        let mut membership = membership.clone();
         if let Some(dead) = &self.dead {
-            list.servers.remove(dead);
-            for map in [&mut list.groups, &mut list.weights] {
+            membership.servers.remove(dead);
+            for map in [&mut membership.groups, &mut membership.weights] {
                 let inherited = map.remove(dead);
                 map.extend(inherited.map(|value| (self.id, value)));
             }
         }
-        let own = list.servers.entry(self.id).or_insert_with(|| self.server.clone());
+        let own = membership.servers.entry(self.id).or_insert_with(|| self.server.clone());
         own.observer = self.server.observer;
-        list
+        membership
     }
 }
 
 /// Joins the ensemble, replacing the member `dead` if one is given.
 pub fn join(ctx: &mut CommandContext<'_>, args: &JoinArgs, dead: Option<i64>) -> Result<()> {
     let local = HostServer::read(ctx, &args.local)?;
-    let list = active_membership(ctx)?;
-    let seen = MemberProber::new(ctx)?.members(&list);
-    let is_tls_only = ctx.target.tls.is_some() && !has_plain_port(&list, &seen);
+    let membership = active_membership(ctx)?;
+    let observed = MemberProber::new(ctx)?.members(&membership);
+    let is_tls_only = ctx.target.tls.is_some() && !has_plain_port(&membership, &observed);
     let is_plain = gets_plain_port(&local, is_tls_only);
-    let joining = plan_member(args, &local, &list, &seen, dead, is_plain)?;
+    let joining = plan_member(args, &local, &membership, &observed, dead, is_plain)?;
     let id = joining.id;
-    let new_list = joining.added_to(&list);
+    let new_membership = joining.added_to(&membership);
 
     check_address(&local, &joining.server.addresses[0].host)?;
     check_client_security(ctx, &local, is_tls_only)?;
-    check_quorum_settings(&local, &seen)?;
+    check_quorum_settings(&local, &observed)?;
     let refusal = check_reconfig_permission(ctx, id).err();
     let code = refusal.as_ref().and_then(|failure| failure.code);
     let is_permitted = refusal.is_none();
     if let Some(refusal) = refusal
-        && (new_list != list || code.is_none())
+        && (new_membership != membership || code.is_none())
     {
-        check_socket(&local, &seen, refusal)?;
+        check_socket(&local, &observed, refusal)?;
     }
 
     let mut change =
-        plan_change(&local, &new_list, &joining, data_action(args, &local, &list, id)?);
+        plan_change(&local, &new_membership, &joining, data_action(args, &local, &membership, id)?);
     match code {
         Some(Code::RECONFIG_DISABLED) => change.settings.remove(|key| key == RECONFIG_ENABLED),
         _ => change.settings.set(RECONFIG_ENABLED, "true"),
@@ -86,10 +86,10 @@ pub fn join(ctx: &mut CommandContext<'_>, args: &JoinArgs, dead: Option<i64>) ->
     change.check(&local)?;
     if !is_permitted
         && !args.local.dry_run
-        && !list.servers.contains_key(&id)
+        && !membership.servers.contains_key(&id)
         && local.checks_names()
     {
-        request_admission(args, &list, &seen, &joining)?;
+        request_admission(args, &membership, &observed, &joining)?;
     }
 
     let is_listed_in = |own: &Ensemble| find_member_id(own, &joining.server) == Some(id);
@@ -101,7 +101,7 @@ pub fn join(ctx: &mut CommandContext<'_>, args: &JoinArgs, dead: Option<i64>) ->
         change.apply(ctx, &local)?
     };
     let Some(local) = local else { return Ok(()) };
-    if new_list != list {
+    if new_membership != membership {
         if is_permitted {
             join_by_reconfig(ctx, &joining)?;
         } else {
@@ -115,13 +115,16 @@ pub fn join(ctx: &mut CommandContext<'_>, args: &JoinArgs, dead: Option<i64>) ->
         joining.dead.map(|dead| format!(", in place of server {dead}")).unwrap_or_default();
     print_progress(
         ctx,
-        &format!("server {id} is serving as {role} {} voters{instead}", new_list.voters().count()),
+        &format!(
+            "server {id} is serving as {role} {} voters{instead}",
+            new_membership.voters().count()
+        ),
     );
     print_progress(
         ctx,
         "only the membership was copied; make sure that the other settings match on all members",
     );
-    if new_list != list && !local.settings.is_on(RECONFIG_ENABLED) {
+    if new_membership != membership && !local.settings.is_on(RECONFIG_ENABLED) {
         print_progress(ctx, super::save_membership::SAVE_LIST_HINT);
     }
     Ok(())
@@ -143,9 +146,9 @@ fn check_reconfig_permission(ctx: &mut CommandContext<'_>, id: i64) -> Result<()
 
 /// Fetches the active membership, replacing wildcard addresses with the host given by `-s`.
 fn active_membership(ctx: &mut CommandContext<'_>) -> Result<Ensemble> {
-    let mut list = configuration(ctx)?.ok_or_else(|| standalone_failure(ctx))?;
+    let mut membership = configuration(ctx)?.ok_or_else(|| standalone_failure(ctx))?;
     let named = addresses(&ctx.target.servers)?;
-    let peer_addresses = list.servers.values_mut().flat_map(|server| &mut server.addresses);
+    let peer_addresses = membership.servers.values_mut().flat_map(|server| &mut server.addresses);
     // A member may use a wildcard address in its own `server.N` line.
     for address in peer_addresses.filter(|address| is_wildcard(&address.host)) {
         let [only] = &named[..] else {
@@ -155,19 +158,19 @@ fn active_membership(ctx: &mut CommandContext<'_>) -> Result<Ensemble> {
         };
         four_letter::host(only).clone_into(&mut address.host);
     }
-    Ok(list)
+    Ok(membership)
 }
 
 /// Returns whether any serving member accepts clients without TLS.
 ///
 /// A member's own report takes precedence, because the membership can omit an open port or list a
 /// closed one. The membership is used only for ZooKeeper servers and for ports on loopback.
-fn has_plain_port(list: &Ensemble, seen: &[ObservedMember]) -> bool {
-    let serving = Vec::from_iter(seen.iter().filter(|member| member.status.mode().is_some()));
-    let asked = if serving.is_empty() { seen.iter().collect() } else { serving };
+fn has_plain_port(membership: &Ensemble, observed: &[ObservedMember]) -> bool {
+    let serving = Vec::from_iter(observed.iter().filter(|member| member.status.mode().is_some()));
+    let asked = if serving.is_empty() { observed.iter().collect() } else { serving };
     asked.iter().any(|member| match &member.info {
         Some(info) if info.plain_port != PlainPort::Loopback => info.plain_port == PlainPort::Open,
-        _ => list.servers[&member.id].client.is_some(),
+        _ => membership.servers[&member.id].client.is_some(),
     })
 }
 
@@ -185,14 +188,14 @@ fn gets_plain_port(local: &HostServer<'_>, is_tls_only: bool) -> bool {
 fn plan_member(
     args: &JoinArgs,
     local: &HostServer<'_>,
-    list: &Ensemble,
-    seen: &[ObservedMember],
+    membership: &Ensemble,
+    observed: &[ObservedMember],
     dead: Option<i64>,
     is_plain: bool,
 ) -> Result<JoiningMember> {
     let mut server = args.ports.server(&args.host.clone().unwrap_or_else(host::name), is_plain)?;
     // The membership may refer to this host by IP address or by a fully qualified name.
-    let line_in = |list: &Ensemble| {
+    let line_in = |membership: &Ensemble| {
         let is_here = |known: &MemberSpec| {
             let known = &known.addresses[0];
             let own = &server.addresses[0];
@@ -200,14 +203,15 @@ fn plan_member(
                 && known.quorum_port == own.quorum_port
                 && host::is_local_host(&known.host)
         };
-        let id = find_member_id(list, &server)
-            .or_else(|| list.servers.iter().find(|(_, known)| is_here(known)).map(|(id, _)| *id))?;
-        Some((id, list.servers[&id].clone()))
+        let id = find_member_id(membership, &server).or_else(|| {
+            membership.servers.iter().find(|(_, known)| is_here(known)).map(|(id, _)| *id)
+        })?;
+        Some((id, membership.servers[&id].clone()))
     };
-    let related = local.membership.as_ref().filter(|own| share_a_member(own, local.id, list));
+    let related = local.membership.as_ref().filter(|own| share_a_member(own, local.id, membership));
     let former = related.and_then(line_in);
-    let listed = line_in(list);
-    let serving = serving(seen);
+    let listed = line_in(membership);
+    let serving = serving(observed);
 
     let id = match &listed {
         Some((id, _)) if args.id.is_some_and(|given| given != *id) => {
@@ -224,8 +228,8 @@ fn plan_member(
             // With `reconfigEnabled`, a removed member no longer appears in its own configuration.
             let unlisted = |id: &i64| related.is_some_and(|own| !own.servers.contains_key(id));
             let former = former.as_ref().map(|(id, _)| *id).or(local.id.filter(unlisted));
-            let former = former.filter(|id| !list.servers.contains_key(id));
-            free_id(list, args.id.or(former), seen)?
+            let former = former.filter(|id| !membership.servers.contains_key(id));
+            free_id(membership, args.id.or(former), observed)?
         }
     };
 
@@ -235,10 +239,10 @@ fn plan_member(
             server.client = known.client;
         }
     }
-    server.observer = replaces_observer(list, &serving, id, dead)? || args.observer;
-    let dead = dead.filter(|dead| *dead != id && list.servers.contains_key(dead));
+    server.observer = replaces_observer(membership, &serving, id, dead)? || args.observer;
+    let dead = dead.filter(|dead| *dead != id && membership.servers.contains_key(dead));
     let joining = JoiningMember { id, server, dead };
-    joining.added_to(list).complete(&zoo_cfg::RULES).map_err(|reason| {
+    joining.added_to(membership).complete(&zoo_cfg::RULES).map_err(|reason| {
         CommandFailure::new(
             exit::CHECK_FAILED,
             format!("{reason}; edit the membership in the members' configuration files instead"),
@@ -249,12 +253,12 @@ fn plan_member(
 
 /// Returns whether the member `dead` is an observer. Fails if server `id` cannot replace it.
 fn replaces_observer(
-    list: &Ensemble,
+    membership: &Ensemble,
     serving: &BTreeSet<i64>,
     id: i64,
     dead: Option<i64>,
 ) -> Result<bool> {
-    Ok(match dead.map(|dead| (dead, list.servers.get(&dead))) {
+    Ok(match dead.map(|dead| (dead, membership.servers.get(&dead))) {
         None => false,
         Some((dead, Some(_))) if dead != id && serving.contains(&dead) => {
             let message = format!(
@@ -262,7 +266,7 @@ fn replaces_observer(
             );
             return Err(CommandFailure::new(exit::CHECK_FAILED, message));
         }
-        Some((dead, Some(_))) if dead != id && list.voters().any(|voter| voter == id) => {
+        Some((dead, Some(_))) if dead != id && membership.voters().any(|voter| voter == id) => {
             let message = format!(
                 "this host is already server {id}; run this command on the new host, or shrink \
                  the ensemble with: zkctl cluster remove {dead}"
@@ -271,8 +275,8 @@ fn replaces_observer(
         }
         Some((_, Some(line))) => line.observer,
         // An earlier run of this command has already replaced the member.
-        Some((_, None)) if serving.contains(&id) => list.servers[&id].observer,
-        Some((dead, None)) => return Err(no_such_member(list, dead)),
+        Some((_, None)) if serving.contains(&id) => membership.servers[&id].observer,
+        Some((dead, None)) => return Err(no_such_member(membership, dead)),
     })
 }
 
@@ -293,10 +297,11 @@ fn check_address(local: &HostServer<'_>, host: &str) -> Result<()> {
 /// `refusal` with a suggested fix.
 fn check_socket(
     local: &HostServer<'_>,
-    seen: &[ObservedMember],
+    observed: &[ObservedMember],
     refusal: CommandFailure,
 ) -> Result<()> {
-    let older = seen.iter().find(|seen| seen.status.mode().is_some() && seen.info.is_none());
+    let older =
+        observed.iter().find(|member| member.status.mode().is_some() && member.info.is_none());
     let remedy = match (older, &local.socket) {
         _ if refusal.code.is_none() => return Err(refusal),
         (Some(ObservedMember { id, .. }), _) => {
@@ -313,12 +318,12 @@ fn check_socket(
 fn data_action(
     args: &JoinArgs,
     local: &HostServer<'_>,
-    list: &Ensemble,
+    membership: &Ensemble,
     id: i64,
 ) -> Result<DataAction> {
     let stored = local.own_data(args.set_aside)?;
     let is_related =
-        local.membership.as_ref().is_some_and(|own| share_a_member(own, local.id, list));
+        local.membership.as_ref().is_some_and(|own| share_a_member(own, local.id, membership));
     let is_same = is_related && local.id == Some(id);
     let was_member = stored.zxid.epoch() > 0;
     let running = local.running();
@@ -363,16 +368,18 @@ fn data_action(
 
 fn plan_change(
     local: &HostServer<'_>,
-    new_list: &Ensemble,
+    new_membership: &Ensemble,
     joining: &JoiningMember,
     data: DataAction,
 ) -> ServerChange {
-    let mut own = new_list.clone();
+    let mut own = new_membership.clone();
     own.servers.insert(joining.id, joining.server.clone());
     let mut change = ServerChange::member(local, &own, joining.id, data);
     // The active membership lacks this client port and may later be written to the configuration
     // file, so store the port under its own keys.
-    if let (None, Some(client)) = (&new_list.servers[&joining.id].client, &joining.server.client) {
+    if let (None, Some(client)) =
+        (&new_membership.servers[&joining.id].client, &joining.server.client)
+    {
         change.settings.set("clientPort", &client.port.to_string());
         change.settings.set("clientPortAddress", &client.host);
     }
@@ -385,20 +392,23 @@ fn plan_change(
 /// Runs `cluster admit` for this host on an existing member.
 fn request_admission(
     args: &JoinArgs,
-    list: &Ensemble,
-    seen: &[ObservedMember],
+    membership: &Ensemble,
+    observed: &[ObservedMember],
     joining: &JoiningMember,
 ) -> Result<()> {
-    let first = serving(seen)
+    let first = serving(observed)
         .into_iter()
-        .chain(list.voters())
+        .chain(membership.voters())
         .next()
         .expect("a membership has at least one voter");
     let mut words = vec![joining.server.addresses[0].host.clone(), format!("--id={}", joining.id)];
     words.extend(args.ports.non_default_options());
     let script: Vec<String> = words.iter().map(|word| sh_quoted(word)).collect();
-    let remote =
-        RemoteHost::new(&list.servers[&first].addresses[0].host, args.ssh.as_deref(), args.sudo)?;
+    let remote = RemoteHost::new(
+        &membership.servers[&first].addresses[0].host,
+        args.ssh.as_deref(),
+        args.sudo,
+    )?;
     let result = remote.run(&format!("zkctl cluster admit {}", script.join(" ")), b"");
     result.map(|_| ()).map_err(|failure| {
         let message = format!(
@@ -433,26 +443,26 @@ fn join_by_socket(
     local.wait_until_serving(ctx)?;
     let socket = local.socket.as_ref().expect("check_socket verified that a socket is configured");
     let report = socket.report()?.ok_or_else(|| standalone_failure(ctx))?;
-    let list = report.membership.ok_or_else(|| standalone_failure(ctx))?;
-    let new_list = joining.added_to(&list);
+    let membership = report.membership.ok_or_else(|| standalone_failure(ctx))?;
+    let new_membership = joining.added_to(&membership);
     let mut others = report.synced.unwrap_or_default();
     others.remove(&joining.id);
 
-    let observes = list.servers.get(&joining.id).is_some_and(|own| own.observer);
+    let observes = membership.servers.get(&joining.id).is_some_and(|own| own.observer);
     // An observer counts toward the new quorum only after its configuration file has been edited to
     // make it a voter.
-    if observes && !joining.server.observer && !new_list.is_quorum(&others) {
-        for (observer, list) in [(true, &list), (false, &new_list)] {
+    if observes && !joining.server.observer && !new_membership.is_quorum(&others) {
+        for (observer, membership) in [(true, &membership), (false, &new_membership)] {
             let step = JoiningMember {
                 server: MemberSpec { observer, ..joining.server.clone() },
                 ..*joining
             };
             let local = HostServer::read(ctx, local.args)?;
-            plan_change(&local, list, &step, DataAction::Keep).apply(ctx, &local)?;
+            plan_change(&local, membership, &step, DataAction::Keep).apply(ctx, &local)?;
             local.wait_until_serving(ctx)?;
         }
     }
-    socket.set_members(&new_list, wait_timeout(ctx)).map(|_| ())
+    socket.set_members(&new_membership, wait_timeout(ctx)).map(|_| ())
 }
 
 #[cfg(test)]
@@ -471,18 +481,18 @@ mod tests {
             ("", "loopback", false),
             (";3", "loopback", true),
         ] {
-            let list =
+            let membership =
                 zoo_cfg::parse_members(&format!("server.1=h:1:2{listed}\n")).unwrap().unwrap();
             let report = "Id: 1\nMode: leader\nZxid: 0x1\nEpoch: 1\nZnodes: 0\nHighest id: 1\n";
             let answer = format!("{report}Plain port: {port}\n");
             let status = ServingState::from_response(&WordResponse::Text(answer.clone()));
-            let seen = [ObservedMember {
+            let observed = [ObservedMember {
                 id: 1,
                 address: None,
                 status,
                 info: MemberStatus::parse(&answer),
             }];
-            assert_eq!(has_plain_port(&list, &seen), is_plain, "{listed} {port}");
+            assert_eq!(has_plain_port(&membership, &observed), is_plain, "{listed} {port}");
         }
     }
 }

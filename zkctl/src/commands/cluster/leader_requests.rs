@@ -38,23 +38,27 @@ fn local_member(ctx: &mut CommandContext<'_>) -> Result<(AdminClient, EnsembleRe
         });
         return Err(CommandFailure::new(exit::NO_AUTH, message));
     };
-    let list = report.membership.clone().ok_or_else(|| standalone_failure(ctx))?;
-    Ok((client, report, list))
+    let membership = report.membership.clone().ok_or_else(|| standalone_failure(ctx))?;
+    Ok((client, report, membership))
 }
 
 /// Builds the error for a server ID that is not in the membership.
-pub fn no_such_member(list: &Ensemble, id: i64) -> CommandFailure {
-    let ids: Vec<String> = list.servers.keys().map(ToString::to_string).collect();
+pub fn no_such_member(membership: &Ensemble, id: i64) -> CommandFailure {
+    let ids: Vec<String> = membership.servers.keys().map(ToString::to_string).collect();
     CommandFailure::usage(format!("{id}: no such member; the ids are: {}", ids.join(", ")))
 }
 
 /// Chooses the ID of a new member. Unless an ID is `given`, this is higher than any ID that the
 /// members know, so it cannot refer to another host in an outdated configuration file.
-pub fn free_id(list: &Ensemble, given: Option<i64>, seen: &[ObservedMember]) -> Result<i64> {
-    let known = seen.iter().filter_map(|seen| Some(seen.info.as_ref()?.id_max));
-    let id =
-        given.unwrap_or_else(|| known.chain(list.servers.keys().copied()).max().unwrap_or(0) + 1);
-    if list.servers.contains_key(&id) {
+pub fn free_id(
+    membership: &Ensemble,
+    given: Option<i64>,
+    observed: &[ObservedMember],
+) -> Result<i64> {
+    let known = observed.iter().filter_map(|member| Some(member.info.as_ref()?.id_max));
+    let id = given
+        .unwrap_or_else(|| known.chain(membership.servers.keys().copied()).max().unwrap_or(0) + 1);
+    if membership.servers.contains_key(&id) {
         return Err(CommandFailure::new(
             exit::EXISTS,
             format!("server {id} exists; choose another --id"),
@@ -65,15 +69,15 @@ pub fn free_id(list: &Ensemble, given: Option<i64>, seen: &[ObservedMember]) -> 
 
 /// Adds a host to the membership as an observer, so that the members accept its connections.
 pub fn admit(ctx: &mut CommandContext<'_>, args: &AdmitArgs) -> Result<()> {
-    let (client, report, mut list) = local_member(ctx)?;
-    let is_plain = list.servers.values().any(|server| server.client.is_some());
+    let (client, report, mut membership) = local_member(ctx)?;
+    let is_plain = membership.servers.values().any(|server| server.client.is_some());
     let server = MemberSpec { observer: true, ..args.ports.server(&args.host, is_plain)? };
-    let id = match find_member_id(&list, &server) {
+    let id = match find_member_id(&membership, &server) {
         Some(id) => id,
         None => {
-            let id = free_id(&list, args.id.or(Some(client.id_max(&report)? + 1)), &[])?;
-            list.servers.insert(id, server);
-            client.set_members(&list, wait_timeout(ctx))?;
+            let id = free_id(&membership, args.id.or(Some(client.id_max(&report)? + 1)), &[])?;
+            membership.servers.insert(id, server);
+            client.set_members(&membership, wait_timeout(ctx))?;
             id
         }
     };
@@ -96,44 +100,44 @@ pub fn admit(ctx: &mut CommandContext<'_>, args: &AdmitArgs) -> Result<()> {
 pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<()> {
     let id = args.id;
     let mut local = socket_report(ctx)?;
-    let list = match &local {
+    let membership = match &local {
         Some((_, report)) => report.membership.clone(),
         None => configuration(ctx)?,
     };
-    let mut list = list.ok_or_else(|| standalone_failure(ctx))?;
+    let mut membership = membership.ok_or_else(|| standalone_failure(ctx))?;
     // The local admin socket can still be used if `-s` names another member of the same ensemble.
     local = local.or_else(|| {
         let client = AdminClient::for_local_socket(ctx)?;
         let report = client.report().ok()??;
-        (report.membership.as_ref() == Some(&list)).then_some((client, report))
+        (report.membership.as_ref() == Some(&membership)).then_some((client, report))
     });
 
-    let seen = states(
+    let observed = states(
         &member_prober(ctx, local.as_ref())?,
-        &list,
+        &membership,
         local.as_ref().map(|(_, report)| report),
     );
-    let removed = list.servers.remove(&id).ok_or_else(|| {
-        let failure = no_such_member(&list, id);
+    let removed = membership.servers.remove(&id).ok_or_else(|| {
+        let failure = no_such_member(&membership, id);
         let next = "zkctl cluster save-list on each member";
         CommandFailure {
             message: format!("{failure}. If it was removed just now, run {next}"),
             ..failure
         }
     })?;
-    list.groups.remove(&id);
-    list.weights.remove(&id);
-    if list.voters().next().is_none() {
+    membership.groups.remove(&id);
+    membership.weights.remove(&id);
+    if membership.voters().next().is_none() {
         let message =
             format!("server {id} is the only voter; to start over, run zkctl cluster reset");
         return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     }
 
-    let mut serving = serving(&seen);
+    let mut serving = serving(&observed);
     serving.remove(&id);
-    if !args.force && !list.is_quorum(&serving) {
-        let others = list.voters().count();
-        let count = list.voters().filter(|id| serving.contains(id)).count();
+    if !args.force && !membership.is_quorum(&serving) {
+        let others = membership.voters().count();
+        let count = membership.voters().filter(|id| serving.contains(id)).count();
         let message = format!(
             "no quorum would remain: only {count} of the {others} other voters are serving; start \
              more of them. If the quorum is permanently lost, see zkctl cluster recover"
@@ -143,9 +147,11 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
 
     let local = local.filter(|(_, report)| report.synced.is_some());
     let text = match &local {
-        Some((client, _)) => {
-            client.set_members(&list, wait_timeout(ctx))?.membership.unwrap_or_default().to_string()
-        }
+        Some((client, _)) => client
+            .set_members(&membership, wait_timeout(ctx))?
+            .membership
+            .unwrap_or_default()
+            .to_string(),
         None => reconfig(ctx, None, Some(id), -1).map_err(|failure| match failure.code {
             Some(Code::NO_AUTH | Code::RECONFIG_DISABLED) => {
                 CommandFailure { message: format!("{failure}; or {AS_ROOT}"), ..failure }
@@ -167,7 +173,7 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
     let service =
         SaveListArgs { conf: zoo_cfg::PACKAGED_PATH.into(), reload: RELOAD_COMMAND.to_owned() };
     if client.is_service_socket() && service.conf.exists() {
-        if list.servers.contains_key(&report.id)
+        if membership.servers.contains_key(&report.id)
             && let Err(failure) = save_list(ctx, &service)
         {
             print_progress(
@@ -205,9 +211,9 @@ pub fn move_leader(
     ctx: &mut CommandContext<'_>,
     &MoveLeaderArgs { id }: &MoveLeaderArgs,
 ) -> Result<()> {
-    let (client, report, list) = local_member(ctx)?;
-    if !list.servers.contains_key(&id) {
-        return Err(no_such_member(&list, id));
+    let (client, report, membership) = local_member(ctx)?;
+    if !membership.servers.contains_key(&id) {
+        return Err(no_such_member(&membership, id));
     }
     client.set_leader(id, wait_timeout(ctx))?;
     let when = if report.leader == Some(id) { "already" } else { "now" };

@@ -112,33 +112,24 @@ impl<'a> HostServer<'a> {
         let config = ServerConfig::of_document(conf, &settings);
         // A configuration copied from another member may refer to a dynamic configuration file that
         // exists only on that host.
-        let lacks_dynamic_file =
-            settings.value(zoo_cfg::DYNAMIC).is_some() && zoo_cfg::dynamic_file(&config).is_none();
+        let lacks_dynamic_file = settings.value(zoo_cfg::DYNAMIC_CONFIG_FILE).is_some()
+            && zoo_cfg::dynamic_file(&config).is_none();
         let lines = if lacks_dynamic_file {
             ServerList::default()
         } else {
             zoo_cfg::server_lines(&config)?
         };
 
-        let data = data_dir(&config, args)?;
+        let data_dir = resolve_data_dir(&config, args)?;
         // Tolerate a membership that the server would reject, because the command may fix it.
-        let (list, id) = if membership::is_ensemble(config.values(), &lines).unwrap_or(true) {
-            (zoo_cfg::validate_members(lines.clone())?, zoo_cfg::member_id(Some(&data), &lines))
+        let (membership, id) = if membership::is_ensemble(config.values(), &lines).unwrap_or(true) {
+            (zoo_cfg::validate_members(lines.clone())?, zoo_cfg::member_id(Some(&data_dir), &lines))
         } else {
-            (None, zoo_cfg::my_id(&data))
+            (None, zoo_cfg::stored_id(&data_dir))
         };
         let endpoints = config.client_endpoints(&lines, id)?;
         let socket = socket(ctx, &settings, conf);
-        Ok(HostServer {
-            args,
-            settings,
-            config,
-            endpoints,
-            data_dir: data,
-            membership: list,
-            id,
-            socket,
-        })
+        Ok(HostServer { args, settings, config, endpoints, data_dir, membership, id, socket })
     }
 
     /// Returns the address of the plaintext client port.
@@ -166,27 +157,27 @@ impl<'a> HostServer<'a> {
             || (settings.is_on("quorum.auth.enableSasl") && principal.contains("_HOST"))
     }
 
-    /// Prepares to query the members of `list`, assuming that they use the same client ports and CA
+    /// Prepares to query the members of `membership`, assuming that they use the same client ports and CA
     /// as this server.
-    pub fn survey(&self, ctx: &CommandContext<'_>, list: &Ensemble) -> Result<MemberProber> {
-        let mut survey = MemberProber::new(ctx)?;
+    pub fn prober(&self, ctx: &CommandContext<'_>, membership: &Ensemble) -> Result<MemberProber> {
+        let mut prober = MemberProber::new(ctx)?;
         let mut port = self.plain_port().map(|endpoint| endpoint.port);
         if !self.allows_plaintext() || ctx.target.tls.is_some() {
             port = self.secure_port().or(port);
             if ctx.target.tls.is_none()
                 && let Some(tls) = stores::client_tls(&self.config)?
             {
-                survey = survey.with_tls(tls)?;
+                prober = prober.with_tls(tls)?;
             }
         }
-        Ok(match (port, list.servers.values().next()) {
+        Ok(match (port, membership.servers.values().next()) {
             (Some(port), Some(first))
                 if ctx.target.servers == crate::session::client_session::DEFAULT_SERVERS =>
             {
-                survey
+                prober
                     .with_candidates(&[join_host_port(&first.addresses[0].host, &port.to_string())])
             }
-            _ => survey,
+            _ => prober,
         })
     }
 
@@ -203,11 +194,11 @@ impl<'a> HostServer<'a> {
 
     /// Returns the server's current state, or `None` if it does not answer.
     pub fn running(&self) -> Option<LiveServerState> {
-        if let Some(EnsembleReport { membership, is_serving, trouble, .. }) = self.report() {
+        if let Some(EnsembleReport { membership, is_serving, data_problem, .. }) = self.report() {
             return Some(LiveServerState {
                 is_member: membership.is_some(),
                 is_serving,
-                data_problem: trouble,
+                data_problem,
             });
         }
 
@@ -222,10 +213,10 @@ impl<'a> HostServer<'a> {
                 let is_member = mode != ServerMode::Standalone;
                 Some(LiveServerState { is_member, is_serving: true, data_problem: None })
             }
-            ServingState::Faulty(ServerFault::Unhealthy(trouble)) => Some(LiveServerState {
+            ServingState::Faulty(ServerFault::Unhealthy(data_problem)) => Some(LiveServerState {
                 is_member: true,
                 is_serving: false,
-                data_problem: Some(trouble),
+                data_problem: Some(data_problem),
             }),
             ServingState::Faulty(_) => {
                 Some(LiveServerState { is_member: true, is_serving: false, data_problem: None })
@@ -247,9 +238,9 @@ impl<'a> HostServer<'a> {
             last.as_ref().is_some_and(|state| state.is_serving || state.data_problem.is_some())
         });
         match last.and_then(|state| state.data_problem) {
-            Some(trouble) => Err(CommandFailure::new(
+            Some(data_problem) => Err(CommandFailure::new(
                 exit::CHECK_FAILED,
-                format!("the server is unhealthy: {trouble}"),
+                format!("the server is unhealthy: {data_problem}"),
             )),
             None => Ok(has_settled),
         }
@@ -316,19 +307,19 @@ impl<'a> HostServer<'a> {
     }
 }
 
-fn data_dir(config: &ServerConfig, args: &LocalServerArgs) -> Result<PathBuf> {
-    let Some(data) = config.data_dir()? else {
+fn resolve_data_dir(config: &ServerConfig, args: &LocalServerArgs) -> Result<PathBuf> {
+    let Some(data_dir) = config.data_dir()? else {
         return std::path::absolute(&args.data_dir)
             .map_err(|error| host::file_failure(&args.data_dir, &error));
     };
-    if data.is_relative() && !data.is_dir() {
+    if data_dir.is_relative() && !data_dir.is_dir() {
         let message = format!(
             "dataDir={} was not found in the current directory; use an absolute path",
-            data.display()
+            data_dir.display()
         );
         return Err(CommandFailure::new(exit::FAILED, message));
     }
-    Ok(data)
+    Ok(data_dir)
 }
 
 /// Locates the admin socket from the configuration or the command line, falling back to the socket

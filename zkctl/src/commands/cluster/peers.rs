@@ -47,18 +47,18 @@ pub fn is_just_recovered(last_txn: Zxid) -> bool {
     last_txn.epoch() >= RECOVERY_EPOCH_INCREASE && last_txn.counter() == 0
 }
 
-/// Returns the members of `list` that are running, excluding `local_id`.
+/// Returns the members of `membership` that are running, excluding `local_id`.
 pub fn find_running(
     ctx: &CommandContext<'_>,
     local: &HostServer<'_>,
-    list: &Ensemble,
+    membership: &Ensemble,
     local_id: Option<i64>,
     is_from_command_line: bool,
 ) -> Result<Vec<RunningPeer>> {
-    let survey = local.survey(ctx, list)?;
-    let mut seen = survey.members(list);
-    seen.retain(|seen| Some(seen.id) != local_id);
-    for member in &seen {
+    let prober = local.prober(ctx, membership)?;
+    let mut observed = prober.members(membership);
+    observed.retain(|member| Some(member.id) != local_id);
+    for member in &observed {
         let ServingState::Unreachable(QueryError::UnknownHost(host)) = &member.status else {
             continue;
         };
@@ -71,37 +71,41 @@ pub fn find_running(
     }
 
     let own_address =
-        local_id.and_then(|id| list.servers.get(&id)).map(|server| survey.address_of(server));
-    let peers = in_parallel(&seen, |seen| {
-        let server = &list.servers[&seen.id];
+        local_id.and_then(|id| membership.servers.get(&id)).map(|server| prober.address_of(server));
+    let peers = in_parallel(&observed, |member| {
+        let server = &membership.servers[&member.id];
         let address = &server.addresses[0];
-        let client = survey.address_of(server);
-        let is_foreign = seen.address.is_none() && own_address.as_ref() != Some(&client);
-        let other = RunningPeer {
+        let client = prober.address_of(server);
+        let is_foreign = member.address.is_none() && own_address.as_ref() != Some(&client);
+        let peer = RunningPeer {
             host: address.host.clone(),
             election_address: join_host_port(&address.host, &address.election_port.to_string()),
-            is_serving: seen.status.mode().is_some(),
-            is_silent: seen.address.is_some()
-                && matches!(seen.status, ServingState::Unreachable(_)),
-            status: seen.info.clone(),
-            foreign_status: if is_foreign { survey.probe(&client).info } else { None },
+            is_serving: member.status.mode().is_some(),
+            is_silent: member.address.is_some()
+                && matches!(member.status, ServingState::Unreachable(_)),
+            status: member.info.clone(),
+            foreign_status: if is_foreign { prober.probe(&client).info } else { None },
         };
         // Fall back to the election port, on which every running member listens.
         let answers =
-            other.is_serving || other.status.is_some() || other.is_standalone_with_ensemble_data();
-        (answers || connect(&other.election_address, survey.limit()).is_ok()).then_some(other)
+            peer.is_serving || peer.status.is_some() || peer.is_standalone_with_ensemble_data();
+        (answers || connect(&peer.election_address, prober.limit()).is_ok()).then_some(peer)
     });
     Ok(peers.into_iter().flatten().collect())
 }
 
-/// Returns the ID of the member of `list` that has the same addresses as `server`.
-pub fn find_member_id(list: &Ensemble, server: &MemberSpec) -> Option<i64> {
-    list.servers.iter().find(|(_, known)| known.addresses == server.addresses).map(|(id, _)| *id)
+/// Returns the ID of the member of `membership` that has the same addresses as `server`.
+pub fn find_member_id(membership: &Ensemble, server: &MemberSpec) -> Option<i64> {
+    membership
+        .servers
+        .iter()
+        .find(|(_, known)| known.addresses == server.addresses)
+        .map(|(id, _)| *id)
 }
 
 /// Returns whether two memberships have a server in common, ignoring `local_id` in `own`.
-pub fn share_a_member(own: &Ensemble, local_id: Option<i64>, other: &Ensemble) -> bool {
+pub fn share_a_member(own: &Ensemble, local_id: Option<i64>, remote: &Ensemble) -> bool {
     own.servers
         .iter()
-        .any(|(id, server)| Some(*id) != local_id && find_member_id(other, server).is_some())
+        .any(|(id, server)| Some(*id) != local_id && find_member_id(remote, server).is_some())
 }

@@ -49,7 +49,9 @@ pub fn recover(ctx: &mut CommandContext<'_>, args: &RecoverArgs) -> Result<()> {
 
     let options = with_epoch(epoch);
     let mut change = match &new {
-        Some((list, id)) => ServerChange::member(&local, list, *id, DataAction::Recover(options)),
+        Some((membership, id)) => {
+            ServerChange::member(&local, membership, *id, DataAction::Recover(options))
+        }
         None => ServerChange::standalone(&local, None, DataAction::Recover(options)),
     };
     if args.hosts.len() == 1 {
@@ -131,18 +133,18 @@ fn check_peers(
     // The configuration file may lack members that have joined since it was written.
     let last_active = local.id.and(stored.members.clone());
     let own = [last_active, local.active_membership(), local.membership.clone()];
-    let own = own.into_iter().flatten().map(|list| (list, local.id, false));
+    let own = own.into_iter().flatten().map(|membership| (membership, local.id, false));
     let mut asked = Vec::new();
     let mut epoch = 0;
-    for (mut list, local_id, is_from_command_line) in
-        own.chain(new.map(|(list, id)| (list.clone(), Some(*id), true)))
+    for (mut membership, local_id, is_from_command_line) in
+        own.chain(new.map(|(membership, id)| (membership.clone(), Some(*id), true)))
     {
-        list.servers.retain(|_, server| !asked.contains(&server.addresses));
-        asked.extend(list.servers.values().map(|server| server.addresses.clone()));
-        for other in peers::find_running(ctx, local, &list, local_id, is_from_command_line)? {
+        membership.servers.retain(|_, server| !asked.contains(&server.addresses));
+        asked.extend(membership.servers.values().map(|server| server.addresses.clone()));
+        for peer in peers::find_running(ctx, local, &membership, local_id, is_from_command_line)? {
             let stop = "run systemctl stop zk-agent on all other members first";
-            let is_alone = other.is_standalone_with_ensemble_data();
-            let RunningPeer { host, is_serving, status, .. } = other;
+            let is_alone = peer.is_standalone_with_ensemble_data();
+            let RunningPeer { host, is_serving, status, .. } = peer;
             match status {
                 _ if is_alone => {
                     return refuse(format!(

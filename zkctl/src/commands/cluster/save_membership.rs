@@ -24,21 +24,21 @@ pub fn save_list(
         dry_run: false,
     };
     let local = HostServer::read(ctx, &server)?;
-    let list = match local.report() {
+    let membership = match local.report() {
         Some(EnsembleReport {
             id,
             is_serving: true,
             is_changing: false,
-            membership: Some(list),
+            membership: Some(membership),
             ..
         }) if local.id == Some(id)
             && local.membership.is_some()
-            && list.servers.contains_key(&id) =>
+            && membership.servers.contains_key(&id) =>
         {
-            list
+            membership
         }
-        Some(EnsembleReport { id, membership: Some(list), .. })
-            if !list.servers.contains_key(&id) =>
+        Some(EnsembleReport { id, membership: Some(membership), .. })
+            if !membership.servers.contains_key(&id) =>
         {
             let message = format!(
                 "server {id} is not in the active membership; run this command on the members"
@@ -53,7 +53,7 @@ pub fn save_list(
     };
 
     let change = ServerChange {
-        settings: with_active_membership(&local, &list),
+        settings: with_active_membership(&local, &membership),
         id: local.id,
         data: DataAction::Keep,
     };

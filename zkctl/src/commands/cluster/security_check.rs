@@ -62,8 +62,8 @@ pub fn check_client_security(
 }
 
 /// Fails if no serving member would accept this host's quorum TLS and SASL settings.
-pub fn check_quorum_settings(local: &HostServer<'_>, seen: &[ObservedMember]) -> Result<()> {
-    let requirements: Vec<_> = seen
+pub fn check_quorum_settings(local: &HostServer<'_>, observed: &[ObservedMember]) -> Result<()> {
+    let requirements: Vec<_> = observed
         .iter()
         .filter(|member| member.status.mode().is_some())
         .map(|member| member.info.as_ref().map(PeerRequirements::from_status))
@@ -73,10 +73,10 @@ pub fn check_quorum_settings(local: &HostServer<'_>, seen: &[ObservedMember]) ->
 
 /// Compares a new member's security settings with peers that may not have a quorum yet. Returns a
 /// warning for each difference that is not fatal.
-pub fn check_against_peers(local: &HostServer<'_>, others: &[RunningPeer]) -> Result<Vec<String>> {
+pub fn check_against_peers(local: &HostServer<'_>, peers: &[RunningPeer]) -> Result<Vec<String>> {
     let has_tls = local.settings.is_on("sslQuorum");
-    let needed = others.iter().map(|other| match &other.status {
-        None if !has_tls && !other.is_serving && speaks_tls(&other.election_address) => {
+    let needed = peers.iter().map(|peer| match &peer.status {
+        None if !has_tls && !peer.is_serving && speaks_tls(&peer.election_address) => {
             Some(PeerRequirements { tls: true, sasl: false })
         }
         info => info.as_ref().map(PeerRequirements::from_status),
@@ -84,7 +84,7 @@ pub fn check_against_peers(local: &HostServer<'_>, others: &[RunningPeer]) -> Re
     check_requirements(local, &Vec::from_iter(needed))?;
 
     let mut warnings = Vec::new();
-    for RunningPeer { host, status, is_silent, .. } in others {
+    for RunningPeer { host, status, is_silent, .. } in peers {
         let reason = match status {
             Some(info) if !info.requires_login || local.config.requires_login() => continue,
             Some(info) if is_just_recovered(info.last_txn) => {

@@ -49,12 +49,12 @@ fn configured_membership(conf: &Path, named: &[String]) -> Result<Option<Ensembl
 pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
     let named = addresses(&ctx.target.servers)?;
     let own = local_report(ctx)?;
-    let survey = member_prober(ctx, own.as_ref())?;
+    let prober = member_prober(ctx, own.as_ref())?;
     let mut report = own.map(|(_, report)| report);
     // Give an election that is in progress time to finish.
     let is_quorum_lost = match &mut report {
-        Some(report) if report.is_serving || report.trouble.is_some() => !report.is_serving,
-        Some(report) => !host::wait_for(survey.limit(), || {
+        Some(report) if report.is_serving || report.data_problem.is_some() => !report.is_serving,
+        Some(report) => !host::wait_for(prober.limit(), || {
             if let Ok(Some((_, newer))) = local_report(ctx) {
                 *report = newer;
             }
@@ -63,7 +63,7 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
         None => quorum_is_lost(&named, request_timeout(ctx)),
     };
 
-    let list = match &report {
+    let membership = match &report {
         Some(report) => Some(report.membership.clone().ok_or_else(|| standalone_failure(ctx))?),
         None if !is_quorum_lost => {
             Some(configuration(ctx)?.ok_or_else(|| standalone_failure(ctx))?)
@@ -75,10 +75,10 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
             },
         ),
     };
-    let all = match &list {
-        Some(list) => states(&survey, list, report.as_ref()),
+    let all = match &membership {
+        Some(membership) => states(&prober, membership, report.as_ref()),
         None => in_parallel(&named, |address| {
-            let status = survey.probe(address).status;
+            let status = prober.probe(address).status;
             ObservedMember { id: 0, address: Some(address.clone()), status, info: None }
         }),
     };
@@ -88,14 +88,14 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
     let columns = ["id", "role", "client", "mode", "zxid", "may_stop", "remark"];
     ctx.printer.rows(
         &columns,
-        all.iter().map(|server| row(server, &all, list.as_ref(), &reachability)).collect(),
+        all.iter().map(|server| row(server, &all, membership.as_ref(), &reachability)).collect(),
     )?;
     ctx.printer.flush()?;
     for warning in report.iter().flat_map(|report| &report.warnings) {
         print_notice(warning);
     }
 
-    let serving = all.iter().filter(|seen| seen.status.mode().is_some()).count();
+    let serving = all.iter().filter(|member| member.status.mode().is_some()).count();
     if serving == all.len() {
         for ObservedMember { id, .. } in &all {
             if let Some(fault) = reachability.fault(*id) {
@@ -108,15 +108,16 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
         return Ok(());
     }
     if is_quorum_lost && (report.is_none() || serving == 0) {
-        let is_silent = |seen: &ObservedMember| matches!(seen.status, ServingState::Unreachable(_));
+        let is_silent =
+            |member: &ObservedMember| matches!(member.status, ServingState::Unreachable(_));
         if report.is_some() && all.iter().any(is_silent) {
             print_notice(
                 "members that are unreachable from here may still be serving; run this command on \
                  one of them, or use -s and --ca if they accept only TLS",
             );
         }
-        let running = all.iter().filter(|seen| !is_silent(seen)).count();
-        let count = describe_missing_quorum(running, all.len(), list.as_ref());
+        let running = all.iter().filter(|member| !is_silent(member)).count();
+        let count = describe_missing_quorum(running, all.len(), membership.as_ref());
         return Err(CommandFailure::new(
             exit::NO_QUORUM,
             format!("cluster: there is no quorum: {count}"),
@@ -128,14 +129,17 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
     ))
 }
 
-fn describe_missing_quorum(running: usize, all: usize, list: Option<&Ensemble>) -> String {
-    match list {
+fn describe_missing_quorum(running: usize, all: usize, membership: Option<&Ensemble>) -> String {
+    match membership {
         None => {
             format!("{running} of the {all} servers given by -s are running, and none is serving")
         }
-        Some(list) if list.hierarchical => format!("{running} of {all} members are running"),
-        Some(list) => {
-            let needed = list.servers.values().filter(|server| !server.observer).count() / 2 + 1;
+        Some(membership) if membership.hierarchical => {
+            format!("{running} of {all} members are running")
+        }
+        Some(membership) => {
+            let needed =
+                membership.servers.values().filter(|server| !server.observer).count() / 2 + 1;
             let cause = if running < needed {
                 ""
             } else {
@@ -153,20 +157,22 @@ fn describe_missing_quorum(running: usize, all: usize, list: Option<&Ensemble>) 
 fn row(
     member: &ObservedMember,
     all: &[ObservedMember],
-    list: Option<&Ensemble>,
+    membership: Option<&Ensemble>,
     reachability: &PeerReachability,
 ) -> Vec<Value> {
     let mut others = serving(all);
     others.remove(&member.id);
-    if let Some(list) = list
+    if let Some(membership) = membership
         && member.status.is_leader()
     {
-        let staying = Vec::from_iter(list.voters().filter(|id| others.contains(id)));
+        let staying = Vec::from_iter(membership.voters().filter(|id| others.contains(id)));
         others.retain(|id| reachability.fault_after_stop(*id, &staying).is_none());
     }
 
-    let (id, role, may_stop) = match list {
-        Some(list) => (json!(member.id), role(&list.servers[&member.id]), list.is_quorum(&others)),
+    let (id, role, may_stop) = match membership {
+        Some(membership) => {
+            (json!(member.id), role(&membership.servers[&member.id]), membership.is_quorum(&others))
+        }
         None => (Value::Null, Value::Null, false),
     };
     let (zxid, remark) = match &member.status {

@@ -19,7 +19,7 @@ use super::newest_data::ServerProgram;
 use super::process::ServerProcess;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
-use crate::base::zoo_cfg::{self, DYNAMIC};
+use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE};
 use crate::ensemble::servers::CONFIG_ZNODE;
 use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::four_letter::connect;
@@ -112,7 +112,10 @@ impl RequiredSettings {
         program: ServerProgram,
         actual: &EffectiveSettings,
     ) -> Option<String> {
-        let keys = self.differences(program, actual).into_iter().filter(|(_, decides)| *decides);
+        let keys = self
+            .differences(program, actual)
+            .into_iter()
+            .filter(|(_, affects_access)| *affects_access);
         let pair = |(key, _): (String, bool)| {
             format!(
                 "{} instead of {}",
@@ -177,8 +180,9 @@ impl AnonymousAccess {
     /// Fails if `settings` are more permissive than the running server. This can happen if
     /// `zoo.cfg` was edited after the server read it.
     pub fn check_settings(&self, settings: &EffectiveSettings) -> std::result::Result<(), String> {
-        let has_value =
-            |key, wanted| settings.get(key).is_some_and(|value| value.eq_ignore_ascii_case(wanted));
+        let has_value = |key, required| {
+            settings.get(key).is_some_and(|value| value.eq_ignore_ascii_case(required))
+        };
         let requires_login = has_value("sessionRequireClientSASLAuth", "true")
             || has_value("enforce.auth.enabled", "true");
         let cause = match (self.is_served, self.skips_acls) {
@@ -227,10 +231,11 @@ impl AccessBaseline {
     pub fn check(&self, program: ServerProgram) -> Result<()> {
         let address = &self.target.servers;
         let running = ServerProcess::find(&self.conf, address);
-        let running = running.map(|found| found.filter(|process| process.program == program));
-        let settings_difference = self.required.as_ref().and_then(|wanted| match &running {
+        let running =
+            running.map(|discovered| discovered.filter(|process| process.program == program));
+        let settings_difference = self.required.as_ref().and_then(|required| match &running {
             Ok(Some(running)) => {
-                self.difference(wanted, running).unwrap_or_else(|failure| Some(failure.message))
+                self.difference(required, running).unwrap_or_else(|failure| Some(failure.message))
             }
             Ok(None) => Some("its process was not found, so its settings are unknown".to_owned()),
             Err(failure) => Some(format!("its settings are unknown: {failure}")),
@@ -252,31 +257,31 @@ impl AccessBaseline {
 
     fn difference(
         &self,
-        wanted: &RequiredSettings,
+        required: &RequiredSettings,
         running: &ServerProcess,
     ) -> Result<Option<String>> {
         let other = running.other_conf(&self.conf);
         let conf: &Path = other.as_ref().unwrap_or(&self.conf);
-        let found = DiscoveredSettings::from_process(
+        let discovered = DiscoveredSettings::from_process(
             zoo_cfg::read(conf)?,
             &running.options,
             &running.working_dir,
         );
-        let mut actual = found.effective_settings(running.program);
+        let mut actual = discovered.effective_settings(running.program);
         let is_member = |all: &EffectiveSettings| {
-            all.keys().any(|key| key == DYNAMIC || key.starts_with("server."))
+            all.keys().any(|key| key == DYNAMIC_CONFIG_FILE || key.starts_with("server."))
         };
-        if is_member(&wanted.settings) && !is_member(&actual) {
+        if is_member(&required.settings) && !is_member(&actual) {
             return Ok(Some(format!("with {} it has no members", conf.display())));
         }
-        if other.is_none() && actual.contains_key(DYNAMIC) {
+        if other.is_none() && actual.contains_key(DYNAMIC_CONFIG_FILE) {
             // A server with reconfigEnabled may have moved the client port to its dynamic file.
-            let moved = wanted.settings.iter().filter(|(key, _)| key.starts_with("clientPort"));
+            let moved = required.settings.iter().filter(|(key, _)| key.starts_with("clientPort"));
             for (key, value) in moved {
                 actual.entry(key.clone()).or_insert_with(|| value.clone());
             }
         }
-        let pairs = wanted.describe_access_differences(running.program, &actual);
+        let pairs = required.describe_access_differences(running.program, &actual);
         Ok(pairs.map(|pairs| format!("with {} it has {pairs}", conf.display())))
     }
 }
@@ -284,7 +289,7 @@ impl AccessBaseline {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::migrate::discovered_settings::tests::found;
+    use crate::commands::migrate::discovered_settings::tests::discovered;
 
     #[test]
     fn the_table_of_keys_says_what_decides() {
@@ -302,13 +307,13 @@ mod tests {
     fn lost_and_gained_keys_are_differences() {
         let old = "-Dzookeeper.admin.enableServer=false -Dzookeeper.superUser=a -Djute.maxbuffer=5 \
                    -Dzookeeper.ssl.sslProvider=JDK";
-        let settings = found("", old).effective_settings(ServerProgram::ZooKeeper);
-        let wanted =
+        let settings = discovered("", old).effective_settings(ServerProgram::ZooKeeper);
+        let required =
             RequiredSettings { settings, ignored_keys: ["ssl.sslProvider".to_owned()].into() };
         let differences = |file| {
-            let all = wanted.differences(
+            let all = required.differences(
                 ServerProgram::ZkAgent,
-                &found(file, "").effective_settings(ServerProgram::ZkAgent),
+                &discovered(file, "").effective_settings(ServerProgram::ZkAgent),
             );
             all.iter()
                 .map(|(key, decides)| format!("{key}:{decides}"))

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use zk_config::ServerConfig;
 use zk_config::client::DEFAULT_PORT;
 use zk_config::hosts::is_wildcard;
-pub use zk_config::names::JAAS_FILE as JAAS;
+pub use zk_config::names::JAAS_FILE;
 use zk_config::zookeeper::{self, is_path};
 pub use zk_config::zookeeper::{is_ignored_in_file, key_of_option, names_a_file};
 use zk_secure::sasl::jaas;
@@ -24,7 +24,7 @@ pub type EffectiveSettings = BTreeMap<String, String>;
 /// Extracts the path from a setting's value. For the JAAS file, Java also accepts a URL and an
 /// extra leading `=`.
 pub fn path_of(key: &str, value: &str) -> PathBuf {
-    PathBuf::from(if key == JAAS { jaas::config_path(value) } else { value })
+    PathBuf::from(if key == JAAS_FILE { jaas::config_path(value) } else { value })
 }
 
 /// The configuration file and options that were discovered for a server.
@@ -50,15 +50,15 @@ impl DiscoveredSettings {
     pub fn from_process(
         file: PropertiesDocument,
         options: &[String],
-        folder: &Path,
+        working_dir: &Path,
     ) -> DiscoveredSettings {
-        let found = DiscoveredSettings {
+        let discovered = DiscoveredSettings {
             file,
-            working_dir: Some(folder.to_owned()),
+            working_dir: Some(working_dir.to_owned()),
             is_running: true,
             ..DiscoveredSettings::default()
         };
-        found.with_options(options.to_vec())
+        discovered.with_options(options.to_vec())
     }
 
     /// Collects the settings that a stopped server would start with.
@@ -109,7 +109,7 @@ impl DiscoveredSettings {
         }
         let path = path_of(key, value);
         match &self.working_dir {
-            Some(folder) if path.is_relative() => folder.join(path).display().to_string(),
+            Some(working_dir) if path.is_relative() => working_dir.join(path).display().to_string(),
             _ => value.to_owned(),
         }
     }
@@ -171,7 +171,7 @@ pub mod tests {
     use super::*;
 
     /// Builds the settings of a process whose working directory is `/srv`.
-    pub fn found(file: &str, options: &str) -> DiscoveredSettings {
+    pub fn discovered(file: &str, options: &str) -> DiscoveredSettings {
         let options: Vec<String> = options.split_whitespace().map(str::to_owned).collect();
         DiscoveredSettings::from_process(
             PropertiesDocument::parse(file.as_bytes()).unwrap(),
@@ -182,19 +182,19 @@ pub mod tests {
 
     #[test]
     fn each_program_reads_a_key_from_its_own_places() {
-        let found = found(
+        let discovered = discovered(
             "jute.maxbuffer=1\nskipACL=no\nsasl.users=/u\nssl.keyStore.location=no-k\n",
             "-Djute.maxbuffer=2 -Dzookeeper.skipACL=yes -Dzookeeper.portUnification=true \
              -Djava.security.auth.login.config==file:no-j",
         );
         let text = |program| {
-            let lines = found
+            let lines = discovered
                 .effective_settings(program)
                 .into_iter()
                 .map(|(key, value)| format!("{key}={value}"));
             lines.collect::<Vec<_>>().join(" ")
         };
-        let jaas = format!("{JAAS}=/srv/no-j");
+        let jaas = format!("{JAAS_FILE}=/srv/no-j");
         let store = "ssl.keyStore.location=/srv/no-k";
         assert_eq!(
             text(ServerProgram::ZooKeeper),
@@ -206,14 +206,15 @@ pub mod tests {
 
     #[test]
     fn the_address_is_in_the_own_line_or_in_keys() {
-        let address = |file, id| found(file, "").address(id);
+        let address = |file, id| discovered(file, "").address(id);
         let two = "\u{feff}server.1=a:1:2;[::1]:7\nserver.2 : b:1:2;0.0.0.0:2182\nclientPort=5\n";
         assert_eq!(address(two, Some(2)), ("127.0.0.1:2182".to_owned(), false));
         assert_eq!(address(two, Some(1)).0, "[0:0:0:0:0:0:0:1]:7");
         let secure = "secureClientPort=2281\nsecureClientPortAddress=127.0.0.2\n";
         assert_eq!(address(secure, None), ("127.0.0.2:2281".to_owned(), true));
-        let mut found = found("", "");
-        found.dynamic = PropertiesDocument::parse(b"server.3 = c:1:2:participant;\\\n 2183").ok();
-        assert_eq!(found.address(Some(3)).0, "127.0.0.1:2183");
+        let mut discovered = discovered("", "");
+        discovered.dynamic =
+            PropertiesDocument::parse(b"server.3 = c:1:2:participant;\\\n 2183").ok();
+        assert_eq!(discovered.address(Some(3)).0, "127.0.0.1:2183");
     }
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 use zk_secure::sasl::jaas::{self, JaasSection, SaslMechanism};
 use zk_wire::properties::{PropertiesDocument, is_secret};
 
-use super::discovered_settings::{DiscoveredSettings, JAAS, names_a_file, path_of};
+use super::discovered_settings::{DiscoveredSettings, JAAS_FILE, names_a_file, path_of};
 use super::plan::{MigrationPlan, PlanRow, SettingDisposition};
 use crate::base::durable::{FileAccess, IfExists, write_file};
 use crate::base::failure::Result;
@@ -23,13 +23,14 @@ const JAAS_BYTES_MAX: u64 = 4 << 20;
 pub fn write_settings(
     to: &Path,
     file: &PropertiesDocument,
-    reader: Option<&ServerUser>,
+    server_user: Option<&ServerUser>,
 ) -> Result<()> {
     if !file.entries().any(|(key, _)| is_secret(key)) {
         return host::write_like(to, &file.bytes(), to);
     }
-    let access = reader
-        .map_or(FileAccess::Mode(0o640), |reader| FileAccess::Group(reader.user.gid.as_raw()));
+    let access = server_user.map_or(FileAccess::Mode(0o640), |server_user| {
+        FileAccess::Group(server_user.user.gid.as_raw())
+    });
     write_file(to, &file.bytes(), access, IfExists::Replace)
         .map_err(|error| host::file_failure(to, &error))
 }
@@ -37,21 +38,21 @@ pub fn write_settings(
 /// Marks the rows of the plan that refer to files that the server cannot read.
 pub fn check(
     plan: &mut MigrationPlan,
-    found: &DiscoveredSettings,
-    reader: &ServerUser,
+    discovered: &DiscoveredSettings,
+    server_user: &ServerUser,
 ) -> Result<()> {
     for row in &mut plan.rows {
         let Some(key) = row.new_key().filter(|key| names_a_file(key)) else { continue };
         let Some(path) = plan.file.path(key).map(|value| path_of(key, &value)) else { continue };
-        if let Some(reason) = reader.access_problem(&path)? {
+        if let Some(reason) = server_user.access_problem(&path)? {
             row.disposition = SettingDisposition::Unreadable;
             row.remark = reason;
         }
     }
-    let section = section(&plan.file, found)
+    let section = section(&plan.file, discovered)
         .filter(|section| section.mechanism() == Some(SaslMechanism::Gssapi));
     if let Some(path) = section.as_ref().and_then(JaasSection::keytab)
-        && let Some(reason) = reader.access_problem(Path::new(path))?
+        && let Some(reason) = server_user.access_problem(Path::new(path))?
     {
         plan.rows.push(PlanRow::new("keyTab", path, SettingDisposition::Unreadable, reason));
     }
@@ -59,9 +60,9 @@ pub fn check(
 }
 
 /// Blocks the migration if zk-agent would accept a `super` password that ZooKeeper rejects.
-pub fn check_super_user(plan: &mut MigrationPlan, found: &DiscoveredSettings) {
+pub fn check_super_user(plan: &mut MigrationPlan, discovered: &DiscoveredSettings) {
     const KEY: &str = "SASLAuthenticationProvider.superPassword";
-    let section = section(&plan.file, found)
+    let section = section(&plan.file, discovered)
         .filter(|section| section.mechanism() == Some(SaslMechanism::DigestMd5));
     if plan.file.value(KEY).is_some()
         && section.is_some_and(|section| section.option("user_super").is_none())
@@ -73,17 +74,17 @@ pub fn check_super_user(plan: &mut MigrationPlan, found: &DiscoveredSettings) {
 }
 
 /// Returns the server's section of the JAAS file. An invalid file is reported by `check-config`.
-fn section(file: &PropertiesDocument, found: &DiscoveredSettings) -> Option<JaasSection> {
-    let jaas = read_jaas(&file.path(JAAS)?, found)?;
+fn section(file: &PropertiesDocument, discovered: &DiscoveredSettings) -> Option<JaasSection> {
+    let jaas = read_jaas(&file.path(JAAS_FILE)?, discovered)?;
     jaas.section(file.value("sasl.serverconfig").unwrap_or("Server")).cloned()
 }
 
 /// Parses the JAAS file at `location`. Returns `None` if it is unreadable or invalid.
-pub fn read_jaas(location: &str, found: &DiscoveredSettings) -> Option<jaas::JaasFile> {
+pub fn read_jaas(location: &str, discovered: &DiscoveredSettings) -> Option<jaas::JaasFile> {
     let mut bytes = Vec::new();
-    let file = File::open(path_of(JAAS, location)).ok()?;
+    let file = File::open(path_of(JAAS_FILE, location)).ok()?;
     file.take(JAAS_BYTES_MAX).read_to_end(&mut bytes).ok()?;
-    let property = |name: &str| found.property(name).map(str::to_owned);
+    let property = |name: &str| discovered.property(name).map(str::to_owned);
     jaas::parse(&String::from_utf8_lossy(&bytes), &property).ok()
 }
 
@@ -148,8 +149,8 @@ mod tests {
             file.set(row.new_key().unwrap(), &row.value);
         }
         let mut plan = MigrationPlan { rows, file, ..MigrationPlan::default() };
-        let reader = ServerUser { user, runs_under_unit: false, zookeeper_uid: None };
-        check(&mut plan, &DiscoveredSettings::default(), &reader).unwrap();
+        let server_user = ServerUser { user, runs_under_unit: false, zookeeper_uid: None };
+        check(&mut plan, &DiscoveredSettings::default(), &server_user).unwrap();
 
         let unreadable: Vec<bool> =
             plan.rows.iter().map(|row| row.disposition == SettingDisposition::Unreadable).collect();
@@ -162,28 +163,28 @@ mod tests {
             assert!(command.starts_with("chgrp "), "{command}");
             host::run_checked(Command::new("sh").args(["-c", command])).unwrap();
         }
-        assert_eq!(reader.access_problem(&key).unwrap(), None);
-        assert_eq!(reader.access_problem(&keytab).unwrap(), None);
+        assert_eq!(server_user.access_problem(&key).unwrap(), None);
+        assert_eq!(server_user.access_problem(&keytab).unwrap(), None);
 
         // ZooKeeper may rely on the file's group to read it, so the group must not change.
         nix::unistd::chown(&trust, None, Some(1.into())).unwrap();
         fs::set_permissions(&trust, fs::Permissions::from_mode(0o640)).unwrap();
-        let reason = reader.access_problem(&trust).unwrap().unwrap();
+        let reason = server_user.access_problem(&trust).unwrap().unwrap();
         assert!(reason.contains(": usermod -aG ") && reason.ends_with(" nobody"), "{reason}");
         fs::set_permissions(dir.0.path(), fs::Permissions::from_mode(0o700)).unwrap();
-        let reason = reader.access_problem(&key).unwrap().unwrap();
+        let reason = server_user.access_problem(&key).unwrap().unwrap();
         assert!(reason.contains("may not enter") && reason.contains("chmod g+x"), "{reason}");
         fs::set_permissions(dir.0.path(), fs::Permissions::from_mode(0o755)).unwrap();
 
         let to = dir.0.path().join("zoo.cfg");
         let file = PropertiesDocument::parse(b"dataDir=/d\nssl.keyStore.password : x\n").unwrap();
-        write_settings(&to, &file, Some(&reader)).unwrap();
+        write_settings(&to, &file, Some(&server_user)).unwrap();
         assert_eq!(fs::metadata(&to).unwrap().mode() & 0o777, 0o640);
-        assert_eq!(reader.access_problem(&to).unwrap(), None);
+        assert_eq!(server_user.access_problem(&to).unwrap(), None);
     }
 
     #[test]
     fn a_jaas_file_may_be_named_by_its_url() {
-        assert_eq!(path_of(JAAS, "=file:///a b"), Path::new("/a b"));
+        assert_eq!(path_of(JAAS_FILE, "=file:///a b"), Path::new("/a b"));
     }
 }

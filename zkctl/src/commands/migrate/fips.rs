@@ -7,7 +7,7 @@ use zk_config::keys;
 use zk_config::names::SASL_USERS;
 use zk_secure::sasl::jaas::SaslMechanism;
 
-use super::discovered_settings::{DiscoveredSettings, JAAS};
+use super::discovered_settings::{DiscoveredSettings, JAAS_FILE};
 use super::files::read_jaas;
 use super::newest_data::ServerProgram;
 
@@ -31,12 +31,13 @@ pub fn warning(
 }
 
 /// Returns whether clients or other servers log in with DIGEST-MD5.
-fn uses_passwords(found: &DiscoveredSettings, program: ServerProgram) -> bool {
-    let settings = found.effective_settings(program);
+fn uses_passwords(discovered: &DiscoveredSettings, program: ServerProgram) -> bool {
+    let settings = discovered.effective_settings(program);
     if settings.contains_key(SASL_USERS) {
         return true;
     }
-    let Some(jaas) = settings.get(JAAS).and_then(|location| read_jaas(location, found)) else {
+    let Some(jaas) = settings.get(JAAS_FILE).and_then(|location| read_jaas(location, discovered))
+    else {
         return false;
     };
     let names_digest_section = |key: &str| {
@@ -54,13 +55,13 @@ fn uses_passwords(found: &DiscoveredSettings, program: ServerProgram) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::migrate::discovered_settings::tests::found;
+    use crate::commands::migrate::discovered_settings::tests::discovered;
 
     #[test]
     fn only_password_logins_cause_the_warning() {
         let jaas = tempfile::NamedTempFile::new().unwrap();
-        let option = format!("-D{JAAS}={}", jaas.path().display());
-        let plain = found("", "");
+        let option = format!("-D{JAAS_FILE}={}", jaas.path().display());
+        let plain = discovered("", "");
         assert_eq!(warning(&plain, &plain, ""), None);
         for (section, module, config, warns) in [
             ("Server", "Digest", "", true),
@@ -72,7 +73,7 @@ mod tests {
         ] {
             let text = format!("{section} {{ org.example.{module}LoginModule required; }};");
             std::fs::write(jaas.path(), &text).unwrap();
-            let secured = found(config, &option);
+            let secured = discovered(config, &option);
             assert_eq!(warning(&secured, &plain, "").is_some(), warns, "{text} {config}");
             assert_eq!(warning(&plain, &secured, "").is_some(), warns, "{text} {config}");
         }
@@ -80,12 +81,12 @@ mod tests {
 
     #[test]
     fn only_zookeepers_own_fips_setting_silences_the_warning() {
-        let agent = found("sasl.users=/users\nfips-mode=false", "");
+        let agent = discovered("sasl.users=/users\nfips-mode=false", "");
         let option = "-Dzookeeper.fips-mode=false";
-        assert_eq!(warning(&agent, &found("", ""), ""), Some(WARNING));
-        assert_eq!(warning(&agent, &found("fips-mode=true", ""), option), Some(WARNING));
-        assert_eq!(warning(&agent, &found("fips-mode=false", ""), ""), None);
-        assert_eq!(warning(&agent, &found("", option), ""), None);
-        assert_eq!(warning(&agent, &found("", ""), option), None);
+        assert_eq!(warning(&agent, &discovered("", ""), ""), Some(WARNING));
+        assert_eq!(warning(&agent, &discovered("fips-mode=true", ""), option), Some(WARNING));
+        assert_eq!(warning(&agent, &discovered("fips-mode=false", ""), ""), None);
+        assert_eq!(warning(&agent, &discovered("", option), ""), None);
+        assert_eq!(warning(&agent, &discovered("", ""), option), None);
     }
 }

@@ -97,7 +97,7 @@ struct CheckedMember {
     log: PathBuf,
     /// The client addresses of all members, starting with this member.
     addresses: Vec<String>,
-    admission: AccessBaseline,
+    baseline: AccessBaseline,
 }
 
 pub fn run(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<()> {
@@ -164,12 +164,12 @@ fn check(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<CheckedMember> 
     let dirs = [old.data_dir.as_path(), old.log_dir.as_path()];
     let data_dirs = MigrationDataDirs::new(&agent, dirs, dirs);
     data_dirs.check_is_behind(target, srvr(&addresses[0]).map(|status| status.program))?;
-    let wanted = match target {
+    let required = match target {
         ServerProgram::ZkAgent => check_for_zk_agent(args, &old, &agent)?,
         ServerProgram::ZooKeeper => check_for_zookeeper(args, &old)?,
     };
-    let mut admission = old.access_baseline(ctx, conf);
-    if let Err(reason) = admission.anonymous.check_settings(&wanted.settings) {
+    let mut baseline = old.access_baseline(ctx, conf);
+    if let Err(reason) = baseline.anonymous.check_settings(&required.settings) {
         // If the old server's options are unknown, `--start` may supply the missing settings.
         let start_may_supply =
             old.inspection_error.is_some() && !start_options(&args.start)?.is_empty();
@@ -179,8 +179,8 @@ fn check(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<CheckedMember> 
     }
     let is_known =
         old.settings.is_running || target == ServerProgram::ZkAgent && !args.options_taken;
-    admission.required =
-        if is_known && old.inspection_error.is_none() { Some(wanted) } else { None };
+    baseline.required =
+        if is_known && old.inspection_error.is_none() { Some(required) } else { None };
 
     if !args.force {
         let statuses: Vec<_> = addresses.iter().map(|address| srvr(address)).collect();
@@ -202,7 +202,7 @@ fn check(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<CheckedMember> 
         data: old.data_dir,
         log: old.log_dir,
         addresses,
-        admission,
+        baseline,
     })
 }
 
@@ -225,7 +225,7 @@ fn check_for_zk_agent(
         }
     }
 
-    let wanted = plan.required_settings();
+    let required = plan.required_settings();
     let options = start_options(&args.start)?;
     let actual = DiscoveredSettings::from_process(
         old.settings.file.clone(),
@@ -233,9 +233,11 @@ fn check_for_zk_agent(
         &std::env::current_dir()?,
     );
     let actual = actual.effective_settings(ServerProgram::ZkAgent);
-    let mut keys = wanted.differences(ServerProgram::ZkAgent, &actual);
+    let mut keys = required.differences(ServerProgram::ZkAgent, &actual);
     // `--options-taken` cannot waive an access setting that was read from the running server.
-    keys.retain(|(_, decides)| !args.options_taken || *decides && old.settings.is_running);
+    keys.retain(|(_, affects_access)| {
+        !args.options_taken || *affects_access && old.settings.is_running
+    });
     for (key, _) in keys {
         let option =
             plan.rows.iter().find(|row| row.key.starts_with("-D") && row.key.ends_with(&key));
@@ -246,7 +248,7 @@ fn check_for_zk_agent(
             .location_of(name)
             .map(|source| format!("{source}: "))
             .unwrap_or_default();
-        let remedy = match wanted.settings.get(&key) {
+        let remedy = match required.settings.get(&key) {
             None => "remove it from zk-agent's options".to_owned(),
             value => format!("write {} into {config}", format_setting(&key, value)),
         };
@@ -262,7 +264,7 @@ fn check_for_zk_agent(
     // Show the output of `check-config`, which warns about keys that will have no effect.
     let mut command = check_config(agent, &args.config, &options);
     run_attached(command.stdout(std::io::stderr()), &format!("zk-agent check-config {config}"))?;
-    Ok(wanted)
+    Ok(required)
 }
 
 /// Returns the zk-agent settings that ZooKeeper must match. They can be compared only after
@@ -408,7 +410,7 @@ fn start(ctx: &CommandContext<'_>, args: &InPlaceArgs, member: &CheckedMember) -
     if let Some(status) = srvr(local_address) {
         steps::check_program(member.target, local_address, status)?;
     }
-    member.admission.check(member.target)?;
+    member.baseline.check(member.target)?;
 
     // The member has caught up once it reaches the highest zxid that any member had when it started
     // serving.

@@ -23,7 +23,7 @@ use super::scripts::ScriptEnvironment;
 use super::units::SystemdUnit;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, file_failure};
-use crate::base::zoo_cfg::{self, DYNAMIC};
+use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE};
 use crate::commands::tls;
 use crate::session::client_session::ConnectOptions;
 use crate::session::context::CommandContext;
@@ -113,17 +113,18 @@ fn read_stopped_settings(
 /// dynamic configuration file and the server ID.
 fn locate(
     conf: &Path,
-    found: &mut DiscoveredSettings,
+    discovered: &mut DiscoveredSettings,
 ) -> Result<(PathBuf, Option<PathBuf>, Option<i64>)> {
-    let Some(data) = found.directory("dataDir") else {
+    let Some(data) = discovered.directory("dataDir") else {
         let message = format!("{} has no dataDir; specify the server's zoo.cfg", conf.display());
         return Err(CommandFailure::new(exit::FAILED, message));
     };
-    let dynamic = found.file.path(DYNAMIC).and_then(|path| {
-        DynamicSearch::Migration.find(&found.resolve_path(DYNAMIC, &path), Some(conf))
+    let dynamic = discovered.file.path(DYNAMIC_CONFIG_FILE).and_then(|path| {
+        DynamicSearch::Migration
+            .find(&discovered.resolve_path(DYNAMIC_CONFIG_FILE, &path), Some(conf))
     });
-    found.dynamic = dynamic.as_deref().map(zoo_cfg::read).transpose()?;
-    let id = zoo_cfg::my_id(&data);
+    discovered.dynamic = dynamic.as_deref().map(zoo_cfg::read).transpose()?;
+    let id = zoo_cfg::stored_id(&data);
     Ok((data, dynamic, id))
 }
 
@@ -198,24 +199,24 @@ impl ServingStatus {
 impl ServerInstallation {
     /// Reads a server's configuration. The Java options come from its process if it is running, and
     /// from its start scripts otherwise.
-    pub fn read(search: &InstallationQuery<'_>) -> Result<ServerInstallation> {
+    pub fn read(query: &InstallationQuery<'_>) -> Result<ServerInstallation> {
         let conf =
-            &if search.conf.is_dir() { search.conf.join("zoo.cfg") } else { search.conf.into() };
+            &if query.conf.is_dir() { query.conf.join("zoo.cfg") } else { query.conf.into() };
         let file = zoo_cfg::read(conf)?;
         let mut file_only =
             DiscoveredSettings { file: file.clone(), ..DiscoveredSettings::default() };
         let (_, _, id) = locate(conf, &mut file_only)?;
-        let expected = search.address.map_or_else(|| file_only.address(id).0, str::to_owned);
+        let expected = query.address.map_or_else(|| file_only.address(id).0, str::to_owned);
 
         let running = ServerProcess::find(conf, &expected);
         let process = running.as_ref().ok().and_then(Option::as_ref);
-        let process = process.filter(|process| process.program == search.program);
+        let process = process.filter(|process| process.program == query.program);
         let mut settings = match process {
             Some(process) => {
                 DiscoveredSettings::from_process(file, &process.options, &process.working_dir)
             }
-            None if search.program == ServerProgram::ZooKeeper => {
-                read_stopped_settings(conf, file, search.stop)?
+            None if query.program == ServerProgram::ZooKeeper => {
+                read_stopped_settings(conf, file, query.stop)?
             }
             None => file_only,
         };
@@ -244,7 +245,7 @@ impl ServerInstallation {
             return Err(CommandFailure::new(exit::CHECK_FAILED, message));
         }
 
-        let (address, is_tls_only) = match search.address {
+        let (address, is_tls_only) = match query.address {
             Some(address) => (address.to_owned(), false),
             None => settings.address(id),
         };
@@ -257,7 +258,7 @@ impl ServerInstallation {
                 Some(format!("cannot read the running server's options: {failure}, {remedy}"))
             }
             (_, Some(other)) => {
-                let alternative = if search.address.is_some() {
+                let alternative = if query.address.is_some() {
                     ", or name the member with this myid first"
                 } else {
                     ""
@@ -338,7 +339,7 @@ impl ServerInstallation {
         if let Some(members) = &self.settings.dynamic {
             let copy = work_dir.join("zoo.cfg.dynamic.0");
             host::write_like(&copy, &members.bytes(), &copy)?;
-            overrides.set(DYNAMIC, &copy.display().to_string());
+            overrides.set(DYNAMIC_CONFIG_FILE, &copy.display().to_string());
         }
         file.add_comment("#");
         host::write_like(&path, &[file.bytes(), overrides.bytes()].concat(), &path)?;

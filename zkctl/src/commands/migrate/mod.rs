@@ -82,7 +82,7 @@ fn build_plan(source: &ServerInstallation, args: &FromZookeeperArgs) -> Result<M
             .extend(lost.map(|key| PlanRow::new(&key, "", SettingDisposition::Unknown, reason)));
     }
     match ServerUser::find(&common.data_dir, common.start.is_none(), &source.data_dir) {
-        Some(reader) => files::check(&mut plan, &source.settings, &reader)?,
+        Some(server_user) => files::check(&mut plan, &source.settings, &server_user)?,
         None => {
             eprintln!("zkctl: run this command as root to check that zk-agent can read all files")
         }
@@ -140,11 +140,11 @@ fn from_zookeeper(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Res
     let common = &args.common;
     let source = find_zookeeper(&args.conf, common.stop.as_deref())?;
     let mut plan = build_plan(&source, args)?;
-    let mut admission = source.access_baseline(ctx, &common.to);
+    let mut baseline = source.access_baseline(ctx, &common.to);
     // Skip this check if the plan is already blocked, because unknown Java options would be the
     // real cause of a mismatch.
     if !plan.is_blocked()
-        && let Err(reason) = admission.anonymous.check_settings(&plan.required_settings().settings)
+        && let Err(reason) = baseline.anonymous.check_settings(&plan.required_settings().settings)
     {
         plan.rows.push(PlanRow::new("zoo.cfg", "", SettingDisposition::Unsupported, reason));
     }
@@ -190,8 +190,8 @@ fn from_zookeeper(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Res
         check_safe_to_stop(ctx, &source.address, common)?;
     }
     let copied = steps::prepare_migration(ctx, &source, &plan, args)?;
-    admission.required = (source.inspection_error.is_none()).then(|| plan.required_settings());
-    steps::start_and_check(ctx, &source, common, copied, &admission, before.as_ref())?;
+    baseline.required = (source.inspection_error.is_none()).then(|| plan.required_settings());
+    steps::start_and_check(ctx, &source, common, copied, &baseline, before.as_ref())?;
     let destination =
         format!("--to {} --data-dir {}", common.to.display(), common.data_dir.display());
     steps::print_progress(
@@ -209,13 +209,13 @@ fn required_for_rollback(
     zookeeper: &ServerInstallation,
     common: &CommonMigrateArgs,
 ) -> Result<Option<RequiredSettings>> {
-    let search = InstallationQuery {
+    let query = InstallationQuery {
         conf: &common.to,
         program: ServerProgram::ZkAgent,
         address: None,
         stop: "",
     };
-    let agent = ServerInstallation::read(&search).map_err(|failure| {
+    let agent = ServerInstallation::read(&query).map_err(|failure| {
         unchanged(CommandFailure::new(
             failure.exit_code,
             format!("{failure}, or add --options-taken"),
@@ -227,7 +227,7 @@ fn required_for_rollback(
         key.starts_with("admin.")
             || keys::find(key).is_some_and(|row| row.decides == Some(CriticalArea::Data))
     };
-    let wanted = RequiredSettings {
+    let required = RequiredSettings {
         ignored_keys: settings.keys().filter(is_program_specific).cloned().collect(),
         settings,
     };
@@ -245,8 +245,8 @@ fn required_for_rollback(
         );
     }
     let changed = RequiredSettings {
-        ignored_keys: wanted.ignored_keys.iter().cloned().chain(expected_options).collect(),
-        ..wanted.clone()
+        ignored_keys: required.ignored_keys.iter().cloned().chain(expected_options).collect(),
+        ..required.clone()
     };
     if let Some(pairs) = changed.describe_access_differences(ServerProgram::ZooKeeper, &actual) {
         let message = format!(
@@ -259,7 +259,7 @@ fn required_for_rollback(
         }
     }
     // If zk-agent's process cannot be inspected, ZooKeeper's process cannot be inspected either.
-    Ok(agent.inspection_error.is_none().then_some(wanted))
+    Ok(agent.inspection_error.is_none().then_some(required))
 }
 
 fn warn_about_fips_mode(zookeeper: &ServerInstallation, common: &CommonMigrateArgs) {
@@ -301,9 +301,9 @@ fn back_to_zookeeper(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -
     if before.is_some() {
         check_safe_to_stop(ctx, &source.address, common)?;
     }
-    let admission = AccessBaseline { required, ..source.access_baseline(ctx, &conf) };
+    let baseline = AccessBaseline { required, ..source.access_baseline(ctx, &conf) };
     let exported = steps::prepare_rollback(ctx, &source, args)?;
-    steps::start_and_check(ctx, &source, common, exported, &admission, before.as_ref())
+    steps::start_and_check(ctx, &source, common, exported, &baseline, before.as_ref())
 }
 
 pub fn run(ctx: &mut CommandContext<'_>, command: &MigrateCommand) -> Result<()> {

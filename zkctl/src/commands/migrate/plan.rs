@@ -15,7 +15,7 @@ use super::behavior_changes;
 use super::discovered_settings::{DiscoveredSettings, is_ignored_in_file, key_of_option};
 use super::newest_data::ServerProgram;
 use crate::base::failure::Result;
-use crate::base::zoo_cfg::DYNAMIC;
+use crate::base::zoo_cfg::DYNAMIC_CONFIG_FILE;
 
 /// The prefixes of properties that make Java itself reject clients. zk-agent has no equivalent
 /// keys.
@@ -131,9 +131,10 @@ impl MigrationPlan {
     /// Returns the settings that zk-agent must run with. Paths are resolved, so call this only
     /// after the files that the plan refers to exist.
     pub fn required_settings(&self) -> RequiredSettings {
-        let found = DiscoveredSettings { file: self.file.clone(), ..DiscoveredSettings::default() };
+        let discovered =
+            DiscoveredSettings { file: self.file.clone(), ..DiscoveredSettings::default() };
         RequiredSettings {
-            settings: found.effective_settings(ServerProgram::ZkAgent),
+            settings: discovered.effective_settings(ServerProgram::ZkAgent),
             ignored_keys: self.ignored_keys.clone(),
         }
     }
@@ -151,18 +152,22 @@ impl MigrationPlan {
         }
     }
 
-    fn add_keys(&mut self, found: &DiscoveredSettings, destination: Option<&DestinationPaths>) {
-        for (key, value) in found.keys() {
-            let resolved = found.resolve_path(key, &value);
+    fn add_keys(
+        &mut self,
+        discovered: &DiscoveredSettings,
+        destination: Option<&DestinationPaths>,
+    ) {
+        for (key, value) in discovered.keys() {
+            let resolved = discovered.resolve_path(key, &value);
             let (disposition, new, remark) = match (key, destination) {
-                (DYNAMIC, _) if found.dynamic.is_none() => {
+                (DYNAMIC_CONFIG_FILE, _) if discovered.dynamic.is_none() => {
                     // Without a membership, the server would start standalone and accept writes on
                     // its own.
                     let reason = "no such file next to zoo.cfg or in its parent directory; use an \
                                   absolute path in zoo.cfg";
                     (SettingDisposition::Unsupported, None, reason.to_owned())
                 }
-                (DYNAMIC, Some(DestinationPaths { dynamic: Some(path), .. }))
+                (DYNAMIC_CONFIG_FILE, Some(DestinationPaths { dynamic: Some(path), .. }))
                 | ("dataDir", Some(DestinationPaths { data: path, .. })) => (
                     SettingDisposition::Renamed,
                     Some(path.display().to_string()),
@@ -173,12 +178,12 @@ impl MigrationPlan {
                     None,
                     format!("{}: logs are stored with the snapshots", data.display()),
                 ),
-                _ if is_ignored_in_file(key) && found.property(key).is_some() => {
+                _ if is_ignored_in_file(key) && discovered.property(key).is_some() => {
                     (SettingDisposition::Ignored, None, format!("ZooKeeper reads -D{key} instead"))
                 }
                 _ if is_ignored_in_file(key)
                     && controls_access(key)
-                    && found.is_running
+                    && discovered.is_running
                     && !value.is_empty() =>
                 {
                     let reason = "ZooKeeper ignores this key, but zk-agent would use it to admit \
@@ -197,7 +202,7 @@ impl MigrationPlan {
             };
 
             let is_repeated =
-                found.file.entries().filter(|(existing, _)| *existing == key).count() > 1;
+                discovered.file.entries().filter(|(existing, _)| *existing == key).count() > 1;
             match new {
                 Some(new) if new != value || is_repeated => self.file.set(key, &new),
                 Some(_) => {}
@@ -208,8 +213,8 @@ impl MigrationPlan {
     }
 
     /// Turns Java properties into keys.
-    fn add_options(&mut self, found: &DiscoveredSettings) {
-        for (name, value) in &found.properties {
+    fn add_options(&mut self, discovered: &DiscoveredSettings) {
+        for (name, value) in &discovered.properties {
             let is_logging =
                 |key: &&str| LOGGING_PREFIXES.iter().any(|start| key.starts_with(start));
             let affects_access =
@@ -217,7 +222,7 @@ impl MigrationPlan {
                     && value != "false";
             let (disposition, remark) = match (
                 key_of_option(name),
-                found.scripts.first_unresolved(value),
+                discovered.scripts.first_unresolved(value),
             ) {
                 (None, _) if affects_access => {
                     let reason = "Java uses this option for access control, and zk-agent has no \
@@ -239,19 +244,20 @@ impl MigrationPlan {
                     (SettingDisposition::Unknown, unresolved.to_string())
                 }
                 (Some(key), None) => {
-                    self.file.set(key, &found.resolve_path(key, value));
+                    self.file.set(key, &discovered.resolve_path(key, value));
                     (SettingDisposition::Renamed, format!("{key} in zoo.cfg"))
                 }
             };
             // Hide the values of unknown properties, because a JAAS file may use them as passwords.
             let is_known =
                 key_of_option(name).is_some() || disposition != SettingDisposition::Ignored;
-            let shown = if is_known { found.scripts.display_value(value) } else { String::new() };
+            let shown =
+                if is_known { discovered.scripts.display_value(value) } else { String::new() };
             self.rows.push(PlanRow::new(&format!("-D{name}"), &shown, disposition, remark));
         }
 
-        for option in &found.options {
-            let shown = found.scripts.display_value(option);
+        for option in &discovered.options {
+            let shown = discovered.scripts.display_value(option);
             let key = if is_secret(&shown) {
                 shown.split('=').next().unwrap_or_default()
             } else {
@@ -259,7 +265,7 @@ impl MigrationPlan {
             };
             // An unresolved word may expand to any option, and an unresolved -D to any property.
             let may_set = !option.starts_with('-') || option.starts_with("-D");
-            self.rows.push(match found.scripts.first_unresolved(option) {
+            self.rows.push(match discovered.scripts.first_unresolved(option) {
                 Some(unresolved) if may_set => {
                     PlanRow::new(key, "", SettingDisposition::Unknown, unresolved.to_string())
                 }
@@ -345,18 +351,18 @@ pub struct DestinationPaths {
 
 /// Builds the migration plan. Without a `destination`, the data stays in its current directories.
 pub fn plan(
-    found: &DiscoveredSettings,
+    discovered: &DiscoveredSettings,
     destination: Option<&DestinationPaths>,
     check: &mut ConfigChecker<'_>,
 ) -> Result<MigrationPlan> {
-    let mut plan = MigrationPlan { file: found.file.clone(), ..MigrationPlan::default() };
-    plan.add_keys(found, destination);
-    plan.add_options(found);
+    let mut plan = MigrationPlan { file: discovered.file.clone(), ..MigrationPlan::default() };
+    plan.add_keys(discovered, destination);
+    plan.add_options(discovered);
     for (key, text) in plan.drop_refused(check)? {
         plan.add_warning(&key, &text);
     }
     for (key, message) in
-        behavior_changes::for_settings(&found.effective_settings(ServerProgram::ZooKeeper))
+        behavior_changes::for_settings(&discovered.effective_settings(ServerProgram::ZooKeeper))
     {
         plan.mark(key, SettingDisposition::Changed, message);
     }
@@ -375,7 +381,7 @@ pub fn parse_check_output(file: &Path, code: i32, out: &str, error: &str) -> Con
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::migrate::discovered_settings::tests::found;
+    use crate::commands::migrate::discovered_settings::tests::discovered;
     use crate::commands::migrate::scripts::ScriptEnvironment;
 
     const CONFIG: &str = "# c\ntickTime=2000\ndataDir=/tmp/zookeeper\ndataLogDir=/log\n\
@@ -403,12 +409,13 @@ mod tests {
 
     #[test]
     fn a_trust_store_in_which_java_trusts_nothing_stops_it() {
-        let found = found("ssl.trustStore.location=/t\n", "-Dbob.pw=hidden");
+        let discovered = discovered("ssl.trustStore.location=/t\n", "-Dbob.pw=hidden");
         let warning =
             ("ssl.keyStore.location".to_owned(), format!("/t: {NO_TRUST_ATTRIBUTE_WARNING}"));
-        let plan =
-            plan(&found, None, &mut |_| Ok(ConfigCheckResult::Accepted(vec![warning.clone()])))
-                .unwrap();
+        let plan = plan(&discovered, None, &mut |_| {
+            Ok(ConfigCheckResult::Accepted(vec![warning.clone()]))
+        })
+        .unwrap();
         assert!(disposition(&plan, "ssl.trustStore.location").blocks_migration());
         assert_eq!(
             disposition(&plan, "-Dbob.pw").value,
@@ -419,10 +426,10 @@ mod tests {
 
     #[test]
     fn each_key_has_a_fate() {
-        let found = stopped(CONFIG, ENVIRONMENT);
+        let discovered = stopped(CONFIG, ENVIRONMENT);
         let destination = DestinationPaths { data: "/new".into(), dynamic: None };
         let mut check_count = 0;
-        let plan = plan(&found, Some(&destination), &mut |file| {
+        let plan = plan(&discovered, Some(&destination), &mut |file| {
             let text = String::from_utf8(file.bytes()).unwrap();
             check_count += 1;
             let index = text.lines().position(|line| line.starts_with("sslQuorum"));
@@ -463,7 +470,7 @@ mod tests {
 
     #[test]
     fn protection_is_not_dropped_in_silence() {
-        let found = stopped(
+        let discovered = stopped(
             "dataDir=/d\nsecureClientPort=2281\nssl.quorum.keyStore.location=/q\n\
              authProvider.1=org.example.Own\nssl.sslProvider=JDK\n",
             "JVMFLAGS=\"-Dzookeeper.ssl.keyStore.location=/k -Djava.security.krb5.conf=/r \
@@ -476,7 +483,7 @@ mod tests {
             ("ssl.sslProvider", "has no effect: a matter of the Java virtual machine"),
         ];
         let warnings = warnings.map(|(key, text)| (key.to_owned(), text.to_owned())).to_vec();
-        let plan = plan(&found, Some(&destination), &mut |_| {
+        let plan = plan(&discovered, Some(&destination), &mut |_| {
             Ok(ConfigCheckResult::Accepted(warnings.clone()))
         })
         .unwrap();
@@ -503,11 +510,12 @@ mod tests {
     fn what_is_not_known_stops_the_migration() {
         let flags = "JVMFLAGS=\"-Xmx$HEAP -Djute.maxbuffer=$SIZE -Dfoo=$BAR $MORE\"";
         let config = "dataDir=/d\ndynamicConfigFile=conf/members\n";
-        let found = stopped(config, flags);
+        let discovered = stopped(config, flags);
         let destination = DestinationPaths { data: "/new".into(), dynamic: None };
-        let plan =
-            plan(&found, Some(&destination), &mut |_| Ok(ConfigCheckResult::Accepted(Vec::new())))
-                .unwrap();
+        let plan = plan(&discovered, Some(&destination), &mut |_| {
+            Ok(ConfigCheckResult::Accepted(Vec::new()))
+        })
+        .unwrap();
         assert_eq!(disposition(&plan, "-Xmx$HEAP").disposition, SettingDisposition::Ignored);
         assert_eq!(disposition(&plan, "-Dfoo").disposition, SettingDisposition::Ignored);
         let size = disposition(&plan, "-Djute.maxbuffer");
@@ -546,9 +554,9 @@ mod tests {
         let options = "-Dzookeeper.portUnification=true -Dzookeeper.dataLogDir=/x \
                        -Djute.maxbuffer=99 -Dcom.sun.net.ssl.checkRevocation=true \
                        -Dznode.container.maxPerMinute=5";
-        let found = found("dataDir=d\njute.maxbuffer=77\nsasl.users=/u\n", options);
+        let discovered = discovered("dataDir=d\njute.maxbuffer=77\nsasl.users=/u\n", options);
         let plan =
-            plan(&found, None, &mut |_| Ok(ConfigCheckResult::Accepted(Vec::new()))).unwrap();
+            plan(&discovered, None, &mut |_| Ok(ConfigCheckResult::Accepted(Vec::new()))).unwrap();
         let wanted = "dataDir=/srv/d\njute.maxbuffer=99\nznode.container.maxPerMinute=5\n";
         assert_eq!(text(&plan), wanted);
         let stopping =

@@ -137,37 +137,37 @@ impl ScriptEnvironment {
         let mut end = CommandEnd::Next;
         while end != CommandEnd::File {
             let after_condition = end == CommandEnd::Condition;
-            let place = format!("{file}:{}", lexer.line);
+            let location = format!("{file}:{}", lexer.line);
             let (words, terminator) = self.command(&mut lexer);
             end = terminator;
-            self.apply_command(&place, &words, after_condition, &mut depth);
+            self.apply_command(&location, &words, after_condition, &mut depth);
         }
     }
 
     /// Sets a variable from a systemd unit. Specifiers such as `%d` are recorded as unresolved.
-    pub fn set(&mut self, place: &str, name: &str, value: &str) {
+    pub fn set(&mut self, location: &str, name: &str, value: &str) {
         const SPECIFIER: &str = "systemd expands this specifier at startup; migrate while the \
                                  server is running";
         let mut parts = value.split('%');
         let mut text = parts.next().unwrap_or_default().to_owned();
         for part in parts {
-            text = text + &self.record_unresolved(place, "%".to_owned(), SPECIFIER) + part;
+            text = text + &self.record_unresolved(location, "%".to_owned(), SPECIFIER) + part;
         }
-        self.assigned.push((place.to_owned(), text.clone()));
+        self.assigned.push((location.to_owned(), text.clone()));
         self.variables.insert(name.to_owned(), text);
     }
 
     /// Extracts the Java options and variable references from a unit's command line.
-    pub fn set_command(&mut self, place: &str, words: &[String]) {
+    pub fn set_command(&mut self, location: &str, words: &[String]) {
         let words = words.iter().flat_map(|word| word.split_whitespace());
         let words: Vec<&str> =
             words.filter(|word| word.starts_with(['$', '@']) || word.starts_with("-D")).collect();
-        let file = place.rsplit_once(':').map_or(place, |(file, _)| file);
-        let line = place[file.len()..].trim_start_matches(':').parse().unwrap_or(1);
+        let file = location.rsplit_once(':').map_or(location, |(file, _)| file);
+        let line = location[file.len()..].trim_start_matches(':').parse().unwrap_or(1);
         let text = words.join(" ");
         let value =
             self.quoted(&mut ScriptLexer { file, line, remaining: text.chars().peekable() });
-        self.set(place, UNIT_COMMAND, &value);
+        self.set(location, UNIT_COMMAND, &value);
     }
 
     /// Returns the JVM options in order of increasing precedence.
@@ -191,9 +191,9 @@ impl ScriptEnvironment {
         unresolved_words.extend(others.filter(|word| !options.contains(word)));
         for word in unresolved_words {
             let name = word.split_inclusive('=').next().unwrap_or_default();
-            let place = self.location_of(name).unwrap_or_default().to_owned();
-            let what = self.display_value(name.trim_end_matches('='));
-            options.push(self.record_unresolved(&place, what, UNRESOLVED));
+            let location = self.location_of(name).unwrap_or_default().to_owned();
+            let source_text = self.display_value(name.trim_end_matches('='));
+            options.push(self.record_unresolved(&location, source_text, UNRESOLVED));
         }
         options
     }
@@ -203,7 +203,7 @@ impl ScriptEnvironment {
         self.assigned
             .iter()
             .find(|(_, value)| value.contains(text))
-            .map(|(place, _)| place.as_str())
+            .map(|(location, _)| location.as_str())
     }
 
     /// Returns the first unresolved part of a value, if any.
@@ -224,8 +224,8 @@ impl ScriptEnvironment {
     }
 
     /// Records an unresolved part, and returns its placeholder.
-    fn record_unresolved(&mut self, place: &str, text: String, reason: &'static str) -> String {
-        self.unresolved.push(UnresolvedValue { location: place.to_owned(), text, reason });
+    fn record_unresolved(&mut self, location: &str, text: String, reason: &'static str) -> String {
+        self.unresolved.push(UnresolvedValue { location: location.to_owned(), text, reason });
         format!("{}{}{}", PLACEHOLDER.0, self.unresolved.len() - 1, PLACEHOLDER.1)
     }
 
@@ -288,16 +288,16 @@ impl ScriptEnvironment {
         const PROGRAM: &str = "the value comes from a command that runs at startup; replace the \
                                command with its output";
         const ELSEWHERE: &str = "the variable is not set in these files; replace it with its value";
-        let place = format!("{}:{}", lexer.file, lexer.line);
+        let location = format!("{}:{}", lexer.file, lexer.line);
         let (name, default) = match (sign, lexer.remaining.peek().copied()) {
             ('`', _) => {
-                let what = format!("`{}`", lexer.until('`'));
-                return self.record_unresolved(&place, what, PROGRAM);
+                let source_text = format!("`{}`", lexer.until('`'));
+                return self.record_unresolved(&location, source_text, PROGRAM);
             }
             (_, Some('(')) => {
                 lexer.next();
-                let what = format!("$({})", lexer.between('(', ')'));
-                return self.record_unresolved(&place, what, PROGRAM);
+                let source_text = format!("$({})", lexer.between('(', ')'));
+                return self.record_unresolved(&location, source_text, PROGRAM);
             }
             (_, Some('{')) => {
                 lexer.next();
@@ -322,14 +322,14 @@ impl ScriptEnvironment {
             // `JVMFLAGS="$JVMFLAGS ..."` is common even when the variable is unset.
             (None, None) if OPTION_VARIABLES.contains(&name.as_str()) => String::new(),
             (None, None) if name.is_empty() => sign.to_string(),
-            _ => self.record_unresolved(&place, format!("${name}"), ELSEWHERE),
+            _ => self.record_unresolved(&location, format!("${name}"), ELSEWHERE),
         }
     }
 
     /// Applies a command's assignments. `depth` counts the open conditions and loops.
     fn apply_command(
         &mut self,
-        place: &str,
+        location: &str,
         words: &[String],
         is_conditional: bool,
         depth: &mut usize,
@@ -354,8 +354,8 @@ impl ScriptEnvironment {
                     return;
                 }
                 "." | "source" | "eval" => {
-                    let what = words.collect::<Vec<_>>().join(" ");
-                    let unresolved = self.record_unresolved(place, what, OTHER_FILE);
+                    let source_text = words.collect::<Vec<_>>().join(" ");
+                    let unresolved = self.record_unresolved(location, source_text, OTHER_FILE);
                     self.add("JVMFLAGS", &unresolved);
                     return;
                 }
@@ -370,9 +370,9 @@ impl ScriptEnvironment {
             return;
         }
         for (name, appends, value) in words.into_iter().flatten() {
-            self.assigned.push((place.to_owned(), value.to_owned()));
+            self.assigned.push((location.to_owned(), value.to_owned()));
             if is_conditional || *depth > 0 {
-                let unresolved = self.record_unresolved(place, name.to_owned(), CONDITION);
+                let unresolved = self.record_unresolved(location, name.to_owned(), CONDITION);
                 let is_server_option = SERVER_OPTIONS.iter().any(|prefix| value.contains(prefix));
                 let variable =
                     if is_server_option && name != "CLIENT_JVMFLAGS" { "JVMFLAGS" } else { name };
@@ -425,7 +425,7 @@ mod tests {
 
     #[test]
     fn what_only_a_run_would_tell_is_a_doubt_with_its_place() {
-        for (text, place, what) in [
+        for (text, location, source_text) in [
             ("\nJVMFLAGS=\"-Da=$SIZE\"\n", "java.env:2", "$SIZE"),
             ("JVMFLAGS=\"-Da=$(cat /x (y) )\"", "java.env:1", "$(cat /x (y) )"),
             ("JVMFLAGS=`cat /x`", "java.env:1", "`cat /x`"),
@@ -438,12 +438,12 @@ mod tests {
         ] {
             let mut scripts = read(text);
             let options = scripts.options();
-            let doubts: Vec<_> =
+            let unresolved_values: Vec<_> =
                 options.iter().filter_map(|word| scripts.first_unresolved(word)).collect();
-            assert_eq!(doubts.len(), 1, "{text}: {options:?}");
+            assert_eq!(unresolved_values.len(), 1, "{text}: {options:?}");
             assert_eq!(
-                (doubts[0].location.as_str(), doubts[0].text.as_str()),
-                (place, what),
+                (unresolved_values[0].location.as_str(), unresolved_values[0].text.as_str()),
+                (location, source_text),
                 "{text}"
             );
         }

@@ -188,12 +188,12 @@ pub fn locate_data_dirs(
     source: &ServerInstallation,
     common: &CommonMigrateArgs,
 ) -> Result<MigrationDataDirs> {
-    let found = DiscoveredSettings {
+    let discovered = DiscoveredSettings {
         file: zoo_cfg::read(&common.to).unwrap_or_default(),
         ..DiscoveredSettings::default()
     };
-    let data = &found.directory("dataDir").unwrap_or_else(|| common.data_dir.clone());
-    let log = &found.directory("dataLogDir").unwrap_or_else(|| data.clone());
+    let data = &discovered.directory("dataDir").unwrap_or_else(|| common.data_dir.clone());
+    let log = &discovered.directory("dataLogDir").unwrap_or_else(|| data.clone());
     Ok(MigrationDataDirs::new(&find_agent()?, [data, log], [&source.data_dir, &source.log_dir]))
 }
 
@@ -237,7 +237,7 @@ pub fn start_and_check(
     source: &ServerInstallation,
     common: &CommonMigrateArgs,
     PreparedData { target, zxid, undo }: PreparedData,
-    admission: &AccessBaseline,
+    baseline: &AccessBaseline,
     before: Option<&ServingStatus>,
 ) -> Result<()> {
     let (start, stop) = match target {
@@ -248,7 +248,7 @@ pub fn start_and_check(
     let status =
         shell(common.start.as_deref().unwrap_or(start)).and_then(|()| wait_serving(source));
     let status = status.and_then(|status| check_program(target, &source.address, status));
-    let failure = match status.and_then(|status| admission.check(target).map(|()| status)) {
+    let failure = match status.and_then(|status| baseline.check(target).map(|()| status)) {
         Ok(after) => {
             let znodes = after.znodes.map(|count| format!(", {count} znodes")).unwrap_or_default();
             print_progress(ctx, &format!("{} is serving ({}{znodes})", source.address, after.mode));
@@ -373,8 +373,8 @@ fn stop_and_copy(
     {
         host::write_like(&path, &members.bytes(), &path)?;
     }
-    let reader = ServerUser::find(data, common.start.is_none(), &source.data_dir);
-    files::write_settings(to, &plan.file, reader.as_ref())?;
+    let server_user = ServerUser::find(data, common.start.is_none(), &source.data_dir);
+    files::write_settings(to, &plan.file, server_user.as_ref())?;
     let conf = std::path::absolute(conf).map_err(|error| file_failure(conf, &error))?;
     host::write(&origin_file(to), &format!("{}\n", conf.display()))?;
     Ok(copied)

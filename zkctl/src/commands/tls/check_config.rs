@@ -130,7 +130,7 @@ impl CheckedConfig {
             return;
         }
         let data = Path::new(state.data_dir.as_deref().unwrap_or_default());
-        let Some(reader) = ServerUser::find(data, true, data) else {
+        let Some(server_user) = ServerUser::find(data, true, data) else {
             return;
         };
 
@@ -140,7 +140,7 @@ impl CheckedConfig {
         for key in files {
             if let Some(path) = paths::file(self.0.values(), key)
                 && path.exists()
-                && let Ok(Some(reason)) = reader.access_problem(&path)
+                && let Ok(Some(reason)) = server_user.access_problem(&path)
             {
                 print_notice(&format!("{key}: the server cannot use this file: {reason}"));
             }
@@ -175,7 +175,7 @@ impl CheckedConfig {
         let servers = zoo_cfg::members(path)?.unwrap_or_default().servers;
         // Without `myid`, for example on a host that is not a member, accept any member's
         // certificate.
-        let local_id = self.0.data_dir().ok().flatten().and_then(|data| zoo_cfg::my_id(&data));
+        let local_id = self.0.data_dir().ok().flatten().and_then(|data| zoo_cfg::stored_id(&data));
         let own = servers.iter().filter(|(id, _)| local_id.is_none_or(|local_id| local_id == **id));
         let hosts: Vec<&str> = own
             .flat_map(|(_, server)| &server.addresses)

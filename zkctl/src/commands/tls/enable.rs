@@ -38,14 +38,14 @@ struct TlsRollout<'a, 'b> {
     members: Vec<RolloutMember>,
     /// The membership, or `None` for a standalone server.
     ensemble: Option<Ensemble>,
-    survey: MemberProber,
+    prober: MemberProber,
 }
 
 pub fn run(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<()> {
     let targets = members(ctx, args)?;
-    let survey = MemberProber::new(ctx)?;
+    let prober = MemberProber::new(ctx)?;
     let mut rollout =
-        TlsRollout { ctx, args, members: targets.list, ensemble: targets.ensemble, survey };
+        TlsRollout { ctx, args, members: targets.list, ensemble: targets.ensemble, prober };
     if rollout.ensemble.is_some() {
         for step in QuorumTlsStep::STEPS {
             for index in rollout.restart_order() {
@@ -76,7 +76,7 @@ impl TlsRollout<'_, '_> {
     fn restart_order(&self) -> Vec<usize> {
         let mut order = Vec::new();
         for (index, member) in self.members.iter().enumerate() {
-            let is_leader = self.survey.probe(&member.address).status.is_leader();
+            let is_leader = self.prober.probe(&member.address).status.is_leader();
             order.push((
                 !TlsConfigState::from_config(&member.conf.document).needs_restart,
                 is_leader,
@@ -245,10 +245,10 @@ impl TlsRollout<'_, '_> {
         let timeout_message = "the server did not come back after its restart (check its log)";
         self.wait(index, step, timeout_message, |rollout| {
             let Some(ensemble) = &rollout.ensemble else {
-                let status = rollout.survey.probe(&rollout.members[index].address).status;
+                let status = rollout.prober.probe(&rollout.members[index].address).status;
                 return status.fault().map(|reason| format!("the server {reason}"));
             };
-            let (in_sync, missing) = up_to_date_members(&rollout.survey, ensemble);
+            let (in_sync, missing) = up_to_date_members(&rollout.prober, ensemble);
             (!in_sync.contains(&id)).then(|| format!("server {}", missing.join("; server ")))
         })
     }

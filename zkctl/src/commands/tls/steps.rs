@@ -83,11 +83,11 @@ impl TlsConfigState {
 }
 
 /// Sets the key store and trust store for a key prefix, unless either is already configured.
-fn configure_stores(config: &mut PropertiesDocument, family: &str, wanted: &TlsTarget) {
+fn configure_stores(config: &mut PropertiesDocument, family: &str, target: &TlsTarget) {
     let names = ["keyStore", "trustStore"].map(|store| format!("{family}{store}.location"));
     if names.iter().all(|name| config.value(name).is_none()) {
-        config.set(&names[0], &wanted.key_store);
-        config.set(&names[1], &wanted.ca);
+        config.set(&names[0], &target.key_store);
+        config.set(&names[1], &target.ca);
     }
 }
 
@@ -96,17 +96,17 @@ fn configure_stores(config: &mut PropertiesDocument, family: &str, wanted: &TlsT
 pub fn advance_config(
     config: &PropertiesDocument,
     step: Option<QuorumTlsStep>,
-    wanted: &TlsTarget,
+    target: &TlsTarget,
 ) -> PropertiesDocument {
     let before = TlsConfigState::from_config(config);
     let step = step.unwrap_or(QuorumTlsStep::Plain);
     let mut next = config.clone();
     if !before.has_client_tls {
-        next.set(SECURE_PORT, &wanted.port.to_string());
-        configure_stores(&mut next, "ssl.", wanted);
+        next.set(SECURE_PORT, &target.port.to_string());
+        configure_stores(&mut next, "ssl.", target);
     }
     if step > before.step {
-        configure_stores(&mut next, "ssl.quorum.", wanted);
+        configure_stores(&mut next, "ssl.quorum.", target);
         for (key, is_on) in [
             (SSL_QUORUM, step >= QuorumTlsStep::ConnectsWithTls),
             (PORT_UNIFICATION, step < QuorumTlsStep::TlsOnly),
@@ -152,7 +152,7 @@ mod tests {
         PropertiesDocument::parse(config.as_bytes()).unwrap()
     }
 
-    fn wanted() -> TlsTarget {
+    fn target() -> TlsTarget {
         TlsTarget { port: 2281, key_store: "/e/a.pem".to_owned(), ca: "/e/ca.pem".to_owned() }
     }
 
@@ -161,14 +161,14 @@ mod tests {
     fn a_file_goes_from_row_to_row() {
         let mut config = file(PLAIN);
         for step in QuorumTlsStep::STEPS {
-            let next = advance_config(&config, Some(step), &wanted());
+            let next = advance_config(&config, Some(step), &target());
             let state = TlsConfigState::from_config(&next);
             assert_eq!(
                 (state.step, state.has_client_tls, state.needs_restart),
                 (step, true, true),
                 "{next:?}"
             );
-            assert_eq!(advance_config(&next, Some(step), &wanted()), next, "once is enough");
+            assert_eq!(advance_config(&next, Some(step), &target()), next, "once is enough");
             config = without_restart_marker(&next);
             assert!(!TlsConfigState::from_config(&config).needs_restart);
         }
@@ -185,9 +185,9 @@ mod tests {
     fn what_has_tls_already_stays() {
         let own = "client.portUnification=true\nssl.keyStore.location=/mine\nsslQuorum=true\n\
                    ssl.quorum.keyStore.location=/too\n";
-        assert_eq!(advance_config(&file(own), Some(QuorumTlsStep::TlsOnly), &wanted()), file(own));
+        assert_eq!(advance_config(&file(own), Some(QuorumTlsStep::TlsOnly), &target()), file(own));
         let half = "portUnification=TRUE\nssl.quorum.keyStore.location=/too\nsecureClientPort=5\n";
-        let next = advance_config(&file(half), Some(QuorumTlsStep::ConnectsWithTls), &wanted());
+        let next = advance_config(&file(half), Some(QuorumTlsStep::ConnectsWithTls), &target());
         assert_eq!(
             changes(&file(half), &next),
             ["-portUnification=TRUE", "+portUnification=true", "+sslQuorum=true"]
@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn a_server_without_others_gets_a_port_alone() {
-        let next = advance_config(&file("dataDir=/d\n"), None, &wanted());
+        let next = advance_config(&file("dataDir=/d\n"), None, &target());
         let state = TlsConfigState::from_config(&next);
         assert!(
             state.has_client_tls
@@ -211,7 +211,7 @@ mod tests {
         let next = advance_config(
             &file("\u{feff}sslQuorum=\\\nfalse\n"),
             Some(QuorumTlsStep::TlsOnly),
-            &wanted(),
+            &target(),
         );
         assert!(next.bytes().starts_with(b"sslQuorum=true\nsecure"), "{next:?}");
     }

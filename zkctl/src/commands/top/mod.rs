@@ -152,7 +152,7 @@ impl ServerSample {
 /// `extra_cells` supplies any additional columns. It is called with `None` for the placeholder row
 /// that is shown while the server is not responding.
 pub fn add_server_row(
-    board: &mut ServerTable,
+    server_table: &mut ServerTable,
     server: &str,
     limit: Duration,
     extra_cells: impl Fn(Option<&ServerSample>) -> Vec<Value> + Send + 'static,
@@ -163,7 +163,7 @@ pub fn add_server_row(
 
     let address = server.to_owned();
     let mut previous = None;
-    board.add(server, vec![placeholder], move || {
+    server_table.add(server, vec![placeholder], move || {
         let sample = ServerSample::take(&address, limit);
         let row = [sample.row(&address, previous.as_ref()), extra_cells(Some(&sample))].concat();
         let remark =
@@ -185,12 +185,12 @@ pub fn top(ctx: &mut CommandContext<'_>, args: &TopArgs) -> Result<()> {
     }
 
     if is_full_screen(ctx) {
-        let mut board =
+        let mut server_table =
             ServerTable::new(SortableTable::new(&SCREEN_COLUMNS, 0), args.refresh_interval());
         for server in &servers {
-            add_server_row(&mut board, server, limit, |_| Vec::new())?;
+            add_server_row(&mut server_table, server, limit, |_| Vec::new())?;
         }
-        return show(ctx, args, &mut board);
+        return show(ctx, args, &mut server_table);
     }
 
     let is_table = ctx.printer.output == OutputFormat::Table;
@@ -234,7 +234,7 @@ fn top_view(ctx: &mut CommandContext<'_>, args: &TopArgs, view: TopView) -> Resu
         // With `--count`, print each refresh instead, because the last one determines the exit
         // code.
         if args.count.is_none() && is_full_screen(ctx) && !all_failed_at_start {
-            return show(ctx, args, &mut view_board(view, clients, args)?);
+            return show(ctx, args, &mut view_table(view, clients, args)?);
         }
         if results.rows.is_empty()
             && clients.len() == 1
@@ -257,15 +257,15 @@ fn top_view(ctx: &mut CommandContext<'_>, args: &TopArgs, view: TopView) -> Resu
     }
 }
 
-fn view_board(view: TopView, clients: Vec<AdminClient>, args: &TopArgs) -> Result<ServerTable> {
+fn view_table(view: TopView, clients: Vec<AdminClient>, args: &TopArgs) -> Result<ServerTable> {
     let (ranks, sorted_by) = view.ranks();
     let limit = args.limit;
     let columns: Vec<ColumnSpec> =
         view.columns(OutputFormat::Table).iter().copied().zip(ranks.iter().copied()).collect();
-    let mut board =
+    let mut server_table =
         ServerTable::new(SortableTable::new(&columns, sorted_by), args.refresh_interval());
     for client in clients {
-        board.add(&client.address.to_string(), Vec::new(), move || {
+        server_table.add(&client.address.to_string(), Vec::new(), move || {
             let mut results = view.rows(std::slice::from_ref(&client), OutputFormat::Table, limit);
             let failure = results.failures.pop().map(|failure| failure.message);
             let is_unreachable = failure.is_some();
@@ -276,7 +276,7 @@ fn view_board(view: TopView, clients: Vec<AdminClient>, args: &TopArgs) -> Resul
             }
         })?;
     }
-    Ok(board)
+    Ok(server_table)
 }
 
 fn is_full_screen(ctx: &CommandContext<'_>) -> bool {
@@ -285,15 +285,19 @@ fn is_full_screen(ctx: &CommandContext<'_>) -> bool {
 
 /// Shows the table full screen until the user quits. The final state is then printed, so that it
 /// remains visible in the terminal.
-fn show(ctx: &mut CommandContext<'_>, args: &TopArgs, board: &mut ServerTable) -> Result<()> {
+fn show(
+    ctx: &mut CommandContext<'_>,
+    args: &TopArgs,
+    server_table: &mut ServerTable,
+) -> Result<()> {
     let mut screen = FullScreen::open()?;
     let keys = [&[("q", "quit")], &SortableTable::KEYS[..]].concat();
     let mut is_last = false;
     let (last, columns) = loop {
-        is_last |= ctx.check_interrupt().is_err() || is_over(ctx, args, board.rounds());
+        is_last |= ctx.check_interrupt().is_err() || is_over(ctx, args, server_table.rounds());
         let size = screen.size();
         let inner = ScreenSize { rows: size.rows.saturating_sub(1), ..size };
-        let mut lines = board.lines(inner);
+        let mut lines = server_table.lines(inner);
         if is_last {
             break (lines, size.columns);
         }
@@ -308,7 +312,7 @@ fn show(ctx: &mut CommandContext<'_>, args: &TopArgs, board: &mut ServerTable) -
         screen.draw(&lines, size)?;
         for key in screen.read_keys()? {
             is_last |= matches!(key, KeyPress::Char('q') | KeyPress::Control('c'));
-            board.grid.on_key(key, inner.rows.saturating_sub(1));
+            server_table.table.on_key(key, inner.rows.saturating_sub(1));
         }
     };
 

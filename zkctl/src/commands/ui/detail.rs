@@ -90,7 +90,7 @@ fn format_data(data: &[u8]) -> String {
 
 /// Wraps `text` to the given width. Always yields at least one line.
 fn wrapped(
-    tone: TextStyle,
+    style: TextStyle,
     text: &str,
     columns: usize,
 ) -> impl Iterator<Item = StyledLine> + use<> {
@@ -101,7 +101,7 @@ fn wrapped(
         // Every character fits in the minimum width, so the iterator always makes progress.
         let part = fitting_prefix(&text[offset..], columns.max(4));
         next = Some(offset + part.len()).filter(|end| *end < text.len());
-        Some(StyledLine::new(tone, part))
+        Some(StyledLine::new(style, part))
     })
 }
 

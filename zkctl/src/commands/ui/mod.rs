@@ -61,7 +61,7 @@ struct UiState {
     tree: TreePage,
     /// The current page's table, or `None` on the tree page. A table polls the servers only while
     /// its page is shown.
-    board: Option<ServerTable>,
+    server_table: Option<ServerTable>,
     shows_help: bool,
 }
 
@@ -81,7 +81,7 @@ pub fn ui(ctx: &mut CommandContext<'_>, args: &UiArgs) -> Result<()> {
 
     let reader =
         TreeReader::new(ctx.target.clone(), conn.as_ref().map(|conn| conn.client().clone()));
-    let mut pages = UiState {
+    let mut state = UiState {
         servers: ctx.target.servers.clone(),
         members: servers::members(
             conn.as_deref(),
@@ -91,20 +91,20 @@ pub fn ui(ctx: &mut CommandContext<'_>, args: &UiArgs) -> Result<()> {
         limit: request_timeout(ctx),
         page: 0,
         tree: TreePage::open(reader, start)?,
-        board: None,
+        server_table: None,
         shows_help: false,
     };
     if conn.is_none() {
-        pages.switch_to(ENSEMBLE)?;
+        state.switch_to(ENSEMBLE)?;
     }
 
     let mut screen = FullScreen::open()?;
     loop {
         ctx.check_interrupt()?;
         let size = screen.size();
-        screen.draw(&pages.lines(size), size)?;
+        screen.draw(&state.lines(size), size)?;
         for key in screen.read_keys()? {
-            if !pages.on_key(key, size)? {
+            if !state.on_key(key, size)? {
                 return Ok(());
             }
         }
@@ -114,7 +114,7 @@ pub fn ui(ctx: &mut CommandContext<'_>, args: &UiArgs) -> Result<()> {
 impl UiState {
     fn switch_to(&mut self, page: usize) -> Result<()> {
         if page != self.page {
-            self.board = match page {
+            self.server_table = match page {
                 SESSIONS => Some(servers::sessions(&self.members, self.limit)?),
                 ENSEMBLE => Some(servers::ensemble(&self.members, self.limit)?),
                 _ => None,
@@ -135,8 +135,8 @@ impl UiState {
             KeyPress::Char(digit @ '1'..='3') => self.switch_to(digit as usize - '1' as usize)?,
             KeyPress::Tab => self.switch_to((self.page + 1) % PAGES.len())?,
             KeyPress::BackTab => self.switch_to((self.page + PAGES.len() - 1) % PAGES.len())?,
-            key => match &mut self.board {
-                Some(board) => board.grid.on_key(key, size.rows.saturating_sub(3)),
+            key => match &mut self.server_table {
+                Some(server_table) => server_table.table.on_key(key, size.rows.saturating_sub(3)),
                 None => self.tree.on_key(key),
             },
         }
@@ -145,7 +145,7 @@ impl UiState {
 
     fn lines(&mut self, size: ScreenSize) -> Vec<StyledLine> {
         let inner = ScreenSize { rows: size.rows.saturating_sub(2), ..size };
-        let mut lines = match &mut self.board {
+        let mut lines = match &mut self.server_table {
             _ if self.shows_help => {
                 let line = |(keys, meaning): (&str, &str)| {
                     StyledLine::new(TextStyle::Heading, &padded(keys, 18, false))
@@ -153,7 +153,7 @@ impl UiState {
                 };
                 HELP.map(line).to_vec()
             }
-            Some(board) => board.lines(inner),
+            Some(server_table) => server_table.lines(inner),
             None => self.tree.lines(inner),
         };
         lines.resize(inner.rows, StyledLine::default());
@@ -166,14 +166,14 @@ impl UiState {
         let mut line = StyledLine::default();
         for (index, name) in PAGES.iter().enumerate() {
             let is_current = index == self.page;
-            let count = match &self.board {
-                Some(board) if is_current => {
-                    format!("({}) ", format_thousands(board.grid.row_count() as u64))
+            let count = match &self.server_table {
+                Some(server_table) if is_current => {
+                    format!("({}) ", format_thousands(server_table.table.row_count() as u64))
                 }
                 _ => String::new(),
             };
-            let tone = if is_current { TextStyle::Selected } else { TextStyle::Plain };
-            line = line.with_span(tone, &format!(" {} {name} {count}", index + 1));
+            let style = if is_current { TextStyle::Selected } else { TextStyle::Plain };
+            line = line.with_span(style, &format!(" {} {name} {count}", index + 1));
         }
         line.with_span(TextStyle::Faint, &format!("  {}  read-only", self.servers))
     }
@@ -181,7 +181,7 @@ impl UiState {
     fn keys(&self) -> Vec<(&'static str, &'static str)> {
         let common_keys = [("q", "quit"), ("?", "help"), ("Tab", "page")];
         let tree_keys = [("↑↓", "select"), ("→", "open"), ("←", "back"), ("/", "filter")];
-        match &self.board {
+        match &self.server_table {
             _ if self.shows_help => vec![("Any key", "closes the help")],
             Some(_) => [common_keys, SortableTable::KEYS].concat(),
             None if self.tree.is_typing => vec![("Enter", "keep the filter"), ("Esc", "clear it")],

@@ -91,14 +91,14 @@ impl TreeReader {
             Some(client) => client,
             None => ClientSession::open(&self.target)?.client().clone(),
         };
-        let result = self.snapshot(&client, request);
+        let result = self.fetch(&client, request);
         if !matches!(result, Err(Error::SessionExpired | Error::Closing)) {
             self.client = Some(client);
         }
         result.map_err(|error| CommandFailure::from_client_error("read", &request.selected, &error))
     }
 
-    fn snapshot(
+    fn fetch(
         &mut self,
         client: &Client,
         request: &FetchRequest,

@@ -45,7 +45,7 @@ pub struct MonitoredMember {
 /// Returns the ensemble's members, or the `named` servers from `-s` if the membership is unknown.
 pub fn members(
     conn: Option<&ClientSession>,
-    survey: &MemberProber,
+    prober: &MemberProber,
     named: &[String],
 ) -> Vec<MonitoredMember> {
     // Ignore errors, because the pages are useful even without the membership.
@@ -53,7 +53,7 @@ pub fn members(
     let data =
         crate::base::interrupt::run_blocking(|| client?.get_config(false).ok()?.0).ok().flatten();
     let config = data.and_then(|data| parse_config(&data).ok().flatten()).unwrap_or_default();
-    let known = survey.members(&config).into_iter().filter_map(|member| {
+    let known = prober.members(&config).into_iter().filter_map(|member| {
         let voter = if config.servers[&member.id].observer { "no" } else { "yes" };
         Some(MonitoredMember { address: member.address?, id_and_voter: Some((member.id, voter)) })
     });
@@ -70,7 +70,8 @@ pub fn members(
 /// Builds the ensemble page. `timeout` applies to each request.
 pub fn ensemble(members: &[MonitoredMember], timeout: Duration) -> Result<ServerTable> {
     let columns = [&top::SCREEN_COLUMNS[..], &MEMBER_COLUMNS].concat();
-    let mut board = ServerTable::new(SortableTable::new(&columns, 0), ENSEMBLE_REFRESH_INTERVAL);
+    let mut server_table =
+        ServerTable::new(SortableTable::new(&columns, 0), ENSEMBLE_REFRESH_INTERVAL);
     for member in members {
         let (id, voter) = member.id_and_voter.unzip();
         let extra_cells = move |sample: Option<&ServerSample>| {
@@ -79,21 +80,22 @@ pub fn ensemble(members: &[MonitoredMember], timeout: Duration) -> Result<Server
                 sample.and_then(|sample| sample.status.version.as_deref()).map(short_version);
             vec![json!(id), json!(voter), json!(zxid), json!(version)]
         };
-        top::add_server_row(&mut board, &member.address, timeout, extra_cells)?;
+        top::add_server_row(&mut server_table, &member.address, timeout, extra_cells)?;
     }
-    Ok(board)
+    Ok(server_table)
 }
 
 /// Builds the sessions page. `timeout` applies to each request.
 pub fn sessions(members: &[MonitoredMember], timeout: Duration) -> Result<ServerTable> {
     let first: [ColumnSpec; 3] = [("session", 0), ("client", 1), ("server", 3)];
     let columns = [&first[..], &FIELDS.map(|(column, _)| column)].concat();
-    let mut board = ServerTable::new(SortableTable::new(&columns, 0), SESSIONS_REFRESH_INTERVAL);
+    let mut server_table =
+        ServerTable::new(SortableTable::new(&columns, 0), SESSIONS_REFRESH_INTERVAL);
     for member in members {
         let server = member.address.clone();
-        board.add(&member.address, Vec::new(), move || sessions_of(&server, timeout))?;
+        server_table.add(&member.address, Vec::new(), move || sessions_of(&server, timeout))?;
     }
-    Ok(board)
+    Ok(server_table)
 }
 
 fn sessions_of(server: &str, timeout: Duration) -> PollResult {

@@ -164,8 +164,8 @@ impl TreePage {
         }
     }
 
-    fn on_snapshot(&mut self, snapshot: FetchResponse) {
-        let FetchResponse { listing, stats, detail } = snapshot;
+    fn on_response(&mut self, response: FetchResponse) {
+        let FetchResponse { listing, stats, detail } = response;
         let is_known = self.listing.as_ref().is_some_and(|old| Arc::ptr_eq(old, &listing));
         if listing.parent == self.parent && !is_known {
             let name = self.came_from.take().or_else(|| self.name(self.cursor).cloned());
@@ -194,8 +194,8 @@ impl TreePage {
     /// Renders the page from the latest results, and requests any data that is still missing.
     pub fn lines(&mut self, size: ScreenSize) -> Vec<StyledLine> {
         match self.poller.take_result() {
-            Some(Ok(snapshot)) => {
-                self.on_snapshot(snapshot);
+            Some(Ok(response)) => {
+                self.on_response(response);
                 self.last_error = None;
             }
             Some(Err(failure)) => self.last_error = Some(failure.message),
@@ -277,7 +277,7 @@ impl TreePage {
                 None if row == 0 => ".",
                 None => return StyledLine::default().fitted(size.columns),
             };
-            let (tone, note) = match self.stats.get(&child(&self.parent, name)) {
+            let (style, note) = match self.stats.get(&child(&self.parent, name)) {
                 Some(stat) if stat.num_children > 0 => (
                     TextStyle::Parent,
                     format!(" {} ▸", format_thousands(stat.num_children as u64)),
@@ -293,8 +293,8 @@ impl TreePage {
                 name_width,
                 false,
             );
-            let tone = if row == self.cursor { TextStyle::Selected } else { tone };
-            StyledLine::new(tone, &(name + &note)).fitted(size.columns)
+            let style = if row == self.cursor { TextStyle::Selected } else { style };
+            StyledLine::new(style, &(name + &note)).fitted(size.columns)
         };
         (self.first_row..self.first_row + size.rows).map(line).collect()
     }

@@ -45,7 +45,7 @@ pub struct EnsembleReport {
     /// The servers that the leader considers up to date, or `None` if no leader has reported them.
     pub synced: Option<BTreeSet<i64>>,
     /// The reason why the server's data cannot be trusted, if any.
-    pub trouble: Option<String>,
+    pub data_problem: Option<String>,
     pub warnings: Vec<String>,
     /// The voters that the server cannot connect to, with the cause.
     pub unreachable: BTreeMap<i64, String>,
@@ -74,7 +74,7 @@ impl EnsembleReport {
             synced: json["synced"]
                 .as_array()
                 .map(|ids| ids.iter().filter_map(Value::as_i64).collect()),
-            trouble: json["trouble"].as_str().map(printable),
+            data_problem: json["trouble"].as_str().map(printable),
             unreachable: items("unreachable")
                 .filter_map(|peer| Some((peer["id"].as_i64()?, printable(peer["cause"].as_str()?))))
                 .collect(),
@@ -87,7 +87,9 @@ impl EnsembleReport {
         match &self.membership {
             None => ServerMode::Standalone,
             Some(_) if self.leader == Some(id) => ServerMode::Leader,
-            Some(list) if list.servers.get(&id).is_some_and(|server| server.observer) => {
+            Some(membership)
+                if membership.servers.get(&id).is_some_and(|server| server.observer) =>
+            {
                 ServerMode::Observer
             }
             Some(_) => ServerMode::Follower,
@@ -169,7 +171,7 @@ impl AdminClient {
     pub fn id_max(&self, report: &EnsembleReport) -> Result<i64> {
         let keys = fields(&self.settings()?).into_keys();
         let configured = keys.filter_map(|key| key.strip_prefix("server.")?.parse().ok());
-        let listed = report.membership.iter().flat_map(|list| list.servers.keys());
+        let listed = report.membership.iter().flat_map(|membership| membership.servers.keys());
         Ok(listed
             .chain(report.synced.iter().flatten())
             .copied()
@@ -178,11 +180,15 @@ impl AdminClient {
             .unwrap_or(0))
     }
 
-    /// Applies a new membership, provided that the active membership still has `list.version`.
-    pub fn set_members(&self, list: &Ensemble, limit: Duration) -> Result<EnsembleReport> {
-        let text = list.to_string();
+    /// Applies a new membership, provided that the active membership still has `membership.version`.
+    pub fn set_members(&self, membership: &Ensemble, limit: Duration) -> Result<EnsembleReport> {
+        let text = membership.to_string();
         let lines = text.rsplit_once("version=").map_or(&*text, |(lines, _)| lines);
-        self.request_change(&format!("{PATH}/members?version={:#x}", list.version), lines, limit)
+        self.request_change(
+            &format!("{PATH}/members?version={:#x}", membership.version),
+            lines,
+            limit,
+        )
     }
 
     /// Asks the leader to transfer leadership to server `id`.

@@ -10,13 +10,13 @@ pub struct StyledLine(Vec<(TextStyle, String)>);
 
 impl StyledLine {
     /// Creates a line with a single span.
-    pub fn new(tone: TextStyle, text: &str) -> StyledLine {
-        StyledLine::default().with_span(tone, text)
+    pub fn new(style: TextStyle, text: &str) -> StyledLine {
+        StyledLine::default().with_span(style, text)
     }
 
     /// Appends a span of styled text.
-    pub fn with_span(mut self, tone: TextStyle, text: &str) -> StyledLine {
-        self.0.push((tone, printable(text)));
+    pub fn with_span(mut self, style: TextStyle, text: &str) -> StyledLine {
+        self.0.push((style, printable(text)));
         self
     }
 
@@ -35,11 +35,11 @@ impl StyledLine {
     pub fn clipped(&self, columns: usize) -> StyledLine {
         let mut spans = Vec::new();
         let mut remaining = columns;
-        for (tone, text) in &self.0 {
+        for (style, text) in &self.0 {
             let visible = clipped(text, remaining);
             remaining = if visible == *text { remaining.saturating_sub(width(text)) } else { 0 };
             if !visible.is_empty() {
-                spans.push((*tone, visible));
+                spans.push((*style, visible));
             }
         }
         StyledLine(spans)
@@ -59,7 +59,7 @@ impl StyledLine {
 
     /// Returns the text with the escape sequences for its styles.
     pub fn painted(&self, colors: bool) -> String {
-        self.0.iter().map(|(tone, text)| tone.paint(text, colors)).collect()
+        self.0.iter().map(|(style, text)| style.paint(text, colors)).collect()
     }
 
     /// Builds a help line from keys and their descriptions, stopping at the first that does not

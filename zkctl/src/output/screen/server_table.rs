@@ -30,21 +30,21 @@ struct PolledServer {
     latest: PollResult,
     /// The rows to show while the server is not responding.
     placeholder_rows: Vec<Vec<Value>>,
-    silent_s: Option<u64>,
+    unresponsive_s: Option<u64>,
 }
 
 /// A table that is kept up to date by polling servers.
 pub struct ServerTable {
     /// The rows of all servers.
-    pub grid: SortableTable,
+    pub table: SortableTable,
     interval: Duration,
     sources: Vec<PolledServer>,
 }
 
 impl ServerTable {
     /// Creates an empty table. Servers that are added later are polled every `interval`.
-    pub fn new(grid: SortableTable, interval: Duration) -> ServerTable {
-        ServerTable { grid, interval, sources: Vec::new() }
+    pub fn new(table: SortableTable, interval: Duration) -> ServerTable {
+        ServerTable { table, interval, sources: Vec::new() }
     }
 
     /// Starts polling a server in the background.
@@ -64,7 +64,7 @@ impl ServerTable {
             poller,
             latest: PollResult::default(),
             placeholder_rows,
-            silent_s: None,
+            unresponsive_s: None,
         });
         Ok(())
     }
@@ -77,9 +77,9 @@ impl ServerTable {
     fn refresh(&mut self) {
         let mut is_changed = false;
         for source in &mut self.sources {
-            let silent_s = source.poller.unresponsive_seconds();
-            is_changed |= silent_s.is_some() != source.silent_s.is_some();
-            source.silent_s = silent_s;
+            let unresponsive_s = source.poller.unresponsive_seconds();
+            is_changed |= unresponsive_s.is_some() != source.unresponsive_s.is_some();
+            source.unresponsive_s = unresponsive_s;
             if let Some(latest) = source.poller.take_result() {
                 source.latest = latest;
                 is_changed = true;
@@ -90,7 +90,7 @@ impl ServerTable {
                 Some(_) => &source.placeholder_rows,
                 None => &source.latest.rows,
             });
-            self.grid.set_rows(rows.cloned().collect());
+            self.table.set_rows(rows.cloned().collect());
         }
     }
 
@@ -107,7 +107,7 @@ impl ServerTable {
             }
         });
         let remarks: Vec<StyledLine> = remarks.take(size.rows / 3).collect();
-        let mut lines = self.grid.lines(ScreenSize { rows: size.rows - remarks.len(), ..size });
+        let mut lines = self.table.lines(ScreenSize { rows: size.rows - remarks.len(), ..size });
         lines.extend(remarks);
         lines
     }
@@ -117,6 +117,6 @@ impl PolledServer {
     /// Returns how long the server has been unresponsive, unless the latest result already reports
     /// it as unreachable.
     fn hung_seconds(&self) -> Option<u64> {
-        if self.latest.is_unreachable { None } else { self.silent_s }
+        if self.latest.is_unreachable { None } else { self.unresponsive_s }
     }
 }

@@ -166,10 +166,11 @@ impl SortableTable {
                 .iter()
                 .map(|row| (TextStyle::for_cell(name, &row[index]), row[index].clone()));
             let gap = " ".repeat(if position == 0 { 0 } else { GAP });
-            for (line, (tone, text)) in lines.iter_mut().zip(std::iter::once(heading).chain(body)) {
+            for (line, (style, text)) in lines.iter_mut().zip(std::iter::once(heading).chain(body))
+            {
                 let text = padded(&clipped(&text, column_width), column_width, !is_text);
                 *line =
-                    std::mem::take(line).with_span(TextStyle::Plain, &gap).with_span(tone, &text);
+                    std::mem::take(line).with_span(TextStyle::Plain, &gap).with_span(style, &text);
             }
         }
         lines
@@ -181,32 +182,32 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn grid() -> SortableTable {
-        let mut grid = SortableTable::new(&[("name", 0), ("rare", 2), ("n", 1)], 0);
+    fn table() -> SortableTable {
+        let mut table = SortableTable::new(&[("name", 0), ("rare", 2), ("n", 1)], 0);
         let row = |name: &str, n: Value| vec![json!(name), json!("x"), n];
-        grid.set_rows(vec![row("b", json!(9)), row("日本", json!(10_000)), row("a", Value::Null)]);
-        grid
+        table.set_rows(vec![row("b", json!(9)), row("日本", json!(10_000)), row("a", Value::Null)]);
+        table
     }
 
-    fn text(grid: &mut SortableTable, columns: usize, rows: usize) -> Vec<String> {
-        let lines = grid.lines(ScreenSize { columns, rows });
+    fn text(table: &mut SortableTable, columns: usize, rows: usize) -> Vec<String> {
+        let lines = table.lines(ScreenSize { columns, rows });
         lines.iter().map(|line| line.plain().trim_end().to_owned()).collect()
     }
 
     #[test]
     fn columns_are_left_out_by_rank() {
-        assert_eq!(text(&mut grid(), 20, 9)[0], "NAME▲  RARE        N");
+        assert_eq!(text(&mut table(), 20, 9)[0], "NAME▲  RARE        N");
         let narrow = ["NAME▲       N", "a           -", "b           9", "日本   10,000"];
-        assert_eq!(text(&mut grid(), 19, 9), narrow);
-        assert_eq!(text(&mut grid(), 0, 0).len(), 1);
+        assert_eq!(text(&mut table(), 19, 9), narrow);
+        assert_eq!(text(&mut table(), 0, 0).len(), 1);
     }
 
     #[test]
     fn keys_sort_and_scroll() {
-        let mut grid = grid();
+        let mut table = table();
         let mut after = |key| {
-            grid.on_key(key, 2);
-            let lines = text(&mut grid, 80, 3);
+            table.on_key(key, 2);
+            let lines = text(&mut table, 80, 3);
             lines[1..].iter().filter_map(|line| line.chars().next()).collect::<String>()
         };
         assert_eq!(
