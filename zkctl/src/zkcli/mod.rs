@@ -377,7 +377,7 @@ impl ZkcliShell<'_> {
             "history" | "printwatches" | "redo" => Ok(()),
             name => match options::parse(spec, words) {
                 Ok(options) => self.dispatch(name, usage, spec, words, options),
-                Err(message) => fail(message),
+                Err(error) => fail(error.to_string()),
             },
         }
     }
@@ -469,7 +469,7 @@ impl ZkcliShell<'_> {
         eprintln!("'{name} path [watch]' has been deprecated. Please use '{replacement}' instead.");
         let mut words = words.to_vec();
         words[2] = "-w".to_owned();
-        options::parse(spec, &words).or_else(fail)
+        options::parse(spec, &words).or_else(|error| fail(error.to_string()))
     }
 
     /// Returns the session. Commands are dispatched only while a session is open.

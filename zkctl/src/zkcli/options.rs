@@ -4,6 +4,8 @@
 //! A value follows a space or `=`, or is attached directly (`-v3`). Error messages match the
 //! exceptions of Commons CLI.
 
+use std::fmt;
+
 /// A command's options, each given as its name and whether it takes a value.
 pub type OptionSpec = &'static [(&'static str, bool)];
 
@@ -30,8 +32,25 @@ impl ParsedOptions {
     }
 }
 
-fn unrecognized(word: &str) -> String {
-    format!("org.apache.commons.cli.UnrecognizedOptionException: Unrecognized option: {word}")
+/// An invalid option. It is displayed as the exception that Commons CLI would throw.
+#[derive(Debug)]
+pub enum OptionError {
+    Unrecognized(String),
+    MissingArgument(&'static str),
+}
+
+impl fmt::Display for OptionError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("org.apache.commons.cli.")?;
+        match self {
+            OptionError::Unrecognized(word) => {
+                write!(out, "UnrecognizedOptionException: Unrecognized option: {word}")
+            }
+            OptionError::MissingArgument(name) => {
+                write!(out, "MissingArgumentException: Missing argument for option: {name}")
+            }
+        }
+    }
 }
 
 struct OptionParser {
@@ -55,17 +74,14 @@ impl OptionParser {
         self.find(name).is_some() || self.find(&first).is_some()
     }
 
-    fn check_no_missing_value(&mut self) -> Result<(), String> {
+    fn check_no_missing_value(&mut self) -> Result<(), OptionError> {
         match self.awaiting_value.take() {
-            Some(name) => Err(format!(
-                "org.apache.commons.cli.MissingArgumentException: Missing argument for option: \
-                 {name}"
-            )),
+            Some(name) => Err(OptionError::MissingArgument(name)),
             None => Ok(()),
         }
     }
 
-    fn push_option(&mut self, name: &'static str, has_value: bool) -> Result<(), String> {
+    fn push_option(&mut self, name: &'static str, has_value: bool) -> Result<(), OptionError> {
         self.check_no_missing_value()?;
         self.options.present.push((name, None));
         if has_value {
@@ -81,7 +97,7 @@ impl OptionParser {
         self.awaiting_value = None;
     }
 
-    fn word(&mut self, word: &str) -> Result<(), String> {
+    fn word(&mut self, word: &str) -> Result<(), OptionError> {
         let is_number = word.parse::<f64>().is_ok();
         if self.awaiting_value.is_some() && (!self.is_option(word) || is_number) {
             self.set_value(word);
@@ -103,7 +119,7 @@ impl OptionParser {
                     self.set_value(value);
                     Ok(())
                 }
-                _ => Err(unrecognized(word)),
+                _ => Err(OptionError::Unrecognized(word.to_owned())),
             };
         }
 
@@ -118,15 +134,15 @@ impl OptionParser {
                         return Ok(());
                     }
                 }
-                None => return Err(unrecognized(word)),
+                None => return Err(OptionError::Unrecognized(word.to_owned())),
             }
         }
         Ok(())
     }
 }
 
-/// Parses a command's options and arguments. The error is the text of the Java exception.
-pub fn parse(spec: OptionSpec, words: &[String]) -> Result<ParsedOptions, String> {
+/// Parses a command's options and arguments.
+pub fn parse(spec: OptionSpec, words: &[String]) -> Result<ParsedOptions, OptionError> {
     let mut parser = OptionParser { spec, options: ParsedOptions::default(), awaiting_value: None };
     let mut words = words.iter();
     for word in words.by_ref() {
@@ -170,7 +186,7 @@ mod tests {
     const SPEC: OptionSpec = &[("s", false), ("w", false), ("v", true), ("members", true)];
 
     fn read(line: &str) -> Result<ParsedOptions, String> {
-        parse(SPEC, &split(line))
+        parse(SPEC, &split(line)).map_err(|error| error.to_string())
     }
 
     #[test]

@@ -179,7 +179,7 @@ impl AnonymousAccess {
 
     /// Fails if `settings` are more permissive than the running server. This can happen if
     /// `zoo.cfg` was edited after the server read it.
-    pub fn check_settings(&self, settings: &EffectiveSettings) -> std::result::Result<(), String> {
+    pub fn check_settings(&self, settings: &EffectiveSettings) -> Result<()> {
         let has_value = |key, required| {
             settings.get(key).is_some_and(|value| value.eq_ignore_ascii_case(required))
         };
@@ -195,9 +195,10 @@ impl AnonymousAccess {
             }
             _ => return Ok(()),
         };
-        Err(format!(
+        let message = format!(
             "the running server {cause}; correct zoo.cfg, or restart the server with it first"
-        ))
+        );
+        Err(CommandFailure::new(exit::FAILED, message))
     }
 
     fn difference(&self, before: &AnonymousAccess) -> Option<String> {

@@ -169,12 +169,12 @@ fn check(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<CheckedMember> 
         ServerProgram::ZooKeeper => check_for_zookeeper(args, &old)?,
     };
     let mut baseline = old.access_baseline(ctx, conf);
-    if let Err(reason) = baseline.anonymous.check_settings(&required.settings) {
+    if let Err(failure) = baseline.anonymous.check_settings(&required.settings) {
         // If the old server's options are unknown, `--start` may supply the missing settings.
         let start_may_supply =
             old.inspection_error.is_some() && !start_options(&args.start)?.is_empty();
         if !start_may_supply {
-            return Err(failed(reason));
+            return Err(failure);
         }
     }
     let is_known =

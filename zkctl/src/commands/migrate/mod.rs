@@ -144,9 +144,14 @@ fn from_zookeeper(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Res
     // Skip this check if the plan is already blocked, because unknown Java options would be the
     // real cause of a mismatch.
     if !plan.is_blocked()
-        && let Err(reason) = baseline.anonymous.check_settings(&plan.required_settings().settings)
+        && let Err(failure) = baseline.anonymous.check_settings(&plan.required_settings().settings)
     {
-        plan.rows.push(PlanRow::new("zoo.cfg", "", SettingDisposition::Unsupported, reason));
+        plan.rows.push(PlanRow::new(
+            "zoo.cfg",
+            "",
+            SettingDisposition::Unsupported,
+            failure.message,
+        ));
     }
     print_plan(ctx, &plan)?;
     for remark in source.remarks() {

@@ -45,7 +45,7 @@ pub fn lines(detail: &ZnodeDetails, columns: usize) -> Vec<StyledLine> {
                 lines.push(line.trimmed());
             }
         }
-        Err(reason) => lines.push(name("stat").with_span(TextStyle::Bad, reason)),
+        Err(error) => lines.push(name("stat").with_span(TextStyle::Bad, &error.to_string())),
     }
 
     match &detail.acl {
@@ -57,7 +57,7 @@ pub fn lines(detail: &ZnodeDetails, columns: usize) -> Vec<StyledLine> {
                 lines.extend(parts.map(|(part, line)| head(part).append(line)));
             }
         }
-        Err(reason) => lines.push(name("ACL").with_span(TextStyle::Bad, reason)),
+        Err(error) => lines.push(name("ACL").with_span(TextStyle::Bad, &error.to_string())),
     }
 
     match &detail.data {
@@ -74,7 +74,7 @@ pub fn lines(detail: &ZnodeDetails, columns: usize) -> Vec<StyledLine> {
                 ));
             }
         }
-        Err(reason) => lines.push(name("data").with_span(TextStyle::Bad, reason)),
+        Err(error) => lines.push(name("data").with_span(TextStyle::Bad, &error.to_string())),
     }
     lines
 }

@@ -4,6 +4,7 @@
 //! many children therefore costs only one stat request per visible child.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 
@@ -25,8 +26,26 @@ pub struct FetchRequest {
     pub selected: String,
 }
 
-/// A fetched value, or the message to display if the server returned an error.
-pub type FetchedValue<T> = std::result::Result<T, String>;
+/// A fetched value, or the error to display in its place.
+pub type FetchedValue<T> = std::result::Result<T, FetchError>;
+
+/// The reason why the server rejected a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FetchError {
+    NoNode,
+    NotPermitted,
+    Other(Code),
+}
+
+impl fmt::Display for FetchError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            FetchError::NoNode => out.write_str("no such znode"),
+            FetchError::NotPermitted => out.write_str("not permitted; restart with --auth"),
+            FetchError::Other(code) => write!(out, "the server returned {code}"),
+        }
+    }
+}
 
 /// A znode's child list.
 #[derive(Debug)]
@@ -69,11 +88,9 @@ pub struct TreeReader {
 /// which fail the entire refresh.
 fn split_server_error<T>(answer: zkclient::Result<T>) -> zkclient::Result<FetchedValue<T>> {
     match answer {
-        Err(Error::Server(Code::NO_NODE)) => Ok(Err("no such znode".to_owned())),
-        Err(Error::Server(Code::NO_AUTH)) => {
-            Ok(Err("not permitted; restart with --auth".to_owned()))
-        }
-        Err(Error::Server(code)) => Ok(Err(format!("the server returned {code}"))),
+        Err(Error::Server(Code::NO_NODE)) => Ok(Err(FetchError::NoNode)),
+        Err(Error::Server(Code::NO_AUTH)) => Ok(Err(FetchError::NotPermitted)),
+        Err(Error::Server(code)) => Ok(Err(FetchError::Other(code))),
         answer => answer.map(Ok),
     }
 }

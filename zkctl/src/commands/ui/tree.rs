@@ -247,7 +247,7 @@ impl TreePage {
             StyledLine::new(TextStyle::Parent, &self.parent).with_span(TextStyle::Plain, "  ");
         let count = match self.listing.as_ref().map(|listing| &listing.names) {
             None => return line.with_span(TextStyle::Faint, "reading…"),
-            Some(Err(reason)) => return line.with_span(TextStyle::Bad, reason),
+            Some(Err(error)) => return line.with_span(TextStyle::Bad, &error.to_string()),
             Some(Ok(names)) if names.len() == 1 => "1 child".to_owned(),
             Some(Ok(names)) => format!("{} children", format_thousands(names.len() as u64)),
         };
