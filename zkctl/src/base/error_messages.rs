@@ -93,9 +93,9 @@ pub fn describe_client_error(error: &zkclient::Error) -> String {
 }
 
 /// The explanation for a server that resets new connections. It follows the server's address.
-pub const RESETS_CONNECTIONS: &str = "closes new connections immediately: this host may have reached \
-                            maxClientCnxns, or the port may require TLS (--ca); see the server's \
-                            log for the reason";
+pub const RESETS_CONNECTIONS: &str = "closes new connections immediately: this host may have \
+                                      reached maxClientCnxns, or the port may require TLS (--ca); \
+                                      see the server's log for the reason";
 
 /// The message for a `set` on a znode that does not exist.
 pub const NOTHING_TO_SET: &str = "no such znode; set -p creates it and its parents";

@@ -14,7 +14,7 @@ use nix::unistd::Pid;
 
 use crate::base::failure::{CommandFailure, Result};
 
-/// The time that a command has to exit after SIGTERM before it is sent SIGKILL.
+/// How long to wait for a command to exit after SIGTERM before sending SIGKILL.
 pub const GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// The interval at which to check whether a terminated command has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

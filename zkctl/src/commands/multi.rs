@@ -256,10 +256,10 @@ mod tests {
             }
         );
         assert_eq!(operations[2], MultiOperation::Delete { path: "/c".to_owned(), version: 2 });
-        assert!(
-            matches!(&operations[4], MultiOperation::Create { data: Some(data), mode: Mode::Ttl(5), .. }
-            if *data == [0xff])
-        );
+        assert!(matches!(
+            &operations[4],
+            MultiOperation::Create { data: Some(data), mode: Mode::Ttl(5), .. } if *data == [0xff]
+        ));
     }
 
     #[test]

@@ -103,7 +103,8 @@ impl UserFiles {
         };
         if path.is_relative() {
             return refused(format!(
-                "{SASL_USERS} depends on the server's working directory; use an absolute path"
+                "{SASL_USERS} depends on the server's working directory; use an absolute \
+                 path"
             ));
         }
 

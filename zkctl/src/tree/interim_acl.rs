@@ -17,7 +17,7 @@ pub fn grants_everyone(acl: &[Acl], permissions: i32) -> bool {
     acl.iter().any(|entry| entry.id.scheme() == "world" && entry.perms & permissions != 0)
 }
 
-/// Returns whether `current` is the final ACL followed by a writer's entries with `own_perms`.
+/// Returns whether `current` is the final ACL followed by entries that grant `own_perms`.
 pub fn is_interim(current: &[Acl], final_acl: &[Acl], own_perms: i32) -> bool {
     let added = current.strip_prefix(final_acl).unwrap_or_default();
     !added.is_empty() && added.iter().all(|entry| entry.perms == own_perms)

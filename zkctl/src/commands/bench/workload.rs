@@ -29,7 +29,7 @@ impl BenchPaths {
         format!("{}/z{number}", self.root)
     }
 
-    /// Returns the path of a znode that connection `connection` creates during the measurement.
+    /// Returns the path of a znode that the given connection creates during the measurement.
     fn created(&self, connection: usize, number: u64) -> String {
         format!("{}/c{connection}-{number}", self.root)
     }

@@ -121,7 +121,7 @@ pub fn with_active_membership(local: &HostServer<'_>, active: &Ensemble) -> Prop
 }
 
 impl ServerChange {
-    /// Plans to make the server member `id` of `membership`, keeping its unrelated settings.
+    /// Plans to run the server with the given membership and ID, keeping its unrelated settings.
     pub fn member(
         local: &HostServer<'_>,
         membership: &Ensemble,

@@ -157,8 +157,8 @@ impl<'a> HostServer<'a> {
             || (settings.is_on("quorum.auth.enableSasl") && principal.contains("_HOST"))
     }
 
-    /// Prepares to query the members of `membership`, assuming that they use the same client ports and CA
-    /// as this server.
+    /// Creates a prober for the servers in `membership`, assuming that they use the same client
+    /// ports and CA as this server.
     pub fn prober(&self, ctx: &CommandContext<'_>, membership: &Ensemble) -> Result<MemberProber> {
         let mut prober = MemberProber::new(ctx)?;
         let mut port = self.plain_port().map(|endpoint| endpoint.port);

@@ -47,7 +47,7 @@ pub fn is_just_recovered(last_txn: Zxid) -> bool {
     last_txn.epoch() >= RECOVERY_EPOCH_INCREASE && last_txn.counter() == 0
 }
 
-/// Returns the members of `membership` that are running, excluding `local_id`.
+/// Returns the servers in `membership` that are running, excluding `local_id`.
 pub fn find_running(
     ctx: &CommandContext<'_>,
     local: &HostServer<'_>,
@@ -94,7 +94,7 @@ pub fn find_running(
     Ok(peers.into_iter().flatten().collect())
 }
 
-/// Returns the ID of the member of `membership` that has the same addresses as `server`.
+/// Returns the ID of the entry in `membership` that has the same addresses as `server`.
 pub fn find_member_id(membership: &Ensemble, server: &MemberSpec) -> Option<i64> {
     membership
         .servers

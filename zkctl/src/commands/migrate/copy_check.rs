@@ -1,4 +1,4 @@
-//! Checks the copy of ZooKeeper's files before zk-agent starts on it.
+//! Checks the copy of ZooKeeper's files before zk-agent is started.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,7 +8,7 @@ use zk_wire::properties::PropertiesDocument;
 use crate::base::failure::Result;
 use crate::base::host::{self, file_failure, find_agent};
 
-/// The settings that decide how a tree is loaded.
+/// The settings that affect how the server loads its data.
 const LOADING_KEYS: [&str; 2] = ["digest.enabled", "emulate353TTLNodes"];
 
 /// Rebuilds the tree in `data`, and compares it with the digests in the log. Returns a description

@@ -23,7 +23,7 @@ use crate::output::printer::print_notice;
 
 pub const DAY: Duration = Duration::from_secs(86_400);
 const CA_DAYS: u32 = 3650;
-/// Issued files are also readable by their group, whereas only its owner can read the CA's key.
+/// The file mode of issued certificates. Unlike the CA's key, they are group-readable.
 const ISSUED_MODE: u32 = 0o640;
 const KEY_MODE: u32 = 0o600;
 pub const PUBLIC_MODE: u32 = 0o644;
@@ -179,7 +179,7 @@ impl CertificateAuthority {
 
         let (signed, key) = self.certificate(subject, days)?;
         let info = certificate::read(signed.der()).map_err(|error| file_failure(&path, error))?;
-        // Recording comes first, so that an interruption cannot leave an unrecorded certificate.
+        // Record the certificate first, so that an interruption cannot leave it untracked.
         self.record(subject, &info)?;
         write(&path, &(signed.pem() + &key.serialize_pem()), ISSUED_MODE, replace)?;
         Ok(path)
@@ -191,7 +191,7 @@ impl CertificateAuthority {
     }
 }
 
-/// Waits for exclusive use of a directory. Only warns on a file system that has no locks.
+/// Waits for an exclusive lock on a directory. If locking fails, warns and returns `None`.
 fn lock(dir: &Path) -> Option<Flock<File>> {
     let locked = File::open(dir).and_then(|file| {
         Flock::lock(file, FlockArg::LockExclusive).map_err(|(_, errno)| errno.into())

@@ -22,7 +22,7 @@ use crate::base::failure::Result;
 /// The certificates that one CA has revoked.
 pub struct RevocationList {
     issuer_der: Vec<u8>,
-    /// When each certificate was revoked, in seconds since 1970.
+    /// The revocation time of each certificate, in seconds since the Unix epoch.
     revoked_at_s: BTreeMap<CertificateSerial, i64>,
 }
 
@@ -43,7 +43,7 @@ impl RevocationList {
         }
     }
 
-    /// Adds a certificate. One that is already listed keeps its revocation time.
+    /// Adds a certificate. If it is already listed, its revocation time is kept.
     pub fn add(&mut self, serial: CertificateSerial) {
         self.revoked_at_s.entry(serial).or_insert_with(now_s);
     }
@@ -62,7 +62,7 @@ impl RevocationList {
             invalidity_date: None,
         });
         let now = SystemTime::now();
-        // Adding the length makes the number grow even between two revocations in one second.
+        // Add the entry count, so that the CRL number increases even within the same second.
         let number = now_s().unsigned_abs() + self.revoked_at_s.len() as u64;
         let params = CertificateRevocationListParams {
             this_update: now.into(),

@@ -1,6 +1,6 @@
 //! Implements `tls revoke`, which adds certificates to the CA's revocation list.
 //!
-//! The command writes one file, once, so a failed or interrupted run revokes all or nothing.
+//! The list is replaced atomically, so a run revokes either all of the certificates or none.
 
 use std::collections::BTreeSet;
 use std::path::Path;

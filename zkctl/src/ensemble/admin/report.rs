@@ -180,7 +180,7 @@ impl AdminClient {
             .unwrap_or(0))
     }
 
-    /// Applies a new membership, provided that the active membership still has `membership.version`.
+    /// Applies a new membership, provided that its version matches the active version.
     pub fn set_members(&self, membership: &Ensemble, limit: Duration) -> Result<EnsembleReport> {
         let text = membership.to_string();
         let lines = text.rsplit_once("version=").map_or(&*text, |(lines, _)| lines);
