@@ -73,7 +73,11 @@ fn pack(
 ) -> Result<(), String> {
     let root = &builder.root;
     let folder = root.join("packaging/rpm");
-    let spec = host::read(&folder.join("zk-agent.spec.in"))?;
+    let mut spec = host::read(&folder.join("zk-agent.spec.in"))?;
+    if evaluated(builder, "%{?systemd_post:there}")?.is_empty() {
+        // The spec loads the macros, because `--target` discards the ones from `--load`.
+        spec.insert_str(0, &format!("%{{load:{}}}\n", folder.join("macros.systemd").display()));
+    }
     let spec = spec.replace("@STAGED@", &staged.to_string_lossy());
     let spec = spec.replace("@VERSION@", &changelog.version);
     let spec = spec.replace("@RELEASE@", &changelog.release);
@@ -83,9 +87,6 @@ fn pack(
     host::write(&file, &spec)?;
     let mut pack = rpm_command(builder, "rpmbuild");
     pack.arg("-bb");
-    if evaluated(builder, "%{?systemd_post:there}")?.is_empty() {
-        pack.arg("--load").arg(folder.join("macros.systemd"));
-    }
     for (name, value) in [
         ("_topdir", work.to_string_lossy().as_ref()),
         ("_rpmdir", work.join("packages").to_string_lossy().as_ref()),
