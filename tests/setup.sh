@@ -4,7 +4,8 @@
 #   kafka       that, and Kafka
 #   gate        apache, and what the gate needs
 #   comparison  what faults/chaos/compare.sh needs
-#   none        everything but the cluster, which `setup.sh kubernetes` installs
+#   release     what building and testing a release for x86-64 and arm64 needs
+#   none        everything but `release` and the cluster, which `setup.sh kubernetes` installs
 # It installs only what is missing or has changed. Needs root; the first two do not, given java, mvn and a writable ZKPEER.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -209,6 +210,17 @@ comparison() {
     folder kazoo-venv venv "$here/clients/kazoo-requirements.txt"
 }
 
+release_toolchain() { "$1" "$PWD/env"; } # release_toolchain INSTALLER
+
+release() {
+    packages gcc libc6-dev git make pkg-config python3 python3-venv python3-pip debhelper dpkg-dev rpm cpio debugedit \
+        elfutils apt-utils createrepo-c gnupg binutils-aarch64-linux-gnu qemu-user skopeo
+    folder toolchain release_toolchain "$here/../packaging/toolchain.sh"
+    folder glibc-2.34 conda_forge sysroot_linux-{64,aarch64}=2.34
+    folder actionlint conda_forge actionlint=1.7.12
+    folder schemas-venv venv "$here/hosts/schemas-requirements.txt"
+}
+
 everything() {
     gate
     local clients=(javac=default-jdk-headless go=golang-go golang-github-samuel-go-zookeeper-dev python3-dev zsh fish
@@ -239,7 +251,7 @@ everything() {
 }
 
 case $* in
-apache | kafka | gate | comparison | kubernetes) "$1" ;;
+apache | kafka | gate | comparison | release | kubernetes) "$1" ;;
 '') everything ;;
-*) fail "usage: tests/setup.sh [apache|kafka|gate|comparison|kubernetes]" ;;
+*) fail "usage: tests/setup.sh [apache|kafka|gate|comparison|release|kubernetes]" ;;
 esac
