@@ -1,6 +1,6 @@
-//! `cargo xtask rpm`: packages of rpm, by rpmbuild, from what cargo has fetched.
+//! `cargo xtask rpm`: builds the RPM packages offline with rpmbuild.
 //!
-//! The same files as in the Debian packages, in Fedora's layout. Builds are reproducible.
+//! They contain the same files as the Debian packages, in Fedora's layout. Builds are reproducible.
 
 use std::path::Path;
 use std::process::Command;
@@ -90,7 +90,7 @@ fn pack(
     for (name, value) in [
         ("_topdir", work.to_string_lossy().as_ref()),
         ("_rpmdir", work.join("packages").to_string_lossy().as_ref()),
-        // All in one folder.
+        // Write all packages to one directory, instead of one directory per architecture.
         ("_rpmfilename", "%%{NAME}-%%{VERSION}-%%{RELEASE}.%%{ARCH}.rpm"),
         ("_buildhost", "localhost"),
         ("use_source_date_epoch_as_buildtime", "1"),
