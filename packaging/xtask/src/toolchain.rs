@@ -94,6 +94,7 @@ impl Toolchain {
             command.args(["--target", &target]).env("RUSTC", self.rust_tool("rustc"));
             command.env(format!("CC_{suffix}"), self.c_tool("gcc"));
             command.env(format!("AR_{suffix}"), self.c_tool("ar"));
+            command.env("RUSTC_WRAPPER", RUSTC_WRAPPER);
             command.env("ZK_LINKER", self.c_tool("gcc"));
         }
         command
