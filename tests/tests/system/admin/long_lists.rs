@@ -27,5 +27,5 @@ fn a_growing_list_is_named_once_before_clients_fail() {
     assert_eq!(server.output().matches("long_list").count(), 1, "{}", server.output());
     let warning = |path| crate::zkctl::zkctl(server.address(), &["ls", path]).error;
     assert_eq!(warning("/short"), "");
-    assert!(warning("/queue").contains("/queue take 1000000 bytes"));
+    assert!(warning("/queue").contains("/queue takes 1000000 bytes"));
 }

@@ -115,7 +115,9 @@ fn quotas(server: &TestServer) {
         json.contains("\"path\":\"/q\",\"znodes\":2,\"count\":10,\"hard_count\":null"),
         "{json}"
     );
-    assert!(bad(server, 2, &["quota", "set", "-n", "1", "/q/a"]).contains("/q has one"));
+    assert!(
+        bad(server, 2, &["quota", "set", "-n", "1", "/q/a"]).contains("/q already has a quota")
+    );
     assert!(bad(server, 2, &["quota", "set", "/q"]).contains("no limit"));
     let warned = zkctl(server.address(), &["quota", "set", "-n", "1", "/q"]);
     assert_eq!(warned.exit, 0);

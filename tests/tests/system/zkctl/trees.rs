@@ -260,7 +260,11 @@ fn a_copied_queue_goes_on_with_its_next_number() {
     assert!(ran.exit == 0 && ran.error.ends_with("deleting a child: /there\n"), "{ran:?}");
     assert_eq!(good(&server, &["create", "-s", "/there/n-"]), "/there/n-0000000005\n");
     let old = "{\"path\":\"/old\"}\n{\"path\":\"/old/n-0000000001\"}\n";
-    assert!(super::fed(server.address(), &["import"], old).error.contains("fail below: /old;"));
+    assert!(
+        super::fed(server.address(), &["import"], old)
+            .error
+            .contains("fail under these znodes: /old;")
+    );
 }
 
 #[test]
