@@ -62,7 +62,7 @@ fn planted_anomalies_are_found() {
     assert!(total >= 1000 * scale, "{total} planted only");
     for (kind, _) in PLANTED_ANOMALIES {
         let count = planted.get(&format!("{kind:?}")).copied().unwrap_or(0);
-        assert!(count >= 3 * scale, "{kind:?} was planted {count} times only");
+        assert!(count >= search_size(1, 30), "{kind:?} was planted {count} times only");
     }
 }
 

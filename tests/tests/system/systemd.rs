@@ -63,15 +63,21 @@ fn events_and_catalogs_are_the_same() {
     let mut code = String::new();
     sources(&root().join("agent/src"), &mut code);
     sources(&root().join("agent/core/src"), &mut code);
+    let words = code.split(|letter: char| !letter.is_ascii_uppercase() && letter != '_');
+    let constants: Vec<&str> = words.filter(|word| word.len() > 1).collect();
+    let declarations: String = code.lines().filter(|line| line.contains(": &str = ")).collect();
     for (id, line) in EVENTS {
         for (name, catalog) in [("English", &english), ("Chinese", &chinese)] {
             let (subject, body) = catalog.get(id).unwrap_or_else(|| panic!("{line}: no {name}"));
             assert!(!subject.is_empty() && !body.is_empty(), "{line}: {name}");
         }
-        let (before, _) = code.split_once(&format!(": &str = {line:?};")).expect("a constant");
+        let (before, _) =
+            declarations.split_once(&format!(": &str = {line:?};")).expect("a constant");
         let constant = before.rsplit(' ').next().unwrap();
-        let words = code.split(|letter: char| !letter.is_ascii_uppercase() && letter != '_');
-        assert!(words.filter(|word| *word == constant).count() > 1, "nobody logs {line:?}");
+        assert!(
+            constants.iter().filter(|word| **word == constant).count() > 1,
+            "nobody logs {line:?}"
+        );
     }
     assert_eq!(english.len(), EVENTS.len(), "entries of the catalog and events of the code");
     assert_eq!(chinese.len(), EVENTS.len(), "entries of the catalog and events of the code");

@@ -250,7 +250,7 @@ fn subsets_of_the_pages_and_sectors_of_a_long_batch_keep_what_was_acknowledged()
         }
         seen[recover_with((synced, written), kept.into_iter(), SECTOR, (12, &batches[1]))] = true;
     }
-    assert!(seen.iter().filter(|seen| **seen).count() > 15, "{seen:?}");
+    assert!(seen.iter().filter(|seen| **seen).count() > search_size(10, 15), "{seen:?}");
 }
 
 #[test]
