@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use zk_core::{Config, Replica};
 
 use crate::log_events::{MEMORY_LIMITED, MEMORY_SCARCE};
-use crate::net::clients::{INPUT_TOTAL_BYTES, OUTPUT_TOTAL_BYTES};
-use crate::sys::process::page_bytes;
+use crate::net::clients::{INPUT_TOTAL_BYTES, OUTPUT_TOTAL_BYTES, SocketBounds};
+use crate::sys::heap;
 
 /// The mount point of the cgroup file system.
 const CGROUP_ROOT: &str = "/sys/fs/cgroup";
@@ -24,8 +24,6 @@ const QUEUE_BYTES_MIN: usize = 32 << 20;
 /// The memory that a server needs regardless of its data. At most half of the limit is reserved for
 /// this.
 const BASE_BYTES: u64 = 32 << 20;
-/// Under a memory limit, a socket accepts no more output while this many bytes await transmission.
-pub const SOCKET_UNSENT_BYTES_MAX: u32 = 128 << 10;
 /// The smallest receive buffer of a client's socket. It equals the kernel's default initial size.
 const RECEIVE_BUFFER_BYTES_MIN: usize = 128 << 10;
 /// If the memory limit allows receive buffers of this size, the kernel sizes them automatically.
@@ -64,25 +62,13 @@ impl ClientBufferLimits {
     }
 }
 
-/// The memory limits for client sockets. They include kernel buffers, because cgroup v2 charges
-/// those to the server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SocketBounds {
-    /// The limit on the unread replies of all clients, in the server's queues and in the kernel
-    /// together.
-    pub unread_bytes: usize,
-    /// The receive buffer size for each client, or `None` to let the kernel size it.
-    pub receive_buffer_bytes: Option<usize>,
-}
-
-impl SocketBounds {
-    fn of(limit: &MemoryLimit) -> SocketBounds {
-        let bytes = usize::try_from(limit.bytes).unwrap_or(usize::MAX);
-        let receive = (bytes / 1024).max(RECEIVE_BUFFER_BYTES_MIN);
-        SocketBounds {
-            unread_bytes: bytes / 4,
-            receive_buffer_bytes: (receive < RECEIVE_BUFFER_BYTES_MAX).then_some(receive),
-        }
+fn socket_bounds_for(limit: &MemoryLimit) -> SocketBounds {
+    let limit_bytes = usize::try_from(limit.bytes).unwrap_or(usize::MAX);
+    let receive = (limit_bytes / 1024).max(RECEIVE_BUFFER_BYTES_MIN);
+    SocketBounds {
+        limit_bytes,
+        unread_bytes: limit_bytes / 4,
+        receive_buffer_bytes: (receive < RECEIVE_BUFFER_BYTES_MAX).then_some(receive),
     }
 }
 
@@ -146,11 +132,7 @@ fn read_number(file: &Path) -> Option<u64> {
 /// Returns the bytes of process memory that the kernel cannot reclaim without swapping, or 0 if
 /// `/proc` is unreadable.
 pub fn used() -> u64 {
-    let Ok(text) = fs::read_to_string("/proc/self/statm") else { return 0 };
-    let mut pages = text.split(' ').skip(1).map_while(|number| number.parse::<u64>().ok());
-    let resident = pages.next().unwrap_or(0);
-    let shared = pages.next().unwrap_or(0);
-    resident.saturating_sub(shared) * page_bytes()
+    heap::resident_bytes().unwrap_or(0)
 }
 
 /// Detects when many clients have disconnected, so that their memory can be released.
@@ -246,7 +228,7 @@ impl MemoryMonitor {
 
     /// Returns the bounds for client sockets, or `None` without a memory limit.
     pub fn socket_bounds(&self) -> Option<SocketBounds> {
-        self.limit.as_ref().map(SocketBounds::of)
+        self.limit.as_ref().map(socket_bounds_for)
     }
 
     /// Logs a rate-limited error if the tree is close to its limit.

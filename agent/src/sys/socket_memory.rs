@@ -3,6 +3,9 @@
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, RawFd};
 
+/// Under a memory limit, a socket accepts no more output while this many bytes await transmission.
+pub const SOCKET_UNSENT_BYTES_MAX: u32 = 128 << 10;
+
 /// Returns the memory that the socket's unsent and unacknowledged data occupies, in bytes.
 ///
 /// # Errors
@@ -32,9 +35,9 @@ pub fn limit_unsent(socket: &impl AsFd, bytes: u32) -> io::Result<()> {
     let fd = socket.as_fd().as_raw_fd();
     let length = size_of_val(&bytes) as libc::socklen_t;
     let value = (&raw const bytes).cast();
+    let option = libc::TCP_NOTSENT_LOWAT;
     // SAFETY: the descriptor is borrowed, and the kernel reads only the `length` bytes of `bytes`.
-    let result =
-        unsafe { libc::setsockopt(fd, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, value, length) };
+    let result = unsafe { libc::setsockopt(fd, libc::IPPROTO_TCP, option, value, length) };
     nix::Error::result(result)?;
     Ok(())
 }

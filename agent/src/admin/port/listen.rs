@@ -33,7 +33,7 @@ use crate::settings::admin::HttpPort;
 use crate::settings::{PortKind, ServerSettings};
 use crate::sys::clock;
 use crate::sys::file::lower_thread_priority;
-use crate::sys::socket_memory::limit_unsent;
+use crate::sys::socket_memory::{SOCKET_UNSENT_BYTES_MAX, limit_unsent};
 use crate::worker::WakeFn;
 
 /// How much higher the nice value of the admin threads is than that of the event loop.
@@ -207,7 +207,7 @@ fn bind(port: &HttpPort, routes: RouteSet) -> io::Result<PortListener> {
     let mut listener = PortListener::open(port.address, Ipv4Wildcard::AlsoIpv6, None)?;
     if memory::limit().is_some() {
         // The port remains usable without this limit.
-        let _ = limit_unsent(listener.source(), memory::SOCKET_UNSENT_BYTES_MAX);
+        let _ = limit_unsent(listener.source(), SOCKET_UNSENT_BYTES_MAX);
     }
     let scheme = if port.kind == PortKind::Secure { "https" } else { "http" };
     let page = if routes == RouteSet::Metrics { "metrics" } else { "console/" };

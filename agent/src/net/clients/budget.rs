@@ -1,4 +1,7 @@
-//! Keeps unread replies within their share of the memory limit, including kernel socket buffers.
+//! Prevents unread replies, including kernel socket buffers, from exceeding the memory limit.
+//!
+//! Unread replies have a guaranteed share of the limit, and may exceed it while memory is free. The
+//! budget is exhausted only if they exceed their share and the server is also near its limit.
 //!
 //! When the budget is exhausted, the server handles no requests until clients have read some of
 //! their replies. If that takes too long, it disconnects the clients with the most unread data.
@@ -10,18 +13,18 @@ use std::os::fd::AsFd;
 use nix::sys::socket::{setsockopt, sockopt};
 use zk_core::refusal::RefusalCause;
 
-use super::ClientTable;
 use super::io_thread::ClientId;
 use super::threads::find_connection;
-use crate::service::memory::{SOCKET_UNSENT_BYTES_MAX, SocketBounds};
-use crate::sys::socket_memory;
+use super::{ClientTable, NetworkThreads};
+use crate::sys::heap;
+use crate::sys::socket_memory::{self, SOCKET_UNSENT_BYTES_MAX};
 
 /// A socket is measured only if it may hold this many bytes, so small replies need no system call.
 const TRACKED_BYTES_MIN: u16 = 16 << 10;
 /// A measurement is due after this many more clients are tracked, which keeps each one short.
 const NEWLY_TRACKED_MAX: usize = 256;
-/// The budget is divided into this many steps, and a measurement is also due after each step.
-const STEPS_PER_BUDGET: usize = 16;
+/// The share is divided into this many steps, and a measurement is also due after each step.
+const STEPS_PER_SHARE: usize = 16;
 /// The time between two measurements while the budget is exhausted.
 const CHECK_INTERVAL_MS: i64 = 5;
 /// Clients are disconnected after this many checks. Counting checks instead of time avoids
@@ -32,8 +35,56 @@ const CHECKS_MAX: u32 = 50;
 const OVERLOAD_CHECKS_MAX: u32 = 4;
 const OVERLOAD_MS: i64 = 1000;
 /// With network threads, a reply passes through the loop's queue, a mailbox and the thread's queue.
-/// The allocator cannot reuse memory between them, so the budget is divided by this number.
+/// The allocator cannot reuse memory between them, so the share is divided by this number.
 const COPIES_WITH_THREADS: usize = 3;
+
+/// The memory limits for client sockets. They include kernel buffers, because cgroup v2 charges
+/// those to the server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SocketBounds {
+    /// The memory limit of the whole server.
+    pub limit_bytes: usize,
+    /// The share that the unread replies of all clients may use even if memory is scarce.
+    pub unread_bytes: usize,
+    /// The receive buffer size for each client, or `None` to let the kernel size it.
+    pub receive_buffer_bytes: Option<usize>,
+}
+
+impl SocketBounds {
+    fn step_bytes(self) -> usize {
+        self.unread_bytes / STEPS_PER_SHARE
+    }
+
+    /// Returns whether the share could be exceeded before the next measurement.
+    fn is_share_used(self, unread_bytes: usize) -> bool {
+        unread_bytes + self.step_bytes() > self.unread_bytes
+    }
+
+    /// Returns whether requests must wait.
+    fn is_exhausted(self, usage: MemoryUsage) -> bool {
+        self.is_share_used(usage.unread_bytes) && usage.total_bytes > self.limit_bytes / 4 * 3
+    }
+
+    /// Returns whether clients must be disconnected without time to catch up.
+    fn is_critical(self, usage: MemoryUsage) -> bool {
+        usage.unread_bytes > 2 * self.unread_bytes && usage.total_bytes > self.limit_bytes / 8 * 7
+    }
+
+    /// Returns how much to free so that the budget is not exhausted again immediately.
+    fn excess_bytes(self, usage: MemoryUsage) -> usize {
+        let unread_excess = usage.unread_bytes.saturating_sub(self.unread_bytes / 2);
+        unread_excess.min(usage.total_bytes.saturating_sub(self.limit_bytes / 8 * 5))
+    }
+}
+
+/// The result of a measurement.
+#[derive(Clone, Copy, Debug)]
+struct MemoryUsage {
+    /// The unread replies that count toward the share.
+    unread_bytes: usize,
+    /// The memory of the process and its sockets. It is 0 unless the share is used up.
+    total_bytes: usize,
+}
 
 /// The accounting of unread replies under a memory limit.
 #[derive(Debug, Default)]
@@ -46,6 +97,9 @@ pub(super) struct OutputBudget {
     still_tracked: usize,
     /// The number of bytes sent to all clients since the last measurement.
     unmeasured_bytes: usize,
+    /// The largest amount of unread replies since the heap was last trimmed.
+    peak_unread_bytes: usize,
+    is_share_used: bool,
     is_exhausted: bool,
     /// The number of consecutive checks that have found the budget exhausted.
     failed_checks: u32,
@@ -70,6 +124,18 @@ impl OutputBudget {
     /// Returns whether the server has a memory limit.
     pub fn is_limited(&self) -> bool {
         self.bounds.is_some()
+    }
+
+    /// Trims the heap as a large backlog shrinks. Otherwise, freed replies would count as used.
+    fn release_freed_memory(&mut self, unread_bytes: usize, bounds: SocketBounds) {
+        self.peak_unread_bytes = self.peak_unread_bytes.max(unread_bytes);
+        let freed_bytes = self.peak_unread_bytes - unread_bytes;
+        let freed_bytes_min =
+            if self.is_exhausted { bounds.step_bytes() } else { bounds.unread_bytes / 2 };
+        if self.peak_unread_bytes > bounds.unread_bytes && freed_bytes >= freed_bytes_min {
+            heap::trim();
+            self.peak_unread_bytes = unread_bytes;
+        }
     }
 
     /// Limits the kernel buffers of a client's socket. The socket remains usable if that fails.
@@ -112,17 +178,24 @@ impl ClientTable {
     #[inline]
     pub fn check_budget(&mut self, now_ms: i64) {
         let Some(bounds) = self.budget.bounds else { return };
-        if self.budget.deadline_ms().is_none_or(|due_ms| now_ms < due_ms) {
+        // Replies beyond the share must make room if the tree grows, even without new output.
+        if !self.budget.is_share_used || now_ms < self.budget.next_check_ms {
+            return;
+        }
+        let usage = self.measure_usage(bounds);
+        if !self.budget.is_exhausted {
+            // This state can last, so check less often if there are many sockets to measure.
+            let intervals = 1 + self.budget.tracked.len() / NEWLY_TRACKED_MAX;
+            self.budget.next_check_ms = now_ms + CHECK_INTERVAL_MS * intervals as i64;
             return;
         }
         self.budget.next_check_ms = now_ms + CHECK_INTERVAL_MS;
         self.budget.failed_checks += 1;
-        let unread_bytes = self.measure_unread(bounds);
         let is_overloaded = now_ms < self.budget.overloaded_until_ms;
         let checks_max = if is_overloaded { OVERLOAD_CHECKS_MAX } else { CHECKS_MAX };
         if self.budget.failed_checks > checks_max {
             self.budget.overloaded_until_ms = now_ms + OVERLOAD_MS;
-            self.disconnect_slow_readers(unread_bytes - bounds.unread_bytes / 2);
+            self.disconnect_slow_readers(bounds.excess_bytes(usage));
         }
     }
 
@@ -143,19 +216,23 @@ impl ClientTable {
             self.budget.tracked.push(TrackedClient { id, queued_bytes: 0, kernel_bytes: 0 });
         }
         self.budget.unmeasured_bytes += bytes;
-        let is_due = self.budget.unmeasured_bytes >= bounds.unread_bytes / STEPS_PER_BUDGET
+        let is_due = self.budget.unmeasured_bytes >= bounds.step_bytes()
             || self.budget.tracked.len() >= 2 * self.budget.still_tracked + NEWLY_TRACKED_MAX;
         if is_due {
+            if self.threads.is_some() {
+                // Hand a burst over in parts, so that it is never in memory three times.
+                self.flush_dirty();
+            }
             // Watch events and replies to earlier requests arrive even while no request is read.
-            let unread_bytes = self.measure_unread(bounds);
-            if unread_bytes > 2 * bounds.unread_bytes {
-                self.disconnect_slow_readers(unread_bytes - bounds.unread_bytes);
+            let usage = self.measure_usage(bounds);
+            if bounds.is_critical(usage) {
+                self.disconnect_slow_readers(bounds.excess_bytes(usage));
             }
         }
     }
 
-    /// Returns the bytes that count toward the budget, and records whether it is exhausted.
-    fn measure_unread(&mut self, bounds: SocketBounds) -> usize {
+    /// Measures the memory in use, and records whether the budget is exhausted.
+    fn measure_usage(&mut self, bounds: SocketBounds) -> MemoryUsage {
         let (_, queued_bytes) = self.buffered_bytes();
         let budget = &mut self.budget;
         budget.tracked.retain_mut(|client| {
@@ -175,12 +252,22 @@ impl ClientTable {
 
         budget.still_tracked = budget.tracked.len();
         budget.unmeasured_bytes = 0;
-        budget.is_exhausted =
-            unread_bytes + bounds.unread_bytes / STEPS_PER_BUDGET > bounds.unread_bytes;
+        budget.is_share_used = bounds.is_share_used(unread_bytes);
+        budget.release_freed_memory(unread_bytes, bounds);
+
+        let mut usage = MemoryUsage { unread_bytes, total_bytes: 0 };
+        if budget.is_share_used {
+            // If the usage is unknown, assume that memory is scarce.
+            let resident_bytes = heap::resident_bytes().map_or(usize::MAX, |bytes| bytes as usize);
+            // The network threads are about to copy what is in their mailboxes.
+            let copied_bytes = self.threads.as_deref().map_or(0, NetworkThreads::mailbox_bytes);
+            usage.total_bytes = resident_bytes.saturating_add(kernel_bytes + copied_bytes);
+        }
+        budget.is_exhausted = bounds.is_exhausted(usage);
         if !budget.is_exhausted {
             budget.failed_checks = 0;
         }
-        unread_bytes
+        usage
     }
 
     /// Disconnects the clients with the most unread data until `excess_bytes` are freed.
@@ -199,8 +286,7 @@ impl ClientTable {
             excess_bytes = excess_bytes.saturating_sub(bytes);
             self.counters.output_overflows += 1;
             let reason = format_args!(
-                "it has not read {bytes} bytes of replies, and unread replies have used up their \
-                 share of the memory limit"
+                "it has not read {bytes} bytes of replies, and the server is near its memory limit"
             );
             self.note_refusal(slot, RefusalCause::Overflow, reason);
             self.discard_output_on_close(slot);
@@ -221,7 +307,10 @@ mod tests {
     use super::*;
     use crate::settings::{PortKind, SettingsSource, load};
 
-    const BOUNDS: SocketBounds = SocketBounds { unread_bytes: 1 << 20, receive_buffer_bytes: None };
+    /// With these bounds, memory is always scarce.
+    const BOUNDS: SocketBounds =
+        SocketBounds { limit_bytes: 0, unread_bytes: 1 << 20, receive_buffer_bytes: None };
+    const PLENTIFUL: SocketBounds = SocketBounds { limit_bytes: usize::MAX, ..BOUNDS };
     const REPLY_BYTES: usize = 64 << 10;
 
     /// Returns a table of 24 clients, and their ends of the connections.
@@ -259,6 +348,41 @@ mod tests {
         for check in 0..2 * i64::from(CHECKS_MAX) {
             clients.check_budget(check * CHECK_INTERVAL_MS);
         }
+    }
+
+    #[test]
+    fn replies_may_exceed_their_share_while_memory_is_plentiful() {
+        let (mut clients, _readers) = connect(Some(PLENTIFUL));
+        for slot in 0..20 {
+            clients.send(slot, &vec![0; 8 * REPLY_BYTES]);
+            assert!(clients.is_served(23));
+        }
+        run_checks(&mut clients);
+        assert_eq!(clients.count(), 24);
+        assert_eq!(clients.budget.deadline_ms(), None);
+    }
+
+    #[test]
+    fn scarce_memory_is_noticed_without_new_output() {
+        let (mut clients, _readers) = connect(Some(PLENTIFUL));
+        fill_sockets(&mut clients);
+        clients.bound_sockets(Some(BOUNDS));
+        run_checks(&mut clients);
+        assert!(clients.count() < 24);
+        assert!(clients.is_served(23));
+    }
+
+    #[test]
+    fn the_response_depends_on_both_the_share_and_the_total() {
+        let bounds = SocketBounds { limit_bytes: 800, unread_bytes: 200, ..BOUNDS };
+        let usage = |unread_bytes, total_bytes| MemoryUsage { unread_bytes, total_bytes };
+        assert!(!bounds.is_exhausted(usage(500, 600)));
+        assert!(!bounds.is_exhausted(usage(100, 790)));
+        assert!(bounds.is_exhausted(usage(500, 601)));
+        assert!(!bounds.is_critical(usage(500, 700)));
+        assert!(bounds.is_critical(usage(500, 701)));
+        assert_eq!(bounds.excess_bytes(usage(500, 650)), 150);
+        assert_eq!(bounds.excess_bytes(usage(210, 790)), 110);
     }
 
     #[test]

@@ -40,6 +40,7 @@ use crate::net::ports::AcceptedClient;
 use crate::net::stream::reset_on_close;
 use crate::settings::{ClientLimits, PortKind};
 
+pub use budget::SocketBounds;
 pub use counters::ConnectionCounters;
 pub use handshake::{ClientHandshakes, OpenedClient};
 pub use threads::NetworkThreads;

@@ -151,6 +151,11 @@ impl NetworkThreads {
         self.threads.iter().map(unsent_bytes).sum()
     }
 
+    /// Returns the size of the posted commands that the threads have not taken yet.
+    pub(super) fn mailbox_bytes(&self) -> usize {
+        self.threads.iter().map(|thread| thread.channels.commands.size()).sum()
+    }
+
     /// Marks the event loop as asleep, and returns whether its poll may block. It must not block if
     /// there are commands to post, or if `takes_reports` is set and reports are pending.
     pub fn may_sleep(&self, takes_reports: bool) -> bool {
