@@ -1,4 +1,4 @@
-//! The file system and the runtime configuration of a container image for one architecture.
+//! The file system of a container image for one architecture.
 //!
 //! The minimal image holds the packaged programs, the C library files that they load, and the
 //! directories that they write to. It has no shell. The C library comes from Debian 12 with
@@ -8,8 +8,6 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde_json::{Value, json};
-
 use crate::architecture::Architecture;
 use crate::builder::{PROGRAMS, WorkspaceBuilder};
 use crate::debian::DebianPackages;
@@ -17,16 +15,14 @@ use crate::elf::{self, LinkRequirements};
 use crate::host::WorkDir;
 use crate::{busybox, host};
 
-const VERSION: &str = env!("CARGO_PKG_VERSION");
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The server's uid and gid. They match the official ZooKeeper image, so that its volumes work.
-const USER: u32 = 1000;
+pub const USER: u32 = 1000;
 
 /// The size limits. A larger image fails the build.
 const MINIMAL_BYTES_MAX: u64 = 20_200_000;
 const BUSYBOX_BYTES_MAX: u64 = MINIMAL_BYTES_MAX + 5_000_000;
-
-const SECOND_NS: u64 = 1_000_000_000;
 
 /// The path and contents of each system configuration file in the image.
 const FILES: &[(&str, &str)] = &[
@@ -81,8 +77,7 @@ impl ImageVariant {
 /// An image with a single layer, which is deleted on drop.
 pub struct ContainerImage {
     pub architecture: &'static str,
-    /// The settings for the container engine, such as the entry point.
-    pub config: Value,
+    pub variant: ImageVariant,
     work: WorkDir,
 }
 
@@ -100,12 +95,11 @@ impl ContainerImage {
             toolchain.architecture().map_or(toolchain.machine(), Architecture::debian_name);
         let work = WorkDir::new(target, &format!("image-{architecture}{}", variant.suffix()))?;
         let tree = work.path().join("root");
-        let mut image = ContainerImage { architecture, config: runtime_config(commit), work };
+        let image = ContainerImage { architecture, variant, work };
         lay_out(&tree, &binaries, builder)?;
         if variant == ImageVariant::Busybox {
             let packages = DebianPackages::new(toolchain.architecture()?, target);
             busybox::add_to_image(&tree, root, &packages)?;
-            busybox::adjust_config(&mut image.config);
         }
         match toolchain.release_architecture() {
             Some(architecture) => {
@@ -135,7 +129,7 @@ pub struct SourceCommit {
     seconds: String,
     /// The time in RFC 3339 format.
     pub created: String,
-    revision: String,
+    pub revision: String,
 }
 
 impl SourceCommit {
@@ -169,33 +163,6 @@ impl SourceCommit {
         tar.arg("--file").arg(archive).arg("--directory").arg(directory);
         tar
     }
-}
-
-fn runtime_config(commit: &SourceCommit) -> Value {
-    json!({
-        "User": format!("{USER}:{USER}"),
-        "Env": ["PATH=/usr/bin"],
-        "WorkingDir": "/data",
-        "Entrypoint": ["/usr/bin/zk-agent", "container"],
-        "StopSignal": "SIGTERM",
-        "ExposedPorts": {"2181/tcp": {}, "2888/tcp": {}, "3888/tcp": {}},
-        "Volumes": {"/data": {}, "/datalog": {}},
-        "Healthcheck": {
-            "Test": ["CMD", "/usr/bin/zk-agent", "container", "health"],
-            "Interval": 10 * SECOND_NS,
-            "Timeout": 5 * SECOND_NS,
-            "StartPeriod": 30 * SECOND_NS,
-            "Retries": 3,
-        },
-        "Labels": {
-            "org.opencontainers.image.title": "zk-agent",
-            "org.opencontainers.image.description": "ZooKeeper-compatible coordination server",
-            "org.opencontainers.image.licenses": "Apache-2.0",
-            "org.opencontainers.image.version": VERSION,
-            "org.opencontainers.image.revision": commit.revision,
-            "org.opencontainers.image.created": commit.created,
-        },
-    })
 }
 
 /// Creates the tree of the minimal image, without its libraries.

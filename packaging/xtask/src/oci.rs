@@ -10,13 +10,16 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::builder::BuildOptions;
+use crate::busybox;
 use crate::host::{self, WorkDir};
-use crate::image::{ContainerImage, ImageVariant, SourceCommit};
+use crate::image::{ContainerImage, ImageVariant, SourceCommit, USER, VERSION};
 
 const INDEX_TYPE: &str = "application/vnd.oci.image.index.v1+json";
 const MANIFEST_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
 const CONFIG_TYPE: &str = "application/vnd.oci.image.config.v1+json";
 const LAYER_TYPE: &str = "application/vnd.oci.image.layer.v1.tar";
+
+const SECOND_NS: u64 = 1_000_000_000;
 
 #[derive(clap::Args)]
 pub struct OciOptions {
@@ -75,7 +78,7 @@ pub fn write_archive(
             "created": commit.created,
             "architecture": architecture,
             "os": "linux",
-            "config": image.config,
+            "config": runtime_config(image.variant, commit),
             "rootfs": {"type": "layers", "diff_ids": [layer.descriptor["digest"]]},
             "history": [{"created": commit.created, "created_by": "cargo xtask oci"}],
         });
@@ -115,6 +118,38 @@ pub fn write_archive(
     }
     host::run(&mut tar)?;
     host::rename(&archive, out)
+}
+
+/// Returns the settings for the container engine, such as the entry point.
+fn runtime_config(variant: ImageVariant, commit: &SourceCommit) -> Value {
+    let mut config = json!({
+        "User": format!("{USER}:{USER}"),
+        "Env": ["PATH=/usr/bin"],
+        "WorkingDir": "/data",
+        "Entrypoint": ["/usr/bin/zk-agent", "container"],
+        "StopSignal": "SIGTERM",
+        "ExposedPorts": {"2181/tcp": {}, "2888/tcp": {}, "3888/tcp": {}},
+        "Volumes": {"/data": {}, "/datalog": {}},
+        "Healthcheck": {
+            "Test":["CMD", "/usr/bin/zk-agent", "container", "health"],
+            "Interval": 10 * SECOND_NS,
+            "Timeout": 5 * SECOND_NS,
+            "StartPeriod": 30 * SECOND_NS,
+            "Retries": 3,
+        },
+        "Labels": {
+            "org.opencontainers.image.title": "zk-agent",
+            "org.opencontainers.image.description": "ZooKeeper-compatible coordination server",
+            "org.opencontainers.image.licenses": "Apache-2.0",
+            "org.opencontainers.image.version": VERSION,
+            "org.opencontainers.image.revision": commit.revision,
+            "org.opencontainers.image.created": commit.created,
+        },
+    });
+    if variant == ImageVariant::Busybox {
+        busybox::adjust_config(&mut config);
+    }
+    config
 }
 
 fn index(manifests: &[Value]) -> Value {
