@@ -78,6 +78,7 @@ pub fn add_to_image(image: &Path, root: &Path, system: &DebianPackages) -> Resul
 /// Changes the runtime configuration of the minimal image into that of the variant.
 pub fn adjust_config(config: &mut Value) {
     config["Entrypoint"] = json!([ENTRY_POINT]);
+    config["Cmd"] = json!(["zkServer.sh", "start-foreground"]);
     // Health checks for the official image often call ./bin/zkServer.sh.
     config["WorkingDir"] = json!("/");
     let licenses = &mut config["Labels"]["org.opencontainers.image.licenses"];

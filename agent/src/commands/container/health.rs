@@ -11,7 +11,7 @@ use std::process::Command;
 
 use super::applied::AppliedSettings;
 use super::images::RequestedSettings;
-use super::{EnvVariables, GENERATED_FILE, conf_dir, directories};
+use super::{EnvVariables, GENERATED_FILE, conf_dir, directories, preserved_variables};
 
 const SOCKET: &str = "health.sock";
 
@@ -20,7 +20,7 @@ pub const RUNTIME_DIRECTORY: &str = "RUNTIME_DIRECTORY";
 
 /// Replaces this process with `zkctl health`. Returns only if that fails.
 pub fn execute_health_check(variables: &EnvVariables) -> Error {
-    let target = target_options(variables).into_iter().flatten();
+    let target = target_options(&preserved_variables::restore(variables)).into_iter().flatten();
     let program = match env::current_exe() {
         Ok(program) => program,
         Err(error) => return error,

@@ -10,8 +10,8 @@ use zk_config::names;
 use super::applied::AppliedSettings;
 use super::images::RequestedSettings;
 use super::{
-    EnvVariables, VariableSetting, membership_file, secure, servers, unknown_variables,
-    variable_error,
+    EnvVariables, VariableSetting, membership_file, mounted_file, secure, servers,
+    unknown_variables, variable_error,
 };
 use crate::settings::keys;
 
@@ -108,16 +108,29 @@ pub fn check_mounted(applied: &AppliedSettings, variables: &EnvVariables) -> Res
     Ok(())
 }
 
+/// Returns the remedy for a file without `dataDir`, which the server will reject.
+///
+/// Such a file results from a command that appends to the official image's generated `zoo.cfg`.
+pub fn fragment_warning(file: &Path, applied: &AppliedSettings) -> Option<String> {
+    applied.value("dataDir").is_none().then(|| {
+        format!(
+            "{} replaces the generated configuration; if your command appends settings to this \
+             file, move them to $ZOO_CFG_EXTRA",
+            file.display()
+        )
+    })
+}
+
 /// Checks a `zoo.cfg` in a directory that the server does not read, and returns a warning for it.
 ///
 /// # Errors
-/// Fails if the file configures members or a security feature that the server would lack.
+/// Fails if the file is unreadable, or has members or a security feature that the server lacks.
 pub fn check_unused_file(
     directory: &Path,
     applied: &AppliedSettings,
 ) -> Result<Option<String>, String> {
     let file = directory.join("zoo.cfg");
-    if !file.is_file() {
+    if !mounted_file::exists(&file)? {
         return Ok(None);
     }
     let name = file.display();

@@ -3,34 +3,50 @@
 //! The container does not run these scripts, so it refuses to start if it would lack a security
 //! feature that they enable.
 
-use std::fs;
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
 use super::applied::AppliedSettings;
+use super::mounted_file;
 use crate::settings::keys::{self, key_from_option};
 
 const SCRIPTS: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 const REMEDY: &str = "copy its -D options to the environment variable SERVER_JVMFLAGS";
 
-/// Compares the scripts in `directory` with the settings, and returns a warning for each.
+/// The ways in which a script can refer to the configuration directory.
+const DIRECTORY_PREFIXES: [&str; 4] =
+    ["$ZOOCFGDIR/", "${ZOOCFGDIR}/", "$ZOO_CONF_DIR/", "${ZOO_CONF_DIR}/"];
+
+/// The shell keywords that can precede a command.
+const KEYWORDS: [&str; 7] = ["if", "then", "elif", "else", "do", "{", "!"];
+
+/// Compares the scripts in `directory`, and the files that they include, with the settings. Returns
+/// a warning for each.
 ///
 /// # Errors
-/// Fails if a script enables a security feature that the server would lack.
+/// Fails if a script enables a security feature that the server would lack, or cannot be examined.
 pub fn check(directory: &Path, applied: &AppliedSettings) -> Result<Vec<String>, String> {
     let mut warnings = Vec::new();
-    for script in SCRIPTS.iter().map(|name| directory.join(name)).filter(|path| path.is_file()) {
+    let mut pending = Vec::from(SCRIPTS.map(|name| directory.join(name)));
+    let mut visited = BTreeSet::new();
+    while let Some(script) = pending.pop() {
+        if !visited.insert(script.clone()) {
+            continue;
+        }
+        let Some(text) = mounted_file::read(&script)? else { continue };
         let name = script.display();
-        let bytes = match fs::read(&script) {
-            Ok(bytes) => bytes,
-            // ZooKeeper also starts without a script that its user cannot read.
-            Err(error) => {
-                warnings.push(format!(
-                    "cannot read {name}: {error}; if it has security settings, {REMEDY}"
+        for (index, line) in text.lines().enumerate() {
+            let Some(included) = included_files(line, directory) else {
+                return Err(format!(
+                    "{name}:{}: cannot tell which file this line sources; use the file's absolute \
+                     path, or remove the line and {REMEDY}",
+                    index + 1
                 ));
-                continue;
-            }
-        };
-        let words = server_words(&String::from_utf8_lossy(&bytes));
+            };
+            pending.extend(included);
+        }
+
+        let words = server_words(&text);
         let mut ignored = Vec::new();
         for (option, value) in keys::defined_properties(&words) {
             let key = key_from_option(option);
@@ -50,6 +66,34 @@ pub fn check(directory: &Path, applied: &AppliedSettings) -> Result<Vec<String>,
         });
     }
     Ok(warnings)
+}
+
+/// Returns the files that a line sources or reads with `cat`, or `None` if the path of a sourced
+/// file is known only at run time.
+fn included_files(line: &str, directory: &Path) -> Option<Vec<PathBuf>> {
+    let code: Vec<_> = line.split_whitespace().take_while(|word| !word.starts_with('#')).collect();
+    let code = code.join(" ").replace(['"', '\''], "").replace('`', "$(");
+    let mut files = Vec::new();
+    for command in code.split([';', '&', '|', '(', ')']) {
+        let mut words = command.split_whitespace().skip_while(|word| KEYWORDS.contains(word));
+        match (words.next(), words.next()) {
+            (Some("." | "source"), Some(path)) => files.push(resolve(path, directory)?),
+            // A closing backtick has left a dollar sign after the path.
+            (Some("cat"), Some(path)) => {
+                files.extend(resolve(path.trim_end_matches('$'), directory))
+            }
+            _ => {}
+        }
+    }
+    Some(files)
+}
+
+/// Returns the file that a shell word names, if that does not depend on the shell's state.
+fn resolve(word: &str, directory: &Path) -> Option<PathBuf> {
+    let relative = DIRECTORY_PREFIXES.into_iter().find_map(|prefix| word.strip_prefix(prefix));
+    let path = relative.unwrap_or(word);
+    let is_anchored = relative.is_some() || path.starts_with('/');
+    (is_anchored && !path.contains(['$', '*', '?', '\\'])).then(|| directory.join(path))
 }
 
 /// Returns the words of a script, without comments, quotes or client-only options.

@@ -10,6 +10,8 @@
 //! Only a membership that resulted from a reconfig is preserved.
 
 mod variables;
+mod preserved_variables;
+mod mounted_file;
 mod servers;
 mod secure;
 mod membership_file;
@@ -225,9 +227,10 @@ fn read_text_file(path: &Path) -> Option<String> {
 
 /// Writes the configuration file and `myid`, and checks that no essential variable is ignored.
 pub fn prepare(variables: &EnvVariables, host: &ContainerHost) -> Result<PreparedConfig, String> {
+    let variables = &preserved_variables::restore(variables);
     let directory = conf_dir(variables);
     let mounted = directory.join("zoo.cfg");
-    let is_mounted = mounted.is_file();
+    let is_mounted = mounted_file::exists(&mounted)?;
     let mut prepared = if is_mounted {
         let warnings = images::overridden_variable_warnings(variables, &mounted);
         PreparedConfig::new(mounted, warnings)
@@ -241,6 +244,7 @@ pub fn prepare(variables: &EnvVariables, host: &ContainerHost) -> Result<Prepare
     };
     if is_mounted {
         ignored_variables::check_mounted(&applied, variables)?;
+        prepared.warnings.extend(ignored_variables::fragment_warning(&prepared.config, &applied));
     } else {
         prepared
             .warnings
@@ -251,6 +255,7 @@ pub fn prepare(variables: &EnvVariables, host: &ContainerHost) -> Result<Prepare
     }
 
     let Some([data, log]) = applied.directories() else { return Ok(prepared) };
+    prepared.warnings.extend(volumes::parent_mount_warning(&data));
     for used in BTreeSet::from([&data, &log]) {
         ownership::check(used)?;
         prepared.warnings.extend(volumes::missing_volume_warning(used));

@@ -12,7 +12,7 @@ use std::process::Command;
 use zk_wire::properties::is_secret;
 
 use super::health::RUNTIME_DIRECTORY;
-use super::{EnvVariables, PreparedConfig};
+use super::{EnvVariables, PreparedConfig, preserved_variables};
 
 /// Re-executes this program if its environment has to change. Returns `None` if no change is
 /// needed, or the error if `exec` fails.
@@ -52,8 +52,11 @@ fn server_command(config: &Path) -> Result<Command, Error> {
 /// Returns the names of the variables whose name or value suggests that they contain a password.
 fn secrets(variables: &EnvVariables) -> Vec<&str> {
     // `ZOO_SERVERS` is exempt, because the path of a membership file may contain the word "secret".
-    let is_image_variable =
-        |name: &str| name.starts_with("ZOO") || ["KAFKA_OPTS", "EXTRA_ARGS"].contains(&name);
+    let is_image_variable = |name: &str| {
+        name.starts_with("ZOO")
+            || preserved_variables::is_copy(name)
+            || ["KAFKA_OPTS", "EXTRA_ARGS"].contains(&name)
+    };
     let candidates =
         variables.iter().filter(|(name, _)| is_image_variable(name) && *name != "ZOO_SERVERS");
     let secrets =
@@ -64,6 +67,13 @@ fn secrets(variables: &EnvVariables) -> Vec<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_preserved_copy_of_a_password_is_removed() {
+        let name = "PRESERVED_ZOO_CFG_ssl_keyStore_password";
+        let given = [(name.to_owned(), "ZOO_CFG_ssl.keyStore.password=x".to_owned())];
+        assert_eq!(secrets(&given.into()), [name]);
+    }
 
     #[test]
     fn passwords_are_told_by_name_and_by_key() {

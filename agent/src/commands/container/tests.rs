@@ -513,6 +513,50 @@ fn java_env_stops_the_start_only_for_a_missing_protection() {
 }
 
 #[test]
+fn files_that_java_env_includes_are_examined() {
+    let volume = TestVolume::new();
+    volume.store("c/java.env");
+    let flags = volume.0.path().join("c/flags.sh");
+    let prepare = |script: &str| {
+        fs::write(volume.0.path().join("c/java.env"), script).unwrap();
+        volume.prepare(&[], "box")
+    };
+    for script in [
+        format!(". {}", flags.display()),
+        format!("JVMFLAGS=`cat {}`", flags.display()),
+        "if true; then source \"${ZOOCFGDIR}/flags.sh\"; fi".to_owned(),
+    ] {
+        fs::write(&flags, "JVMFLAGS=-Xmx1g\n. $ZOOCFGDIR/java.env\n").unwrap();
+        prepare(&script).unwrap();
+        fs::write(&flags, "JVMFLAGS=-Dzookeeper.sessionRequireClientSASLAuth=true").unwrap();
+        assert!(prepare(&script).unwrap_err().contains("flags.sh sets session"), "{script}");
+    }
+    prepare(". $ZOOCFGDIR/missing.sh\necho source $OTHER # ; . $OTHER").unwrap();
+    assert!(prepare("\n. $OTHER").unwrap_err().contains("java.env:2: cannot tell"));
+}
+
+#[test]
+fn an_inaccessible_file_is_not_treated_as_missing() {
+    for name in ["zoo.cfg", "java.env"] {
+        let volume = TestVolume::new();
+        volume.store("c/other");
+        // Unlike a file mode, a symbolic link to itself also stops root.
+        std::os::unix::fs::symlink(name, volume.0.path().join("c").join(name)).unwrap();
+        assert!(volume.prepare(&[], "box").unwrap_err().contains("cannot read"), "{name}");
+    }
+}
+
+#[test]
+fn a_variable_that_the_shell_discarded_is_restored() {
+    let volume = TestVolume::new();
+    let copy = "PRESERVED_ZOO_CFG_4lw_commands_whitelist=ZOO_CFG_4lw.commands.whitelist=ruok";
+    volume.prepare_from(copy).unwrap();
+    assert!(volume.settings().contains("whitelist=ruok"));
+    volume.prepare_from(&format!("{copy}|ZOO_CFG_4lw.commands.whitelist=mntr")).unwrap();
+    assert!(volume.settings().contains("whitelist=mntr"));
+}
+
+#[test]
 fn an_unused_file_stops_the_start_only_for_members_or_a_protection() {
     let volume = TestVolume::new();
     let applied = AppliedSettings::of(b"dataDir=/d\n", &EnvVariables::new()).unwrap();

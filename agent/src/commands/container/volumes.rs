@@ -115,6 +115,24 @@ fn lacks_volume(directory: &Path, mountinfo: &str) -> bool {
             .any(|mount| mount != Path::new("/") && directory.starts_with(mount))
 }
 
+/// Returns a warning if a new server starts where Confluent's image had an anonymous volume.
+pub fn parent_mount_warning(data: &Path) -> Option<String> {
+    let is_new = stored(data) == StoredData::None;
+    (is_new && has_only_parent_mount(data, &read_mountinfo()?)).then(|| {
+        let [parent, data, log] = LAYOUTS[0];
+        format!(
+            "starting without data; if you switched from Confluent's image, your data is in its \
+             anonymous volumes, not on the volume at {parent}; mount them at {data} and {log}"
+        )
+    })
+}
+
+fn has_only_parent_mount(data: &Path, mountinfo: &str) -> bool {
+    let [parent, confluent_data, _] = LAYOUTS[0].map(Path::new);
+    let is_mounted = |directory: &Path| mount_points(mountinfo).any(|mount| mount == directory);
+    data == confluent_data && is_mounted(parent) && !is_mounted(data)
+}
+
 fn read_mountinfo() -> Option<String> {
     Some(String::from_utf8_lossy(&fs::read("/proc/self/mountinfo").ok()?).into_owned())
 }
@@ -182,6 +200,16 @@ mod tests {
         assert_eq!(choose(&["data/zk-agent/identity"], true).unwrap(), "data datalog");
         assert_eq!(choose(&["datalog/version-2/log.1"], true).unwrap(), "data datalog");
         assert!(choose(&["d/version-2/snapshot.0"], false).is_err());
+    }
+
+    #[test]
+    fn a_parent_mount_is_suspect_unless_the_data_has_its_own_volume() {
+        let data = Path::new("/var/lib/zookeeper/data");
+        let parent = "2 1 8:1 /v /var/lib/zookeeper rw\n";
+        let both = format!("{parent}3 2 8:1 /w /var/lib/zookeeper/data rw\n");
+        assert!(has_only_parent_mount(data, parent));
+        assert!(!has_only_parent_mount(data, &both));
+        assert!(!has_only_parent_mount(Path::new("/data"), parent));
     }
 
     #[test]
