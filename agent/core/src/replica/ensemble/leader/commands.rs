@@ -92,11 +92,12 @@ impl Leader {
             several_addresses: config.several_addresses,
             secure_clients: replica.peers.zookeeper_member().is_none() || !config.reconfig_enabled,
         };
-        let next = Ensemble::parse(text, &rules).map_err(|error| format!("the list: {error}"))?;
+        let next = Ensemble::parse(text, &rules)
+            .map_err(|error| format!("invalid membership: {error}"))?;
         if version != -1 && version != active.version {
             let actual = active.version;
             return Err(format!(
-                "the list has version {actual:#x}, not {version:#x}; read it again"
+                "the membership has version {actual:#x}, not {version:#x}; read it again"
             ));
         }
         self.change_members(replica, next)
@@ -106,8 +107,8 @@ impl Leader {
         self.check_idle(replica)?;
         if let Some(sid) = replica.peers.members.legacy_voter() {
             return Err(format!(
-                "server {sid} runs Apache's server or an earlier release; upgrade it, or edit the \
-                 list on all members and restart them in turn"
+                "server {sid} runs ZooKeeper or an earlier release; upgrade it, or edit the \
+                 server lines on all members and restart them one at a time"
             ));
         }
         if !replica.pipeline.disk_has_room() {
@@ -118,8 +119,9 @@ impl Leader {
         if !EnsembleMembership::from_ensemble(&next).is_quorum(&healthy) {
             let healthy = Vec::from_iter(healthy);
             return Err(format!(
-                "only servers {healthy:?} follow, which are no quorum of the new list; start the \
-                 others, and give observers a vote one at a time or by the files"
+                "only servers {healthy:?} are available, which is not a quorum of the new \
+                 membership; start the others, and promote observers one at a time or by editing \
+                 the configuration files"
             ));
         }
 
@@ -216,7 +218,7 @@ impl Leader {
             _ if sid == self.me => return Ok(()),
             _ if !electorate.is_voter(sid) || electorate.weight(sid) == 0 => "has no vote",
             Some(learner) if !learner.supports(extension::PROVENANCE) => {
-                "is Apache's or of an earlier release"
+                "runs ZooKeeper or an earlier release"
             }
             Some(learner) if is_healthy(replica, learner) => return Ok(()),
             _ => "is not up to date",
