@@ -1,44 +1,44 @@
 {{- /* With --reuse-values, a release of an older chart lacks the newer values. Hence (.Values.a).b and `default`. */ -}}
-{{- define "zk.labels" -}}
+{{- define "zk-agent.labels" -}}
 app.kubernetes.io/name: zk-agent
-app.kubernetes.io/instance: {{ include "zk.name" . }}
+app.kubernetes.io/instance: {{ include "zk-agent.name" . }}
 {{- end }}
-{{- define "zk.meta" -}}
-{{ include "zk.labels" . }}
+{{- define "zk-agent.meta" -}}
+{{ include "zk-agent.labels" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ regexReplaceAll "[-_.]+$" (printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63) "" }}
 {{- end }}
 {{- /* The pods of jobs must not match the selectors of the servers. */ -}}
-{{- define "zk.jobLabels" -}}
+{{- define "zk-agent.jobLabels" -}}
 app.kubernetes.io/name: zk-agent-job
-app.kubernetes.io/instance: {{ include "zk.name" . }}
+app.kubernetes.io/instance: {{ include "zk-agent.name" . }}
 {{- end }}
-{{- define "zk.jobMetadata" -}}
-labels: {{ merge (include "zk.jobLabels" . | fromYaml) (.Values.jobPodLabels | default dict) | toJson }}
+{{- define "zk-agent.jobMetadata" -}}
+labels: {{ merge (include "zk-agent.jobLabels" . | fromYaml) (.Values.jobPodLabels | default dict) | toJson }}
 {{- with .Values.jobPodAnnotations }}
 annotations: {{ toJson . }}
 {{- end }}
 {{- end }}
 {{- /* The running StatefulSet, as YAML. */ -}}
-{{- define "zk.statefulSet" -}}
-{{- toYaml (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "zk.name" .)) -}}
+{{- define "zk-agent.statefulSet" -}}
+{{- toYaml (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "zk-agent.name" .)) -}}
 {{- end }}
 {{- /* The full name of a pod. Takes a list of the context and the ordinal. */ -}}
-{{- define "zk.host" -}}
+{{- define "zk-agent.host" -}}
 {{- $top := first . -}}
-{{ include "zk.name" $top }}-{{ last . }}.{{ include "zk.name" $top }}-headless.{{ $top.Release.Namespace }}.svc.{{ $top.Values.clusterDomain }}
+{{ include "zk-agent.name" $top }}-{{ last . }}.{{ include "zk-agent.name" $top }}-headless.{{ $top.Release.Namespace }}.svc.{{ $top.Values.clusterDomain }}
 {{- end }}
 {{- /* The replicas of the running StatefulSet; empty if there is none, or helm has no cluster to ask. */ -}}
-{{- define "zk.running" -}}
-{{- dig "spec" "replicas" "" (include "zk.statefulSet" . | fromYaml) -}}
+{{- define "zk-agent.running" -}}
+{{- dig "spec" "replicas" "" (include "zk-agent.statefulSet" . | fromYaml) -}}
 {{- end }}
 {{- /* Whether the admin socket is in /run/zk-agent; empty for no. By default, an upgrade leaves it where it is. */ -}}
-{{- define "zk.runVolume" -}}
+{{- define "zk-agent.runVolume" -}}
 {{- if kindIs "bool" .Values.runVolume -}}
 {{- ternary "yes" "" .Values.runVolume -}}
 {{- else -}}
-{{- range dig "spec" "template" "spec" "containers" list (include "zk.statefulSet" . | fromYaml) -}}
+{{- range dig "spec" "template" "spec" "containers" list (include "zk-agent.statefulSet" . | fromYaml) -}}
 {{- if has (dict "name" "run" "mountPath" "/run/zk-agent") (.volumeMounts | default list) -}}
 {{- if has (dict "name" "RUNTIME_DIRECTORY" "value" "/run/zk-agent") (.env | default list) }}yes{{ end -}}
 {{- end -}}
@@ -46,15 +46,15 @@ annotations: {{ toJson . }}
 {{- end -}}
 {{- end }}
 {{- /* Pod N is server N+1: some old clients do not accept the id 0. */ -}}
-{{- define "zk.servers" -}}
+{{- define "zk-agent.servers" -}}
 {{- $lines := list -}}
 {{- range $i := until (int .Values.replicas) -}}
-{{- $host := include "zk.host" (list $ $i) -}}
+{{- $host := include "zk-agent.host" (list $ $i) -}}
 {{- $lines = append $lines (printf "server.%d=%s:2888:3888;2181" (add1 $i) $host) -}}
 {{- end -}}
 {{- join " " $lines -}}
 {{- end }}
-{{- define "zk.extra" -}}
+{{- define "zk-agent.extra" -}}
 {{- $lines := list -}}
 {{- range $key, $value := .Values.config -}}
 {{- $text := printf "%v" $value -}}
@@ -71,12 +71,12 @@ annotations: {{ toJson . }}
 {{- $lines = append $lines (printf "metricsProvider.httpPort=%d" (int .Values.metrics.port)) -}}
 {{- end -}}
 {{- if .Values.tls.secret -}}
-{{- $lines = concat $lines (splitList " " (include "zk.tls" . | trim)) -}}
+{{- $lines = concat $lines (splitList " " (include "zk-agent.tls" . | trim)) -}}
 {{- end -}}
 {{- join " " $lines -}}
 {{- end }}
 {{- /* The lines for TLS. Both families take the same files. */ -}}
-{{- define "zk.tls" -}}
+{{- define "zk-agent.tls" -}}
 {{- $steps := dict "" (list false false) "accept" (list false true) "dial" (list true true) "only" (list true false) -}}
 {{- if not (hasKey $steps .Values.tls.quorum) -}}
 {{- fail (printf "tls.quorum=%s: neither accept nor dial nor only" .Values.tls.quorum) -}}
@@ -99,5 +99,5 @@ annotations: {{ toJson . }}
 {{- join " " $lines -}}
 {{- end }}
 {{- /* Whether clients have a port with TLS, and whether they have one without it; empty for no. */ -}}
-{{- define "zk.secure" -}}{{- if and .Values.tls.secret .Values.tls.port }}yes{{ end -}}{{- end }}
-{{- define "zk.plain" -}}{{- if or .Values.tls.plain (not (include "zk.secure" .)) }}yes{{ end -}}{{- end }}
+{{- define "zk-agent.secure" -}}{{- if and .Values.tls.secret .Values.tls.port }}yes{{ end -}}{{- end }}
+{{- define "zk-agent.plain" -}}{{- if or .Values.tls.plain (not (include "zk-agent.secure" .)) }}yes{{ end -}}{{- end }}

@@ -5,11 +5,11 @@ so a running ensemble keeps its name. The result is cached in the context, to qu
 The value is not called fullnameOverride, because released charts ignore that value. `helm template` cannot see a running
 ensemble, so it would rename every ensemble whose values happen to contain one.
 */ -}}
-{{- define "zk.name" -}}
+{{- define "zk-agent.name" -}}
 {{- if not (hasKey . "cachedName") -}}
 {{- $name := .Release.Name -}}
 {{- if contains "/charts/" .Template.BasePath -}}
-{{- $name = include "zk.dependencyName" . -}}
+{{- $name = include "zk-agent.dependencyName" . -}}
 {{- end -}}
 {{- $_ := set . "cachedName" $name -}}
 {{- end -}}
@@ -17,7 +17,7 @@ ensemble, so it would rename every ensemble whose values happen to contain one.
 {{- end }}
 
 {{- /* .Chart.Name is the dependency's alias, so the chart label distinguishes the ensembles of one release. */ -}}
-{{- define "zk.dependencyName" -}}
+{{- define "zk-agent.dependencyName" -}}
 {{- $requested := .Values.ensembleName | default .Release.Name | toString -}}
 {{- $chartPattern := printf `^%s-v?[0-9]+\.` (regexQuoteMeta .Chart.Name) -}}
 {{- $running := list -}}

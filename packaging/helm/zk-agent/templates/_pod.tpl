@@ -1,12 +1,12 @@
 {{- /* What the pods of servers and of jobs have in common. */ -}}
-{{- define "zk.pod" -}}
+{{- define "zk-agent.pod" -}}
 {{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
 {{- if not .Values.assignedUser -}}
 {{- $context = merge $context (dict "runAsUser" 1000 "runAsGroup" 1000 "fsGroup" 1000) -}}
 {{- end -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
-securityContext: {{ include "zk.replaced" (list $context .Values.podSecurityContext) }}
+securityContext: {{ include "zk-agent.replaced" (list $context .Values.podSecurityContext) }}
 {{- range $key := list "imagePullSecrets" "serviceAccountName" "nodeSelector" "tolerations" "priorityClassName" }}
 {{- with get $.Values $key }}
 {{ $key }}: {{ toJson . }}
@@ -14,44 +14,44 @@ securityContext: {{ include "zk.replaced" (list $context .Values.podSecurityCont
 {{- end }}
 {{- end }}
 
-{{- define "zk.container" -}}
+{{- define "zk-agent.container" -}}
 {{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
 name: zk-agent
 image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-securityContext: {{ include "zk.replaced" (list $context .Values.securityContext) }}
+securityContext: {{ include "zk-agent.replaced" (list $context .Values.securityContext) }}
 {{- end }}
 
 {{- /* The first of two maps with the fields of the second, also those that are false or 0. */ -}}
-{{- define "zk.replaced" -}}
+{{- define "zk-agent.replaced" -}}
 {{- range $key, $value := last . }}{{ $_ := set (first $) $key $value }}{{ end -}}
 {{ toJson (first .) }}
 {{- end }}
 
 {{- /* For a container that only asks the servers. A quota may require both. */ -}}
-{{- define "zk.smallResources" -}}
+{{- define "zk-agent.smallResources" -}}
 resources: {requests: {cpu: 10m, memory: 16Mi}, limits: {cpu: 500m, memory: 64Mi}}
 {{- end }}
 
 {{- /* The folders of the first server, for a job: the settings that name them, their mounts and their volumes. */ -}}
-{{- define "zk.folders" -}}
+{{- define "zk-agent.folders" -}}
 -DdataDir=/data {{- if .Values.log.enabled }} -DdataLogDir=/datalog{{ end }}
 {{- end }}
-{{- define "zk.dataMounts" -}}
+{{- define "zk-agent.dataMounts" -}}
 - {name: data, mountPath: /data}
 {{- if .Values.log.enabled }}
 - {name: log, mountPath: /datalog}
 {{- end }}
 {{- end }}
-{{- define "zk.firstVolumes" -}}
-- {name: data, persistentVolumeClaim: {claimName: data-{{ include "zk.name" . }}-0}}
+{{- define "zk-agent.firstVolumes" -}}
+- {name: data, persistentVolumeClaim: {claimName: data-{{ include "zk-agent.name" . }}-0}}
 {{- if .Values.log.enabled }}
-- {name: log, persistentVolumeClaim: {claimName: log-{{ include "zk.name" . }}-0}}
+- {name: log, persistentVolumeClaim: {claimName: log-{{ include "zk-agent.name" . }}-0}}
 {{- end }}
 {{- end }}
 
 {{- /* Takes the values data or log. */ -}}
-{{- define "zk.claim" -}}
+{{- define "zk-agent.claim" -}}
 accessModes: [ReadWriteOnce]
 {{- with .storageClass }}
 storageClassName: {{ . }}
@@ -62,7 +62,7 @@ resources:
 {{- end }}
 
 {{- /* A Kubernetes quantity in thousandths. The API server rewrites quantities, for example 1024Mi as 1Gi. */ -}}
-{{- define "zk.quantity" -}}
+{{- define "zk-agent.quantity" -}}
 {{- $units := dict "n" 1e-9 "u" 1e-6 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "E" 1e18
   "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 "Ei" 0x1p60 -}}
 {{- $unit := regexFind "[A-Za-z]+$" (toString .) -}}

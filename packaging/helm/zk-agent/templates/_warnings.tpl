@@ -1,5 +1,5 @@
 {{- /* The unknown keys of each section, as JSON. The top level is "". A template cannot read values.yaml or the schema. */ -}}
-{{- define "zk.unknownValues" -}}
+{{- define "zk-agent.unknownValues" -}}
 {{- $known := dict
   "" (list
     "global" "enabled" "replicas" "image" "imagePullSecrets" "clusterDomain" "config" "tls" "auth" "backup"
@@ -30,15 +30,15 @@
 {{- end }}
 
 {{- /* One line for each value that is probably a mistake, but still gives a working ensemble. */ -}}
-{{- define "zk.warnings" -}}
-{{- range $section, $keys := include "zk.unknownValues" . | fromJson }}
+{{- define "zk-agent.warnings" -}}
+{{- range $section, $keys := include "zk-agent.unknownValues" . | fromJson }}
 {{- range $keys }}
 WARNING: {{ list $section . | compact | join "." }} has no effect, because the chart has no such value.
 {{- if eq . "fullnameOverride" }} To name a new dependency, use ensembleName.{{ end }}
 {{- end }}
 {{- end }}
 
-{{- if and .Values.ensembleName (ne (toString .Values.ensembleName) (include "zk.name" .)) }}
+{{- if and .Values.ensembleName (ne (toString .Values.ensembleName) (include "zk-agent.name" .)) }}
 WARNING: ensembleName has no effect, because it only names a new ensemble that is a dependency of another chart.
 {{- end }}
 

@@ -3,9 +3,9 @@
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ include "zk.name" . | trunc 45 }}-backup
+  name: {{ include "zk-agent.name" . | trunc 45 }}-backup
   labels:
-    {{- include "zk.meta" . | nindent 4 }}
+    {{- include "zk-agent.meta" . | nindent 4 }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
   concurrencyPolicy: Forbid
@@ -18,31 +18,31 @@ spec:
       ttlSecondsAfterFinished: 600
       template:
         metadata:
-          {{- include "zk.jobMetadata" . | nindent 10 }}
+          {{- include "zk-agent.jobMetadata" . | nindent 10 }}
         spec:
-          {{- include "zk.pod" . | nindent 10 }}
+          {{- include "zk-agent.pod" . | nindent 10 }}
           restartPolicy: Never
           affinity:
             podAffinity:
               requiredDuringSchedulingIgnoredDuringExecution:
                 - topologyKey: kubernetes.io/hostname
-                  labelSelector: {matchLabels: {statefulset.kubernetes.io/pod-name: {{ include "zk.name" . }}-0}}
+                  labelSelector: {matchLabels: {statefulset.kubernetes.io/pod-name: {{ include "zk-agent.name" . }}-0}}
           # The data of a server that does not serve may be old or empty, and would push out good backups.
           initContainers:
-            - {{ include "zk.container" . | replace "name: zk-agent" "name: serves" | indent 14 | trim }}
-              {{- include "zk.smallResources" . | nindent 14 }}
-              command: [zkctl, -s, "{{ include "zk.host" (list . 0) }}:2181", health]
+            - {{ include "zk-agent.container" . | replace "name: zk-agent" "name: serves" | indent 14 | trim }}
+              {{- include "zk-agent.smallResources" . | nindent 14 }}
+              command: [zkctl, -s, "{{ include "zk-agent.host" (list . 0) }}:2181", health]
           containers:
-            - {{ include "zk.container" . | indent 14 | trim }}
+            - {{ include "zk-agent.container" . | indent 14 | trim }}
               resources: {{ toJson .Values.resources }}
               command: [zk-agent, backup, --config, /dev/null, --to, /backups, --keep, "{{ .Values.backup.keep | default 7 }}"]
               env:
                 - name: JVMFLAGS
-                  value: {{ include "zk.folders" . }} -DclientPort=2181 -DclientPortAddress={{ include "zk.host" (list . 0) }}
+                  value: {{ include "zk-agent.folders" . }} -DclientPort=2181 -DclientPortAddress={{ include "zk-agent.host" (list . 0) }}
               volumeMounts:
-                {{- include "zk.dataMounts" . | replace "}" ", readOnly: true}" | nindent 16 }}
+                {{- include "zk-agent.dataMounts" . | replace "}" ", readOnly: true}" | nindent 16 }}
                 - {name: backups, mountPath: /backups}
           volumes:
-            {{- include "zk.firstVolumes" . | nindent 12 }}
+            {{- include "zk-agent.firstVolumes" . | nindent 12 }}
             - {name: backups, persistentVolumeClaim: {claimName: {{ quote .Values.backup.claim }}}}
 {{- end }}

@@ -4,7 +4,7 @@
 {{- if and .Values.tls.quorum (not .Values.tls.secret) -}}
 {{- fail "tls.quorum without tls.secret: the servers would talk without TLS; name the Secret" -}}
 {{- end -}}
-{{- if and (not .Values.tls.plain) (not (include "zk.secure" .)) -}}
+{{- if and (not .Values.tls.plain) (not (include "zk-agent.secure" .)) -}}
 {{- fail "tls.plain=false: clients have no port with TLS; give tls.secret and tls.port" -}}
 {{- end -}}
 {{- if and (kindIs "string" .Values.tls.plain) (regexMatch "^(?i:false|no|off|0)$" (toString .Values.tls.plain)) -}}
@@ -20,7 +20,7 @@
 {{- /* An unknown value is refused if it asks for a feature that is off, or resembles a value that restricts access. */ -}}
 {{- $switches := dict "tls" "secret" "auth" "secret" "backup" "schedule" "restore" "claim" -}}
 {{- $restrictions := dict "tls" (list "quorum" "plain") "auth" (list "quorumSecret") "networkPolicy" (list "clients") -}}
-{{- range $section, $keys := omit (include "zk.unknownValues" . | fromJson) "" -}}
+{{- range $section, $keys := omit (include "zk-agent.unknownValues" . | fromJson) "" -}}
 {{- $values := get $.Values $section -}}
 {{- $switch := get $switches $section -}}
 {{- range $key := $keys -}}
@@ -39,7 +39,7 @@
 {{- end -}}
 
 {{- /* The same applies to a misspelled section that contains the value that would turn its feature on. */ -}}
-{{- range $key := get (include "zk.unknownValues" . | fromJson) "" -}}
+{{- range $key := get (include "zk-agent.unknownValues" . | fromJson) "" -}}
 {{- $given := get $.Values $key -}}
 {{- range $section, $switch := merge (dict "networkPolicy" "clients") $switches -}}
 {{- $isAnagram := eq (lower $key | splitList "" | sortAlpha | join "") (lower $section | splitList "" | sortAlpha | join "") -}}
@@ -57,12 +57,12 @@
 {{- end -}}
 {{- end -}}
 
-{{- $running := include "zk.running" . | int -}}
+{{- $running := include "zk-agent.running" . | int -}}
 {{- if and $running $replicas (ne $running $replicas) -}}
-{{- $set := include "zk.statefulSet" . | fromYaml -}}
+{{- $set := include "zk-agent.statefulSet" . | fromYaml -}}
 {{- $pods := list $set.spec.template -}}
 {{- range until $running -}}
-{{- $pods = append $pods (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" (include "zk.name" $) .)) -}}
+{{- $pods = append $pods (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" (include "zk-agent.name" $) .)) -}}
 {{- end -}}
 {{- range compact $pods -}}
 {{- if not (contains "@/servers/list" (toJson .spec.containers)) -}}

@@ -1,8 +1,8 @@
 {{- /* With 0 replicas the ensemble only pauses, and keeps its list. */ -}}
 {{- $replicas := int .Values.replicas -}}
 {{- if $replicas }}
-{{- $list := include "zk.servers" . | replace " " "\n" }}
-{{- $name := print (include "zk.name" .) "-servers" }}
+{{- $list := include "zk-agent.servers" . | replace " " "\n" }}
+{{- $name := print (include "zk-agent.name" .) "-servers" }}
 {{- /* Helm replaces a hook by deleting it first, so an upgrade leaves an unchanged list alone. */}}
 {{- $current := dig "data" "list" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
 {{- $events := ternary "pre-rollback" "pre-upgrade,pre-rollback" (eq (trim $current) $list) }}
@@ -12,7 +12,7 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}-trial
   labels:
-    {{- include "zk.meta" . | nindent 4 }}
+    {{- include "zk-agent.meta" . | nindent 4 }}
   annotations:
     helm.sh/hook: {{ $events }}
     helm.sh/hook-weight: "-2"
@@ -31,7 +31,7 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}
   labels:
-    {{- include "zk.meta" . | nindent 4 }}
+    {{- include "zk-agent.meta" . | nindent 4 }}
   annotations:
     helm.sh/hook: pre-install,{{ $events }}
     helm.sh/hook-weight: "-1"
@@ -43,7 +43,7 @@ data:
     {{- $list | nindent 4 }}
 
 {{- /* A rollback runs the hooks of its target, which cannot know the size that it will come from. */ -}}
-{{- $running := include "zk.running" . -}}
+{{- $running := include "zk-agent.running" . -}}
 {{- $mayShrink := or (not $running) (gt (int $running) $replicas) -}}
 {{- $jobs := dict "shrink" (ternary "pre-upgrade,pre-rollback" "pre-rollback" $mayShrink) -}}
 {{- $byHand := eq (toString (.Values.config).reconfigEnabled) "true" -}}
@@ -56,9 +56,9 @@ data:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ include "zk.name" $ }}-{{ $job }}
+  name: {{ include "zk-agent.name" $ }}-{{ $job }}
   labels:
-    {{- include "zk.meta" $ | nindent 4 }}
+    {{- include "zk-agent.meta" $ | nindent 4 }}
   annotations:
     helm.sh/hook: {{ $hooks }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -69,20 +69,20 @@ spec:
   ttlSecondsAfterFinished: 600
   template:
     metadata:
-      {{- include "zk.jobMetadata" $ | nindent 6 }}
+      {{- include "zk-agent.jobMetadata" $ | nindent 6 }}
     spec:
-      {{- include "zk.pod" $ | nindent 6 }}
+      {{- include "zk-agent.pod" $ | nindent 6 }}
       restartPolicy: Never
       terminationGracePeriodSeconds: 1
       containers:
-        - {{ include "zk.container" $ | indent 10 | trim }}
-          {{- include "zk.smallResources" $ | nindent 10 }}
+        - {{ include "zk-agent.container" $ | indent 10 | trim }}
+          {{- include "zk-agent.smallResources" $ | nindent 10 }}
           args:
             - await-list
             {{- if eq $job "shrink" }}
-            - {{ include "zk.host" (list $ $replicas) }}.
+            - {{ include "zk-agent.host" (list $ $replicas) }}.
             {{- end }}
           env:
-            - {name: ZOO_SERVERS, value: {{ include "zk.servers" $ | quote }}}
+            - {name: ZOO_SERVERS, value: {{ include "zk-agent.servers" $ | quote }}}
 {{- end }}
 {{- end }}

@@ -2,13 +2,13 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ include "zk.name" . }}
+  name: {{ include "zk-agent.name" . }}
   labels:
-    {{- include "zk.meta" . | nindent 4 }}
+    {{- include "zk-agent.meta" . | nindent 4 }}
 spec:
   podSelector:
     matchLabels:
-      {{- include "zk.labels" . | nindent 6 }}
+      {{- include "zk-agent.labels" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
     - from:
@@ -23,16 +23,16 @@ spec:
         - {{ toJson . }}
         {{- end }}
       ports:
-        {{- if include "zk.plain" . }}
+        {{- if include "zk-agent.plain" . }}
         - {protocol: TCP, port: 2181}
         {{- end }}
-        {{- if include "zk.secure" . }}
+        {{- if include "zk-agent.secure" . }}
         - {protocol: TCP, port: {{ .Values.tls.port }}}
         {{- end }}
     - from:
         - podSelector:
             matchLabels:
-              {{- include "zk.labels" . | nindent 14 }}
+              {{- include "zk-agent.labels" . | nindent 14 }}
       ports:
         - {protocol: TCP, port: 2181}
         - {protocol: TCP, port: 2888}
@@ -40,7 +40,7 @@ spec:
     - from:
         - podSelector:
             matchLabels:
-              {{- include "zk.jobLabels" . | nindent 14 }}
+              {{- include "zk-agent.jobLabels" . | nindent 14 }}
       ports:
         - {protocol: TCP, port: 2181}
     {{- /* A rule with an empty list would admit everybody. */}}

@@ -1,5 +1,5 @@
 {{- /* Refuses what Kubernetes would reject only after the hooks have changed the membership. */ -}}
-{{- $name := include "zk.name" . -}}
+{{- $name := include "zk-agent.name" . -}}
 
 {{- /* All charts of a release share the .Release map, so each ensemble records its name there. */ -}}
 {{- $key := print "zk-agent/" $name -}}
@@ -20,13 +20,13 @@
 
 {{- range $resource, $request := (.Values.resources).requests -}}
 {{- with get ($.Values.resources.limits | default dict) $resource -}}
-{{- if gt (include "zk.quantity" $request | float64) (include "zk.quantity" . | float64) -}}
+{{- if gt (include "zk-agent.quantity" $request | float64) (include "zk-agent.quantity" . | float64) -}}
 {{- fail (printf "resources.requests.%s=%v exceeds the limit of %v; lower the request or raise the limit" $resource $request .) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 
-{{- with (include "zk.statefulSet" . | fromYaml).spec -}}
+{{- with (include "zk-agent.statefulSet" . | fromYaml).spec -}}
 {{- $remedy := "the volumes of a StatefulSet cannot change; restore a backup into a new release, or keep" -}}
 {{- $isResized := ne (int .replicas) (int $.Values.replicas) -}}
 {{- $claims := dict -}}
@@ -36,7 +36,7 @@
 {{- end -}}
 {{- range $volume, $claim := pick $claims "data" "log" -}}
 {{- $wanted := get $.Values $volume -}}
-{{- if ne (include "zk.quantity" $wanted.size) (include "zk.quantity" $claim.resources.requests.storage) -}}
+{{- if ne (include "zk-agent.quantity" $wanted.size) (include "zk-agent.quantity" $claim.resources.requests.storage) -}}
 {{- fail (printf "%s %s.size=%v" $remedy $volume $claim.resources.requests.storage) -}}
 {{- end -}}
 {{- /* An admission webhook may fill in a missing class, so that is refused only if the membership would change. */ -}}

@@ -8,7 +8,7 @@ Helm deletes what has the name of a hook. So the claims are rendered only when t
 {{- $found := false }}
 {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
 {{- $found = or $found (eq .metadata.name $.Values.restore.claim) }}
-{{- if regexMatch (printf "^(data|log)-%s-[0-9]+$" (regexQuoteMeta (include "zk.name" $))) .metadata.name }}
+{{- if regexMatch (printf "^(data|log)-%s-[0-9]+$" (regexQuoteMeta (include "zk-agent.name" $))) .metadata.name }}
 {{- fail (printf "restore: the claim %s may hold newer data; delete the claims of the old servers, give the release another name, or leave restore out" .metadata.name) }}
 {{- end }}
 {{- end }}
@@ -19,22 +19,22 @@ Helm deletes what has the name of a hook. So the claims are rendered only when t
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: {{ $name }}-{{ include "zk.name" $ }}-0
+  name: {{ $name }}-{{ include "zk-agent.name" $ }}-0
   labels:
-    {{- include "zk.labels" $ | nindent 4 }}
+    {{- include "zk-agent.labels" $ | nindent 4 }}
   annotations:
     helm.sh/hook: pre-install
     helm.sh/hook-weight: "-1"
 spec:
-  {{- include "zk.claim" (get $.Values $name) | nindent 2 }}
+  {{- include "zk-agent.claim" (get $.Values $name) | nindent 2 }}
 ---
 {{- end }}
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ include "zk.name" . }}-restore
+  name: {{ include "zk-agent.name" . }}-restore
   labels:
-    {{- include "zk.meta" . | nindent 4 }}
+    {{- include "zk-agent.meta" . | nindent 4 }}
   annotations:
     helm.sh/hook: pre-install
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -42,24 +42,24 @@ spec:
   backoffLimit: 0
   template:
     metadata:
-      {{- include "zk.jobMetadata" . | nindent 6 }}
+      {{- include "zk-agent.jobMetadata" . | nindent 6 }}
     spec:
-      {{- include "zk.pod" . | nindent 6 }}
+      {{- include "zk-agent.pod" . | nindent 6 }}
       restartPolicy: Never
       {{- /* The volume is made where this pod runs. */}}
       {{- with (.Values.affinity).nodeAffinity }}
       affinity: {nodeAffinity: {{ toJson . }}}
       {{- end }}
       containers:
-        - {{ include "zk.container" . | indent 10 | trim }}
+        - {{ include "zk-agent.container" . | indent 10 | trim }}
           resources: {{ toJson .Values.resources }}
           command: [zk-agent, recover, --config, /dev/null, --from, {{ print "/backups/" (.Values.restore.path | default "") | replace "$" "$$" | quote }}]
           env:
-            - {name: JVMFLAGS, value: {{ include "zk.folders" . }} -DclientPort=2181}
+            - {name: JVMFLAGS, value: {{ include "zk-agent.folders" . }} -DclientPort=2181}
           volumeMounts:
-            {{- include "zk.dataMounts" . | nindent 12 }}
+            {{- include "zk-agent.dataMounts" . | nindent 12 }}
             - {name: backups, mountPath: /backups, readOnly: true}
       volumes:
-        {{- include "zk.firstVolumes" . | nindent 8 }}
+        {{- include "zk-agent.firstVolumes" . | nindent 8 }}
         - {name: backups, persistentVolumeClaim: {claimName: {{ quote .Values.restore.claim }}}}
 {{- end }}

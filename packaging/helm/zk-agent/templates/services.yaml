@@ -2,17 +2,17 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "zk.name" . }}-headless
+  name: {{ include "zk-agent.name" . }}-headless
   labels:
-    {{- include "zk.meta" . | nindent 4 }}
+    {{- include "zk-agent.meta" . | nindent 4 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
-    {{- include "zk.labels" . | nindent 4 }}
+    {{- include "zk-agent.labels" . | nindent 4 }}
   ports:
     - {name: client, port: 2181, targetPort: client}
-    {{- if include "zk.secure" . }}
+    {{- if include "zk-agent.secure" . }}
     - {name: client-tls, port: {{ .Values.tls.port }}, targetPort: client-tls}
     {{- end }}
     - {name: quorum, port: 2888, targetPort: quorum}
@@ -25,20 +25,20 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "zk.name" . }}
+  name: {{ include "zk-agent.name" . }}
   labels:
-    {{- include "zk.meta" . | nindent 4 }}
+    {{- include "zk-agent.meta" . | nindent 4 }}
   {{- with (.Values.service).annotations }}
   annotations: {{ toJson . }}
   {{- end }}
 spec:
   type: {{ (.Values.service).type | default "ClusterIP" }}
   selector:
-    {{- include "zk.labels" . | nindent 4 }}
+    {{- include "zk-agent.labels" . | nindent 4 }}
   ports:
-    {{- if include "zk.plain" . }}
+    {{- if include "zk-agent.plain" . }}
     - {name: client, port: 2181, targetPort: client}
     {{- end }}
-    {{- if include "zk.secure" . }}
+    {{- if include "zk-agent.secure" . }}
     - {name: client-tls, port: {{ .Values.tls.port }}, targetPort: client-tls}
     {{- end }}

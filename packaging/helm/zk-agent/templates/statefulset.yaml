@@ -1,14 +1,14 @@
-{{- $hasRunVolume := include "zk.runVolume" . -}}
+{{- $hasRunVolume := include "zk-agent.runVolume" . -}}
 {{- $run := ternary "/dev/shm" "/run/zk-agent" (not $hasRunVolume) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ include "zk.name" . }}
+  name: {{ include "zk-agent.name" . }}
   labels:
-    {{- include "zk.meta" . | nindent 4 }}
+    {{- include "zk-agent.meta" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
-  serviceName: {{ include "zk.name" . }}-headless
+  serviceName: {{ include "zk-agent.name" . }}-headless
   # A quorum has to start together; an update still goes pod by pod, each when the last one is ready.
   podManagementPolicy: Parallel
   updateStrategy:
@@ -16,17 +16,17 @@ spec:
   minReadySeconds: 5
   selector:
     matchLabels:
-      {{- include "zk.labels" . | nindent 6 }}
+      {{- include "zk-agent.labels" . | nindent 6 }}
   template:
     metadata:
       labels:
-        {{- merge (include "zk.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+        {{- merge (include "zk-agent.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      {{- include "zk.pod" . | nindent 6 }}
+      {{- include "zk-agent.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriod }}
       topologySpreadConstraints:
         {{- range $key, $when := dict "kubernetes.io/hostname" .Values.spread "topology.kubernetes.io/zone" .Values.zoneSpread }}
@@ -36,14 +36,14 @@ spec:
           whenUnsatisfiable: {{ $when }}
           labelSelector:
             matchLabels:
-              {{- include "zk.labels" $ | nindent 14 }}
+              {{- include "zk-agent.labels" $ | nindent 14 }}
         {{- end }}
         {{- end }}
       {{- with .Values.affinity }}
       affinity: {{ toJson . }}
       {{- end }}
       containers:
-        - {{ include "zk.container" . | indent 10 | trim }}
+        - {{ include "zk-agent.container" . | indent 10 | trim }}
           # The server finds its id in the list by the name of its pod. Nothing here may depend on replicas.
           env:
             - {name: ZOO_SERVERS, value: "@/servers/list"}
@@ -52,7 +52,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             {{- end }}
             - name: ZOO_CFG_EXTRA
-              value: {{ include "zk.extra" . | quote }}
+              value: {{ include "zk-agent.extra" . | quote }}
             # The server makes admin.sock there, for the probes and for zkctl in the pod. So no admin port has to
             # be open to the network, where it would show paths and sessions without a client certificate.
             - {name: RUNTIME_DIRECTORY, value: {{ $run }}}
@@ -72,7 +72,7 @@ spec:
             {{- end }}
           ports:
             - {name: client, containerPort: 2181}
-            {{- if include "zk.secure" . }}
+            {{- if include "zk-agent.secure" . }}
             - {name: client-tls, containerPort: {{ .Values.tls.port }}}
             {{- end }}
             - {name: quorum, containerPort: 2888}
@@ -102,7 +102,7 @@ spec:
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
-            {{- include "zk.dataMounts" . | nindent 12 }}
+            {{- include "zk-agent.dataMounts" . | nindent 12 }}
             - {name: servers, mountPath: /servers, readOnly: true}
             {{- if .Values.tls.secret }}
             - {name: tls, mountPath: /tls, readOnly: true}
@@ -118,7 +118,7 @@ spec:
             {{- end }}
       volumes:
         - name: servers
-          configMap: {name: {{ include "zk.name" . }}-servers}
+          configMap: {name: {{ include "zk-agent.name" . }}-servers}
         {{- range $name, $secret := dict "tls" .Values.tls.secret "auth" (.Values.auth).secret }}
         {{- if $secret }}
         - name: {{ $name }}
@@ -138,12 +138,12 @@ spec:
       metadata:
         name: data
       spec:
-        {{- include "zk.claim" .Values.data | nindent 8 }}
+        {{- include "zk-agent.claim" .Values.data | nindent 8 }}
     {{- if .Values.log.enabled }}
     - apiVersion: v1
       kind: PersistentVolumeClaim
       metadata:
         name: log
       spec:
-        {{- include "zk.claim" .Values.log | nindent 8 }}
+        {{- include "zk-agent.claim" .Values.log | nindent 8 }}
     {{- end }}
