@@ -48,7 +48,7 @@ class ChartTests(unittest.TestCase):
                 document["metadata"].setdefault("annotations", {})["meta.helm.sh/release-name"] = "zk"
         cluster = {kind: {**named, "": {"items": list(named.values())}} for kind, named in objects.items()}
         (self.chart / "cluster.json").write_text(json.dumps(cluster))
-        for path in (self.chart / "templates").iterdir():
+        for path in (self.chart / "templates").rglob("*.*"):
             path.write_text(LOOKUP.sub(r'(dig \1 \2 dict ($.Files.Get "cluster.json" | fromJson))', path.read_text()))
 
     def use_parent(self, *aliases: str) -> None:
@@ -86,6 +86,32 @@ class ChartTests(unittest.TestCase):
         self.assertEqual(upgraded["StatefulSet"]["zk"]["spec"], direct)
         self.pretend_installed(upgraded)
         self.assertEqual(set(self.render()["StatefulSet"]), {"zk", "two"})
+
+    def test_new_aliases_cannot_replace_a_running_ensemble(self) -> None:
+        self.use_parent("zk-agent")
+        installed = self.render()
+        self.pretend_installed(installed)
+        self.use_parent("a", "b")
+        renamed = "a.ensembleName=one,b.ensembleName=two"
+        self.assertRaisesRegex(RenderError, "set ensembleName=zk ", self.render, renamed)
+        for old, new in (("a", "b"), ("b", "a")):
+            upgraded = self.render(f"{old}.ensembleName=zk,{new}.ensembleName=two")
+            self.assertEqual(set(upgraded["StatefulSet"]), {"zk", "two"})
+
+        installed["StatefulSet"]["zk"]["metadata"]["annotations"]["helm.sh/resource-policy"] = "keep"
+        self.pretend_installed(installed)
+        self.pretend_installed(self.render(renamed))
+        self.use_parent("a")
+        self.assertEqual(set(self.render()["StatefulSet"]), {"one"})
+
+    def test_templates_of_the_parent_do_not_replace_ours(self) -> None:
+        self.use_parent("a")
+        before = self.render()
+        (self.parent / "templates").mkdir()
+        (self.parent / "templates/_helpers.tpl").write_text('{{ define "zk.name" }}other{{ end }}')
+        self.assertEqual(self.render(), before)
+        for path in (CHART / "templates").rglob("*.*"):
+            self.assertNotRegex(path.read_text(), r'define "(?!zk-agent\.)')
 
     def test_changed_volumes_are_refused(self) -> None:
         self.pretend_installed(self.render("replicas=5,data.size=1536Mi"))

@@ -21,11 +21,9 @@ ensemble, so it would rename every ensemble whose values happen to contain one.
 {{- $requested := .Values.ensembleName | default .Release.Name | toString -}}
 {{- $chartPattern := printf `^%s-v?[0-9]+\.` (regexQuoteMeta .Chart.Name) -}}
 {{- $running := list -}}
-{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
-{{- $isInRelease := eq (dig "annotations" "meta.helm.sh/release-name" "" .metadata) $.Release.Name -}}
-{{- $isEnsemble := eq (dig "labels" "app.kubernetes.io/name" "" .metadata) "zk-agent" -}}
-{{- if and $isInRelease $isEnsemble (regexMatch $chartPattern (dig "labels" "helm.sh/chart" "" .metadata)) -}}
-{{- $running = append $running .metadata.name -}}
+{{- range $name, $metadata := include "zk-agent.releaseEnsembles" . | fromJson -}}
+{{- if regexMatch $chartPattern (dig "labels" "helm.sh/chart" "" $metadata) -}}
+{{- $running = append $running $name -}}
 {{- end -}}
 {{- end -}}
 {{- if has $requested $running -}}
@@ -39,4 +37,17 @@ ensemble, so it would rename every ensemble whose values happen to contain one.
 {{- else -}}
 {{- fail (printf "ensembleName=%s: use at most 45 lowercase letters, digits and hyphens, starting with a letter" $requested) -}}
 {{- end -}}
+{{- end }}
+
+{{- /* The metadata of the release's running ensembles by name, as JSON. */ -}}
+{{- define "zk-agent.releaseEnsembles" -}}
+{{- $ensembles := dict -}}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
+{{- $isInRelease := eq (dig "annotations" "meta.helm.sh/release-name" "" .metadata) $.Release.Name -}}
+{{- $isEnsemble := eq (dig "labels" "app.kubernetes.io/name" "" .metadata) "zk-agent" -}}
+{{- if and $isInRelease $isEnsemble -}}
+{{- $_ := set $ensembles .metadata.name .metadata -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $ensembles -}}
 {{- end }}

@@ -1,12 +1,16 @@
 {{- /* Refuses what Kubernetes would reject only after the hooks have changed the membership. */ -}}
 {{- $name := include "zk-agent.name" . -}}
 
-{{- /* All charts of a release share the .Release map, so each ensemble records its name there. */ -}}
-{{- $key := print "zk-agent/" $name -}}
-{{- if hasKey .Release $key -}}
-{{- fail (printf "two ensembles are named %s; give each dependency its own alias and ensembleName" $name) -}}
+{{- /* If one ensemble appears while another disappears, a dependency has probably changed both its alias and its name. */ -}}
+{{- if contains "/charts/" .Template.BasePath -}}
+{{- $ensembles := include "zk-agent.releaseEnsembles" . | fromJson -}}
+{{- range $other, $metadata := $ensembles -}}
+{{- $isKept := eq (dig "annotations" "helm.sh/resource-policy" "" $metadata) "keep" -}}
+{{- if not (or (hasKey $ensembles $name) (hasKey $.Release (print "zk-agent/" $other)) $isKept) -}}
+{{- fail (printf "the running ensemble %s would be deleted, and %s would start empty; set ensembleName=%s for the dependency that keeps its data, or see \"As a dependency\" in the chart's README" $other $name $other) -}}
 {{- end -}}
-{{- $_ := set .Release $key true -}}
+{{- end -}}
+{{- end -}}
 
 {{- range $section := list "podLabels" "jobPodLabels" -}}
 {{- range $label, $value := omit (get $.Values $section | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance" -}}
