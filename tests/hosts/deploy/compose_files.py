@@ -124,8 +124,12 @@ class ComposeTests(unittest.TestCase):
 
         self.compose("down")
         script.chmod(0o600)
+        self.refusal("cannot read /conf/java.env.*`chown -R 1000`")
+        self.compose("down")
+        script.parent.chmod(0o750)
+        self.refusal("cannot read /conf/zoo.cfg.*`chown -R 1000`")
+        run("chown", "-R", "1000", script.parent)
         self.start()
-        self.assertIn("cannot read /conf/java.env", self.compose("logs"))
 
     def test_bitnami_standalone(self) -> None:
         self.use("bitnami-standalone")
@@ -185,6 +189,28 @@ class ComposeTests(unittest.TestCase):
         self.add_to_service(f"environment: [{self.refusal('ZOO_CONF_DIR=.*')}]")
         self.start()
         self.assertEqual(self.zkctl("-s", "localhost:2182", *LOGIN, "ls", "/"), "zookeeper")
+
+    def test_variables_with_dots_survive_a_shell(self) -> None:
+        self.use("bitnami-standalone")
+        self.add_to_service('command: [sh, -c, "true && exec /opt/bitnami/scripts/zookeeper/run.sh"]')
+        self.start()
+        self.assertEqual(run("docker", "exec", self.servers[0], "sh", "-c", "echo ruok | nc localhost 2181"), "imok")
+
+    def test_a_setting_appended_after_the_entry_point_is_not_lost(self) -> None:
+        self.use("official-java-env")
+        self.edit(":/conf:", ":/unused:")
+        script = "/docker-entrypoint.sh; echo enforce.auth.enabled=true >> /conf/zoo.cfg; zkServer.sh start-foreground"
+        self.add_to_service(f'command: [bash, -c, "{script}"]')
+        self.refusal(r"move them to \$ZOO_CFG_EXTRA")
+
+    def test_an_empty_start_below_a_parent_mount_is_reported(self) -> None:
+        self.use("confluent-standalone")
+        self.edit(r"volumes: \[.*", 'volumes: ["data:/var/lib/zookeeper"]')
+        self.start()
+        self.assertIn("anonymous volumes", self.compose("logs"))
+        self.compose("down")
+        self.start()
+        self.assertNotIn("anonymous volumes", self.compose("logs"))
 
     def test_zkserver_accepts_a_configuration_path(self) -> None:
         self.use("official-java-env")
