@@ -1,7 +1,7 @@
 //! Checks the protocol's invariants after every step.
 //!
 //! The monitor observes each server's disk writes, network traffic and visible state instead of
-//! trusting its reports. Each check is named after its invariant's number in `tests/README.md`.
+//! trusting its reports. Each check is named after its invariant's number in `../README.md`.
 //! Some are implemented elsewhere, such as 26 (the client history), 27 (recovery after the faults)
 //! and 29 (liveness after recovery).
 
