@@ -18,6 +18,7 @@ use crate::base::quoting::sh_quoted;
 use crate::commands::tls;
 use crate::ensemble::demo_server::HEADING;
 use crate::output::printer::print_notice;
+use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{WordResponse, ask_plain};
 
@@ -417,7 +418,7 @@ fn show(ctx: &mut CommandContext<'_>, servers: &[DemoServer]) -> Result<()> {
     let rows = servers.iter().map(|server| {
         let state = match (server.process().is_some(), server.mode()) {
             (_, Some(mode)) => mode.to_string(),
-            (true, None) => "does not serve".to_owned(),
+            (true, None) => StatusLabel::NotServing.script_text().to_owned(),
             (false, None) => "down".to_owned(),
         };
         vec![json!(server.id), json!(server.address), json!(state), json!(server.dir)]

@@ -8,6 +8,7 @@ use crate::ensemble::member_probe::ServingState;
 use crate::ensemble::servers::configuration;
 use crate::ensemble::states::{member_prober, role, states, target_description};
 use crate::output::printer::OutputFormat;
+use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
 
 pub fn members(ctx: &mut CommandContext<'_>) -> Result<()> {
@@ -30,7 +31,7 @@ pub fn members(ctx: &mut CommandContext<'_>) -> Result<()> {
             ServingState::Serving { mode, .. } => mode.to_string(),
             ServingState::Faulty(fault) => fault.label(),
             ServingState::Unreachable(_) if member.address.is_none() => {
-                "unknown: no address for clients".to_owned()
+                StatusLabel::NoClientAddress.script_text().to_owned()
             }
             ServingState::Unreachable(_) => "not reached".to_owned(),
         };

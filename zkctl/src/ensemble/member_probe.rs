@@ -18,6 +18,7 @@ use zkclient::security::ClientSecurity;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::client_addresses::ClientAddresses;
 use crate::output::printer::printable;
+use crate::output::table_labels::StatusLabel;
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{QueryError, WordResponse, ask_with_security};
@@ -100,7 +101,7 @@ impl ServerFault {
     /// Returns the short form for a table cell.
     pub fn label(&self) -> String {
         match self {
-            ServerFault::NotServing => "does not serve".to_owned(),
+            ServerFault::NotServing => StatusLabel::NotServing.script_text().to_owned(),
             ServerFault::SrvrForbidden => "forbids srvr".to_owned(),
             ServerFault::NoMode => "does not say its mode".to_owned(),
             ServerFault::InMode(mode) => mode.to_string(),

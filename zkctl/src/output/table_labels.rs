@@ -32,6 +32,48 @@ const OPERATIONS: &[(&str, &str)] = &[
     ("SYNC", "sync"),
 ];
 
+/// A status that is worded differently in tables than in the output for scripts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StatusLabel {
+    Healthy,
+    Unhealthy,
+    NotServing,
+    NoQuorum,
+    NoRole,
+    NoClientAddress,
+}
+
+impl StatusLabel {
+    const ALL: [Self; 6] = [
+        Self::Healthy,
+        Self::Unhealthy,
+        Self::NotServing,
+        Self::NoQuorum,
+        Self::NoRole,
+        Self::NoClientAddress,
+    ];
+
+    pub fn from_health(is_healthy: bool) -> Self {
+        if is_healthy { Self::Healthy } else { Self::Unhealthy }
+    }
+
+    /// Returns the text for JSON and plain output, which must not change between releases.
+    pub fn script_text(self) -> &'static str {
+        match self {
+            Self::Healthy => "well",
+            Self::Unhealthy => "sick",
+            Self::NotServing => "does not serve",
+            Self::NoQuorum => "it runs and does not serve: it has no quorum",
+            Self::NoRole => "it does not say its mode",
+            Self::NoClientAddress => "unknown: no address for clients",
+        }
+    }
+
+    fn from_script_text(text: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|label| label.script_text() == text)
+    }
+}
+
 /// Expands an abbreviated operation name. Unknown abbreviations are returned unchanged.
 pub fn operation_name(abbreviation: &str) -> &str {
     match OPERATIONS.iter().find(|(known, _)| *known == abbreviation) {
@@ -44,21 +86,20 @@ pub fn operation_name(abbreviation: &str) -> &str {
 pub fn reword_table<'a>(columns: &[&'a str], rows: &mut [Vec<Value>]) -> Vec<&'a str> {
     let lists_checks = columns.contains(&"check");
     for (column, cell) in rows.iter_mut().flat_map(|row| columns.iter().zip(row)) {
-        let reworded = match (*column, cell.as_str()) {
-            ("health", Some("well")) if lists_checks => "ok",
-            ("health", Some("well")) => "healthy",
-            ("health", Some("sick")) if lists_checks => "failed",
-            ("health", Some("sick")) => "unhealthy",
-            ("state", Some("well")) => "ok",
-            ("role", Some("participant")) => "yes",
-            ("role", Some("observer")) => "no",
-            ("mode" | "remark", Some("does not serve")) => "running, waiting for a quorum",
-            ("remark", Some("it runs and does not serve: it has no quorum")) => {
-                "running but not serving: it has no quorum"
-            }
-            ("remark", Some("it does not say its mode")) => "it does not report its role",
-            ("mode", Some("unknown: no address for clients")) => "unknown: no client address",
-            ("last_op", Some(abbreviation)) => operation_name(abbreviation),
+        let Some(text) = cell.as_str() else { continue };
+        let reworded = match (*column, StatusLabel::from_script_text(text)) {
+            ("health", Some(StatusLabel::Healthy)) if lists_checks => "ok",
+            ("health", Some(StatusLabel::Healthy)) => "healthy",
+            ("health", Some(StatusLabel::Unhealthy)) if lists_checks => "failed",
+            ("health", Some(StatusLabel::Unhealthy)) => "unhealthy",
+            ("state", Some(StatusLabel::Healthy)) => "ok",
+            ("mode" | "remark", Some(StatusLabel::NotServing)) => "running, waiting for a quorum",
+            ("remark", Some(StatusLabel::NoQuorum)) => "running but not serving: it has no quorum",
+            ("remark", Some(StatusLabel::NoRole)) => "it does not report its role",
+            ("mode", Some(StatusLabel::NoClientAddress)) => "unknown: no client address",
+            ("role", _) if text == "participant" => "yes",
+            ("role", _) if text == "observer" => "no",
+            ("last_op", _) => operation_name(text),
             _ => continue,
         };
         *cell = json!(reworded);

@@ -12,6 +12,7 @@ use crate::ensemble::admin::client::{AdminClient, ServerRows};
 use crate::ensemble::admin::http::HttpResponse;
 use crate::ensemble::admin::report::local_report;
 use crate::output::printer::printable;
+use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
 
 /// The readiness endpoint. The `verbose` parameter makes it list every check.
@@ -103,7 +104,11 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
             _ => client.status_failure(path, &response),
         })?;
         let row = |(name, reason): (&str, Option<&str>)| {
-            vec![json!(name), json!(if reason.is_none() { "well" } else { "sick" }), json!(reason)]
+            vec![
+                json!(name),
+                json!(StatusLabel::from_health(reason.is_none()).script_text()),
+                json!(reason),
+            ]
         };
         Ok(checks.into_iter().map(row).collect())
     });

@@ -15,6 +15,7 @@ use crate::ensemble::member_probe::ObservedMember;
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{locate_members, request_timeout};
 use crate::output::printer::{self, OutputFormat};
+use crate::output::table_labels::StatusLabel;
 use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{DISK_IS_FULL, WordResponse, ask, forbidden_message};
@@ -118,7 +119,7 @@ fn probe(ctx: &CommandContext<'_>, server: &str) -> HealthFinding {
         WordResponse::Text(text) => finding.status = ServerStatus::parse(&text),
         WordResponse::NotServing => {
             finding.state = HealthState::NoQuorum;
-            finding.remark = "it runs and does not serve: it has no quorum".to_owned();
+            finding.remark = StatusLabel::NoQuorum.script_text().to_owned();
             return finding;
         }
         WordResponse::Unreachable(reason) => {
@@ -152,7 +153,7 @@ fn assess(status: &ServerStatus) -> (HealthState, String) {
 
     let waiting = status.outstanding_requests.unwrap_or(0);
     match status.mode {
-        None => (HealthState::Unhealthy, "it does not say its mode".to_owned()),
+        None => (HealthState::Unhealthy, StatusLabel::NoRole.script_text().to_owned()),
         Some(ServerMode::ReadOnly) => {
             (HealthState::NoQuorum, "read-only: it has no quorum".to_owned())
         }
@@ -255,7 +256,7 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
         let version = status.version.as_deref().and_then(|text| text.split(',').next());
         vec![
             json!(finding.server),
-            json!(if passes(finding.state) { "well" } else { "sick" }),
+            json!(StatusLabel::from_health(passes(finding.state)).script_text()),
             json!(status.mode.map(ServerMode::name)),
             json!(version.map(|text| if is_table { short_version(text) } else { text })),
             json!(status.zxid.map(|zxid| zxid.to_string())),

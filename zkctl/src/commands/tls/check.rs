@@ -12,6 +12,7 @@ use super::{check_config, crl, rejections};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::stores;
 use crate::output::printer::print_notice;
+use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
 
 /// The arguments of `tls check`.
@@ -60,7 +61,7 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &TlsCheckArgs) -> Result<()> {
             cell(|info| certificate::printable(&info.subject)),
             cell(|info| certificate::format_date(info.not_after)),
             cell(names),
-            text(Some(fault.unwrap_or_else(|| "well".to_owned()))),
+            text(Some(fault.unwrap_or_else(|| StatusLabel::Healthy.script_text().to_owned()))),
         ]);
     }
 

@@ -19,6 +19,7 @@ use crate::output::screen::{
     StyledLine,
 };
 use crate::output::style::{TextStyle, supports_escapes};
+use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{WordResponse, ask, fields};
 
@@ -101,7 +102,7 @@ impl ServerSample {
         match answer {
             WordResponse::Text(text) => sample.status = ServerStatus::parse(&text),
             WordResponse::Forbidden => sample.remark = Some("srvr is forbidden"),
-            WordResponse::NotServing => sample.remark = Some("does not serve"),
+            WordResponse::NotServing => sample.remark = Some(StatusLabel::NotServing.script_text()),
             WordResponse::Unreachable(reason) => {
                 sample.remark = Some("not reached");
                 sample.connect_error = Some(reason.to_string());
