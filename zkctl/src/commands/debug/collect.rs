@@ -47,17 +47,61 @@ const ZOOKEEPER_FILES: [(&str, &str); 3] = [
     ("server_stats.json", "/commands/server_stats"),
 ];
 
+/// The origin of a set of diagnostics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DiagnosticsKind {
+    AdminPort,
+    #[default]
+    ClientPort,
+    /// Errors from looking up the membership, which do not belong to a single port.
+    Membership,
+}
+
+impl DiagnosticsKind {
+    /// Returns the word used in the bundle's directory names.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::AdminPort => "admin",
+            Self::ClientPort => "server",
+            Self::Membership => "ensemble",
+        }
+    }
+}
+
+/// A server's role, as far as its responses reveal it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReportedMode {
+    /// The role reported by `srvr`.
+    Role(ServerMode),
+    /// The role reported by the admin port, which is only displayed.
+    AdminText(String),
+    /// The server is running but not serving requests.
+    NoQuorum,
+    /// The server refused a four-letter word without having reported its role.
+    Unknown,
+}
+
+impl ReportedMode {
+    /// Returns the text shown in the bundle's index.
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Role(mode) => mode.name(),
+            Self::AdminText(text) => text,
+            Self::NoQuorum => "no quorum",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
 /// The information collected from one port. All control characters in it are escaped, except for
 /// newlines and tabs.
 #[derive(Clone, Debug, Default)]
 pub struct PortDiagnostics {
-    /// Either `admin` for an admin port, `server` for a client port, or `ensemble` for errors that
-    /// concern the membership.
-    pub kind: &'static str,
+    pub kind: DiagnosticsKind,
     pub address: String,
     pub version: Option<String>,
     /// The server's role, such as `leader`.
-    pub mode: Option<String>,
+    pub mode: Option<ReportedMode>,
     /// The name and contents of each collected file.
     pub files: Vec<(&'static str, String)>,
     /// The items that could not be collected, each with the reason.
@@ -65,7 +109,7 @@ pub struct PortDiagnostics {
 }
 
 impl PortDiagnostics {
-    fn new(kind: &'static str, address: &str) -> PortDiagnostics {
+    fn new(kind: DiagnosticsKind, address: &str) -> PortDiagnostics {
         PortDiagnostics { kind, address: printable(address), ..PortDiagnostics::default() }
     }
 
@@ -78,9 +122,9 @@ impl PortDiagnostics {
         self.missing.push((item, printable(reason)));
     }
 
-    fn describe(&mut self, version: Option<&str>, mode: Option<&str>) {
+    fn describe(&mut self, version: Option<&str>, mode: Option<ReportedMode>) {
         self.version = version.map(printable);
-        self.mode = mode.map(printable);
+        self.mode = mode;
     }
 
     fn file(&self, name: &str) -> Option<&str> {
@@ -95,7 +139,7 @@ pub fn collect(ctx: &CommandContext<'_>, clients: &[AdminClient]) -> Result<Vec<
     let mut sources = in_parallel(clients, collect_admin_port);
     sources.extend(in_parallel(&named, |server| collect_client_port(server, limit)));
 
-    let mut ensemble = PortDiagnostics::new("ensemble", &named.join(","));
+    let mut ensemble = PortDiagnostics::new(DiagnosticsKind::Membership, &named.join(","));
     match members(ctx, &named, &sources) {
         Ok(None) => return Ok(sources),
         Ok(Some(members)) => {
@@ -130,8 +174,9 @@ fn members(
     named: &[String],
     sources: &[PortDiagnostics],
 ) -> Result<Option<Ensemble>> {
-    let mut servers = sources.iter().filter(|source| source.kind == "server");
-    if servers.clone().all(|source| source.mode.as_deref() == Some("standalone")) {
+    let mut servers = sources.iter().filter(|source| source.kind == DiagnosticsKind::ClientPort);
+    if servers.clone().all(|source| source.mode == Some(ReportedMode::Role(ServerMode::Standalone)))
+    {
         return Ok(None);
     }
 
@@ -142,8 +187,9 @@ fn members(
              members with -s",
         )
     };
-    let serves =
-        |source: &PortDiagnostics| source.mode.as_ref().is_some_and(|mode| mode != NO_QUORUM);
+    let serves = |source: &PortDiagnostics| {
+        source.mode.as_ref().is_some_and(|mode| *mode != ReportedMode::NoQuorum)
+    };
     let from_session =
         if servers.any(serves) { read_membership(ctx, named) } else { Err(unknown()) };
     from_session.or_else(|failure| {
@@ -168,25 +214,22 @@ fn read_membership(ctx: &CommandContext<'_>, named: &[String]) -> Result<Option<
     parse_config(&data.unwrap_or_default())
 }
 
-/// The mode recorded for a server that is running but not serving requests.
-const NO_QUORUM: &str = "no quorum";
-
 fn collect_client_port(server: &str, limit: Duration) -> PortDiagnostics {
-    let mut source = PortDiagnostics::new("server", server);
+    let mut source = PortDiagnostics::new(DiagnosticsKind::ClientPort, server);
     for (name, word) in [("srvr.txt", "srvr"), ("mntr.txt", "mntr"), ("conf.txt", "conf")] {
         match ask(server, word, limit) {
             WordResponse::Text(text) if word == "srvr" => {
                 let status = ServerStatus::parse(&text);
-                source.describe(status.version.as_deref(), status.mode.map(ServerMode::name));
+                source.describe(status.version.as_deref(), status.mode.map(ReportedMode::Role));
                 source.add(name, &text);
             }
             WordResponse::Text(text) => source.add(name, &without_secrets(&text)),
             WordResponse::Forbidden => {
-                source.mode.get_or_insert_with(|| "unknown".to_owned());
+                source.mode.get_or_insert(ReportedMode::Unknown);
                 source.add_missing(name, &forbidden_message(word));
             }
             WordResponse::NotServing => {
-                source.mode = Some(NO_QUORUM.to_owned());
+                source.mode = Some(ReportedMode::NoQuorum);
                 source.add_missing(name, "the server is running but has no quorum");
             }
             WordResponse::Unreachable(reason) => {
@@ -200,7 +243,7 @@ fn collect_client_port(server: &str, limit: Duration) -> PortDiagnostics {
 }
 
 fn collect_admin_port(client: &AdminClient) -> PortDiagnostics {
-    let mut source = PortDiagnostics::new("admin", &client.address.to_string());
+    let mut source = PortDiagnostics::new(DiagnosticsKind::AdminPort, &client.address.to_string());
     let client = client.clone().without_address_in_errors();
     let files: &[_] = match client.probe(checks::READINESS_PATH) {
         Ok(response) if checks::parse(&response).is_some() => {
@@ -236,7 +279,8 @@ fn collect_admin_port(client: &AdminClient) -> PortDiagnostics {
 
     let status = source.file("status.json").and_then(|text| serde_json::from_str(text).ok());
     let status: Value = status.unwrap_or_default();
-    source.describe(status["version"].as_str(), status["mode"].as_str());
+    let mode = status["mode"].as_str().map(|text| ReportedMode::AdminText(printable(text)));
+    source.describe(status["version"].as_str(), mode);
     source
 }
 
@@ -274,7 +318,7 @@ mod tests {
 
     #[test]
     fn files_have_no_secrets_and_no_control_characters() {
-        let mut source = PortDiagnostics::new("admin", "a:1");
+        let mut source = PortDiagnostics::new(DiagnosticsKind::AdminPort, "a:1");
         source.add(SETTINGS, &without_secrets("a=1\t\x1b[2J\r\nssl.keyStore.password=x=y"));
         assert_eq!(source.file(SETTINGS), Some("a=1\t\\u001b[2J\nssl.keyStore.password=***\n"));
     }

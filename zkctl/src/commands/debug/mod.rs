@@ -15,7 +15,7 @@ use flate2::write::GzEncoder;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::debug::collect::{PortDiagnostics, collect};
+use super::debug::collect::{DiagnosticsKind, PortDiagnostics, ReportedMode, collect};
 use crate::base::durable::{FileAccess, IfExists, write_file};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::admin::client::AdminClient;
@@ -121,7 +121,7 @@ impl DebugBundle {
         let sanitize =
             |c: char| if c.is_ascii_alphanumeric() || ".-".contains(c) { c } else { '_' };
         let address: String = address.chars().take(ADDRESS_CHARS_MAX).map(sanitize).collect();
-        format!("{}-{kind}-{}", index + 1, address.trim_matches('_'))
+        format!("{}-{}-{}", index + 1, kind.name(), address.trim_matches('_'))
     }
 
     /// Returns the path and contents of each collected file.
@@ -143,10 +143,15 @@ impl DebugBundle {
     }
 
     fn index(&self) -> String {
-        let ports = self.sources.iter().enumerate().filter(|(_, source)| source.kind != "ensemble");
+        let ports = self
+            .sources
+            .iter()
+            .enumerate()
+            .filter(|(_, source)| source.kind != DiagnosticsKind::Membership);
         let rows = ports.map(|(index, source)| {
             let dir_name = (!source.files.is_empty()).then(|| self.dir_name(index));
-            vec![json!(source.address), json!(source.mode), json!(dir_name), json!(source.version)]
+            let mode = source.mode.as_ref().map(ReportedMode::name);
+            vec![json!(source.address), json!(mode), json!(dir_name), json!(source.version)]
         });
 
         let mut text = format!(
@@ -196,7 +201,7 @@ mod tests {
     fn any_address_gives_a_plain_name_that_fits() {
         let files = vec![("configuration.json", String::new())];
         let source = PortDiagnostics {
-            kind: "server",
+            kind: DiagnosticsKind::ClientPort,
             address: "/../ä".repeat(99),
             files,
             ..PortDiagnostics::default()
