@@ -38,6 +38,14 @@ impl CommitState {
     }
 }
 
+/// A proposal that a follower has not acknowledged yet. Its age measures the follower's lag.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct AwaitedAck {
+    pub(super) zxid: Zxid,
+    /// The time at which the leader began to wait.
+    pub(super) since_ms: i64,
+}
+
 impl Leader {
     /// Sends a new transaction to the followers. `txn` is its range in the effect buffer.
     pub fn propose(&mut self, cx: &mut StepContext, zxid: Zxid, txn: Range<usize>) {
@@ -45,7 +53,7 @@ impl Leader {
         for (peer, learner) in
             self.learners.iter_mut().filter(|(_, learner)| learner.acknowledges())
         {
-            learner.lag.get_or_insert((zxid, cx.now.mono_ms));
+            learner.awaited_ack.get_or_insert(AwaitedAck { zxid, since_ms: cx.now.mono_ms });
             learner.queued.add(1, cx.now.mono_ms);
             cx.push(Effect::SendPeer { peer: *peer, bytes: bytes.clone() });
         }
@@ -70,8 +78,8 @@ impl Leader {
         }
 
         learner.acked = zxid;
-        if let Some((_, sent_ms)) = learner.lag.take_if(|(oldest, _)| *oldest <= zxid) {
-            replica.cx.metrics.add_ack(learner.sid, replica.cx.now.mono_ms - sent_ms);
+        if let Some(awaited) = learner.awaited_ack.take_if(|awaited| awaited.zxid <= zxid) {
+            replica.cx.metrics.add_ack(learner.sid, replica.cx.now.mono_ms - awaited.since_ms);
         }
         self.commits.has_new_acks = true;
         Ok(())

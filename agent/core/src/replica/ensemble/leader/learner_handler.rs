@@ -68,7 +68,7 @@ impl LearnerHandler {
             observer: self.observer,
             serves: self.serves(),
             last_zxid: self.acked.max(self.position),
-            unacked_since_ms: self.lag.map(|(_, sent_ms)| sent_ms),
+            unacked_since_ms: self.awaited_ack.map(|awaited| awaited.since_ms),
             since_ms: self.traffic.since_ms.unwrap_or(0),
             packets: self.traffic.packets,
             requests: self.traffic.requests,

@@ -25,8 +25,8 @@ use crate::zab::packet::{PROTOCOL, kind};
 pub(super) struct EmptyDiskTracker {
     /// The learners that have connected with empty disks.
     learners: BTreeSet<Sid>,
-    /// The leader's last transaction when it was elected, if it needed empty voters for its quorum.
-    /// It is cleared when the warning is logged.
+    /// The last zxid at election time, if the quorum depended on voters with empty disks.
+    /// Cleared once the warning is logged.
     last_txn: Option<Zxid>,
 }
 

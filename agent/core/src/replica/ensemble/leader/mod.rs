@@ -71,9 +71,7 @@ pub struct Leader {
     clock: pings::LeaderTimers,
     syncs: requests::PendingSyncs,
     commits: broadcast::CommitState,
-    /// The newest zxid at which a read of the transaction log has failed. Learners at or before
-    /// this zxid receive a snapshot instead.
-    unreadable_log_zxid: Zxid,
+    log_failures: sync_from_log::LogReadFailures,
     /// The change to the next epoch, if one is in progress. Only a serving leader has one.
     rollover: Option<rollover::EpochRollover>,
     empty_disks: lineage::EmptyDiskTracker,
@@ -104,8 +102,7 @@ pub struct LearnerHandler {
     entered_epoch: i64,
     /// The zxid through which the learner has all transactions on disk.
     acked: Zxid,
-    /// An unacknowledged proposal, and the time at which the leader began to wait for it.
-    lag: Option<(Zxid, i64)>,
+    awaited_ack: Option<broadcast::AwaitedAck>,
     /// Metrics about the packets that are waiting to be sent to the learner.
     queued: QueuedPackets,
     traffic: learner_handler::LearnerTraffic,
@@ -130,7 +127,7 @@ impl LearnerHandler {
             position: Zxid::NONE,
             entered_epoch: -1,
             acked: Zxid::NONE,
-            lag: None,
+            awaited_ack: None,
             queued: QueuedPackets::default(),
             traffic: learner_handler::LearnerTraffic::default(),
             pings: pings::PingState::new(deadline_tick, now_ms),
@@ -178,7 +175,7 @@ impl Leader {
             clock: pings::LeaderTimers::new(now_ms),
             syncs: requests::PendingSyncs::default(),
             commits: broadcast::CommitState::new(),
-            unreadable_log_zxid: Zxid::NONE,
+            log_failures: sync_from_log::LogReadFailures::NONE,
             rollover: None,
             empty_disks: lineage::EmptyDiskTracker::default(),
             repairs: digests::RepairPacing::new(now_ms),

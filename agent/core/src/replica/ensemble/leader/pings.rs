@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 use zk_wire::Zxid;
 use zk_wire::jute::Reader;
 
+use super::broadcast::AwaitedAck;
 use super::{Leader, LearnerHandler};
 use crate::effect::Effect;
 use crate::ids::PeerId;
@@ -223,8 +224,9 @@ impl Leader {
         }
 
         self.start_ack_timers(replica);
-        let lags =
-            |learner: &LearnerHandler| learner.lag.is_some_and(|(_, sent_ms)| sent_ms < oldest_ms);
+        let lags = |learner: &LearnerHandler| {
+            learner.awaited_ack.is_some_and(|awaited| awaited.since_ms < oldest_ms)
+        };
         for peer in self.peers_where(|learner| learner.pings.deadline_tick < tick || lags(learner))
         {
             self.drop_learner(replica, peer, "the learner is lagging or not responding");
@@ -245,7 +247,9 @@ impl Leader {
             learner.acknowledges() && last.counter() > 0 && learner.acked < last
         };
         for learner in self.learners.values_mut().filter(|learner| owes_ack(learner)) {
-            learner.lag.get_or_insert((last, replica.now_ms()));
+            learner
+                .awaited_ack
+                .get_or_insert(AwaitedAck { zxid: last, since_ms: replica.now_ms() });
         }
     }
 

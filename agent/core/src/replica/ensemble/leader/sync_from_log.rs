@@ -22,6 +22,26 @@ const ZNODE_BYTES: u64 = 76;
 /// snapshot. A learner that receives a snapshot has to disconnect its clients.
 const SHORT_LOG_FACTOR: u64 = 5;
 
+/// The part of the transaction log that this leader has failed to read. Learners that need this
+/// part receive a snapshot instead.
+#[derive(Debug)]
+pub(super) struct LogReadFailures {
+    newest: Zxid,
+}
+
+impl LogReadFailures {
+    pub(super) const NONE: Self = Self { newest: Zxid::NONE };
+
+    fn record(&mut self, position: Zxid) {
+        self.newest = self.newest.max(position);
+    }
+
+    /// Returns whether every failed read started before `position`.
+    pub(super) fn are_all_before(&self, position: Zxid) -> bool {
+        self.newest < position
+    }
+}
+
 impl Leader {
     /// Asks the shell to read the chunk of the log that follows a learner's position.
     pub(super) fn read_log(
@@ -56,7 +76,7 @@ impl Leader {
                 self.send_chunk(replica, peer, chunk);
             }
             (LearnerStage::ReadingNext, _) => {
-                self.unreadable_log_zxid = self.unreadable_log_zxid.max(after);
+                self.log_failures.record(after);
                 self.drop_learner(replica, peer, "the rest of the log cannot be read");
             }
             _ => {}

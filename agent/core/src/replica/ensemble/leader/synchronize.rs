@@ -92,7 +92,8 @@ impl Leader {
         if position < history.before() {
             let may_read = replica.cx.config.log_sync_permille.is_some()
                 && learner.stage != LearnerStage::LogUseless
-                && position > Zxid::ZERO.max(self.unreadable_log_zxid);
+                && position > Zxid::ZERO
+                && self.log_failures.are_all_before(position);
             return if may_read { SyncMethod::Log } else { SyncMethod::Snap };
         }
 
