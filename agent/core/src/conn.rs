@@ -18,7 +18,6 @@ pub const IDS_MAX: usize = 1024;
 /// The maximum total size of a connection's identities.
 pub const ID_BYTES_MAX: usize = 256 << 10;
 
-/// The stage of a connection's life cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnPhase {
     /// The client has sent nothing yet.

@@ -79,7 +79,7 @@ impl StoredMetadata {
         if last < provenance.floor && !bugs::on(PlantedBug::ShortLogServed) {
             let floor = provenance.floor;
             return StartupDecision::Damaged(format!(
-                "the data ends at {last}, but {floor} was committed"
+                "the data ends at zxid {last}, but transaction {floor} was committed"
             ));
         }
 

@@ -89,7 +89,8 @@ impl fmt::Display for AdoptError {
             Self::SettingsChanged(change) => write!(f, "{change}"),
             Self::SocketCountMismatch { expected } => write!(
                 f,
-                "the state has {expected} connections, but a different number of sockets arrived"
+                "the handover file lists {expected} connections, but a different number of \
+                 sockets arrived"
             ),
             Self::SpawnThread(error) => {
                 write!(f, "cannot start a thread for the inherited connections: {error}")
@@ -188,7 +189,7 @@ impl InheritedConnections {
         conns.retain(|(conn, _)| conn.due_ms > now_ms);
 
         if self.state.directory != directory {
-            log_not_adopted(self.count, "the state belongs to another data directory");
+            log_not_adopted(self.count, "the saved connections belong to another data directory");
             return None;
         }
         if conns.len() < self.count {

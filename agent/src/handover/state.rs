@@ -60,10 +60,14 @@ pub enum HandoverDecodeError {
 impl fmt::Display for HandoverDecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::UnknownFormat => f.write_str("the state has an unknown format"),
-            Self::Truncated => f.write_str("the state is truncated"),
-            Self::ChecksumMismatch => f.write_str("the state is damaged"),
-            Self::InvalidField(error) => write!(f, "the state is invalid: {error}"),
+            Self::UnknownFormat => f.write_str("the saved connection state has an unknown format"),
+            Self::Truncated => f.write_str("the saved connection state is truncated"),
+            Self::ChecksumMismatch => {
+                f.write_str("the saved connection state has an invalid checksum")
+            }
+            Self::InvalidField(error) => {
+                write!(f, "the saved connection state is invalid: {error}")
+            }
         }
     }
 }

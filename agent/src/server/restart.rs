@@ -122,7 +122,7 @@ impl RunningServer {
             }
         }
         if states.len() < count {
-            handover::log_not_adopted(count - states.len(), "they exceed a connection limit");
+            handover::log_not_adopted(count - states.len(), "a connection limit was reached");
         }
 
         let conns: Vec<_> = states.iter().map(|(conn, core)| (*conn, &core[..])).collect();

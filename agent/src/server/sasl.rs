@@ -145,7 +145,7 @@ impl SaslAuthenticator {
             }
         };
         if token.len() > TOKEN_BYTES_MAX {
-            let reason = format!("its token has more than {TOKEN_BYTES_MAX} bytes");
+            let reason = format!("the client's SASL token has more than {TOKEN_BYTES_MAX} bytes");
             self.refuse(slot, number, reason);
             return;
         }

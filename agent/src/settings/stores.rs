@@ -226,7 +226,7 @@ impl TlsStores {
             StorePassword::File(path) => {
                 let contents = PasswordFile::read(path).map_err(|error| read_error(path, error))?;
                 if std::fs::metadata(path).is_ok_and(|meta| meta.mode() & 0o004 != 0) {
-                    let text = "every user can read this password; run chmod o-r on it";
+                    let text = "every user can read this password; run chmod o-r on the file";
                     warnings.push((key("passwordPath"), format!("{}: {text}", path.display())));
                 }
                 contents.store_password(|password| {

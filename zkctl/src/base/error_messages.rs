@@ -86,7 +86,7 @@ pub fn describe_client_error(error: &zkclient::Error) -> String {
     match error {
         SessionExpired => SESSION_EXPIRED.to_owned(),
         Cancelled { maybe_executed: false } => "interrupted".to_owned(),
-        Cancelled { .. } => "interrupted; the server may still apply it".to_owned(),
+        Cancelled { .. } => "interrupted; the server may still apply the request".to_owned(),
         BadArgument { .. } | AuthFailed => error.to_string(),
         _ => format!("{error}; check the server with zkctl health"),
     }

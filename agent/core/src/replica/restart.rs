@@ -135,7 +135,11 @@ impl Replica {
         if head.is_member != self.ensemble.is_some() {
             Err("the server has joined or left an ensemble".to_owned())
         } else if !is_same && !bugs::on(PlantedBug::AdoptedAbove) {
-            Err(format!("the clients have seen {}, but {loaded} was loaded", head.applied))
+            Err(format!(
+                "the recovered data (zxid {loaded}) differs from the data served before the \
+                 restart (zxid {})",
+                head.applied
+            ))
         } else if !is_past(head.contact.confirmed_ms) || !is_past(head.stopped_ms) {
             Err("the connections were saved before the host last booted".to_owned())
         } else {

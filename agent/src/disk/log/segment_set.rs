@@ -157,7 +157,8 @@ impl ListedSegment {
                     if later.watermark_max > last_good {
                         (later.describe_gap(), later.first)
                     } else if end.is_some_and(|end| end.counter() != 0) {
-                        // No transaction has a counter of 0, so the log need not reach such a zxid.
+                        // `end` names a transaction, so the log must reach it. A counter of 0 would
+                        // only mark the start of an epoch.
                         (format!("the transaction after {last_good} is missing"), later.first)
                     } else {
                         break;

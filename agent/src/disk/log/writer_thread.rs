@@ -305,7 +305,7 @@ impl LogThread {
                 ),
                 Err(error) if is_full(&error) => self.wait_for_space(&error)?,
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                    let cause = "its directory was removed; recreate the directory so that the \
+                    let cause = "the log directory was removed; recreate it so that the \
                                  server can save its state there";
                     self.wait_for_space(&std::io::Error::other(cause))?;
                 }

@@ -72,7 +72,7 @@ impl ClientTable {
         let backlog_bytes = queued.saturating_sub(conn.largest_bytes as usize);
         if backlog_bytes > OUTPUT_HARD_BYTES || (is_total_exceeded && queued > OUTPUT_SOFT_BYTES) {
             self.counters.output_overflows += 1;
-            let reason = format_args!("it has not read {queued} bytes of replies");
+            let reason = format_args!("the client has not read {queued} bytes of replies");
             self.refusals.add(conn.peer, RefusalCause::Overflow, reason);
             self.drop_now(slot);
             return;

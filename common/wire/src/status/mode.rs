@@ -28,7 +28,7 @@ impl ServerMode {
         }
     }
 
-    /// Returns the mode with this name, if there is one.
+    /// Parses the value of a `Mode` line, such as `read-only`.
     pub fn from_name(name: &str) -> Option<ServerMode> {
         use ServerMode::{Follower, Leader, Looking, Observer, ReadOnly, Standalone};
         let modes = [Standalone, Leader, Follower, Observer, ReadOnly, Looking];

@@ -233,17 +233,17 @@ fn edit(kept: &mut StoredHandover, change: impl FnOnce(&mut HandoverState)) {
 fn a_bad_state_closes_the_connections() {
     type Spoil = fn(&mut TestServer, &mut StoredHandover);
     let cases: [(&str, Spoil); 9] = [
-        ("the state is damaged", |_, kept| kept.state.as_mut().unwrap()[40] ^= 1),
+        ("state has an invalid checksum", |_, kept| kept.state.as_mut().unwrap()[40] ^= 1),
         ("an unknown format", |_, kept| kept.state.as_mut().unwrap()[7] = b'2'),
         ("passed no state", |_, kept| kept.state = None),
-        ("the state has 1 connections", |_, kept| kept.connection = None),
+        ("the handover file lists 1 connections", |_, kept| kept.connection = None),
         ("another data directory", |_, kept| edit(kept, |state| state.directory ^= 1)),
         ("startup took longer than", |_, kept| edit(kept, |it| it.conns[0].due_ms = 0)),
         ("skipACL has changed", |server, _| server.configure("skipACL=yes")),
         ("superDigest has changed", |server, _| {
             server.configure("DigestAuthenticationProvider.superDigest=super:AAAA");
         }),
-        ("was loaded", |server, _| {
+        ("differs from the data served before the restart", |server, _| {
             server.restart();
             RawSession::open(server.address()).create("/meanwhile", 0);
         }),

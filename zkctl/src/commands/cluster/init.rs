@@ -180,7 +180,7 @@ fn standalone_data_action(
         Some(info) if info.znodes > 0 => Some(format!("has {} of its own", info.znodes)),
         _ if peer.is_serving => Some("is already serving in an ensemble".to_owned()),
         Some(info) if info.zxid.epoch() > 0 => Some("has data from an ensemble".to_owned()),
-        None if id != 1 => Some("is running but does not report whether it has any".to_owned()),
+        None if id != 1 => Some("is running but does not report whether it has znodes".to_owned()),
         _ => None,
     };
     let Some((peer, reason)) = peers.iter().find_map(|peer| Some((peer, conflict(peer)?))) else {

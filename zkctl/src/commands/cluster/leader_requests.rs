@@ -121,7 +121,7 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
         let failure = no_such_member(&membership, id);
         let next = "zkctl cluster save-list on each member";
         CommandFailure {
-            message: format!("{failure}. If it was removed just now, run {next}"),
+            message: format!("{failure}. If the member was removed just now, run {next}"),
             ..failure
         }
     })?;

@@ -97,7 +97,7 @@ pub fn check_against_peers(local: &HostServer<'_>, peers: &[RunningPeer]) -> Res
             None => continue,
         };
         warnings.push(format!(
-            "{host} {reason}, so this host may accept clients that it rejects; use the same \
+            "{host} {reason}, so this host may accept clients that {host} rejects; use the same \
              security settings on all members"
         ));
     }

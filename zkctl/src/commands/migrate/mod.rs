@@ -255,8 +255,8 @@ fn required_for_rollback(
     };
     if let Some(pairs) = changed.describe_access_differences(ServerProgram::ZooKeeper, &actual) {
         let message = format!(
-            "ZooKeeper would not admit the same clients as zk-agent: its files have {pairs}; \
-             correct them, or add --options-taken"
+            "ZooKeeper would not admit the same clients as zk-agent: ZooKeeper's files have \
+             {pairs}; correct them, or add --options-taken"
         );
         match common.start {
             None => return Err(unchanged(CommandFailure::new(exit::CHECK_FAILED, message))),

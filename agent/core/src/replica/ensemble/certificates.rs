@@ -123,7 +123,7 @@ impl UncheckedCertificate {
             return None;
         }
 
-        let subject = printable(&self.subject);
+        let subject = escape_for_log(&self.subject);
         let names = if self.names.is_empty() {
             "no host".to_owned()
         } else {
@@ -138,13 +138,14 @@ impl UncheckedCertificate {
     }
 }
 
-/// Truncates and escapes untrusted text from a certificate so that it is safe to log.
-fn printable(text: &str) -> String {
+/// Truncates and escapes untrusted text from a certificate so that it is safe to log. Quotes are
+/// escaped too, because the text becomes part of a quoted `reason` field.
+fn escape_for_log(text: &str) -> String {
     text.chars().take(TEXT_CHARS_MAX).flat_map(char::escape_debug).collect()
 }
 
 fn join_names<'a>(names: impl ExactSizeIterator<Item = &'a str>) -> String {
     let more = if names.len() > NAMES_MAX { " and others" } else { "" };
-    let names: Vec<String> = names.take(NAMES_MAX).map(printable).collect();
+    let names: Vec<String> = names.take(NAMES_MAX).map(escape_for_log).collect();
     names.join(", ") + more
 }
