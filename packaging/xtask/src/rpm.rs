@@ -74,7 +74,7 @@ fn pack(
     let root = &builder.root;
     let folder = root.join("packaging/rpm");
     let mut spec = host::read(&folder.join("zk-agent.spec.in"))?;
-    if evaluated(builder, "%{?systemd_post:there}")?.is_empty() {
+    if expand_macro(builder, "%{?systemd_post:there}")?.is_empty() {
         // The spec loads the macros, because `--target` discards the ones from `--load`.
         spec.insert_str(0, &format!("%{{load:{}}}\n", folder.join("macros.systemd").display()));
     }

@@ -10,6 +10,8 @@ use crate::architecture::Architecture;
 use crate::tools::{self, RequiredTool};
 use crate::{elf, host};
 
+const RUSTC_WRAPPER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../link/rustc-wrapper");
+
 pub enum Toolchain {
     /// Builds for this machine's architecture and C library.
     Host,
