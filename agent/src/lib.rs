@@ -19,7 +19,7 @@ pub mod service;
 pub mod handover;
 pub mod disk;
 pub mod history;
-pub mod dynamic;
+pub mod dynamic_config;
 pub mod metrics;
 pub mod admin;
 pub mod server;

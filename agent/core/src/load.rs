@@ -12,8 +12,8 @@ use zk_wire::{Acl, Code, StatPersisted, Zxid};
 
 use crate::config::Config;
 use crate::ids::StoredEpochs;
-use crate::tree::assembly::{AssemblyError, SnapshotAssembler};
 use crate::tree::preallocation::PreallocatedChunks;
+use crate::tree::snapshot_assembly::{AssemblyError, SnapshotAssembler};
 use crate::tree::{DataTree, acl_table};
 use crate::txn::{Txn, TxnBody, TxnHeader};
 use crate::txn_cache::TxnCache;

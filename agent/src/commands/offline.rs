@@ -6,9 +6,9 @@ use zk_wire::tool_output::ASIDE_DIRECTORY;
 
 use super::tools::run::ToolError;
 use super::{backup, recover};
-use crate::disk::directory::aside::set_aside;
-use crate::disk::directory::moving::move_data;
 use crate::disk::directory::paths::DataPaths;
+use crate::disk::directory::relocation::move_data;
+use crate::disk::directory::set_aside::set_aside;
 use crate::history::HistoryMoment;
 use crate::settings::offline::OfflineSettings;
 use crate::sys::clock;

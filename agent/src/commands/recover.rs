@@ -18,11 +18,11 @@ use super::tools::txn_format::format_utc;
 use crate::disk::apache::file_names::ApacheFiles;
 use crate::disk::apache::import::read_epoch;
 use crate::disk::apache::log::{ApacheLogReader, NextRecord};
-use crate::disk::directory::extent::LogExtent;
 use crate::disk::directory::identity::{DirectoryIdentity, EPOCH_MAX, load_epochs, save_epochs};
 use crate::disk::directory::layout::{list_snapshots, snapshot_path};
+use crate::disk::directory::log_extent::LogExtent;
 use crate::disk::directory::paths::{DataPaths, EPOCHS, IDENTITY};
-use crate::disk::directory::{aside, completeness, provenance};
+use crate::disk::directory::{completeness, provenance, set_aside};
 use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::files;
 use crate::disk::log::segment_set::SegmentSet;
@@ -92,9 +92,9 @@ pub fn run(
     // The data is unreadable while a directory swap is unfinished, so even a dry run completes the
     // swap, just as the server would at startup.
     let mut _locks = Vec::new();
-    if !options.dry_run || aside::is_unfinished(paths)? {
+    if !options.dry_run || set_aside::is_unfinished(paths)? {
         _locks = paths.lock()?;
-        aside::finish(paths)?;
+        set_aside::finish(paths)?;
     }
     if options.if_empty && (has_data(paths)? || completeness::check_directories(paths).is_err()) {
         if options.json {
@@ -126,7 +126,7 @@ pub fn run(
     let aside = if options.dry_run {
         None
     } else {
-        aside::swap_data(paths, now_ms, |dir| {
+        set_aside::swap_data(paths, now_ms, |dir| {
             write_data_dir(&mut recovered, old_cluster, dir, now_ms)
         })?
     };
@@ -243,7 +243,7 @@ fn highest_epoch(paths: &DataPaths) -> i64 {
     let aside = std::fs::read_dir(&paths.data).into_iter().flatten().flatten();
     let dirs = aside
         .map(|entry| entry.path())
-        .filter(|path| path.is_dir() && !path.ends_with(aside::PREPARED));
+        .filter(|path| path.is_dir() && !path.ends_with(set_aside::PREPARED));
     let stored_epoch = |dir: PathBuf| {
         let accepted = load_epochs(&dir.join(EPOCHS)).ok().flatten().map(|epochs| epochs.accepted);
         accepted.max(LogExtent::load(&dir).ok().flatten().map(|extent| extent.zxid.epoch()))

@@ -12,7 +12,7 @@ use zk_wire::Zxid;
 use zk_wire::status::{MemberStatus, ServerStatus};
 
 use crate::admin::directory_id::DirectoryId;
-use crate::disk::directory::extent::wait_until_logged;
+use crate::disk::directory::log_extent::wait_until_logged;
 use crate::disk::directory::paths::{DataPaths, LOCK};
 use crate::settings::ClientTlsSettings;
 use crate::settings::offline::OfflineSettings;

@@ -7,7 +7,7 @@ use zk_wire::Zxid;
 
 /// The exit code after a failed write, sync or memory-mapped read (`EX_IOERR`). The disk cannot be
 /// trusted, but a restart may help.
-pub const EXIT_DISK: i32 = crate::sys::map::EXIT_IO;
+pub const EXIT_DISK: i32 = crate::sys::mmap::EXIT_IO;
 
 /// The exit code if another process has locked the directory. A later restart may succeed.
 pub const EXIT_LOCKED: i32 = 1;

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use crate::sys::file::{advise_will_need, disable_readahead};
-use crate::sys::map::FileMapping;
+use crate::sys::mmap::FileMapping;
 
 /// The default size of each read.
 const CHUNK_BYTES: usize = 256 << 10;

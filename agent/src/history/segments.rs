@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use zk_wire::Zxid;
 
 use crate::disk::directory::layout::list_snapshots;
-use crate::disk::directory::past::list_past;
+use crate::disk::directory::past_files::list_past;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{DiskError, Result};
 use crate::disk::log::segment_set::{ListedSegment, LogItem, SegmentSet};

@@ -6,5 +6,5 @@ pub mod readings;
 pub mod exposition;
 pub mod window;
 pub mod tls;
-pub mod apache;
+pub mod zookeeper;
 pub mod native;

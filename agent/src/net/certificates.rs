@@ -12,7 +12,7 @@ use zk_secure::certificate::{self, CertificateInfo, printable};
 use zk_secure::tls::{TlsClient, TlsServer, TlsStats};
 
 use crate::settings::admin::HttpPort;
-use crate::settings::stores::{FileStamp, TlsStoreError, TlsStores};
+use crate::settings::tls_stores::{FileStamp, TlsStoreError, TlsStores};
 use crate::settings::{ClientTlsSettings, QuorumTls, client_tls, quorum_tls};
 use crate::sys::clock;
 use crate::worker::{ThreadPool, WakeFn};

@@ -12,7 +12,7 @@ use zk_core::EnsembleMembership;
 
 use crate::admin::ServerInfo;
 use crate::disk::DiskError;
-use crate::dynamic::DynamicFiles;
+use crate::dynamic_config::DynamicFiles;
 use crate::log_events::{CLIENT_PORT_REFUSED, SOCKET_DIFFERS};
 use crate::net::resolver::{self, NameResolver};
 use crate::net::{PeerConnections, PortListener};

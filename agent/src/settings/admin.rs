@@ -10,7 +10,7 @@ use zk_secure::tls::{ClientCertificates, TlsServer};
 use zk_wire::tool_output::NO_EFFECT;
 
 use crate::settings::source::SettingsSource;
-use crate::settings::stores::TlsStores;
+use crate::settings::tls_stores::TlsStores;
 use crate::settings::values::{ErrorScope, SettingError, SettingValues};
 use crate::settings::{PortKind, client_tls, hosts, keys, quorum_tls};
 

@@ -7,7 +7,7 @@ use zk_secure::tls::{ClientCertificates, TlsServer};
 
 use crate::settings::certificate_identity;
 use crate::settings::source::SettingsSource;
-use crate::settings::stores::{OpenedStores, TlsStoreError, TlsStores};
+use crate::settings::tls_stores::{OpenedStores, TlsStoreError, TlsStores};
 use crate::settings::values::{ErrorScope, SettingError, SettingValues};
 
 /// The TLS settings for client connections.

@@ -13,7 +13,7 @@ pub mod digest;
 pub mod effective;
 pub mod credentials;
 pub mod ensemble;
-pub mod stores;
+pub mod tls_stores;
 pub mod certificate_identity;
 pub mod client_tls;
 pub mod quorum_tls;

@@ -4,13 +4,13 @@
 //! `sslQuorum`. They disable TLS in the reverse order.
 
 use zk_config::names::QUORUM_MEMBERS;
-use zk_config::stores::{MemberNameCheck, member_name_check};
+use zk_config::tls_stores::{MemberNameCheck, member_name_check};
 use zk_core::{PeerNamePolicy, host_matches_name};
 use zk_secure::certificate::{host_names, printable};
 use zk_secure::tls::{ClientCertificates, TlsClient, TlsServer, trial};
 use zk_wire::tool_output::{CERTIFICATE_REFUSED, NO_EFFECT};
 
-use crate::settings::stores::{OpenedStores, TlsStoreError, TlsStores, admin_uses_tls};
+use crate::settings::tls_stores::{OpenedStores, TlsStoreError, TlsStores, admin_uses_tls};
 use crate::settings::values::{ErrorScope, SettingError, SettingValues};
 use crate::settings::{EnsembleSettings, PortKind, client_tls, ensemble};
 

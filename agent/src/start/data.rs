@@ -12,7 +12,7 @@ use crate::disk::directory::completeness::has_new_log_disk;
 use crate::disk::directory::identity::{DirectoryIdentity, load_epochs};
 use crate::disk::directory::layout::LOCK_PAUSE;
 use crate::disk::directory::paths::DataPaths;
-use crate::disk::directory::{aside, provenance};
+use crate::disk::directory::{provenance, set_aside};
 use crate::disk::recovery::load::{LoadSummary, load, without_data};
 use crate::disk::recovery::lost_files;
 use crate::disk::{DataDir, DiskError, DiskService, EXIT_REFUSED, LogPosition};
@@ -62,7 +62,8 @@ pub fn recover(
     let Some((recovered, position, loaded)) = verify(settings, &config, &mut dir, &mut stored)?
     else {
         drop(dir);
-        let directory = aside::set_aside(&settings.data_dir, log_dir, wall_ms)?.unwrap_or_default();
+        let directory =
+            set_aside::set_aside(&settings.data_dir, log_dir, wall_ms)?.unwrap_or_default();
         log::info!(
             "start: standalone_without_znodes folder={} (it joins as an empty member)",
             directory.display()

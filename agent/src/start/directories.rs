@@ -7,7 +7,7 @@ use std::path::Path;
 use nix::unistd::{AccessFlags, Uid, User, eaccess, geteuid};
 
 use super::ServerError;
-use crate::disk::directory::extent::LogExtent;
+use crate::disk::directory::log_extent::LogExtent;
 use crate::disk::directory::paths::{AGENT_DIR, ZOOKEEPER_DIR};
 use crate::settings::ServerSettings;
 

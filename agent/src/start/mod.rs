@@ -17,7 +17,7 @@ use log::LevelFilter;
 use mio::{Poll, Waker};
 
 use crate::admin::{self, ServerInfo};
-use crate::dynamic::DynamicFiles;
+use crate::dynamic_config::DynamicFiles;
 use crate::handover::InheritedConnections;
 use crate::log_events::{SERVING, STOPPED};
 use crate::metrics::meters::LoopMeters;

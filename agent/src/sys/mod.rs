@@ -3,7 +3,7 @@
 //! This is the only module in the crate that uses `unsafe`. The wrappers contain no server logic.
 
 pub mod file;
-pub mod map;
+pub mod mmap;
 pub mod clock;
 pub mod date;
 pub mod limits;

@@ -13,7 +13,7 @@ use zk_wire::tool_output::NO_EFFECT;
 use crate::servers::{ServerLine, ServerList};
 use crate::source::SettingsSource;
 use crate::values::{ErrorScope, SettingError, SettingValues};
-use crate::{hosts, names, stores};
+use crate::{hosts, names, tls_stores};
 
 /// The client port of a server that is started without a configuration file.
 pub const DEFAULT_PORT: u16 = 2181;
@@ -165,7 +165,8 @@ fn missing_port_error(values: &SettingValues, list: &ServerList) -> SettingError
 /// With `clientPort=0` this is an error, since the operator must have intended a TLS-only server.
 fn check_stores(values: &SettingValues, plain_port: u16) -> Result<(), SettingError> {
     for (key, _) in values.with_prefix("ssl.") {
-        if key.starts_with("ssl.quorum.") || (plain_port != 0 && stores::admin_uses_tls(values)) {
+        if key.starts_with("ssl.quorum.") || (plain_port != 0 && tls_stores::admin_uses_tls(values))
+        {
             continue;
         }
         if plain_port == 0 {

@@ -18,7 +18,7 @@ pub mod shared_options;
 pub mod servers;
 pub mod own_id;
 pub mod membership;
-pub mod stores;
+pub mod tls_stores;
 pub mod client;
 mod server_config;
 pub mod zookeeper;

@@ -7,8 +7,8 @@ use zk_agent::admin::http::HttpRequest;
 use zk_agent::admin::http::body::RequestBody;
 use zk_agent::history::HistoryMoment;
 use zk_agent::net::clients::framing::{ClientInput, FrameDecoder};
-use zk_agent::net::peers::exchange::{self, ExchangeAction, PeerSaslExchange, SaslPacket};
 use zk_agent::net::peers::hosts::MemberHosts;
+use zk_agent::net::peers::sasl_exchange::{self, ExchangeAction, PeerSaslExchange, SaslPacket};
 use zk_agent::settings::properties::parse_properties;
 use zk_agent::settings::quorum_sasl::{OutgoingCredentials, QuorumCredentials, QuorumSaslVerifier};
 use zk_agent::settings::{SettingsSource, load};
@@ -88,7 +88,7 @@ pub fn peer_sasl(bytes: &[u8]) {
     let logins =
         QuorumCredentials { outgoing, incoming: QuorumSaslVerifier::DigestMd5(Arc::new(users)) };
     for port in [PeerPort::Election, PeerPort::Quorum] {
-        let Ok(Some(length)) = exchange::initial_message_length(bytes, port) else { continue };
+        let Ok(Some(length)) = sasl_exchange::initial_message_length(bytes, port) else { continue };
 
         let mut input = bytes[length..].to_vec();
         let mut party = PeerSaslExchange::accepting(&logins)
@@ -97,7 +97,7 @@ pub fn peer_sasl(bytes: &[u8]) {
             match party.on_packet(&packet, &MemberHosts::default()) {
                 ExchangeAction::Send(_) => {}
                 ExchangeAction::Refuse(last, _) => {
-                    assert_eq!(last, exchange::refusal_packet());
+                    assert_eq!(last, sasl_exchange::refusal_packet());
                     break;
                 }
                 ExchangeAction::Accept(_) => panic!("the peer authenticated without the password"),

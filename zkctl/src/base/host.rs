@@ -14,8 +14,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use zk_config::own_id::own_addresses;
 
-pub use crate::base::durable::parent;
-use crate::base::durable::{FileAccess, IfExists, create_dirs, write_file};
+pub use crate::base::durable_file::parent;
+use crate::base::durable_file::{FileAccess, IfExists, create_dirs, write_file};
 use crate::base::failure::{CommandFailure, Result, exit};
 
 /// The system user that the packaged systemd units run as.

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use zk_wire::Stat;
 
-use crate::base::durable::{FileAccess, IfExists, write_file};
+use crate::base::durable_file::{FileAccess, IfExists, write_file};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::file_failure;
 use crate::base::interrupt;

@@ -6,7 +6,7 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use crate::base::durable::{self, FileAccess, IfExists, PendingFile};
+use crate::base::durable_file::{self, FileAccess, IfExists, PendingFile};
 use crate::base::error_messages::RESERVED_ROOT;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::interrupt;
@@ -105,7 +105,7 @@ pub fn finish_stdout(printer: &mut OutputPrinter<'_>) -> Result<()> {
     printer.flush()?;
     let file = File::from(std::io::stdout().as_fd().try_clone_to_owned()?);
     warn_if_world_readable(&file, "the output file");
-    Ok(durable::sync(&file)?)
+    Ok(durable_file::sync(&file)?)
 }
 
 fn warn_if_world_readable(file: &File, name: &str) {

@@ -16,7 +16,7 @@ use crate::output::printer::print_notice;
 use crate::output::progress::ProgressIndicator;
 use crate::session::context::{CommandContext, join};
 use crate::tree::copy::{CopyOptions, print_summary};
-use crate::tree::counters::SequenceCounters;
+use crate::tree::sequence_counters::SequenceCounters;
 use crate::tree::subtree::{ZnodeRecord, check_acl, from_json};
 use crate::tree::znode::create_parents;
 

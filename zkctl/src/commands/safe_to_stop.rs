@@ -315,7 +315,7 @@ fn evaluate(
         return Ok((verdict, is_safe));
     };
 
-    let prober = crate::ensemble::states::member_prober(ctx, Some(&local))?;
+    let prober = crate::ensemble::member_states::member_prober(ctx, Some(&local))?;
     let (_, report) = local;
     let verdict = verdict_from_report(&prober, &report, args.id.unwrap_or(report.id));
     let are_reached =

@@ -20,8 +20,8 @@ use crate::output::progress::ProgressIndicator;
 use crate::output::style::format_thousands;
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
-use crate::tree::counters::{SequenceCounters, counter_of};
 use crate::tree::interim_acl::{AWAITS_CHILDREN, AWAITS_DATA, is_interim};
+use crate::tree::sequence_counters::{SequenceCounters, counter_of};
 use crate::tree::subtree::{ZnodeRecord, from_json};
 use crate::tree::writer::{OnExistingZnode, SubtreeWriter, WriteSummary};
 

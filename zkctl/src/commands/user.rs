@@ -14,7 +14,7 @@ use zk_config::names::SASL_USERS;
 use zk_secure::sasl::digest::user_lines;
 use zk_wire::properties::PropertiesDocument;
 
-use crate::base::durable::{FileAccess, IfExists, write_file};
+use crate::base::durable_file::{FileAccess, IfExists, write_file};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, file_failure};
 use crate::base::password::{PasswordArgs, parse_user_name};

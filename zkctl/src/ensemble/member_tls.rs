@@ -16,7 +16,7 @@ use crate::base::failure::Result;
 use crate::base::zoo_cfg;
 use crate::ensemble::admin::AdminClient;
 use crate::ensemble::servers::request_timeout;
-use crate::ensemble::stores;
+use crate::ensemble::tls_stores;
 use crate::output::printer::print_notice;
 use crate::session::client_session::{ConnectOptions, DEFAULT_SERVERS, addresses};
 use crate::session::context::CommandContext;
@@ -94,7 +94,7 @@ impl TlsRoute {
     ) -> Option<TlsRoute> {
         let tls = match &ctx.target.tls {
             Some(tls) => tls.clone(),
-            None => Tls { checks_names, ..stores::client_tls(config).ok()?? },
+            None => Tls { checks_names, ..tls_stores::client_tls(config).ok()?? },
         };
         let security = ClientSecurity::open(Some(&tls), ctx.target.sasl.as_ref()).ok()?;
         Some(TlsRoute {

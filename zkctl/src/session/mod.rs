@@ -7,5 +7,5 @@ pub mod connect_diagnosis;
 pub mod diagnosis;
 pub mod event_feed;
 pub mod client_session;
-mod copy_login;
+mod interim_login;
 pub mod context;

@@ -12,7 +12,7 @@ use crate::output::encoding::data_preview;
 use crate::output::progress::ProgressIndicator;
 use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::context::CommandContext;
-use crate::tree::counters::SequenceCounters;
+use crate::tree::sequence_counters::SequenceCounters;
 use crate::tree::subtree::{ZnodeRecord, absolute_path, check_acl, list, read, relative};
 use crate::tree::writer::{OnExistingZnode, SubtreeWriter, WriteSummary};
 

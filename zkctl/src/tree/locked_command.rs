@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use zkclient::calls;
 use zkclient::recipes::{Held, Holding, Leader};
 
+use crate::base::child_job::{ChildJob, GRACE_PERIOD};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
-use crate::base::job::{ChildJob, GRACE_PERIOD};
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
 

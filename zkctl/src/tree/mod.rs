@@ -4,7 +4,7 @@ pub mod walk;
 pub mod znode;
 pub mod create_mode;
 pub mod listing;
-pub mod counters;
+pub mod sequence_counters;
 pub mod subtree;
 pub mod interim_acl;
 pub mod writer;

@@ -14,8 +14,8 @@ use crate::output::acl_text;
 use crate::output::encoding::{data_from_json, put_data};
 use crate::session::client_session::ClientSession;
 use crate::session::context::child;
-use crate::tree::counters::counter_of;
 use crate::tree::create_mode::mode_from_json;
+use crate::tree::sequence_counters::counter_of;
 use crate::tree::walk;
 
 /// The number of znodes whose data and ACL requests are pipelined.

@@ -15,10 +15,10 @@ use zkclient::multi::{Outcome, Write};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::output::printer::print_notice;
 use crate::session::client_session::ClientSession;
-use crate::tree::counters::{self, SequenceCounters};
 use crate::tree::interim_acl::{
     self, AWAITS_CHILDREN, AWAITS_DATA, grants_everyone, is_interim, reveals_more,
 };
+use crate::tree::sequence_counters::{self, SequenceCounters};
 use crate::tree::subtree::ZnodeRecord;
 
 /// The maximum number of znodes to write in one transaction.
@@ -215,7 +215,7 @@ impl<'a> SubtreeWriter<'a> {
             );
         }
         let message = "versions that have overflowed cannot be restored, and start again at 0";
-        counters::warn_about_paths(std::mem::take(&mut self.overflowed), message, "");
+        sequence_counters::warn_about_paths(std::mem::take(&mut self.overflowed), message, "");
         self.summary.has_low_counter = self.counters.raise_low_counters(self.conn)?;
         Ok(())
     }

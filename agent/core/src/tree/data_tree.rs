@@ -10,10 +10,10 @@ use zk_wire::Zxid;
 use super::acl_table::AclTable;
 use super::arena::BlockArena;
 use super::compact_set::CompactSet;
-use super::cursor::SnapshotCursor;
 use super::index::PathIndex;
 use super::quota_table::QuotaTable;
 use super::slab::ZnodeSlab;
+use super::snapshot_cursor::SnapshotCursor;
 use super::znode::{NIL, NULL_DATA, ROOT, Znode};
 use crate::hash::hash;
 

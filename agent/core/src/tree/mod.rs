@@ -10,7 +10,7 @@ pub mod acl_table;
 pub mod znode;
 pub mod slab;
 pub mod digest;
-pub mod cursor;
+pub mod snapshot_cursor;
 pub mod quota_table;
 pub mod data_tree;
 pub mod siblings;
@@ -23,7 +23,7 @@ pub mod update;
 pub mod quota;
 pub mod apply;
 pub mod preallocation;
-pub mod assembly;
+pub mod snapshot_assembly;
 pub mod watch_table;
 
 pub use data_tree::DataTree;

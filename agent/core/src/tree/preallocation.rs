@@ -69,7 +69,7 @@ mod tests {
 
     use super::*;
     use crate::tree::acl_table::OPEN;
-    use crate::tree::assembly::SnapshotAssembler;
+    use crate::tree::snapshot_assembly::SnapshotAssembler;
 
     /// Goal: preallocation does not affect the loaded tree, and leaves no unused memory behind.
     #[test]

@@ -17,8 +17,8 @@
 
 use zk_wire::{StatPersisted, Writer, Zxid};
 
-use super::cursor::SLICE_SLOTS_MAX;
 use super::data_tree::DataTree;
+use super::snapshot_cursor::SLICE_SLOTS_MAX;
 use super::znode::Znode;
 
 pub(super) const FORMAT: i32 = 1;
@@ -142,7 +142,7 @@ fn encode(number: u32, node: &Znode, content: &[u8], out: &mut Vec<u8>) {
 mod tests {
     use super::*;
     use crate::tree::acl_table::OPEN;
-    use crate::tree::assembly::SnapshotAssembler;
+    use crate::tree::snapshot_assembly::SnapshotAssembler;
 
     fn tree_of(znodes: u32) -> DataTree {
         let mut tree = DataTree::fresh(1, false);

@@ -7,8 +7,8 @@
 use zk_wire::Writer;
 
 use super::acl_table::OPEN;
-use super::cursor::SLICE_SLOTS_MAX;
 use super::data_tree::DataTree;
+use super::snapshot_cursor::SLICE_SLOTS_MAX;
 use super::znode::{NIL, ROOT};
 
 /// The signature that ZooKeeper expects at the end of a database transfer.

@@ -404,7 +404,7 @@ fn connection_sets(core: &Replica, clients: &ClientTable, now: Now) -> Vec<(i64,
 mod tests {
     use super::*;
     use crate::admin::collect;
-    use crate::metrics::apache::complete_mntr;
+    use crate::metrics::zookeeper::complete_mntr;
     use crate::settings::{self, PortKind, SettingsSource};
     use zk_wire::wording::is_refusal;
     use zk_wire::{StatPersisted, Zxid};

@@ -22,8 +22,8 @@ use crate::admin::http::{HttpConnection, HttpRequest, HttpResponse};
 use crate::admin::queries::{QueryError, lock};
 use crate::admin::view::ServerView;
 use crate::json::{Json, object};
-use crate::metrics::apache;
 use crate::metrics::readings::{mean, mode_name};
+use crate::metrics::zookeeper;
 use crate::sys::file::dir_bytes;
 
 /// All commands in alphabetical order. Each entry has the primary name followed by its aliases.
@@ -270,7 +270,7 @@ fn monitor(shared: &AdminState) -> Result<Json, QueryError> {
     let metrics = shared.metrics()?.since_reset();
     let head = object! { "version": version(), "server_state": mode_name(&metrics.role) };
     let peer = Json::map(peer_state(&metrics.role).map(|state| ("peer_state", state)));
-    Ok(head.and(peer).and(apache::monitor(&metrics)))
+    Ok(head.and(peer).and(zookeeper::monitor(&metrics)))
 }
 
 fn buffer_sizes(SizeStats { last, min, max }: SizeStats) -> Json {

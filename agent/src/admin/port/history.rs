@@ -9,7 +9,7 @@ use super::access::AdminCaller;
 use super::shared::{AdminState, HandlerResult, ResourceReservation};
 use super::tree::{limit_param, path_param};
 use crate::admin::http::{HttpRequest, HttpResponse};
-use crate::disk::directory::extent::wait_until_logged;
+use crate::disk::directory::log_extent::wait_until_logged;
 use crate::history::list::{ChangeList, HistoryQuery};
 use crate::history::{HistoryError, HistoryMoment, HistorySearch};
 use crate::json::Json;

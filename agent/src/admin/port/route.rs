@@ -16,7 +16,7 @@ use crate::admin::queries::lock;
 use crate::json::{Json, object};
 use crate::metrics::exposition::PrometheusWriter;
 use crate::metrics::table::Metric;
-use crate::metrics::{apache, native};
+use crate::metrics::{native, zookeeper};
 use crate::service::logging;
 use crate::sys::clock;
 
@@ -228,7 +228,7 @@ fn metrics(shared: &AdminState, request: &HttpRequest) -> HandlerResult {
     let settings = &shared.settings;
     let mut window = lock(&shared.scrape_window);
     window.advance(&metrics.values, metrics.now_ms);
-    apache::write(&mut out, &metrics, &window, settings.naming, settings.jvm_names);
+    zookeeper::write(&mut out, &metrics, &window, settings.naming, settings.jvm_names);
     drop(window);
 
     native::write(&mut out, &metrics);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use zk_config::stored_data::{DirectoryRole, StoredData};
 
-use super::images::RequestedSettings;
+use super::image_variables::RequestedSettings;
 use super::secure::value;
 use super::variable_error;
 use super::volumes::{LAYOUTS, MountedVolumes, has_variable, variable_suffix};

@@ -9,8 +9,8 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::applied::AppliedSettings;
-use super::images::RequestedSettings;
+use super::applied_settings::AppliedSettings;
+use super::image_variables::RequestedSettings;
 use super::{EnvVariables, GENERATED_FILE, conf_dir, directories, preserved_variables};
 
 const SOCKET: &str = "health.sock";

@@ -7,8 +7,8 @@ use std::path::Path;
 
 use zk_config::names;
 
-use super::applied::AppliedSettings;
-use super::images::RequestedSettings;
+use super::applied_settings::AppliedSettings;
+use super::image_variables::RequestedSettings;
 use super::{
     EnvVariables, VariableSetting, membership_file, mounted_file, secure, servers,
     unknown_variables, variable_error,

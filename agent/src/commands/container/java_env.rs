@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::applied::AppliedSettings;
+use super::applied_settings::AppliedSettings;
 use super::mounted_file;
 use crate::settings::keys::{self, key_from_option};
 

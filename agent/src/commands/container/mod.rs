@@ -15,17 +15,17 @@ mod mounted_file;
 mod servers;
 mod secure;
 mod membership_file;
-mod images;
+mod image_variables;
 mod ownership;
 mod volumes;
 mod directories;
-mod applied;
+mod applied_settings;
 mod unknown_variables;
 mod ignored_variables;
 mod java_env;
 mod health;
 mod reexec;
-mod voters;
+mod await_membership;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -43,12 +43,12 @@ use crate::settings::files::strip_byte_order_mark;
 use crate::settings::keys;
 use crate::settings::load::load_bytes;
 use crate::settings::values::{SettingError, SettingOrigin};
-use applied::AppliedSettings;
+use applied_settings::AppliedSettings;
+pub use await_membership::await_membership;
 pub use health::execute_health_check;
-use images::RequestedSettings;
+use image_variables::RequestedSettings;
 pub use membership_file::{is_restart_requested, watch_membership_file};
 pub use reexec::{adjust_environment, execute_again};
-pub use voters::await_membership;
 
 /// Environment variable values, keyed by name.
 pub type EnvVariables = BTreeMap<String, String>;
@@ -232,7 +232,7 @@ pub fn prepare(variables: &EnvVariables, host: &ContainerHost) -> Result<Prepare
     let mounted = directory.join("zoo.cfg");
     let is_mounted = mounted_file::exists(&mounted)?;
     let mut prepared = if is_mounted {
-        let warnings = images::overridden_variable_warnings(variables, &mounted);
+        let warnings = image_variables::overridden_variable_warnings(variables, &mounted);
         PreparedConfig::new(mounted, warnings)
     } else {
         generate(variables, host, &[])?

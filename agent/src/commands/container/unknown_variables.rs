@@ -9,8 +9,8 @@ use std::path::Path;
 use zk_config::names;
 use zk_config::stored_data::{DirectoryRole, StoredData};
 
-use super::applied::AppliedSettings;
-use super::images::{RequestedSettings, normalize_name};
+use super::applied_settings::AppliedSettings;
+use super::image_variables::{RequestedSettings, normalize_name};
 use super::{secure, variable_error};
 use crate::settings::keys::{self, edit_distance};
 use crate::settings::unknown_keys::is_member_address;

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use zk_config::stored_data::{DirectoryRole, StoredData};
 
-use super::images::RequestedSettings;
-use crate::disk::directory::aside::log_dir_of;
+use super::image_variables::RequestedSettings;
+use crate::disk::directory::set_aside::log_dir_of;
 
 /// Each image's outermost mount point, data directory and log directory.
 pub const LAYOUTS: [[&str; 3]; 2] = [

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use zk_core::{Config, LoadedState};
 use zk_wire::Zxid;
 
-use super::state::{load_snapshot, write_state};
+use super::state_export::{load_snapshot, write_state};
 use super::stored_state::{self, BACKUP_PREFIX, StoredState, is_backup_name};
 use crate::disk::apache::export::ExportDirectory;
 use crate::disk::directory::identity::DirectoryIdentity;

@@ -8,13 +8,13 @@ use zk_core::Config;
 use zk_wire::Zxid;
 use zk_wire::tool_output::{EXPORTED_ZXID, VERIFIED_GOOD};
 
-use super::cut::cut;
-use super::dump::{DumpOptions, TxnFilter, dump};
+use super::dump_log::{DumpOptions, TxnFilter, dump};
 use super::json_lines::write_subtree;
-use super::state::{
+use super::state_export::{
     ExportSource, ExportSummary, SnapshotView, TtlPolicy, export, load_snapshot, print_state,
 };
 use super::stored_state;
+use super::truncate_log::cut;
 use super::txn_format::DataDisplay;
 use super::verify::{FileVerdict, verify};
 use crate::disk::directory::paths::DataPaths;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use zk_core::{Config, LoadedState, StoredEpochs};
 use zk_wire::Zxid;
 
-use super::state::{detect_compression, load_snapshot};
+use super::state_export::{detect_compression, load_snapshot};
 use crate::disk::apache::stream::open;
 use crate::disk::directory::completeness;
 use crate::disk::directory::identity::load_epochs;

@@ -11,8 +11,8 @@ use zk_core::tree::ZnodeKind;
 use zk_wire::{StatPersisted, Writer, Zxid};
 
 use super::backup_writer::{BackupOptions, write_backup};
-use super::cut::cut;
-use super::dump::{DumpOptions, dump};
+use super::dump_log::{DumpOptions, dump};
+use super::truncate_log::cut;
 use super::verify::{FileVerdict, verify};
 use crate::commands::args::{AgentCommand, parse};
 use crate::disk::apache::export::ApacheSnapshotWriter;

@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 use zk_wire::Zxid;
 use zk_wire::tool_output::HISTORY_END;
 
-use super::dump::ProgressFn;
+use super::dump_log::ProgressFn;
 use crate::disk::apache::import;
 use crate::disk::apache::log::{ApacheLogReader, NextRecord};
 use crate::disk::apache::snapshot::read_snapshot;
 use crate::disk::directory::completeness::{
     check_directories, check_end, lost_files_remedy, stored_zxid,
 };
-use crate::disk::directory::extent::WAS_CUT;
 use crate::disk::directory::identity::{DirectoryIdentity, load_epochs};
 use crate::disk::directory::layout::{list_segments, list_snapshots};
-use crate::disk::directory::past::list_past;
+use crate::disk::directory::log_extent::WAS_CUT;
+use crate::disk::directory::past_files::list_past;
 use crate::disk::directory::paths::{DataPaths, LOCK};
 use crate::disk::directory::provenance;
 use crate::disk::error::{DiskError, IoContext, Result};

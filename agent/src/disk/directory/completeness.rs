@@ -8,8 +8,8 @@ use std::path::Path;
 
 use zk_wire::Zxid;
 
-use super::extent::{EXTENT, GENERATION, LogExtent, WAS_CUT, generation_of, mount_depth};
 use super::identity::DirectoryIdentity;
+use super::log_extent::{EXTENT, GENERATION, LogExtent, WAS_CUT, generation_of, mount_depth};
 use super::paths::{DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, REWRITE, SNAPSHOT_PREFIX};
 use crate::disk::error::{DiskError, Result};
 use crate::disk::files::{exists, file_names};

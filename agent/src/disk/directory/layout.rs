@@ -23,14 +23,14 @@ use std::time::Duration;
 
 use zk_wire::Zxid;
 
-use super::aside;
 use super::completeness::{check_directories, has_new_log_disk};
-use super::extent::{LogExtent, WAS_CUT};
 use super::identity::DirectoryIdentity;
+use super::log_extent::{LogExtent, WAS_CUT};
 use super::paths::{
     DataPaths, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, lock, parse_file_number,
 };
 use super::provenance::PROVENANCE;
+use super::set_aside;
 use crate::disk::error::{DiskError, IoContext, Result};
 pub use crate::disk::files::temporary_path;
 use crate::disk::files::{TEMPORARY_PREFIX, exists, remove};
@@ -90,7 +90,7 @@ impl DataDir {
         check: impl Fn(&DataPaths) -> Result<()>,
     ) -> Result<DataDir> {
         let locks = paths.lock()?;
-        aside::finish(&paths)?;
+        set_aside::finish(&paths)?;
         check(&paths)?;
 
         let DataPaths { data, logs, .. } = &paths;

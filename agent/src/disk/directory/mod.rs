@@ -3,9 +3,9 @@
 pub mod paths;
 pub mod identity;
 pub mod provenance;
-pub mod extent;
+pub mod log_extent;
 pub mod completeness;
-pub mod aside;
+pub mod set_aside;
 pub mod layout;
-pub mod past;
-pub mod moving;
+pub mod past_files;
+pub mod relocation;

@@ -21,7 +21,7 @@ use super::report::LogReport;
 use super::segment::{ActiveSegment, SEGMENT_BYTES_MIN, SegmentHeader, SegmentInfo};
 pub use super::writer_thread::IDLE_MARK_DELAY;
 use super::writer_thread::{LogThread, SharedLogState, next_size};
-use crate::disk::directory::extent::ExtentRecorder;
+use crate::disk::directory::log_extent::ExtentRecorder;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{DiskError, IoContext, Result};
 use crate::worker::WakeFn;

@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use zk_wire::Zxid;
 
 use super::allocator::{DISK_FULL_RETRY, EmptySegment, SegmentAllocator};
-use super::busy::BusyTimer;
+use super::busy_timer::BusyTimer;
 use super::log_file::LogFile;
 use super::record::{self, RecordKind};
 use super::segment::{ActiveSegment, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SegmentHeader};
-use crate::disk::directory::extent::ExtentRecorder;
+use crate::disk::directory::log_extent::ExtentRecorder;
 use crate::disk::error::DiskError;
 use crate::log_events::{DISK_FULL, DISK_HAS_SPACE, FILES_REMOVED};
 use crate::sys::file::is_full;

@@ -6,9 +6,9 @@
 use zk_core::Config;
 use zk_wire::Zxid;
 
-use crate::disk::directory::extent::{EXTENT, LogExtent, generation_of};
 use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::layout::list_snapshots;
+use crate::disk::directory::log_extent::{EXTENT, LogExtent, generation_of};
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::directory::{completeness, provenance};
 use crate::disk::error::Result;

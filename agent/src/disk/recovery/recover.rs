@@ -16,20 +16,20 @@ use super::rewrite::{RewriteIntent, received_path};
 use crate::disk::apache::file_names::ApacheFiles;
 use crate::disk::apache::import::import;
 use crate::disk::directory::completeness::{check_end, stored_zxid};
-use crate::disk::directory::extent::LogExtent;
 use crate::disk::directory::identity::{DirectoryIdentity, check_epoch, load_epochs, save_epochs};
 use crate::disk::directory::layout::{
     DataDir, list_snapshots, list_spares, snapshot_path, spare_path,
 };
+use crate::disk::directory::log_extent::LogExtent;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::files::{exists, remove};
 use crate::disk::log::allocator::SegmentDir;
 use crate::disk::log::cursor::SegmentFile;
+use crate::disk::log::discarded_tail;
 use crate::disk::log::scan::{LogEnd, ScanOutcome, scan_through};
 use crate::disk::log::segment::RECORDS_START;
 use crate::disk::log::segment_set::{ListedSegment, LogGap, SegmentSet};
-use crate::disk::log::tail;
 use crate::disk::log::writer::LogPosition;
 use crate::disk::replay::ReplayTarget;
 use crate::disk::snapshots::read_ahead::replay_pieces;
@@ -114,7 +114,7 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn ReplayTarget) -> Result<Recov
         dir.save_imported(base)?;
     }
     if cut.is_some() {
-        tail::save(dir, last);
+        discarded_tail::save(dir, last);
         LogExtent::start_generation(dir.paths(), last, !segments.is_empty())?;
     }
     let mut log = prepare_log(dir, segments, &outcome, base, cut, &mut notes)?;

@@ -10,14 +10,14 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
 
-use crate::disk::directory::extent::LogExtent;
 use crate::disk::directory::identity::{
     MetadataFields, append_checksum, read_metadata_file, replace_file,
 };
 use crate::disk::directory::layout::{
     DataDir, list_segments, list_snapshots, list_spares, snapshot_path, spare_path,
 };
-use crate::disk::directory::past::{keep_as_past, list_past, remove_past};
+use crate::disk::directory::log_extent::LogExtent;
+use crate::disk::directory::past_files::{keep_as_past, list_past, remove_past};
 use crate::disk::directory::paths::{
     EPOCHS, IDENTITY, LOG_PREFIX, RECEIVED, REWRITE, SNAPSHOT_PREFIX, timestamped_name,
 };

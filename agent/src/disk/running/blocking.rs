@@ -13,7 +13,7 @@ use super::{BlockingTask, DiskReport, DiskService, LogState};
 use crate::disk::directory::provenance;
 use crate::disk::error::{DiskError, IoContext};
 use crate::disk::log::allocator::DISK_FULL_RETRY;
-use crate::disk::log::tail;
+use crate::disk::log::discarded_tail;
 use crate::disk::recovery::load::{load, without_data};
 use crate::disk::recovery::rewrite::{RewriteIntent, replace_and_set_aside, replace_data};
 
@@ -139,7 +139,7 @@ impl DiskService {
         } else {
             let committed = stored.map(|stored| stored.floor);
             if let Some(committed) = committed {
-                tail::save(&self.dir, committed);
+                discarded_tail::save(&self.dir, committed);
             }
             replace_data(&mut self.dir, zxid, committed)?
         };

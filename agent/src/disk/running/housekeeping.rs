@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use zk_core::Now;
 
-use crate::disk::directory::extent::{EXTENT, GENERATION};
+use crate::disk::directory::log_extent::{EXTENT, GENERATION};
 use crate::disk::directory::paths::{DataPaths, EPOCHS, IDENTITY, LOCK};
 use crate::disk::directory::provenance::{MEMBERS, PROVENANCE};
 use crate::disk::snapshots::purge::{FreeSpace, PurgeOutcome, RetentionPolicy};

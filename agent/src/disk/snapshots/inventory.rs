@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
 
-use super::bases::ReplayBase;
 use super::budget::DiskUsage;
+use super::replay_bases::ReplayBase;
 use super::snapshot::looks_complete;
 use crate::disk::directory::layout::{SPARE_PREFIX, list_segments, list_snapshots};
-use crate::disk::directory::past::{list_past, parse_name};
+use crate::disk::directory::past_files::{list_past, parse_name};
 use crate::disk::directory::paths::{
     DataPaths, LOG_PREFIX, RECEIVED, SNAPSHOT_PREFIX, parse_file_number,
 };

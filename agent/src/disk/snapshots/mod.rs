@@ -3,6 +3,6 @@
 pub mod snapshot;
 pub mod read_ahead;
 pub mod budget;
-mod bases;
+mod replay_bases;
 mod inventory;
 pub mod purge;

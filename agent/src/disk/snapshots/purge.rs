@@ -11,9 +11,9 @@ use std::path::Path;
 
 use zk_wire::Zxid;
 
-use super::bases::{self, ReplayBase};
 use super::budget::{DiskUsage, KEEP_MIN, SpaceBudget, SpaceMargin, VolumeSpace};
 use super::inventory::FileInventory;
+use super::replay_bases::{self, ReplayBase};
 use crate::disk::directory::layout::DataDir;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::Result;
@@ -233,7 +233,7 @@ impl RetentionPolicy {
         // On a small volume the bases are closer together, so that the history can shrink in steps.
         let bytes_max = self.history.bytes_max.min(budget.log_volume.size_bytes);
         let limits = HistoryLimits { bytes_max, ..self.history };
-        let mut wanted = bases::choose(&states, needed.time_ms, limits, now_ms);
+        let mut wanted = replay_bases::choose(&states, needed.time_ms, limits, now_ms);
         let history_count = wanted.len();
         wanted.extend(for_recovery);
         (wanted, history_count, history_count + surplus_count)
@@ -260,7 +260,8 @@ impl RetentionPolicy {
             // All segments of a base are released together. Keeping them as spares avoids
             // zero-filling new ones.
             let bytes_max = self.history.bytes_max;
-            wanted += (bytes_max - bases::bytes(history)).min(bytes_max / u64::from(bases::PARTS));
+            wanted += (bytes_max - replay_bases::bytes(history))
+                .min(bytes_max / u64::from(replay_bases::PARTS));
         }
         let one_spare = budget.segment_bytes().min(slack(SpaceMargin::Reserve));
         wanted.min(slack(SpaceMargin::Generous)).max(one_spare)

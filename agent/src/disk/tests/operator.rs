@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use zk_wire::Zxid;
 
 use crate::disk::apache::import_tests::{log_of, typed};
-use crate::disk::directory::extent::{EXTENT, GENERATION};
 use crate::disk::directory::layout::{list_segments, list_snapshots, snapshot_path};
-use crate::disk::directory::moving::move_data;
+use crate::disk::directory::log_extent::{EXTENT, GENERATION};
 use crate::disk::directory::paths::DataPaths;
+use crate::disk::directory::relocation::move_data;
 use crate::disk::files::file_names;
 use crate::disk::recover;
 use crate::disk::recovery::rewrite::{RewriteIntent, received_path, replace_data};

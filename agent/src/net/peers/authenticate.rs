@@ -9,11 +9,11 @@
 
 use zk_core::{EnsembleMembership, PeerId, PeerPort};
 
-use super::exchange::{
-    self, ExchangeAction, PeerSaslExchange, SaslPacket, could_start_packet, initial_message_length,
-};
 use super::hosts::MemberHosts;
 use super::link::{LinkAuthentication, LinkPhase, PeerLink};
+use super::sasl_exchange::{
+    self, ExchangeAction, PeerSaslExchange, SaslPacket, could_start_packet, initial_message_length,
+};
 use super::tls::unexpected_tls_reason;
 use super::{FIRST_BYTE_MS, PeerCertificate, PeerConnections, PeerEvent, token_of};
 use crate::log_events::SETTINGS_RELOADED;
@@ -368,7 +368,9 @@ impl PeerConnections {
         match SaslPacket::take(&mut auth.input) {
             Ok(Some(packet)) => Ok(SaslInput::Packet(packet)),
             Ok(None) => Ok(SaslInput::Incomplete),
-            Err(error) if link.accepted => Err((exchange::refusal_packet(), error.to_string())),
+            Err(error) if link.accepted => {
+                Err((sasl_exchange::refusal_packet(), error.to_string()))
+            }
             Err(error) => Err((Vec::new(), error.to_string())),
         }
     }

@@ -9,8 +9,8 @@ use mio::{Interest, Registry, Token};
 use nix::sys::socket::{setsockopt, sockopt};
 use zk_core::PeerPort;
 
-use crate::net::peers::exchange::PeerSaslExchange;
 use crate::net::peers::output::PeerOutput;
+use crate::net::peers::sasl_exchange::PeerSaslExchange;
 use crate::net::stream::{SocketReadiness, SocketStream};
 
 /// The lifecycle phase of a peer connection.

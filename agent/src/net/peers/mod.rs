@@ -6,7 +6,7 @@
 
 mod bind;
 pub mod hosts;
-pub mod exchange;
+pub mod sasl_exchange;
 mod output;
 mod link;
 mod unreachable;

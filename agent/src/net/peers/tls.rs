@@ -11,8 +11,8 @@ use std::net::SocketAddr;
 use zk_core::PeerId;
 use zk_secure::certificate;
 
-use super::exchange;
 use super::link::{LinkPhase, PeerCertificate, PeerLink};
+use super::sasl_exchange;
 use super::unreachable::DialFailure;
 use super::{PeerConnections, PeerEvent, token_of};
 use crate::net::certificates::{CertificateWatcher, ExpiredCertificate, LoadedCertificates};
@@ -64,7 +64,7 @@ pub(super) fn unexpected_protocol_reason(
     if let Some(reason) = unexpected_tls_reason(&link.stream, first_bytes) {
         return Some(reason);
     }
-    exchange::contains_packet(first_bytes, link.port).then_some(
+    sasl_exchange::contains_packet(first_bytes, link.port).then_some(
         "the peer uses SASL, which is disabled on this server; set quorum.auth.enableSasl=true \
          here",
     )

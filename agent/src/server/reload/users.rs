@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::server::sasl::SaslAuthenticator;
 use crate::settings::effective::EffectiveSettings;
 use crate::settings::keys::ServerComponent;
-use crate::settings::stores::{FileStamp, stamp};
+use crate::settings::tls_stores::{FileStamp, stamp};
 use crate::settings::{self, SaslSettings, ServerSettings, SettingsSource};
 use crate::worker::{ThreadPool, WakeFn};
 

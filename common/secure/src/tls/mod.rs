@@ -17,7 +17,7 @@ mod verify;
 mod engine;
 mod stream;
 mod endpoint;
-mod trial;
+mod trial_handshake;
 
 pub use endpoint::{TlsClient, TlsConfigError, TlsServer};
 pub use error::Error;
@@ -27,4 +27,4 @@ pub use settings::{
 };
 pub use stats::TlsStats;
 pub use stream::TlsStream;
-pub use trial::trial;
+pub use trial_handshake::trial;

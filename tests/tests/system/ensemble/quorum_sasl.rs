@@ -1,7 +1,7 @@
 //! SASL between servers: it is introduced without downtime, with Apache's servers too, and
 //! strangers are refused.
 //!
-//! The answer to each packet is tested beside the code (`agent/src/net/peers/exchange.rs`).
+//! The answer to each packet is tested beside the code (`agent/src/net/peers/sasl_exchange.rs`).
 
 use std::io::Read;
 use std::net::TcpStream;

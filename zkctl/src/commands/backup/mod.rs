@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 use zk_wire::status::is_not_serving;
 
 use super::backup::verifier::BackupVerifier;
-use crate::base::durable::{self, FileAccess, IfExists, PendingFile};
+use crate::base::durable_file::{self, FileAccess, IfExists, PendingFile};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::file_failure;
 use crate::base::interrupt;
@@ -92,7 +92,7 @@ fn download_from_any(
                 let file = saved.finish().map_err(file_error)?;
                 match pending {
                     Some(pending) => pending.commit().map_err(file_error)?,
-                    None => durable::sync(file.get_ref()).map_err(file_error)?,
+                    None => durable_file::sync(file.get_ref()).map_err(file_error)?,
                 }
                 return Ok(summary_fields(&client, &args.file, json!(zxid), bytes));
             }

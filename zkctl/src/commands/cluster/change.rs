@@ -16,7 +16,7 @@ use zk_wire::properties::PropertiesDocument;
 use zk_wire::tool_output::{aside_directory, certificate_refusal};
 
 use super::args::{START_COMMAND, STOP_COMMAND};
-use super::local::{HostServer, is_loopback, is_wildcard};
+use super::local_server::{HostServer, is_loopback, is_wildcard};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, file_failure};
 use crate::base::zoo_cfg;

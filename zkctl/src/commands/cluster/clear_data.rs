@@ -7,12 +7,12 @@ use super::args::{ClusterResetArgs, JoinArgs};
 use super::change::{
     DataAction, LOOPBACK, ServerChange, confirm, print_progress, with_active_membership,
 };
-use super::local::HostServer;
+use super::local_server::HostServer;
 use super::peers::share_a_member;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::member_probe::serving;
+use crate::ensemble::member_states::states;
 use crate::ensemble::servers::configuration;
-use crate::ensemble::states::states;
 use crate::output::printer::print_notice;
 use crate::session::client_session::DEFAULT_SERVERS;
 use crate::session::context::CommandContext;

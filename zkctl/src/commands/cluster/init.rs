@@ -10,7 +10,7 @@ use zk_wire::status::MemberStatus;
 
 use super::args::ClusterInitArgs;
 use super::change::{DataAction, RECONFIG_ENABLED, ServerChange, print_progress};
-use super::local::{HostServer, StoredDataSummary};
+use super::local_server::{HostServer, StoredDataSummary};
 use super::peers::{self, RECOVERY_EPOCH_INCREASE, RunningPeer, is_just_recovered};
 use super::security_check::check_against_peers;
 use crate::base::failure::{CommandFailure, Result, exit};

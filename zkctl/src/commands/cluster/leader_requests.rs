@@ -11,7 +11,7 @@ use zk_wire::request::ReconfigRequest;
 
 use super::args::{AdmitArgs, MoveLeaderArgs, RELOAD_COMMAND, RemoveMemberArgs, SaveListArgs};
 use super::change::print_progress;
-use super::local::wait_timeout;
+use super::local_server::wait_timeout;
 use super::peers::find_member_id;
 use super::save_membership::{SAVE_LIST_HINT, save_list};
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -19,8 +19,8 @@ use crate::base::zoo_cfg;
 use crate::ensemble::admin::{AdminClient, EnsembleReport, local_report};
 use crate::ensemble::demo_server;
 use crate::ensemble::member_probe::{ObservedMember, serving};
+use crate::ensemble::member_states::{member_prober, standalone_failure, states};
 use crate::ensemble::servers::configuration;
-use crate::ensemble::states::{member_prober, standalone_failure, states};
 use crate::session::context::CommandContext;
 
 const AS_ROOT: &str = "run this as root on a member's host, without -s";

@@ -6,7 +6,7 @@
 
 mod args;
 mod status;
-mod local;
+mod local_server;
 mod change;
 mod peers;
 mod security_check;

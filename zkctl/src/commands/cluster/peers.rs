@@ -5,7 +5,7 @@ use zk_wire::ensemble::{Ensemble, MemberSpec};
 use zk_wire::status::MemberStatus;
 
 use super::change::print_progress;
-use super::local::HostServer;
+use super::local_server::HostServer;
 use crate::base::failure::Result;
 use crate::ensemble::client_addresses::join_host_port;
 use crate::ensemble::member_probe::{ServingState, in_parallel};

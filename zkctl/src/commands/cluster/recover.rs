@@ -12,7 +12,7 @@ use zk_wire::ensemble::Ensemble;
 
 use super::args::RecoverArgs;
 use super::change::{DataAction, RECONFIG_ENABLED, ServerChange, confirm, print_progress};
-use super::local::{HostServer, StoredDataSummary};
+use super::local_server::{HostServer, StoredDataSummary};
 use super::peers::{self, RECOVERY_EPOCH_INCREASE, RunningPeer};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::file_failure;

@@ -2,7 +2,7 @@
 
 use super::args::{DEFAULT_DATA_DIR, LocalServerArgs, SaveListArgs};
 use super::change::{DataAction, ServerChange, print_progress, run_shell, with_active_membership};
-use super::local::HostServer;
+use super::local_server::HostServer;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 use crate::ensemble::admin::EnsembleReport;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use zk_wire::Code;
 use zk_wire::status::MemberStatus;
 
-use super::local::HostServer;
+use super::local_server::HostServer;
 use super::peers::{RunningPeer, is_just_recovered};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::member_probe::ObservedMember;

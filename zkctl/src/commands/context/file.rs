@@ -11,7 +11,7 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use crate::base::durable::{FileAccess, IfExists, create_dirs, parent, write_file};
+use crate::base::durable_file::{FileAccess, IfExists, create_dirs, parent, write_file};
 use crate::base::duration;
 use crate::base::failure::{CommandFailure, Result};
 use crate::base::host::file_failure;

@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::debug::collect::{DiagnosticsKind, PortDiagnostics, ReportedMode, collect};
-use crate::base::durable::{FileAccess, IfExists, write_file};
+use crate::base::durable_file::{FileAccess, IfExists, write_file};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::admin::client::AdminClient;
 use crate::ensemble::member_tls::{TlsRoute, with_route};

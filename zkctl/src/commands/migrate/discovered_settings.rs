@@ -14,7 +14,7 @@ use zk_wire::ensemble::Ensemble;
 use zk_wire::properties::PropertiesDocument;
 
 use super::newest_data::ServerProgram;
-use super::scripts::ScriptEnvironment;
+use super::start_scripts::ScriptEnvironment;
 use crate::base::zoo_cfg;
 use crate::ensemble::client_addresses::join_host_port;
 

@@ -8,7 +8,7 @@ use zk_config::names::SASL_USERS;
 use zk_secure::sasl::jaas::SaslMechanism;
 
 use super::discovered_settings::{DiscoveredSettings, JAAS_FILE};
-use super::files::read_jaas;
+use super::file_access::read_jaas;
 use super::newest_data::ServerProgram;
 
 const WARNING: &str = "ZooKeeper 3.9.6 and later reject SASL passwords (DIGEST-MD5) in FIPS mode, \

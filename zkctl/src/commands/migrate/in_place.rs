@@ -22,7 +22,7 @@ use super::newest_data::{MigrationDataDirs, ServerProgram};
 use super::plan::SettingDisposition;
 use super::process::{agent_options, split_arguments};
 use super::steps::{self, UndoStack, print_progress};
-use super::units::SystemdUnit;
+use super::systemd_units::SystemdUnit;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 use crate::commands::safe_to_stop;

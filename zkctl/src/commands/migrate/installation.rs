@@ -12,15 +12,15 @@ use zk_wire::status::{ServerMode, ServerStatus};
 
 use super::access_check::{AccessBaseline, AnonymousAccess};
 use super::discovered_settings::DiscoveredSettings;
-use super::files;
+use super::file_access;
 use super::newest_data::ServerProgram;
 use super::plan::{
     self, ConfigCheckResult, DestinationPaths, MigrationPlan, PlanRow, SettingDisposition,
     parse_check_output,
 };
 use super::process::ServerProcess;
-use super::scripts::ScriptEnvironment;
-use super::units::SystemdUnit;
+use super::start_scripts::ScriptEnvironment;
+use super::systemd_units::SystemdUnit;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, file_failure};
 use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE};
@@ -302,7 +302,7 @@ impl ServerInstallation {
         let mut plan = plan::plan(&self.settings, destination, &mut |file| {
             self.check_config(agent, file, work_dir.path())
         })?;
-        files::check_super_user(&mut plan, &self.settings);
+        file_access::check_super_user(&mut plan, &self.settings);
 
         let (disposition, alternative) = if waived.certificates {
             (SettingDisposition::Changed, "")

@@ -10,13 +10,13 @@
 
 mod newest_data;
 mod process;
-mod scripts;
-mod units;
+mod start_scripts;
+mod systemd_units;
 mod discovered_settings;
 mod access_check;
 mod behavior_changes;
 mod plan;
-mod files;
+mod file_access;
 mod fips;
 mod installation;
 mod args;
@@ -82,7 +82,7 @@ fn build_plan(source: &ServerInstallation, args: &FromZookeeperArgs) -> Result<M
             .extend(lost.map(|key| PlanRow::new(&key, "", SettingDisposition::Unknown, reason)));
     }
     match ServerUser::find(&common.data_dir, common.start.is_none(), &source.data_dir) {
-        Some(server_user) => files::check(&mut plan, &source.settings, &server_user)?,
+        Some(server_user) => file_access::check(&mut plan, &source.settings, &server_user)?,
         None => {
             eprintln!("zkctl: run this command as root to check that zk-agent can read all files")
         }

@@ -382,7 +382,7 @@ pub fn parse_check_output(file: &Path, code: i32, out: &str, error: &str) -> Con
 mod tests {
     use super::*;
     use crate::commands::migrate::discovered_settings::tests::discovered;
-    use crate::commands::migrate::scripts::ScriptEnvironment;
+    use crate::commands::migrate::start_scripts::ScriptEnvironment;
 
     const CONFIG: &str = "# c\ntickTime=2000\ndataDir=/tmp/zookeeper\ndataLogDir=/log\n\
         clientPort=2181\nforceSync = no\nbogus=1\nsslQuorum=true\nclientPort=2199\n";

@@ -13,11 +13,11 @@ use super::access_check::{AccessBaseline, controls_access};
 use super::args::{BackToZookeeperArgs, CommonMigrateArgs, FromZookeeperArgs};
 use super::copy_check::compare_digests;
 use super::discovered_settings::{DiscoveredSettings, key_of_option};
-use super::files;
+use super::file_access;
 use super::installation::{ServerInstallation, ServingStatus};
 use super::newest_data::{MigrationDataDirs, ServerProgram};
 use super::plan::MigrationPlan;
-use crate::base::durable::sync_directory;
+use crate::base::durable_file::sync_directory;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, file_failure, find_agent, run_checked, wait_for, with_suffix};
 use crate::base::read_access::ServerUser;
@@ -374,7 +374,7 @@ fn stop_and_copy(
         host::write_like(&path, &members.bytes(), &path)?;
     }
     let server_user = ServerUser::find(data, common.start.is_none(), &source.data_dir);
-    files::write_settings(to, &plan.file, server_user.as_ref())?;
+    file_access::write_settings(to, &plan.file, server_user.as_ref())?;
     let conf = std::path::absolute(conf).map_err(|error| file_failure(conf, &error))?;
     host::write(&origin_file(to), &format!("{}\n", conf.display()))?;
     Ok(copied)

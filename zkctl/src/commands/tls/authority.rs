@@ -17,7 +17,7 @@ use zk_secure::certificate::{self, CertificateInfo};
 use zk_secure::store;
 
 use super::serials;
-use crate::base::durable::{FileAccess, IfExists, create_dirs, write_file};
+use crate::base::durable_file::{FileAccess, IfExists, create_dirs, write_file};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::output::printer::print_notice;
 

@@ -10,7 +10,7 @@ use zk_secure::tls::{TlsClient, TlsConfig};
 use super::probe::{self, CertificateCheck, with_expiry_check};
 use super::{check_config, crl, rejections};
 use crate::base::failure::{CommandFailure, Result, exit};
-use crate::ensemble::stores;
+use crate::ensemble::tls_stores;
 use crate::output::printer::print_notice;
 use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
@@ -134,7 +134,7 @@ fn remark_if_revoked(path: &Path, ca: &Path, leaf: &CertificateInfo) {
 }
 
 fn password(args: &TlsCheckArgs) -> Result<String> {
-    let password = args.password_file.as_deref().map(stores::password).transpose()?;
+    let password = args.password_file.as_deref().map(tls_stores::password).transpose()?;
     Ok(password.unwrap_or_default().trim_end().to_owned())
 }
 
@@ -147,7 +147,7 @@ fn settings(args: &TlsCheckArgs, key_store: Option<&Path>) -> Result<TlsConfig> 
         )
     };
     match &args.ca_password_file {
-        Some(file) => open(&stores::password(file)?),
+        Some(file) => open(&tls_stores::password(file)?),
         // Try the CA file without a password first, and then with the key store's password.
         None => open("").or_else(|_| open(&password)),
     }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use zk_config::stores::{MemberNameCheck, member_name_check};
+use zk_config::tls_stores::{MemberNameCheck, member_name_check};
 use zk_config::zookeeper::names_a_file;
 use zk_config::{ServerConfig, keys, paths};
 use zk_secure::certificate::{self, CertificateInfo, printable};
@@ -16,7 +16,7 @@ use super::steps::{QuorumTlsStep, TlsConfigState};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::read_access::ServerUser;
 use crate::base::{host, zoo_cfg};
-use crate::ensemble::stores;
+use crate::ensemble::tls_stores;
 use crate::output::printer::print_notice;
 
 const CLIENT_PREFIX: &str = "ssl.";
@@ -97,7 +97,7 @@ impl CheckedConfig {
     }
 
     fn store(&self, family: &str, name: &str) -> Result<Option<(PathBuf, String)>> {
-        stores::configured(&self.0, family, name)
+        tls_stores::configured(&self.0, family, name)
     }
 
     fn open(&self, family: &str) -> Result<TlsConfig> {

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use zk_secure::certificate::CertificateInfo;
 
-use crate::base::durable::{FileAccess, IfExists, write_file};
+use crate::base::durable_file::{FileAccess, IfExists, write_file};
 
 /// A certificate's serial number, as the content of its DER integer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -17,11 +17,11 @@ mod listings;
 mod watches;
 mod write;
 mod commit;
-mod local;
+mod local_sessions;
 mod throttle;
 mod lease;
-mod delay;
-mod stalls;
+mod delayed_output;
+mod server_stall;
 mod hold;
 mod handover;
 
@@ -73,8 +73,8 @@ pub struct ClientManager {
     /// The current hold. It exists only while the service is off.
     hold: Option<Box<hold::ClientHold>>,
     lease: lease::ServerLease,
-    delayed: delay::DelayedConnections,
-    stall: stalls::StallDetector,
+    delayed: delayed_output::DelayedConnections,
+    stall: server_stall::StallDetector,
     conns: ConnTable,
     watches: WatchTable,
     /// The local sessions. There are none while the service is off.
@@ -100,8 +100,8 @@ impl ClientManager {
             service: if config.ensemble.is_none() { ServiceMode::Full } else { OFF },
             hold: None,
             lease: lease::ServerLease::new(false, now.mono_ms),
-            delayed: delay::DelayedConnections::default(),
-            stall: stalls::StallDetector::default(),
+            delayed: delayed_output::DelayedConnections::default(),
+            stall: server_stall::StallDetector::default(),
             conns: ConnTable::default(),
             watches: WatchTable::new(config.seed.rotate_left(32)),
             locals: LocalSessionTable::new(config.tick_ms, now),

@@ -13,7 +13,7 @@ mod membership;
 mod provenance;
 pub mod peers;
 mod context;
-mod copies;
+mod cloned_servers;
 mod leader;
 mod learner;
 mod role;

@@ -8,7 +8,7 @@ mod sequencer;
 mod authors;
 mod write;
 mod session_close;
-mod ahead;
+mod apply_ahead;
 mod apply;
 mod snapshots;
 mod reaper;
@@ -61,7 +61,7 @@ pub struct CommitPipeline {
     durable: Zxid,
     /// The newest zxid on the disks of a quorum. It decreases only if the state is replaced.
     committed: Zxid,
-    ahead: ahead::AheadOfDisk,
+    ahead: apply_ahead::AheadOfDisk,
     /// Whether there is disk space for the log. Without it, this server creates no transactions.
     disk_has_room: bool,
     /// Tree digests recorded at regular intervals, oldest first.
@@ -113,7 +113,7 @@ impl CommitPipeline {
             logged: last,
             durable: last,
             committed: last,
-            ahead: ahead::AheadOfDisk::default(),
+            ahead: apply_ahead::AheadOfDisk::default(),
             disk_has_room: true,
             digests: VecDeque::new(),
             mismatch_logged: false,

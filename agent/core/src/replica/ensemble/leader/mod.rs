@@ -18,7 +18,7 @@ mod reconfig;
 mod commands;
 mod digests;
 mod requests;
-mod resumes;
+mod session_resumption;
 mod rollover;
 mod upstream;
 
@@ -76,7 +76,7 @@ pub struct Leader {
     rollover: Option<rollover::EpochRollover>,
     empty_disks: lineage::EmptyDiskTracker,
     repairs: digests::RepairPacing,
-    resumes: resumes::ResumeTracker,
+    resumes: session_resumption::ResumeTracker,
 }
 
 /// The leader's state for one connected follower or observer.
@@ -110,7 +110,7 @@ pub struct LearnerHandler {
     ensemble_id: admission::EnsembleIdState,
     file: commands::ReportedFile,
     digest: digests::DigestCheck,
-    resumes: resumes::ResumeState,
+    resumes: session_resumption::ResumeState,
 }
 
 impl LearnerHandler {
@@ -134,7 +134,7 @@ impl LearnerHandler {
             ensemble_id: admission::EnsembleIdState::new(None),
             file: commands::ReportedFile::default(),
             digest: digests::DigestCheck::default(),
-            resumes: resumes::ResumeState::default(),
+            resumes: session_resumption::ResumeState::default(),
         }
     }
 }
@@ -179,7 +179,7 @@ impl Leader {
             rollover: None,
             empty_disks: lineage::EmptyDiskTracker::default(),
             repairs: digests::RepairPacing::new(now_ms),
-            resumes: resumes::ResumeTracker::new(replica.cx.config.hold_ms > 0, now_ms),
+            resumes: session_resumption::ResumeTracker::new(replica.cx.config.hold_ms > 0, now_ms),
         }
     }
 

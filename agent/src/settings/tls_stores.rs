@@ -10,8 +10,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use zk_config::password::PasswordFile;
-use zk_config::stores::{StoreFile, StorePassword, store};
-pub(super) use zk_config::stores::{admin_uses_tls, is_off};
+use zk_config::tls_stores::{StoreFile, StorePassword, store};
+pub(super) use zk_config::tls_stores::{admin_uses_tls, is_off};
 use zk_secure::certificate::{self, CertificateInfo};
 use zk_secure::store::{self, LoadedStore, StoreError};
 use zk_secure::tls::{

@@ -9,7 +9,7 @@ use crate::base::zoo_cfg;
 use crate::ensemble::admin::{AdminClient, EnsembleReport};
 use crate::ensemble::client_addresses::{join_host_port, plaintext_address};
 use crate::ensemble::member_probe::{MemberProber, ObservedMember, ServerFault, ServingState};
-use crate::ensemble::stores;
+use crate::ensemble::tls_stores;
 use crate::session::client_session::DEFAULT_SERVERS;
 use crate::session::context::CommandContext;
 
@@ -85,7 +85,7 @@ pub fn member_prober(
         let port = endpoints.tls_only()?.port.to_string();
         let host = &report.membership.as_ref()?.servers.values().next()?.addresses[0].host;
         let prober =
-            MemberProber::new(ctx).ok()?.with_tls(stores::client_tls(&config).ok()??).ok()?;
+            MemberProber::new(ctx).ok()?.with_tls(tls_stores::client_tls(&config).ok()??).ok()?;
         Some(prober.with_candidates(&[join_host_port(host, &port)]))
     };
     match as_member() {

@@ -15,14 +15,14 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::aside;
 use super::completeness::{MOVING, check_directories};
-use super::extent::{EXTENT, GENERATION, LogExtent, WAS_CUT};
 use super::identity::{DirectoryIdentity, replace_file};
 use super::layout::{SPARE_PREFIX, list_segments, list_snapshots, remove_temporaries};
+use super::log_extent::{EXTENT, GENERATION, LogExtent, WAS_CUT};
 use super::paths::{
     DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, is_same_dir, lock,
 };
+use super::set_aside;
 use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::files::{
     TEMPORARY_PREFIX, copy, copy_owner, exists, file_names, make_dir, move_all, remove,
@@ -223,7 +223,7 @@ fn find_source(
     let log_is_in_place = list_segments(&data)?.is_empty() && !exists(&data.join(EXTENT))?;
     let fallback = log_is_in_place.then_some(new.log_dir.as_path());
     let old = DataPaths::new(data_dir, log_dir.or(recorded.as_deref()).or(fallback));
-    if aside::is_unfinished(&old)? {
+    if set_aside::is_unfinished(&old)? {
         return refuse(
             format!("a command that sets aside the data in {} was interrupted", data_dir.display()),
             "repeat that command first",
@@ -323,7 +323,7 @@ fn has_any_prefix(name: &str, prefixes: &[&str]) -> bool {
 }
 
 fn is_log_file(name: &str) -> bool {
-    let name = super::past::parse_name(name).map_or(name, |(_, former)| former);
+    let name = super::past_files::parse_name(name).map_or(name, |(_, former)| former);
     has_any_prefix(name, &[LOG_PREFIX, SPARE_PREFIX, "cut-log-", "tail-", GENERATION, WAS_CUT])
 }
 

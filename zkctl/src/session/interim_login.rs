@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use sha1::{Digest, Sha1};
 
-use crate::base::durable::{FileAccess, IfExists, create_dirs, write_file};
+use crate::base::durable_file::{FileAccess, IfExists, create_dirs, write_file};
 use crate::base::failure::{Result, exit};
 use crate::session::client_session::{ClientSession, ConnectOptions};
 

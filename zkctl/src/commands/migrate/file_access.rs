@@ -10,7 +10,7 @@ use zk_wire::properties::{PropertiesDocument, is_secret};
 
 use super::discovered_settings::{DiscoveredSettings, JAAS_FILE, names_a_file, path_of};
 use super::plan::{MigrationPlan, PlanRow, SettingDisposition};
-use crate::base::durable::{FileAccess, IfExists, write_file};
+use crate::base::durable_file::{FileAccess, IfExists, write_file};
 use crate::base::failure::Result;
 use crate::base::host;
 use crate::base::read_access::ServerUser;

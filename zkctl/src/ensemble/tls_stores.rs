@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use zk_config::ServerConfig;
 use zk_config::password::{PasswordExtent, PasswordFile};
-use zk_config::stores::{self, StoreFile, StorePassword};
+use zk_config::tls_stores::{self, StoreFile, StorePassword};
 use zk_secure::store;
 use zkclient::Tls;
 
@@ -31,7 +31,8 @@ pub fn configured(
     family: &str,
     name: &str,
 ) -> Result<Option<(PathBuf, String)>> {
-    let Some(StoreFile { path, password }) = stores::store(config.values(), family, name) else {
+    let Some(StoreFile { path, password }) = tls_stores::store(config.values(), family, name)
+    else {
         return Ok(None);
     };
     let opens = |password: &str| {

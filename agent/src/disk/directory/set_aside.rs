@@ -7,8 +7,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::extent::{LogExtent, generation_of};
 use super::identity::{MetadataFields, append_checksum, read_metadata_file, replace_file};
+use super::log_extent::{LogExtent, generation_of};
 use super::paths::{AGENT_DIR, DataPaths, LOCK, LOG_PREFIX, ZOOKEEPER_DIR, timestamped_name};
 use crate::disk::error::{IoContext, Result};
 use crate::disk::files::{exists, file_names, make_dir, move_all, remove};

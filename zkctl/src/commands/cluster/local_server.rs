@@ -9,7 +9,7 @@ use serde_json::Value;
 use zk_config::client::ClientEndpoints;
 pub use zk_config::hosts::is_wildcard;
 use zk_config::servers::ServerList;
-use zk_config::stores::{MemberNameCheck, member_name_check};
+use zk_config::tls_stores::{MemberNameCheck, member_name_check};
 use zk_config::{ServerConfig, membership, names};
 use zk_wire::Zxid;
 use zk_wire::ensemble::{Ensemble, HostPort};
@@ -24,7 +24,7 @@ use crate::ensemble::admin::{AdminClient, EnsembleReport};
 use crate::ensemble::client_addresses::join_host_port;
 use crate::ensemble::member_probe::{MemberProber, ServerFault, ServingState};
 use crate::ensemble::servers::request_timeout;
-use crate::ensemble::stores;
+use crate::ensemble::tls_stores;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::ask_plain;
 
@@ -165,7 +165,7 @@ impl<'a> HostServer<'a> {
         if !self.allows_plaintext() || ctx.target.tls.is_some() {
             port = self.secure_port().or(port);
             if ctx.target.tls.is_none()
-                && let Some(tls) = stores::client_tls(&self.config)?
+                && let Some(tls) = tls_stores::client_tls(&self.config)?
             {
                 prober = prober.with_tls(tls)?;
             }
