@@ -55,7 +55,7 @@ impl From<DiskError> for DynamicFileError {
 
 /// A writer for the dynamic configuration files, which are stored next to zoo.cfg.
 #[derive(Debug)]
-pub struct DynamicFiles {
+pub struct DynamicConfigWriter {
     file: PathBuf,
     my_id: i64,
     /// The version of the proposed membership in `zoo.cfg.dynamic.next`.
@@ -64,7 +64,7 @@ pub struct DynamicFiles {
     needs_backup: bool,
 }
 
-impl DynamicFiles {
+impl DynamicConfigWriter {
     /// Creates a writer for the configuration file `file`. `proposed` is the membership that was
     /// loaded from `zoo.cfg.dynamic.next`, if any.
     ///
@@ -74,7 +74,7 @@ impl DynamicFiles {
         file: &Path,
         my_id: i64,
         proposed: Option<&EnsembleMembership>,
-    ) -> io::Result<DynamicFiles> {
+    ) -> io::Result<DynamicConfigWriter> {
         let file = std::path::absolute(file)?;
         let probe = with_suffix(&file, ".dynamic.tmp");
         match fs::write(&probe, b"").and_then(|()| fs::remove_file(&probe)) {
@@ -83,7 +83,7 @@ impl DynamicFiles {
             _ => {}
         }
         let pending_version = proposed.map(|members| members.version);
-        Ok(DynamicFiles { file, my_id, pending_version, needs_backup: false })
+        Ok(DynamicConfigWriter { file, my_id, pending_version, needs_backup: false })
     }
 
     /// Backs up zoo.cfg before its server lines are removed. If the disk is full, the backup is
@@ -241,7 +241,7 @@ mod tests {
     #[test]
     fn a_start_makes_sense_of_every_subset_of_the_files() {
         let dir = DynamicDir::new(SETTINGS);
-        let mut files = DynamicFiles::new(&dir.file(), 1, None).unwrap();
+        let mut files = DynamicConfigWriter::new(&dir.file(), 1, None).unwrap();
         assert_eq!(dir.loaded_versions(), (0, None));
         files.propose(&members(0x1_0000_0000)).unwrap();
         // The active membership has no version yet, so the next leader will assign one again.
@@ -275,7 +275,7 @@ mod tests {
     #[test]
     fn only_what_the_dynamic_file_says_goes_from_the_settings() {
         let dir = DynamicDir::new(SETTINGS);
-        let mut files = DynamicFiles::new(&dir.file(), 1, None).unwrap();
+        let mut files = DynamicConfigWriter::new(&dir.file(), 1, None).unwrap();
         files.back_up().unwrap();
         let before = dir.read("").unwrap();
         files.activate(&members(0x1_0000_0000)).unwrap();
@@ -304,7 +304,7 @@ mod tests {
         let dir = DynamicDir::new(SETTINGS);
         let before = dir.read("").unwrap();
         let temporary = dir.0.path().join("tmp-zoo.cfg.bak");
-        let mut files = DynamicFiles::new(&dir.file(), 1, None).unwrap();
+        let mut files = DynamicConfigWriter::new(&dir.file(), 1, None).unwrap();
         std::os::unix::fs::symlink("/dev/full", &temporary).unwrap();
         files.back_up().unwrap();
         assert!(files.activate(&members(0x1_0000_0000)).is_err());
@@ -347,6 +347,6 @@ mod tests {
 
     #[test]
     fn a_place_where_nothing_can_be_written_is_told() {
-        assert!(DynamicFiles::new(Path::new("/proc/zoo.cfg"), 1, None).is_err());
+        assert!(DynamicConfigWriter::new(Path::new("/proc/zoo.cfg"), 1, None).is_err());
     }
 }

@@ -58,7 +58,7 @@ fn dispatch(command: AgentCommand) -> ExitCode {
             logging::print_message(&format!("cannot run zkctl: {error}"));
             ExitCode::FAILURE
         }
-        AgentCommand::AwaitList(leaving) => {
+        AgentCommand::AwaitMembership(leaving) => {
             let list = std::env::var("ZOO_SERVERS").unwrap_or_default();
             match container::await_membership(&list, leaving.as_deref(), logging::print_message) {
                 Ok(()) => ExitCode::SUCCESS,

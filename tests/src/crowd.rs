@@ -113,7 +113,7 @@ impl CrowdClient {
                     return;
                 }
             }
-            while let FrameStatus::Complete { length } = frame::peek(&self.input, 1 << 20) {
+            while let FrameStatus::Frame { length } = frame::peek(&self.input, 1 << 20) {
                 let frame: Vec<u8> = self.input.drain(..4 + length).skip(4).collect();
                 if let Err(error) = self.on_frame(&frame, stats) {
                     stats.errors.push(error);

@@ -147,7 +147,7 @@ impl ReplicaDriver {
             }
             DriverEvent::Tick(..) => Event::Tick,
             DriverEvent::DiskSpace(available) => Event::DiskSpace { available: *available },
-            DriverEvent::SnapshotWanted => Event::SnapshotWanted,
+            DriverEvent::SnapshotWanted => Event::SnapshotRequested,
             DriverEvent::SnapshotSlice(bytes_max) => Event::SnapshotSlice { bytes_max: *bytes_max },
             DriverEvent::SnapshotTaken(zxid) => Event::SnapshotTaken { zxid: *zxid },
             DriverEvent::SnapshotFailed => Event::SnapshotFailed,
@@ -164,7 +164,7 @@ impl ReplicaDriver {
                 Effect::Append { zxid, txn } => self.log.push((*zxid, bytes[txn.clone()].to_vec())),
                 Effect::Send { conn, frames } => {
                     let mut rest = &bytes[frames.clone()];
-                    while let FrameStatus::Complete { length } = frame::peek(rest, usize::MAX) {
+                    while let FrameStatus::Frame { length } = frame::peek(rest, usize::MAX) {
                         self.sent.push((*conn, rest[4..4 + length].to_vec()));
                         rest = &rest[4 + length..];
                     }
@@ -190,7 +190,7 @@ impl ReplicaDriver {
                     snapshot.pieces.push(bytes[piece.clone()].to_vec());
                     snapshot.complete = *last;
                 }
-                Effect::Log { .. } | Effect::Refused { .. } | Effect::Audit(_) => {}
+                Effect::Log { .. } | Effect::ClientRefused { .. } | Effect::Audit(_) => {}
                 other => panic!("unexpected effect from a standalone server: {other:?}"),
             }
         }

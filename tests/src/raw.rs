@@ -76,7 +76,7 @@ impl RawConnection {
         let deadline = Instant::now() + limit;
         loop {
             match frame::peek(&self.input, FRAME_MAX) {
-                FrameStatus::Complete { length } => {
+                FrameStatus::Frame { length } => {
                     let body = self.input[4..4 + length].to_vec();
                     self.input.drain(..4 + length);
                     return Ok(Some(body));
@@ -84,7 +84,7 @@ impl RawConnection {
                 FrameStatus::TooLong { length } => {
                     panic!("the server sent an oversized frame of {length} bytes")
                 }
-                FrameStatus::Incomplete { .. } => {}
+                FrameStatus::Wait { .. } => {}
             }
             if !self.fill(deadline)? {
                 return Ok(None);

@@ -9,7 +9,7 @@ use crate::provenance::{Provenance, StoredMembership};
 pub type PasswordDigest = fn(&[u8]) -> String;
 
 /// The default `jute.maxbuffer` of both ZooKeeper and zk-agent.
-pub const APACHE_REQUEST_BYTES_MAX: usize = 0xf_ffff;
+pub const ZOOKEEPER_REQUEST_BYTES_MAX: usize = 0xf_ffff;
 
 /// The settings of a replica.
 #[derive(Clone, Debug)]
@@ -150,7 +150,7 @@ impl Default for Config {
             tick_ms: 3000,
             session_timeout_min_ms: 6000,
             session_timeout_max_ms: 60_000,
-            request_bytes_max: APACHE_REQUEST_BYTES_MAX,
+            request_bytes_max: ZOOKEEPER_REQUEST_BYTES_MAX,
             outstanding_max: 1000,
             throttle_requests_max: 0,
             throttled_op_wait_ms: 0,
@@ -248,7 +248,7 @@ pub struct EnsembleConfig {
     /// A newer membership that was proposed before startup ([`crate::Effect::MembersProposed`]).
     pub proposed: Option<EnsembleMembership>,
     /// The membership that is stored with the data ([`crate::Effect::SaveList`]).
-    pub list: Option<StoredMembership>,
+    pub stored_membership: Option<StoredMembership>,
     /// The stored provenance of the data ([`crate::Effect::SaveProvenance`]).
     pub provenance: Provenance,
     /// The time limit for discovery and synchronization, in ticks (`initLimit`).
@@ -258,7 +258,7 @@ pub struct EnsembleConfig {
     /// How long to wait for a better vote once a quorum agrees. ZooKeeper waits 200 ms.
     pub settle_ms: i64,
     /// The ID of the ensemble that this server's data belongs to.
-    pub cluster: EnsembleId,
+    pub ensemble_id: EnsembleId,
     /// A nonzero random number chosen at startup, from which ensemble and branch IDs are derived.
     pub startup_nonce: u128,
     /// How this server votes while it has no data.

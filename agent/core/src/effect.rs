@@ -89,7 +89,7 @@ pub enum Effect {
     SaveEpochs { epochs: StoredEpochs },
     /// Store the ensemble ID durably, *before* any later effect. It becomes
     /// `EnsembleConfig::cluster` at the next startup.
-    SaveCluster {
+    SaveEnsembleId {
         /// The ID to store, which is never 0.
         cluster: EnsembleId,
     },
@@ -100,30 +100,30 @@ pub enum Effect {
         lazily: bool,
     },
     /// Store the membership durably, with the same ordering guarantee as `SaveProvenance`.
-    SaveList { list: Box<StoredMembership> },
+    SaveMembership { list: Box<StoredMembership> },
     /// When the next received database replaces the files, set them aside instead of deleting them.
-    SetAside,
+    SetDataAside,
     /// Report that a repair has finished.
-    Repaired,
+    RepairFinished,
     /// Durably remove all transactions and snapshots after `cut`, then reload the state. Nothing is
     /// removed if the state at `cut` cannot be rebuilt from the remaining files. The shell responds
     /// with `Event::Reloaded`.
-    Reload {
+    ReloadState {
         /// The last transaction to keep, or `None` to reload without truncating.
         cut: Option<Zxid>,
     },
     /// Store a proposed membership durably, *before* any later effect. It becomes
     /// `EnsembleConfig::proposed` at the next startup, unless it has taken effect by then.
-    MembersProposed { members: Box<EnsembleMembership> },
+    MembershipProposed { members: Box<EnsembleMembership> },
     /// Update this server's listening ports for a membership that has taken effect.
-    MembersInForce {
+    MembershipActivated {
         members: Box<EnsembleMembership>,
         /// Whether to store the membership as `EnsembleConfig::members` for the next startup. A
         /// server that has never been a member restarts with its configured membership instead.
         kept: bool,
     },
     /// Start or stop serving clients.
-    Serve { on: bool },
+    SetServing { on: bool },
     /// Write a log message.
     Log {
         level: LogLevel,
@@ -132,7 +132,7 @@ pub enum Effect {
     },
     /// Report a refused client or request. The shell logs it with the client's address, subject to
     /// a rate limit.
-    Refused {
+    ClientRefused {
         conn: ConnId,
         cause: RefusalCause,
         /// A description of the problem and how to fix it.

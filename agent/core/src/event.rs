@@ -63,19 +63,19 @@ pub enum Event<'a> {
     /// The log's disk has filled up or has free space again. Writes are rejected while it is full.
     DiskSpace { available: bool },
     /// The memory limit has changed.
-    TreeLimit {
+    TreeLimitChanged {
         /// The new `Config::tree_bytes_max`.
         bytes_max: u64,
     },
     /// The configuration has been reloaded.
-    SettingsRead {
+    SettingsReloaded {
         /// The new `Config::hold_ms`.
         hold_ms: i64,
         /// The new `Config::logs_authors`.
         logs_authors: bool,
     },
     /// The previous process has handed over its connections. This can only be the first event.
-    Adopted {
+    ConnectionsAdopted {
         /// The shared state from [`Replica::hand_over`](crate::Replica::hand_over).
         head: &'a [u8],
         /// The new ID of each connection, with its state from
@@ -92,12 +92,12 @@ pub enum Event<'a> {
     /// The running snapshot could not be written. The core aborts it and tries again later.
     SnapshotFailed,
     /// An operator or the shell has requested a snapshot. This is ignored if one is running.
-    SnapshotWanted,
+    SnapshotRequested,
     /// The newest snapshot has been deleted, so a new one is needed even if nothing has changed.
     SnapshotLost,
     /// An operator has sent a command for the leader. The result is available from
     /// [`Replica::answer`](crate::Replica::answer).
-    Order {
+    LeaderCommand {
         /// An ID for the command that is unique within this process.
         number: i64,
         order: &'a LeaderCommand,
@@ -108,7 +108,7 @@ pub enum Event<'a> {
         session: i64,
     },
     /// The membership has been reloaded from the configuration file.
-    FileRead { members: &'a EnsembleMembership },
+    MembershipReloaded { members: &'a EnsembleMembership },
     /// The server is about to stop and must not start new work. The shell keeps delivering events
     /// until [`Replica::is_idle`](crate::Replica::is_idle) returns true.
     Stopping,
@@ -148,7 +148,7 @@ pub enum Event<'a> {
     /// The accepted and current epochs have been written to disk.
     EpochsSaved { epochs: StoredEpochs },
     /// The log has been durably truncated and the state has been reloaded.
-    Reloaded {
+    StateReloaded {
         /// The loaded state. The core takes ownership of it and leaves `None`.
         recovered: &'a mut Option<Box<LoadedState>>,
     },

@@ -8,14 +8,14 @@ pub enum LeaderCommand {
     /// Report which servers are up to date, without changing anything.
     Status,
     /// Begin a reconfig.
-    Members {
+    ChangeMembership {
         /// The complete new membership.
         text: String,
         /// The expected version of the active membership, or -1 to accept any version.
         version: i64,
     },
     /// Transfer leadership to this voter.
-    Leader(Sid),
+    TransferLeadership(Sid),
 }
 
 /// The leader's response to a command: the up-to-date servers on success, or otherwise a message

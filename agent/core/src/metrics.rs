@@ -33,9 +33,9 @@ pub struct EventCounters {
     /// Session revalidation requests from learners.
     pub revalidations: u64,
     /// Learners that were synchronized by sending their missing transactions.
-    pub diffs: u64,
+    pub diff_syncs: u64,
     /// Learners that were synchronized by sending the whole database.
-    pub databases: u64,
+    pub snapshot_syncs: u64,
     /// Transactions after which the tree digest differed from the leader's.
     pub mismatches: u64,
     /// Authentication requests for the `ensemble` scheme that had a correct name.
@@ -53,7 +53,7 @@ pub struct EventCounters {
     /// Held connections that were closed.
     pub held_closed: u64,
     /// Writes from held connections that were resent to the next leader.
-    pub writes_sent_again: u64,
+    pub writes_resent: u64,
     /// The total size of all watch events.
     pub watch_bytes: u64,
     /// TTL znodes that were created.

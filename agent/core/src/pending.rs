@@ -23,7 +23,7 @@ const SMALL_BYTES_MAX: usize = 1024;
 
 /// A write request whose transaction has not been applied yet.
 #[derive(Clone, Debug)]
-pub struct PendingRequest {
+pub struct UnappliedWrite {
     /// The client to answer, if it is connected to this server.
     pub client: Option<ClientHandle>,
     /// The xid of the reply.
@@ -38,10 +38,10 @@ pub struct PendingRequest {
     pub refused: Option<Code>,
 }
 
-impl PendingRequest {
-    pub fn new(client: Option<ClientHandle>, header: RequestHeader, now: Now) -> PendingRequest {
+impl UnappliedWrite {
+    pub fn new(client: Option<ClientHandle>, header: RequestHeader, now: Now) -> UnappliedWrite {
         let RequestHeader { xid, op } = header;
-        PendingRequest { client, xid, op, arrived_ms: now.mono_ms, audited: None, refused: None }
+        UnappliedWrite { client, xid, op, arrived_ms: now.mono_ms, audited: None, refused: None }
     }
 }
 
@@ -50,7 +50,7 @@ impl PendingRequest {
 pub struct PendingTxn {
     pub zxid: Zxid,
     /// The request that produced the transaction.
-    pub request: PendingRequest,
+    pub request: UnappliedWrite,
     /// The transaction's location in the queue's byte buffer.
     pub bytes: Range<usize>,
 }
@@ -86,7 +86,7 @@ impl PendingQueue {
         self.entries.is_empty()
     }
 
-    pub fn push(&mut self, zxid: Zxid, request: PendingRequest, txn: &[u8]) {
+    pub fn push(&mut self, zxid: Zxid, request: UnappliedWrite, txn: &[u8]) {
         // Compact only when over half of the buffer is unused, so that the amortized cost is at
         // most one move per byte.
         if self.head > 64 << 10 && self.head * 2 > self.bytes.len() {
@@ -281,7 +281,7 @@ mod tests {
     fn queue(txns: impl IntoIterator<Item = (i64, Op)>) -> PendingQueue {
         let mut queue = PendingQueue::default();
         for (zxid, (session, op)) in (1..).zip(txns) {
-            let request = PendingRequest::new(None, RequestHeader { xid: 0, op }, Now::default());
+            let request = UnappliedWrite::new(None, RequestHeader { xid: 0, op }, Now::default());
             queue.push(Zxid(zxid), request, &session.to_be_bytes());
         }
         queue

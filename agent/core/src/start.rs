@@ -23,7 +23,7 @@ pub struct StoredMetadata {
     /// release.
     pub provenance: Option<Provenance>,
     /// The membership, or `None` if the server has never been a leader or a learner.
-    pub list: Option<StoredMembership>,
+    pub membership: Option<StoredMembership>,
 }
 
 /// The decision on how to continue starting the server.
@@ -58,7 +58,7 @@ impl StoredMetadata {
     /// Infers the provenance of a directory that has none. Data that has never been part of an
     /// ensemble is assumed to come from a standalone server.
     pub fn infer_provenance(&self, epochs: StoredEpochs) -> Provenance {
-        let is_standalone = epochs.current == 0 && self.list.is_none();
+        let is_standalone = epochs.current == 0 && self.membership.is_none();
         Provenance {
             standalone_after: is_standalone.then_some(Zxid::ZERO),
             ..Provenance::default()
@@ -91,7 +91,11 @@ impl StoredMetadata {
 
         let Some(member) = &config.ensemble else {
             provenance.standalone_after.get_or_insert(last);
-            if self.list.as_ref().is_some_and(|list| list.is_outdated(provenance, epochs.current)) {
+            if self
+                .membership
+                .as_ref()
+                .is_some_and(|list| list.is_outdated(provenance, epochs.current))
+            {
                 return StartupDecision::Loaded;
             }
             return self.check_standalone(owner);
@@ -100,7 +104,7 @@ impl StoredMetadata {
         let Some(after) = provenance.standalone_after.take() else {
             return StartupDecision::Loaded;
         };
-        if let Some(list) = &mut self.list {
+        if let Some(list) = &mut self.membership {
             // While the server was standalone, its configuration file listed no other voters.
             // Restoring the old membership in the file must therefore count as an edit.
             list.file = list.committed.clone();
@@ -109,7 +113,7 @@ impl StoredMetadata {
         // If the epoch has advanced, an earlier release has run as a member with this data.
         if last > after && last.epoch() == after.epoch() {
             let has_others = member.members.voters().any(|sid| sid != member.me);
-            let is_unused = self.list.is_none() && count_client_znodes(&state.tree) == 0;
+            let is_unused = self.membership.is_none() && count_client_znodes(&state.tree) == 0;
             if last.epoch() == 0 && has_others && is_unused {
                 return StartupDecision::Empty;
             }
@@ -120,14 +124,15 @@ impl StoredMetadata {
             provenance.lineage.push(LineageBranch { first, after, parent_epoch, id });
             provenance.floor = last;
         }
-        if self.list.is_some() && !bugs::on(PlantedBug::StandaloneUnmarked) {
+        if self.membership.is_some() && !bugs::on(PlantedBug::StandaloneUnmarked) {
             provenance.lineage.skip_epoch(epochs, last);
         }
         StartupDecision::Loaded
     }
 
     fn check_standalone(&self, owner: Sid) -> StartupDecision {
-        let lists = self.list.iter().flat_map(|list| list.proposed.iter().chain([&list.committed]));
+        let lists =
+            self.membership.iter().flat_map(|list| list.proposed.iter().chain([&list.committed]));
         match lists.flat_map(|members| members.voters()).find(|sid| *sid != owner) {
             Some(other) if !bugs::on(PlantedBug::MemberRunsAlone) => {
                 StartupDecision::Refused(format!(
@@ -197,7 +202,7 @@ impl StoredMetadata {
     }
 
     fn has_quorum_without(&self, member: &EnsembleConfig) -> bool {
-        let members = self.list.as_ref().map_or(&member.members, |list| &list.committed);
+        let members = self.membership.as_ref().map_or(&member.members, |list| &list.committed);
         members.is_quorum(&members.voters().filter(|sid| *sid != member.me).collect())
     }
 
@@ -205,7 +210,7 @@ impl StoredMetadata {
     pub fn configure(&self, config: &mut Config) {
         if let Some(member) = &mut config.ensemble {
             member.provenance = self.provenance.clone().unwrap_or_default();
-            member.list.clone_from(&self.list);
+            member.stored_membership.clone_from(&self.membership);
         }
     }
 }

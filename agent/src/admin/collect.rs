@@ -119,7 +119,7 @@ pub fn gauges_only(
 ///
 /// As in ZooKeeper, they keep their values if the Prometheus metrics provider is configured.
 pub fn reset(view: &mut ServerView<'_>) {
-    view.core.measures().replies = SizeStats::default();
+    view.core.metrics().replies = SizeStats::default();
     if view.info.has_metrics_port {
         return;
     }
@@ -166,7 +166,7 @@ fn gauges(
 ) -> MetricValues {
     let status = core.status();
     let role = core.role();
-    let replies = core.measures().replies;
+    let replies = core.metrics().replies;
     let stats = &status.stats;
     let counters = &clients.counters;
     let mut values = int_values([
@@ -219,7 +219,7 @@ fn gauges(
 
 fn counters(view: &mut ServerView<'_>) -> MetricValues {
     let expired = view.core.status().stats.sessions_expired;
-    let core_metrics = view.core.measures();
+    let core_metrics = view.core.metrics();
     let meters = &*view.meters;
     let net = &view.clients.counters;
     let counts = &core_metrics.counts;
@@ -233,7 +233,7 @@ fn counters(view: &mut ServerView<'_>) -> MetricValues {
         (Metric::connection_rejected, net.rejected),
         (Metric::connection_request_count, counts.connects),
         (Metric::connection_revalidate_count, counts.resumes),
-        (Metric::diff_count, counts.diffs),
+        (Metric::diff_count, counts.diff_syncs),
         (Metric::digest_mismatches_count, counts.mismatches),
         (Metric::ensemble_auth_fail, counts.ensemble_wrong),
         (Metric::ensemble_auth_success, counts.ensemble_right),
@@ -246,7 +246,7 @@ fn counters(view: &mut ServerView<'_>) -> MetricValues {
         (Metric::response_bytes, net.bytes_sent),
         (Metric::revalidate_count, counts.revalidations),
         (Metric::sessionless_connections_expired, net.handshake_late),
-        (Metric::snap_count, counts.databases),
+        (Metric::snap_count, counts.snapshot_syncs),
         (Metric::stale_requests_dropped, counts.throttled_dropped),
         (Metric::stale_sessions_expired, expired),
         (Metric::sync_processor_request_queued, commits.batch_txns.distribution().sum),
@@ -290,7 +290,7 @@ fn agent_values(view: &mut ServerView<'_>) -> MetricValues {
         (Metric::zk_agent_log_queue_bytes, log_queue as i64),
         (
             Metric::zk_agent_slow_requests_total,
-            (view.core.measures().slow_writes + view.meters.slow.reads) as i64,
+            (view.core.metrics().slow_writes + view.meters.slow.reads) as i64,
         ),
         (
             Metric::zk_agent_repairs_total,
@@ -304,7 +304,7 @@ fn agent_values(view: &mut ServerView<'_>) -> MetricValues {
         view.clients.refusals.counts().map(|(cause, count)| (cause.to_owned(), count as i64));
     values.push((Metric::zk_agent_client_refusals_total, MetricValue::Keyed(refusals.collect())));
 
-    let counts = view.core.measures().counts;
+    let counts = view.core.metrics().counts;
     let held = [("released", counts.held_released), ("closed", counts.held_closed)];
     let held = held.map(|(result, count)| (result.to_owned(), count as i64));
     values.push((Metric::zk_agent_held_connections_total, MetricValue::Keyed(held.into())));
@@ -313,7 +313,7 @@ fn agent_values(view: &mut ServerView<'_>) -> MetricValues {
 }
 
 fn summaries(view: &mut ServerView<'_>) -> MetricValues {
-    let core_metrics = view.core.measures();
+    let core_metrics = view.core.metrics();
     let meters = &*view.meters;
     let phases = &meters.phases;
     let startup = &meters.startup;
@@ -351,7 +351,7 @@ fn summaries(view: &mut ServerView<'_>) -> MetricValues {
 ///
 /// These are kept apart from the other summaries so that no query copies too many histograms.
 fn write_summaries(view: &mut ServerView<'_>) -> MetricValues {
-    let core_metrics = view.core.measures();
+    let core_metrics = view.core.metrics();
     let commits = &view.meters.commits;
     let per_learner = |select: fn(&SendQueueMetrics) -> &Histogram| {
         MetricValue::by_key(core_metrics.queues.iter().map(|(sid, queue)| (sid, select(queue))))

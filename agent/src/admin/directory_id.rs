@@ -22,7 +22,7 @@ pub struct DirectoryId {
 impl DirectoryId {
     /// Reads the ID of a data directory. Returns `None` if the `identity` file cannot be read.
     pub fn read(paths: &DataPaths) -> Option<DirectoryId> {
-        let random = DirectoryIdentity::load(&paths.identity_path()).ok()??.cluster;
+        let random = DirectoryIdentity::load(&paths.identity_path()).ok()??.directory_id;
         let inode = paths.data.metadata().ok()?.ino();
         Some(DirectoryId { public: random as u64 ^ inode, backup_token: (random >> 64) as i64 })
     }

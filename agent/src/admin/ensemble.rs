@@ -8,7 +8,7 @@ use zk_core::{Config, EnsembleMembership};
 
 use crate::metrics::table::Metric;
 use crate::net::PeerConnections;
-use crate::net::resolver::HostPort;
+use crate::net::resolver::LookupTarget;
 use crate::settings::PeerSettings;
 
 pub use zk_wire::status::NOT_SERVING;
@@ -26,7 +26,7 @@ pub struct EnsembleInfo {
     /// The number of voters in the ensemble.
     pub voters: usize,
     /// The IDs and election addresses of the other voters.
-    pub other_voters: Vec<(i64, Vec<HostPort>)>,
+    pub other_voters: Vec<(i64, Vec<LookupTarget>)>,
     /// The ensemble settings in the output of `conf` that do not depend on the membership.
     limits: String,
     conf: String,
@@ -80,10 +80,10 @@ impl EnsembleInfo {
     fn update_membership(
         &mut self,
         members: &EnsembleMembership,
-        election: &[HostPort],
-        quorum: &[HostPort],
+        election: &[LookupTarget],
+        quorum: &[LookupTarget],
     ) {
-        let ports = |addresses: &[HostPort]| {
+        let ports = |addresses: &[LookupTarget]| {
             let ports: Vec<String> = addresses.iter().map(|(_, port)| port.to_string()).collect();
             ports.join("|")
         };

@@ -33,8 +33,9 @@ pub fn run_checks(view: &ServerView<'_>) -> Vec<HealthCheck> {
     let log = (busy_ms > STUCK_MS).then(|| format!("a write has not returned for {busy_ms} ms"));
     let remedy = view.disk.snapshots.last_purge().obstacles.as_deref().unwrap_or("free some space");
     let disk_full = format!("the log's disk is full, and writes are refused; {remedy}");
-    let trouble =
-        |kind| view.core.trouble().filter(|(actual, _)| *actual == kind).map(|(_, reason)| reason);
+    let trouble = |kind| {
+        view.core.data_problem().filter(|(actual, _)| *actual == kind).map(|(_, reason)| reason)
+    };
 
     vec![
         check("loop", true, None),

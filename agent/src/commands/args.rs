@@ -214,7 +214,7 @@ pub enum AgentCommand {
     ContainerHealth,
     /// Wait until the voters match `$ZOO_SERVERS` or, if a host is given, until that host can be
     /// removed.
-    AwaitList(Option<String>),
+    AwaitMembership(Option<String>),
     /// Run a tool that accepts the path of any data file or directory.
     Tool(FileTool, ToolArguments),
     /// Run a job on the directories that the given configuration file specifies.
@@ -355,7 +355,7 @@ fn container_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
     let Some(program) = next_word()? else { return Ok(AgentCommand::Container) };
     let remedy = "the image starts the server by itself; remove the container's command";
     match program.rsplit('/').next().unwrap_or_default() {
-        "await-list" => Ok(AgentCommand::AwaitList(next_word()?)),
+        "await-list" => Ok(AgentCommand::AwaitMembership(next_word()?)),
         "health" => Ok(AgentCommand::ContainerHealth),
         "zkctl" => Err("the image starts the server; to run zkctl, use --entrypoint zkctl".into()),
         "zkServer.sh" => match (next_word()?.as_deref(), next_word()?) {

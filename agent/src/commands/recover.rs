@@ -15,9 +15,9 @@ use zk_wire::{Reader, Zxid};
 
 use super::tools::stored_state::{self, StoredState};
 use super::tools::txn_format::format_utc;
-use crate::disk::apache::file_names::ApacheFiles;
+use crate::disk::apache::file_names::ZooKeeperFiles;
 use crate::disk::apache::import::read_epoch;
-use crate::disk::apache::log::{ApacheLogReader, NextRecord};
+use crate::disk::apache::log::{NextRecord, ZooKeeperLogReader};
 use crate::disk::directory::identity::{DirectoryIdentity, EPOCH_MAX, load_epochs, save_epochs};
 use crate::disk::directory::layout::{list_snapshots, snapshot_path};
 use crate::disk::directory::log_extent::LogExtent;
@@ -172,7 +172,7 @@ fn check_epoch(paths: &DataPaths, epoch: i64, new_epoch: i64) -> Result<()> {
 
 /// Returns the stored membership and ensemble ID. Missing or unreadable files yield default values.
 fn membership(paths: &DataPaths) -> (Option<String>, EnsembleId) {
-    let list = provenance::load(&paths.data).ok().and_then(|stored| stored.list);
+    let list = provenance::load(&paths.data).ok().and_then(|stored| stored.membership);
     let identity = DirectoryIdentity::load(&paths.identity_path()).ok().flatten();
     let (id, agreed) = identity.and_then(|identity| identity.ensemble).unwrap_or_default();
     (list.map(|list| list.committed.text), EnsembleId { id, agreed })
@@ -218,9 +218,9 @@ fn load(configured: &DataPaths, config: &Config, options: &RecoverOptions) -> Re
 /// Reads the single transaction in a backup's log. The transaction is not replayed, and is used
 /// only for its timestamp.
 fn txn_of_backup(backup: &DataPaths, zxid: Zxid) -> Option<Vec<u8>> {
-    let (_, path) = ApacheFiles::list(&backup.zookeeper_logs).ok()?.logs.pop()?;
+    let (_, path) = ZooKeeperFiles::list(&backup.zookeeper_logs).ok()?.logs.pop()?;
     let file = MappedFile::open(&path).ok()?;
-    match ApacheLogReader::new(&file).ok()?.ok()?.next_record().ok()? {
+    match ZooKeeperLogReader::new(&file).ok()?.ok()?.next_record().ok()? {
         NextRecord::Record(record) if record.zxid == zxid => Some(record.txn.to_vec()),
         _ => None,
     }
@@ -231,7 +231,7 @@ fn has_data(paths: &DataPaths) -> Result<bool> {
     let mut found =
         !list_snapshots(&paths.data)?.is_empty() || completeness::stored_zxid(paths)? != Zxid::ZERO;
     for dir in [&paths.zookeeper_data, &paths.zookeeper_logs] {
-        found |= !ApacheFiles::list(dir).context("list", dir)?.is_empty();
+        found |= !ZooKeeperFiles::list(dir).context("list", dir)?.is_empty();
     }
     let SegmentSet { segments, unfinished } = SegmentSet::list(&paths.logs)?;
     let is_used = segments.iter().any(|segment| segment.first.is_some() || segment.header.is_err());
@@ -300,7 +300,7 @@ fn write_data_dir(
 ) -> Result<()> {
     let new_identity = || DirectoryIdentity::generate(0, now_ms).context("generate an ID for", dir);
     let zxid = state.tree.last_zxid();
-    let EnsembleId { id, agreed } = old_cluster.after_recovery(new_identity()?.cluster as u64);
+    let EnsembleId { id, agreed } = old_cluster.after_recovery(new_identity()?.directory_id as u64);
     let epoch = zxid.epoch();
     let identity = DirectoryIdentity {
         ensemble: Some((id, agreed)),
@@ -309,7 +309,7 @@ fn write_data_dir(
     };
 
     let path = snapshot_path(dir, zxid);
-    restore::write_snapshot(state, path.clone(), identity.cluster).context("write", &path)?;
+    restore::write_snapshot(state, path.clone(), identity.directory_id).context("write", &path)?;
     files::copy_owner(&path, dir)?;
     save_epochs(&dir.join(EPOCHS), StoredEpochs { accepted: epoch, current: epoch })?;
     LogExtent { zxid, ..LogExtent::default() }.save(dir)?;

@@ -14,7 +14,7 @@ pub struct SnapshotBatch {
     /// The range of each piece within `bytes`.
     pub pieces: Vec<Range<usize>>,
     /// Preallocated memory for the znodes in these pieces.
-    pub stock: PreallocatedChunks,
+    pub preallocated: PreallocatedChunks,
 }
 
 /// Receives the state that is read from disk. The default methods ignore their input.

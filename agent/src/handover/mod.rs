@@ -24,7 +24,7 @@ use crate::net::socket_activation::{CONNECTION, STATE};
 use crate::service::systemd::SystemdNotifier;
 use crate::settings::admission::{AdmissionChange, AdmissionFingerprint};
 use crate::sys::{clock, pass_fds};
-use state::{HandoverDecodeError, HandoverState, KeptConn};
+use state::{HandoverDecodeError, HandoverState, SavedConnection};
 
 /// The maximum size of the handover state. Connections that do not fit are closed.
 pub const STATE_BYTES_MAX: usize = 256 << 20;
@@ -49,12 +49,12 @@ pub struct InheritedConnections {
     /// The handover state, without the connections. The expiry thread owns those.
     state: HandoverState,
     loaded: mpsc::Sender<()>,
-    expiry_thread: JoinHandle<Vec<(KeptConn, OwnedFd)>>,
+    expiry_thread: JoinHandle<Vec<(SavedConnection, OwnedFd)>>,
     count: usize,
 }
 
 /// The header of the core's state and the connections that the new server takes over.
-pub type AdoptedConnections = (Vec<u8>, Vec<(KeptConn, OwnedFd)>);
+pub type AdoptedConnections = (Vec<u8>, Vec<(SavedConnection, OwnedFd)>);
 
 /// The reason why the inherited connections cannot be used.
 #[derive(Debug)]

@@ -6,7 +6,7 @@
 //! 1. The ID of the data directory.
 //! 2. The name and hash of each setting, followed by the hashes of the users.
 //! 3. The header of the core's state.
-//! 4. The connections, each with the fields of [`KeptConn`] in order.
+//! 4. The connections, each with the fields of [`SavedConnection`] in order.
 //!
 //! The state contains client data and password hashes, so it is never written to disk. Any change
 //! to the format, including the core's parts, requires a new format number. The next release must
@@ -30,11 +30,11 @@ pub struct HandoverState {
     /// The header of the core's state, as returned by `Replica::hand_over`.
     pub head: Vec<u8>,
     /// The connections, in the same order as their sockets.
-    pub conns: Vec<KeptConn>,
+    pub conns: Vec<SavedConnection>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeptConn {
+pub struct SavedConnection {
     /// The monotonic time at which the hold expires and the connection must be closed.
     pub due_ms: i64,
     pub peer: SocketAddr,
@@ -134,15 +134,15 @@ impl HandoverState {
 
         let head = read_bytes(reader, "State.head")?;
         let count = reader.count("State.conns")?.unwrap_or(0);
-        let conns = (0..count).map(|_| KeptConn::read(reader)).collect::<Result<_, _>>()?;
+        let conns = (0..count).map(|_| SavedConnection::read(reader)).collect::<Result<_, _>>()?;
         Ok(HandoverState { directory, admission, head, conns })
     }
 }
 
-impl KeptConn {
-    fn read(reader: &mut Reader<'_>) -> Result<KeptConn, DecodeError> {
+impl SavedConnection {
+    fn read(reader: &mut Reader<'_>) -> Result<SavedConnection, DecodeError> {
         let invalid_address = DecodeError::Value { field: "Conn.address", value: 0 };
-        Ok(KeptConn {
+        Ok(SavedConnection {
             due_ms: reader.long("Conn.due")?,
             peer: reader.string("Conn.address")?.parse().map_err(|_| invalid_address)?,
             accepted_wall_ms: reader.long("Conn.accepted")?,

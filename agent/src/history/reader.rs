@@ -35,7 +35,7 @@ pub struct HistorySearch<'a> {
 /// A reader for the history files that existed when it was opened.
 pub struct HistoryReader<'a> {
     pub(super) search: HistorySearch<'a>,
-    pub(super) cluster: u128,
+    pub(super) directory_id: u128,
     /// The snapshots from which the log can be replayed, oldest first. An entry without a file
     /// stands for the empty tree.
     pub(super) bases: Vec<(Zxid, Option<PathBuf>)>,
@@ -93,7 +93,7 @@ impl<'a> HistoryReader<'a> {
             return Err(refusal(detail, "try again when the server is serving clients"));
         }
 
-        let files = HistoryFiles::list(paths, identity.cluster)?;
+        let files = HistoryFiles::list(paths, identity.directory_id)?;
         let newest = files.newest_snapshot();
         let log_base = files.base_zxid();
         let HistoryFiles { snapshots, segments, gaps, damage } = files;
@@ -121,11 +121,11 @@ impl<'a> HistoryReader<'a> {
             Some((zxid, None)) => (*zxid, identity.created_ms),
             None => (log_base, crate::sys::clock::now().wall_ms),
         };
-        let cluster = identity.cluster;
+        let directory_id = identity.directory_id;
         let txns = next_zxid(base)..next_zxid(last.max(base));
         let mut history = HistoryReader {
             search,
-            cluster,
+            directory_id,
             bases,
             segments,
             gaps,

@@ -56,7 +56,7 @@ fn load_base(
     let mut failure = history.too_early(HistoryMoment::Zxid(zxid));
     for (base, path) in history.bases.iter().rev().filter(|(base, _)| *base < zxid) {
         let Some(path) = path else { return Ok(*base) };
-        let Err(error) = load_snapshot(path, *base, history.cluster, load) else {
+        let Err(error) = load_snapshot(path, *base, history.directory_id, load) else {
             return Ok(*base);
         };
         failure = DiskError::Replay { path: path.clone(), detail: error.to_string() }.into();

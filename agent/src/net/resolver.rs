@@ -12,7 +12,7 @@ use crate::worker::{ThreadPool, WakeFn};
 const THREADS: usize = 3;
 
 /// A host name or IP address, and a port.
-pub type HostPort = (String, u16);
+pub type LookupTarget = (String, u16);
 
 type LookupResult<K> = (K, Vec<SocketAddr>);
 
@@ -53,7 +53,7 @@ impl<K: Send + 'static> NameResolver<K> {
     ///
     /// # Errors
     /// Fails if a worker thread cannot be started.
-    pub fn start_lookup(&mut self, key: K, name: HostPort) -> io::Result<()> {
+    pub fn start_lookup(&mut self, key: K, name: LookupTarget) -> io::Result<()> {
         self.0.run(move || (key, look_up(&[name])))
     }
 

@@ -45,7 +45,7 @@ pub fn port_name(port: PeerPort) -> &'static str {
 pub struct PassedSockets {
     sockets: Vec<(String, OwnedFd)>,
     /// The names of all descriptors kept from the previous process, including claimed ones.
-    kept: Vec<String>,
+    inherited_names: Vec<String>,
     /// The descriptors named [`CONNECTION`] and [`STATE`].
     pub handed_over: Vec<(String, OwnedFd)>,
 }
@@ -68,7 +68,7 @@ impl PassedSockets {
             let kept = name.strip_prefix(KEPT);
             let base = kept.unwrap_or(&name);
             if [CONNECTION, STATE].contains(&base) {
-                passed.kept.push(name.clone());
+                passed.inherited_names.push(name.clone());
                 passed.handed_over.push((name, fd));
                 continue;
             }
@@ -81,7 +81,7 @@ impl PassedSockets {
             }
 
             if kept.is_some() {
-                passed.kept.push(name.clone());
+                passed.inherited_names.push(name.clone());
             }
             if !is_listening(&fd) {
                 if kept.is_some() {
@@ -208,7 +208,7 @@ impl PassedSockets {
 
     /// Closes all kept listeners so that their ports can be bound again. Returns how many were
     /// closed.
-    pub fn close_kept(&mut self) -> usize {
+    pub fn close_inherited(&mut self) -> usize {
         let mut count = 0;
         for (_, fd) in self.sockets.extract_if(.., |(name, _)| name.starts_with(KEPT)) {
             stop_listening(&fd);
@@ -219,8 +219,8 @@ impl PassedSockets {
 
     /// Returns the names of the kept descriptors. The service manager can drop them once the
     /// sockets that are still in use have been stored again.
-    pub fn kept(&self) -> &[String] {
-        &self.kept
+    pub fn inherited_names(&self) -> &[String] {
+        &self.inherited_names
     }
 
     /// Returns the name and address of each unclaimed socket from a socket unit.
@@ -308,7 +308,7 @@ mod tests {
         let sockets = ["kept-client", "kept-quorum", "kept-election", "secure"].map(listening);
         let copies = sockets.iter().map(|(name, fd, _)| (name.clone(), fd.try_clone().unwrap()));
         let mut passed = PassedSockets::new(copies.collect()).unwrap();
-        assert_eq!(passed.close_kept(), 3);
+        assert_eq!(passed.close_inherited(), 3);
         assert_eq!(sockets.map(|(_, fd, _)| is_listening(&fd)), [false, false, false, true]);
     }
 
@@ -339,7 +339,11 @@ mod tests {
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
         let elsewhere = passed.open_client_port("127.0.0.1:0".parse().unwrap(), None).unwrap();
         assert_ne!(elsewhere.address(), old);
-        assert_eq!(passed.kept(), ["kept-client"], "the unused socket must still be listed");
+        assert_eq!(
+            passed.inherited_names(),
+            ["kept-client"],
+            "the unused socket must still be listed"
+        );
         std::net::TcpListener::bind(old).expect("the old address should be free");
     }
 
@@ -357,7 +361,7 @@ mod tests {
         }
         let mut passed = start();
         assert_eq!(passed.open_client_port(old, None).unwrap().address(), old);
-        assert_eq!(passed.kept(), ["kept-client"]);
+        assert_eq!(passed.inherited_names(), ["kept-client"]);
     }
 
     #[test]
@@ -378,6 +382,6 @@ mod tests {
     fn a_state_is_given_back_so_that_it_is_used_once() {
         let file: OwnedFd = std::fs::File::open("/dev/null").unwrap().into();
         let passed = PassedSockets::new(vec![("state".to_owned(), file)]).unwrap();
-        assert_eq!(passed.kept(), ["state"]);
+        assert_eq!(passed.inherited_names(), ["state"]);
     }
 }

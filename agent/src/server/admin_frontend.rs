@@ -131,7 +131,7 @@ pub(super) fn answer_word(
         }
         _ => {}
     }
-    match (word, view.core.trouble()) {
+    match (word, view.core.data_problem()) {
         (Word::Mntr, Some((_, reason))) => text + &format!("zk_agent_trouble\t{reason}\n"),
         _ => text,
     }

@@ -97,10 +97,10 @@ impl RunningServer {
     fn apply_settings(&mut self, new: ServerSettings) -> Vec<String> {
         let mut changes = self.reloader.adopt(&new);
         if let Some(ensemble) = &new.core.ensemble {
-            self.step(Event::FileRead { members: &ensemble.members });
+            self.step(Event::MembershipReloaded { members: &ensemble.members });
             self.on_membership_read();
         }
-        self.step(Event::SettingsRead {
+        self.step(Event::SettingsReloaded {
             hold_ms: new.core.hold_ms,
             logs_authors: new.core.logs_authors,
         });
@@ -170,7 +170,7 @@ impl RunningServer {
         }
         let bytes_max = self.memory.tree_bytes();
         if bytes_max != config.tree_bytes_max {
-            self.step(Event::TreeLimit { bytes_max });
+            self.step(Event::TreeLimitChanged { bytes_max });
         }
     }
 
@@ -209,9 +209,9 @@ impl RunningServer {
 
         match action {
             None => {}
-            Some(AdminAction::Snapshot) => self.step(Event::SnapshotWanted),
+            Some(AdminAction::Snapshot) => self.step(Event::SnapshotRequested),
             Some(AdminAction::ForwardToLeader(number, command)) => {
-                self.step(Event::Order { number, order: &command });
+                self.step(Event::LeaderCommand { number, order: &command });
                 // The disk and the peers were already flushed in this turn, so flush them again.
                 self.disk.submit();
                 self.flush_peers();

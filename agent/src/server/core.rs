@@ -127,9 +127,9 @@ impl CoreDriver {
 
     /// Replaces the replica's state while keeping its configuration and metrics.
     pub(super) fn replace(&mut self, state: LoadedState, now: Now) {
-        let metrics = std::mem::take(self.replica.measures());
+        let metrics = std::mem::take(self.replica.metrics());
         self.replica = Replica::new(self.replica.config().clone(), state, now);
-        *self.replica.measures() = metrics;
+        *self.replica.metrics() = metrics;
         self.last_step = now;
     }
 }

@@ -45,18 +45,18 @@ impl RunningServer {
                 Effect::SnapshotBytes { piece, last } => disk.snapshots.piece(&bytes[piece], last),
                 Effect::SnapshotAbandon => disk.snapshots.abandon(),
                 Effect::SaveEpochs { epochs } => disk.save_epochs(epochs),
-                Effect::SaveCluster { cluster } => disk.save_cluster(cluster),
+                Effect::SaveEnsembleId { cluster } => disk.save_ensemble_id(cluster),
                 Effect::SaveProvenance { provenance, lazily } => {
                     disk.save_provenance(&provenance, lazily)
                 }
-                Effect::SaveList { list } => disk.save_membership(&list),
-                Effect::SetAside => disk.sets_aside = true,
-                Effect::Repaired => on_repaired(info, disk),
-                Effect::Reload { cut } => disk.reload(cut),
+                Effect::SaveMembership { list } => disk.save_membership(&list),
+                Effect::SetDataAside => disk.sets_aside = true,
+                Effect::RepairFinished => on_repaired(info, disk),
+                Effect::ReloadState { cut } => disk.reload(cut),
                 Effect::ReadLog { peer, after, through, bytes_max } => {
                     disk.read_log(peer, after, through, bytes_max);
                 }
-                Effect::Serve { on } => {
+                Effect::SetServing { on } => {
                     clients.set_serving(on);
                     on_serving(on, info, self.now.mono_ms);
                     lifecycle.systemd.invalidate_status();
@@ -65,7 +65,7 @@ impl RunningServer {
                     Some(peers) => log_line(level, &peers.with_address(line)),
                     None => log_line(level, &line),
                 },
-                Effect::Refused { conn, cause, reason } => {
+                Effect::ClientRefused { conn, cause, reason } => {
                     clients.note_refusal(conn.0, cause, reason)
                 }
                 Effect::Audit(line) => lifecycle.audit.change(&line),
@@ -110,7 +110,8 @@ fn on_repaired(info: &mut ServerInfo, disk: &DiskService) {
         ensemble.repairs += 1;
     }
     // The exact directory is unknown if an earlier process set the files aside.
-    let directory = disk.aside.clone().unwrap_or_else(|| disk.dir().data().join("damaged-*"));
+    let directory =
+        disk.set_aside_dir.clone().unwrap_or_else(|| disk.dir().data().join("damaged-*"));
     log::warn!("{REPAIR_DONE} folder={}", directory.display());
 }
 

@@ -42,7 +42,7 @@ impl RunningServer {
                     self.step(Event::EpochsSaved { epochs });
                 }
                 DiskReport::Reloaded(recovered) => {
-                    self.step(Event::Reloaded { recovered: &mut Some(recovered) });
+                    self.step(Event::StateReloaded { recovered: &mut Some(recovered) });
                 }
                 DiskReport::LogRead(LogReadResult { peer, after, piece }) => {
                     self.step(Event::LogRead { peer, after, piece: piece.as_deref() });
@@ -312,7 +312,7 @@ impl RunningServer {
             TimerWork::Tick => self.step(Event::Tick),
             TimerWork::Snapshot => {
                 self.step(Event::Tick);
-                self.step(Event::SnapshotWanted);
+                self.step(Event::SnapshotRequested);
             }
         }
     }

@@ -177,7 +177,7 @@ pub(super) fn status_line(view: &ServerView<'_>, memory_percent: Option<u64>) ->
         Some(percent) => Some(format!("MEMORY {percent} % of the limit")),
         None => tree_warning(core),
     };
-    let trouble = core.trouble().map(|(kind, reason)| match kind {
+    let trouble = core.data_problem().map(|(kind, reason)| match kind {
         DataProblem::Repairing => format!("REPAIRING: {reason}"),
         DataProblem::Diverged | DataProblem::WrongTree => format!("DIVERGED: {reason}"),
     });

@@ -12,7 +12,7 @@ use zk_core::EnsembleMembership;
 
 use crate::admin::ServerInfo;
 use crate::disk::DiskError;
-use crate::dynamic_config::DynamicFiles;
+use crate::dynamic_config::DynamicConfigWriter;
 use crate::log_events::{CLIENT_PORT_REFUSED, SOCKET_DIFFERS};
 use crate::net::resolver::{self, NameResolver};
 use crate::net::{PeerConnections, PortListener};
@@ -27,7 +27,7 @@ pub struct MembershipUpdater {
     me: i64,
     /// The dynamic configuration files, or `None` if there is no configuration file or
     /// `reconfigEnabled` is off.
-    files: Option<DynamicFiles>,
+    files: Option<DynamicConfigWriter>,
     /// Whether a membership change can move this server's ports. This requires `reconfigEnabled`.
     pub moves_ports: bool,
     backlog: Option<i32>,
@@ -49,7 +49,7 @@ impl MembershipUpdater {
     /// Creates the updater for the server whose ID is `me`.
     pub fn new(
         me: i64,
-        files: Option<DynamicFiles>,
+        files: Option<DynamicConfigWriter>,
         backlog: Option<i32>,
         resolver: NameResolver<i64>,
     ) -> MembershipUpdater {
@@ -270,7 +270,7 @@ mod tests {
     fn membership(dir: &Path) -> MembershipUpdater {
         let file = dir.join("zoo.cfg");
         std::fs::write(&file, "clientPort=2181\n").unwrap();
-        let files = DynamicFiles::new(&file, 1, None).unwrap();
+        let files = DynamicConfigWriter::new(&file, 1, None).unwrap();
         let wake: crate::worker::WakeFn = Arc::new(|| ());
         MembershipUpdater::new(1, Some(files), None, NameResolver::new(&wake))
     }

@@ -69,12 +69,12 @@ impl PeerFrontend {
                 self.links.dial(peer, addresses, port, now_ms)
             }
             Effect::ClosePeer { peer } => self.links.close(peer, now_ms),
-            Effect::MembersProposed { members } => {
+            Effect::MembershipProposed { members } => {
                 self.links.update_members(&members, false);
                 // If the disk is full, pause the log until the membership has been saved.
                 disk.defer_writes(!self.members.propose(&members, now_ms)?);
             }
-            Effect::MembersInForce { members, kept } => {
+            Effect::MembershipActivated { members, kept } => {
                 self.members.activate(&members, kept, info, &mut self.links);
             }
             other => unreachable!("{other:?} is carried out by the loop"),

@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 use zk_core::{ConnId, Event};
 
 use super::RunningServer;
-use crate::handover::state::{HandoverState, KeptConn};
+use crate::handover::state::{HandoverState, SavedConnection};
 use crate::handover::{self, AdoptedConnections, STATE_BYTES_MAX};
 use crate::log_events::{HANDED_OVER, NOT_HANDED_OVER, SNAPSHOT_BEFORE_STOP};
 use crate::settings::PortKind;
@@ -24,7 +24,7 @@ impl RunningServer {
     /// startup.
     pub(super) fn prepare_next_start(&mut self) {
         if self.core.replica.has_long_log() {
-            self.step(Event::SnapshotWanted);
+            self.step(Event::SnapshotRequested);
         }
         if self.core.replica.is_writing_snapshot() {
             log::info!("{SNAPSHOT_BEFORE_STOP} (to speed up the next startup)");
@@ -71,7 +71,7 @@ impl RunningServer {
         {
             let mut admission = self.reloader.admission().clone();
             admission.users.extend(self.clients.sasl.loaded_user_hashes());
-            let directory = self.disk.dir().identity().cluster;
+            let directory = self.disk.dir().identity().directory_id;
             let state = HandoverState { directory, admission, head, conns };
             if let Err(error) = handover::store(&self.lifecycle.systemd, &state, &sockets) {
                 let count = sockets.len();
@@ -83,7 +83,7 @@ impl RunningServer {
         log_handed_over(sockets.len(), &closed);
     }
 
-    fn take_client(&mut self, slot: u32) -> Result<(KeptConn, OwnedFd), &'static str> {
+    fn take_client(&mut self, slot: u32) -> Result<(SavedConnection, OwnedFd), &'static str> {
         let table = &mut self.clients.table;
         let mut core = Vec::new();
         let due_ms = self.core.replica.hand_over_conn(self.now, ConnId(slot), &mut core)?;
@@ -100,7 +100,10 @@ impl RunningServer {
         let received = conn.frames_received;
         let (socket, input, output) =
             table.take_for_handover(slot).expect("the connection was checked for obstacles above");
-        Ok((KeptConn { due_ms, peer, accepted_wall_ms, received, input, output, core }, socket))
+        Ok((
+            SavedConnection { due_ms, peer, accepted_wall_ms, received, input, output, core },
+            socket,
+        ))
     }
 
     /// Adopts the previous process's connections, subject to the usual connection limits. Call this
@@ -109,7 +112,8 @@ impl RunningServer {
         let count = kept.len();
         let mut states = Vec::new();
         for (conn, socket) in kept {
-            let KeptConn { peer, accepted_wall_ms, received, input, output, core, .. } = conn;
+            let SavedConnection { peer, accepted_wall_ms, received, input, output, core, .. } =
+                conn;
             let accepted = (mio::net::TcpStream::from_std(socket.into()), peer, PortKind::Plain);
             if let Some(slot) = self.clients.admit(accepted, self.poll.registry(), self.now) {
                 self.clients.table.restore_connection(
@@ -126,7 +130,7 @@ impl RunningServer {
         }
 
         let conns: Vec<_> = states.iter().map(|(conn, core)| (*conn, &core[..])).collect();
-        self.step(Event::Adopted { head: &head, conns: &conns });
+        self.step(Event::ConnectionsAdopted { head: &head, conns: &conns });
     }
 }
 

@@ -31,7 +31,7 @@ impl RunningServer {
         if reason == SnapshotReason::FilesRemoved {
             self.step(Event::SnapshotLost);
         }
-        self.step(Event::SnapshotWanted);
+        self.step(Event::SnapshotRequested);
         // While a leader sends its database to a learner, it cannot write a snapshot.
         let is_postponed = self.has_lagging_learner() && !self.core.replica.is_writing_snapshot();
         self.disk.snapshots.running().is_some() || is_postponed

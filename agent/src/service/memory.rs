@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use zk_core::{Config, Replica};
 
 use crate::log_events::{MEMORY_LIMITED, MEMORY_SCARCE};
-use crate::net::clients::{INPUT_TOTAL_BYTES, OUTPUT_TOTAL_BYTES, SocketBounds};
+use crate::net::clients::{INPUT_TOTAL_BYTES, OUTPUT_TOTAL_BYTES, SocketMemoryLimits};
 use crate::sys::heap;
 
 /// The mount point of the cgroup file system.
@@ -62,10 +62,10 @@ impl ClientBufferLimits {
     }
 }
 
-fn socket_bounds_for(limit: &MemoryLimit) -> SocketBounds {
+fn socket_bounds_for(limit: &MemoryLimit) -> SocketMemoryLimits {
     let limit_bytes = usize::try_from(limit.bytes).unwrap_or(usize::MAX);
     let receive = (limit_bytes / 1024).max(RECEIVE_BUFFER_BYTES_MIN);
-    SocketBounds {
+    SocketMemoryLimits {
         limit_bytes,
         unread_bytes: limit_bytes / 4,
         receive_buffer_bytes: (receive < RECEIVE_BUFFER_BYTES_MAX).then_some(receive),
@@ -227,7 +227,7 @@ impl MemoryMonitor {
     }
 
     /// Returns the bounds for client sockets, or `None` without a memory limit.
-    pub fn socket_bounds(&self) -> Option<SocketBounds> {
+    pub fn socket_bounds(&self) -> Option<SocketMemoryLimits> {
         self.limit.as_ref().map(socket_bounds_for)
     }
 

@@ -9,7 +9,7 @@ use zk_core::{EmptyDiskPolicy, EnsembleConfig, EnsembleMembership};
 use zk_wire::tool_output::NO_EFFECT;
 
 use crate::settings::files::{self, strip_byte_order_mark};
-use crate::settings::servers::{ServerLine, ServerList};
+use crate::settings::servers::{ConfiguredMembership, ServerLine};
 use crate::settings::values::{SettingError, SettingOrigin, SettingValues};
 use crate::settings::{EnsembleSettings, PeerSettings, hosts};
 
@@ -128,7 +128,7 @@ pub struct ConfigLocations<'a> {
 pub fn ensemble(
     values: &SettingValues,
     locations: ConfigLocations<'_>,
-    list: &mut ServerList,
+    list: &mut ConfiguredMembership,
     own_addresses: Option<fn() -> Vec<IpAddr>>,
 ) -> Result<Option<EnsembleSettings>, SettingError> {
     let options = read_options(values)?;
@@ -182,9 +182,9 @@ pub fn ensemble(
             sync_ticks: options.sync_ticks as u32,
             settle_ms: SETTLE_MS,
             // These fields are filled in later from the data directory.
-            list: None,
+            stored_membership: None,
             provenance: Default::default(),
-            cluster: Default::default(),
+            ensemble_id: Default::default(),
             startup_nonce: 0,
             empty_disk: options.empty_disk,
         },
@@ -204,7 +204,7 @@ pub fn ensemble(
 
 /// Warns if this server's host name resolves to a loopback address. The other members could not
 /// reach it there, and would appear to be down.
-fn warn_of_loopback(values: &SettingValues, list: &ServerList, line: &ServerLine) {
+fn warn_of_loopback(values: &SettingValues, list: &ConfiguredMembership, line: &ServerLine) {
     let own: Vec<&str> = line.peer_hosts().collect();
     let addresses: Vec<IpAddr> = own.iter().flat_map(|host| hosts::addresses(host)).collect();
     let Some(ip) = addresses.first() else { return };
@@ -234,7 +234,7 @@ fn warn_of_loopback(values: &SettingValues, list: &ServerList, line: &ServerLine
 /// The largest request that ZooKeeper accepts unless `-Djute.maxbuffer` raises the limit.
 const ZOOKEEPER_REQUEST_BYTES_MAX: i64 = 0xf_ffff;
 
-fn add_warnings(values: &SettingValues, list: &ServerList, me: Option<i64>) {
+fn add_warnings(values: &SettingValues, list: &ConfiguredMembership, me: Option<i64>) {
     const REQUEST: &str = "jute.maxbuffer";
     if matches!(values.origin(REQUEST), SettingOrigin::File(..))
         && values.number(REQUEST).is_some_and(|bytes| bytes > ZOOKEEPER_REQUEST_BYTES_MAX)

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use zk_config::ServerConfig;
-use zk_config::membership::DynamicSearch;
+use zk_config::membership::DynamicFileLookup;
 use zk_config::shared_options::skip_unusable;
 use zk_core::{Config, LocalSessions};
 use zk_secure::identity::ClientIdSource;
@@ -53,7 +53,7 @@ fn with_checked_names(config: ServerConfig) -> Result<ServerConfig, SettingError
 fn assemble(config: &ServerConfig) -> Result<ServerSettings, SettingError> {
     let source = config.source();
     let values = config.values();
-    let mut list = config.members(DynamicSearch::Server)?;
+    let mut list = config.members(DynamicFileLookup::Server)?;
     let (data_dir, log_dir) = config.directories()?;
     let locations = ConfigLocations { file: source.file.as_deref(), data_dir: &data_dir };
     let mut ensemble = ensemble(values, locations, &mut list, source.own_addresses)?;
@@ -184,7 +184,7 @@ fn disk(values: &SettingValues) -> Result<DiskSettings, SettingError> {
     Ok(DiskSettings {
         sync,
         sync_warning_ms: values.int("fsync.warningthresholdms")?,
-        snapshots_kept: purge.then_some(kept as u32),
+        snapshot_retention: purge.then_some(kept as u32),
         has_retain_count: values.has("autopurge.snapRetainCount"),
         has_snap_count: values.has("snapCount"),
         history: super::HistoryLimits {
@@ -570,7 +570,7 @@ mod tests {
         let honoured =
             keys::all().filter(|key| key.support == SupportLevel::Supported && is_read(key));
         let honoured: BTreeSet<String> = honoured.map(|key| key.name.to_owned()).collect();
-        let asked = config.values().asked();
+        let asked = config.values().keys_read();
         assert_eq!(asked.symmetric_difference(&honoured).collect::<Vec<_>>(), [""; 0]);
     }
 }

@@ -145,7 +145,7 @@ pub struct DiskSettings {
     /// The duration above which a disk sync causes a warning.
     pub sync_warning_ms: i64,
     /// The number of snapshots to keep, or `None` to keep all of them.
-    pub snapshots_kept: Option<u32>,
+    pub snapshot_retention: Option<u32>,
     /// Whether `autopurge.snapRetainCount` is set explicitly. If so, it applies even when disk
     /// space is low.
     pub has_retain_count: bool,

@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use zk_config::membership::DynamicSearch;
+use zk_config::membership::DynamicFileLookup;
 use zk_config::shared_options::skip_unusable;
 use zk_core::Config;
 
@@ -38,7 +38,7 @@ fn assemble(source: &SettingsSource, needs_port: bool) -> Result<OfflineSettings
     let values = config.values();
     let (data_dir, log_dir) = config.directories()?;
     let port = if needs_port {
-        let mut list = config.members(DynamicSearch::Server)?;
+        let mut list = config.members(DynamicFileLookup::Server)?;
         let locations = ConfigLocations { file: source.file.as_deref(), data_dir: &data_dir };
         let member = ensemble(values, locations, &mut list, source.own_addresses)?;
         let client =

@@ -75,7 +75,7 @@ pub enum SaslVerifier {
     NoUsers,
     /// The credentials could not be loaded, for example while checking another host's
     /// configuration.
-    Elsewhere,
+    Unavailable,
     /// Verifies passwords against a list of users.
     DigestMd5(Arc<DigestUsers>),
     /// Verifies Kerberos tickets.
@@ -86,7 +86,7 @@ impl fmt::Debug for SaslVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             SaslVerifier::NoUsers => "NoUsers",
-            SaslVerifier::Elsewhere => "Elsewhere",
+            SaslVerifier::Unavailable => "Elsewhere",
             SaslVerifier::DigestMd5(_) => "DigestMd5",
             SaslVerifier::Gssapi(_) => "Gssapi",
         })
@@ -183,7 +183,7 @@ fn verifier(values: &SettingValues, source: &SettingsSource) -> Result<SaslVerif
         None => None,
         Some(path) => match read_file(values, JAAS, path)? {
             Some(text) => find_section(values, source, path, &text, section_name.as_deref())?,
-            None => return Ok(SaslVerifier::Elsewhere),
+            None => return Ok(SaslVerifier::Unavailable),
         },
     };
 
@@ -211,7 +211,7 @@ fn verifier(values: &SettingValues, source: &SettingsSource) -> Result<SaslVerif
     let mut users = section.as_ref().map(DigestUsers::from_section).unwrap_or_default();
     if let Some(path) = &users_file {
         let Some(text) = read_file(values, USERS, path)? else {
-            return Ok(SaslVerifier::Elsewhere);
+            return Ok(SaslVerifier::Unavailable);
         };
         users.add_lines(&text).map_err(|reason| content_error(path, None, USERS, &reason))?;
     }
@@ -361,7 +361,7 @@ fn kerberos(values: &SettingValues, section: &JaasSection) -> Result<SaslVerifie
         let acceptor = GssapiAcceptor::new(library, keytab, principal);
         acceptor.check().map(|()| acceptor)
     });
-    Ok(acceptor.map_or(SaslVerifier::Elsewhere, SaslVerifier::Gssapi))
+    Ok(acceptor.map_or(SaslVerifier::Unavailable, SaslVerifier::Gssapi))
 }
 
 /// Loads the GSSAPI library and passes it to `attempt`.

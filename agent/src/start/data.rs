@@ -79,10 +79,10 @@ pub fn recover(
             ensemble.empty_disk = EmptyDiskPolicy::Votes;
         }
         let (id, agreed) = dir.identity().ensemble.unwrap_or_default();
-        ensemble.cluster = EnsembleId { id, agreed };
+        ensemble.ensemble_id = EnsembleId { id, agreed };
         let fresh = DirectoryIdentity::generate(server_id, wall_ms)
             .map_err(system_error("generate a cluster ID"))?;
-        ensemble.startup_nonce = fresh.cluster;
+        ensemble.startup_nonce = fresh.directory_id;
     }
 
     let epoch = epochs.current;
@@ -104,7 +104,7 @@ pub fn recover(
         // case, the disk thread reports the error and retries.
         let is_standalone = config.ensemble.is_none();
         let is_saved = is_standalone
-            && stored.list.is_some()
+            && stored.membership.is_some()
             && provenance::save(disk.dir().data(), provenance).is_ok();
         if !is_saved {
             disk.save_provenance(provenance, is_standalone);

@@ -17,7 +17,7 @@ use log::LevelFilter;
 use mio::{Poll, Waker};
 
 use crate::admin::{self, ServerInfo};
-use crate::dynamic_config::DynamicFiles;
+use crate::dynamic_config::DynamicConfigWriter;
 use crate::handover::InheritedConnections;
 use crate::log_events::{SERVING, STOPPED};
 use crate::metrics::meters::LoopMeters;
@@ -231,7 +231,7 @@ pub fn assemble(
     let members = membership(&settings, wake)?;
     let (core, disk, loaded, epoch) = data::recover(&settings, wake)?;
     let adopted =
-        inherited.and_then(|inherited| inherited.on_loaded(disk.dir().identity().cluster));
+        inherited.and_then(|inherited| inherited.on_loaded(disk.dir().identity().directory_id));
     warn_of_ttls(&core);
 
     let mut clients = ClientTable::new(settings.limits.clone(), descriptors as usize);
@@ -307,7 +307,7 @@ fn membership(
         );
         let proposed = ensemble.proposed.as_ref();
         let mut dynamic_files =
-            DynamicFiles::new(file, ensemble.me, proposed).map_err(system_error(&action))?;
+            DynamicConfigWriter::new(file, ensemble.me, proposed).map_err(system_error(&action))?;
         if settings.lists_servers {
             dynamic_files
                 .back_up()

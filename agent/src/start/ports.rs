@@ -31,7 +31,7 @@ pub(super) fn apply_restrictions(
     if let Some(connections) = inherited.take() {
         connections.discard(reason);
     }
-    let listeners = passed.close_kept();
+    let listeners = passed.close_inherited();
     if listeners > 0 {
         log::info!("sockets: reopening listeners={listeners} reason={reason:?}");
     }
@@ -109,7 +109,7 @@ pub(super) fn release_unused_sockets(passed: &PassedSockets, systemd: &SystemdNo
              connections are never accepted; disable the socket unit)"
         );
     }
-    for name in passed.kept() {
+    for name in passed.inherited_names() {
         systemd.remove_fds(name);
     }
 }

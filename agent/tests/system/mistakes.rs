@@ -188,7 +188,7 @@ fn values_of_apaches_server_are_taken() {
     assert_eq!(with("maxClientCnxns=-1").limits.connections_per_ip_max, 0);
     assert_eq!(with("clientPortListenBacklog=99999").backlog, Some(99_999));
     assert_eq!(with("clientPortListenBacklog=-5").backlog, None);
-    assert_eq!(with("autopurge.snapRetainCount=-4").disk.snapshots_kept, Some(3));
+    assert_eq!(with("autopurge.snapRetainCount=-4").disk.snapshot_retention, Some(3));
     assert_eq!(with("globalOutstandingLimit=0").core.outstanding_max, 0);
     assert_eq!(with("minSessionTimeout=-5").core.session_timeout_min_ms, 0);
     assert_eq!(

@@ -28,7 +28,7 @@ fn defaults_are_apaches() {
     assert_eq!(settings.core.session_timeout_min_ms, 6000);
     assert_eq!(settings.core.session_timeout_max_ms, 60_000);
     assert_eq!(settings.core.request_bytes_max, 0xf_ffff);
-    assert_eq!(settings.disk.snapshots_kept, Some(3));
+    assert_eq!(settings.disk.snapshot_retention, Some(3));
     assert!(settings.disk.sync);
     assert!(settings.whitelist.allows(Word::Srvr) && !settings.whitelist.allows(Word::Ruok));
     assert_eq!(settings.core.password_digest.unwrap()(b"super:test"), {
@@ -201,9 +201,9 @@ fn quirks_of_apaches_switches_are_kept() {
     assert_eq!(with("minSessionTimeout=-1").core.session_timeout_min_ms, 6000);
     assert_eq!(with("tickTime=2000\ntickTime=4000").core.tick_ms, 4000);
     assert_eq!(with("jute.maxbuffer=0x9fffff").core.request_bytes_max, 0x9f_ffff);
-    assert_eq!(with("autopurge.snapRetainCount=1").disk.snapshots_kept, Some(3));
-    assert_eq!(with("autopurge.purgeInterval=0").disk.snapshots_kept, None);
-    assert_eq!(with("autopurge.purgeInterval=12h").disk.snapshots_kept, Some(3));
+    assert_eq!(with("autopurge.snapRetainCount=1").disk.snapshot_retention, Some(3));
+    assert_eq!(with("autopurge.purgeInterval=0").disk.snapshot_retention, None);
+    assert_eq!(with("autopurge.purgeInterval=12h").disk.snapshot_retention, Some(3));
     let names = with(
         "authProvider.1=org.apache.EnsembleAuthenticationProvider\n\
                       ensembleAuthName=a, b",

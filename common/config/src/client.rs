@@ -10,7 +10,7 @@ use std::net::{Ipv6Addr, SocketAddr};
 use zk_wire::ensemble::HostPort;
 use zk_wire::tool_output::NO_EFFECT;
 
-use crate::servers::{ServerLine, ServerList};
+use crate::servers::{ConfiguredMembership, ServerLine};
 use crate::source::SettingsSource;
 use crate::values::{ErrorScope, SettingError, SettingValues};
 use crate::{hosts, names, tls_stores};
@@ -77,7 +77,7 @@ impl ClientEndpoints {
 pub(crate) fn endpoints(
     values: &SettingValues,
     source: &SettingsSource,
-    list: &ServerList,
+    list: &ConfiguredMembership,
     own_line: Option<&ServerLine>,
 ) -> Result<ClientEndpoints, SettingError> {
     let has_file = source.file.is_some();
@@ -108,7 +108,7 @@ pub(crate) fn endpoints(
 /// Returns the `server.N` line that may define the plaintext port. A standalone server can have
 /// such a line too, but uses only its plaintext port.
 fn plain_line<'a>(
-    list: &'a ServerList,
+    list: &'a ConfiguredMembership,
     own_line: Option<&'a ServerLine>,
 ) -> Option<&'a ServerLine> {
     own_line.or(list.servers.values().find(|line| line.client.is_some()))
@@ -122,7 +122,7 @@ fn plain_line<'a>(
 pub fn ports(
     values: &SettingValues,
     source: &SettingsSource,
-    list: &ServerList,
+    list: &ConfiguredMembership,
     own_line: Option<&ServerLine>,
 ) -> Result<ClientPorts, SettingError> {
     let ClientEndpoints { plain, secure } = endpoints(values, source, list, own_line)?;
@@ -153,7 +153,7 @@ pub fn ports(
     Ok(ports)
 }
 
-fn missing_port_error(values: &SettingValues, list: &ServerList) -> SettingError {
+fn missing_port_error(values: &SettingValues, list: &ConfiguredMembership) -> SettingError {
     list.empty_file_error().unwrap_or_else(|| {
         let remedy = "add clientPort=2181, or secureClientPort=2281 for TLS".to_owned();
         values.refuse(PLAIN.port, "missing, and no other client port is configured", remedy)

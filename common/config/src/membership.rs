@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use crate::files::{self, read_entries, strip_byte_order_mark};
 use crate::names::{DYNAMIC_CONFIG_FILE, STANDALONE_ENABLED};
-use crate::servers::{HostPort, ServerList};
+use crate::servers::{ConfiguredEndpoint, ConfiguredMembership};
 use crate::values::{ErrorScope, SettingError, SettingOrigin, SettingValues};
 use crate::{keys, own_id, paths};
 
@@ -16,7 +16,7 @@ const MYID_BYTES_MAX: usize = 64;
 
 /// The strategy for locating the file named by `dynamicConfigFile`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DynamicSearch {
+pub enum DynamicFileLookup {
     /// Searches the working directory, and then the directory of the configuration file.
     Server,
     /// Tries the locations of `Server` and then those of `Migration`, because a tool does not know
@@ -28,18 +28,18 @@ pub enum DynamicSearch {
     Migration,
 }
 
-impl DynamicSearch {
+impl DynamicFileLookup {
     /// Returns the file that `value` names in the configuration file `config`, if it exists.
     pub fn find(self, value: &str, config: Option<&Path>) -> Option<PathBuf> {
         let directory = directory_of(config);
         let utf8 = paths::as_utf8(value);
         let decoded_paths = [Some(value), utf8.as_deref()].into_iter().flatten().map(Path::new);
         let mut candidates = Vec::new();
-        if self != DynamicSearch::Migration {
+        if self != DynamicFileLookup::Migration {
             candidates
                 .extend(decoded_paths.clone().flat_map(|path| [path.into(), directory.join(path)]));
         }
-        if self != DynamicSearch::Server
+        if self != DynamicFileLookup::Server
             && let Ok(directory) = std::path::absolute(directory.join("."))
         {
             for path in decoded_paths {
@@ -56,17 +56,17 @@ fn directory_of(config: Option<&Path>) -> &Path {
 }
 
 /// Reads the membership from the configuration file, or from the dynamic file if one is set.
-pub(crate) fn server_list(
+pub(crate) fn configured_membership(
     values: &SettingValues,
     file: Option<&Path>,
-    search: DynamicSearch,
-) -> Result<ServerList, SettingError> {
-    let is_server = search == DynamicSearch::Server;
+    search: DynamicFileLookup,
+) -> Result<ConfiguredMembership, SettingError> {
+    let is_server = search == DynamicFileLookup::Server;
     // Tools are more lenient, because they may be about to fix a file that the server rejects.
     let Some(value) =
         values.text(DYNAMIC_CONFIG_FILE).filter(|value| is_server || !value.is_empty())
     else {
-        return static_list(values);
+        return static_membership(values);
     };
     if is_server && let Some((key, _)) = static_entries(values).next() {
         let remedy = "keep the membership in only one of the two files".into();
@@ -76,7 +76,7 @@ pub(crate) fn server_list(
     // The file name changes with every reconfig, so the output shows the membership instead.
     values.unset_effective(DYNAMIC_CONFIG_FILE);
     let path = search.find(value, file).unwrap_or_else(|| directory_of(file).join(value));
-    let mut list = ServerList::default();
+    let mut list = ConfiguredMembership::default();
     dynamic_list(values, &path, &mut list)?;
     list.ensemble.version = version_of(&path);
     list.dynamic_file = Some(path);
@@ -95,8 +95,8 @@ fn static_entries(values: &SettingValues) -> impl Iterator<Item = (&str, &str)> 
 }
 
 /// Reads the membership from `values` alone, ignoring any dynamic configuration file.
-pub fn static_list(values: &SettingValues) -> Result<ServerList, SettingError> {
-    let mut list = ServerList::default();
+pub fn static_membership(values: &SettingValues) -> Result<ConfiguredMembership, SettingError> {
+    let mut list = ConfiguredMembership::default();
     for (key, value) in static_entries(values) {
         list.add(key, value, values.origin(key))?;
     }
@@ -106,7 +106,7 @@ pub fn static_list(values: &SettingValues) -> Result<ServerList, SettingError> {
 fn dynamic_list(
     values: &SettingValues,
     path: &Path,
-    list: &mut ServerList,
+    list: &mut ConfiguredMembership,
 ) -> Result<(), SettingError> {
     let mut earlier_entries: BTreeMap<String, (String, usize)> = BTreeMap::new();
     for entry in read_entries(path, DYNAMIC_CONFIG_FILE)? {
@@ -154,7 +154,7 @@ fn version_of(path: &Path) -> i64 {
 /// have been left out by mistake.
 pub fn check_standalone_line(
     values: &SettingValues,
-    list: &ServerList,
+    list: &ConfiguredMembership,
     data_dir: &Path,
 ) -> Result<(), SettingError> {
     let Some((id, line)) = list.servers.first_key_value() else { return Ok(()) };
@@ -180,7 +180,10 @@ pub fn check_standalone_line(
 
 /// Returns whether the membership forms an ensemble. A single voter runs standalone unless
 /// `standaloneEnabled` is false.
-pub fn is_ensemble(values: &SettingValues, list: &ServerList) -> Result<bool, SettingError> {
+pub fn is_ensemble(
+    values: &SettingValues,
+    list: &ConfiguredMembership,
+) -> Result<bool, SettingError> {
     let standalone_enabled = values.flag(STANDALONE_ENABLED);
     let (voters, observers) = list.counts();
     let last = list.servers.values().next_back();
@@ -205,10 +208,10 @@ pub fn is_ensemble(values: &SettingValues, list: &ServerList) -> Result<bool, Se
 }
 
 /// Checks that no address is used twice, whether by two servers or by two ports of one server.
-pub fn check_unique_addresses(list: &ServerList) -> Result<(), SettingError> {
-    let mut owners: BTreeMap<HostPort, i64> = BTreeMap::new();
+pub fn check_unique_addresses(list: &ConfiguredMembership) -> Result<(), SettingError> {
+    let mut owners: BTreeMap<ConfiguredEndpoint, i64> = BTreeMap::new();
     for (id, line) in &list.servers {
-        let mut endpoints: BTreeSet<HostPort> = line.peer_endpoints().collect();
+        let mut endpoints: BTreeSet<ConfiguredEndpoint> = line.peer_endpoints().collect();
         endpoints.extend(line.client.clone().filter(|(host, _)| !host.is_empty()));
         for endpoint in endpoints {
             if let Some(other) = owners.insert(endpoint.clone(), *id) {
@@ -244,7 +247,7 @@ fn first_line(text: &[u8]) -> Result<String, &'static str> {
 /// unreadable or the addresses are inconclusive, the error is deferred and the result is `None`.
 pub fn my_id(
     values: &SettingValues,
-    list: &ServerList,
+    list: &ConfiguredMembership,
     data_dir: &Path,
     own_addresses: Option<fn() -> Vec<IpAddr>>,
 ) -> Result<Option<i64>, SettingError> {

@@ -7,7 +7,7 @@
 use std::net::IpAddr;
 
 use crate::hosts;
-use crate::servers::ServerList;
+use crate::servers::ConfiguredMembership;
 
 /// The error returned when the host's addresses do not identify exactly one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +36,10 @@ pub fn own_addresses() -> Vec<IpAddr> {
 ///
 /// # Errors
 /// Fails unless exactly one member has an address of this host.
-pub fn find(list: &ServerList, own: &[IpAddr]) -> Result<(i64, IpAddr), IdInferenceError> {
+pub fn find(
+    list: &ConfiguredMembership,
+    own: &[IpAddr],
+) -> Result<(i64, IpAddr), IdInferenceError> {
     let mut local_members: Vec<(i64, IpAddr)> = Vec::new();
     let mut unresolved = false;
     let mut descriptions = Vec::new();
@@ -89,8 +92,8 @@ mod tests {
     use super::*;
     use crate::values::SettingOrigin;
 
-    fn list(lines: &[(i64, &str)]) -> ServerList {
-        let mut list = ServerList::default();
+    fn list(lines: &[(i64, &str)]) -> ConfiguredMembership {
+        let mut list = ConfiguredMembership::default();
         for (id, value) in lines {
             list.add(&format!("server.{id}"), value, SettingOrigin::CommandLine).unwrap();
         }

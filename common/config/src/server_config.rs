@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use zk_wire::properties::{PropertiesDocument, PropertyEntry, parse_bytes};
 
 use crate::client::{self, ClientEndpoints};
-use crate::membership::{self, DynamicSearch};
-use crate::servers::ServerList;
+use crate::membership::{self, DynamicFileLookup};
+use crate::servers::ConfiguredMembership;
 use crate::source::SettingsSource;
 use crate::stored_data::DirectoryRole;
 use crate::values::{SettingError, SettingOrigin, SettingValues};
@@ -131,8 +131,8 @@ impl ServerConfig {
     ///
     /// # Errors
     /// Fails if a line is invalid, or if the dynamic file cannot be read.
-    pub fn members(&self, search: DynamicSearch) -> Result<ServerList, SettingError> {
-        membership::server_list(&self.values, self.source.file.as_deref(), search)
+    pub fn members(&self, search: DynamicFileLookup) -> Result<ConfiguredMembership, SettingError> {
+        membership::configured_membership(&self.values, self.source.file.as_deref(), search)
     }
 
     /// Returns the client ports of the member `id`, or of a standalone server. A host that is not
@@ -142,11 +142,12 @@ impl ServerConfig {
     /// Fails if a port number is invalid.
     pub fn client_endpoints(
         &self,
-        members: &ServerList,
+        members: &ConfiguredMembership,
         id: Option<i64>,
     ) -> Result<ClientEndpoints, SettingError> {
-        let endpoints =
-            |members: &ServerList, own| client::endpoints(&self.values, &self.source, members, own);
+        let endpoints = |members: &ConfiguredMembership, own| {
+            client::endpoints(&self.values, &self.source, members, own)
+        };
         if membership::is_ensemble(&self.values, members) == Ok(false) {
             return endpoints(members, None);
         }

@@ -12,7 +12,7 @@ use crate::names::DYNAMIC_CONFIG_FILE;
 use crate::values::{SettingError, SettingOrigin};
 
 /// A host and a port. An empty host stands for the wildcard address.
-pub type HostPort = (String, u16);
+pub type ConfiguredEndpoint = (String, u16);
 
 /// The parsing rules for configuration files, in which a server may always have multiple addresses
 /// and a TLS client port.
@@ -25,7 +25,7 @@ pub struct ServerLine {
     /// The server's addresses and role.
     pub member: MemberSpec,
     /// The plaintext client address, if the line has one.
-    pub client: Option<HostPort>,
+    pub client: Option<ConfiguredEndpoint>,
     /// The line in its original `key=value` form.
     pub text: String,
     pub origin: SettingOrigin,
@@ -49,7 +49,7 @@ impl ServerLine {
     }
 
     /// Returns the addresses of the quorum and election ports.
-    pub fn peer_endpoints(&self) -> impl Iterator<Item = HostPort> {
+    pub fn peer_endpoints(&self) -> impl Iterator<Item = ConfiguredEndpoint> {
         self.member.addresses.iter().flat_map(|address| {
             [address.quorum_port, address.election_port].map(|port| (address.host.clone(), port))
         })
@@ -63,7 +63,7 @@ impl ServerLine {
 
 /// The membership as it is written in the configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ServerList {
+pub struct ConfiguredMembership {
     /// The `server.N` lines, indexed by server ID.
     pub servers: BTreeMap<i64, ServerLine>,
     /// The parsed membership, including groups and weights.
@@ -72,7 +72,7 @@ pub struct ServerList {
     pub dynamic_file: Option<PathBuf>,
 }
 
-impl ServerList {
+impl ConfiguredMembership {
     /// Adds a `server.N`, `group.G` or `weight.N` line.
     ///
     /// # Errors
@@ -152,7 +152,7 @@ impl ServerList {
         let line = line.expect("an ensemble has at least one server");
         let server_key = format!("server.{}", server_id.unwrap_or(-1));
         let reason =
-            if error.key == server_key { error.kind.to_string() } else { error.to_string() };
+            if error.key == server_key { error.fault.to_string() } else { error.to_string() };
         Err(line.refuse(&reason, remedy))
     }
 }
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn lines_are_read() {
-        let mut list = ServerList::default();
+        let mut list = ConfiguredMembership::default();
         for (key, value) in [
             ("server.1", "a:2888:3888"),
             ("server.2", "a:2888:3888:PARTICIPANT;2181"),
@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn a_list_that_does_not_fit_together_is_refused() {
-        let mut list = ServerList::default();
+        let mut list = ConfiguredMembership::default();
         for (key, value) in [("server.1", "a:1:2"), ("server.2", "b:1:2"), ("group.1", "1")] {
             list.add(key, value, SettingOrigin::CommandLine).unwrap();
         }
@@ -217,7 +217,8 @@ mod tests {
             ("weight.1", "-1"),
             ("weight", "1"),
         ] {
-            let refused = ServerList::default().add(key, value, SettingOrigin::CommandLine);
+            let refused =
+                ConfiguredMembership::default().add(key, value, SettingOrigin::CommandLine);
             assert!(refused.is_err(), "{key}={value}");
         }
     }

@@ -10,7 +10,7 @@ use zk_wire::tool_output::NO_EFFECT;
 
 use crate::keys;
 use crate::source::SettingsSource;
-use crate::stored_data::{DirectoryRole, StoredData};
+use crate::stored_data::{DirectoryRole, StoredDataFormat};
 use crate::values::{SettingError, SettingOrigin, SettingValues, SettingWarning};
 
 /// Calls `load`, and retries without each shared option that it refuses. Returns one warning for
@@ -69,7 +69,7 @@ pub fn hides_data(
     let applied = source.overrides.iter().rfind(|(name, _)| keys::key_from_option(name) == key);
     let hides = values.origin(key) == SettingOrigin::CommandLine
         && applied.is_some_and(|option| source.shared_options.contains(option))
-        && StoredData::of(role, default) > StoredData::of(role, named);
+        && StoredDataFormat::of(role, default) > StoredDataFormat::of(role, named);
     if hides {
         values.warn(key, format!("{NO_EFFECT}: the data is in {}", default.display()));
     }

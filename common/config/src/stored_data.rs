@@ -39,15 +39,15 @@ impl DirectoryRole {
 /// The kind of data in a directory, ordered by precedence. zk-agent's files supersede imported
 /// ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum StoredData {
+pub enum StoredDataFormat {
     None,
     ZooKeeper,
     ZkAgent,
 }
 
-impl StoredData {
+impl StoredDataFormat {
     /// Looks in `directory` for the files that belong to `role`.
-    pub fn of(role: DirectoryRole, directory: &Path) -> StoredData {
+    pub fn of(role: DirectoryRole, directory: &Path) -> StoredDataFormat {
         let is_data = |name: &str| match role {
             // A startup that was refused leaves a lock file behind.
             DirectoryRole::Data => name != LOCK_FILE,
@@ -62,11 +62,11 @@ impl StoredData {
             entries.flatten().any(|entry| is_data(&entry.file_name().to_string_lossy()))
         };
         if has_data(AGENT_SUBDIRECTORY) {
-            StoredData::ZkAgent
+            StoredDataFormat::ZkAgent
         } else if has_data(ZOOKEEPER_SUBDIRECTORY) {
-            StoredData::ZooKeeper
+            StoredDataFormat::ZooKeeper
         } else {
-            StoredData::None
+            StoredDataFormat::None
         }
     }
 }

@@ -108,7 +108,7 @@ struct ConfiguredValue {
 pub struct SettingValues {
     /// The main configuration file.
     file: Option<PathBuf>,
-    given: BTreeMap<String, ConfiguredValue>,
+    configured: BTreeMap<String, ConfiguredValue>,
     /// Values that a later line with the same key has replaced.
     replaced: Vec<(String, ConfiguredValue)>,
     /// Errors that may not affect the actual server, which can run on another host or as another
@@ -119,7 +119,7 @@ pub struct SettingValues {
     /// does not apply.
     effective_values: RefCell<BTreeMap<String, Option<String>>>,
     /// The keys that have been read, which a test compares with the settings table.
-    asked: RefCell<BTreeSet<String>>,
+    keys_read: RefCell<BTreeSet<String>>,
 }
 
 impl SettingValues {
@@ -131,14 +131,14 @@ impl SettingValues {
     /// Sets a value, replacing any earlier one. [`Self::check_names`] reports duplicate keys.
     pub fn set(&mut self, key: &str, value: &str, origin: SettingOrigin) {
         let given = ConfiguredValue { value: value.to_owned(), origin };
-        if let Some(previous) = self.given.insert(key.to_owned(), given) {
+        if let Some(previous) = self.configured.insert(key.to_owned(), given) {
             self.replaced.push((key.to_owned(), previous));
         }
     }
 
     /// Sets a value unless the key is already set.
     pub fn set_default(&mut self, key: &str, value: &str, origin: SettingOrigin) {
-        let Some(given) = self.given.get(key) else { return self.set(key, value, origin) };
+        let Some(given) = self.configured.get(key) else { return self.set(key, value, origin) };
         let decides = keys::find(key).is_some_and(|key| key.decides.is_some());
         if decides && given.origin != origin && given.value != value {
             self.warn(key, "overrides a -D option that has a different value");
@@ -146,13 +146,13 @@ impl SettingValues {
     }
 
     pub fn has(&self, key: &str) -> bool {
-        self.given.contains_key(key)
+        self.configured.contains_key(key)
     }
 
     /// Returns where `key` was set. A missing key is attributed to the configuration file as a
     /// whole.
     pub fn origin(&self, key: &str) -> SettingOrigin {
-        match self.given.get(key) {
+        match self.configured.get(key) {
             Some(given) => given.origin.clone(),
             None => self.file.clone().map_or(SettingOrigin::CommandLine, SettingOrigin::WholeFile),
         }
@@ -162,19 +162,19 @@ impl SettingValues {
     /// does not list the key as supported.
     fn definition(&self, key: &str) -> SettingKey {
         let row = keys::find(key).filter(|row| row.support == SupportLevel::Supported);
-        self.asked.borrow_mut().insert(key.to_owned());
+        self.keys_read.borrow_mut().insert(key.to_owned());
         row.unwrap_or_else(|| panic!("{key} was read, but the settings table does not support it"))
     }
 
     /// Returns the configured value of `key`, which may be empty, or `None` if the key is not set.
     pub fn text(&self, key: &str) -> Option<&str> {
         self.definition(key);
-        self.given(key)
+        self.configured(key)
     }
 
     /// Returns the configured value of `key` without requiring the key to be in the table.
-    pub fn given(&self, key: &str) -> Option<&str> {
-        self.given.get(key).map(|given| given.value.as_str())
+    pub fn configured(&self, key: &str) -> Option<&str> {
+        self.configured.get(key).map(|given| given.value.as_str())
     }
 
     /// Returns the value of `key`, falling back to its default and then to the empty string.
@@ -184,12 +184,12 @@ impl SettingValues {
 
     /// Parses the configured value of `key` as an integer, without consulting the table.
     pub fn number(&self, key: &str) -> Option<i64> {
-        parse_integer(&self.given.get(key)?.value)
+        parse_integer(&self.configured.get(key)?.value)
     }
 
     /// Returns the keys that start with `prefix`, together with their values.
     pub fn with_prefix(&self, prefix: &str) -> Vec<(&str, &str)> {
-        let all = self.given.iter().filter(|(key, _)| key.starts_with(prefix));
+        let all = self.configured.iter().filter(|(key, _)| key.starts_with(prefix));
         all.map(|(key, given)| (key.as_str(), given.value.as_str())).collect()
     }
 
@@ -199,7 +199,7 @@ impl SettingValues {
     /// a password.
     pub fn masked(&self) -> Vec<(String, String)> {
         let mut known: Vec<_> =
-            self.given.iter().filter(|(key, _)| keys::find(key).is_some()).collect();
+            self.configured.iter().filter(|(key, _)| keys::find(key).is_some()).collect();
         known.sort_by_key(|(_, given)| {
             if let SettingOrigin::File(_, line) = given.origin { line } else { usize::MAX }
         });
@@ -228,7 +228,7 @@ impl SettingValues {
         if let Some(settled) = self.effective_values.borrow().get(name) {
             return (settled.clone(), true);
         }
-        let Some(ConfiguredValue { value, .. }) = self.given.get(name) else {
+        let Some(ConfiguredValue { value, .. }) = self.configured.get(name) else {
             return (key.default_value().map(str::to_owned), false);
         };
         let value = match (key.value_type, parse_integer(value)) {
@@ -299,7 +299,7 @@ impl SettingValues {
 
     /// Builds an error for `key`. The error includes the configured value unless it is a secret.
     pub fn refuse(&self, key: &str, reason: &str, remedy: String) -> SettingError {
-        let (setting, origin) = match self.given.get(key) {
+        let (setting, origin) = match self.configured.get(key) {
             Some(given) if is_secret(key) => (format!("{key}=..."), given.origin.clone()),
             Some(given) => (format!("{key}={}", given.value), given.origin.clone()),
             None => (key.to_owned(), self.origin(key)),
@@ -320,7 +320,7 @@ impl SettingValues {
 
     /// Adds a warning about `key`. Does nothing if the key is not set.
     pub fn warn(&self, key: &str, text: impl Into<String>) {
-        if let Some(given) = self.given.get(key) {
+        if let Some(given) = self.configured.get(key) {
             self.warn_at(given.origin.clone(), key, text);
         }
     }
@@ -337,14 +337,14 @@ impl SettingValues {
     }
 
     /// Returns the keys that have been read so far.
-    pub fn asked(&self) -> BTreeSet<String> {
-        self.asked.borrow().clone()
+    pub fn keys_read(&self) -> BTreeSet<String> {
+        self.keys_read.borrow().clone()
     }
 
     /// Checks that every key is known, has a value of the right type and has an effect.
     pub fn check_names(&self) -> Result<(), SettingError> {
         self.check_repeated()?;
-        for (name, given) in &self.given {
+        for (name, given) in &self.configured {
             match (keys::find(name), in_correct_case(name)) {
                 // A metrics provider takes arbitrary keys, so a wrong case is rarely an error.
                 (_, Some(intended)) if intended.starts_with("metricsProvider.") => {
@@ -367,7 +367,7 @@ impl SettingValues {
     /// Conflicting membership lines are an error, because dropping one would change the ensemble.
     fn check_repeated(&self) -> Result<(), SettingError> {
         for (key, previous) in &self.replaced {
-            let current = &self.given[key];
+            let current = &self.configured[key];
             let location = match (&previous.origin, &current.origin) {
                 (SettingOrigin::File(a, line), SettingOrigin::File(b, _)) if a == b => {
                     format!("line {line}")
@@ -438,10 +438,10 @@ impl SettingValues {
         let is_directory =
             keys::find(intended).is_some_and(|key| key.decides == Some(CriticalArea::Data));
         let is_already_set = self
-            .given
+            .configured
             .get(intended)
             .is_some_and(|given| given.value == value || !keys::is_membership_key(intended));
-        let is_feature_off = keys::tunes_disabled_feature(intended, |key| self.given(key));
+        let is_feature_off = keys::tunes_disabled_feature(intended, |key| self.configured(key));
         if keys::is_essential(intended, value)
             && !is_feature_off
             && !is_directory

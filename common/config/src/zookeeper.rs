@@ -7,7 +7,7 @@ use crate::client::ClientEndpoints;
 use crate::keys::{self, ZooKeeperSource};
 use crate::names::{DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE, JAAS_FILE, KRB5_CONF, SASL_USERS};
 use crate::server_config::ServerConfig;
-use crate::servers::ServerList;
+use crate::servers::ConfiguredMembership;
 
 /// The settings that grant access in zk-agent but do not exist in ZooKeeper.
 const ZK_AGENT_ONLY: [&str; 1] = [SASL_USERS];
@@ -65,7 +65,8 @@ pub fn client_endpoints(
     members: &Ensemble,
     id: Option<i64>,
 ) -> ClientEndpoints {
-    let mut endpoints = config.client_endpoints(&ServerList::default(), None).unwrap_or_default();
+    let mut endpoints =
+        config.client_endpoints(&ConfiguredMembership::default(), None).unwrap_or_default();
     let servers = &members.servers;
     let own = if servers.len() == 1 {
         servers.values().next()

@@ -209,7 +209,7 @@ struct TranslatedExpr {
 }
 
 /// A single character or escape sequence in a pattern.
-enum ClassMember {
+enum CharClassMember {
     Char(char),
     /// A character class, in the syntax that regex-lite expects inside `[…]`.
     Class(String),
@@ -401,8 +401,8 @@ impl<'a> PatternTranslator<'a> {
             self.character_class()?
         } else {
             match self.member()? {
-                ClassMember::Char(char) => format!("[{}]", self.range(char, char)),
-                ClassMember::Class(class) => format!("[{class}]"),
+                CharClassMember::Char(char) => format!("[{}]", self.range(char, char)),
+                CharClassMember::Class(class) => format!("[{class}]"),
             }
         };
         Ok(TranslatedExpr { text, empty: EmptyMatch::Never })
@@ -416,13 +416,13 @@ impl<'a> PatternTranslator<'a> {
                 return Err(SyntaxError::NestedClass);
             }
             match self.member()? {
-                ClassMember::Class(class) => text += &class,
-                ClassMember::Char(first) => {
+                CharClassMember::Class(class) => text += &class,
+                CharClassMember::Char(first) => {
                     let is_range = !self.rest.starts_with("-]")
                         && !self.rest.starts_with("-[")
                         && self.skip("-");
-                    let last = if is_range { self.member()? } else { ClassMember::Char(first) };
-                    let ClassMember::Char(last) = last else {
+                    let last = if is_range { self.member()? } else { CharClassMember::Char(first) };
+                    let CharClassMember::Char(last) = last else {
                         return Err(SyntaxError::ClassInRange);
                     };
                     text += &self.range(first, last);
@@ -434,14 +434,14 @@ impl<'a> PatternTranslator<'a> {
         }
     }
 
-    fn member(&mut self) -> Result<ClassMember, SyntaxError> {
+    fn member(&mut self) -> Result<CharClassMember, SyntaxError> {
         if !self.skip("\\") {
-            return self.take().map(ClassMember::Char).ok_or(SyntaxError::Unclosed(']'));
+            return self.take().map(CharClassMember::Char).ok_or(SyntaxError::Unclosed(']'));
         }
 
         let char = match self.take().ok_or(SyntaxError::TrailingBackslash)? {
             class @ ('d' | 'D' | 'w' | 'W' | 's' | 'S') => {
-                return Ok(ClassMember::Class(format!("\\{class}")));
+                return Ok(CharClassMember::Class(format!("\\{class}")));
             }
             'p' if self.skip("{") => {
                 let name = self.until('}')?;
@@ -450,7 +450,7 @@ impl<'a> PatternTranslator<'a> {
                 }
                 let is_folded = self.ignores_case && matches!(name, "Lower" | "Upper");
                 let name = if is_folded { "Alpha" } else { name };
-                return Ok(ClassMember::Class(format!("[:{}:]", name.to_lowercase())));
+                return Ok(CharClassMember::Class(format!("[:{}:]", name.to_lowercase())));
             }
             'x' if self.skip("{") => parse_code_point(self.until('}')?)?,
             'x' => self.fixed_width_code_point(2)?,
@@ -466,7 +466,7 @@ impl<'a> PatternTranslator<'a> {
             }
             char => char,
         };
-        Ok(ClassMember::Char(char))
+        Ok(CharClassMember::Char(char))
     }
 
     fn fixed_width_code_point(&mut self, digits: usize) -> Result<char, SyntaxError> {

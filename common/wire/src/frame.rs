@@ -4,9 +4,9 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FrameStatus {
     /// The frame is incomplete; at least `missing` more bytes are needed.
-    Incomplete { missing: usize },
+    Wait { missing: usize },
     /// The frame is complete, and its body is `bytes[4..4 + length]`.
-    Complete { length: usize },
+    Frame { length: usize },
     /// The frame's length is negative or exceeds the limit.
     TooLong { length: i32 },
 }
@@ -15,16 +15,16 @@ pub enum FrameStatus {
 #[inline]
 pub fn peek(bytes: &[u8], length_max: usize) -> FrameStatus {
     let Some(prefix) = bytes.first_chunk::<4>() else {
-        return FrameStatus::Incomplete { missing: 4 - bytes.len() };
+        return FrameStatus::Wait { missing: 4 - bytes.len() };
     };
     let length = i32::from_be_bytes(*prefix);
     match usize::try_from(length) {
         Ok(count) if count <= length_max => {
             let available = bytes.len() - 4;
             if available < count {
-                FrameStatus::Incomplete { missing: count - available }
+                FrameStatus::Wait { missing: count - available }
             } else {
-                FrameStatus::Complete { length: count }
+                FrameStatus::Frame { length: count }
             }
         }
         _ => FrameStatus::TooLong { length },
@@ -52,9 +52,9 @@ mod tests {
 
     #[test]
     fn lengths_are_verified_before_the_body_is_there() {
-        assert_eq!(peek(&[0, 0], 10), FrameStatus::Incomplete { missing: 2 });
-        assert_eq!(peek(&[0, 0, 0, 2, 7], 10), FrameStatus::Incomplete { missing: 1 });
-        assert_eq!(peek(&[0, 0, 0, 0], 10), FrameStatus::Complete { length: 0 });
+        assert_eq!(peek(&[0, 0], 10), FrameStatus::Wait { missing: 2 });
+        assert_eq!(peek(&[0, 0, 0, 2, 7], 10), FrameStatus::Wait { missing: 1 });
+        assert_eq!(peek(&[0, 0, 0, 0], 10), FrameStatus::Frame { length: 0 });
         assert_eq!(peek(&[0, 0, 0, 11], 10), FrameStatus::TooLong { length: 11 });
         assert_eq!(peek(&[0xff, 0xff, 0xff, 0xff], 10), FrameStatus::TooLong { length: -1 });
     }

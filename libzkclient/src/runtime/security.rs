@@ -211,7 +211,7 @@ impl fmt::Debug for Sasl {
 }
 
 #[derive(Clone)]
-enum SaslMechanism {
+enum LoadedSaslMechanism {
     Digest {
         user: String,
         password: String,
@@ -252,7 +252,7 @@ impl From<Error> for SecurityError {
 #[derive(Clone, Default)]
 pub struct ClientSecurity {
     tls: Option<tls::TlsClient>,
-    sasl: Option<SaslMechanism>,
+    sasl: Option<LoadedSaslMechanism>,
 }
 
 impl fmt::Debug for ClientSecurity {
@@ -283,7 +283,7 @@ impl ClientSecurity {
         sasl: Option<&Sasl>,
     ) -> std::result::Result<ClientSecurity, SecurityError> {
         let tls = tls.map(Tls::open).transpose()?;
-        let sasl = sasl.map(SaslMechanism::open).transpose()?;
+        let sasl = sasl.map(LoadedSaslMechanism::open).transpose()?;
         Ok(ClientSecurity { tls, sasl })
     }
 
@@ -316,7 +316,7 @@ impl ClientSecurity {
     /// Returns the message to report when a server rejects the client's SASL credentials.
     pub fn refusal(&self) -> String {
         match &self.sasl {
-            Some(SaslMechanism::Digest { user, .. }) => {
+            Some(LoadedSaslMechanism::Digest { user, .. }) => {
                 format!("the server rejected user {user:?}; check the name and the password")
             }
             _ => "the server rejected the Kerberos ticket; see its log for the reason".to_owned(),
@@ -324,14 +324,14 @@ impl ClientSecurity {
     }
 }
 
-impl SaslMechanism {
-    fn open(sasl: &Sasl) -> Result<SaslMechanism> {
+impl LoadedSaslMechanism {
+    fn open(sasl: &Sasl) -> Result<LoadedSaslMechanism> {
         match sasl {
             Sasl::Digest { user, .. } if user.is_empty() => {
                 Err(Error::argument("sasl.user", "empty; specify a user name"))
             }
             Sasl::Digest { user, password } => {
-                Ok(SaslMechanism::Digest { user: user.clone(), password: password.clone() })
+                Ok(LoadedSaslMechanism::Digest { user: user.clone(), password: password.clone() })
             }
             Sasl::Kerberos { service, .. } if service.is_empty() => {
                 Err(Error::argument("sasl.service", "empty; the usual service name is zookeeper"))
@@ -344,7 +344,7 @@ impl SaslMechanism {
                         "the path is not valid UTF-8; rename the file",
                     ));
                 }
-                Ok(SaslMechanism::Kerberos {
+                Ok(LoadedSaslMechanism::Kerberos {
                     library: gssapi::KerberosLibrary::load()
                         .map_err(|reason| Error::argument("sasl", reason))?,
                     service: service.clone(),
@@ -357,7 +357,7 @@ impl SaslMechanism {
 
     fn exchange(&self, host: &str) -> SaslExchange {
         match self {
-            SaslMechanism::Digest { user, password } => {
+            LoadedSaslMechanism::Digest { user, password } => {
                 let mut random = [0; 32];
                 for chunk in random.chunks_mut(8) {
                     chunk.copy_from_slice(&clock::seed().to_ne_bytes());
@@ -366,7 +366,7 @@ impl SaslMechanism {
                 let client = digest::DigestClient::new(user, password, cnonce, digest::CLIENTS);
                 SaslExchange::Digest(Box::new(client))
             }
-            SaslMechanism::Kerberos { library, service, keytab, principal } => {
+            LoadedSaslMechanism::Kerberos { library, service, keytab, principal } => {
                 let service = if service.contains('/') {
                     service.clone()
                 } else {

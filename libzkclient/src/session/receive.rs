@@ -41,8 +41,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         // server.
         while self.state == State::Associating || self.state.is_connected() {
             let length = match frame::peek(&bytes[consumed..], self.config.reply_bytes_max) {
-                FrameStatus::Incomplete { .. } => return consumed,
-                FrameStatus::Complete { length } => length,
+                FrameStatus::Wait { .. } => return consumed,
+                FrameStatus::Frame { length } => length,
                 FrameStatus::TooLong { length } => {
                     self.on_protocol_error(
                         now_ms,

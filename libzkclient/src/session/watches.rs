@@ -43,12 +43,12 @@ const KINDS: [WatchKind; 5] = [
 const SET_WATCHES_BYTES_MAX: usize = 128 << 10;
 
 /// A map from each path to its watchers, in order of registration.
-type WatchTable<W> = BTreeMap<String, Vec<W>>;
+type WatchersByPath<W> = BTreeMap<String, Vec<W>>;
 
 /// All watches of a handle.
 #[derive(Debug)]
 pub struct WatchRegistry<W> {
-    tables: [WatchTable<W>; 5],
+    tables: [WatchersByPath<W>; 5],
 }
 
 impl<W> Default for WatchRegistry<W> {

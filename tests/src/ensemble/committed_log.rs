@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use zk_agent::disk::DiskError;
-use zk_agent::disk::apache::file_names::ApacheFiles;
-use zk_agent::disk::apache::log::{ApacheLogReader, NextRecord};
+use zk_agent::disk::apache::file_names::ZooKeeperFiles;
+use zk_agent::disk::apache::log::{NextRecord, ZooKeeperLogReader};
 use zk_agent::disk::directory::layout::{list_segments, list_snapshots};
 use zk_agent::disk::log::segment_set::{LogItem, SegmentSet};
 use zk_agent::disk::source::MappedFile;
@@ -37,7 +37,7 @@ impl MemberLog {
     pub fn read(data_dir: &Path) -> MemberLog {
         let mut log = TxnMap::new();
         let files =
-            ApacheFiles::list(&data_dir.join("version-2")).expect("cannot list the directory");
+            ZooKeeperFiles::list(&data_dir.join("version-2")).expect("cannot list the directory");
         for (_, path) in &files.logs {
             read_zookeeper_log(path, &mut log);
         }
@@ -149,7 +149,8 @@ impl LogArchive {
 fn read_zookeeper_log(path: &Path, log: &mut TxnMap) {
     let file = MappedFile::open(path).expect("cannot open the log file");
     // The header may be incomplete if the server was killed just after creating the file.
-    let Ok(mut reader) = ApacheLogReader::new(&file).expect("cannot read the ZooKeeper log") else {
+    let Ok(mut reader) = ZooKeeperLogReader::new(&file).expect("cannot read the ZooKeeper log")
+    else {
         return;
     };
     while let NextRecord::Record(record) =

@@ -21,7 +21,7 @@ fn run_stream(stream: &[u8]) -> ReplicaDriver {
     let mut driver = ReplicaDriver::new(Config::default(), chaos::start_time());
     driver.step(&DriverEvent::Opened(0));
     let mut rest = stream;
-    while let FrameStatus::Complete { length } = frame::peek(rest, 0xf_ffff) {
+    while let FrameStatus::Frame { length } = frame::peek(rest, 0xf_ffff) {
         driver.now.mono_ms += 1;
         driver.now.wall_ms += 1;
         driver.step(&DriverEvent::Frame(0, rest[4..4 + length].to_vec()));

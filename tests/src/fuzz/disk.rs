@@ -6,8 +6,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use zk_agent::disk::apache::export::ApacheSnapshotWriter;
-use zk_agent::disk::apache::log::{ApacheLogReader, NextRecord, put_header, put_record};
+use zk_agent::disk::apache::export::ZooKeeperSnapshotWriter;
+use zk_agent::disk::apache::log::{NextRecord, ZooKeeperLogReader, put_header, put_record};
 use zk_agent::disk::apache::snapshot::read_stream;
 use zk_agent::disk::directory::layout;
 use zk_agent::disk::log::cursor::SegmentView;
@@ -41,7 +41,8 @@ const TXNS: i64 = 30;
 
 fn segment() -> Vec<u8> {
     let mut bytes = vec![0u8; 1 << 16];
-    let header = SegmentHeader { serial: 1, salt: 0x1234_5678_9abc, size: 1 << 16, cluster: 5 };
+    let header =
+        SegmentHeader { serial: 1, salt: 0x1234_5678_9abc, size: 1 << 16, directory_id: 5 };
     bytes[..header.encode().len()].copy_from_slice(&header.encode());
     let mut offset = RECORDS_START as usize;
     for number in 1..=TXNS {
@@ -144,7 +145,7 @@ pub fn apache_log(input: &[u8]) {
     bytes.resize(bytes.len() + 200, 0);
     let damaged = damage(&mut bytes, input);
 
-    let Ok(Ok(mut reader)) = ApacheLogReader::new(&bytes) else {
+    let Ok(Ok(mut reader)) = ZooKeeperLogReader::new(&bytes) else {
         assert!(damaged);
         return;
     };
@@ -215,7 +216,7 @@ fn znodes() -> Vec<(String, Option<Vec<u8>>)> {
 /// original znodes.
 pub fn apache_snapshot(input: &[u8]) {
     let sessions = [(5i64, 4000i32), (6, 9000)];
-    let mut writer = ApacheSnapshotWriter::new(Vec::new(), sessions.into_iter())
+    let mut writer = ZooKeeperSnapshotWriter::new(Vec::new(), sessions.into_iter())
         .expect("writing to memory cannot fail");
     writer.write_acls([].into_iter()).expect("writing to memory cannot fail");
     for (path, data) in znodes() {

@@ -1,6 +1,6 @@
 //! A fuzz target for the state that a stopping server hands over to the next process.
 
-use zk_agent::handover::state::{HandoverState, KeptConn, add_header};
+use zk_agent::handover::state::{HandoverState, SavedConnection, add_header};
 use zk_core::{Config, ConnId, Effects, Event, Replica};
 use zk_wire::header::RequestHeader;
 use zk_wire::{Op, Writer};
@@ -36,7 +36,11 @@ fn adopt(state: &HandoverState, config: Config, effects: &mut Effects) -> Replic
     let mut replica = Replica::new(config, loaded, driver.now);
     let conns =
         Vec::from_iter((0..).map(ConnId).zip(state.conns.iter().map(|conn| &conn.core[..])));
-    replica.step(driver.now, Event::Adopted { head: &state.head, conns: &conns }, effects);
+    replica.step(
+        driver.now,
+        Event::ConnectionsAdopted { head: &state.head, conns: &conns },
+        effects,
+    );
     replica.step(driver.now, Event::Tick, effects);
     replica
 }
@@ -76,7 +80,7 @@ pub fn corpus() -> Vec<Vec<u8>> {
         let due_ms = replica
             .hand_over_conn(now, ConnId(conn), &mut core)
             .expect("the connection should be held");
-        KeptConn {
+        SavedConnection {
             due_ms,
             peer: ([127, 0, 0, 1], 1).into(),
             accepted_wall_ms: 1,

@@ -71,9 +71,9 @@ impl FuzzedServer {
                 init_ticks: 10,
                 sync_ticks: 5,
                 settle_ms: 25,
-                list: None,
+                stored_membership: None,
                 provenance: Default::default(),
-                cluster: Default::default(),
+                ensemble_id: Default::default(),
                 startup_nonce: 1,
                 empty_disk: EmptyDiskPolicy::Votes,
             }),
@@ -138,7 +138,7 @@ impl FuzzedServer {
                     self.out.push(NetworkAction::Send(*peer, bytes[range.clone()].to_vec()));
                 }
                 Effect::ClosePeer { peer } => self.out.push(NetworkAction::Close(*peer)),
-                Effect::Serve { on } => self.serving = *on,
+                Effect::SetServing { on } => self.serving = *on,
                 Effect::Close { conn } => self.closing.push(conn.0),
                 _ => {}
             }

@@ -19,13 +19,13 @@ pub fn frame_cut(bytes: &[u8]) {
         let cut = frame::peek(&bytes[offset..], MAX);
         for available in 0..(bytes.len() - offset).min(64) {
             match frame::peek(&bytes[offset..offset + available], MAX) {
-                FrameStatus::Incomplete { missing } => assert!(missing > 0),
+                FrameStatus::Wait { missing } => assert!(missing > 0),
                 early => assert_eq!(early, cut, "the result changed when more bytes arrived"),
             }
         }
         match cut {
-            FrameStatus::Complete { length } => offset += 4 + length,
-            FrameStatus::Incomplete { .. } | FrameStatus::TooLong { .. } => return,
+            FrameStatus::Frame { length } => offset += 4 + length,
+            FrameStatus::Wait { .. } | FrameStatus::TooLong { .. } => return,
         }
     }
 }
@@ -37,7 +37,7 @@ pub fn status_text(bytes: &[u8]) {
     let reread = ServerStatus::parse(&server.to_string());
     assert_eq!(reread.mode, server.mode);
     assert_eq!(reread.zxid, server.zxid);
-    assert_eq!(reread.trouble, server.trouble);
+    assert_eq!(reread.data_problem, server.data_problem);
     if let Some(member) = MemberStatus::parse(&text) {
         assert_eq!(MemberStatus::parse(&member.to_string()), Some(member));
     }

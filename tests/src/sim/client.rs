@@ -365,7 +365,7 @@ impl SimClient {
         record: &mut HistoryRecorder,
     ) -> Result<ClientAction, String> {
         let mut action = ClientAction::Continue;
-        while let frame::FrameStatus::Complete { length } = frame::peek(bytes, 1 << 20) {
+        while let frame::FrameStatus::Frame { length } = frame::peek(bytes, 1 << 20) {
             let body = &bytes[4..4 + length];
             bytes = &bytes[4 + length..];
             match self.on_frame(body, record)? {

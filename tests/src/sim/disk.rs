@@ -94,7 +94,7 @@ impl DiskCompletion {
             DiskCompletion::Taken(zxid, _) => step(Event::SnapshotTaken { zxid }),
             DiskCompletion::Refused(_) => step(Event::SnapshotFailed),
             DiskCompletion::Reloaded(loaded, _) => {
-                step(Event::Reloaded { recovered: &mut Some(loaded) })
+                step(Event::StateReloaded { recovered: &mut Some(loaded) })
             }
             DiskCompletion::Read(peer, after, piece) => {
                 step(Event::LogRead { peer, after, piece: piece.as_ref() });
@@ -248,7 +248,7 @@ impl SimDisk {
     pub fn carry_out_at_once(&mut self, effect: &Effect, bytes: &[u8]) -> bool {
         let builds_on_log = matches!(
             effect,
-            Effect::SaveEpochs { .. } | Effect::Reload { .. } | Effect::SnapshotBegin { .. }
+            Effect::SaveEpochs { .. } | Effect::ReloadState { .. } | Effect::SnapshotBegin { .. }
         );
         if builds_on_log && self.wants_sync() {
             self.sync(0);
@@ -257,7 +257,7 @@ impl SimDisk {
         match effect {
             Effect::Append { zxid, txn } => self.append(*zxid, bytes[txn.clone()].into()),
             Effect::SaveEpochs { epochs } => self.push(0, DiskJob::Epochs(*epochs)),
-            Effect::Reload { cut } => self.push(0, DiskJob::Reload(*cut)),
+            Effect::ReloadState { cut } => self.push(0, DiskJob::Reload(*cut)),
             Effect::ReadLog { peer, after, through, .. } => {
                 self.push(0, DiskJob::Read(*peer, *after, *through));
             }

@@ -28,7 +28,7 @@ impl EffectFingerprint {
                     self.mix_one(4, u64::from(*last), bytes(piece));
                 }
                 Effect::Log { level, .. } => self.mix_one(5, *level as u64, &[]),
-                Effect::Refused { cause, .. } => self.mix_one(7, *cause as u64, &[]),
+                Effect::ClientRefused { cause, .. } => self.mix_one(7, *cause as u64, &[]),
                 rare => self.mix_one(6, 0, format!("{rare:?}").as_bytes()),
             }
         }

@@ -176,7 +176,7 @@ impl SimWorld {
                 self.counts.count(HOLD_EVENTS[0]);
             }
             let pause = holds.pauses.remove(&server).expect("the pause was looked up above");
-            let resent = std::mem::take(&mut replica.measures().counts.writes_sent_again);
+            let resent = std::mem::take(&mut replica.metrics().counts.writes_resent);
             for _ in 0..resent {
                 self.counts.count(HOLD_EVENTS[1]);
             }

@@ -175,7 +175,7 @@ impl SimWorld {
             match effect {
                 Effect::Append { .. }
                 | Effect::SaveEpochs { .. }
-                | Effect::Reload { .. }
+                | Effect::ReloadState { .. }
                 | Effect::ReadLog { .. }
                 | Effect::SnapshotBegin { .. }
                 | Effect::SnapshotAbandon
@@ -199,7 +199,7 @@ impl SimWorld {
                         SimPacket::ClientClosed(client, conn.0)
                     });
                 }
-                Effect::Serve { on } => self.on_serving(server, *on),
+                Effect::SetServing { on } => self.on_serving(server, *on),
                 Effect::Log { line, .. } => {
                     self.note(|| format!("S{} {line}", server + 1));
                     if line.contains("leading epoch=") && line.contains("took_ms=") {
@@ -210,20 +210,20 @@ impl SimWorld {
                     let result = self.monitor.on_log(server, line, self.now_ms);
                     self.require(result);
                 }
-                Effect::MembersProposed { .. }
-                | Effect::SaveCluster { .. }
+                Effect::MembershipProposed { .. }
+                | Effect::SaveEnsembleId { .. }
                 | Effect::SaveProvenance { .. }
-                | Effect::SaveList { .. }
-                | Effect::SetAside
-                | Effect::Repaired => self.store(server, effect),
-                Effect::MembersInForce { members, kept } => {
+                | Effect::SaveMembership { .. }
+                | Effect::SetDataAside
+                | Effect::RepairFinished => self.store(server, effect),
+                Effect::MembershipActivated { members, kept } => {
                     self.on_members_activated(server, members, *kept);
                 }
                 // No simulated client authenticates by SASL.
                 Effect::Pause { .. }
                 | Effect::Resume { .. }
                 | Effect::Authenticate { .. }
-                | Effect::Refused { .. }
+                | Effect::ClientRefused { .. }
                 | Effect::Audit(_) => {}
             }
         }
@@ -250,12 +250,12 @@ impl SimWorld {
         let SimServer { config, disk, .. } = &mut self.servers[server];
         let member = config.ensemble.as_mut().expect("the server is in an ensemble");
         match effect.clone() {
-            Effect::MembersProposed { members } => member.proposed = Some(*members),
-            Effect::SaveCluster { cluster } => member.cluster = cluster,
+            Effect::MembershipProposed { members } => member.proposed = Some(*members),
+            Effect::SaveEnsembleId { cluster } => member.ensemble_id = cluster,
             Effect::SaveProvenance { provenance, .. } => disk.stored.provenance = Some(*provenance),
-            Effect::SaveList { list } => disk.stored.list = Some(*list),
-            Effect::SetAside => self.counts.count("files set aside"),
-            Effect::Repaired => self.counts.count("repair"),
+            Effect::SaveMembership { list } => disk.stored.membership = Some(*list),
+            Effect::SetDataAside => self.counts.count("files set aside"),
+            Effect::RepairFinished => self.counts.count("repair"),
             _ => {}
         }
     }
@@ -296,7 +296,7 @@ impl SimWorld {
                 self.servers[server].disk.push(done_ms, DiskJob::Epochs(*epochs));
                 self.release_withheld(server, PlantedBug::Zk4643);
             }
-            Effect::Reload { cut } => {
+            Effect::ReloadState { cut } => {
                 self.flush(server);
                 let done_ms = self.disk_ms(server);
                 self.servers[server].disk.push(done_ms, DiskJob::Reload(*cut));

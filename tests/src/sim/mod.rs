@@ -233,9 +233,9 @@ fn config(plan: &SimPlan, server: usize, seed: u64) -> Config {
             init_ticks: 10,
             sync_ticks: 5,
             settle_ms: 25,
-            list: None,
+            stored_membership: None,
             provenance: Default::default(),
-            cluster: Default::default(),
+            ensemble_id: Default::default(),
             startup_nonce: 1 + server as u128,
             empty_disk: if plan.wipes {
                 EmptyDiskPolicy::WaitsForAllVotes

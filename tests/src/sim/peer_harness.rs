@@ -172,7 +172,7 @@ impl PeerHarness {
                 let member = self.config.ensemble.as_mut().expect("there is an ensemble");
                 member.provenance = (**provenance).clone();
             }
-            Effect::Serve { on } => self.serves = *on,
+            Effect::SetServing { on } => self.serves = *on,
             Effect::Log { line, .. } => self.lines.push(line.clone()),
             // This harness has no clients or membership changes.
             _ => {}

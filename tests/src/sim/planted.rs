@@ -49,7 +49,7 @@ pub(super) fn in_replies(frames: &[u8]) -> Vec<u8> {
     }
     let mut list = Vec::new();
     let mut rest = frames;
-    while let frame::FrameStatus::Complete { length } = frame::peek(rest, usize::MAX) {
+    while let frame::FrameStatus::Frame { length } = frame::peek(rest, usize::MAX) {
         list.extend(rest.split_off(..4 + length));
     }
     list.sort_by_key(|frame| frame[4..].starts_with(&xid::NOTIFICATION.to_be_bytes()));

@@ -106,7 +106,7 @@ impl SimWorld {
             return;
         };
         let conns: Vec<_> = conns.iter().map(|(conn, bytes)| (ConnId(*conn), &bytes[..])).collect();
-        self.step(server, Event::Adopted { head: &head, conns: &conns });
+        self.step(server, Event::ConnectionsAdopted { head: &head, conns: &conns });
         let Some(replica) = &self.servers[server].replica else { return };
         let adopted = conns.iter().filter(|(conn, _)| replica.conn_status(*conn).is_some());
         for _ in adopted {

@@ -151,7 +151,7 @@ impl World {
         let count = if self.healthy { count } else { self.rng.below(count + 1) };
         client.up.extend_from_slice(&client.session.output()[..count]);
         client.session.sent(count);
-        while let FrameStatus::Complete { length } = frame::peek(&self.clients[at].up, usize::MAX) {
+        while let FrameStatus::Frame { length } = frame::peek(&self.clients[at].up, usize::MAX) {
             let frame = self.clients[at].up[4..4 + length].to_vec();
             self.clients[at].up.drain(..4 + length);
             if self.driver.open.contains(&conn) && !self.driver.closing.contains(&conn) {

@@ -73,7 +73,7 @@ fn a_multi_of_reads_has_a_bounded_reply() {
         |count| record::multi(&vec![(Op::GET_DATA, record::path_watch("/a", false)); count]);
     assert_eq!(driver.call(Op::MULTI_READ, &reads(30)), Code::OK);
     send(&mut driver, 0, Op::MULTI_READ, &reads(400));
-    assert!(driver.effects.list.iter().any(|it| matches!(it, Effect::Refused { .. })));
+    assert!(driver.effects.list.iter().any(|it| matches!(it, Effect::ClientRefused { .. })));
     assert_eq!(RawReply::parse(&driver.sent[0].1).header.code, Code::BAD_ARGUMENTS);
 }
 

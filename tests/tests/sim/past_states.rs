@@ -50,7 +50,7 @@ fn append(dir: &mut DataDir, txns: &[SimLogRecord], rng: &mut Rng) {
 }
 
 fn save(dir: &DataDir, path: PathBuf, saved: &SavedSnapshot) {
-    let mut file = SnapshotFile::create_as(path, saved.zxid, dir.identity().cluster).unwrap();
+    let mut file = SnapshotFile::create_as(path, saved.zxid, dir.identity().directory_id).unwrap();
     saved.pieces.iter().for_each(|piece| file.write_piece(piece).unwrap());
     file.finish().unwrap();
 }
@@ -88,7 +88,7 @@ fn write_files(dir: &mut DataDir, disk: &SimDisk, committed: Zxid, rng: &mut Rng
         let last = txns.last().unwrap();
         if let Some(tail) = tail_after(disk, last) {
             append(dir, tail, rng);
-            RewriteIntent::Cut(last.zxid).save(dir).unwrap();
+            RewriteIntent::Truncate(last.zxid).save(dir).unwrap();
             append(dir, &[], rng);
         }
     }

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use zk_config::client::ClientEndpoints;
 pub use zk_config::membership::stored_id;
-use zk_config::membership::{self, DynamicSearch};
+use zk_config::membership::{self, DynamicFileLookup};
 pub use zk_config::names::DYNAMIC_CONFIG_FILE;
+use zk_config::servers::ConfiguredMembership;
 pub use zk_config::servers::RULES;
-use zk_config::servers::ServerList;
 use zk_config::values::SettingError;
 use zk_config::{ServerConfig, own_id};
 use zk_wire::ensemble::{Ensemble, MembershipError};
@@ -54,14 +54,14 @@ pub fn load(path: &Path) -> Result<ServerConfig> {
 pub fn parse_reported(settings: &str) -> Option<(ServerConfig, ClientEndpoints)> {
     let document = PropertiesDocument::parse(settings.as_bytes()).ok()?;
     let config = ServerConfig::of_document(Path::new("zoo.cfg"), &document);
-    let endpoints = config.client_endpoints(&ServerList::default(), None).ok()?;
+    let endpoints = config.client_endpoints(&ConfiguredMembership::default(), None).ok()?;
     Some((config, endpoints))
 }
 
 /// Returns the members listed directly in `settings`, ignoring any dynamic configuration file.
 pub fn static_members(settings: &PropertiesDocument) -> Result<Option<Ensemble>> {
     let config = ServerConfig::of_document(Path::new("zoo.cfg"), settings);
-    validate_members(membership::static_list(config.values())?)
+    validate_members(membership::static_membership(config.values())?)
 }
 
 /// Returns the members listed in a `zoo.cfg` or in its dynamic configuration file.
@@ -71,14 +71,14 @@ pub fn members(conf: &Path) -> Result<Option<Ensemble>> {
 
 /// Returns the path of the dynamic configuration file, if one is configured and exists.
 pub fn dynamic_file(config: &ServerConfig) -> Option<PathBuf> {
-    DynamicSearch::Tool
+    DynamicFileLookup::Tool
         .find(config.values().text(DYNAMIC_CONFIG_FILE)?, config.source().file.as_deref())
 }
 
 /// Reads the `server.N` lines. An unreadable dynamic configuration file is reported as a file
 /// error, so that a permission problem gets its own exit code.
-pub fn server_lines(config: &ServerConfig) -> Result<ServerList> {
-    config.members(DynamicSearch::Tool).or_else(|refusal| {
+pub fn server_lines(config: &ServerConfig) -> Result<ConfiguredMembership> {
+    config.members(DynamicFileLookup::Tool).or_else(|refusal| {
         dynamic_file(config).as_deref().map(read).transpose()?;
         Err(refusal.into())
     })
@@ -86,7 +86,7 @@ pub fn server_lines(config: &ServerConfig) -> Result<ServerList> {
 
 /// Validates the `server.N` lines as a complete membership. The version is set to 0, because only a
 /// running server knows the current version.
-pub fn validate_members(mut lines: ServerList) -> Result<Option<Ensemble>> {
+pub fn validate_members(mut lines: ConfiguredMembership) -> Result<Option<Ensemble>> {
     if lines.servers.is_empty() {
         return Ok(None);
     }
@@ -98,7 +98,7 @@ pub fn validate_members(mut lines: ServerList) -> Result<Option<Ensemble>> {
 ///
 /// If the server could not determine its ID, for example because its name does not resolve yet,
 /// this falls back to the only member whose host name matches the local host.
-pub fn member_id(data_dir: Option<&Path>, lines: &ServerList) -> Option<i64> {
+pub fn member_id(data_dir: Option<&Path>, lines: &ConfiguredMembership) -> Option<i64> {
     let by_address = || own_id::find(lines, &own_id::own_addresses()).ok().map(|(id, _)| id);
     let by_name = || {
         let mut local_members =

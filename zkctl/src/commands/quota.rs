@@ -26,7 +26,7 @@ const BYTES_HARD: &str = "byteHardLimit";
 
 /// The limits or the current usage of a subtree. A value of -1 means that there is no limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct QuotaValues {
+pub struct QuotaRecord {
     /// The soft limit on the number of znodes, or their current number.
     pub count: i64,
     /// The soft limit on the data size, or the current size.
@@ -35,15 +35,15 @@ pub struct QuotaValues {
     pub extra_fields: std::collections::BTreeMap<String, i64>,
 }
 
-impl QuotaValues {
+impl QuotaRecord {
     /// Returns a quota without any limits.
-    pub fn none() -> QuotaValues {
-        QuotaValues { count: -1, bytes: -1, extra_fields: Default::default() }
+    pub fn none() -> QuotaRecord {
+        QuotaRecord { count: -1, bytes: -1, extra_fields: Default::default() }
     }
 
     /// Parses the data of a limits or usage znode. A field that is not a number is read as -1.
-    pub fn parse(data: &[u8]) -> QuotaValues {
-        let mut quota = QuotaValues::none();
+    pub fn parse(data: &[u8]) -> QuotaRecord {
+        let mut quota = QuotaRecord::none();
         for pair in String::from_utf8_lossy(data).split([',', ';']) {
             let mut parts = pair.split('=');
             let name = parts.next().unwrap_or("");
@@ -79,7 +79,7 @@ impl QuotaValues {
     }
 
     /// Copies the limits that are set in `other`, and leaves the rest unchanged.
-    fn merge(&mut self, other: &QuotaValues) {
+    fn merge(&mut self, other: &QuotaRecord) {
         let pick = |old: i64, new: i64| if new > -1 { new } else { old };
         self.count = pick(self.count, other.count);
         self.bytes = pick(self.bytes, other.bytes);
@@ -92,7 +92,7 @@ impl QuotaValues {
     }
 }
 
-impl std::fmt::Display for QuotaValues {
+impl std::fmt::Display for QuotaRecord {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "count={},bytes={}", self.count, self.bytes)?;
         if !self.extra_fields.is_empty() {
@@ -192,7 +192,7 @@ pub fn quota_path(path: &str) -> String {
 /// Runs `quota set`, which zkCli.sh calls `setquota`.
 pub fn set(ctx: &mut CommandContext<'_>, args: &SetQuotaArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
-    let mut limits = QuotaValues::none();
+    let mut limits = QuotaRecord::none();
     limits.count = args.count.map_or(-1, i64::from);
     limits.bytes = args.bytes.unwrap_or(-1);
     if let Some(limit) = args.count_hard {
@@ -201,7 +201,7 @@ pub fn set(ctx: &mut CommandContext<'_>, args: &SetQuotaArgs) -> Result<()> {
     if let Some(limit) = args.bytes_hard {
         limits.set_bytes_hard(limit);
     }
-    if limits == QuotaValues::none() {
+    if limits == QuotaRecord::none() {
         let message = format!("quota set {path}: no limit was specified; use -n, -b, -N or -B");
         return Err(CommandFailure::usage(message));
     }
@@ -214,7 +214,7 @@ pub fn set(ctx: &mut CommandContext<'_>, args: &SetQuotaArgs) -> Result<()> {
 }
 
 /// Creates or changes limits. Returns warnings if the subtree already exceeds them.
-pub fn set_limits(conn: &ClientSession, path: &str, limits: &QuotaValues) -> Result<Vec<String>> {
+pub fn set_limits(conn: &ClientSession, path: &str, limits: &QuotaRecord) -> Result<Vec<String>> {
     if path == ROOT || path.starts_with("/zookeeper/quota/") {
         return Err(CommandFailure::usage(format!(
             "quota {path}: no quota can be set below {ROOT}"
@@ -236,17 +236,17 @@ pub fn set_limits(conn: &ClientSession, path: &str, limits: &QuotaValues) -> Res
     let mut merged = limits.clone();
     let open = Acl::open();
     if conn.exists(&limits_path, false)?.is_some() {
-        merged = QuotaValues::parse(&conn.get(&limits_path, false)?.0.unwrap_or_default());
+        merged = QuotaRecord::parse(&conn.get(&limits_path, false)?.0.unwrap_or_default());
         merged.merge(limits);
         conn.set(&limits_path, Some(merged.to_string().as_bytes()), -1)?;
     } else {
         let text = merged.to_string();
         conn.create(&limits_path, Some(text.as_bytes()), &open, Mode::Persistent)?;
-        let zero = QuotaValues { count: 0, bytes: 0, ..QuotaValues::none() };
+        let zero = QuotaRecord { count: 0, bytes: 0, ..QuotaRecord::none() };
         conn.create(&usage_path, Some(zero.to_string().as_bytes()), &open, Mode::Persistent)?;
     }
 
-    let usage = QuotaValues::parse(&conn.get(&usage_path, false)?.0.unwrap_or_default());
+    let usage = QuotaRecord::parse(&conn.get(&usage_path, false)?.0.unwrap_or_default());
     let exceeds =
         |soft: i64, hard: i64, used: i64| (soft > -1 && soft < used) || (hard > -1 && hard < used);
     let mut warnings = Vec::new();
@@ -290,11 +290,11 @@ fn paths_with_quota(conn: &ClientSession, base: &str) -> Result<Vec<String>> {
 }
 
 /// Returns the limits and the current usage of a path that has a quota.
-pub fn read(conn: &ClientSession, path: &str) -> Result<(QuotaValues, QuotaValues)> {
+pub fn read(conn: &ClientSession, path: &str) -> Result<(QuotaRecord, QuotaRecord)> {
     let base = quota_path(path);
     let limits = conn.get(&child(&base, LIMITS), false)?.0.unwrap_or_default();
     let usage = conn.get(&child(&base, USAGE), false)?.0.unwrap_or_default();
-    Ok((QuotaValues::parse(&limits), QuotaValues::parse(&usage)))
+    Ok((QuotaRecord::parse(&limits), QuotaRecord::parse(&usage)))
 }
 
 fn explain_missing_quota(path: &str, failure: CommandFailure) -> CommandFailure {
@@ -356,7 +356,7 @@ pub fn remove(conn: &ClientSession, path: &str, selected: [bool; 4]) -> Result<(
         return delete_empty_ancestors(conn, &base);
     }
 
-    let mut limits = QuotaValues::parse(&data.unwrap_or_default());
+    let mut limits = QuotaRecord::parse(&data.unwrap_or_default());
     let [count, bytes, count_hard, bytes_hard] = selected;
     if count {
         limits.count = -1;
@@ -393,15 +393,15 @@ mod tests {
     #[test]
     fn the_text_is_that_of_apache() {
         for text in ["count=-1,bytes=-1", "count=4,bytes=5=;byteHardLimit=9;countHardLimit=-1"] {
-            assert_eq!(QuotaValues::parse(text.as_bytes()).to_string(), text);
+            assert_eq!(QuotaRecord::parse(text.as_bytes()).to_string(), text);
         }
-        let mut quota = QuotaValues::parse(b"count=4,bytes=5");
-        quota.merge(&QuotaValues { count: 7, ..QuotaValues::none() });
+        let mut quota = QuotaRecord::parse(b"count=4,bytes=5");
+        quota.merge(&QuotaRecord { count: 7, ..QuotaRecord::none() });
         assert_eq!(quota.to_string(), "count=7,bytes=5");
         quota.set_count_hard(3);
         assert_eq!(quota.to_string(), "count=7,bytes=5=;countHardLimit=3");
-        assert_eq!(QuotaValues::parse(b"garbage,=,count=x"), {
-            let mut quota = QuotaValues::none();
+        assert_eq!(QuotaRecord::parse(b"garbage,=,count=x"), {
+            let mut quota = QuotaRecord::none();
             quota.extra_fields.insert("garbage".to_owned(), -1);
             quota
         });

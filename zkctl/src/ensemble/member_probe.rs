@@ -21,7 +21,7 @@ use crate::output::printer::printable;
 use crate::output::table_labels::StatusLabel;
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{QueryError, WordResponse, ask_with_security};
+use crate::session::four_letter::{FourLetterError, WordResponse, ask_with_security};
 use crate::session::secure;
 
 /// The maximum time to wait for a response. A slower server is treated as unreachable.
@@ -39,7 +39,7 @@ pub enum ServingState {
     /// The server responded, but does not count toward a quorum.
     Faulty(ServerFault),
     /// The server did not respond.
-    Unreachable(QueryError),
+    Unreachable(FourLetterError),
 }
 
 impl ServingState {
@@ -51,7 +51,7 @@ impl ServingState {
             WordResponse::Forbidden => return ServingState::Faulty(ServerFault::SrvrForbidden),
             WordResponse::Unreachable(reason) => return ServingState::Unreachable(reason.clone()),
         };
-        if let Some(trouble) = &reported.trouble {
+        if let Some(trouble) = &reported.data_problem {
             return ServingState::Faulty(ServerFault::Unhealthy(printable(trouble)));
         }
         match (reported.mode, reported.zxid) {
@@ -300,7 +300,7 @@ fn attribute_reply(
         _ if is_anonymous => "opens no session, so its id is unknown".to_owned(),
         _ => "is another server".to_owned(),
     };
-    let status = ServingState::Unreachable(QueryError::Other(format!("{address} {reason}")));
+    let status = ServingState::Unreachable(FourLetterError::Other(format!("{address} {reason}")));
     ObservedMember { id, address: None, status, info: None }
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::error_messages::{RESETS_CONNECTIONS, describe_connect_error};
-use crate::session::four_letter::{DISK_IS_FULL, QueryError, WordResponse, ask, connect};
+use crate::session::four_letter::{DISK_IS_FULL, FourLetterError, WordResponse, ask, connect};
 
 /// The maximum time to wait for a server's response.
 const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(3);
@@ -34,7 +34,9 @@ fn ask_each(servers: &[String], limit: Duration) -> Vec<WordResponse> {
         let threads: Vec<_> =
             servers.iter().map(|server| scope.spawn(move || ask(server, "srvr", limit))).collect();
         let on_panic = |_| {
-            WordResponse::Unreachable(QueryError::Other("the query thread panicked".to_owned()))
+            WordResponse::Unreachable(FourLetterError::Other(
+                "the query thread panicked".to_owned(),
+            ))
         };
         threads.into_iter().map(|thread| thread.join().unwrap_or_else(on_panic)).collect()
     })
@@ -75,7 +77,7 @@ fn reason(response: &WordResponse) -> String {
         WordResponse::Text(text) if ServerStatus::parse(text).is_disk_full => {
             format!("is running, but {DISK_IS_FULL}")
         }
-        WordResponse::Unreachable(QueryError::Reset(_)) => RESETS_CONNECTIONS.to_owned(),
+        WordResponse::Unreachable(FourLetterError::Reset(_)) => RESETS_CONNECTIONS.to_owned(),
         WordResponse::Unreachable(cause) => format!("was not reached ({cause})"),
         _ => "is running but does not accept sessions; its log has the reason, such as a full disk"
             .to_owned(),
@@ -106,7 +108,7 @@ mod tests {
             (text("Mode: standalone\n"), "its log has the reason"),
             (WordResponse::Forbidden, "its log has the reason"),
             (
-                WordResponse::Unreachable(QueryError::Other("refused".to_owned())),
+                WordResponse::Unreachable(FourLetterError::Other("refused".to_owned())),
                 "was not reached (refused)",
             ),
         ] {

@@ -35,12 +35,12 @@ pub enum WordResponse {
     /// The server is running, but is not serving because it has no quorum.
     NotServing,
     /// The connection failed, or the server did not respond.
-    Unreachable(QueryError),
+    Unreachable(FourLetterError),
 }
 
 /// The reason why a server did not respond.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum QueryError {
+pub enum FourLetterError {
     /// This host name does not resolve.
     UnknownHost(String),
     /// The server accepted the connection and then reset it. Contains the error message.
@@ -48,32 +48,36 @@ pub enum QueryError {
     Other(String),
 }
 
-impl QueryError {
-    fn from_io(error: &std::io::Error, timeout: Duration) -> QueryError {
-        if let Some(cause) = error.get_ref().and_then(|inner| inner.downcast_ref::<QueryError>()) {
+impl FourLetterError {
+    fn from_io(error: &std::io::Error, timeout: Duration) -> FourLetterError {
+        if let Some(cause) =
+            error.get_ref().and_then(|inner| inner.downcast_ref::<FourLetterError>())
+        {
             return cause.clone();
         }
         let message = without_errno(&error.to_string()).into_owned();
         match error.kind() {
             ErrorKind::WouldBlock | ErrorKind::TimedOut => {
-                QueryError::Other(format!("no answer within {} ms", timeout.as_millis()))
+                FourLetterError::Other(format!("no answer within {} ms", timeout.as_millis()))
             }
-            ErrorKind::ConnectionReset => QueryError::Reset(message),
-            _ => QueryError::Other(message),
+            ErrorKind::ConnectionReset => FourLetterError::Reset(message),
+            _ => FourLetterError::Other(message),
         }
     }
 }
 
-impl fmt::Display for QueryError {
+impl fmt::Display for FourLetterError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            QueryError::UnknownHost(host) => write!(out, "unknown host {host}"),
-            QueryError::Reset(message) | QueryError::Other(message) => out.write_str(message),
+            FourLetterError::UnknownHost(host) => write!(out, "unknown host {host}"),
+            FourLetterError::Reset(message) | FourLetterError::Other(message) => {
+                out.write_str(message)
+            }
         }
     }
 }
 
-impl std::error::Error for QueryError {}
+impl std::error::Error for FourLetterError {}
 
 /// Returns a message that explains how to allow a forbidden word.
 pub fn forbidden_message(word: &str) -> String {
@@ -85,7 +89,7 @@ pub fn connect(server: &str, timeout: Duration) -> std::io::Result<TcpStream> {
     let mut last_error = std::io::Error::other("the host name does not resolve to any address");
     let unknown_host = |error: std::io::Error| match error.kind() {
         ErrorKind::InvalidInput => error,
-        _ => std::io::Error::other(QueryError::UnknownHost(host(server).to_owned())),
+        _ => std::io::Error::other(FourLetterError::UnknownHost(host(server).to_owned())),
     };
     for address in server.to_socket_addrs().map_err(unknown_host)? {
         match TcpStream::connect_timeout(&address, timeout) {
@@ -150,7 +154,9 @@ pub fn ask_with_security(
     let address = address.to_owned();
     let word = word.to_owned();
     crate::base::interrupt::run_blocking(move || ask_with(&security, &address, &word, timeout))
-        .unwrap_or_else(|failure| WordResponse::Unreachable(QueryError::Other(failure.message)))
+        .unwrap_or_else(|failure| {
+            WordResponse::Unreachable(FourLetterError::Other(failure.message))
+        })
 }
 
 /// Sends a word without TLS, for ports that are known to be plaintext.
@@ -167,16 +173,16 @@ fn ask_with(
     let timeout = timeout.max(Duration::from_millis(1));
     match exchange(address, word, security, timeout) {
         Ok(text) if text.contains(NOT_WHITELISTED) => WordResponse::Forbidden,
-        Ok(text) if is_not_serving(&text) && ServerStatus::parse(&text).trouble.is_none() => {
+        Ok(text) if is_not_serving(&text) && ServerStatus::parse(&text).data_problem.is_none() => {
             WordResponse::NotServing
         }
         Ok(text) if text.is_empty() => {
             let reason = "the server closed the connection without responding; if the port uses \
                           TLS, add --ca";
-            WordResponse::Unreachable(QueryError::Other(reason.to_owned()))
+            WordResponse::Unreachable(FourLetterError::Other(reason.to_owned()))
         }
         Ok(text) => WordResponse::Text(text),
-        Err(error) => WordResponse::Unreachable(QueryError::from_io(&error, timeout)),
+        Err(error) => WordResponse::Unreachable(FourLetterError::from_io(&error, timeout)),
     }
 }
 
@@ -201,7 +207,7 @@ pub const DISK_IS_FULL: &str = "the disk is full: writes and new sessions are re
 
 /// A connection in the output of `cons`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ClientConnection {
+pub struct ListedConnection {
     /// The client's address.
     pub client: String,
     /// The connection's details by name, such as `sid`, `queued`, `recved` and `avglat`.
@@ -209,7 +215,7 @@ pub struct ClientConnection {
 }
 
 /// Parses the output of `cons`, whose lines have the form `/host:port[ops](name=value,...)`.
-pub fn connections(text: &str) -> Vec<ClientConnection> {
+pub fn connections(text: &str) -> Vec<ListedConnection> {
     text.lines()
         .filter_map(|line| {
             let (client, rest) = line.trim().strip_prefix('/')?.split_once('(')?;
@@ -217,7 +223,7 @@ pub fn connections(text: &str) -> Vec<ClientConnection> {
             let fields = rest.split_once(')')?.0.split(',');
             let fields = fields.filter_map(|field| field.split_once('='));
             let fields = fields.map(|(name, value)| (name.to_owned(), value.to_owned()));
-            Some(ClientConnection { client: client.to_owned(), fields: fields.collect() })
+            Some(ListedConnection { client: client.to_owned(), fields: fields.collect() })
         })
         .collect()
 }
@@ -249,12 +255,15 @@ mod tests {
 
     #[test]
     fn errors_are_classified_by_type_and_not_by_text() {
-        let classify = |error: std::io::Error| QueryError::from_io(&error, Duration::ZERO);
-        let unknown_host = QueryError::UnknownHost("zk9".to_owned());
+        let classify = |error: std::io::Error| FourLetterError::from_io(&error, Duration::ZERO);
+        let unknown_host = FourLetterError::UnknownHost("zk9".to_owned());
         assert_eq!(classify(std::io::Error::other(unknown_host.clone())), unknown_host);
-        assert!(matches!(classify(ErrorKind::ConnectionReset.into()), QueryError::Reset(_)));
+        assert!(matches!(classify(ErrorKind::ConnectionReset.into()), FourLetterError::Reset(_)));
         for text in ["unknown host zk9", "reset by peer"] {
-            assert_eq!(classify(std::io::Error::other(text)), QueryError::Other(text.to_owned()));
+            assert_eq!(
+                classify(std::io::Error::other(text)),
+                FourLetterError::Other(text.to_owned())
+            );
         }
     }
 

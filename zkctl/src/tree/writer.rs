@@ -73,7 +73,7 @@ impl BatchEntry {
 
 /// The point at which an existing znode's ACL must be changed, relative to writing its data.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum AclChange {
+enum AclUpdateOrder {
     Unchanged,
     /// The data can be written before the ACL is set.
     AfterData,
@@ -307,7 +307,7 @@ impl<'a> SubtreeWriter<'a> {
 
     /// Returns the ACL change for each znode in `batch`, or `None` for a znode that does not exist.
     /// The server is not queried if existing znodes are an error anyway.
-    fn probe_existing(&self, batch: &[BatchEntry]) -> Result<Vec<Option<AclChange>>> {
+    fn probe_existing(&self, batch: &[BatchEntry]) -> Result<Vec<Option<AclUpdateOrder>>> {
         if self.existing == OnExistingZnode::Refuse {
             return Ok(vec![None; batch.len()]);
         }
@@ -326,13 +326,13 @@ impl<'a> SubtreeWriter<'a> {
 
     /// Determines when an existing znode's ACL must change. `current` is `None` if the session may
     /// not read the ACL.
-    fn acl_change(&self, current: Option<&[Acl]>, node: &ZnodeRecord) -> AclChange {
+    fn acl_change(&self, current: Option<&[Acl]>, node: &ZnodeRecord) -> AclUpdateOrder {
         if !self.with_acl || current == Some(&node.acl) {
-            AclChange::Unchanged
+            AclUpdateOrder::Unchanged
         } else if reveals_more(current.unwrap_or(&Acl::open()), &node.acl) {
-            AclChange::BeforeData
+            AclUpdateOrder::BeforeData
         } else {
-            AclChange::AfterData
+            AclUpdateOrder::AfterData
         }
     }
 
@@ -342,7 +342,7 @@ impl<'a> SubtreeWriter<'a> {
         let initial_acls = initial_acls.collect::<Result<Vec<_>>>()?;
         let overwrites = self.existing == OnExistingZnode::Overwrite;
         let changes = self.probe_existing(batch)?;
-        if overwrites && changes.contains(&Some(AclChange::BeforeData)) {
+        if overwrites && changes.contains(&Some(AclUpdateOrder::BeforeData)) {
             return Ok(false);
         }
 
@@ -370,7 +370,7 @@ impl<'a> SubtreeWriter<'a> {
         let mut immediate_acls = Vec::new();
         for (entry, change) in batch.iter().zip(changes) {
             let needs_acl = match change {
-                Some(change) => change != AclChange::Unchanged && overwrites,
+                Some(change) => change != AclUpdateOrder::Unchanged && overwrites,
                 None => self.has_initial_acl(entry),
             };
             if needs_acl && entry.blocks_children {
@@ -477,12 +477,12 @@ impl<'a> SubtreeWriter<'a> {
     fn overwrite(&mut self, path: &str, node: &ZnodeRecord) -> Result<bool> {
         let current = self.conn.get_acl(path).ok().map(|(acl, _)| acl);
         let change = self.acl_change(current.as_deref(), node);
-        if change == AclChange::BeforeData {
+        if change == AclUpdateOrder::BeforeData {
             self.restrict_and_set(path, node, current)?;
         } else if !self.has_data(path, node) {
             self.conn.set(path, node.data.as_deref(), -1)?;
         }
-        Ok(change != AclChange::Unchanged)
+        Ok(change != AclUpdateOrder::Unchanged)
     }
 
     fn has_data(&self, path: &str, node: &ZnodeRecord) -> bool {

@@ -8,7 +8,7 @@ use zkclient::calls::Mode;
 use super::options::ParsedOptions;
 use super::{ZkcliError, ZkcliResult, ZkcliShell, fail, java_format, request_error, validate_path};
 use crate::base::failure::CommandFailure;
-use crate::commands::quota::{LIMITS, QuotaValues, ROOT, USAGE, quota_path};
+use crate::commands::quota::{LIMITS, QuotaRecord, ROOT, USAGE, quota_path};
 use crate::session::context::child;
 use crate::tree::walk;
 
@@ -31,10 +31,10 @@ fn limit<T: std::str::FromStr + Into<i64> + Copy>(
 }
 
 /// Parses the limits for `setquota`. The error is the message that zkCli prints.
-fn limits(options: &ParsedOptions) -> Result<QuotaValues, &'static str> {
+fn limits(options: &ParsedOptions) -> Result<QuotaRecord, &'static str> {
     const COUNT: &str = "the num quota must be greater than zero";
     const BYTES: &str = "the bytes quota must be greater than or equal to zero";
-    let mut quota = QuotaValues::none();
+    let mut quota = QuotaRecord::none();
     // zkCli always writes the hard limits, even if they are not set.
     quota.set_count_hard(-1);
     quota.set_bytes_hard(-1);
@@ -133,13 +133,13 @@ impl ZkcliShell<'_> {
         &mut self,
         limits_path: &str,
         usage_path: &str,
-        limits: QuotaValues,
+        limits: QuotaRecord,
     ) -> ZkcliResult {
         let conn = self.conn();
         let to_error = |failure: CommandFailure| request_error(limits_path, &failure);
         let read = |path: &str| {
             let reply = conn.get(path, false).map_err(|failure| request_error(path, &failure))?;
-            Ok::<QuotaValues, ZkcliError>(QuotaValues::parse(&reply.0.unwrap_or_default()))
+            Ok::<QuotaRecord, ZkcliError>(QuotaRecord::parse(&reply.0.unwrap_or_default()))
         };
 
         let open = Acl::open();
@@ -149,7 +149,7 @@ impl ZkcliShell<'_> {
             let text = limits.to_string();
             conn.create(limits_path, Some(text.as_bytes()), &open, Mode::Persistent)
                 .map_err(to_error)?;
-            let zero = QuotaValues { count: 0, bytes: 0, ..QuotaValues::none() }.to_string();
+            let zero = QuotaRecord { count: 0, bytes: 0, ..QuotaRecord::none() }.to_string();
             conn.create(usage_path, Some(zero.as_bytes()), &open, Mode::Persistent)
                 .map_err(|failure| request_error(usage_path, &failure))?;
         } else {
@@ -234,7 +234,7 @@ impl ZkcliShell<'_> {
         for (quota_znode, kind) in paths.iter().zip(["quota", "stat"]) {
             match self.conn().get(validate_path(quota_znode)?, false) {
                 Ok((data, _)) => {
-                    let quota = QuotaValues::parse(&data.unwrap_or_default());
+                    let quota = QuotaRecord::parse(&data.unwrap_or_default());
                     writeln!(self.out, "Output {kind} for {znode} {quota}")?;
                 }
                 Err(failure) if failure.is_no_node() => {

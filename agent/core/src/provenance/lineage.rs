@@ -50,19 +50,19 @@ pub enum LineageMatch {
     /// The branch is unknown and the transaction was discarded. Earlier ones may differ too.
     UnknownTail,
     /// The branch is not part of the lineage.
-    Apart,
+    Unrelated,
 }
 
 /// Distinguishes a running server from another that was started from a copy of its disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ServerProcess {
+pub struct ProcessIdentity {
     /// A random ID chosen at startup, or 0 if the server's release does not send one.
     pub id: u64,
     /// Whether the server's configuration file lists none of the members that it connects to.
     pub may_be_copy: bool,
 }
 
-impl ServerProcess {
+impl ProcessIdentity {
     /// Appends the fields to a record. Earlier releases ignore these bytes.
     pub fn encode(self, out: &mut Vec<u8>) {
         out.put_long(self.id as i64);
@@ -70,9 +70,9 @@ impl ServerProcess {
     }
 
     /// Reads the fields from the end of a record, using defaults if they are absent.
-    pub fn decode(reader: &mut Reader<'_>) -> ServerProcess {
+    pub fn decode(reader: &mut Reader<'_>) -> ProcessIdentity {
         let id = reader.long("process").unwrap_or(0) as u64;
-        ServerProcess { id, may_be_copy: reader.boolean("copy").unwrap_or(false) }
+        ProcessIdentity { id, may_be_copy: reader.boolean("copy").unwrap_or(false) }
     }
 }
 
@@ -90,7 +90,7 @@ pub struct LearnerClaim {
     /// Whether the learner wrote its last transaction while standalone and has had no leader since.
     pub was_standalone: bool,
     /// The process that makes the claim.
-    pub process: ServerProcess,
+    pub process: ProcessIdentity,
 }
 
 /// The leader's decision on how to synchronize a learner.
@@ -99,7 +99,7 @@ pub enum SyncVerdict {
     /// Equal zxids refer to the same transactions, so the leader can use DIFF or TRUNC.
     Continues,
     /// The learner needs the whole database, but loses no committed transactions.
-    Database,
+    NeedsSnapshot,
     /// The learner needs the whole database, and sets its files aside because they may contain
     /// different transactions.
     SetsAside,
@@ -243,7 +243,7 @@ impl Lineage {
                 known.parent_epoch < zxid.epoch() && zxid.epoch() < known.first.epoch()
             });
         if had_no_quorum || (branch != 0 && own != 0) {
-            LineageMatch::Apart
+            LineageMatch::Unrelated
         } else if self.0.iter().any(is_overwritten) {
             LineageMatch::Reused
         } else if is_left_out {
@@ -268,21 +268,21 @@ impl Lineage {
             matches!(self.find(claim.floor, end), LineageMatch::Within | LineageMatch::Unknown);
         if !has_floor {
             return if bugs::on(PlantedBug::FloorIgnored) {
-                SyncVerdict::Database
+                SyncVerdict::NeedsSnapshot
             } else {
                 SyncVerdict::Diverged
             };
         }
 
         match self.find(claim.last, end) {
-            LineageMatch::Apart => SyncVerdict::Diverged,
-            LineageMatch::Reused => SyncVerdict::Database,
+            LineageMatch::Unrelated => SyncVerdict::Diverged,
+            LineageMatch::Reused => SyncVerdict::NeedsSnapshot,
             _ if matches!(
                 self.find(claim.end, end),
-                LineageMatch::Apart | LineageMatch::Reused
+                LineageMatch::Unrelated | LineageMatch::Reused
             ) =>
             {
-                SyncVerdict::Database
+                SyncVerdict::NeedsSnapshot
             }
             LineageMatch::Unknown | LineageMatch::UnknownTail => by_digest(),
             LineageMatch::Within | LineageMatch::Tail => SyncVerdict::Continues,
@@ -316,13 +316,13 @@ mod tests {
             (1, 10, 0, LineageMatch::UnknownTail),
             (2, 5, 20, LineageMatch::Within),
             (2, 5, 0, LineageMatch::Unknown),
-            (2, 5, 99, LineageMatch::Apart),
+            (2, 5, 99, LineageMatch::Unrelated),
             (2, 6, 20, LineageMatch::Reused),
-            (3, 1, 0, LineageMatch::Apart),
+            (3, 1, 0, LineageMatch::Unrelated),
             (4, 0, 40, LineageMatch::Within),
             (4, 8, 40, LineageMatch::Tail),
             (4, 8, 0, LineageMatch::UnknownTail),
-            (5, 1, 50, LineageMatch::Apart),
+            (5, 1, 50, LineageMatch::Unrelated),
         ] {
             let position = LineagePosition { zxid: Zxid::new(epoch, counter), branch };
             assert_eq!(lineage().find(position, (4, Zxid::new(4, 7))), found, "{position:?}");
@@ -349,7 +349,10 @@ mod tests {
         let last = LineagePosition { zxid: Zxid::new(4, 9), branch: 0 };
         let claim = LearnerClaim { last, end: last, ..LearnerClaim::default() };
         let end = (4, Zxid::new(4, 7));
-        assert_eq!(lineage().verify(&claim, end, || SyncVerdict::Database), SyncVerdict::Database);
+        assert_eq!(
+            lineage().verify(&claim, end, || SyncVerdict::NeedsSnapshot),
+            SyncVerdict::NeedsSnapshot
+        );
     }
 
     #[test]
@@ -367,7 +370,7 @@ mod tests {
         );
         lineage.push(branch(Zxid::new(4, 8), last.zxid, 5, 41));
         let own = (5, Zxid::new(4, 9));
-        assert_eq!(lineage.verify(&claim, own, || unreachable!()), SyncVerdict::Database);
+        assert_eq!(lineage.verify(&claim, own, || unreachable!()), SyncVerdict::NeedsSnapshot);
         // ZooKeeper servers do not report a branch.
         assert_eq!(lineage.find(LineagePosition { branch: 0, ..end }, own), LineageMatch::Reused);
     }

@@ -14,7 +14,7 @@ use crate::members::{EnsembleMembership, Sid};
 
 pub use lineage::{
     BRANCHES_MAX, LearnerClaim, Lineage, LineageBranch, LineageMatch, LineagePosition,
-    ServerProcess, SyncVerdict,
+    ProcessIdentity, SyncVerdict,
 };
 
 /// The minimum interval between automatic repairs. Repeated damage suggests a problem with the
@@ -87,7 +87,7 @@ pub struct StoredMembership {
     /// Whether the configuration file has a membership change that has not taken effect yet.
     pub edited: bool,
     /// The voters that do not store a membership, because they run ZooKeeper or an earlier release.
-    pub without_list: BTreeSet<Sid>,
+    pub legacy_voters: BTreeSet<Sid>,
     /// The newest reconfig that another server has reported. This server may lead only if its
     /// transactions reach this zxid.
     pub required: Zxid,
@@ -99,7 +99,7 @@ impl StoredMembership {
     pub fn is_outdated(&self, provenance: &Provenance, current_epoch: i64) -> bool {
         let recorded = provenance.newest_epoch().max(provenance.floor.epoch());
         // A leader that stores no membership sends no lineage either.
-        let had_such_leader = self.without_list.iter().any(|sid| self.committed.is_voter(*sid));
+        let had_such_leader = self.legacy_voters.iter().any(|sid| self.committed.is_voter(*sid));
         recorded > 0
             && recorded.max(Zxid(self.committed.version).epoch()) < current_epoch
             && !had_such_leader

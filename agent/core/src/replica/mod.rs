@@ -96,21 +96,21 @@ impl Replica {
                 with_server(cx, pipeline, ensemble, |server| clients.end_session(server, session));
             }
             Event::DiskSpace { available } => pipeline.on_disk_space(cx, available),
-            Event::TreeLimit { bytes_max } => config.tree_bytes_max = bytes_max,
-            Event::SettingsRead { hold_ms, logs_authors } => {
+            Event::TreeLimitChanged { bytes_max } => config.tree_bytes_max = bytes_max,
+            Event::SettingsReloaded { hold_ms, logs_authors } => {
                 config.hold_ms = hold_ms;
                 config.logs_authors = logs_authors;
             }
-            Event::Adopted { head, conns } => self.on_adopted(now, head, conns, effects),
+            Event::ConnectionsAdopted { head, conns } => self.on_adopted(now, head, conns, effects),
             Event::HandingOver if ensemble.is_none() => {
                 let contact = LeaderContact { epoch: 0, confirmed_ms: now.mono_ms };
                 clients.on_role_ended(cx, pipeline, Some(contact), ForwardedWrites::default());
             }
             Event::SnapshotSlice { bytes_max } => pipeline.on_snapshot_slice(cx, bytes_max),
-            Event::SnapshotWanted if may_snapshot(pipeline, clients, ensemble) => {
+            Event::SnapshotRequested if may_snapshot(pipeline, clients, ensemble) => {
                 pipeline.begin_snapshot_if_idle(cx)
             }
-            Event::SnapshotWanted => {}
+            Event::SnapshotRequested => {}
             Event::SnapshotLost => pipeline.on_snapshot_lost(),
             Event::SnapshotTaken { zxid } => {
                 let was_received = pipeline.on_snapshot_taken(cx, zxid);
@@ -124,7 +124,10 @@ impl Replica {
                     ensemble.step(cx, pipeline, clients, event);
                 }
             }
-            Event::Stopping | Event::Stopped | Event::Order { .. } | Event::FileRead { .. }
+            Event::Stopping
+            | Event::Stopped
+            | Event::LeaderCommand { .. }
+            | Event::MembershipReloaded { .. }
                 if ensemble.is_none() => {}
             Event::Durable { zxid } => self.on_durable(now, zxid, effects),
             Event::Tick => self.on_tick(now, effects),
@@ -190,7 +193,7 @@ impl Replica {
         }
         clients.on_tick(cx, pipeline);
 
-        if pipeline.disk_has_room()
+        if pipeline.has_disk_space()
             && ensemble.as_ref().is_none_or(|ensemble| ensemble.leading_epoch().is_some())
         {
             let expired = with_role(ensemble, |upstream| pipeline.expire_sessions(cx, upstream));

@@ -48,7 +48,7 @@ impl Replica {
         let mut warmer = ZnodePrefetcher::new(self.tree());
         for frames in clients {
             let mut rest = frames;
-            while let frame::FrameStatus::Complete { length } = frame::peek(rest, frames.len()) {
+            while let frame::FrameStatus::Frame { length } = frame::peek(rest, frames.len()) {
                 let (body, after) = rest[4..].split_at(length);
                 rest = after;
                 let _malformed = visit_paths(body, |path| warmer.add(path));

@@ -75,7 +75,7 @@ impl Replica {
 
     /// Returns the collected metrics, which the caller may drain or reset.
     #[inline]
-    pub fn measures(&mut self) -> &mut CoreMetrics {
+    pub fn metrics(&mut self) -> &mut CoreMetrics {
         &mut self.metrics
     }
 
@@ -91,7 +91,7 @@ impl Replica {
     }
 
     /// Returns the problem that makes this member's data unfit to serve, if any.
-    pub fn trouble(&self) -> Option<(DataProblem, String)> {
+    pub fn data_problem(&self) -> Option<(DataProblem, String)> {
         self.ensemble.as_ref()?.data_problem(&self.pipeline)
     }
 
@@ -102,8 +102,8 @@ impl Replica {
 
     /// Returns the leader's answer to a recent operator command. No answer arrives if there is no
     /// leader or the leader fails.
-    pub fn answer(&self, number: i64) -> Option<&LeaderCommandResult> {
-        self.ensemble.as_ref()?.answer(number)
+    pub fn command_result(&self, number: i64) -> Option<&LeaderCommandResult> {
+        self.ensemble.as_ref()?.command_result(number)
     }
 
     /// Resets the leader's packet counters for its observers.
@@ -115,7 +115,7 @@ impl Replica {
 
     /// Returns the memory used by the transactions that are cached for learners.
     pub fn txn_cache_bytes(&self) -> usize {
-        self.ensemble.as_ref().map_or(0, |ensemble| ensemble.history().memory_bytes())
+        self.ensemble.as_ref().map_or(0, |ensemble| ensemble.txn_cache().memory_bytes())
     }
 
     pub fn status(&self) -> ReplicaStatus {
@@ -135,7 +135,7 @@ impl Replica {
             local_sessions: clients.local_sessions().len(),
             connections: clients.count(),
             outstanding: pipeline.pending().len(),
-            has_disk_space: pipeline.disk_has_room(),
+            has_disk_space: pipeline.has_disk_space(),
         }
     }
 
@@ -224,12 +224,14 @@ impl Replica {
     /// Returns the zxid of the last applied transaction. Unlike the tree's zxid, it does not
     /// advance when an epoch begins.
     pub fn applied_txn(&self) -> Zxid {
-        self.ensemble.as_ref().map_or(self.pipeline.applied(), |ensemble| ensemble.history().last())
+        self.ensemble
+            .as_ref()
+            .map_or(self.pipeline.applied(), |ensemble| ensemble.txn_cache().last())
     }
 
     /// Returns the zxids of the transactions that are cached for learners, oldest first.
     pub fn committed_log(&self) -> impl DoubleEndedIterator<Item = Zxid> + '_ {
-        self.ensemble.iter().flat_map(|ensemble| ensemble.history().zxids())
+        self.ensemble.iter().flat_map(|ensemble| ensemble.txn_cache().zxids())
     }
 
     /// Returns whether the snapshot being written to disk has slices left to encode.

@@ -27,7 +27,7 @@ pub fn next(
     let next = match &request.members {
         Some(text) => {
             let text = text.replace(',', "\n");
-            Ensemble::parse(&text, rules).map_err(|error| error_code(error.kind))?
+            Ensemble::parse(&text, rules).map_err(|error| error_code(error.fault))?
         }
         None => apply_incremental(last, request, rules)?,
     };

@@ -16,7 +16,7 @@ pub(super) const CHUNK: usize = 1024;
 const FORM_NULL_DATA: u16 = u16::MAX - 2;
 const FORM_WIDE: u16 = u16::MAX - 1;
 const FORM_FREE: u16 = u16::MAX;
-/// The value of `WideEntry::acl` that marks an entry as free.
+/// The value of `ZnodeOverflowFields::acl` that marks an entry as free.
 const FREE_WIDE: u32 = u32::MAX;
 /// Names of at least this length store their actual length in the wide entry.
 const LONG_NAME: u8 = u8::MAX;
@@ -52,7 +52,7 @@ pub struct ZnodeSlot {
 
 /// The additional fields of a znode that does not fit in a slot.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct WideEntry {
+pub struct ZnodeOverflowFields {
     pzxid: i64,
     owner: i64,
     /// The upper halves of ctime and mtime.
@@ -67,7 +67,7 @@ pub struct WideEntry {
     pub children: u32,
 }
 
-const _: () = assert!(size_of::<ZnodeSlot>() == 56 && size_of::<WideEntry>() == 56);
+const _: () = assert!(size_of::<ZnodeSlot>() == 56 && size_of::<ZnodeOverflowFields>() == 56);
 
 impl ZnodeSlot {
     pub(super) const FREE: ZnodeSlot = ZnodeSlot {
@@ -100,8 +100,8 @@ impl ZnodeSlot {
 
     /// Unpacks a znode that is not wide into an equivalent wide entry.
     #[inline(always)]
-    fn widened(&self) -> WideEntry {
-        WideEntry {
+    fn widened(&self) -> ZnodeOverflowFields {
+        ZnodeOverflowFields {
             pzxid: self.czxid,
             owner: 0,
             times: [self.rest & TIME_MASK, self.rest >> TIME_BITS & TIME_MASK],
@@ -173,7 +173,7 @@ impl<T: Copy> ChunkedVec<T> {
 #[derive(Debug)]
 pub struct ZnodeSlab {
     slots: ChunkedVec<ZnodeSlot>,
-    wides: ChunkedVec<WideEntry>,
+    wides: ChunkedVec<ZnodeOverflowFields>,
     free: u32,
     free_wide: u32,
     live: u32,
@@ -218,7 +218,7 @@ impl ZnodeSlab {
     /// Returns the memory usage of all slots and wide entries, including free ones.
     pub fn bytes(&self) -> usize {
         self.slots.len as usize * size_of::<ZnodeSlot>()
-            + self.wides.len as usize * size_of::<WideEntry>()
+            + self.wides.len as usize * size_of::<ZnodeOverflowFields>()
     }
 
     /// Returns a slot, which may be free.
@@ -284,7 +284,7 @@ impl ZnodeSlab {
             Some(narrow) if form != FORM_WIDE => narrow,
             _ => {
                 let entry = if form == FORM_WIDE { rest } else { self.allocate_wide() };
-                *self.wides.get_mut(entry) = WideEntry {
+                *self.wides.get_mut(entry) = ZnodeOverflowFields {
                     pzxid: node.stat.pzxid,
                     owner: node.stat.ephemeral_owner,
                     times: [upper(node.stat.ctime_ms), upper(node.stat.mtime_ms)],
@@ -318,7 +318,7 @@ impl ZnodeSlab {
 
     /// Returns a znode's wide entry, making the znode wide if necessary. The znode must exist.
     #[inline]
-    pub fn wide_mut(&mut self, number: u32) -> &mut WideEntry {
+    pub fn wide_mut(&mut self, number: u32) -> &mut ZnodeOverflowFields {
         if self.slot(number).form != FORM_WIDE {
             let entry = self.allocate_wide();
             let wide = self.slot(number).widened();
@@ -332,7 +332,7 @@ impl ZnodeSlab {
 
     fn allocate_wide(&mut self) -> u32 {
         if self.free_wide == NIL {
-            return self.wides.grow(WideEntry::default());
+            return self.wides.grow(ZnodeOverflowFields::default());
         }
         let next = self.wides.get(self.free_wide).first_child;
         std::mem::replace(&mut self.free_wide, next)
@@ -418,8 +418,11 @@ impl ZnodeSlab {
         assert!(slot.is_live(), "znode {number} was freed twice");
         if slot.form == FORM_WIDE {
             let next = std::mem::replace(&mut self.free_wide, slot.rest);
-            *self.wides.get_mut(slot.rest) =
-                WideEntry { acl: FREE_WIDE, first_child: next, ..WideEntry::default() };
+            *self.wides.get_mut(slot.rest) = ZnodeOverflowFields {
+                acl: FREE_WIDE,
+                first_child: next,
+                ..ZnodeOverflowFields::default()
+            };
         }
         *slot = ZnodeSlot { next: std::mem::replace(&mut self.free, number), ..ZnodeSlot::FREE };
         self.live -= 1;

@@ -59,7 +59,7 @@ pub fn put_marker(cluster: EnsembleId, out: &mut Vec<u8>) {
 pub fn put_marker_with(flags: u32, cluster: EnsembleId, out: &mut Vec<u8>) {
     out.extend_from_slice(MAGIC);
     out.extend_from_slice(&(SUPPORTED | flags).to_be_bytes());
-    put_cluster(cluster, out);
+    put_ensemble_id(cluster, out);
 }
 
 /// Appends the marker with which a leader rejects a duplicate server ID.
@@ -69,24 +69,24 @@ pub fn put_refusal(out: &mut Vec<u8>) {
 }
 
 /// Appends an ensemble ID to a marker or a ping.
-pub fn put_cluster(cluster: EnsembleId, out: &mut Vec<u8>) {
+pub fn put_ensemble_id(cluster: EnsembleId, out: &mut Vec<u8>) {
     out.extend_from_slice(&cluster.id.to_be_bytes());
     out.push(u8::from(cluster.agreed));
 }
 
 /// Decodes an ensemble ID, or returns `None` if `bytes` is too short.
-pub fn read_cluster(bytes: &[u8]) -> Option<EnsembleId> {
+pub fn read_ensemble_id(bytes: &[u8]) -> Option<EnsembleId> {
     let (id, rest) = bytes.split_first_chunk()?;
     let id = u128::from_be_bytes(*id);
     Some(EnsembleId { id, agreed: *rest.first()? != 0 && id != 0 })
 }
 
 /// Returns the ensemble ID in a marker, or `None` if the sender does not support ensemble IDs.
-pub fn cluster(marker: &[u8]) -> Option<EnsembleId> {
+pub fn ensemble_id(marker: &[u8]) -> Option<EnsembleId> {
     if supported(marker) & CLUSTER == 0 {
         return None;
     }
-    read_cluster(marker.get(8..)?)
+    read_ensemble_id(marker.get(8..)?)
 }
 
 /// Returns the bytes that follow a marker, or `None` if the sender does not support [`PROVENANCE`].
@@ -114,15 +114,15 @@ mod tests {
         let mut marker = Vec::new();
         let seven = EnsembleId { id: 7, agreed: true };
         put_marker(seven, &mut marker);
-        assert_eq!((supported(&marker), cluster(&marker)), (SUPPORTED, Some(seven)));
+        assert_eq!((supported(&marker), ensemble_id(&marker)), (SUPPORTED, Some(seven)));
         marker.extend_from_slice(b"of a later version");
-        assert_eq!((supported(&marker), cluster(&marker)), (SUPPORTED, Some(seven)));
+        assert_eq!((supported(&marker), ensemble_id(&marker)), (SUPPORTED, Some(seven)));
         for end in 0..8 {
-            assert_eq!((supported(&marker[..end]), cluster(&marker[..end])), (0, None));
+            assert_eq!((supported(&marker[..end]), ensemble_id(&marker[..end])), (0, None));
         }
         // The marker of an earlier release has no ensemble ID.
-        assert_eq!(cluster(b"zkag\0\0\0\x01"), None);
-        assert_eq!(cluster(&marker[..24]), None);
+        assert_eq!(ensemble_id(b"zkag\0\0\0\x01"), None);
+        assert_eq!(ensemble_id(&marker[..24]), None);
         assert_eq!(supported(b"zkax\0\0\0\x01"), 0);
     }
 }

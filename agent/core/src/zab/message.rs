@@ -13,11 +13,15 @@ use zk_wire::{Writer, Zxid};
 use crate::leader_command::{LeaderCommand, LeaderCommandResult};
 use crate::members::Sid;
 use crate::provenance::{
-    LearnerClaim, Lineage, LineageBranch, LineagePosition, ServerProcess, SyncVerdict,
+    LearnerClaim, Lineage, LineageBranch, LineagePosition, ProcessIdentity, SyncVerdict,
 };
 
-const VERDICTS: [SyncVerdict; 4] =
-    [SyncVerdict::Continues, SyncVerdict::Database, SyncVerdict::SetsAside, SyncVerdict::Diverged];
+const VERDICTS: [SyncVerdict; 4] = [
+    SyncVerdict::Continues,
+    SyncVerdict::NeedsSnapshot,
+    SyncVerdict::SetsAside,
+    SyncVerdict::Diverged,
+];
 
 /// Encodes a learner's membership version and the claim that describes its history.
 pub fn put_claim(version: i64, claim: &LearnerClaim, out: &mut Vec<u8>) {
@@ -48,7 +52,7 @@ pub fn read_claim(bytes: &[u8]) -> Result<(i64, LearnerClaim)> {
     let end = read_position("Claim.end")?;
     let tree = (Zxid(reader.long("Claim.applied")?), reader.long("Claim.digest")? as u64);
     let was_standalone = reader.boolean("Claim.standalone")?;
-    let process = ServerProcess::decode(&mut reader);
+    let process = ProcessIdentity::decode(&mut reader);
     Ok((version, LearnerClaim { floor, last, end, tree, was_standalone, process }))
 }
 
@@ -119,11 +123,11 @@ pub struct DigestComparison {
 pub enum ExtensionMessage {
     /// Tells the leader the membership in the learner's configuration file, and whether it is a
     /// pending edit.
-    File(String, bool),
+    ConfiguredMembership(String, bool),
     /// Forwards a numbered operator command to the leader.
-    Order(i64, LeaderCommand),
+    Command(i64, LeaderCommand),
     /// Answers the operator command with the given number.
-    Answer(i64, LeaderCommandResult),
+    CommandResult(i64, LeaderCommandResult),
     /// Asks a learner for its latest digest comparison.
     Compare,
     /// Tells the leader the latest digest comparison, and whether the learner may repair itself.
@@ -148,18 +152,23 @@ impl ExtensionMessage {
     /// sequence of numbers.
     pub fn encode(&self) -> Vec<u8> {
         let (kind, flag, text, numbers): (i32, bool, &str, Vec<i64>) = match self {
-            ExtensionMessage::File(text, edited) => (0, *edited, text, vec![]),
-            ExtensionMessage::Order(number, LeaderCommand::Status) => (1, false, "", vec![*number]),
-            ExtensionMessage::Order(number, LeaderCommand::Members { text, version }) => {
-                (2, false, text, vec![*number, *version])
+            ExtensionMessage::ConfiguredMembership(text, edited) => (0, *edited, text, vec![]),
+            ExtensionMessage::Command(number, LeaderCommand::Status) => {
+                (1, false, "", vec![*number])
             }
-            ExtensionMessage::Order(number, LeaderCommand::Leader(sid)) => {
+            ExtensionMessage::Command(
+                number,
+                LeaderCommand::ChangeMembership { text, version },
+            ) => (2, false, text, vec![*number, *version]),
+            ExtensionMessage::Command(number, LeaderCommand::TransferLeadership(sid)) => {
                 (3, false, "", vec![*number, *sid])
             }
-            ExtensionMessage::Answer(number, Ok(sids)) => {
+            ExtensionMessage::CommandResult(number, Ok(sids)) => {
                 (4, false, "", [&[*number], &sids[..]].concat())
             }
-            ExtensionMessage::Answer(number, Err(reason)) => (5, false, reason, vec![*number]),
+            ExtensionMessage::CommandResult(number, Err(reason)) => {
+                (5, false, reason, vec![*number])
+            }
             ExtensionMessage::Compare => (6, false, "", vec![]),
             ExtensionMessage::Compared(comparison, may_repair) => {
                 (7, *may_repair, "", vec![comparison.zxid.0, comparison.difference as i64])
@@ -199,14 +208,16 @@ impl ExtensionMessage {
         let numbers: Vec<i64> = std::iter::from_fn(|| reader.long("Message.number").ok()).collect();
 
         Ok(match (kind, &numbers[..]) {
-            (0, _) => ExtensionMessage::File(text, flag),
-            (1, &[number]) => ExtensionMessage::Order(number, LeaderCommand::Status),
+            (0, _) => ExtensionMessage::ConfiguredMembership(text, flag),
+            (1, &[number]) => ExtensionMessage::Command(number, LeaderCommand::Status),
             (2, &[number, version]) => {
-                ExtensionMessage::Order(number, LeaderCommand::Members { text, version })
+                ExtensionMessage::Command(number, LeaderCommand::ChangeMembership { text, version })
             }
-            (3, &[number, sid]) => ExtensionMessage::Order(number, LeaderCommand::Leader(sid)),
-            (4, [number, sids @ ..]) => ExtensionMessage::Answer(*number, Ok(sids.to_vec())),
-            (5, &[number]) => ExtensionMessage::Answer(number, Err(text)),
+            (3, &[number, sid]) => {
+                ExtensionMessage::Command(number, LeaderCommand::TransferLeadership(sid))
+            }
+            (4, [number, sids @ ..]) => ExtensionMessage::CommandResult(*number, Ok(sids.to_vec())),
+            (5, &[number]) => ExtensionMessage::CommandResult(number, Err(text)),
             (6, _) => ExtensionMessage::Compare,
             (7, &[zxid, difference]) => ExtensionMessage::Compared(
                 DigestComparison { zxid: Zxid(zxid), difference: difference as u64 },

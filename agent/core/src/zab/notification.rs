@@ -7,7 +7,7 @@ use super::Sid;
 use super::election::{ElectionState, NOBODY, Vote, VoteNotification};
 use super::extension;
 use crate::ids::EnsembleId;
-use crate::provenance::ServerProcess;
+use crate::provenance::ProcessIdentity;
 
 /// The format version of notifications that include a membership.
 const VERSION: i32 = 2;
@@ -72,7 +72,7 @@ fn config_and_rest(payload: &[u8]) -> Option<(&[u8], &[u8])> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NotificationTrailer {
     /// The ID of the sender's ensemble.
-    pub cluster: EnsembleId,
+    pub ensemble_id: EnsembleId,
     /// The version of the sender's membership. Without `reconfigEnabled`, the membership text
     /// carries the version from the configuration file instead.
     pub version: i64,
@@ -82,7 +82,7 @@ pub struct NotificationTrailer {
     /// none.
     pub recovery: Zxid,
     /// The sending process.
-    pub process: ServerProcess,
+    pub process: ProcessIdentity,
     /// The sender's server ID, which a probe has no other way to learn.
     pub sid: Sid,
 }
@@ -90,7 +90,7 @@ pub struct NotificationTrailer {
 impl NotificationTrailer {
     /// Appends the trailer to an encoded notification.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        extension::put_marker(self.cluster, out);
+        extension::put_marker(self.ensemble_id, out);
         out.put_long(self.version);
         out.put_boolean(self.is_binding);
         out.put_long(self.recovery.0);
@@ -106,10 +106,10 @@ impl NotificationTrailer {
         let version = reader.long("version").ok()?;
         let is_binding = reader.boolean("binds").ok()?;
         let recovery = Zxid(reader.long("recovery").unwrap_or(0));
-        let process = ServerProcess::decode(&mut reader);
+        let process = ProcessIdentity::decode(&mut reader);
         let sid = reader.long("sid").unwrap_or(0);
         Some(NotificationTrailer {
-            cluster: extension::cluster(marker)?,
+            ensemble_id: extension::ensemble_id(marker)?,
             version,
             is_binding,
             recovery,

@@ -13,7 +13,8 @@ use zk_core::tree::watch_table::mark;
 use zk_core::{ConnId, Now, Replica};
 use zk_wire::ensemble::hosts_checksum;
 use zk_wire::status::{
-    AccessChecksums, MemberStatus, NOT_WHITELISTED, PlainPort, RequestLatency, ServerStatus,
+    AccessChecksums, MemberStatus, NOT_WHITELISTED, PlaintextPortExposure, RequestLatency,
+    ServerStatus,
 };
 
 use crate::admin::ensemble::NOT_SERVING;
@@ -182,9 +183,9 @@ fn member_status(
     checksums: AccessChecksums,
 ) -> MemberStatus {
     let plain_port = match info.plain_port() {
-        -1 => PlainPort::Closed,
-        _ if info.address.ip().is_loopback() => PlainPort::Loopback,
-        _ => PlainPort::Open,
+        -1 => PlaintextPortExposure::Closed,
+        _ if info.address.ip().is_loopback() => PlaintextPortExposure::Loopback,
+        _ => PlaintextPortExposure::Open,
     };
 
     let overview = core.overview();
@@ -260,7 +261,8 @@ fn conf(
 
 /// Formats the response to `srvr`. Unlike `stat`, it also reports problems with the server's data.
 fn srvr(core: &Replica, status: ServerStatus) -> String {
-    ServerStatus { trouble: core.trouble().map(|(_, reason)| reason), ..status }.to_string()
+    ServerStatus { data_problem: core.data_problem().map(|(_, reason)| reason), ..status }
+        .to_string()
 }
 
 fn server_status(
@@ -300,7 +302,7 @@ fn server_status(
         is_disk_full: !status.has_disk_space,
         space_warning: space_warning.map(str::to_owned),
         certificate_days: info.tls_metrics.certificate_days(now),
-        trouble: None,
+        data_problem: None,
     }
 }
 

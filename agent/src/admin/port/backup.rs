@@ -21,7 +21,7 @@ use crate::admin::http::HttpConnection;
 use crate::admin::http::body::RequestBody;
 use crate::admin::queries::{QueryError, lock};
 use crate::admin::view::AdminAction;
-use crate::disk::apache::export::ApacheSnapshotWriter;
+use crate::disk::apache::export::ZooKeeperSnapshotWriter;
 use crate::disk::directory::layout::temporary_path;
 use crate::disk::recovery::restore;
 use crate::metrics::table::Metric;
@@ -210,7 +210,7 @@ fn export(shared: &AdminState) -> Result<CompletedSnapshot, HttpRefusal> {
     let dir = shared.storage_dirs().map_err(service_unavailable)?.0;
     let write_error =
         |error: io::Error| (500, format!("cannot write to {}: {error}", dir.display()));
-    let mut writer = ApacheSnapshotWriter::begin(scratch_file(&dir).map_err(write_error)?);
+    let mut writer = ZooKeeperSnapshotWriter::begin(scratch_file(&dir).map_err(write_error)?);
 
     let _exporting = ExportGuard(shared);
     let started = Instant::now();
@@ -300,7 +300,7 @@ fn replace_state(
 ) -> Result<Zxid, RestoreError> {
     let location = shared
         .queries
-        .ask(|view| (view.disk.dir().data().to_owned(), view.disk.dir().identity().cluster));
+        .ask(|view| (view.disk.dir().data().to_owned(), view.disk.dir().identity().directory_id));
     let (dir, cluster) = location.map_err(service_unavailable)?;
     let write_error = |error: io::Error| -> HttpRefusal {
         (500, format!("cannot write to {}: {error}", dir.display()))

@@ -282,7 +282,7 @@ fn server_stats(shared: &AdminState) -> Result<Json, QueryError> {
     shared.queries.ask(move |view| {
         let status = view.core.status();
         let role = view.core.role();
-        let replies = view.core.measures().replies;
+        let replies = view.core.metrics().replies;
         let stats = &status.stats;
         let counters = &view.clients.counters;
         let server = object! {

@@ -6,10 +6,10 @@ use zk_core::replica::{EnsembleOverview, ServerRole, ZabPhase};
 
 use crate::admin::view::ServerView;
 use crate::json::{Json, object};
-use crate::net::resolver::HostPort;
+use crate::net::resolver::LookupTarget;
 
 /// Formats an address as `host:port`, with brackets around an IPv6 address.
-pub fn format_address((host, port): &HostPort) -> String {
+pub fn format_address((host, port): &LookupTarget) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
@@ -79,7 +79,7 @@ pub fn zabstate(view: &mut ServerView<'_>) -> Json {
 
 /// Returns the properties of ZooKeeper's `MultipleAddresses` class. The addresses are this server's
 /// own, so they are all reported as reachable.
-fn address_properties(hosts: &[HostPort]) -> Json {
+fn address_properties(hosts: &[LookupTarget]) -> Json {
     let all = Json::list(hosts.iter().map(format_address));
     let first = Json::from(hosts.first().map(format_address));
     object! {

@@ -20,7 +20,7 @@ use crate::admin::view::ServerView;
 use crate::json::{Json, object};
 use crate::metrics::readings::{lag_ms, lag_txns, server_mode};
 use crate::net::peers::DialFailure;
-use crate::net::resolver::HostPort;
+use crate::net::resolver::LookupTarget;
 use crate::settings::hosts;
 
 /// How long a response is cached, so that many open consoles cause no more probes than one.
@@ -41,7 +41,7 @@ const NO_QUORUM: OutageCause = ("no_quorum", "it runs, and has no quorum");
 const NOT_CONNECTED: OutageCause = ("not_connected", "it is not connected to this server");
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum ObservedState {
+enum ObservedMemberState {
     /// The member is running, and its mode is known.
     Running(ServerMode),
     /// The member is catching up with this server, which is the leader.
@@ -53,53 +53,53 @@ enum ObservedState {
     Missing,
 }
 
-impl ObservedState {
+impl ObservedMemberState {
     fn name(self) -> &'static str {
         match self {
-            ObservedState::Running(mode) => mode.name(),
-            ObservedState::Syncing => "syncing",
-            ObservedState::Connected => "connected",
-            ObservedState::Hung => "hung",
-            ObservedState::Missing => "missing",
+            ObservedMemberState::Running(mode) => mode.name(),
+            ObservedMemberState::Syncing => "syncing",
+            ObservedMemberState::Connected => "connected",
+            ObservedMemberState::Hung => "hung",
+            ObservedMemberState::Missing => "missing",
         }
     }
 
     fn is_replicating(self) -> bool {
         use ServerMode::{Follower, Leader, Observer};
-        matches!(self, ObservedState::Running(Leader | Follower | Observer))
+        matches!(self, ObservedMemberState::Running(Leader | Follower | Observer))
     }
 }
 
 /// The information that this server has gathered about one member.
 #[derive(Clone, Copy)]
 struct MemberReport {
-    state: ObservedState,
+    state: ObservedMemberState,
     zxid: Option<Zxid>,
     lag_ms: Option<i64>,
     cause: Option<OutageCause>,
 }
 
 impl MemberReport {
-    fn new(state: ObservedState) -> MemberReport {
+    fn new(state: ObservedMemberState) -> MemberReport {
         MemberReport { state, zxid: None, lag_ms: None, cause: None }
     }
 
     fn running(mode: ServerMode, zxid: Option<Zxid>) -> MemberReport {
-        MemberReport { zxid, ..MemberReport::new(ObservedState::Running(mode)) }
+        MemberReport { zxid, ..MemberReport::new(ObservedMemberState::Running(mode)) }
     }
 
     fn unavailable(cause: OutageCause) -> MemberReport {
         let state = if cause == NO_QUORUM {
-            ObservedState::Running(ServerMode::Looking)
+            ObservedMemberState::Running(ServerMode::Looking)
         } else {
-            ObservedState::Missing
+            ObservedMemberState::Missing
         };
         MemberReport { cause: Some(cause), ..MemberReport::new(state) }
     }
 }
 
 /// This server's own view of the ensemble, copied from the event loop.
-struct LocalView {
+struct LocalEnsembleView {
     overview: EnsembleOverview,
     role: ServerRole,
     zxid: Zxid,
@@ -118,9 +118,9 @@ pub fn members(shared: &AdminState) -> HandlerResult<Json> {
         return Ok(answer.clone());
     }
 
-    let (local, address, zxid) = shared
-        .queries
-        .ask(|view| (LocalView::capture(view), view.info.address, view.core.status().zxid))?;
+    let (local, address, zxid) = shared.queries.ask(|view| {
+        (LocalEnsembleView::capture(view), view.info.address, view.core.status().zxid)
+    })?;
     let rows = match local {
         Some(local) => rows(&local),
         None => {
@@ -143,7 +143,7 @@ fn dial_failure_cause(failure: &DialFailure) -> OutageCause {
     }
 }
 
-fn rows(local: &LocalView) -> Vec<Json> {
+fn rows(local: &LocalEnsembleView) -> Vec<Json> {
     let members = &local.overview.members;
     let reports = std::thread::scope(|scope| {
         // Start all probes before waiting for any, so that their timeouts overlap.
@@ -169,7 +169,7 @@ fn rows(local: &LocalView) -> Vec<Json> {
 
     let leader_zxid = reports
         .iter()
-        .find(|report| report.state == ObservedState::Running(ServerMode::Leader))
+        .find(|report| report.state == ObservedMemberState::Running(ServerMode::Leader))
         .and_then(|leader| leader.zxid);
     let rows = members.servers.iter().zip(reports).map(|((sid, member), report)| {
         let address = member.quorum.first().map(format_address).unwrap_or_default();
@@ -205,9 +205,9 @@ fn row(
     }
 }
 
-impl LocalView {
+impl LocalEnsembleView {
     /// Copies the ensemble state from the event loop. Returns `None` for a standalone server.
-    fn capture(view: &ServerView<'_>) -> Option<LocalView> {
+    fn capture(view: &ServerView<'_>) -> Option<LocalEnsembleView> {
         let overview = view.core.overview()?;
         let failures = overview.members.servers.iter().filter_map(|(sid, member)| {
             let failure = member
@@ -217,7 +217,7 @@ impl LocalView {
             Some((*sid, dial_failure_cause(failure)))
         });
         let failures = failures.collect();
-        Some(LocalView {
+        Some(LocalEnsembleView {
             overview,
             role: view.core.role(),
             zxid: view.core.status().logged,
@@ -240,7 +240,7 @@ impl LocalView {
 
         let learner = self.overview.learners.iter().find(|learner| learner.sid == sid)?;
         Some(if !learner.serves {
-            MemberReport::new(ObservedState::Syncing)
+            MemberReport::new(ObservedMemberState::Syncing)
         } else if learner.observer {
             MemberReport::running(ServerMode::Observer, None)
         } else {
@@ -255,7 +255,7 @@ impl LocalView {
     ///
     /// If the membership lists none, a member on another host is assumed to use the same client
     /// port as this server.
-    fn client_address(&self, sid: i64) -> Option<HostPort> {
+    fn client_address(&self, sid: i64) -> Option<LookupTarget> {
         let members = &self.overview.members;
         let host_of = |sid| Some(&members.servers.get(&sid)?.quorum.first()?.0);
         let host = host_of(sid)?.clone();
@@ -287,12 +287,12 @@ impl LocalView {
         match probed {
             Some(report) if report.cause == Some(NO_QUORUM) => report,
             // The kernel keeps the connections of a hung process open, so they prove nothing.
-            Some(report) if report.state == ObservedState::Hung => {
+            Some(report) if report.state == ObservedMemberState::Hung => {
                 MemberReport::unavailable(SILENT)
             }
             Some(report) if report.cause.is_some() && !is_linked => report,
             Some(report) if report.cause.is_none() && is_linked && !leads => report,
-            _ if is_linked && !leads => MemberReport::new(ObservedState::Connected),
+            _ if is_linked && !leads => MemberReport::new(ObservedMemberState::Connected),
             _ if is_linked => MemberReport::unavailable(NOT_CONNECTED),
             _ => MemberReport::unavailable(dial_failure.unwrap_or(NOT_CONNECTED)),
         }
@@ -301,7 +301,7 @@ impl LocalView {
 
 /// Sends `srvr` to a member. Returns `None` if the response is unusable, for example because the
 /// port requires TLS.
-fn probe((host, port): &HostPort) -> Option<MemberReport> {
+fn probe((host, port): &LookupTarget) -> Option<MemberReport> {
     let Some(address) = hosts::look_up(host, *port).into_iter().next() else {
         return Some(MemberReport::unavailable(NO_NAME));
     };
@@ -321,7 +321,9 @@ fn probe((host, port): &HostPort) -> Option<MemberReport> {
     while text.len() < 4096 && started.elapsed() < PROBE_TIMEOUT {
         match socket.read(&mut buffer).map_err(|error| error.kind()) {
             Ok(count @ 1..) => text.push_str(&String::from_utf8_lossy(&buffer[..count])),
-            Err(ErrorKind::WouldBlock) => return Some(MemberReport::new(ObservedState::Hung)),
+            Err(ErrorKind::WouldBlock) => {
+                return Some(MemberReport::new(ObservedMemberState::Hung));
+            }
             _ => break,
         }
     }

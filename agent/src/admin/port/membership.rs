@@ -54,7 +54,7 @@ fn ask_leader(
         view.action = Some(view::AdminAction::ForwardToLeader(number, command))
     })?;
     let answer = wait_for(shared, REPLY_TIMEOUT, move |view| {
-        let answer = view.core.answer(number).cloned();
+        let answer = view.core.command_result(number).cloned();
         // Also stop waiting if this server has lost its leader.
         let is_finished = answer.is_some() || serving_overview(view).is_none();
         is_finished.then_some(answer)
@@ -94,7 +94,7 @@ fn describe(view: &mut ServerView<'_>) -> Json {
         "members": Json::list(members),
         "groups": Json::list(groups),
         "unreachable": unreachable,
-        "trouble": view.core.trouble().map(|(_, text)| text),
+        "trouble": view.core.data_problem().map(|(_, text)| text),
         "warnings": Json::list(view.warnings()),
     }
 }
@@ -128,7 +128,7 @@ pub fn change_members(
         return Err(HttpResponse::error(409, reason));
     }
 
-    let command = LeaderCommand::Members { text: requested.text.clone(), version };
+    let command = LeaderCommand::ChangeMembership { text: requested.text.clone(), version };
     apply_change(shared, command, move |EnsembleOverview { members, proposed, .. }| {
         proposed.is_none()
             && members.same_roles(&requested)
@@ -143,7 +143,9 @@ pub fn move_leader(
 ) -> HandlerResult<Json> {
     check_caller(shared, caller)?;
     let sid = request.numeric_param("id", -1).map_err(|reason| HttpResponse::error(400, reason))?;
-    apply_change(shared, LeaderCommand::Leader(sid), move |overview| overview.leader == Some(sid))
+    apply_change(shared, LeaderCommand::TransferLeadership(sid), move |overview| {
+        overview.leader == Some(sid)
+    })
 }
 
 fn check_caller(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<()> {

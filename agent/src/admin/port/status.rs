@@ -34,7 +34,7 @@ pub fn status(shared: &AdminState) -> HandlerResult<Json> {
         let times =
             BTreeMap::from(histograms.map(|(name, times)| (name, MetricValue::summary(times))));
         let mut data_warnings = view.warnings();
-        data_warnings.extend(view.core.trouble().map(|(_, reason)| reason));
+        data_warnings.extend(view.core.data_problem().map(|(_, reason)| reason));
         (event_loop_status(view), times, view.now, data_warnings)
     })?;
 
@@ -71,7 +71,7 @@ pub fn status(shared: &AdminState) -> HandlerResult<Json> {
 
 fn event_loop_status(view: &mut ServerView<'_>) -> Json {
     let status = view.core.status();
-    let writes = view.core.measures().counts.writes;
+    let writes = view.core.metrics().counts.writes;
     let info = view.info.ensemble.as_ref();
     let counters = &view.clients.counters;
     let checks = health::run_checks(view).into_iter().map(|check| {
@@ -132,7 +132,7 @@ pub fn slow(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
         let slow = &view.meters.slow;
         (
             slow.requests.iter().rev().cloned().collect::<Vec<_>>(),
-            slow.reads + view.core.measures().slow_writes,
+            slow.reads + view.core.metrics().slow_writes,
         )
     })?;
     let paths = visible_paths(

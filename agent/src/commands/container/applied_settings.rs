@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use zk_config::client::ClientEndpoints;
-use zk_config::membership::{DynamicSearch, stored_id};
+use zk_config::membership::{DynamicFileLookup, stored_id};
 use zk_config::source::SettingsSource;
 use zk_config::{ServerConfig, names};
 
@@ -34,13 +34,13 @@ impl AppliedSettings {
 
     /// Returns this server's client ports, if they are valid.
     pub fn client_endpoints(&self) -> Option<ClientEndpoints> {
-        let members = self.config.members(DynamicSearch::Server).ok()?;
+        let members = self.config.members(DynamicFileLookup::Server).ok()?;
         let id = stored_id(&self.config.data_dir().ok()??);
         self.config.client_endpoints(&members, id).ok()
     }
 
     pub fn value(&self, key: &str) -> Option<&str> {
-        self.config.values().given(key).filter(|value| !value.is_empty())
+        self.config.values().configured(key).filter(|value| !value.is_empty())
     }
 
     pub fn requires_login(&self) -> bool {

@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use zk_config::stored_data::{DirectoryRole, StoredData};
+use zk_config::stored_data::{DirectoryRole, StoredDataFormat};
 
 use super::image_variables::RequestedSettings;
 use super::secure::value;
@@ -38,7 +38,7 @@ pub fn choose_one(
 ) -> Result<PathBuf, String> {
     let key = role.key();
     let suffix = variable_suffix(role);
-    let stored = |path: &str| StoredData::of(role, Path::new(path));
+    let stored = |path: &str| StoredDataFormat::of(role, Path::new(path));
     let official = format!("ZOO_{suffix}");
     let confluent = format!("ZOOKEEPER_{suffix}");
     let original =
@@ -48,7 +48,9 @@ pub fn choose_one(
         match (value(&requested.variables, &official)?, value(&requested.variables, &confluent)?) {
             (Some(own), Some(other)) if own != other => {
                 let reason = format!("${official} is {own}");
-                if stored(&own) == StoredData::None && stored(&other) != StoredData::None {
+                if stored(&own) == StoredDataFormat::None
+                    && stored(&other) != StoredDataFormat::None
+                {
                     let reason = format!("it holds data, but {reason}");
                     return Err(variable_error(&confluent, &other, &reason, "remove one of them"));
                 }
@@ -66,7 +68,9 @@ pub fn choose_one(
         );
         original
     } else {
-        if stored(&original) == StoredData::ZkAgent && Path::new(&original) != Path::new(&named) {
+        if stored(&original) == StoredDataFormat::ZkAgent
+            && Path::new(&original) != Path::new(&named)
+        {
             requested
                 .warnings
                 .push(format!("${variable} selects {named}, but {original} holds data too"));
@@ -96,8 +100,9 @@ pub fn choose_one(
 /// Refuses to start with an empty data directory if another image's volume contains data. The
 /// server would otherwise appear to have lost everything.
 pub fn check_other_volumes(data: &Path, others: &[&Path]) -> Result<(), String> {
-    let has_data =
-        |directory: &Path| StoredData::of(DirectoryRole::Data, directory) != StoredData::None;
+    let has_data = |directory: &Path| {
+        StoredDataFormat::of(DirectoryRole::Data, directory) != StoredDataFormat::None
+    };
     let Some(other) = others.iter().find(|other| has_data(other) && !has_data(data)) else {
         return Ok(());
     };

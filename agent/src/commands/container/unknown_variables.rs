@@ -7,7 +7,7 @@
 use std::path::Path;
 
 use zk_config::names;
-use zk_config::stored_data::{DirectoryRole, StoredData};
+use zk_config::stored_data::{DirectoryRole, StoredDataFormat};
 
 use super::applied_settings::AppliedSettings;
 use super::image_variables::{RequestedSettings, normalize_name};
@@ -34,7 +34,7 @@ pub fn check(
     is_mounted: bool,
 ) -> Result<(), String> {
     let data_dir = Path::new(applied.value("dataDir").unwrap_or_default());
-    let is_new = StoredData::of(DirectoryRole::Data, data_dir) == StoredData::None;
+    let is_new = StoredDataFormat::of(DirectoryRole::Data, data_dir) == StoredDataFormat::None;
     let has_members = if is_mounted {
         applied.has_members()
     } else {

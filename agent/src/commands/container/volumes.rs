@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use zk_config::stored_data::{DirectoryRole, StoredData};
+use zk_config::stored_data::{DirectoryRole, StoredDataFormat};
 
 use super::image_variables::RequestedSettings;
 use crate::disk::directory::set_aside::log_dir_of;
@@ -51,7 +51,7 @@ impl MountedVolumes {
         [mut data, mut log]: [PathBuf; 2],
     ) -> Result<[PathBuf; 2], String> {
         let is_log_named = is_named(requested, DirectoryRole::Log);
-        let is_new = stored(&data) == StoredData::None && (is_log_named || !has_log(&log));
+        let is_new = stored(&data) == StoredDataFormat::None && (is_log_named || !has_log(&log));
         if is_new && !is_named(requested, DirectoryRole::Data) {
             let [_, confluent_data, confluent_log] = LAYOUTS[0];
             data = self.data.clone().ok_or_else(|| {
@@ -61,7 +61,7 @@ impl MountedVolumes {
                 )
             })?;
             let is_log_found = is_log_named || self.log.is_some() || has_log(&data);
-            if stored(&data) == StoredData::ZooKeeper && !is_log_found {
+            if stored(&data) == StoredDataFormat::ZooKeeper && !is_log_found {
                 return Err(format!(
                     "{} holds data, but no transaction log; mount {confluent_log} too, or set \
                      $ZOO_DATA_LOG_DIR",
@@ -117,7 +117,7 @@ fn lacks_volume(directory: &Path, mountinfo: &str) -> bool {
 
 /// Returns a warning if a new server starts where Confluent's image had an anonymous volume.
 pub fn parent_mount_warning(data: &Path) -> Option<String> {
-    let is_new = stored(data) == StoredData::None;
+    let is_new = stored(data) == StoredDataFormat::None;
     (is_new && has_only_parent_mount(data, &read_mountinfo()?)).then(|| {
         let [parent, data, log] = LAYOUTS[0];
         format!(
@@ -141,12 +141,12 @@ fn mount_points(mountinfo: &str) -> impl Iterator<Item = &Path> {
     mountinfo.lines().filter_map(|line| line.split(' ').nth(4)).map(Path::new)
 }
 
-fn stored(directory: &Path) -> StoredData {
-    StoredData::of(DirectoryRole::Data, directory)
+fn stored(directory: &Path) -> StoredDataFormat {
+    StoredDataFormat::of(DirectoryRole::Data, directory)
 }
 
 fn has_log(directory: &Path) -> bool {
-    StoredData::of(DirectoryRole::Log, directory) != StoredData::None
+    StoredDataFormat::of(DirectoryRole::Log, directory) != StoredDataFormat::None
 }
 
 /// Returns the name of the directory's variable, without the prefix that depends on the image.

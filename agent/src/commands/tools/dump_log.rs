@@ -10,8 +10,8 @@ use zk_wire::Zxid;
 use zk_wire::path::is_inside;
 
 use super::txn_format::{DataDisplay, json_line, text_line};
-use crate::disk::apache::file_names::ApacheFiles;
-use crate::disk::apache::log::{ApacheLogReader, NextRecord};
+use crate::disk::apache::file_names::ZooKeeperFiles;
+use crate::disk::apache::log::{NextRecord, ZooKeeperLogReader};
 use crate::disk::directory::layout::list_segments;
 use crate::disk::error::{DiskError, IoContext, Result};
 use crate::disk::log::segment_set::{ListedSegment, LogItem, SegmentSet};
@@ -138,7 +138,7 @@ fn find_log_files(path: &Path) -> Result<(bool, Vec<PathBuf>)> {
         }
     }
     for dir in [path.join("version-2"), path.to_owned()] {
-        let files = ApacheFiles::list(&dir).context("list", &dir)?;
+        let files = ZooKeeperFiles::list(&dir).context("list", &dir)?;
         if !files.logs.is_empty() {
             return Ok((false, files.logs.into_iter().map(|(_, path)| path).collect()));
         }
@@ -230,7 +230,7 @@ impl LogPrinter<'_> {
             detail: detail.to_owned(),
         };
         let mut last = Zxid::ZERO;
-        let reader = ApacheLogReader::new(&file).context("read", path)?;
+        let reader = ZooKeeperLogReader::new(&file).context("read", path)?;
         let is_named_log =
             path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("log"));
         let mut reader = match reader {

@@ -14,7 +14,7 @@ use super::state_export::{
     ExportSource, ExportSummary, SnapshotView, TtlPolicy, export, load_snapshot, print_state,
 };
 use super::stored_state;
-use super::truncate_log::cut;
+use super::truncate_log::truncate_segment;
 use super::txn_format::DataDisplay;
 use super::verify::{FileVerdict, verify};
 use crate::disk::directory::paths::DataPaths;
@@ -164,7 +164,7 @@ pub fn run(
             Some(offset) => {
                 let file =
                     arguments.path.ok_or_else(|| usage("--cut needs the path of a log segment"))?;
-                let aside = cut(&file, offset)?;
+                let aside = truncate_segment(&file, offset)?;
                 for path in aside {
                     print_notice(&format!("set aside as {}", path.display()));
                 }

@@ -11,9 +11,9 @@ use zk_core::{Config, LoadedState};
 use zk_wire::Zxid;
 
 use super::txn_format::{DataDisplay, acl_json, format_utc, hex_digits};
-use crate::disk::apache::export::{ApacheSnapshotWriter, ExportDirectory};
-use crate::disk::apache::file_names::{ApacheFiles, SnapshotCompression};
-use crate::disk::apache::snapshot::{ApacheSnapshotError, read_snapshot};
+use crate::disk::apache::export::{ExportDirectory, ZooKeeperSnapshotWriter};
+use crate::disk::apache::file_names::{SnapshotCompression, ZooKeeperFiles};
+use crate::disk::apache::snapshot::{ZooKeeperSnapshotError, read_snapshot};
 use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::layout::{DataDir, list_snapshots};
 use crate::disk::error::{DiskError, IoContext, Result};
@@ -44,7 +44,7 @@ pub fn load_snapshot(path: &Path, config: &Config) -> Result<LoadedState> {
             let zxid_from_name = digits.and_then(|digits| i64::from_str_radix(digits, 16).ok());
             let loaded = read_snapshot(path, compression, &mut load).and_then(|summary| {
                 let zxid = zxid_from_name.map(Zxid).or(summary.last_zxid).unwrap_or(Zxid::ZERO);
-                load.snapshot_end(zxid).map_err(ApacheSnapshotError::Rejected)
+                load.snapshot_end(zxid).map_err(ZooKeeperSnapshotError::Rejected)
             });
             loaded.map_err(|error| error.to_string())
         }
@@ -84,7 +84,7 @@ fn newest_snapshot(dir: &Path) -> Result<std::path::PathBuf> {
         }
     }
     for zookeeper_dir in [dir.join("version-2"), dir.to_owned()] {
-        let mut files = ApacheFiles::list(&zookeeper_dir).context("list", &zookeeper_dir)?;
+        let mut files = ZooKeeperFiles::list(&zookeeper_dir).context("list", &zookeeper_dir)?;
         if let Some((_, path, _)) = files.snapshots.pop() {
             return Ok(path);
         }
@@ -321,7 +321,7 @@ pub(super) fn write_state(
     let tree = &state.tree;
     let sessions: Vec<_> =
         state.sessions.iter().map(|(id, timeout_ms)| (*id, *timeout_ms)).collect();
-    let mut writer = ApacheSnapshotWriter::begin(BufWriter::new(file));
+    let mut writer = ZooKeeperSnapshotWriter::begin(BufWriter::new(file));
     tree.export(&sessions, |bytes| writer.write_encoded(bytes))?;
     writer.finish(tree.last_zxid(), with_digest.then_some(tree.digest() as i64))?;
     Ok(())

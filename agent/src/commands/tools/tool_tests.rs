@@ -12,10 +12,10 @@ use zk_wire::{StatPersisted, Writer, Zxid};
 
 use super::backup_writer::{BackupOptions, write_backup};
 use super::dump_log::{DumpOptions, dump};
-use super::truncate_log::cut;
+use super::truncate_log::truncate_segment;
 use super::verify::{FileVerdict, verify};
 use crate::commands::args::{AgentCommand, parse};
-use crate::disk::apache::export::ApacheSnapshotWriter;
+use crate::disk::apache::export::ZooKeeperSnapshotWriter;
 use crate::disk::directory::layout::{list_segments, segment_path};
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::log::allocator::LogAllowance;
@@ -49,7 +49,7 @@ fn populated_dir() -> TempDir {
         log.writer.close().unwrap();
     }
     let (dir, ..) = recover_all(test.path()).unwrap();
-    let cluster = dir.identity().cluster;
+    let cluster = dir.identity().directory_id;
     let mut file = SnapshotFile::create(dir.data(), Zxid(10), cluster).unwrap();
     file.write_piece(b"state").unwrap();
     file.finish().unwrap();
@@ -184,20 +184,23 @@ fn a_cut_makes_a_damaged_log_start_again() {
         panic!("the damage must be refused");
     };
     assert_eq!((reported_offset, last_good), (offset, Zxid(13)));
-    assert!(matches!(cut(&segment(&test, 2), offset + 4), Err(DiskError::Refused { .. })));
     assert!(matches!(
-        cut(&test.path().join("zk-agent/identity"), 0),
+        truncate_segment(&segment(&test, 2), offset + 4),
+        Err(DiskError::Refused { .. })
+    ));
+    assert!(matches!(
+        truncate_segment(&test.path().join("zk-agent/identity"), 0),
         Err(DiskError::Refused { .. })
     ));
     let uncut = fs::read(segment(&test, 2)).unwrap();
-    let aside = cut(&segment(&test, 2), offset).unwrap();
+    let aside = truncate_segment(&segment(&test, 2), offset).unwrap();
     assert!(fs::read(&aside[0]).unwrap() == uncut, "a copy is kept");
     let (dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_eq!((recovery.last, state.txns.len()), (Zxid(13), 3));
-    assert!(matches!(cut(&segment(&test, 2), offset), Err(DiskError::Locked { .. })));
+    assert!(matches!(truncate_segment(&segment(&test, 2), offset), Err(DiskError::Locked { .. })));
     drop((dir, recovery));
     let first = list_segments(&test.path().join("zk-agent")).unwrap()[0].1.clone();
-    cut(&first, 0).unwrap();
+    truncate_segment(&first, 0).unwrap();
     assert_eq!(list_segments(&test.path().join("zk-agent")).unwrap(), []);
     assert_eq!(recover_all(test.path()).unwrap().1.last, Zxid(10));
 }
@@ -277,7 +280,7 @@ fn znodes_with_a_ttl_are_exported_only_for_a_server_that_knows_them() {
     let test = tempfile::tempdir().unwrap();
     let version2 = test.path().join("version-2");
     fs::create_dir_all(&version2).unwrap();
-    let mut writer = ApacheSnapshotWriter::new(Vec::new(), [].into_iter()).unwrap();
+    let mut writer = ZooKeeperSnapshotWriter::new(Vec::new(), [].into_iter()).unwrap();
     writer.write_acls([].into_iter()).unwrap();
     writer.write_znode("", Some(b""), -1, &StatPersisted::default()).unwrap();
     for number in 0..12 {
@@ -314,7 +317,7 @@ fn quotas_that_end_apaches_server_are_not_exported() {
     let test = tempfile::tempdir().unwrap();
     let version2 = test.path().join("version-2");
     fs::create_dir_all(&version2).unwrap();
-    let mut writer = ApacheSnapshotWriter::new(Vec::new(), [].into_iter()).unwrap();
+    let mut writer = ZooKeeperSnapshotWriter::new(Vec::new(), [].into_iter()).unwrap();
     writer.write_acls([].into_iter()).unwrap();
     let mut znode = |path: &str, data: &str| {
         writer.write_znode(path, Some(data.as_bytes()), -1, &StatPersisted::default()).unwrap();
@@ -421,7 +424,7 @@ fn harm_that_is_older_than_the_snapshot_is_passed_over() {
     {
         let test = populated_dir();
         let (dir, ..) = recover_all(test.path()).unwrap();
-        let file = SnapshotFile::create(dir.data(), Zxid(zxid), dir.identity().cluster);
+        let file = SnapshotFile::create(dir.data(), Zxid(zxid), dir.identity().directory_id);
         file.unwrap().finish().unwrap();
         drop(dir);
         inject_fault(&test);

@@ -23,7 +23,7 @@ use crate::sys::file::{sync_dir, try_lock};
 /// # Errors
 /// Returns [`DiskError::Locked`] if a server is running, and [`DiskError::Refused`] if the file is
 /// not a zk-agent segment or no record can start at `offset`.
-pub fn cut(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
+pub fn truncate_segment(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
     let refuse = |detail: String| DiskError::Refused {
         detail,
         remedy: "use the file and offset from the server's error message".into(),

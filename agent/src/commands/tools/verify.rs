@@ -8,7 +8,7 @@ use zk_wire::tool_output::HISTORY_END;
 
 use super::dump_log::ProgressFn;
 use crate::disk::apache::import;
-use crate::disk::apache::log::{ApacheLogReader, NextRecord};
+use crate::disk::apache::log::{NextRecord, ZooKeeperLogReader};
 use crate::disk::apache::snapshot::read_snapshot;
 use crate::disk::directory::completeness::{
     check_directories, check_end, lost_files_remedy, stored_zxid,
@@ -144,12 +144,12 @@ impl DirectoryVerifier<'_> {
 
         let mut damaged = Vec::new();
         for past in list_past(dirs)? {
-            self.check_snapshots(&past.snapshots, identity.cluster, &mut damaged);
+            self.check_snapshots(&past.snapshots, identity.directory_id, &mut damaged);
             self.check_segments(&SegmentSet::from_files(&past.segments)?, &mut damaged)?;
         }
         let set = SegmentSet::list(&dirs.logs)?;
         let snapshots = list_snapshots(&dirs.data)?;
-        let newest = self.check_snapshots(&snapshots, identity.cluster, &mut damaged);
+        let newest = self.check_snapshots(&snapshots, identity.directory_id, &mut damaged);
         self.check_segments(&set, &mut damaged)?;
 
         if let Some(refusal) = refusal {
@@ -312,7 +312,7 @@ impl DirectoryVerifier<'_> {
 
     fn check_zookeeper_log(&mut self, path: &Path) -> Result<(bool, String)> {
         let file = MappedFile::open(path).context("open", path)?;
-        let mut reader = match ApacheLogReader::new(&file).context("read", path)? {
+        let mut reader = match ZooKeeperLogReader::new(&file).context("read", path)? {
             Ok(reader) => reader,
             Err(detail) => return Ok((false, detail.to_owned())),
         };

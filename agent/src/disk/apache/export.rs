@@ -26,21 +26,21 @@ const BUFFER_BYTES: usize = 256 << 10;
 
 /// A writer for ZooKeeper's snapshot format. Call its methods in the order in which they are
 /// declared.
-pub struct ApacheSnapshotWriter<W> {
+pub struct ZooKeeperSnapshotWriter<W> {
     out: W,
     buffer: Vec<u8>,
     checksummed_bytes: usize,
     adler: Adler32,
 }
 
-impl<W: Write> ApacheSnapshotWriter<W> {
+impl<W: Write> ZooKeeperSnapshotWriter<W> {
     /// Writes the header and the session table, which consists of IDs and timeouts in milliseconds.
     /// The table must include every session that owns an ephemeral znode.
     pub fn new(
         out: W,
         sessions: impl ExactSizeIterator<Item = (i64, i32)>,
-    ) -> io::Result<ApacheSnapshotWriter<W>> {
-        let mut writer = ApacheSnapshotWriter::begin(out);
+    ) -> io::Result<ZooKeeperSnapshotWriter<W>> {
+        let mut writer = ZooKeeperSnapshotWriter::begin(out);
         writer.buffer.put_int(table_length(sessions.len()));
         for (id, timeout_ms) in sessions {
             writer.buffer.put_long(id);
@@ -51,11 +51,11 @@ impl<W: Write> ApacheSnapshotWriter<W> {
     }
 
     /// Writes only the header. Use [`Self::write_encoded`] to add the sessions, ACLs and znodes.
-    pub fn begin(out: W) -> ApacheSnapshotWriter<W> {
+    pub fn begin(out: W) -> ZooKeeperSnapshotWriter<W> {
         let mut buffer = MAGIC.to_vec();
         buffer.put_int(VERSION);
         buffer.put_long(DBID);
-        ApacheSnapshotWriter { out, buffer, checksummed_bytes: 0, adler: Adler32::new() }
+        ZooKeeperSnapshotWriter { out, buffer, checksummed_bytes: 0, adler: Adler32::new() }
     }
 
     /// Writes bytes that are already encoded in the snapshot format.

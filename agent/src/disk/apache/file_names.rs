@@ -21,7 +21,7 @@ pub enum SnapshotCompression {
 
 /// The ZooKeeper files in one directory. Logs and snapshots are sorted by ascending zxid.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ApacheFiles {
+pub struct ZooKeeperFiles {
     /// The transaction logs, each with the zxid of its first record.
     pub logs: Vec<(Zxid, PathBuf)>,
     /// The snapshots, each with the zxid at which it was started.
@@ -39,10 +39,10 @@ enum ParsedFileName {
     Other,
 }
 
-impl ApacheFiles {
+impl ZooKeeperFiles {
     /// Lists the ZooKeeper files in `dir`. A missing directory is treated as empty.
-    pub fn list(dir: &Path) -> io::Result<ApacheFiles> {
-        let mut files = ApacheFiles::default();
+    pub fn list(dir: &Path) -> io::Result<ZooKeeperFiles> {
+        let mut files = ZooKeeperFiles::default();
         let entries = match fs::read_dir(dir) {
             Ok(entries) => entries,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(files),

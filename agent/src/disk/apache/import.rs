@@ -17,9 +17,9 @@ use super::super::directory::identity::check_epoch;
 use super::super::error::{DiskError, IoContext, Result};
 use super::super::replay::ReplayTarget;
 use super::super::source::{ByteSource, MappedFile};
-use super::file_names::ApacheFiles;
-use super::log::{ApacheLogReader, ApacheLogRecord, HEADER_BYTES, NextRecord};
-use super::snapshot::{ApacheSnapshotError, looks_complete, read_snapshot};
+use super::file_names::ZooKeeperFiles;
+use super::log::{HEADER_BYTES, NextRecord, ZooKeeperLogReader, ZooKeeperLogRecord};
+use super::snapshot::{ZooKeeperSnapshotError, looks_complete, read_snapshot};
 
 /// The maximum number of snapshots to try, which is the same as in ZooKeeper.
 const SNAPSHOT_ATTEMPTS_MAX: usize = 100;
@@ -107,7 +107,7 @@ pub fn import(
 /// Fails if the files in one directory show that the other directory is missing or empty. A single
 /// snapshot without a log is accepted, because it may be a backup.
 fn check_complete(
-    files: &ApacheFiles,
+    files: &ZooKeeperFiles,
     snapshot: Option<Zxid>,
     data: &Path,
     logs: &Path,
@@ -153,8 +153,8 @@ fn check_complete(
 ///
 /// # Errors
 /// Fails if a directory cannot be read, or if a file is in the wrong directory.
-pub fn list(data: &Path, logs: &Path) -> Result<ApacheFiles> {
-    let mut files = ApacheFiles::list(data).context("list", data)?;
+pub fn list(data: &Path, logs: &Path) -> Result<ZooKeeperFiles> {
+    let mut files = ZooKeeperFiles::list(data).context("list", data)?;
     let same = match (data.canonicalize(), logs.canonicalize()) {
         (Ok(data), Ok(logs)) => data == logs,
         _ => data == logs,
@@ -163,7 +163,7 @@ pub fn list(data: &Path, logs: &Path) -> Result<ApacheFiles> {
         return Ok(files);
     }
 
-    let mut log_dir_files = ApacheFiles::list(logs).context("list", logs)?;
+    let mut log_dir_files = ZooKeeperFiles::list(logs).context("list", logs)?;
     let (misplaced, description) = match (files.logs.first(), log_dir_files.snapshots.first()) {
         (Some((_, path)), _) => (path, "a log in the data directory"),
         (None, Some((_, path, _))) => (path, "a snapshot in the log directory"),
@@ -180,7 +180,7 @@ pub fn list(data: &Path, logs: &Path) -> Result<ApacheFiles> {
 }
 
 fn load_snapshot(
-    files: &ApacheFiles,
+    files: &ZooKeeperFiles,
     replay: &mut dyn ReplayTarget,
     notes: &mut Vec<String>,
 ) -> Result<Option<Zxid>> {
@@ -195,10 +195,10 @@ fn load_snapshot(
                 {
                     replay.compare_digests_from(digest_zxid);
                 }
-                replay.snapshot_end(*zxid).map_err(ApacheSnapshotError::Rejected)
+                replay.snapshot_end(*zxid).map_err(ZooKeeperSnapshotError::Rejected)
             })
         } else {
-            Err(ApacheSnapshotError::Incomplete)
+            Err(ZooKeeperSnapshotError::Incomplete)
         };
         match loaded {
             Ok(()) => return Ok(Some(*zxid)),
@@ -266,11 +266,12 @@ impl LogImporter<'_> {
             return Ok(());
         }
 
-        let mut reader = ApacheLogReader::new(&file).context("read", path)?.map_err(|detail| {
-            let last_good = self.last;
-            let detail = detail.to_owned();
-            DiskError::Corrupt { path: path.to_owned(), offset: 0, last_good, detail }
-        })?;
+        let mut reader =
+            ZooKeeperLogReader::new(&file).context("read", path)?.map_err(|detail| {
+                let last_good = self.last;
+                let detail = detail.to_owned();
+                DiskError::Corrupt { path: path.to_owned(), offset: 0, last_good, detail }
+            })?;
         loop {
             match reader.next_record().context("read", path)? {
                 NextRecord::Record(record) => self.replay_record(path, &record)?,
@@ -291,7 +292,7 @@ impl LogImporter<'_> {
         offset: u64,
         is_newest: bool,
         detail: &str,
-        reader: &mut ApacheLogReader<'_>,
+        reader: &mut ZooKeeperLogReader<'_>,
     ) -> Result<()> {
         let later = reader.find_next_valid().context("read", path)?;
         if is_newest && later.is_none() {
@@ -316,8 +317,8 @@ impl LogImporter<'_> {
         })
     }
 
-    fn replay_record(&mut self, path: &Path, record: &ApacheLogRecord<'_>) -> Result<()> {
-        let ApacheLogRecord { offset, zxid, txn } = *record;
+    fn replay_record(&mut self, path: &Path, record: &ZooKeeperLogRecord<'_>) -> Result<()> {
+        let ZooKeeperLogRecord { offset, zxid, txn } = *record;
         let kind = i32::from_be_bytes(txn[28..32].try_into().expect("a record includes a header"));
         if zxid <= self.last {
             return self.on_repeated_zxid(path, record, kind);
@@ -358,13 +359,13 @@ impl LogImporter<'_> {
     fn on_repeated_zxid(
         &mut self,
         path: &Path,
-        record: &ApacheLogRecord<'_>,
+        record: &ZooKeeperLogRecord<'_>,
         kind: i32,
     ) -> Result<()> {
         if self.txns == 0 {
             return Ok(());
         }
-        let ApacheLogRecord { offset, zxid, txn } = *record;
+        let ZooKeeperLogRecord { offset, zxid, txn } = *record;
         // Up to ZooKeeper 3.8.3, a follower logs transactions twice if it restarts synchronization.
         // Since 3.9.0, a leader reuses the previous zxid for the error transaction of a malformed
         // request.

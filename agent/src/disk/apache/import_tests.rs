@@ -224,7 +224,7 @@ fn a_first_start_reads_apaches_files_and_the_log_goes_on_from_there() {
     let (dir, recovery, state) = recover_all(fixture.test.path()).unwrap();
     assert_eq!((recovery.last, zxids(&state)), (Zxid(START + 4), vec![1, 2, 3, 4]));
     assert!(recovery.wants_snapshot);
-    let cluster = dir.identity().cluster;
+    let cluster = dir.identity().directory_id;
     drop((dir, recovery));
     fixture.log(START + 2, &[txn(START + 2)]);
     let error = recover_all(fixture.test.path()).unwrap_err().to_string();
@@ -261,7 +261,7 @@ fn a_replaced_history_never_falls_back_on_the_import() {
     let fixture = ZooKeeperDir::with_snapshot();
     let (mut dir, ..) = recover_all(fixture.test.path()).unwrap();
     let received = received_path(dir.data());
-    let cluster = dir.identity().cluster;
+    let cluster = dir.identity().directory_id;
     crate::disk::snapshots::snapshot::SnapshotFile::create_as(received, Zxid(START), cluster)
         .unwrap()
         .finish()

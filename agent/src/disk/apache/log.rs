@@ -23,7 +23,7 @@ const RECORD_END: u8 = 0x42;
 const TXN_BYTES_MIN: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ApacheLogRecord<'a> {
+pub struct ZooKeeperLogRecord<'a> {
     /// The record's offset in the file.
     pub offset: u64,
     /// The zxid from the transaction header.
@@ -35,7 +35,7 @@ pub struct ApacheLogRecord<'a> {
 /// The result of reading at a record boundary.
 #[derive(Debug, PartialEq, Eq)]
 pub enum NextRecord<'a> {
-    Record(ApacheLogRecord<'a>),
+    Record(ZooKeeperLogRecord<'a>),
     /// The end of the file, or the start of its zero padding.
     End,
     /// An invalid record, with the reason.
@@ -43,17 +43,17 @@ pub enum NextRecord<'a> {
 }
 
 /// A reader for a single ZooKeeper log file.
-pub struct ApacheLogReader<'a> {
+pub struct ZooKeeperLogReader<'a> {
     window: ReadWindow<'a>,
     position: u64,
 }
 
-impl<'a> ApacheLogReader<'a> {
+impl<'a> ZooKeeperLogReader<'a> {
     /// Creates a reader and validates the file header. The outer error is an I/O failure, and the
     /// inner error describes an invalid header.
     pub fn new(
         source: &'a dyn ByteSource,
-    ) -> io::Result<Result<ApacheLogReader<'a>, &'static str>> {
+    ) -> io::Result<Result<ZooKeeperLogReader<'a>, &'static str>> {
         let mut window = ReadWindow::new(source)?;
         match window.view(0, HEADER_BYTES as usize)? {
             None => return Ok(Err("the file is too short for a header")),
@@ -62,7 +62,7 @@ impl<'a> ApacheLogReader<'a> {
             }
             Some(_) => {}
         }
-        Ok(Ok(ApacheLogReader { window, position: HEADER_BYTES }))
+        Ok(Ok(ZooKeeperLogReader { window, position: HEADER_BYTES }))
     }
 
     /// Returns the offset of the next record and the file size.
@@ -97,7 +97,7 @@ impl<'a> ApacheLogReader<'a> {
         }
 
         self.position = offset + record.len() as u64;
-        Ok(NextRecord::Record(ApacheLogRecord { offset, zxid: zxid_of(txn), txn }))
+        Ok(NextRecord::Record(ZooKeeperLogRecord { offset, zxid: zxid_of(txn), txn }))
     }
 
     /// Searches the rest of the file for a valid record after an invalid one, and returns its
@@ -175,7 +175,7 @@ mod tests {
         00000001 00000002 2f61 00000002 00000000b9a74ca4 42";
 
     fn records(bytes: &Vec<u8>) -> Result<Vec<(Zxid, Vec<u8>)>, &'static str> {
-        let mut reader = ApacheLogReader::new(bytes).unwrap()?;
+        let mut reader = ZooKeeperLogReader::new(bytes).unwrap()?;
         let mut decoded = Vec::new();
         loop {
             match reader.next_record().unwrap() {
@@ -225,12 +225,12 @@ mod tests {
         let mut bytes = unhex(GOLDEN);
         bytes[40] ^= 1;
         bytes.resize(4096, 0);
-        let mut reader = ApacheLogReader::new(&bytes).unwrap().unwrap();
+        let mut reader = ZooKeeperLogReader::new(&bytes).unwrap().unwrap();
         assert!(matches!(reader.next_record().unwrap(), NextRecord::Invalid(_)));
         assert_eq!(reader.find_next_valid().unwrap(), Some((77, Zxid::new(1, 2))));
         drop(reader);
         bytes.truncate(100);
-        let mut reader = ApacheLogReader::new(&bytes).unwrap().unwrap();
+        let mut reader = ZooKeeperLogReader::new(&bytes).unwrap().unwrap();
         assert_eq!(reader.find_next_valid().unwrap(), None);
     }
 }

@@ -51,7 +51,7 @@ pub struct SnapshotSummary {
 
 /// An error from loading a snapshot in ZooKeeper's format.
 #[derive(Debug)]
-pub enum ApacheSnapshotError {
+pub enum ZooKeeperSnapshotError {
     /// An I/O operation failed before decoding started.
     Io(io::Error),
     /// The file failed the [`looks_complete`] check.
@@ -66,7 +66,7 @@ pub enum ApacheSnapshotError {
     ZxidOutOfRange(Zxid),
 }
 
-impl fmt::Display for ApacheSnapshotError {
+impl fmt::Display for ZooKeeperSnapshotError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Io(error) => write!(f, "{error}"),
@@ -82,7 +82,7 @@ impl fmt::Display for ApacheSnapshotError {
     }
 }
 
-impl std::error::Error for ApacheSnapshotError {}
+impl std::error::Error for ZooKeeperSnapshotError {}
 
 /// Performs the same quick completeness check that ZooKeeper makes before loading a snapshot.
 pub fn looks_complete(path: &Path, compression: SnapshotCompression) -> io::Result<bool> {
@@ -107,8 +107,8 @@ pub fn read_snapshot(
     path: &Path,
     compression: SnapshotCompression,
     replay: &mut dyn ReplayTarget,
-) -> Result<SnapshotSummary, ApacheSnapshotError> {
-    let reader = open(path, compression).map_err(ApacheSnapshotError::Io)?;
+) -> Result<SnapshotSummary, ZooKeeperSnapshotError> {
+    let reader = open(path, compression).map_err(ZooKeeperSnapshotError::Io)?;
     read_stream(reader, replay)
 }
 
@@ -116,10 +116,10 @@ pub fn read_snapshot(
 pub fn read_stream(
     reader: impl Read,
     replay: &mut dyn ReplayTarget,
-) -> Result<SnapshotSummary, ApacheSnapshotError> {
+) -> Result<SnapshotSummary, ZooKeeperSnapshotError> {
     let mut decoder = SnapshotDecoder { stream: JuteStream::new(reader), replay, data: Vec::new() };
     let mut summary = SnapshotSummary::default();
-    decoder.read(&mut summary).map_err(|error| ApacheSnapshotError::Decode {
+    decoder.read(&mut summary).map_err(|error| ZooKeeperSnapshotError::Decode {
         offset: decoder.stream.position(),
         error,
     })?;
@@ -257,7 +257,7 @@ impl<R: Read> SnapshotDecoder<'_, R> {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::super::super::testing::CollectedState;
-    use super::super::export::ApacheSnapshotWriter;
+    use super::super::export::ZooKeeperSnapshotWriter;
     use super::super::stream::tests::{gzip, snappy};
     use super::*;
 
@@ -265,7 +265,7 @@ pub(crate) mod tests {
     pub fn golden(last_zxid: bool) -> Vec<u8> {
         let session = 0x0100_0000_0000_0001;
         let mut writer =
-            ApacheSnapshotWriter::new(Vec::new(), [(session, 30_000)].into_iter()).unwrap();
+            ZooKeeperSnapshotWriter::new(Vec::new(), [(session, 30_000)].into_iter()).unwrap();
         let mut read = Vec::new();
         let mut all = Vec::new();
         zk_wire::Acl::encode_list(&[zk_wire::Acl::new(1, "world", "anyone")], &mut read);
@@ -298,7 +298,7 @@ pub(crate) mod tests {
         bytes
     }
 
-    fn read(bytes: &[u8]) -> Result<(SnapshotSummary, CollectedState), ApacheSnapshotError> {
+    fn read(bytes: &[u8]) -> Result<(SnapshotSummary, CollectedState), ZooKeeperSnapshotError> {
         let mut state = CollectedState::default();
         Ok((read_stream(bytes, &mut state)?, state))
     }

@@ -58,7 +58,7 @@ pub fn check_directories(paths: &DataPaths) -> Result<()> {
     let path = paths.logs.join(IDENTITY);
     if is_split
         && DirectoryIdentity::load(&path)?
-            .is_some_and(|log_identity| log_identity.cluster != identity.cluster)
+            .is_some_and(|log_identity| log_identity.directory_id != identity.directory_id)
     {
         let detail = "these logs belong to another data directory; set the right dataLogDir".into();
         return Err(DiskError::InvalidMetadata { path, detail });
@@ -133,7 +133,8 @@ pub fn has_new_log_disk(paths: &DataPaths) -> Result<bool> {
     Ok(std::path::absolute(&paths.log_dir).is_ok_and(|path| path == recorded)
         && mount_depth(&recorded) >= extent.mount_depth
         && file_names(&paths.logs)?.iter().all(|name| name == LOCK || name == IDENTITY)
-        && log_identity.is_none_or(|log_identity| log_identity.cluster == identity.cluster)
+        && log_identity
+            .is_none_or(|log_identity| log_identity.directory_id == identity.directory_id)
         && !exists(&paths.data.join(MOVING))?)
 }
 

@@ -47,7 +47,7 @@ pub const EPOCH_MAX: i64 = i32::MAX as i64 - 1;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DirectoryIdentity {
     /// The directory's random ID, which distinguishes its files from another directory's files.
-    pub cluster: u128,
+    pub directory_id: u128,
     /// The ensemble ID and whether all voters have stored it, or `None` if the server has never
     /// joined an ensemble.
     pub ensemble: Option<(u128, bool)>,
@@ -70,8 +70,13 @@ impl DirectoryIdentity {
     /// # Errors
     /// Fails if the kernel cannot provide random bytes.
     pub fn generate(server_id: i64, created_ms: i64) -> io::Result<DirectoryIdentity> {
-        let cluster = (u128::from(random_u64()?) << 64) | u128::from(random_u64()?);
-        Ok(DirectoryIdentity { cluster, server_id, created_ms, ..DirectoryIdentity::default() })
+        let directory_id = (u128::from(random_u64()?) << 64) | u128::from(random_u64()?);
+        Ok(DirectoryIdentity {
+            directory_id,
+            server_id,
+            created_ms,
+            ..DirectoryIdentity::default()
+        })
     }
 
     /// Reads the identity file, or returns `None` if it does not exist.
@@ -92,7 +97,7 @@ impl DirectoryIdentity {
         let ensemble_id = fields.optional_number("ensemble", 16)?;
         Ok(Some(DirectoryIdentity {
             ensemble: ensemble_id.map(|id| (id, fields.get("agreed").is_some())),
-            cluster: fields.number("cluster", 16)?,
+            directory_id: fields.number("cluster", 16)?,
             server_id: fields.number("server", 10)?,
             created_ms: fields.number("created_ms", 10)?,
             imported_zxid: fields.optional_number("imported_zxid", 16)?.map(Zxid),
@@ -105,7 +110,7 @@ impl DirectoryIdentity {
     pub fn save(&self, path: &Path) -> Result<()> {
         let mut text = format!(
             "{IDENTITY_TITLE}\nformat={FORMAT}\ncluster={:032x}\nserver={}\ncreated_ms={}\n",
-            self.cluster, self.server_id, self.created_ms
+            self.directory_id, self.server_id, self.created_ms
         );
         if let Some((id, agreed)) = self.ensemble {
             let agreed = if agreed { "agreed=1\n" } else { "" };

@@ -51,7 +51,7 @@ pub type EncodedFile = (&'static str, Vec<u8>);
 /// Fails if either file is unreadable, damaged or in an unsupported format.
 pub fn load(dir: &Path) -> Result<StoredMetadata> {
     let provenance = read(dir, PROVENANCE, decode_provenance)?;
-    Ok(StoredMetadata { provenance, list: read(dir, MEMBERS, decode_membership)? })
+    Ok(StoredMetadata { provenance, membership: read(dir, MEMBERS, decode_membership)? })
 }
 
 /// Writes the `provenance` file and blocks until it is durable.
@@ -144,7 +144,7 @@ fn decode_provenance(fields: &MetadataFields<'_>) -> Result<Provenance> {
 
 pub fn encode_membership(list: &StoredMembership) -> EncodedFile {
     let lines = |members: &EnsembleMembership| members.text.replace('\n', "\t");
-    let without_list = Vec::from_iter(list.without_list.iter().map(i64::to_string));
+    let without_list = Vec::from_iter(list.legacy_voters.iter().map(i64::to_string));
     let fields = [
         ("in_force", Some(lines(&list.committed))),
         ("file", Some(lines(&list.file))),
@@ -169,7 +169,7 @@ fn decode_membership(fields: &MetadataFields<'_>) -> Result<StoredMembership> {
         file: required("file")?,
         template: list("template")?,
         edited: fields.get("edited").is_some(),
-        without_list: optional(fields, "without_list", sids)?.unwrap_or_default(),
+        legacy_voters: optional(fields, "without_list", sids)?.unwrap_or_default(),
         required: optional(fields, "required", parse_hex)?.map_or(Zxid::ZERO, Zxid),
     })
 }
@@ -200,9 +200,9 @@ mod tests {
             assert!(error.contains(name) && error.contains(REMEDY), "{error}");
             std::fs::write(dir.path().join(name), bytes).unwrap();
         }
-        let StoredMetadata { provenance, list } = load(dir.path()).unwrap();
+        let StoredMetadata { provenance, membership } = load(dir.path()).unwrap();
         assert_eq!(
-            [encode_provenance(&provenance.unwrap()), encode_membership(&list.unwrap())],
+            [encode_provenance(&provenance.unwrap()), encode_membership(&membership.unwrap())],
             files
         );
     }

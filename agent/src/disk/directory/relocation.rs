@@ -243,7 +243,7 @@ fn find_source(
 }
 
 fn directory_id(dir: &Path) -> Result<Option<u128>> {
-    Ok(DirectoryIdentity::load(&dir.join(IDENTITY))?.map(|identity| identity.cluster))
+    Ok(DirectoryIdentity::load(&dir.join(IDENTITY))?.map(|identity| identity.directory_id))
 }
 
 /// Creates `dir` with the same owner and permissions as `model`, unless it already exists.

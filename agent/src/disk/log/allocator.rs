@@ -20,7 +20,7 @@ use super::log_file::LogFile;
 use super::segment::{
     RECORDS_START, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SegmentHeader, SegmentInfo,
 };
-use super::zero_fill::{ZeroFillPace, create_zeroed};
+use super::zero_fill::{LogActivity, create_zeroed};
 use crate::disk::directory::layout::{segment_path, spare_path, temporary_path};
 use crate::disk::error::IoContext;
 use crate::disk::files::remove;
@@ -74,14 +74,14 @@ impl Default for LogAllowance {
 pub struct SegmentDir {
     pub dir: PathBuf,
     /// The data directory's ID, which is written to every segment header.
-    pub cluster: u128,
+    pub directory_id: u128,
     /// Whether a record is on the disk when its write returns (`forceSync`).
     pub force_sync: bool,
 }
 
 impl SegmentDir {
     /// Creates a segment of at least `size` bytes. The temporary file is removed on failure.
-    pub fn create(&self, serial: u64, size: u64, pace: &ZeroFillPace) -> io::Result<EmptySegment> {
+    pub fn create(&self, serial: u64, size: u64, pace: &LogActivity) -> io::Result<EmptySegment> {
         let path = segment_path(&self.dir, serial);
         let temporary = temporary_path(&path);
         let header = self.header(serial, size.next_multiple_of(RECORDS_START))?;
@@ -110,7 +110,7 @@ impl SegmentDir {
         size: u64,
         spares: &mut Vec<PathBuf>,
     ) -> io::Result<EmptySegment> {
-        self.recycle_if_full(self.create(serial, size, &ZeroFillPace::default()), serial, spares)
+        self.recycle_if_full(self.create(serial, size, &LogActivity::default()), serial, spares)
     }
 
     fn recycle_if_full(
@@ -133,7 +133,8 @@ impl SegmentDir {
     fn open_unused(&self, serial: u64, size: u64) -> Option<EmptySegment> {
         let path = segment_path(&self.dir, serial);
         let header = SegmentFile::open(&path).ok()?.ok()?.header;
-        if header.serial != serial || header.cluster != self.cluster || header.size < size {
+        if header.serial != serial || header.directory_id != self.directory_id || header.size < size
+        {
             return None;
         }
         let file = LogFile::open(&path, self.force_sync).ok()?;
@@ -156,7 +157,7 @@ impl SegmentDir {
     fn header(&self, serial: u64, size: u64) -> io::Result<SegmentHeader> {
         // The low half of the salt is the record tag. A tag of 0 would match unused space.
         let salt = random_u64()? | 1;
-        Ok(SegmentHeader { serial, salt, size, cluster: self.cluster })
+        Ok(SegmentHeader { serial, salt, size, directory_id: self.directory_id })
     }
 }
 
@@ -170,7 +171,7 @@ pub struct SegmentAllocator {
 struct AllocatorFlags {
     full: AtomicBool,
     needs_space: AtomicBool,
-    pace: ZeroFillPace,
+    pace: LogActivity,
 }
 
 #[derive(Clone, Copy)]
@@ -247,14 +248,14 @@ impl SegmentAllocator {
     }
 
     /// Returns the shared state that throttles zero-filling.
-    pub fn pace(&self) -> &ZeroFillPace {
+    pub fn log_activity(&self) -> &LogActivity {
         &self.flags.pace
     }
 
     /// Waits until segment `serial` is ready with at least `size` bytes. Returns `None` if the log
     /// is closing and the disk is full.
     pub fn take(&self, serial: u64, size: u64) -> Option<EmptySegment> {
-        self.pace().set_needed(true);
+        self.log_activity().set_needed(true);
         loop {
             let segment = self.worker.wait_for_report()?;
             assert_eq!(segment.header.serial, serial, "segments are created in order");
@@ -271,7 +272,7 @@ impl SegmentAllocator {
                     size,
                     path,
                 }));
-                self.pace().set_needed(false);
+                self.log_activity().set_needed(false);
                 return Some(segment);
             }
             // The segment is too small or was removed, so create another one with the same name.
@@ -297,7 +298,7 @@ impl SegmentAllocator {
 
     /// Stops [`SegmentAllocator::take`] from waiting for free space, so that the log can close.
     pub fn close(&self) {
-        self.pace().close();
+        self.log_activity().close();
         self.worker.submit(AllocatorCommand::Close);
     }
 }
@@ -490,7 +491,7 @@ mod tests {
     use crate::disk::testing::no_wake;
 
     fn segment_dir(dir: &tempfile::TempDir) -> SegmentDir {
-        SegmentDir { dir: dir.path().to_owned(), cluster: 5, force_sync: true }
+        SegmentDir { dir: dir.path().to_owned(), directory_id: 5, force_sync: true }
     }
 
     #[test]
@@ -526,7 +527,7 @@ mod tests {
     fn a_segment_is_made_grown_and_recycled() {
         let dir = tempfile::tempdir().unwrap();
         let segment_dir = segment_dir(&dir);
-        let first = segment_dir.create(1, 1 << 20, &ZeroFillPace::default()).unwrap();
+        let first = segment_dir.create(1, 1 << 20, &LogActivity::default()).unwrap();
         assert_eq!(SegmentFile::open(&first.path).unwrap().unwrap().header, first.header);
         let info = SegmentInfo { serial: 1, after: Some(Zxid(0)), size: 1 << 20, path: first.path };
         let allocator =
@@ -555,7 +556,7 @@ mod tests {
     fn a_segment_that_is_left_in_its_place_is_the_next_one() {
         let dir = tempfile::tempdir().unwrap();
         let segment_dir = segment_dir(&dir);
-        let created = segment_dir.create(2, 1 << 20, &ZeroFillPace::default()).unwrap();
+        let created = segment_dir.create(2, 1 << 20, &LogActivity::default()).unwrap();
         let allocator =
             SegmentAllocator::start(segment_dir.clone(), Vec::new(), Vec::new(), &no_wake())
                 .unwrap();
@@ -574,7 +575,7 @@ mod tests {
     fn a_history_begins_on_a_full_disk_in_a_segment_that_was_used_up() {
         let dir = tempfile::tempdir().unwrap();
         let segment_dir = segment_dir(&dir);
-        let used = segment_dir.create(3, 1 << 20, &ZeroFillPace::default()).unwrap();
+        let used = segment_dir.create(3, 1 << 20, &LogActivity::default()).unwrap();
         let spare = spare_path(&segment_dir.dir, 3);
         fs::rename(&used.path, &spare).unwrap();
         let failed = |code| Err(io::Error::from_raw_os_error(code));
@@ -594,7 +595,7 @@ mod tests {
     fn a_segment_that_does_not_fit_leaves_nothing_behind() {
         let dir = tempfile::tempdir().unwrap();
         let segment_dir = segment_dir(&dir);
-        assert!(segment_dir.create(1, 1 << 60, &ZeroFillPace::default()).is_err());
+        assert!(segment_dir.create(1, 1 << 60, &LogActivity::default()).is_err());
         assert_eq!(fs::read_dir(&segment_dir.dir).unwrap().count(), 0);
     }
 
@@ -604,7 +605,7 @@ mod tests {
             let dir = tempfile::tempdir().unwrap();
             let segments = (1..=5).map(|serial| {
                 let path = segment_dir(&dir)
-                    .create(serial, 1 << 16, &ZeroFillPace::default())
+                    .create(serial, 1 << 16, &LogActivity::default())
                     .unwrap()
                     .path;
                 SegmentInfo { serial, after: Some(Zxid(serial as i64 - 1)), size: 1 << 16, path }

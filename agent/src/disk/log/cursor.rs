@@ -94,7 +94,7 @@ impl RecordHead {
 
 /// The reason why a run of transactions ended. The cursor is left at the end of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RunEnd {
+pub enum ReadStopReason {
     /// The visitor returned `Break` for the next transaction.
     Declined,
     /// The next record is missing or damaged. [`SegmentView::search_from`] distinguishes the end of
@@ -106,7 +106,7 @@ pub enum RunEnd {
 
 /// A callback for each transaction. If it returns `Break`, the cursor does not advance past that
 /// transaction.
-pub type VisitTxn<'v> = dyn FnMut(&RecordHead, &[u8]) -> Result<ControlFlow<()>> + 'v;
+pub type TxnVisitor<'v> = dyn FnMut(&RecordHead, &[u8]) -> Result<ControlFlow<()>> + 'v;
 
 /// A position in a segment.
 #[derive(Clone, Copy, Debug)]
@@ -131,27 +131,27 @@ impl LogCursor {
     pub fn read_run(
         &mut self,
         segment: &SegmentView<'_>,
-        visit: &mut VisitTxn<'_>,
-    ) -> Result<RunEnd> {
+        visit: &mut TxnVisitor<'_>,
+    ) -> Result<ReadStopReason> {
         let mut window = ReadWindow::new(segment.source).context("read", segment.path)?;
         while let Some(record) = record_at(&mut window, segment, self.offset)? {
             let head = RecordHead::of(&record, self.offset);
             if self.last.is_some_and(|last| !head.follows(last)) {
-                return Ok(RunEnd::Discontinuity(head));
+                return Ok(ReadStopReason::Discontinuity(head));
             }
             if head.kind == RecordKind::Txn && visit(&head, record.txn)?.is_break() {
-                return Ok(RunEnd::Declined);
+                return Ok(ReadStopReason::Declined);
             }
             self.last = Some(head.zxid);
             self.offset = head.end;
         }
-        Ok(RunEnd::NoRecord)
+        Ok(ReadStopReason::NoRecord)
     }
 }
 
 /// A summary of the records in a segment after the end of a run.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct LaterRecords {
+pub struct TrailingRecords {
     /// Whether a record, possibly incomplete, starts where the run ends.
     pub is_torn: bool,
     pub first: Option<RecordHead>,
@@ -160,7 +160,7 @@ pub struct LaterRecords {
     pub zxid_max: Zxid,
 }
 
-impl LaterRecords {
+impl TrailingRecords {
     /// Explains why these records prove that the log is damaged.
     pub fn describe_gap(&self) -> String {
         format!(
@@ -180,11 +180,11 @@ impl SegmentView<'_> {
     }
 
     /// Finds the intact records from an offset to the end of the file.
-    pub fn search_from(&self, mut offset: u64) -> Result<LaterRecords> {
+    pub fn search_from(&self, mut offset: u64) -> Result<TrailingRecords> {
         let mut window = ReadWindow::new(self.source).context("read", self.path)?;
         let head = window.view(offset, HEAD_BYTES).context("read", self.path)?;
         let is_torn = head.is_some_and(|head| claimed_bytes(head, self.header.salt).is_some());
-        let mut later = LaterRecords { is_torn, ..LaterRecords::default() };
+        let mut later = TrailingRecords { is_torn, ..TrailingRecords::default() };
         let tag = (self.header.salt as u32).to_le_bytes();
         while offset + (HEAD_BYTES as u64) <= window.size() {
             if let Some(record) = record_at(&mut window, self, offset)? {

@@ -71,7 +71,7 @@ fn try_save(dir: &DataDir, after: Zxid) -> Result<()> {
         serial: 0,
         salt: SALT,
         size: bytes.len() as u64,
-        cluster: dir.identity().cluster,
+        directory_id: dir.identity().directory_id,
     };
     bytes[..HEADER_BYTES].copy_from_slice(&header.encode());
     if let Err(error) = replace_file(&path, &bytes) {

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use zk_core::{LogPiece, PeerId};
 use zk_wire::Zxid;
 
-use super::cursor::{LogCursor, RunEnd, SegmentFile};
+use super::cursor::{LogCursor, ReadStopReason, SegmentFile};
 use super::segment_set::{ListedSegment, SegmentSet};
 use crate::disk::directory::layout::segment_path;
 use crate::disk::error::{DiskError, Result};
@@ -179,11 +179,11 @@ impl ReadPosition {
             piece.push(head.zxid, txn);
             Ok(ControlFlow::Continue(()))
         })?;
-        if let RunEnd::Discontinuity(next) = run_end {
+        if let ReadStopReason::Discontinuity(next) = run_end {
             let detail = next.describe_gap(self.position.last.unwrap_or_default());
             return Err(DiskError::Replay { path: self.segment.source.path.clone(), detail });
         }
-        Ok(run_end == RunEnd::NoRecord)
+        Ok(run_end == ReadStopReason::NoRecord)
     }
 }
 

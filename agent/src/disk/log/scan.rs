@@ -20,7 +20,7 @@ use std::path::Path;
 
 use zk_wire::Zxid;
 
-use super::cursor::{LaterRecords, LogCursor, RecordHead, RunEnd, SegmentView};
+use super::cursor::{LogCursor, ReadStopReason, RecordHead, SegmentView, TrailingRecords};
 use super::segment::RECORDS_START;
 use crate::disk::error::{DiskError, Result};
 
@@ -115,7 +115,7 @@ impl<'p> LogScan<'p> {
         index: usize,
         segment: &SegmentView<'_>,
         visit: &mut ScanVisitor<'_>,
-    ) -> Result<(u64, LaterRecords)> {
+    ) -> Result<(u64, TrailingRecords)> {
         let mut cursor = LogCursor::after(self.outcome.last);
         loop {
             let run_end = cursor
@@ -126,14 +126,14 @@ impl<'p> LogScan<'p> {
                     Some(LogEnd { index, offset: cursor.offset, dirty: false, dropped: 0 });
             }
             let later = segment.search_from(cursor.offset)?;
-            if run_end != RunEnd::Declined
+            if run_end != ReadStopReason::Declined
                 && let Some(next) = self.end_of_covered_gap(&later)
             {
                 self.outcome.skipped.get_or_insert((index, cursor.offset));
                 cursor = LogCursor::at(&next);
                 continue;
             }
-            if let RunEnd::Discontinuity(next) = run_end {
+            if let ReadStopReason::Discontinuity(next) = run_end {
                 self.on_discontinuity(segment, &next, cursor.last.unwrap_or_default())?;
             }
             return Ok((cursor.offset, later));
@@ -170,7 +170,7 @@ impl<'p> LogScan<'p> {
 
     /// Returns the record at which to resume after a gap, if the snapshot contains all of the
     /// missing transactions.
-    fn end_of_covered_gap(&self, later: &LaterRecords) -> Option<RecordHead> {
+    fn end_of_covered_gap(&self, later: &TrailingRecords) -> Option<RecordHead> {
         let base = self.base?;
         let last = self.outcome.last.unwrap_or_default();
         later.first.filter(|next| {
@@ -210,7 +210,7 @@ impl<'p> LogScan<'p> {
         index: usize,
         segment: &SegmentView<'p>,
         from: u64,
-        rest: &LaterRecords,
+        rest: &TrailingRecords,
     ) -> Result<()> {
         if !rest.is_torn && rest.count == 0 {
             return Ok(());
@@ -253,7 +253,8 @@ mod tests {
 
     /// Builds an in-memory segment with one record for each `(zxid, watermark)` pair.
     fn image(serial: u64, records: &[(i64, i64)]) -> (SegmentHeader, Vec<u8>) {
-        let header = SegmentHeader { serial, salt: 0xabcd_0000 + serial, size: SIZE, cluster: 1 };
+        let header =
+            SegmentHeader { serial, salt: 0xabcd_0000 + serial, size: SIZE, directory_id: 1 };
         let mut bytes = vec![0u8; SIZE as usize];
         bytes[..HEADER_BYTES].copy_from_slice(&header.encode());
         let mut offset = RECORDS_START as usize;

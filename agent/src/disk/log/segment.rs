@@ -54,7 +54,7 @@ pub struct SegmentHeader {
     /// The file size in bytes.
     pub size: u64,
     /// The ID of the data directory.
-    pub cluster: u128,
+    pub directory_id: u128,
 }
 
 /// The reason why a segment header is invalid.
@@ -107,7 +107,7 @@ impl SegmentHeader {
         out[16..24].copy_from_slice(&self.serial.to_le_bytes());
         out[24..32].copy_from_slice(&self.salt.to_le_bytes());
         out[32..40].copy_from_slice(&self.size.to_le_bytes());
-        out[40..56].copy_from_slice(&self.cluster.to_le_bytes());
+        out[40..56].copy_from_slice(&self.directory_id.to_le_bytes());
         let crc = crc32c::crc32c(&out[..56]);
         out[56..].copy_from_slice(&crc.to_le_bytes());
         out
@@ -136,7 +136,9 @@ impl SegmentHeader {
             serial: u64_at(&bytes, 16),
             salt: u64_at(&bytes, 24),
             size: u64_at(&bytes, 32),
-            cluster: u128::from_le_bytes(bytes[40..56].try_into().expect("the slice has 16 bytes")),
+            directory_id: u128::from_le_bytes(
+                bytes[40..56].try_into().expect("the slice has 16 bytes"),
+            ),
         };
         if header.size != size {
             return Ok(Err(HeaderError::WrongSize { size, expected: header.size }));
@@ -309,7 +311,8 @@ mod tests {
         const SIZE: usize = 4 << 20;
         for force_sync in [true, false] {
             let temp = tempfile::tempdir().unwrap();
-            let segment_dir = SegmentDir { dir: temp.path().to_owned(), cluster: 1, force_sync };
+            let segment_dir =
+                SegmentDir { dir: temp.path().to_owned(), directory_id: 1, force_sync };
             let created = segment_dir.create(1, SIZE as u64, &Default::default()).unwrap();
             let old = vec![0xee; SIZE - RECORDS_START as usize];
             let former = File::options().write(true).open(&created.path).unwrap();
@@ -352,7 +355,7 @@ mod tests {
 
     #[test]
     fn a_header_is_read_back_and_every_flipped_bit_is_seen() {
-        let header = SegmentHeader { serial: 7, salt: 0x1_0000_0001, size: 8192, cluster: 9 };
+        let header = SegmentHeader { serial: 7, salt: 0x1_0000_0001, size: 8192, directory_id: 9 };
         let mut image = vec![0u8; 8192];
         image[..HEADER_BYTES].copy_from_slice(&header.encode());
         assert_eq!(SegmentHeader::read(&image).unwrap(), Ok(header));
@@ -370,7 +373,8 @@ mod tests {
     fn a_small_write_into_unwritten_blocks_brings_zeros_and_a_large_one_does_not() {
         const KIB: u64 = 1024;
         let temp = crate::disk::testing::dir_on_disk();
-        let segment_dir = SegmentDir { dir: temp.path().to_owned(), cluster: 1, force_sync: true };
+        let segment_dir =
+            SegmentDir { dir: temp.path().to_owned(), directory_id: 1, force_sync: true };
         let mut created = segment_dir.create(1, 2048 * KIB, &Default::default()).unwrap();
         created.file.unwritten_from = RECORDS_START;
         let mut segment =

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
 
-use super::cursor::{LogCursor, RecordHead, RunEnd, SegmentFile};
+use super::cursor::{LogCursor, ReadStopReason, RecordHead, SegmentFile};
 use super::segment::{HeaderError, RECORDS_START, SegmentHeader, SegmentInfo};
 use crate::disk::directory::layout::list_segments;
 use crate::disk::error::{DiskError, IoContext, Result};
@@ -70,7 +70,7 @@ pub enum LogItem<'a> {
 }
 
 /// A callback that receives the items in order. Returning `Break` stops the read.
-pub type VisitItem<'v> = dyn FnMut(LogItem<'_>) -> Result<ControlFlow<()>> + 'v;
+pub type LogItemVisitor<'v> = dyn FnMut(LogItem<'_>) -> Result<ControlFlow<()>> + 'v;
 
 /// A segment's metadata at the time when it was listed.
 #[derive(Clone, Debug)]
@@ -133,7 +133,11 @@ impl ListedSegment {
     /// if known.
     ///
     /// Returns `Break` if the visitor does, or if the log grew during the read.
-    pub fn visit(&self, end: Option<Zxid>, visit: &mut VisitItem<'_>) -> Result<ControlFlow<()>> {
+    pub fn visit(
+        &self,
+        end: Option<Zxid>,
+        visit: &mut LogItemVisitor<'_>,
+    ) -> Result<ControlFlow<()>> {
         let mut file = self.open()?;
         // Megabytes of read-ahead would delay the syncs of a running server.
         file.source.limit_read_ahead();
@@ -144,10 +148,10 @@ impl ListedSegment {
                 cursor.read_run(&view, &mut |head, txn| visit(LogItem::Txn(head, txn)))?;
             let last_good = cursor.last.unwrap_or(Zxid::ZERO);
             let (detail, resumes_at) = match run_end {
-                RunEnd::Declined => return Ok(ControlFlow::Break(())),
-                RunEnd::Discontinuity(next) => (next.describe_gap(last_good), Some(next)),
-                RunEnd::NoRecord if end.is_some() && cursor.last >= end => break,
-                RunEnd::NoRecord => {
+                ReadStopReason::Declined => return Ok(ControlFlow::Break(())),
+                ReadStopReason::Discontinuity(next) => (next.describe_gap(last_good), Some(next)),
+                ReadStopReason::NoRecord if end.is_some() && cursor.last >= end => break,
+                ReadStopReason::NoRecord => {
                     let later = view.search_from(cursor.offset)?;
                     // Records are written in order. If the record exists now, the log has only
                     // grown and is not damaged.
@@ -216,7 +220,7 @@ impl SegmentSet {
     pub fn check_owner(&self, cluster: u128) -> Result<()> {
         for ListedSegment { header, path, .. } in &self.segments {
             match *header {
-                Ok(header) if header.cluster != cluster => {
+                Ok(header) if header.directory_id != cluster => {
                     let detail = "this segment belongs elsewhere: its header has the ID of \
                                   another data directory";
                     return Err(DiskError::InvalidMetadata {
@@ -270,7 +274,11 @@ impl SegmentSet {
     }
 
     /// Visits one segment with its transactions and gaps, including a gap that follows it.
-    pub fn read_one(&self, index: usize, visit: &mut VisitItem<'_>) -> Result<ControlFlow<()>> {
+    pub fn read_one(
+        &self,
+        index: usize,
+        visit: &mut LogItemVisitor<'_>,
+    ) -> Result<ControlFlow<()>> {
         let segment = &self.segments[index];
         let next = self.segments.get(index + 1).filter(|next| next.serial == segment.serial + 1);
         if visit(LogItem::Segment(segment))?.is_break() {
@@ -292,7 +300,7 @@ impl SegmentSet {
     }
 
     /// Visits the segments that may contain transactions after `base`, continuing past any gaps.
-    pub fn read(&self, base: Zxid, visit: &mut VisitItem<'_>) -> Result<()> {
+    pub fn read(&self, base: Zxid, visit: &mut LogItemVisitor<'_>) -> Result<()> {
         for index in self.index_above(base).unwrap_or(0)..self.segments.len() {
             if self.read_one(index, visit)?.is_break() {
                 break;

@@ -252,7 +252,7 @@ impl LogWriter {
 
     /// Speeds up the preparation of the next segment, so that a queued purge can run.
     pub fn hurry(&self) {
-        self.allocator.pace().hurry();
+        self.allocator.log_activity().hurry();
     }
 
     /// Asks the log thread to restore the current segment and the extent if another program has

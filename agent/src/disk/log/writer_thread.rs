@@ -114,7 +114,7 @@ pub(super) struct LogThread {
 }
 
 /// The reason why the log thread exits early.
-enum ExitReason {
+enum LogThreadExit {
     Failed(DiskError),
     /// The log was closed while the thread was waiting for disk space.
     Stopped,
@@ -123,8 +123,8 @@ enum ExitReason {
 impl LogThread {
     pub fn run(mut self) {
         match self.work() {
-            Ok(()) | Err(ExitReason::Stopped) => {}
-            Err(ExitReason::Failed(error)) => {
+            Ok(()) | Err(LogThreadExit::Stopped) => {}
+            Err(LogThreadExit::Failed(error)) => {
                 self.shared.lock().error = Some(error);
                 self.shared.failed.store(true, Ordering::Release);
                 (self.wake)();
@@ -132,7 +132,7 @@ impl LogThread {
         }
     }
 
-    fn work(&mut self) -> Result<(), ExitReason> {
+    fn work(&mut self) -> Result<(), LogThreadExit> {
         let mut batches = VecDeque::new();
         let mut used: Vec<Vec<u8>> = Vec::new();
         while self.wait(&mut batches, &mut used) {
@@ -140,7 +140,7 @@ impl LogThread {
             for mut batch in batches.drain(..) {
                 bytes += batch.len() as u64;
                 let used_percent = self.segment.next_offset() * 100 / self.segment.header.size;
-                self.allocator.pace().on_write(
+                self.allocator.log_activity().on_write(
                     bytes as usize,
                     self.segment.file.is_direct(),
                     used_percent,
@@ -214,7 +214,7 @@ impl LogThread {
     }
 
     /// Seals the records of a batch and appends them, switching segments when necessary.
-    fn copy(&mut self, batch: &mut [u8]) -> Result<(), ExitReason> {
+    fn copy(&mut self, batch: &mut [u8]) -> Result<(), LogThreadExit> {
         let mut start = 0;
         let mut end = 0;
         while end < batch.len() {
@@ -239,7 +239,7 @@ impl LogThread {
         self.append(&batch[start..])
     }
 
-    fn append(&mut self, mut records: &[u8]) -> Result<(), ExitReason> {
+    fn append(&mut self, mut records: &[u8]) -> Result<(), LogThreadExit> {
         loop {
             records = &records[self.segment.append(records)..];
             if records.is_empty() {
@@ -251,7 +251,7 @@ impl LogThread {
 
     /// Writes the segment's buffer, retrying while the disk is full. Copy-on-write filesystems such
     /// as btrfs need free space even to write to preallocated blocks.
-    fn write(&mut self) -> Result<(), ExitReason> {
+    fn write(&mut self) -> Result<(), LogThreadExit> {
         while let Err(error) = self.segment.write() {
             if !is_full(&error) {
                 return Err(failed("write", &self.segment.path, error));
@@ -267,7 +267,7 @@ impl LogThread {
         Ok(())
     }
 
-    fn check_segment(&mut self) -> Result<(), ExitReason> {
+    fn check_segment(&mut self) -> Result<(), LogThreadExit> {
         self.restore_while(LogFile::was_replaced)?;
         while self.segment.file.was_truncated(&self.segment.path, self.segment.header.size) {
             match self.segment.restore_size() {
@@ -295,7 +295,7 @@ impl LogThread {
     fn restore_while(
         &mut self,
         is_lost: fn(&LogFile, &std::path::Path) -> bool,
-    ) -> Result<(), ExitReason> {
+    ) -> Result<(), LogThreadExit> {
         while is_lost(&self.segment.file, &self.segment.path) {
             match self.segment.file.restore(&self.segment.path) {
                 Ok(()) => log::error!(
@@ -315,7 +315,7 @@ impl LogThread {
         Ok(())
     }
 
-    fn wait_for_space(&mut self, error: &std::io::Error) -> Result<(), ExitReason> {
+    fn wait_for_space(&mut self, error: &std::io::Error) -> Result<(), LogThreadExit> {
         if is_full(error) {
             self.allocator.request_space();
         }
@@ -328,7 +328,7 @@ impl LogThread {
         self.shared.busy.end();
         let state = self.shared.lock();
         if state.stop {
-            return Err(ExitReason::Stopped);
+            return Err(LogThreadExit::Stopped);
         }
         let start = Instant::now();
         drop(
@@ -344,7 +344,7 @@ impl LogThread {
 
     /// Syncs the current segment and switches to the next one. The watermark of the new segment's
     /// first record then proves that the old segment was complete.
-    fn change_segment(&mut self, record_bytes: u64) -> Result<(), ExitReason> {
+    fn change_segment(&mut self, record_bytes: u64) -> Result<(), LogThreadExit> {
         let old = self.segment.header;
         self.check_segment()?;
         self.sync_now()?;
@@ -355,7 +355,7 @@ impl LogThread {
         let size = super::segment::RECORDS_START + record_bytes;
         // Waiting for a segment does not count as a hung write.
         self.shared.busy.end();
-        let next = self.allocator.take(old.serial + 1, size).ok_or(ExitReason::Stopped)?;
+        let next = self.allocator.take(old.serial + 1, size).ok_or(LogThreadExit::Stopped)?;
         self.shared.busy.begin();
 
         let EmptySegment { path, file, header } = next;
@@ -367,7 +367,7 @@ impl LogThread {
         Ok(())
     }
 
-    fn sync(&mut self) -> Result<(), ExitReason> {
+    fn sync(&mut self) -> Result<(), LogThreadExit> {
         if self.force_sync {
             self.sync_now()?;
         } else {
@@ -377,7 +377,7 @@ impl LogThread {
         Ok(())
     }
 
-    fn sync_now(&mut self) -> Result<(), ExitReason> {
+    fn sync_now(&mut self) -> Result<(), LogThreadExit> {
         let start = Instant::now();
         self.waited = Duration::ZERO;
         self.write()?;
@@ -392,7 +392,7 @@ impl LogThread {
 
     /// Appends a mark record to the synced log, which proves to recovery that the last batch was
     /// durable.
-    fn write_mark(&mut self) -> Result<(), ExitReason> {
+    fn write_mark(&mut self) -> Result<(), LogThreadExit> {
         let mut mark = Vec::new();
         record::draft(&mut mark, RecordKind::Mark, self.synced, &[]);
         let fits = mark.len() as u64 <= self.segment.free_bytes();
@@ -409,6 +409,6 @@ impl LogThread {
     }
 }
 
-fn failed(what: &'static str, path: &std::path::Path, error: std::io::Error) -> ExitReason {
-    ExitReason::Failed(DiskError::Io { what, path: path.to_owned(), error })
+fn failed(what: &'static str, path: &std::path::Path, error: std::io::Error) -> LogThreadExit {
+    LogThreadExit::Failed(DiskError::Io { what, path: path.to_owned(), error })
 }

@@ -33,7 +33,7 @@ const AFTER_LARGE_WRITE: Duration = Duration::from_millis(50);
 
 /// Shared information about the log's activity, used to throttle zero-filling.
 #[derive(Debug, Default)]
-pub struct ZeroFillPace {
+pub struct LogActivity {
     /// Whether other work is waiting for the allocator thread.
     is_hurried: AtomicBool,
     /// Whether the log writer is waiting for the segment.
@@ -47,7 +47,7 @@ pub struct ZeroFillPace {
     used_percent: AtomicU64,
 }
 
-impl ZeroFillPace {
+impl LogActivity {
     /// Lets zero-filling run ahead of the log's progress until the segment is taken.
     pub fn hurry(&self) {
         self.is_hurried.store(true, Relaxed);
@@ -79,7 +79,7 @@ impl ZeroFillPace {
 
 /// Throttles the zero-filling of one segment.
 struct ZeroFillPacer<'p> {
-    pace: &'p ZeroFillPace,
+    pace: &'p LogActivity,
     size: u64,
     /// Whether the file is preallocated, so that the log can use it before it is completely filled.
     is_allocated: bool,
@@ -89,7 +89,7 @@ struct ZeroFillPacer<'p> {
 }
 
 impl ZeroFillPacer<'_> {
-    fn new(pace: &ZeroFillPace, size: u64, is_allocated: bool) -> ZeroFillPacer<'_> {
+    fn new(pace: &LogActivity, size: u64, is_allocated: bool) -> ZeroFillPacer<'_> {
         let now = Instant::now();
         ZeroFillPacer {
             pace,
@@ -154,7 +154,7 @@ impl ZeroFillPacer<'_> {
 
 /// Creates and syncs a segment file. Returns the offset from which its blocks are allocated but not
 /// zero-filled.
-pub fn create_zeroed(path: &Path, header: &SegmentHeader, pace: &ZeroFillPace) -> io::Result<u64> {
+pub fn create_zeroed(path: &Path, header: &SegmentHeader, pace: &LogActivity) -> io::Result<u64> {
     let file = File::options().read(true).write(true).create(true).truncate(true).open(path)?;
     disable_copy_on_write(&file);
     allocate(&file, header.size)?;
@@ -218,7 +218,7 @@ mod tests {
         for direct in [true, false] {
             fs::write(&path, vec![0xee; SIZE + 1]).unwrap();
             let cached = File::options().write(true).open(&path).unwrap();
-            let pace = ZeroFillPace::default();
+            let pace = LogActivity::default();
             let pacer = ZeroFillPacer::new(&pace, SIZE as u64, true);
             let end = match open_direct(&path) {
                 Ok(file) if direct => write_zeros_direct(&file, pacer),
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn zeros_stay_just_ahead_of_an_active_log() {
-        let pace = ZeroFillPace::default();
+        let pace = LogActivity::default();
         let mut pacer = ZeroFillPacer::new(&pace, 100 << 20, true);
         assert!(!pacer.should_wait(99 << 20), "the log is idle");
         for (at_mib, waits) in [(49, false), (51, true)] {
@@ -244,9 +244,10 @@ mod tests {
     fn zeros_are_left_out_only_if_a_direct_log_needs_the_segment() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
-        let header = SegmentHeader { serial: 1, salt: 1, size: 3 * ZEROS_BYTES as u64, cluster: 1 };
+        let header =
+            SegmentHeader { serial: 1, salt: 1, size: 3 * ZEROS_BYTES as u64, directory_id: 1 };
         let end_after = |write_bytes, is_direct, is_needed| {
-            let pace = ZeroFillPace::default();
+            let pace = LogActivity::default();
             pace.on_write(write_bytes, is_direct, 0);
             pace.set_needed(is_needed);
             let end = create_zeroed(&path, &header, &pace).unwrap();

@@ -41,10 +41,10 @@ impl<'a> LoaderAdapter<'a> {
 impl ReplayTarget for LoaderAdapter<'_> {
     fn pieces(
         &mut self,
-        SnapshotBatch { bytes, pieces, stock }: &mut SnapshotBatch,
+        SnapshotBatch { bytes, pieces, preallocated }: &mut SnapshotBatch,
     ) -> Result<(), LoadError> {
         self.report_progress(bytes.len());
-        self.loader.load_pieces(pieces.iter().map(|piece| &bytes[piece.clone()]), stock)
+        self.loader.load_pieces(pieces.iter().map(|piece| &bytes[piece.clone()]), preallocated)
     }
 
     fn session(&mut self, id: i64, timeout_ms: i32) {

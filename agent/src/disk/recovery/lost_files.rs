@@ -33,13 +33,13 @@ pub fn identity(paths: &DataPaths) -> Result<DirectoryIdentity> {
 /// header is readable.
 pub(super) fn implied_identity(paths: &DataPaths) -> Result<Option<DirectoryIdentity>> {
     let snapshot_id = list_snapshots(&paths.data)?.iter().rev().find_map(|(_, path)| {
-        Some(SnapshotReader::new(MappedFile::open(path).ok()?).ok()?.cluster())
+        Some(SnapshotReader::new(MappedFile::open(path).ok()?).ok()?.directory_id())
     });
     let SegmentSet { segments, .. } = SegmentSet::list(&paths.logs)?;
-    let log_id = segments.iter().rev().find_map(|segment| Some(segment.header.ok()?.cluster));
+    let log_id = segments.iter().rev().find_map(|segment| Some(segment.header.ok()?.directory_id));
     let created_ms = clock::now().wall_ms;
-    Ok(snapshot_id.or(log_id).map(|cluster| DirectoryIdentity {
-        cluster,
+    Ok(snapshot_id.or(log_id).map(|directory_id| DirectoryIdentity {
+        directory_id,
         created_ms,
         ..DirectoryIdentity::default()
     }))

@@ -13,7 +13,7 @@ use zk_wire::Zxid;
 
 use super::lost_files;
 use super::rewrite::{RewriteIntent, received_path};
-use crate::disk::apache::file_names::ApacheFiles;
+use crate::disk::apache::file_names::ZooKeeperFiles;
 use crate::disk::apache::import::import;
 use crate::disk::directory::completeness::{check_end, stored_zxid};
 use crate::disk::directory::identity::{DirectoryIdentity, check_epoch, load_epochs, save_epochs};
@@ -68,7 +68,7 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn ReplayTarget) -> Result<Recov
     if let Some(rewrite) = rewrite {
         rewrite.perform(dir)?;
     }
-    let cut = rewrite.and_then(RewriteIntent::cut);
+    let cut = rewrite.and_then(RewriteIntent::truncation_zxid);
 
     let paths = dir.paths();
     let set = SegmentSet::list(&paths.logs)?;
@@ -154,12 +154,12 @@ pub fn read(
     if let Some(RewriteIntent::Replace(zxid) | RewriteIntent::Repair(zxid, _)) = rewrite {
         let received = received_path(&dir.data);
         let path = if exists(&received)? { received } else { snapshot_path(&dir.data, zxid) };
-        let loaded = load_snapshot(&path, zxid, identity.cluster, replay);
+        let loaded = load_snapshot(&path, zxid, identity.directory_id, replay);
         loaded.map_err(|error| DiskError::Replay { path, detail: error.to_string() })?;
         return Ok((zxid, stored.unwrap_or_default()));
     }
 
-    let cut = rewrite.and_then(RewriteIntent::cut);
+    let cut = rewrite.and_then(RewriteIntent::truncation_zxid);
     let set = SegmentSet::list(&dir.logs)?;
     let replayed = replay_files(dir, identity, set, cut, through, replay, &mut Vec::new())?;
     Ok((replayed.last, stored.unwrap_or(replayed.base.epochs)))
@@ -187,7 +187,7 @@ fn replay_files(
     replay: &mut dyn ReplayTarget,
     notes: &mut Vec<String>,
 ) -> Result<ReplayedFiles> {
-    set.check_owner(identity.cluster)?;
+    set.check_owner(identity.directory_id)?;
     let (older, gap) = set.take_through_last_gap().unzip();
     let (loaded, base) = load_base(dir, identity, &set, gap, cut, replay, notes)?;
     let end = cut.or(through.map(|through| through.max(base.base)));
@@ -208,7 +208,8 @@ pub(super) fn load_base(
     notes: &mut Vec<String>,
 ) -> Result<(Option<Zxid>, BaseState)> {
     let mut read_error = None;
-    let loaded = load_newest(&dir.data, identity.cluster, cut, replay, notes, &mut read_error)?;
+    let loaded =
+        load_newest(&dir.data, identity.directory_id, cut, replay, notes, &mut read_error)?;
     if let Some(gap) = gap.map(DiskError::from) {
         if loaded.and_then(|base| set.index_above(base)).is_none() {
             return Err(read_error.unwrap_or(gap));
@@ -356,7 +357,7 @@ fn load_initial_state(
 fn zookeeper_files_warning(dir: &DataDir) -> Option<String> {
     let newest = [dir.zookeeper_data(), dir.zookeeper_logs()]
         .into_iter()
-        .filter_map(|path| ApacheFiles::list(path).ok()?.highest_zxid())
+        .filter_map(|path| ZooKeeperFiles::list(path).ok()?.highest_zxid())
         .max();
     let imported = dir.identity().imported_zxid.or(dir.identity().ended_import);
     let zookeeper_dir = dir.zookeeper_data().display();
@@ -417,8 +418,8 @@ fn prepare_log(
     cut: Option<Zxid>,
     notes: &mut Vec<String>,
 ) -> Result<LogPosition> {
-    let cluster = dir.identity().cluster;
-    let segment_dir = SegmentDir { dir: dir.logs().to_owned(), cluster, force_sync: true };
+    let directory_id = dir.identity().directory_id;
+    let segment_dir = SegmentDir { dir: dir.logs().to_owned(), directory_id, force_sync: true };
     let end = outcome.end.expect("replay_log always sets the end");
     let last = outcome.last.unwrap_or(base).max(base);
 

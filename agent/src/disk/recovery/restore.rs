@@ -12,7 +12,7 @@ use zk_wire::Zxid;
 
 use super::loader_adapter::LoaderAdapter;
 use super::rewrite::received_path;
-use crate::disk::apache::snapshot::{ApacheSnapshotError, read_stream};
+use crate::disk::apache::snapshot::{ZooKeeperSnapshotError, read_stream};
 use crate::disk::snapshots::snapshot::SnapshotFile;
 
 /// The target size of each snapshot piece.
@@ -22,14 +22,14 @@ const PIECE_BYTES: usize = 64 << 10;
 ///
 /// # Errors
 /// Fails if the snapshot is unreadable or invalid.
-pub fn load(snapshot: impl Read, config: &Config) -> Result<LoadedState, ApacheSnapshotError> {
-    let seed = crate::sys::file::random_u64().map_err(ApacheSnapshotError::Io)?;
+pub fn load(snapshot: impl Read, config: &Config) -> Result<LoadedState, ZooKeeperSnapshotError> {
+    let seed = crate::sys::file::random_u64().map_err(ZooKeeperSnapshotError::Io)?;
     let mut adapter = LoaderAdapter::new(&Config { seed, ..config.clone() }, None);
     let summary = read_stream(snapshot, &mut adapter)?;
     if let Some(path) = adapter.loader.without_acl().first() {
-        return Err(ApacheSnapshotError::MissingAcl { path: (*path).to_owned() });
+        return Err(ZooKeeperSnapshotError::MissingAcl { path: (*path).to_owned() });
     }
-    adapter.loader.snapshot_end(Zxid::ZERO).map_err(ApacheSnapshotError::Rejected)?;
+    adapter.loader.snapshot_end(Zxid::ZERO).map_err(ZooKeeperSnapshotError::Rejected)?;
     let mut state = adapter.loader.finish();
 
     // Snapshots from `zk-agent backup` and from ZooKeeper before 3.9 store their zxid only in the
@@ -40,7 +40,7 @@ pub fn load(snapshot: impl Read, config: &Config) -> Result<LoadedState, ApacheS
         last = last.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
     }
     if last < Zxid::ZERO || last.0 > i64::MAX / 2 {
-        return Err(ApacheSnapshotError::ZxidOutOfRange(last));
+        return Err(ZooKeeperSnapshotError::ZxidOutOfRange(last));
     }
     state.tree.mark_applied(last);
     Ok(state)

@@ -39,7 +39,7 @@ const REMEDY: &str = "restore the file from a copy, or remove it to start with t
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RewriteIntent {
     /// Removes all transactions after this zxid.
-    Cut(Zxid),
+    Truncate(Zxid),
     /// Replaces all data with the snapshot at [`received_path`], which has this zxid.
     Replace(Zxid),
     /// Like `Replace`, but moves the old files to a `damaged-TIME` directory. The second field is
@@ -72,7 +72,7 @@ impl RewriteIntent {
         let fields = MetadataFields::parse(&path, &text, TITLE, REMEDY)?;
         let zxid = Zxid(fields.number("zxid", 16)?);
         match fields.get("kind") {
-            Some("cut") => Ok(Some(RewriteIntent::Cut(zxid))),
+            Some("cut") => Ok(Some(RewriteIntent::Truncate(zxid))),
             Some("replace") => Ok(Some(RewriteIntent::Replace(zxid))),
             Some("repair") => Ok(Some(RewriteIntent::Repair(zxid, fields.number("time_ms", 10)?))),
             other => Err(fields.damaged(&format!("kind={other:?} is not known"))),
@@ -81,7 +81,7 @@ impl RewriteIntent {
 
     /// Returns whether the log can be truncated to `zxid`, which requires a base state at or before
     /// that zxid.
-    pub fn can_cut(dir: &DataDir, zxid: Zxid) -> Result<bool> {
+    pub fn can_truncate(dir: &DataDir, zxid: Zxid) -> Result<bool> {
         if list_snapshots(dir.data())?.iter().any(|(snapshot, _)| *snapshot <= zxid) {
             return Ok(true);
         }
@@ -95,7 +95,7 @@ impl RewriteIntent {
     /// Saves the intent durably.
     pub fn save(self, dir: &DataDir) -> Result<()> {
         let fields = match self {
-            RewriteIntent::Cut(zxid) => format!("kind=cut\nzxid={zxid}"),
+            RewriteIntent::Truncate(zxid) => format!("kind=cut\nzxid={zxid}"),
             RewriteIntent::Replace(zxid) => format!("kind=replace\nzxid={zxid}"),
             RewriteIntent::Repair(zxid, ms) => format!("kind=repair\nzxid={zxid}\ntime_ms={ms}"),
         };
@@ -103,9 +103,9 @@ impl RewriteIntent {
     }
 
     /// Returns the last zxid to keep, if this is a truncation.
-    pub fn cut(self) -> Option<Zxid> {
+    pub fn truncation_zxid(self) -> Option<Zxid> {
         match self {
-            RewriteIntent::Cut(zxid) => Some(zxid),
+            RewriteIntent::Truncate(zxid) => Some(zxid),
             RewriteIntent::Replace(_) | RewriteIntent::Repair(..) => None,
         }
     }
@@ -194,7 +194,7 @@ impl RewriteIntent {
     /// Completes the change by removing any snapshots after the truncation point, and then the
     /// `rewrite` file.
     pub fn finish(self, dir: &DataDir) -> Result<()> {
-        if let Some(cut) = self.cut() {
+        if let Some(cut) = self.truncation_zxid() {
             remove_snapshots(dir, |zxid| zxid > cut)?;
         }
         let path = path(dir);
@@ -274,11 +274,11 @@ fn install(
     rewrite.save(dir)?;
     rewrite.perform_keeping(dir, committed)?;
     rewrite.finish(dir)?;
-    let cluster = dir.identity().cluster;
+    let directory_id = dir.identity().directory_id;
     let spares = list_spares(dir.logs())?;
     Ok(LogPosition {
         paths: Some(dir.paths().clone()),
-        segment_dir: SegmentDir { dir: dir.logs().to_owned(), cluster, force_sync: true },
+        segment_dir: SegmentDir { dir: dir.logs().to_owned(), directory_id, force_sync: true },
         base: zxid,
         last: zxid,
         current: None,
@@ -315,7 +315,7 @@ mod tests {
             let mut log = TestLog::start(recovery);
             log.write(1..=20, 5_000);
             drop(log);
-            RewriteIntent::Cut(Zxid(8)).save(&dir).unwrap();
+            RewriteIntent::Truncate(Zxid(8)).save(&dir).unwrap();
             let (_, path) = list_segments(dir.logs()).unwrap().remove(0);
             if damaged > 0 {
                 let file = fs::File::options().write(true).open(&path).unwrap();
@@ -372,11 +372,11 @@ mod tests {
             let mut log = TestLog::start(recovery);
             log.write(1..=20, 5_000);
             drop(log);
-            let cluster = dir.identity().cluster;
+            let cluster = dir.identity().directory_id;
             SnapshotFile::create(dir.data(), Zxid(15), cluster).unwrap().finish().unwrap();
             let (_, path) = list_segments(dir.logs()).unwrap().remove(0);
             overwrite(&path, 4096 + damaged * 5_040 + 100, &[0xff; 3]);
-            RewriteIntent::Cut(Zxid(8)).save(&dir).unwrap();
+            RewriteIntent::Truncate(Zxid(8)).save(&dir).unwrap();
             let before = files(dir.logs());
             drop(dir);
             for _ in 0..2 {
@@ -407,7 +407,7 @@ mod tests {
             }
             drop(log);
             let cut = Zxid::new(1, 3);
-            RewriteIntent::Cut(cut).save(&dir).unwrap();
+            RewriteIntent::Truncate(cut).save(&dir).unwrap();
             let mut segments = list_segments(dir.logs()).unwrap();
             assert!(segments.len() > 2, "{}", segments.len());
             let (_, first) = segments.remove(0);
@@ -453,7 +453,7 @@ mod tests {
             drop(log);
             let received = received_path(dir.data());
             if cut_off {
-                let cluster = dir.identity().cluster;
+                let cluster = dir.identity().directory_id;
                 let file = SnapshotFile::create_as(received.clone(), Zxid(30), cluster);
                 file.unwrap().finish().unwrap();
                 let bytes = fs::read(&received).unwrap();
@@ -477,7 +477,7 @@ mod tests {
         for step in 0..5 {
             let test = tempfile::tempdir().unwrap();
             let (mut dir, recovery, _) = recover_all(test.path()).unwrap();
-            let cluster = dir.identity().cluster;
+            let cluster = dir.identity().directory_id;
             SnapshotFile::create(dir.data(), Zxid(15), cluster).unwrap().finish().unwrap();
             let mut log = TestLog::start(recovery);
             log.write(1..=20, 100);
@@ -547,7 +547,7 @@ mod tests {
             assert!(error.is_damage() && !error.cause().contains("--cut"), "{error}");
             assert!(files(dir.data()) == before);
             let received = received_path(dir.data());
-            let cluster = dir.identity().cluster;
+            let cluster = dir.identity().directory_id;
             SnapshotFile::create_as(received, zxid, cluster).unwrap().finish().unwrap();
             RewriteIntent::Repair(zxid, 0).save(&dir).unwrap();
             match step {

@@ -22,7 +22,7 @@ use crate::disk::replay::ReplayTarget;
 pub fn salvage(paths: &DataPaths, replay: &mut dyn ReplayTarget) -> Result<Zxid> {
     let identity = identity(paths).or_else(|error| implied_identity(paths)?.ok_or(error))?;
     let set = SegmentSet::list(&paths.logs)?;
-    set.check_owner(identity.cluster)?;
+    set.check_owner(identity.directory_id)?;
     let (_, state) = load_base(paths, &identity, &set, None, None, replay, &mut Vec::new())?;
     let mut last = state.base;
 

@@ -20,10 +20,10 @@ use crate::disk::recovery::rewrite::{RewriteIntent, replace_and_set_aside, repla
 impl DiskService {
     /// Saves the ensemble ID. Blocking is acceptable because this happens only when the ID is first
     /// established.
-    pub fn save_cluster(&mut self, cluster: EnsembleId) {
+    pub fn save_ensemble_id(&mut self, cluster: EnsembleId) {
         // The new ID supersedes any ID that is still waiting for disk space.
-        self.retries.retain(|(task, _)| !matches!(task, BlockingTask::Cluster(_)));
-        self.perform(BlockingTask::Cluster(cluster), false);
+        self.retries.retain(|(task, _)| !matches!(task, BlockingTask::SaveEnsembleId(_)));
+        self.perform(BlockingTask::SaveEnsembleId(cluster), false);
     }
 
     /// Reloads the state, after truncating the log if `cut` is set. This blocks, but no clients are
@@ -75,7 +75,7 @@ impl DiskService {
     /// Runs `task`, and schedules a retry if the disk is full.
     pub(super) fn perform(&mut self, task: BlockingTask, is_retry: bool) -> Option<DiskReport> {
         let result = match task {
-            BlockingTask::Cluster(cluster) => {
+            BlockingTask::SaveEnsembleId(cluster) => {
                 self.dir.save_ensemble(cluster.id, cluster.agreed).map(|()| None)
             }
             BlockingTask::Reload(cut) => {
@@ -134,7 +134,7 @@ impl DiskService {
             let (position, aside_dir) = replace_and_set_aside(&mut self.dir, zxid, committed)?;
             log::warn!("disk: set_aside folder={}", aside_dir.display());
             self.sets_aside = false;
-            self.aside = Some(aside_dir);
+            self.set_aside_dir = Some(aside_dir);
             position
         } else {
             let committed = stored.map(|stored| stored.floor);
@@ -161,9 +161,9 @@ impl DiskService {
             return without_data(&self.dir, &self.config);
         }
         if let Some(cut) = cut
-            && RewriteIntent::can_cut(&self.dir, cut)?
+            && RewriteIntent::can_truncate(&self.dir, cut)?
         {
-            RewriteIntent::Cut(cut).save(&self.dir)?;
+            RewriteIntent::Truncate(cut).save(&self.dir)?;
         }
         let (recovered, position, _) = load(&mut self.dir, &self.config)?;
         self.open_log(position)?;

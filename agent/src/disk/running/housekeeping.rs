@@ -8,7 +8,7 @@ use zk_core::Now;
 use crate::disk::directory::log_extent::{EXTENT, GENERATION};
 use crate::disk::directory::paths::{DataPaths, EPOCHS, IDENTITY, LOCK};
 use crate::disk::directory::provenance::{MEMBERS, PROVENANCE};
-use crate::disk::snapshots::purge::{FreeSpace, PurgeOutcome, RetentionPolicy};
+use crate::disk::snapshots::purge::{FreeSpaceAssumption, PurgeOutcome, RetentionPolicy};
 use crate::log_events::{FILES_REMOVED, HISTORY_SHORTENED};
 use crate::sys::clock;
 
@@ -73,7 +73,7 @@ impl DirectoryHousekeeper {
     }
 
     /// Purges old files, and logs any problems that are new since the previous purge.
-    pub fn purge(&mut self, free_space: FreeSpace) -> PurgeOutcome {
+    pub fn purge(&mut self, free_space: FreeSpaceAssumption) -> PurgeOutcome {
         let now = clock::now();
         let wall_ms = self.clock.wall_ms(now, self.retention.history.age_ms);
         let purged = self.retention.purge(free_space, wall_ms);

@@ -34,7 +34,7 @@ use super::running::housekeeping::DirectoryHousekeeper;
 use super::running::provenance_writer::ProvenanceWriter;
 use super::running::schedule::SnapshotSchedule;
 use super::running::snapshotter::{SnapshotOptions, SnapshotOutcome, SnapshotWriter};
-use super::snapshots::purge::{RetentionPolicy, SnapshotsKept};
+use super::snapshots::purge::{RetentionPolicy, SnapshotRetention};
 use crate::log_events::SLOW_SYNC;
 use crate::settings::ServerSettings;
 use crate::sys::file::dir_bytes;
@@ -82,7 +82,7 @@ impl LogState {
 #[derive(Clone, Copy, Debug)]
 enum BlockingTask {
     /// Saves the ensemble ID, which this server holds only in memory until then.
-    Cluster(EnsembleId),
+    SaveEnsembleId(EnsembleId),
     /// Reloads the state, after truncating the log if a zxid is given.
     Reload(Option<Zxid>),
     /// Replaces all data with the received snapshot.
@@ -92,7 +92,7 @@ enum BlockingTask {
 impl BlockingTask {
     fn name(self) -> &'static str {
         match self {
-            BlockingTask::Cluster(_) => "id_of_the_ensemble",
+            BlockingTask::SaveEnsembleId(_) => "id_of_the_ensemble",
             BlockingTask::Reload(_) => "cut_of_the_log",
             BlockingTask::Replace(_) => "received_database",
         }
@@ -115,7 +115,7 @@ pub struct DiskService {
     /// Whether to set the old files aside when the next received snapshot is installed.
     pub sets_aside: bool,
     /// The directory to which files were last set aside.
-    pub aside: Option<PathBuf>,
+    pub set_aside_dir: Option<PathBuf>,
     /// Whether new transactions and epochs are kept in memory instead of being passed to their
     /// writers.
     defers_writes: bool,
@@ -155,19 +155,19 @@ impl DiskService {
         config: Config,
         wake: &WakeFn,
     ) -> Result<DiskService, DiskError> {
-        let kept = match settings.disk.snapshots_kept {
+        let kept = match settings.disk.snapshot_retention {
             Some(count) if settings.disk.has_retain_count => {
-                SnapshotsKept::Configured(count as usize)
+                SnapshotRetention::Configured(count as usize)
             }
-            Some(_) => SnapshotsKept::Default,
-            None => SnapshotsKept::All,
+            Some(_) => SnapshotRetention::Default,
+            None => SnapshotRetention::All,
         };
         let retention = RetentionPolicy::new(&dir, kept, settings.disk.history);
         let txns_max =
             (!settings.disk.has_snap_count).then_some(settings.core.snapshot_txns.into());
         let options = SnapshotOptions {
             dir: dir.data().to_owned(),
-            cluster: dir.identity().cluster,
+            directory_id: dir.identity().directory_id,
             housekeeping: DirectoryHousekeeper::new(dir.paths(), retention),
         };
         let snapshots = SnapshotWriter::start(options.clone(), wake);
@@ -180,7 +180,7 @@ impl DiskService {
             expects_snapshot: false,
             activity: (0, i64::MIN),
             sets_aside: false,
-            aside: None,
+            set_aside_dir: None,
             dir,
             log: LogState::Damaged,
             defers_writes: false,
@@ -446,11 +446,11 @@ impl DiskService {
     }
 
     fn open_log(&mut self, position: LogPosition) -> Result<(), DiskError> {
-        self.snapshots.keep(position.base);
+        self.snapshots.protect_from_purge(position.base);
         let log = LogWriter::start(position, self.force_sync, Arc::clone(&self.wake))?;
         self.last_stats = log.stats();
         self.log = LogState::Open(log);
-        self.snapshots.want_purge(self.options.housekeeping.retention.history);
+        self.snapshots.request_purge(self.options.housekeeping.retention.history);
         self.expects_snapshot = false;
         Ok(())
     }

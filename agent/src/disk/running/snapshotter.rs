@@ -14,7 +14,7 @@ use super::housekeeping::DirectoryHousekeeper;
 use crate::disk::directory::layout::snapshot_path;
 use crate::disk::log::writer::LogWriter;
 use crate::disk::recovery::rewrite::received_path;
-use crate::disk::snapshots::purge::{FreeSpace, PurgeOutcome};
+use crate::disk::snapshots::purge::{FreeSpaceAssumption, PurgeOutcome};
 use crate::disk::snapshots::snapshot::SnapshotFile;
 use crate::settings::HistoryLimits;
 use crate::sys::file::{is_full, lower_thread_priority};
@@ -38,7 +38,7 @@ const FREE_SPACE_PAUSE_MS: i64 = 100;
 pub struct SnapshotOptions {
     pub dir: PathBuf,
     /// The data directory's ID, which is written to every snapshot header.
-    pub cluster: u128,
+    pub directory_id: u128,
     pub housekeeping: DirectoryHousekeeper,
 }
 
@@ -97,7 +97,7 @@ enum SnapshotCommand {
     },
     Finish,
     Abandon,
-    Keep(Zxid),
+    ProtectFromPurge(Zxid),
     /// Applies new history limits and purges.
     Purge(HistoryLimits),
     /// Purges, and checks for removed files.
@@ -193,12 +193,12 @@ impl SnapshotWriter {
     }
 
     /// Protects the loaded state from being purged until the next snapshot is taken.
-    pub fn keep(&self, loaded: Zxid) {
-        self.worker.submit(SnapshotCommand::Keep(loaded));
+    pub fn protect_from_purge(&self, loaded: Zxid) {
+        self.worker.submit(SnapshotCommand::ProtectFromPurge(loaded));
     }
 
     /// Requests a purge after the files or the limits have changed.
-    pub fn want_purge(&mut self, limits: HistoryLimits) {
+    pub fn request_purge(&mut self, limits: HistoryLimits) {
         self.pending_limits = Some(limits);
     }
 
@@ -286,10 +286,10 @@ impl WorkerTask for SnapshotTask {
     fn on_order(&mut self, order: SnapshotCommand) -> Option<SnapshotReport> {
         let written = self.write(&order);
         let free_space = match (&order, &written) {
-            (SnapshotCommand::FreeSpace, _) => Some(FreeSpace::Exhausted),
-            (_, Err(error)) if is_full(error) => Some(FreeSpace::Exhausted),
+            (SnapshotCommand::FreeSpace, _) => Some(FreeSpaceAssumption::Exhausted),
+            (_, Err(error)) if is_full(error) => Some(FreeSpaceAssumption::Exhausted),
             (SnapshotCommand::Purge(_) | SnapshotCommand::Check, _)
-            | (_, Ok(Some(SnapshotOutcome::Taken(_)))) => Some(FreeSpace::Reported),
+            | (_, Ok(Some(SnapshotOutcome::Taken(_)))) => Some(FreeSpaceAssumption::Reported),
             _ => None,
         };
 
@@ -323,9 +323,10 @@ impl SnapshotTask {
                 }
                 self.discard();
                 self.number = number;
-                let SnapshotOptions { dir, cluster, .. } = &self.options;
+                let SnapshotOptions { dir, directory_id, .. } = &self.options;
                 let path = if received { received_path(dir) } else { snapshot_path(dir, zxid) };
-                self.file = Some((SnapshotFile::create_as(path, zxid, *cluster)?, zxid, received));
+                self.file =
+                    Some((SnapshotFile::create_as(path, zxid, *directory_id)?, zxid, received));
             }
             SnapshotCommand::Piece { ref buffer, yields } => {
                 if let Some((file, _, received)) = &mut self.file {
@@ -335,7 +336,9 @@ impl SnapshotTask {
             }
             SnapshotCommand::Finish => return self.finish(),
             SnapshotCommand::Abandon => self.discard(),
-            SnapshotCommand::Keep(loaded) => self.options.housekeeping.retention.trust(loaded),
+            SnapshotCommand::ProtectFromPurge(loaded) => {
+                self.options.housekeeping.retention.trust(loaded)
+            }
             SnapshotCommand::Purge(limits) => self.options.housekeeping.retention.history = limits,
             SnapshotCommand::Check | SnapshotCommand::FreeSpace => {}
         }
@@ -369,7 +372,7 @@ impl Drop for SnapshotTask {
 mod tests {
     use super::*;
     use crate::disk::directory::layout::{DataDir, list_snapshots};
-    use crate::disk::snapshots::purge::{RetentionPolicy, SnapshotsKept};
+    use crate::disk::snapshots::purge::{RetentionPolicy, SnapshotRetention};
     use crate::disk::snapshots::snapshot::SnapshotReader;
     use crate::disk::source::MappedFile;
     use crate::disk::testing::no_wake;
@@ -392,9 +395,9 @@ mod tests {
         let test = tempfile::tempdir().unwrap();
         let dir = DataDir::open(test.path(), None, 1, 0).unwrap();
         let retention =
-            RetentionPolicy::new(&dir, SnapshotsKept::Default, HistoryLimits::default());
+            RetentionPolicy::new(&dir, SnapshotRetention::Default, HistoryLimits::default());
         let housekeeping = DirectoryHousekeeper::new(dir.paths(), retention);
-        let options = SnapshotOptions { dir: dir.data().to_owned(), cluster: 1, housekeeping };
+        let options = SnapshotOptions { dir: dir.data().to_owned(), directory_id: 1, housekeeping };
         let mut writer = SnapshotWriter::start(options, &no_wake()).unwrap();
         writer.begin(Zxid(4), false);
         for number in 1..=100 {

@@ -8,7 +8,7 @@ impl DiskService {
     /// Applies new history limits and requests a purge.
     pub fn limit_history(&mut self, limits: HistoryLimits) {
         self.options.housekeeping.retention.history = limits;
-        self.snapshots.want_purge(limits);
+        self.snapshots.request_purge(limits);
     }
 
     /// Starts a purge if one is due, and restores any metadata files that were found missing.

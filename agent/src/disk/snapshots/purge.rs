@@ -30,7 +30,7 @@ const SET_ASIDE_PREFIXES: [&str; 4] = ["aside-", "damaged-", "cut-", "tail-"];
 
 /// The number of snapshots to keep for recovery. The log is kept from the oldest of them onward.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SnapshotsKept {
+pub enum SnapshotRetention {
     /// Keeps [`KEEP_MIN`] snapshots, or fewer while disk space is low.
     Default,
     Configured(usize),
@@ -45,7 +45,7 @@ pub struct RetentionPolicy {
     created_ms: i64,
     /// The zxid from which the log starts while there is no snapshot.
     origin: Zxid,
-    snapshots: SnapshotsKept,
+    snapshots: SnapshotRetention,
     pub history: HistoryLimits,
     /// The zxid of the state that the server last loaded or wrote. Any newer snapshot failed to
     /// load, even if it looks complete.
@@ -55,7 +55,7 @@ pub struct RetentionPolicy {
 
 /// The assumption that a purge makes about free disk space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FreeSpace {
+pub enum FreeSpaceAssumption {
     /// The free space that the filesystems report is accurate.
     Reported,
     /// A write ran out of space, possibly because of a quota that the filesystem does not report.
@@ -88,7 +88,11 @@ pub struct PurgeOutcome {
 }
 
 impl RetentionPolicy {
-    pub fn new(dir: &DataDir, snapshots: SnapshotsKept, history: HistoryLimits) -> RetentionPolicy {
+    pub fn new(
+        dir: &DataDir,
+        snapshots: SnapshotRetention,
+        history: HistoryLimits,
+    ) -> RetentionPolicy {
         RetentionPolicy {
             paths: dir.paths().clone(),
             created_ms: dir.identity().created_ms,
@@ -112,11 +116,12 @@ impl RetentionPolicy {
     ///
     /// # Errors
     /// Fails if a directory cannot be read or synced, or if a file cannot be removed.
-    pub fn purge(&mut self, free_space: FreeSpace, now_ms: i64) -> Result<PurgeOutcome> {
+    pub fn purge(&mut self, free_space: FreeSpaceAssumption, now_ms: i64) -> Result<PurgeOutcome> {
         self.inventory.refresh(&self.paths)?;
         let budget = self.budget(free_space);
         let (wanted, history_count, required_from) = self.wanted_states(&budget, now_ms);
-        let mut first = if free_space == FreeSpace::Exhausted { history_count } else { 0 };
+        let mut first =
+            if free_space == FreeSpaceAssumption::Exhausted { history_count } else { 0 };
         while first < required_from {
             let margin =
                 if first < history_count { SpaceMargin::Generous } else { SpaceMargin::Reserve };
@@ -138,11 +143,11 @@ impl RetentionPolicy {
         let current = &self.inventory.current;
         let newest = current.states.last().map_or(self.origin, |state| state.zxid);
         let is_short = budget.slack(self.usage(kept), SpaceMargin::Reserve).is_none();
-        let purges = self.snapshots != SnapshotsKept::All;
+        let purges = self.snapshots != SnapshotRetention::All;
         Ok(PurgeOutcome {
             log: LogAllowance {
                 through,
-                has_surplus: free_space == FreeSpace::Reported && first < required_from,
+                has_surplus: free_space == FreeSpaceAssumption::Reported && first < required_from,
                 spare_bytes: self.spare_bytes(&budget, kept, history),
                 segment_bytes_max: budget.segment_bytes(),
                 snapshot_reserve_bytes: budget.snapshot_reserve_bytes(),
@@ -159,14 +164,18 @@ impl RetentionPolicy {
         })
     }
 
-    fn budget(&self, free_space: FreeSpace) -> SpaceBudget {
+    fn budget(&self, free_space: FreeSpaceAssumption) -> SpaceBudget {
         let DataPaths { data, logs, .. } = &self.paths;
         let volume = |dir: &Path| {
             // Some filesystems do not report a size. Treat them as unlimited until a write fails.
             let reported = space(dir).ok().filter(|(_, size_bytes)| *size_bytes > 0);
             let (free_bytes, size_bytes) = reported.unwrap_or((u64::MAX, u64::MAX));
             VolumeSpace {
-                free_bytes: if free_space == FreeSpace::Exhausted { 0 } else { free_bytes },
+                free_bytes: if free_space == FreeSpaceAssumption::Exhausted {
+                    0
+                } else {
+                    free_bytes
+                },
                 size_bytes,
             }
         };
@@ -182,8 +191,8 @@ impl RetentionPolicy {
                 .last()
                 .map_or(0, |newest| newest.file_bytes),
             snapshots_required: match self.snapshots {
-                SnapshotsKept::Configured(count) => Some(count),
-                SnapshotsKept::Default | SnapshotsKept::All => None,
+                SnapshotRetention::Configured(count) => Some(count),
+                SnapshotRetention::Default | SnapshotRetention::All => None,
             },
         }
     }
@@ -214,9 +223,9 @@ impl RetentionPolicy {
 
         let (wanted_count, required_count) = match self.snapshots {
             _ if current_count == 0 => return (states, 0, 0),
-            SnapshotsKept::All => return (states, 0, 0),
-            SnapshotsKept::Default => (KEEP_MIN, 1),
-            SnapshotsKept::Configured(count) => (count, count),
+            SnapshotRetention::All => return (states, 0, 0),
+            SnapshotRetention::Default => (KEEP_MIN, 1),
+            SnapshotRetention::Configured(count) => (count, count),
         };
         let is_trusted =
             |state: &ReplayBase| self.trusted.is_none_or(|trusted| state.zxid <= trusted);
@@ -306,11 +315,11 @@ impl RetentionPolicy {
             }
         }
         obstacles.extend(match self.snapshots {
-            SnapshotsKept::Default => None,
-            SnapshotsKept::Configured(count) => {
+            SnapshotRetention::Default => None,
+            SnapshotRetention::Configured(count) => {
                 Some(format!("autopurge.snapRetainCount keeps {count} snapshots with their log"))
             }
-            SnapshotsKept::All => Some("autopurge.purgeInterval=0 keeps all files".to_owned()),
+            SnapshotRetention::All => Some("autopurge.purgeInterval=0 keeps all files".to_owned()),
         });
         (!obstacles.is_empty()).then(|| format!("disk space is short: {}", obstacles.join("; ")))
     }
@@ -340,8 +349,8 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let dir = DataDir::open(temp.path(), None, 1, 0).unwrap();
         let mut retention =
-            RetentionPolicy::new(&dir, SnapshotsKept::Default, HistoryLimits::default());
-        let mut purge = || retention.purge(FreeSpace::Reported, 0).unwrap().log.through;
+            RetentionPolicy::new(&dir, SnapshotRetention::Default, HistoryLimits::default());
+        let mut purge = || retention.purge(FreeSpaceAssumption::Reported, 0).unwrap().log.through;
         for zxid in 1..=6 {
             write_snapshot(&dir, zxid);
             assert_eq!(purge(), Zxid(if zxid < 3 { 1 } else { zxid - 2 }));
@@ -360,12 +369,12 @@ mod tests {
             write_snapshot(&dir, zxid);
         }
         for (room, now_ms, expected) in [
-            (FreeSpace::Reported, 13_000, &[1, 4, 7, 10, 13, 14, 15][..]),
-            (FreeSpace::Reported, 15_999, &[1, 4, 7, 10, 13, 14, 15]),
-            (FreeSpace::Reported, 16_000, &[4, 7, 10, 13, 14, 15]),
-            (FreeSpace::Exhausted, 16_000, &[13, 14, 15]),
+            (FreeSpaceAssumption::Reported, 13_000, &[1, 4, 7, 10, 13, 14, 15][..]),
+            (FreeSpaceAssumption::Reported, 15_999, &[1, 4, 7, 10, 13, 14, 15]),
+            (FreeSpaceAssumption::Reported, 16_000, &[4, 7, 10, 13, 14, 15]),
+            (FreeSpaceAssumption::Exhausted, 16_000, &[13, 14, 15]),
         ] {
-            let kept = RetentionPolicy::new(&dir, SnapshotsKept::Configured(3), limits)
+            let kept = RetentionPolicy::new(&dir, SnapshotRetention::Configured(3), limits)
                 .purge(room, now_ms)
                 .unwrap();
             assert_eq!(snapshot_zxids(&dir), expected);
@@ -374,7 +383,7 @@ mod tests {
                 (expected[0], Some(expected[0] * 1000))
             );
             assert_eq!(kept.log.has_surplus, expected.len() > 3);
-            assert_eq!(kept.is_shortened, room != FreeSpace::Reported);
+            assert_eq!(kept.is_shortened, room != FreeSpaceAssumption::Reported);
         }
     }
 
@@ -387,12 +396,12 @@ mod tests {
         }
         fs::write(dir.logs().join("cut-log-1"), vec![0; 1 << 20]).unwrap();
         for (snapshots, count, obstacle) in [
-            (SnapshotsKept::All, 6, "purgeInterval"),
-            (SnapshotsKept::Configured(3), 3, "snapRetainCount"),
-            (SnapshotsKept::Default, 1, "cut-log-1"),
+            (SnapshotRetention::All, 6, "purgeInterval"),
+            (SnapshotRetention::Configured(3), 3, "snapRetainCount"),
+            (SnapshotRetention::Default, 1, "cut-log-1"),
         ] {
             let kept = RetentionPolicy::new(&dir, snapshots, HistoryLimits::default())
-                .purge(FreeSpace::Exhausted, 0);
+                .purge(FreeSpaceAssumption::Exhausted, 0);
             assert!(kept.unwrap().obstacles.unwrap().contains(obstacle), "{snapshots:?}");
             assert_eq!((snapshot_zxids(&dir).len(), snapshot_zxids(&dir).pop()), (count, Some(6)));
         }
@@ -406,11 +415,11 @@ mod tests {
             write_snapshot(&dir, zxid);
         }
         let mut retention =
-            RetentionPolicy::new(&dir, SnapshotsKept::Configured(3), HistoryLimits::default());
+            RetentionPolicy::new(&dir, SnapshotRetention::Configured(3), HistoryLimits::default());
         for (loaded, through) in [(0, 0), (2, 2), (6, 4)] {
             retention.trust(Zxid(loaded));
             assert_eq!(
-                retention.purge(FreeSpace::Exhausted, 0).unwrap().log.through,
+                retention.purge(FreeSpaceAssumption::Exhausted, 0).unwrap().log.through,
                 Zxid(through)
             );
             assert_eq!(snapshot_zxids(&dir)[0], through.max(1));

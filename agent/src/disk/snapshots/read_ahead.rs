@@ -58,6 +58,6 @@ fn fill(
     if batch.pieces.is_empty() {
         return Ok(None);
     }
-    batch.stock.fill();
+    batch.preallocated.fill();
     Ok(Some(batch))
 }

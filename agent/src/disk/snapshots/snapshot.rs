@@ -223,7 +223,7 @@ pub struct SnapshotReader<'a> {
     window: ReadWindow<'a>,
     zxid: Zxid,
     salt: u64,
-    cluster: u128,
+    directory_id: u128,
     compressed: bool,
     offset: u64,
     pieces: u64,
@@ -255,13 +255,13 @@ impl<'a> SnapshotReader<'a> {
 
         let zxid = Zxid(u64_at(header, 16) as i64);
         let salt = u64_at(header, 24);
-        let cluster =
+        let directory_id =
             u128::from_le_bytes(header[32..48].try_into().expect("the slice has 16 bytes"));
         Ok(SnapshotReader {
             window,
             zxid,
             salt,
-            cluster,
+            directory_id,
             compressed: flags & FLAG_SNAPPY != 0,
             offset: HEADER_BYTES as u64,
             pieces: 0,
@@ -278,7 +278,7 @@ impl<'a> SnapshotReader<'a> {
         cluster: u128,
     ) -> Result<SnapshotReader<'a>, SnapshotError> {
         let reader = SnapshotReader::new(MappedFile::open(path)?)?;
-        if reader.zxid != zxid || reader.cluster != cluster {
+        if reader.zxid != zxid || reader.directory_id != cluster {
             let detail =
                 "the zxid or directory ID in its header does not match its name and location";
             return Err(SnapshotError::Refused(detail.to_owned()));
@@ -291,8 +291,8 @@ impl<'a> SnapshotReader<'a> {
     }
 
     /// Returns the ID of the data directory that the snapshot belongs to.
-    pub fn cluster(&self) -> u128 {
-        self.cluster
+    pub fn directory_id(&self) -> u128 {
+        self.directory_id
     }
 
     /// Returns the number of bytes read so far and the file size.

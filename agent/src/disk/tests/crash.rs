@@ -57,7 +57,7 @@ fn write_recycled_segment(size: u64, batches: &[BatchSpec]) -> Vec<Vec<u8>> {
 }
 
 fn segment_dir(test: &TempDir) -> SegmentDir {
-    SegmentDir { dir: test.path().to_owned(), cluster: 1, force_sync: true }
+    SegmentDir { dir: test.path().to_owned(), directory_id: 1, force_sync: true }
 }
 
 fn record_images(

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use zk_wire::Zxid;
 
 use crate::disk::directory::layout::{list_segments, list_snapshots, list_spares};
-use crate::disk::snapshots::purge::{FreeSpace, RetentionPolicy, SnapshotsKept};
+use crate::disk::snapshots::purge::{FreeSpaceAssumption, RetentionPolicy, SnapshotRetention};
 use crate::disk::snapshots::snapshot::SnapshotFile;
 use crate::disk::testing::{TestLog, assert_txns, recover_all, txn};
 use crate::disk::{DiskError, LogReport};
@@ -72,13 +72,13 @@ fn a_txn_larger_than_a_segment_gets_one_of_its_own_size() {
 fn a_snapshot_cuts_the_log_short_and_old_segments_are_cleared() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
-    let cluster = dir.identity().cluster;
+    let cluster = dir.identity().directory_id;
     let mut log = TestLog::start(recovery);
     for round in 0..8i64 {
         log.write(round * 100 + 1..=round * 100 + 100, 8000);
         take_snapshot(test.path(), round * 100 + 100, cluster);
-        let kept = RetentionPolicy::new(&dir, SnapshotsKept::Default, Default::default())
-            .purge(FreeSpace::Reported, 0)
+        let kept = RetentionPolicy::new(&dir, SnapshotRetention::Default, Default::default())
+            .purge(FreeSpaceAssumption::Reported, 0)
             .unwrap();
         log.writer.purge(kept.log);
     }
@@ -173,7 +173,7 @@ fn a_missing_segment_or_foreign_file_is_refused_and_an_empty_one_is_not() {
 fn snapshots_without_any_good_one_and_without_the_whole_log_are_refused() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
-    let cluster = dir.identity().cluster;
+    let cluster = dir.identity().directory_id;
     drop((dir, recovery));
     take_snapshot(test.path(), 50, cluster);
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
@@ -392,7 +392,7 @@ fn a_snapshot_makes_up_for_a_truncated_segment() {
     log.write(21..=1500, 1000);
     let lost = log.writer.lost_through().0;
     assert!((10..=20).contains(&lost), "{lost}");
-    take_snapshot(test.path(), lost, dir.identity().cluster);
+    take_snapshot(test.path(), lost, dir.identity().directory_id);
     drop((log, dir));
     assert_txns(&recover_all(test.path()).unwrap().2, lost + 1..=1500, 1000);
 }
@@ -403,7 +403,7 @@ fn a_new_epoch_may_continue_a_snapshot_that_is_ahead_of_the_log() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
     TestLog::start(recovery).write(1..=10, 100);
-    take_snapshot(test.path(), 20, dir.identity().cluster);
+    take_snapshot(test.path(), 20, dir.identity().directory_id);
     drop(dir);
     let first = Zxid::new(1, 1).0;
     TestLog::start(recover_all(test.path()).unwrap().1).write(first..=first + 2, 100);

@@ -98,7 +98,8 @@ impl OperatorScenario {
     }
 
     fn snapshot(&self, dir: &DataDir, path: PathBuf) {
-        let mut file = SnapshotFile::create_as(path, self.last(), dir.identity().cluster).unwrap();
+        let mut file =
+            SnapshotFile::create_as(path, self.last(), dir.identity().directory_id).unwrap();
         file.write_piece(&self.acknowledged).unwrap();
         file.finish().unwrap();
     }
@@ -131,9 +132,9 @@ impl OperatorScenario {
                     dir.save_imported(zxid).unwrap();
                 }
             }
-            1 if before.0 > 0 && RewriteIntent::can_cut(&dir, before).unwrap() => {
+            1 if before.0 > 0 && RewriteIntent::can_truncate(&dir, before).unwrap() => {
                 self.acknowledged.pop();
-                RewriteIntent::Cut(before).save(&dir).unwrap();
+                RewriteIntent::Truncate(before).save(&dir).unwrap();
                 position = recover(&mut dir, &mut CollectedState::default()).unwrap().log;
             }
             2 | 3 => position = LogPosition { current: None, ..position },

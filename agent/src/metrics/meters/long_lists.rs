@@ -4,7 +4,7 @@
 //! `jute.maxbuffer`. The size is estimated from the first few names, so a check takes constant
 //! time.
 
-use zk_core::config::APACHE_REQUEST_BYTES_MAX;
+use zk_core::config::ZOOKEEPER_REQUEST_BYTES_MAX;
 use zk_core::metrics::{MULTI_PATHS_MAX, truncate_path};
 use zk_core::tree::DataTree;
 use zk_wire::header::RequestHeader;
@@ -15,7 +15,7 @@ use super::traffic::read_request_path;
 
 /// The warning threshold, which is three quarters of the default `jute.maxbuffer`. Clients keep
 /// that default even if the server's limit is raised.
-const WARNING_BYTES: usize = APACHE_REQUEST_BYTES_MAX / 4 * 3;
+const WARNING_BYTES: usize = ZOOKEEPER_REQUEST_BYTES_MAX / 4 * 3;
 /// Znodes with fewer children are skipped, because their names would have to average 8 KB.
 const CHILDREN_MIN: usize = 100;
 /// The number of names used to estimate the average name length.

@@ -97,7 +97,7 @@ impl LoopMeters {
         let ended_us = clock::mono_us();
         self.turn_us.add(ended_us - self.turn_started_us);
 
-        let counts = &core.measures().counts;
+        let counts = &core.metrics().counts;
         let non_reads = counts.writes + counts.connects;
         let new_non_reads =
             non_reads.saturating_sub(std::mem::replace(&mut self.non_reads, non_reads));
@@ -106,7 +106,7 @@ impl LoopMeters {
             self.reads += reads;
             self.read_us.add_times(ended_us - self.turn_started_us, reads);
         }
-        if let Some(write) = core.measures().slowest.take() {
+        if let Some(write) = core.metrics().slowest.take() {
             self.add_slow_write(write, core, clients, now);
         }
 
@@ -120,7 +120,7 @@ impl LoopMeters {
         }
 
         self.traffic.advance_time(now.mono_ms);
-        self.traffic.drain_write_samples(&mut core.measures().written);
+        self.traffic.drain_write_samples(&mut core.metrics().written);
     }
 
     #[cold]
@@ -140,6 +140,6 @@ impl LoopMeters {
             ("quorum", now_us - durable_us),
         ];
         let request = SlowRequest::new(write.conn, write.op, core, clients, now);
-        self.slow.add(request, &core.measures().slowest_path, &stages_us, now.mono_ms);
+        self.slow.add(request, &core.metrics().slowest_path, &stages_us, now.mono_ms);
     }
 }

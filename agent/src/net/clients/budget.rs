@@ -13,7 +13,7 @@ use std::os::fd::AsFd;
 use nix::sys::socket::{setsockopt, sockopt};
 use zk_core::refusal::RefusalCause;
 
-use super::io_thread::ClientId;
+use super::io_thread::ClientSlotId;
 use super::threads::find_connection;
 use super::{ClientTable, NetworkThreads};
 use crate::sys::heap;
@@ -41,7 +41,7 @@ const COPIES_WITH_THREADS: usize = 3;
 /// The memory limits for client sockets. They include kernel buffers, because cgroup v2 charges
 /// those to the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SocketBounds {
+pub struct SocketMemoryLimits {
     /// The memory limit of the whole server.
     pub limit_bytes: usize,
     /// The share that the unread replies of all clients may use even if memory is scarce.
@@ -50,7 +50,7 @@ pub struct SocketBounds {
     pub receive_buffer_bytes: Option<usize>,
 }
 
-impl SocketBounds {
+impl SocketMemoryLimits {
     fn step_bytes(self) -> usize {
         self.unread_bytes / STEPS_PER_SHARE
     }
@@ -90,7 +90,7 @@ struct MemoryUsage {
 #[derive(Debug, Default)]
 pub(super) struct OutputBudget {
     /// The socket memory limits, or `None` if the server has no memory limit.
-    bounds: Option<SocketBounds>,
+    bounds: Option<SocketMemoryLimits>,
     /// Every client whose `unread_estimate_bytes` has reached [`TRACKED_BYTES_MIN`].
     tracked: Vec<TrackedClient>,
     /// The number of clients that remained tracked after the last measurement.
@@ -110,7 +110,7 @@ pub(super) struct OutputBudget {
 /// A client's unread replies at the last measurement.
 #[derive(Clone, Copy, Debug)]
 struct TrackedClient {
-    id: ClientId,
+    id: ClientSlotId,
     queued_bytes: usize,
     kernel_bytes: usize,
 }
@@ -127,7 +127,7 @@ impl OutputBudget {
     }
 
     /// Trims the heap as a large backlog shrinks. Otherwise, freed replies would count as used.
-    fn release_freed_memory(&mut self, unread_bytes: usize, bounds: SocketBounds) {
+    fn release_freed_memory(&mut self, unread_bytes: usize, bounds: SocketMemoryLimits) {
         self.peak_unread_bytes = self.peak_unread_bytes.max(unread_bytes);
         let freed_bytes = self.peak_unread_bytes - unread_bytes;
         let freed_bytes_min =
@@ -151,7 +151,7 @@ impl OutputBudget {
 
 impl ClientTable {
     /// Applies a new memory limit. Sockets on network threads keep their buffer sizes.
-    pub fn bound_sockets(&mut self, mut bounds: Option<SocketBounds>) {
+    pub fn bound_sockets(&mut self, mut bounds: Option<SocketMemoryLimits>) {
         if let Some(bounds) = &mut bounds
             && self.threads.is_some()
         {
@@ -207,7 +207,7 @@ impl ClientTable {
         }
     }
 
-    fn track_output(&mut self, slot: u32, bytes: usize, bounds: SocketBounds) {
+    fn track_output(&mut self, slot: u32, bytes: usize, bounds: SocketMemoryLimits) {
         let Some(conn) = self.get_mut(slot) else { return };
         let previous = conn.unread_estimate_bytes;
         conn.unread_estimate_bytes = previous.saturating_add(bytes.try_into().unwrap_or(u16::MAX));
@@ -232,7 +232,7 @@ impl ClientTable {
     }
 
     /// Measures the memory in use, and records whether the budget is exhausted.
-    fn measure_usage(&mut self, bounds: SocketBounds) -> MemoryUsage {
+    fn measure_usage(&mut self, bounds: SocketMemoryLimits) -> MemoryUsage {
         let (_, queued_bytes) = self.buffered_bytes();
         let budget = &mut self.budget;
         budget.tracked.retain_mut(|client| {
@@ -308,13 +308,13 @@ mod tests {
     use crate::settings::{PortKind, SettingsSource, load};
 
     /// With these bounds, memory is always scarce.
-    const BOUNDS: SocketBounds =
-        SocketBounds { limit_bytes: 0, unread_bytes: 1 << 20, receive_buffer_bytes: None };
-    const PLENTIFUL: SocketBounds = SocketBounds { limit_bytes: usize::MAX, ..BOUNDS };
+    const BOUNDS: SocketMemoryLimits =
+        SocketMemoryLimits { limit_bytes: 0, unread_bytes: 1 << 20, receive_buffer_bytes: None };
+    const PLENTIFUL: SocketMemoryLimits = SocketMemoryLimits { limit_bytes: usize::MAX, ..BOUNDS };
     const REPLY_BYTES: usize = 64 << 10;
 
     /// Returns a table of 24 clients, and their ends of the connections.
-    fn connect(bounds: Option<SocketBounds>) -> (ClientTable, Vec<TcpStream>) {
+    fn connect(bounds: Option<SocketMemoryLimits>) -> (ClientTable, Vec<TcpStream>) {
         let overrides = vec![("dataDir".to_owned(), "/none".to_owned())];
         let limits =
             load(&SettingsSource { overrides, ..SettingsSource::default() }).unwrap().limits;
@@ -374,7 +374,7 @@ mod tests {
 
     #[test]
     fn the_response_depends_on_both_the_share_and_the_total() {
-        let bounds = SocketBounds { limit_bytes: 800, unread_bytes: 200, ..BOUNDS };
+        let bounds = SocketMemoryLimits { limit_bytes: 800, unread_bytes: 200, ..BOUNDS };
         let usage = |unread_bytes, total_bytes| MemoryUsage { unread_bytes, total_bytes };
         assert!(!bounds.is_exhausted(usage(500, 600)));
         assert!(!bounds.is_exhausted(usage(100, 790)));

@@ -7,7 +7,7 @@ use zk_core::refusal::RefusalCause;
 use super::ClientTable;
 use crate::net::clients::conn::{ClientConnection, SocketOwner};
 use crate::net::clients::io_thread::ThreadCommand;
-use crate::net::clients::pause::PauseReason;
+use crate::net::clients::pause::ReadPauseReason;
 use crate::net::stream::reset_on_close;
 
 /// The number of hangups handled in one turn. Handling thousands at once would delay other clients.
@@ -30,7 +30,7 @@ impl ClientTable {
             return;
         }
 
-        conn.pause.insert(PauseReason::Closing);
+        conn.pause.insert(ReadPauseReason::Closing);
         let is_sent = conn.queue.is_empty() && !conn.owner.has_tls_output() && !conn.io.blocked;
         // Only the network thread knows whether a handed-off socket's send buffer is full.
         if !is_sent || conn.owner.is_handed_off() {

@@ -11,7 +11,7 @@ use mio::net::TcpStream;
 
 use crate::net::clients::framing::FrameDecoder;
 use crate::net::clients::io_thread::SENT_BYTES_MIN;
-use crate::net::clients::pause::{PauseReason, PauseReasons};
+use crate::net::clients::pause::{ReadPauseReason, ReadPauseReasons};
 use crate::net::clients::queue::OutputQueue;
 use crate::net::stream::{SocketReadiness, SocketStream};
 
@@ -158,7 +158,7 @@ pub struct ClientConnection {
     pub large_bytes: usize,
     /// The socket's readiness. A handed-off socket is marked readable only after end of stream.
     pub io: SocketReadiness,
-    pub pause: PauseReasons,
+    pub pause: ReadPauseReasons,
     pub flush: FlushState,
     pub liveness: LivenessState,
     /// The monotonic time by which a closing connection must have sent its remaining output.
@@ -199,7 +199,7 @@ impl ClientConnection {
             accepted_wall_ms: wall_ms,
             large_bytes: 0,
             io: SocketReadiness::default(),
-            pause: PauseReasons::default(),
+            pause: ReadPauseReasons::default(),
             flush: FlushState::default(),
             liveness: LivenessState::default(),
             flush_until_ms: i64::MIN,
@@ -226,15 +226,15 @@ impl ClientConnection {
     /// client is now paused because it has too much output.
     #[inline]
     pub fn record_output(&mut self, bytes: usize, unsent: usize) -> bool {
-        let was_full = self.pause.contains(PauseReason::OutputFull);
+        let was_full = self.pause.contains(ReadPauseReason::OutputFull);
         let previous = if was_full { self.largest_bytes } else { 0 };
         self.largest_bytes = previous.max(u32::try_from(bytes).unwrap_or(u32::MAX));
 
         let is_full = unsent > OUTPUT_SOFT_BYTES;
         if is_full {
-            self.pause.insert(PauseReason::OutputFull);
+            self.pause.insert(ReadPauseReason::OutputFull);
         } else if was_full {
-            self.pause.remove(PauseReason::OutputFull);
+            self.pause.remove(ReadPauseReason::OutputFull);
         }
         is_full
     }

@@ -106,11 +106,11 @@ impl FrameDecoder {
             return (ClientInput::Word(word, mask), bytes.len());
         }
         match peek(bytes, length_max) {
-            FrameStatus::Complete { length } => {
+            FrameStatus::Frame { length } => {
                 self.has_connected = true;
                 (ClientInput::Frame(&bytes[4..4 + length]), 4 + length)
             }
-            FrameStatus::Incomplete { missing } => (ClientInput::Incomplete(missing), 0),
+            FrameStatus::Wait { missing } => (ClientInput::Incomplete(missing), 0),
             FrameStatus::TooLong { length } => self.too_long(bytes, length),
         }
     }

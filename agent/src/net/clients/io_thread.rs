@@ -44,7 +44,7 @@ const WAKER: Token = Token(usize::MAX);
 pub enum ThreadCommand {
     /// Take over a socket. `readable` means that the TLS layer or the kernel may have buffered
     /// input that will not trigger an event.
-    Adopt { seat: u32, client: ClientId, stream: SocketStream, readable: bool },
+    Adopt { seat: u32, client: ClientSlotId, stream: SocketStream, readable: bool },
     /// Send this many bytes from the batch's payload. They consist of complete frames.
     Send(u32, usize),
     /// Allow this many more bytes to be read, because the event loop has consumed earlier input.
@@ -64,23 +64,23 @@ pub enum ThreadCommand {
 }
 
 /// A connection's slot in the client table, and its generation.
-pub type ClientId = (u32, u32);
+pub type ClientSlotId = (u32, u32);
 
 /// The sockets that a thread returns when it exits, with their unsent output.
-pub type ReturnedSockets = Vec<(ClientId, SocketStream, OutputQueue)>;
+pub type ReturnedSockets = Vec<(ClientSlotId, SocketStream, OutputQueue)>;
 
 /// A report from a network thread to the event loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ThreadReport {
     /// The client has sent this many bytes, which are in the batch's payload.
-    Input(ClientId, usize),
+    Input(ClientSlotId, usize),
     /// The client's stream has ended, and all of its input has been reported.
-    Ended(ClientId),
+    Ended(ClientSlotId),
     /// This many more bytes have been written to the socket.
-    Sent(ClientId, usize),
+    Sent(ClientSlotId, usize),
     /// The socket was closed, either on request or because a write failed.
-    Closed(ClientId),
-    /// All sockets have been read since [`ThreadCommand::CatchUp`].
+    Closed(ClientSlotId),
+    /// All sockets have been read since [`ThreadCommand::ThreadCatchUpStage`].
     CaughtUp,
 }
 
@@ -95,7 +95,7 @@ pub struct ThreadChannels {
 }
 
 struct ThreadSocket {
-    client: ClientId,
+    client: ClientSlotId,
     stream: SocketStream,
     io: SocketReadiness,
     queue: OutputQueue,
@@ -114,7 +114,7 @@ pub struct IoThread {
     poll: Poll,
     seats: Vec<Option<Box<ThreadSocket>>>,
     /// The seats with pending input. Each entry includes the client, because seats are reused.
-    ready: VecDeque<(u32, ClientId)>,
+    ready: VecDeque<(u32, ClientSlotId)>,
     reports: MessageBatch<ThreadReport>,
     /// Sockets to close after the reports have been posted. This order means that a client which
     /// reconnects immediately is usually not counted twice toward `maxClientCnxns`.
@@ -122,14 +122,14 @@ pub struct IoThread {
     buffer: Vec<u8>,
     /// The amount of output sent or discarded in this round.
     released: usize,
-    catch_up: Option<CatchUp>,
+    catch_up: Option<ThreadCatchUpStage>,
     is_stopping: bool,
     has_ended: bool,
 }
 
-/// The progress of [`ThreadCommand::CatchUp`].
+/// The progress of [`ThreadCommand::ThreadCatchUpStage`].
 #[derive(Clone, Copy)]
-enum CatchUp {
+enum ThreadCatchUpStage {
     /// The poll may have more events.
     Polling,
     /// This many clients at the front of the queue are still to be read.
@@ -220,8 +220,10 @@ impl IoThread {
             }
             self.schedule_read(seat);
         }
-        if matches!(self.catch_up, Some(CatchUp::Polling)) && events.iter().count() < EVENTS_MAX {
-            self.catch_up = Some(CatchUp::Reading(self.ready.len()));
+        if matches!(self.catch_up, Some(ThreadCatchUpStage::Polling))
+            && events.iter().count() < EVENTS_MAX
+        {
+            self.catch_up = Some(ThreadCatchUpStage::Reading(self.ready.len()));
         }
     }
 
@@ -269,7 +271,7 @@ impl IoThread {
                 ThreadCommand::Drop(seat) => {
                     self.remove(seat);
                 }
-                ThreadCommand::CatchUp => self.catch_up = Some(CatchUp::Polling),
+                ThreadCommand::CatchUp => self.catch_up = Some(ThreadCatchUpStage::Polling),
                 ThreadCommand::Stopping => {
                     // The last output may have been sent just before this command arrived.
                     self.is_stopping = true;
@@ -281,7 +283,7 @@ impl IoThread {
         commands.clear();
     }
 
-    fn adopt(&mut self, seat: u32, client: ClientId, mut stream: SocketStream, readable: bool) {
+    fn adopt(&mut self, seat: u32, client: ClientSlotId, mut stream: SocketStream, readable: bool) {
         let token = Token(seat as usize);
         let interests = Interest::READABLE | Interest::WRITABLE;
         if self.poll.registry().register(stream.socket(), token, interests).is_err() {
@@ -342,7 +344,7 @@ impl IoThread {
         }
     }
 
-    fn remove(&mut self, seat: u32) -> Option<ClientId> {
+    fn remove(&mut self, seat: u32) -> Option<ClientSlotId> {
         let mut socket = self.seats.get_mut(seat as usize)?.take()?;
         socket.stream.prepare_close(socket.closing, &mut self.buffer, &mut socket.io);
         self.released += socket.queue.len();
@@ -357,17 +359,18 @@ impl IoThread {
             }
             let Some((seat, client)) = self.ready.pop_front() else { break };
             self.read(seat, client);
-            if let Some(CatchUp::Reading(count)) = &mut self.catch_up {
+            if let Some(ThreadCatchUpStage::Reading(count)) = &mut self.catch_up {
                 *count = count.saturating_sub(1);
             }
         }
-        if self.catch_up.take_if(|state| matches!(state, CatchUp::Reading(0))).is_some() {
+        if self.catch_up.take_if(|state| matches!(state, ThreadCatchUpStage::Reading(0))).is_some()
+        {
             self.reports.items.push(ThreadReport::CaughtUp);
         }
     }
 
     /// Performs one read from a client.
-    fn read(&mut self, seat: u32, client: ClientId) {
+    fn read(&mut self, seat: u32, client: ClientSlotId) {
         let socket = self.seats.get_mut(seat as usize).and_then(Option::as_mut);
         let Some(socket) = socket.filter(|socket| socket.client == client && !socket.closing)
         else {

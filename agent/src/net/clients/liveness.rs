@@ -8,8 +8,8 @@
 
 use super::ClientTable;
 use super::threads::find_connection;
-use crate::net::clients::io_thread::ClientId;
-use crate::net::clients::pause::PauseReason;
+use crate::net::clients::io_thread::ClientSlotId;
+use crate::net::clients::pause::ReadPauseReason;
 
 /// The interval between liveness checks.
 const CHECK_INTERVAL_MS: i64 = 100;
@@ -20,7 +20,7 @@ const UNKNOWN_AFTER_MS: i64 = 1000;
 /// The clients that need liveness checks, and the schedule for those checks.
 #[derive(Debug, Default)]
 pub(super) struct LivenessMonitor {
-    clients: Vec<ClientId>,
+    clients: Vec<ClientSlotId>,
     next_check_ms: i64,
     /// The time at which the event loop stopped reading from all clients, if it has stopped.
     reading_stopped_ms: Option<i64>,
@@ -48,7 +48,7 @@ impl ClientTable {
     pub fn on_oversized_request(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
         conn.pause.on_oversized_request();
-        if conn.pause.contains(PauseReason::Oversized) {
+        if conn.pause.contains(ReadPauseReason::Oversized) {
             self.monitor_liveness(slot);
         }
     }
@@ -85,7 +85,7 @@ impl ClientTable {
         let mut alive = Vec::new();
         for client @ (slot, _) in std::mem::take(&mut self.liveness.clients) {
             let Some(conn) = find_connection(&mut self.slots, client) else { continue };
-            let has_waiting_input = !conn.pause.contains(PauseReason::OutputFull)
+            let has_waiting_input = !conn.pause.contains(ReadPauseReason::OutputFull)
                 && !conn.is_served()
                 && (conn.io.readable || conn.has_backlog);
             if (std::mem::take(&mut conn.liveness.was_active) || has_waiting_input)

@@ -32,15 +32,15 @@ use mio::{Interest, Registry, Token};
 
 use crate::net::clients::batch::ReadBatch;
 use crate::net::clients::conn::{ClientConnection, HandshakeStage, READ_DIRECT_BYTES, SocketOwner};
-use crate::net::clients::io_thread::ClientId;
-use crate::net::clients::pause::PauseReason;
+use crate::net::clients::io_thread::ClientSlotId;
+use crate::net::clients::pause::ReadPauseReason;
 use crate::net::clients::queue::BufferPool;
 use crate::net::clients::refusals::RefusalLog;
 use crate::net::ports::AcceptedClient;
 use crate::net::stream::reset_on_close;
 use crate::settings::{ClientLimits, PortKind};
 
-pub use budget::SocketBounds;
+pub use budget::SocketMemoryLimits;
 pub use counters::ConnectionCounters;
 pub use handshake::{ClientHandshakes, OpenedClient};
 pub use threads::NetworkThreads;
@@ -71,13 +71,13 @@ pub struct ClientTable {
     open_count: usize,
     generation: u32,
     per_ip: HashMap<IpAddr, u32>,
-    ready: VecDeque<ClientId>,
+    ready: VecDeque<ClientSlotId>,
     /// Clients that have hung up and are waiting to be moved to `ready`.
-    hung_up: VecDeque<ClientId>,
+    hung_up: VecDeque<ClientSlotId>,
     /// Clients that are waiting for a queued reply. They are flushed first.
-    dirty: Vec<ClientId>,
+    dirty: Vec<ClientSlotId>,
     /// The low-priority flush queue, for clients that have other output or are being closed.
-    deferred: VecDeque<ClientId>,
+    deferred: VecDeque<ClientSlotId>,
     liveness: liveness::LivenessMonitor,
     budget: budget::OutputBudget,
     /// Closed connections that have not been reported to the core. An entry includes the client's
@@ -497,7 +497,7 @@ impl ClientTable {
         self.counters.words_answered += 1;
         if let Some(conn) = self.get_mut(slot) {
             conn.frames_received += 1;
-            conn.pause.insert(PauseReason::Requested);
+            conn.pause.insert(ReadPauseReason::Requested);
         }
     }
 
@@ -520,10 +520,10 @@ impl ClientTable {
     pub fn set_paused(&mut self, slot: u32, paused: bool) {
         let Some(conn) = self.get_mut(slot) else { return };
         if paused {
-            conn.pause.insert(PauseReason::Requested);
+            conn.pause.insert(ReadPauseReason::Requested);
             self.monitor_liveness(slot);
         } else {
-            conn.pause.remove(PauseReason::Requested);
+            conn.pause.remove(ReadPauseReason::Requested);
             self.schedule_read(slot);
         }
     }

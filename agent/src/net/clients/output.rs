@@ -7,7 +7,7 @@ use super::threads::find_connection;
 use super::{ClientTable, NetworkThreads};
 use crate::net::clients::conn::{OUTPUT_HARD_BYTES, OUTPUT_SOFT_BYTES, SocketOwner};
 use crate::net::clients::io_thread::ThreadCommand;
-use crate::net::clients::pause::PauseReason;
+use crate::net::clients::pause::ReadPauseReason;
 use crate::net::clients::queue::SendOutcome;
 
 /// The maximum number of low-priority connections flushed or closed in one turn. This spreads an
@@ -161,7 +161,7 @@ impl ClientTable {
 
         self.output_bytes -= queued_before - conn.queue.len();
         conn.liveness.was_active |=
-            conn.pause.contains(PauseReason::OutputFull) && conn.queue.len() < queued_before;
+            conn.pause.contains(ReadPauseReason::OutputFull) && conn.queue.len() < queued_before;
         match sent {
             SendOutcome::All => {
                 self.buffer_pool.recycle(conn.queue.clear());
@@ -169,12 +169,12 @@ impl ClientTable {
                     self.drop_now(slot);
                     return;
                 }
-                conn.pause.remove(PauseReason::OutputFull);
+                conn.pause.remove(ReadPauseReason::OutputFull);
                 self.schedule_read(slot);
             }
             SendOutcome::Blocked => {
                 if conn.queue.len() < OUTPUT_SOFT_BYTES / 2 {
-                    conn.pause.remove(PauseReason::OutputFull);
+                    conn.pause.remove(ReadPauseReason::OutputFull);
                     self.schedule_read(slot);
                 }
             }

@@ -6,7 +6,7 @@ const PENALTY_CHECKS: u8 = 5;
 /// A reason not to read from a client. Each value is a separate bit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub enum PauseReason {
+pub enum ReadPauseReason {
     /// The core has requested a pause, or the server is answering a four-letter word.
     Requested = 1,
     /// Too much output is queued for the client.
@@ -19,36 +19,36 @@ pub enum PauseReason {
 
 /// The set of reasons that apply to one client. Its requests are read only if the set is empty.
 #[derive(Debug, Default)]
-pub struct PauseReasons {
+pub struct ReadPauseReasons {
     bits: u8,
     has_sent_oversized: bool,
-    /// The number of liveness checks until [`PauseReason::Oversized`] is removed.
+    /// The number of liveness checks until [`ReadPauseReason::Oversized`] is removed.
     penalty_checks: u8,
 }
 
-impl PauseReasons {
+impl ReadPauseReasons {
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.bits == 0
     }
 
     #[inline]
-    pub fn contains(&self, reason: PauseReason) -> bool {
+    pub fn contains(&self, reason: ReadPauseReason) -> bool {
         self.bits & (reason as u8) != 0
     }
 
     #[inline]
     pub fn is_closing(&self) -> bool {
-        self.contains(PauseReason::Closing)
+        self.contains(ReadPauseReason::Closing)
     }
 
     #[inline]
-    pub fn insert(&mut self, reason: PauseReason) {
+    pub fn insert(&mut self, reason: ReadPauseReason) {
         self.bits |= reason as u8;
     }
 
     #[inline]
-    pub fn remove(&mut self, reason: PauseReason) {
+    pub fn remove(&mut self, reason: ReadPauseReason) {
         self.bits &= !(reason as u8);
     }
 
@@ -56,7 +56,7 @@ impl PauseReasons {
     pub fn on_oversized_request(&mut self) {
         if self.has_sent_oversized {
             self.penalty_checks = PENALTY_CHECKS;
-            self.insert(PauseReason::Oversized);
+            self.insert(ReadPauseReason::Oversized);
         }
         self.has_sent_oversized = true;
     }
@@ -65,7 +65,7 @@ impl PauseReasons {
     pub fn on_liveness_check(&mut self) {
         self.penalty_checks = self.penalty_checks.saturating_sub(1);
         if self.penalty_checks == 0 {
-            self.remove(PauseReason::Oversized);
+            self.remove(ReadPauseReason::Oversized);
         }
     }
 }
@@ -76,19 +76,19 @@ mod tests {
 
     #[test]
     fn a_penalty_expires_without_ending_other_pauses() {
-        let mut reasons = PauseReasons::default();
+        let mut reasons = ReadPauseReasons::default();
         reasons.on_oversized_request();
         assert!(reasons.is_empty(), "the first oversized request must not cause a pause");
 
         reasons.on_oversized_request();
-        reasons.insert(PauseReason::OutputFull);
+        reasons.insert(ReadPauseReason::OutputFull);
         for _ in 0..PENALTY_CHECKS {
-            assert!(reasons.contains(PauseReason::Oversized));
+            assert!(reasons.contains(ReadPauseReason::Oversized));
             reasons.on_liveness_check();
         }
         assert!(!reasons.is_empty());
 
-        reasons.remove(PauseReason::OutputFull);
+        reasons.remove(ReadPauseReason::OutputFull);
         assert!(reasons.is_empty());
     }
 }

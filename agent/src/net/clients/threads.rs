@@ -17,11 +17,11 @@ use crate::net::clients::conn::{
     ClientConnection, HandedOffSocket, OUTPUT_SOFT_BYTES, SocketOwner,
 };
 use crate::net::clients::io_thread::{
-    ClientId, IoThread, REPORTS_BYTES_MAX, ReturnedSockets, ThreadChannels, ThreadCommand,
+    ClientSlotId, IoThread, REPORTS_BYTES_MAX, ReturnedSockets, ThreadChannels, ThreadCommand,
     ThreadReport, WINDOW_BYTES,
 };
 use crate::net::clients::mailbox::{MessageBatch, PollWakeup};
-use crate::net::clients::pause::PauseReason;
+use crate::net::clients::pause::ReadPauseReason;
 use crate::settings::IoThreads;
 use crate::worker::WakeFn;
 
@@ -338,9 +338,9 @@ impl ClientTable {
                 let Some(conn) = find_connection(&mut self.slots, client) else { return };
                 let SocketOwner::NetworkThread(handed_off) = &mut conn.owner else { return };
                 handed_off.unsent -= count;
-                conn.liveness.was_active |= conn.pause.contains(PauseReason::OutputFull);
+                conn.liveness.was_active |= conn.pause.contains(ReadPauseReason::OutputFull);
                 if conn.unsent() < OUTPUT_SOFT_BYTES / 2 {
-                    conn.pause.remove(PauseReason::OutputFull);
+                    conn.pause.remove(ReadPauseReason::OutputFull);
                     self.schedule_read(client.0);
                 }
             }
@@ -364,7 +364,7 @@ impl ClientTable {
 #[inline]
 pub(super) fn find_connection(
     slots: &mut [Option<Box<ClientConnection>>],
-    (slot, generation): ClientId,
+    (slot, generation): ClientSlotId,
 ) -> Option<&mut ClientConnection> {
     slots.get_mut(slot as usize)?.as_deref_mut().filter(|conn| conn.generation == generation)
 }

@@ -7,7 +7,7 @@ use zk_core::PeerPort;
 
 use super::LISTENERS_MAX;
 use crate::log_events::BIND_FAILED;
-use crate::net::resolver::HostPort;
+use crate::net::resolver::LookupTarget;
 use crate::net::socket_activation::{self, PassedSockets};
 use crate::net::{PortListener, resolver};
 use crate::settings::PeerSettings;
@@ -68,10 +68,10 @@ pub(super) fn listen_endpoints(
 /// Binds the addresses that are not in `bound` yet. An error contains the address and the reason.
 fn bind_all(
     port: PeerPort,
-    names: &[HostPort],
+    names: &[LookupTarget],
     listen_on_all: bool,
     passed: &mut PassedSockets,
-    bound: &mut Vec<(HostPort, PortListener)>,
+    bound: &mut Vec<(LookupTarget, PortListener)>,
 ) -> Result<(), (String, String)> {
     let mut missing = None;
     for name in listen_endpoints(names, listen_on_all) {

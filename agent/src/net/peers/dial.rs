@@ -195,7 +195,7 @@ impl PeerConnections {
         let dialing = &mut link.dialing;
         let failed = &mut dialing.failed;
         dialing.attempts.retain(|(_, socket)| match state_of(socket) {
-            AttemptState::Failed(failure) => {
+            ConnectAttemptState::Failed(failure) => {
                 *failed = Some(failure);
                 false
             }
@@ -204,7 +204,7 @@ impl PeerConnections {
         let connected = dialing
             .attempts
             .iter()
-            .position(|(_, socket)| state_of(socket) == AttemptState::Connected);
+            .position(|(_, socket)| state_of(socket) == ConnectAttemptState::Connected);
         let Some(index) = connected else {
             self.start_attempts(peer);
             return;
@@ -234,20 +234,22 @@ impl PeerConnections {
 
 /// The state of a nonblocking connection attempt.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum AttemptState {
+enum ConnectAttemptState {
     InProgress,
     Connected,
     Failed(ErrorKind),
 }
 
-fn state_of(socket: &TcpStream) -> AttemptState {
+fn state_of(socket: &TcpStream) -> ConnectAttemptState {
     match socket.take_error() {
         Ok(None) => match (socket.peer_addr(), socket.local_addr()) {
             // Dialing a local port without a listener can connect the socket to itself.
-            (Ok(remote), Ok(local)) if remote != local => AttemptState::Connected,
-            (Err(error), _) if error.kind() == ErrorKind::NotConnected => AttemptState::InProgress,
-            _ => AttemptState::Failed(ErrorKind::ConnectionRefused),
+            (Ok(remote), Ok(local)) if remote != local => ConnectAttemptState::Connected,
+            (Err(error), _) if error.kind() == ErrorKind::NotConnected => {
+                ConnectAttemptState::InProgress
+            }
+            _ => ConnectAttemptState::Failed(ErrorKind::ConnectionRefused),
         },
-        Ok(Some(error)) | Err(error) => AttemptState::Failed(error.kind()),
+        Ok(Some(error)) | Err(error) => ConnectAttemptState::Failed(error.kind()),
     }
 }

@@ -12,7 +12,7 @@ use zk_core::Replica;
 use zk_core::replica::PeerPorts;
 
 use super::unreachable::DialFailure;
-use crate::net::resolver::{self, HostPort};
+use crate::net::resolver::{self, LookupTarget};
 use crate::worker::{ThreadPool, WakeFn};
 
 /// The interval between rounds of checks.
@@ -21,13 +21,13 @@ const CHECK_INTERVAL_MS: i64 = 3_000;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A voter and, if it was unreachable, the reason.
-type CheckResult = (PeerPorts, Option<String>);
+type ReachabilityResult = (PeerPorts, Option<String>);
 
 /// The periodic reachability checks, and the latest result for each voter.
 #[derive(Debug)]
 pub struct ReachabilityChecks {
-    worker: ThreadPool<CheckResult>,
-    results: BTreeMap<i64, CheckResult>,
+    worker: ThreadPool<ReachabilityResult>,
+    results: BTreeMap<i64, ReachabilityResult>,
     due_ms: i64,
 }
 
@@ -72,7 +72,7 @@ fn voters(core: &Replica) -> Vec<PeerPorts> {
     core.overview().map(|overview| overview.peer_ports).unwrap_or_default()
 }
 
-fn check(voter: PeerPorts) -> CheckResult {
+fn check(voter: PeerPorts) -> ReachabilityResult {
     let ports = [("election", &voter.election), ("quorum", &voter.quorum)];
     let cause = ports.into_iter().find_map(|(port, names)| {
         connect_failure(names).map(|failure| format!("{port} port: {}", failure.description()))
@@ -80,7 +80,7 @@ fn check(voter: PeerPorts) -> CheckResult {
     (voter, cause)
 }
 
-fn connect_failure(names: &[HostPort]) -> Option<DialFailure> {
+fn connect_failure(names: &[LookupTarget]) -> Option<DialFailure> {
     let mut failure = DialFailure::UnknownHost;
     for address in resolver::look_up(names) {
         match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {

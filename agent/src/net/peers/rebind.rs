@@ -15,7 +15,7 @@ use super::bind::{listen_endpoints, wildcard_address};
 use super::unreachable::{DialFailure, UnreachablePeers};
 use super::{FIRST_PEER_TOKEN, LISTENERS_MAX, LookupPurpose, PeerConnections};
 use crate::log_events::BIND_FAILED;
-use crate::net::resolver::HostPort;
+use crate::net::resolver::LookupTarget;
 use crate::net::{PortListener, resolver, socket_activation};
 use crate::settings::PeerSettings;
 
@@ -56,10 +56,10 @@ impl std::error::Error for RebindError {
 pub(super) struct RebindState {
     listen_on_all: bool,
     /// The configured address of each listener, in the same order as the listeners.
-    endpoints: Vec<HostPort>,
-    wanted: Vec<(PeerPort, HostPort)>,
+    endpoints: Vec<LookupTarget>,
+    wanted: Vec<(PeerPort, LookupTarget)>,
     /// The addresses whose host names are being resolved.
-    resolving: Vec<(PeerPort, HostPort)>,
+    resolving: Vec<(PeerPort, LookupTarget)>,
     /// The time at which to resolve and bind the desired addresses again.
     due_ms: Option<i64>,
     /// Whether a listener has been opened or closed since this flag was last taken.
@@ -90,7 +90,7 @@ impl RebindState {
         std::mem::take(&mut self.moved)
     }
 
-    fn is_same_endpoint(&self, a: &HostPort, b: &HostPort) -> bool {
+    fn is_same_endpoint(&self, a: &LookupTarget, b: &LookupTarget) -> bool {
         a.1 == b.1 && (self.listen_on_all || a.0 == b.0)
     }
 }
@@ -109,9 +109,9 @@ fn has_moved(listener: &PortListener, addresses: &[SocketAddr]) -> bool {
 
 impl PeerConnections {
     /// Switches the listeners to these addresses as soon as they can be bound.
-    pub fn listen_at(&mut self, election: &[HostPort], quorum: &[HostPort]) {
+    pub fn listen_at(&mut self, election: &[LookupTarget], quorum: &[LookupTarget]) {
         let listen_on_all = self.rebind.listen_on_all;
-        let endpoints_for = |port, names: &[HostPort]| -> Vec<(PeerPort, HostPort)> {
+        let endpoints_for = |port, names: &[LookupTarget]| -> Vec<(PeerPort, LookupTarget)> {
             listen_endpoints(names, listen_on_all)
                 .map(|endpoint| (port, endpoint.clone()))
                 .collect()
@@ -158,7 +158,7 @@ impl PeerConnections {
     pub(super) fn on_listen_address_resolved(
         &mut self,
         port: PeerPort,
-        endpoint: HostPort,
+        endpoint: LookupTarget,
         addresses: &[SocketAddr],
         now_ms: i64,
     ) {
@@ -176,7 +176,7 @@ impl PeerConnections {
         self.wake_by(due_ms);
     }
 
-    fn listener_at(&self, port: PeerPort, endpoint: &HostPort) -> Option<usize> {
+    fn listener_at(&self, port: PeerPort, endpoint: &LookupTarget) -> Option<usize> {
         let mut open = self.rebind.endpoints.iter().zip(&self.listeners);
         open.position(|(bound, (listener_port, listener))| {
             *listener_port == port
@@ -210,7 +210,7 @@ impl PeerConnections {
     fn ensure_listening(
         &mut self,
         port: PeerPort,
-        endpoint: HostPort,
+        endpoint: LookupTarget,
         addresses: &[SocketAddr],
         now_ms: i64,
     ) {
@@ -231,7 +231,13 @@ impl PeerConnections {
         self.close_unwanted(|listener_port, _| listener_port == port);
     }
 
-    fn retry_bind_later(&mut self, port: PeerPort, endpoint: &HostPort, reason: &str, now_ms: i64) {
+    fn retry_bind_later(
+        &mut self,
+        port: PeerPort,
+        endpoint: &LookupTarget,
+        reason: &str,
+        now_ms: i64,
+    ) {
         let failure = DialFailure::Other(reason.to_owned());
         if self.rebind.failures.record(endpoint, &failure, now_ms).is_some() {
             let (host, port_number) = endpoint;
@@ -247,7 +253,7 @@ impl PeerConnections {
     fn bind_at(
         &mut self,
         port: PeerPort,
-        endpoint: &HostPort,
+        endpoint: &LookupTarget,
         address: SocketAddr,
     ) -> Result<(), RebindError> {
         let free = self.listeners.iter().position(|(_, listener)| listener.is_closed());

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::ErrorKind;
 
-use crate::net::resolver::HostPort;
+use crate::net::resolver::LookupTarget;
 
 /// The maximum number of tracked addresses, which is more than an ensemble needs. All entries are
 /// discarded at this limit.
@@ -68,7 +68,7 @@ impl fmt::Display for DialFailure {
 /// The addresses whose last dial failed.
 #[derive(Debug, Default)]
 pub struct UnreachablePeers {
-    endpoints: BTreeMap<HostPort, OutageRecord>,
+    endpoints: BTreeMap<LookupTarget, OutageRecord>,
 }
 
 #[derive(Debug)]
@@ -82,13 +82,18 @@ struct OutageRecord {
 
 impl UnreachablePeers {
     /// Returns the error from the last attempt to reach an address, if it failed.
-    pub fn last_failure(&self, endpoint: &HostPort) -> Option<&DialFailure> {
+    pub fn last_failure(&self, endpoint: &LookupTarget) -> Option<&DialFailure> {
         self.endpoints.get(endpoint).map(|failure| &failure.cause)
     }
 
     /// Records a failed dial. If it should be logged, returns the number of milliseconds for which
     /// the address has been unreachable.
-    pub fn record(&mut self, endpoint: &HostPort, cause: &DialFailure, now_ms: i64) -> Option<i64> {
+    pub fn record(
+        &mut self,
+        endpoint: &LookupTarget,
+        cause: &DialFailure,
+        now_ms: i64,
+    ) -> Option<i64> {
         if self.endpoints.len() >= ENDPOINTS_MAX {
             self.endpoints.clear();
         }
@@ -121,7 +126,7 @@ impl UnreachablePeers {
     }
 
     /// Clears the failures for all of a peer's addresses after one of them has been reached.
-    pub fn forget(&mut self, endpoints: &[HostPort]) {
+    pub fn forget(&mut self, endpoints: &[LookupTarget]) {
         self.endpoints.retain(|endpoint, _| !endpoints.contains(endpoint));
     }
 }

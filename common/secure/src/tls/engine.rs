@@ -43,7 +43,7 @@ impl PlaintextSink<'_> {
 }
 
 /// The reason why the engine stopped processing records.
-pub(super) enum StopReason {
+pub(super) enum EngineStopReason {
     /// All complete records have been processed.
     NeedsInput,
     /// The caller's buffer is full.
@@ -99,7 +99,7 @@ impl RecordEngine {
         records: &mut [u8],
         plaintext: &mut PlaintextSink<'_>,
         out: &mut ByteQueue,
-    ) -> (usize, StopReason) {
+    ) -> (usize, EngineStopReason) {
         match self {
             RecordEngine::Server(connection) => run(&mut ***connection, records, plaintext, out),
             RecordEngine::Client(connection) => run(&mut ***connection, records, plaintext, out),
@@ -165,11 +165,11 @@ fn run<C: UnbufferedConnection>(
     records: &mut [u8],
     plaintext: &mut PlaintextSink<'_>,
     out: &mut ByteQueue,
-) -> (usize, StopReason) {
+) -> (usize, EngineStopReason) {
     let mut consumed = 0;
     loop {
         if plaintext.is_full() {
-            return (consumed, StopReason::BufferFull);
+            return (consumed, EngineStopReason::BufferFull);
         }
         let UnbufferedStatus { discard, state, .. } = connection.step(&mut records[consumed..]);
         let mut halt = None;
@@ -183,15 +183,15 @@ fn run<C: UnbufferedConnection>(
             Ok(ConnectionState::EncodeTlsData(data)) => encode(data, out),
             Ok(ConnectionState::TransmitTlsData(sent)) => sent.done(),
             Ok(ConnectionState::PeerClosed | ConnectionState::Closed) => {
-                halt = Some(StopReason::Ended)
+                halt = Some(EngineStopReason::Ended)
             }
             // Early data cannot occur, because it is disabled.
-            Ok(_) => halt = Some(StopReason::NeedsInput),
-            Err(cause) => halt = Some(StopReason::Failed(cause)),
+            Ok(_) => halt = Some(EngineStopReason::NeedsInput),
+            Err(cause) => halt = Some(EngineStopReason::Failed(cause)),
         }
         consumed += discard;
         if let Some(halt) = halt {
-            if matches!(halt, StopReason::Failed(_)) {
+            if matches!(halt, EngineStopReason::Failed(_)) {
                 take_alerts(connection, out);
             }
             return (consumed, halt);

@@ -12,7 +12,7 @@ use std::{fmt, mem};
 use rustls::pki_types::CertificateDer;
 use rustls::{HandshakeKind, ProtocolVersion};
 
-use super::engine::{OutgoingData, PlaintextSink, RecordEngine, StopReason, frame_bytes};
+use super::engine::{EngineStopReason, OutgoingData, PlaintextSink, RecordEngine, frame_bytes};
 use super::error::Error;
 use super::outcome::Outcome;
 use super::queue::ByteQueue;
@@ -463,10 +463,10 @@ impl TlsStream {
         let (consumed, halt) = self.engine.run(records, &mut plaintext, &mut self.unsent);
         let filled = plaintext.filled;
         self.handshake.version = self.engine.state().protocol_version();
-        self.needs_input = matches!(halt, StopReason::NeedsInput);
+        self.needs_input = matches!(halt, EngineStopReason::NeedsInput);
 
         match halt {
-            StopReason::NeedsInput | StopReason::BufferFull => {
+            EngineStopReason::NeedsInput | EngineStopReason::BufferFull => {
                 let leftover = if self.needs_input { &mut records[consumed..] } else { &mut [] };
                 if !was_open && self.is_open() {
                     if self.close_if_expired(leftover) {
@@ -478,13 +478,13 @@ impl TlsStream {
                 }
                 (consumed, filled)
             }
-            StopReason::Ended => {
+            EngineStopReason::Ended => {
                 self.handshake.peer_closed = true;
                 self.read_state = ReadState::Ended;
                 self.has_unreported_end = true;
                 (records.len(), filled)
             }
-            StopReason::Failed(cause) => {
+            EngineStopReason::Failed(cause) => {
                 if Error::is_legacy_client_hello(&cause) {
                     self.unsent.replace(&PROTOCOL_ALERT);
                 }

@@ -5,7 +5,7 @@
 use std::fmt::Display;
 
 use super::error::{ChainError, ChainErrorKind};
-use super::names::{GeneralName, SingleLabel};
+use super::names::{GeneralName, SingleLabelPolicy};
 use super::parsed_certificate::{ANY_POLICY, ParsedCertificate};
 use super::{PeerRole, TrustStore};
 use crate::certificate::{UnsupportedAlgorithm, format_date, printable};
@@ -18,7 +18,7 @@ const UNORDERED_INTERMEDIATES_MAX: usize = 5;
 /// The maximum number of names in a certificate that is subject to name constraints.
 const NAMES_MAX: usize = 1000;
 
-type CheckResult = Result<(), ChainError>;
+type PathCheckResult = Result<(), ChainError>;
 
 /// The state of the search for a valid path. A path starts with the peer's certificate and excludes
 /// the trust anchor.
@@ -40,7 +40,7 @@ impl<'a> PathSearch<'a> {
         PathSearch { trust, intermediates, role, now_s, signatures_left: SIGNATURES_MAX }
     }
 
-    pub fn run(mut self, leaf: &'a ParsedCertificate) -> CheckResult {
+    pub fn run(mut self, leaf: &'a ParsedCertificate) -> PathCheckResult {
         if let Some(problem) = leaf.info.problem.filter(|problem| problem.affects_key()) {
             return Err(fault(
                 &[leaf],
@@ -95,7 +95,7 @@ impl<'a> PathSearch<'a> {
 
     /// Searches for an issuer of the last certificate in `path`, first in the trust store and then
     /// among the intermediates.
-    fn extend(&mut self, path: &mut Vec<&'a ParsedCertificate>) -> CheckResult {
+    fn extend(&mut self, path: &mut Vec<&'a ParsedCertificate>) -> PathCheckResult {
         self.check_ambiguous_issuers(path)?;
         let top = last(path);
         let mut result = self.check_anchors(path, false);
@@ -130,7 +130,7 @@ impl<'a> PathSearch<'a> {
 
     /// Rejects a self-issued certificate if the peer also sent another with the same name. Java
     /// abandons its search in this case, even if the trusted issuer would be its next candidate.
-    fn check_ambiguous_issuers(&self, path: &[&ParsedCertificate]) -> CheckResult {
+    fn check_ambiguous_issuers(&self, path: &[&ParsedCertificate]) -> PathCheckResult {
         let top = last(path);
         let is_rival = |cert: &ParsedCertificate| {
             cert.subject == top.subject
@@ -157,7 +157,7 @@ impl<'a> PathSearch<'a> {
     ///
     /// Like Java, this compares key identifiers only if the chain is in order, and checks the
     /// anchor's validity period only if intermediates were sent out of order.
-    fn check_anchors(&mut self, path: &[&ParsedCertificate], is_in_order: bool) -> CheckResult {
+    fn check_anchors(&mut self, path: &[&ParsedCertificate], is_in_order: bool) -> PathCheckResult {
         let top = last(path);
         let mut best_error = None;
         let anchors = self.trust.with_subject(&top.issuer).iter();
@@ -173,7 +173,7 @@ impl<'a> PathSearch<'a> {
                 // Check name constraints only once the path is trusted, because they can be
                 // expensive.
                 for index in 1..path.len() {
-                    check_names(&path[..index], path[index], SingleLabel::HostName)?;
+                    check_names(&path[..index], path[index], SingleLabelPolicy::HostName)?;
                 }
                 check_names(path, root, self.single_label_for_root(path[0]))?;
                 check_policies(path)
@@ -191,12 +191,12 @@ impl<'a> PathSearch<'a> {
 
     /// Java ignores the name constraints of a trusted CA, so they apply to a common name without a
     /// dot only where that name would identify a host.
-    fn single_label_for_root(&self, leaf: &ParsedCertificate) -> SingleLabel {
+    fn single_label_for_root(&self, leaf: &ParsedCertificate) -> SingleLabelPolicy {
         let is_host = self.role == PeerRole::Server || self.trust.clients_are_hosts;
         if is_host && leaf.info.dns_names.is_empty() && leaf.info.addresses.is_empty() {
-            SingleLabel::HostName
+            SingleLabelPolicy::HostName
         } else {
-            SingleLabel::Unconstrained
+            SingleLabelPolicy::Unconstrained
         }
     }
 
@@ -224,7 +224,7 @@ impl<'a> PathSearch<'a> {
         &mut self,
         path: &[&ParsedCertificate],
         issuer: &ParsedCertificate,
-    ) -> CheckResult {
+    ) -> PathCheckResult {
         self.check_issuer(path, issuer, false)?;
         let extended = [path, &[issuer]].concat();
         let below = path[1..].iter().filter(|cert| !cert.is_self_issued()).count() as u64;
@@ -242,7 +242,7 @@ impl<'a> PathSearch<'a> {
         path: &[&ParsedCertificate],
         issuer: &ParsedCertificate,
         is_trusted: bool,
-    ) -> CheckResult {
+    ) -> PathCheckResult {
         let top = last(path);
         let extended = [path, &[issuer]].concat();
         let refuse = |path, text: &dyn Display| Err(fault(path, ChainErrorKind::Untrusted, text));
@@ -281,7 +281,7 @@ impl<'a> PathSearch<'a> {
     }
 
     /// Checks the validity period of the last certificate in `path`.
-    fn check_dates(&self, path: &[&ParsedCertificate]) -> CheckResult {
+    fn check_dates(&self, path: &[&ParsedCertificate]) -> PathCheckResult {
         let info = &last(path).info;
         let text = match self.now_s {
             now_s if now_s > info.not_after => {
@@ -299,7 +299,7 @@ impl<'a> PathSearch<'a> {
     }
 
     /// Checks that the last certificate in `path` has not been revoked.
-    fn check_revocation(&self, path: &[&ParsedCertificate]) -> CheckResult {
+    fn check_revocation(&self, path: &[&ParsedCertificate]) -> PathCheckResult {
         let top = last(path);
         let anchors = self.trust.with_subject(&top.issuer);
         if self.trust.crls.iter().any(|list| list.revokes(top, anchors)) {
@@ -332,8 +332,8 @@ fn fault(path: &[&ParsedCertificate], kind: ChainErrorKind, problem: impl Displa
 fn check_names(
     path: &[&ParsedCertificate],
     issuer: &ParsedCertificate,
-    single_label: SingleLabel,
-) -> CheckResult {
+    single_label: SingleLabelPolicy,
+) -> PathCheckResult {
     let Some(constraints) = &issuer.extensions.constraints else { return Ok(()) };
     for (index, cert) in path.iter().enumerate() {
         if index > 0 && cert.is_self_issued() {
@@ -356,7 +356,7 @@ fn check_names(
 
 /// Checks that all certificates share a policy if any of them requires one. This is stricter than
 /// RFC 5280, but avoids building a policy tree.
-fn check_policies(path: &[&ParsedCertificate]) -> CheckResult {
+fn check_policies(path: &[&ParsedCertificate]) -> PathCheckResult {
     let is_common = |policy: &Vec<u8>| {
         policy != ANY_POLICY
             && path.iter().all(|cert| {

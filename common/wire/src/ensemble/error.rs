@@ -62,7 +62,7 @@ impl MembershipErrorKind {
         while !key.is_char_boundary(end) {
             end -= 1;
         }
-        MembershipError { key: key[..end].to_owned(), kind: self }
+        MembershipError { key: key[..end].to_owned(), fault: self }
     }
 }
 
@@ -103,12 +103,12 @@ impl fmt::Display for MembershipErrorKind {
 pub struct MembershipError {
     /// The offending key or a description of the location, truncated if it is long.
     pub key: String,
-    pub kind: MembershipErrorKind,
+    pub fault: MembershipErrorKind,
 }
 
 impl fmt::Display for MembershipError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.key, self.kind)
+        write!(f, "{} {}", self.key, self.fault)
     }
 }
 

@@ -31,7 +31,7 @@ pub struct MemberStatus {
     pub quorum_tls: bool,
     /// Whether the other members must authenticate with SASL.
     pub quorum_sasl: bool,
-    pub plain_port: PlainPort,
+    pub plain_port: PlaintextPortExposure,
     /// Whether clients must authenticate.
     pub requires_login: bool,
     pub checksums: AccessChecksums,
@@ -57,7 +57,7 @@ pub struct AccessChecksums {
 
 /// The reachability of a server's plaintext client port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PlainPort {
+pub enum PlaintextPortExposure {
     Closed,
     Loopback,
     Open,
@@ -83,9 +83,9 @@ impl MemberStatus {
             quorum_tls: lines.value("Quorum TLS").unwrap_or(false),
             quorum_sasl: lines.value("Quorum SASL").unwrap_or(false),
             plain_port: match lines.text("Plain port") {
-                Some("none") => PlainPort::Closed,
-                Some("loopback") => PlainPort::Loopback,
-                _ => PlainPort::Open,
+                Some("none") => PlaintextPortExposure::Closed,
+                Some("loopback") => PlaintextPortExposure::Loopback,
+                _ => PlaintextPortExposure::Open,
             },
             requires_login: lines.value("Login").unwrap_or(false),
             checksums: AccessChecksums {
@@ -108,9 +108,9 @@ impl MemberStatus {
 impl fmt::Display for MemberStatus {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let plain_port = match self.plain_port {
-            PlainPort::Closed => "none",
-            PlainPort::Loopback => "loopback",
-            PlainPort::Open => "open",
+            PlaintextPortExposure::Closed => "none",
+            PlaintextPortExposure::Loopback => "loopback",
+            PlaintextPortExposure::Open => "open",
         };
         writeln!(out, "Id: {}", self.id)?;
         writeln!(out, "Mode: {}", self.mode)?;
@@ -161,7 +161,7 @@ mod tests {
     fn other_releases_may_omit_or_add_lines() {
         let status = MemberStatus::parse(&format!("{REQUIRED}New: 1\n")).unwrap();
         assert_eq!(status.last_txn, status.zxid);
-        assert_eq!(status.plain_port, PlainPort::Open);
+        assert_eq!(status.plain_port, PlaintextPortExposure::Open);
         assert_eq!(status.directory, None);
         assert_eq!(MemberStatus::parse("Zxid: 0x1\nMode: leader\n"), None);
     }

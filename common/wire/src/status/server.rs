@@ -39,7 +39,7 @@ pub struct ServerStatus {
     /// The purpose of each certificate, and the days until it expires.
     pub certificate_days: Vec<(String, i64)>,
     /// The reason why the server's data cannot be trusted, if there is one.
-    pub trouble: Option<String>,
+    pub data_problem: Option<String>,
 }
 
 /// How long requests have taken since the statistics were reset.
@@ -72,7 +72,7 @@ impl ServerStatus {
             is_disk_full: lines.text("Disk") == Some("full"),
             space_warning: lines.value("Space"),
             certificate_days: certificates.split(", ").filter_map(parse_certificate).collect(),
-            trouble: lines.value("Trouble"),
+            data_problem: lines.value("Trouble"),
         }
     }
 
@@ -125,7 +125,7 @@ impl ServerStatus {
                 self.certificate_days.iter().map(|(purpose, days)| format!("{purpose} {days}"));
             writeln!(out, "Certificate days left: {}", Vec::from_iter(entries).join(", "))?;
         }
-        write_optional(out, "Trouble", self.trouble.as_ref())
+        write_optional(out, "Trouble", self.data_problem.as_ref())
     }
 }
 
@@ -188,7 +188,7 @@ mod tests {
     fn a_server_without_a_quorum_can_report_trouble() {
         assert!(round_trip(NOT_SERVING).is_not_serving);
         let status = round_trip(&format!("{NOT_SERVING}Trouble: diverged\n"));
-        assert_eq!(status.trouble.as_deref(), Some("diverged"));
+        assert_eq!(status.data_problem.as_deref(), Some("diverged"));
         assert_eq!(status.zxid, None);
     }
 

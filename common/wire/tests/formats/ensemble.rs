@@ -6,7 +6,7 @@ const RULES: MembershipRules =
     MembershipRules { standalone: true, several_addresses: false, secure_clients: false };
 
 fn parse(text: &str) -> Result<Ensemble, MembershipErrorKind> {
-    Ensemble::parse(text, &RULES).map_err(|error| error.kind)
+    Ensemble::parse(text, &RULES).map_err(|error| error.fault)
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn several_addresses_are_sorted_and_named_once() {
     let normal = "server.1=[0:0:0:0:0:0:0:2]:3:4|a:5:6|b:1:2:observer\n\
         server.2=h:1:2:participant\nversion=0";
     assert_eq!(read.to_string(), normal);
-    let fault = |text: &str| Ensemble::parse(text, &rules).unwrap_err().kind;
+    let fault = |text: &str| Ensemble::parse(text, &rules).unwrap_err().fault;
     assert_eq!(
         fault("server.1=a:1:2:observer|b:1:2:participant"),
         MembershipErrorKind::RolesDiffer
@@ -146,7 +146,7 @@ fn the_verdicts_are_apaches() {
             let verdict =
                 match Ensemble::parse(&text, &MembershipRules { standalone: flag, ..RULES }) {
                     Ok(_) => Taken,
-                    Err(error) if error.kind.stops_elections() => Stops,
+                    Err(error) if error.fault.stops_elections() => Stops,
                     Err(_) => Logged,
                 };
             assert_eq!(verdict, wanted, "{text:?}, standaloneEnabled={flag}");

@@ -83,7 +83,7 @@ pub(super) fn sorted_contenders(names: Vec<String>) -> Vec<LockContender> {
 
 /// The contender znode that this client created.
 #[derive(Clone, Debug)]
-pub(super) struct OwnNode {
+pub(super) struct OwnContender {
     pub(super) path: String,
     pub(super) name: String,
     /// The znode's czxid, which is larger for every later contender of any lock.
@@ -92,7 +92,7 @@ pub(super) struct OwnNode {
     pub(super) session: i64,
 }
 
-impl OwnNode {
+impl OwnContender {
     /// Creates a contender znode at the end of the wait queue.
     pub(super) fn create(
         client: &Client,
@@ -100,18 +100,18 @@ impl OwnNode {
         label: &str,
         data: &[u8],
         deadline: RetryDeadline,
-    ) -> Result<OwnNode> {
+    ) -> Result<OwnContender> {
         let id = random_id();
         let mut maybe_created = false;
         let prefix = format!("{dir}/_c_{id}-{label}-");
         let result = deadline.retry(|| {
-            if maybe_created && let Some(node) = OwnNode::find(client, dir, &id)? {
+            if maybe_created && let Some(node) = OwnContender::find(client, dir, &id)? {
                 return Ok(node);
             }
             loop {
                 match client.create(&prefix, data, Mode::EphemeralSequential) {
                     Ok((path, stat)) => {
-                        return Ok(OwnNode::new(path, stat.czxid, stat.ephemeral_owner));
+                        return Ok(OwnContender::new(path, stat.czxid, stat.ephemeral_owner));
                     }
                     Err(Error::Server(Code::NO_NODE)) => ensure_container(client, dir)?,
                     Err(error) => {
@@ -128,12 +128,12 @@ impl OwnNode {
         result
     }
 
-    fn new(path: String, czxid: i64, session: i64) -> OwnNode {
+    fn new(path: String, czxid: i64, session: i64) -> OwnContender {
         let name = zk_wire::path::name(&path).to_owned();
-        OwnNode { path, name, token: czxid, session }
+        OwnContender { path, name, token: czxid, session }
     }
 
-    fn find(client: &Client, dir: &str, id: &str) -> Result<Option<OwnNode>> {
+    fn find(client: &Client, dir: &str, id: &str) -> Result<Option<OwnContender>> {
         // Sync first, because a lagging server may not have the znode yet.
         match client.sync(dir).and_then(|()| client.children(dir, false)) {
             Ok(names) => {
@@ -141,7 +141,11 @@ impl OwnNode {
                     let path = format!("{dir}/{name}");
                     match client.exists(&path, false) {
                         Ok(stat) => {
-                            return Ok(Some(OwnNode::new(path, stat.czxid, stat.ephemeral_owner)));
+                            return Ok(Some(OwnContender::new(
+                                path,
+                                stat.czxid,
+                                stat.ephemeral_owner,
+                            )));
                         }
                         Err(Error::Server(Code::NO_NODE)) => {}
                         Err(error) => return Err(error),

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use zk_wire::Code;
 use zk_wire::watch::event::DELETED;
 
-use super::contender::OwnNode;
+use super::contender::OwnContender;
 use super::waiting::is_request_lost;
 use crate::api::calls;
 use crate::api::client::{Client, Watcher};
@@ -34,7 +34,7 @@ pub enum Holding {
 type LockListener = Arc<dyn Fn(Holding) + Send + Sync>;
 
 /// A monitor for the znode and the session of one lock holder.
-pub(super) struct HoldMonitor {
+pub(super) struct LockMonitor {
     client: Client,
     path: String,
     session: i64,
@@ -54,9 +54,9 @@ struct LockSubscription {
     reported: Holding,
 }
 
-impl HoldMonitor {
-    pub(super) fn start(client: &Client, node: &OwnNode) -> Arc<HoldMonitor> {
-        let monitor = Arc::new(HoldMonitor {
+impl LockMonitor {
+    pub(super) fn start(client: &Client, node: &OwnContender) -> Arc<LockMonitor> {
+        let monitor = Arc::new(LockMonitor {
             client: client.clone(),
             path: node.path.clone(),
             session: node.session,
@@ -157,7 +157,7 @@ impl HoldMonitor {
     }
 }
 
-impl std::fmt::Debug for HoldMonitor {
+impl std::fmt::Debug for LockMonitor {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "HoldMonitor({:?})", self.holding())
     }
@@ -179,9 +179,10 @@ mod tests {
             let driver = Driver::open(settings).unwrap();
             let client = driver.client();
             client.start(calls::sync("/"), |_| ()).unwrap();
-            let node = OwnNode { path: "/lock/a".into(), name: "a".into(), token: 1, session: 1 };
+            let node =
+                OwnContender { path: "/lock/a".into(), name: "a".into(), token: 1, session: 1 };
 
-            let _monitor = HoldMonitor::start(client, &node);
+            let _monitor = LockMonitor::start(client, &node);
             assert_eq!(client.outstanding(), 2);
             node.delete_later(client);
             assert_eq!(client.outstanding(), 3);

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use zk_wire::Code;
 
-use super::contender::{LockContender, OwnNode, list_contenders, sorted_contenders};
-use super::holding::{HoldMonitor, Holding};
+use super::contender::{LockContender, OwnContender, list_contenders, sorted_contenders};
+use super::holding::{Holding, LockMonitor};
 use super::waiting::{RetryDeadline, WatchWaiter};
 use crate::api::client::Client;
 use crate::error::{Error, Result};
@@ -29,14 +29,14 @@ enum LockBlocker {
 #[must_use = "the lock or permit is released when this value is dropped"]
 pub struct Held {
     client: Client,
-    node: Option<OwnNode>,
+    node: Option<OwnContender>,
     token: i64,
-    monitor: Arc<HoldMonitor>,
+    monitor: Arc<LockMonitor>,
 }
 
 impl Held {
-    fn new(client: &Client, node: OwnNode) -> Held {
-        let monitor = HoldMonitor::start(client, &node);
+    fn new(client: &Client, node: OwnContender) -> Held {
+        let monitor = LockMonitor::start(client, &node);
         Held { client: client.clone(), token: node.token, monitor, node: Some(node) }
     }
 
@@ -109,7 +109,7 @@ fn acquire_in_order(
     blocker: impl Fn(&[LockContender], usize) -> LockBlocker,
 ) -> Result<Option<Held>> {
     let deadline = RetryDeadline::new(wait);
-    let node = OwnNode::create(client, dir, label, data, deadline)?;
+    let node = OwnContender::create(client, dir, label, data, deadline)?;
     let acquired = loop {
         match wait_for_turn(client, dir, &node, deadline, &blocker) {
             // Sessions do not expire while the ensemble is down, so keep the place in the queue.
@@ -134,7 +134,7 @@ fn acquire_in_order(
 fn wait_for_turn(
     client: &Client,
     dir: &str,
-    node: &OwnNode,
+    node: &OwnContender,
     deadline: RetryDeadline,
     blocker: impl Fn(&[LockContender], usize) -> LockBlocker,
 ) -> Result<bool> {
@@ -172,7 +172,7 @@ fn wait_for_turn(
 }
 
 /// Returns the error to report when the client's own contender znode has disappeared.
-fn missing_node_error(client: &Client, node: &OwnNode) -> Error {
+fn missing_node_error(client: &Client, node: &OwnContender) -> Error {
     if client.identity().id == node.session && !client.state().is_final() {
         Error::Server(Code::NO_NODE)
     } else {

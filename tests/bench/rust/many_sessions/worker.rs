@@ -228,7 +228,7 @@ impl WorkerConnection {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return self.flush(),
                 Err(error) => return Err(error),
             }
-            while let FrameStatus::Complete { length } = frame::peek(&self.input, 1 << 20) {
+            while let FrameStatus::Frame { length } = frame::peek(&self.input, 1 << 20) {
                 client.on_frame(&self.input[4..4 + length], &mut self.output);
                 self.input.drain(..4 + length);
             }

@@ -47,7 +47,7 @@ impl SimDisk {
     /// Runs the server's recovery scan on a segment and returns the number of records found.
     fn scan(&self, from: usize, bytes: Vec<u8>, cut: Option<Zxid>) -> Result<usize, String> {
         let size = bytes.len() as u64;
-        let header = SegmentHeader { serial: 1, salt: self.salt, size, cluster: 1 };
+        let header = SegmentHeader { serial: 1, salt: self.salt, size, directory_id: 1 };
         let part = SegmentView { path: Path::new("log"), header, source: &bytes };
         let mut count = 0;
         // The segment is the tail of a longer log, so the scan needs the preceding zxid.

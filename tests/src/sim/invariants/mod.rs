@@ -157,7 +157,7 @@ impl InvariantMonitor {
         recovered: &LoadedState,
         disk: &SimDisk,
     ) -> InvariantResult {
-        let stored = disk.stored.list.as_ref().map_or(0, |list| list.committed.version);
+        let stored = disk.stored.membership.as_ref().map_or(0, |list| list.committed.version);
         let version = config.ensemble.as_ref().map_or(0, |own| own.members.version).max(stored);
         self.servers[server].version = version;
         if self.is_disabled || disk.is_damaged {

@@ -93,7 +93,7 @@ impl SimWorld {
                 self.shut_down(server);
                 self.start_within(server, 300);
             } else {
-                self.step(server, Event::FileRead { members: &file });
+                self.step(server, Event::MembershipReloaded { members: &file });
             }
             let pause_ms = *self.rng.pick(&[0, 100, 1_000]);
             self.run_for(pause_ms);

@@ -174,7 +174,7 @@ impl SimWorld {
             CopyKind::SameFile => member.members.clone(),
             CopyKind::Recovered => {
                 disk = disk.recovered(&state.config, disk.epochs().accepted + 1_000);
-                member.cluster = EnsembleId { id: member.startup_nonce, agreed: true };
+                member.ensemble_id = EnsembleId { id: member.startup_nonce, agreed: true };
                 member.members.with_version(0)
             }
         };
@@ -252,7 +252,7 @@ impl SimWorld {
     }
 
     fn step_member(&mut self, end: SimEndpoint, event: Event<'_>) {
-        let trouble = |world: &SimWorld| world.servers[end.server].replica.as_ref()?.trouble();
+        let trouble = |world: &SimWorld| world.servers[end.server].replica.as_ref()?.data_problem();
         if self.servers[end.server].boots == end.boot {
             let was_healthy = trouble(self).is_none();
             self.step(end.server, event);
@@ -277,7 +277,7 @@ impl SimWorld {
         let links = &mut self.operator.copy_links;
         let Some(&(to, port)) = links.ends.get(&end) else { return false };
         // A reconfig may have removed the original. Any server may then follow without a vote.
-        let list = self.servers[server].disk.stored.list.as_ref();
+        let list = self.servers[server].disk.stored.membership.as_ref();
         let is_member = list.is_none_or(|list| list.committed.servers.contains_key(&links.sid));
         match effect {
             // LEADERINFO does not imply admission, because a leader also uses it to reject a

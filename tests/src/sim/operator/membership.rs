@@ -74,7 +74,7 @@ impl SimWorld {
 
     fn edit_file(&mut self, server: usize, list: &EnsembleMembership) {
         let state = &mut self.servers[server];
-        let Some(stored) = &state.disk.stored.list else {
+        let Some(stored) = &state.disk.stored.membership else {
             // An empty server whose file lists no member with data would begin a new ensemble.
             return;
         };
@@ -86,7 +86,7 @@ impl SimWorld {
         state.member().proposed = None;
         self.note(|| format!("S{} has the edited file", server + 1));
         if self.rng.one_in(2) {
-            self.step(server, Event::FileRead { members: list });
+            self.step(server, Event::MembershipReloaded { members: list });
             return;
         }
         self.shut_down(server);
@@ -97,9 +97,12 @@ impl SimWorld {
     pub(super) fn give_order(&mut self, server: usize) -> bool {
         let other = self.rng.below(self.servers.len());
         let order = if self.rng.one_in(2) {
-            LeaderCommand::Leader(other as i64 + 1)
+            LeaderCommand::TransferLeadership(other as i64 + 1)
         } else {
-            LeaderCommand::Members { text: self.random_membership(other).text, version: -1 }
+            LeaderCommand::ChangeMembership {
+                text: self.random_membership(other).text,
+                version: -1,
+            }
         };
         self.order(server, &order);
         self.servers[server].serving
@@ -121,7 +124,7 @@ impl SimWorld {
         let file =
             EnsembleMembership::parse(&lines.join("\n")).expect("the server lines are valid");
         let text = self.random_membership(server).text;
-        self.order(leader, &LeaderCommand::Members { text, version: -1 });
+        self.order(leader, &LeaderCommand::ChangeMembership { text, version: -1 });
         let after_ms = *self.rng.pick(&[0, 0, 2, 10]);
         self.run_for(after_ms);
         self.edit_file(server, &file);
@@ -131,7 +134,7 @@ impl SimWorld {
     pub(super) fn order(&mut self, server: usize, order: &LeaderCommand) {
         self.note(|| format!("S{} gets {order:?}", server + 1));
         self.operator.orders += 1;
-        self.step(server, Event::Order { number: self.operator.orders, order });
+        self.step(server, Event::LeaderCommand { number: self.operator.orders, order });
     }
 
     /// Invariant 35: a healthy ensemble adopts any membership, whether it comes from edited files
@@ -163,7 +166,7 @@ impl SimWorld {
         let anchor = self.draw_voter(&before);
         let list = self.random_membership(anchor);
         let has_no_edit = |server: &crate::sim::SimServer| {
-            let stored = server.disk.stored.list.as_ref();
+            let stored = server.disk.stored.membership.as_ref();
             stored.is_some_and(|stored| !stored.edited && !stored.file.same_roles(&list))
         };
         let by_files = self.servers.iter().all(has_no_edit) && self.rng.one_in(2);
@@ -190,7 +193,7 @@ impl SimWorld {
             if !by_files {
                 self.order(
                     anchor,
-                    &LeaderCommand::Members { text: list.text.clone(), version: -1 },
+                    &LeaderCommand::ChangeMembership { text: list.text.clone(), version: -1 },
                 );
             }
             if self.run_until(2_000, is_done) {
@@ -200,7 +203,7 @@ impl SimWorld {
             let answer = self.servers[anchor]
                 .replica
                 .as_ref()
-                .and_then(|replica| replica.answer(self.operator.orders));
+                .and_then(|replica| replica.command_result(self.operator.orders));
             if !by_files
                 && answer.is_some_and(Result::is_ok)
                 && self.agreed_membership().as_ref() == Some(&before)

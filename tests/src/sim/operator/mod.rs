@@ -75,13 +75,15 @@ impl SimWorld {
     /// Returns whether a server is serving and reports no problem with its data.
     pub(super) fn is_healthy(&self, server: usize) -> bool {
         let state = &self.servers[server];
-        state.serving && state.replica.as_ref().is_some_and(|replica| replica.trouble().is_none())
+        state.serving
+            && state.replica.as_ref().is_some_and(|replica| replica.data_problem().is_none())
     }
 
     /// Returns the committed membership if all servers agree on it and no change is pending.
     fn agreed_membership(&self) -> Option<EnsembleMembership> {
         let mut lists = self.servers.iter().map(|state| {
-            let list = state.disk.stored.list.as_ref().filter(|list| list.proposed.is_none())?;
+            let list =
+                state.disk.stored.membership.as_ref().filter(|list| list.proposed.is_none())?;
             Some(&list.committed)
         });
         let first = lists.next()??;

@@ -78,7 +78,7 @@ impl SimWorld {
     fn put_disk(&mut self, server: usize, (disk, cluster): (SimDisk, EnsembleId)) {
         self.note(|| format!("S{} gets a disk that ends at {}", server + 1, disk.durable_last()));
         let state = &mut self.servers[server];
-        state.member().cluster = cluster;
+        state.member().ensemble_id = cluster;
         state.member().proposed = None;
         state.disk = disk;
         self.release_promise(server);
@@ -95,7 +95,7 @@ impl SimWorld {
             let disks = self
                 .servers
                 .iter_mut()
-                .map(|state| (state.disk.image(), state.member().cluster))
+                .map(|state| (state.disk.image(), state.member().ensemble_id))
                 .collect();
             self.operator.image = Some(EnsembleImage { disks, list });
             self.run_for(500);
@@ -194,7 +194,7 @@ impl SimWorld {
         if self.now_ms % 3 == 0
             && let Some(old) = self.servers.get_mut(returning)
         {
-            old.member().cluster = EnsembleId::default();
+            old.member().ensemble_id = EnsembleId::default();
         }
 
         self.put_image(
@@ -209,7 +209,7 @@ impl SimWorld {
     pub(in crate::sim) fn settle_forks(&mut self) {
         let has_diverged = |world: &SimWorld, server: usize| {
             let trouble =
-                world.servers[server].replica.as_ref().and_then(|replica| replica.trouble());
+                world.servers[server].replica.as_ref().and_then(|replica| replica.data_problem());
             trouble.is_some_and(|(trouble, _)| trouble == DataProblem::Diverged)
         };
         let all = 0..self.servers.len();
@@ -223,8 +223,9 @@ impl SimWorld {
         self.run_for(2_000);
         self.run_until(PATIENCE_MS, is_decided);
         let diverged = Vec::from_iter(all.clone().filter(|server| has_diverged(self, *server)));
-        let leader =
-            self.newest_leader().and_then(|leader| self.servers[leader].disk.stored.list.clone());
+        let leader = self
+            .newest_leader()
+            .and_then(|leader| self.servers[leader].disk.stored.membership.clone());
         match leader {
             _ if diverged.is_empty() => {}
             Some(list) => {

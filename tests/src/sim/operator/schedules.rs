@@ -34,7 +34,10 @@ impl SimWorld {
 
     fn order_voters(&mut self, servers: &[usize]) {
         let leader = self.newest_leader().expect("the ensemble serves");
-        self.order(leader, &LeaderCommand::Members { text: voters(servers).text, version: -1 });
+        self.order(
+            leader,
+            &LeaderCommand::ChangeMembership { text: voters(servers).text, version: -1 },
+        );
         self.run_for(3_000);
         assert!(self.has_voters(leader, servers), "the membership change failed");
     }
@@ -45,7 +48,8 @@ impl SimWorld {
     }
 
     fn stays_out(&self, server: usize) -> bool {
-        let trouble = self.servers[server].replica.as_ref().and_then(|replica| replica.trouble());
+        let trouble =
+            self.servers[server].replica.as_ref().and_then(|replica| replica.data_problem());
         !self.serves(server) && trouble.is_some_and(|(trouble, _)| trouble == DataProblem::Diverged)
     }
 
@@ -98,7 +102,7 @@ impl SimWorld {
     /// refuse to lead when it learns of that reconfig from them.
     pub fn only_voter_lacks_the_reconfig(reconfigs: bool) {
         let mut world = SimWorld::operated(0, reconfigs);
-        let image = (world.servers[0].disk.image(), world.servers[0].member().cluster);
+        let image = (world.servers[0].disk.image(), world.servers[0].member().ensemble_id);
         world.order_voters(&[0]);
         world.shut_down(0);
         world.put_image(0, &voters(&[0, 1, 2]), image);
@@ -136,9 +140,13 @@ impl SimWorld {
         for server in [2, 3] {
             world.shut_down(server);
         }
-        let stored =
-            world.servers[3].disk.stored.list.as_mut().expect("the server has followed a leader");
-        stored.without_list.insert(3);
+        let stored = world.servers[3]
+            .disk
+            .stored
+            .membership
+            .as_mut()
+            .expect("the server has followed a leader");
+        stored.legacy_voters.insert(3);
         world.start(3);
         assert!(world.has_voters(3, &[0, 1, 2, 3]), "the new voter ignored its configuration file");
     }
@@ -149,7 +157,7 @@ impl SimWorld {
         let mut world = SimWorld::operated(0, false);
         for server in 0..3 {
             world.shut_down(server);
-            world.servers[server].member().cluster = EnsembleId { id: 1 << 64, agreed: true };
+            world.servers[server].member().ensemble_id = EnsembleId { id: 1 << 64, agreed: true };
         }
         world.put_image(0, &voters(&[0]), world.recovered_disk(1_000));
         for server in 0..3 {
@@ -216,7 +224,7 @@ impl SimWorld {
             world.shut_down(server);
         }
         if !has_id {
-            world.servers[2].member().cluster = EnsembleId::default();
+            world.servers[2].member().ensemble_id = EnsembleId::default();
         }
         world.put_image(0, &voters(&[0, 1, 2]), recovered);
         for server in [0, 2] {

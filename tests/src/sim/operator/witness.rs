@@ -66,7 +66,7 @@ impl SimWorld {
     /// Invariant 32: for any two trees that members ever serve, the writes in one are a prefix of
     /// the writes in the other.
     pub(in crate::sim) fn i32_one_history_is_served(&mut self, server: usize) {
-        let is_member = self.servers[server].disk.stored.list.is_some();
+        let is_member = self.servers[server].disk.stored.membership.is_some();
         if !is_member {
             return;
         }

@@ -1,6 +1,6 @@
 //! Group O: data directories of other servers, and states that take years to reach.
 
-use zk_agent::disk::apache::export::ApacheSnapshotWriter;
+use zk_agent::disk::apache::export::ZooKeeperSnapshotWriter;
 use zk_tests::fixture::{RawSession, decode_created, decode_stat};
 use zk_tests::program::agent_binary;
 use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
@@ -13,7 +13,7 @@ type Crafted<'a> = (&'a str, StatPersisted);
 
 /// An Apache snapshot at zxid 0x10 that holds these znodes besides the usual ones.
 fn snapshot(znodes: &[Crafted<'_>]) -> Vec<u8> {
-    let mut writer = ApacheSnapshotWriter::new(Vec::new(), [].into_iter()).expect("memory");
+    let mut writer = ZooKeeperSnapshotWriter::new(Vec::new(), [].into_iter()).expect("memory");
     writer.write_acls([].into_iter()).expect("memory");
     let usual = ["", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"];
     for path in usual {

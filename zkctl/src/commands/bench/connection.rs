@@ -28,7 +28,7 @@ pub const READ_BUFFER_BYTES: usize = 64 << 10;
 
 /// A request that is waiting for its reply.
 #[derive(Clone, Copy, Debug)]
-pub struct PendingRequest {
+pub struct InFlightRequest {
     pub xid: i32,
     /// The index of the histogram that records this request's latency.
     pub class: usize,
@@ -39,7 +39,7 @@ pub struct PendingRequest {
 /// A request together with the result code from its reply.
 #[derive(Clone, Copy, Debug)]
 pub struct CompletedRequest {
-    pub sent: PendingRequest,
+    pub sent: InFlightRequest,
     pub code: Code,
 }
 
@@ -52,7 +52,7 @@ pub struct BenchConnection {
     written: usize,
     input: Vec<u8>,
     /// The outstanding requests, oldest first.
-    pub pending: VecDeque<PendingRequest>,
+    pub pending: VecDeque<InFlightRequest>,
     next_xid: i32,
     timeout_ms: i32,
     /// The time of the last request, in nanoseconds since the start of the run.
@@ -175,7 +175,7 @@ impl BenchConnection {
         let xid = self.next_xid;
         self.next_xid = if xid == i32::MAX { 1 } else { xid + 1 };
         self.frame(xid, op, body);
-        self.pending.push_back(PendingRequest { xid, class, intended_ns });
+        self.pending.push_back(InFlightRequest { xid, class, intended_ns });
         self.sent_ns = now_ns;
     }
 
@@ -265,8 +265,8 @@ impl BenchConnection {
         let mut offset = 0;
         while self.error.is_none() {
             let length = match frame::peek(&self.input[offset..], REPLY_BYTES_MAX) {
-                FrameStatus::Complete { length } => length,
-                FrameStatus::Incomplete { .. } => break,
+                FrameStatus::Frame { length } => length,
+                FrameStatus::Wait { .. } => break,
                 FrameStatus::TooLong { length } => {
                     self.error = Some(format!("invalid reply length of {length} bytes"));
                     break;

@@ -10,7 +10,7 @@ use std::net::UdpSocket;
 
 use zk_wire::Code;
 use zk_wire::ensemble::{Ensemble, MemberSpec};
-use zk_wire::status::PlainPort;
+use zk_wire::status::PlaintextPortExposure;
 
 use super::args::JoinArgs;
 use super::change::{DataAction, RECONFIG_ENABLED, ServerChange, print_progress};
@@ -169,7 +169,9 @@ fn has_plain_port(membership: &Ensemble, observed: &[ObservedMember]) -> bool {
     let serving = Vec::from_iter(observed.iter().filter(|member| member.status.mode().is_some()));
     let asked = if serving.is_empty() { observed.iter().collect() } else { serving };
     asked.iter().any(|member| match &member.info {
-        Some(info) if info.plain_port != PlainPort::Loopback => info.plain_port == PlainPort::Open,
+        Some(info) if info.plain_port != PlaintextPortExposure::Loopback => {
+            info.plain_port == PlaintextPortExposure::Open
+        }
         _ => membership.servers[&member.id].client.is_some(),
     })
 }

@@ -13,7 +13,7 @@ use super::args::{AdmitArgs, MoveLeaderArgs, RELOAD_COMMAND, RemoveMemberArgs, S
 use super::change::print_progress;
 use super::local_server::wait_timeout;
 use super::peers::find_member_id;
-use super::save_membership::{SAVE_LIST_HINT, save_list};
+use super::save_membership::{SAVE_LIST_HINT, save_membership};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::zoo_cfg;
 use crate::ensemble::admin::{AdminClient, EnsembleReport, local_report};
@@ -174,7 +174,7 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
         SaveListArgs { conf: zoo_cfg::PACKAGED_PATH.into(), reload: RELOAD_COMMAND.to_owned() };
     if client.is_service_socket() && service.conf.exists() {
         if membership.servers.contains_key(&report.id)
-            && let Err(failure) = save_list(ctx, &service)
+            && let Err(failure) = save_membership(ctx, &service)
         {
             print_progress(
                 ctx,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 use zk_config::client::ClientEndpoints;
 pub use zk_config::hosts::is_wildcard;
-use zk_config::servers::ServerList;
+use zk_config::servers::ConfiguredMembership;
 use zk_config::tls_stores::{MemberNameCheck, member_name_check};
 use zk_config::{ServerConfig, membership, names};
 use zk_wire::Zxid;
@@ -66,7 +66,7 @@ pub struct StoredDataSummary {
     /// it joins as an empty member.
     pub znodes: i64,
     /// The number of znodes that a recovery would keep, which excludes ephemeral znodes.
-    pub kept_znodes: i64,
+    pub recoverable_znodes: i64,
     /// A warning about files that are missing from the backup directory.
     pub warning: Option<String>,
     /// The highest epoch that this host has seen, including in data that was set aside.
@@ -85,7 +85,7 @@ impl StoredDataSummary {
             zxid: Zxid::from_hex(json["zxid"].as_str()?)?,
             time_ms: json["time_ms"].as_i64()?,
             znodes: json["found_znodes"].as_i64()?,
-            kept_znodes: json["znodes"].as_i64()?,
+            recoverable_znodes: json["znodes"].as_i64()?,
             warning: json["warning"].as_str().map(str::to_owned),
             epoch: json["epoch"].as_i64()?,
             members: members.transpose().ok()?.flatten(),
@@ -115,7 +115,7 @@ impl<'a> HostServer<'a> {
         let lacks_dynamic_file = settings.value(zoo_cfg::DYNAMIC_CONFIG_FILE).is_some()
             && zoo_cfg::dynamic_file(&config).is_none();
         let lines = if lacks_dynamic_file {
-            ServerList::default()
+            ConfiguredMembership::default()
         } else {
             zoo_cfg::server_lines(&config)?
         };

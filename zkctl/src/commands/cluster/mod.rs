@@ -48,7 +48,9 @@ fn dispatch(ctx: &mut CommandContext<'_>, command: &ClusterCommand) -> Result<()
         ClusterCommand::Join(args) => ("join", join::join(ctx, args, None)),
         ClusterCommand::Admit(args) => ("admit", leader_requests::admit(ctx, args)),
         ClusterCommand::Remove(args) => ("remove", leader_requests::remove(ctx, args)),
-        ClusterCommand::SaveList(args) => ("save-list", save_membership::save_list(ctx, args)),
+        ClusterCommand::SaveList(args) => {
+            ("save-list", save_membership::save_membership(ctx, args))
+        }
         ClusterCommand::Replace(args) => match args.dead {
             Some(id) => ("replace", join::join(ctx, &args.join, Some(id))),
             None => ("replace", clear_data::replace(ctx, &args.join)),

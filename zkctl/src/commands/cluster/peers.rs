@@ -10,7 +10,7 @@ use crate::base::failure::Result;
 use crate::ensemble::client_addresses::join_host_port;
 use crate::ensemble::member_probe::{ServingState, in_parallel};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{QueryError, connect};
+use crate::session::four_letter::{FourLetterError, connect};
 
 /// How far `cluster recover` raises the epoch.
 pub const RECOVERY_EPOCH_INCREASE: i64 = 1000;
@@ -59,7 +59,7 @@ pub fn find_running(
     let mut observed = prober.members(membership);
     observed.retain(|member| Some(member.id) != local_id);
     for member in &observed {
-        let ServingState::Unreachable(QueryError::UnknownHost(host)) = &member.status else {
+        let ServingState::Unreachable(FourLetterError::UnknownHost(host)) = &member.status else {
             continue;
         };
         let hint = if is_from_command_line {

@@ -62,7 +62,7 @@ pub fn recover(ctx: &mut CommandContext<'_>, args: &RecoverArgs) -> Result<()> {
     if let Some(warning) = &stored.warning {
         print_notice(&format!("warning: {}", printable(warning)));
     }
-    let StoredDataSummary { zxid, kept_znodes: znodes, time_ms, .. } = stored;
+    let StoredDataSummary { zxid, recoverable_znodes: znodes, time_ms, .. } = stored;
     print_notice(&format!(
         "recovering {znodes} client znodes as of zxid {zxid}, {}: later writes are lost, and so \
          are all sessions",

@@ -12,7 +12,7 @@ use crate::session::context::CommandContext;
 pub const SAVE_LIST_HINT: &str = "on each other member run: zkctl cluster save-list";
 
 /// Writes the active membership to the configuration file, and reloads the server.
-pub fn save_list(
+pub fn save_membership(
     ctx: &mut CommandContext<'_>,
     SaveListArgs { conf, reload }: &SaveListArgs,
 ) -> Result<()> {

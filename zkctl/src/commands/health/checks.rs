@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::commands::health::{self, HealthArgs};
 use crate::ensemble::admin::client::{AdminClient, ServerRows};
-use crate::ensemble::admin::http::HttpResponse;
+use crate::ensemble::admin::http::AdminResponse;
 use crate::ensemble::admin::report::local_report;
 use crate::output::printer::printable;
 use crate::output::table_labels::StatusLabel;
@@ -23,7 +23,7 @@ const HEALTH_SOCKET: &str = "/run/zk-agent/health.sock";
 
 /// Returns the name of each check, along with the reason if it failed. Returns `None` if the
 /// response is not in zk-agent's format.
-pub fn parse(response: &HttpResponse) -> Option<Vec<(&str, Option<&str>)>> {
+pub fn parse(response: &AdminResponse) -> Option<Vec<(&str, Option<&str>)>> {
     let checks = response.body.lines().filter_map(|line| match line.strip_prefix("[+]") {
         Some(rest) => Some((rest.strip_suffix(" ok")?, None)),
         None => {
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn checks_and_status_must_agree() {
-        let response = |status, body: &str| HttpResponse { status, body: body.to_owned() };
+        let response = |status, body: &str| AdminResponse { status, body: body.to_owned() };
         let failing = "[+]loop ok\n[-]quorum failed: 1 of 3 failed: x\nfailing\n";
         let expected = vec![("loop", None), ("quorum", Some("1 of 3 failed: x"))];
         assert_eq!(parse(&response(503, failing)), Some(expected));

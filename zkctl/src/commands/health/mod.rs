@@ -147,7 +147,7 @@ fn probe(ctx: &CommandContext<'_>, server: &str) -> HealthFinding {
 
 /// Returns the health of a server that has answered `srvr`, and a remark that may be empty.
 fn assess(status: &ServerStatus) -> (HealthState, String) {
-    if let Some(trouble) = &status.trouble {
+    if let Some(trouble) = &status.data_problem {
         return (HealthState::Unhealthy, crate::output::printer::printable(trouble));
     }
 

@@ -14,7 +14,7 @@ use zk_config::keys::CriticalArea::{Access, Data};
 use zk_config::keys::{self, SettingKey};
 use zk_wire::properties::is_secret;
 
-use super::discovered_settings::{DiscoveredSettings, EffectiveSettings, names_a_file};
+use super::discovered_settings::{DiscoveredSettings, ResolvedSettings, names_a_file};
 use super::newest_data::ServerProgram;
 use super::process::ServerProcess;
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -56,7 +56,7 @@ pub fn format_setting(key: &str, value: Option<&String>) -> String {
 /// The settings that the new server must have.
 #[derive(Clone, Debug, Default)]
 pub struct RequiredSettings {
-    pub settings: EffectiveSettings,
+    pub settings: ResolvedSettings,
     /// The keys that are left out of the comparison, usually because zk-agent ignores them.
     pub ignored_keys: BTreeSet<String>,
 }
@@ -69,7 +69,7 @@ impl RequiredSettings {
     pub fn differences(
         &self,
         program: ServerProgram,
-        actual: &EffectiveSettings,
+        actual: &ResolvedSettings,
     ) -> Vec<(String, bool)> {
         let grants_privilege =
             |key: &str| key.contains("super") || key == "skipACL" && actual[key] == "yes";
@@ -110,7 +110,7 @@ impl RequiredSettings {
     pub fn describe_access_differences(
         &self,
         program: ServerProgram,
-        actual: &EffectiveSettings,
+        actual: &ResolvedSettings,
     ) -> Option<String> {
         let keys = self
             .differences(program, actual)
@@ -179,7 +179,7 @@ impl AnonymousAccess {
 
     /// Fails if `settings` are more permissive than the running server. This can happen if
     /// `zoo.cfg` was edited after the server read it.
-    pub fn check_settings(&self, settings: &EffectiveSettings) -> Result<()> {
+    pub fn check_settings(&self, settings: &ResolvedSettings) -> Result<()> {
         let has_value = |key, required| {
             settings.get(key).is_some_and(|value| value.eq_ignore_ascii_case(required))
         };
@@ -269,7 +269,7 @@ impl AccessBaseline {
             &running.working_dir,
         );
         let mut actual = discovered.effective_settings(running.program);
-        let is_member = |all: &EffectiveSettings| {
+        let is_member = |all: &ResolvedSettings| {
             all.keys().any(|key| key == DYNAMIC_CONFIG_FILE || key.starts_with("server."))
         };
         if is_member(&required.settings) && !is_member(&actual) {

@@ -2,11 +2,11 @@
 
 use zk_config::names::{CLIENT_PORT_ADDRESS, SECURE_CLIENT_PORT_ADDRESS};
 
-use super::discovered_settings::EffectiveSettings;
+use super::discovered_settings::ResolvedSettings;
 
 /// Returns the keys whose behavior changes for a ZooKeeper server with the settings `old`. Each
 /// comes with a description of the change and how to revert it.
-pub fn for_settings(old: &EffectiveSettings) -> Vec<(&'static str, &'static str)> {
+pub fn for_settings(old: &ResolvedSettings) -> Vec<(&'static str, &'static str)> {
     let has = |key: &str| old.contains_key(key);
     let has_value =
         |key: &str, wanted| old.get(key).is_some_and(|value| value.eq_ignore_ascii_case(wanted));

@@ -19,7 +19,7 @@ use crate::base::zoo_cfg;
 use crate::ensemble::client_addresses::join_host_port;
 
 /// The effective value of each key that is set. Paths are absolute, with symbolic links resolved.
-pub type EffectiveSettings = BTreeMap<String, String>;
+pub type ResolvedSettings = BTreeMap<String, String>;
 
 /// Extracts the path from a setting's value. For the JAAS file, Java also accepts a URL and an
 /// extra leading `=`.
@@ -124,7 +124,7 @@ impl DiscoveredSettings {
 
     /// Returns the settings that take effect in `program`. If it reads a key from both sources,
     /// `zoo.cfg` overrides the Java option.
-    pub fn effective_settings(&self, program: ServerProgram) -> EffectiveSettings {
+    pub fn effective_settings(&self, program: ServerProgram) -> ResolvedSettings {
         let is_agent = program == ServerProgram::ZkAgent;
         let options = self.properties.iter().filter_map(|(name, value)| {
             let key = if is_agent {
@@ -141,7 +141,7 @@ impl DiscoveredSettings {
                 if is_path(key) { path_of(key, &value).canonicalize().ok() } else { None };
             (key.to_owned(), canonical.map_or(value, |path| path.display().to_string()))
         };
-        let mut settings: EffectiveSettings = options.chain(keys).map(normalize).collect();
+        let mut settings: ResolvedSettings = options.chain(keys).map(normalize).collect();
         settings.retain(|_, value| !value.is_empty());
         settings
     }

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use zk_config::keys::OPTION_VARIABLES;
-use zk_config::membership::DynamicSearch;
+use zk_config::membership::DynamicFileLookup;
 use zk_wire::Zxid;
 use zk_wire::properties::PropertiesDocument;
 use zk_wire::status::{ServerMode, ServerStatus};
@@ -120,7 +120,7 @@ fn locate(
         return Err(CommandFailure::new(exit::FAILED, message));
     };
     let dynamic = discovered.file.path(DYNAMIC_CONFIG_FILE).and_then(|path| {
-        DynamicSearch::Migration
+        DynamicFileLookup::Migration
             .find(&discovered.resolve_path(DYNAMIC_CONFIG_FILE, &path), Some(conf))
     });
     discovered.dynamic = dynamic.as_deref().map(zoo_cfg::read).transpose()?;

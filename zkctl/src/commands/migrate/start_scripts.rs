@@ -70,7 +70,7 @@ pub struct ScriptEnvironment {
 
 /// The token that terminates a shell command.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum CommandEnd {
+enum CommandTerminator {
     File,
     Next,
     /// An `&&` or `||`, which makes the next command conditional.
@@ -134,9 +134,9 @@ impl ScriptEnvironment {
     pub fn read(&mut self, file: &str, text: &str) {
         let mut lexer = ScriptLexer { file, line: 1, remaining: text.chars().peekable() };
         let mut depth = 0;
-        let mut end = CommandEnd::Next;
-        while end != CommandEnd::File {
-            let after_condition = end == CommandEnd::Condition;
+        let mut end = CommandTerminator::Next;
+        while end != CommandTerminator::File {
+            let after_condition = end == CommandTerminator::Condition;
             let location = format!("{file}:{}", lexer.line);
             let (words, terminator) = self.command(&mut lexer);
             end = terminator;
@@ -230,11 +230,11 @@ impl ScriptEnvironment {
     }
 
     /// Reads the next command, and returns its expanded words and its terminator.
-    fn command(&mut self, lexer: &mut ScriptLexer<'_>) -> (Vec<String>, CommandEnd) {
+    fn command(&mut self, lexer: &mut ScriptLexer<'_>) -> (Vec<String>, CommandTerminator) {
         let mut words: Vec<String> = Vec::new();
         let mut word: Option<String> = None;
         let end = loop {
-            let Some(c) = lexer.next() else { break CommandEnd::File };
+            let Some(c) = lexer.next() else { break CommandTerminator::File };
             match c {
                 '\\' => match lexer.next() {
                     None | Some('\n') => {}
@@ -251,13 +251,13 @@ impl ScriptEnvironment {
                 }
                 '#' if word.is_none() => {
                     lexer.until('\n');
-                    break CommandEnd::Next;
+                    break CommandTerminator::Next;
                 }
-                '\n' | ';' | '(' | ')' => break CommandEnd::Next,
+                '\n' | ';' | '(' | ')' => break CommandTerminator::Next,
                 '&' | '|' if lexer.remaining.next_if_eq(&c).is_some() => {
-                    break CommandEnd::Condition;
+                    break CommandTerminator::Condition;
                 }
-                '&' | '|' => break CommandEnd::Next,
+                '&' | '|' => break CommandTerminator::Next,
                 c if c.is_whitespace() => words.extend(word.take()),
                 c => word.get_or_insert_default().push(c),
             }

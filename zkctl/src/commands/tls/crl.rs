@@ -20,18 +20,18 @@ use super::serials::CertificateSerial;
 use crate::base::failure::Result;
 
 /// The certificates that one CA has revoked.
-pub struct RevocationList {
+pub struct CrlFile {
     issuer_der: Vec<u8>,
     /// The revocation time of each certificate, in seconds since the Unix epoch.
     revoked_at_s: BTreeMap<CertificateSerial, i64>,
 }
 
-impl RevocationList {
+impl CrlFile {
     /// Reads a CA's list, which is empty if the CA has never revoked a certificate.
-    pub fn open(authority: &CertificateAuthority) -> Result<RevocationList> {
+    pub fn open(authority: &CertificateAuthority) -> Result<CrlFile> {
         let issuer_der = authority.info().subject_der.clone();
-        match RevocationList::read(authority.dir())? {
-            None => Ok(RevocationList { issuer_der, revoked_at_s: BTreeMap::new() }),
+        match CrlFile::read(authority.dir())? {
+            None => Ok(CrlFile { issuer_der, revoked_at_s: BTreeMap::new() }),
             Some((list, signed)) if list.issuer_der == issuer_der => {
                 check_signature(&signed, authority)?;
                 Ok(list)
@@ -80,7 +80,7 @@ impl RevocationList {
     }
 
     /// Reads the list in `dir` and its signature, without verifying the signature.
-    fn read(dir: &Path) -> Result<Option<(RevocationList, SignedData)>> {
+    fn read(dir: &Path) -> Result<Option<(CrlFile, SignedData)>> {
         let path = path(dir);
         let bytes = match std::fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -100,11 +100,11 @@ impl RevocationList {
             ));
         };
         let signed = SignedData::read(list, "envelope").map_err(|error| damaged(&error.field))?;
-        let list = RevocationList::decode(list).map_err(|error| damaged(&error.field))?;
+        let list = CrlFile::decode(list).map_err(|error| damaged(&error.field))?;
         Ok(Some((list, signed)))
     }
 
-    fn decode(bytes: &[u8]) -> std::result::Result<RevocationList, MalformedField> {
+    fn decode(bytes: &[u8]) -> std::result::Result<CrlFile, MalformedField> {
         let mut signed = DerReader::new(bytes).nested(der::SEQUENCE, "envelope")?;
         let mut fields = signed.nested(der::SEQUENCE, "content")?;
         fields.optional(der::INTEGER, "version")?;
@@ -125,13 +125,13 @@ impl RevocationList {
         if !fields.is_empty() {
             return Err(MalformedField { field: "content" });
         }
-        Ok(RevocationList { issuer_der, revoked_at_s })
+        Ok(CrlFile { issuer_der, revoked_at_s })
     }
 }
 
 /// Returns the path of the CRL in `dir`, if there is one and it revokes the certificate.
 pub fn revoking_file(dir: &Path, certificate: &CertificateInfo) -> Result<Option<PathBuf>> {
-    let is_revoked = RevocationList::read(dir)?.is_some_and(|(list, _)| {
+    let is_revoked = CrlFile::read(dir)?.is_some_and(|(list, _)| {
         list.issuer_der == certificate.issuer_der && list.contains(certificate)
     });
     Ok(is_revoked.then(|| path(dir)))
@@ -240,10 +240,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let authority = CertificateAuthority::create(dir.path()).unwrap();
         let serial = [0x42_u8; 16];
-        let mut list = RevocationList::open(&authority).unwrap();
+        let mut list = CrlFile::open(&authority).unwrap();
         list.add(CertificateSerial(serial.to_vec()));
         let file = list.save(&authority).unwrap();
-        assert_eq!(RevocationList::open(&authority).unwrap().revoked_at_s.len(), 1);
+        assert_eq!(CrlFile::open(&authority).unwrap().revoked_at_s.len(), 1);
 
         let mut bytes = store::load_crls(&std::fs::read(&file).unwrap()).unwrap()[0].to_vec();
         let offset = bytes.windows(serial.len()).position(|window| window == serial).unwrap();
@@ -251,14 +251,14 @@ mod tests {
         let encoded = STANDARD.encode(bytes);
         let pem = format!("-----BEGIN X509 CRL-----\n{encoded}\n-----END X509 CRL-----\n");
         std::fs::write(&file, pem).unwrap();
-        assert!(RevocationList::read(dir.path()).is_ok());
-        assert!(RevocationList::open(&authority).is_err());
+        assert!(CrlFile::read(dir.path()).is_ok());
+        assert!(CrlFile::open(&authority).is_err());
     }
 
     #[test]
     fn only_a_complete_crl_is_decoded() {
         let bytes = sample_crl();
-        let list = RevocationList::decode(&bytes).unwrap();
+        let list = CrlFile::decode(&bytes).unwrap();
         let expected = BTreeMap::from([
             (CertificateSerial(vec![1]), 946_684_800_i64),
             (CertificateSerial(vec![2; 20]), 2_524_608_000),
@@ -267,7 +267,7 @@ mod tests {
         assert_eq!(list.issuer_der, element(der::SEQUENCE, b"issuer"));
 
         for length in 0..bytes.len() {
-            assert!(RevocationList::decode(&bytes[..length]).is_err(), "{length} bytes");
+            assert!(CrlFile::decode(&bytes[..length]).is_err(), "{length} bytes");
         }
     }
 
@@ -279,7 +279,7 @@ mod tests {
         let mut accepted_count = 0;
         for seed in 0..SEED_COUNT {
             let bytes = mutate(&original, seed);
-            let is_accepted = std::panic::catch_unwind(|| RevocationList::decode(&bytes).is_ok())
+            let is_accepted = std::panic::catch_unwind(|| CrlFile::decode(&bytes).is_ok())
                 .unwrap_or_else(|_| panic!("the decoder panicked with seed {seed}"));
             accepted_count += u64::from(is_accepted);
         }

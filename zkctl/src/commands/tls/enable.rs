@@ -45,7 +45,7 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<()> {
     let targets = members(ctx, args)?;
     let prober = MemberProber::new(ctx)?;
     let mut rollout =
-        TlsRollout { ctx, args, members: targets.list, ensemble: targets.ensemble, prober };
+        TlsRollout { ctx, args, members: targets.servers, ensemble: targets.ensemble, prober };
     if rollout.ensemble.is_some() {
         for step in QuorumTlsStep::STEPS {
             for index in rollout.restart_order() {

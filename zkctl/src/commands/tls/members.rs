@@ -38,7 +38,7 @@ pub struct RolloutMembers {
     /// The membership, or `None` for a standalone server.
     pub ensemble: Option<Ensemble>,
     /// The servers in ID order.
-    pub list: Vec<RolloutMember>,
+    pub servers: Vec<RolloutMember>,
 }
 
 /// Returns the name of the certificate in `dir` that covers every name in `hosts`.
@@ -163,7 +163,7 @@ pub fn members(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<Rol
             &[&name],
             std::slice::from_ref(&name),
         )?;
-        return Ok(RolloutMembers { ensemble: None, list: vec![member] });
+        return Ok(RolloutMembers { ensemble: None, servers: vec![member] });
     };
 
     let voters = ensemble.voters().count();
@@ -182,17 +182,22 @@ pub fn members(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<Rol
         .flat_map(|id| hosts_of(&ensemble, *id))
         .map(str::to_owned)
         .collect();
-    let mut list = Vec::new();
+    let mut servers = Vec::new();
     for ObservedMember { id, address, status, .. } in MemberProber::new(ctx)?.members(&ensemble) {
         let address = address.ok_or_else(|| {
             let reason = status.fault().unwrap_or_default();
             CommandFailure::new(exit::CHECK_FAILED, format!("tls enable: server {id} is {reason}"))
         })?;
         check_is_zk_agent(ctx, &address)?;
-        list.push(RolloutMember::find(args, (id, address), &hosts_of(&ensemble, id), &all_hosts)?);
+        servers.push(RolloutMember::find(
+            args,
+            (id, address),
+            &hosts_of(&ensemble, id),
+            &all_hosts,
+        )?);
     }
-    check_stores(&list)?;
-    Ok(RolloutMembers { ensemble: Some(ensemble), list })
+    check_stores(&servers)?;
+    Ok(RolloutMembers { ensemble: Some(ensemble), servers })
 }
 
 /// Fails if only some servers have their own quorum certificates, because those servers would

@@ -31,7 +31,7 @@ use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
 use args::{ClientCertificateArgs, HostArgs, RenewArgs, RevokeArgs, TlsEnableArgs, TlsInitArgs};
 use authority::{CertificateAuthority, CertificateSubject};
-use crl::RevocationList;
+use crl::CrlFile;
 
 pub use check_config::find_rejected_certificates;
 pub use remote::RemoteHost;
@@ -202,8 +202,7 @@ fn renew(ctx: &mut CommandContext<'_>, args: &RenewArgs) -> Result<()> {
 
     let mut rows = Vec::new();
     // Renewing everything must not give a revoked client its access back.
-    let revoked =
-        if args.names.is_empty() { Some(RevocationList::open(&authority)?) } else { None };
+    let revoked = if args.names.is_empty() { Some(CrlFile::open(&authority)?) } else { None };
     for (subject, old_expiry) in issued {
         let name = &subject.name;
         if let Some(revoked) = &revoked

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::args::RevokeArgs;
 use super::authority::{self, CertificateAuthority, file_failure};
-use super::crl::RevocationList;
+use super::crl::CrlFile;
 use super::serials::{self, CertificateSerial};
 use crate::base::failure::{CommandFailure, Result};
 use crate::output::printer::print_notice;
@@ -18,7 +18,7 @@ use crate::session::context::CommandContext;
 /// Revokes the certificates, and prints their serial numbers.
 pub fn run(ctx: &mut CommandContext<'_>, args: &RevokeArgs) -> Result<()> {
     let authority = CertificateAuthority::open(&args.dir)?;
-    let mut list = RevocationList::open(&authority)?;
+    let mut list = CrlFile::open(&authority)?;
     let mut rows = Vec::new();
     for target in &args.certificates {
         for serial in find_serials(&authority, target)? {

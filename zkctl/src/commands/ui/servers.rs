@@ -15,7 +15,7 @@ use crate::output::screen::{ColumnSpec, PollResult, ServerTable, SortableTable};
 use crate::output::table_labels::operation_name;
 use crate::session::client_session::ClientSession;
 use crate::session::four_letter::{
-    ClientConnection, WordResponse, ask, connections, forbidden_message,
+    ListedConnection, WordResponse, ask, connections, forbidden_message,
 };
 
 /// The sessions page refreshes less often, because the output of `cons` is large on a busy server.
@@ -116,7 +116,7 @@ fn sessions_of(server: &str, timeout: Duration) -> PollResult {
 }
 
 /// Returns the row for a connection, or `None` if the connection has no session.
-fn row(server: &str, connection: &ClientConnection) -> Option<Vec<Value>> {
+fn row(server: &str, connection: &ListedConnection) -> Option<Vec<Value>> {
     let field = |name: &str| match connection.fields.get(name) {
         Some(text) if name == "lop" => json!(operation_name(text)),
         Some(text) => text.parse::<i64>().map_or_else(|_| json!(text), |number| json!(number)),

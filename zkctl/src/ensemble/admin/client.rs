@@ -16,7 +16,7 @@ use zkclient::Sasl;
 use zkclient::security::ClientSecurity;
 
 use super::address::{AdminAddress, SERVICE_SOCKET};
-use super::http::{self, HttpResponse, ResponseHead};
+use super::http::{self, AdminResponse, ResponseHead};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::member_probe::in_parallel;
 use crate::ensemble::servers::{request_timeout, servers};
@@ -106,7 +106,7 @@ impl AdminClient {
     }
 
     /// Sends a GET request, and returns the response regardless of its status.
-    pub fn get(&self, path: &str) -> Result<HttpResponse> {
+    pub fn get(&self, path: &str) -> Result<AdminResponse> {
         self.send(RequestHead {
             method: "GET",
             path: path.to_owned(),
@@ -116,7 +116,7 @@ impl AdminClient {
     }
 
     /// Sends an unauthenticated GET request, and returns the response regardless of its status.
-    pub fn probe(&self, path: &str) -> Result<HttpResponse> {
+    pub fn probe(&self, path: &str) -> Result<AdminResponse> {
         self.send(RequestHead {
             method: "GET",
             path: path.to_owned(),
@@ -175,13 +175,13 @@ impl AdminClient {
     /// after the server has accepted the request headers.
     pub fn upload(&self, path: &str, body: impl Read, body_bytes: u64) -> Result<Value> {
         match self.post(path, body, body_bytes)? {
-            HttpResponse { status: 200, body } => self.object(path, &body),
+            AdminResponse { status: 200, body } => self.object(path, &body),
             refusal => Err(self.status_failure(path, &refusal)),
         }
     }
 
     /// Posts like [`Self::upload`], but returns the response regardless of its status.
-    pub fn post(&self, path: &str, body: impl Read, body_bytes: u64) -> Result<HttpResponse> {
+    pub fn post(&self, path: &str, body: impl Read, body_bytes: u64) -> Result<AdminResponse> {
         let request =
             RequestHead { method: "POST", path: path.into(), authenticates: true, body_bytes };
         let response = self.open(&request, |stream| stream).and_then(|(head, mut reader)| {
@@ -203,7 +203,7 @@ impl AdminClient {
     }
 
     /// Converts an error response into a failure.
-    pub fn status_failure(&self, path: &str, response: &HttpResponse) -> CommandFailure {
+    pub fn status_failure(&self, path: &str, response: &AdminResponse) -> CommandFailure {
         let body: Value = serde_json::from_str(&response.body).unwrap_or_default();
         let status = response.status;
         let reason = match body["error"].as_str() {
@@ -233,7 +233,7 @@ impl AdminClient {
 
     /// Sends a request on a separate thread to enforce the timeout. Socket timeouts do not cover
     /// name resolution, connecting to a Unix socket, or a TLS handshake as a whole.
-    fn send(&self, request: RequestHead) -> Result<HttpResponse> {
+    fn send(&self, request: RequestHead) -> Result<AdminResponse> {
         let (sender, receiver) = std::sync::mpsc::channel();
         let client = self.clone();
         let work = move || {
@@ -249,7 +249,7 @@ impl AdminClient {
         response.map_err(|error| self.connection_failure(&error))
     }
 
-    fn exchange(&self, request: &RequestHead) -> io::Result<HttpResponse> {
+    fn exchange(&self, request: &RequestHead) -> io::Result<AdminResponse> {
         let deadline = Instant::now() + self.limit;
         let (head, mut reader) =
             self.open(request, |stream| DeadlineReader { stream, deadline })?;

@@ -9,7 +9,7 @@ const HEAD_BYTES_MAX: u64 = 32 << 10;
 const BODY_BYTES_MAX: u64 = 16 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HttpResponse {
+pub struct AdminResponse {
     pub status: u16,
     /// The body, with invalid UTF-8 replaced by U+FFFD.
     pub body: String,
@@ -33,7 +33,7 @@ pub struct ResponseHead {
 }
 
 /// Reads a complete response. A malformed response causes an `InvalidData` error.
-pub fn read(reader: &mut impl BufRead) -> io::Result<HttpResponse> {
+pub fn read(reader: &mut impl BufRead) -> io::Result<AdminResponse> {
     head(reader)?.read_body(reader)
 }
 
@@ -74,10 +74,10 @@ pub fn head(reader: &mut impl BufRead) -> io::Result<ResponseHead> {
 
 impl ResponseHead {
     /// Reads the body into memory.
-    pub fn read_body(&self, reader: &mut impl BufRead) -> io::Result<HttpResponse> {
+    pub fn read_body(&self, reader: &mut impl BufRead) -> io::Result<AdminResponse> {
         let mut body = Vec::new();
         self.copy_body(reader, &mut body, BODY_BYTES_MAX)?;
-        Ok(HttpResponse { status: self.status, body: String::from_utf8_lossy(&body).into_owned() })
+        Ok(AdminResponse { status: self.status, body: String::from_utf8_lossy(&body).into_owned() })
     }
 
     /// Copies the body to `writer`. Fails if the body is larger than `bytes_max`.
@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn a_body_ends_in_three_ways() {
         for text in [ANSWERS[0], ANSWERS[1], "HTTP/1.0 503\r\n\r\nhello"] {
-            let expected = HttpResponse { status: 503, body: "hello".to_owned() };
+            let expected = AdminResponse { status: 503, body: "hello".to_owned() };
             assert_eq!(read(&mut text.as_bytes()).unwrap(), expected, "{text}");
         }
     }

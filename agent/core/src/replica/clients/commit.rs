@@ -9,7 +9,7 @@ use crate::bugs::{self, PlantedBug};
 use crate::conn::{ClientConn, ConnPhase, QueuedRequest, op_abbreviation};
 use crate::ids::ClientHandle;
 use crate::metrics::{MULTI_PATHS_MAX, SlowWrite, WriteSampler};
-use crate::pending::PendingRequest;
+use crate::pending::UnappliedWrite;
 use crate::replica::context::StepContext;
 use crate::replica::pipeline::{CommitPipeline, TxnRole};
 use crate::session::table::ENDING_TIMEOUT_MS;
@@ -101,8 +101,8 @@ impl ClientManager {
         server: &mut ServerContext,
         txn: &Txn<'_>,
         bytes: &[u8],
-        proposed: PendingRequest,
-    ) -> PendingRequest {
+        proposed: UnappliedWrite,
+    ) -> UnappliedWrite {
         let mut forwarded = server.upstream.on_applying(&txn.header, bytes);
         if self.are_held() {
             forwarded = self.take_held_write(&txn.header).or(forwarded);
@@ -125,7 +125,7 @@ impl ClientManager {
         &mut self,
         cx: &mut StepContext,
         pipeline: &CommitPipeline,
-        request: &PendingRequest,
+        request: &UnappliedWrite,
         body: &TxnBody<'_>,
     ) {
         let Some(conn) = request.client.and_then(|client| self.conns.find_client(client)) else {
@@ -159,7 +159,7 @@ impl ClientManager {
         &mut self,
         cx: &mut StepContext,
         pipeline: &CommitPipeline,
-        request: &PendingRequest,
+        request: &UnappliedWrite,
         zxid: Zxid,
         code: Code,
         body: &[u8],
@@ -195,7 +195,7 @@ impl ClientManager {
         &mut self,
         cx: &mut StepContext,
         pipeline: &CommitPipeline,
-        request: &PendingRequest,
+        request: &UnappliedWrite,
         session: i64,
     ) {
         let owner = pipeline.sessions().find(session).and_then(|entry| entry.owner);
@@ -330,13 +330,13 @@ fn has_lost_session(body: &TxnBody<'_>) -> bool {
 
 /// Records the metrics for a newly applied transaction and the write that produced it.
 #[inline]
-fn record_metrics(cx: &mut StepContext, role: TxnRole, txn: &Txn<'_>, request: &PendingRequest) {
+fn record_metrics(cx: &mut StepContext, role: TxnRole, txn: &Txn<'_>, request: &UnappliedWrite) {
     if !role.is_catching_up() {
         cx.metrics.propagation_ms.add(cx.now.wall_ms.saturating_sub(txn.header.time_ms));
     }
 
     let Some(client) = request.client else { return };
-    let &PendingRequest { op, arrived_ms, .. } = request;
+    let &UnappliedWrite { op, arrived_ms, .. } = request;
     cx.metrics.write_ms.add(cx.now.mono_ms - arrived_ms);
     if cx.metrics.written.is_due() {
         record_written_bytes(&mut cx.metrics.written, &txn.body);

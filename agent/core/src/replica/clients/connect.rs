@@ -18,7 +18,7 @@ use crate::bugs::{self, PlantedBug};
 use crate::conn::{ClientConn, ConnPhase, HandshakeState};
 use crate::effect::Effect;
 use crate::ids::{ClientHandle, ConnId};
-use crate::pending::PendingRequest;
+use crate::pending::UnappliedWrite;
 use crate::refusal::RefusalCause;
 use crate::replica::context::StepContext;
 use crate::replica::pipeline::{CommitPipeline, TxnRole};
@@ -76,7 +76,7 @@ impl ClientManager {
             self.resume(server, id, &request);
         } else if self.uses_local_sessions(server.cx.config) {
             self.open_local(server.cx, server.pipeline, id);
-        } else if server.pipeline.disk_has_room() {
+        } else if server.pipeline.has_disk_space() {
             let conn = &mut self.conns[id];
             conn.session = server.pipeline.sessions_mut().allocate_id();
             conn.phase = ConnPhase::Opening;
@@ -95,7 +95,7 @@ impl ClientManager {
         cause: RefusalCause,
         reason: impl Into<Cow<'static, str>>,
     ) {
-        cx.push(Effect::Refused { conn: id, cause, reason: reason.into() });
+        cx.push(Effect::ClientRefused { conn: id, cause, reason: reason.into() });
         self.close(cx, id);
     }
 
@@ -120,7 +120,7 @@ impl ClientManager {
         if !constant_time_eq(request.password.unwrap_or(&[]), &session_password(session)) {
             let reason =
                 format!("the client sent the wrong password for session {session:#x}").into();
-            server.cx.push(Effect::Refused { conn: id, cause: RefusalCause::Auth, reason });
+            server.cx.push(Effect::ClientRefused { conn: id, cause: RefusalCause::Auth, reason });
             self.answer_expired(server.cx, id);
             return;
         }
@@ -263,7 +263,7 @@ impl ClientManager {
         if self.are_read_only() || skips_wait_by_planted_bug(server.upstream.txn_role()) {
             self.on_session_ready(server, id);
         } else if server.upstream.txn_role().forwards() {
-            let request = PendingRequest::new(
+            let request = UnappliedWrite::new(
                 Some(client),
                 RequestHeader { xid: 0, op: Op::SYNC },
                 server.cx.now,

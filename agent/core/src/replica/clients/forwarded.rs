@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use zk_wire::{Op, Writer};
 
-use crate::pending::{ENTRIES_KEPT, PendingRequest};
+use crate::pending::{ENTRIES_KEPT, UnappliedWrite};
 use crate::txn::TxnHeader;
 
 /// The buffer capacity that an empty queue retains.
@@ -20,7 +20,7 @@ const HEAD_BYTES: usize = 16;
 #[derive(Debug)]
 pub struct ForwardedWrite {
     pub session: i64,
-    pub request: PendingRequest,
+    pub request: UnappliedWrite,
     /// The number of identities that the connection had when it sent the write. Identities added
     /// later must not authorize it.
     pub identity_count: usize,
@@ -57,7 +57,7 @@ impl ForwardedWrites {
     pub fn push(
         &mut self,
         session: i64,
-        request: PendingRequest,
+        request: UnappliedWrite,
         identity_count: usize,
         body: &[u8],
     ) -> &[u8] {
@@ -77,7 +77,7 @@ impl ForwardedWrites {
     /// The operation is compared too, because a closeSession may come from an earlier connection.
     /// Any other late write from such a connection fails with SESSIONMOVED, so a false match only
     /// closes the current connection.
-    pub fn take_write(&mut self, txn: &TxnHeader) -> Option<PendingRequest> {
+    pub fn take_write(&mut self, txn: &TxnHeader) -> Option<UnappliedWrite> {
         let ForwardedWrite { session, request, .. } = self.writes.front()?;
         let is_own = (*session, request.xid) == (txn.session, txn.cxid)
             // A session close that takes several transactions starts with a createSession.
@@ -97,7 +97,7 @@ impl ForwardedWrites {
         Some((write, &self.bytes[start..self.first]))
     }
 
-    pub fn requests(&self) -> impl Iterator<Item = &PendingRequest> {
+    pub fn requests(&self) -> impl Iterator<Item = &UnappliedWrite> {
         self.writes.iter().map(|write| &write.request)
     }
 

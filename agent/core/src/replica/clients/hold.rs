@@ -24,7 +24,7 @@ use crate::conn::{ClientConn, ConnPhase, QueuedRequest, SessionScope};
 use crate::effect::{Effect, LogLevel};
 use crate::ids::{ClientHandle, ConnId};
 use crate::log_events::{CLIENTS_HELD, CLIENTS_RELEASED};
-use crate::pending::PendingRequest;
+use crate::pending::UnappliedWrite;
 use crate::replica::context::StepContext;
 use crate::replica::pipeline::{CommitPipeline, WriteRequest};
 use crate::txn::TxnHeader;
@@ -111,8 +111,9 @@ impl ClientHold {
     fn buffer_output(&mut self, cx: &mut StepContext, first_effect: usize) -> Vec<ConnId> {
         let list = &mut cx.effects.list;
         let bytes = &cx.effects.bytes;
-        let hold_start =
-            list[first_effect..].iter().rposition(|effect| *effect == Effect::Serve { on: false });
+        let hold_start = list[first_effect..]
+            .iter()
+            .rposition(|effect| *effect == Effect::SetServing { on: false });
         let is_output = |effect: &mut Effect| matches!(effect, Effect::Send { .. });
         let mut overflowed = Vec::new();
         for effect in list.extract_if(first_effect + hold_start.unwrap_or(0).., is_output) {
@@ -183,7 +184,7 @@ impl ClientManager {
                 if bugs::on(PlantedBug::HeldFromLoss) {
                     contact.confirmed_ms = cx.now.mono_ms;
                 }
-                cx.push(Effect::Serve { on: false });
+                cx.push(Effect::SetServing { on: false });
                 let conns = self.close_all_but_settled(cx);
                 if !conns.is_empty() {
                     cx.log(LogLevel::Info, format!("{CLIENTS_HELD} count={}", conns.len()));
@@ -353,7 +354,7 @@ impl ClientManager {
 
     /// Removes and returns the held write that produced a transaction, if any.
     #[cold]
-    pub(super) fn take_held_write(&mut self, txn: &TxnHeader) -> Option<PendingRequest> {
+    pub(super) fn take_held_write(&mut self, txn: &TxnHeader) -> Option<UnappliedWrite> {
         self.hold.as_mut()?.unanswered.take_write(txn)
     }
 
@@ -491,11 +492,11 @@ impl ClientManager {
             return;
         };
 
-        server.cx.metrics.counts.writes_sent_again += 1;
+        server.cx.metrics.counts.writes_resent += 1;
         let op = request.op;
         let ids = &self.conns[id].ids[..identity_count];
         let reader = Reader::new(body);
-        let is_submitted = if !server.pipeline.disk_has_room() {
+        let is_submitted = if !server.pipeline.has_disk_space() {
             false
         } else if server.upstream.txn_role().forwards() {
             let is_valid = check_for_leader(op, reader, server.upstream).is_ok();

@@ -74,7 +74,7 @@ pub struct ClientManager {
     hold: Option<Box<hold::ClientHold>>,
     lease: lease::ServerLease,
     delayed: delayed_output::DelayedConnections,
-    stall: server_stall::StallDetector,
+    stall: server_stall::ServerStallDetector,
     conns: ConnTable,
     watches: WatchTable,
     /// The local sessions. There are none while the service is off.
@@ -101,7 +101,7 @@ impl ClientManager {
             hold: None,
             lease: lease::ServerLease::new(false, now.mono_ms),
             delayed: delayed_output::DelayedConnections::default(),
-            stall: server_stall::StallDetector::default(),
+            stall: server_stall::ServerStallDetector::default(),
             conns: ConnTable::default(),
             watches: WatchTable::new(config.seed.rotate_left(32)),
             locals: LocalSessionTable::new(config.tick_ms, now),
@@ -143,13 +143,13 @@ impl ClientManager {
     fn begin_serving(&mut self, cx: &mut StepContext) {
         assert!(self.is_off(), "the server is already serving clients");
         self.service = ServiceMode::Full;
-        cx.push(Effect::Serve { on: true });
+        cx.push(Effect::SetServing { on: true });
     }
 
     /// Closes all connections. Pending writes may still be committed, but get no reply.
     pub fn stop_serving(&mut self, cx: &mut StepContext, pipeline: &mut CommitPipeline) {
         if std::mem::replace(&mut self.service, OFF) == ServiceMode::Full {
-            cx.push(Effect::Serve { on: false });
+            cx.push(Effect::SetServing { on: false });
         }
         self.close_held(cx, "this server is stopping");
         for id in self.conns.ids() {

@@ -307,7 +307,7 @@ impl ClientManager {
             if (op, code) == (Op::MULTI_READ, Code::BAD_ARGUMENTS) {
                 let reason = "the reply to a read-only multi is too large; split the multi, or \
                     raise jute.maxbuffer";
-                cx.effects.list.push(Effect::Refused {
+                cx.effects.list.push(Effect::ClientRefused {
                     conn: id,
                     cause: RefusalCause::TooLarge,
                     reason: reason.into(),

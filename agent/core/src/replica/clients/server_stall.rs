@@ -17,7 +17,7 @@ use crate::replica::pipeline::CommitPipeline;
 const CHECK_MS: i64 = 250;
 
 #[derive(Debug, Default)]
-pub(super) struct StallDetector {
+pub(super) struct ServerStallDetector {
     next_check_ms: i64,
     /// The applied zxid at the last check, if requests were waiting then.
     waiting_at: Option<Zxid>,

@@ -3,7 +3,7 @@
 use zk_wire::{Code, Id, Zxid};
 
 use crate::ids::{ClientHandle, PeerId};
-use crate::pending::PendingRequest;
+use crate::pending::UnappliedWrite;
 use crate::replica::context::StepContext;
 use crate::replica::pipeline::{CommitPipeline, TxnRole, TxnSequencer};
 use crate::txn::TxnHeader;
@@ -17,7 +17,7 @@ pub trait UpstreamRole: TxnSequencer {
     fn forward(
         &mut self,
         _: &mut StepContext,
-        _: PendingRequest,
+        _: UnappliedWrite,
         _session: i64,
         _: &[Id],
         _body: &[u8],
@@ -54,13 +54,13 @@ pub trait UpstreamRole: TxnSequencer {
     fn ping_quorum(&mut self, _: &mut StepContext, _: &CommitPipeline) {}
 
     /// Returns the next forwarded write that the leader refused without assigning it a new zxid.
-    fn next_refused(&mut self, _applied: Zxid) -> Option<(PendingRequest, Zxid, Code)> {
+    fn next_refused(&mut self, _applied: Zxid) -> Option<(UnappliedWrite, Zxid, Code)> {
         None
     }
 
     /// Notifies the role that a transaction is about to be applied. Returns the forwarded write
     /// that produced the transaction, if any.
-    fn on_applying(&mut self, _: &TxnHeader, _txn: &[u8]) -> Option<PendingRequest> {
+    fn on_applying(&mut self, _: &TxnHeader, _txn: &[u8]) -> Option<UnappliedWrite> {
         None
     }
 

@@ -12,7 +12,7 @@ use super::upstream::{ServerContext, UpstreamRole};
 use crate::audit::AuditedRequest;
 use crate::conn::{ClientConn, QueuedRequest};
 use crate::ids::ConnId;
-use crate::pending::PendingRequest;
+use crate::pending::UnappliedWrite;
 use crate::replica::pipeline::WriteRequest;
 use crate::tree::quota;
 use crate::zab::packet;
@@ -29,7 +29,7 @@ impl ClientManager {
         let RequestFrame { header, body, .. } = frame.clone();
         let op = header.op;
         server.cx.metrics.counts.writes += 1;
-        if !server.pipeline.disk_has_room() {
+        if !server.pipeline.has_disk_space() {
             self.refuse(server.cx, server.pipeline, id, header, Code::SYSTEM_ERROR);
             if op == Op::CLOSE_SESSION {
                 self.close(server.cx, id);
@@ -39,7 +39,7 @@ impl ClientManager {
 
         let ephemeral_error = self.check_ephemerals(server, id, frame);
         let ClientConn { client, session, ref ids, peer, .. } = self.conns[id];
-        let mut request = PendingRequest::new(Some(client), header, server.cx.now);
+        let mut request = UnappliedWrite::new(Some(client), header, server.cx.now);
         if server.cx.config.audit {
             // As in ZooKeeper, the server that the client is connected to writes the audit log.
             request.audited = AuditedRequest::from_request(op, body.clone(), ids, peer);
@@ -76,7 +76,7 @@ impl ClientManager {
     pub(super) fn create_session(&self, server: &mut ServerContext, id: ConnId) {
         let ClientConn { client, session, timeout_ms, ref ids, .. } = self.conns[id];
         let header = RequestHeader { xid: 0, op: Op::CREATE_SESSION };
-        let request = PendingRequest::new(Some(client), header, server.cx.now);
+        let request = UnappliedWrite::new(Some(client), header, server.cx.now);
         if server.upstream.txn_role().forwards() {
             server.upstream.forward(server.cx, request, session, ids, &timeout_ms.to_be_bytes());
         } else {
@@ -93,12 +93,12 @@ impl ClientManager {
 
         let alive =
             server.pipeline.sessions().find(session).is_some_and(|session| !session.closing);
-        if !alive || !self.are_served() || !server.pipeline.disk_has_room() {
+        if !alive || !self.are_served() || !server.pipeline.has_disk_space() {
             return;
         }
         if server.upstream.txn_role().forwards() {
             let header = RequestHeader { xid: 0, op: Op::CLOSE_SESSION };
-            let request = PendingRequest::new(None, header, server.cx.now);
+            let request = UnappliedWrite::new(None, header, server.cx.now);
             server.upstream.forward(server.cx, request, session, &[], &[]);
         } else {
             server.pipeline.close_session(server.cx, server.upstream, session);
@@ -116,7 +116,7 @@ impl ClientManager {
         conn.waiting_bytes += frame.bytes.len();
         conn.waiting.push_back(QueuedRequest::Sync(frame.bytes.into()));
         if server.upstream.txn_role().forwards() {
-            let request = PendingRequest::new(Some(conn.client), frame.header, server.cx.now);
+            let request = UnappliedWrite::new(Some(conn.client), frame.header, server.cx.now);
             server.upstream.forward(server.cx, request, conn.session, &conn.ids, frame.body.rest());
         } else {
             server.upstream.begin_sync(server.cx, server.pipeline, conn.client);

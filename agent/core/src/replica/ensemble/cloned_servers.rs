@@ -12,7 +12,7 @@ use super::probes::TAKEOVER_MS;
 use crate::bugs::{self, PlantedBug};
 use crate::effect::LogLevel;
 use crate::members::Sid;
-use crate::provenance::ServerProcess;
+use crate::provenance::ProcessIdentity;
 use crate::zab::election::ElectionState;
 use crate::zab::notification::NotificationTrailer;
 
@@ -24,7 +24,7 @@ impl RoleContext<'_> {
 
     /// Returns whether a process is known to run at the address of member `sid`. If not, starts a
     /// probe to find out.
-    pub fn confirm_address(&mut self, sid: Sid, process: ServerProcess) -> bool {
+    pub fn confirm_address(&mut self, sid: Sid, process: ProcessIdentity) -> bool {
         let is_confirmed = self.peers.voting.probes.confirms(sid, process.id, self.now_ms());
         if !is_confirmed {
             self.probe(sid);
@@ -34,7 +34,7 @@ impl RoleContext<'_> {
 
     /// Returns whether a process that claims a member's ID may be a copy and must be rejected for
     /// now.
-    pub fn suspects_copy(&mut self, sid: Sid, process: ServerProcess) -> bool {
+    pub fn suspects_copy(&mut self, sid: Sid, process: ProcessIdentity) -> bool {
         process.may_be_copy
             && self.peers.known().has_member(sid)
             && !self.confirm_address(sid, process)
@@ -42,7 +42,7 @@ impl RoleContext<'_> {
 
     /// Records that a process uses a member's ID, and returns whether it is a duplicate of that
     /// member.
-    pub fn check_for_duplicate(&mut self, sid: Sid, process: ServerProcess) -> bool {
+    pub fn check_for_duplicate(&mut self, sid: Sid, process: ProcessIdentity) -> bool {
         if sid == self.peers.me || !self.peers.known().has_member(sid) {
             return false;
         }
@@ -67,7 +67,7 @@ impl RoleContext<'_> {
     }
 
     fn predates(&self, recovery: Zxid) -> bool {
-        self.peers.provenance.predates_recovery(self.history_end(), recovery)
+        self.peers.provenance.predates_recovery(self.log_end(), recovery)
     }
 
     /// Returns whether a notification should be processed. Dropping one is safe, because the sender
@@ -123,7 +123,7 @@ impl RoleContext<'_> {
         let mut answers = self.peers.voting.probes.answers().iter();
         let recovered = answers.find(|(sid, answer)| {
             self.predates(answer.trailer.recovery)
-                && !answer.trailer.cluster.is_unrelated_to(self.peers.id)
+                && !answer.trailer.ensemble_id.is_unrelated_to(self.peers.id)
                 && (answer.state != ElectionState::Looking || before == Some(**sid))
         });
         let recovered = recovered.map(|(sid, _)| *sid);

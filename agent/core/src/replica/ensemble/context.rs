@@ -25,7 +25,7 @@ impl RoleContext<'_> {
 
     /// Returns the zxid at which this server's history ends. If the current epoch has no
     /// transactions yet, this is the epoch's first zxid.
-    pub fn history_end(&self) -> Zxid {
+    pub fn log_end(&self) -> Zxid {
         self.pipeline.logged().max(first_zxid(self.peers.epochs.saved.current))
     }
 
@@ -66,7 +66,7 @@ impl RoleContext<'_> {
     /// Replaces the in-memory state with state that was loaded from disk or received from a leader.
     pub fn install(&mut self, LoadedState { tree, sessions, txn_cache, .. }: LoadedState) {
         let last = tree.last_zxid();
-        self.peers.history =
+        self.peers.txn_cache =
             if txn_cache.last() == last { txn_cache } else { txn_cache.emptied(last) };
         self.pipeline.install(tree, sessions);
         self.clients.on_tree_replaced(&mut self.cx);

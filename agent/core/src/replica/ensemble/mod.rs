@@ -34,7 +34,7 @@ use crate::txn_cache::TxnCache;
 use context::RoleContext;
 use leader::LeaderHandle;
 pub use leader::LeadingStatus;
-use learner::FollowingHandle;
+use learner::LearnerHandle;
 use peers::PeerState;
 pub use report::{DataProblem, EnsembleOverview, LearnerStatus, PeerPorts, ZabPhase};
 use role::MemberRole;
@@ -96,7 +96,7 @@ impl EnsembleMember {
         if replica.clients.are_served() {
             // A commit floor beyond the durable log would look like data loss after a power
             // failure.
-            let mut served = replica.peers.history.last();
+            let mut served = replica.peers.txn_cache.last();
             if !bugs::on(PlantedBug::FloorAheadOfLog) {
                 served = served.min(replica.pipeline.durable());
             }
@@ -117,7 +117,7 @@ impl EnsembleMember {
         let peers = &mut self.peers;
         match &mut self.role {
             MemberRole::Leading(leader) => action(&mut LeaderHandle { leader, peers }),
-            MemberRole::Learning(learner) => action(&mut FollowingHandle { learner, peers }),
+            MemberRole::Learning(learner) => action(&mut LearnerHandle { learner, peers }),
             MemberRole::Flushing | MemberRole::Looking => action(&mut TxnRole::Looking),
         }
     }
@@ -242,8 +242,8 @@ impl EnsembleMember {
         self.peers.provenance.warnings(now).chain(self.peers.members.warning()).collect()
     }
 
-    pub fn answer(&self, number: i64) -> Option<&LeaderCommandResult> {
-        self.peers.answers.get(&number)
+    pub fn command_result(&self, number: i64) -> Option<&LeaderCommandResult> {
+        self.peers.command_results.get(&number)
     }
 
     pub fn reset_observer_counts(&mut self) {
@@ -252,8 +252,8 @@ impl EnsembleMember {
         }
     }
 
-    pub fn history(&self) -> &TxnCache {
-        &self.peers.history
+    pub fn txn_cache(&self) -> &TxnCache {
+        &self.peers.txn_cache
     }
 
     /// Returns whether the clients would be held if the role ended now.

@@ -7,7 +7,7 @@ use super::membership::MembershipState;
 use super::provenance::ProvenanceState;
 use super::report::PeerPorts;
 use super::voting::ElectionDriver;
-use super::zookeeper_peers::{PeerImplementations, ZookeeperMember};
+use super::zookeeper_peers::{PeerImplementations, ZooKeeperMember};
 use crate::bugs::{self, PlantedBug};
 use crate::config::{Config, EnsembleConfig};
 use crate::effect::{Effect, LogLevel};
@@ -103,7 +103,7 @@ pub struct PeerState {
     /// The ID of the ensemble that this server's data belongs to.
     pub id: EnsembleId,
     /// A cache of recently applied transactions, from which learners are synchronized.
-    pub history: TxnCache,
+    pub txn_cache: TxnCache,
     /// Whether the shell is reloading the state from disk.
     pub reloading: bool,
     /// Whether the server is shutting down and must not start new work.
@@ -111,7 +111,7 @@ pub struct PeerState {
     /// The unprocessed bytes of each quorum port connection.
     pub inbox: BTreeMap<PeerId, Vec<u8>>,
     /// The answers to recent operator commands, keyed by command number.
-    pub answers: BTreeMap<i64, LeaderCommandResult>,
+    pub command_results: BTreeMap<i64, LeaderCommandResult>,
     /// The ID of the latest outgoing quorum connection. These IDs are odd, because the election
     /// port uses the even ones.
     last_dialed: u64,
@@ -123,7 +123,7 @@ impl PeerState {
         config: &Config,
         ensemble: &EnsembleConfig,
         epochs: StoredEpochs,
-        history: TxnCache,
+        txn_cache: TxnCache,
     ) -> PeerState {
         let tick_ms = i64::from(config.tick_ms.max(1));
         let init_ms = tick_ms * i64::from(ensemble.init_ticks);
@@ -141,12 +141,12 @@ impl PeerState {
             attempts: JoinAttempts::default(),
             implementations: PeerImplementations::default(),
             certificates: PeerCertificates::default(),
-            id: ensemble.cluster,
-            history,
+            id: ensemble.ensemble_id,
+            txn_cache,
             reloading: false,
             stopping: false,
             inbox: BTreeMap::new(),
-            answers: BTreeMap::new(),
+            command_results: BTreeMap::new(),
             last_dialed: 1,
             clash_warnings: LogRateLimit::default(),
         }
@@ -160,7 +160,7 @@ impl PeerState {
         self.known().electorate()
     }
 
-    pub fn zookeeper_member(&self) -> Option<ZookeeperMember> {
+    pub fn zookeeper_member(&self) -> Option<ZooKeeperMember> {
         self.implementations.find_zookeeper_member(self.me, self.known(), self.id.agreed)
     }
 
@@ -180,11 +180,11 @@ impl PeerState {
         known.committed.voters().filter_map(ports_of).collect()
     }
 
-    pub fn keep_answer(&mut self, number: i64, answer: LeaderCommandResult) {
-        if self.answers.len() == ANSWERS_MAX {
-            self.answers.pop_first();
+    pub fn store_command_result(&mut self, number: i64, answer: LeaderCommandResult) {
+        if self.command_results.len() == ANSWERS_MAX {
+            self.command_results.pop_first();
         }
-        self.answers.insert(number, answer);
+        self.command_results.insert(number, answer);
     }
 
     /// Allocates an ID for a new connection to a leader.
@@ -262,7 +262,7 @@ impl PeerState {
         sid: Sid,
         theirs: &NotificationTrailer,
     ) -> bool {
-        if !self.id.conflicts_with(theirs.cluster) || bugs::on(PlantedBug::ForeignListAdopted) {
+        if !self.id.conflicts_with(theirs.ensemble_id) || bugs::on(PlantedBug::ForeignListAdopted) {
             return false;
         }
         let until_ms = cx.now.mono_ms + IGNORED_MS;
@@ -274,7 +274,10 @@ impl PeerState {
             return true;
         }
         self.clash_warnings.suppress(cx.now, IGNORED_MS);
-        cx.log(LogLevel::Warn, format!("election: {}", self.describe_clash(sid, theirs.cluster)));
+        cx.log(
+            LogLevel::Warn,
+            format!("election: {}", self.describe_clash(sid, theirs.ensemble_id)),
+        );
         true
     }
 
@@ -291,10 +294,10 @@ impl PeerState {
     pub fn save_id(&mut self, cx: &mut StepContext, cluster: EnsembleId) {
         assert!(cluster.id != 0, "an ensemble ID must not be 0");
         self.id = cluster;
-        self.voting.trailer.cluster = cluster;
+        self.voting.trailer.ensemble_id = cluster;
         if cluster.agreed {
             cx.log(LogLevel::Info, format!("ensemble: id={:032x}", cluster.id));
         }
-        cx.push(Effect::SaveCluster { cluster });
+        cx.push(Effect::SaveEnsembleId { cluster });
     }
 }

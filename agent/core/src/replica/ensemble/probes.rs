@@ -134,7 +134,7 @@ impl AddressProbes {
             // After a move, the old address may belong to another member or to another ensemble.
             if trailer.process.id != 0
                 && trailer.sid == sid
-                && !trailer.cluster.conflicts_with(cluster)
+                && !trailer.ensemble_id.conflicts_with(cluster)
             {
                 for claimant in self.claimants.get_mut(&sid).into_iter().flatten() {
                     claimant.has_rival = claimant.process_id != trailer.process.id;

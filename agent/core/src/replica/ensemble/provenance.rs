@@ -272,7 +272,7 @@ impl ProvenanceState {
         }
         let is_repairing = self.repair() == Some(RepairPhase::Fetching);
         if sets_aside || (is_repairing && !bugs::on(PlantedBug::OutvotedFilesRemoved)) {
-            cx.push(Effect::SetAside);
+            cx.push(Effect::SetDataAside);
         }
     }
 
@@ -288,6 +288,6 @@ impl ProvenanceState {
     pub fn end_repair(&mut self, cx: &mut StepContext) {
         self.provenance.repair = None;
         self.save(cx, false);
-        cx.push(Effect::Repaired);
+        cx.push(Effect::RepairFinished);
     }
 }

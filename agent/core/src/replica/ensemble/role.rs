@@ -81,8 +81,8 @@ impl MemberRole {
                 }
                 Ok(())
             }
-            Event::Order { number, order } => self.on_order(replica, number, order),
-            Event::FileRead { members } => self.on_file_read(replica, members),
+            Event::LeaderCommand { number, order } => self.on_order(replica, number, order),
+            Event::MembershipReloaded { members } => self.on_file_read(replica, members),
             Event::Stopped => {
                 replica.clients.stop_serving(&mut replica.cx, replica.pipeline);
                 leave("this server is stopping")
@@ -102,13 +102,14 @@ impl MemberRole {
         match self {
             MemberRole::Leading(leader) if leader.established_epoch().is_some() => leader
                 .on_command(replica, order, |replica, answer| {
-                    replica.peers.keep_answer(number, answer)
+                    replica.peers.store_command_result(number, answer)
                 }),
             MemberRole::Learning(learner) if learner.serves() => {
-                if !learner.send_message(replica, &ExtensionMessage::Order(number, order.clone())) {
+                if !learner.send_message(replica, &ExtensionMessage::Command(number, order.clone()))
+                {
                     let reason =
                         "the leader runs ZooKeeper or an earlier release; upgrade it first";
-                    replica.peers.keep_answer(number, Err(reason.to_owned()));
+                    replica.peers.store_command_result(number, Err(reason.to_owned()));
                 }
                 Ok(())
             }
@@ -138,7 +139,7 @@ impl MemberRole {
                 replica.peers.epochs.saved = *epochs;
                 replica.peers.epochs.saving = false;
             }
-            Event::Reloaded { recovered } => {
+            Event::StateReloaded { recovered } => {
                 replica.peers.reloading = false;
                 replica
                     .install(*recovered.take().expect("a reload event contains the loaded state"));
@@ -181,7 +182,7 @@ impl MemberRole {
             );
         }
         replica.peers.reloading = true;
-        replica.cx.push(Effect::Reload { cut: None });
+        replica.cx.push(Effect::ReloadState { cut: None });
         leave("the received snapshot could not be written")
     }
 
@@ -206,7 +207,7 @@ impl MemberRole {
             };
 
             replica.clients.on_role_ended(&mut replica.cx, replica.pipeline, contact, unanswered);
-            replica.peers.history.pin(None);
+            replica.peers.txn_cache.pin(None);
             replica.peers.close_quorum_port(&mut replica.cx);
             replica.pipeline.end_sending();
             result = self.elect_if_flushed(replica);
@@ -297,7 +298,7 @@ impl MemberRole {
     ) -> RoleResult {
         let has_empty_disk = matches!(self, MemberRole::Looking)
             && candidate(replica).disk != EmptyDiskPolicy::Votes;
-        let history_end = replica.history_end();
+        let history_end = replica.log_end();
         let now = replica.cx.now;
         let cx = &mut replica.cx;
         let peers = &mut *replica.peers;

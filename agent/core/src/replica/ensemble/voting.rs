@@ -9,7 +9,7 @@ use crate::hash::hash;
 use crate::ids::PeerPort;
 use crate::log_events::WAITING_FOR_VOTERS;
 use crate::members::{EnsembleMembership, KnownMemberships, Sid};
-use crate::provenance::ServerProcess;
+use crate::provenance::ProcessIdentity;
 use crate::replica::context::StepContext;
 use crate::time::Now;
 use crate::zab::election::{ElectionAction, ElectionState, LeaderElection, Vote};
@@ -49,10 +49,10 @@ impl ElectionDriver {
         let me = config.me;
         let links = ElectionLinks::new(me, own_address(me, &config.members).unwrap_or_default());
         let election = LeaderElection::new(me, config.settle_ms);
-        let cluster = config.cluster;
+        let ensemble_id = config.ensemble_id;
         let recovery = config.provenance.lineage.recovery();
         let id = hash(0, &config.startup_nonce.to_be_bytes()).max(1);
-        let process = ServerProcess { id, may_be_copy: false };
+        let process = ProcessIdentity { id, may_be_copy: false };
         ElectionDriver {
             me,
             election,
@@ -62,7 +62,7 @@ impl ElectionDriver {
             designated: None,
             membership_text: String::new(),
             trailer: NotificationTrailer {
-                cluster,
+                ensemble_id,
                 recovery,
                 process,
                 sid: me,
@@ -191,7 +191,7 @@ impl ElectionDriver {
                     cx.log(LogLevel::Warn, format!("election: closed peer={peer} {reason}"));
                 }
                 LinkAction::Probed(sid, payload) => {
-                    self.probes.on_answer(sid, &payload, self.trailer.cluster, cx.now.mono_ms)
+                    self.probes.on_answer(sid, &payload, self.trailer.ensemble_id, cx.now.mono_ms)
                 }
                 LinkAction::Received(sid, payload) => received.push((sid, payload)),
             }

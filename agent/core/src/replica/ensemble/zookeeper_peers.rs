@@ -17,14 +17,14 @@ use crate::replica::rate_limit::LogRateLimit;
 
 /// The size of the largest request that ZooKeeper accepts. Setting `jute.maxbuffer` in `zoo.cfg`
 /// does not change this limit, because ZooKeeper only reads it from a system property.
-const REQUEST_BYTES_MAX: usize = crate::config::APACHE_REQUEST_BYTES_MAX;
+const REQUEST_BYTES_MAX: usize = crate::config::ZOOKEEPER_REQUEST_BYTES_MAX;
 /// The size of a request header.
 const HEADER_BYTES: usize = 8;
 /// The minimum interval between warnings about oversized writes.
 const WARNING_PAUSE_MS: i64 = 60_000;
 
 /// A member that runs or may run ZooKeeper, with a phrase that describes it in log messages.
-pub type ZookeeperMember = (Sid, &'static str);
+pub type ZooKeeperMember = (Sid, &'static str);
 
 #[derive(Debug, Default)]
 pub struct PeerImplementations {
@@ -52,7 +52,7 @@ impl PeerImplementations {
         me: Sid,
         known: &KnownMemberships,
         id_agreed: bool,
-    ) -> Option<ZookeeperMember> {
+    ) -> Option<ZooKeeperMember> {
         if id_agreed && !self.any_zookeeper {
             return None;
         }
@@ -71,7 +71,7 @@ impl PeerImplementations {
     pub fn reject_oversized_write(
         &mut self,
         cx: &mut StepContext,
-        (sid, description): ZookeeperMember,
+        (sid, description): ZooKeeperMember,
         body_bytes: usize,
     ) -> Code {
         if self.size_warnings.try_acquire(cx.now, WARNING_PAUSE_MS) {

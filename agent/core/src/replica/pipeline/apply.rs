@@ -12,7 +12,7 @@ use crate::bugs::{self, PlantedBug};
 use crate::effect::{Effect, LogLevel};
 use crate::load::replay;
 use crate::log_events::DIGEST_MISMATCH;
-use crate::pending::{PendingRequest, PendingTxn};
+use crate::pending::{PendingTxn, UnappliedWrite};
 use crate::replica::context::StepContext;
 use crate::session::table::{ENDING_TIMEOUT_MS, SessionEntry};
 use crate::tree::{DataTree, ZnodePrefetcher};
@@ -96,7 +96,7 @@ impl CommitPipeline {
         cx: &mut StepContext,
         role: TxnRole,
         txn: &Txn<'_>,
-        request: &PendingRequest,
+        request: &UnappliedWrite,
         watchers: &mut impl TreeListener,
         reply: &mut Vec<u8>,
     ) -> Code {
@@ -140,7 +140,7 @@ impl CommitPipeline {
     }
 
     #[cold]
-    fn audit(&self, cx: &mut StepContext, role: TxnRole, txn: &Txn<'_>, request: &PendingRequest) {
+    fn audit(&self, cx: &mut StepContext, role: TxnRole, txn: &Txn<'_>, request: &UnappliedWrite) {
         let TxnHeader { session, op, .. } = txn.header;
         if let Some(audited) = &request.audited {
             cx.effects.audit(audited.entries(session, Some(&txn.body)));

@@ -32,13 +32,13 @@ struct UnsyncedBatch {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct AheadOfDisk {
+pub(super) struct ApplyAheadWindow {
     /// The batches that are not durable yet, oldest first.
     batches: VecDeque<UnsyncedBatch>,
     bytes: usize,
 }
 
-impl AheadOfDisk {
+impl ApplyAheadWindow {
     pub fn on_durable(&mut self, durable: Zxid) {
         while let Some(batch) = self.batches.front().filter(|batch| batch.last <= durable) {
             self.bytes -= batch.bytes;
@@ -56,7 +56,7 @@ impl CommitPipeline {
         let oldest = self.ahead.batches.front();
         let is_stalled =
             oldest.is_some_and(|batch| now_ms - batch.applied_ms >= ahead_ms_max(cx.config));
-        if is_stalled || !self.disk_has_room || self.snapshot_waits_for_log() {
+        if is_stalled || !self.has_disk_space || self.snapshot_waits_for_log() {
             return last;
         }
 

@@ -24,7 +24,7 @@ use crate::config::Config;
 use crate::effect::{Effect, LogLevel};
 use crate::log_events::{LOG_FULL, LOG_HAS_SPACE};
 use crate::members::EnsembleMembership;
-use crate::pending::{PendingQueue, PendingRequest};
+use crate::pending::{PendingQueue, UnappliedWrite};
 use crate::request::OutstandingChanges;
 use crate::request::prepare::CONFIG_PATH;
 use crate::session::SessionTable;
@@ -61,9 +61,9 @@ pub struct CommitPipeline {
     durable: Zxid,
     /// The newest zxid on the disks of a quorum. It decreases only if the state is replaced.
     committed: Zxid,
-    ahead: apply_ahead::AheadOfDisk,
+    ahead: apply_ahead::ApplyAheadWindow,
     /// Whether there is disk space for the log. Without it, this server creates no transactions.
-    disk_has_room: bool,
+    has_disk_space: bool,
     /// Tree digests recorded at regular intervals, oldest first.
     digests: VecDeque<(Zxid, u64)>,
     /// Whether a digest mismatch has been logged. It is logged only once.
@@ -113,8 +113,8 @@ impl CommitPipeline {
             logged: last,
             durable: last,
             committed: last,
-            ahead: apply_ahead::AheadOfDisk::default(),
-            disk_has_room: true,
+            ahead: apply_ahead::ApplyAheadWindow::default(),
+            has_disk_space: true,
             digests: VecDeque::new(),
             mismatch_logged: false,
             size_warnings: LogRateLimit::default(),
@@ -196,8 +196,8 @@ impl CommitPipeline {
         self.durable == self.logged
     }
 
-    pub fn disk_has_room(&self) -> bool {
-        self.disk_has_room
+    pub fn has_disk_space(&self) -> bool {
+        self.has_disk_space
     }
 
     pub fn is_consistent(&self) -> bool {
@@ -218,7 +218,7 @@ impl CommitPipeline {
     }
 
     pub fn on_disk_space(&mut self, cx: &mut StepContext, available: bool) {
-        match (std::mem::replace(&mut self.disk_has_room, available), available) {
+        match (std::mem::replace(&mut self.has_disk_space, available), available) {
             (false, true) => {
                 cx.log(LogLevel::Info, format!("{LOG_HAS_SPACE}: writes are accepted"))
             }
@@ -240,12 +240,12 @@ impl CommitPipeline {
 
     /// Logs a transaction that the leader has proposed.
     pub fn log_proposal(&mut self, cx: &mut StepContext, zxid: Zxid, op: Op, txn: &[u8]) {
-        self.enqueue(zxid, PendingRequest::new(None, RequestHeader { xid: 0, op }, cx.now), txn);
+        self.enqueue(zxid, UnappliedWrite::new(None, RequestHeader { xid: 0, op }, cx.now), txn);
         let txn = cx.encode(|out| out.extend_from_slice(txn));
         cx.push(Effect::Append { zxid, txn });
     }
 
-    fn enqueue(&mut self, zxid: Zxid, request: PendingRequest, txn: &[u8]) {
+    fn enqueue(&mut self, zxid: Zxid, request: UnappliedWrite, txn: &[u8]) {
         assert!(zxid > self.logged, "{zxid} was logged out of order, after {}", self.logged);
         self.logged = zxid;
         self.pending.push(zxid, request, txn);
@@ -336,7 +336,7 @@ impl CommitPipeline {
     pub fn deadline_ms(&self, now: Now, makes_txns: bool) -> i64 {
         let deadline_ms = self.snapshots.deadline_ms();
         let deadline_ms = deadline_ms.min(self.sessions.clock_update_due_ms().unwrap_or(i64::MAX));
-        if !makes_txns || !self.disk_has_room {
+        if !makes_txns || !self.has_disk_space {
             return deadline_ms;
         }
         if self.due_ending().is_some() {

@@ -15,11 +15,11 @@ use zk_wire::{Code, DecodeError, Id, Op, Writer, Zxid};
 use super::CommitPipeline;
 use super::sequencer::{TxnRole, TxnSequencer};
 use crate::bugs::{self, PlantedBug};
-use crate::config::{APACHE_REQUEST_BYTES_MAX, Config};
+use crate::config::{Config, ZOOKEEPER_REQUEST_BYTES_MAX};
 use crate::effect::{Effect, LogLevel};
 use crate::ids::PeerId;
 use crate::log_events::SOFT_QUOTA;
-use crate::pending::PendingRequest;
+use crate::pending::UnappliedWrite;
 use crate::replica::context::StepContext;
 use crate::request::prepare::TxnPreparer;
 use crate::session::auth::PermissionCache;
@@ -32,7 +32,7 @@ use crate::zab::packet;
 /// The transaction size that is allowed even if `jute.maxbuffer` is small.
 const TXN_BYTES_MIN: usize = 16 << 20;
 /// ZooKeeper servers accept peer packets of up to twice their default `jute.maxbuffer`.
-const APACHE_PACKET_BYTES_MAX: usize = 2 * APACHE_REQUEST_BYTES_MAX;
+const ZOOKEEPER_PACKET_BYTES_MAX: usize = 2 * ZOOKEEPER_REQUEST_BYTES_MAX;
 /// The space reserved for a transaction's fixed-size fields and digest.
 const SPARE_BYTES: usize = 1024;
 /// The minimum interval between warnings about oversized transactions.
@@ -42,7 +42,7 @@ const WARNING_INTERVAL_MS: i64 = 60_000;
 pub struct WriteRequest<'a> {
     /// The request. Its `client` is `None` if a learner forwarded it or the server itself issued
     /// it.
-    pub request: PendingRequest,
+    pub request: UnappliedWrite,
     pub session: i64,
     pub ids: &'a [Id],
     /// The error for an ephemeral create, if the session is not allowed to own ephemerals.
@@ -51,12 +51,12 @@ pub struct WriteRequest<'a> {
 
 impl WriteRequest<'static> {
     /// Creates a write that needs no authentication.
-    pub fn new(request: PendingRequest, session: i64) -> WriteRequest<'static> {
+    pub fn new(request: UnappliedWrite, session: i64) -> WriteRequest<'static> {
         WriteRequest { request, session, ids: &[], ephemeral_error: None }
     }
 
     pub(super) fn internal(op: Op, session: i64, now: Now) -> WriteRequest<'static> {
-        WriteRequest::new(PendingRequest::new(None, RequestHeader { xid: 0, op }, now), session)
+        WriteRequest::new(UnappliedWrite::new(None, RequestHeader { xid: 0, op }, now), session)
     }
 }
 
@@ -123,7 +123,7 @@ impl CommitPipeline {
         write: WriteRequest<'_>,
         body: Reader<'_>,
         refused: Option<Code>,
-    ) -> Result<(), PendingRequest> {
+    ) -> Result<(), UnappliedWrite> {
         let op = write.request.op;
         let forwarded = write.request.client.is_none();
         let refused = refused.or_else(|| sequencer.check_size(cx, body.rest().len()));
@@ -156,7 +156,7 @@ impl CommitPipeline {
         write: WriteRequest<'_>,
         mut body: Reader<'_>,
         refused: Option<Code>,
-    ) -> Result<(), PendingRequest> {
+    ) -> Result<(), UnappliedWrite> {
         // Session errors take precedence. The learner could mistake any other error for the reply
         // to a write on the session's next connection.
         if let Some(code @ (Code::SESSION_MOVED | Code::SESSION_EXPIRED)) = refused
@@ -198,7 +198,7 @@ impl CommitPipeline {
         sequencer: &mut dyn TxnSequencer,
         write: WriteRequest<'_>,
         planned: Result<Ensemble, Code>,
-    ) -> Result<(), PendingRequest> {
+    ) -> Result<(), UnappliedWrite> {
         let first_effect = cx.effects.list.len();
         let mut next = None;
         self.make_txn(cx, sequencer, write, |preparer, out| {
@@ -253,7 +253,7 @@ impl CommitPipeline {
         session: i64,
     ) {
         let header = RequestHeader { xid: RESUME_XID, op: Op::ERROR };
-        let write = WriteRequest::new(PendingRequest::new(None, header, cx.now), session);
+        let write = WriteRequest::new(UnappliedWrite::new(None, header, cx.now), session);
         let result =
             self.make_txn(cx, sequencer, write, |_, _| PrepareOutcome::Error(Code::SESSION_MOVED));
         result.expect("a resume always produces a transaction");
@@ -297,7 +297,7 @@ impl CommitPipeline {
         sequencer: &mut dyn TxnSequencer,
         write: WriteRequest<'_>,
         body: impl FnOnce(&mut TxnPreparer<'_>, &mut Vec<u8>) -> PrepareOutcome,
-    ) -> Result<(), PendingRequest> {
+    ) -> Result<(), UnappliedWrite> {
         let WriteRequest { request, session, ids, ephemeral_error } = write;
         let next_epoch = sequencer.next_epoch();
         let has_zookeeper_member = sequencer.has_zookeeper_member();
@@ -398,7 +398,7 @@ fn txn_bytes_max(config: &Config, is_mixed: bool) -> usize {
         return usize::MAX / 2;
     }
     if is_mixed {
-        return APACHE_PACKET_BYTES_MAX - SPARE_BYTES;
+        return ZOOKEEPER_PACKET_BYTES_MAX - SPARE_BYTES;
     }
     let limit = TXN_BYTES_MIN.max(2 * config.request_bytes_max);
     if config.ensemble.is_some() { limit.min(packet::DATA_BYTES_MAX) } else { limit }

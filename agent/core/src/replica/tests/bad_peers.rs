@@ -286,7 +286,7 @@ fn a_member_that_was_not_met_may_be_apaches() {
     for sid in [2, 3] {
         bed.crash(sid);
         let config = &mut bed.nodes.get_mut(&sid).unwrap().config;
-        config.ensemble.as_mut().unwrap().cluster = EnsembleId::default();
+        config.ensemble.as_mut().unwrap().ensemble_id = EnsembleId::default();
     }
     [2, 3].iter().for_each(|sid| bed.start(*sid));
     bed.advance_time(3_000);

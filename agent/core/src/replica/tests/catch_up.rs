@@ -192,7 +192,7 @@ fn a_learner_takes_a_snapshot_while_it_catches_up() {
     bed.slow.insert(1);
     bed.advance_time(700);
     assert!(!bed.nodes[&1].serves, "{}", bed.logs());
-    bed.step(1, Event::SnapshotWanted);
+    bed.step(1, Event::SnapshotRequested);
     let is_taken = bed.nodes[&1].lines.iter().any(|line| line.starts_with("snapshot: taken"));
     assert!(is_taken, "{}", bed.logs());
     bed.resume_disk(1);

@@ -9,13 +9,13 @@ use crate::members::Sid;
 use crate::zab::packet::{self, PROTOCOL, kind};
 
 fn id(bed: &TestEnsemble, sid: Sid) -> u128 {
-    let cluster = bed.nodes[&sid].config.ensemble.as_ref().unwrap().cluster;
+    let cluster = bed.nodes[&sid].config.ensemble.as_ref().unwrap().ensemble_id;
     if cluster.agreed { cluster.id } else { 0 }
 }
 
 fn set_id(bed: &mut TestEnsemble, sid: Sid, id: u128) {
     let ensemble = bed.nodes.get_mut(&sid).unwrap().config.ensemble.as_mut().unwrap();
-    ensemble.cluster = EnsembleId { id, agreed: id != 0 };
+    ensemble.ensemble_id = EnsembleId { id, agreed: id != 0 };
 }
 
 fn restart(bed: &mut TestEnsemble, sids: &[Sid]) {
@@ -120,7 +120,7 @@ fn an_id_that_was_not_agreed_on_gives_way() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.advance_time(1_000);
     let ensemble = bed.nodes.get_mut(&1).unwrap().config.ensemble.as_mut().unwrap();
-    ensemble.cluster = EnsembleId { id: 9, agreed: false };
+    ensemble.ensemble_id = EnsembleId { id: 9, agreed: false };
     restart(&mut bed, &[1]);
     bed.advance_time(2_000);
     assert!(bed.nodes[&1].serves && id(&bed, 1) == 103, "{}", bed.logs());

@@ -17,7 +17,7 @@ pub(super) struct ExtraClient {
 
 impl ExtraClient {
     pub fn receive(&mut self, mut frames: &[u8]) {
-        while let frame::FrameStatus::Complete { length } = frame::peek(frames, usize::MAX) {
+        while let frame::FrameStatus::Frame { length } = frame::peek(frames, usize::MAX) {
             let mut reader = Reader::new(&frames[4..4 + length]);
             match self.connect_response {
                 None => self.connect_response = Some(ConnectResponse::decode(&mut reader).unwrap()),

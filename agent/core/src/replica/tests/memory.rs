@@ -52,7 +52,7 @@ fn only_growth_is_refused() {
     assert_eq!(set, Some(Code::SYSTEM_ERROR));
     assert_eq!(change(bed, Op::DELETE, |_| ()), Some(Code::OK));
     assert_eq!([create(bed, 0), create(bed, 50)], [Some(Code::OK), Some(Code::SYSTEM_ERROR)]);
-    bed.step(3, Event::TreeLimit { bytes_max: 2 * BYTES_MAX });
+    bed.step(3, Event::TreeLimitChanged { bytes_max: 2 * BYTES_MAX });
     assert_eq!(create(bed, 50), Some(Code::OK));
 }
 

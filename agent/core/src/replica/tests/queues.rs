@@ -9,13 +9,13 @@ fn a_queue_is_measured_when_the_network_has_emptied_it() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     let leader = bed.leader().unwrap();
     bed.create(leader, "/session");
-    bed.replica(leader).measures().queues.clear();
+    bed.replica(leader).metrics().queues.clear();
     bed.stuck.insert(leader);
     (0..5).for_each(|number| _ = bed.create(leader, &format!("/n{number}")));
     bed.advance_time(30);
-    assert!(bed.replica(leader).measures().queues.is_empty());
+    assert!(bed.replica(leader).metrics().queues.is_empty());
     bed.release(leader);
-    let queues = &bed.replica(leader).measures().queues;
+    let queues = &bed.replica(leader).metrics().queues;
     assert!(queues.len() == 2 && !queues.contains_key(&leader));
     for queue in queues.values() {
         let (packets, wait_ms) = (queue.packets.distribution(), queue.wait_ms.distribution());

@@ -59,9 +59,7 @@ impl StandaloneDriver {
                 }
                 Effect::Send { conn, frames } => {
                     let mut rest = &effects.bytes[frames.clone()];
-                    while let frame::FrameStatus::Complete { length } =
-                        frame::peek(rest, usize::MAX)
-                    {
+                    while let frame::FrameStatus::Frame { length } = frame::peek(rest, usize::MAX) {
                         self.sent.push((*conn, rest[4..4 + length].to_vec()));
                         rest = &rest[4 + length..];
                     }
@@ -78,7 +76,7 @@ impl StandaloneDriver {
                 Effect::Pause { .. }
                 | Effect::Resume { .. }
                 | Effect::Log { .. }
-                | Effect::Refused { .. }
+                | Effect::ClientRefused { .. }
                 | Effect::Audit(_) => {}
                 other => panic!("a standalone server produced the unexpected effect {other:?}"),
             }
@@ -293,7 +291,7 @@ fn a_snapshot_stands_at_one_zxid_while_writes_go_on() {
         driver.create(0, n, &format!("/n{n}"), n % 2);
     }
     let digest = driver.replica.tree().digest();
-    driver.step(Event::SnapshotWanted);
+    driver.step(Event::SnapshotRequested);
     let at = driver.snapshot.expect("a snapshot has begun");
     for n in 0..300 {
         driver.step(Event::SnapshotSlice { bytes_max: 200 });

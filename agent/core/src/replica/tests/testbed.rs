@@ -94,7 +94,7 @@ impl TestServer {
             self.extra_clients.entry(conn).or_default().receive(frames);
             return;
         }
-        while let frame::FrameStatus::Complete { length } = frame::peek(frames, usize::MAX) {
+        while let frame::FrameStatus::Frame { length } = frame::peek(frames, usize::MAX) {
             let header = ReplyHeader::decode(&mut Reader::new(&frames[4..4 + length]));
             if let Ok(header) = header
                 && self.connected
@@ -200,9 +200,9 @@ impl TestEnsemble {
             init_ticks: 5,
             sync_ticks: 3,
             settle_ms: 25,
-            list: None,
+            stored_membership: None,
             provenance: Default::default(),
-            cluster: Default::default(),
+            ensemble_id: Default::default(),
             startup_nonce: 100 + sid as u128,
             empty_disk: EmptyDiskPolicy::Votes,
         };
@@ -312,7 +312,7 @@ impl TestEnsemble {
                 EffectCompletion::Closed(conn) => self.step(sid, Event::ClientClosed { conn }),
                 EffectCompletion::Reloaded => {
                     let mut recovered = Some(Box::new(self.nodes[&sid].recover()));
-                    self.step(sid, Event::Reloaded { recovered: &mut recovered });
+                    self.step(sid, Event::StateReloaded { recovered: &mut recovered });
                 }
             }
         }
@@ -351,21 +351,23 @@ impl TestEnsemble {
                 node.connected = false;
                 done.push_back(EffectCompletion::Closed(conn));
             }
-            Effect::Serve { on } => node.serves = on,
+            Effect::SetServing { on } => node.serves = on,
             Effect::Log { line, .. } => node.lines.push(line),
             Effect::SaveEpochs { epochs } => {
                 node.epochs = epochs;
                 done.push_back(EffectCompletion::Epochs(epochs));
             }
-            Effect::SaveCluster { cluster } => node.stored().cluster = cluster,
-            Effect::SaveList { list } => node.stored().list = Some(*list),
+            Effect::SaveEnsembleId { cluster } => node.stored().ensemble_id = cluster,
+            Effect::SaveMembership { list } => node.stored().stored_membership = Some(*list),
             Effect::SaveProvenance { provenance, .. } => node.stored().provenance = *provenance,
-            Effect::MembersProposed { members } => node.stored().proposed = Some(*members),
-            Effect::MembersInForce { members, kept } if kept => node.stored().members = *members,
+            Effect::MembershipProposed { members } => node.stored().proposed = Some(*members),
+            Effect::MembershipActivated { members, kept } if kept => {
+                node.stored().members = *members
+            }
             Effect::ReadLog { peer, after, through, .. } => {
                 done.push_back(EffectCompletion::Read(peer, after, node.read_log(after, through)));
             }
-            Effect::Reload { cut } => {
+            Effect::ReloadState { cut } => {
                 node.log.retain(|(zxid, _)| cut.is_none_or(|cut| *zxid <= cut));
                 done.push_back(EffectCompletion::Reloaded);
             }
@@ -394,9 +396,9 @@ impl TestEnsemble {
                 }
             }
             Effect::ClosePeer { peer } => self.disconnect((sid, peer)),
-            Effect::Pause { .. } | Effect::Resume { .. } | Effect::MembersInForce { .. } => {}
-            Effect::Refused { .. } => {}
-            Effect::SetAside | Effect::Repaired => {}
+            Effect::Pause { .. } | Effect::Resume { .. } | Effect::MembershipActivated { .. } => {}
+            Effect::ClientRefused { .. } => {}
+            Effect::SetDataAside | Effect::RepairFinished => {}
             other => panic!("server {sid} produced the unexpected effect {other:?}"),
         }
     }

@@ -152,7 +152,7 @@ impl Leader {
             let lacks_id = learner.ensemble_id.stored.is_some_and(|theirs| theirs.yields_to(ours));
             if lacks_id && learner.serves() && learner.ensemble_id.in_flight.is_none() {
                 let mut data = Vec::new();
-                extension::put_cluster(ours, &mut data);
+                extension::put_ensemble_id(ours, &mut data);
                 replica.cx.send_packet(*peer, kind::PING, replica.pipeline.logged(), Some(&data));
                 learner.pings.on_sent(round, replica.cx.now.mono_ms);
                 learner.ensemble_id.in_flight = Some((ours, learner.pings.unanswered_count()));

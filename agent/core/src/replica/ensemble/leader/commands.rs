@@ -18,15 +18,15 @@ use crate::zab::message::ExtensionMessage;
 
 /// The membership in a learner's configuration file, as reported by that learner.
 #[derive(Debug, Default)]
-pub(super) struct ReportedFile {
+pub(super) struct ReportedMembership {
     members: Option<EnsembleMembership>,
     /// Whether the file contains an edit that is waiting for a reconfig.
     has_edit: bool,
 }
 
-impl ReportedFile {
-    pub fn new(members: EnsembleMembership, has_edit: bool) -> ReportedFile {
-        ReportedFile { members: Some(members), has_edit }
+impl ReportedMembership {
+    pub fn new(members: EnsembleMembership, has_edit: bool) -> ReportedMembership {
+        ReportedMembership { members: Some(members), has_edit }
     }
 
     /// Returns the membership, which a learner only reports once it is serving and is not repairing
@@ -56,16 +56,16 @@ impl Leader {
     ) -> RoleResult {
         let outcome = match command {
             LeaderCommand::Status => Ok(()),
-            LeaderCommand::Members { text, version } => {
+            LeaderCommand::ChangeMembership { text, version } => {
                 self.request_membership(replica, text, *version)
             }
-            LeaderCommand::Leader(sid) => self.check_successor(replica, *sid),
+            LeaderCommand::TransferLeadership(sid) => self.check_successor(replica, *sid),
         };
         let is_accepted = outcome.is_ok();
         let healthy = self.ids_with_leader(|learner| is_healthy(replica, learner));
         reply(replica, outcome.map(|()| Vec::from_iter(healthy)));
         match command {
-            LeaderCommand::Leader(sid) if is_accepted && *sid != self.me => {
+            LeaderCommand::TransferLeadership(sid) if is_accepted && *sid != self.me => {
                 self.hand_over(replica, *sid, |_| false)
             }
             _ => Ok(()),
@@ -111,7 +111,7 @@ impl Leader {
                  server lines on all members and restart them one at a time"
             ));
         }
-        if !replica.pipeline.disk_has_room() {
+        if !replica.pipeline.has_disk_space() {
             return Err("the leader's disk is full; free some space".to_owned());
         }
         let healthy =

@@ -354,7 +354,7 @@ impl Leader {
 
         let mut membership_version = reader.long("LearnerInfo.configVersion").unwrap_or(0);
         let extensions = extension::supported(reader.rest());
-        let id = extension::cluster(reader.rest());
+        let id = extension::ensemble_id(reader.rest());
         replica.peers.check_epoch(replica.cx.now, sid, accepted)?;
         self.check_ensemble(replica, peer, sid, id.unwrap_or_default())?;
 

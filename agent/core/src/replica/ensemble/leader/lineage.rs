@@ -62,7 +62,7 @@ pub(super) fn lineage_with(replica: &RoleContext, epoch: i64, after: Zxid) -> Li
 /// reported to the operator.
 pub(super) fn lacks_reconfig(replica: &mut RoleContext) -> bool {
     let required = replica.peers.members.required();
-    let is_missing = replica.history_end() < required && !bugs::on(PlantedBug::ReconfigUnchecked);
+    let is_missing = replica.log_end() < required && !bugs::on(PlantedBug::ReconfigUnchecked);
     if is_missing {
         replica.peers.provenance.on_reconfig_missing(&mut replica.cx, required);
     }
@@ -71,7 +71,7 @@ pub(super) fn lacks_reconfig(replica: &mut RoleContext) -> bool {
 
 /// Returns the transaction `zxid` if it is still in memory.
 fn txn_at<'a>(replica: &'a RoleContext, zxid: Zxid) -> Option<Txn<'a>> {
-    let applied = replica.peers.history.after(Zxid(zxid.0.saturating_sub(1))).take(1);
+    let applied = replica.peers.txn_cache.after(Zxid(zxid.0.saturating_sub(1))).take(1);
     let (_, txn) =
         applied.chain(replica.pipeline.pending().txns()).find(|(txn_zxid, _)| *txn_zxid == zxid)?;
     Txn::decode(txn).ok()
@@ -81,7 +81,7 @@ fn txn_at<'a>(replica: &'a RoleContext, zxid: Zxid) -> Option<Txn<'a>> {
 /// lineages.
 fn verify_by_digest(replica: &RoleContext, claim: &LearnerClaim) -> SyncVerdict {
     let (zxid, digest) = claim.tree;
-    let own = if zxid == replica.peers.history.last() {
+    let own = if zxid == replica.peers.txn_cache.last() {
         Some(replica.pipeline.tree().digest())
     } else {
         txn_at(replica, zxid).and_then(|txn| txn.digest)
@@ -90,7 +90,7 @@ fn verify_by_digest(replica: &RoleContext, claim: &LearnerClaim) -> SyncVerdict 
         (Some(true), _) => SyncVerdict::Continues,
         (Some(false), true) => SyncVerdict::Diverged,
         (Some(false), false) | (None, true) => SyncVerdict::SetsAside,
-        (None, false) => SyncVerdict::Database,
+        (None, false) => SyncVerdict::NeedsSnapshot,
     }
 }
 
@@ -182,16 +182,16 @@ impl Leader {
         }
 
         let relation = lineage.find(LineagePosition { zxid, branch: 0 }, end);
-        if relation == LineageMatch::Apart && zxid.counter() != 0 {
+        if relation == LineageMatch::Unrelated && zxid.counter() != 0 {
             return refuse_diverged(learner.sid, zxid);
         }
         let written_standalone =
             lineage.branch_of(zxid).is_some_and(|branch| branch.first.counter() != 0);
-        if matches!(relation, LineageMatch::Apart | LineageMatch::Reused)
+        if matches!(relation, LineageMatch::Unrelated | LineageMatch::Reused)
             || written_standalone
             || zxid.epoch() == 0
         {
-            learner.verdict = SyncVerdict::Database;
+            learner.verdict = SyncVerdict::NeedsSnapshot;
         }
         Ok(())
     }

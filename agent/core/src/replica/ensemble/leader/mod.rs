@@ -34,7 +34,7 @@ use crate::event::Event;
 use crate::ids::PeerId;
 use crate::members::Sid;
 use crate::metrics::QueuedPackets;
-use crate::provenance::{ServerProcess, SyncVerdict};
+use crate::provenance::{ProcessIdentity, SyncVerdict};
 use crate::replica::pipeline::CommitPipeline;
 use crate::zab::message::ExtensionMessage;
 use crate::zab::packet::{QuorumPacket, kind};
@@ -93,7 +93,7 @@ pub struct LearnerHandler {
     extensions: u32,
     /// The result of comparing the learner's history with the leader's.
     verdict: SyncVerdict,
-    process: ServerProcess,
+    process: ProcessIdentity,
     /// The version of the learner's active membership when it introduced itself.
     membership_version: i64,
     /// The last zxid that the learner has reported or has been sent during synchronization.
@@ -108,7 +108,7 @@ pub struct LearnerHandler {
     traffic: learner_handler::LearnerTraffic,
     pings: pings::PingState,
     ensemble_id: admission::EnsembleIdState,
-    file: commands::ReportedFile,
+    file: commands::ReportedMembership,
     digest: digests::DigestCheck,
     resumes: session_resumption::ResumeState,
 }
@@ -122,7 +122,7 @@ impl LearnerHandler {
             is_demoted: false,
             extensions: 0,
             verdict: SyncVerdict::Continues,
-            process: ServerProcess::default(),
+            process: ProcessIdentity::default(),
             membership_version: 0,
             position: Zxid::NONE,
             entered_epoch: -1,
@@ -132,7 +132,7 @@ impl LearnerHandler {
             traffic: learner_handler::LearnerTraffic::default(),
             pings: pings::PingState::new(deadline_tick, now_ms),
             ensemble_id: admission::EnsembleIdState::new(None),
-            file: commands::ReportedFile::default(),
+            file: commands::ReportedMembership::default(),
             digest: digests::DigestCheck::default(),
             resumes: session_resumption::ResumeState::default(),
         }
@@ -394,13 +394,13 @@ impl Leader {
         message: ExtensionMessage,
     ) -> PacketResult {
         match message {
-            ExtensionMessage::File(text, has_edit) => {
+            ExtensionMessage::ConfiguredMembership(text, has_edit) => {
                 let members = membership::parse(text.as_bytes())?;
-                self.learner_mut(peer).file = commands::ReportedFile::new(members, has_edit);
+                self.learner_mut(peer).file = commands::ReportedMembership::new(members, has_edit);
             }
-            ExtensionMessage::Order(number, order) => {
+            ExtensionMessage::Command(number, order) => {
                 self.on_command(replica, &order, |replica, answer| {
-                    replica.cx.send_message(peer, &ExtensionMessage::Answer(number, answer));
+                    replica.cx.send_message(peer, &ExtensionMessage::CommandResult(number, answer));
                 })?
             }
             ExtensionMessage::Compared(compared, may_repair) => {

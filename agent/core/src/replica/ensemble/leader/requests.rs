@@ -13,7 +13,7 @@ use super::{Leader, LeaderHandle};
 use crate::bugs::{self, PlantedBug};
 use crate::config::LocalSessions;
 use crate::ids::{ClientHandle, PeerId};
-use crate::pending::PendingRequest;
+use crate::pending::UnappliedWrite;
 use crate::replica::clients::{ServerContext, is_write};
 use crate::replica::context::StepContext;
 use crate::replica::ensemble::context::{PacketResult, RoleContext};
@@ -85,7 +85,7 @@ impl Leader {
         }
 
         let RoleContext { cx, peers, pipeline, clients } = replica;
-        let request = PendingRequest::new(None, RequestHeader { xid, op }, cx.now);
+        let request = UnappliedWrite::new(None, RequestHeader { xid, op }, cx.now);
         // An unknown session is local to the learner and cannot own ephemeral znodes.
         let may_create = matches!(
             op,

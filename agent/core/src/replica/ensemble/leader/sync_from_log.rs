@@ -113,7 +113,7 @@ impl Leader {
             "ensemble: syncing server={sid} by={method_name} from={after} to={target} log=disk"
         );
         replica.cx.log(LogLevel::Info, line);
-        replica.cx.metrics.counts.diffs += 1;
+        replica.cx.metrics.counts.diff_syncs += 1;
         replica.cx.send_packet(peer, kind, zxid, None);
         self.send_chunk(replica, peer, chunk);
     }

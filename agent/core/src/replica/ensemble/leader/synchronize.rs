@@ -75,7 +75,7 @@ impl Leader {
 
     fn choose_sync_method(&self, replica: &RoleContext, peer: PeerId) -> SyncMethod {
         let learner = &self.learners[&peer];
-        let history = &replica.peers.history;
+        let history = &replica.peers.txn_cache;
         let position = learner.position;
         let target = self.sync_target(replica.pipeline);
         let begins_epoch = position.counter() == 0;
@@ -150,7 +150,7 @@ impl Leader {
         let line =
             format!("ensemble: syncing server={sid} by={method_name} from={position} to={target}");
         replica.cx.log(LogLevel::Info, line);
-        replica.cx.metrics.counts.diffs += 1;
+        replica.cx.metrics.counts.diff_syncs += 1;
         replica.cx.send_packet(peer, kind, zxid, None);
         self.offer(replica, peer, from);
     }
@@ -158,7 +158,7 @@ impl Leader {
     /// Sends the transactions after `from`, followed by NEWLEADER. They must all be in memory.
     fn offer(&mut self, replica: &mut RoleContext, peer: PeerId, from: Zxid) {
         let target = self.sync_target(replica.pipeline);
-        let cache_start = replica.peers.history.before();
+        let cache_start = replica.peers.txn_cache.before();
         assert!(
             from >= cache_start.min(target),
             "{peer} needs transactions after {from}, but the cache begins after {cache_start}"
@@ -214,7 +214,7 @@ impl Leader {
             replica
                 .cx
                 .log(LogLevel::Info, format!("ensemble: syncing server={sid} by=SNAP to={zxid}"));
-            replica.cx.metrics.counts.databases += 1;
+            replica.cx.metrics.counts.snapshot_syncs += 1;
             replica.cx.send_packet(peer, kind::SNAP, zxid, None);
             replica.pipeline.begin_sending(&mut replica.cx, peer);
             self.move_to(replica.peers, peer, LearnerStage::SendingDatabase, zxid);
@@ -246,7 +246,7 @@ impl Leader {
     /// log.
     fn send_rest(&mut self, replica: &mut RoleContext, peer: PeerId) {
         let position = self.learners[&peer].position;
-        if position >= replica.peers.history.before() {
+        if position >= replica.peers.txn_cache.before() {
             self.offer(replica, peer, position);
         } else {
             self.read_log(replica, peer, LearnerStage::ReadingNext);
@@ -270,7 +270,7 @@ impl Leader {
     pub(super) fn pin_txn_cache(&self, peers: &mut PeerState) {
         let stages = LearnerStage::ReadingFirst..LearnerStage::Serving;
         let catching_up = self.learners.values().filter(|learner| stages.contains(&learner.stage));
-        peers.history.pin(catching_up.map(|learner| learner.position).min());
+        peers.txn_cache.pin(catching_up.map(|learner| learner.position).min());
     }
 
     /// Sends UPTODATE, followed by the transactions that the learner has missed since NEWLEADER.
@@ -279,7 +279,7 @@ impl Leader {
         let sid = learner.sid;
         let observer = learner.observer;
         let position = learner.position;
-        if position < replica.peers.history.before() {
+        if position < replica.peers.txn_cache.before() {
             self.drop_learner(replica, peer, "the learner took too long to catch up");
             return;
         }
@@ -311,5 +311,8 @@ fn txns_after<'a>(
     pipeline: &'a CommitPipeline,
     from: Zxid,
 ) -> impl Iterator<Item = (Zxid, &'a [u8])> {
-    peers.history.after(from).chain(pipeline.pending().txns().filter(move |(zxid, _)| *zxid > from))
+    peers
+        .txn_cache
+        .after(from)
+        .chain(pipeline.pending().txns().filter(move |(zxid, _)| *zxid > from))
 }

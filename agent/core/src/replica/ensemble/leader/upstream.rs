@@ -12,7 +12,7 @@ use super::{LeaderHandle, LearnerHandler};
 use crate::config::Config;
 use crate::ids::{ClientHandle, PeerId};
 use crate::members::EnsembleMembership;
-use crate::pending::PendingRequest;
+use crate::pending::UnappliedWrite;
 use crate::replica::clients::UpstreamRole;
 use crate::replica::context::StepContext;
 use crate::replica::ensemble::zookeeper_peers;
@@ -91,8 +91,8 @@ impl TxnSequencer for LeaderHandle<'_> {
 }
 
 impl UpstreamRole for LeaderHandle<'_> {
-    fn on_applying(&mut self, header: &TxnHeader, txn: &[u8]) -> Option<PendingRequest> {
-        self.peers.history.push(header.zxid, txn);
+    fn on_applying(&mut self, header: &TxnHeader, txn: &[u8]) -> Option<UnappliedWrite> {
+        self.peers.txn_cache.push(header.zxid, txn);
         None
     }
 

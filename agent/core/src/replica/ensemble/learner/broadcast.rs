@@ -177,7 +177,7 @@ impl Learner {
     /// Replies to a ping with the recently active sessions. A ping from a zk-agent leader may also
     /// carry the ensemble ID.
     fn on_ping(&mut self, replica: &mut RoleContext, packet: &QuorumPacket<'_>) -> PacketResult {
-        if let Some(id) = packet.data.and_then(extension::read_cluster)
+        if let Some(id) = packet.data.and_then(extension::read_ensemble_id)
             && replica.peers.id.yields_to(id)
         {
             replica.peers.save_id(&mut replica.cx, id);

@@ -91,7 +91,7 @@ impl Learner {
             _ => {
                 replica.peers.reloading = true;
                 replica.pipeline.abandon_snapshot(&mut replica.cx);
-                replica.cx.push(Effect::Reload { cut: Some(zxid) });
+                replica.cx.push(Effect::ReloadState { cut: Some(zxid) });
                 LearnerPhase::Truncating(zxid)
             }
         };

@@ -29,15 +29,15 @@ const DUPLICATE_BACKOFF_MS: (i64, i64) = (250, 4_000);
 const DIVERGED_BACKOFF_MS: (i64, i64) = (1_000, 10_000);
 
 #[derive(Debug)]
-pub(super) struct DialState {
+pub(super) struct LeaderDialState {
     count: u32,
     retry_at_ms: Option<i64>,
     /// Whether the leader was named without an election. If so, it may not know yet that it leads.
     designated: bool,
 }
 
-impl DialState {
-    pub fn new(replica: &RoleContext, designated: bool) -> DialState {
+impl LeaderDialState {
+    pub fn new(replica: &RoleContext, designated: bool) -> LeaderDialState {
         let retry_at_ms = match replica.peers.attempts.hangups {
             0 => None,
             hangups => {
@@ -45,7 +45,7 @@ impl DialState {
                 Some(replica.now_ms() + pause_ms.min(HANGUP_PAUSE_MS_MAX))
             }
         };
-        DialState { count: 1, retry_at_ms, designated }
+        LeaderDialState { count: 1, retry_at_ms, designated }
     }
 
     pub fn deadline_ms(&self) -> i64 {
@@ -180,7 +180,7 @@ impl Learner {
             ));
         }
         if let Err(reason) =
-            peers.check_id(now, leader, extension::cluster(marker).unwrap_or_default())
+            peers.check_id(now, leader, extension::ensemble_id(marker).unwrap_or_default())
         {
             peers.provenance.on_diverged(&mut replica.cx, leader, replica.pipeline.logged());
             return refuse(reason);

@@ -33,7 +33,10 @@ impl Learner {
         if replica.peers.provenance.repair().is_none() {
             let text = replica.peers.members.file().text.clone();
             let known = replica.peers.known();
-            self.send_message(replica, &ExtensionMessage::File(text, known.edited.is_some()));
+            self.send_message(
+                replica,
+                &ExtensionMessage::ConfiguredMembership(text, known.edited.is_some()),
+            );
         }
     }
 
@@ -51,7 +54,9 @@ impl Learner {
         message: ExtensionMessage,
     ) -> PacketResult {
         match message {
-            ExtensionMessage::Answer(number, answer) => replica.peers.keep_answer(number, answer),
+            ExtensionMessage::CommandResult(number, answer) => {
+                replica.peers.store_command_result(number, answer)
+            }
             ExtensionMessage::Moved(session) => {
                 replica.clients.on_session_moved(&mut replica.cx, replica.pipeline, session);
             }
@@ -69,8 +74,8 @@ impl Learner {
                 replica.peers.voting.designated = Some(next);
                 leave_routinely("the leader has handed over leadership")?;
             }
-            ExtensionMessage::File(..)
-            | ExtensionMessage::Order(..)
+            ExtensionMessage::ConfiguredMembership(..)
+            | ExtensionMessage::Command(..)
             | ExtensionMessage::Compared(..)
             | ExtensionMessage::Active(..) => {
                 return refuse("the leader sent a message that only a learner may send");

@@ -104,7 +104,7 @@ pub struct Learner {
     /// Whether the local files may contain a different history, and must be set aside when a
     /// snapshot replaces them.
     sets_aside: bool,
-    dialing: discovery::DialState,
+    dialing: discovery::LeaderDialState,
     timeout: timeout::LeaderTimeout,
     catch_up: catch_up::CatchUpState,
     broadcast: broadcast::BroadcastState,
@@ -114,7 +114,7 @@ pub struct Learner {
 }
 
 /// The handle through which the client layer calls the learner.
-pub struct FollowingHandle<'a> {
+pub struct LearnerHandle<'a> {
     pub learner: &'a mut Learner,
     pub peers: &'a mut PeerState,
 }
@@ -131,7 +131,7 @@ impl Learner {
             extensions: 0,
             terms: None,
             sets_aside: false,
-            dialing: discovery::DialState::new(replica, designated),
+            dialing: discovery::LeaderDialState::new(replica, designated),
             timeout: timeout::LeaderTimeout::new(now_ms + replica.peers.limits.init_ms),
             catch_up: catch_up::CatchUpState::new(),
             broadcast: broadcast::BroadcastState::default(),
@@ -205,7 +205,7 @@ impl Learner {
     }
 
     fn apply(&mut self, replica: &mut RoleContext) {
-        let upstream = &mut FollowingHandle { learner: self, peers: replica.peers };
+        let upstream = &mut LearnerHandle { learner: self, peers: replica.peers };
         let server =
             &mut ServerContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
         replica.clients.apply_committed(server);
@@ -217,7 +217,7 @@ impl Learner {
             Event::Durable { .. } => self.on_durable(replica),
             Event::Tick => return self.on_tick(replica),
             Event::EpochsSaved { .. } => return self.on_epochs_saved(replica),
-            Event::Reloaded { .. } => return self.on_truncated(replica),
+            Event::StateReloaded { .. } => return self.on_truncated(replica),
             Event::SnapshotTaken { .. } => self.on_snapshot_written(replica),
             _ => {}
         }

@@ -7,10 +7,10 @@ use zk_wire::jute::Reader;
 use zk_wire::{Code, Id, Op, Writer, Zxid};
 
 use super::proposal::ReceivedProposal;
-use super::{FollowingHandle, Learner, LearnerPhase};
+use super::{Learner, LearnerHandle, LearnerPhase};
 use crate::bugs::{self, PlantedBug};
 use crate::ids::ClientHandle;
-use crate::pending::{ENTRIES_KEPT, PendingRequest};
+use crate::pending::{ENTRIES_KEPT, UnappliedWrite};
 use crate::replica::clients::forwarded::{ForwardedWrites, put_request};
 use crate::replica::clients::{LeaderContact, ServerContext, UpstreamRole};
 use crate::replica::context::StepContext;
@@ -61,7 +61,7 @@ impl ForwardedRequests {
     }
 }
 
-impl TxnSequencer for FollowingHandle<'_> {
+impl TxnSequencer for LearnerHandle<'_> {
     fn txn_role(&self) -> TxnRole {
         if self.learner.serves() { TxnRole::Following } else { TxnRole::CatchingUp }
     }
@@ -71,11 +71,11 @@ impl TxnSequencer for FollowingHandle<'_> {
     }
 }
 
-impl UpstreamRole for FollowingHandle<'_> {
+impl UpstreamRole for LearnerHandle<'_> {
     fn forward(
         &mut self,
         cx: &mut StepContext,
-        request: PendingRequest,
+        request: UnappliedWrite,
         session: i64,
         ids: &[Id],
         body: &[u8],
@@ -94,7 +94,7 @@ impl UpstreamRole for FollowingHandle<'_> {
 
     fn report_and_sync(&mut self, cx: &mut StepContext, active: Vec<(i64, i32)>) {
         cx.send_message(self.learner.peer, &ExtensionMessage::Active(cx.now.mono_ms, active));
-        let request = PendingRequest::new(None, RequestHeader { xid: 0, op: Op::SYNC }, cx.now);
+        let request = UnappliedWrite::new(None, RequestHeader { xid: 0, op: Op::SYNC }, cx.now);
         let mut path = Vec::new();
         path.put_string("/");
         self.forward(cx, request, 0, &[], &path);
@@ -118,7 +118,7 @@ impl UpstreamRole for FollowingHandle<'_> {
         cx.send_packet(self.learner.peer, kind::REVALIDATE, Zxid::NONE, Some(&data));
     }
 
-    fn next_refused(&mut self, applied: Zxid) -> Option<(PendingRequest, Zxid, Code)> {
+    fn next_refused(&mut self, applied: Zxid) -> Option<(UnappliedWrite, Zxid, Code)> {
         let requests = &mut self.learner.requests;
         loop {
             let (header, code) =
@@ -130,9 +130,9 @@ impl UpstreamRole for FollowingHandle<'_> {
         }
     }
 
-    fn on_applying(&mut self, header: &TxnHeader, txn: &[u8]) -> Option<PendingRequest> {
+    fn on_applying(&mut self, header: &TxnHeader, txn: &[u8]) -> Option<UnappliedWrite> {
         if self.learner.keeps_history() {
-            self.peers.history.push(header.zxid, txn);
+            self.peers.txn_cache.push(header.zxid, txn);
         }
         self.learner.requests.writes.take_write(header)
     }
@@ -163,7 +163,7 @@ impl Learner {
                 replica.cx.send_packet(self.peer, kind::ACK, proposal.zxid, None);
             }
         }
-        let upstream = &mut FollowingHandle { learner: self, peers: replica.peers };
+        let upstream = &mut LearnerHandle { learner: self, peers: replica.peers };
         let server =
             &mut ServerContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
         replica.clients.answer_refused(server);
@@ -188,7 +188,7 @@ impl Learner {
         replica.clients.begin_lease(&replica.cx, leader_confirms);
         if replica.clients.on_joined(&mut replica.cx, replica.pipeline, self.epoch) {
             let active = replica.clients.begin_synced_report(&replica.cx, replica.pipeline);
-            FollowingHandle { learner: self, peers: replica.peers }
+            LearnerHandle { learner: self, peers: replica.peers }
                 .report_and_sync(&mut replica.cx, active);
         }
     }
@@ -206,7 +206,7 @@ impl Learner {
     pub(super) fn on_synced(&mut self, replica: &mut RoleContext) {
         match self.requests.syncs.pop_front() {
             Some(Some(client)) => {
-                let upstream = &mut FollowingHandle { learner: self, peers: replica.peers };
+                let upstream = &mut LearnerHandle { learner: self, peers: replica.peers };
                 let server = &mut ServerContext {
                     cx: &mut replica.cx,
                     pipeline: replica.pipeline,
@@ -234,7 +234,7 @@ impl Learner {
         let waiting = &mut self.requests.revalidations;
         let index = waiting.iter().position(|(pending, _)| *pending == session);
         if let Some((_, client)) = index.and_then(|index| waiting.remove(index)) {
-            let upstream = &mut FollowingHandle { learner: self, peers: replica.peers };
+            let upstream = &mut LearnerHandle { learner: self, peers: replica.peers };
             let server =
                 &mut ServerContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
             replica.clients.on_revalidated(server, client, session, alive);

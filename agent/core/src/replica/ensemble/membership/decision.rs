@@ -4,14 +4,14 @@
 
 /// The occasion on which the configuration file is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReadAt {
+pub enum ConfigReadTrigger {
     Startup,
     Reload,
 }
 
 /// The extent to which the stored membership can be trusted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StoredState {
+pub enum StoredMembershipTrust {
     /// The server has neither stored a membership nor received one.
     Absent,
     /// An earlier release, which does not update the stored membership, has since entered an epoch
@@ -25,7 +25,7 @@ pub enum StoredState {
 
 /// The version of the file, compared with that of the stored membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FileAge {
+pub enum VersionComparison {
     /// A later reconfig wrote the file.
     Newer,
     Current,
@@ -35,7 +35,7 @@ pub enum FileAge {
 
 /// The voters and observers in the file, compared with the stored ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FileRoles {
+pub enum RoleComparison {
     Same,
     /// The roles differ because the operator has edited the file since the last reconfig.
     Edited,
@@ -47,7 +47,7 @@ pub enum FileRoles {
 
 /// The hosts in the file, compared with the stored ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FileHosts {
+pub enum HostComparison {
     /// The file names another member at its known address, or there is no other member.
     Shared,
     /// Only this server's own line is unchanged. The ensemble may be shrinking, or this may be a
@@ -58,12 +58,12 @@ pub enum FileHosts {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct FileFacts {
-    pub read_at: ReadAt,
-    pub stored: StoredState,
-    pub age: FileAge,
-    pub roles: FileRoles,
-    pub hosts: FileHosts,
+pub struct MembershipComparison {
+    pub read_at: ConfigReadTrigger,
+    pub stored: StoredMembershipTrust,
+    pub age: VersionComparison,
+    pub roles: RoleComparison,
+    pub hosts: HostComparison,
 }
 
 /// The source from which the voters and observers are taken.
@@ -86,7 +86,7 @@ pub enum AddressSource {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FileDecision {
+pub struct MembershipDecision {
     pub roles: RoleSource,
     pub addresses: AddressSource,
     /// Whether the other members must reach this process at its stored address before they trust
@@ -96,8 +96,8 @@ pub struct FileDecision {
 
 /// Decides which parts of a configuration file take effect. The first matching row of each table
 /// applies.
-pub fn decide(facts: FileFacts) -> FileDecision {
-    use {FileAge::*, FileRoles::*, ReadAt::*, StoredState::*};
+pub fn decide(facts: MembershipComparison) -> MembershipDecision {
+    use {ConfigReadTrigger::*, RoleComparison::*, StoredMembershipTrust::*, VersionComparison::*};
 
     let roles = match (facts.read_at, facts.stored, facts.age, facts.roles) {
         (_, _, Superseded, _) => RoleSource::Stored,
@@ -110,23 +110,29 @@ pub fn decide(facts: FileFacts) -> FileDecision {
     };
     let addresses = match (roles, facts.read_at, facts.hosts, facts.age) {
         (RoleSource::File, _, _, _) => AddressSource::FileOnly,
-        (_, Startup, FileHosts::Other, _) => AddressSource::FileOnly,
+        (_, Startup, HostComparison::Other, _) => AddressSource::FileOnly,
         (_, _, _, Superseded) => AddressSource::Stored,
         (_, _, _, Newer | Current) => AddressSource::ChangedLines,
     };
     let may_be_copy = facts.read_at == Startup
-        && facts.hosts == FileHosts::OwnOnly
+        && facts.hosts == HostComparison::OwnOnly
         && addresses != AddressSource::FileOnly;
-    FileDecision { roles, addresses, may_be_copy }
+    MembershipDecision { roles, addresses, may_be_copy }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{FileAge::*, FileHosts::*, FileRoles::*, ReadAt::*, StoredState::*, *};
+    use super::{
+        ConfigReadTrigger::*, HostComparison::*, RoleComparison::*, StoredMembershipTrust::*,
+        VersionComparison::*, *,
+    };
 
     /// Checks a guarantee for every input to which it applies.
-    fn check(applies: fn(FileFacts) -> bool, holds: fn(FileFacts, FileDecision) -> bool) {
-        let all = (0..2 * 4 * 3 * 4 * 3).map(|number| FileFacts {
+    fn check(
+        applies: fn(MembershipComparison) -> bool,
+        holds: fn(MembershipComparison, MembershipDecision) -> bool,
+    ) {
+        let all = (0..2 * 4 * 3 * 4 * 3).map(|number| MembershipComparison {
             read_at: [Startup, Reload][number % 2],
             stored: [Absent, Outdated, Mixed, Binding][number / 2 % 4],
             age: [Newer, Current, Superseded][number / 8 % 3],

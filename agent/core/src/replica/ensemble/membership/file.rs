@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use zk_wire::Zxid;
 
 use super::decision::{
-    AddressSource, FileAge, FileFacts, FileHosts, FileRoles, ReadAt, RoleSource, StoredState,
-    decide,
+    AddressSource, ConfigReadTrigger, HostComparison, MembershipComparison, RoleComparison,
+    RoleSource, StoredMembershipTrust, VersionComparison, decide,
 };
 use super::{MembershipSource, MembershipState};
 use crate::bugs::{self, PlantedBug};
@@ -18,7 +18,7 @@ impl MembershipState {
     pub(super) fn reconcile(
         &mut self,
         file: EnsembleMembership,
-        read_at: ReadAt,
+        read_at: ConfigReadTrigger,
     ) -> EnsembleMembership {
         let facts = self.facts(&file, read_at);
         let decision = decide(facts);
@@ -36,17 +36,17 @@ impl MembershipState {
         };
 
         self.may_be_copy |= decision.may_be_copy && file.is_voter(self.me);
-        self.is_file_ignored = facts.age == FileAge::Superseded
+        self.is_file_ignored = facts.age == VersionComparison::Superseded
             && file.version == 0
             && !file.same_servers(&known.committed);
         known.edited = (decision.roles == RoleSource::StoredUntilReconfig).then(|| file.clone());
         // A superseded file may name a host that is still running although a reconfig has replaced
         // it.
         known.configured = match facts.age {
-            FileAge::Superseded => BTreeMap::new(),
-            FileAge::Current | FileAge::Newer => file.servers.clone(),
+            VersionComparison::Superseded => BTreeMap::new(),
+            VersionComparison::Current | VersionComparison::Newer => file.servers.clone(),
         };
-        if decision.roles != RoleSource::File || facts.hosts == FileHosts::Other {
+        if decision.roles != RoleSource::File || facts.hosts == HostComparison::Other {
             known.proposed = known.proposed.as_ref().map(readdress);
         }
 
@@ -73,40 +73,50 @@ impl MembershipState {
             && (file.version > 0 || active.reconfig_zxid() != Zxid::ZERO)
     }
 
-    pub(super) fn facts(&self, file: &EnsembleMembership, read_at: ReadAt) -> FileFacts {
+    pub(super) fn facts(
+        &self,
+        file: &EnsembleMembership,
+        read_at: ConfigReadTrigger,
+    ) -> MembershipComparison {
         let stored = if self.source == MembershipSource::File {
-            StoredState::Absent
+            StoredMembershipTrust::Absent
         } else if self.is_outdated {
-            StoredState::Outdated
+            StoredMembershipTrust::Outdated
         } else if self.legacy_voter().is_some() || bugs::on(PlantedBug::FileTrusted) {
-            StoredState::Mixed
+            StoredMembershipTrust::Mixed
         } else {
-            StoredState::Binding
+            StoredMembershipTrust::Binding
         };
         let age = if file.version > self.known.committed.version {
-            FileAge::Newer
+            VersionComparison::Newer
         } else if self.supersedes(file) {
-            FileAge::Superseded
+            VersionComparison::Superseded
         } else {
-            FileAge::Current
+            VersionComparison::Current
         };
-        FileFacts { read_at, stored, age, roles: self.roles_of(file), hosts: self.hosts_of(file) }
-    }
-
-    fn roles_of(&self, file: &EnsembleMembership) -> FileRoles {
-        let active = &self.known.committed;
-        if file.same_roles(active) {
-            FileRoles::Same
-        } else if self.known.edited.is_some() || !file.same_roles(&self.file) {
-            FileRoles::Edited
-        } else if active.voters().all(|sid| file.is_voter(sid)) {
-            FileRoles::Wider
-        } else {
-            FileRoles::Narrower
+        MembershipComparison {
+            read_at,
+            stored,
+            age,
+            roles: self.roles_of(file),
+            hosts: self.hosts_of(file),
         }
     }
 
-    fn hosts_of(&self, file: &EnsembleMembership) -> FileHosts {
+    fn roles_of(&self, file: &EnsembleMembership) -> RoleComparison {
+        let active = &self.known.committed;
+        if file.same_roles(active) {
+            RoleComparison::Same
+        } else if self.known.edited.is_some() || !file.same_roles(&self.file) {
+            RoleComparison::Edited
+        } else if active.voters().all(|sid| file.is_voter(sid)) {
+            RoleComparison::Wider
+        } else {
+            RoleComparison::Narrower
+        }
+    }
+
+    fn hosts_of(&self, file: &EnsembleMembership) -> HostComparison {
         let is_stored = |sid: Sid| {
             self.known.active_and_proposed().any(|members| members.shares_address(file, sid))
         };
@@ -118,7 +128,7 @@ impl MembershipState {
         let is_current = !self.supersedes(file);
         let is_shared = |sid: &Sid| if is_current { is_known(*sid) } else { is_stored(*sid) };
         if others.iter().any(is_shared) || bugs::on(PlantedBug::CopyTrusted) {
-            return FileHosts::Shared;
+            return HostComparison::Shared;
         }
 
         let predates_reconfig = |sid: Sid| {
@@ -132,11 +142,11 @@ impl MembershipState {
         let names_this_host = !file.servers.get(&self.me).is_some_and(MemberEntry::has_wildcard);
         if has_moved(&self.me) || (others.iter().any(has_moved) && (is_current || !names_this_host))
         {
-            FileHosts::Other
+            HostComparison::Other
         } else if others.is_empty() {
-            FileHosts::Shared
+            HostComparison::Shared
         } else {
-            FileHosts::OwnOnly
+            HostComparison::OwnOnly
         }
     }
 }
@@ -163,19 +173,19 @@ mod tests {
             file: on_hosts(stored).with_version(i64::from(is_dynamic) * 0x1_0000_0005),
             template: is_dynamic.then(|| on_hosts("old1 old2 old3")),
             edited: false,
-            without_list: Default::default(),
+            legacy_voters: Default::default(),
             required: Zxid::ZERO,
         };
         let config = EnsembleConfig {
             me: 1,
             members: on_hosts(file),
             proposed: None,
-            list: Some(list),
+            stored_membership: Some(list),
             provenance: Default::default(),
             init_ticks: 1,
             sync_ticks: 1,
             settle_ms: 1,
-            cluster: Default::default(),
+            ensemble_id: Default::default(),
             startup_nonce: 1,
             empty_disk: Default::default(),
         };

@@ -144,9 +144,10 @@ impl MembershipState {
         }
 
         let members = self.localized(members);
-        cx.effects
-            .list
-            .insert(effect_index, Effect::MembersProposed { members: Box::new(members.clone()) });
+        cx.effects.list.insert(
+            effect_index,
+            Effect::MembershipProposed { members: Box::new(members.clone()) },
+        );
         let text = members.text.replace('\n', " ");
         cx.log(LogLevel::Info, format!("ensemble: configuration_proposed {text}"));
 
@@ -288,7 +289,7 @@ impl MembershipState {
         let is_newer = members.version > before.version;
         self.was_member |= is_newer && members.servers.contains_key(&self.me);
         let kept = self.was_member && is_newer && self.is_dynamic;
-        cx.push(Effect::MembersInForce { members: Box::new(members.clone()), kept });
+        cx.push(Effect::MembershipActivated { members: Box::new(members.clone()), kept });
 
         voting.with_links(cx, &self.known, |links, actions| {
             // A server that was removed keeps its address.
@@ -369,7 +370,7 @@ impl MembershipState {
             && newer.version > version
         {
             self.known.proposed = Some(newer.clone());
-            cx.push(Effect::MembersProposed { members: Box::new(newer) });
+            cx.push(Effect::MembershipProposed { members: Box::new(newer) });
             self.save(cx);
         }
 
@@ -424,7 +425,7 @@ impl MembershipState {
             return;
         };
 
-        cx.push(Effect::MembersProposed { members: Box::new(self.known.committed.clone()) });
+        cx.push(Effect::MembershipProposed { members: Box::new(self.known.committed.clone()) });
         self.save(cx);
         let line = format!("ensemble: configuration_forgotten version={:x}", lost.version);
         cx.log(LogLevel::Warn, format!("{line} reason=\"its transaction is not in the log\""));

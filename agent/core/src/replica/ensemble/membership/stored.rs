@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use zk_wire::Zxid;
 
-use super::decision::{ReadAt, RoleSource, decide};
+use super::decision::{ConfigReadTrigger, RoleSource, decide};
 use super::{MembershipSource, MembershipState};
 use crate::bugs::{self, PlantedBug};
 use crate::config::EnsembleConfig;
@@ -49,7 +49,7 @@ impl MembershipState {
             required: Zxid::ZERO,
         };
 
-        if let Some(stored) = &config.list {
+        if let Some(stored) = &config.stored_membership {
             membership.is_outdated = stored.is_outdated(&config.provenance, epochs.current);
             membership.resume(stored.clone());
         }
@@ -60,12 +60,12 @@ impl MembershipState {
             membership.known.proposed.clone_from(&config.proposed);
         }
 
-        let active = membership.reconcile(file.clone(), ReadAt::Startup);
+        let active = membership.reconcile(file.clone(), ConfigReadTrigger::Startup);
         membership.must_move_ports =
             membership.supersedes(file) && active.line(membership.me) != file.line(membership.me);
         membership.known.proposed.take_if(|next| next.version <= active.version);
         membership.known.committed = active;
-        membership.is_unsaved = membership.stored() != config.list;
+        membership.is_unsaved = membership.stored() != config.stored_membership;
         membership
     }
 
@@ -77,7 +77,7 @@ impl MembershipState {
         self.file = stored.file;
         self.template = stored.template;
         self.remember_template();
-        self.legacy_voters = stored.without_list;
+        self.legacy_voters = stored.legacy_voters;
         self.required = stored.required;
     }
 
@@ -89,7 +89,7 @@ impl MembershipState {
         file: &EnsembleMembership,
     ) {
         if *file != self.file {
-            let members = self.reconcile(file.clone(), ReadAt::Reload);
+            let members = self.reconcile(file.clone(), ConfigReadTrigger::Reload);
             self.replace(cx, voting, members);
         }
     }
@@ -156,7 +156,7 @@ impl MembershipState {
             file: self.file.clone(),
             template: self.template.clone(),
             edited: edited.is_some(),
-            without_list: self.legacy_voters.clone(),
+            legacy_voters: self.legacy_voters.clone(),
             required: self.required,
         };
         (self.source == MembershipSource::Data).then_some(list)
@@ -164,7 +164,7 @@ impl MembershipState {
 
     pub(super) fn save_before(&self, cx: &mut StepContext, effect_index: usize) {
         if let Some(list) = self.stored() {
-            cx.effects.list.insert(effect_index, Effect::SaveList { list: Box::new(list) });
+            cx.effects.list.insert(effect_index, Effect::SaveMembership { list: Box::new(list) });
         }
     }
 
@@ -174,7 +174,7 @@ impl MembershipState {
 
     pub fn save_if_changed(&mut self, cx: &mut StepContext) {
         if std::mem::take(&mut self.must_move_ports) {
-            cx.push(Effect::MembersInForce {
+            cx.push(Effect::MembershipActivated {
                 members: Box::new(self.known.committed.clone()),
                 kept: false,
             });
@@ -199,9 +199,9 @@ impl MembershipState {
         // A new server may have just learned that the ensemble is mixed. It can then follow its
         // file without waiting for a restart.
         let follows_file = !self.known.committed.is_voter(self.me)
-            && decide(self.facts(&self.file, ReadAt::Startup)).roles == RoleSource::File;
+            && decide(self.facts(&self.file, ConfigReadTrigger::Startup)).roles == RoleSource::File;
         if follows_file {
-            let members = self.reconcile(self.file.clone(), ReadAt::Startup);
+            let members = self.reconcile(self.file.clone(), ConfigReadTrigger::Startup);
             self.replace(cx, voting, members);
         } else {
             self.save(cx);
