@@ -184,6 +184,12 @@ fn unescape(text: &str) -> Option<String> {
     Some(String::from_utf16_lossy(&units))
 }
 
+// Earlier releases used these names.
+#[doc(hidden)]
+pub use self::{
+    PropertiesDocument as Document, PropertyEntry as Entry, strip_byte_order_mark as without_mark,
+};
+
 #[cfg(test)]
 mod tests {
     use super::*;
