@@ -245,9 +245,9 @@ pub struct EnsembleConfig {
     pub me: i64,
     /// The configured membership, including this server.
     pub members: EnsembleMembership,
-    /// A newer membership that was proposed before startup ([`crate::Effect::MembersProposed`]).
+    /// A newer membership that was proposed before startup ([`crate::Effect::MembershipProposed`]).
     pub proposed: Option<EnsembleMembership>,
-    /// The membership that is stored with the data ([`crate::Effect::SaveList`]).
+    /// The membership that is stored with the data ([`crate::Effect::SaveMembership`]).
     pub stored_membership: Option<StoredMembership>,
     /// The stored provenance of the data ([`crate::Effect::SaveProvenance`]).
     pub provenance: Provenance,

@@ -80,7 +80,7 @@ pub enum ThreadReport {
     Sent(ClientSlotId, usize),
     /// The socket was closed, either on request or because a write failed.
     Closed(ClientSlotId),
-    /// All sockets have been read since [`ThreadCommand::ThreadCatchUpStage`].
+    /// All sockets have been read since [`ThreadCommand::CatchUp`].
     CaughtUp,
 }
 
@@ -127,7 +127,7 @@ pub struct IoThread {
     has_ended: bool,
 }
 
-/// The progress of [`ThreadCommand::ThreadCatchUpStage`].
+/// The progress of [`ThreadCommand::CatchUp`].
 #[derive(Clone, Copy)]
 enum ThreadCatchUpStage {
     /// The poll may have more events.

@@ -9,7 +9,7 @@
 //! - The current leader has renewed the session. A learner knows this once the leader has confirmed
 //!   its activity report.
 //!
-//! Confirmations arrive every 200 ms, so responses rarely wait. `delay.rs` handles those that do.
+//! Confirmations arrive every 200 ms, so responses rarely wait. See `delayed_output.rs`.
 
 use std::collections::VecDeque;
 

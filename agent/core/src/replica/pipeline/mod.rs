@@ -1,7 +1,7 @@
 //! The commit pipeline, which owns the tree, the sessions and the pending transactions.
 //!
 //! A transaction is first logged, and then becomes durable and committed in either order. It is
-//! applied once it is committed, subject to the limits in `ahead.rs`. The pipeline does not manage
+//! applied once it is committed, subject to the limits in `apply_ahead.rs`. It does not manage
 //! connections or peers.
 
 mod sequencer;
