@@ -88,7 +88,7 @@ pub enum Effect {
     /// `Event::EpochsSaved`.
     SaveEpochs { epochs: StoredEpochs },
     /// Store the ensemble ID durably, *before* any later effect. It becomes
-    /// `EnsembleConfig::cluster` at the next startup.
+    /// `EnsembleConfig::ensemble_id` at the next startup.
     SaveEnsembleId {
         /// The ID to store, which is never 0.
         cluster: EnsembleId,

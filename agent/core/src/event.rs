@@ -96,7 +96,7 @@ pub enum Event<'a> {
     /// The newest snapshot has been deleted, so a new one is needed even if nothing has changed.
     SnapshotLost,
     /// An operator has sent a command for the leader. The result is available from
-    /// [`Replica::answer`](crate::Replica::answer).
+    /// [`Replica::command_result`](crate::Replica::command_result).
     LeaderCommand {
         /// An ID for the command that is unique within this process.
         number: i64,

@@ -286,7 +286,8 @@ impl ClientTable {
             excess_bytes = excess_bytes.saturating_sub(bytes);
             self.counters.output_overflows += 1;
             let reason = format_args!(
-                "it has not read {bytes} bytes of replies, and the server is near its memory limit"
+                "the client has not read {bytes} bytes of replies, and the server is near its \
+                 memory limit"
             );
             self.note_refusal(slot, RefusalCause::Overflow, reason);
             self.discard_output_on_close(slot);
