@@ -18,8 +18,8 @@ CRATES = ("zk-wire", "zk-secure", "zk-config", "zk-core", "zk-agent", "zkclient"
 SKIPPED = (
     # It executes its own binary, which would require registering the emulator with the kernel.
     "sigbus_in_a_map_is_a_disk_error",
-    # This exhaustive search takes minutes even without emulation.
-    "every_subset_of_unwritten_sectors_keeps_what_was_acknowledged",
+    # These four exhaustive searches are too slow under emulation.
+    "disk::tests::crash::",
 )
 
 
@@ -34,7 +34,6 @@ def main() -> int:
         f"target.{TARGET}.runner={runner}",
         "profile.dev.debug=false",
         "profile.dev.incremental=false",
-        "profile.dev.package.zk-agent.opt-level=0",
         "profile.dev.package.zk-core.opt-level=0",
         "profile.dev.package.rustls.opt-level=0",
     ]
