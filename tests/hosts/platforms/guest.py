@@ -66,14 +66,18 @@ def set_drop_in(lines: str, unit: str = "zk-agent.service") -> None:
 class HostTest(unittest.TestCase):
     """Starts each check with an empty standalone server under the packaged unit."""
 
+    extra_settings = ""
+    drop_in = ""
+
     def setUp(self) -> None:
         shell("systemctl stop zk-agent 'zk-agent@*'")
         shell("rm -rf /run/systemd/system/*.d/check.conf /var/lib/zk-agent/*")
-        CONFIG.write_text(Path("/usr/share/zk-agent/zoo.cfg").read_text() + SETTINGS)
-        shell("systemctl daemon-reload && systemctl start zk-agent")
+        CONFIG.write_text(Path("/usr/share/zk-agent/zoo.cfg").read_text() + SETTINGS + self.extra_settings)
+        set_drop_in(self.drop_in)
+        shell("systemctl start zk-agent")
 
     def connect(self) -> zk.Client:
-        client = zk.Client(PORT, session_ms=SESSION_MS)
+        client = zk.Client(PORT, seconds=SESSION_MS / 2000, session_ms=SESSION_MS)
         self.addCleanup(client.close)
         return client
 

@@ -115,17 +115,20 @@ def boot_vm(root: Path) -> bool:
     (root / "etc/sysctl.d").mkdir(exist_ok=True)
     (root / "etc/sysctl.d/99-hardening.conf").write_text("user.max_user_namespaces = 0\n")
     # Without udev, systemd would wait forever for a device in /dev, so the mount names a link to it.
-    (root / "srv/data-disk").symlink_to("/dev/nvme0n2")
-    (root / "etc/fstab").write_text("/srv/data-disk /var/lib/zk-agent xfs defaults 0 0\n")
+    (root / "srv/data-disk").symlink_to("/dev/vda")
+    (root / "etc/modules-load.d/disk.conf").write_text("virtio_pci\nvirtio_blk\n")
+    mount_options = "x-systemd.requires=systemd-modules-load.service"
+    (root / "etc/fstab").write_text(f"/srv/data-disk /var/lib/zk-agent xfs {mount_options} 0 0\n")
 
     system_disk = root.parent / "system.img"
     data_disk = root.parent / "data.img"
     run("mke2fs", "-q", "-t", "ext4", "-d", root, system_disk, "1500M")
     run("mkfs.xfs", "-q", "-d", f"file,name={data_disk},size=2g")
-    disks = ["-device", "nvme,serial=1"]
-    for number, disk in enumerate([system_disk, data_disk], start=1):
-        disks += ["-drive", f"file={disk},format=raw,if=none,id=disk{number},cache=unsafe"]
-        disks += ["-device", f"nvme-ns,drive=disk{number},nsid={number}"]
+    # The kernel numbers NVMe disks in random order, so the data disk uses another driver.
+    disks = []
+    for disk, device in [(system_disk, "nvme"), (data_disk, "virtio-blk-pci")]:
+        disks += ["-drive", f"file={disk},format=raw,if=none,id={disk.stem},cache=unsafe"]
+        disks += ["-device", f"{device},drive={disk.stem},serial={disk.stem}"]
     options = ["root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet panic=-1 mitigations=off", *BOOT_OPTIONS]
     return boot(
         *["qemu-system-x86_64", "-cpu", "Nehalem", "-m", "2048", "-display", "none", "-nic", "none", "-no-reboot"],

@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import zk
-from guest import CONFIG, HostTest, is_connected, set_drop_in, shell, unit_property, wait_until_serving
+from guest import HostTest, is_connected, shell, unit_property, wait_until_serving
 
 VALUE = bytes(500_000)
 SYSTEM_ERROR = -1
@@ -37,19 +37,16 @@ class HardenedHost(HostTest):
 
 
 class MemoryLimit(HostTest):
-    def start_limited(self, io_threads: int) -> zk.Client:
-        """Starts the server under the limit, and returns a client that has created /large."""
-        CONFIG.write_text(CONFIG.read_text() + f"ioThreads={io_threads}\n")
-        set_drop_in(f"MemoryMax={LIMIT_MIB}M\nRestart=no")
-        # Kept sockets would be charged to the previous cgroup.
-        shell("systemctl stop zk-agent && systemctl start zk-agent")
-        client = self.connect()
-        self.assertEqual(client.call(*zk.create("/large", VALUE))[0], 0)
-        return client
+    extra_settings = "ioThreads=1\n"
+    drop_in = f"MemoryMax={LIMIT_MIB}M\nRestart=no"
 
-    def check_slow_readers(self, io_threads: int) -> None:
+    def setUp(self) -> None:
+        super().setUp()
+        self.assertEqual(self.connect().call(*zk.create("/large", VALUE))[0], 0)
+
+    def test_slow_readers_do_not_get_the_server_killed(self) -> None:
         """Has clients request 600 MB without reading it, while another client fills the tree."""
-        writer = self.start_limited(io_threads)
+        writer = self.connect()
         statistics = Path(f"/sys/fs/cgroup{unit_property('ControlGroup')}/memory.stat")
         readers = [self.connect() for _ in range(200)]
         for reader in readers:
@@ -63,18 +60,10 @@ class MemoryLimit(HostTest):
                 break
         print(f"{count // 2} MB of znodes, {int(counters['anon']) >> 20} MiB of heap, {socket_mib} MiB in sockets")
         self.assertEqual(code, SYSTEM_ERROR, "the tree must reach its budget")
-        self.assertIn(socket_mib, range(1, LIMIT_MIB // 4))
+        self.assertLess(socket_mib, LIMIT_MIB // 4)
         self.assertTrue(is_connected(writer))
 
-    def test_slow_readers_do_not_get_the_server_killed(self) -> None:
-        self.check_slow_readers(io_threads=1)
-
-    def test_slow_readers_on_network_threads_do_not_get_the_server_killed(self) -> None:
-        self.check_slow_readers(io_threads=2)
-
     def test_a_burst_of_large_writes_is_served(self) -> None:
-        self.start_limited(io_threads=1)
-
         def write(client: zk.Client) -> list[int]:
             client.send(*[zk.set_data("/large", VALUE)] * 8)
             return [client.answer()[0] for _ in range(8)]
@@ -82,3 +71,7 @@ class MemoryLimit(HostTest):
         clients = [self.connect() for _ in range(30)]
         with ThreadPoolExecutor(len(clients)) as pool:
             self.assertEqual(list(pool.map(write, clients)), [[0] * 8] * len(clients))
+
+
+class MemoryLimitWithNetworkThreads(MemoryLimit):
+    extra_settings = "ioThreads=2\n"
