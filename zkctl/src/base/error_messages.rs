@@ -47,7 +47,7 @@ pub fn describe_code(operation: &str, path: &str, code: Code) -> String {
         Code::BAD_ARGUMENTS if is_reserved_path(path) => {
             return format!("{RESERVED_ROOT} belongs to the server and cannot be changed this way");
         }
-        Code::NODE_EXISTS => "the znode already exists; use set, or rm it first",
+        Code::NODE_EXISTS => "the znode already exists; use set, or delete it first with rm",
         Code::NO_AUTH => "not permitted; use --auth to add an identity that has permission",
         Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => {
             "the server requires a login: --user NAME --password-file FILE (--user NAME:PASSWORD \

@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Converts an I/O error on `path` into a failure with a suitable exit code.
 pub fn file_failure(path: &Path, error: &std::io::Error) -> CommandFailure {
     let (code, remedy) = match error.kind() {
-        std::io::ErrorKind::PermissionDenied => (exit::NO_AUTH, "; run it as root"),
+        std::io::ErrorKind::PermissionDenied => (exit::NO_AUTH, "; run this command as root"),
         _ => (exit::FAILED, ""),
     };
     CommandFailure::new(code, format!("{}: {error}{remedy}", path.display()))

@@ -206,6 +206,6 @@ pub fn default_command() -> Result<CliCommand> {
     if std::io::stdin().is_terminal() {
         Ok(CliCommand::Shell)
     } else {
-        Err(CommandFailure::usage("no command; see zkctl --help, or run zkctl shell"))
+        Err(CommandFailure::usage("no command was given; see zkctl --help, or run zkctl shell"))
     }
 }

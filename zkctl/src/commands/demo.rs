@@ -339,7 +339,7 @@ fn up(ctx: &mut CommandContext<'_>, args: &DemoUpArgs) -> Result<()> {
             );
         }
         eprintln!(
-            "zkctl: stop it with: zkctl demo down{dir}; data and logs are in {}",
+            "zkctl: stop the demo with: zkctl demo down{dir}; data and logs are in {}",
             root.display()
         );
     }

@@ -59,7 +59,7 @@ fn query_client_port(ctx: &CommandContext<'_>, server: &str) -> Result<Vec<Vec<V
         WordResponse::Forbidden => {
             return failed(
                 exit::FAILED,
-                &(forbidden_message("cons") + ", or run this as root on its host"),
+                &(forbidden_message("cons") + ", or run this as root on the server's host"),
             );
         }
         WordResponse::NotServing => {

@@ -284,7 +284,7 @@ impl PastSubtree {
                 )
             }
             (_, Some(count)) => {
-                let remedy = "try again when it is gone";
+                let remedy = "try again when that znode is gone";
                 (exit::EXISTS, format!("an ephemeral znode is in the way of {count}; {remedy}"))
             }
             _ => return Ok(()),

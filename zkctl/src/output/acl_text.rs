@@ -101,7 +101,8 @@ pub fn to_json(list: &[Acl]) -> Value {
 
 /// Parses the array that [`to_json`] writes.
 pub fn from_json(value: &Value) -> Result<Vec<Acl>> {
-    let invalid = || CommandFailure::usage(format!("acl {value}: not an array of scheme:id:perms"));
+    let invalid =
+        || CommandFailure::usage(format!("acl {value}: not an array of scheme:id:perms strings"));
     let mut list = Vec::new();
     for item in value.as_array().ok_or_else(invalid)? {
         let text = item.as_str().ok_or_else(invalid)?;

@@ -75,7 +75,7 @@ pub fn put_data(object: &mut Map<String, Value>, data: Option<&[u8]>) {
 pub fn data_from_json(object: &Map<String, Value>) -> Result<Option<Vec<u8>>, CommandFailure> {
     match (object.get("data"), object.get("data64")) {
         (Some(_), Some(_)) => {
-            Err(CommandFailure::usage("both data and data64 are given; keep one"))
+            Err(CommandFailure::usage("the fields `data` and `data64` are both set; keep one"))
         }
         (None | Some(Value::Null), None) => Ok(None),
         (Some(Value::String(text)), None) => Ok(Some(text.clone().into_bytes())),

@@ -17,7 +17,9 @@ pub fn parse_mode(name: &str, ttl_ms: Option<i64>) -> Result<Mode> {
         ("ephemeral-sequential", None) => Mode::EphemeralSequential,
         ("container", None) => Mode::Container,
         ("ttl", None) => {
-            return Err(CommandFailure::usage("mode ttl requires a ttl field, in milliseconds"));
+            return Err(CommandFailure::usage(
+                "mode `ttl` requires a `ttl` field, in milliseconds",
+            ));
         }
         ("ephemeral" | "ephemeral-sequential" | "container", Some(_)) => {
             return Err(CommandFailure::usage(format!(

@@ -66,8 +66,9 @@ pub fn wait(
             match receiver.recv_timeout(POLL_INTERVAL) {
                 Ok(Ok(Some(acquired))) => return Ok(acquired),
                 Ok(Ok(None)) => {
-                    let message =
-                        format!("{root}: another session holds it; wait longer with --timeout");
+                    let message = format!(
+                        "{root}: another session holds the lock; wait longer with --timeout"
+                    );
                     return Err(CommandFailure::new(exit::TIMEOUT, message));
                 }
                 Ok(Err(error)) => {

@@ -365,14 +365,14 @@ fn check_ids(
         }
         if let Some(myid) = myid.filter(|myid| index == 0 && myid & 0xff != id) {
             return Err(failed(format!(
-                "{address} is server {id}, but myid is {myid}; name this member first"
+                "{address} is server {id}, but myid is {myid}; list this member first"
             )));
         }
     }
 
     let named = members.iter().filter(|(_, status)| status.mode != ServerMode::Observer).count();
     if named < voters {
-        return Err(failed(format!("--members has {named} of {voters} voters; name all members")));
+        return Err(failed(format!("--members has {named} of {voters} voters; list all members")));
     }
     Ok(())
 }

@@ -237,7 +237,7 @@ impl ServerInstallation {
         // In Debian's package, `myid` links to a file in `/etc` that initially contains
         // instructions instead of a number.
         if id.is_none() && settings.members().is_some_and(|list| list.servers.len() > 1) {
-            let remedy = "write this server's ID (the N in server.N) to it";
+            let remedy = "write this server's ID (the N in server.N) to the file";
             let message = format!(
                 "{}: the file does not contain a number; {remedy}",
                 data_dir.join("myid").display()
@@ -259,7 +259,7 @@ impl ServerInstallation {
             }
             (_, Some(other)) => {
                 let alternative = if query.address.is_some() {
-                    ", or name the member with this myid first"
+                    ", or list the member with this myid first"
                 } else {
                     ""
                 };

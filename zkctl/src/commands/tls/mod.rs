@@ -80,7 +80,7 @@ fn server_subjects(args: &TlsInitArgs) -> Result<Vec<CertificateSubject>> {
     }
     if subjects.iter().any(|subject| subject.name == "client") {
         return Err(CommandFailure::usage(
-            "tls: the name client is reserved for the client's certificate",
+            "tls: the name `client` is reserved for the client's certificate",
         ));
     }
     Ok(subjects)

@@ -57,7 +57,10 @@ pub fn issued_to(dir: &Path, name: &str) -> io::Result<Vec<CertificateSerial>> {
     let mut serials = Vec::new();
     for (index, line) in read(dir)?.lines().enumerate() {
         let damaged = || {
-            io::Error::other(format!("line {} is not SERIAL NAME; correct or delete it", index + 1))
+            io::Error::other(format!(
+                "line {} does not have the form SERIAL NAME; correct or delete it",
+                index + 1
+            ))
         };
         let (serial, holder) = line.trim().split_once(' ').ok_or_else(damaged)?;
         let serial = CertificateSerial::from_hex(serial).ok_or_else(damaged)?;
