@@ -107,7 +107,7 @@ fn print_state(
         search(settings, |search| search.run(|history| load_past_tree(history, query, settings)))??;
     let root = tree.find(path).ok_or_else(|| {
         ToolError::NoZnode(format!(
-            "{path} did not exist at that moment; its history shows when it did"
+            "{path} did not exist at that moment; its history shows when it existed"
         ))
     })?;
 

@@ -85,7 +85,9 @@ impl std::fmt::Display for HistoryError {
             HistoryError::Stopped => {
                 f.write_str("the search took too long; specify a zxid instead of a time")
             }
-            HistoryError::Disk(error) if self.is_denied() => write!(f, "{error}; run it with sudo"),
+            HistoryError::Disk(error) if self.is_denied() => {
+                write!(f, "{error}; run the command with sudo")
+            }
             // Omit the usual advice to cut the log, which would discard all newer transactions.
             HistoryError::Disk(error) if error.is_damage() => {
                 write!(f, "{}; ask another member, or choose a different zxid range", error.cause())

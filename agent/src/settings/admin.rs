@@ -350,7 +350,11 @@ fn with_tls(
         let name = if stores.key.is_none() { "keyStore" } else { "trustStore" };
         let key = format!("{}{name}.location", stores.family);
         let reason = format!("not set, but HTTPS on port {} requires it", port.address.port());
-        return Err(values.refuse(&key, &reason, "set it to the path of the store".to_owned()));
+        return Err(values.refuse(
+            &key,
+            &reason,
+            "set it to the path of the certificate store".to_owned(),
+        ));
     }
     let opened = match client_tls::open(&stores) {
         Ok((server, opened)) => Some((server, opened.certificate.map(|own| own.not_after))),

@@ -417,7 +417,10 @@ fn use_krb5_conf(values: &SettingValues) -> Result<(), (ErrorScope, SettingError
         return Ok(());
     }
     let remedy = format!("restart the server; if it does not start, set ${VARIABLE} to this path");
-    Err((ErrorScope::Host, values.refuse(KRB5_CONF, "changing it requires a restart", remedy)))
+    Err((
+        ErrorScope::Host,
+        values.refuse(KRB5_CONF, "changing this setting requires a restart", remedy),
+    ))
 }
 
 /// Rejects DIGEST-MD5 in FIPS mode, and warns if clients can use it without TLS.

@@ -329,7 +329,7 @@ fn revoked(values: &SettingValues, family: &str) -> Result<Option<PathBuf>, Sett
         return Err(values.refuse(
             &key,
             reason,
-            format!("provide them in a local file with {file}=/path"),
+            format!("provide the lists in a local file with {file}=/path"),
         ));
     }
     Ok(given)

@@ -82,7 +82,7 @@ fn explain(key: &str, dir: &Path, error: &io::Error) -> String {
             )
         }
         (ErrorKind::ReadOnlyFilesystem, _) => {
-            "it is read-only; mount it writable, or under systemd add it to ReadWritePaths=".into()
+            "it is read-only; mount it writable, or add it to systemd's ReadWritePaths=".into()
         }
         (ErrorKind::NotFound, _) => format!("it does not exist; create it, or correct {key}"),
         _ => format!("{error}; check its disk, or correct {key}"),

@@ -32,7 +32,7 @@ pub fn check_generated(text: &str, requested: &mut RequestedSettings) -> Result<
         return Err(variable_error(
             variable,
             "",
-            "it forbids anonymous clients, but no login is required",
+            "this variable forbids anonymous clients, but no login is required",
             &remedy,
         ));
     }

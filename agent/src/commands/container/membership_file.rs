@@ -37,7 +37,7 @@ fn lines_of_file(file: &Path) -> Result<Vec<String>, String> {
         variable_error("ZOO_SERVERS", &format!("@{}", file.display()), reason, remedy)
     };
     let text = read_text_file(file)
-        .ok_or_else(|| refuse("not a readable text file", "mount the server list there"))?;
+        .ok_or_else(|| refuse("not a readable text file", "mount the server list at this path"))?;
     servers::lines(&text).map_err(|error| refuse(&error.to_string(), servers::FORMAT_HINT))
 }
 

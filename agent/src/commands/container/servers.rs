@@ -53,7 +53,7 @@ pub fn lines(list: &str) -> Result<Vec<String>, InvalidServerEntry> {
     if let Some((_, invalid)) = entries.iter().find(|(id, _)| id.is_none())
         && numbered > 0
     {
-        let reason = "it has no ID, but other entries do";
+        let reason = "this entry has no ID, but other entries do";
         return Err(InvalidServerEntry { entry: invalid.clone(), reason });
     }
 

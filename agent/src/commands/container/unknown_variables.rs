@@ -49,7 +49,7 @@ pub fn check(
             (format!("there is no such variable; did you mean ${meant}?"), "correct the name")
         } else if !has_members && variable.names_an_ensemble(is_new) {
             (
-                "it names an ensemble, but this server would run standalone".to_owned(),
+                "the value lists an ensemble, but this server would run standalone".to_owned(),
                 "list the members in $ZOO_SERVERS or in the mounted zoo.cfg",
             )
         } else if is_new && !is_mounted && variable.names_another_directory(applied) {
@@ -65,7 +65,7 @@ pub fn check(
         } else {
             continue;
         };
-        return Err(variable_error(name, "", &reason, &format!("{remedy}, or unset it")));
+        return Err(variable_error(name, "", &reason, &format!("{remedy}, or unset the variable")));
     }
     Ok(())
 }
