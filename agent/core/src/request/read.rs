@@ -28,8 +28,8 @@ pub struct ReadRefusal {
 }
 
 impl ReadRefusal {
-    /// Signals that the read is deferred. It has stored a listing in the cache and must be repeated
-    /// once that listing is complete.
+    /// Signals that the read is deferred because it is waiting for a cached child list. Retry it
+    /// when the list is complete.
     pub const DEFERRED: ReadRefusal = ReadRefusal { code: Code::OK, keep_body: false };
 
     /// Creates an error whose reply has no body, which is the common case.

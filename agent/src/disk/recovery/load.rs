@@ -23,7 +23,7 @@ pub struct LoadSummary {
     pub wants_snapshot: bool,
     /// The total loading time.
     pub took_ms: i64,
-    /// The time until the snapshot had been read.
+    /// The time taken to read the snapshot.
     pub snapshot_ms: i64,
     /// The number of transactions replayed after the snapshot.
     pub txns: u64,

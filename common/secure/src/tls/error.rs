@@ -11,7 +11,7 @@ use crate::trust::{ChainError, ChainErrorKind};
 use super::outcome::Outcome;
 
 const KEYS_EXHAUSTED: &str = "the keys of this connection have encrypted as many records as \
-     TLSv1.2 allows; connect again, or enable TLSv1.3, which renews them";
+     TLSv1.2 allows; connect again, or enable TLSv1.3, which renews keys";
 
 /// A TLS connection failure. Its `Display` output is one line that gives the cause and a fix.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -302,7 +302,7 @@ impl Client {
         self.check_same_process()?;
         let parsed = ConnectString::parse(servers)?;
         if !parsed.chroot.is_empty() {
-            return Err(Error::argument("servers", "a chroot cannot be changed; leave it out"));
+            return Err(Error::argument("servers", "a chroot cannot be changed; omit the chroot"));
         }
         self.shared
             .handle

@@ -144,7 +144,7 @@ impl ClientManager {
                 self.close(server.cx, id);
                 return;
             }
-            // A quorum may have committed the session before this server has applied it.
+            // An unknown session has expired, unless its creation is still pending here.
             None if !server.pipeline.pending().opens_session(session) => {
                 self.answer_expired(server.cx, id);
                 return;

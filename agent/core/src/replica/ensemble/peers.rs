@@ -285,7 +285,7 @@ impl PeerState {
         format!(
             "server {sid} has data from ensemble {:032x}, but this server belongs to ensemble \
              {:032x}; after a restore or a recovery, run `zkctl cluster init HOST... --set-aside` \
-             on the old members; otherwise, correct the dataDir or the server lines of the \
+             on the old members. Otherwise, correct the dataDir or the server lines of the \
              misconfigured server",
             theirs.id, self.id.id
         )

@@ -116,11 +116,11 @@ impl ProvenanceState {
         let last = last.max(self.floor());
         let recovery = self.lineage().recovery();
         let remedy = if recovery != Zxid::ZERO && recovery >= self.lineage().txn_through(last) {
-            "it was just restored or recovered: to go on from that, run `zkctl cluster init \
-             HOST... --set-aside` on the others; to give it up, run `zkctl cluster replace` here"
+            "it was just restored or recovered: to keep this data, run `zkctl cluster init \
+             HOST... --set-aside` on the others. To discard it, run `zkctl cluster replace` here"
         } else {
             "run `zkctl cluster replace` here to set them aside, or stop the others and run \
-             `zkctl cluster recover` here to go on from them"
+             `zkctl cluster recover` here to keep them"
         };
         let reason = format!(
             "this server has txns through {last} (committed: {floor} at least) that are not all \
@@ -172,9 +172,9 @@ impl ProvenanceState {
         if let Some(sid) = recovered {
             let reason = format!(
                 "the ensemble was recovered without this server and now runs at the address of \
-                 server {sid}, so this server keeps its files and does not serve; to set them \
+                 server {sid}, so this server keeps its files and does not serve. To set them \
                  aside, run `zkctl cluster init` here with the new hosts, or `zkctl cluster join \
-                 --set-aside` if this host is not among them; if the recovery was a mistake, stop \
+                 --set-aside` if this host is not among them. If the recovery was a mistake, stop \
                  the recovered servers and restart this one"
             );
             self.set_diverged(cx, reason);

@@ -212,7 +212,7 @@ impl Leader {
         if self.deadlines.deserted_ms.is_some_and(|due_ms| now_ms >= due_ms) {
             replica.peers.attempts.desertions += 1;
             return leave(format!(
-                "a voter that the quorum needs has left in phase {:?}",
+                "too few voters remain in phase {:?} because one has left",
                 self.phase
             ));
         }
@@ -234,7 +234,7 @@ impl Leader {
         let missing = Vec::from_iter(&replica.peers.known().voters() - &self.quorums.reported);
         leave(format!(
             "this server was elected again, but servers {missing:?} did not connect to its quorum \
-             port; check its address, DNS name and firewall; meanwhile it votes only for another \
+             port; check its address, DNS name and firewall. Until then, it votes only for another \
              server that has all of its transactions"
         ))
     }

@@ -128,7 +128,7 @@ impl MembershipState {
                 "the change waits until the added voters are running, all running voters of the \
                  new membership have it in their configuration files, and quorums of both \
                  memberships follow the same leader; to remove voters, the leader must also reach \
-                 this server's election port; if the old quorum is permanently lost, run `zkctl \
+                 this server's election port. If the old quorum is permanently lost, run `zkctl \
                  cluster recover`"
             }
             None if self.is_dynamic || self.file.same_quorums(committed) => return None,
