@@ -3,47 +3,64 @@
 //! The container does not run these scripts, so it refuses to start if it would lack a security
 //! feature that they enable.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 
 use super::applied_settings::AppliedSettings;
-use super::mounted_file;
+use super::script_includes::{self, FileUse};
+use super::{EnvVariables, mounted_file};
 use crate::settings::keys::{self, key_from_option};
 
 const SCRIPTS: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 const REMEDY: &str = "copy its -D options to the environment variable SERVER_JVMFLAGS";
-
-/// The ways in which a script can refer to the configuration directory.
-const DIRECTORY_PREFIXES: [&str; 4] =
-    ["$ZOOCFGDIR/", "${ZOOCFGDIR}/", "$ZOO_CONF_DIR/", "${ZOO_CONF_DIR}/"];
-
-/// The shell keywords that can precede a command.
-const KEYWORDS: [&str; 7] = ["if", "then", "elif", "else", "do", "{", "!"];
 
 /// Compares the scripts in `directory`, and the files that they include, with the settings. Returns
 /// a warning for each.
 ///
 /// # Errors
 /// Fails if a script enables a security feature that the server would lack, or cannot be examined.
-pub fn check(directory: &Path, applied: &AppliedSettings) -> Result<Vec<String>, String> {
+pub fn check(
+    directory: &Path,
+    applied: &AppliedSettings,
+    variables: &EnvVariables,
+) -> Result<Vec<String>, String> {
     let mut warnings = Vec::new();
-    let mut pending = Vec::from(SCRIPTS.map(|name| directory.join(name)));
+    let mut variables = variables.clone();
+    for name in ["ZOOCFGDIR", "ZOO_CONF_DIR"] {
+        variables.insert(name.to_owned(), directory.display().to_string());
+    }
+    let mut pending = VecDeque::from(SCRIPTS.map(|name| (directory.join(name), FileUse::Script)));
     let mut visited = BTreeSet::new();
-    while let Some(script) = pending.pop() {
-        if !visited.insert(script.clone()) {
+    while let Some((script, usage)) = pending.pop_front() {
+        if !visited.insert((script.clone(), usage)) {
             continue;
         }
-        let Some(text) = mounted_file::read(&script)? else { continue };
+        let text = match mounted_file::read(&script) {
+            Ok(Some(text)) => text,
+            Err(error) if usage != FileUse::OtherData => return Err(error),
+            Ok(None) | Err(_) => continue,
+        };
         let name = script.display();
-        for (index, line) in text.lines().enumerate() {
-            let Some(included) = included_files(line, directory) else {
-                return Err(format!(
-                    "{name}:{}: cannot tell which file this line sources; use the file's absolute \
-                     path, or remove the line and {REMEDY}",
-                    index + 1
-                ));
-            };
-            pending.extend(included);
+        let includes = if usage == FileUse::Script {
+            script_includes::find(&text, &mut variables)
+        } else {
+            Vec::new()
+        };
+        for (path, usage) in includes {
+            let is_known = path.starts_with('/') && !path.contains('$');
+            let file_name = path.rsplit('/').next().unwrap_or_default();
+            let files =
+                matching_files(&directory.join(if is_known { path.as_str() } else { file_name }));
+            if !is_known {
+                let problem = format!("{name}: cannot tell where an included file is");
+                if usage == FileUse::ServerFlags && !files.iter().any(|file| file.is_file()) {
+                    return Err(format!(
+                        "{problem}; use its absolute path, or remove the line and {REMEDY}"
+                    ));
+                }
+                warnings.push(format!("{problem}; looked only in {}", directory.display()));
+            }
+            pending.extend(files.into_iter().map(|file| (file, usage)));
         }
 
         let words = server_words(&text);
@@ -68,32 +85,36 @@ pub fn check(directory: &Path, applied: &AppliedSettings) -> Result<Vec<String>,
     Ok(warnings)
 }
 
-/// Returns the files that a line sources or reads with `cat`, or `None` if the path of a sourced
-/// file is known only at run time.
-fn included_files(line: &str, directory: &Path) -> Option<Vec<PathBuf>> {
-    let code: Vec<_> = line.split_whitespace().take_while(|word| !word.starts_with('#')).collect();
-    let code = code.join(" ").replace(['"', '\''], "").replace('`', "$(");
+/// Expands the wildcards `*` and `?` in a path.
+fn matching_files(path: &Path) -> Vec<PathBuf> {
+    let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
+        return vec![path.to_owned()];
+    };
     let mut files = Vec::new();
-    for command in code.split([';', '&', '|', '(', ')']) {
-        let mut words = command.split_whitespace().skip_while(|word| KEYWORDS.contains(word));
-        match (words.next(), words.next()) {
-            (Some("." | "source"), Some(path)) => files.push(resolve(path, directory)?),
-            // A closing backtick has left a dollar sign after the path.
-            (Some("cat"), Some(path)) => {
-                files.extend(resolve(path.trim_end_matches('$'), directory))
-            }
-            _ => {}
+    for directory in matching_files(parent) {
+        match directory.read_dir() {
+            Ok(entries) if name.to_string_lossy().contains(['*', '?']) => files.extend(
+                entries
+                    .flatten()
+                    .filter(|entry| {
+                        matches_glob(name.as_encoded_bytes(), entry.file_name().as_encoded_bytes())
+                    })
+                    .map(|entry| entry.path()),
+            ),
+            _ => files.push(directory.join(name)),
         }
     }
-    Some(files)
+    files
 }
 
-/// Returns the file that a shell word names, if that does not depend on the shell's state.
-fn resolve(word: &str, directory: &Path) -> Option<PathBuf> {
-    let relative = DIRECTORY_PREFIXES.into_iter().find_map(|prefix| word.strip_prefix(prefix));
-    let path = relative.unwrap_or(word);
-    let is_anchored = relative.is_some() || path.starts_with('/');
-    (is_anchored && !path.contains(['$', '*', '?', '\\'])).then(|| directory.join(path))
+fn matches_glob(pattern: &[u8], name: &[u8]) -> bool {
+    match pattern {
+        [] => name.is_empty(),
+        [b'*', rest @ ..] => (0..=name.len()).any(|start| matches_glob(rest, &name[start..])),
+        [expected, rest @ ..] => name.split_first().is_some_and(|(first, tail)| {
+            (*expected == b'?' || expected == first) && matches_glob(rest, tail)
+        }),
+    }
 }
 
 /// Returns the words of a script, without comments, quotes or client-only options.

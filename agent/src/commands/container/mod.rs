@@ -13,6 +13,7 @@ mod variables;
 mod preserved_variables;
 mod mounted_file;
 mod servers;
+mod script_includes;
 mod secure;
 mod membership_file;
 mod image_variables;
@@ -251,7 +252,7 @@ pub fn prepare(variables: &EnvVariables, host: &ContainerHost) -> Result<Prepare
             .extend(ignored_variables::check_unused_file(Path::new(BITNAMI_CONF_DIR), &applied)?);
     }
     for scripts in BTreeSet::from([directory, Path::new(BITNAMI_CONF_DIR)]) {
-        prepared.warnings.extend(java_env::check(scripts, &applied)?);
+        prepared.warnings.extend(java_env::check(scripts, &applied, variables)?);
     }
 
     let Some([data, log]) = applied.directories() else { return Ok(prepared) };

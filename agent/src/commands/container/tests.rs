@@ -525,6 +525,10 @@ fn files_that_java_env_includes_are_examined() {
         format!(". {}", flags.display()),
         format!("JVMFLAGS=`cat {}`", flags.display()),
         "if true; then source \"${ZOOCFGDIR}/flags.sh\"; fi".to_owned(),
+        ". $ZOOBINDIR/flags.sh".to_owned(),
+        "for f in $(dirname $0)/*.sh; do . $f; done".to_owned(),
+        "JVMFLAGS=$(< $ZOOCFGDIR/flags.sh)".to_owned(),
+        "NAME=flags; JVMFLAGS=$(cat /dev/null $ZOOCFGDIR/$NAME.sh)".to_owned(),
     ] {
         fs::write(&flags, "JVMFLAGS=-Xmx1g\n. $ZOOCFGDIR/java.env\n").unwrap();
         prepare(&script).unwrap();
@@ -532,7 +536,11 @@ fn files_that_java_env_includes_are_examined() {
         assert!(prepare(&script).unwrap_err().contains("flags.sh sets session"), "{script}");
     }
     prepare(". $ZOOCFGDIR/missing.sh\necho source $OTHER # ; . $OTHER").unwrap();
-    assert!(prepare("\n. $OTHER").unwrap_err().contains("java.env:2: cannot tell"));
+    prepare("[ -f $HOME/.profile ] && . ~/.profile; . $OTHER").unwrap();
+    assert!(prepare("A=$(cat $OTHER); JVMFLAGS=$A").unwrap_err().contains("cannot tell"));
+    std::os::unix::fs::symlink("secret", volume.0.path().join("c/secret")).unwrap();
+    prepare("JMXPASS=$(cat $ZOOCFGDIR/secret)").unwrap();
+    assert!(prepare("JVMFLAGS=$(cat $ZOOCFGDIR/secret)").unwrap_err().contains("cannot read"));
 }
 
 #[test]
