@@ -93,7 +93,7 @@ def start(binary, home, port):
     command = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={home}/counts", "--vgdb=no"]
     command += ["--dump-before=accept4"]
     command += [f"--toggle-collect=*Replica*::{name}" for name in ("step", "warm")]
-    command += ["--toggle-collect=*commit::add_changes"]
+    command += ["--toggle-collect=*commit::record_written_bytes"]
     hidden = ",".join(f"-{name}" for name in FEATURES_OFF.split())
     environment = {"PATH": os.environ["PATH"], "GLIBC_TUNABLES": f"glibc.cpu.hwcaps={hidden}"}
     with open(os.path.join(home, "log"), "wb") as log:

@@ -116,7 +116,7 @@ class Walls(Workload):
     A leader judges by what is applied, as Apache's do: each of the three writers may go over it by
     what it has under way, which is one request, and one more after an answer that was lost. A leader
     whose own disk lags behind its quorum lets more through, and none once it has applied that
-    (quota_tests.rs of the core): nobody makes another one where there have been too many for long.
+    (tests/quota.rs of the core): nobody makes another one where there have been too many for long.
     """
     WALL, CHURN, ROOM, OVER, OVER_S = f"{ROOT}/walls", f"{ROOT}/churn", 8, 6, 20
 

@@ -32,10 +32,8 @@ def main() -> int:
     settings = [
         f"target.{TARGET}.linker='{tools}-gcc'",
         f"target.{TARGET}.runner={runner}",
-        "profile.dev.debug=false",
         "profile.dev.incremental=false",
         "profile.dev.package.zk-core.opt-level=0",
-        "profile.dev.package.rustls.opt-level=0",
     ]
     command = [f"{TOOLCHAIN}/bin/cargo", "test", "--locked", "--no-fail-fast", "--target", TARGET]
     command += ["--lib", "--bin=zkctl", *(f"--package={crate}" for crate in CRATES)]
