@@ -219,20 +219,19 @@ impl EnsembleMember {
             (_, Some(RepairPhase::Waiting | RepairPhase::Fetching)) => (
                 DataProblem::Repairing,
                 "this server's data is damaged, and it waits for the database of a leader that a \
-                 quorum of the others follows. If none can be elected, for example because all \
+                 quorum of the others follows; if there can be none, for example because all \
                  members were restored from copies of running servers, see `zkctl cluster \
                  recover`, whose option --from DATADIR continues from the last complete state",
             ),
             (_, Some(RepairPhase::CatchingUp)) => (
                 DataProblem::Repairing,
-                "this server has repaired its data and is catching up; until then it does not \
-                 vote, so if the other members cannot elect a leader, see `zkctl cluster recover`",
+                "this server has repaired its data, and catches up; until then it does not vote, \
+                 so if the other members cannot elect a leader, see `zkctl cluster recover`",
             ),
             _ if comparison.difference != 0 => (
                 DataProblem::WrongTree,
                 "digest mismatch: this server's tree is not the leader's; unless it repairs \
-                 itself, find out which tree is right, and run `zkctl cluster replace` on the \
-                 other server",
+                 itself, find out which is right, and run `zkctl cluster replace` on the other",
             ),
             _ => return None,
         };
