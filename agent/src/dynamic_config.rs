@@ -20,7 +20,7 @@ use zk_wire::properties::PropertiesDocument;
 
 use crate::disk::DiskError;
 use crate::disk::directory::identity::replace_file;
-use crate::disk::error::IoContext;
+use crate::disk::error::IoErrorContext;
 use crate::settings::ensemble::pending_file;
 use crate::sys::file::is_full;
 

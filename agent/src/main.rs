@@ -8,14 +8,14 @@ use std::process::ExitCode;
 
 use zk_agent::commands::args::{self, AgentCommand};
 use zk_agent::commands::config_source::{default_config_file, load_offline, settings_source};
-use zk_agent::commands::offline::{self, DirectoryJob};
+use zk_agent::commands::offline::{self, DataDirCommand};
 use zk_agent::commands::tools::json_lines::mark_incomplete;
 use zk_agent::commands::tools::run::{self, FileTool, ToolArguments, ToolError};
 use zk_agent::commands::{check, container, history, reload};
 use zk_agent::disk::directory::paths::is_same_dir;
 use zk_agent::disk::directory::set_aside::log_dir_of;
 use zk_agent::service::logging;
-use zk_agent::settings::offline::OfflineSettings;
+use zk_agent::settings::offline::OfflineToolSettings;
 use zk_agent::start;
 
 // The simulator's planted bugs must never be compiled into a server.
@@ -28,7 +28,7 @@ fn main() -> ExitCode {
     };
     let is_export = match &command {
         AgentCommand::Tool(FileTool::Snapshot, arguments) => arguments.export,
-        AgentCommand::History(options) => options.output == history::HistoryOutput::Export,
+        AgentCommand::History(options) => options.output == history::HistoryOutputFormat::Export,
         _ => false,
     };
     let code = dispatch(command);
@@ -72,8 +72,8 @@ fn dispatch(command: AgentCommand) -> ExitCode {
     }
 }
 
-fn run_job(config: Option<PathBuf>, job: &DirectoryJob) -> ExitCode {
-    match load_offline(config, matches!(job, DirectoryJob::Backup { .. })) {
+fn run_job(config: Option<PathBuf>, job: &DataDirCommand) -> ExitCode {
+    match load_offline(config, matches!(job, DataDirCommand::Backup { .. })) {
         Ok(settings) => match offline::run(job, &settings, &mut logging::print_message) {
             Ok(text) => print(&text),
             Err(failure) => fail(&failure),
@@ -134,7 +134,7 @@ fn run_in_container() -> ExitCode {
 fn run_history(options: &history::HistoryOptions) -> ExitCode {
     let config = options.config.clone().or_else(default_config_file);
     let settings = match options.data_dir.clone() {
-        Some(dir) => Ok(OfflineSettings {
+        Some(dir) => Ok(OfflineToolSettings {
             data_dir: dir.clone(),
             log_dir: log_dir_of(&dir).unwrap_or(dir),
             core: Default::default(),

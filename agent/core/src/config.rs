@@ -122,7 +122,7 @@ pub struct Config {
     /// How to treat a peer whose certificate does not match its host (`ssl.quorum.members`).
     pub peer_names: PeerNamePolicy,
     /// Whether new sessions are local (`localSessionsEnabled`, `localSessionsUpgradingEnabled`).
-    pub local_sessions: LocalSessions,
+    pub local_sessions: LocalSessionMode,
     /// How long to wait for a leader before entering read-only mode, or `None` if that mode is
     /// disabled (`readonlymode.enabled`).
     pub read_only_after_ms: Option<i64>,
@@ -191,7 +191,7 @@ impl Default for Config {
             create2_in_multi: false,
             ensemble: None,
             peer_names: PeerNamePolicy::Required,
-            local_sessions: LocalSessions::Off,
+            local_sessions: LocalSessionMode::Off,
             read_only_after_ms: None,
             leader_serves: true,
             audit: false,
@@ -228,7 +228,7 @@ pub enum PeerNamePolicy {
 
 /// Controls whether new sessions are local. A standalone server never has local sessions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum LocalSessions {
+pub enum LocalSessionMode {
     /// All sessions are global.
     #[default]
     Off,

@@ -37,7 +37,7 @@ pub mod start;
 pub mod replica;
 
 pub use config::{
-    Config, EmptyDiskPolicy, EnsembleConfig, LocalSessions, PeerNamePolicy, SaslConfig,
+    Config, EmptyDiskPolicy, EnsembleConfig, LocalSessionMode, PeerNamePolicy, SaslConfig,
 };
 pub use effect::{Effect, Effects};
 pub use event::{Event, SaslStep};

@@ -13,7 +13,7 @@ use zk_wire::{Acl, Code, StatPersisted, Zxid};
 use crate::config::Config;
 use crate::ids::StoredEpochs;
 use crate::tree::preallocation::PreallocatedChunks;
-use crate::tree::snapshot_assembly::{AssemblyError, SnapshotAssembler};
+use crate::tree::snapshot_assembly::{SnapshotAssembler, SnapshotAssemblyError};
 use crate::tree::{DataTree, acl_table};
 use crate::txn::{Txn, TxnBody, TxnHeader};
 use crate::txn_cache::TxnCache;
@@ -331,7 +331,7 @@ impl StateLoader {
 /// The reason why a snapshot or a transaction cannot be loaded.
 #[derive(Debug)]
 pub enum LoadError {
-    Assembly(AssemblyError),
+    Assembly(SnapshotAssemblyError),
     /// A record is malformed. The caller adds the record's location to the message.
     Decode(DecodeError),
     InvalidAcl {

@@ -10,8 +10,8 @@ use std::path::PathBuf;
 use lexopt::{Arg, Error, Parser, ValueExt};
 use zk_wire::Zxid;
 
-use super::history::{self, HistoryOutput};
-use super::offline::DirectoryJob;
+use super::history::{self, HistoryOutputFormat};
+use super::offline::DataDirCommand;
 use super::recover;
 use super::tools::run::{FileTool, ToolArguments};
 use crate::admin::four_letter::version;
@@ -103,7 +103,7 @@ const SUBCOMMANDS: &[Subcommand] = &[
         parse: |parser| {
             job_command(
                 "recover",
-                DirectoryJob::Recover(recover::RecoverOptions::default()),
+                DataDirCommand::Recover(recover::RecoverOptions::default()),
                 parser,
             )
         },
@@ -113,7 +113,7 @@ const SUBCOMMANDS: &[Subcommand] = &[
         usage: &["--config FILE"],
         about: &["Move a stopped server's data aside, so that the server starts empty."],
         style: UsageStyle::Standard,
-        parse: |parser| job_command("set-aside", DirectoryJob::SetAside, parser),
+        parse: |parser| job_command("set-aside", DataDirCommand::SetAside, parser),
     },
     Subcommand {
         name: "move-data",
@@ -121,7 +121,11 @@ const SUBCOMMANDS: &[Subcommand] = &[
         about: &["Move a stopped server's files to the dataDir and dataLogDir set in FILE."],
         style: UsageStyle::Standard,
         parse: |parser| {
-            job_command("move-data", DirectoryJob::MoveData { from: None, from_log: None }, parser)
+            job_command(
+                "move-data",
+                DataDirCommand::MoveData { from: None, from_log: None },
+                parser,
+            )
         },
     },
     Subcommand {
@@ -218,7 +222,7 @@ pub enum AgentCommand {
     /// Run a tool that accepts the path of any data file or directory.
     Tool(FileTool, ToolArguments),
     /// Run a job on the directories that the given configuration file specifies.
-    Offline(Option<PathBuf>, DirectoryJob),
+    Offline(Option<PathBuf>, DataDirCommand),
     History(history::HistoryOptions),
     Help,
     Version,
@@ -439,7 +443,7 @@ fn backup_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
     if keep.is_some() && before.is_some() {
         return Err("--keep does not apply to backups made with --before; omit --keep".into());
     }
-    Ok(AgentCommand::Offline(config, DirectoryJob::Backup { to, keep, before }))
+    Ok(AgentCommand::Offline(config, DataDirCommand::Backup { to, keep, before }))
 }
 
 fn history_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
@@ -457,12 +461,16 @@ fn history_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
                 query.session = Some(parser.value()?.parse_with(parse_session_id)?)
             }
             Arg::Long("limit") | Arg::Short('n') => query.limit = parser.value()?.parse()?,
-            Arg::Long("json") if *output == HistoryOutput::Table => *output = HistoryOutput::Json,
-            Arg::Long("data") if *output == HistoryOutput::Table => *output = HistoryOutput::Data,
-            Arg::Long("export") if *output == HistoryOutput::Table => {
-                *output = HistoryOutput::Export
+            Arg::Long("json") if *output == HistoryOutputFormat::Table => {
+                *output = HistoryOutputFormat::Json
             }
-            Arg::Long("for-undelete") => *output = HistoryOutput::Undelete,
+            Arg::Long("data") if *output == HistoryOutputFormat::Table => {
+                *output = HistoryOutputFormat::Data
+            }
+            Arg::Long("export") if *output == HistoryOutputFormat::Table => {
+                *output = HistoryOutputFormat::Export
+            }
+            Arg::Long("for-undelete") => *output = HistoryOutputFormat::Undelete,
             Arg::Value(path) if query.path.is_empty() => {
                 query.path = path.parse_with(parse_znode_path)?
             }
@@ -484,7 +492,9 @@ fn history_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
     if query.limit == 0 {
         return Err("-n 0: the limit must be 1 or more".into());
     }
-    if matches!(*output, HistoryOutput::Data | HistoryOutput::Export) && query.before.is_none() {
+    if matches!(*output, HistoryOutputFormat::Data | HistoryOutputFormat::Export)
+        && query.before.is_none()
+    {
         return Err("--data and --export need --before MOMENT".into());
     }
     Ok(AgentCommand::History(options))
@@ -511,7 +521,7 @@ fn parse_session_id(text: &str) -> Result<i64, &'static str> {
 /// `--config`.
 fn job_command(
     name: &str,
-    mut job: DirectoryJob,
+    mut job: DataDirCommand,
     parser: &mut Parser,
 ) -> Result<AgentCommand, Error> {
     let mut config = None;
@@ -520,18 +530,18 @@ fn job_command(
             (Arg::Long("config"), _) => config = Some(parser.value()?.into()),
             (
                 Arg::Long("from"),
-                DirectoryJob::Recover(recover::RecoverOptions { from, .. })
-                | DirectoryJob::MoveData { from, .. },
+                DataDirCommand::Recover(recover::RecoverOptions { from, .. })
+                | DataDirCommand::MoveData { from, .. },
             ) => *from = Some(parser.value()?.into()),
-            (Arg::Long("from-log"), DirectoryJob::MoveData { from_log, .. }) => {
+            (Arg::Long("from-log"), DataDirCommand::MoveData { from_log, .. }) => {
                 *from_log = Some(parser.value()?.into());
             }
-            (Arg::Long("epoch"), DirectoryJob::Recover(options)) => {
+            (Arg::Long("epoch"), DataDirCommand::Recover(options)) => {
                 options.epoch = Some(parser.value()?.parse()?)
             }
-            (Arg::Long("if-empty"), DirectoryJob::Recover(options)) => options.if_empty = true,
-            (Arg::Long("dry-run"), DirectoryJob::Recover(options)) => options.dry_run = true,
-            (Arg::Long("json"), DirectoryJob::Recover(options)) => options.json = true,
+            (Arg::Long("if-empty"), DataDirCommand::Recover(options)) => options.if_empty = true,
+            (Arg::Long("dry-run"), DataDirCommand::Recover(options)) => options.dry_run = true,
+            (Arg::Long("json"), DataDirCommand::Recover(options)) => options.json = true,
             (other, _) => return Err(other.unexpected()),
         }
     }
@@ -638,7 +648,7 @@ mod tests {
         assert_eq!(parsed("check-config a -Db=c"), Ok(check(vec![("b".into(), "c".into())])));
         let backup = AgentCommand::Offline(
             None,
-            DirectoryJob::Backup { to: "/b".into(), keep: Some(3), before: None },
+            DataDirCommand::Backup { to: "/b".into(), keep: Some(3), before: None },
         );
         assert_eq!(parsed("backup --keep 3 --to /b"), Ok(backup));
         let rest =

@@ -16,9 +16,9 @@ use crate::commands::tools::backup_writer::{
 use crate::commands::tools::run::ToolError;
 use crate::disk::directory::layout::list_segments;
 use crate::disk::directory::paths::DataPaths;
-use crate::disk::error::IoContext;
+use crate::disk::error::IoErrorContext;
 use crate::history::HistoryMoment;
-use crate::settings::offline::OfflineSettings;
+use crate::settings::offline::OfflineToolSettings;
 use crate::sys::clock;
 
 /// Writes a backup into the directory `to`, or to standard output if `to` is `-`, and returns the
@@ -26,7 +26,7 @@ use crate::sys::clock;
 ///
 /// The backup contains the latest state, unless `before` selects an earlier state.
 pub fn run(
-    settings: &OfflineSettings,
+    settings: &OfflineToolSettings,
     to: &Path,
     keep: Option<usize>,
     before: Option<HistoryMoment>,
@@ -99,7 +99,7 @@ fn sync_stdout() -> std::io::Result<()> {
 }
 
 /// Returns whether the group that will own a backup in `to` can already read the transaction log.
-fn group_can_read_log(settings: &OfflineSettings, to: &Path) -> bool {
+fn group_can_read_log(settings: &OfflineToolSettings, to: &Path) -> bool {
     let to = Path::new(".").join(to);
     let Some(existing) = to.ancestors().find_map(|dir| dir.canonicalize().ok()) else {
         return false;

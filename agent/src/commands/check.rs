@@ -13,7 +13,7 @@ use zk_wire::tool_output::CONFIG_WARNING;
 
 use crate::settings::ensemble::UNKNOWN_ID;
 use crate::settings::values::ErrorScope;
-use crate::settings::{self, PortKind, ServerSettings, SettingsSource, own_id};
+use crate::settings::{self, PortTlsMode, ServerSettings, SettingsSource, own_id};
 
 /// Validates the configuration, and returns its settings followed by any warnings.
 ///
@@ -52,7 +52,7 @@ pub fn run(source: &SettingsSource, scope: Option<ErrorScope>) -> Result<String,
 /// Returns the key and address of each client or HTTP port that the server must bind at startup.
 fn required_ports(settings: &ServerSettings) -> Vec<(&'static str, SocketAddr)> {
     const SECURE: &str = "secureClientPort";
-    let main = if settings.client_kind == PortKind::Secure { SECURE } else { "clientPort" };
+    let main = if settings.client_kind == PortTlsMode::Secure { SECURE } else { "clientPort" };
     let secure = settings.secure.as_ref().and_then(|secure| secure.address);
     let mut ports = vec![(main, settings.client_address)];
     ports.extend(secure.map(|address| (SECURE, address)));

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::settings::offline::{self, OfflineSettings};
+use crate::settings::offline::{self, OfflineToolSettings};
 use crate::settings::{SettingError, SettingsSource, keys, own_id};
 
 /// The configuration file of the packaged service.
@@ -36,7 +36,7 @@ pub fn settings_source(
 pub fn load_offline(
     config: Option<PathBuf>,
     needs_port: bool,
-) -> Result<OfflineSettings, SettingError> {
+) -> Result<OfflineToolSettings, SettingError> {
     offline::load(&settings_source(config, Vec::new()), needs_port)
 }
 

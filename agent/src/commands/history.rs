@@ -17,13 +17,13 @@ use super::tools::run::ToolError;
 use super::tools::stored_state::StoredState;
 use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::paths::{DataPaths, LOCK};
-use crate::disk::error::IoContext;
+use crate::disk::error::IoErrorContext;
 use crate::history::deletions::{DeletionRun, newest_run};
 use crate::history::list::{ChangeList, HistoryQuery};
 use crate::history::{HistoryError, HistoryMoment, HistoryReader, HistorySearch, state};
 use crate::json::{Json, object};
 use crate::service::logging::print_message;
-use crate::settings::offline::OfflineSettings;
+use crate::settings::offline::OfflineToolSettings;
 use crate::sys::clock;
 use crate::sys::file::{is_locked, lower_thread_priority};
 
@@ -38,11 +38,11 @@ pub struct HistoryOptions {
     /// The data directory to read instead of the configured directories.
     pub data_dir: Option<PathBuf>,
     pub query: HistoryQuery,
-    pub output: HistoryOutput,
+    pub output: HistoryOutputFormat,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum HistoryOutput {
+pub enum HistoryOutputFormat {
     #[default]
     Table,
     Json,
@@ -57,7 +57,7 @@ pub enum HistoryOutput {
 }
 
 /// Prints the changes or the earlier state that `options` selects.
-pub fn run(options: &HistoryOptions, settings: &OfflineSettings) -> Result<(), ToolError> {
+pub fn run(options: &HistoryOptions, settings: &OfflineToolSettings) -> Result<(), ToolError> {
     let query = &options.query;
     for moment in [query.since, query.before].into_iter().flatten() {
         warn_if_in_future(moment);
@@ -65,8 +65,10 @@ pub fn run(options: &HistoryOptions, settings: &OfflineSettings) -> Result<(), T
 
     let out = &mut BufWriter::new(stdout().lock());
     match options.output {
-        HistoryOutput::Table | HistoryOutput::Json => print_changes(options, settings, out),
-        HistoryOutput::Data | HistoryOutput::Export | HistoryOutput::Undelete => {
+        HistoryOutputFormat::Table | HistoryOutputFormat::Json => {
+            print_changes(options, settings, out)
+        }
+        HistoryOutputFormat::Data | HistoryOutputFormat::Export | HistoryOutputFormat::Undelete => {
             print_state(options, settings, out)
         }
     }
@@ -74,12 +76,12 @@ pub fn run(options: &HistoryOptions, settings: &OfflineSettings) -> Result<(), T
 
 fn print_changes(
     options: &HistoryOptions,
-    settings: &OfflineSettings,
+    settings: &OfflineToolSettings,
     out: &mut dyn Write,
 ) -> Result<(), ToolError> {
     let list = search(settings, |search| ChangeList::search(search, &options.query))?;
     let written = match options.output {
-        HistoryOutput::Json => writeln!(out, "{}", printable(&list.to_json().compact())),
+        HistoryOutputFormat::Json => writeln!(out, "{}", printable(&list.to_json().compact())),
         _ => write_table(&list, out),
     };
     flush_output(written, out)?;
@@ -94,11 +96,11 @@ fn print_changes(
 
 fn print_state(
     options: &HistoryOptions,
-    settings: &OfflineSettings,
+    settings: &OfflineToolSettings,
     out: &mut dyn Write,
 ) -> Result<(), ToolError> {
     let query = &options.query;
-    if let (HistoryOutput::Undelete, Some(session)) = (options.output, query.session) {
+    if let (HistoryOutputFormat::Undelete, Some(session)) = (options.output, query.session) {
         wait_for_txn(settings, session)?;
     }
 
@@ -113,11 +115,11 @@ fn print_state(
 
     let data = tree.data(root).unwrap_or_default();
     let written = match options.output {
-        HistoryOutput::Data if stdout().is_terminal() => {
+        HistoryOutputFormat::Data if stdout().is_terminal() => {
             writeln!(out, "{}", printable_multiline(&String::from_utf8_lossy(data)))
         }
-        HistoryOutput::Data => out.write_all(data),
-        HistoryOutput::Undelete => {
+        HistoryOutputFormat::Data => out.write_all(data),
+        HistoryOutputFormat::Undelete => {
             let mut ancestors =
                 path.match_indices('/').skip(1).filter_map(|(end, _)| tree.find(&path[..end]));
             writeln!(out, "{}", printable(&header.compact()))
@@ -131,7 +133,7 @@ fn print_state(
 
 /// Loads the entire state as it was before `moment`, for use in a backup.
 pub fn state_before(
-    settings: &OfflineSettings,
+    settings: &OfflineToolSettings,
     moment: HistoryMoment,
 ) -> Result<StoredState, HistoryError> {
     warn_if_in_future(moment);
@@ -165,13 +167,13 @@ fn warn_if_in_future(moment: HistoryMoment) {
     }
 }
 
-fn paths(settings: &OfflineSettings) -> DataPaths {
+fn paths(settings: &OfflineToolSettings) -> DataPaths {
     DataPaths::for_reading(&settings.data_dir, Some(&settings.log_dir))
 }
 
 /// Waits until the server has applied a transaction from `session`. This proves that its files
 /// belong to the same ensemble as the session, and contain all earlier transactions.
-fn wait_for_txn(settings: &OfflineSettings, session: i64) -> Result<(), HistoryError> {
+fn wait_for_txn(settings: &OfflineToolSettings, session: i64) -> Result<(), HistoryError> {
     let paths = &paths(settings);
     let started = Instant::now();
     loop {
@@ -192,7 +194,7 @@ fn wait_for_txn(settings: &OfflineSettings, session: i64) -> Result<(), HistoryE
 /// Runs a search up to the server's last applied transaction, and shows its progress if standard
 /// error is a terminal.
 fn search<T>(
-    settings: &OfflineSettings,
+    settings: &OfflineToolSettings,
     work: impl FnOnce(HistorySearch<'_>) -> Result<T, HistoryError>,
 ) -> Result<T, HistoryError> {
     lower_thread_priority(NICE);
@@ -235,7 +237,7 @@ fn search<T>(
 fn load_past_tree(
     history: &HistoryReader<'_>,
     query: &HistoryQuery,
-    settings: &OfflineSettings,
+    settings: &OfflineToolSettings,
 ) -> Result<Result<(Json, DataTree), ToolError>, HistoryError> {
     if query.before.is_none() {
         // A gap may hide other deletions.

@@ -10,12 +10,12 @@ use crate::disk::directory::paths::DataPaths;
 use crate::disk::directory::relocation::move_data;
 use crate::disk::directory::set_aside::set_aside;
 use crate::history::HistoryMoment;
-use crate::settings::offline::OfflineSettings;
+use crate::settings::offline::OfflineToolSettings;
 use crate::sys::clock;
 
 /// A command that operates on the configured data directories, with its options.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DirectoryJob {
+pub enum DataDirCommand {
     Backup {
         to: PathBuf,
         keep: Option<usize>,
@@ -32,24 +32,25 @@ pub enum DirectoryJob {
 
 /// Runs `job` and returns the text to print. Warnings are passed to `print_notice`.
 pub fn run(
-    job: &DirectoryJob,
-    settings: &OfflineSettings,
+    job: &DataDirCommand,
+    settings: &OfflineToolSettings,
     print_notice: &mut dyn FnMut(&str),
 ) -> Result<String, ToolError> {
-    let OfflineSettings { data_dir, log_dir, core, .. } = settings;
+    let OfflineToolSettings { data_dir, log_dir, core, .. } = settings;
     let paths = DataPaths::new(data_dir, Some(log_dir));
     let data = data_dir.display();
     let log = log_dir.display();
     Ok(match job {
-        DirectoryJob::Backup { to, keep, before } => {
+        DataDirCommand::Backup { to, keep, before } => {
             backup::run(settings, to, *keep, *before, print_notice)?
         }
-        DirectoryJob::Recover(options) => recover::run(&paths, core, options, print_notice)?,
-        DirectoryJob::SetAside => match set_aside(data_dir, Some(log_dir), clock::now().wall_ms)? {
+        DataDirCommand::Recover(options) => recover::run(&paths, core, options, print_notice)?,
+        DataDirCommand::SetAside => match set_aside(data_dir, Some(log_dir), clock::now().wall_ms)?
+        {
             Some(aside) => format!("{ASIDE_DIRECTORY}{}\n", aside.display()),
             None => format!("{data} holds no data\n"),
         },
-        DirectoryJob::MoveData { from, from_log } => {
+        DataDirCommand::MoveData { from, from_log } => {
             match move_data(&paths, from.as_deref(), from_log.as_deref())? {
                 Some(old) => format!(
                     "moved from={} from_log={} dataDir={data} dataLogDir={log}\n",

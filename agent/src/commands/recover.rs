@@ -23,7 +23,7 @@ use crate::disk::directory::layout::{list_snapshots, snapshot_path};
 use crate::disk::directory::log_extent::LogExtent;
 use crate::disk::directory::paths::{DataPaths, EPOCHS, IDENTITY};
 use crate::disk::directory::{completeness, provenance, set_aside};
-use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files;
 use crate::disk::log::segment_set::SegmentSet;
 use crate::disk::recovery::restore;

@@ -15,7 +15,7 @@ use crate::admin::directory_id::DirectoryId;
 use crate::disk::directory::log_extent::wait_until_logged;
 use crate::disk::directory::paths::{DataPaths, LOCK};
 use crate::settings::ClientTlsSettings;
-use crate::settings::offline::OfflineSettings;
+use crate::settings::offline::OfflineToolSettings;
 use crate::sys::file::is_locked;
 
 /// The timeout for connecting to the server, and for each read.
@@ -27,7 +27,7 @@ const RESPONSE_BYTES_MAX: u64 = 64 << 10;
 /// committed, and waits for that transaction to reach the log.
 ///
 /// Returns `None` if the data directory's server is not serving on the configured port.
-pub fn committed_zxid(settings: &OfflineSettings) -> Option<Zxid> {
+pub fn committed_zxid(settings: &OfflineToolSettings) -> Option<Zxid> {
     let paths = DataPaths::new(&settings.data_dir, Some(&settings.log_dir));
     if !is_served_on_port(settings, &paths) {
         return None;
@@ -39,14 +39,14 @@ pub fn committed_zxid(settings: &OfflineSettings) -> Option<Zxid> {
 
 /// Notifies the server of a successful backup, so that it can update its backup metric. Call this
 /// only after [`committed_zxid`] has confirmed the server's identity.
-pub fn report_backup(settings: &OfflineSettings) {
+pub fn report_backup(settings: &OfflineToolSettings) {
     if let Some(directory) = DirectoryId::read(&DataPaths::new(&settings.data_dir, None)) {
         // A lost report only makes the latest backup appear older.
         query(settings, &[&b"self"[..], &directory.backup_token.to_be_bytes()].concat());
     }
 }
 
-fn is_served_on_port(settings: &OfflineSettings, paths: &DataPaths) -> bool {
+fn is_served_on_port(settings: &OfflineToolSettings, paths: &DataPaths) -> bool {
     if !is_locked(&paths.data.join(LOCK)) {
         return false;
     }
@@ -62,7 +62,7 @@ fn is_served_on_port(settings: &OfflineSettings, paths: &DataPaths) -> bool {
     }
 }
 
-fn query(settings: &OfflineSettings, request: &[u8]) -> Option<String> {
+fn query(settings: &OfflineToolSettings, request: &[u8]) -> Option<String> {
     let &(mut address, ref secure) = settings.port.as_ref()?;
     if address.ip().is_unspecified() {
         address.set_ip(IpAddr::V4(Ipv4Addr::LOCALHOST));

@@ -169,12 +169,12 @@ impl std::error::Error for DiskError {}
 pub type Result<T> = std::result::Result<T, DiskError>;
 
 /// Adds the failed action and the file path to an I/O error.
-pub(crate) trait IoContext<T> {
+pub(crate) trait IoErrorContext<T> {
     /// Wraps the error so that its message reads "cannot {what} PATH".
     fn context(self, what: &'static str, path: &Path) -> Result<T>;
 }
 
-impl<T> IoContext<T> for io::Result<T> {
+impl<T> IoErrorContext<T> for io::Result<T> {
     fn context(self, what: &'static str, path: &Path) -> Result<T> {
         self.map_err(|error| DiskError::Io { what, path: path.to_owned(), error })
     }

@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, lchown};
 use std::path::{Path, PathBuf};
 
-use super::error::{DiskError, IoContext, Result};
+use super::error::{DiskError, IoErrorContext, Result};
 use crate::sys::file::sync_dir;
 
 /// The file name prefix of files that are still being written.

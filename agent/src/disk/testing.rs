@@ -9,7 +9,7 @@ use zk_wire::{StatPersisted, Zxid};
 
 use super::recovery::recover::{RecoveryOutcome, recover};
 use super::replay::{ReplayTarget, SnapshotBatch};
-use super::{DataDir, DiskError, LogPosition, LogReport, LogWriter};
+use super::{DataDir, DiskError, LogWriter, LogWriterEvent, RecoveredLogState};
 use crate::testing::TEST_TIMEOUT;
 
 /// Returns a wake callback that does nothing.
@@ -19,7 +19,7 @@ pub fn no_wake() -> crate::worker::WakeFn {
 
 /// A replay target that records everything it receives.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct CollectedState {
+pub struct RecordingReplayTarget {
     pub pieces: Vec<Vec<u8>>,
     pub sessions: Vec<(i64, i32)>,
     pub acls: Vec<(i64, Vec<u8>)>,
@@ -29,7 +29,7 @@ pub struct CollectedState {
     pub txns: Vec<(Zxid, Vec<u8>)>,
 }
 
-impl ReplayTarget for CollectedState {
+impl ReplayTarget for RecordingReplayTarget {
     fn pieces(&mut self, batch: &mut SnapshotBatch) -> Result<(), LoadError> {
         self.pieces.extend(batch.pieces.iter().map(|piece| batch.bytes[piece.clone()].to_vec()));
         Ok(())
@@ -65,7 +65,7 @@ impl ReplayTarget for CollectedState {
     }
 
     fn reset(&mut self) {
-        *self = CollectedState::default();
+        *self = RecordingReplayTarget::default();
     }
 
     fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), LoadError> {
@@ -75,9 +75,11 @@ impl ReplayTarget for CollectedState {
 }
 
 /// Opens and recovers a data directory, and collects its contents.
-pub fn recover_all(path: &Path) -> Result<(DataDir, RecoveryOutcome, CollectedState), DiskError> {
+pub fn recover_all(
+    path: &Path,
+) -> Result<(DataDir, RecoveryOutcome, RecordingReplayTarget), DiskError> {
     let mut dir = DataDir::open(path, None, 1, 0)?;
-    let mut state = CollectedState::default();
+    let mut state = RecordingReplayTarget::default();
     let recovery = recover(&mut dir, &mut state)?;
     Ok((dir, recovery, state))
 }
@@ -93,14 +95,14 @@ impl TestLog {
         TestLog::start_at(recovery.log)
     }
 
-    pub fn start_at(position: LogPosition) -> TestLog {
+    pub fn start_at(position: RecoveredLogState) -> TestLog {
         let (sender, wakes) = channel();
         let wake = std::sync::Arc::new(move || sender.send(()).unwrap_or(()));
         TestLog { writer: LogWriter::start(position, true, wake).unwrap(), wakes }
     }
 
     /// Waits for a report that matches `predicate`.
-    pub fn wait(&mut self, predicate: impl Fn(&LogReport) -> bool) -> LogReport {
+    pub fn wait(&mut self, predicate: impl Fn(&LogWriterEvent) -> bool) -> LogWriterEvent {
         let deadline = Instant::now() + TEST_TIMEOUT;
         let mut reports = Vec::new();
         loop {
@@ -114,10 +116,9 @@ impl TestLog {
     }
 
     /// Waits until the transaction `last` is durable, and collects all reports along the way.
-    pub fn wait_durable_into(&mut self, last: i64, reports: &mut Vec<LogReport>) {
+    pub fn wait_durable_into(&mut self, last: i64, reports: &mut Vec<LogWriterEvent>) {
         let deadline = Instant::now() + TEST_TIMEOUT;
-        let done =
-            |report: &LogReport| matches!(report, LogReport::Durable(zxid) if zxid.0 >= last);
+        let done = |report: &LogWriterEvent| matches!(report, LogWriterEvent::Durable(zxid) if zxid.0 >= last);
         loop {
             self.writer.take_reports(reports);
             if reports.iter().any(done) {
@@ -140,7 +141,7 @@ impl TestLog {
 
     /// Waits until the transaction `last` is durable.
     pub fn wait_durable(&mut self, last: i64) {
-        self.wait(|report| matches!(report, LogReport::Durable(zxid) if zxid.0 >= last));
+        self.wait(|report| matches!(report, LogWriterEvent::Durable(zxid) if zxid.0 >= last));
     }
 }
 
@@ -156,7 +157,11 @@ pub fn txn(zxid: i64, bytes: usize) -> Vec<u8> {
 }
 
 /// Asserts that `state` contains exactly the transactions in `zxids`.
-pub fn assert_txns(state: &CollectedState, zxids: std::ops::RangeInclusive<i64>, txn_bytes: usize) {
+pub fn assert_txns(
+    state: &RecordingReplayTarget,
+    zxids: std::ops::RangeInclusive<i64>,
+    txn_bytes: usize,
+) {
     let expected: Vec<(Zxid, Vec<u8>)> = zxids.map(|z| (Zxid(z), txn(z, txn_bytes))).collect();
     assert!(state.txns == expected, "{} txns instead of {}", state.txns.len(), expected.len());
 }

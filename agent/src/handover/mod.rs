@@ -58,7 +58,7 @@ pub type AdoptedConnections = (Vec<u8>, Vec<(SavedConnection, OwnedFd)>);
 
 /// The reason why the inherited connections cannot be used.
 #[derive(Debug)]
-enum AdoptError {
+enum HandoverAdoptError {
     ReceiveSockets(io::Error),
     NoUniqueState,
     ReadState(io::Error),
@@ -74,7 +74,7 @@ enum AdoptError {
     SpawnThread(io::Error),
 }
 
-impl fmt::Display for AdoptError {
+impl fmt::Display for HandoverAdoptError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::ReceiveSockets(error) => write!(f, "cannot receive the sockets: {error}"),
@@ -134,14 +134,16 @@ impl InheritedConnections {
 
         let sockets = pass_fds::unpark(&Vec::from_iter(pair_ends.into_iter().map(|(_, fd)| fd)));
         let count = sockets.as_ref().map_or(0, Vec::len);
-        let inherited = sockets.map_err(AdoptError::ReceiveSockets).and_then(|sockets| {
+        let inherited = sockets.map_err(HandoverAdoptError::ReceiveSockets).and_then(|sockets| {
             let state = state?;
-            state.admission.check(admission).map_err(AdoptError::SettingsChanged)?;
+            state.admission.check(admission).map_err(HandoverAdoptError::SettingsChanged)?;
             if state.conns.len() != count {
-                return Err(AdoptError::SocketCountMismatch { expected: state.conns.len() });
+                return Err(HandoverAdoptError::SocketCountMismatch {
+                    expected: state.conns.len(),
+                });
             }
             InheritedConnections::start_expiry_thread(state, sockets)
-                .map_err(AdoptError::SpawnThread)
+                .map_err(HandoverAdoptError::SpawnThread)
         });
         inherited.inspect_err(|error| log_not_adopted(count, &error.to_string())).ok()
     }
@@ -202,18 +204,18 @@ impl InheritedConnections {
     }
 }
 
-fn read_state(mut files: Vec<(String, OwnedFd)>) -> Result<HandoverState, AdoptError> {
+fn read_state(mut files: Vec<(String, OwnedFd)>) -> Result<HandoverState, HandoverAdoptError> {
     if files.len() != 1 {
-        return Err(AdoptError::NoUniqueState);
+        return Err(HandoverAdoptError::NoUniqueState);
     }
     let (_, fd) = files.remove(0);
     let file = File::from(fd);
 
-    let length = file.metadata().map_err(AdoptError::ReadState)?.len();
+    let length = file.metadata().map_err(HandoverAdoptError::ReadState)?.len();
     if length > 2 * STATE_BYTES_MAX as u64 {
-        return Err(AdoptError::StateTooLarge { bytes: length });
+        return Err(HandoverAdoptError::StateTooLarge { bytes: length });
     }
     let mut bytes = vec![0; length as usize];
-    file.read_exact_at(&mut bytes, 0).map_err(AdoptError::ReadState)?;
-    HandoverState::decode(&bytes).map_err(AdoptError::Decode)
+    file.read_exact_at(&mut bytes, 0).map_err(HandoverAdoptError::ReadState)?;
+    HandoverState::decode(&bytes).map_err(HandoverAdoptError::Decode)
 }

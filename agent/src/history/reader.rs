@@ -13,7 +13,7 @@ use super::segments::{HistoryFiles, HistoryGap, HistorySegment, HistoryVisitor};
 use crate::disk::directory::completeness;
 use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::paths::DataPaths;
-use crate::disk::error::{DiskError, IoContext};
+use crate::disk::error::{DiskError, IoErrorContext};
 use crate::disk::files::exists;
 use crate::disk::log::writer::IDLE_MARK_DELAY;
 use crate::sys::file::modified_ms;

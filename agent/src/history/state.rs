@@ -12,7 +12,7 @@ use super::error::{HistoryError, Result};
 use super::moment::HistoryMoment;
 use super::reader::HistoryReader;
 use crate::disk::directory::identity::load_epochs;
-use crate::disk::recovery::loader_adapter::LoaderAdapter;
+use crate::disk::recovery::loader_adapter::LoaderReplayTarget;
 use crate::disk::recovery::recover::load_snapshot;
 use crate::disk::{DiskError, ReplayTarget};
 
@@ -23,8 +23,10 @@ pub fn load_before(
     zxid: Zxid,
     config: &Config,
 ) -> Result<(LoadedState, Option<Vec<u8>>)> {
-    let mut load =
-        LoaderAdapter { newest_txn: Some(Vec::new()), ..LoaderAdapter::new(config, None) };
+    let mut load = LoaderReplayTarget {
+        newest_txn: Some(Vec::new()),
+        ..LoaderReplayTarget::new(config, None)
+    };
     let base = load_base(history, zxid, &mut load)?;
     if let Some(gap) = history.gaps.iter().find(|gap| gap.overlaps(&(Zxid(base.0 + 1)..zxid))) {
         return Err(HistoryError::InGap(*gap));
@@ -51,7 +53,7 @@ pub fn load_before(
 fn load_base(
     history: &HistoryReader<'_>,
     zxid: Zxid,
-    load: &mut LoaderAdapter<'_>,
+    load: &mut LoaderReplayTarget<'_>,
 ) -> Result<Zxid> {
     let mut failure = history.too_early(HistoryMoment::Zxid(zxid));
     for (base, path) in history.bases.iter().rev().filter(|(base, _)| *base < zxid) {

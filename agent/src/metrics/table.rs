@@ -18,7 +18,7 @@ pub enum MetricKind {
 
 /// The type of a metric in ZooKeeper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ApacheType {
+pub enum ZooKeeperMetricType {
     Gauge,
     Counter,
     /// A counter that was added in ZooKeeper 3.10.
@@ -40,12 +40,16 @@ pub struct MetricFamily {
     pub help: &'static str,
 }
 
-impl ApacheType {
+impl ZooKeeperMetricType {
     fn kind(self) -> MetricKind {
         match self {
-            ApacheType::Gauge => MetricKind::Gauge,
-            ApacheType::Counter | ApacheType::CounterOf3_10 => MetricKind::Counter,
-            ApacheType::Median | ApacheType::Quantiles | ApacheType::Pauses => MetricKind::Summary,
+            ZooKeeperMetricType::Gauge => MetricKind::Gauge,
+            ZooKeeperMetricType::Counter | ZooKeeperMetricType::CounterOf3_10 => {
+                MetricKind::Counter
+            }
+            ZooKeeperMetricType::Median
+            | ZooKeeperMetricType::Quantiles
+            | ZooKeeperMetricType::Pauses => MetricKind::Summary,
         }
     }
 }
@@ -60,8 +64,8 @@ macro_rules! metrics {
         pub enum Metric { $($($apache,)*)* $($own,)* }
 
         /// The ZooKeeper-compatible metrics, each with its type and whether it has a `key` label.
-        pub const ZOOKEEPER_METRICS: &[(Metric, ApacheType, bool)] =
-            &[$($((Metric::$apache, ApacheType::$type, $has_key),)*)*];
+        pub const ZOOKEEPER_METRICS: &[(Metric, ZooKeeperMetricType, bool)] =
+            &[$($((Metric::$apache, ZooKeeperMetricType::$type, $has_key),)*)*];
 
         /// The metrics specific to zk-agent, and the process metrics.
         pub const NATIVE_METRICS: &[Metric] = &[$(Metric::$own,)*];
@@ -73,7 +77,7 @@ macro_rules! metrics {
                 let (name, kind, labels, help): (_, _, &[&str], _) = match self {
                     $($(Metric::$apache => {
                         let labels: &[&str] = if $has_key { &["key"] } else { &[] };
-                        (stringify!($apache), ApacheType::$type.kind(), labels, stringify!($apache))
+                        (stringify!($apache), ZooKeeperMetricType::$type.kind(), labels, stringify!($apache))
                     })*)*
                     $(Metric::$own => {
                         let labels: &[&str] = &[$(stringify!($label)),*];

@@ -10,7 +10,7 @@ use zk_core::histogram::HistogramSnapshot;
 
 use super::exposition::PrometheusWriter;
 use super::readings::{MetricReadings, MetricValue, mean};
-use super::table::{ApacheType, Metric, MetricKind, ZOOKEEPER_METRICS};
+use super::table::{Metric, MetricKind, ZOOKEEPER_METRICS, ZooKeeperMetricType};
 use super::window::QuantileWindow;
 use crate::json::Json;
 use crate::settings::admin::MetricNaming;
@@ -19,13 +19,13 @@ use crate::settings::admin::MetricNaming;
 fn compatible_metrics(
     metrics: &MetricReadings,
     with_pauses: bool,
-) -> impl Iterator<Item = (Metric, ApacheType, MetricValue)> {
+) -> impl Iterator<Item = (Metric, ZooKeeperMetricType, MetricValue)> {
     ZOOKEEPER_METRICS.iter().filter_map(move |&(metric, kind, has_key)| {
         let zero = match (kind, has_key) {
-            (ApacheType::CounterOf3_10, _) => return None,
-            (ApacheType::Pauses, _) if !with_pauses => return None,
-            (ApacheType::Gauge, _) => None,
-            (ApacheType::Counter, false) => Some(MetricValue::Int(0)),
+            (ZooKeeperMetricType::CounterOf3_10, _) => return None,
+            (ZooKeeperMetricType::Pauses, _) if !with_pauses => return None,
+            (ZooKeeperMetricType::Gauge, _) => None,
+            (ZooKeeperMetricType::Counter, false) => Some(MetricValue::Int(0)),
             (_, true) => Some(MetricValue::Keyed(Vec::new())),
             _ => {
                 Some(MetricValue::Summary(vec![(String::new(), HistogramSnapshot::default())], 1.0))
@@ -51,7 +51,7 @@ pub fn monitor(metrics: &MetricReadings) -> Json {
             MetricValue::Summary(series, units) => {
                 for (key, values) in series {
                     let name = keyed(&key, name);
-                    let parts = summary_fields(&values, units, kind != ApacheType::Median);
+                    let parts = summary_fields(&values, units, kind != ZooKeeperMetricType::Median);
                     fields.extend(
                         parts.into_iter().map(|(part, value)| (format!("{part}_{name}"), value)),
                     );
@@ -118,8 +118,8 @@ pub fn write(
     };
     for (metric, kind, value) in compatible_metrics(metrics, with_pauses) {
         match kind {
-            ApacheType::Gauge => write_numbers(out.begin(metric), &value),
-            ApacheType::Counter | ApacheType::CounterOf3_10 => {
+            ZooKeeperMetricType::Gauge => write_numbers(out.begin(metric), &value),
+            ZooKeeperMetricType::Counter | ZooKeeperMetricType::CounterOf3_10 => {
                 if naming != MetricNaming::ZooKeeper310 {
                     write_numbers(out.begin(metric), &value);
                 }
@@ -127,8 +127,8 @@ pub fn write(
                     write_total_counter(out, metric.family().name, &value);
                 }
             }
-            ApacheType::Median => write_summaries(out, metric, &value, window, &[0.5]),
-            ApacheType::Quantiles | ApacheType::Pauses => {
+            ZooKeeperMetricType::Median => write_summaries(out, metric, &value, window, &[0.5]),
+            ZooKeeperMetricType::Quantiles | ZooKeeperMetricType::Pauses => {
                 write_summaries(out, metric, &value, window, ranks)
             }
         }
@@ -146,8 +146,9 @@ pub fn write(
         for (op, count) in ops {
             write_total_counter(out, &format!("op_count_{op}"), &MetricValue::Int(*count));
         }
-        for (metric, ..) in
-            ZOOKEEPER_METRICS.iter().filter(|(_, kind, _)| *kind == ApacheType::CounterOf3_10)
+        for (metric, ..) in ZOOKEEPER_METRICS
+            .iter()
+            .filter(|(_, kind, _)| *kind == ZooKeeperMetricType::CounterOf3_10)
         {
             write_total_counter(out, metric.family().name, &MetricValue::Int(metrics.int(*metric)));
         }

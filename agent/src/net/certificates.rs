@@ -11,7 +11,7 @@ use std::sync::Arc;
 use zk_secure::certificate::{self, CertificateInfo, printable};
 use zk_secure::tls::{TlsClient, TlsServer, TlsStats};
 
-use crate::settings::admin::HttpPort;
+use crate::settings::admin::HttpListenerSettings;
 use crate::settings::tls_stores::{FileStamp, TlsStoreError, TlsStores};
 use crate::settings::{ClientTlsSettings, QuorumTls, client_tls, quorum_tls};
 use crate::sys::clock;
@@ -132,7 +132,7 @@ impl LoadedCertificates {
     }
 
     /// Returns an HTTPS port's certificates, if they were loaded with the settings.
-    pub fn for_http(port: &HttpPort) -> Option<LoadedCertificates> {
+    pub fn for_http(port: &HttpListenerSettings) -> Option<LoadedCertificates> {
         let stores = port.stores.clone()?;
         let (server, expires_s) = port.opened.clone()?;
         Some(LoadedCertificates { stores, server, client: None, expires_s })

@@ -19,7 +19,7 @@ type MessageKey = (IpAddr, String);
 
 /// A rate limiter that remembers the messages logged in the last minute.
 #[derive(Debug)]
-pub struct LogLimit {
+pub struct RepeatedLogLimiter {
     recent: HashSet<MessageKey>,
     /// The entries of `recent` with their times, oldest first, so that expiring them needs no
     /// search.
@@ -27,16 +27,16 @@ pub struct LogLimit {
     lines_max: usize,
 }
 
-impl LogLimit {
+impl RepeatedLogLimiter {
     /// Creates a limiter that allows `lines_max` distinct messages per minute, so that remote hosts
     /// cannot flood the log.
-    pub fn new(lines_max: usize) -> LogLimit {
-        LogLimit { recent: HashSet::new(), logged_ms: VecDeque::new(), lines_max }
+    pub fn new(lines_max: usize) -> RepeatedLogLimiter {
+        RepeatedLogLimiter { recent: HashSet::new(), logged_ms: VecDeque::new(), lines_max }
     }
 
     /// Creates a limiter for messages about clients.
-    pub fn for_clients() -> LogLimit {
-        LogLimit::new(CLIENTS_MAX)
+    pub fn for_clients() -> RepeatedLogLimiter {
+        RepeatedLogLimiter::new(CLIENTS_MAX)
     }
 
     /// Returns whether this message about `host` may be logged now, and records it if so.
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn a_line_about_a_host_comes_once_a_minute_and_many_hosts_fill_no_log() {
-        let mut limit = LogLimit::new(64);
+        let mut limit = RepeatedLogLimiter::new(64);
         let host = IpAddr::from([10, 0, 0, 1]);
         let due = [0, 59_999, 60_000].map(|now_ms| limit.is_due(host, "a", now_ms));
         assert_eq!(due, [true, false, true]);

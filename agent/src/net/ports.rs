@@ -8,17 +8,17 @@ use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 
 use crate::net::listen::PortListener;
-use crate::settings::PortKind;
+use crate::settings::PortTlsMode;
 
 /// A newly accepted socket, the client's address, and the kind of port that it connected to.
-pub type AcceptedClient = (TcpStream, SocketAddr, PortKind);
+pub type AcceptedClient = (TcpStream, SocketAddr, PortTlsMode);
 
 #[derive(Debug)]
 pub struct ClientListeners {
     /// The plaintext port if there is one, and otherwise the TLS port.
     pub main: PortListener,
     /// The protocols that the main port accepts.
-    pub kind: PortKind,
+    pub kind: PortTlsMode,
     /// An additional port that accepts only TLS.
     pub secure: Option<PortListener>,
 }
@@ -28,7 +28,7 @@ impl ClientListeners {
     pub fn secure_address(&self) -> Option<SocketAddr> {
         match (&self.secure, self.kind) {
             (Some(listener), _) => Some(listener.address()),
-            (None, PortKind::Secure) => Some(self.main.address()),
+            (None, PortTlsMode::Secure) => Some(self.main.address()),
             (None, _) => None,
         }
     }
@@ -75,7 +75,7 @@ impl ClientListeners {
             return Ok(None);
         };
         let next = secure.accept(now_ms)?;
-        Ok(next.map(|(socket, peer)| (socket, peer, PortKind::Secure)))
+        Ok(next.map(|(socket, peer)| (socket, peer, PortTlsMode::Secure)))
     }
 
     /// Deregisters and closes the listeners.

@@ -9,7 +9,7 @@ use crate::admin::health::STUCK_MS;
 use crate::admin::view::{AdminAction, ServerView};
 use crate::log_events::SERVER_STOPPING;
 use crate::service::reload_result::ReloadOutcome;
-use crate::settings::{PortKind, ServerSettings, Word};
+use crate::settings::{PortTlsMode, ServerSettings, Word};
 use crate::sys::signal::SignalRequest;
 use crate::sys::{clock, heap};
 
@@ -223,7 +223,7 @@ impl RunningServer {
             }
             Some(AdminAction::Restore(state)) => self.restore(*state),
             Some(AdminAction::AdmitClient(socket, caller)) => {
-                let accepted = (socket, caller.address, PortKind::Plain);
+                let accepted = (socket, caller.address, PortTlsMode::Plain);
                 let Some(slot) = self.clients.admit(accepted, self.poll.registry(), self.now)
                 else {
                     return;

@@ -4,13 +4,13 @@ use zk_core::event::SaslStep;
 use zk_core::refusal::RefusalCause;
 use zk_core::replica::ConnStatus;
 use zk_core::{ConnId, Event};
-use zk_secure::sasl::ServerStep;
+use zk_secure::sasl::SaslServerStep;
 
 use super::clients::{CLIENTS_PER_TURN_MAX, HANDED_OFF_PER_CLIENT};
 use super::core::TimerWork;
 use super::{LoopExit, RunningServer};
 use crate::disk::log::reader::LogReadResult;
-use crate::disk::{DiskReport, LogReport};
+use crate::disk::{DiskServiceEvent, LogWriterEvent};
 use crate::log_events::SNAPSHOT_FAILED;
 use crate::net::clients::batch::ReadBatch;
 use crate::net::clients::{BATCHES_MAX, REQUESTS_PER_TURN_MAX};
@@ -31,36 +31,36 @@ impl RunningServer {
             && let Some(report) = self.disk.next_report()
         {
             match report {
-                DiskReport::Log(LogReport::Durable(zxid)) => {
+                DiskServiceEvent::Log(LogWriterEvent::Durable(zxid)) => {
                     self.admin.meters.on_durable(zxid, self.disk.log_stats());
                     self.step(Event::Durable { zxid });
                 }
-                DiskReport::EpochsSaved(epochs) => {
+                DiskServiceEvent::EpochsSaved(epochs) => {
                     if let Some(info) = &mut self.admin.info.ensemble {
                         info.epoch = epochs.current;
                     }
                     self.step(Event::EpochsSaved { epochs });
                 }
-                DiskReport::Reloaded(recovered) => {
+                DiskServiceEvent::Reloaded(recovered) => {
                     self.step(Event::StateReloaded { recovered: &mut Some(recovered) });
                 }
-                DiskReport::LogRead(LogReadResult { peer, after, piece }) => {
+                DiskServiceEvent::LogRead(LogReadResult { peer, after, piece }) => {
                     self.step(Event::LogRead { peer, after, piece: piece.as_deref() });
                 }
-                DiskReport::Log(LogReport::Space(available)) => {
+                DiskServiceEvent::Log(LogWriterEvent::Space(available)) => {
                     self.step(Event::DiskSpace { available })
                 }
-                DiskReport::Log(LogReport::Failed { error }) => {
+                DiskServiceEvent::Log(LogWriterEvent::Failed { error }) => {
                     self.exit_reason = Some(LoopExit::DiskFailed(error))
                 }
-                DiskReport::SnapshotTaken(zxid) => {
+                DiskServiceEvent::SnapshotTaken(zxid) => {
                     let snapshots = &mut self.admin.meters.snapshots;
                     snapshots.took_ms.add(self.now.mono_ms - snapshots.began_ms);
                     snapshots.newest = Some(zxid);
                     self.disk.schedule.on_ended(true, self.now.mono_ms);
                     self.step(Event::SnapshotTaken { zxid });
                 }
-                DiskReport::SnapshotFailed(error) => {
+                DiskServiceEvent::SnapshotFailed(error) => {
                     log::error!("{SNAPSHOT_FAILED} error={error:?}");
                     self.admin.meters.snapshots.failures += 1;
                     self.disk.schedule.on_ended(false, self.now.mono_ms);
@@ -290,13 +290,13 @@ impl RunningServer {
         while let Some((slot, step)) = self.clients.sasl.next_verified() {
             let id;
             let step = match &step {
-                ServerStep::Continue(token) => SaslStep::Continue(token),
-                ServerStep::Done { token, id: user } => {
+                SaslServerStep::Continue(token) => SaslStep::Continue(token),
+                SaslServerStep::Done { token, id: user } => {
                     id = self.clients.sasl.acl_id(user);
                     log::debug!("sasl: authenticated conn={slot} id={id:?}");
                     SaslStep::Done(token.as_deref(), &id)
                 }
-                ServerStep::Refused(reason) => {
+                SaslServerStep::Refused(reason) => {
                     self.clients.table.note_refusal(slot, RefusalCause::Sasl, reason);
                     SaslStep::Refused
                 }

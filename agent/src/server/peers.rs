@@ -9,7 +9,7 @@ use crate::admin::ServerInfo;
 use crate::disk::{DiskError, DiskService};
 use crate::net::certificates::LoadedCertificates;
 use crate::net::{ClientListeners, PeerConnections};
-use crate::settings::{PeerSettings, PortKind};
+use crate::settings::{PeerSettings, PortTlsMode};
 
 /// The components that only an ensemble member needs.
 pub struct PeerFrontend {
@@ -103,7 +103,7 @@ impl PeerFrontend {
         registry: &Registry,
         now_ms: i64,
     ) {
-        if ports.kind != PortKind::Secure {
+        if ports.kind != PortTlsMode::Secure {
             self.has_moved |=
                 self.members.move_client_listener(now_ms, &mut ports.main, info, registry);
         }

@@ -9,7 +9,7 @@ use super::RunningServer;
 use crate::handover::state::{HandoverState, SavedConnection};
 use crate::handover::{self, AdoptedConnections, STATE_BYTES_MAX};
 use crate::log_events::{HANDED_OVER, NOT_HANDED_OVER, SNAPSHOT_BEFORE_STOP};
-use crate::settings::PortKind;
+use crate::settings::PortTlsMode;
 
 impl RunningServer {
     /// Returns whether stopping now would hand any connections over to the service manager.
@@ -114,7 +114,7 @@ impl RunningServer {
         for (conn, socket) in kept {
             let SavedConnection { peer, accepted_wall_ms, received, input, output, core, .. } =
                 conn;
-            let accepted = (mio::net::TcpStream::from_std(socket.into()), peer, PortKind::Plain);
+            let accepted = (mio::net::TcpStream::from_std(socket.into()), peer, PortTlsMode::Plain);
             if let Some(slot) = self.clients.admit(accepted, self.poll.registry(), self.now) {
                 self.clients.table.restore_connection(
                     slot,

@@ -9,7 +9,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use zk_secure::sasl::digest::{self, DigestUsers};
-use zk_secure::sasl::{ServerStep, gssapi};
+use zk_secure::sasl::{SaslServerStep, gssapi};
 
 use crate::log_events::SETTINGS_RELOADED;
 use crate::metrics::tls::count_sasl;
@@ -45,23 +45,23 @@ pub struct SaslAuthenticator {
 #[derive(Debug)]
 struct ClientSaslExchange {
     number: u64,
-    state: MechanismState,
+    state: SaslMechanismState,
 }
 
 /// The server's side of an exchange.
-enum MechanismState {
+enum SaslMechanismState {
     DigestMd5(digest::DigestServer, Arc<DigestUsers>),
     Gssapi(Box<gssapi::GssapiServer>),
     /// The exchange has ended, or a worker thread currently owns its state.
     None,
 }
 
-impl std::fmt::Debug for MechanismState {
+impl std::fmt::Debug for SaslMechanismState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            MechanismState::DigestMd5(..) => "DigestMd5",
-            MechanismState::Gssapi(_) => "Gssapi",
-            MechanismState::None => "None",
+            SaslMechanismState::DigestMd5(..) => "DigestMd5",
+            SaslMechanismState::Gssapi(_) => "Gssapi",
+            SaslMechanismState::None => "None",
         })
     }
 }
@@ -71,8 +71,8 @@ impl std::fmt::Debug for MechanismState {
 struct TokenVerification {
     slot: u32,
     number: u64,
-    state: MechanismState,
-    step: ServerStep,
+    state: SaslMechanismState,
+    step: SaslServerStep,
 }
 
 impl SaslAuthenticator {
@@ -119,7 +119,7 @@ impl SaslAuthenticator {
     pub fn is_in_exchange(&self, slot: u32) -> bool {
         self.exchanges
             .get(&slot)
-            .is_some_and(|exchange| !matches!(exchange.state, MechanismState::None))
+            .is_some_and(|exchange| !matches!(exchange.state, SaslMechanismState::None))
     }
 
     /// Starts verifying a client's token. [`Self::next_verified`] returns the result once it is
@@ -127,13 +127,16 @@ impl SaslAuthenticator {
     pub fn verify(&mut self, slot: u32, token: &[u8]) {
         let (number, mechanism) = match self.exchanges.get_mut(&slot) {
             Some(exchange) => {
-                (exchange.number, std::mem::replace(&mut exchange.state, MechanismState::None))
+                (exchange.number, std::mem::replace(&mut exchange.state, SaslMechanismState::None))
             }
             None => {
                 self.exchange_count += 1;
                 self.exchanges.insert(
                     slot,
-                    ClientSaslExchange { number: self.exchange_count, state: MechanismState::None },
+                    ClientSaslExchange {
+                        number: self.exchange_count,
+                        state: SaslMechanismState::None,
+                    },
                 );
                 match self.begin() {
                     Ok(mechanism) => (self.exchange_count, mechanism),
@@ -151,15 +154,15 @@ impl SaslAuthenticator {
         }
 
         match mechanism {
-            MechanismState::DigestMd5(mut server, users) => {
+            SaslMechanismState::DigestMd5(mut server, users) => {
                 let step = server.step(&users, token);
-                let state = MechanismState::DigestMd5(server, users);
+                let state = SaslMechanismState::DigestMd5(server, users);
                 self.verified.push(TokenVerification { slot, number, state, step });
             }
-            MechanismState::Gssapi(server) => {
+            SaslMechanismState::Gssapi(server) => {
                 self.verify_on_worker(slot, number, server, token.to_vec())
             }
-            MechanismState::None => {
+            SaslMechanismState::None => {
                 let reason =
                     "the client tried to authenticate a second time; it must reconnect first";
                 self.refuse(slot, number, reason.to_owned());
@@ -183,7 +186,10 @@ impl SaslAuthenticator {
 
         let work = move || {
             let step = server.step(&token);
-            (bytes, TokenVerification { slot, number, state: MechanismState::Gssapi(server), step })
+            (
+                bytes,
+                TokenVerification { slot, number, state: SaslMechanismState::Gssapi(server), step },
+            )
         };
         match self.workers.run(work) {
             Ok(()) => self.waiting_bytes += bytes,
@@ -203,20 +209,23 @@ impl SaslAuthenticator {
         self.verified.push(TokenVerification {
             slot,
             number,
-            state: MechanismState::None,
-            step: ServerStep::Refused(reason),
+            state: SaslMechanismState::None,
+            step: SaslServerStep::Refused(reason),
         });
     }
 
-    fn begin(&self) -> Result<MechanismState, String> {
+    fn begin(&self) -> Result<SaslMechanismState, String> {
         match self.settings.as_ref().map(|settings| &settings.verifier) {
             Some(SaslVerifier::DigestMd5(users)) => {
                 let nonce =
                     random_bytes().map_err(|error| format!("cannot generate a nonce: {error}"))?;
-                Ok(MechanismState::DigestMd5(digest::DigestServer::new(nonce), Arc::clone(users)))
+                Ok(SaslMechanismState::DigestMd5(
+                    digest::DigestServer::new(nonce),
+                    Arc::clone(users),
+                ))
             }
             Some(SaslVerifier::Gssapi(acceptor)) => {
-                Ok(MechanismState::Gssapi(Box::new(acceptor.open())))
+                Ok(SaslMechanismState::Gssapi(Box::new(acceptor.open())))
             }
             _ => Err("no users are set up for SASL".to_owned()),
         }
@@ -224,17 +233,17 @@ impl SaslAuthenticator {
 
     /// Returns the next result and its client's slot. Results for closed connections are dropped.
     #[inline]
-    pub fn next_verified(&mut self) -> Option<(u32, ServerStep)> {
+    pub fn next_verified(&mut self) -> Option<(u32, SaslServerStep)> {
         loop {
             let verified = self.verified.pop().or_else(|| self.next_worker_result())?;
             let TokenVerification { slot, number, state, step } = verified;
             let exchange = self.exchanges.get_mut(&slot);
             if let Some(exchange) = exchange.filter(|exchange| exchange.number == number) {
-                if let ServerStep::Continue(_) = step {
+                if let SaslServerStep::Continue(_) = step {
                     exchange.state = state;
                 } else {
                     let verifier = self.settings.as_ref().map(|settings| &settings.verifier);
-                    count_sasl(verifier, matches!(step, ServerStep::Done { .. }));
+                    count_sasl(verifier, matches!(step, SaslServerStep::Done { .. }));
                 }
                 return Some((slot, step));
             }

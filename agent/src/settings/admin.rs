@@ -6,13 +6,13 @@ use std::path::PathBuf;
 
 use nix::unistd::User;
 use zk_core::ip;
-use zk_secure::tls::{ClientCertificates, TlsServer};
+use zk_secure::tls::{ClientCertificatePolicy, TlsServer};
 use zk_wire::tool_output::NO_EFFECT;
 
 use crate::settings::source::SettingsSource;
 use crate::settings::tls_stores::TlsStores;
 use crate::settings::values::{ErrorScope, SettingError, SettingValues};
-use crate::settings::{PortKind, client_tls, hosts, keys, quorum_tls};
+use crate::settings::{PortTlsMode, client_tls, hosts, keys, quorum_tls};
 
 const INT_MAX: i64 = i32::MAX as i64;
 /// The prefix of the TLS settings for the metrics port.
@@ -20,12 +20,12 @@ pub const METRICS_TLS: &str = "metricsProvider.ssl.";
 
 /// The configuration of an HTTP listener.
 #[derive(Clone, Debug)]
-pub struct HttpPort {
+pub struct HttpListenerSettings {
     /// The configured host, before name resolution.
     pub host: String,
     pub address: SocketAddr,
     /// Whether the port accepts HTTP, HTTPS or both.
-    pub kind: PortKind,
+    pub kind: PortTlsMode,
     /// The TLS settings, or `None` if the port accepts only HTTP.
     pub stores: Option<TlsStores>,
     /// The TLS server and its certificate's expiry time. This is `None` for a plaintext port, or if
@@ -59,9 +59,9 @@ pub enum ConsoleAccess {
 #[derive(Clone, Debug)]
 pub struct AdminSettings {
     /// The admin port, if it is enabled.
-    pub port: Option<HttpPort>,
+    pub port: Option<HttpListenerSettings>,
     /// The port that serves only `/metrics`.
-    pub metrics_port: Option<HttpPort>,
+    pub metrics_port: Option<HttpListenerSettings>,
     /// The path of the Unix socket. `None` selects the default, and an empty path disables the
     /// socket.
     pub socket: Option<PathBuf>,
@@ -211,18 +211,18 @@ fn proxies(values: &SettingValues) -> Result<Vec<String>, SettingError> {
 fn admin_port(
     values: &SettingValues,
     source: &SettingsSource,
-) -> Result<Option<HttpPort>, SettingError> {
+) -> Result<Option<HttpListenerSettings>, SettingError> {
     const SWITCH: &str = "admin.enableServer";
     let host = values.text_or_default("admin.serverAddress");
     let port = values.int("admin.serverPort");
     let forces_https = values.flag("admin.forceHttps");
     let is_unified = values.flag("admin.portUnification");
     let kind = if forces_https {
-        PortKind::Secure
+        PortTlsMode::Secure
     } else if is_unified {
-        PortKind::Either
+        PortTlsMode::Either
     } else {
-        PortKind::Plain
+        PortTlsMode::Plain
     };
     let needs_certificates = values.flag("admin.needClientAuth");
     let is_implied = !values.has(SWITCH) && !values.with_prefix("admin.").is_empty();
@@ -231,9 +231,9 @@ fn admin_port(
     }
 
     values.set_effective(SWITCH, true);
-    values.set_effective("admin.portUnification", kind == PortKind::Either);
+    values.set_effective("admin.portUnification", kind == PortTlsMode::Either);
     let port = plain_port(values, "admin.serverAddress", host, port? as u16)?;
-    if kind == PortKind::Plain {
+    if kind == PortTlsMode::Plain {
         if needs_certificates {
             let text =
                 format!("{NO_EFFECT} without admin.forceHttps=true or admin.portUnification=true");
@@ -248,12 +248,15 @@ fn admin_port(
         stores = TlsStores::read(values, "ssl.")?;
         stores.apply_credentials(source.credentials.as_deref());
     }
-    stores.clients =
-        if needs_certificates { ClientCertificates::Need } else { ClientCertificates::None };
-    with_tls(values, HttpPort { kind, ..port }, stores).map(Some)
+    stores.clients = if needs_certificates {
+        ClientCertificatePolicy::Need
+    } else {
+        ClientCertificatePolicy::None
+    };
+    with_tls(values, HttpListenerSettings { kind, ..port }, stores).map(Some)
 }
 
-fn metrics_port(values: &SettingValues) -> Result<Option<HttpPort>, SettingError> {
+fn metrics_port(values: &SettingValues) -> Result<Option<HttpListenerSettings>, SettingError> {
     const CLASS: &str = "metricsProvider.className";
     const PLAIN: &str = "metricsProvider.httpPort";
     const HOST: &str = "metricsProvider.httpHost";
@@ -304,14 +307,14 @@ fn metrics_port(values: &SettingValues) -> Result<Option<HttpPort>, SettingError
 
     let mut stores = TlsStores::read(values, METRICS_TLS)?;
     stores.clients = if needs_certificates {
-        ClientCertificates::Need
+        ClientCertificatePolicy::Need
     } else if wants_certificates && stores.trust.is_some() {
-        ClientCertificates::Want
+        ClientCertificatePolicy::Want
     } else {
-        ClientCertificates::None
+        ClientCertificatePolicy::None
     };
-    let kind = if is_unified { PortKind::Either } else { PortKind::Secure };
-    with_tls(values, HttpPort { kind, ..port }, stores).map(Some)
+    let kind = if is_unified { PortTlsMode::Either } else { PortTlsMode::Secure };
+    with_tls(values, HttpListenerSettings { kind, ..port }, stores).map(Some)
 }
 
 fn plain_port(
@@ -319,7 +322,7 @@ fn plain_port(
     key: &str,
     host: &str,
     port: u16,
-) -> Result<HttpPort, SettingError> {
+) -> Result<HttpListenerSettings, SettingError> {
     // An empty value selects the default, as it does for the client ports.
     let default = keys::find(key).and_then(|row| row.default_value()).unwrap_or_default();
     let host = if host.is_empty() { default } else { host };
@@ -331,10 +334,10 @@ fn plain_port(
         values.defer(ErrorScope::Host, SettingError { is_transient: true, ..refusal });
         SocketAddr::new(IpAddr::from([127, 0, 0, 1]), port)
     });
-    Ok(HttpPort {
+    Ok(HttpListenerSettings {
         host: host.to_owned(),
         address,
-        kind: PortKind::Plain,
+        kind: PortTlsMode::Plain,
         stores: None,
         opened: None,
     })
@@ -342,10 +345,10 @@ fn plain_port(
 
 fn with_tls(
     values: &SettingValues,
-    port: HttpPort,
+    port: HttpListenerSettings,
     stores: TlsStores,
-) -> Result<HttpPort, SettingError> {
-    let lacks_trust = stores.trust.is_none() && stores.clients != ClientCertificates::None;
+) -> Result<HttpListenerSettings, SettingError> {
+    let lacks_trust = stores.trust.is_none() && stores.clients != ClientCertificatePolicy::None;
     if stores.key.is_none() || lacks_trust {
         let name = if stores.key.is_none() { "keyStore" } else { "trustStore" };
         let key = format!("{}{name}.location", stores.family);
@@ -364,5 +367,5 @@ fn with_tls(
             None
         }
     };
-    Ok(HttpPort { stores: Some(stores), opened, ..port })
+    Ok(HttpListenerSettings { stores: Some(stores), opened, ..port })
 }

@@ -13,7 +13,7 @@ use zk_core::hash::hash;
 
 use super::keys::{ServerComponent, SettingKey};
 use super::sasl::{SaslSettings, SaslVerifier};
-use super::{PortKind, ServerSettings};
+use super::{PortTlsMode, ServerSettings};
 
 /// A fingerprint of the settings that control client access.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -67,7 +67,7 @@ impl AdmissionFingerprint {
         let mut hashes: BTreeMap<_, _> = settings.effective.hashes(affects_admission).collect();
         // Use the resolved client address, since several different settings can define it.
         let port =
-            format!("{} {}", settings.client_address, settings.client_kind == PortKind::Secure);
+            format!("{} {}", settings.client_address, settings.client_kind == PortTlsMode::Secure);
         hashes.insert("the client port".to_owned(), hash(0, port.as_bytes()));
         if let Some(sasl) = &settings.sasl {
             let name = "the SASL mechanism, or the Kerberos principal, keytab or realm";

@@ -3,11 +3,11 @@
 use std::net::SocketAddr;
 
 use zk_secure::identity::ClientIdSource;
-use zk_secure::tls::{ClientCertificates, TlsServer};
+use zk_secure::tls::{ClientCertificatePolicy, TlsServer};
 
 use crate::settings::certificate_identity;
 use crate::settings::source::SettingsSource;
-use crate::settings::tls_stores::{OpenedStores, TlsStoreError, TlsStores};
+use crate::settings::tls_stores::{LoadedTlsStores, TlsStoreError, TlsStores};
 use crate::settings::values::{ErrorScope, SettingError, SettingValues};
 
 /// The TLS settings for client connections.
@@ -51,7 +51,7 @@ pub fn read(
         let remedy = "set it to the file that contains the server's certificate and key".to_owned();
         return Err(values.refuse("ssl.keyStore.location", "not set, but TLS requires it", remedy));
     }
-    if stores.trust.is_none() && stores.clients != ClientCertificates::None {
+    if stores.trust.is_none() && stores.clients != ClientCertificatePolicy::None {
         let remedy =
             "set it to the file that contains the CA certificates, or set ssl.clientAuth=none";
         let reason = "not set, but it is required to verify client certificates";
@@ -84,7 +84,7 @@ pub fn read(
 ///
 /// # Errors
 /// Fails if a store cannot be read, or if its contents are unusable.
-pub fn open(stores: &TlsStores) -> Result<(TlsServer, OpenedStores), TlsStoreError> {
+pub fn open(stores: &TlsStores) -> Result<(TlsServer, LoadedTlsStores), TlsStoreError> {
     let opened = stores.open()?;
     let server = TlsServer::new(&opened.tls).map_err(|refusal| TlsStoreError {
         key: stores.key_of(&refusal),

@@ -6,7 +6,7 @@
 use std::io::{Error, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use zk_config::password::{PasswordExtent, PasswordFile};
+use zk_config::password::{PasswordFile, PasswordFilePart};
 
 use crate::settings::files::is_transient;
 use crate::settings::values::{SettingError, SettingOrigin};
@@ -30,7 +30,7 @@ pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, Sett
         let is_transient = is_transient(&error);
         SettingError { is_transient, ..refuse(error.to_string()) }
     };
-    match PasswordFile::read(&path).and_then(|file| file.text(PasswordExtent::AllLines)) {
+    match PasswordFile::read(&path).and_then(|file| file.text(PasswordFilePart::AllLines)) {
         Ok(text) if text.is_empty() => Err(refuse("it is empty".to_owned())),
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),

@@ -16,12 +16,12 @@ use crate::settings::values::SettingValues;
 #[derive(Clone, Debug, Default)]
 pub struct EffectiveSettings {
     /// The settings, in the same order as in the settings table.
-    entries: Vec<EffectiveEntry>,
+    entries: Vec<EffectiveSettingEntry>,
     components: Vec<ServerComponent>,
 }
 
 #[derive(Clone, Debug)]
-struct EffectiveEntry {
+struct EffectiveSettingEntry {
     name: String,
     key: SettingKey,
     value: EffectiveValue,
@@ -68,7 +68,7 @@ impl EffectiveSettings {
                 };
                 let is_printed =
                     is_set || (key.is_always_printed && components.contains(&key.component));
-                entries.push(EffectiveEntry {
+                entries.push(EffectiveSettingEntry {
                     name: escaped(name),
                     key,
                     value,
@@ -87,7 +87,7 @@ impl EffectiveSettings {
     /// Returns the name and value hash of each configured setting that `include` selects.
     pub fn hashes(&self, include: fn(&SettingKey) -> bool) -> impl Iterator<Item = (String, u64)> {
         let entries = self.entries.iter().filter(move |entry| entry.is_set && include(&entry.key));
-        entries.filter_map(|EffectiveEntry { name, value, .. }| match value {
+        entries.filter_map(|EffectiveSettingEntry { name, value, .. }| match value {
             EffectiveValue::Unset => None,
             EffectiveValue::Text(text) => {
                 Some((name.clone(), zk_core::hash::hash(0, text.as_bytes())))
@@ -115,7 +115,8 @@ impl EffectiveSettings {
     pub fn reload(&mut self, new: &EffectiveSettings, ignored_keys: &[&str]) -> Vec<SettingChange> {
         for entry in &new.entries {
             if self.entry(&entry.name).is_none() {
-                self.entries.push(EffectiveEntry { value: EffectiveValue::Unset, ..entry.clone() });
+                self.entries
+                    .push(EffectiveSettingEntry { value: EffectiveValue::Unset, ..entry.clone() });
             }
         }
 
@@ -140,7 +141,7 @@ impl EffectiveSettings {
         changes
     }
 
-    fn entry(&self, name: &str) -> Option<&EffectiveEntry> {
+    fn entry(&self, name: &str) -> Option<&EffectiveSettingEntry> {
         self.entries.iter().find(|entry| entry.name == name)
     }
 }
@@ -158,7 +159,7 @@ fn escaped(text: &str) -> String {
 impl fmt::Display for EffectiveSettings {
     /// Writes the settings in `zoo.cfg` syntax.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for EffectiveEntry { name, key, value, .. } in
+        for EffectiveSettingEntry { name, key, value, .. } in
             self.entries.iter().filter(|entry| entry.is_printed)
         {
             match value {

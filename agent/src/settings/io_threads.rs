@@ -10,33 +10,33 @@ const AUTO_MAX: usize = 16;
 
 /// The number of I/O threads. With a count of 1, the event loop handles all sockets itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct IoThreads {
+pub struct IoThreadCount {
     count: usize,
     is_auto: bool,
 }
 
-impl IoThreads {
+impl IoThreadCount {
     /// Reads the `ioThreads` setting.
     ///
     /// # Errors
     /// Fails if the value is neither `auto` nor a number in the allowed range.
-    pub fn read(values: &SettingValues) -> Result<IoThreads, SettingError> {
+    pub fn read(values: &SettingValues) -> Result<IoThreadCount, SettingError> {
         if values.text_or_default(KEY).eq_ignore_ascii_case("auto") {
             // This respects the process's CPU affinity and its cgroup's CPU quota.
             let cpus = std::thread::available_parallelism().map_or(1, usize::from);
-            return Ok(IoThreads::auto(cpus));
+            return Ok(IoThreadCount::auto(cpus));
         }
         let Some(count @ 1..=COUNT_MAX) = values.number(KEY) else {
             let remedy = format!("use auto or a number from 1 to {COUNT_MAX}");
             return Err(values.refuse(KEY, "invalid number of threads", remedy));
         };
-        Ok(IoThreads { count: count as usize, is_auto: false })
+        Ok(IoThreadCount { count: count as usize, is_auto: false })
     }
 
     /// Chooses a count that leaves one CPU for the event loop, and one for the log writer and other
     /// background threads.
-    fn auto(cpus: usize) -> IoThreads {
-        IoThreads { count: cpus.saturating_sub(2).clamp(1, AUTO_MAX), is_auto: true }
+    fn auto(cpus: usize) -> IoThreadCount {
+        IoThreadCount { count: cpus.saturating_sub(2).clamp(1, AUTO_MAX), is_auto: true }
     }
 
     pub fn count(self) -> usize {
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn small_hosts_get_no_threads() {
-        let counts = [1, 2, 3, 4, 8, 16, 128].map(|cpus| IoThreads::auto(cpus).count());
+        let counts = [1, 2, 3, 4, 8, 16, 128].map(|cpus| IoThreadCount::auto(cpus).count());
         assert_eq!(counts, [1, 1, 1, 2, 6, 14, 16]);
     }
 }

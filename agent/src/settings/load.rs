@@ -5,17 +5,17 @@ use std::path::Path;
 use zk_config::ServerConfig;
 use zk_config::membership::DynamicFileLookup;
 use zk_config::shared_options::skip_unusable;
-use zk_core::{Config, LocalSessions};
+use zk_core::{Config, LocalSessionMode};
 use zk_secure::identity::ClientIdSource;
 use zk_wire::tool_output::{FAILS_ON_HOST, NO_EFFECT, UNKNOWN_CLASS};
 
 use crate::settings::effective::EffectiveSettings;
 use crate::settings::ensemble::{ConfigLocations, check_client_address, ensemble};
-use crate::settings::io_threads::IoThreads;
+use crate::settings::io_threads::IoThreadCount;
 use crate::settings::source::SettingsSource;
 use crate::settings::values::{SettingError, SettingOrigin, SettingValues};
 use crate::settings::{
-    ClientLimits, CommandWhitelist, DiskSettings, EnsembleSettings, PortKind, ServerSettings,
+    ClientLimits, CommandWhitelist, DiskSettings, EnsembleSettings, PortTlsMode, ServerSettings,
     ThrottleSettings, Word, admin, client, client_tls, credentials, digest, quorum_sasl,
     quorum_tls, sasl,
 };
@@ -73,7 +73,7 @@ fn assemble(config: &ServerConfig) -> Result<ServerSettings, SettingError> {
         check_client_address(values, ensemble, client.address)?;
     }
     let standalone_line = if ensemble.is_none() { list.servers.values().next() } else { None };
-    let secure = if client.secure.is_some() || client.kind != PortKind::Plain {
+    let secure = if client.secure.is_some() || client.kind != PortTlsMode::Plain {
         Some(client_tls::read(values, client.secure, source)?)
     } else {
         None
@@ -158,7 +158,7 @@ fn client_limits(
         large_request_bytes: (threshold > 0).then_some(threshold as usize),
         large_requests_bytes_max: values.int("largeRequestMaxBytes")? as usize,
         tcp_keepalive: values.flag("clientTcpKeepAlive"),
-        io_threads: IoThreads::read(values)?,
+        io_threads: IoThreadCount::read(values)?,
     })
 }
 
@@ -220,7 +220,7 @@ fn is_purge_enabled(values: &SettingValues) -> Result<bool, SettingError> {
 
 fn throttle(
     values: &SettingValues,
-    locals: LocalSessions,
+    locals: LocalSessionMode,
 ) -> Result<ThrottleSettings, SettingError> {
     let key = |name: &str| format!("connection_throttle_{name}");
     let weight = |name: &str| values.int_from(&key(name), 1);
@@ -239,7 +239,7 @@ fn throttle(
         decrease_ratio: values.decimal(&key("decrease_ratio"))?,
         new_weight: match (is_weighted, locals) {
             (false, _) => 1,
-            (true, LocalSessions::Off) => global,
+            (true, LocalSessionMode::Off) => global,
             (true, _) => local,
         },
         renew_weight: if is_weighted { renew } else { 1 },
@@ -282,15 +282,15 @@ fn drops_stale_requests(values: &SettingValues) -> bool {
 }
 
 /// Returns the local session mode. Local sessions are available only in an ensemble.
-fn local_sessions(values: &SettingValues, ensemble: Option<&EnsembleSettings>) -> LocalSessions {
+fn local_sessions(values: &SettingValues, ensemble: Option<&EnsembleSettings>) -> LocalSessionMode {
     let is_enabled = values.flag("localSessionsEnabled") && ensemble.is_some();
     let allows_upgrade = values.flag("localSessionsUpgradingEnabled");
     if !is_enabled {
-        LocalSessions::Off
+        LocalSessionMode::Off
     } else if allows_upgrade {
-        LocalSessions::Upgraded
+        LocalSessionMode::Upgraded
     } else {
-        LocalSessions::On
+        LocalSessionMode::On
     }
 }
 

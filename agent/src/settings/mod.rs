@@ -29,7 +29,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-pub use zk_config::client::PortKind;
+pub use zk_config::client::PortTlsMode;
 pub use zk_config::{
     client, files, hosts, keys, own_id, paths, servers, source, unknown_keys, values,
 };
@@ -38,7 +38,7 @@ use zk_core::{Config, EnsembleConfig};
 pub use client_tls::ClientTlsSettings;
 use effective::EffectiveSettings;
 pub use four_letter::{CommandWhitelist, Word};
-pub use io_threads::IoThreads;
+pub use io_threads::IoThreadCount;
 use keys::ServerComponent;
 pub use load::load;
 pub use quorum_sasl::QuorumSasl;
@@ -62,7 +62,7 @@ pub struct ServerSettings {
     /// The address of the main client port.
     pub client_address: SocketAddr,
     /// Whether the main client port accepts plaintext, TLS or both.
-    pub client_kind: PortKind,
+    pub client_kind: PortTlsMode,
     /// The client TLS settings, or `None` if no client port accepts TLS.
     pub secure: Option<ClientTlsSettings>,
     /// The client SASL settings, or `None` if SASL is not configured.
@@ -134,7 +134,7 @@ pub struct ClientLimits {
     /// The maximum total size of the large requests in flight.
     pub large_requests_bytes_max: usize,
     pub tcp_keepalive: bool,
-    pub io_threads: IoThreads,
+    pub io_threads: IoThreadCount,
 }
 
 /// The settings for disk syncs, file retention and directory creation.
@@ -205,7 +205,7 @@ impl ServerSettings {
 
     /// Returns the components that these settings enable.
     fn components(&self) -> Vec<ServerComponent> {
-        let has_stores = |port: &Option<admin::HttpPort>, family| {
+        let has_stores = |port: &Option<admin::HttpListenerSettings>, family| {
             port.iter().flat_map(|port| &port.stores).any(|stores| stores.family == family)
         };
         let peer_tls = self.peers.as_ref().is_some_and(|peers| peers.tls.is_some());

@@ -13,11 +13,11 @@ use zk_core::Config;
 use crate::settings::ensemble::{ConfigLocations, ensemble};
 use crate::settings::load::read;
 use crate::settings::{
-    ClientTlsSettings, PortKind, SettingError, SettingsSource, client, client_tls,
+    ClientTlsSettings, PortTlsMode, SettingError, SettingsSource, client, client_tls,
 };
 
 /// The location of a server's data, and the information needed to connect to the server.
-pub struct OfflineSettings {
+pub struct OfflineToolSettings {
     pub data_dir: PathBuf,
     pub log_dir: PathBuf,
     /// The core configuration. Only the settings that affect loading the tree are filled in.
@@ -29,11 +29,17 @@ pub struct OfflineSettings {
 
 /// Loads the offline settings. If `needs_port` is true, also determines the client port, which may
 /// require DNS lookups.
-pub fn load(source: &SettingsSource, needs_port: bool) -> Result<OfflineSettings, SettingError> {
+pub fn load(
+    source: &SettingsSource,
+    needs_port: bool,
+) -> Result<OfflineToolSettings, SettingError> {
     skip_unusable(source, &|source| assemble(source, needs_port)).map(|(offline, _)| offline)
 }
 
-fn assemble(source: &SettingsSource, needs_port: bool) -> Result<OfflineSettings, SettingError> {
+fn assemble(
+    source: &SettingsSource,
+    needs_port: bool,
+) -> Result<OfflineToolSettings, SettingError> {
     let config = read(source)?;
     let values = config.values();
     let (data_dir, log_dir) = config.directories()?;
@@ -43,7 +49,7 @@ fn assemble(source: &SettingsSource, needs_port: bool) -> Result<OfflineSettings
         let member = ensemble(values, locations, &mut list, source.own_addresses)?;
         let client =
             client::ports(values, source, &list, member.as_ref().map(|member| &member.line))?;
-        if client.kind == PortKind::Secure {
+        if client.kind == PortTlsMode::Secure {
             client_tls::read(values, None, source).ok().map(|tls| (client.address, Some(tls)))
         } else {
             Some((client.address, None))
@@ -57,5 +63,5 @@ fn assemble(source: &SettingsSource, needs_port: bool) -> Result<OfflineSettings
         emulate_353_ttl: values.flag("emulate353TTLNodes"),
         ..Config::default()
     };
-    Ok(OfflineSettings { data_dir, log_dir, core, port })
+    Ok(OfflineToolSettings { data_dir, log_dir, core, port })
 }

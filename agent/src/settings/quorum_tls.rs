@@ -7,12 +7,12 @@ use zk_config::names::QUORUM_MEMBERS;
 use zk_config::tls_stores::{MemberNameCheck, member_name_check};
 use zk_core::{PeerNamePolicy, host_matches_name};
 use zk_secure::certificate::{host_names, printable};
-use zk_secure::tls::{ClientCertificates, TlsClient, TlsServer, trial};
+use zk_secure::tls::{ClientCertificatePolicy, TlsClient, TlsServer, trial};
 use zk_wire::tool_output::{CERTIFICATE_REFUSED, NO_EFFECT};
 
-use crate::settings::tls_stores::{OpenedStores, TlsStoreError, TlsStores, admin_uses_tls};
+use crate::settings::tls_stores::{LoadedTlsStores, TlsStoreError, TlsStores, admin_uses_tls};
 use crate::settings::values::{ErrorScope, SettingError, SettingValues};
-use crate::settings::{EnsembleSettings, PortKind, client_tls, ensemble};
+use crate::settings::{EnsembleSettings, PortTlsMode, client_tls, ensemble};
 
 /// The prefix of the quorum TLS settings.
 pub const FAMILY: &str = "ssl.quorum.";
@@ -25,7 +25,7 @@ pub struct QuorumTls {
     /// Whether outgoing connections use TLS.
     pub dials: bool,
     /// Whether incoming connections must use TLS or may also use plaintext.
-    pub accepts: PortKind,
+    pub accepts: PortTlsMode,
     pub stores: TlsStores,
     /// The TLS endpoints and the expiry time of this server's certificate. This is `None` if a
     /// configuration check could not open the stores.
@@ -85,7 +85,7 @@ pub fn read(
 
     stores.record_effective(values);
     values.set_effective(QUORUM_MEMBERS, setting_value(members));
-    let accepts = if is_unified { PortKind::Either } else { PortKind::Secure };
+    let accepts = if is_unified { PortTlsMode::Either } else { PortTlsMode::Secure };
     let mut tls = QuorumTls { dials, accepts, stores, opened: None, members };
     let (endpoints, opened) = match open(&tls.stores) {
         Ok(opened) => opened,
@@ -112,7 +112,7 @@ pub fn read(
 ///
 /// # Errors
 /// Fails if a store cannot be read, or if its contents are unusable.
-pub fn open(stores: &TlsStores) -> Result<(QuorumTlsEndpoints, OpenedStores), TlsStoreError> {
+pub fn open(stores: &TlsStores) -> Result<(QuorumTlsEndpoints, LoadedTlsStores), TlsStoreError> {
     let (server, opened) = client_tls::open(stores)?;
     let client = TlsClient::new(&opened.tls).map_err(|refusal| TlsStoreError {
         key: format!("{FAMILY}trustStore.location"),
@@ -161,7 +161,7 @@ fn check_stores(
             ));
         }
     }
-    if relies_on_certificates && stores.clients != ClientCertificates::Need {
+    if relies_on_certificates && stores.clients != ClientCertificatePolicy::Need {
         let reason = "client certificates must be required, because members are identified by \
                       their certificates";
         let remedy = "remove this setting, require SASL with quorum.auth.serverRequireSasl=true, \
@@ -174,7 +174,7 @@ fn check_stores(
 /// Warns if this server's certificate does not name the host that the other members expect.
 fn check_own_certificate(
     values: &SettingValues,
-    opened: &OpenedStores,
+    opened: &LoadedTlsStores,
     members: PeerNamePolicy,
     ensemble: &EnsembleSettings,
 ) {

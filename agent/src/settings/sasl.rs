@@ -18,7 +18,7 @@ use zk_secure::sasl::jaas::{self, JaasSection, SaslMechanism};
 use zk_secure::sasl::principal::{AuthToLocalRules, PrincipalMapper};
 use zk_wire::tool_output::NO_EFFECT;
 
-use crate::settings::PortKind;
+use crate::settings::PortTlsMode;
 use crate::settings::files::{SAVE_AS_UTF8, error_scope, is_transient, strip_byte_order_mark};
 use crate::settings::paths::as_utf8;
 use crate::settings::source::SettingsSource;
@@ -86,7 +86,7 @@ impl fmt::Debug for SaslVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             SaslVerifier::NoUsers => "NoUsers",
-            SaslVerifier::Unavailable => "Elsewhere",
+            SaslVerifier::Unavailable => "Unavailable",
             SaslVerifier::DigestMd5(_) => "DigestMd5",
             SaslVerifier::Gssapi(_) => "Gssapi",
         })
@@ -102,7 +102,7 @@ pub fn read(
     values: &SettingValues,
     source: &SettingsSource,
     core: Config,
-    clients: PortKind,
+    clients: PortTlsMode,
 ) -> Result<(Config, Option<SaslSettings>), SettingError> {
     let rules = rules(values);
     let fips_mode = values.flag(FIPS);
@@ -426,7 +426,7 @@ fn use_krb5_conf(values: &SettingValues) -> Result<(), (ErrorScope, SettingError
 /// Rejects DIGEST-MD5 in FIPS mode, and warns if clients can use it without TLS.
 fn check_digest(
     values: &SettingValues,
-    clients: PortKind,
+    clients: PortTlsMode,
     fips_mode: bool,
 ) -> Result<(), SettingError> {
     if fips_mode {
@@ -434,7 +434,7 @@ fn check_digest(
         let remedy = "use Kerberos (Krb5LoginModule), or remove this setting".to_owned();
         return Err(values.refuse(FIPS, reason, remedy));
     }
-    if clients != PortKind::Secure {
+    if clients != PortTlsMode::Secure {
         let key = if values.has(USERS) { USERS } else { JAAS };
         let text = "passwords are not sent, but without TLS an eavesdropper can guess them offline";
         let remedy = if values.has("secureClientPort") {

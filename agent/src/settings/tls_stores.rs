@@ -15,7 +15,7 @@ pub(super) use zk_config::tls_stores::{admin_uses_tls, is_off};
 use zk_secure::certificate::{self, CertificateInfo};
 use zk_secure::store::{self, LoadedStore, StoreError};
 use zk_secure::tls::{
-    CipherSuites, ClientCertificates, HostnameVerification, TlsConfig, TlsVersions,
+    CipherSuites, ClientCertificatePolicy, HostnameVerification, TlsConfig, TlsVersions,
 };
 
 use crate::settings::values::{ErrorScope, SettingError, SettingValues};
@@ -38,7 +38,7 @@ pub struct TlsStores {
     pub protocols: TlsVersions,
     pub ciphers: CipherSuites,
     /// Whether the connecting side must present a certificate.
-    pub clients: ClientCertificates,
+    pub clients: ClientCertificatePolicy,
     /// Whether a client's certificate must name the host that the client connects from.
     pub checks_hosts: bool,
 }
@@ -57,7 +57,7 @@ pub struct TlsStoreError {
 
 /// The keys and certificates loaded from the stores.
 #[derive(Debug)]
-pub struct OpenedStores {
+pub struct LoadedTlsStores {
     /// The configuration from which a TLS server or client is built.
     pub tls: TlsConfig,
     /// This server's certificate.
@@ -105,9 +105,9 @@ impl TlsStores {
         }
 
         let clients = match &*values.text_or_default(&key("clientAuth")).to_ascii_lowercase() {
-            "need" | "" => ClientCertificates::Need,
-            "want" => ClientCertificates::Want,
-            "none" => ClientCertificates::None,
+            "need" | "" => ClientCertificatePolicy::Need,
+            "want" => ClientCertificatePolicy::Want,
+            "none" => ClientCertificatePolicy::None,
             _ => {
                 let remedy = "use need, want or none".to_owned();
                 return Err(values.refuse(&key("clientAuth"), "invalid value", remedy));
@@ -166,7 +166,7 @@ impl TlsStores {
     ///
     /// # Errors
     /// Fails if a store cannot be read, or if its contents are unusable.
-    pub fn open(&self) -> Result<OpenedStores, TlsStoreError> {
+    pub fn open(&self) -> Result<LoadedTlsStores, TlsStoreError> {
         let mut tls = TlsConfig {
             protocols: self.protocols,
             ciphers: self.ciphers.clone(),
@@ -199,7 +199,7 @@ impl TlsStores {
             tls.revoked =
                 store::load_crls(&bytes).map_err(|error| store_error(error.to_string()))?;
         }
-        Ok(OpenedStores { tls, certificate: own, warnings })
+        Ok(LoadedTlsStores { tls, certificate: own, warnings })
     }
 
     fn load_store<T>(

@@ -15,7 +15,7 @@ use crate::disk::directory::paths::DataPaths;
 use crate::disk::directory::{provenance, set_aside};
 use crate::disk::recovery::load::{LoadSummary, load, without_data};
 use crate::disk::recovery::lost_files;
-use crate::disk::{DataDir, DiskError, DiskService, EXIT_REFUSED, LogPosition};
+use crate::disk::{DataDir, DiskError, DiskService, EXIT_REFUSED, RecoveredLogState};
 use crate::log_events::REPAIR_BEGUN;
 use crate::settings::ServerSettings;
 use crate::sys::clock;
@@ -28,7 +28,7 @@ impl From<DiskError> for ServerError {
 }
 
 /// The state that a server starts with. The log position is `None` during a repair.
-type InitialState = (LoadedState, Option<LogPosition>, LoadSummary);
+type InitialState = (LoadedState, Option<RecoveredLogState>, LoadSummary);
 
 /// Loads the data, and returns the core, the disk service, a load summary and the current epoch.
 pub fn recover(

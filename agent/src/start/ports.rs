@@ -15,7 +15,7 @@ use crate::net::{ClientListeners, ClientTable, PassedSockets, PeerConnections, p
 use crate::service::network_restrictions::NetworkRestrictions;
 use crate::service::systemd::SystemdNotifier;
 use crate::settings::own_id::own_addresses;
-use crate::settings::{PeerSettings, PortKind, ServerSettings};
+use crate::settings::{PeerSettings, PortTlsMode, ServerSettings};
 use crate::worker::WakeFn;
 
 /// Closes the previous process's sockets if the unit's network restrictions have changed.
@@ -44,7 +44,7 @@ pub(super) fn open_ports(
     passed: &mut PassedSockets,
 ) -> Result<ClientListeners, ServerError> {
     let address = settings.client_address;
-    let is_secure = settings.client_kind == PortKind::Secure;
+    let is_secure = settings.client_kind == PortTlsMode::Secure;
     let key = if is_secure { "secureClientPort" } else { "clientPort" };
     let main = passed.open_client_port(address, settings.backlog);
     let main = main.map_err(|error| ServerError::Port(key, address, error))?;

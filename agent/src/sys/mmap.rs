@@ -28,22 +28,22 @@ const FAULT_AROUND_BYTES: usize = 2 << 20;
 
 /// An entry in the SIGBUS handler's table of mappings. `start` is 0 while the entry is free. `end`
 /// is set last and cleared first.
-struct MappingSlot {
+struct SigbusMappingSlot {
     start: AtomicUsize,
     end: AtomicUsize,
     /// The address and length of the error message.
     line: [AtomicUsize; 2],
 }
 
-static SLOTS: [MappingSlot; MAPS_MAX] = [const {
+static SLOTS: [SigbusMappingSlot; MAPS_MAX] = [const {
     let line = [AtomicUsize::new(0), AtomicUsize::new(0)];
-    MappingSlot { start: AtomicUsize::new(0), end: AtomicUsize::new(0), line }
+    SigbusMappingSlot { start: AtomicUsize::new(0), end: AtomicUsize::new(0), line }
 }; MAPS_MAX];
 
 /// A read-only memory mapping of an entire file.
 pub struct FileMapping {
     raw: MmapRaw,
-    slot: &'static MappingSlot,
+    slot: &'static SigbusMappingSlot,
     /// The error message, which must stay alive while the slot points to it.
     _line: String,
 }
@@ -60,8 +60,9 @@ impl FileMapping {
         let _ = raw.advise(Advice::Sequential);
 
         let start = raw.as_ptr() as usize;
-        let claim =
-            |slot: &&MappingSlot| slot.start.compare_exchange(0, start, SeqCst, SeqCst).is_ok();
+        let claim = |slot: &&SigbusMappingSlot| {
+            slot.start.compare_exchange(0, start, SeqCst, SeqCst).is_ok()
+        };
         let slot = SLOTS.iter().find(claim).ok_or(io::ErrorKind::OutOfMemory)?;
 
         let path = path.display();

@@ -1,7 +1,7 @@
 //! Settings files of ensembles: their meaning, and their refusals.
 
 use zk_agent::settings::{ServerSettings, SettingsSource, load};
-use zk_core::LocalSessions;
+use zk_core::LocalSessionMode;
 
 use crate::support::ConfigDir;
 
@@ -63,12 +63,12 @@ fn local_sessions_and_read_only_mode_are_for_ensembles() {
     let both = "localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=true";
     let readers = "readonlymode.enabled=true";
     for (lines, sessions, after_ms) in [
-        ("", LocalSessions::Off, None),
-        ("localSessionsUpgradingEnabled=true", LocalSessions::Off, None),
-        ("localSessionsEnabled=true\nreadonlymode.enabled=false", LocalSessions::On, None),
-        (both, LocalSessions::Upgraded, None),
-        (readers, LocalSessions::Off, Some(3_000)),
-        ("tickTime=500\nreadonlymode.enabled=true", LocalSessions::Off, Some(2_000)),
+        ("", LocalSessionMode::Off, None),
+        ("localSessionsUpgradingEnabled=true", LocalSessionMode::Off, None),
+        ("localSessionsEnabled=true\nreadonlymode.enabled=false", LocalSessionMode::On, None),
+        (both, LocalSessionMode::Upgraded, None),
+        (readers, LocalSessionMode::Off, Some(3_000)),
+        ("tickTime=500\nreadonlymode.enabled=true", LocalSessionMode::Off, Some(2_000)),
     ] {
         let settings = place.load(&format!("{BASE}{THREE}\n{lines}")).unwrap();
         let core = &settings.core;
@@ -83,7 +83,7 @@ fn local_sessions_and_read_only_mode_are_for_ensembles() {
     assert_eq!(weight(&format!("{BASE}{THREE}\n{weights}\n{both}")), 1);
     let alone =
         place.load(&format!("dataDir=@\nclientPort=2181\n{weights}\n{both}\n{readers}")).unwrap();
-    assert_eq!(alone.core.local_sessions, LocalSessions::Off);
+    assert_eq!(alone.core.local_sessions, LocalSessionMode::Off);
     assert_eq!((alone.core.read_only_after_ms, alone.throttle.new_weight), (None, 3));
 }
 

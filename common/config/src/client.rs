@@ -17,13 +17,14 @@ use crate::{hosts, names, tls_stores};
 
 /// The client port of a server that is started without a configuration file.
 pub const DEFAULT_PORT: u16 = 2181;
-const PLAIN: PortKeys = PortKeys { port: names::CLIENT_PORT, address: names::CLIENT_PORT_ADDRESS };
-const SECURE: PortKeys =
-    PortKeys { port: names::SECURE_CLIENT_PORT, address: names::SECURE_CLIENT_PORT_ADDRESS };
+const PLAIN: PortSettingKeys =
+    PortSettingKeys { port: names::CLIENT_PORT, address: names::CLIENT_PORT_ADDRESS };
+const SECURE: PortSettingKeys =
+    PortSettingKeys { port: names::SECURE_CLIENT_PORT, address: names::SECURE_CLIENT_PORT_ADDRESS };
 
 /// The kinds of connections that a port accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PortKind {
+pub enum PortTlsMode {
     /// The port accepts only plaintext connections.
     Plain,
     /// The port accepts only TLS connections.
@@ -34,7 +35,7 @@ pub enum PortKind {
 
 /// The names of the settings that configure one port.
 #[derive(Clone, Copy, Debug)]
-struct PortKeys {
+struct PortSettingKeys {
     port: &'static str,
     address: &'static str,
 }
@@ -46,7 +47,7 @@ pub struct ClientPorts {
     /// wildcard address if the host name does not resolve.
     pub address: SocketAddr,
     /// Whether the main port uses TLS.
-    pub kind: PortKind,
+    pub kind: PortTlsMode,
     /// The address of an additional port that accepts only TLS.
     pub secure: Option<SocketAddr>,
 }
@@ -81,7 +82,7 @@ pub(crate) fn endpoints(
     own_line: Option<&ServerLine>,
 ) -> Result<ClientEndpoints, SettingError> {
     let has_file = source.file.is_some();
-    let endpoint = |keys: PortKeys, listed_host: Option<&str>, default_port: Option<u16>| {
+    let endpoint = |keys: PortSettingKeys, listed_host: Option<&str>, default_port: Option<u16>| {
         if !values.has(keys.port) && default_port.is_none() {
             return Ok(None);
         }
@@ -133,11 +134,11 @@ pub fn ports(
         // Scripts find the main port's address under this key.
         values.set_effective(PLAIN.address, host);
         values.unset_effective(PLAIN.port);
-        return Ok(ClientPorts { address, kind: PortKind::Secure, secure: None });
+        return Ok(ClientPorts { address, kind: PortTlsMode::Secure, secure: None });
     };
 
     let (address, _) = look_up(values, PLAIN, plain_line(list, own_line), &plain)?;
-    let kind = if unified { PortKind::Either } else { PortKind::Plain };
+    let kind = if unified { PortTlsMode::Either } else { PortTlsMode::Plain };
     let mut ports = ClientPorts { address, kind, secure: None };
     if let Some(secure) = secure {
         if secure.port == plain.port {
@@ -184,7 +185,7 @@ fn check_stores(values: &SettingValues, plain_port: u16) -> Result<(), SettingEr
 /// Resolves an endpoint, and returns its address together with the host to show in the output.
 fn look_up(
     values: &SettingValues,
-    keys: PortKeys,
+    keys: PortSettingKeys,
     line: Option<&ServerLine>,
     HostPort { host, port }: &HostPort,
 ) -> Result<(SocketAddr, String), SettingError> {

@@ -1,7 +1,7 @@
 //! Reads files that contain a single password.
 //!
 //! Different options treat different parts of such a file as the password, and existing key stores
-//! and ACLs depend on each of these rules. The caller therefore chooses a [`PasswordExtent`]. The
+//! and ACLs depend on each of these rules. The caller therefore chooses a [`PasswordFilePart`]. The
 //! rules agree for an ordinary one-line file. Errors and warnings never contain any part of the
 //! password.
 
@@ -15,7 +15,7 @@ const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// The part of a file that is used as the password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PasswordExtent {
+pub enum PasswordFilePart {
     FirstLine,
     /// Everything except the line endings at the end of the file.
     AllLines,
@@ -51,15 +51,15 @@ impl PasswordFile {
     }
 
     /// Returns the password, which may be empty.
-    pub fn bytes(&self, extent: PasswordExtent) -> &[u8] {
+    pub fn bytes(&self, extent: PasswordFilePart) -> &[u8] {
         let unmarked = self.0.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&self.0);
         match extent {
-            PasswordExtent::FirstLine => {
+            PasswordFilePart::FirstLine => {
                 trim_end(unmarked.split(|byte| *byte == b'\n').next().unwrap_or_default(), b"\r")
             }
-            PasswordExtent::AllLines => trim_end(unmarked, b"\r\n"),
-            PasswordExtent::AllLinesWithMark => trim_end(&self.0, b"\r\n"),
-            PasswordExtent::UpToLastLineEnding => {
+            PasswordFilePart::AllLines => trim_end(unmarked, b"\r\n"),
+            PasswordFilePart::AllLinesWithMark => trim_end(&self.0, b"\r\n"),
+            PasswordFilePart::UpToLastLineEnding => {
                 trim_end(unmarked.strip_suffix(b"\n").unwrap_or(unmarked), b"\r")
             }
         }
@@ -69,13 +69,13 @@ impl PasswordFile {
     ///
     /// # Errors
     /// Fails if the password is not valid UTF-8.
-    pub fn text(&self, extent: PasswordExtent) -> io::Result<String> {
+    pub fn text(&self, extent: PasswordFilePart) -> io::Result<String> {
         String::from_utf8(self.bytes(extent).to_vec())
             .map_err(|_| io::Error::new(ErrorKind::InvalidData, "the file is not valid UTF-8"))
     }
 
     /// Returns a warning if the password includes something that is easy to overlook in an editor.
-    pub fn warning(&self, extent: PasswordExtent) -> Option<&'static str> {
+    pub fn warning(&self, extent: PasswordFilePart) -> Option<&'static str> {
         let password = self.bytes(extent);
         if password.contains(&b'\n') || password.contains(&b'\r') {
             Some("the file has an extra line, which is used as part of the password")
@@ -90,8 +90,8 @@ impl PasswordFile {
     /// callback accepts a password that spans several lines.
     pub fn store_password(&self, opens: impl Fn(&str) -> bool) -> String {
         let text = |extent| String::from_utf8_lossy(self.bytes(extent)).into_owned();
-        let first_line = text(PasswordExtent::FirstLine);
-        let longer = [PasswordExtent::UpToLastLineEnding, PasswordExtent::AllLines].map(text);
+        let first_line = text(PasswordFilePart::FirstLine);
+        let longer = [PasswordFilePart::UpToLastLineEnding, PasswordFilePart::AllLines].map(text);
         let accepted =
             longer.into_iter().find(|password| *password != first_line && opens(password));
         accepted.unwrap_or(first_line)
@@ -105,7 +105,7 @@ fn trim_end<'a>(bytes: &'a [u8], unwanted: &[u8]) -> &'a [u8] {
 
 #[cfg(test)]
 mod tests {
-    use super::PasswordExtent::{AllLines, AllLinesWithMark, FirstLine, UpToLastLineEnding};
+    use super::PasswordFilePart::{AllLines, AllLinesWithMark, FirstLine, UpToLastLineEnding};
     use super::*;
 
     #[test]

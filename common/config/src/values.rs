@@ -10,7 +10,7 @@ use zk_wire::properties::is_secret;
 use zk_wire::tool_output::{NO_EFFECT, NO_EFFECT_YET, UNKNOWN_KEY};
 use zk_wire::wording::printable;
 
-use crate::keys::{self, CriticalArea, ServerComponent, SettingKey, SupportLevel, ValueType};
+use crate::keys::{self, ServerComponent, SettingKey, SettingRiskArea, SupportLevel, ValueType};
 use crate::unknown_keys;
 
 /// The place where a setting was defined.
@@ -436,7 +436,7 @@ impl SettingValues {
         let reason = format!("{NO_EFFECT} as written");
         // No release has ever applied such a line, so the directory that it names holds no data.
         let is_directory =
-            keys::find(intended).is_some_and(|key| key.decides == Some(CriticalArea::Data));
+            keys::find(intended).is_some_and(|key| key.decides == Some(SettingRiskArea::Data));
         let is_already_set = self
             .configured
             .get(intended)

@@ -4,7 +4,7 @@
 use zk_wire::ensemble::Ensemble;
 
 use crate::client::ClientEndpoints;
-use crate::keys::{self, ZooKeeperSource};
+use crate::keys::{self, ZooKeeperSettingSource};
 use crate::names::{DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE, JAAS_FILE, KRB5_CONF, SASL_USERS};
 use crate::server_config::ServerConfig;
 use crate::servers::ConfiguredMembership;
@@ -16,31 +16,31 @@ const ZK_AGENT_ONLY: [&str; 1] = [SASL_USERS];
 ///
 /// For an unknown name such as `quorum.auth.other`, the answer is taken from the known keys with
 /// the same prefix, provided that there are several and they all agree.
-fn source_of(name: &str) -> ZooKeeperSource {
+fn source_of(name: &str) -> ZooKeeperSettingSource {
     if let Some(key) = keys::find(name) {
         return key.zookeeper_source;
     }
     let family = keys::all().filter(|key| key.family_contains(name));
-    let sources: Vec<ZooKeeperSource> = family.map(|key| key.zookeeper_source).collect();
+    let sources: Vec<ZooKeeperSettingSource> = family.map(|key| key.zookeeper_source).collect();
     if sources.len() > 1 && sources.iter().all(|source| *source == sources[0]) {
         sources[0]
     } else {
-        ZooKeeperSource::FileOrOption
+        ZooKeeperSettingSource::FileOrOption
     }
 }
 
 /// Returns whether ZooKeeper ignores `key` in `zoo.cfg` although zk-agent applies it.
 pub fn is_ignored_in_file(key: &str) -> bool {
-    source_of(key) == ZooKeeperSource::OptionOnly || ZK_AGENT_ONLY.contains(&key)
+    source_of(key) == ZooKeeperSettingSource::OptionOnly || ZK_AGENT_ONLY.contains(&key)
 }
 
 /// Returns the key that the Java option `-Dname` sets in ZooKeeper, if any.
 pub fn key_of_option(name: &str) -> Option<&str> {
     match name.strip_prefix("zookeeper.") {
-        Some(key) => {
-            (!is_ignored_in_file(key) && source_of(key) != ZooKeeperSource::FileOnly).then_some(key)
-        }
-        None => (source_of(name) == ZooKeeperSource::OptionOnly).then_some(name),
+        Some(key) => (!is_ignored_in_file(key)
+            && source_of(key) != ZooKeeperSettingSource::FileOnly)
+            .then_some(key),
+        None => (source_of(name) == ZooKeeperSettingSource::OptionOnly).then_some(name),
     }
 }
 

@@ -14,7 +14,7 @@ use rcgen::{
 };
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use zk_secure::tls::{
-    ClientCertificates, Error, HostnameVerification, TlsClient, TlsConfig, TlsConfigError,
+    ClientCertificatePolicy, Error, HostnameVerification, TlsClient, TlsConfig, TlsConfigError,
     TlsServer, TlsStream, TlsVersions,
 };
 
@@ -214,7 +214,7 @@ fn settings(identity: Option<Identity>, trusted: &[&CertificateDer<'static>]) ->
         chain,
         key,
         trusted,
-        client_certificates: ClientCertificates::None,
+        client_certificates: ClientCertificatePolicy::None,
         ..TlsConfig::default()
     }
 }
@@ -235,7 +235,7 @@ fn cause(result: io::Result<Vec<u8>>) -> String {
 fn data_passes_both_ways_over_any_line() {
     let ca = Issuing::new("Test CA");
     for protocol in ["TLSv1.3", "TLSv1.2"] {
-        let mut settings = server_settings(&ca, ClientCertificates::Need, protocol);
+        let mut settings = server_settings(&ca, ClientCertificatePolicy::Need, protocol);
         let above_a_record = named("a", &["a.long.name.example"; 999]).self_signed(&key_pair());
         settings.chain.push(above_a_record.unwrap().into());
         let (client, server) =
@@ -260,7 +260,7 @@ fn data_passes_both_ways_over_any_line() {
 }
 
 /// The server's settings for one protocol.
-fn server_settings(ca: &Issuing, clients: ClientCertificates, protocol: &str) -> TlsConfig {
+fn server_settings(ca: &Issuing, clients: ClientCertificatePolicy, protocol: &str) -> TlsConfig {
     let mut settings = settings(Some(ca.server()), &[&ca.certificate]);
     settings.client_certificates = clients;
     settings.protocols = TlsVersions::parse(protocol).unwrap().0;
@@ -283,7 +283,7 @@ fn meet(
 /// each refusal; the client receives the alert that Java's servers send.
 #[test]
 fn client_certificates_are_verified() {
-    use ClientCertificates::{Need, None as Ignored, Want};
+    use ClientCertificatePolicy::{Need, None as Ignored, Want};
     let (ca, foreign) = (Issuing::new("Test CA"), Issuing::new("Foreign CA"));
     let client_auth = ExtendedKeyUsagePurpose::ClientAuth;
     let mut late = named("late", &[]);
@@ -331,7 +331,7 @@ fn sessions_are_resumed_until_the_settings_change() {
     let alice = ca.client("alice", ExtendedKeyUsagePurpose::ClientAuth);
     let alice = settings(Some(alice), &[&ca.certificate]);
     for protocol in ["TLSv1.3", "TLSv1.2"] {
-        let settings = server_settings(&ca, ClientCertificates::Need, protocol);
+        let settings = server_settings(&ca, ClientCertificatePolicy::Need, protocol);
         let (client, server) =
             (TlsClient::new(&alice).unwrap(), TlsServer::new(&settings).unwrap());
         let renewed = TlsServer::new(&settings).unwrap();
@@ -353,7 +353,7 @@ fn an_expired_certificate_ends_resumption() {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     params.not_after = date_time_ymd(1970, 1, 1) + now + Duration::from_secs(2);
     let client = TlsClient::new(&settings(Some(ca.issue(&params)), &[&ca.certificate])).unwrap();
-    let server = server_settings(&ca, ClientCertificates::Need, "TLSv1.3");
+    let server = server_settings(&ca, ClientCertificatePolicy::Need, "TLSv1.3");
     let server = TlsServer::new(&server).unwrap();
     let begun = Instant::now();
     let error = loop {
@@ -394,7 +394,7 @@ fn revoked_certificates_are_refused() {
             let mut params = named("alice", &[]);
             params.serial_number = Some(SerialNumber::from(serial));
             let client = settings(Some(issuer.issue(&params)), &[&ca.certificate]);
-            let mut server = server_settings(&ca, ClientCertificates::Need, "TLSv1.3");
+            let mut server = server_settings(&ca, ClientCertificatePolicy::Need, "TLSv1.3");
             server.trusted.push(other.certificate.clone());
             server.revoked.push(revoke(&ca, 7, next_update));
             let (_, _, from_client) = meet(&client, &server);
@@ -428,7 +428,7 @@ fn a_certificate_that_is_its_own_ca_is_accepted_when_trusted() {
         ] {
             let own = own_ca(year);
             let trusted = if is_trusted { own.0.clone() } else { ca.certificate.clone() };
-            let mut server = server_settings(&ca, ClientCertificates::Need, protocol);
+            let mut server = server_settings(&ca, ClientCertificatePolicy::Need, protocol);
             server.trusted = vec![trusted.clone()];
             let client = settings(Some((own.0.clone(), own.1.clone_key())), &[&ca.certificate]);
             let from_client = meet(&client, &server).2;
@@ -450,7 +450,7 @@ fn a_certificate_that_is_its_own_ca_is_accepted_when_trusted() {
 #[test]
 fn the_name_that_was_dialled_must_fit() {
     let ca = Issuing::new("Test CA");
-    let server = server_settings(&ca, ClientCertificates::None, "TLSv1.3,TLSv1.2");
+    let server = server_settings(&ca, ClientCertificatePolicy::None, "TLSv1.3,TLSv1.2");
     let mut client = settings(None, &[&ca.certificate]);
     for (names, dialled, fault) in [
         (HostnameVerification::Checked, "zk1.example", ""),
@@ -498,7 +498,7 @@ fn answer(settings: &TlsConfig, greeting: &[u8]) -> (Vec<u8>, io::Error) {
 #[test]
 fn greetings_that_do_not_fit_are_refused() {
     let ca = Issuing::new("Test CA");
-    let settings = server_settings(&ca, ClientCertificates::None, "TLSv1.3,TLSv1.2");
+    let settings = server_settings(&ca, ClientCertificatePolicy::None, "TLSv1.3,TLSv1.2");
     let is_plain_text = |error: &io::Error| {
         error.get_ref().unwrap().downcast_ref::<Error>().unwrap().is_plain_text()
     };
@@ -529,7 +529,7 @@ fn greetings_that_do_not_fit_are_refused() {
 #[test]
 fn a_handshake_runs_on_another_thread() {
     let ca = Issuing::new("Test CA");
-    let server = server_settings(&ca, ClientCertificates::None, "TLSv1.3");
+    let server = server_settings(&ca, ClientCertificatePolicy::None, "TLSv1.3");
     let client = TlsClient::new(&settings(None, &[&ca.certificate])).unwrap();
     let mut talk = Talk::new(&client, &TlsServer::new(&server).unwrap(), Cut::Whole, 1);
     for is_last in [false, true] {
@@ -560,7 +560,7 @@ fn a_handshake_runs_on_another_thread() {
 fn a_connection_ends_in_order() {
     let ca = Issuing::new("Test CA");
     for protocol in ["TLSv1.3", "TLSv1.2"] {
-        let server = server_settings(&ca, ClientCertificates::None, protocol);
+        let server = server_settings(&ca, ClientCertificatePolicy::None, protocol);
         let (mut talk, ..) = meet(&settings(None, &[&ca.certificate]), &server);
         for _ in 0..3 {
             assert_eq!(talk.client.write(&mut talk.up, &[7; 1000]).unwrap(), 1000);
@@ -593,8 +593,9 @@ fn a_connection_ends_in_order() {
 fn a_damaged_byte_is_an_error_at_most() {
     let (ca, mut failed) = (Issuing::new("Test CA"), 0);
     let client = TlsClient::new(&settings(None, &[&ca.certificate])).unwrap();
-    let servers = ["TLSv1.3", "TLSv1.2"]
-        .map(|name| TlsServer::new(&server_settings(&ca, ClientCertificates::Want, name)).unwrap());
+    let servers = ["TLSv1.3", "TLSv1.2"].map(|name| {
+        TlsServer::new(&server_settings(&ca, ClientCertificatePolicy::Want, name)).unwrap()
+    });
     for seed in 0..3000 {
         let mut talk = Talk::new(&client, &servers[seed % 2], Cut::Whole, 1);
         for step in 0..8 {

@@ -67,7 +67,7 @@ impl VerifyReport {
 
 /// The category of a `check-config` warning.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum WarningKind {
+pub enum ConfigWarningKind {
     /// Startup would fail on the server's host, with this message.
     FailsOnHost(String),
     /// The setting is unknown, or needs a feature that zk-agent lacks.
@@ -78,18 +78,18 @@ pub enum WarningKind {
     Advice,
 }
 
-impl WarningKind {
+impl ConfigWarningKind {
     /// Classifies a warning from [`config_warnings`].
-    pub fn of(text: &str) -> WarningKind {
+    pub fn of(text: &str) -> ConfigWarningKind {
         let has_any = |markers: &[&str]| markers.iter().any(|marker| text.contains(*marker));
         if let Some((cause, remedy)) = text.split_once(FAILS_ON_HOST) {
-            WarningKind::FailsOnHost(format!("{cause}; {remedy}"))
+            ConfigWarningKind::FailsOnHost(format!("{cause}; {remedy}"))
         } else if !text.starts_with(NO_EFFECT) {
-            WarningKind::Advice
+            ConfigWarningKind::Advice
         } else if has_any(&[NO_EFFECT_YET, UNKNOWN_KEY, UNKNOWN_CLASS]) {
-            WarningKind::NotImplemented
+            ConfigWarningKind::NotImplemented
         } else {
-            WarningKind::Unused
+            ConfigWarningKind::Unused
         }
     }
 }
@@ -186,15 +186,18 @@ mod tests {
     #[test]
     fn released_warnings_are_classified() {
         for (text, kind) in [
-            ("gone; on the host itself: add it", WarningKind::FailsOnHost("gone; add it".into())),
-            ("has no effect: unknown key", WarningKind::NotImplemented),
-            ("has no effect without localSessionsEnabled", WarningKind::Unused),
-            ("has no effect yet: TLS comes later", WarningKind::NotImplemented),
-            ("has no effect: this class is not known here", WarningKind::NotImplemented),
-            ("user_a appears twice; the later one counts", WarningKind::Advice),
-            ("no such words: abcd", WarningKind::Advice),
+            (
+                "gone; on the host itself: add it",
+                ConfigWarningKind::FailsOnHost("gone; add it".into()),
+            ),
+            ("has no effect: unknown key", ConfigWarningKind::NotImplemented),
+            ("has no effect without localSessionsEnabled", ConfigWarningKind::Unused),
+            ("has no effect yet: TLS comes later", ConfigWarningKind::NotImplemented),
+            ("has no effect: this class is not known here", ConfigWarningKind::NotImplemented),
+            ("user_a appears twice; the later one counts", ConfigWarningKind::Advice),
+            ("no such words: abcd", ConfigWarningKind::Advice),
         ] {
-            assert_eq!(WarningKind::of(text), kind, "{text}");
+            assert_eq!(ConfigWarningKind::of(text), kind, "{text}");
         }
     }
 }

@@ -30,9 +30,9 @@ pub const ZKC_LOST: i32 = 3;
 
 /// An acquired lock, semaphore permit or leadership, which the caller owns. It is held until you
 /// call `zkc_release` or the session ends.
-pub struct zkc_held_t(HeldResource);
+pub struct zkc_held_t(HeldLockOrLeadership);
 
-enum HeldResource {
+enum HeldLockOrLeadership {
     Lock(Held),
     Leader(Leader),
 }
@@ -105,7 +105,7 @@ fn wait_result_code(done: bool) -> i32 {
 }
 
 fn wrap_lock(held: Option<Held>) -> Option<zkc_held_t> {
-    held.map(|held| zkc_held_t(HeldResource::Lock(held)))
+    held.map(|held| zkc_held_t(HeldLockOrLeadership::Lock(held)))
 }
 
 /// Acquires the exclusive lock at `path`. Clients get the lock in the order that they requested it.
@@ -195,7 +195,7 @@ pub unsafe extern "C" fn zkc_elect(
             let name = bytes_arg("name", name, length)?.unwrap_or_default();
             let election = Election::new(client, str_arg("path", path)?);
             let leader = election.campaign(name, parse_wait(wait_ms)?)?;
-            Ok(leader.map(|leader| zkc_held_t(HeldResource::Leader(leader))))
+            Ok(leader.map(|leader| zkc_held_t(HeldLockOrLeadership::Leader(leader))))
         })
     }
 }
@@ -223,8 +223,8 @@ pub unsafe extern "C" fn zkc_held_token(held: *const zkc_held_t) -> i64 {
     // SAFETY: the C API requires `held` to be NULL or a lock that has not been released.
     match unsafe { held.as_ref() } {
         None => 0,
-        Some(zkc_held_t(HeldResource::Lock(held))) => held.token(),
-        Some(zkc_held_t(HeldResource::Leader(leader))) => leader.term(),
+        Some(zkc_held_t(HeldLockOrLeadership::Lock(held))) => held.token(),
+        Some(zkc_held_t(HeldLockOrLeadership::Leader(leader))) => leader.term(),
     }
 }
 
@@ -235,8 +235,8 @@ pub unsafe extern "C" fn zkc_held_state(held: *const zkc_held_t) -> i32 {
         // SAFETY: the C API requires `held` to be NULL or a lock that has not been released.
         let holding = match unsafe { held.as_ref() } {
             None => Holding::Lost,
-            Some(zkc_held_t(HeldResource::Lock(held))) => held.holding(),
-            Some(zkc_held_t(HeldResource::Leader(leader))) => leader.holding(),
+            Some(zkc_held_t(HeldLockOrLeadership::Lock(held))) => held.holding(),
+            Some(zkc_held_t(HeldLockOrLeadership::Leader(leader))) => leader.holding(),
         };
         lock_state_code(holding)
     })
@@ -277,8 +277,8 @@ pub unsafe extern "C" fn zkc_held_on_change(
         // SAFETY: the C API requires `held` to be NULL or a lock that has not been released.
         let registered = match unsafe { held.as_ref() } {
             None => Err(Error::argument("held", "NULL is not allowed")),
-            Some(zkc_held_t(HeldResource::Lock(held))) => held.on_change(listener),
-            Some(zkc_held_t(HeldResource::Leader(leader))) => leader.on_change(listener),
+            Some(zkc_held_t(HeldLockOrLeadership::Lock(held))) => held.on_change(listener),
+            Some(zkc_held_t(HeldLockOrLeadership::Leader(leader))) => leader.on_change(listener),
         };
         result_code(registered)
     })
@@ -294,8 +294,8 @@ pub unsafe extern "C" fn zkc_release(held: *mut zkc_held_t) -> i32 {
         }
         // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
         let released = match unsafe { Box::from_raw(held) }.0 {
-            HeldResource::Lock(held) => held.release(),
-            HeldResource::Leader(leader) => leader.resign(),
+            HeldLockOrLeadership::Lock(held) => held.release(),
+            HeldLockOrLeadership::Leader(leader) => leader.resign(),
         };
         result_code(released)
     })

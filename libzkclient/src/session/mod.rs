@@ -33,7 +33,7 @@ use crate::state::State;
 use failure::ConnectFailures;
 pub use failure::{ConnectFailure, ConnectFailure as Setback, REQUEST_BYTES_DEFAULT};
 use queue::PendingRequest;
-pub(crate) use queue::QueueLimits;
+pub(crate) use queue::QueueLimitPolicy;
 pub use receive::KEEPER_REFUSES;
 pub use sasl::SaslProgress;
 

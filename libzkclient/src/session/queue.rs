@@ -14,7 +14,7 @@ use crate::error::Error;
 
 /// Whether `pending_max` and `queued_bytes_max` apply to a request.
 #[derive(Clone, Copy)]
-pub(crate) enum QueueLimits {
+pub(crate) enum QueueLimitPolicy {
     Enforced,
     /// The limits do not apply. Background requests need this, because no caller can retry them.
     Exempt,
@@ -86,7 +86,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         options: RequestOptions<W>,
         done: T,
     ) -> Result<Ticket, (Error, T)> {
-        self.submit_with(now_ms, op, body, options, QueueLimits::Enforced, done)
+        self.submit_with(now_ms, op, body, options, QueueLimitPolicy::Enforced, done)
     }
 
     /// Queues a request like [`Session::submit`], optionally ignoring the queue limits.
@@ -96,12 +96,12 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         op: Op,
         body: impl FnOnce(&mut Vec<u8>),
         options: RequestOptions<W>,
-        limits: QueueLimits,
+        limits: QueueLimitPolicy,
         done: T,
     ) -> Result<Ticket, (Error, T)> {
         let admitted = self.usable().and_then(|()| match limits {
-            QueueLimits::Enforced => self.check_limits(),
-            QueueLimits::Exempt => Ok(()),
+            QueueLimitPolicy::Enforced => self.check_limits(),
+            QueueLimitPolicy::Exempt => Ok(()),
         });
         if let Err(error) = admitted {
             return Err((error, done));

@@ -12,7 +12,9 @@ use std::time::{Duration, Instant};
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, PKCS_ECDSA_P256_SHA256};
 use rustls::pki_types::PrivateKeyDer;
-use zk_secure::tls::{ClientCertificates, TlsClient, TlsConfig, TlsServer, TlsStream, TlsVersions};
+use zk_secure::tls::{
+    ClientCertificatePolicy, TlsClient, TlsConfig, TlsServer, TlsStream, TlsVersions,
+};
 
 const HANDSHAKES: u32 = 2_000;
 const IDLE: usize = 10_000;
@@ -59,7 +61,7 @@ fn settings() -> TlsConfig {
         chain: vec![certificate.der().clone()],
         key: Some(PrivateKeyDer::Pkcs8(key.serialize_der().into())),
         trusted: vec![ca],
-        client_certificates: ClientCertificates::Need,
+        client_certificates: ClientCertificatePolicy::Need,
         ..TlsConfig::default()
     }
 }

@@ -6,9 +6,9 @@ use std::sync::LazyLock;
 
 use zk_secure::sasl::digest::{CLIENTS, DigestClient, DigestServer, DigestUsers, QUORUM};
 use zk_secure::sasl::principal::{AuthToLocalRules, PrincipalMapper};
-use zk_secure::sasl::{ClientStep, ServerStep, jaas};
-use zk_secure::tls::{self, ClientCertificates, HostnameVerification, TlsConfig};
-use zk_secure::trust::{PeerRole, RevocationList, TrustStore};
+use zk_secure::sasl::{ClientStep, SaslServerStep, jaas};
+use zk_secure::tls::{self, ClientCertificatePolicy, HostnameVerification, TlsConfig};
+use zk_secure::trust::{RevocationList, TlsPeerRole, TrustStore};
 use zk_secure::{certificate, store};
 
 /// The credentials that these targets use. The password must never appear in a message.
@@ -41,7 +41,7 @@ pub fn certificate(bytes: &[u8]) {
         trust.add_crl(list);
     }
     assert!(
-        trust.check(bytes, &[bytes.into()], PeerRole::Client, 0).is_err(),
+        trust.check(bytes, &[bytes.into()], TlsPeerRole::Client, 0).is_err(),
         "an empty trust store accepted a certificate"
     );
 }
@@ -82,7 +82,7 @@ static ENDPOINTS: LazyLock<(tls::TlsServer, tls::TlsClient)> = LazyLock::new(|| 
         trusted: identity.chain.clone(),
         chain: identity.chain,
         key: Some(identity.key),
-        client_certificates: ClientCertificates::Want,
+        client_certificates: ClientCertificatePolicy::Want,
         hostname_verification: HostnameVerification::Unchecked,
         ..TlsConfig::default()
     };
@@ -128,13 +128,13 @@ fn check_reason(reason: &str, input: &[u8]) {
 /// peer or leak the password.
 pub fn sasl_digest(token: &[u8]) {
     for mut server in [DigestServer::new([7; 30]), DigestServer::quorum([7; 30])] {
-        assert!(matches!(server.step(&users(), &[]), ServerStep::Continue(_)));
+        assert!(matches!(server.step(&users(), &[]), SaslServerStep::Continue(_)));
         match server.step(&users(), token) {
-            ServerStep::Done { id, .. } => assert_eq!(id, USER),
-            ServerStep::Refused(reason) => check_reason(&reason, token),
-            ServerStep::Continue(_) => panic!("the server asked for a second response"),
+            SaslServerStep::Done { id, .. } => assert_eq!(id, USER),
+            SaslServerStep::Refused(reason) => check_reason(&reason, token),
+            SaslServerStep::Continue(_) => panic!("the server asked for a second response"),
         }
-        assert!(matches!(server.step(&users(), token), ServerStep::Refused(_)));
+        assert!(matches!(server.step(&users(), token), SaslServerStep::Refused(_)));
     }
 
     for service in [CLIENTS, QUORUM] {
@@ -198,9 +198,8 @@ fn tokens() -> Vec<Vec<u8>> {
     let mut token = Vec::new();
     while let ClientStep::Continue(response) = client.step(&token) {
         token = match server.step(&users, &response) {
-            ServerStep::Continue(challenge) | ServerStep::Done { token: Some(challenge), .. } => {
-                challenge
-            }
+            SaslServerStep::Continue(challenge)
+            | SaslServerStep::Done { token: Some(challenge), .. } => challenge,
             other => panic!("{other:?}"),
         };
         tokens.extend([response, token.clone()]);

@@ -8,7 +8,7 @@ use zk_agent::admin::http::body::RequestBody;
 use zk_agent::history::HistoryMoment;
 use zk_agent::net::clients::framing::{ClientInput, FrameDecoder};
 use zk_agent::net::peers::hosts::MemberHosts;
-use zk_agent::net::peers::sasl_exchange::{self, ExchangeAction, PeerSaslExchange, SaslPacket};
+use zk_agent::net::peers::sasl_exchange::{self, PeerSaslExchange, SaslExchangeAction, SaslPacket};
 use zk_agent::settings::properties::parse_properties;
 use zk_agent::settings::quorum_sasl::{OutgoingCredentials, QuorumCredentials, QuorumSaslVerifier};
 use zk_agent::settings::{SettingsSource, load};
@@ -95,12 +95,14 @@ pub fn peer_sasl(bytes: &[u8]) {
             .expect("the system's random number generator failed");
         while let Ok(Some(packet)) = SaslPacket::take(&mut input) {
             match party.on_packet(&packet, &MemberHosts::default()) {
-                ExchangeAction::Send(_) => {}
-                ExchangeAction::Refuse(last, _) => {
+                SaslExchangeAction::Send(_) => {}
+                SaslExchangeAction::Refuse(last, _) => {
                     assert_eq!(last, sasl_exchange::refusal_packet());
                     break;
                 }
-                ExchangeAction::Accept(_) => panic!("the peer authenticated without the password"),
+                SaslExchangeAction::Accept(_) => {
+                    panic!("the peer authenticated without the password")
+                }
             }
         }
     }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zk_core::LocalSessions;
+use zk_core::LocalSessionMode;
 use zk_core::session::table::ENDING_TIMEOUT_MS;
 use zk_core::txn::{Txn, TxnBody};
 use zk_wire::{Code, Op, Zxid};
@@ -201,7 +201,7 @@ impl SimWorld {
 
         let mut history = ClientHistory { entries, txns: self.committed_txns() };
         self.remove_uncommitted_readers(&mut history);
-        if self.plan.read_only || self.plan.local_sessions != LocalSessions::Off {
+        if self.plan.read_only || self.plan.local_sessions != LocalSessionMode::Off {
             normalize_local_sessions(&mut history);
         }
         if self.plan.reconnects_often {

@@ -39,7 +39,9 @@ pub mod trial;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use zk_core::config::EmptyDiskPolicy;
-use zk_core::{Config, Effects, EnsembleConfig, EnsembleMembership, LocalSessions, Now, Replica};
+use zk_core::{
+    Config, Effects, EnsembleConfig, EnsembleMembership, LocalSessionMode, Now, Replica,
+};
 use zk_wire::Zxid;
 
 use crate::rng::Rng;
@@ -262,7 +264,7 @@ fn client(plan: &SimPlan, number: usize) -> SimClient {
 
     let mut client = SimClient::new(number, plan.timeout_ms, habit);
     client.accepts_read_only = plan.read_only && number % 2 == 1;
-    client.uses_local_sessions = plan.local_sessions != LocalSessions::Off;
+    client.uses_local_sessions = plan.local_sessions != LocalSessionMode::Off;
     client.patient = plan.patient && number.is_multiple_of(2);
     client.reconnect_style =
         if !plan.reconnects_often || habit != ClientWorkload::All || client.patient {

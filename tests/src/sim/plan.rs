@@ -1,7 +1,7 @@
 //! Derives the ensemble, workload and fault kinds of a run from its seed. Each run uses only a
 //! subset of the faults, because constant faults would hide bugs that need a quiet period.
 
-use zk_core::LocalSessions;
+use zk_core::LocalSessionMode;
 
 use crate::rng::Rng;
 
@@ -275,7 +275,7 @@ pub struct SimPlan {
     /// votes.
     pub wipes: bool,
     /// Whether new sessions are local.
-    pub local_sessions: LocalSessions,
+    pub local_sessions: LocalSessionMode,
     /// Whether a server without a leader serves reads. Every second client accepts such a server.
     pub read_only: bool,
     /// Whether every second client waits indefinitely and never disconnects on its own.
@@ -472,9 +472,9 @@ impl SimPlan {
             snapshot_txns: *rng.pick(&[20, 60, 200]),
             wipes: rng.one_in(2),
             local_sessions: match rng.below(8) {
-                0 => LocalSessions::On,
-                1 | 2 => LocalSessions::Upgraded,
-                _ => LocalSessions::Off,
+                0 => LocalSessionMode::On,
+                1 | 2 => LocalSessionMode::Upgraded,
+                _ => LocalSessionMode::Off,
             },
             read_only: rng.one_in(3),
             patient,
@@ -530,7 +530,7 @@ impl SimPlan {
             late_one_in: 1_000,
             snapshot_txns: 1_000,
             wipes: false,
-            local_sessions: LocalSessions::Off,
+            local_sessions: LocalSessionMode::Off,
             read_only: false,
             patient: false,
             reconnects_often: false,

@@ -6,7 +6,7 @@
 //! process has threads: the test starts itself once more, with this environment.
 
 use zk_secure::sasl::gssapi::{GssapiAcceptor, GssapiInitiator, KerberosLibrary};
-use zk_secure::sasl::{ClientStep, ServerStep};
+use zk_secure::sasl::{ClientStep, SaslServerStep};
 use zk_tests::realm::{DIR_VARIABLE, KerberosRealm};
 
 #[test]
@@ -27,7 +27,7 @@ fn kerberos_works_on_both_sides() {
 }
 
 /// Passes the tokens between a client and a server until both have ended.
-fn exchange(client: &GssapiInitiator, server: &GssapiAcceptor) -> (ClientStep, ServerStep) {
+fn exchange(client: &GssapiInitiator, server: &GssapiAcceptor) -> (ClientStep, SaslServerStep) {
     let mut client = client.open();
     let mut server = server.open();
     let mut token = Vec::new();
@@ -35,11 +35,11 @@ fn exchange(client: &GssapiInitiator, server: &GssapiAcceptor) -> (ClientStep, S
         let ClientStep::Continue(sent) = client.step(&token) else { panic!("the client ended") };
         let step = server.step(&sent);
         match &step {
-            ServerStep::Continue(answer) => token = answer.clone(),
-            ServerStep::Done { token, .. } => {
+            SaslServerStep::Continue(answer) => token = answer.clone(),
+            SaslServerStep::Done { token, .. } => {
                 return (client.step(token.as_deref().unwrap_or_default()), step);
             }
-            ServerStep::Refused(_) => return (client.step(b""), step),
+            SaslServerStep::Refused(_) => return (client.step(b""), step),
         }
     }
 }
@@ -49,9 +49,9 @@ fn keytab(name: &str) -> String {
     format!("{folder}/{name}.keytab")
 }
 
-fn refused(step: ServerStep) -> String {
+fn refused(step: SaslServerStep) -> String {
     match step {
-        ServerStep::Refused(reason) => reason,
+        SaslServerStep::Refused(reason) => reason,
         other => panic!("not refused but {other:?}"),
     }
 }
@@ -65,7 +65,8 @@ fn with_a_realm() {
     let server = GssapiAcceptor::new(library, &keytab("server"), service);
     server.check().unwrap();
 
-    let done = |id: &str| (ClientStep::Done, ServerStep::Done { token: None, id: id.to_string() });
+    let done =
+        |id: &str| (ClientStep::Done, SaslServerStep::Done { token: None, id: id.to_string() });
     let client =
         |name, principal| GssapiInitiator::new(library, service, Some(&keytab(name)), principal);
     let alice = client("alice", Some("alice"));
@@ -97,7 +98,7 @@ fn with_a_realm() {
 
     let ClientStep::Continue(ticket) = alice.open().step(b"") else { panic!("no ticket") };
     let mut first = server.open();
-    assert!(matches!(first.step(&ticket), ServerStep::Continue(_)));
+    assert!(matches!(first.step(&ticket), SaslServerStep::Continue(_)));
     let reason = refused(first.step(b"no signature"));
     assert!(
         reason.starts_with("cannot verify the client's choice of security layer: "),
@@ -114,7 +115,10 @@ fn with_a_realm() {
         let mut damaged = ticket.clone();
         damaged[at] ^= 1 << (at % 8);
         for token in [&damaged[..], &ticket[..at]] {
-            assert!(!matches!(server.open().step(token), ServerStep::Done { .. }), "at byte {at}");
+            assert!(
+                !matches!(server.open().step(token), SaslServerStep::Done { .. }),
+                "at byte {at}"
+            );
         }
     }
 }

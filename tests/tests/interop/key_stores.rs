@@ -4,7 +4,7 @@ use std::process::Command;
 
 use zk_secure::certificate::subject;
 use zk_secure::store::{self, KeyError, StoreError};
-use zk_secure::trust::{PeerRole, TrustStore};
+use zk_secure::trust::{TlsPeerRole, TrustStore};
 use zk_tests::scratch::ScratchDir;
 use zk_tests::tools::tool;
 
@@ -171,7 +171,7 @@ fn ecdsa_is_checked_with_every_curve_and_hash() {
                 "openssl x509 -req -in leaf.csr -{hash} -CA root.pem -CAkey key.pem -out signed.pem"
             ));
             let now_s = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() as i64;
-            let check = |leaf: &[u8]| trust.check(leaf, &[], PeerRole::Client, now_s).map(drop);
+            let check = |leaf: &[u8]| trust.check(leaf, &[], TlsPeerRole::Client, now_s).map(drop);
             let leaf = read("signed.pem");
             assert_eq!(check(&leaf), Ok(()), "{curve} {hash}");
             for at in (0..leaf.len()).step_by(9) {

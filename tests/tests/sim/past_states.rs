@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use zk_agent::disk::directory::layout::snapshot_path;
-use zk_agent::disk::recovery::loader_adapter::LoaderAdapter;
+use zk_agent::disk::recovery::loader_adapter::LoaderReplayTarget;
 use zk_agent::disk::recovery::rewrite::{RewriteIntent, received_path, replace_data};
 use zk_agent::disk::snapshots::snapshot::SnapshotFile;
 use zk_agent::disk::{DataDir, LogWriter, recover};
@@ -42,7 +42,8 @@ fn znodes(tree: &DataTree) -> Znodes {
 
 /// Starts on the files, appends txns in the same segment or a new one, and stops.
 fn append(dir: &mut DataDir, txns: &[SimLogRecord], rng: &mut Rng) {
-    let mut position = recover(dir, &mut LoaderAdapter::new(&Config::default(), None)).unwrap().log;
+    let mut position =
+        recover(dir, &mut LoaderReplayTarget::new(&Config::default(), None)).unwrap().log;
     position.current.take_if(|_| rng.one_in(2));
     let mut log = LogWriter::start(position, true, Arc::new(|| ())).unwrap();
     txns.iter().for_each(|logged| log.append(logged.zxid, &logged.txn));
@@ -68,7 +69,8 @@ fn cuts(disk: &SimDisk) -> usize {
 fn write_replaced_log(dir: &mut DataDir, world: &SimWorld, base: Zxid) -> Zxid {
     let older =
         Vec::from_iter(world.monitor.served_zxids.iter().copied().filter(|zxid| *zxid < base));
-    let position = recover(dir, &mut LoaderAdapter::new(&Config::default(), None)).unwrap().log;
+    let position =
+        recover(dir, &mut LoaderReplayTarget::new(&Config::default(), None)).unwrap().log;
     let mut log = LogWriter::start(position, true, Arc::new(|| ())).unwrap();
     older.iter().for_each(|zxid| log.append(*zxid, &world.monitor.proposed[zxid].txn));
     log.close().unwrap();

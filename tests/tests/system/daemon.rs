@@ -19,7 +19,7 @@ use zk_tests::raw::{RawConnection, framed, new_session, request};
 use zk_tests::scratch::ScratchDir;
 use zk_tests::wait::DEADLINE;
 use zk_tests::{four_letter, record, wait};
-use zk_wire::tool_output::{WarningKind, config_warnings};
+use zk_wire::tool_output::{ConfigWarningKind, config_warnings};
 use zk_wire::{Code, Op};
 
 /// Writes a zoo.cfg that leaves all but the place and these lines at the defaults.
@@ -256,15 +256,19 @@ fn check_config_prints_settings_and_warnings() {
 fn warnings_of_check_config_keep_their_kind() {
     let scratch = ScratchDir::new("warning-kinds");
     for (key, value, expected) in [
-        ("serverCnxnFactory", "x", WarningKind::Unused),
-        ("somethingElseEntirely", "1", WarningKind::NotImplemented),
-        ("4lw.commands.whitelist", "srvr,abcd", WarningKind::Advice),
+        ("serverCnxnFactory", "x", ConfigWarningKind::Unused),
+        ("somethingElseEntirely", "1", ConfigWarningKind::NotImplemented),
+        ("4lw.commands.whitelist", "srvr,abcd", ConfigWarningKind::Advice),
     ] {
         let config = write_config(&scratch, &format!("{key}={value}"));
         let output = command().arg("check-config").arg(&config).stdout(Stdio::piped()).output();
         let text = String::from_utf8(output.unwrap().stdout).unwrap();
         let warning = config_warnings(&text).into_iter().find(|(warned, _)| warned == key);
-        assert_eq!(warning.map(|(_, why)| WarningKind::of(&why)), Some(expected), "{key}: {text}");
+        assert_eq!(
+            warning.map(|(_, why)| ConfigWarningKind::of(&why)),
+            Some(expected),
+            "{key}: {text}"
+        );
     }
 }
 

@@ -3,7 +3,7 @@
 use std::io::{IsTerminal, stdin};
 
 use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
-use zk_config::password::{PasswordExtent, PasswordFile};
+use zk_config::password::{PasswordFile, PasswordFilePart};
 
 use super::failure::{CommandFailure, Result};
 use super::{host, interrupt};
@@ -20,7 +20,7 @@ pub struct PasswordArgs {
 impl PasswordArgs {
     /// Reads and validates the password. Error messages never include the password.
     pub fn read(&self) -> Result<String> {
-        let first_line = |contents: PasswordFile| contents.text(PasswordExtent::FirstLine);
+        let first_line = |contents: PasswordFile| contents.text(PasswordFilePart::FirstLine);
         let password = match &self.password_file {
             Some(file) => PasswordFile::read(file)
                 .and_then(first_line)

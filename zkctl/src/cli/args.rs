@@ -4,7 +4,7 @@
 //! definitions.
 
 use clap::{Parser, Subcommand};
-use zk_config::password::{PasswordExtent, PasswordFile};
+use zk_config::password::{PasswordFile, PasswordFilePart};
 
 use crate::base::duration;
 use crate::base::failure::{CommandFailure, EXIT_CODES, Result};
@@ -173,7 +173,7 @@ fn identity(text: &str) -> Result<(String, Vec<u8>)> {
         Some(file) => {
             // Keep any byte order mark, because existing ACLs may contain the digest of these exact
             // bytes.
-            let extent = PasswordExtent::AllLinesWithMark;
+            let extent = PasswordFilePart::AllLinesWithMark;
             let contents = PasswordFile::new(znode::read_file(file)?);
             if let ("digest", Some(warning)) = (scheme, contents.warning(extent)) {
                 crate::output::printer::print_notice(&format!("--auth digest:@{file}: {warning}"));
@@ -291,7 +291,7 @@ pub enum CliCommand {
     /// Measure throughput and latency
     Bench(bench::BenchArgs),
     /// Send a four-letter word, such as mntr, to the servers
-    Word(word::WordArgs),
+    Word(word::FourLetterArgs),
     /// Print server statistics, using the four-letter word srvr
     #[command(alias = "info")]
     Srvr,

@@ -82,7 +82,7 @@ fn dispatch(ctx: &mut CommandContext<'_>, command: &CliCommand) -> Result<()> {
         CliCommand::Restore(args) => restore::restore(ctx, args),
         CliCommand::Bench(args) => bench::bench(ctx, args),
         CliCommand::Word(args) => word::word(ctx, args),
-        CliCommand::Srvr => word::word(ctx, &word::WordArgs { word: "srvr".to_owned() }),
+        CliCommand::Srvr => word::word(ctx, &word::FourLetterArgs { word: "srvr".to_owned() }),
         CliCommand::Completions(args) => manual::completions(ctx, args),
         CliCommand::Context(command) => context::run(ctx, command),
         CliCommand::Man => manual::man(ctx),

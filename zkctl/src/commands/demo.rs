@@ -20,7 +20,7 @@ use crate::ensemble::demo_server::HEADING;
 use crate::output::printer::print_notice;
 use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{WordResponse, ask_plain};
+use crate::session::four_letter::{FourLetterResponse, ask_plain};
 
 /// How long to wait for a server to shut down cleanly.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -182,7 +182,7 @@ impl DemoServer {
 
     fn mode(&self) -> Option<ServerMode> {
         match ask_plain(&self.address, "srvr", RESPONSE_TIMEOUT) {
-            WordResponse::Text(text) => ServerStatus::parse(&text).mode,
+            FourLetterResponse::Text(text) => ServerStatus::parse(&text).mode,
             _ => None,
         }
     }

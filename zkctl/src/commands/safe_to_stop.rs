@@ -60,14 +60,14 @@ pub struct StopVerdict {
     /// The voters that would still be serving after the server stops.
     staying: Vec<i64>,
     voters: usize,
-    basis: VerdictBasis,
+    basis: StopVerdictBasis,
     /// The problems of individual members. Each starts with the member's ID.
     member_faults: Vec<String>,
 }
 
 /// The main reason for a verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum VerdictBasis {
+enum StopVerdictBasis {
     Standalone,
     StayingVoters { is_weighted: bool, is_quorum: bool },
     Other(String),
@@ -82,7 +82,11 @@ enum ReasonAudience {
 }
 
 impl StopVerdict {
-    fn without_members(safe: bool, mode: Option<ServerMode>, basis: VerdictBasis) -> StopVerdict {
+    fn without_members(
+        safe: bool,
+        mode: Option<ServerMode>,
+        basis: StopVerdictBasis,
+    ) -> StopVerdict {
         StopVerdict {
             safe,
             id: None,
@@ -105,8 +109,8 @@ impl StopVerdict {
             ReasonAudience::People => ("single server:", "would be left", "server "),
         };
         let mut reason = match &self.basis {
-            VerdictBasis::Standalone => format!("{standalone} clients wait until it is back"),
-            VerdictBasis::StayingVoters { is_weighted, is_quorum } => {
+            StopVerdictBasis::Standalone => format!("{standalone} clients wait until it is back"),
+            StopVerdictBasis::StayingVoters { is_weighted, is_quorum } => {
                 let weights = if *is_weighted { ", by groups and weights" } else { "" };
                 let quorum = match audience {
                     _ if *is_quorum => "",
@@ -115,7 +119,7 @@ impl StopVerdict {
                 };
                 format!("{} of {} voters {stay}{weights}{quorum}", self.staying.len(), self.voters)
             }
-            VerdictBasis::Other(reason) => reason.clone(),
+            StopVerdictBasis::Other(reason) => reason.clone(),
         };
         for fault in &self.member_faults {
             reason.push_str(&format!("; {server}{fault}"));
@@ -213,7 +217,7 @@ fn await_catch_up(
 pub fn verdict_from_report(prober: &MemberProber, report: &EnsembleReport, id: i64) -> StopVerdict {
     let mode = (report.is_serving && id == report.id).then(|| report.mode_of(id));
     let Some(membership) = &report.membership else {
-        return StopVerdict::without_members(true, mode, VerdictBasis::Standalone);
+        return StopVerdict::without_members(true, mode, StopVerdictBasis::Standalone);
     };
     let verdict = verdict_for_member(membership, id, mode, || match &report.synced {
         Some(synced) => {
@@ -233,7 +237,7 @@ pub fn verdict_from_report(prober: &MemberProber, report: &EnsembleReport, id: i
     let verdict = verdict.with_reachability(membership, &reachability, causes_election);
 
     if verdict.safe && report.is_changing && membership.servers.contains_key(&id) {
-        let basis = VerdictBasis::Other("the members are changing".to_owned());
+        let basis = StopVerdictBasis::Other("the members are changing".to_owned());
         return StopVerdict { safe: false, basis, member_faults: Vec::new(), ..verdict };
     }
     verdict
@@ -252,7 +256,7 @@ fn verdict_from_client_ports(
     let mode = reply.status.mode();
     let servers_to_ask = match &reply.status {
         ServingState::Serving { mode: ServerMode::Standalone, .. } => {
-            return Ok(StopVerdict::without_members(true, mode, VerdictBasis::Standalone));
+            return Ok(StopVerdict::without_members(true, mode, StopVerdictBasis::Standalone));
         }
         ServingState::Serving { .. } => &servers[..1],
         // This server is not part of a quorum; only the others can show whether they have one.
@@ -268,7 +272,7 @@ fn verdict_from_client_ports(
             return Ok(StopVerdict::without_members(
                 false,
                 None,
-                VerdictBasis::Other(format!("it {reason}: it has no quorum; {remedy}")),
+                StopVerdictBasis::Other(format!("it {reason}: it has no quorum; {remedy}")),
             ));
         }
     };
@@ -280,7 +284,7 @@ fn verdict_from_client_ports(
     let (data, _) = conn.get(CONFIG_ZNODE, false)?;
     conn.close()?;
     let Some(ensemble) = parse_config(&data.unwrap_or_default())? else {
-        let basis = VerdictBasis::Other("it is no member of an ensemble".to_owned());
+        let basis = StopVerdictBasis::Other("it is no member of an ensemble".to_owned());
         return Ok(StopVerdict::without_members(true, mode, basis));
     };
     let Some(id) = id.or(reply.member(&ensemble)).or(reply.info.map(|info| info.id)) else {
@@ -352,7 +356,7 @@ pub fn verdict_for_member(
 ) -> StopVerdict {
     let voters: Vec<i64> = ensemble.voters().collect();
     let safe_because = |reason: &str| {
-        let basis = VerdictBasis::Other(reason.to_owned());
+        let basis = StopVerdictBasis::Other(reason.to_owned());
         StopVerdict {
             id: Some(id),
             voters: voters.len(),
@@ -372,7 +376,8 @@ pub fn verdict_for_member(
     let (mut synced_ids, member_faults) = ask();
     synced_ids.retain(|other| *other != id && voters.contains(other));
     let safe = ensemble.is_quorum(&synced_ids);
-    let basis = VerdictBasis::StayingVoters { is_weighted: ensemble.hierarchical, is_quorum: safe };
+    let basis =
+        StopVerdictBasis::StayingVoters { is_weighted: ensemble.hierarchical, is_quorum: safe };
     let staying = synced_ids.into_iter().collect();
     StopVerdict { safe, id: Some(id), mode, staying, voters: voters.len(), basis, member_faults }
 }

@@ -15,7 +15,9 @@ use crate::ensemble::admin::AdminClient;
 use crate::ensemble::servers::{request_timeout, servers};
 use crate::output::printer::{OutputFormat, cell, hex, print_error, print_notice, printable};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{WordResponse, ask, connections, ephemerals, forbidden_message};
+use crate::session::four_letter::{
+    FourLetterResponse, ask, connections, ephemerals, forbidden_message,
+};
 
 /// The default timeout for `--end`. The server may take up to 20 seconds to respond.
 const END_TIMEOUT: Duration = Duration::from_secs(25);
@@ -52,20 +54,20 @@ fn query_client_port(ctx: &CommandContext<'_>, server: &str) -> Result<Vec<Vec<V
     let failed =
         |code, reason: &str| Err(CommandFailure::new(code, format!("sessions {server}: {reason}")));
     let text = match ask(server, "cons", request_timeout(ctx)) {
-        WordResponse::Text(text) if is_refusal(&text) => {
+        FourLetterResponse::Text(text) if is_refusal(&text) => {
             return failed(exit::FAILED, &printable(text.trim_end()));
         }
-        WordResponse::Text(text) => text,
-        WordResponse::Forbidden => {
+        FourLetterResponse::Text(text) => text,
+        FourLetterResponse::Forbidden => {
             return failed(
                 exit::FAILED,
                 &(forbidden_message("cons") + ", or run this as root on the server's host"),
             );
         }
-        WordResponse::NotServing => {
+        FourLetterResponse::NotServing => {
             return failed(exit::UNREACHABLE, "the server is not serving requests");
         }
-        WordResponse::Unreachable(reason) => {
+        FourLetterResponse::Unreachable(reason) => {
             return failed(
                 exit::UNREACHABLE,
                 &format!("cannot reach the server: {reason}; choose another with -s"),
@@ -74,13 +76,13 @@ fn query_client_port(ctx: &CommandContext<'_>, server: &str) -> Result<Vec<Vec<V
     };
 
     let owned = match ask(server, "dump", request_timeout(ctx)) {
-        WordResponse::Text(text) if is_refusal(&text) => {
+        FourLetterResponse::Text(text) if is_refusal(&text) => {
             print_notice(&format!(
                 "{server}: cannot count the ephemeral znodes, because the list is too large"
             ));
             Default::default()
         }
-        WordResponse::Text(text) => ephemerals(&text),
+        FourLetterResponse::Text(text) => ephemerals(&text),
         _ => Default::default(),
     };
 

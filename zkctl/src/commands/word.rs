@@ -6,17 +6,17 @@ use zk_wire::wording::{is_refusal, printable};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::servers::{request_timeout, servers};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{WORDS, WordResponse, ask, fields, forbidden_message};
+use crate::session::four_letter::{FourLetterResponse, WORDS, ask, fields, forbidden_message};
 
 /// Sends a four-letter word and prints the response.
 #[derive(Clone, Debug, clap::Args)]
-pub struct WordArgs {
+pub struct FourLetterArgs {
     /// The four-letter word, such as srvr, mntr, conf, cons or ruok
     pub word: String,
 }
 
 /// Sends the word to every server. If any of them fail, returns the last error.
-pub fn word(ctx: &mut CommandContext<'_>, args: &WordArgs) -> Result<()> {
+pub fn word(ctx: &mut CommandContext<'_>, args: &FourLetterArgs) -> Result<()> {
     if !WORDS.iter().any(|word| args.word.starts_with(word)) {
         let message =
             format!("word: unknown word {:?}; valid words are {}", args.word, WORDS.join(", "));
@@ -27,11 +27,11 @@ pub fn word(ctx: &mut CommandContext<'_>, args: &WordArgs) -> Result<()> {
     let servers = servers(ctx, false)?;
     for server in &servers {
         match ask(server, &args.word, request_timeout(ctx)) {
-            WordResponse::Text(text) if is_refusal(&text) => {
+            FourLetterResponse::Text(text) if is_refusal(&text) => {
                 let message = format!("word {server}: {}", printable(text.trim_end()));
                 last_failure = Some(CommandFailure::new(exit::FAILED, message));
             }
-            WordResponse::Text(text) if ctx.printer.is_json() => {
+            FourLetterResponse::Text(text) if ctx.printer.is_json() => {
                 let fields = fields(&text);
                 if fields.is_empty() {
                     ctx.printer.value(&json!({ "server": server, "text": text }))?;
@@ -39,7 +39,7 @@ pub fn word(ctx: &mut CommandContext<'_>, args: &WordArgs) -> Result<()> {
                     ctx.printer.value(&json!({ "server": server, "fields": fields }))?;
                 }
             }
-            WordResponse::Text(text) => {
+            FourLetterResponse::Text(text) => {
                 if servers.len() > 1 {
                     ctx.printer.line(&format!("# {server}"))?;
                 }
@@ -48,15 +48,15 @@ pub fn word(ctx: &mut CommandContext<'_>, args: &WordArgs) -> Result<()> {
                     ctx.printer.text("\n")?;
                 }
             }
-            WordResponse::Forbidden => {
+            FourLetterResponse::Forbidden => {
                 let message = format!("word {server}: {}", forbidden_message(&args.word));
                 last_failure = Some(CommandFailure::new(exit::FAILED, message));
             }
-            WordResponse::NotServing => {
+            FourLetterResponse::NotServing => {
                 let message = format!("word {server}: the server is running, but has no quorum");
                 last_failure = Some(CommandFailure::new(exit::FAILED, message));
             }
-            WordResponse::Unreachable(reason) => {
+            FourLetterResponse::Unreachable(reason) => {
                 let message = format!(
                     "word {server}: cannot reach the server: {reason}; choose another with -s"
                 );

@@ -13,7 +13,7 @@ const DEFAULT_PORT: &str = "2181";
 
 /// A resolver that derives a member's client address from its `server.N` line and the command line.
 #[derive(Clone, Debug)]
-pub struct ClientAddresses {
+pub struct ClientAddressResolver {
     /// Whether zkctl uses TLS.
     tls: bool,
     /// The servers specified with `-s`, as `host:port`.
@@ -40,15 +40,15 @@ pub fn plaintext_address(server: &MemberSpec) -> Option<String> {
     Some(join_host_port(host_of(server, Some(endpoint)), &endpoint.port.to_string()))
 }
 
-impl ClientAddresses {
+impl ClientAddressResolver {
     /// Creates a resolver that takes missing ports from the `named` servers.
-    pub fn new(named: &[String]) -> ClientAddresses {
-        ClientAddresses { tls: secure::security().has_tls(), named: named.to_vec() }
+    pub fn new(named: &[String]) -> ClientAddressResolver {
+        ClientAddressResolver { tls: secure::security().has_tls(), named: named.to_vec() }
     }
 
     /// Selects TLS or plaintext ports, overriding the command line.
-    pub fn with_tls(self, tls: bool) -> ClientAddresses {
-        ClientAddresses { tls, ..self }
+    pub fn with_tls(self, tls: bool) -> ClientAddressResolver {
+        ClientAddressResolver { tls, ..self }
     }
 
     /// Returns whether the member's port must be guessed because its `server.N` line has none.
@@ -88,7 +88,7 @@ mod tests {
         let rules =
             MembershipRules { standalone: true, several_addresses: true, secure_clients: true };
         let named = named.iter().map(|text| (*text).to_owned()).collect();
-        ClientAddresses { tls, named }.resolve(&MemberSpec::parse(line, &rules).unwrap())
+        ClientAddressResolver { tls, named }.resolve(&MemberSpec::parse(line, &rules).unwrap())
     }
 
     #[test]

@@ -10,7 +10,7 @@ use crate::ensemble::admin::{AdminClient, EnsembleReport};
 use crate::ensemble::servers::request_timeout;
 use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{WordResponse, ask, fields};
+use crate::session::four_letter::{FourLetterResponse, ask, fields};
 
 /// The first line of a demo server's configuration file.
 pub const HEADING: &str = "# Made by zkctl demo up.";
@@ -53,7 +53,9 @@ fn path_problem(socket: &Path) -> Option<&'static str> {
 
 fn config_file_of(ctx: &CommandContext<'_>, server: &str) -> Option<PathBuf> {
     let ("localhost" | "127.0.0.1", port) = server.rsplit_once(':')? else { return None };
-    let WordResponse::Text(answer) = ask(server, "conf", request_timeout(ctx)) else { return None };
+    let FourLetterResponse::Text(answer) = ask(server, "conf", request_timeout(ctx)) else {
+        return None;
+    };
     // The server reports its data directory as `DIRECTORY/data/version-2`.
     let file = Path::new(fields(&answer).get("dataDir")?).ancestors().nth(2)?.join("zoo.cfg");
     let user = nix::unistd::geteuid().as_raw();

@@ -16,12 +16,12 @@ use zkclient::Tls;
 use zkclient::security::ClientSecurity;
 
 use crate::base::failure::{CommandFailure, Result, exit};
-use crate::ensemble::client_addresses::ClientAddresses;
+use crate::ensemble::client_addresses::ClientAddressResolver;
 use crate::output::printer::printable;
 use crate::output::table_labels::StatusLabel;
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{FourLetterError, WordResponse, ask_with_security};
+use crate::session::four_letter::{FourLetterError, FourLetterResponse, ask_with_security};
 use crate::session::secure;
 
 /// The maximum time to wait for a response. A slower server is treated as unreachable.
@@ -44,12 +44,16 @@ pub enum ServingState {
 
 impl ServingState {
     /// Interprets a response to `srvr`.
-    pub fn from_response(response: &WordResponse) -> ServingState {
+    pub fn from_response(response: &FourLetterResponse) -> ServingState {
         let reported = match response {
-            WordResponse::Text(text) => ServerStatus::parse(text),
-            WordResponse::NotServing => return ServingState::Faulty(ServerFault::NotServing),
-            WordResponse::Forbidden => return ServingState::Faulty(ServerFault::SrvrForbidden),
-            WordResponse::Unreachable(reason) => return ServingState::Unreachable(reason.clone()),
+            FourLetterResponse::Text(text) => ServerStatus::parse(text),
+            FourLetterResponse::NotServing => return ServingState::Faulty(ServerFault::NotServing),
+            FourLetterResponse::Forbidden => {
+                return ServingState::Faulty(ServerFault::SrvrForbidden);
+            }
+            FourLetterResponse::Unreachable(reason) => {
+                return ServingState::Unreachable(reason.clone());
+            }
         };
         if let Some(trouble) = &reported.data_problem {
             return ServingState::Faulty(ServerFault::Unhealthy(printable(trouble)));
@@ -213,7 +217,7 @@ impl MemberProber {
             ServingState::Faulty(_) => true,
             ServingState::Unreachable(_) => false,
         };
-        let info = if may_be_zk_agent && let WordResponse::Text(text) = ask("self") {
+        let info = if may_be_zk_agent && let FourLetterResponse::Text(text) = ask("self") {
             MemberStatus::parse(&text)
         } else {
             None
@@ -242,8 +246,8 @@ impl MemberProber {
         self.resolver().resolve(server)
     }
 
-    fn resolver(&self) -> ClientAddresses {
-        ClientAddresses::new(&self.named).with_tls(self.security.has_tls())
+    fn resolver(&self) -> ClientAddressResolver {
+        ClientAddressResolver::new(&self.named).with_tls(self.security.has_tls())
     }
 
     /// Queries all members in parallel, and returns their states ordered by ID.
@@ -326,7 +330,7 @@ mod tests {
     use crate::base::zoo_cfg::parse_members;
 
     fn status(text: &str) -> ServingState {
-        ServingState::from_response(&WordResponse::Text(text.to_owned()))
+        ServingState::from_response(&FourLetterResponse::Text(text.to_owned()))
     }
 
     /// Returns the members that count as serving. Each input tuple contains a member's ID, its

@@ -24,20 +24,20 @@ use crate::session::four_letter::{connect, host};
 use crate::session::secure;
 
 /// The TLS addresses of one or more servers, and the certificates for connecting to them.
-pub struct TlsRoute {
+pub struct TlsConnectTarget {
     target: ConnectOptions,
     security: ClientSecurity,
 }
 
-impl TlsRoute {
+impl TlsConnectTarget {
     /// Returns a route to the members in `-s`, assuming that they use the TLS port configured in
     /// `conf`. Returns `None` if the command-line options should be used unchanged.
-    pub fn to_members(ctx: &CommandContext<'_>, conf: &Path) -> Option<TlsRoute> {
+    pub fn to_members(ctx: &CommandContext<'_>, conf: &Path) -> Option<TlsConnectTarget> {
         let config = zoo_cfg::load(conf).ok()?;
         let port = zoo_cfg::own_endpoints(&config).ok()?.0.secure?.port;
         let is_open = |address: &str| connect(address, request_timeout(ctx)).is_ok();
         let servers = on_tls_port(&ctx.target.servers, port, is_open)?;
-        let route = TlsRoute::new(ctx, &config, servers, true)?;
+        let route = TlsConnectTarget::new(ctx, &config, servers, true)?;
         print_notice(&format!(
             "connecting to {} with TLS, as configured in {}",
             route.target.servers,
@@ -47,7 +47,7 @@ impl TlsRoute {
     }
 
     /// Returns a route to the local server, if the command targets it and it accepts only TLS.
-    pub fn to_own_server(ctx: &mut CommandContext<'_>) -> Option<TlsRoute> {
+    pub fn to_own_server(ctx: &mut CommandContext<'_>) -> Option<TlsConnectTarget> {
         let is_default = ctx.target.servers == DEFAULT_SERVERS;
         if !is_default && ctx.target.tls.is_some() {
             return None;
@@ -73,7 +73,7 @@ impl TlsRoute {
             let (endpoints, member_host) = zoo_cfg::own_endpoints(&config).ok()?;
             let HostPort { host, port } = endpoints.tls_only()?;
             if !is_default {
-                return TlsRoute::new(ctx, &config, ctx.target.servers.clone(), true);
+                return TlsConnectTarget::new(ctx, &config, ctx.target.servers.clone(), true);
             }
             let named = member_host.iter().chain([host]).find(|host| !is_wildcard(host));
             let own = HostPort {
@@ -82,7 +82,7 @@ impl TlsRoute {
             };
             // Skip host name verification for a standalone server. Its public name is unknown, and
             // the connection stays on this host.
-            TlsRoute::new(ctx, &config, own.to_string(), member_host.is_some())
+            TlsConnectTarget::new(ctx, &config, own.to_string(), member_host.is_some())
         })
     }
 
@@ -91,13 +91,13 @@ impl TlsRoute {
         config: &ServerConfig,
         servers: String,
         checks_names: bool,
-    ) -> Option<TlsRoute> {
+    ) -> Option<TlsConnectTarget> {
         let tls = match &ctx.target.tls {
             Some(tls) => tls.clone(),
             None => Tls { checks_names, ..tls_stores::client_tls(config).ok()?? },
         };
         let security = ClientSecurity::open(Some(&tls), ctx.target.sasl.as_ref()).ok()?;
-        Some(TlsRoute {
+        Some(TlsConnectTarget {
             target: ConnectOptions { servers, tls: Some(tls), ..ctx.target.clone() },
             security,
         })
@@ -108,7 +108,7 @@ impl TlsRoute {
 /// afterward, so later shell commands are not affected.
 pub fn with_route<T>(
     ctx: &mut CommandContext<'_>,
-    route: Option<TlsRoute>,
+    route: Option<TlsConnectTarget>,
     command: impl FnOnce(&mut CommandContext<'_>) -> Result<T>,
 ) -> Result<T> {
     let route = match route {

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use zk_config::ServerConfig;
-use zk_config::password::{PasswordExtent, PasswordFile};
+use zk_config::password::{PasswordFile, PasswordFilePart};
 use zk_config::tls_stores::{self, StoreFile, StorePassword};
 use zk_secure::store;
 use zkclient::Tls;
@@ -18,10 +18,10 @@ fn unreadable(path: &Path, error: std::io::Error) -> CommandFailure {
 /// Reads a store password from a file.
 pub fn password(path: &Path) -> Result<String> {
     let file = PasswordFile::read(path).map_err(|error| unreadable(path, error))?;
-    if let Some(warning) = file.warning(PasswordExtent::AllLines) {
+    if let Some(warning) = file.warning(PasswordFilePart::AllLines) {
         print_notice(&format!("{}: {warning}", path.display()));
     }
-    file.text(PasswordExtent::AllLines).map_err(|error| unreadable(path, error))
+    file.text(PasswordFilePart::AllLines).map_err(|error| unreadable(path, error))
 }
 
 /// Returns the path and password of a configured store. `family` is a key prefix such as `ssl.`,

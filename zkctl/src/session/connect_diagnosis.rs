@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::error_messages::{RESETS_CONNECTIONS, describe_connect_error};
-use crate::session::four_letter::{DISK_IS_FULL, FourLetterError, WordResponse, ask, connect};
+use crate::session::four_letter::{
+    DISK_IS_FULL, FourLetterError, FourLetterResponse, ask, connect,
+};
 
 /// The maximum time to wait for a server's response.
 const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(3);
@@ -28,13 +30,13 @@ pub fn explain_unreachable(servers: &[String], limit: Duration) -> Option<String
 }
 
 /// Sends `srvr` to all servers in parallel, and returns the responses in the same order.
-fn ask_each(servers: &[String], limit: Duration) -> Vec<WordResponse> {
+fn ask_each(servers: &[String], limit: Duration) -> Vec<FourLetterResponse> {
     let limit = limit.min(RESPONSE_TIMEOUT_MAX);
     std::thread::scope(|scope| {
         let threads: Vec<_> =
             servers.iter().map(|server| scope.spawn(move || ask(server, "srvr", limit))).collect();
         let on_panic = |_| {
-            WordResponse::Unreachable(FourLetterError::Other(
+            FourLetterResponse::Unreachable(FourLetterError::Other(
                 "the query thread panicked".to_owned(),
             ))
         };
@@ -42,11 +44,13 @@ fn ask_each(servers: &[String], limit: Duration) -> Vec<WordResponse> {
     })
 }
 
-fn has_no_quorum(response: &WordResponse) -> bool {
+fn has_no_quorum(response: &FourLetterResponse) -> bool {
     match response {
-        WordResponse::NotServing => true,
-        WordResponse::Text(text) => ServerStatus::parse(text).mode == Some(ServerMode::ReadOnly),
-        WordResponse::Forbidden | WordResponse::Unreachable(_) => false,
+        FourLetterResponse::NotServing => true,
+        FourLetterResponse::Text(text) => {
+            ServerStatus::parse(text).mode == Some(ServerMode::ReadOnly)
+        }
+        FourLetterResponse::Forbidden | FourLetterResponse::Unreachable(_) => false,
     }
 }
 
@@ -65,20 +69,20 @@ pub fn quorum_is_lost(servers: &[String], limit: Duration) -> bool {
 
 fn is_lost_now(servers: &[String], limit: Duration) -> bool {
     let responses = ask_each(servers, limit);
-    let is_serving = |response: &WordResponse| {
-        !matches!(response, WordResponse::Unreachable(_)) && !has_no_quorum(response)
+    let is_serving = |response: &FourLetterResponse| {
+        !matches!(response, FourLetterResponse::Unreachable(_)) && !has_no_quorum(response)
     };
     responses.iter().any(has_no_quorum) && !responses.iter().any(is_serving)
 }
 
-fn reason(response: &WordResponse) -> String {
+fn reason(response: &FourLetterResponse) -> String {
     match response {
         response if has_no_quorum(response) => "is running but has no quorum".to_owned(),
-        WordResponse::Text(text) if ServerStatus::parse(text).is_disk_full => {
+        FourLetterResponse::Text(text) if ServerStatus::parse(text).is_disk_full => {
             format!("is running, but {DISK_IS_FULL}")
         }
-        WordResponse::Unreachable(FourLetterError::Reset(_)) => RESETS_CONNECTIONS.to_owned(),
-        WordResponse::Unreachable(cause) => format!("was not reached ({cause})"),
+        FourLetterResponse::Unreachable(FourLetterError::Reset(_)) => RESETS_CONNECTIONS.to_owned(),
+        FourLetterResponse::Unreachable(cause) => format!("was not reached ({cause})"),
         _ => "is running but does not accept sessions; its log has the reason, such as a full disk"
             .to_owned(),
     }
@@ -100,15 +104,15 @@ mod tests {
 
     #[test]
     fn each_state_has_its_words() {
-        let text = |text: &str| WordResponse::Text(text.to_owned());
+        let text = |text: &str| FourLetterResponse::Text(text.to_owned());
         for (response, words) in [
-            (WordResponse::NotServing, "is running but has no quorum"),
+            (FourLetterResponse::NotServing, "is running but has no quorum"),
             (text("Zxid: 0x1\nMode: read-only\n"), "is running but has no quorum"),
             (text("Mode: standalone\nDisk: full\n"), "the disk is full: writes and new sessions"),
             (text("Mode: standalone\n"), "its log has the reason"),
-            (WordResponse::Forbidden, "its log has the reason"),
+            (FourLetterResponse::Forbidden, "its log has the reason"),
             (
-                WordResponse::Unreachable(FourLetterError::Other("refused".to_owned())),
+                FourLetterResponse::Unreachable(FourLetterError::Other("refused".to_owned())),
                 "was not reached (refused)",
             ),
         ] {

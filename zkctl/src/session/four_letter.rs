@@ -28,7 +28,7 @@ pub const WORDS: [&str; 19] = [
 
 /// The result of a four-letter word.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum WordResponse {
+pub enum FourLetterResponse {
     Text(String),
     /// The server's whitelist forbids the word.
     Forbidden,
@@ -140,7 +140,7 @@ fn exchange(
 }
 
 /// Sends a word and reads until the server closes the connection.
-pub fn ask(address: &str, word: &str, timeout: Duration) -> WordResponse {
+pub fn ask(address: &str, word: &str, timeout: Duration) -> FourLetterResponse {
     ask_with_security(secure::security(), address, word, timeout)
 }
 
@@ -150,17 +150,17 @@ pub fn ask_with_security(
     address: &str,
     word: &str,
     timeout: Duration,
-) -> WordResponse {
+) -> FourLetterResponse {
     let address = address.to_owned();
     let word = word.to_owned();
     crate::base::interrupt::run_blocking(move || ask_with(&security, &address, &word, timeout))
         .unwrap_or_else(|failure| {
-            WordResponse::Unreachable(FourLetterError::Other(failure.message))
+            FourLetterResponse::Unreachable(FourLetterError::Other(failure.message))
         })
 }
 
 /// Sends a word without TLS, for ports that are known to be plaintext.
-pub fn ask_plain(address: &str, word: &str, timeout: Duration) -> WordResponse {
+pub fn ask_plain(address: &str, word: &str, timeout: Duration) -> FourLetterResponse {
     ask_with(&ClientSecurity::default(), address, word, timeout)
 }
 
@@ -169,20 +169,20 @@ fn ask_with(
     address: &str,
     word: &str,
     timeout: Duration,
-) -> WordResponse {
+) -> FourLetterResponse {
     let timeout = timeout.max(Duration::from_millis(1));
     match exchange(address, word, security, timeout) {
-        Ok(text) if text.contains(NOT_WHITELISTED) => WordResponse::Forbidden,
+        Ok(text) if text.contains(NOT_WHITELISTED) => FourLetterResponse::Forbidden,
         Ok(text) if is_not_serving(&text) && ServerStatus::parse(&text).data_problem.is_none() => {
-            WordResponse::NotServing
+            FourLetterResponse::NotServing
         }
         Ok(text) if text.is_empty() => {
             let reason = "the server closed the connection without responding; if the port uses \
                           TLS, add --ca";
-            WordResponse::Unreachable(FourLetterError::Other(reason.to_owned()))
+            FourLetterResponse::Unreachable(FourLetterError::Other(reason.to_owned()))
         }
-        Ok(text) => WordResponse::Text(text),
-        Err(error) => WordResponse::Unreachable(FourLetterError::from_io(&error, timeout)),
+        Ok(text) => FourLetterResponse::Text(text),
+        Err(error) => FourLetterResponse::Unreachable(FourLetterError::from_io(&error, timeout)),
     }
 }
 

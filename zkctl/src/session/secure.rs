@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use clap::builder::FalseyValueParser;
-use zk_config::password::{PasswordExtent, PasswordFile};
+use zk_config::password::{PasswordFile, PasswordFilePart};
 use zkclient::security::{ClientSecurity, SecurityError};
 use zkclient::{Sasl, Tls};
 
@@ -170,7 +170,7 @@ pub fn password(path: Option<&Path>) -> Result<String> {
     let Some(path) = path else { return Ok(String::new()) };
     let invalid =
         |reason: &str| CommandFailure::usage(format!("password file {}: {reason}", path.display()));
-    match PasswordFile::read(path).and_then(|file| file.text(PasswordExtent::FirstLine)) {
+    match PasswordFile::read(path).and_then(|file| file.text(PasswordFilePart::FirstLine)) {
         Ok(line) if line.is_empty() => Err(invalid("the first line must be the password")),
         line => line.map_err(|error| invalid(&error.to_string())),
     }

@@ -36,7 +36,7 @@ pub fn counter_of(stat: &Stat) -> i32 {
 }
 
 #[derive(Debug, Default)]
-struct ParentCounter {
+struct ParentSequenceCounter {
     /// The number of children that will be copied.
     children: i32,
     /// The highest sequence number in the children's names.
@@ -47,7 +47,7 @@ struct ParentCounter {
     is_required: bool,
 }
 
-impl ParentCounter {
+impl ParentSequenceCounter {
     fn needs_counter(&self) -> bool {
         self.is_required || self.highest_sequence.is_some()
     }
@@ -55,7 +55,7 @@ impl ParentCounter {
 
 /// The sequence counters of a copy's parent znodes, keyed by destination path.
 #[derive(Debug, Default)]
-pub struct SequenceCounters(BTreeMap<String, ParentCounter>);
+pub struct SequenceCounters(BTreeMap<String, ParentSequenceCounter>);
 
 impl SequenceCounters {
     /// Registers a znode that will be created. All znodes must be registered before the first is
@@ -100,7 +100,7 @@ impl SequenceCounters {
     /// source.
     pub fn raise_low_counters(&self, conn: &ClientSession) -> Result<bool> {
         // Skip parents that have only unnumbered children, because they do not use their counter.
-        let is_relevant = |parent: &ParentCounter| {
+        let is_relevant = |parent: &ParentSequenceCounter| {
             parent.source_counter.is_some() && (parent.needs_counter() || parent.children == 0)
         };
         let parents: Vec<_> = self.0.iter().filter(|(_, parent)| is_relevant(parent)).collect();

@@ -78,7 +78,7 @@ impl ProcessIdentity {
 
 /// A learner's description of its data, which the leader verifies before synchronizing it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LearnerClaim {
+pub struct LearnerDataClaim {
     /// The learner's commit floor.
     pub floor: LineagePosition,
     /// The learner's last transaction.
@@ -257,7 +257,7 @@ impl Lineage {
     /// zxid. If the lineage is inconclusive, the result comes from `by_digest`.
     pub fn verify(
         &self,
-        claim: &LearnerClaim,
+        claim: &LearnerDataClaim,
         end: (i64, Zxid),
         by_digest: impl FnOnce() -> SyncVerdict,
     ) -> SyncVerdict {
@@ -333,11 +333,11 @@ mod tests {
     fn a_tail_is_given_up_only_above_the_floor() {
         let at = |counter| LineagePosition { zxid: Zxid::new(4, counter), branch: 40 };
         for (floor, verdict) in [(7, SyncVerdict::Continues), (8, SyncVerdict::Diverged)] {
-            let claim = LearnerClaim {
+            let claim = LearnerDataClaim {
                 floor: at(floor),
                 last: at(9),
                 end: at(9),
-                ..LearnerClaim::default()
+                ..LearnerDataClaim::default()
             };
             assert_eq!(lineage().verify(&claim, (4, at(7).zxid), || unreachable!()), verdict);
         }
@@ -347,7 +347,7 @@ mod tests {
     #[test]
     fn a_tail_of_an_unknown_writer_is_verified_by_the_digest() {
         let last = LineagePosition { zxid: Zxid::new(4, 9), branch: 0 };
-        let claim = LearnerClaim { last, end: last, ..LearnerClaim::default() };
+        let claim = LearnerDataClaim { last, end: last, ..LearnerDataClaim::default() };
         let end = (4, Zxid::new(4, 7));
         assert_eq!(
             lineage().verify(&claim, end, || SyncVerdict::NeedsSnapshot),
@@ -363,7 +363,7 @@ mod tests {
         let mut lineage = lineage();
         lineage.push(branch(Zxid::new(5, 0), last.zxid, 4, 50));
         let end = lineage.position(Zxid::new(5, 0));
-        let claim = LearnerClaim { floor: last, last, end, ..LearnerClaim::default() };
+        let claim = LearnerDataClaim { floor: last, last, end, ..LearnerDataClaim::default() };
         assert_eq!(
             lineage.verify(&claim, (5, end.zxid), || unreachable!()),
             SyncVerdict::Continues

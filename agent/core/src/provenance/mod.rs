@@ -13,7 +13,7 @@ use zk_wire::Zxid;
 use crate::members::{EnsembleMembership, Sid};
 
 pub use lineage::{
-    BRANCHES_MAX, LearnerClaim, Lineage, LineageBranch, LineageMatch, LineagePosition,
+    BRANCHES_MAX, LearnerDataClaim, Lineage, LineageBranch, LineageMatch, LineagePosition,
     ProcessIdentity, SyncVerdict,
 };
 

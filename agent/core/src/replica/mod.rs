@@ -29,12 +29,13 @@ use crate::metrics::CoreMetrics;
 use crate::time::Now;
 
 use clients::forwarded::ForwardedWrites;
-use clients::{ClientManager, LeaderContact, ServerContext, UpstreamRole};
+use clients::{ClientEventContext, ClientManager, LeaderContact, UpstreamRole};
 pub use clients::{ConnStatus, ServerStats, is_write};
 use context::StepContext;
 use ensemble::EnsembleMember;
 pub use ensemble::{
-    DataProblem, EnsembleOverview, LeadingStatus, LearnerStatus, PeerPorts, ServerRole, ZabPhase,
+    DataProblem, EnsembleOverview, LeadingStatus, LearnerStatus, ServerRole, VoterAddresses,
+    ZabPhase,
 };
 use pipeline::{CommitPipeline, TxnRole};
 pub use status::{ReplicaStatus, SessionStatus};
@@ -173,7 +174,7 @@ impl Replica {
             // A standalone server is its own quorum.
             pipeline.commit(zxid);
             let upstream = &mut TxnRole::Standalone;
-            clients.apply_committed(&mut ServerContext { cx, pipeline, upstream });
+            clients.apply_committed(&mut ClientEventContext { cx, pipeline, upstream });
         }
 
         with_server(cx, pipeline, ensemble, |server| clients.release_throttled(server));
@@ -256,9 +257,9 @@ fn with_server(
     cx: &mut StepContext,
     pipeline: &mut CommitPipeline,
     ensemble: &mut Option<Box<EnsembleMember>>,
-    action: impl FnOnce(&mut ServerContext),
+    action: impl FnOnce(&mut ClientEventContext),
 ) {
-    with_role(ensemble, |upstream| action(&mut ServerContext { cx, pipeline, upstream }));
+    with_role(ensemble, |upstream| action(&mut ClientEventContext { cx, pipeline, upstream }));
 }
 
 fn with_role<T>(

@@ -18,7 +18,7 @@ const IDS_BYTES: usize = 16 << 10;
 
 /// The state from which reply sizes are estimated.
 #[derive(Clone, Copy, Debug)]
-pub struct ReplyEstimator<'a> {
+pub struct ReplySizeEstimator<'a> {
     pub tree: &'a DataTree,
     /// The caller's session.
     pub session: i64,
@@ -27,7 +27,7 @@ pub struct ReplyEstimator<'a> {
     pub write_bytes: usize,
 }
 
-impl ReplyEstimator<'_> {
+impl ReplySizeEstimator<'_> {
     /// Returns whether the reply size of an operation depends on the server's state.
     #[inline]
     pub fn has_variable_size(op: Op) -> bool {

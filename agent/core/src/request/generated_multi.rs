@@ -5,7 +5,7 @@
 use zk_wire::request::{RestoreRequest, flags};
 use zk_wire::{Code, Op, StatPersisted, Writer};
 
-use super::outstanding::ZnodeView;
+use super::outstanding::PendingZnodeState;
 use super::prepare::TxnPreparer;
 use crate::txn;
 
@@ -114,7 +114,7 @@ impl TxnPreparer<'_> {
             out.put_int(request.version);
         });
         let stat = StatPersisted { version: request.version, ..view.stat };
-        self.put(path, Some(&view), ZnodeView { stat, ..view });
+        self.put(path, Some(&view), PendingZnodeState { stat, ..view });
     }
 
     /// Restores the sequence counter. The temporary child gets its parent's ACL, so only clients
@@ -132,6 +132,6 @@ impl TxnPreparer<'_> {
         });
         multi.add(Op::DELETE, |out| out.put_string(&child));
         let stat = StatPersisted { cversion: counter, ..view.stat };
-        self.put(path, Some(&view), ZnodeView { stat, ..view });
+        self.put(path, Some(&view), PendingZnodeState { stat, ..view });
     }
 }

@@ -15,7 +15,7 @@ const RECORDS_KEPT_MAX: usize = 32_768;
 
 /// The state that a znode will have after all pending transactions are applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ZnodeView {
+pub struct PendingZnodeState {
     /// False if a delete is pending.
     pub exists: bool,
     pub stat: StatPersisted,
@@ -33,7 +33,7 @@ struct ChangeRecord {
     path: String,
     hash: u64,
     zxid: Zxid,
-    view: ZnodeView,
+    view: PendingZnodeState,
     /// The one-based index of the next record with the same hash, or 0 at the end of the chain.
     next: u32,
     /// The number of queue entries that refer to this record.
@@ -67,7 +67,7 @@ pub struct OutstandingChanges {
     queue: VecDeque<(Zxid, u32)>,
     /// The tree digest after the newest change, or `None` if no change is pending.
     digest: Option<u64>,
-    undo: Vec<(u32, Option<(Zxid, ZnodeView)>)>,
+    undo: Vec<(u32, Option<(Zxid, PendingZnodeState)>)>,
     recording: bool,
     /// The owner and record index of each pending ephemeral, up to `owners_through`. It may contain
     /// stale entries. It is updated only when a session closes, so it adds no cost to other writes.
@@ -101,14 +101,14 @@ impl OutstandingChanges {
     }
 
     /// Returns the state of a znode after all pending changes, or `None` if it will not exist.
-    pub fn view(&self, tree: &DataTree, path: &str) -> Option<ZnodeView> {
+    pub fn view(&self, tree: &DataTree, path: &str) -> Option<PendingZnodeState> {
         let path = if path == "/" { "" } else { path };
         let hash = tree.hash(path);
         if let Some(index) = self.find(path, hash) {
             return Some(self.records[index as usize].view).filter(|view| view.exists);
         }
         let node = tree.node(tree.find_hashed(path, hash)?);
-        Some(ZnodeView {
+        Some(PendingZnodeState {
             exists: true,
             stat: node.persisted(),
             children: node.children,
@@ -119,7 +119,7 @@ impl OutstandingChanges {
     }
 
     /// Records the state that a znode will have after the transaction `zxid`.
-    pub fn put(&mut self, tree: &DataTree, path: &str, zxid: Zxid, view: ZnodeView) {
+    pub fn put(&mut self, tree: &DataTree, path: &str, zxid: Zxid, view: PendingZnodeState) {
         let path = if path == "/" { "" } else { path };
         let hash = tree.hash(path);
         let (index, before) = match self.find(path, hash) {
@@ -139,7 +139,7 @@ impl OutstandingChanges {
         self.queue.push_back((zxid, index));
     }
 
-    fn insert_record(&mut self, path: &str, hash: u64, zxid: Zxid, view: ZnodeView) -> u32 {
+    fn insert_record(&mut self, path: &str, hash: u64, zxid: Zxid, view: PendingZnodeState) -> u32 {
         let index = self.free.pop().unwrap_or_else(|| {
             self.records.push(ChangeRecord::default());
             (self.records.len() - 1) as u32
@@ -277,9 +277,9 @@ impl OutstandingChanges {
 mod tests {
     use super::*;
 
-    fn view(version: i32) -> ZnodeView {
+    fn view(version: i32) -> PendingZnodeState {
         let stat = StatPersisted { version, ..StatPersisted::default() };
-        ZnodeView { exists: true, stat, ..ZnodeView::default() }
+        PendingZnodeState { exists: true, stat, ..PendingZnodeState::default() }
     }
 
     #[test]
@@ -291,7 +291,7 @@ mod tests {
         changes.set_savepoint();
         changes.put(&tree, "/a", Zxid(3), view(3));
         changes.put(&tree, "/b", Zxid(3), view(9));
-        changes.put(&tree, "/b", Zxid(3), ZnodeView::default());
+        changes.put(&tree, "/b", Zxid(3), PendingZnodeState::default());
         assert_eq!(changes.view(&tree, "/b"), None);
         changes.rollback();
         assert_eq!(changes.view(&tree, "/a").unwrap().stat.version, 2);
@@ -311,7 +311,7 @@ mod tests {
     fn many_sessions_find_their_pending_ephemerals_and_leave_no_memory_behind() {
         let tree = DataTree::fresh(1, false);
         let mut changes = OutstandingChanges::default();
-        let owned_by = |ephemeral_owner| ZnodeView {
+        let owned_by = |ephemeral_owner| PendingZnodeState {
             stat: StatPersisted { ephemeral_owner, ..view(0).stat },
             ..view(0)
         };

@@ -11,7 +11,7 @@ use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::request::{CreateRequest, PathVersionRequest, SetAclRequest, SetDataRequest, flags};
 use zk_wire::{Acl, Code, DecodeError, Id, Op, StatPersisted, Writer, Zxid, path, perms};
 
-use super::outstanding::{OutstandingChanges, ZnodeView};
+use super::outstanding::{OutstandingChanges, PendingZnodeState};
 use crate::bugs::{self, PlantedBug};
 use crate::config::Config;
 use crate::members::EnsembleMembership;
@@ -102,12 +102,12 @@ pub fn is_due_for_deletion(kind: ZnodeKind, cversion: i32, age_ms: i64, config: 
 }
 
 impl TxnPreparer<'_> {
-    pub(super) fn view(&self, path: &str) -> Option<ZnodeView> {
+    pub(super) fn view(&self, path: &str) -> Option<PendingZnodeState> {
         self.outstanding.view(self.tree, path)
     }
 
     #[inline(always)]
-    fn check_permission(&mut self, view: &ZnodeView, required: i32) -> PrepareResult {
+    fn check_permission(&mut self, view: &PendingZnodeState, required: i32) -> PrepareResult {
         if self.permissions.check(self.config, &self.tree.acls, view.acl, required, self.ids) {
             Ok(())
         } else {
@@ -116,7 +116,12 @@ impl TxnPreparer<'_> {
     }
 
     /// Records a change and updates the digest.
-    pub(super) fn put(&mut self, path: &str, before: Option<&ZnodeView>, after: ZnodeView) {
+    pub(super) fn put(
+        &mut self,
+        path: &str,
+        before: Option<&PendingZnodeState>,
+        after: PendingZnodeState,
+    ) {
         if self.config.digest_enabled && is_digested(path) {
             if let Some(before) = before {
                 self.digest = self.digest.wrapping_sub(node_digest(before.crc, &before.stat));
@@ -228,7 +233,11 @@ impl TxnPreparer<'_> {
             ..StatPersisted::default()
         };
         let crc = crc_of(path, request.data);
-        self.put(path, None, ZnodeView { exists: true, stat, children: 0, acl, data_bytes, crc });
+        self.put(
+            path,
+            None,
+            PendingZnodeState { exists: true, stat, children: 0, acl, data_bytes, crc },
+        );
 
         let mut after = parent;
         after.children += 1;
@@ -243,7 +252,7 @@ impl TxnPreparer<'_> {
 
     /// Returns the kind of a znode. Some session IDs look like an encoded TTL, so the owner field
     /// alone is not always enough to decide.
-    fn kind(&self, path: &str, view: &ZnodeView) -> ZnodeKind {
+    fn kind(&self, path: &str, view: &PendingZnodeState) -> ZnodeKind {
         let owner = view.stat.ephemeral_owner;
         let kind = ZnodeKind::from_owner(owner, self.config.emulate_353_ttl);
         let ZnodeKind::Ttl(_) = kind else { return kind };
@@ -320,8 +329,8 @@ impl TxnPreparer<'_> {
     }
 
     /// Records the deletion of a znode and the resulting change to its parent.
-    pub(super) fn put_delete(&mut self, path: &str, view: &ZnodeView) {
-        self.put(path, Some(view), ZnodeView { exists: false, ..*view });
+    pub(super) fn put_delete(&mut self, path: &str, view: &PendingZnodeState) {
+        self.put(path, Some(view), PendingZnodeState { exists: false, ..*view });
         let parent_path = path::parent(path).expect("only the root has no parent");
         let parent = self.view(parent_path).expect("a znode has a parent");
         let mut after = parent;
@@ -559,7 +568,7 @@ fn has_expired(age_ms: i64, ttl_ms: i64) -> bool {
     age_ms > ttl_ms || bugs::on(PlantedBug::TtlIgnored)
 }
 
-fn is_owned(view: &ZnodeView, session: i64) -> bool {
+fn is_owned(view: &PendingZnodeState, session: i64) -> bool {
     view.stat.ephemeral_owner == session || bugs::on(PlantedBug::EphemeralsOfOthers)
 }
 

@@ -49,7 +49,7 @@ const BATCH_ZNODES_MAX: usize = 128;
 
 /// The reason why a snapshot's pieces do not form a valid tree.
 #[derive(Debug)]
-pub enum AssemblyError {
+pub enum SnapshotAssemblyError {
     Decode(DecodeError),
     EmptyPiece,
     PieceOutOfOrder(char),
@@ -67,7 +67,7 @@ pub enum AssemblyError {
     WrongDigest { actual: u64, expected: u64 },
 }
 
-impl fmt::Display for AssemblyError {
+impl fmt::Display for SnapshotAssemblyError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Decode(error) => write!(f, "cannot decode a snapshot block: {error}"),
@@ -107,11 +107,11 @@ impl fmt::Display for AssemblyError {
     }
 }
 
-impl std::error::Error for AssemblyError {}
+impl std::error::Error for SnapshotAssemblyError {}
 
-impl From<DecodeError> for AssemblyError {
-    fn from(error: DecodeError) -> AssemblyError {
-        AssemblyError::Decode(error)
+impl From<DecodeError> for SnapshotAssemblyError {
+    fn from(error: DecodeError) -> SnapshotAssemblyError {
+        SnapshotAssemblyError::Decode(error)
     }
 }
 
@@ -122,11 +122,15 @@ impl SnapshotAssembler {
     }
 
     /// Adds the next piece to `tree`, which must start out empty. An error leaves it unusable.
-    pub fn add_piece(&mut self, tree: &mut DataTree, bytes: &[u8]) -> Result<(), AssemblyError> {
-        let (tag, rest) = bytes.split_first().ok_or(AssemblyError::EmptyPiece)?;
+    pub fn add_piece(
+        &mut self,
+        tree: &mut DataTree,
+        bytes: &[u8],
+    ) -> Result<(), SnapshotAssemblyError> {
+        let (tag, rest) = bytes.split_first().ok_or(SnapshotAssemblyError::EmptyPiece)?;
         let mut reader = Reader::new(rest);
         if self.ended || (self.head.is_none() != (*tag == b'H')) {
-            return Err(AssemblyError::PieceOutOfOrder(char::from(*tag)));
+            return Err(SnapshotAssemblyError::PieceOutOfOrder(char::from(*tag)));
         }
 
         match tag {
@@ -153,7 +157,7 @@ impl SnapshotAssembler {
                 let count = reader.int("znodes")? as u32;
                 self.finish(tree, count)
             }
-            other => Err(AssemblyError::UnknownPiece(char::from(*other))),
+            other => Err(SnapshotAssemblyError::UnknownPiece(char::from(*other))),
         }
     }
 
@@ -162,10 +166,10 @@ impl SnapshotAssembler {
         self.ended
     }
 
-    fn read_header(&mut self, reader: &mut Reader<'_>) -> Result<(), AssemblyError> {
+    fn read_header(&mut self, reader: &mut Reader<'_>) -> Result<(), SnapshotAssemblyError> {
         let format = reader.int("format")?;
         if format != FORMAT {
-            return Err(AssemblyError::UnsupportedFormat(format));
+            return Err(SnapshotAssemblyError::UnsupportedFormat(format));
         }
         let head = SnapshotHeader {
             zxid: Zxid(reader.long("zxid")?),
@@ -179,11 +183,16 @@ impl SnapshotAssembler {
         Ok(())
     }
 
-    fn read_znodes(&mut self, tree: &mut DataTree, mut rest: &[u8]) -> Result<(), AssemblyError> {
+    fn read_znodes(
+        &mut self,
+        tree: &mut DataTree,
+        mut rest: &[u8],
+    ) -> Result<(), SnapshotAssemblyError> {
         let slots = self.head.expect("the header is read first").slots;
         while !rest.is_empty() {
-            let (fixed, after) =
-                rest.split_first_chunk::<FIXED_BYTES>().ok_or(AssemblyError::TruncatedZnode)?;
+            let (fixed, after) = rest
+                .split_first_chunk::<FIXED_BYTES>()
+                .ok_or(SnapshotAssemblyError::TruncatedZnode)?;
             let (words, _) = fixed.as_chunks();
             let [number, parent, acl, crc, name_length, data_length] =
                 std::array::from_fn(|index| u32::from_be_bytes(words[index]));
@@ -192,21 +201,21 @@ impl SnapshotAssembler {
             let data_bytes = if data_length == NULL_DATA { 0 } else { data_length as usize };
             let bytes = name_length as usize + data_bytes;
             let (content, remaining) =
-                after.split_at_checked(bytes).ok_or(AssemblyError::TruncatedZnode)?;
+                after.split_at_checked(bytes).ok_or(SnapshotAssemblyError::TruncatedZnode)?;
             rest = remaining;
 
             if number >= slots || (parent >= slots && parent != NIL) {
-                return Err(AssemblyError::ZnodeOutOfRange { number, parent, slots });
+                return Err(SnapshotAssemblyError::ZnodeOutOfRange { number, parent, slots });
             }
             let name = &content[..name_length as usize];
             let is_valid_name = name.iter().all(|byte| byte.is_ascii() && *byte != b'/')
                 || std::str::from_utf8(name).is_ok_and(|name| !name.contains('/'));
             let is_root = number == ROOT;
             if !is_valid_name || name.is_empty() != is_root || (parent == NIL) != is_root {
-                return Err(AssemblyError::InvalidZnode(number));
+                return Err(SnapshotAssemblyError::InvalidZnode(number));
             }
             let Some(&acl) = self.acls.get(&acl) else {
-                return Err(AssemblyError::UnknownAcl { number, acl });
+                return Err(SnapshotAssemblyError::UnknownAcl { number, acl });
             };
 
             let block = tree.arena.alloc(bytes);
@@ -219,7 +228,7 @@ impl SnapshotAssembler {
                 ..Znode::unlinked(&stat, parent, acl)
             };
             if !tree.nodes.insert_at(number, &node) {
-                return Err(AssemblyError::DuplicateZnode(number));
+                return Err(SnapshotAssemblyError::DuplicateZnode(number));
             }
             // Parents usually precede their children. `attach_rest` handles the exceptions.
             if is_root || self.is_attached(parent) {
@@ -282,16 +291,16 @@ impl SnapshotAssembler {
         }
     }
 
-    fn finish(&mut self, tree: &mut DataTree, count: u32) -> Result<(), AssemblyError> {
+    fn finish(&mut self, tree: &mut DataTree, count: u32) -> Result<(), SnapshotAssemblyError> {
         let head = self.head.expect("the header is read first");
         if count != head.znodes || tree.nodes.len() != head.znodes as usize {
-            return Err(AssemblyError::WrongZnodeCount {
+            return Err(SnapshotAssemblyError::WrongZnodeCount {
                 actual: tree.nodes.len(),
                 expected: head.znodes,
             });
         }
         if tree.nodes.slots() == 0 || !tree.nodes.slot(ROOT).is_live() {
-            return Err(AssemblyError::MissingRoot);
+            return Err(SnapshotAssemblyError::MissingRoot);
         }
 
         if self.attached_count < head.znodes {
@@ -303,7 +312,10 @@ impl SnapshotAssembler {
         tree.free_preallocated();
 
         if tree.digest != head.digest {
-            return Err(AssemblyError::WrongDigest { actual: tree.digest, expected: head.digest });
+            return Err(SnapshotAssemblyError::WrongDigest {
+                actual: tree.digest,
+                expected: head.digest,
+            });
         }
         tree.last_zxid = head.zxid;
         self.paths = Vec::new();
@@ -312,7 +324,7 @@ impl SnapshotAssembler {
 
     /// Attaches the znodes that preceded their parents in the snapshot, working down from the
     /// nearest attached ancestor.
-    fn attach_rest(&mut self, tree: &mut DataTree) -> Result<(), AssemblyError> {
+    fn attach_rest(&mut self, tree: &mut DataTree) -> Result<(), SnapshotAssemblyError> {
         let mut unattached = Vec::new();
         for start in 0..tree.nodes.slots() {
             let mut number = start;
@@ -320,10 +332,10 @@ impl SnapshotAssembler {
                 unattached.push(number);
                 let parent = tree.nodes.slot(number).parent;
                 if parent >= tree.nodes.slots() || !tree.nodes.slot(parent).is_live() {
-                    return Err(AssemblyError::MissingParent { number, parent });
+                    return Err(SnapshotAssemblyError::MissingParent { number, parent });
                 }
                 if unattached.len() > tree.nodes.len() {
-                    return Err(AssemblyError::ParentCycle(start));
+                    return Err(SnapshotAssemblyError::ParentCycle(start));
                 }
                 number = parent;
             }

@@ -30,7 +30,7 @@ const DOWN_MAX: usize = 256;
 
 /// An action for the caller to carry out, or an event for it to handle.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LinkAction {
+pub enum ElectionLinkAction {
     /// Connect to a server, using the addresses that it has advertised if there are any.
     Dial(PeerId, Sid, Vec<(String, u16)>),
     /// Send bytes on a connection.
@@ -107,7 +107,7 @@ impl ElectionLinks {
     }
 
     /// Closes the connections of a server that was removed or has moved.
-    pub fn forget(&mut self, sid: Sid, out: &mut Vec<LinkAction>) {
+    pub fn forget(&mut self, sid: Sid, out: &mut Vec<ElectionLinkAction>) {
         self.last_frames.remove(&sid);
         self.active.remove(&sid);
         self.interim.remove(&sid);
@@ -122,7 +122,7 @@ impl ElectionLinks {
             .collect();
         for peer in peers {
             self.links.remove(&peer);
-            out.push(LinkAction::Close(peer));
+            out.push(ElectionLinkAction::Close(peer));
         }
     }
 
@@ -147,11 +147,11 @@ impl ElectionLinks {
     }
 
     /// Sends a notification, replacing any earlier one that is still waiting for a connection.
-    pub fn send(&mut self, sid: Sid, payload: &[u8], out: &mut Vec<LinkAction>) {
+    pub fn send(&mut self, sid: Sid, payload: &[u8], out: &mut Vec<ElectionLinkAction>) {
         let mut frame = Vec::with_capacity(4 + payload.len());
         frame.put_buffer(Some(payload));
         if let Some(peer) = self.active.get(&sid).or(self.interim.get(&sid)) {
-            out.push(LinkAction::Send(*peer, frame.clone()));
+            out.push(ElectionLinkAction::Send(*peer, frame.clone()));
         }
         // Announcing this server again would replace the connection on which the answer will
         // arrive.
@@ -168,13 +168,18 @@ impl ElectionLinks {
     }
 
     /// Dials a server unless it is connected or being dialed.
-    pub fn dial(&mut self, sid: Sid, addresses: Vec<(String, u16)>, out: &mut Vec<LinkAction>) {
+    pub fn dial(
+        &mut self,
+        sid: Sid,
+        addresses: Vec<(String, u16)>,
+        out: &mut Vec<ElectionLinkAction>,
+    ) {
         let dialing = self.links.values().any(|link| link.dialed == Some(sid));
         if sid < 0 || sid == self.me || self.active.contains_key(&sid) || dialing {
             return;
         }
         let peer = self.add(ElectionLink { dialed: Some(sid), ..ElectionLink::default() });
-        out.push(LinkAction::Dial(peer, sid, addresses));
+        out.push(ElectionLinkAction::Dial(peer, sid, addresses));
     }
 
     fn add(&mut self, link: ElectionLink) -> PeerId {
@@ -191,22 +196,22 @@ impl ElectionLinks {
 
     /// Asks the server at a member's address for one notification. The probe introduces itself as
     /// an observer without an ID, so it does not replace a connection or affect an election.
-    pub fn probe(&mut self, sid: Sid, out: &mut Vec<LinkAction>) {
+    pub fn probe(&mut self, sid: Sid, out: &mut Vec<ElectionLinkAction>) {
         if let Some(old) = self.pending_probe(sid) {
             self.links.remove(&old);
-            out.push(LinkAction::Close(old));
+            out.push(ElectionLinkAction::Close(old));
         }
         let peer = self.add(ElectionLink { probed: Some(sid), ..ElectionLink::default() });
-        out.push(LinkAction::Dial(peer, sid, Vec::new()));
+        out.push(ElectionLinkAction::Dial(peer, sid, Vec::new()));
     }
 
     /// Sends the initial message on a newly established outgoing connection.
-    pub fn on_connected(&mut self, peer: PeerId, out: &mut Vec<LinkAction>) {
+    pub fn on_connected(&mut self, peer: PeerId, out: &mut Vec<ElectionLinkAction>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         if link.probed.is_some() {
             let mut bytes = ANONYMOUS.to_be_bytes().to_vec();
             bytes.put_buffer(Some(&notification::probe_request()));
-            out.push(LinkAction::Send(peer, bytes));
+            out.push(ElectionLinkAction::Send(peer, bytes));
             return;
         }
 
@@ -215,7 +220,7 @@ impl ElectionLinks {
         hello.put_long(VERSION_ONE);
         hello.put_long(self.me);
         hello.put_string(&self.address);
-        out.push(LinkAction::Send(peer, hello));
+        out.push(ElectionLinkAction::Send(peer, hello));
         if self.me < sid {
             // The other server has the larger ID, so it will open the regular connection.
             self.use_as_interim(peer, sid, out);
@@ -250,13 +255,13 @@ impl ElectionLinks {
         }
     }
 
-    fn use_as_active(&mut self, peer: PeerId, sid: Sid, out: &mut Vec<LinkAction>) {
+    fn use_as_active(&mut self, peer: PeerId, sid: Sid, out: &mut Vec<ElectionLinkAction>) {
         self.down.remove(&sid);
         let old = [self.active.insert(sid, peer), self.interim.remove(&sid)];
         self.replace(&old, peer, sid, out);
     }
 
-    fn use_as_interim(&mut self, peer: PeerId, sid: Sid, out: &mut Vec<LinkAction>) {
+    fn use_as_interim(&mut self, peer: PeerId, sid: Sid, out: &mut Vec<ElectionLinkAction>) {
         let old = self.interim.insert(sid, peer);
         self.replace(&[old], peer, sid, out);
     }
@@ -267,28 +272,33 @@ impl ElectionLinks {
         old: &[Option<PeerId>],
         peer: PeerId,
         sid: Sid,
-        out: &mut Vec<LinkAction>,
+        out: &mut Vec<ElectionLinkAction>,
     ) {
         if let Some(link) = self.links.get_mut(&peer) {
             link.sid = Some(sid);
         }
         for old in old.iter().flatten() {
             self.links.remove(old);
-            out.push(LinkAction::Close(*old));
+            out.push(ElectionLinkAction::Close(*old));
         }
         if let Some(frame) = self.last_frames.get(&sid) {
-            out.push(LinkAction::Send(peer, frame.clone()));
+            out.push(ElectionLinkAction::Send(peer, frame.clone()));
         }
     }
 
-    fn close_with_error(&mut self, peer: PeerId, reason: String, out: &mut Vec<LinkAction>) {
+    fn close_with_error(
+        &mut self,
+        peer: PeerId,
+        reason: String,
+        out: &mut Vec<ElectionLinkAction>,
+    ) {
         self.on_closed(peer);
-        out.push(LinkAction::Fault(peer, reason));
-        out.push(LinkAction::Close(peer));
+        out.push(ElectionLinkAction::Fault(peer, reason));
+        out.push(ElectionLinkAction::Close(peer));
     }
 
     /// Handles bytes that have arrived on a connection.
-    pub fn on_bytes(&mut self, peer: PeerId, bytes: &[u8], out: &mut Vec<LinkAction>) {
+    pub fn on_bytes(&mut self, peer: PeerId, bytes: &[u8], out: &mut Vec<ElectionLinkAction>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.bytes.extend_from_slice(bytes);
         if link.sid.or(link.probed).is_none() {
@@ -314,7 +324,7 @@ impl ElectionLinks {
         peer: PeerId,
         sid: Sid,
         addresses: Vec<(String, u16)>,
-        out: &mut Vec<LinkAction>,
+        out: &mut Vec<ElectionLinkAction>,
     ) {
         if sid == self.me {
             let reason =
@@ -328,7 +338,7 @@ impl ElectionLinks {
         } else {
             if let Some(old) = self.active.remove(&sid) {
                 self.links.remove(&old);
-                out.push(LinkAction::Close(old));
+                out.push(ElectionLinkAction::Close(old));
             }
             self.use_as_interim(peer, sid, out);
             self.down.remove(&sid);
@@ -336,7 +346,7 @@ impl ElectionLinks {
         }
     }
 
-    fn process_frames(&mut self, peer: PeerId, out: &mut Vec<LinkAction>) {
+    fn process_frames(&mut self, peer: PeerId, out: &mut Vec<ElectionLinkAction>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(sid) = link.sid.or(link.probed) else { return };
 
@@ -351,11 +361,14 @@ impl ElectionLinks {
             }
             let Some(payload) = link.bytes.get(used + 4..used + 4 + length as usize) else { break };
             if link.probed.is_some() {
-                out.extend([LinkAction::Probed(sid, payload.to_vec()), LinkAction::Close(peer)]);
+                out.extend([
+                    ElectionLinkAction::Probed(sid, payload.to_vec()),
+                    ElectionLinkAction::Close(peer),
+                ]);
                 self.on_closed(peer);
                 return;
             }
-            out.push(LinkAction::Received(sid, payload.to_vec()));
+            out.push(ElectionLinkAction::Received(sid, payload.to_vec()));
             used += 4 + length as usize;
         }
         link.bytes.drain(..used);
@@ -435,7 +448,7 @@ mod tests {
             links.on_bytes(accepted(1), &golden[cut..], &mut out);
             let named = vec![("zk1".to_owned(), 3888)];
             // The server with the smaller ID is called back at the address that it announced.
-            assert_eq!(out, [LinkAction::Dial(PeerId(2), 1, named)]);
+            assert_eq!(out, [ElectionLinkAction::Dial(PeerId(2), 1, named)]);
         }
     }
 
@@ -445,26 +458,29 @@ mod tests {
         let mut out = Vec::new();
         links.send(3, b"first", &mut out);
         links.send(3, b"second", &mut out);
-        assert_eq!(out, [LinkAction::Dial(PeerId(2), 3, Vec::new())]);
+        assert_eq!(out, [ElectionLinkAction::Dial(PeerId(2), 3, Vec::new())]);
         out.clear();
         links.on_connected(PeerId(2), &mut out);
         assert!(
-            matches!(&out[..], [LinkAction::Send(..), LinkAction::Send(PeerId(2), _)]),
+            matches!(
+                &out[..],
+                [ElectionLinkAction::Send(..), ElectionLinkAction::Send(PeerId(2), _)]
+            ),
             "{out:?}"
         );
         out.clear();
         links.on_accepted(accepted(1));
         links.on_bytes(accepted(1), &hello_of(3), &mut out);
-        let last = LinkAction::Send(accepted(1), b"\0\0\0\x06second".to_vec());
-        assert_eq!(out, [LinkAction::Close(PeerId(2)), last]);
+        let last = ElectionLinkAction::Send(accepted(1), b"\0\0\0\x06second".to_vec());
+        assert_eq!(out, [ElectionLinkAction::Close(PeerId(2)), last]);
         out.clear();
         links.on_bytes(accepted(1), b"\0\0\0\x02hi\0\0", &mut out);
-        assert_eq!(out, [LinkAction::Received(3, b"hi".to_vec())]);
+        assert_eq!(out, [ElectionLinkAction::Received(3, b"hi".to_vec())]);
         out.clear();
         // A newer connection replaces the old one.
         links.on_accepted(accepted(2));
         links.on_bytes(accepted(2), &hello_of(3), &mut out);
-        assert_eq!(out[0], LinkAction::Close(accepted(1)));
+        assert_eq!(out[0], ElectionLinkAction::Close(accepted(1)));
         assert!(!links.contains(accepted(1)) && links.is_up(3));
         links.on_closed(accepted(2));
         assert!(!links.is_up(3));
@@ -476,11 +492,11 @@ mod tests {
         let mut out = Vec::new();
         links.on_accepted(accepted(1));
         links.on_bytes(accepted(1), &[&hello_of(1), &b"\0\0\0\x02hi"[..]].concat(), &mut out);
-        assert_eq!(out.pop(), Some(LinkAction::Received(1, b"hi".to_vec())));
+        assert_eq!(out.pop(), Some(ElectionLinkAction::Received(1, b"hi".to_vec())));
         links.on_closed(PeerId(2));
         assert!(!links.is_down(1));
         links.send(1, b"ho", &mut out);
-        assert!(out.contains(&LinkAction::Send(accepted(1), b"\0\0\0\x02ho".to_vec())));
+        assert!(out.contains(&ElectionLinkAction::Send(accepted(1), b"\0\0\0\x02ho".to_vec())));
         links.on_connected(PeerId(4), &mut out);
         assert!(links.is_up(1) && !links.contains(accepted(1)));
     }
@@ -498,7 +514,7 @@ mod tests {
             links.on_accepted(accepted(1));
             links.on_bytes(accepted(1), &bytes, &mut out);
             assert!(
-                matches!(&out[..], [LinkAction::Fault(..), LinkAction::Close(_)]),
+                matches!(&out[..], [ElectionLinkAction::Fault(..), ElectionLinkAction::Close(_)]),
                 "{bytes:?}: {out:?}"
             );
             assert!(!links.contains(accepted(1)));

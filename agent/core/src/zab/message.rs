@@ -13,7 +13,7 @@ use zk_wire::{Writer, Zxid};
 use crate::leader_command::{LeaderCommand, LeaderCommandResult};
 use crate::members::Sid;
 use crate::provenance::{
-    LearnerClaim, Lineage, LineageBranch, LineagePosition, ProcessIdentity, SyncVerdict,
+    LearnerDataClaim, Lineage, LineageBranch, LineagePosition, ProcessIdentity, SyncVerdict,
 };
 
 const VERDICTS: [SyncVerdict; 4] = [
@@ -24,7 +24,7 @@ const VERDICTS: [SyncVerdict; 4] = [
 ];
 
 /// Encodes a learner's membership version and the claim that describes its history.
-pub fn put_claim(version: i64, claim: &LearnerClaim, out: &mut Vec<u8>) {
+pub fn put_claim(version: i64, claim: &LearnerDataClaim, out: &mut Vec<u8>) {
     out.put_long(version);
     for position in [claim.floor, claim.last, claim.end] {
         out.put_long(position.zxid.0);
@@ -41,7 +41,7 @@ pub fn put_claim(version: i64, claim: &LearnerClaim, out: &mut Vec<u8>) {
 ///
 /// # Errors
 /// Returns an error that names the missing field.
-pub fn read_claim(bytes: &[u8]) -> Result<(i64, LearnerClaim)> {
+pub fn read_claim(bytes: &[u8]) -> Result<(i64, LearnerDataClaim)> {
     let mut reader = Reader::new(bytes);
     let version = reader.long("Claim.version")?;
     let mut read_position = |field| -> Result<LineagePosition> {
@@ -53,7 +53,7 @@ pub fn read_claim(bytes: &[u8]) -> Result<(i64, LearnerClaim)> {
     let tree = (Zxid(reader.long("Claim.applied")?), reader.long("Claim.digest")? as u64);
     let was_standalone = reader.boolean("Claim.standalone")?;
     let process = ProcessIdentity::decode(&mut reader);
-    Ok((version, LearnerClaim { floor, last, end, tree, was_standalone, process }))
+    Ok((version, LearnerDataClaim { floor, last, end, tree, was_standalone, process }))
 }
 
 /// The terms on which a learner can join, which the leader sends in reply to the learner's claim.

@@ -18,7 +18,7 @@ const RECORD_BYTES_MAX: usize = 64 << 20;
 
 /// The section of the stream that is expected next, with its number of remaining records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum StreamSection {
+enum SnapshotStreamSection {
     SessionCount,
     Sessions(i32),
     AclCount,
@@ -31,7 +31,7 @@ enum StreamSection {
 /// An incremental parser for a snapshot that is being received from the leader.
 #[derive(Debug)]
 pub struct SnapshotReceiver {
-    section: StreamSection,
+    section: SnapshotStreamSection,
     loader: StateLoader,
     partial_record: Vec<u8>,
 }
@@ -49,7 +49,7 @@ impl SnapshotReceiver {
     /// Creates a receiver that fills `loader`, which must be empty.
     pub fn new(loader: StateLoader) -> SnapshotReceiver {
         SnapshotReceiver {
-            section: StreamSection::SessionCount,
+            section: SnapshotStreamSection::SessionCount,
             loader,
             partial_record: Vec::new(),
         }
@@ -70,7 +70,7 @@ impl SnapshotReceiver {
         };
 
         let mut used = 0;
-        while self.section != StreamSection::Done {
+        while self.section != SnapshotStreamSection::Done {
             let mut reader = Reader::new(&input[used..]);
             match self.read_record(&mut reader) {
                 Ok(()) => used += reader.position(),
@@ -89,52 +89,61 @@ impl SnapshotReceiver {
 
     /// Returns the loaded state. The snapshot must be complete.
     pub fn finish(self) -> LoadedState {
-        assert!(self.section == StreamSection::Done, "the snapshot is not complete");
+        assert!(self.section == SnapshotStreamSection::Done, "the snapshot is not complete");
         self.loader.finish()
     }
 
     fn read_record(&mut self, reader: &mut Reader<'_>) -> Result<(), SnapshotStreamError> {
         self.section = match self.section {
-            StreamSection::SessionCount => {
-                StreamSection::Sessions(reader.int("snapshot.sessions")?)
+            SnapshotStreamSection::SessionCount => {
+                SnapshotStreamSection::Sessions(reader.int("snapshot.sessions")?)
             }
-            StreamSection::Sessions(remaining) if remaining <= 0 => StreamSection::AclCount,
-            StreamSection::Sessions(remaining) => {
+            SnapshotStreamSection::Sessions(remaining) if remaining <= 0 => {
+                SnapshotStreamSection::AclCount
+            }
+            SnapshotStreamSection::Sessions(remaining) => {
                 let session = reader.long("snapshot.session")?;
                 let timeout_ms = reader.int("snapshot.timeout")?;
                 self.loader.load_session(session, timeout_ms);
-                StreamSection::Sessions(remaining - 1)
+                SnapshotStreamSection::Sessions(remaining - 1)
             }
-            StreamSection::AclCount => StreamSection::Acls(reader.int("snapshot.acls")?),
-            StreamSection::Acls(remaining) if remaining <= 0 => StreamSection::Znodes,
-            StreamSection::Acls(remaining) => {
+            SnapshotStreamSection::AclCount => {
+                SnapshotStreamSection::Acls(reader.int("snapshot.acls")?)
+            }
+            SnapshotStreamSection::Acls(remaining) if remaining <= 0 => {
+                SnapshotStreamSection::Znodes
+            }
+            SnapshotStreamSection::Acls(remaining) => {
                 let number = reader.long("snapshot.acl")?;
                 let list = AclList::scan(reader)?;
                 self.loader.load_acl(number, list.bytes()).map_err(SnapshotStreamError::Load)?;
-                StreamSection::Acls(remaining - 1)
+                SnapshotStreamSection::Acls(remaining - 1)
             }
-            StreamSection::Znodes => self.znode(reader)?,
-            StreamSection::Signature => {
+            SnapshotStreamSection::Znodes => self.znode(reader)?,
+            SnapshotStreamSection::Signature => {
                 if reader.buffer("snapshot.signature")? != Some(SIGNATURE) {
                     return Err(SnapshotStreamError::BadSignature);
                 }
-                StreamSection::Done
+                SnapshotStreamSection::Done
             }
-            StreamSection::Done => unreachable!("nothing is read after the end"),
+            SnapshotStreamSection::Done => unreachable!("nothing is read after the end"),
         };
         Ok(())
     }
 
-    fn znode(&mut self, reader: &mut Reader<'_>) -> Result<StreamSection, SnapshotStreamError> {
+    fn znode(
+        &mut self,
+        reader: &mut Reader<'_>,
+    ) -> Result<SnapshotStreamSection, SnapshotStreamError> {
         let path = reader.string("snapshot.path")?;
         if path == "/" {
-            return Ok(StreamSection::Signature);
+            return Ok(SnapshotStreamSection::Signature);
         }
         let data = reader.buffer("snapshot.data")?;
         let acl = reader.long("snapshot.acl")?;
         let stat = StatPersisted::decode(reader)?;
         self.loader.load_znode(&path, data, acl, &stat).map_err(SnapshotStreamError::Load)?;
-        Ok(StreamSection::Znodes)
+        Ok(SnapshotStreamSection::Znodes)
     }
 }
 

@@ -407,7 +407,7 @@ mod tests {
     use super::*;
     use crate::admin::collect;
     use crate::metrics::zookeeper::complete_mntr;
-    use crate::settings::{self, PortKind, SettingsSource};
+    use crate::settings::{self, PortTlsMode, SettingsSource};
     use zk_wire::wording::is_refusal;
     use zk_wire::{StatPersisted, Zxid};
 
@@ -545,7 +545,9 @@ mod tests {
         for (count, refused) in cases {
             while clients.count() < count {
                 let socket = mio::net::TcpStream::connect(address).unwrap();
-                clients.admit((socket, address, PortKind::Plain), poll.registry(), now, 0).unwrap();
+                clients
+                    .admit((socket, address, PortTlsMode::Plain), poll.registry(), now, 0)
+                    .unwrap();
             }
             for word in [Word::Cons, Word::Stat, Word::Srvr] {
                 let refusal = budget::refusal(word, &core, &clients, BYTES_MAX);

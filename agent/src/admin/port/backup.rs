@@ -83,7 +83,7 @@ impl From<HttpRefusal> for RestoreError {
 
 /// A rate-limited command. Its discriminant is the index of its rate limit in `AdminState`.
 #[derive(Clone, Copy)]
-enum BackupCommand {
+enum SnapshotOrRestore {
     Snapshot,
     Restore,
 }
@@ -93,17 +93,17 @@ enum BackupCommand {
 /// The returned guard prevents any other snapshot or restore from starting.
 fn begin(
     shared: &AdminState,
-    command: BackupCommand,
+    command: SnapshotOrRestore,
 ) -> Result<MutexGuard<'_, [RateLimit; 2]>, HttpRefusal> {
     let settings = &shared.settings;
     let (name, is_enabled, interval, counter) = match command {
-        BackupCommand::Snapshot => (
+        SnapshotOrRestore::Snapshot => (
             "snapshot",
             settings.snapshot,
             Duration::from_micros(settings.rate_interval),
             Metric::snapshot_rate_limited_count,
         ),
-        BackupCommand::Restore => (
+        SnapshotOrRestore::Restore => (
             "restore",
             settings.restore,
             Duration::from_millis(settings.rate_interval),
@@ -139,7 +139,7 @@ pub fn snapshot(
     caller: &AdminCaller,
     is_streaming: bool,
 ) -> Result<CompletedSnapshot, HttpRefusal> {
-    let _running = begin(shared, BackupCommand::Snapshot)?;
+    let _running = begin(shared, SnapshotOrRestore::Snapshot)?;
     let taken = match write_local_snapshot(shared) {
         Err(refusal) => Err(refusal),
         Ok(_) if is_streaming => export(shared),
@@ -277,7 +277,7 @@ pub fn restore(
         return Err((409, NOT_STANDALONE.to_owned()));
     }
 
-    let _running = begin(shared, BackupCommand::Restore)?;
+    let _running = begin(shared, SnapshotOrRestore::Restore)?;
     let started = Instant::now();
     let restored = replace_state(shared, body);
     let caller_ip = caller.origin.address.ip();

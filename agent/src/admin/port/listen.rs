@@ -26,11 +26,11 @@ use crate::metrics::tls::TlsMetrics;
 use crate::net::PortListener;
 use crate::net::certificates::{CertificateWatcher, LoadedCertificates};
 use crate::net::listen::Ipv4Wildcard;
-use crate::net::log_limit::LogLimit;
+use crate::net::log_limit::RepeatedLogLimiter;
 use crate::net::stream::SocketStream;
 use crate::service::{memory, reload_result};
-use crate::settings::admin::HttpPort;
-use crate::settings::{PortKind, ServerSettings};
+use crate::settings::admin::HttpListenerSettings;
+use crate::settings::{PortTlsMode, ServerSettings};
 use crate::sys::clock;
 use crate::sys::file::lower_thread_priority;
 use crate::sys::socket_memory::{SOCKET_UNSENT_BYTES_MAX, limit_unsent};
@@ -58,7 +58,7 @@ pub struct AdminListener {
     /// The queries that the event loop has to run.
     pub queue: QueryQueue,
     shared: Arc<AdminState>,
-    client_kind: PortKind,
+    client_kind: PortTlsMode,
     /// The certificates of the admin port and the metrics port, in that order.
     certificates: [Option<Arc<Mutex<CertificateWatcher>>>; 2],
     stop: Option<(UnixStream, JoinHandle<()>)>,
@@ -66,7 +66,7 @@ pub struct AdminListener {
 
 enum ListeningSocket {
     /// A TCP port. The listener is `None` while the address is in use.
-    Tcp(Box<HttpPort>, Option<PortListener>),
+    Tcp(Box<HttpListenerSettings>, Option<PortListener>),
     Unix(UnixListener, PathBuf),
 }
 
@@ -77,7 +77,7 @@ struct AdminEndpoint {
     certificates: Option<Arc<Mutex<CertificateWatcher>>>,
     /// The rate limit for logging refusals. Each connection holds a clone, so the reference count
     /// also tracks the number of open connections.
-    refusals: Arc<Mutex<LogLimit>>,
+    refusals: Arc<Mutex<RepeatedLogLimiter>>,
     connections_max: usize,
 }
 
@@ -181,10 +181,12 @@ impl AdminListener {
             lock(&self.shared.clients).need_certificates = rules.need_certificates;
         }
         let ports = self.certificates.iter().zip([&new.admin.port, &new.admin.metrics_port]);
-        let replace =
-            |(old, port): (&Option<Arc<Mutex<CertificateWatcher>>>, &Option<HttpPort>)| {
-                lock(old.as_ref()?).replace(LoadedCertificates::for_http(port.as_ref()?)?).err()
-            };
+        let replace = |(old, port): (
+            &Option<Arc<Mutex<CertificateWatcher>>>,
+            &Option<HttpListenerSettings>,
+        )| {
+            lock(old.as_ref()?).replace(LoadedCertificates::for_http(port.as_ref()?)?).err()
+        };
         ports.filter_map(replace).map(|error| error.to_string()).collect()
     }
 }
@@ -203,13 +205,13 @@ fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHan
     thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES).spawn(work)
 }
 
-fn bind(port: &HttpPort, routes: RouteSet) -> io::Result<PortListener> {
+fn bind(port: &HttpListenerSettings, routes: RouteSet) -> io::Result<PortListener> {
     let mut listener = PortListener::open(port.address, Ipv4Wildcard::AlsoIpv6, None)?;
     if memory::limit().is_some() {
         // The port remains usable without this limit.
         let _ = limit_unsent(listener.source(), SOCKET_UNSENT_BYTES_MAX);
     }
-    let scheme = if port.kind == PortKind::Secure { "https" } else { "http" };
+    let scheme = if port.kind == PortTlsMode::Secure { "https" } else { "http" };
     let page = if routes == RouteSet::Metrics { "metrics" } else { "console/" };
     log::info!("admin: listening url={scheme}://{}/{page}", listener.address());
     Ok(listener)
@@ -265,12 +267,12 @@ fn accept_loop(shared: &Arc<AdminState>, mut endpoints: Vec<AdminEndpoint>, stop
 
 impl AdminEndpoint {
     fn new(socket: ListeningSocket, routes: RouteSet, connections_max: usize) -> AdminEndpoint {
-        let refusals = Arc::new(Mutex::new(LogLimit::for_clients()));
+        let refusals = Arc::new(Mutex::new(RepeatedLogLimiter::for_clients()));
         AdminEndpoint { socket, routes, certificates: None, refusals, connections_max }
     }
 
     /// Accepts a pending connection, and returns it with the peer address and the kind of port.
-    fn next(&mut self, now_ms: i64) -> io::Result<Option<(TcpStream, SocketAddr, PortKind)>> {
+    fn next(&mut self, now_ms: i64) -> io::Result<Option<(TcpStream, SocketAddr, PortTlsMode)>> {
         match &mut self.socket {
             ListeningSocket::Tcp(port, unbound @ None) => {
                 *unbound = bind(port, self.routes).ok();
@@ -291,7 +293,7 @@ impl AdminEndpoint {
 
                 let socket = TcpStream::from_std(OwnedFd::from(socket).into());
                 let address = SocketAddr::new(IpAddr::from([127, 0, 0, 1]), 0);
-                Ok(Some((socket, address, PortKind::Plain)))
+                Ok(Some((socket, address, PortTlsMode::Plain)))
             }
         }
     }
@@ -309,7 +311,7 @@ impl AdminEndpoint {
         if Arc::strong_count(&self.refusals) > self.connections_max {
             lock(&self.refusals).warn("admin: refused", address, "too many connections", now_ms);
             let refusal = HttpResponse::error(503, "this port has too many connections; try again");
-            if kind != PortKind::Secure {
+            if kind != PortTlsMode::Secure {
                 // This short response always fits in the send buffer of a new socket.
                 let _ = refusal.send(&mut socket, true, false);
             }
@@ -370,7 +372,12 @@ struct AdminConnection {
 }
 
 impl AdminConnection {
-    fn run(mut self, kind: PortKind, tls: Option<TlsServer>, refusals: &Mutex<LogLimit>) {
+    fn run(
+        mut self,
+        kind: PortTlsMode,
+        tls: Option<TlsServer>,
+        refusals: &Mutex<RepeatedLogLimiter>,
+    ) {
         let Ok(has_tls) = self.http.begins_with_tls() else { return };
         let refusal = match (has_tls, tls) {
             (true, Some(tls)) => match self.handshake(&tls) {
@@ -383,7 +390,7 @@ impl AdminConnection {
                 result => result.err().map(|error| error.to_string()),
             },
             (true, None) => Some("TLS is not enabled on this port; use http://".to_owned()),
-            (false, _) if kind == PortKind::Secure => {
+            (false, _) if kind == PortTlsMode::Secure => {
                 let reason = "this port requires TLS; use https://";
                 let _ = HttpResponse::error(400, reason).send(&mut self.http, true, false);
                 Some(reason.to_owned())
@@ -421,7 +428,7 @@ impl AdminConnection {
     }
 
     /// Reads and answers one request. Returns whether the connection can be reused.
-    fn serve_request(&mut self, refusals: &Mutex<LogLimit>) -> bool {
+    fn serve_request(&mut self, refusals: &Mutex<RepeatedLogLimiter>) -> bool {
         let (name, mut response, has_body, keep_alive) = match self.http.read_request() {
             Ok(None) => return false,
             Err((status, reason)) => ("other", HttpResponse::error(status, reason), true, false),

@@ -20,9 +20,9 @@ use crate::admin::queries::lock;
 ///
 /// Clones share the reservation, and can be moved into queries for the event loop.
 #[derive(Clone)]
-pub struct AccessRights(Arc<RightsInner>);
+pub struct AccessRights(Arc<AccessRightsInner>);
 
-struct RightsInner {
+struct AccessRightsInner {
     shared: Arc<AdminState>,
     ids: Vec<Id>,
     /// Whether the client port would reject this caller. If so, the caller cannot list any znode.
@@ -33,7 +33,7 @@ struct RightsInner {
     is_too_large: AtomicBool,
 }
 
-impl Drop for RightsInner {
+impl Drop for AccessRightsInner {
     fn drop(&mut self) {
         self.shared.building_bytes.fetch_sub(*self.reserved_bytes.get_mut(), Relaxed);
     }
@@ -68,7 +68,7 @@ impl AccessRights {
     }
 
     fn build(shared: &Arc<AdminState>, ids: Vec<Id>, lacks_required_login: bool) -> AccessRights {
-        AccessRights(Arc::new(RightsInner {
+        AccessRights(Arc::new(AccessRightsInner {
             shared: Arc::clone(shared),
             ids,
             lacks_required_login,

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use zk_core::Config;
 use zk_core::histogram::Histogram;
 use zk_secure::identity::ClientIdSource;
-use zk_secure::tls::ClientCertificates;
+use zk_secure::tls::ClientCertificatePolicy;
 use zk_wire::Zxid;
 
 use super::origin::TrustedUsers;
@@ -22,10 +22,10 @@ use crate::metrics::readings::{MetricReadings, MetricValue};
 use crate::metrics::table::Metric;
 use crate::metrics::tls::TlsMetrics;
 use crate::metrics::window::QuantileWindow;
-use crate::net::log_limit::LogLimit;
+use crate::net::log_limit::RepeatedLogLimiter;
 use crate::service::memory;
 use crate::settings::admin::AdminSettings;
-use crate::settings::{ClientTlsSettings, PortKind, ServerSettings};
+use crate::settings::{ClientTlsSettings, PortTlsMode, ServerSettings};
 
 /// The connection limits for the admin port, the metrics port and each Unix socket, in that order.
 pub const CONNECTIONS_MAX: [usize; 3] = [64, 16, 8];
@@ -106,12 +106,12 @@ pub struct ClientCertificateRules {
 impl ClientCertificateRules {
     /// Derives the requirements from the TLS settings and the kind of client port. The kind changes
     /// only on restart.
-    pub fn new(secure: Option<&ClientTlsSettings>, kind: PortKind) -> ClientCertificateRules {
+    pub fn new(secure: Option<&ClientTlsSettings>, kind: PortTlsMode) -> ClientCertificateRules {
         let is_required =
-            secure.is_some_and(|secure| secure.stores.clients == ClientCertificates::Need);
+            secure.is_some_and(|secure| secure.stores.clients == ClientCertificatePolicy::Need);
         ClientCertificateRules {
             ids: secure.map_or(ClientIdSource::Subject, |secure| secure.ids.clone()),
-            need_certificates: is_required && kind == PortKind::Secure,
+            need_certificates: is_required && kind == PortTlsMode::Secure,
         }
     }
 }
@@ -124,7 +124,7 @@ pub struct AdminState {
     pub clients: Mutex<ClientCertificateRules>,
     pub trusted_users: TrustedUsers,
     /// The rate limit for warnings about wrong passwords.
-    pub failed_logins: Mutex<LogLimit>,
+    pub failed_logins: Mutex<RepeatedLogLimiter>,
     pub tls_metrics: TlsMetrics,
     pub data_dir: PathBuf,
     pub log_dir: PathBuf,
@@ -169,7 +169,7 @@ impl AdminState {
                 settings.client_kind,
             )),
             trusted_users: TrustedUsers::new(&settings.admin),
-            failed_logins: Mutex::new(LogLimit::for_clients()),
+            failed_logins: Mutex::new(RepeatedLogLimiter::for_clients()),
             tls_metrics,
             data_dir: settings.data_dir.clone(),
             log_dir: settings.log_dir.clone(),

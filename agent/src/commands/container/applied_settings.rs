@@ -8,23 +8,25 @@ use zk_config::source::SettingsSource;
 use zk_config::{ServerConfig, names};
 
 use super::EnvVariables;
-use crate::settings::keys::{self, CriticalArea};
+use crate::settings::keys::{self, SettingRiskArea};
 
 /// A configuration file, and the Java options that the server itself reads.
-pub struct AppliedSettings {
+pub struct ConfigWithJavaOptions {
     config: ServerConfig,
 }
 
-impl AppliedSettings {
+impl ConfigWithJavaOptions {
     /// Parses a configuration file. Returns `None` if the server would reject it at startup.
-    pub fn of(text: &[u8], variables: &EnvVariables) -> Option<AppliedSettings> {
-        Some(AppliedSettings { config: ServerConfig::parse(&java_options(variables), text).ok()? })
+    pub fn of(text: &[u8], variables: &EnvVariables) -> Option<ConfigWithJavaOptions> {
+        Some(ConfigWithJavaOptions {
+            config: ServerConfig::parse(&java_options(variables), text).ok()?,
+        })
     }
 
     /// Reads a configuration file. Returns `None` if it is unreadable or invalid.
-    pub fn read(file: &Path, variables: &EnvVariables) -> Option<AppliedSettings> {
+    pub fn read(file: &Path, variables: &EnvVariables) -> Option<ConfigWithJavaOptions> {
         let source = SettingsSource { file: Some(file.to_owned()), ..java_options(variables) };
-        Some(AppliedSettings { config: ServerConfig::read(&source).ok()? })
+        Some(ConfigWithJavaOptions { config: ServerConfig::read(&source).ok()? })
     }
 
     /// Returns the data directory and the log directory, if they are valid.
@@ -56,7 +58,7 @@ impl AppliedSettings {
     /// Returns whether `key=value` enables a security feature whose key is missing here.
     pub fn lacks(&self, key: &str, value: &str) -> bool {
         let Some(row) = keys::find(key) else { return false };
-        row.decides == Some(CriticalArea::Access)
+        row.decides == Some(SettingRiskArea::Access)
             && keys::is_essential(key, value)
             && !keys::tunes_disabled_feature(key, |key| self.value(key))
             && self.value(key).is_none()

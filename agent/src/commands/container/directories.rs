@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use zk_config::stored_data::{DirectoryRole, StoredDataFormat};
 
-use super::image_variables::RequestedSettings;
+use super::image_variables::EnvironmentSettings;
 use super::secure::value;
 use super::variable_error;
 use super::volumes::{LAYOUTS, MountedVolumes, has_variable, variable_suffix};
@@ -17,7 +17,7 @@ use crate::settings::paths;
 ///
 /// # Errors
 /// Fails if a path is malformed, or if the server would start empty although data exists elsewhere.
-pub fn choose(requested: &mut RequestedSettings) -> Result<[PathBuf; 2], String> {
+pub fn choose(requested: &mut EnvironmentSettings) -> Result<[PathBuf; 2], String> {
     let data = choose_one(requested, DirectoryRole::Data, "/data")?;
     let log = choose_one(requested, DirectoryRole::Log, "/datalog")?;
     let [data, log] = match MountedVolumes::find() {
@@ -32,7 +32,7 @@ pub fn choose(requested: &mut RequestedSettings) -> Result<[PathBuf; 2], String>
 
 /// Chooses one directory from the variables that can set it.
 pub fn choose_one(
-    requested: &mut RequestedSettings,
+    requested: &mut EnvironmentSettings,
     role: DirectoryRole,
     default: &str,
 ) -> Result<PathBuf, String> {

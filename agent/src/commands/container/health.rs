@@ -9,8 +9,8 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::applied_settings::AppliedSettings;
-use super::image_variables::RequestedSettings;
+use super::applied_settings::ConfigWithJavaOptions;
+use super::image_variables::EnvironmentSettings;
 use super::{EnvVariables, GENERATED_FILE, conf_dir, directories, preserved_variables};
 
 const SOCKET: &str = "health.sock";
@@ -39,7 +39,7 @@ pub fn target_options(variables: &EnvVariables) -> Option<[String; 2]> {
     {
         return None;
     }
-    let applied = AppliedSettings::read(&config_file(variables)?, variables)?;
+    let applied = ConfigWithJavaOptions::read(&config_file(variables)?, variables)?;
     let Some(plain) = applied.client_endpoints()?.plain else {
         let directory = configured_runtime_directory(variables)
             .or_else(|| fallback_runtime_directory(&applied, variables))?;
@@ -60,7 +60,7 @@ fn config_file(variables: &EnvVariables) -> Option<PathBuf> {
         return Some(mounted);
     }
     let [data, _] =
-        directories::choose(&mut RequestedSettings::from_variables(variables, &[]).ok()?).ok()?;
+        directories::choose(&mut EnvironmentSettings::from_variables(variables, &[]).ok()?).ok()?;
     Some(data.join(GENERATED_FILE))
 }
 
@@ -69,7 +69,7 @@ fn config_file(variables: &EnvVariables) -> Option<PathBuf> {
 /// The data directory is writable even with a read-only root file system. So is `/dev/shm`, but all
 /// containers of a pod share it, and would gain access to the admin socket.
 pub fn fallback_runtime_directory(
-    applied: &AppliedSettings,
+    applied: &ConfigWithJavaOptions,
     variables: &EnvVariables,
 ) -> Option<PathBuf> {
     if configured_runtime_directory(variables).is_some()

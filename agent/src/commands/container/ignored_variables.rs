@@ -7,11 +7,11 @@ use std::path::Path;
 
 use zk_config::names;
 
-use super::applied_settings::AppliedSettings;
-use super::image_variables::RequestedSettings;
+use super::applied_settings::ConfigWithJavaOptions;
+use super::image_variables::EnvironmentSettings;
 use super::{
-    EnvVariables, VariableSetting, membership_file, mounted_file, secure, servers,
-    unknown_variables, variable_error,
+    EnvVarSetting, EnvVariables, membership_file, mounted_file, secure, servers, unknown_variables,
+    variable_error,
 };
 use crate::settings::keys;
 
@@ -19,8 +19,8 @@ use crate::settings::keys;
 ///
 /// # Errors
 /// Fails if it lacks members, a directory or a security feature that a variable requests.
-pub fn check_generated(text: &str, requested: &mut RequestedSettings) -> Result<(), String> {
-    let Some(applied) = AppliedSettings::of(text.as_bytes(), &requested.variables) else {
+pub fn check_generated(text: &str, requested: &mut EnvironmentSettings) -> Result<(), String> {
+    let Some(applied) = ConfigWithJavaOptions::of(text.as_bytes(), &requested.variables) else {
         return Ok(());
     };
     unknown_variables::check(requested, &applied, false)?;
@@ -64,7 +64,10 @@ pub fn check_generated(text: &str, requested: &mut RequestedSettings) -> Result<
 ///
 /// # Errors
 /// Fails if the file lacks members or a security feature that a variable requests.
-pub fn check_mounted(applied: &AppliedSettings, variables: &EnvVariables) -> Result<(), String> {
+pub fn check_mounted(
+    applied: &ConfigWithJavaOptions,
+    variables: &EnvVariables,
+) -> Result<(), String> {
     let refusal = |variable: &str, key: &str| {
         let reason = format!("a mounted zoo.cfg is used instead, and it has no {key}");
         Err(variable_error(
@@ -87,12 +90,12 @@ pub fn check_mounted(applied: &AppliedSettings, variables: &EnvVariables) -> Res
         }
     }
 
-    let requested = RequestedSettings::from_variables(variables, &[])?;
+    let requested = EnvironmentSettings::from_variables(variables, &[])?;
     unknown_variables::check(&requested, applied, true)?;
     let get = |name: &str| requested.variables.get(name).map_or("", |value| value.trim());
     let extra = get("ZOO_CFG_EXTRA").split_whitespace().filter_map(|entry| entry.split_once('='));
     let extra: Vec<_> =
-        extra.map(|(key, value)| VariableSetting::new(key, value, "ZOO_CFG_EXTRA")).collect();
+        extra.map(|(key, value)| EnvVarSetting::new(key, value, "ZOO_CFG_EXTRA")).collect();
     let mut all = requested.settings.iter().chain(&requested.unused).chain(&extra);
     if let Some(ignored) = all.find(|setting| applied.lacks(&setting.key, &setting.value)) {
         return refusal(&ignored.variable, &ignored.key);
@@ -111,7 +114,7 @@ pub fn check_mounted(applied: &AppliedSettings, variables: &EnvVariables) -> Res
 /// Returns the remedy for a file without `dataDir`, which the server will reject.
 ///
 /// Such a file results from a command that appends to the official image's generated `zoo.cfg`.
-pub fn fragment_warning(file: &Path, applied: &AppliedSettings) -> Option<String> {
+pub fn fragment_warning(file: &Path, applied: &ConfigWithJavaOptions) -> Option<String> {
     applied.value("dataDir").is_none().then(|| {
         format!(
             "{} replaces the generated configuration; if your command appends settings to this \
@@ -127,7 +130,7 @@ pub fn fragment_warning(file: &Path, applied: &AppliedSettings) -> Option<String
 /// Fails if the file is unreadable, or has members or a security feature that the server lacks.
 pub fn check_unused_file(
     directory: &Path,
-    applied: &AppliedSettings,
+    applied: &ConfigWithJavaOptions,
 ) -> Result<Option<String>, String> {
     let file = directory.join("zoo.cfg");
     if !mounted_file::exists(&file)? {
@@ -135,7 +138,7 @@ pub fn check_unused_file(
     }
     let name = file.display();
     let remedy = format!("to use it, set ZOO_CONF_DIR={}", directory.display());
-    let ignored = AppliedSettings::read(&file, &EnvVariables::new()).and_then(|unused| {
+    let ignored = ConfigWithJavaOptions::read(&file, &EnvVariables::new()).and_then(|unused| {
         if unused.is_ensemble() && !applied.is_ensemble() {
             return Some("server.N");
         }

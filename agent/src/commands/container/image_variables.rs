@@ -8,8 +8,8 @@ use std::path::Path;
 
 use super::secure::{self, is_on, value};
 use super::variables::is_service_link;
-use super::{EnvVariables, VariableSetting, membership_file, servers, variable_error};
-use crate::settings::keys::{self, CriticalArea, key_from_option};
+use super::{EnvVarSetting, EnvVariables, membership_file, servers, variable_error};
+use crate::settings::keys::{self, SettingRiskArea, key_from_option};
 use crate::settings::unknown_keys::is_member_address;
 
 const CONFLUENT_PREFIX: &str = "ZOOKEEPER_";
@@ -87,25 +87,25 @@ const DEFAULTS: [(&str, &str, &str); 5] = [
 
 /// The settings that the environment variables request.
 #[derive(Debug, Default)]
-pub struct RequestedSettings {
+pub struct EnvironmentSettings {
     /// All variables, with the members and the server ID under their `ZOO_` names.
     pub variables: EnvVariables,
-    pub settings: Vec<VariableSetting>,
+    pub settings: Vec<EnvVarSetting>,
     /// The Confluent Java options that are ignored because no other Confluent variable is set.
-    pub unused: Vec<VariableSetting>,
+    pub unused: Vec<EnvVarSetting>,
     /// The names and values of the variables that have a known prefix but are not recognized.
     pub unknown: Vec<(String, String)>,
     /// The error for an invalid `ZOO_ENABLE_ADMIN_SERVER`. It is fatal only if the port would open.
     pub admin_switch_error: Option<String>,
     /// Settings that the server has rejected, which are left out.
-    rejected: Vec<VariableSetting>,
+    rejected: Vec<EnvVarSetting>,
     /// Warnings for the operator.
     pub warnings: Vec<String>,
     /// Whether a Confluent variable is in effect, which selects that image's defaults.
     pub is_confluent: bool,
 }
 
-impl RequestedSettings {
+impl EnvironmentSettings {
     /// Parses the variables, except those handled by the `secure` and `directories` modules, and
     /// skips the `rejected` settings.
     ///
@@ -113,14 +113,14 @@ impl RequestedSettings {
     /// Fails if an essential variable is invalid or contradicts another variable.
     pub fn from_variables(
         given: &EnvVariables,
-        rejected: &[VariableSetting],
-    ) -> Result<RequestedSettings, String> {
+        rejected: &[EnvVarSetting],
+    ) -> Result<EnvironmentSettings, String> {
         let mut variables = given.clone();
         variables.retain(|name, value| !value.trim().is_empty() && !is_service_link(name, value));
-        let mut requested = RequestedSettings {
+        let mut requested = EnvironmentSettings {
             variables: variables.clone(),
             rejected: rejected.to_vec(),
-            ..RequestedSettings::default()
+            ..EnvironmentSettings::default()
         };
 
         for (name, key) in OFFICIAL_KEYS.into_iter().chain(BITNAMI_KEYS) {
@@ -171,11 +171,7 @@ impl RequestedSettings {
                     .warnings
                     .push(format!("${name} has no effect without ${CONFLUENT_PREFIX}*"));
                 for (option, value) in keys::defined_properties(options) {
-                    requested.unused.push(VariableSetting::new(
-                        key_from_option(option),
-                        value,
-                        name,
-                    ));
+                    requested.unused.push(EnvVarSetting::new(key_from_option(option), value, name));
                 }
             }
         }
@@ -207,12 +203,12 @@ impl RequestedSettings {
     ///
     /// # Errors
     /// Fails if the overridden variable requests stricter client authentication.
-    pub fn override_with(&mut self, setting: &VariableSetting) -> Result<(), String> {
+    pub fn override_with(&mut self, setting: &EnvVarSetting) -> Result<(), String> {
         if let Some(index) = self.settings.iter().position(|other| other.key == setting.key) {
             let other = self.settings.remove(index);
             check_client_auth(setting, &other)?;
             if other.value != setting.value {
-                let VariableSetting { key, variable, .. } = setting;
+                let EnvVarSetting { key, variable, .. } = setting;
                 self.warnings.push(format!(
                     "${variable} overrides the {key} setting in ${}",
                     other.variable
@@ -224,7 +220,7 @@ impl RequestedSettings {
     }
 
     /// Returns the `key` setting that came from `variable`, if the server can start without it.
-    pub fn dispensable(&self, variable: &str, key: &str) -> Option<VariableSetting> {
+    pub fn dispensable(&self, variable: &str, key: &str) -> Option<EnvVarSetting> {
         let is_strict = OFFICIAL_KEYS.iter().any(|(name, _)| *name == variable)
             || secure::handles_variable(variable);
         let setting = self
@@ -241,7 +237,7 @@ impl RequestedSettings {
 
     /// Adds a setting. If an earlier variable has set the key, the earlier value applies.
     fn set(&mut self, key: &str, value: &str, variable: &str) -> Result<(), String> {
-        let setting = VariableSetting::new(key, value, variable);
+        let setting = EnvVarSetting::new(key, value, variable);
         if self.rejected.contains(&setting) {
             return Ok(());
         }
@@ -336,8 +332,9 @@ impl RequestedSettings {
 
         let rest = name.strip_prefix(CONFLUENT_PREFIX).or(name.strip_prefix(BITNAMI_PREFIX));
         // Generic variables cannot set members or directories, which are needed earlier.
-        let is_data =
-            |key: &str| keys::find(key).is_some_and(|key| key.decides == Some(CriticalArea::Data));
+        let is_data = |key: &str| {
+            keys::find(key).is_some_and(|key| key.decides == Some(SettingRiskArea::Data))
+        };
         let key = rest.and_then(key_of).filter(|key| !key.starts_with("server.") && !is_data(key));
         if let Some(key) = key {
             return self.set(&key, value, name);
@@ -351,7 +348,7 @@ impl RequestedSettings {
     fn take_options(&mut self, variable: &str, options: &str) {
         for (name, value) in keys::defined_properties(options).rev() {
             let key = key_from_option(name);
-            let setting = VariableSetting::new(key, value, variable);
+            let setting = EnvVarSetting::new(key, value, variable);
             if keys::find(key).is_none() {
                 self.warnings
                     .push(format!("${variable}: -D{name} has no effect: there is no such key"));
@@ -363,7 +360,7 @@ impl RequestedSettings {
 }
 
 /// Refuses to replace a `clientAuth` setting with a weaker one.
-fn check_client_auth(applied: &VariableSetting, ignored: &VariableSetting) -> Result<(), String> {
+fn check_client_auth(applied: &EnvVarSetting, ignored: &EnvVarSetting) -> Result<(), String> {
     let strictness = |value: &str| {
         ["none", "want", "need"].iter().position(|level| level.eq_ignore_ascii_case(value))
     };
@@ -453,9 +450,9 @@ mod tests {
     use super::*;
     use crate::settings::keys::SupportLevel;
 
-    fn requested(given: &str) -> Result<RequestedSettings, String> {
+    fn requested(given: &str) -> Result<EnvironmentSettings, String> {
         let pairs = given.split('|').filter_map(|pair| pair.trim().split_once('='));
-        RequestedSettings::from_variables(
+        EnvironmentSettings::from_variables(
             &pairs.map(|(name, value)| (name.into(), value.into())).collect(),
             &[],
         )
@@ -470,7 +467,7 @@ mod tests {
     #[test]
     fn every_key_has_a_variable() {
         let is_plain = |key: &keys::SettingKey| {
-            key.prefix().is_none() && key.decides != Some(CriticalArea::Data)
+            key.prefix().is_none() && key.decides != Some(SettingRiskArea::Data)
         };
         for key in keys::all().filter(is_plain) {
             let [theirs, capitals] = [key.name.to_owned(), key.name.to_ascii_uppercase()]

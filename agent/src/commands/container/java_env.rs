@@ -6,7 +6,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 
-use super::applied_settings::AppliedSettings;
+use super::applied_settings::ConfigWithJavaOptions;
 use super::script_includes::{self, FileUse};
 use super::{EnvVariables, mounted_file};
 use crate::settings::keys::{self, key_from_option};
@@ -21,7 +21,7 @@ const REMEDY: &str = "copy its -D options to the environment variable SERVER_JVM
 /// Fails if a script enables a security feature that the server would lack, or cannot be examined.
 pub fn check(
     directory: &Path,
-    applied: &AppliedSettings,
+    applied: &ConfigWithJavaOptions,
     variables: &EnvVariables,
 ) -> Result<Vec<String>, String> {
     let mut warnings = Vec::new();

@@ -44,10 +44,10 @@ use crate::settings::files::strip_byte_order_mark;
 use crate::settings::keys;
 use crate::settings::load::load_bytes;
 use crate::settings::values::{SettingError, SettingOrigin};
-use applied_settings::AppliedSettings;
+use applied_settings::ConfigWithJavaOptions;
 pub use await_membership::await_membership;
 pub use health::execute_health_check;
-use image_variables::RequestedSettings;
+use image_variables::EnvironmentSettings;
 pub use membership_file::{is_restart_requested, watch_membership_file};
 pub use reexec::{adjust_environment, execute_again};
 
@@ -142,15 +142,15 @@ impl ContainerHost {
 
 /// A key, its value, and the variable that it comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct VariableSetting {
+struct EnvVarSetting {
     key: String,
     value: String,
     variable: String,
 }
 
-impl VariableSetting {
-    fn new(key: &str, value: &str, variable: &str) -> VariableSetting {
-        VariableSetting {
+impl EnvVarSetting {
+    fn new(key: &str, value: &str, variable: &str) -> EnvVarSetting {
+        EnvVarSetting {
             key: key.to_owned(),
             value: value.to_owned(),
             variable: variable.to_owned(),
@@ -240,7 +240,7 @@ pub fn prepare(variables: &EnvVariables, host: &ContainerHost) -> Result<Prepare
     };
 
     // The server itself reports an invalid file, invalid directories and a missing ID.
-    let Some(applied) = AppliedSettings::read(&prepared.config, variables) else {
+    let Some(applied) = ConfigWithJavaOptions::read(&prepared.config, variables) else {
         return Ok(prepared);
     };
     if is_mounted {
@@ -286,9 +286,9 @@ fn conf_dir(variables: &EnvVariables) -> &Path {
 fn generate(
     given: &EnvVariables,
     host: &ContainerHost,
-    rejected: &[VariableSetting],
+    rejected: &[EnvVarSetting],
 ) -> Result<PreparedConfig, String> {
-    let mut requested = RequestedSettings::from_variables(given, rejected)?;
+    let mut requested = EnvironmentSettings::from_variables(given, rejected)?;
     let variables = &requested.variables.clone();
     let get = |name: &str| variables.get(name).map(|value| value.trim());
     let [data, log] = directories::choose(&mut requested)?;
@@ -365,13 +365,13 @@ fn generate(
 
 /// Returns whether to open a plaintext client port. Confluent's image opens only the ports that are
 /// explicitly configured.
-fn has_plain_port(requested: &RequestedSettings) -> bool {
+fn has_plain_port(requested: &EnvironmentSettings) -> bool {
     let is_named = |key| requested.value_of(key).is_some();
     !requested.is_confluent || is_named("clientPort") || !is_named("secureClientPort")
 }
 
 /// Returns the `server.N` lines in `ZOO_CFG_EXTRA`.
-fn extra_members(requested: &RequestedSettings) -> Vec<&str> {
+fn extra_members(requested: &EnvironmentSettings) -> Vec<&str> {
     let extra = requested.variables.get("ZOO_CFG_EXTRA").map_or("", String::as_str);
     extra.split_whitespace().filter(|entry| entry.starts_with("server.")).collect()
 }
@@ -382,7 +382,7 @@ fn extra_members(requested: &RequestedSettings) -> Vec<&str> {
 /// both variables and ran each member as a separate standalone server.
 fn unusable_confluent_id(
     given: &EnvVariables,
-    requested: &RequestedSettings,
+    requested: &EnvironmentSettings,
     data: &Path,
 ) -> Option<String> {
     let id = requested.variables.get(CONFLUENT_ID)?.trim().parse::<i64>();
@@ -505,7 +505,7 @@ fn determine_id(
 }
 
 fn config_lines(
-    requested: &RequestedSettings,
+    requested: &EnvironmentSettings,
     servers: &[String],
     [data, log]: [&Path; 2],
     id: i64,
@@ -531,7 +531,7 @@ fn config_lines(
     let is_dynamic =
         value_of("reconfigEnabled").is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let reconfigured = if is_dynamic { kept_members(previous) } else { None };
-    for VariableSetting { key, value, variable } in &requested.settings {
+    for EnvVarSetting { key, value, variable } in &requested.settings {
         if in_extra(key).is_none() && !(reconfigured.is_some() && keys::is_membership_key(key)) {
             lines.set(key, value, variable);
         }

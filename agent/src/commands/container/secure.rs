@@ -7,7 +7,7 @@ use std::fs;
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-use super::{EnvVariables, VariableSetting, path_error, read_text_file, variable_error};
+use super::{EnvVarSetting, EnvVariables, path_error, read_text_file, variable_error};
 use crate::disk::files::{io_error, write_with_mode};
 
 pub const TLS: &str = "ZOO_TLS_CLIENT_ENABLE";
@@ -93,7 +93,7 @@ pub fn handles_variable(name: &str) -> bool {
 /// The TLS and SASL settings derived from the variables.
 #[derive(Default)]
 pub struct SecuritySettings {
-    pub settings: Vec<VariableSetting>,
+    pub settings: Vec<EnvVarSetting>,
     /// Warnings for the operator.
     pub warnings: Vec<String>,
     /// The names and contents of the password files to write.
@@ -140,7 +140,7 @@ pub fn requires_login(variables: &EnvVariables) -> Result<Option<(&'static str, 
 
 impl SecuritySettings {
     fn add(&mut self, key: &str, value: &str, variable: &str) {
-        self.settings.push(VariableSetting::new(key, value, variable));
+        self.settings.push(EnvVarSetting::new(key, value, variable));
     }
 
     fn add_tls(&mut self, variables: &EnvVariables) -> Result<(), String> {
@@ -198,7 +198,7 @@ impl SecuritySettings {
     }
 
     /// Replaces the key store and trust store passwords in `settings` with paths to password files.
-    pub fn hide_passwords(&mut self, settings: &mut [VariableSetting], conf: &Path) {
+    pub fn hide_passwords(&mut self, settings: &mut [EnvVarSetting], conf: &Path) {
         for setting in settings {
             if let Some((_, name)) = STORE_SECRETS.iter().find(|(key, _)| *key == setting.key) {
                 let path = conf.join(name).display().to_string();

@@ -231,7 +231,7 @@ fn confluents_port_with_tls_stays_the_only_one() {
         "{error}"
     );
     let given = given.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    let requested = RequestedSettings::from_variables(&given.into(), &[]).unwrap();
+    let requested = EnvironmentSettings::from_variables(&given.into(), &[]).unwrap();
     let servers = server_lines("localhost").unwrap();
     let text = config_lines(&requested, &servers, [Path::new("/d"); 2], 1, None).text();
     assert!(!text.contains("\nclientPort") && !text.contains("2181"), "{text}");
@@ -425,7 +425,8 @@ fn confluents_directories_never_hide_existing_data() {
         let [default, named] = ["default", "named"].map(|name| volume.0.path().join(name));
         let choose = || {
             let variables = [(format!("ZOOKEEPER_{suffix}"), named.display().to_string())];
-            let mut requested = RequestedSettings::from_variables(&variables.into(), &[]).unwrap();
+            let mut requested =
+                EnvironmentSettings::from_variables(&variables.into(), &[]).unwrap();
             let chosen = directories::choose_one(&mut requested, role, default.to_str().unwrap());
             (chosen.unwrap(), requested.warnings.len())
         };
@@ -567,7 +568,7 @@ fn a_variable_that_the_shell_discarded_is_restored() {
 #[test]
 fn an_unused_file_stops_the_start_only_for_members_or_a_protection() {
     let volume = TestVolume::new();
-    let applied = AppliedSettings::of(b"dataDir=/d\n", &EnvVariables::new()).unwrap();
+    let applied = ConfigWithJavaOptions::of(b"dataDir=/d\n", &EnvVariables::new()).unwrap();
     let check = |text: &str| {
         fs::write(volume.0.path().join("zoo.cfg"), text).unwrap();
         ignored_variables::check_unused_file(volume.0.path(), &applied)

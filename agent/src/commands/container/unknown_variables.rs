@@ -9,8 +9,8 @@ use std::path::Path;
 use zk_config::names;
 use zk_config::stored_data::{DirectoryRole, StoredDataFormat};
 
-use super::applied_settings::AppliedSettings;
-use super::image_variables::{RequestedSettings, normalize_name};
+use super::applied_settings::ConfigWithJavaOptions;
+use super::image_variables::{EnvironmentSettings, normalize_name};
 use super::{secure, variable_error};
 use crate::settings::keys::{self, edit_distance};
 use crate::settings::unknown_keys::is_member_address;
@@ -29,8 +29,8 @@ const RELAXING_WORDS: &str = "SKIP ALLOW DISABLE DISABLED INSECURE NO DEBUG";
 /// # Errors
 /// Fails if a variable cannot safely be ignored. The message never includes its value.
 pub fn check(
-    requested: &RequestedSettings,
-    applied: &AppliedSettings,
+    requested: &EnvironmentSettings,
+    applied: &ConfigWithJavaOptions,
     is_mounted: bool,
 ) -> Result<(), String> {
     let data_dir = Path::new(applied.value("dataDir").unwrap_or_default());
@@ -78,7 +78,7 @@ struct UnknownVariable<'a> {
 impl UnknownVariable<'_> {
     /// Returns the essential variable that this one is probably a misspelling of. That variable
     /// must be unset, have almost the same name, and accept this value.
-    fn misspells(&self, requested: &RequestedSettings) -> Option<&'static str> {
+    fn misspells(&self, requested: &EnvironmentSettings) -> Option<&'static str> {
         let candidates = [
             ("ZOO_ENABLE_AUTH", self.is_on()),
             ("ZOO_MY_ID", self.value.parse::<i64>().is_ok()),
@@ -104,7 +104,7 @@ impl UnknownVariable<'_> {
             && (self.entries().any(is_member_address) || is_new && self.entries().count() > 1)
     }
 
-    fn names_another_directory(&self, applied: &AppliedSettings) -> bool {
+    fn names_another_directory(&self, applied: &ConfigWithJavaOptions) -> bool {
         let is_lost = |key| {
             self.key_letters() == normalize_name(key) && applied.value(key) != Some(self.value)
         };
@@ -112,7 +112,7 @@ impl UnknownVariable<'_> {
     }
 
     /// Returns the key of a security feature that this variable requests but the server lacks.
-    fn missing_protection(&self, applied: &AppliedSettings) -> Option<&'static str> {
+    fn missing_protection(&self, applied: &ConfigWithJavaOptions) -> Option<&'static str> {
         if self.as_switch() == Some(false) {
             return None;
         }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use zk_config::stored_data::{DirectoryRole, StoredDataFormat};
 
-use super::image_variables::RequestedSettings;
+use super::image_variables::EnvironmentSettings;
 use crate::disk::directory::set_aside::log_dir_of;
 
 /// Each image's outermost mount point, data directory and log directory.
@@ -47,7 +47,7 @@ impl MountedVolumes {
     /// Fails if only one of two required volumes is mounted.
     pub fn apply(
         &self,
-        requested: &mut RequestedSettings,
+        requested: &mut EnvironmentSettings,
         [mut data, mut log]: [PathBuf; 2],
     ) -> Result<[PathBuf; 2], String> {
         let is_log_named = is_named(requested, DirectoryRole::Log);
@@ -158,14 +158,14 @@ pub fn variable_suffix(role: DirectoryRole) -> &'static str {
 }
 
 /// Returns whether a variable sets the directory.
-pub fn has_variable(requested: &RequestedSettings, role: DirectoryRole) -> bool {
+pub fn has_variable(requested: &EnvironmentSettings, role: DirectoryRole) -> bool {
     requested.variables.keys().any(|name| {
         let rest = name.strip_prefix("ZOO_").or(name.strip_prefix("ZOOKEEPER_"));
         rest.is_some_and(|rest| rest.strip_suffix("_FILE").unwrap_or(rest) == variable_suffix(role))
     })
 }
 
-fn is_named(requested: &RequestedSettings, role: DirectoryRole) -> bool {
+fn is_named(requested: &EnvironmentSettings, role: DirectoryRole) -> bool {
     let key = role.key();
     let extra = requested.variables.get("ZOO_CFG_EXTRA").map_or("", String::as_str);
     has_variable(requested, role)
@@ -188,7 +188,7 @@ mod tests {
         let volumes =
             MountedVolumes { data: Some(path("d")), log: has_log_volume.then(|| path("l")) };
         let chosen =
-            volumes.apply(&mut RequestedSettings::default(), [path("data"), path("datalog")])?;
+            volumes.apply(&mut EnvironmentSettings::default(), [path("data"), path("datalog")])?;
         Ok(chosen.map(|path| path.file_name().unwrap().to_string_lossy().into_owned()).join(" "))
     }
 

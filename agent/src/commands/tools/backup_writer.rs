@@ -17,7 +17,7 @@ use super::stored_state::{self, BACKUP_PREFIX, StoredState, is_backup_name};
 use crate::disk::apache::export::ExportDirectory;
 use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::paths::{DataPaths, timestamped_name};
-use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files::create_dirs;
 use crate::disk::recovery::restore;
 use crate::sys::file::{space, sync_dir};

@@ -9,11 +9,11 @@ use zk_core::txn::Txn;
 use zk_wire::Zxid;
 use zk_wire::path::is_inside;
 
-use super::txn_format::{DataDisplay, json_line, text_line};
+use super::txn_format::{DataDisplayFormat, json_line, text_line};
 use crate::disk::apache::file_names::ZooKeeperFiles;
 use crate::disk::apache::log::{NextRecord, ZooKeeperLogReader};
 use crate::disk::directory::layout::list_segments;
-use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::log::segment_set::{ListedSegment, LogItem, SegmentSet};
 use crate::disk::source::MappedFile;
 use crate::history::{HistoryMoment, changes};
@@ -23,7 +23,7 @@ use crate::history::{HistoryMoment, changes};
 pub struct DumpOptions {
     /// Whether to print JSON objects instead of text.
     pub json: bool,
-    pub data: DataDisplay,
+    pub data: DataDisplayFormat,
     /// The first zxid to show.
     pub from: Zxid,
     /// The last zxid to show.
@@ -65,7 +65,7 @@ impl Default for DumpOptions {
     fn default() -> DumpOptions {
         DumpOptions {
             json: false,
-            data: DataDisplay::Length,
+            data: DataDisplayFormat::Length,
             from: Zxid(i64::MIN),
             to: Zxid(i64::MAX),
             filter: TxnFilter::default(),

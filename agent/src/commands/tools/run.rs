@@ -11,11 +11,12 @@ use zk_wire::tool_output::{EXPORTED_ZXID, VERIFIED_GOOD};
 use super::dump_log::{DumpOptions, TxnFilter, dump};
 use super::json_lines::write_subtree;
 use super::state_export::{
-    ExportSource, ExportSummary, SnapshotView, TtlPolicy, export, load_snapshot, print_state,
+    ExportSource, ExportSummary, SnapshotOutputFormat, TtlPolicy, export, load_snapshot,
+    print_state,
 };
 use super::stored_state;
 use super::truncate_log::truncate_segment;
-use super::txn_format::DataDisplay;
+use super::txn_format::DataDisplayFormat;
 use super::verify::{FileVerdict, verify};
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::DiskError;
@@ -155,7 +156,7 @@ pub fn run(
     }
 
     let usage = |line: &str| ToolError::Usage(line.to_owned());
-    let data = if arguments.data { DataDisplay::Hex } else { DataDisplay::Length };
+    let data = if arguments.data { DataDisplayFormat::Hex } else { DataDisplayFormat::Length };
     let path = arguments.path.clone().or(default_dir.clone());
     let input = path.ok_or_else(|| usage("no data directory was specified"));
     let config = Config::default();
@@ -202,11 +203,11 @@ pub fn run(
         }
         FileTool::Snapshot => {
             let view = if arguments.json {
-                SnapshotView::Json
+                SnapshotOutputFormat::Json
             } else if arguments.tree {
-                SnapshotView::Tree
+                SnapshotOutputFormat::Tree
             } else {
-                SnapshotView::Summary
+                SnapshotOutputFormat::Summary
             };
             let input = input?;
             let state = load_snapshot(&input, &config)?;

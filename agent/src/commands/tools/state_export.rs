@@ -10,15 +10,15 @@ use zk_core::tree::{DataTree, ZnodeKind};
 use zk_core::{Config, LoadedState};
 use zk_wire::Zxid;
 
-use super::txn_format::{DataDisplay, acl_json, format_utc, hex_digits};
+use super::txn_format::{DataDisplayFormat, acl_json, format_utc, hex_digits};
 use crate::disk::apache::export::{ExportDirectory, ZooKeeperSnapshotWriter};
 use crate::disk::apache::file_names::{SnapshotCompression, ZooKeeperFiles};
 use crate::disk::apache::snapshot::{ZooKeeperSnapshotError, read_snapshot};
 use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::layout::{DataDir, list_snapshots};
-use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::log::segment_set::{LogItem, SegmentSet};
-use crate::disk::recovery::loader_adapter::LoaderAdapter;
+use crate::disk::recovery::loader_adapter::LoaderReplayTarget;
 use crate::disk::recovery::recover::recover;
 use crate::disk::replay::ReplayTarget;
 use crate::disk::snapshots::read_ahead::replay_pieces;
@@ -35,7 +35,7 @@ pub fn load_snapshot(path: &Path, config: &Config) -> Result<LoadedState> {
     if path.is_dir() {
         return load_snapshot(&newest_snapshot(path)?, config);
     }
-    let mut load = LoaderAdapter::new(config, None);
+    let mut load = LoaderReplayTarget::new(config, None);
     let loaded = match detect_compression(path)? {
         None => load_native(path, &mut load),
         Some(compression) => {
@@ -69,7 +69,7 @@ pub(super) fn detect_compression(path: &Path) -> Result<Option<SnapshotCompressi
     })
 }
 
-fn load_native(path: &Path, load: &mut LoaderAdapter<'_>) -> std::result::Result<(), String> {
+fn load_native(path: &Path, load: &mut LoaderReplayTarget<'_>) -> std::result::Result<(), String> {
     let file = MappedFile::open(path).map_err(|error| error.to_string())?;
     let reader = SnapshotReader::new(file).map_err(|error| error.to_string())?;
     let zxid = reader.zxid();
@@ -99,7 +99,7 @@ fn newest_snapshot(dir: &Path) -> Result<std::path::PathBuf> {
 
 /// The output format of `zk-agent snapshot`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SnapshotView {
+pub enum SnapshotOutputFormat {
     Summary,
     /// An indented tree of znode names and data sizes.
     Tree,
@@ -110,12 +110,12 @@ pub enum SnapshotView {
 /// Prints `state` to `out`, with sibling znodes sorted by name.
 pub fn print_state(
     state: &LoadedState,
-    view: SnapshotView,
-    data: DataDisplay,
+    view: SnapshotOutputFormat,
+    data: DataDisplayFormat,
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let tree = &state.tree;
-    if view == SnapshotView::Summary {
+    if view == SnapshotOutputFormat::Summary {
         writeln!(out, "zxid={}", tree.last_zxid())?;
         writeln!(out, "znodes={}", tree.len())?;
         writeln!(out, "ephemerals={}", tree.ephemeral_count())?;
@@ -126,7 +126,7 @@ pub fn print_state(
         return out.flush();
     }
     walk(tree, &mut |number, depth| {
-        let line = if view == SnapshotView::Json {
+        let line = if view == SnapshotOutputFormat::Json {
             znode_json(tree, number, data)
         } else {
             let name = if number == ROOT { "/" } else { tree.name(number) };
@@ -151,12 +151,12 @@ fn walk(tree: &DataTree, visit: &mut dyn FnMut(u32, usize) -> io::Result<()>) ->
     Ok(())
 }
 
-fn znode_json(tree: &DataTree, number: u32, data: DataDisplay) -> String {
+fn znode_json(tree: &DataTree, number: u32, data: DataDisplayFormat) -> String {
     let stat = tree.node(number).persisted();
     let bytes = tree.data(number);
     let path = object! { "path": tree.path(number) };
     let contents = match (bytes, data) {
-        (Some(bytes), DataDisplay::Hex) => object! { "data": hex_digits(bytes) },
+        (Some(bytes), DataDisplayFormat::Hex) => object! { "data": hex_digits(bytes) },
         _ => object! { "data_bytes": bytes.map(<[u8]>::len) },
     };
     let metadata = object! {
@@ -233,7 +233,7 @@ pub fn export(source: ExportSource<'_>, config: &Config, out: &Path) -> Result<E
     };
 
     let mut dir = DataDir::open(data_dir, log_dir, identity.server_id, identity.created_ms)?;
-    let mut load = LoaderAdapter::new(config, None);
+    let mut load = LoaderReplayTarget::new(config, None);
     let recovery = recover(&mut dir, &mut load)?;
     let state = load.loader.finish();
 

@@ -11,8 +11,8 @@ use crate::disk::apache::stream::open;
 use crate::disk::directory::completeness;
 use crate::disk::directory::identity::load_epochs;
 use crate::disk::directory::paths::DataPaths;
-use crate::disk::error::{DiskError, IoContext, Result};
-use crate::disk::recovery::loader_adapter::LoaderAdapter;
+use crate::disk::error::{DiskError, IoErrorContext, Result};
+use crate::disk::recovery::loader_adapter::LoaderReplayTarget;
 use crate::disk::recovery::{recover, restore, salvage};
 use crate::service::logging::print_message;
 
@@ -80,8 +80,10 @@ pub fn load_last_complete(paths: &DataPaths, config: &Config) -> Result<StoredSt
         }
         other => return other,
     };
-    let mut load =
-        LoaderAdapter { newest_txn: Some(Vec::new()), ..LoaderAdapter::new(config, None) };
+    let mut load = LoaderReplayTarget {
+        newest_txn: Some(Vec::new()),
+        ..LoaderReplayTarget::new(config, None)
+    };
     salvage::salvage(paths, &mut load)?;
     // The epoch file is optional here, because recovery chooses an epoch far above that of the last
     // transaction anyway.
@@ -91,8 +93,10 @@ pub fn load_last_complete(paths: &DataPaths, config: &Config) -> Result<StoredSt
 
 fn read(paths: &DataPaths, through: Option<Zxid>, config: &Config) -> Result<StoredState> {
     let stored = completeness::stored_zxid(paths)?;
-    let mut load =
-        LoaderAdapter { newest_txn: Some(Vec::new()), ..LoaderAdapter::new(config, None) };
+    let mut load = LoaderReplayTarget {
+        newest_txn: Some(Vec::new()),
+        ..LoaderReplayTarget::new(config, None)
+    };
     let (zxid, epochs) = recover::read(paths, through, &mut load)?;
     // The first zxid of an epoch has no transaction, so the log may end before it.
     if through.is_some_and(|through| zxid < through && through.counter() != 0) {
@@ -111,7 +115,7 @@ fn read(paths: &DataPaths, through: Option<Zxid>, config: &Config) -> Result<Sto
 }
 
 fn finish(
-    load: LoaderAdapter<'_>,
+    load: LoaderReplayTarget<'_>,
     epochs: StoredEpochs,
     startup_error: Option<DiskError>,
 ) -> Result<StoredState> {

@@ -18,12 +18,12 @@ use crate::commands::args::{AgentCommand, parse};
 use crate::disk::apache::export::ZooKeeperSnapshotWriter;
 use crate::disk::directory::layout::{list_segments, segment_path};
 use crate::disk::directory::paths::DataPaths;
-use crate::disk::log::allocator::LogAllowance;
+use crate::disk::log::allocator::LogSpaceAllowance;
 use crate::disk::recover;
 use crate::disk::recovery::salvage::salvage;
 use crate::disk::snapshots::snapshot::SnapshotFile;
-use crate::disk::testing::{CollectedState, TestLog, no_wake, recover_all};
-use crate::disk::{DataDir, DiskError, LogPosition, LogWriter, apache};
+use crate::disk::testing::{RecordingReplayTarget, TestLog, no_wake, recover_all};
+use crate::disk::{DataDir, DiskError, LogWriter, RecoveredLogState, apache};
 
 fn session_txn(zxid: i64) -> Vec<u8> {
     let mut out = Vec::new();
@@ -42,7 +42,7 @@ fn populated_dir() -> TempDir {
     let test = tempfile::tempdir().unwrap();
     for ten in 0..3 {
         let (_dir, recovery, _) = recover_all(test.path()).unwrap();
-        let mut log = TestLog::start_at(LogPosition { current: None, ..recovery.log });
+        let mut log = TestLog::start_at(RecoveredLogState { current: None, ..recovery.log });
         for zxid in ten * 10 + 1..=ten * 10 + 10 {
             log.writer.append(Zxid(zxid), &session_txn(zxid));
         }
@@ -254,7 +254,7 @@ fn a_state_is_shown_and_exported_as_it_was_read() {
     let again = run("export", &format!("--data-dir {dir} {dir}/out")).unwrap_err();
     assert!(again.contains("not empty"), "{again}");
     let read = |bytes: &[u8]| {
-        let mut state = CollectedState::default();
+        let mut state = RecordingReplayTarget::default();
         let summary = apache::snapshot::read_stream(bytes, &mut state).unwrap();
         state.znodes.sort_by(|a, b| a.0.cmp(&b.0));
         state.acls.sort();
@@ -347,7 +347,7 @@ fn a_member_is_exported_with_a_warning() {
     for (server_id, lines) in [(0, 0), (3, 1)] {
         let test = tempfile::tempdir().unwrap();
         let mut dir = DataDir::open(test.path(), None, server_id, 0).unwrap();
-        let found = recover(&mut dir, &mut CollectedState::default()).unwrap();
+        let found = recover(&mut dir, &mut RecordingReplayTarget::default()).unwrap();
         LogWriter::start(found.log, true, no_wake()).unwrap().close().unwrap();
         drop(dir);
         let dir = test.path().display();
@@ -393,7 +393,7 @@ fn arguments_are_verified_and_verify_tells_by_its_exit_code() {
 fn a_repeated_backup_is_checked_and_removes_old_ones() {
     let test = tempfile::tempdir().unwrap();
     let (_dir, recovery, _) = recover_all(test.path()).unwrap();
-    let mut log = TestLog::start_at(LogPosition { current: None, ..recovery.log });
+    let mut log = TestLog::start_at(RecoveredLogState { current: None, ..recovery.log });
     log.writer.append(Zxid(1), &session_txn(1));
     log.writer.close().unwrap();
     let dir = test.path();
@@ -439,7 +439,7 @@ fn harm_that_is_older_than_the_snapshot_is_passed_over() {
         assert!(output.contains("not needed") && !output.contains("--cut"), "{output}");
         assert!(state.txns.iter().map(|txn| txn.0.0).eq(zxid + 1..=30));
         let log = TestLog::start(recovery);
-        log.writer.purge(LogAllowance { through: Zxid(zxid), ..LogAllowance::default() });
+        log.writer.purge(LogSpaceAllowance { through: Zxid(zxid), ..LogSpaceAllowance::default() });
         let began = std::time::Instant::now();
         while segment(&test, 1).exists() || segment(&test, 2).exists() {
             assert!(began.elapsed() < crate::testing::TEST_TIMEOUT, "the old files are not purged");
@@ -478,7 +478,7 @@ fn verify_and_a_start_agree_on_damaged_directories() {
             fs::write(path(&test, name), bytes).unwrap();
         }
         let (is_good, lines) = findings(&test);
-        let mut salvaged = CollectedState::default();
+        let mut salvaged = RecordingReplayTarget::default();
         let last = salvage(&DataPaths::new(test.path(), None), &mut salvaged).ok();
         let base = salvaged.snapshot.unwrap_or_default();
         assert!(

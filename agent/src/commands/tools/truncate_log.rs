@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::disk::directory::identity::replace_file;
 use crate::disk::directory::layout::list_segments;
 use crate::disk::directory::log_extent::WAS_CUT;
-use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files::copy;
 use crate::disk::log::cursor::SegmentFile;
 use crate::disk::log::segment::RECORDS_START;

@@ -9,7 +9,7 @@ use crate::sys::date::UtcDateTime;
 
 /// The display format for znode data, which may be confidential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DataDisplay {
+pub enum DataDisplayFormat {
     /// Show only the length.
     Length,
     /// Show the bytes in hexadecimal.
@@ -17,7 +17,7 @@ pub enum DataDisplay {
 }
 
 /// Formats a transaction as one line of text, without a trailing newline.
-pub fn text_line(zxid: Zxid, bytes: &[u8], data: DataDisplay) -> String {
+pub fn text_line(zxid: Zxid, bytes: &[u8], data: DataDisplayFormat) -> String {
     let txn = match Txn::decode(bytes) {
         Ok(txn) => txn,
         Err(error) => return format!("{zxid} cannot be decoded: {error}"),
@@ -49,7 +49,7 @@ pub fn text_line(zxid: Zxid, bytes: &[u8], data: DataDisplay) -> String {
 }
 
 /// Formats a transaction as a JSON object, without a trailing newline.
-pub fn json_line(zxid: Zxid, bytes: &[u8], data: DataDisplay) -> String {
+pub fn json_line(zxid: Zxid, bytes: &[u8], data: DataDisplayFormat) -> String {
     let txn = match Txn::decode(bytes) {
         Ok(txn) => txn,
         Err(error) => {
@@ -78,12 +78,12 @@ fn op_name(op: Op) -> &'static str {
     op.name().unwrap_or("unknown")
 }
 
-fn body_json(op: Op, body: &TxnBody<'_>, data: DataDisplay) -> Json {
+fn body_json(op: Op, body: &TxnBody<'_>, data: DataDisplayFormat) -> Json {
     let json = object! { "type": op_name(op) };
     json.and(Json::map(fields(body, data)))
 }
 
-fn fields(body: &TxnBody<'_>, data: DataDisplay) -> Vec<(&'static str, Json)> {
+fn fields(body: &TxnBody<'_>, data: DataDisplayFormat) -> Vec<(&'static str, Json)> {
     let path_field = |path: &str| ("path", Json::from(path));
     match body {
         TxnBody::CreateSession(timeout_ms) => vec![("timeout_ms", Json::from(*timeout_ms))],
@@ -112,7 +112,7 @@ fn fields(body: &TxnBody<'_>, data: DataDisplay) -> Vec<(&'static str, Json)> {
     }
 }
 
-fn create_fields(create: &CreateTxn<'_>, data: DataDisplay) -> Vec<(&'static str, Json)> {
+fn create_fields(create: &CreateTxn<'_>, data: DataDisplayFormat) -> Vec<(&'static str, Json)> {
     let mut fields = vec![
         ("path", Json::Text(create.path.to_string())),
         data_field(create.data, data),
@@ -126,10 +126,10 @@ fn create_fields(create: &CreateTxn<'_>, data: DataDisplay) -> Vec<(&'static str
     fields
 }
 
-fn data_field(bytes: Option<&[u8]>, data: DataDisplay) -> (&'static str, Json) {
+fn data_field(bytes: Option<&[u8]>, data: DataDisplayFormat) -> (&'static str, Json) {
     match data {
-        DataDisplay::Length => ("data_bytes", Json::from(bytes.map(<[u8]>::len))),
-        DataDisplay::Hex => ("data", Json::from(bytes.map(hex_digits))),
+        DataDisplayFormat::Length => ("data_bytes", Json::from(bytes.map(<[u8]>::len))),
+        DataDisplayFormat::Hex => ("data", Json::from(bytes.map(hex_digits))),
     }
 }
 
@@ -168,22 +168,23 @@ mod tests {
     fn a_create_in_words_and_as_json() {
         let zxid = Zxid::new(1, 2);
         assert_eq!(
-            text_line(zxid, &create(), DataDisplay::Length),
+            text_line(zxid, &create(), DataDisplayFormat::Length),
             "2023-11-14T22:13:20.001Z session=0x0100000000000001 cxid=0x1 zxid=0x100000002 create \
              path=/a data_bytes=1 acl=[{\"perms\":31,\"scheme\":\"world\",\"id\":\"anyone\"}] \
              ephemeral=true parent_cversion=1 digest=0x19c98d1c4"
         );
         assert_eq!(
-            json_line(zxid, &create(), DataDisplay::Hex),
+            json_line(zxid, &create(), DataDisplayFormat::Hex),
             "{\"zxid\":\"0x100000002\",\"session\":\"0x0100000000000001\",\"cxid\":1,\
              \"time_ms\":1700000000001,\"type\":\"create\",\"path\":\"/a\",\"data\":\"78\",\
              \"acl\":[{\"perms\":31,\"scheme\":\"world\",\"id\":\"anyone\"}],\"ephemeral\":true,\
              \"parent_cversion\":1,\"digest\":\"0x19c98d1c4\"}"
         );
         assert!(
-            text_line(zxid, &create()[..40], DataDisplay::Length).contains("cannot be decoded")
+            text_line(zxid, &create()[..40], DataDisplayFormat::Length)
+                .contains("cannot be decoded")
         );
-        assert!(json_line(zxid, &create()[..40], DataDisplay::Length).contains("\"error\""));
+        assert!(json_line(zxid, &create()[..40], DataDisplayFormat::Length).contains("\"error\""));
     }
 
     #[test]

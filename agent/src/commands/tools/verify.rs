@@ -19,7 +19,7 @@ use crate::disk::directory::log_extent::WAS_CUT;
 use crate::disk::directory::past_files::list_past;
 use crate::disk::directory::paths::{DataPaths, LOCK};
 use crate::disk::directory::provenance;
-use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::log::segment_set::{LogItem, SegmentSet};
 use crate::disk::log::writer::IDLE_MARK_DELAY;
 use crate::disk::recovery::{lost_files, recover};

@@ -14,7 +14,7 @@ use zk_wire::Zxid;
 use zk_wire::tool_output::SNAPSHOT_SKIPPED;
 
 use super::super::directory::identity::check_epoch;
-use super::super::error::{DiskError, IoContext, Result};
+use super::super::error::{DiskError, IoErrorContext, Result};
 use super::super::replay::ReplayTarget;
 use super::super::source::{ByteSource, MappedFile};
 use super::file_names::ZooKeeperFiles;

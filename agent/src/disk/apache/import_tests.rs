@@ -9,7 +9,7 @@ use zk_core::StoredEpochs;
 use zk_wire::{Writer, Zxid};
 
 use super::super::DiskError;
-use super::super::testing::{CollectedState, TestLog, recover_all};
+use super::super::testing::{RecordingReplayTarget, TestLog, recover_all};
 use super::import::{ImportSummary, import};
 use super::log::{put_header, put_record};
 use super::snapshot::tests::golden;
@@ -41,8 +41,8 @@ impl ZooKeeperDir {
         path
     }
 
-    fn import(&self) -> Result<(ImportSummary, CollectedState), DiskError> {
-        let mut state = CollectedState::default();
+    fn import(&self) -> Result<(ImportSummary, RecordingReplayTarget), DiskError> {
+        let mut state = RecordingReplayTarget::default();
         let imported = import(&self.dir, &self.dir, &mut state)?;
         Ok((imported.unwrap(), state))
     }
@@ -75,14 +75,14 @@ pub fn typed(zxid: i64, kind: i32, body: i32) -> Vec<u8> {
     out
 }
 
-fn zxids(state: &CollectedState) -> Vec<i64> {
+fn zxids(state: &RecordingReplayTarget) -> Vec<i64> {
     state.txns.iter().map(|(zxid, _)| zxid.0 - START).collect()
 }
 
 #[test]
 fn nothing_is_nothing_and_a_snapshot_with_its_logs_is_read() {
     let empty = ZooKeeperDir::new();
-    let mut state = CollectedState::default();
+    let mut state = RecordingReplayTarget::default();
     assert_eq!(import(&empty.dir, &empty.dir, &mut state).unwrap(), None);
     let fixture = ZooKeeperDir::with_snapshot();
     fixture.log(START - 5, &[txn(START - 5), txn(START - 4)]);
@@ -204,7 +204,7 @@ fn files_in_the_wrong_directory_are_refused() {
     let data = ZooKeeperDir::with_snapshot();
     let logs = ZooKeeperDir::new();
     logs.log(START + 1, &[txn(START + 1)]);
-    let run = |data: &Path, logs: &Path| import(data, logs, &mut CollectedState::default());
+    let run = |data: &Path, logs: &Path| import(data, logs, &mut RecordingReplayTarget::default());
     assert_eq!(run(&data.dir, &logs.dir).unwrap().unwrap().last, Zxid(START + 1));
     assert!(matches!(run(&logs.dir, &data.dir), Err(DiskError::Inconsistent { .. })));
 }

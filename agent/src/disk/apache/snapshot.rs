@@ -256,7 +256,7 @@ impl<R: Read> SnapshotDecoder<'_, R> {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use super::super::super::testing::CollectedState;
+    use super::super::super::testing::RecordingReplayTarget;
     use super::super::export::ZooKeeperSnapshotWriter;
     use super::super::stream::tests::{gzip, snappy};
     use super::*;
@@ -298,8 +298,10 @@ pub(crate) mod tests {
         bytes
     }
 
-    fn read(bytes: &[u8]) -> Result<(SnapshotSummary, CollectedState), ZooKeeperSnapshotError> {
-        let mut state = CollectedState::default();
+    fn read(
+        bytes: &[u8],
+    ) -> Result<(SnapshotSummary, RecordingReplayTarget), ZooKeeperSnapshotError> {
+        let mut state = RecordingReplayTarget::default();
         Ok((read_stream(bytes, &mut state)?, state))
     }
 
@@ -339,7 +341,7 @@ pub(crate) mod tests {
         {
             std::fs::write(&path, packed).unwrap();
             assert!(looks_complete(&path, compression).unwrap());
-            let mut unpacked = CollectedState::default();
+            let mut unpacked = RecordingReplayTarget::default();
             assert_eq!(read_snapshot(&path, compression, &mut unpacked).unwrap(), summary);
             assert_eq!(unpacked, state);
         }

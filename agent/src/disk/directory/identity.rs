@@ -24,7 +24,7 @@ use std::path::Path;
 use zk_core::StoredEpochs;
 use zk_wire::Zxid;
 
-use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::sys::file::random_u64;
 
 /// The only format this version writes and reads.

@@ -31,7 +31,7 @@ use super::paths::{
 };
 use super::provenance::PROVENANCE;
 use super::set_aside;
-use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::error::{DiskError, IoErrorContext, Result};
 pub use crate::disk::files::temporary_path;
 use crate::disk::files::{TEMPORARY_PREFIX, exists, remove};
 use crate::sys::file::FileLock;

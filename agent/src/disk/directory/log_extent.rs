@@ -25,7 +25,7 @@ use zk_wire::Zxid;
 
 use super::identity::{MetadataFields, append_checksum, read_metadata_file, replace_file};
 use super::paths::DataPaths;
-use crate::disk::error::{IoContext, Result};
+use crate::disk::error::{IoErrorContext, Result};
 use crate::disk::files::{exists, remove};
 use crate::sys::file::random_u64;
 use crate::worker::{WakeFn, WorkerTask, WorkerThread};
@@ -169,8 +169,8 @@ fn overwrite(path: &Path, sector: &[u8]) -> Result<()> {
 
 /// Updates the extent file as the log grows. It uses its own thread so that the log writer never
 /// waits for the snapshot disk.
-pub(crate) struct ExtentRecorder {
-    worker: WorkerThread<ExtentTask>,
+pub(crate) struct LogExtentRecorder {
+    worker: WorkerThread<LogExtentTask>,
     progress: Arc<DurableProgress>,
 }
 
@@ -180,12 +180,12 @@ struct DurableProgress {
     is_awake: AtomicBool,
 }
 
-enum ExtentCommand {
+enum LogExtentCommand {
     Record,
     Restore,
 }
 
-struct ExtentTask {
+struct LogExtentTask {
     paths: DataPaths,
     extent: LogExtent,
     file: File,
@@ -194,10 +194,10 @@ struct ExtentTask {
     has_failed: bool,
 }
 
-impl ExtentRecorder {
+impl LogExtentRecorder {
     /// Records that the log has a segment and ends at `zxid`, and starts the thread. Returns `None`
     /// if the disk is full, which must not prevent the server from starting.
-    pub(crate) fn start(paths: &DataPaths, zxid: Zxid) -> Result<Option<ExtentRecorder>> {
+    pub(crate) fn start(paths: &DataPaths, zxid: Zxid) -> Result<Option<LogExtentRecorder>> {
         let mut extent =
             LogExtent { zxid, has_log: true, ..LogExtent::load(&paths.data)?.unwrap_or_default() };
         match extent.save_in(paths) {
@@ -212,7 +212,7 @@ impl ExtentRecorder {
         let path = paths.data.join(EXTENT);
         let file = open(&path).context("open", &path)?;
         let progress = Arc::new(DurableProgress { zxid: zxid.0.into(), is_awake: false.into() });
-        let task = ExtentTask {
+        let task = LogExtentTask {
             paths: paths.clone(),
             extent,
             file,
@@ -221,7 +221,10 @@ impl ExtentRecorder {
             has_failed: false,
         };
         let worker = WorkerThread::start("zk-extent", task, &(Arc::new(|| ()) as WakeFn));
-        Ok(Some(ExtentRecorder { worker: worker.context("start a thread for", &path)?, progress }))
+        Ok(Some(LogExtentRecorder {
+            worker: worker.context("start a thread for", &path)?,
+            progress,
+        }))
     }
 
     /// Schedules a durable zxid to be recorded. Dropping the recorder flushes the last value.
@@ -229,22 +232,22 @@ impl ExtentRecorder {
         if self.progress.zxid.swap(zxid.0, SeqCst) != zxid.0
             && !self.progress.is_awake.swap(true, SeqCst)
         {
-            self.worker.submit(ExtentCommand::Record);
+            self.worker.submit(LogExtentCommand::Record);
         }
     }
 
     /// Recreates the extent and generation files if another program has removed either of them.
     pub(crate) fn restore_removed_files(&self) {
-        self.worker.submit(ExtentCommand::Restore);
+        self.worker.submit(LogExtentCommand::Restore);
     }
 }
 
-impl WorkerTask for ExtentTask {
-    type Order = ExtentCommand;
+impl WorkerTask for LogExtentTask {
+    type Order = LogExtentCommand;
     type Report = ();
 
-    fn on_order(&mut self, order: ExtentCommand) -> Option<()> {
-        if let ExtentCommand::Restore = order
+    fn on_order(&mut self, order: LogExtentCommand) -> Option<()> {
+        if let LogExtentCommand::Restore = order
             && let Err(error) = self.restore()
         {
             log::warn!("disk: extent_not_saved error=\"{error}\"");
@@ -266,13 +269,13 @@ impl WorkerTask for ExtentTask {
     }
 }
 
-impl Drop for ExtentTask {
+impl Drop for LogExtentTask {
     fn drop(&mut self) {
         self.write();
     }
 }
 
-impl ExtentTask {
+impl LogExtentTask {
     fn restore(&mut self) -> Result<()> {
         let path = self.paths.data.join(EXTENT);
         if !exists(&path)? || !exists(&self.paths.logs.join(GENERATION))? {

@@ -16,14 +16,14 @@ use zk_wire::Zxid;
 
 use super::layout::list;
 use super::paths::{DataPaths, LOG_PREFIX, SNAPSHOT_PREFIX};
-use crate::disk::error::{IoContext, Result};
+use crate::disk::error::{IoErrorContext, Result};
 use crate::disk::files::{file_names, remove};
 
 const PREFIX: &str = "past-";
 
 /// The files that were replaced when a leader's snapshot was installed.
 #[derive(Clone, Debug)]
-pub struct PastFiles {
+pub struct SupersededFiles {
     /// The last transaction known to be committed. The files may also contain later, uncommitted
     /// transactions.
     pub through: Zxid,
@@ -42,14 +42,14 @@ pub fn parse_name(name: &str) -> Option<(Zxid, &str)> {
 }
 
 /// Lists the groups of past files, oldest first.
-pub fn list_past(paths: &DataPaths) -> Result<Vec<PastFiles>> {
+pub fn list_past(paths: &DataPaths) -> Result<Vec<SupersededFiles>> {
     let all = [file_names(&paths.data)?, file_names(&paths.logs)?].concat();
     let ends: BTreeSet<Zxid> = all.iter().filter_map(|name| Some(parse_name(name)?.0)).collect();
     let files_of = |through| {
         let snapshots = list(&paths.data, &(prefix(through) + SNAPSHOT_PREFIX))?;
         let snapshots = snapshots.into_iter().map(|(zxid, path)| (Zxid(zxid as i64), path));
         let segments = list(&paths.logs, &(prefix(through) + LOG_PREFIX))?;
-        Ok(PastFiles { through, snapshots: snapshots.collect(), segments })
+        Ok(SupersededFiles { through, snapshots: snapshots.collect(), segments })
     };
     ends.into_iter().map(files_of).collect()
 }
@@ -62,7 +62,7 @@ pub(crate) fn keep_as_past(path: &Path, through: Zxid) -> Result<()> {
 
 /// Removes all past files. Call this when the current data no longer descends from them.
 pub(crate) fn remove_past(paths: &DataPaths) -> Result<()> {
-    for PastFiles { snapshots, segments, .. } in list_past(paths)? {
+    for SupersededFiles { snapshots, segments, .. } in list_past(paths)? {
         for (_, path) in snapshots {
             remove(&path)?;
         }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use zk_config::stored_data;
 
-use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files::{copy_owner, file_names, make_dir};
 use crate::sys::date::UtcDateTime;
 use crate::sys::file::{FileLock, try_lock};

@@ -26,7 +26,7 @@ use zk_core::start::StoredMetadata;
 use zk_wire::Zxid;
 
 use super::identity::{MetadataFields, append_checksum, replace_file};
-use crate::disk::error::{IoContext, Result};
+use crate::disk::error::{IoErrorContext, Result};
 
 /// The name of the file that stores the lineage and the commit floor.
 pub const PROVENANCE: &str = "provenance";

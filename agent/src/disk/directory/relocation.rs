@@ -23,7 +23,7 @@ use super::paths::{
     DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, is_same_dir, lock,
 };
 use super::set_aside;
-use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files::{
     TEMPORARY_PREFIX, copy, copy_owner, exists, file_names, make_dir, move_all, remove,
 };

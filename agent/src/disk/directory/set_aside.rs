@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use super::identity::{MetadataFields, append_checksum, read_metadata_file, replace_file};
 use super::log_extent::{LogExtent, generation_of};
 use super::paths::{AGENT_DIR, DataPaths, LOCK, LOG_PREFIX, ZOOKEEPER_DIR, timestamped_name};
-use crate::disk::error::{IoContext, Result};
+use crate::disk::error::{IoErrorContext, Result};
 use crate::disk::files::{exists, file_names, make_dir, move_all, remove};
 
 const PREFIX: &str = "aside-";

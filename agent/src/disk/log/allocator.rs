@@ -22,7 +22,7 @@ use super::segment::{
 };
 use super::zero_fill::{LogActivity, create_zeroed};
 use crate::disk::directory::layout::{segment_path, spare_path, temporary_path};
-use crate::disk::error::IoContext;
+use crate::disk::error::IoErrorContext;
 use crate::disk::files::remove;
 use crate::log_events::{DISK_FULL, DISK_HAS_SPACE, FILES_REMOVED};
 use crate::sys::file::{is_full, random_u64, space, sync_dir};
@@ -41,7 +41,7 @@ pub struct EmptySegment {
 
 /// The limits that the space budget imposes on the log after a purge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LogAllowance {
+pub struct LogSpaceAllowance {
     /// Segments that contain no transaction after this zxid may be released.
     pub through: Zxid,
     /// Whether another purge could free space. If so, the disk is not reported as full yet.
@@ -56,9 +56,9 @@ pub struct LogAllowance {
     pub stops_at_reserve: bool,
 }
 
-impl Default for LogAllowance {
-    fn default() -> LogAllowance {
-        LogAllowance {
+impl Default for LogSpaceAllowance {
+    fn default() -> LogSpaceAllowance {
+        LogSpaceAllowance {
             through: Zxid::ZERO,
             has_surplus: false,
             spare_bytes: 2 * SEGMENT_BYTES_MAX,
@@ -163,12 +163,12 @@ impl SegmentDir {
 
 /// A handle to the allocator thread, shared by the event loop and the log thread.
 pub struct SegmentAllocator {
-    worker: WorkerThread<AllocatorTask>,
-    flags: Arc<AllocatorFlags>,
+    worker: WorkerThread<SegmentAllocatorTask>,
+    flags: Arc<SegmentAllocatorFlags>,
 }
 
 #[derive(Default)]
-struct AllocatorFlags {
+struct SegmentAllocatorFlags {
     full: AtomicBool,
     needs_space: AtomicBool,
     pace: LogActivity,
@@ -182,13 +182,13 @@ struct SegmentRequest {
     min_bytes: u64,
 }
 
-enum AllocatorCommand {
+enum SegmentAllocatorCommand {
     Create(SegmentRequest),
     ExpectSnapshot(bool),
     /// The log writer has switched to this segment.
     InUse(SegmentInfo),
     SetBase(Zxid),
-    Release(LogAllowance),
+    Release(LogSpaceAllowance),
     Close,
 }
 
@@ -201,14 +201,14 @@ impl SegmentAllocator {
         spares: Vec<PathBuf>,
         wake: &WakeFn,
     ) -> io::Result<SegmentAllocator> {
-        let flags = Arc::<AllocatorFlags>::default();
-        let task = AllocatorTask {
+        let flags = Arc::<SegmentAllocatorFlags>::default();
+        let task = SegmentAllocatorTask {
             segment_dir,
             segments,
             spares,
             flags: flags.clone(),
             retry: None,
-            allowed: LogAllowance::default(),
+            allowed: LogSpaceAllowance::default(),
             expects_snapshot: false,
             closing: false,
         };
@@ -234,7 +234,7 @@ impl SegmentAllocator {
     /// Requests the next segment. Call this once before each [`SegmentAllocator::take`].
     pub fn request(&self, serial: u64, size: u64) {
         let min_bytes = size.min(SEGMENT_BYTES_MIN);
-        self.worker.submit(AllocatorCommand::Create(SegmentRequest {
+        self.worker.submit(SegmentAllocatorCommand::Create(SegmentRequest {
             serial,
             preferred_bytes: size,
             min_bytes,
@@ -244,7 +244,7 @@ impl SegmentAllocator {
     /// Sets whether an upcoming snapshot will release old segments. If so, the allocator waits for
     /// the snapshot instead of using its reserved space or reporting a full disk.
     pub fn expect_snapshot(&self, is_expected: bool) {
-        self.worker.submit(AllocatorCommand::ExpectSnapshot(is_expected));
+        self.worker.submit(SegmentAllocatorCommand::ExpectSnapshot(is_expected));
     }
 
     /// Returns the shared state that throttles zero-filling.
@@ -266,7 +266,7 @@ impl SegmentAllocator {
             } else if segment.header.size >= size {
                 let size = segment.header.size;
                 let path = segment.path.clone();
-                self.worker.submit(AllocatorCommand::InUse(SegmentInfo {
+                self.worker.submit(SegmentAllocatorCommand::InUse(SegmentInfo {
                     serial,
                     after: None,
                     size,
@@ -278,7 +278,7 @@ impl SegmentAllocator {
             // The segment is too small or was removed, so create another one with the same name.
             let preferred_bytes = segment.header.size;
             drop(segment);
-            self.worker.submit(AllocatorCommand::Create(SegmentRequest {
+            self.worker.submit(SegmentAllocatorCommand::Create(SegmentRequest {
                 serial,
                 preferred_bytes,
                 min_bytes: size,
@@ -288,56 +288,56 @@ impl SegmentAllocator {
 
     /// Records the zxid that precedes the first transaction of the current segment.
     pub fn set_segment_base(&self, zxid: Zxid) {
-        self.worker.submit(AllocatorCommand::SetBase(zxid));
+        self.worker.submit(SegmentAllocatorCommand::SetBase(zxid));
     }
 
     /// Recycles or removes old segments.
-    pub fn release(&self, allowance: LogAllowance) {
-        self.worker.submit(AllocatorCommand::Release(allowance));
+    pub fn release(&self, allowance: LogSpaceAllowance) {
+        self.worker.submit(SegmentAllocatorCommand::Release(allowance));
     }
 
     /// Stops [`SegmentAllocator::take`] from waiting for free space, so that the log can close.
     pub fn close(&self) {
         self.log_activity().close();
-        self.worker.submit(AllocatorCommand::Close);
+        self.worker.submit(SegmentAllocatorCommand::Close);
     }
 }
 
 /// The state of the allocator thread.
-struct AllocatorTask {
+struct SegmentAllocatorTask {
     segment_dir: SegmentDir,
     segments: Vec<SegmentInfo>,
     spares: Vec<PathBuf>,
-    flags: Arc<AllocatorFlags>,
+    flags: Arc<SegmentAllocatorFlags>,
     /// A request that failed, and the time at which to retry it.
     retry: Option<(Instant, SegmentRequest)>,
-    allowed: LogAllowance,
+    allowed: LogSpaceAllowance,
     expects_snapshot: bool,
     closing: bool,
 }
 
-impl WorkerTask for AllocatorTask {
-    type Order = AllocatorCommand;
+impl WorkerTask for SegmentAllocatorTask {
+    type Order = SegmentAllocatorCommand;
     /// The requested segment, or `None` if the log is closing and the disk is full.
     type Report = Option<EmptySegment>;
 
-    fn on_order(&mut self, order: AllocatorCommand) -> Option<Self::Report> {
+    fn on_order(&mut self, order: SegmentAllocatorCommand) -> Option<Self::Report> {
         match order {
-            AllocatorCommand::Create(request) => return self.attempt(request),
-            AllocatorCommand::ExpectSnapshot(is_expected) => {
+            SegmentAllocatorCommand::Create(request) => return self.attempt(request),
+            SegmentAllocatorCommand::ExpectSnapshot(is_expected) => {
                 self.expects_snapshot = is_expected;
                 return self.on_deadline();
             }
-            AllocatorCommand::InUse(segment) => self.segments.push(segment),
-            AllocatorCommand::SetBase(zxid) => {
+            SegmentAllocatorCommand::InUse(segment) => self.segments.push(segment),
+            SegmentAllocatorCommand::SetBase(zxid) => {
                 self.segments.last_mut()?.after.get_or_insert(zxid);
             }
-            AllocatorCommand::Release(allowance) => {
+            SegmentAllocatorCommand::Release(allowance) => {
                 self.release(allowance);
                 // The release may have freed enough space for a pending request.
                 return self.on_deadline();
             }
-            AllocatorCommand::Close => {
+            SegmentAllocatorCommand::Close => {
                 self.closing = true;
                 self.expects_snapshot = false;
                 return self.on_deadline();
@@ -356,12 +356,12 @@ impl WorkerTask for AllocatorTask {
     }
 }
 
-impl AllocatorTask {
+impl SegmentAllocatorTask {
     /// Removes obsolete segments, keeping the newest ones as spares.
     ///
     /// Segments are removed durably and oldest first, so that the serial numbers never have a gap.
     /// After a failure, the remaining segments are kept until the next call.
-    fn release(&mut self, allowance: LogAllowance) {
+    fn release(&mut self, allowance: LogSpaceAllowance) {
         self.allowed = allowance;
         let mut spare_bytes = 0;
         self.spares.retain(|spare| {
@@ -516,7 +516,7 @@ mod tests {
         )
         .unwrap();
         for through in [Zxid(3), Zxid(5)] {
-            allocator.release(LogAllowance { through, ..LogAllowance::default() });
+            allocator.release(LogSpaceAllowance { through, ..LogSpaceAllowance::default() });
         }
         allocator.request(7, 1 << 19);
         allocator.take(7, 1 << 19).unwrap();
@@ -537,12 +537,12 @@ mod tests {
         let second = allocator.take(2, 3 << 20).unwrap();
         assert_eq!(second.header.size, 3 << 20);
         allocator.set_segment_base(Zxid(8));
-        allocator.release(LogAllowance { through: Zxid(7), ..LogAllowance::default() });
+        allocator.release(LogSpaceAllowance { through: Zxid(7), ..LogSpaceAllowance::default() });
         allocator.request(3, 1 << 19);
         let third = allocator.take(3, 1 << 19).unwrap();
         assert_ne!(third.header.size, 1 << 20, "segment 1 holds txn 8 and must stay");
         allocator.set_segment_base(Zxid(9));
-        allocator.release(LogAllowance { through: Zxid(9), ..LogAllowance::default() });
+        allocator.release(LogSpaceAllowance { through: Zxid(9), ..LogSpaceAllowance::default() });
         // The thread handles the release first, so it recycles one of the two released segments.
         allocator.request(4, 1 << 19);
         let fourth = allocator.take(4, 1 << 19).unwrap();
@@ -617,10 +617,10 @@ mod tests {
                 &no_wake(),
             )
             .unwrap();
-            allocator.release(LogAllowance {
+            allocator.release(LogSpaceAllowance {
                 through: Zxid(5),
                 spare_bytes,
-                ..LogAllowance::default()
+                ..LogSpaceAllowance::default()
             });
             // This waits for the release, and renames one of the spares.
             allocator.request(6, 1 << 16);

@@ -10,7 +10,7 @@ use zk_wire::Zxid;
 
 use super::record::{HEAD_BYTES, RecordKind, SegmentRecord, claimed_bytes, parse};
 use super::segment::{HeaderError, RECORDS_START, SegmentHeader};
-use crate::disk::error::{IoContext, Result};
+use crate::disk::error::{IoErrorContext, Result};
 use crate::disk::source::{ByteSource, MappedFile, ReadWindow};
 
 /// The chunk size for searching for intact records after a damaged one.

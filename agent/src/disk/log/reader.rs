@@ -195,10 +195,10 @@ mod tests {
 
     use super::*;
     use crate::disk::directory::layout::list_segments;
-    use crate::disk::log::allocator::LogAllowance;
+    use crate::disk::log::allocator::LogSpaceAllowance;
     use crate::disk::log::record::bytes_for;
     use crate::disk::log::segment::RECORDS_START;
-    use crate::disk::log::writer::LogPosition;
+    use crate::disk::log::writer::RecoveredLogState;
     use crate::disk::testing::{TestLog, no_wake, recover_all, txn};
     use crate::testing::TEST_TIMEOUT;
     use crate::worker::WorkerThread;
@@ -301,7 +301,7 @@ mod tests {
         log.write(1..=6000, TXN_BYTES);
         let reader = TestReader::start(&temp);
         assert_eq!(zxids(&reader.ask(1, 6000).unwrap())[0], 2);
-        log.writer.purge(LogAllowance { through: Zxid(5500), ..LogAllowance::default() });
+        log.writer.purge(LogSpaceAllowance { through: Zxid(5500), ..LogSpaceAllowance::default() });
         let dir = temp.path().join("zk-agent");
         let deadline = std::time::Instant::now() + TEST_TIMEOUT;
         while list_segments(&dir).unwrap()[0].0 == 1 {
@@ -335,7 +335,7 @@ mod tests {
         let all = [1, 2, 3, 4, Zxid::new(1, 1).0, Zxid::new(1, 2).0];
         for range in [all[0]..=all[3], all[4]..=all[5]] {
             let (_dir, recovery, _) = recover_all(temp.path()).unwrap();
-            TestLog::start_at(LogPosition { current: None, ..recovery.log })
+            TestLog::start_at(RecoveredLogState { current: None, ..recovery.log })
                 .write(range, TXN_BYTES);
         }
         let path = segment_path(&temp.path().join("zk-agent"), 1);

@@ -4,7 +4,7 @@ use zk_wire::Zxid;
 
 /// A change in the state of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LogReport {
+pub enum LogWriterEvent {
     /// All transactions up to and including this zxid will survive a power failure.
     Durable(Zxid),
     /// Whether the log has free space. While it has none, submitted transactions stay queued, and

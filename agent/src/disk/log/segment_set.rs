@@ -12,7 +12,7 @@ use zk_wire::Zxid;
 use super::cursor::{LogCursor, ReadStopReason, RecordHead, SegmentFile};
 use super::segment::{HeaderError, RECORDS_START, SegmentHeader, SegmentInfo};
 use crate::disk::directory::layout::list_segments;
-use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::error::{DiskError, IoErrorContext, Result};
 
 /// A gap in the log, where transactions are missing or unreadable.
 #[derive(Clone, Debug, PartialEq, Eq)]

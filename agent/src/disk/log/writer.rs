@@ -14,23 +14,23 @@ use std::time::Duration;
 
 use zk_wire::Zxid;
 
-use super::allocator::{EmptySegment, LogAllowance, SegmentAllocator, SegmentDir};
+use super::allocator::{EmptySegment, LogSpaceAllowance, SegmentAllocator, SegmentDir};
 use super::log_file::LogFile;
 use super::record::{self, RecordKind};
-use super::report::LogReport;
+use super::report::LogWriterEvent;
 use super::segment::{ActiveSegment, SEGMENT_BYTES_MIN, SegmentHeader, SegmentInfo};
 pub use super::writer_thread::IDLE_MARK_DELAY;
 use super::writer_thread::{LogThread, SharedLogState, next_size};
-use crate::disk::directory::log_extent::ExtentRecorder;
+use crate::disk::directory::log_extent::LogExtentRecorder;
 use crate::disk::directory::paths::DataPaths;
-use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::worker::WakeFn;
 
 const STACK_BYTES: usize = 128 << 10;
 
 /// The state of the log after recovery, from which the writer resumes.
 #[derive(Debug)]
-pub struct LogPosition {
+pub struct RecoveredLogState {
     /// The directories in which to record the log's extent, if any.
     pub paths: Option<DataPaths>,
     pub segment_dir: SegmentDir,
@@ -99,9 +99,16 @@ impl LogWriter {
     ///
     /// # Errors
     /// Fails if the segment cannot be opened or created, or if a thread cannot be started.
-    pub fn start(position: LogPosition, force_sync: bool, wake: WakeFn) -> Result<LogWriter> {
-        let LogPosition { paths, mut segment_dir, last, current, mut segments, mut spares, .. } =
-            position;
+    pub fn start(position: RecoveredLogState, force_sync: bool, wake: WakeFn) -> Result<LogWriter> {
+        let RecoveredLogState {
+            paths,
+            mut segment_dir,
+            last,
+            current,
+            mut segments,
+            mut spares,
+            ..
+        } = position;
         segment_dir.force_sync = force_sync;
         let dir = segment_dir.dir.clone();
         let segment = match current {
@@ -123,7 +130,7 @@ impl LogWriter {
         };
 
         let recorder = match paths {
-            Some(paths) => ExtentRecorder::start(&paths, last)?,
+            Some(paths) => LogExtentRecorder::start(&paths, last)?,
             None => None,
         };
         let has_records = segments.last().is_some_and(|segment| segment.after.is_some());
@@ -221,27 +228,27 @@ impl LogWriter {
     }
 
     /// Appends all new reports to `reports`, oldest first.
-    pub fn take_reports(&mut self, reports: &mut Vec<LogReport>) {
+    pub fn take_reports(&mut self, reports: &mut Vec<LogWriterEvent>) {
         let durable = Zxid(self.shared.durable.load(Ordering::Acquire));
         if durable > self.reported {
             self.reported = durable;
-            reports.push(LogReport::Durable(durable));
+            reports.push(LogWriterEvent::Durable(durable));
         }
         let space = self.has_space();
         if space != self.space {
             self.space = space;
-            reports.push(LogReport::Space(space));
+            reports.push(LogWriterEvent::Space(space));
         }
         if self.shared.failed.load(Ordering::Acquire) && !self.failure_reported {
             self.failure_reported = true;
             let error =
                 self.shared.lock().error.as_ref().map(ToString::to_string).unwrap_or_default();
-            reports.push(LogReport::Failed { error });
+            reports.push(LogWriterEvent::Failed { error });
         }
     }
 
     /// Recycles or removes old segments, in the background.
-    pub fn purge(&self, allowance: LogAllowance) {
+    pub fn purge(&self, allowance: LogSpaceAllowance) {
         self.allocator.release(allowance);
     }
 

@@ -13,7 +13,7 @@ use super::busy_timer::BusyTimer;
 use super::log_file::LogFile;
 use super::record::{self, RecordKind};
 use super::segment::{ActiveSegment, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SegmentHeader};
-use crate::disk::directory::log_extent::ExtentRecorder;
+use crate::disk::directory::log_extent::LogExtentRecorder;
 use crate::disk::error::DiskError;
 use crate::log_events::{DISK_FULL, DISK_HAS_SPACE, FILES_REMOVED};
 use crate::sys::file::is_full;
@@ -108,7 +108,7 @@ pub(super) struct LogThread {
     pub synced: Zxid,
     /// The last transaction that is already followed by a mark or was recovered at startup.
     pub marked: Zxid,
-    pub recorder: Option<ExtentRecorder>,
+    pub recorder: Option<LogExtentRecorder>,
     /// The time that the current sync has spent waiting for disk space.
     pub waited: Duration,
 }

@@ -2,12 +2,12 @@
 
 use zk_core::{Config, LoadedState, StateLoader};
 
-use super::loader_adapter::LoaderAdapter;
+use super::loader_adapter::LoaderReplayTarget;
 use super::recover::recover;
 use crate::disk::directory::identity::load_epochs;
 use crate::disk::directory::layout::DataDir;
 use crate::disk::error::DiskError;
-use crate::disk::log::writer::LogPosition;
+use crate::disk::log::writer::RecoveredLogState;
 use crate::log_events::{DISK_RECOVERED, STORED_DIGEST_MISMATCH};
 use crate::service::systemd::SystemdNotifier;
 use crate::sys::clock;
@@ -37,11 +37,12 @@ pub struct LoadSummary {
 pub fn load(
     dir: &mut DataDir,
     config: &Config,
-) -> Result<(LoadedState, LogPosition, LoadSummary), DiskError> {
+) -> Result<(LoadedState, RecoveredLogState, LoadSummary), DiskError> {
     let began_ms = clock::now().mono_ms;
     let systemd = SystemdNotifier::from_environment();
     let mut progress = systemd.progress(began_ms);
-    let mut adapter = LoaderAdapter::new(config, Some(Box::new(move |bytes| progress.add(bytes))));
+    let mut adapter =
+        LoaderReplayTarget::new(config, Some(Box::new(move |bytes| progress.add(bytes))));
     let recovery = recover(dir, &mut adapter)?;
     for note in &recovery.notes {
         log::warn!("disk: {note}");

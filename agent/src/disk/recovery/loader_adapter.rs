@@ -8,7 +8,7 @@ use crate::disk::replay::{ReplayTarget, SnapshotBatch};
 use crate::sys::clock;
 
 /// Implements [`ReplayTarget`] for the core's loader.
-pub struct LoaderAdapter<'a> {
+pub struct LoaderReplayTarget<'a> {
     pub loader: StateLoader,
     /// A callback that receives the size of each batch, znode and transaction.
     pub progress: Option<Box<dyn FnMut(usize) + 'a>>,
@@ -20,9 +20,12 @@ pub struct LoaderAdapter<'a> {
     pub newest_txn: Option<Vec<u8>>,
 }
 
-impl<'a> LoaderAdapter<'a> {
-    pub fn new(config: &Config, progress: Option<Box<dyn FnMut(usize) + 'a>>) -> LoaderAdapter<'a> {
-        LoaderAdapter {
+impl<'a> LoaderReplayTarget<'a> {
+    pub fn new(
+        config: &Config,
+        progress: Option<Box<dyn FnMut(usize) + 'a>>,
+    ) -> LoaderReplayTarget<'a> {
+        LoaderReplayTarget {
             loader: StateLoader::new(config),
             progress,
             replayed_bytes: 0,
@@ -38,7 +41,7 @@ impl<'a> LoaderAdapter<'a> {
     }
 }
 
-impl ReplayTarget for LoaderAdapter<'_> {
+impl ReplayTarget for LoaderReplayTarget<'_> {
     fn pieces(
         &mut self,
         SnapshotBatch { bytes, pieces, preallocated }: &mut SnapshotBatch,

@@ -11,7 +11,7 @@ use zk_wire::Zxid;
 
 use crate::disk::directory::layout::list_snapshots;
 use crate::disk::directory::paths::DataPaths;
-use crate::disk::error::{IoContext, Result};
+use crate::disk::error::{IoErrorContext, Result};
 use crate::disk::log::segment_set::SegmentSet;
 
 const READ_BYTES: usize = 256 << 10;

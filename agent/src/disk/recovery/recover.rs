@@ -22,7 +22,7 @@ use crate::disk::directory::layout::{
 };
 use crate::disk::directory::log_extent::LogExtent;
 use crate::disk::directory::paths::DataPaths;
-use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files::{exists, remove};
 use crate::disk::log::allocator::SegmentDir;
 use crate::disk::log::cursor::SegmentFile;
@@ -30,7 +30,7 @@ use crate::disk::log::discarded_tail;
 use crate::disk::log::scan::{LogEnd, ScanOutcome, scan_through};
 use crate::disk::log::segment::RECORDS_START;
 use crate::disk::log::segment_set::{ListedSegment, LogGap, SegmentSet};
-use crate::disk::log::writer::LogPosition;
+use crate::disk::log::writer::RecoveredLogState;
 use crate::disk::replay::ReplayTarget;
 use crate::disk::snapshots::read_ahead::replay_pieces;
 use crate::disk::snapshots::snapshot::{SnapshotError, SnapshotReader};
@@ -46,7 +46,7 @@ pub struct RecoveryOutcome {
     /// The stored epochs, raised if the log contains a later epoch.
     pub epochs: StoredEpochs,
     /// The position at which the log writer resumes.
-    pub log: LogPosition,
+    pub log: RecoveredLogState,
     /// The snapshot that was loaded, if there was one.
     pub snapshot: Option<Zxid>,
     /// The number of transactions replayed from the log.
@@ -81,7 +81,7 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn ReplayTarget) -> Result<Recov
 
     let replayed = replay_files(paths, dir.identity(), set, cut, None, replay, &mut notes)?;
     let ReplayedFiles { set, older, loaded, base, outcome, last } = replayed;
-    let BaseState { base, wants_snapshot, epochs } = base;
+    let ReplayStartState { base, wants_snapshot, epochs } = base;
     let SegmentSet { segments, unfinished } = set;
     if !wants_snapshot {
         notes.extend(zookeeper_files_warning(dir));
@@ -173,7 +173,7 @@ struct ReplayedFiles {
     older: Vec<ListedSegment>,
     /// The zxid of the zk-agent snapshot that was loaded, if any.
     loaded: Option<Zxid>,
-    base: BaseState,
+    base: ReplayStartState,
     outcome: ScanOutcome,
     last: Zxid,
 }
@@ -206,7 +206,7 @@ pub(super) fn load_base(
     cut: Option<Zxid>,
     replay: &mut dyn ReplayTarget,
     notes: &mut Vec<String>,
-) -> Result<(Option<Zxid>, BaseState)> {
+) -> Result<(Option<Zxid>, ReplayStartState)> {
     let mut read_error = None;
     let loaded =
         load_newest(&dir.data, identity.directory_id, cut, replay, notes, &mut read_error)?;
@@ -217,7 +217,9 @@ pub(super) fn load_base(
         notes.push(format!("{}; {ONLY_HISTORY_LOST}", gap.cause()));
     }
     let base = match loaded {
-        Some(base) => BaseState { base, wants_snapshot: false, epochs: StoredEpochs::default() },
+        Some(base) => {
+            ReplayStartState { base, wants_snapshot: false, epochs: StoredEpochs::default() }
+        }
         // Prefer to report a read error, because the data may be intact and a restart may succeed.
         None => load_initial_state(dir, identity, set.base_zxid(), replay, notes)
             .map_err(|refused| read_error.unwrap_or(refused))?,
@@ -278,7 +280,7 @@ pub(crate) fn load_snapshot(
 }
 
 /// The state on top of which the log is replayed.
-pub(super) struct BaseState {
+pub(super) struct ReplayStartState {
     pub base: Zxid,
     wants_snapshot: bool,
     /// The epochs that were imported from ZooKeeper's files, if any.
@@ -293,12 +295,15 @@ fn load_initial_state(
     log_base: Option<Zxid>,
     replay: &mut dyn ReplayTarget,
     notes: &mut Vec<String>,
-) -> Result<BaseState> {
+) -> Result<ReplayStartState> {
     let has_snapshots = !list_snapshots(&dir.data)?.is_empty();
     let has_own_data = log_base.is_some() || has_snapshots || identity.ended_import.is_some();
     let imported = identity.imported_zxid;
-    let mut state =
-        BaseState { base: Zxid::ZERO, wants_snapshot: false, epochs: StoredEpochs::default() };
+    let mut state = ReplayStartState {
+        base: Zxid::ZERO,
+        wants_snapshot: false,
+        epochs: StoredEpochs::default(),
+    };
     if imported.is_some() || !has_own_data {
         if let Some(summary) = import(&dir.zookeeper_data, &dir.zookeeper_logs, replay)? {
             notes.push(format!(
@@ -310,7 +315,11 @@ fn load_initial_state(
                 summary.last
             ));
             notes.extend(summary.notes);
-            state = BaseState { base: summary.last, wants_snapshot: true, epochs: summary.epochs };
+            state = ReplayStartState {
+                base: summary.last,
+                wants_snapshot: true,
+                epochs: summary.epochs,
+            };
         }
         match imported {
             None => {}
@@ -417,7 +426,7 @@ fn prepare_log(
     base: Zxid,
     cut: Option<Zxid>,
     notes: &mut Vec<String>,
-) -> Result<LogPosition> {
+) -> Result<RecoveredLogState> {
     let directory_id = dir.identity().directory_id;
     let segment_dir = SegmentDir { dir: dir.logs().to_owned(), directory_id, force_sync: true };
     let end = outcome.end.expect("replay_log always sets the end");
@@ -469,7 +478,7 @@ fn prepare_log(
     }
 
     let spares = list_spares(dir.logs())?;
-    Ok(LogPosition {
+    Ok(RecoveredLogState {
         paths: Some(dir.paths().clone()),
         segment_dir,
         base,

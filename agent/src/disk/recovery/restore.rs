@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use zk_core::{Config, LoadedState};
 use zk_wire::Zxid;
 
-use super::loader_adapter::LoaderAdapter;
+use super::loader_adapter::LoaderReplayTarget;
 use super::rewrite::received_path;
 use crate::disk::apache::snapshot::{ZooKeeperSnapshotError, read_stream};
 use crate::disk::snapshots::snapshot::SnapshotFile;
@@ -24,7 +24,7 @@ const PIECE_BYTES: usize = 64 << 10;
 /// Fails if the snapshot is unreadable or invalid.
 pub fn load(snapshot: impl Read, config: &Config) -> Result<LoadedState, ZooKeeperSnapshotError> {
     let seed = crate::sys::file::random_u64().map_err(ZooKeeperSnapshotError::Io)?;
-    let mut adapter = LoaderAdapter::new(&Config { seed, ..config.clone() }, None);
+    let mut adapter = LoaderReplayTarget::new(&Config { seed, ..config.clone() }, None);
     let summary = read_stream(snapshot, &mut adapter)?;
     if let Some(path) = adapter.loader.without_acl().first() {
         return Err(ZooKeeperSnapshotError::MissingAcl { path: (*path).to_owned() });

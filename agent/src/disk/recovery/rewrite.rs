@@ -22,11 +22,11 @@ use crate::disk::directory::paths::{
     EPOCHS, IDENTITY, LOG_PREFIX, RECEIVED, REWRITE, SNAPSHOT_PREFIX, timestamped_name,
 };
 use crate::disk::directory::provenance::{MEMBERS, PROVENANCE};
-use crate::disk::error::{DiskError, IoContext, Result};
+use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files::{copy, exists, make_dir, move_all, remove};
 use crate::disk::log::allocator::SegmentDir;
 use crate::disk::log::segment_set::SegmentSet;
-use crate::disk::log::writer::LogPosition;
+use crate::disk::log::writer::RecoveredLogState;
 use crate::disk::snapshots::budget::KEEP_MIN;
 use crate::disk::snapshots::snapshot::looks_complete;
 use crate::sys::file::sync_dir;
@@ -240,7 +240,11 @@ fn remove_snapshots(dir: &DataDir, should_remove: impl Fn(Zxid) -> bool) -> Resu
 ///
 /// # Errors
 /// After an I/O error, the next startup resumes the operation.
-pub fn replace_data(dir: &mut DataDir, zxid: Zxid, committed: Option<Zxid>) -> Result<LogPosition> {
+pub fn replace_data(
+    dir: &mut DataDir,
+    zxid: Zxid,
+    committed: Option<Zxid>,
+) -> Result<RecoveredLogState> {
     install(dir, RewriteIntent::Replace(zxid), zxid, committed)
 }
 
@@ -253,7 +257,7 @@ pub fn replace_and_set_aside(
     dir: &mut DataDir,
     zxid: Zxid,
     committed: Option<Zxid>,
-) -> Result<(LogPosition, PathBuf)> {
+) -> Result<(RecoveredLogState, PathBuf)> {
     let time_ms = match RewriteIntent::load(dir)? {
         Some(RewriteIntent::Repair(begun, time_ms)) if begun == zxid => time_ms,
         _ => dir.paths().unused_timestamp(DAMAGED_PREFIX, crate::sys::clock::now().wall_ms),
@@ -267,7 +271,7 @@ fn install(
     rewrite: RewriteIntent,
     zxid: Zxid,
     committed: Option<Zxid>,
-) -> Result<LogPosition> {
+) -> Result<RecoveredLogState> {
     if committed.is_none() {
         remove_past(dir.paths())?;
     }
@@ -276,7 +280,7 @@ fn install(
     rewrite.finish(dir)?;
     let directory_id = dir.identity().directory_id;
     let spares = list_spares(dir.logs())?;
-    Ok(LogPosition {
+    Ok(RecoveredLogState {
         paths: Some(dir.paths().clone()),
         segment_dir: SegmentDir { dir: dir.logs().to_owned(), directory_id, force_sync: true },
         base: zxid,
@@ -296,7 +300,7 @@ mod tests {
     use crate::disk::log::scan::scan_log;
     use crate::disk::log::writer::IDLE_MARK_DELAY;
     use crate::disk::snapshots::snapshot::SnapshotFile;
-    use crate::disk::testing::{CollectedState, TestLog, assert_txns, recover_all};
+    use crate::disk::testing::{RecordingReplayTarget, TestLog, assert_txns, recover_all};
     use crate::testing::TEST_TIMEOUT;
 
     fn snapshot_zxids(dir: &DataDir) -> Vec<i64> {
@@ -543,7 +547,8 @@ mod tests {
             fs::write(snapshot_path(dir.data(), zxid), "damaged").unwrap();
             overwrite(&list_segments(dir.logs()).unwrap()[0].1, 4400, &[0xff; 3]);
             let before = files(dir.data());
-            let error = crate::disk::recover(&mut dir, &mut CollectedState::default()).unwrap_err();
+            let error =
+                crate::disk::recover(&mut dir, &mut RecordingReplayTarget::default()).unwrap_err();
             assert!(error.is_damage() && !error.cause().contains("--cut"), "{error}");
             assert!(files(dir.data()) == before);
             let received = received_path(dir.data());

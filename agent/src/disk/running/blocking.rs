@@ -9,9 +9,9 @@ use zk_core::{EnsembleId, LoadedState};
 use zk_wire::Zxid;
 
 use super::snapshotter::SnapshotWriter;
-use super::{BlockingTask, DiskReport, DiskService, LogState};
+use super::{BlockingTask, DiskService, DiskServiceEvent, LogState};
 use crate::disk::directory::provenance;
-use crate::disk::error::{DiskError, IoContext};
+use crate::disk::error::{DiskError, IoErrorContext};
 use crate::disk::log::allocator::DISK_FULL_RETRY;
 use crate::disk::log::discarded_tail;
 use crate::disk::recovery::load::{load, without_data};
@@ -63,7 +63,7 @@ impl DiskService {
     }
 
     /// Retries the oldest task that is waiting for disk space, if its delay has passed.
-    pub(super) fn retry_if_due(&mut self) -> Option<DiskReport> {
+    pub(super) fn retry_if_due(&mut self) -> Option<DiskServiceEvent> {
         let (_, retry_at) = self.retries.front()?;
         if *retry_at > Instant::now() {
             return None;
@@ -73,16 +73,20 @@ impl DiskService {
     }
 
     /// Runs `task`, and schedules a retry if the disk is full.
-    pub(super) fn perform(&mut self, task: BlockingTask, is_retry: bool) -> Option<DiskReport> {
+    pub(super) fn perform(
+        &mut self,
+        task: BlockingTask,
+        is_retry: bool,
+    ) -> Option<DiskServiceEvent> {
         let result = match task {
             BlockingTask::SaveEnsembleId(cluster) => {
                 self.dir.save_ensemble(cluster.id, cluster.agreed).map(|()| None)
             }
-            BlockingTask::Reload(cut) => {
-                self.reload_state(cut).map(|state| Some(DiskReport::Reloaded(Box::new(state))))
-            }
+            BlockingTask::Reload(cut) => self
+                .reload_state(cut)
+                .map(|state| Some(DiskServiceEvent::Reloaded(Box::new(state)))),
             BlockingTask::Replace(zxid) => {
-                self.replace(zxid).map(|()| Some(DiskReport::SnapshotTaken(zxid)))
+                self.replace(zxid).map(|()| Some(DiskServiceEvent::SnapshotTaken(zxid)))
             }
         };
 

@@ -23,11 +23,11 @@ use zk_wire::Zxid;
 
 use super::directory::layout::DataDir;
 use super::directory::provenance::{EncodedFile, encode_membership, encode_provenance};
-use super::error::{DiskError, IoContext};
+use super::error::{DiskError, IoErrorContext};
 use super::log::reader::{CatchUpReader, LogReadRequest, LogReadResult};
 use super::log::record::bytes_for;
-use super::log::report::LogReport;
-use super::log::writer::{LogCloseError, LogPosition, LogStats, LogWriter};
+use super::log::report::LogWriterEvent;
+use super::log::writer::{LogCloseError, LogStats, LogWriter, RecoveredLogState};
 use super::recovery::preload::preload;
 use super::running::epoch_writer::EpochWriter;
 use super::running::housekeeping::DirectoryHousekeeper;
@@ -42,10 +42,10 @@ use crate::worker::{ThreadPool, WakeFn, WorkerThread};
 
 /// A result that the storage layer reports to the event loop.
 #[derive(Debug)]
-pub enum DiskReport {
+pub enum DiskServiceEvent {
     /// A report from the log writer. Its `Failed` variant is also used for all other fatal disk
     /// errors.
-    Log(LogReport),
+    Log(LogWriterEvent),
     /// The epochs are on disk.
     EpochsSaved(StoredEpochs),
     /// The state has been reloaded from disk.
@@ -125,7 +125,7 @@ pub struct DiskService {
     /// The thread that warms the page cache before a restart.
     preloader: ThreadPool<Result<(), DiskError>>,
     /// Log writer reports that the event loop has not taken yet, oldest first.
-    reports: Vec<LogReport>,
+    reports: Vec<LogWriterEvent>,
     /// The log's statistics at the last check.
     last_stats: LogStats,
     /// The total sync time between two checks above which a warning is logged.
@@ -133,7 +133,7 @@ pub struct DiskService {
     slow_syncs: u64,
     /// Reports produced on the event loop's thread. They are delivered before reports from other
     /// threads.
-    local_reports: VecDeque<DiskReport>,
+    local_reports: VecDeque<DiskServiceEvent>,
     /// The tasks that are waiting for disk space, with the time of each task's next attempt.
     retries: VecDeque<(BlockingTask, Instant)>,
     options: SnapshotOptions,
@@ -150,7 +150,7 @@ impl DiskService {
     /// Fails if the log cannot be opened, or a thread cannot be started.
     pub fn start(
         dir: DataDir,
-        position: Option<LogPosition>,
+        position: Option<RecoveredLogState>,
         settings: &ServerSettings,
         config: Config,
         wake: &WakeFn,
@@ -272,7 +272,7 @@ impl DiskService {
     }
 
     /// Takes the next report, if there is one.
-    pub fn next_report(&mut self) -> Option<DiskReport> {
+    pub fn next_report(&mut self) -> Option<DiskServiceEvent> {
         let report = match self.log {
             LogState::Failed(_) => None,
             _ => {
@@ -284,13 +284,13 @@ impl DiskService {
         // Check again, because a fatal error may have occurred while fetching the report.
         match &mut self.log {
             LogState::Failed(reason) => {
-                reason.take().map(|error| DiskReport::Log(LogReport::Failed { error }))
+                reason.take().map(|error| DiskServiceEvent::Log(LogWriterEvent::Failed { error }))
             }
             _ => report,
         }
     }
 
-    /// Starts saving the epochs. Completion is reported with [`DiskReport::EpochsSaved`].
+    /// Starts saving the epochs. Completion is reported with [`DiskServiceEvent::EpochsSaved`].
     pub fn save_epochs(&mut self, epochs: StoredEpochs) {
         if self.are_writes_deferred() {
             self.deferred_epochs = Some(epochs);
@@ -300,7 +300,7 @@ impl DiskService {
     }
 
     /// Starts reading about `bytes_max` bytes of durable transactions for a learner. The result
-    /// arrives as [`DiskReport::LogRead`].
+    /// arrives as [`DiskServiceEvent::LogRead`].
     pub fn read_log(&mut self, peer: PeerId, after: Zxid, through: Zxid, bytes_max: usize) {
         if self.reader.is_none() {
             let task = CatchUpReader::new(self.dir.logs().to_owned());
@@ -315,7 +315,7 @@ impl DiskService {
                 reader.submit(LogReadRequest { peer, after, through, bytes_max, free_bytes });
             }
             None => {
-                self.local_reports.push_back(DiskReport::LogRead(LogReadResult {
+                self.local_reports.push_back(DiskServiceEvent::LogRead(LogReadResult {
                     peer,
                     after,
                     piece: None,
@@ -374,7 +374,7 @@ impl DiskService {
     }
 
     /// Polls the background threads, and returns the first available report.
-    fn next_thread_report(&mut self) -> Option<DiskReport> {
+    fn next_thread_report(&mut self) -> Option<DiskServiceEvent> {
         if matches!(self.log, LogState::Closed) {
             return None;
         }
@@ -388,7 +388,7 @@ impl DiskService {
 
         if let Some(saved) = self.epochs.next_report() {
             return match saved {
-                Ok(epochs) => Some(DiskReport::EpochsSaved(epochs)),
+                Ok(epochs) => Some(DiskServiceEvent::EpochsSaved(epochs)),
                 Err(error) => {
                     self.fail(error.to_string());
                     None
@@ -396,18 +396,20 @@ impl DiskService {
             };
         }
         if let Some(answer) = self.reader.as_ref().and_then(WorkerThread::next_report) {
-            return Some(DiskReport::LogRead(answer));
+            return Some(DiskServiceEvent::LogRead(answer));
         }
 
         let log_report = if self.reports.is_empty() { None } else { Some(self.reports.remove(0)) };
         let failure = match log_report {
-            Some(LogReport::Failed { error }) => error,
-            Some(report) => return Some(DiskReport::Log(report)),
+            Some(LogWriterEvent::Failed { error }) => error,
+            Some(report) => return Some(DiskServiceEvent::Log(report)),
             None => match self.snapshots.next_outcome(self.log.writer())? {
-                SnapshotOutcome::Failed(error) => return Some(DiskReport::SnapshotFailed(error)),
+                SnapshotOutcome::Failed(error) => {
+                    return Some(DiskServiceEvent::SnapshotFailed(error));
+                }
                 SnapshotOutcome::Taken(zxid) => {
                     self.log.writer()?;
-                    return Some(DiskReport::SnapshotTaken(zxid));
+                    return Some(DiskServiceEvent::SnapshotTaken(zxid));
                 }
                 SnapshotOutcome::Received(zxid) => match self.close_log() {
                     Ok(()) => return self.perform(BlockingTask::Replace(zxid), false),
@@ -445,7 +447,7 @@ impl DiskService {
         writer.close()
     }
 
-    fn open_log(&mut self, position: LogPosition) -> Result<(), DiskError> {
+    fn open_log(&mut self, position: RecoveredLogState) -> Result<(), DiskError> {
         self.snapshots.protect_from_purge(position.base);
         let log = LogWriter::start(position, self.force_sync, Arc::clone(&self.wake))?;
         self.last_stats = log.stats();

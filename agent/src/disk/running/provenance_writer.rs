@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use crate::disk::directory::identity::replace_file;
 use crate::disk::directory::provenance::{EncodedFile, MEMBERS, PROVENANCE};
-use crate::disk::error::{IoContext, Result};
+use crate::disk::error::{IoErrorContext, Result};
 use crate::disk::files::exists;
 use crate::disk::log::allocator::DISK_FULL_RETRY;
 use crate::worker::{WakeFn, WorkerTask, WorkerThread};

@@ -19,7 +19,7 @@ use crate::sys::file::modified_ms;
 
 /// A sequence of snapshots and the log segments between them, oldest first.
 #[derive(Clone, Debug, Default)]
-pub struct FileChain {
+pub struct SnapshotLogChain {
     /// The chain's last committed zxid, if a leader's snapshot has replaced the chain.
     through: Option<Zxid>,
     pub snapshots: Vec<(Zxid, PathBuf)>,
@@ -28,12 +28,12 @@ pub struct FileChain {
     pub log: SegmentSet,
 }
 
-impl FileChain {
+impl SnapshotLogChain {
     fn read(
         snapshots: Vec<(Zxid, PathBuf)>,
         segments: &[(u64, PathBuf)],
         through: Option<Zxid>,
-    ) -> FileChain {
+    ) -> SnapshotLogChain {
         // Skip unreadable files, which must not prevent a purge from freeing space.
         let readable = segments
             .iter()
@@ -54,7 +54,7 @@ impl FileChain {
                 follows_gap,
             });
         }
-        FileChain { through, snapshots, states, log }
+        SnapshotLogChain { through, snapshots, states, log }
     }
 
     /// Splits the segments into those that a snapshot at `base` makes obsolete and those that are
@@ -92,8 +92,8 @@ pub struct FileInventory {
     /// The names of the snapshots, segments and spares, with their sizes.
     files: Vec<(String, u64)>,
     pub used: DiskUsage,
-    pub past: Vec<FileChain>,
-    pub current: FileChain,
+    pub past: Vec<SnapshotLogChain>,
+    pub current: SnapshotLogChain,
 }
 
 impl FileInventory {
@@ -107,16 +107,21 @@ impl FileInventory {
         if files != self.files {
             let past = list_past(paths)?.into_iter();
             self.past = past
-                .map(|chain| FileChain::read(chain.snapshots, &chain.segments, Some(chain.through)))
+                .map(|chain| {
+                    SnapshotLogChain::read(chain.snapshots, &chain.segments, Some(chain.through))
+                })
                 .collect();
-            self.current =
-                FileChain::read(list_snapshots(&paths.data)?, &list_segments(&paths.logs)?, None);
+            self.current = SnapshotLogChain::read(
+                list_snapshots(&paths.data)?,
+                &list_segments(&paths.logs)?,
+                None,
+            );
             self.files = files;
         }
         Ok(())
     }
 
-    pub fn chains(&self) -> impl Iterator<Item = &FileChain> {
+    pub fn chains(&self) -> impl Iterator<Item = &SnapshotLogChain> {
         self.past.iter().chain([&self.current])
     }
 

@@ -18,7 +18,7 @@ use crate::disk::directory::layout::DataDir;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::Result;
 use crate::disk::files::remove;
-use crate::disk::log::allocator::LogAllowance;
+use crate::disk::log::allocator::LogSpaceAllowance;
 use crate::settings::HistoryLimits;
 use crate::sys::file::{dir_bytes, space};
 
@@ -66,7 +66,7 @@ pub enum FreeSpaceAssumption {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PurgeOutcome {
     /// The resulting limits for the log.
-    pub log: LogAllowance,
+    pub log: LogSpaceAllowance,
     /// The time of the oldest state, in milliseconds since the Unix epoch.
     pub begins_ms: Option<i64>,
     /// Whether a base or snapshot was discarded early to free space.
@@ -145,7 +145,7 @@ impl RetentionPolicy {
         let is_short = budget.slack(self.usage(kept), SpaceMargin::Reserve).is_none();
         let purges = self.snapshots != SnapshotRetention::All;
         Ok(PurgeOutcome {
-            log: LogAllowance {
+            log: LogSpaceAllowance {
                 through,
                 has_surplus: free_space == FreeSpaceAssumption::Reported && first < required_from,
                 spare_bytes: self.spare_bytes(&budget, kept, history),

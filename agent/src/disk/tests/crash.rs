@@ -21,7 +21,7 @@ use crate::disk::log::cursor::SegmentView;
 use crate::disk::log::record::{RecordKind, draft, seal};
 use crate::disk::log::scan::{LogEnd, ScanOutcome, scan_log};
 use crate::disk::log::segment::{RECORDS_START, SegmentHeader};
-use crate::disk::log::writer::{LogPosition, LogWriter};
+use crate::disk::log::writer::{LogWriter, RecoveredLogState};
 use crate::disk::testing::{TestLog, txn};
 use crate::search_size::search_size;
 
@@ -67,7 +67,7 @@ fn record_images(
 ) -> Vec<Vec<u8>> {
     let path = segment.0.clone();
     let current = Some((segment.0, segment.1, RECORDS_START));
-    let position = LogPosition {
+    let position = RecoveredLogState {
         paths: None,
         segment_dir: segment_dir(test),
         base: Zxid::ZERO,

@@ -15,7 +15,7 @@ use crate::disk::directory::layout::{list_segments, list_snapshots, list_spares}
 use crate::disk::snapshots::purge::{FreeSpaceAssumption, RetentionPolicy, SnapshotRetention};
 use crate::disk::snapshots::snapshot::SnapshotFile;
 use crate::disk::testing::{TestLog, assert_txns, recover_all, txn};
-use crate::disk::{DiskError, LogReport};
+use crate::disk::{DiskError, LogWriterEvent};
 use crate::testing::TEST_TIMEOUT;
 
 fn take_snapshot(path: &std::path::Path, zxid: i64, cluster: u128) {
@@ -61,7 +61,7 @@ fn a_txn_larger_than_a_segment_gets_one_of_its_own_size() {
     log.writer.append(Zxid(1), &txn(1, 9 << 20));
     log.writer.append(Zxid(2), &txn(2, 100));
     log.writer.submit();
-    log.wait(|report| *report == LogReport::Durable(Zxid(2)));
+    log.wait(|report| *report == LogWriterEvent::Durable(Zxid(2)));
     log.writer.close().unwrap();
     drop(dir);
     let (_dir, _, state) = recover_all(test.path()).unwrap();
@@ -210,7 +210,7 @@ fn a_full_disk_refuses_early_and_recovers_by_itself() {
 
     let mut last = 0;
     let mut reports = Vec::new();
-    while !reports.contains(&LogReport::Space(false)) {
+    while !reports.contains(&LogWriterEvent::Space(false)) {
         assert!(last < 4000, "writes should be refused before the segments are full");
         reports.clear();
         for _ in 0..10 {
@@ -226,7 +226,7 @@ fn a_full_disk_refuses_early_and_recovers_by_itself() {
     log.write(last + 1..=last + 50, 1000);
 
     fs::remove_dir(obstacle).unwrap();
-    log.wait(|report| *report == LogReport::Space(true));
+    log.wait(|report| *report == LogWriterEvent::Space(true));
     log.write(last + 51..=last + 3000, 1000);
     log.writer.close().unwrap();
     drop(dir);
@@ -246,8 +246,8 @@ fn what_was_handed_over_waits_for_room() {
         log.writer.append(Zxid(zxid), &txn(zxid, 1000));
     }
     log.writer.submit();
-    let report = log.wait(|report| *report == LogReport::Space(false));
-    assert_eq!(report, LogReport::Space(false));
+    let report = log.wait(|report| *report == LogWriterEvent::Space(false));
+    assert_eq!(report, LogWriterEvent::Space(false));
     assert!(log.writer.queued_bytes() > 4 << 20);
     fs::remove_dir(obstacle).unwrap();
     log.wait_durable(8000);
@@ -266,7 +266,7 @@ fn closing_without_room_says_what_is_not_written() {
         log.writer.append(Zxid(zxid), &txn(zxid, 1000));
     }
     log.writer.submit();
-    log.wait(|report| *report == LogReport::Space(false));
+    log.wait(|report| *report == LogWriterEvent::Space(false));
     let error = log.writer.close().unwrap_err().to_string();
     assert!(error.contains("no free space"), "{error}");
     fs::remove_dir(obstacle).unwrap();
@@ -284,8 +284,8 @@ fn a_failed_write_is_the_end() {
     let mut log = log_in(&test, "/proc/self/mem");
     log.writer.append(Zxid(1), &txn(1, 100));
     log.writer.submit();
-    let report = log.wait(|report| !matches!(report, LogReport::Space(_)));
-    let LogReport::Failed { error } = report else { panic!("{report:?}") };
+    let report = log.wait(|report| !matches!(report, LogWriterEvent::Space(_)));
+    let LogWriterEvent::Failed { error } = report else { panic!("{report:?}") };
     assert!(error.contains("cannot write") && error.contains("os error 5"), "{error}");
     log.writer.append(Zxid(2), &txn(2, 100));
     assert!(log.writer.close().is_err());
@@ -300,7 +300,7 @@ fn a_write_without_room_waits_and_refuses_the_next_ones() {
     let mut log = log_in(&test, "/dev/full");
     log.writer.append(Zxid(1), &txn(1, 100));
     log.writer.submit();
-    assert_eq!(log.wait(|_| true), LogReport::Space(false));
+    assert_eq!(log.wait(|_| true), LogWriterEvent::Space(false));
     assert!(!log.writer.has_space());
     let error = log.writer.close().unwrap_err().to_string();
     assert!(error.contains("no free space on the disk for the transactions after 0x0"), "{error}");

@@ -21,8 +21,8 @@ use crate::disk::files::file_names;
 use crate::disk::recover;
 use crate::disk::recovery::rewrite::{RewriteIntent, received_path, replace_data};
 use crate::disk::snapshots::snapshot::SnapshotFile;
-use crate::disk::testing::{CollectedState, TestLog};
-use crate::disk::{DataDir, DiskError, LogPosition, RecoveryOutcome};
+use crate::disk::testing::{RecordingReplayTarget, TestLog};
+use crate::disk::{DataDir, DiskError, RecoveredLogState, RecoveryOutcome};
 use crate::search_size::search_size;
 
 struct OperatorScenario {
@@ -38,7 +38,7 @@ struct OperatorScenario {
 
 fn start(paths: &DataPaths) -> Result<(DataDir, RecoveryOutcome, Vec<u8>), DiskError> {
     let mut dir = DataDir::open(&paths.data_dir, Some(&paths.log_dir), 0, 0)?;
-    let mut state = CollectedState::default();
+    let mut state = RecordingReplayTarget::default();
     let recovery = recover(&mut dir, &mut state)?;
     let txns = state.txns.into_iter().map(|(_, txn)| txn[txn.len() - 1]);
     Ok((dir, recovery, state.pieces.into_iter().flatten().chain(txns).collect()))
@@ -135,9 +135,9 @@ impl OperatorScenario {
             1 if before.0 > 0 && RewriteIntent::can_truncate(&dir, before).unwrap() => {
                 self.acknowledged.pop();
                 RewriteIntent::Truncate(before).save(&dir).unwrap();
-                position = recover(&mut dir, &mut CollectedState::default()).unwrap().log;
+                position = recover(&mut dir, &mut RecordingReplayTarget::default()).unwrap().log;
             }
-            2 | 3 => position = LogPosition { current: None, ..position },
+            2 | 3 => position = RecoveredLogState { current: None, ..position },
             _ => {}
         }
 

@@ -13,7 +13,7 @@ const BATCHES_MAX: usize = 1024;
 
 /// The transactions that were logged in one turn.
 #[derive(Clone, Copy, Debug, Default)]
-struct TimedBatch {
+struct TimedTxnBatch {
     last: Zxid,
     txns: u64,
     logged_us: i64,
@@ -33,9 +33,9 @@ pub struct TxnCounts {
 #[derive(Debug, Default)]
 pub struct CommitMeter {
     /// The current turn's batch, which moves to `batches` when the turn ends.
-    open: TimedBatch,
+    open: TimedTxnBatch,
     /// The batches that have not been applied yet, oldest first.
-    batches: VecDeque<TimedBatch>,
+    batches: VecDeque<TimedTxnBatch>,
     /// The number of entries at the front of `batches` that are durable.
     durable: usize,
     /// The server's role, or `None` while it is not serving.
@@ -122,7 +122,7 @@ impl CommitMeter {
             && self.durable > 0
             && batch.last <= zxid
         {
-            let TimedBatch { txns, logged_us, durable_us, .. } = batch;
+            let TimedTxnBatch { txns, logged_us, durable_us, .. } = batch;
             self.batches.pop_front();
             self.durable -= 1;
             self.log_us.add_times(durable_us - logged_us, txns);

@@ -16,7 +16,7 @@ pub struct KeyCounts<K> {
 }
 
 #[derive(Debug, Default)]
-struct PeriodTable<K> {
+struct PeriodKeyCounts<K> {
     /// The hash and rank of each key. The rank is the key's count plus the counts of the keys that
     /// it evicted.
     ranks: Vec<(u64, u64)>,
@@ -28,14 +28,14 @@ struct PeriodTable<K> {
 /// The most frequent keys of the current and previous periods.
 #[derive(Debug, Default)]
 pub struct HotKeys<K> {
-    current: PeriodTable<K>,
-    previous: PeriodTable<K>,
+    current: PeriodKeyCounts<K>,
+    previous: PeriodKeyCounts<K>,
 }
 
 impl<K: Clone + Default> HotKeys<K> {
     /// Counts `weight` requests for the key with this hash. `store` writes the key if it is new.
     pub fn add(&mut self, hash: u64, is_write: bool, weight: u64, store: impl FnOnce(&mut K)) {
-        let PeriodTable { ranks, hits } = &mut self.current;
+        let PeriodKeyCounts { ranks, hits } = &mut self.current;
         let index = ranks.iter().position(|(key_hash, _)| *key_hash == hash).unwrap_or_else(|| {
             if ranks.len() < KEYS_MAX {
                 ranks.push((hash, 0));

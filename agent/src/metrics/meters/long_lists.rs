@@ -27,13 +27,13 @@ const WARNINGS_MAX: usize = 32;
 
 /// The state for counting and rate-limiting warnings about long child lists.
 #[derive(Debug, Default)]
-pub struct LongListMonitor {
+pub struct LongChildListMonitor {
     /// The znode number and time of each recent warning.
     recent_warnings: Vec<(u32, i64)>,
     pub warnings: u64,
 }
 
-impl LongListMonitor {
+impl LongChildListMonitor {
     /// Checks the size of the child list that a request reads or adds to.
     pub fn check_request(&mut self, frame: &[u8], tree: &DataTree, now_ms: i64) {
         let mut body = Reader::new(frame);

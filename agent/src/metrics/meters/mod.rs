@@ -22,7 +22,7 @@ use crate::disk::recovery::load::LoadSummary;
 use crate::net::ClientTable;
 use crate::sys::clock;
 use commits::CommitMeter;
-use phases::PhaseMeter;
+use phases::ZabPhaseMeter;
 use slow_requests::{SlowLog, SlowRequest};
 use traffic::TrafficMeter;
 
@@ -44,10 +44,10 @@ pub struct SnapshotMeter {
 pub struct LoopMeters {
     /// Request counts by operation, path and client.
     pub traffic: TrafficMeter,
-    pub long_lists: long_lists::LongListMonitor,
+    pub long_lists: long_lists::LongChildListMonitor,
     pub commits: CommitMeter,
     /// The durations of elections and of periods without a leader.
-    pub phases: PhaseMeter,
+    pub phases: ZabPhaseMeter,
     pub slow: SlowLog,
     pub snapshots: SnapshotMeter,
     /// The time taken to load the data at startup.

@@ -5,7 +5,7 @@ use zk_core::replica::{ServerRole, ZabPhase};
 
 /// Timing statistics for the ZAB phases that a member has gone through.
 #[derive(Debug, Default)]
-pub struct PhaseMeter {
+pub struct ZabPhaseMeter {
     /// The current phase and its start time, or `None` before the first turn.
     current: Option<(ZabPhase, i64)>,
     /// The time at which the server stopped serving, or `None` while it is serving.
@@ -26,7 +26,7 @@ pub struct PhaseMeter {
     pub leader_unavailable_ms: Histogram,
 }
 
-impl PhaseMeter {
+impl ZabPhaseMeter {
     /// Returns whether `phase` differs from the current phase.
     #[inline]
     pub fn is_new(&self, phase: ZabPhase) -> bool {
@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn a_failed_attempt_belongs_to_the_same_time_without_service() {
         use ZabPhase::{Broadcast, Discovery, Election};
-        let mut phases = PhaseMeter::default();
+        let mut phases = ZabPhaseMeter::default();
         for (phase, at_ms) in [(Election, 10), (Discovery, 30), (Election, 50), (Discovery, 55)] {
             phases.enter(phase, ServerRole::Looking, at_ms);
         }

@@ -92,7 +92,7 @@ pub(super) struct OutputBudget {
     /// The socket memory limits, or `None` if the server has no memory limit.
     bounds: Option<SocketMemoryLimits>,
     /// Every client whose `unread_estimate_bytes` has reached [`TRACKED_BYTES_MIN`].
-    tracked: Vec<TrackedClient>,
+    tracked: Vec<ClientReplyBacklog>,
     /// The number of clients that remained tracked after the last measurement.
     still_tracked: usize,
     /// The number of bytes sent to all clients since the last measurement.
@@ -109,7 +109,7 @@ pub(super) struct OutputBudget {
 
 /// A client's unread replies at the last measurement.
 #[derive(Clone, Copy, Debug)]
-struct TrackedClient {
+struct ClientReplyBacklog {
     id: ClientSlotId,
     queued_bytes: usize,
     kernel_bytes: usize,
@@ -213,7 +213,7 @@ impl ClientTable {
         conn.unread_estimate_bytes = previous.saturating_add(bytes.try_into().unwrap_or(u16::MAX));
         if previous < TRACKED_BYTES_MIN && conn.unread_estimate_bytes >= TRACKED_BYTES_MIN {
             let id = (slot, conn.generation);
-            self.budget.tracked.push(TrackedClient { id, queued_bytes: 0, kernel_bytes: 0 });
+            self.budget.tracked.push(ClientReplyBacklog { id, queued_bytes: 0, kernel_bytes: 0 });
         }
         self.budget.unmeasured_bytes += bytes;
         let is_due = self.budget.unmeasured_bytes >= bounds.step_bytes()
@@ -278,7 +278,7 @@ impl ClientTable {
         candidates.sort_by_key(|client| {
             (client.kernel_bytes == 0, Reverse(client.queued_bytes + client.kernel_bytes))
         });
-        for TrackedClient { id: (slot, _), queued_bytes, kernel_bytes } in candidates {
+        for ClientReplyBacklog { id: (slot, _), queued_bytes, kernel_bytes } in candidates {
             if excess_bytes == 0 {
                 break;
             }
@@ -306,7 +306,7 @@ mod tests {
     use std::net::{TcpListener, TcpStream};
 
     use super::*;
-    use crate::settings::{PortKind, SettingsSource, load};
+    use crate::settings::{PortTlsMode, SettingsSource, load};
 
     /// With these bounds, memory is always scarce.
     const BOUNDS: SocketMemoryLimits =
@@ -331,7 +331,7 @@ mod tests {
             let socket = mio::net::TcpStream::connect(address).unwrap();
             setsockopt(&socket, sockopt::SndBuf, &(2 * REPLY_BYTES)).unwrap();
             readers.push(listener.accept().unwrap().0);
-            let arrival = (socket, address, PortKind::Plain);
+            let arrival = (socket, address, PortTlsMode::Plain);
             clients.admit(arrival, poll.registry(), Default::default(), 0).unwrap();
         }
         (clients, readers)

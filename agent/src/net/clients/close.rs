@@ -6,7 +6,7 @@ use zk_core::refusal::RefusalCause;
 
 use super::ClientTable;
 use crate::net::clients::conn::{ClientConnection, SocketOwner};
-use crate::net::clients::io_thread::ThreadCommand;
+use crate::net::clients::io_thread::IoThreadCommand;
 use crate::net::clients::pause::ReadPauseReason;
 use crate::net::stream::reset_on_close;
 
@@ -50,7 +50,7 @@ impl ClientTable {
         if let Some(stream) = conn.owner.stream() {
             reset_on_close(stream.socket());
         } else if let Some(threads) = &mut self.threads {
-            threads.queue_command(slot, ThreadCommand::ResetOnClose);
+            threads.queue_command(slot, IoThreadCommand::ResetOnClose);
         }
     }
 
@@ -68,7 +68,7 @@ impl ClientTable {
                 stream.prepare_close(conn.pause.is_closing(), buffer, &mut conn.io);
             }
             (SocketOwner::NetworkThread(_), Some(threads)) => {
-                threads.queue_command(slot, ThreadCommand::Drop);
+                threads.queue_command(slot, IoThreadCommand::Drop);
             }
             (SocketOwner::NetworkThread(_), None) => {
                 unreachable!("slot {slot} is handed off without a thread")

@@ -18,9 +18,9 @@ use super::hostname_verification::{HostnameVerdict, HostnameVerifier};
 use crate::net::certificates::LoadedCertificates;
 use crate::net::clients::conn::{ClientConnection, HandshakeStage};
 use crate::net::clients::framing::{InvalidFrameLength, NO_TLS_ALERT};
-use crate::net::log_limit::LogLimit;
+use crate::net::log_limit::RepeatedLogLimiter;
 use crate::net::stream::{HandshakeStepResult, SocketStream, reset_on_close};
-use crate::settings::{ClientTlsSettings, PortKind};
+use crate::settings::{ClientTlsSettings, PortTlsMode};
 use crate::worker::{ThreadPool, WakeFn};
 
 /// The maximum number of handshake threads. One CPU is always left for the event loop.
@@ -58,7 +58,7 @@ pub struct ClientHandshakes {
     workers: ThreadPool<(u32, u32, HandshakeStepResult)>,
     hostname_verifier: HostnameVerifier,
     opened: Vec<OpenedClient>,
-    log_limit: LogLimit,
+    log_limit: RepeatedLogLimiter,
 }
 
 impl ClientHandshakes {
@@ -75,7 +75,7 @@ impl ClientHandshakes {
             hostname_verifier: HostnameVerifier::new(secure.stores.checks_hosts, wake),
             workers: ThreadPool::new("handshakes", (cpus - 1).clamp(1, THREADS_MAX), wake),
             opened: Vec::new(),
-            log_limit: LogLimit::for_clients(),
+            log_limit: RepeatedLogLimiter::for_clients(),
         }
     }
 
@@ -126,12 +126,12 @@ impl ClientTable {
 
     /// Returns whether a new client may proceed. If its port accepts TLS, this also counts the
     /// client toward the limit on concurrent handshakes.
-    pub(super) fn admits_handshake(&mut self, kind: PortKind, peer: SocketAddr) -> bool {
-        if kind == PortKind::Plain {
+    pub(super) fn admits_handshake(&mut self, kind: PortTlsMode, peer: SocketAddr) -> bool {
+        if kind == PortTlsMode::Plain {
             return true;
         }
         let Some(tls) = &mut self.tls else { return false };
-        if tls.is_refusing && kind == PortKind::Secure {
+        if tls.is_refusing && kind == PortTlsMode::Secure {
             self.refusals.add(peer, RefusalCause::Unavailable, "this server has no quorum");
             return false;
         }

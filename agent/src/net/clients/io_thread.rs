@@ -2,7 +2,7 @@
 //! handed off.
 //!
 //! The thread only transfers bytes. The event loop keeps the connection state and enforces all
-//! limits. They communicate through [`ThreadChannels`], which preserves the order of commands,
+//! limits. They communicate through [`IoThreadChannels`], which preserves the order of commands,
 //! reports and each client's data.
 //!
 //! - The thread reads at most [`WINDOW_BYTES`] ahead of the event loop for each client. It stops
@@ -41,7 +41,7 @@ const WAKER: Token = Token(usize::MAX);
 ///
 /// A *seat* is a socket's index in the thread's table. A command for an empty seat is ignored,
 /// because the thread has already reported that the socket is closed.
-pub enum ThreadCommand {
+pub enum IoThreadCommand {
     /// Take over a socket. `readable` means that the TLS layer or the kernel may have buffered
     /// input that will not trigger an event.
     Adopt { seat: u32, client: ClientSlotId, stream: SocketStream, readable: bool },
@@ -71,7 +71,7 @@ pub type ReturnedSockets = Vec<(ClientSlotId, SocketStream, OutputQueue)>;
 
 /// A report from a network thread to the event loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ThreadReport {
+pub enum IoThreadReport {
     /// The client has sent this many bytes, which are in the batch's payload.
     Input(ClientSlotId, usize),
     /// The client's stream has ended, and all of its input has been reported.
@@ -80,21 +80,21 @@ pub enum ThreadReport {
     Sent(ClientSlotId, usize),
     /// The socket was closed, either on request or because a write failed.
     Closed(ClientSlotId),
-    /// All sockets have been read since [`ThreadCommand::CatchUp`].
+    /// All sockets have been read since [`IoThreadCommand::CatchUp`].
     CaughtUp,
 }
 
 /// The state shared between the event loop and one network thread.
-pub struct ThreadChannels {
-    pub commands: BatchMailbox<ThreadCommand>,
-    pub reports: BatchMailbox<ThreadReport>,
+pub struct IoThreadChannels {
+    pub commands: BatchMailbox<IoThreadCommand>,
+    pub reports: BatchMailbox<IoThreadReport>,
     /// Wakes the network thread.
     pub wakeup: PollWakeup,
     /// The amount of output posted by the event loop that has not been sent or discarded yet.
     pub unsent_bytes: AtomicUsize,
 }
 
-struct ThreadSocket {
+struct IoThreadSocket {
     client: ClientSlotId,
     stream: SocketStream,
     io: SocketReadiness,
@@ -109,13 +109,13 @@ struct ThreadSocket {
 
 /// The private state of one network thread.
 pub struct IoThread {
-    channels: Arc<ThreadChannels>,
+    channels: Arc<IoThreadChannels>,
     loop_wakeup: Arc<PollWakeup>,
     poll: Poll,
-    seats: Vec<Option<Box<ThreadSocket>>>,
+    seats: Vec<Option<Box<IoThreadSocket>>>,
     /// The seats with pending input. Each entry includes the client, because seats are reused.
     ready: VecDeque<(u32, ClientSlotId)>,
-    reports: MessageBatch<ThreadReport>,
+    reports: MessageBatch<IoThreadReport>,
     /// Sockets to close after the reports have been posted. This order means that a client which
     /// reconnects immediately is usually not counted twice toward `maxClientCnxns`.
     pending_close: Vec<SocketStream>,
@@ -127,7 +127,7 @@ pub struct IoThread {
     has_ended: bool,
 }
 
-/// The progress of [`ThreadCommand::CatchUp`].
+/// The progress of [`IoThreadCommand::CatchUp`].
 #[derive(Clone, Copy)]
 enum ThreadCatchUpStage {
     /// The poll may have more events.
@@ -144,9 +144,9 @@ impl IoThread {
     pub fn start(
         name: String,
         loop_wakeup: Arc<PollWakeup>,
-    ) -> io::Result<(Arc<ThreadChannels>, JoinHandle<ReturnedSockets>)> {
+    ) -> io::Result<(Arc<IoThreadChannels>, JoinHandle<ReturnedSockets>)> {
         let poll = Poll::new()?;
-        let channels = Arc::new(ThreadChannels {
+        let channels = Arc::new(IoThreadChannels {
             commands: BatchMailbox::default(),
             reports: BatchMailbox::default(),
             wakeup: PollWakeup::new(wake_fn(Waker::new(poll.registry(), WAKER)?)),
@@ -227,7 +227,7 @@ impl IoThread {
         }
     }
 
-    fn socket(&mut self, seat: u32) -> Option<&mut ThreadSocket> {
+    fn socket(&mut self, seat: u32) -> Option<&mut IoThreadSocket> {
         self.seats.get_mut(seat as usize)?.as_deref_mut()
     }
 
@@ -239,45 +239,45 @@ impl IoThread {
         }
     }
 
-    fn execute(&mut self, commands: &mut MessageBatch<ThreadCommand>) {
+    fn execute(&mut self, commands: &mut MessageBatch<IoThreadCommand>) {
         let mut bytes = &commands.bytes[..];
         for command in commands.items.drain(..) {
             match command {
-                ThreadCommand::Adopt { seat, client, stream, readable } => {
+                IoThreadCommand::Adopt { seat, client, stream, readable } => {
                     self.adopt(seat, client, stream, readable);
                 }
-                ThreadCommand::Send(seat, length) => {
+                IoThreadCommand::Send(seat, length) => {
                     let (frames, rest) = bytes.split_at(length);
                     bytes = rest;
                     self.send(seat, frames);
                 }
-                ThreadCommand::Credit(seat, count) => {
+                IoThreadCommand::Credit(seat, count) => {
                     if let Some(socket) = self.socket(seat).filter(|socket| !socket.has_ended) {
                         socket.credit += count;
                         self.schedule_read(seat);
                     }
                 }
-                ThreadCommand::Close(seat) => {
+                IoThreadCommand::Close(seat) => {
                     if let Some(socket) = self.socket(seat) {
                         socket.closing = true;
                         self.send(seat, &[]);
                     }
                 }
-                ThreadCommand::ResetOnClose(seat) => {
+                IoThreadCommand::ResetOnClose(seat) => {
                     if let Some(socket) = self.socket(seat) {
                         reset_on_close(socket.stream.socket());
                     }
                 }
-                ThreadCommand::Drop(seat) => {
+                IoThreadCommand::Drop(seat) => {
                     self.remove(seat);
                 }
-                ThreadCommand::CatchUp => self.catch_up = Some(ThreadCatchUpStage::Polling),
-                ThreadCommand::Stopping => {
+                IoThreadCommand::CatchUp => self.catch_up = Some(ThreadCatchUpStage::Polling),
+                IoThreadCommand::Stopping => {
                     // The last output may have been sent just before this command arrived.
                     self.is_stopping = true;
                     self.loop_wakeup.notify();
                 }
-                ThreadCommand::Exit => self.has_ended = true,
+                IoThreadCommand::Exit => self.has_ended = true,
             }
         }
         commands.clear();
@@ -287,7 +287,7 @@ impl IoThread {
         let token = Token(seat as usize);
         let interests = Interest::READABLE | Interest::WRITABLE;
         if self.poll.registry().register(stream.socket(), token, interests).is_err() {
-            self.reports.items.push(ThreadReport::Closed(client));
+            self.reports.items.push(IoThreadReport::Closed(client));
             return;
         }
 
@@ -296,7 +296,7 @@ impl IoThread {
         }
         // Allocate the buffer here, so that a thread without clients does not need one.
         self.buffer.resize(WINDOW_BYTES, 0);
-        let before = self.seats[seat as usize].replace(Box::new(ThreadSocket {
+        let before = self.seats[seat as usize].replace(Box::new(IoThreadSocket {
             client,
             stream,
             io: SocketReadiness { readable, ..SocketReadiness::default() },
@@ -317,7 +317,7 @@ impl IoThread {
             return;
         };
 
-        let ThreadSocket { stream, io, queue, .. } = &mut **socket;
+        let IoThreadSocket { stream, io, queue, .. } = &mut **socket;
         let before = queue.len() + frames.len();
         let sent = if queue.is_empty() && !io.blocked {
             queue.send_now(frames, stream, io)
@@ -335,12 +335,12 @@ impl IoThread {
 
         if sent == SendOutcome::Broken || (sent == SendOutcome::All && socket.closing) {
             if let Some(client) = self.remove(seat) {
-                self.reports.items.push(ThreadReport::Closed(client));
+                self.reports.items.push(IoThreadReport::Closed(client));
             }
         } else if socket.sent >= SENT_BYTES_MIN {
             self.reports
                 .items
-                .push(ThreadReport::Sent(socket.client, std::mem::take(&mut socket.sent)));
+                .push(IoThreadReport::Sent(socket.client, std::mem::take(&mut socket.sent)));
         }
     }
 
@@ -365,7 +365,7 @@ impl IoThread {
         }
         if self.catch_up.take_if(|state| matches!(state, ThreadCatchUpStage::Reading(0))).is_some()
         {
-            self.reports.items.push(ThreadReport::CaughtUp);
+            self.reports.items.push(IoThreadReport::CaughtUp);
         }
     }
 
@@ -382,11 +382,11 @@ impl IoThread {
             Ok(Some(0)) | Err(_) => {
                 socket.has_ended = true;
                 socket.credit = 0;
-                self.reports.items.push(ThreadReport::Ended(socket.client));
+                self.reports.items.push(IoThreadReport::Ended(socket.client));
             }
             Ok(Some(count)) => {
                 socket.credit -= count;
-                self.reports.items.push(ThreadReport::Input(socket.client, count));
+                self.reports.items.push(IoThreadReport::Input(socket.client, count));
                 self.reports.bytes.extend_from_slice(&self.buffer[..count]);
             }
         }

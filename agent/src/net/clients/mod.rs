@@ -38,7 +38,7 @@ use crate::net::clients::queue::BufferPool;
 use crate::net::clients::refusals::RefusalLog;
 use crate::net::ports::AcceptedClient;
 use crate::net::stream::reset_on_close;
-use crate::settings::{ClientLimits, PortKind};
+use crate::settings::{ClientLimits, PortTlsMode};
 
 pub use budget::SocketMemoryLimits;
 pub use counters::ConnectionCounters;
@@ -233,9 +233,9 @@ impl ClientTable {
         let keepalive = self.limits.tcp_keepalive;
         let mut conn = ClientConnection::new(socket, peer, self.generation, now.wall_ms, keepalive);
         conn.stage = match kind {
-            PortKind::Plain => HandshakeStage::Done,
-            PortKind::Either => HandshakeStage::Detecting,
-            PortKind::Secure => HandshakeStage::Handshaking,
+            PortTlsMode::Plain => HandshakeStage::Done,
+            PortTlsMode::Either => HandshakeStage::Detecting,
+            PortTlsMode::Secure => HandshakeStage::Handshaking,
         };
         self.deadlines.push_back((now.mono_ms + self.limits.handshake_ms, slot, conn.generation));
 
@@ -245,7 +245,7 @@ impl ClientTable {
         self.slots[slot as usize] = Some(Box::new(conn));
         self.open_count += 1;
         *self.per_ip.entry(peer.ip()).or_insert(0) += 1;
-        (kind == PortKind::Plain).then_some(slot)
+        (kind == PortTlsMode::Plain).then_some(slot)
     }
 
     /// Handles a readiness event for a client's socket.
@@ -570,7 +570,7 @@ mod tests {
         let address = listener.local_addr().unwrap();
         for is_dropped in [true, false] {
             let arrival =
-                (mio::net::TcpStream::connect(address).unwrap(), address, PortKind::Plain);
+                (mio::net::TcpStream::connect(address).unwrap(), address, PortTlsMode::Plain);
             assert_eq!(clients.admit(arrival, poll.registry(), Default::default(), 0), Some(0));
             clients.get_mut(0).unwrap().io.readable = true;
             clients.schedule_read(0);

@@ -6,7 +6,7 @@ use zk_core::refusal::RefusalCause;
 use super::threads::find_connection;
 use super::{ClientTable, NetworkThreads};
 use crate::net::clients::conn::{OUTPUT_HARD_BYTES, OUTPUT_SOFT_BYTES, SocketOwner};
-use crate::net::clients::io_thread::ThreadCommand;
+use crate::net::clients::io_thread::IoThreadCommand;
 use crate::net::clients::pause::ReadPauseReason;
 use crate::net::clients::queue::SendOutcome;
 
@@ -150,7 +150,7 @@ impl ClientTable {
                     self.output_bytes -= queued_before;
                 }
                 if conn.pause.is_closing() {
-                    threads.queue_command(slot, ThreadCommand::Close);
+                    threads.queue_command(slot, IoThreadCommand::Close);
                 }
                 return;
             }

@@ -8,21 +8,21 @@ use log::Level;
 use zk_core::refusal::RefusalCause;
 
 use crate::log_events::OUTPUT_OVERFLOW;
-use crate::net::log_limit::LogLimit;
+use crate::net::log_limit::RepeatedLogLimiter;
 use crate::sys::clock;
 
 /// The number of refusals since startup, and the rate limit for logging them.
 #[derive(Debug)]
 pub struct RefusalLog {
     counts: BTreeMap<RefusalCause, u64>,
-    log_limit: LogLimit,
+    log_limit: RepeatedLogLimiter,
 }
 
 impl Default for RefusalLog {
     fn default() -> RefusalLog {
         RefusalLog {
             counts: RefusalCause::ALL.map(|cause| (cause, 0)).into(),
-            log_limit: LogLimit::for_clients(),
+            log_limit: RepeatedLogLimiter::for_clients(),
         }
     }
 }

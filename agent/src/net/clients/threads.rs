@@ -17,12 +17,12 @@ use crate::net::clients::conn::{
     ClientConnection, HandedOffSocket, OUTPUT_SOFT_BYTES, SocketOwner,
 };
 use crate::net::clients::io_thread::{
-    ClientSlotId, IoThread, REPORTS_BYTES_MAX, ReturnedSockets, ThreadChannels, ThreadCommand,
-    ThreadReport, WINDOW_BYTES,
+    ClientSlotId, IoThread, IoThreadChannels, IoThreadCommand, IoThreadReport, REPORTS_BYTES_MAX,
+    ReturnedSockets, WINDOW_BYTES,
 };
 use crate::net::clients::mailbox::{MessageBatch, PollWakeup};
 use crate::net::clients::pause::ReadPauseReason;
-use crate::settings::IoThreads;
+use crate::settings::IoThreadCount;
 use crate::worker::WakeFn;
 
 /// With `ioThreads=auto`, sockets are handed off only when at least this many clients are ready. A
@@ -40,7 +40,7 @@ pub struct NetworkThreads {
     /// The registry of the event loop's poll.
     registry: Registry,
     /// A reusable buffer for reports, which is empty between turns.
-    reports: MessageBatch<ThreadReport>,
+    reports: MessageBatch<IoThreadReport>,
     is_auto: bool,
     /// Whether to hand off the sockets of the clients served in this turn.
     hands_off: bool,
@@ -54,16 +54,16 @@ pub struct NetworkThreads {
 }
 
 struct IoThreadHandle {
-    channels: Arc<ThreadChannels>,
+    channels: Arc<IoThreadChannels>,
     /// The commands collected during this turn.
-    commands: MessageBatch<ThreadCommand>,
+    commands: MessageBatch<IoThreadCommand>,
     is_catching_up: bool,
     handle: Option<JoinHandle<ReturnedSockets>>,
 }
 
 impl NetworkThreads {
     /// Returns the number of file descriptors that the configured threads need.
-    pub fn descriptors(setting: IoThreads) -> u64 {
+    pub fn descriptors(setting: IoThreadCount) -> u64 {
         if setting.count() > 1 { 2 * setting.count() as u64 + 1 } else { 0 }
     }
 
@@ -72,7 +72,7 @@ impl NetworkThreads {
     pub(super) fn queue_command(
         &mut self,
         slot: u32,
-        command: impl FnOnce(u32) -> ThreadCommand,
+        command: impl FnOnce(u32) -> IoThreadCommand,
     ) -> &mut Vec<u8> {
         let count = self.threads.len() as u32;
         let commands = &mut self.threads[(slot % count) as usize].commands;
@@ -83,7 +83,7 @@ impl NetworkThreads {
     /// Queues frames for the socket's thread to send.
     #[inline]
     pub(super) fn send(&mut self, slot: u32, handed_off: &mut HandedOffSocket, frames: &[u8]) {
-        self.queue_command(slot, |seat| ThreadCommand::Send(seat, frames.len()))
+        self.queue_command(slot, |seat| IoThreadCommand::Send(seat, frames.len()))
             .extend_from_slice(frames);
         handed_off.unsent += frames.len();
         self.unsent_bytes += frames.len();
@@ -95,7 +95,7 @@ impl NetworkThreads {
     pub(super) fn credit(&mut self, slot: u32, handed_off: &mut HandedOffSocket) {
         if handed_off.uncredited >= WINDOW_BYTES / 2 {
             let count = std::mem::take(&mut handed_off.uncredited);
-            self.queue_command(slot, |seat| ThreadCommand::Credit(seat, count));
+            self.queue_command(slot, |seat| IoThreadCommand::Credit(seat, count));
         }
     }
 
@@ -117,7 +117,7 @@ impl NetworkThreads {
             let client = (slot, conn.generation);
             let readable = conn.io.readable;
             conn.io.readable = false;
-            self.queue_command(slot, |seat| ThreadCommand::Adopt {
+            self.queue_command(slot, |seat| IoThreadCommand::Adopt {
                 seat,
                 client,
                 stream,
@@ -176,7 +176,7 @@ impl NetworkThreads {
         self.catch_up_by_ms = now_ms + CATCH_UP_MS_MAX;
         for thread in &mut self.threads {
             thread.is_catching_up = true;
-            thread.commands.items.push(ThreadCommand::CatchUp);
+            thread.commands.items.push(IoThreadCommand::CatchUp);
         }
     }
 
@@ -188,14 +188,14 @@ impl NetworkThreads {
     /// Tells the threads that the server is shutting down and waiting for their output to be sent.
     pub fn on_stopping(&mut self) {
         for thread in &mut self.threads {
-            thread.commands.items.push(ThreadCommand::Stopping);
+            thread.commands.items.push(IoThreadCommand::Stopping);
         }
     }
 
     /// Stops the threads after they have executed all earlier commands, and returns their sockets.
     fn stop(&mut self) -> ReturnedSockets {
         for thread in &mut self.threads {
-            thread.commands.items.push(ThreadCommand::Exit);
+            thread.commands.items.push(IoThreadCommand::Exit);
         }
         self.post();
 
@@ -308,9 +308,9 @@ impl ClientTable {
 
     /// Handles one report, and consumes its payload from the start of `bytes`.
     #[inline]
-    fn on_report(&mut self, thread: usize, report: ThreadReport, bytes: &mut &[u8]) {
+    fn on_report(&mut self, thread: usize, report: IoThreadReport, bytes: &mut &[u8]) {
         match report {
-            ThreadReport::Input(client, length) => {
+            IoThreadReport::Input(client, length) => {
                 let input;
                 (input, *bytes) = bytes.split_at(length);
                 let Some(conn) = find_connection(&mut self.slots, client) else { return };
@@ -326,7 +326,7 @@ impl ClientTable {
                 self.counters.bytes_received += length as u64;
                 self.schedule_read(client.0);
             }
-            ThreadReport::Ended(client) => {
+            IoThreadReport::Ended(client) => {
                 let Some(conn) = find_connection(&mut self.slots, client) else { return };
                 conn.io.readable = true;
                 conn.io.hung_up = true;
@@ -334,7 +334,7 @@ impl ClientTable {
                     self.hung_up.push_back(client);
                 }
             }
-            ThreadReport::Sent(client, count) => {
+            IoThreadReport::Sent(client, count) => {
                 let Some(conn) = find_connection(&mut self.slots, client) else { return };
                 let SocketOwner::NetworkThread(handed_off) = &mut conn.owner else { return };
                 handed_off.unsent -= count;
@@ -344,14 +344,14 @@ impl ClientTable {
                     self.schedule_read(client.0);
                 }
             }
-            ThreadReport::Closed(client) => {
+            IoThreadReport::Closed(client) => {
                 let Some(conn) = find_connection(&mut self.slots, client) else { return };
                 if !conn.pause.is_closing() {
                     self.counters.dropped += 1;
                 }
                 self.drop_now(client.0);
             }
-            ThreadReport::CaughtUp => {
+            IoThreadReport::CaughtUp => {
                 if let Some(threads) = &mut self.threads {
                     threads.threads[thread].is_catching_up = false;
                 }

@@ -12,7 +12,8 @@ use zk_core::{EnsembleMembership, PeerId, PeerPort};
 use super::hosts::MemberHosts;
 use super::link::{LinkAuthentication, LinkPhase, PeerLink};
 use super::sasl_exchange::{
-    self, ExchangeAction, PeerSaslExchange, SaslPacket, could_start_packet, initial_message_length,
+    self, PeerSaslExchange, SaslExchangeAction, SaslPacket, could_start_packet,
+    initial_message_length,
 };
 use super::tls::unexpected_tls_reason;
 use super::{FIRST_BYTE_MS, PeerCertificate, PeerConnections, PeerEvent, token_of};
@@ -46,7 +47,7 @@ pub(super) struct PeerAuthenticator {
     is_required: bool,
     logins: QuorumCredentials,
     hosts: MemberHosts,
-    workers: ThreadPool<(PeerId, PeerSaslExchange, ExchangeAction)>,
+    workers: ThreadPool<(PeerId, PeerSaslExchange, SaslExchangeAction)>,
 }
 
 impl PeerAuthenticator {
@@ -203,14 +204,14 @@ impl PeerConnections {
         &mut self,
         peer: PeerId,
         exchange: PeerSaslExchange,
-        action: ExchangeAction,
+        action: SaslExchangeAction,
     ) {
         // The connection may have timed out, or the core may have closed it.
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(auth) = &mut link.auth else { return };
         auth.is_on_worker = false;
         match action {
-            ExchangeAction::Send(packet) => {
+            SaslExchangeAction::Send(packet) => {
                 auth.exchange = Some(exchange);
                 auth.packet = packet;
                 let timeout_ms = if link.accepted { SILENCE_MS } else { REPLY_TIMEOUT_MS };
@@ -218,13 +219,13 @@ impl PeerConnections {
                 self.send_packet(peer);
                 self.continue_authentication(peer);
             }
-            ExchangeAction::Accept(packet) => {
+            SaslExchangeAction::Accept(packet) => {
                 if !packet.is_empty() {
                     link.output.push(&packet);
                 }
                 self.end_authentication(peer);
             }
-            ExchangeAction::Refuse(packet, reason) => self.refuse(peer, &packet, &reason),
+            SaslExchangeAction::Refuse(packet, reason) => self.refuse(peer, &packet, &reason),
         }
     }
 

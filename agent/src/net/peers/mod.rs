@@ -26,7 +26,7 @@ use mio::{Interest, Registry, Token};
 use zk_core::{PeerId, PeerPort};
 
 use crate::net::PortListener;
-use crate::net::log_limit::LogLimit;
+use crate::net::log_limit::RepeatedLogLimiter;
 use crate::net::resolver::NameResolver;
 use crate::net::stream::{SocketStream, reset_on_close};
 use crate::settings::PeerSettings;
@@ -107,7 +107,7 @@ pub struct PeerConnections {
     /// The periodic checks that the other voters accept connections.
     pub reachability: ReachabilityChecks,
     /// The rate limit for log messages about incoming connections.
-    log_limit: LogLimit,
+    log_limit: RepeatedLogLimiter,
     /// The TLS state, or `None` if all connections use plaintext.
     tls: Option<Box<PeerTls>>,
     /// The SASL state, or `None` if SASL between servers is disabled.
@@ -172,7 +172,7 @@ impl PeerConnections {
             due_ms: i64::MAX,
             unreachable: UnreachablePeers::default(),
             reachability: ReachabilityChecks::new(wake),
-            log_limit: LogLimit::new(LOGGED_LINES_MAX),
+            log_limit: RepeatedLogLimiter::new(LOGGED_LINES_MAX),
         })
     }
 

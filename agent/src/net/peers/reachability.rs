@@ -9,7 +9,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use zk_core::Replica;
-use zk_core::replica::PeerPorts;
+use zk_core::replica::VoterAddresses;
 
 use super::unreachable::DialFailure;
 use crate::net::resolver::{self, LookupTarget};
@@ -21,7 +21,7 @@ const CHECK_INTERVAL_MS: i64 = 3_000;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A voter and, if it was unreachable, the reason.
-type ReachabilityResult = (PeerPorts, Option<String>);
+type ReachabilityResult = (VoterAddresses, Option<String>);
 
 /// The periodic reachability checks, and the latest result for each voter.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ impl ReachabilityChecks {
         }
     }
 
-    fn begin_round(&mut self, voters: Vec<PeerPorts>) {
+    fn begin_round(&mut self, voters: Vec<VoterAddresses>) {
         self.results.retain(|_, (checked, _)| voters.contains(checked));
         for voter in voters {
             if let Err(error) = self.worker.run(move || check(voter)) {
@@ -68,11 +68,11 @@ impl ReachabilityChecks {
     }
 }
 
-fn voters(core: &Replica) -> Vec<PeerPorts> {
+fn voters(core: &Replica) -> Vec<VoterAddresses> {
     core.overview().map(|overview| overview.peer_ports).unwrap_or_default()
 }
 
-fn check(voter: PeerPorts) -> ReachabilityResult {
+fn check(voter: VoterAddresses) -> ReachabilityResult {
     let ports = [("election", &voter.election), ("quorum", &voter.quorum)];
     let cause = ports.into_iter().find_map(|(port, names)| {
         connect_failure(names).map(|failure| format!("{port} port: {}", failure.description()))

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use zk_core::PeerPort;
 use zk_core::zab::links;
 use zk_secure::sasl::digest::{self, DigestUsers, QUORUM};
-use zk_secure::sasl::{ClientStep, ServerStep, gssapi};
+use zk_secure::sasl::{ClientStep, SaslServerStep, gssapi};
 use zk_wire::Writer;
 use zk_wire::jute::Reader;
 
@@ -126,11 +126,11 @@ pub fn refusal_packet() -> Vec<u8> {
 
 /// This server's side of a SASL exchange.
 pub struct PeerSaslExchange {
-    role: ExchangeRole,
+    role: SaslExchangeRole,
     packets: u32,
 }
 
-enum ExchangeRole {
+enum SaslExchangeRole {
     VerifiesPassword(digest::DigestServer, Arc<DigestUsers>),
     VerifiesTicket(Box<gssapi::GssapiServer>),
     HasPassword(digest::DigestClient),
@@ -145,7 +145,7 @@ impl fmt::Debug for PeerSaslExchange {
 
 /// The action to take after a step of the exchange.
 #[derive(Debug, PartialEq, Eq)]
-pub enum ExchangeAction {
+pub enum SaslExchangeAction {
     /// Send this packet and wait for the peer's reply.
     Send(Vec<u8>),
     /// Authentication has succeeded. Send this final packet unless it is empty.
@@ -161,12 +161,12 @@ impl PeerSaslExchange {
     /// Fails if the system cannot provide random bytes.
     pub fn accepting(credentials: &QuorumCredentials) -> io::Result<PeerSaslExchange> {
         let role = match &credentials.incoming {
-            QuorumSaslVerifier::DigestMd5(users) => ExchangeRole::VerifiesPassword(
+            QuorumSaslVerifier::DigestMd5(users) => SaslExchangeRole::VerifiesPassword(
                 digest::DigestServer::quorum(random_bytes()?),
                 Arc::clone(users),
             ),
             QuorumSaslVerifier::Gssapi(acceptor) => {
-                ExchangeRole::VerifiesTicket(Box::new(acceptor.open()))
+                SaslExchangeRole::VerifiesTicket(Box::new(acceptor.open()))
             }
         };
         Ok(PeerSaslExchange { role, packets: 0 })
@@ -178,11 +178,11 @@ impl PeerSaslExchange {
     /// Fails if the system cannot provide random bytes.
     pub fn dialing(credentials: &QuorumCredentials, host: &str) -> io::Result<PeerSaslExchange> {
         let role = match &credentials.outgoing {
-            OutgoingCredentials::DigestMd5(user, password) => ExchangeRole::HasPassword(
+            OutgoingCredentials::DigestMd5(user, password) => SaslExchangeRole::HasPassword(
                 digest::DigestClient::new(user, password, random_bytes()?, QUORUM),
             ),
             OutgoingCredentials::Gssapi(tickets) => {
-                ExchangeRole::HasTicket(Box::new(tickets.initiator_for(host).open()))
+                SaslExchangeRole::HasTicket(Box::new(tickets.initiator_for(host).open()))
             }
         };
         Ok(PeerSaslExchange { role, packets: 0 })
@@ -190,16 +190,16 @@ impl PeerSaslExchange {
 
     /// Returns whether a step may read files or contact a KDC, and so must run on a worker thread.
     pub fn may_block(&self) -> bool {
-        matches!(self.role, ExchangeRole::VerifiesTicket(_) | ExchangeRole::HasTicket(_))
+        matches!(self.role, SaslExchangeRole::VerifiesTicket(_) | SaslExchangeRole::HasTicket(_))
     }
 
     /// Starts the exchange on the connecting side.
-    pub fn begin(&mut self) -> ExchangeAction {
+    pub fn begin(&mut self) -> SaslExchangeAction {
         self.answer(&SaslPacket { status: IN_PROGRESS, token: Vec::new() }, &MemberHosts::default())
     }
 
     /// Handles a packet from the peer. A Kerberos principal must name one of `hosts`.
-    pub fn on_packet(&mut self, packet: &SaslPacket, hosts: &MemberHosts) -> ExchangeAction {
+    pub fn on_packet(&mut self, packet: &SaslPacket, hosts: &MemberHosts) -> SaslExchangeAction {
         self.packets += 1;
         if self.packets > PACKETS_MAX {
             return self.refuse(format!("the peer sent more than {PACKETS_MAX} SASL packets"));
@@ -207,48 +207,48 @@ impl PeerSaslExchange {
         self.answer(packet, hosts)
     }
 
-    fn answer(&mut self, packet: &SaslPacket, hosts: &MemberHosts) -> ExchangeAction {
+    fn answer(&mut self, packet: &SaslPacket, hosts: &MemberHosts) -> SaslExchangeAction {
         let verified = match &mut self.role {
-            ExchangeRole::VerifiesPassword(server, users) => server.step(users, &packet.token),
-            ExchangeRole::VerifiesTicket(server) => match server.step(&packet.token) {
-                ServerStep::Done { token, id } => match hosts.check(&id) {
-                    Ok(()) => ServerStep::Done { token, id },
-                    Err(reason) => ServerStep::Refused(reason),
+            SaslExchangeRole::VerifiesPassword(server, users) => server.step(users, &packet.token),
+            SaslExchangeRole::VerifiesTicket(server) => match server.step(&packet.token) {
+                SaslServerStep::Done { token, id } => match hosts.check(&id) {
+                    Ok(()) => SaslServerStep::Done { token, id },
+                    Err(reason) => SaslServerStep::Refused(reason),
                 },
                 step => step,
             },
-            ExchangeRole::HasPassword(client) => {
+            SaslExchangeRole::HasPassword(client) => {
                 return client_step(packet, |token| client.step(token));
             }
-            ExchangeRole::HasTicket(client) => {
+            SaslExchangeRole::HasTicket(client) => {
                 return client_step(packet, |token| client.step(token));
             }
         };
         match verified {
-            ServerStep::Continue(token) => {
-                ExchangeAction::Send(SaslPacket::encode(IN_PROGRESS, Some(&token)))
+            SaslServerStep::Continue(token) => {
+                SaslExchangeAction::Send(SaslPacket::encode(IN_PROGRESS, Some(&token)))
             }
-            ServerStep::Done { token, .. } => {
-                ExchangeAction::Accept(SaslPacket::encode(DONE, token.as_deref()))
+            SaslServerStep::Done { token, .. } => {
+                SaslExchangeAction::Accept(SaslPacket::encode(DONE, token.as_deref()))
             }
-            ServerStep::Refused(reason) => self.refuse(reason),
+            SaslServerStep::Refused(reason) => self.refuse(reason),
         }
     }
 
-    fn refuse(&self, reason: String) -> ExchangeAction {
+    fn refuse(&self, reason: String) -> SaslExchangeAction {
         let bytes = match self.role {
-            ExchangeRole::VerifiesPassword(..) | ExchangeRole::VerifiesTicket(_) => {
+            SaslExchangeRole::VerifiesPassword(..) | SaslExchangeRole::VerifiesTicket(_) => {
                 refusal_packet()
             }
-            ExchangeRole::HasPassword(_) | ExchangeRole::HasTicket(_) => Vec::new(),
+            SaslExchangeRole::HasPassword(_) | SaslExchangeRole::HasTicket(_) => Vec::new(),
         };
-        ExchangeAction::Refuse(bytes, reason)
+        SaslExchangeAction::Refuse(bytes, reason)
     }
 }
 
 /// Handles a packet on the connecting side.
-fn client_step(packet: &SaslPacket, step: impl FnOnce(&[u8]) -> ClientStep) -> ExchangeAction {
-    let refuse = |reason: &str| ExchangeAction::Refuse(Vec::new(), reason.to_owned());
+fn client_step(packet: &SaslPacket, step: impl FnOnce(&[u8]) -> ClientStep) -> SaslExchangeAction {
+    let refuse = |reason: &str| SaslExchangeAction::Refuse(Vec::new(), reason.to_owned());
     if packet.status != IN_PROGRESS && packet.status != DONE {
         return refuse(
             "the peer rejected this server's password or ticket; its log has the reason; correct \
@@ -257,10 +257,10 @@ fn client_step(packet: &SaslPacket, step: impl FnOnce(&[u8]) -> ClientStep) -> E
     }
     match (step(&packet.token), packet.status) {
         (ClientStep::Continue(token), IN_PROGRESS) => {
-            ExchangeAction::Send(SaslPacket::encode(IN_PROGRESS, Some(&token)))
+            SaslExchangeAction::Send(SaslPacket::encode(IN_PROGRESS, Some(&token)))
         }
-        (ClientStep::Done, DONE) => ExchangeAction::Accept(Vec::new()),
-        (ClientStep::Refused(reason), _) => ExchangeAction::Refuse(Vec::new(), reason),
+        (ClientStep::Done, DONE) => SaslExchangeAction::Accept(Vec::new()),
+        (ClientStep::Refused(reason), _) => SaslExchangeAction::Refuse(Vec::new(), reason),
         _ => refuse("the peer did not end the SASL exchange at the expected step"),
     }
 }
@@ -316,12 +316,12 @@ mod tests {
         users.add_lines(&format!("{user}:quorumsecret")).unwrap();
         let server = digest::DigestServer::quorum(decode_nonce(NONCE));
         PeerSaslExchange {
-            role: ExchangeRole::VerifiesPassword(server, Arc::new(users)),
+            role: SaslExchangeRole::VerifiesPassword(server, Arc::new(users)),
             packets: 0,
         }
     }
 
-    fn take(exchange: &mut PeerSaslExchange, bytes: &[u8]) -> ExchangeAction {
+    fn take(exchange: &mut PeerSaslExchange, bytes: &[u8]) -> SaslExchangeAction {
         let mut input = bytes.to_vec();
         let packet = SaslPacket::take(&mut input).unwrap().unwrap();
         assert_eq!(input, b"");
@@ -332,13 +332,13 @@ mod tests {
     fn both_sides_send_what_apaches_servers_send() {
         let [learner, leader] = recorded();
         let client = digest::DigestClient::new("zk", "quorumsecret", decode_nonce(CNONCE), QUORUM);
-        let mut own = PeerSaslExchange { role: ExchangeRole::HasPassword(client), packets: 0 };
-        assert_eq!(own.begin(), ExchangeAction::Send(learner[0].clone()));
-        assert_eq!(take(&mut own, &leader[0]), ExchangeAction::Send(learner[1].clone()));
-        assert_eq!(take(&mut own, &leader[1]), ExchangeAction::Accept(Vec::new()));
+        let mut own = PeerSaslExchange { role: SaslExchangeRole::HasPassword(client), packets: 0 };
+        assert_eq!(own.begin(), SaslExchangeAction::Send(learner[0].clone()));
+        assert_eq!(take(&mut own, &leader[0]), SaslExchangeAction::Send(learner[1].clone()));
+        assert_eq!(take(&mut own, &leader[1]), SaslExchangeAction::Accept(Vec::new()));
         let mut other = verify("zk");
-        assert_eq!(take(&mut other, &learner[0]), ExchangeAction::Send(leader[0].clone()));
-        assert_eq!(take(&mut other, &learner[1]), ExchangeAction::Accept(leader[1].clone()));
+        assert_eq!(take(&mut other, &learner[0]), SaslExchangeAction::Send(leader[0].clone()));
+        assert_eq!(take(&mut other, &learner[1]), SaslExchangeAction::Accept(leader[1].clone()));
     }
 
     #[test]
@@ -348,17 +348,20 @@ mod tests {
         take(&mut other, &learner[0]);
         let refusal = packet("5f2435013501edccffffffff00000000", "");
         let reason = "no such user: zk".to_owned();
-        assert_eq!(take(&mut other, &learner[1]), ExchangeAction::Refuse(refusal.clone(), reason));
+        assert_eq!(
+            take(&mut other, &learner[1]),
+            SaslExchangeAction::Refuse(refusal.clone(), reason)
+        );
         let client = digest::DigestClient::new("zk", "other", decode_nonce(CNONCE), QUORUM);
-        let mut own = PeerSaslExchange { role: ExchangeRole::HasPassword(client), packets: 0 };
+        let mut own = PeerSaslExchange { role: SaslExchangeRole::HasPassword(client), packets: 0 };
         own.begin();
         take(&mut own, &leader[0]);
-        let ExchangeAction::Refuse(last, reason) = take(&mut own, &refusal) else {
+        let SaslExchangeAction::Refuse(last, reason) = take(&mut own, &refusal) else {
             panic!("the exchange should have been refused")
         };
         assert!(last.is_empty() && reason.contains("its log has the reason"), "{reason}");
         let mut long = PeerSaslExchange { packets: PACKETS_MAX, ..verify("zk") };
-        assert!(matches!(take(&mut long, &learner[0]), ExchangeAction::Refuse(..)));
+        assert!(matches!(take(&mut long, &learner[0]), SaslExchangeAction::Refuse(..)));
     }
 
     #[test]

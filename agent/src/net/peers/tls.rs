@@ -18,7 +18,7 @@ use super::{PeerConnections, PeerEvent, token_of};
 use crate::net::certificates::{CertificateWatcher, ExpiredCertificate, LoadedCertificates};
 use crate::net::socket_activation;
 use crate::net::stream::{HandshakeStepResult, SocketStream, TLS_FIRST_BYTE};
-use crate::settings::{PortKind, QuorumTls};
+use crate::settings::{PortTlsMode, QuorumTls};
 use crate::sys::clock;
 use crate::worker::{ThreadPool, WakeFn};
 
@@ -30,7 +30,7 @@ const THREADS: usize = 2;
 pub(super) struct PeerTls {
     /// Whether outgoing connections use TLS.
     pub dials: bool,
-    accepts: PortKind,
+    accepts: PortTlsMode,
     certificates: CertificateWatcher,
     workers: ThreadPool<(PeerId, HandshakeStepResult)>,
 }
@@ -137,7 +137,7 @@ impl PeerConnections {
                     stream.set_tls(Box::new(peer_tls.certificates.in_use().server.open()));
                     link.phase = LinkPhase::Handshaking;
                 }
-                Ok(Some(false)) if peer_tls.accepts == PortKind::Either => {
+                Ok(Some(false)) if peer_tls.accepts == PortTlsMode::Either => {
                     self.authenticate_or_open(peer, None);
                     return;
                 }

@@ -1,6 +1,6 @@
 //! Declares the settings for access control, SASL and TLS.
 
-use super::key::CriticalArea::Access;
+use super::key::SettingRiskArea::Access;
 use super::key::{LONGS, SettingKey, flag, guard, int, secret, switch, text};
 use super::unused::JVM;
 

@@ -3,7 +3,7 @@
 //! A setting that cannot be applied stops the server only if ignoring it could lose data, split the
 //! ensemble or drop a protection. Any other setting causes a warning.
 
-use super::key::{CriticalArea, SupportLevel};
+use super::key::{SettingRiskArea, SupportLevel};
 
 const METRICS_HOST: &str = "metricsProvider.httpHost";
 
@@ -48,8 +48,8 @@ pub fn is_essential(name: &str, value: &str) -> bool {
         // A negative number is an attempt to close the plaintext port.
         (_, "clientPort") => value.starts_with('-'),
         (_, "admin.console.enabled") => !value.eq_ignore_ascii_case("true"),
-        (Some(CriticalArea::Access), _) => !key.is_permissive,
-        (Some(CriticalArea::Members | CriticalArea::Data), _) => true,
+        (Some(SettingRiskArea::Access), _) => !key.is_permissive,
+        (Some(SettingRiskArea::Members | SettingRiskArea::Data), _) => true,
     }
 }
 

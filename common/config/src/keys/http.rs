@@ -1,6 +1,6 @@
 //! Declares the settings for the admin port and the Prometheus metrics port.
 
-use super::key::CriticalArea::Access;
+use super::key::SettingRiskArea::Access;
 use super::key::{INTS, LONGS, PORTS, SettingKey, flag, guard, int, switch, text};
 
 #[rustfmt::skip]

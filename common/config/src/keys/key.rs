@@ -59,7 +59,7 @@ pub enum SupportLevel {
 /// The critical aspect of the server that a setting controls, and that ignoring it would put at
 /// risk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CriticalArea {
+pub enum SettingRiskArea {
     /// Authentication and access control.
     Access,
     /// The membership of the ensemble.
@@ -95,7 +95,7 @@ pub enum ServerComponent {
 /// The places from which ZooKeeper reads a setting. zk-agent accepts every setting both in the
 /// configuration file and as a Java option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ZooKeeperSource {
+pub enum ZooKeeperSettingSource {
     /// The setting is read from `zoo.cfg`, or from a Java option with the prefix `zookeeper.`.
     FileOrOption,
     FileOnly,
@@ -115,11 +115,11 @@ pub struct SettingKey {
     pub component: ServerComponent,
     /// Whether a reload applies the setting, provided that its component was enabled at startup.
     pub reloads: bool,
-    pub decides: Option<CriticalArea>,
+    pub decides: Option<SettingRiskArea>,
     /// Marks an access control key that is safe to ignore. Such a key either grants access, has the
     /// strictest value as its default, or supplies credentials that another key has to require.
     pub is_permissive: bool,
-    pub zookeeper_source: ZooKeeperSource,
+    pub zookeeper_source: ZooKeeperSettingSource,
     /// Whether open plaintext connections depend on the setting. If so, a restart preserves the
     /// connections only if the value is unchanged.
     pub binds_connections: bool,
@@ -145,7 +145,7 @@ const fn key(name: &'static str, value_type: ValueType, preset: DefaultValue) ->
         reloads: false,
         decides: None,
         is_permissive: false,
-        zookeeper_source: ZooKeeperSource::FileOrOption,
+        zookeeper_source: ZooKeeperSettingSource::FileOrOption,
         binds_connections: false,
         is_strict: false,
         is_always_printed: false,
@@ -214,10 +214,10 @@ impl SettingKey {
         SettingKey { reloads: true, ..self }
     }
 
-    pub(super) const fn decides(self, concern: CriticalArea) -> SettingKey {
+    pub(super) const fn decides(self, concern: SettingRiskArea) -> SettingKey {
         SettingKey {
             decides: Some(concern),
-            binds_connections: matches!(concern, CriticalArea::Access),
+            binds_connections: matches!(concern, SettingRiskArea::Access),
             ..self
         }
     }
@@ -232,11 +232,11 @@ impl SettingKey {
     }
 
     pub(super) const fn file_only(self) -> SettingKey {
-        SettingKey { zookeeper_source: ZooKeeperSource::FileOnly, ..self }
+        SettingKey { zookeeper_source: ZooKeeperSettingSource::FileOnly, ..self }
     }
 
     pub(super) const fn option_only(self) -> SettingKey {
-        SettingKey { zookeeper_source: ZooKeeperSource::OptionOnly, ..self }
+        SettingKey { zookeeper_source: ZooKeeperSettingSource::OptionOnly, ..self }
     }
 
     pub(super) const fn strict(self) -> SettingKey {

@@ -17,8 +17,8 @@ use std::sync::LazyLock;
 
 pub use essential::{is_essential, tunes_disabled_feature};
 pub use key::{
-    CriticalArea, DefaultValue, ServerComponent, SettingKey, SupportLevel, ValueType,
-    ZooKeeperSource,
+    DefaultValue, ServerComponent, SettingKey, SettingRiskArea, SupportLevel, ValueType,
+    ZooKeeperSettingSource,
 };
 pub use options::{OPTION_VARIABLES, defined_properties, key_from_option, options, shared_options};
 
@@ -71,10 +71,10 @@ fn build_table() -> Vec<SettingKey> {
             let key = match component {
                 // A reload rebuilds the TLS configuration from all keys with the same prefix.
                 ServerComponent::ClientStores | ServerComponent::PeerStores => {
-                    key.reloads().decides(CriticalArea::Access)
+                    key.reloads().decides(SettingRiskArea::Access)
                 }
                 ServerComponent::MetricsStores => {
-                    key.reloads().decides(CriticalArea::Access).file_only()
+                    key.reloads().decides(SettingRiskArea::Access).file_only()
                 }
                 _ => key,
             };

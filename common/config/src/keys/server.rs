@@ -1,6 +1,6 @@
 //! Declares the settings for storage, clients, throttling and the ensemble.
 
-use super::key::CriticalArea::{Access, Data, Members};
+use super::key::SettingRiskArea::{Access, Data, Members};
 use super::key::{
     INT_MAX, INTS, LONGS, PORTS, SettingKey, decimal, flag, fraction, int, switch, text,
 };

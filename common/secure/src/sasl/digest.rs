@@ -21,7 +21,7 @@ use base64::Engine;
 use md5::{Digest, Md5};
 
 use super::fields::{FieldError, TokenFields};
-use super::{ClientStep, ServerStep, jaas, sanitize};
+use super::{ClientStep, SaslServerStep, jaas, sanitize};
 
 /// The user whose password `SASLAuthenticationProvider.superPassword` sets.
 const SUPER: &str = "super";
@@ -214,7 +214,7 @@ impl DigestServer {
     }
 
     /// Processes the client's next token.
-    pub fn step(&mut self, users: &DigestUsers, token: &[u8]) -> ServerStep {
+    pub fn step(&mut self, users: &DigestUsers, token: &[u8]) -> SaslServerStep {
         match std::mem::replace(&mut self.state, DigestServerState::Finished) {
             DigestServerState::Start => {
                 self.state = DigestServerState::AwaitingResponse;
@@ -222,13 +222,13 @@ impl DigestServer {
                 let nonce = &self.nonce;
                 let text =
                     format!("realm=\"{realm}\",nonce=\"{nonce}\",charset=utf-8,algorithm=md5-sess");
-                ServerStep::Continue(text.into_bytes())
+                SaslServerStep::Continue(text.into_bytes())
             }
             DigestServerState::AwaitingResponse => match self.verify(users, token) {
-                Ok((answer, id)) => ServerStep::Done { token: Some(answer.into_bytes()), id },
-                Err(error) => ServerStep::Refused(error.to_string()),
+                Ok((answer, id)) => SaslServerStep::Done { token: Some(answer.into_bytes()), id },
+                Err(error) => SaslServerStep::Refused(error.to_string()),
             },
-            DigestServerState::Finished => ServerStep::Refused(
+            DigestServerState::Finished => SaslServerStep::Refused(
                 "the client sent another token after authentication had ended; it must connect \
                  again"
                     .to_string(),

@@ -13,7 +13,7 @@
 //! authenticated ID is always the ticket's principal. Environment variables for the library, such
 //! as `KRB5_CONFIG`, must be set before the process starts any threads.
 
-use super::{ClientStep, ServerStep, sanitize};
+use super::{ClientStep, SaslServerStep, sanitize};
 use crate::sys::gss::{self, GssCredential, GssName, SecurityContext};
 
 /// The flag for "no security layer" in the first byte of the two negotiation messages.
@@ -117,11 +117,11 @@ pub struct GssapiServer {
 
 impl GssapiServer {
     /// Processes the client's next token. On success, the ID is the full principal from its ticket.
-    pub fn step(&mut self, token: &[u8]) -> ServerStep {
+    pub fn step(&mut self, token: &[u8]) -> SaslServerStep {
         let state = std::mem::replace(&mut self.state, GssapiServerState::Finished);
-        let (state, step) = self
-            .advance(state, token)
-            .unwrap_or_else(|reason| (GssapiServerState::Finished, ServerStep::Refused(reason)));
+        let (state, step) = self.advance(state, token).unwrap_or_else(|reason| {
+            (GssapiServerState::Finished, SaslServerStep::Refused(reason))
+        });
         self.state = state;
         step
     }
@@ -130,7 +130,7 @@ impl GssapiServer {
         &self,
         state: GssapiServerState,
         token: &[u8],
-    ) -> Result<(GssapiServerState, ServerStep), String> {
+    ) -> Result<(GssapiServerState, SaslServerStep), String> {
         let (mut context, credential) = match state {
             GssapiServerState::Start if token.is_empty() => {
                 return Err("the client sent no ticket: it is not set up for Kerberos".to_string());
@@ -156,22 +156,22 @@ impl GssapiServer {
         if !handshake.is_complete {
             return Ok((
                 GssapiServerState::Handshaking(context, credential),
-                ServerStep::Continue(handshake.token),
+                SaslServerStep::Continue(handshake.token),
             ));
         }
         if handshake.token.is_empty() {
             return offer(context);
         }
-        Ok((GssapiServerState::Accepted(context), ServerStep::Continue(handshake.token)))
+        Ok((GssapiServerState::Accepted(context), SaslServerStep::Continue(handshake.token)))
     }
 
-    fn finish(&self, mut context: SecurityContext, token: &[u8]) -> Result<ServerStep, String> {
+    fn finish(&self, mut context: SecurityContext, token: &[u8]) -> Result<SaslServerStep, String> {
         let choice = context.unwrap(token).map_err(|error| {
             format!("cannot verify the client's choice of security layer: {error}")
         })?;
         let id = context.initiator().map_err(|error| error.to_string())?;
         check_choice(&choice, &id, self.acceptor.is_quorum)?;
-        Ok(ServerStep::Done { token: None, id })
+        Ok(SaslServerStep::Done { token: None, id })
     }
 }
 
@@ -190,9 +190,9 @@ fn check_choice(choice: &[u8], id: &str, is_quorum: bool) -> Result<(), String> 
     Ok(())
 }
 
-fn offer(mut context: SecurityContext) -> Result<(GssapiServerState, ServerStep), String> {
+fn offer(mut context: SecurityContext) -> Result<(GssapiServerState, SaslServerStep), String> {
     let offer = context.wrap(&LAYER_OFFER).map_err(|error| error.to_string())?;
-    Ok((GssapiServerState::LayerOffered(context), ServerStep::Continue(offer)))
+    Ok((GssapiServerState::LayerOffered(context), SaslServerStep::Continue(offer)))
 }
 
 /// The target service and the source of credentials that a client uses to authenticate.

@@ -12,7 +12,7 @@ pub mod gssapi;
 
 /// The server's next action after it has processed a client token.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ServerStep {
+pub enum SaslServerStep {
     /// The server sends this token and waits for the next one.
     Continue(Vec<u8>),
     /// The client has authenticated as `id`. The server sends `token`, or a null token for `None`.

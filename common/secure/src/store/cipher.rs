@@ -100,8 +100,8 @@ pub fn decrypt(
     for password in password_forms(password) {
         let rounds = budget.spend(rounds)?;
         let hash = &digest::SHA1_FOR_LEGACY_USE_ONLY;
-        let key = pkcs12_key(hash, KeyUse::Key, &password, salt, rounds, key_bytes);
-        let iv = pkcs12_key(hash, KeyUse::Iv, &password, salt, rounds, iv_bytes);
+        let key = pkcs12_key(hash, DerivedKeyPurpose::Key, &password, salt, rounds, key_bytes);
+        let iv = pkcs12_key(hash, DerivedKeyPurpose::Iv, &password, salt, rounds, iv_bytes);
         let plaintext = match cipher {
             3 | 4 => block_cipher(CipherFamily::Des, &key, &iv, data),
             _ => decrypt_cbc(&rc2::Rc2::new_with_eff_key_len(&key, key.len() * 8), &iv, data),
@@ -291,7 +291,7 @@ fn password_forms(password: &str) -> Vec<Vec<u8>> {
 
 /// The purpose of a derived key. The discriminant is an input to the hash.
 #[derive(Clone, Copy)]
-enum KeyUse {
+enum DerivedKeyPurpose {
     Key = 1,
     Iv = 2,
     Mac = 3,
@@ -300,7 +300,7 @@ enum KeyUse {
 /// Derives a key as specified in RFC 7292, appendix B.2.
 fn pkcs12_key(
     hash: &'static digest::Algorithm,
-    purpose: KeyUse,
+    purpose: DerivedKeyPurpose,
     password: &[u8],
     salt: &[u8],
     rounds: NonZeroU32,
@@ -379,7 +379,14 @@ pub fn check_mac(
     let digest = hash.digest_algorithm();
     for password in password_forms(password) {
         let rounds = budget.spend(rounds)?;
-        let key = pkcs12_key(digest, KeyUse::Mac, &password, salt, rounds, digest.output_len());
+        let key = pkcs12_key(
+            digest,
+            DerivedKeyPurpose::Mac,
+            &password,
+            salt,
+            rounds,
+            digest.output_len(),
+        );
         if is_valid(hash, &key) {
             return Ok(());
         }

@@ -18,9 +18,9 @@ use crate::certificate;
 use crate::crypto::{P521Group, signature_algorithms, signing_key};
 use crate::trust::{RevocationList, TrustStore};
 
-use super::engine::RecordEngine;
+use super::engine::TlsRecordEngine;
 use super::error::quoted;
-use super::settings::{ClientCertificates, HostnameVerification, TlsConfig};
+use super::settings::{ClientCertificatePolicy, HostnameVerification, TlsConfig};
 use super::stats::{HandshakeTracker, TlsStats};
 use super::stream::TlsStream;
 use super::verify::PeerVerifier;
@@ -111,7 +111,7 @@ impl TlsServer {
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions(settings)?)
             .map_err(setup_failure)?;
-        let verifier = if settings.client_certificates == ClientCertificates::None {
+        let verifier = if settings.client_certificates == ClientCertificatePolicy::None {
             None
         } else {
             Some(verifier(settings, &provider)?)
@@ -141,7 +141,7 @@ impl TlsServer {
     /// Creates the stream for an accepted connection.
     pub fn open(&self) -> TlsStream {
         TlsStream::new(
-            RecordEngine::server(self.config.clone()),
+            TlsRecordEngine::server(self.config.clone()),
             self.verifier.clone(),
             HandshakeTracker::new(&self.stats, false),
         )
@@ -152,7 +152,11 @@ impl TlsServer {
     pub fn open_with_deferred_outcome(&self) -> TlsStream {
         let mut handshake = HandshakeTracker::new(&self.stats, false);
         handshake.is_outcome_deferred = true;
-        TlsStream::new(RecordEngine::server(self.config.clone()), self.verifier.clone(), handshake)
+        TlsStream::new(
+            TlsRecordEngine::server(self.config.clone()),
+            self.verifier.clone(),
+            handshake,
+        )
     }
 
     /// Returns the statistics in which this endpoint counts its handshakes.
@@ -205,7 +209,7 @@ impl TlsClient {
             }
             Err(_) => return Err(TlsConfigError::Name(name.to_owned())),
         };
-        let engine = RecordEngine::client(self.config.clone(), server).map_err(setup_failure)?;
+        let engine = TlsRecordEngine::client(self.config.clone(), server).map_err(setup_failure)?;
         Ok(TlsStream::new(
             engine,
             Some(self.verifier.clone()),

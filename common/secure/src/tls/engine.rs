@@ -14,7 +14,7 @@ use rustls::{ClientConfig, CommonState, Error as RustlsError, ServerConfig};
 use super::queue::ByteQueue;
 
 /// A rustls connection, which has different types for servers and clients.
-pub(super) enum RecordEngine {
+pub(super) enum TlsRecordEngine {
     Server(Box<UnbufferedServerConnection>),
     Client(Box<UnbufferedClientConnection>),
 }
@@ -43,7 +43,7 @@ impl PlaintextSink<'_> {
 }
 
 /// The reason why the engine stopped processing records.
-pub(super) enum EngineStopReason {
+pub(super) enum TlsEngineStopReason {
     /// All complete records have been processed.
     NeedsInput,
     /// The caller's buffer is full.
@@ -69,11 +69,11 @@ pub(super) fn frame_bytes(bytes: &[u8]) -> usize {
     (length as usize).saturating_add(4).min(bytes.len())
 }
 
-impl RecordEngine {
-    pub fn server(config: Arc<ServerConfig>) -> RecordEngine {
+impl TlsRecordEngine {
+    pub fn server(config: Arc<ServerConfig>) -> TlsRecordEngine {
         let connection = UnbufferedServerConnection::new(config);
         // This fails only for an invalid maximum record size, and we never set one.
-        RecordEngine::Server(Box::new(
+        TlsRecordEngine::Server(Box::new(
             connection.expect("the server configuration sets no record size limit"),
         ))
     }
@@ -81,14 +81,14 @@ impl RecordEngine {
     pub fn client(
         config: Arc<ClientConfig>,
         server: ServerName<'static>,
-    ) -> Result<RecordEngine, RustlsError> {
-        Ok(RecordEngine::Client(Box::new(UnbufferedClientConnection::new(config, server)?)))
+    ) -> Result<TlsRecordEngine, RustlsError> {
+        Ok(TlsRecordEngine::Client(Box::new(UnbufferedClientConnection::new(config, server)?)))
     }
 
     pub fn state(&self) -> &CommonState {
         match self {
-            RecordEngine::Server(connection) => connection,
-            RecordEngine::Client(connection) => connection,
+            TlsRecordEngine::Server(connection) => connection,
+            TlsRecordEngine::Client(connection) => connection,
         }
     }
 
@@ -99,10 +99,10 @@ impl RecordEngine {
         records: &mut [u8],
         plaintext: &mut PlaintextSink<'_>,
         out: &mut ByteQueue,
-    ) -> (usize, EngineStopReason) {
+    ) -> (usize, TlsEngineStopReason) {
         match self {
-            RecordEngine::Server(connection) => run(&mut ***connection, records, plaintext, out),
-            RecordEngine::Client(connection) => run(&mut ***connection, records, plaintext, out),
+            TlsRecordEngine::Server(connection) => run(&mut ***connection, records, plaintext, out),
+            TlsRecordEngine::Client(connection) => run(&mut ***connection, records, plaintext, out),
         }
     }
 
@@ -119,10 +119,10 @@ impl RecordEngine {
         out: &mut ByteQueue,
     ) -> Result<usize, RustlsError> {
         match self {
-            RecordEngine::Server(connection) => {
+            TlsRecordEngine::Server(connection) => {
                 seal(&mut ***connection, outgoing, leftover, ciphertext, out)
             }
-            RecordEngine::Client(connection) => {
+            TlsRecordEngine::Client(connection) => {
                 seal(&mut ***connection, outgoing, leftover, ciphertext, out)
             }
         }
@@ -165,11 +165,11 @@ fn run<C: UnbufferedConnection>(
     records: &mut [u8],
     plaintext: &mut PlaintextSink<'_>,
     out: &mut ByteQueue,
-) -> (usize, EngineStopReason) {
+) -> (usize, TlsEngineStopReason) {
     let mut consumed = 0;
     loop {
         if plaintext.is_full() {
-            return (consumed, EngineStopReason::BufferFull);
+            return (consumed, TlsEngineStopReason::BufferFull);
         }
         let UnbufferedStatus { discard, state, .. } = connection.step(&mut records[consumed..]);
         let mut halt = None;
@@ -183,15 +183,15 @@ fn run<C: UnbufferedConnection>(
             Ok(ConnectionState::EncodeTlsData(data)) => encode(data, out),
             Ok(ConnectionState::TransmitTlsData(sent)) => sent.done(),
             Ok(ConnectionState::PeerClosed | ConnectionState::Closed) => {
-                halt = Some(EngineStopReason::Ended)
+                halt = Some(TlsEngineStopReason::Ended)
             }
             // Early data cannot occur, because it is disabled.
-            Ok(_) => halt = Some(EngineStopReason::NeedsInput),
-            Err(cause) => halt = Some(EngineStopReason::Failed(cause)),
+            Ok(_) => halt = Some(TlsEngineStopReason::NeedsInput),
+            Err(cause) => halt = Some(TlsEngineStopReason::Failed(cause)),
         }
         consumed += discard;
         if let Some(halt) = halt {
-            if matches!(halt, EngineStopReason::Failed(_)) {
+            if matches!(halt, TlsEngineStopReason::Failed(_)) {
                 take_alerts(connection, out);
             }
             return (consumed, halt);

@@ -23,7 +23,7 @@ pub use endpoint::{TlsClient, TlsConfigError, TlsServer};
 pub use error::Error;
 pub use outcome::Outcome;
 pub use settings::{
-    CipherSuites, ClientCertificates, HostnameVerification, TlsConfig, TlsVersions,
+    CipherSuites, ClientCertificatePolicy, HostnameVerification, TlsConfig, TlsVersions,
 };
 pub use stats::TlsStats;
 pub use stream::TlsStream;

@@ -20,7 +20,7 @@ pub struct TlsConfig {
     /// The cipher suites that are offered and accepted.
     pub ciphers: CipherSuites,
     /// Whether a server asks its clients for certificates.
-    pub client_certificates: ClientCertificates,
+    pub client_certificates: ClientCertificatePolicy,
     /// Whether a server treats its clients' certificates as host identities, as it does for
     /// ensemble members.
     pub clients_are_hosts: bool,
@@ -30,7 +30,7 @@ pub struct TlsConfig {
 
 /// A server's policy for requesting client certificates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ClientCertificates {
+pub enum ClientCertificatePolicy {
     /// The server does not request a certificate.
     None,
     /// The server requests a certificate but does not require one. If the client presents one, it

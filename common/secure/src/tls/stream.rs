@@ -12,14 +12,16 @@ use std::{fmt, mem};
 use rustls::pki_types::CertificateDer;
 use rustls::{HandshakeKind, ProtocolVersion};
 
-use super::engine::{EngineStopReason, OutgoingData, PlaintextSink, RecordEngine, frame_bytes};
+use super::engine::{
+    OutgoingData, PlaintextSink, TlsEngineStopReason, TlsRecordEngine, frame_bytes,
+};
 use super::error::Error;
 use super::outcome::Outcome;
 use super::queue::ByteQueue;
 use super::settings::suite_name;
 use super::stats::HandshakeTracker;
 use super::verify::PeerVerifier;
-use crate::trust::PeerRole;
+use crate::trust::TlsPeerRole;
 
 /// A record that contains alert 70 (`protocol_version`), for clients that use TLS 1.1 or older.
 /// rustls would send alert 40 because their ClientHello lacks a TLS 1.2 extension, and they would
@@ -71,7 +73,7 @@ enum ReadState {
 /// Any call that reads may generate handshake messages or alerts for the peer. After such a call,
 /// check [`TlsStream::owed`] to see whether you need to call [`TlsStream::flush`].
 pub struct TlsStream {
-    engine: RecordEngine,
+    engine: TlsRecordEngine,
     /// The peer verifier, or `None` on a server that does not request client certificates.
     verifier: Option<Arc<PeerVerifier>>,
     /// Ciphertext that has been received but not yet consumed.
@@ -94,7 +96,7 @@ pub struct TlsStream {
 
 impl TlsStream {
     pub(super) fn new(
-        engine: RecordEngine,
+        engine: TlsRecordEngine,
         verifier: Option<Arc<PeerVerifier>>,
         handshake: HandshakeTracker,
     ) -> TlsStream {
@@ -463,10 +465,10 @@ impl TlsStream {
         let (consumed, halt) = self.engine.run(records, &mut plaintext, &mut self.unsent);
         let filled = plaintext.filled;
         self.handshake.version = self.engine.state().protocol_version();
-        self.needs_input = matches!(halt, EngineStopReason::NeedsInput);
+        self.needs_input = matches!(halt, TlsEngineStopReason::NeedsInput);
 
         match halt {
-            EngineStopReason::NeedsInput | EngineStopReason::BufferFull => {
+            TlsEngineStopReason::NeedsInput | TlsEngineStopReason::BufferFull => {
                 let leftover = if self.needs_input { &mut records[consumed..] } else { &mut [] };
                 if !was_open && self.is_open() {
                     if self.close_if_expired(leftover) {
@@ -478,13 +480,13 @@ impl TlsStream {
                 }
                 (consumed, filled)
             }
-            EngineStopReason::Ended => {
+            TlsEngineStopReason::Ended => {
                 self.handshake.peer_closed = true;
                 self.read_state = ReadState::Ended;
                 self.has_unreported_end = true;
                 (records.len(), filled)
             }
-            EngineStopReason::Failed(cause) => {
+            TlsEngineStopReason::Failed(cause) => {
                 if Error::is_legacy_client_hello(&cause) {
                     self.unsent.replace(&PROTOCOL_ALERT);
                 }
@@ -504,10 +506,10 @@ impl TlsStream {
         }
         let Some(verifier) = &self.verifier else { return false };
         let Some(chain) = self.certificates() else { return false };
-        let role = if matches!(self.engine, RecordEngine::Server(_)) {
-            PeerRole::Client
+        let role = if matches!(self.engine, TlsRecordEngine::Server(_)) {
+            TlsPeerRole::Client
         } else {
-            PeerRole::Server
+            TlsPeerRole::Server
         };
         let Err(error) = verifier.check_resumed(chain, role) else { return false };
 

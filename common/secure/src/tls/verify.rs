@@ -14,9 +14,9 @@ use rustls::{
 };
 
 use super::error::{Error, seconds};
-use super::settings::{ClientCertificates, HostnameVerification};
+use super::settings::{ClientCertificatePolicy, HostnameVerification};
 use crate::certificate::{self, CertificateInfo};
-use crate::trust::{PeerRole, TrustStore, is_valid_signature};
+use crate::trust::{TlsPeerRole, TrustStore, is_valid_signature};
 
 /// A verifier for both client and server certificates.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(super) struct PeerVerifier {
     pub algorithms: WebPkiSupportedAlgorithms,
     /// The server sends these subjects, so that a client can choose its certificate.
     pub hints: Vec<DistinguishedName>,
-    pub clients: ClientCertificates,
+    pub clients: ClientCertificatePolicy,
     pub names: HostnameVerification,
 }
 
@@ -42,7 +42,11 @@ fn public_key(leaf: &CertificateDer<'_>) -> Result<Vec<u8>, RustlsError> {
 impl PeerVerifier {
     /// Revalidates the chain of a resumed session, which rustls does not do. Each resumption issues
     /// a new ticket, so a session could otherwise outlive its certificates indefinitely.
-    pub fn check_resumed(&self, chain: &[CertificateDer<'_>], role: PeerRole) -> Result<(), Error> {
+    pub fn check_resumed(
+        &self,
+        chain: &[CertificateDer<'_>],
+        role: TlsPeerRole,
+    ) -> Result<(), Error> {
         let now_s = seconds(UnixTime::now());
         let has_expired = |der: &CertificateDer<'_>| {
             certificate::read(der).is_ok_and(|info| info.not_after < now_s)
@@ -59,7 +63,7 @@ impl PeerVerifier {
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        role: PeerRole,
+        role: TlsPeerRole,
         now: UnixTime,
     ) -> Result<CertificateInfo, RustlsError> {
         self.trust
@@ -104,7 +108,7 @@ impl PeerVerifier {
 
 impl ClientCertVerifier for PeerVerifier {
     fn client_auth_mandatory(&self) -> bool {
-        self.clients == ClientCertificates::Need
+        self.clients == ClientCertificatePolicy::Need
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
@@ -117,7 +121,7 @@ impl ClientCertVerifier for PeerVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, RustlsError> {
-        self.check(leaf, intermediates, PeerRole::Client, now)
+        self.check(leaf, intermediates, TlsPeerRole::Client, now)
             .map(|_| ClientCertVerified::assertion())
     }
 
@@ -153,7 +157,7 @@ impl ServerCertVerifier for PeerVerifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, RustlsError> {
-        let mut info = self.check(leaf, intermediates, PeerRole::Server, now)?;
+        let mut info = self.check(leaf, intermediates, TlsPeerRole::Server, now)?;
         let name = name.to_str();
         if info.dns_names.is_empty() && info.addresses.is_empty() {
             // Fall back to the common name, as the Java client does.

@@ -18,7 +18,7 @@ use rustls::pki_types::CertificateDer;
 use crate::certificate::{CertificateInfo, MalformedField};
 pub use error::{ChainError, ChainErrorKind};
 use parsed_certificate::ParsedCertificate;
-use path::PathSearch;
+use path::CertificatePathSearch;
 pub use revocation::RevocationList;
 pub use signature::{SignatureAlgorithms, SignedData, is_valid_signature};
 
@@ -27,7 +27,7 @@ const CHAIN_MAX: usize = 10;
 
 /// The role of the peer whose certificate is being validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PeerRole {
+pub enum TlsPeerRole {
     /// The peer initiated the connection.
     Client,
     /// The peer accepted the connection.
@@ -76,7 +76,7 @@ impl TrustStore {
         &self,
         leaf: &[u8],
         intermediates: &[CertificateDer<'_>],
-        role: PeerRole,
+        role: TlsPeerRole,
         now_s: i64,
     ) -> Result<CertificateInfo, ChainError> {
         let leaf = ParsedCertificate::read(leaf)?;
@@ -86,7 +86,7 @@ impl TrustStore {
         }
         let intermediates: Result<Vec<ParsedCertificate>, _> =
             intermediates.iter().map(|der| ParsedCertificate::read(der)).collect();
-        PathSearch::new(self, &intermediates?, role, now_s).run(&leaf)?;
+        CertificatePathSearch::new(self, &intermediates?, role, now_s).run(&leaf)?;
         Ok(leaf.info)
     }
 

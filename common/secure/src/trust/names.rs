@@ -71,7 +71,7 @@ impl NormalizedName {
 
 /// How name constraints treat a common name without a dot, such as `kafka`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum SingleLabelPolicy {
+pub enum DotlessCommonNamePolicy {
     HostName,
     Unconstrained,
 }
@@ -98,7 +98,7 @@ impl GeneralName {
     pub fn constrained_names(
         subject: &[u8],
         alternatives: &[GeneralName],
-        single_label: SingleLabelPolicy,
+        single_label: DotlessCommonNamePolicy,
     ) -> Result<Vec<GeneralName>, MalformedField> {
         let mut names = alternatives.to_vec();
         let parts = parts(subject)?;
@@ -124,7 +124,7 @@ impl GeneralName {
         Ok(names)
     }
 
-    fn from_host(text: &str, single_label: SingleLabelPolicy) -> Option<GeneralName> {
+    fn from_host(text: &str, single_label: DotlessCommonNamePolicy) -> Option<GeneralName> {
         let is_label = |label: &str| {
             label.starts_with(|first: char| first.is_ascii_alphanumeric())
                 && label.chars().all(|char| char.is_ascii_alphanumeric() || char == '-')
@@ -132,7 +132,10 @@ impl GeneralName {
         match text.parse() {
             Ok(IpAddr::V4(address)) => Some(GeneralName::new(ADDRESS, &address.octets())),
             Ok(IpAddr::V6(address)) => Some(GeneralName::new(ADDRESS, &address.octets())),
-            Err(_) if single_label == SingleLabelPolicy::Unconstrained && !text.contains('.') => {
+            Err(_)
+                if single_label == DotlessCommonNamePolicy::Unconstrained
+                    && !text.contains('.') =>
+            {
                 None
             }
             Err(_) if text.split('.').all(is_label) => Some(GeneralName::new(DNS, text.as_bytes())),

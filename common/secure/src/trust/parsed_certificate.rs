@@ -1,6 +1,6 @@
 //! Parses the certificate fields and extensions that chain validation depends on.
 
-use super::PeerRole;
+use super::TlsPeerRole;
 use super::names::{GeneralName, NameConstraints, NormalizedName};
 use super::signature::SignedData;
 use crate::certificate::der::{self, DerReader};
@@ -150,10 +150,10 @@ impl ParsedCertificate {
     }
 
     /// Returns whether the usage extensions allow this certificate to be used in the given role.
-    pub fn allows_role(&self, role: PeerRole) -> bool {
+    pub fn allows_role(&self, role: TlsPeerRole) -> bool {
         let (purpose, netscape) = match role {
-            PeerRole::Client => (CLIENT_AUTH, SSL_CLIENT),
-            PeerRole::Server => (SERVER_AUTH, SSL_SERVER),
+            TlsPeerRole::Client => (CLIENT_AUTH, SSL_CLIENT),
+            TlsPeerRole::Server => (SERVER_AUTH, SSL_SERVER),
         };
         let has_purpose = |purposes: &Vec<Vec<u8>>| {
             purposes.iter().any(|oid| oid == purpose || oid == ANY_PURPOSE)

@@ -5,9 +5,9 @@
 use std::fmt::Display;
 
 use super::error::{ChainError, ChainErrorKind};
-use super::names::{GeneralName, SingleLabelPolicy};
+use super::names::{DotlessCommonNamePolicy, GeneralName};
 use super::parsed_certificate::{ANY_POLICY, ParsedCertificate};
-use super::{PeerRole, TrustStore};
+use super::{TlsPeerRole, TrustStore};
 use crate::certificate::{UnsupportedAlgorithm, format_date, printable};
 
 /// The maximum number of signatures that are verified while searching for a path.
@@ -22,22 +22,22 @@ type PathCheckResult = Result<(), ChainError>;
 
 /// The state of the search for a valid path. A path starts with the peer's certificate and excludes
 /// the trust anchor.
-pub struct PathSearch<'a> {
+pub struct CertificatePathSearch<'a> {
     trust: &'a TrustStore,
     intermediates: &'a [ParsedCertificate],
-    role: PeerRole,
+    role: TlsPeerRole,
     now_s: i64,
     signatures_left: u32,
 }
 
-impl<'a> PathSearch<'a> {
+impl<'a> CertificatePathSearch<'a> {
     pub fn new(
         trust: &'a TrustStore,
         intermediates: &'a [ParsedCertificate],
-        role: PeerRole,
+        role: TlsPeerRole,
         now_s: i64,
-    ) -> PathSearch<'a> {
-        PathSearch { trust, intermediates, role, now_s, signatures_left: SIGNATURES_MAX }
+    ) -> CertificatePathSearch<'a> {
+        CertificatePathSearch { trust, intermediates, role, now_s, signatures_left: SIGNATURES_MAX }
     }
 
     pub fn run(mut self, leaf: &'a ParsedCertificate) -> PathCheckResult {
@@ -173,7 +173,7 @@ impl<'a> PathSearch<'a> {
                 // Check name constraints only once the path is trusted, because they can be
                 // expensive.
                 for index in 1..path.len() {
-                    check_names(&path[..index], path[index], SingleLabelPolicy::HostName)?;
+                    check_names(&path[..index], path[index], DotlessCommonNamePolicy::HostName)?;
                 }
                 check_names(path, root, self.single_label_for_root(path[0]))?;
                 check_policies(path)
@@ -191,12 +191,12 @@ impl<'a> PathSearch<'a> {
 
     /// Java ignores the name constraints of a trusted CA, so they apply to a common name without a
     /// dot only where that name would identify a host.
-    fn single_label_for_root(&self, leaf: &ParsedCertificate) -> SingleLabelPolicy {
-        let is_host = self.role == PeerRole::Server || self.trust.clients_are_hosts;
+    fn single_label_for_root(&self, leaf: &ParsedCertificate) -> DotlessCommonNamePolicy {
+        let is_host = self.role == TlsPeerRole::Server || self.trust.clients_are_hosts;
         if is_host && leaf.info.dns_names.is_empty() && leaf.info.addresses.is_empty() {
-            SingleLabelPolicy::HostName
+            DotlessCommonNamePolicy::HostName
         } else {
-            SingleLabelPolicy::Unconstrained
+            DotlessCommonNamePolicy::Unconstrained
         }
     }
 
@@ -332,7 +332,7 @@ fn fault(path: &[&ParsedCertificate], kind: ChainErrorKind, problem: impl Displa
 fn check_names(
     path: &[&ParsedCertificate],
     issuer: &ParsedCertificate,
-    single_label: SingleLabelPolicy,
+    single_label: DotlessCommonNamePolicy,
 ) -> PathCheckResult {
     let Some(constraints) = &issuer.extensions.constraints else { return Ok(()) };
     for (index, cert) in path.iter().enumerate() {

@@ -71,7 +71,7 @@ fn check(
         trust.add(&anchor.der).unwrap();
     }
     let others: Vec<_> = chain[1..].iter().map(|certificate| certificate.der.clone()).collect();
-    let verdict = trust.check(&chain[0].der, &others, PeerRole::Client, NOW_S);
+    let verdict = trust.check(&chain[0].der, &others, TlsPeerRole::Client, NOW_S);
     verdict.map(drop).map_err(|fault| fault.to_string())
 }
 
@@ -166,7 +166,11 @@ fn a_trusted_ca_constrains_a_single_word_only_as_a_host_name() {
     ] {
         let params = CertificateParams::new(Vec::from_iter(dns_name.map(String::from))).unwrap();
         let leaf = issue_from(params, common_name, 2, false, Some(&ca));
-        let uses = [(PeerRole::Client, false), (PeerRole::Client, true), (PeerRole::Server, false)];
+        let uses = [
+            (TlsPeerRole::Client, false),
+            (TlsPeerRole::Client, true),
+            (TlsPeerRole::Server, false),
+        ];
         let verdicts = uses.map(|(role, clients_are_hosts)| {
             let mut trust = TrustStore { clients_are_hosts, ..TrustStore::default() };
             trust.add(&ca.der).unwrap();
@@ -205,11 +209,11 @@ fn no_changed_byte_passes() {
     let leaf = issue("leaf", 2, false, Some(&ca)).der;
     let mut trust = TrustStore::default();
     trust.add(&ca.der).unwrap();
-    assert!(trust.check(&leaf, &[], PeerRole::Server, NOW_S).is_ok());
+    assert!(trust.check(&leaf, &[], TlsPeerRole::Server, NOW_S).is_ok());
     for index in 0..leaf.len() {
         let mut changed = leaf.to_vec();
         changed[index] ^= 1 << (index % 8);
-        assert!(trust.check(&changed, &[], PeerRole::Server, NOW_S).is_err(), "byte {index}");
+        assert!(trust.check(&changed, &[], TlsPeerRole::Server, NOW_S).is_err(), "byte {index}");
     }
 }
 
@@ -245,7 +249,7 @@ fn a_skipped_crl_entry_is_logged_once() {
     trust.add(&new.der).unwrap();
     trust.add_crl(list(&new, 7));
     let accepts =
-        |leaf: &TestCertificate| trust.check(&leaf.der, &[], PeerRole::Client, NOW_S).is_ok();
+        |leaf: &TestCertificate| trust.check(&leaf.der, &[], TlsPeerRole::Client, NOW_S).is_ok();
 
     // Neither an unlisted certificate nor a revoked one causes a warning.
     assert!(accepts(&issue("bob", 8, false, Some(&old))));

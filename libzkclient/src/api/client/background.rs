@@ -6,7 +6,7 @@
 use super::{Client, Watcher};
 use crate::api::call::{Call, Encode};
 use crate::error::Result;
-use crate::session::QueueLimits;
+use crate::session::QueueLimitPolicy;
 
 impl Client {
     /// Starts a call that has no timeout and is exempt from the queue limits.
@@ -20,6 +20,6 @@ impl Client {
     ) {
         let done = self.decoding_callback(call.decode, then);
         // If this fails, this process has no ephemeral znodes left to delete or watch.
-        let _ = self.submit(call, watcher, u64::MAX, QueueLimits::Exempt, done);
+        let _ = self.submit(call, watcher, u64::MAX, QueueLimitPolicy::Exempt, done);
     }
 }

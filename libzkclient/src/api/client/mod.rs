@@ -30,7 +30,7 @@ use crate::runtime::security::ClientSecurity;
 use crate::runtime::sync::{Condvar, Mutex};
 use crate::runtime::worker::WorkerLease;
 use crate::session::hosts::{ConnectString, repeated_chroot_warning};
-use crate::session::{Counters, Identity, QueueLimits, RequestOptions, SessionConfig, Ticket};
+use crate::session::{Counters, Identity, QueueLimitPolicy, RequestOptions, SessionConfig, Ticket};
 use crate::state::State;
 pub use delivery::{ClientKind, RawReply, ReplyHandler, ReplyWaiter};
 use delivery::{OwnedReply, locked, wait};
@@ -327,7 +327,7 @@ impl Client {
         call: Call<'_, R, E>,
         watcher: Option<Watcher>,
         deadline_ms: u64,
-        limits: QueueLimits,
+        limits: QueueLimitPolicy,
         done: ReplyHandler,
     ) -> Result<Ticket> {
         self.check_same_process()?;
@@ -388,7 +388,7 @@ impl Client {
         timeout_ms: u64,
     ) -> Result<R> {
         let decode = call.decode;
-        let submit = |wait| self.submit(call, watcher, u64::MAX, QueueLimits::Enforced, wait);
+        let submit = |wait| self.submit(call, watcher, u64::MAX, QueueLimitPolicy::Enforced, wait);
         let (zxid, code, body) = self.wait_for(timeout_ms, submit)?;
         decode(RawReply { zxid, code, body: &body }.into_body()?, self.chroot())
     }
@@ -437,7 +437,7 @@ impl Client {
             ms => clock::now_ms().saturating_add(ms),
         };
         let done = self.decoding_callback(call.decode, then);
-        self.submit(call, watcher, deadline_ms, QueueLimits::Enforced, done)
+        self.submit(call, watcher, deadline_ms, QueueLimitPolicy::Enforced, done)
     }
 
     /// Returns a completion that decodes the reply and passes the result to `then`.

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use mio::{Registry, Token};
 use zk_secure::sasl::ClientStep;
 
-use super::{ApiFrontend, Handle, HandleState, WritableProbe};
+use super::{ApiFrontend, Handle, HandleState, ReadWriteServerProbe};
 use crate::runtime::reactor::{SaslStepResult, TaskContext, WakeReason};
 use crate::runtime::resolver;
 use crate::runtime::transport::Transport;
@@ -108,8 +108,11 @@ impl<K: ApiFrontend> HandleState<K> {
             probe.transport.hang_up(turn.registry);
         }
         let connected = self.connect(turn.registry, Token(turn.token.0 + 1), address);
-        self.probe =
-            connected.ok().map(|transport| WritableProbe { transport, address, asked: false });
+        self.probe = connected.ok().map(|transport| ReadWriteServerProbe {
+            transport,
+            address,
+            asked: false,
+        });
     }
 
     /// Advances the `isro` probe, to which a server replies with `rw`, `ro` or nothing.

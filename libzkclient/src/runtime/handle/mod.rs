@@ -22,7 +22,7 @@ use crate::runtime::security::{ClientSecurity, SaslExchange};
 use crate::runtime::sync::{Mutex, MutexGuard};
 use crate::runtime::transport::Transport;
 use crate::session::{
-    IoAction, QueueLimits, RequestOptions, Session, SessionConfig, SessionOutcome, Ticket,
+    IoAction, QueueLimitPolicy, RequestOptions, Session, SessionConfig, SessionOutcome, Ticket,
 };
 use crate::state::State;
 
@@ -95,7 +95,7 @@ struct HandleState<K: ApiFrontend> {
     logged_no_sasl: bool,
     /// The bytes received so far of an incomplete frame.
     partial_frame: Vec<u8>,
-    probe: Option<WritableProbe>,
+    probe: Option<ReadWriteServerProbe>,
     /// Whether a reactor turn has been requested and has not run yet.
     dirty: bool,
     /// When the reactor's timer for this handle is due, in ms.
@@ -103,7 +103,7 @@ struct HandleState<K: ApiFrontend> {
 }
 
 /// A separate connection that asks another server whether it accepts writes.
-struct WritableProbe {
+struct ReadWriteServerProbe {
     transport: Transport,
     address: SocketAddr,
     asked: bool,
@@ -207,7 +207,7 @@ impl<K: ApiFrontend> Handle<K> {
         options: RequestOptions<K::Watcher>,
         done: K::Done,
     ) -> Result<Ticket, (Error, K::Done)> {
-        self.submit_with(op, body, options, QueueLimits::Enforced, done)
+        self.submit_with(op, body, options, QueueLimitPolicy::Enforced, done)
     }
 
     /// Submits a request like [`Handle::submit`], optionally ignoring the queue limits.
@@ -216,7 +216,7 @@ impl<K: ApiFrontend> Handle<K> {
         op: Op,
         body: impl FnOnce(&mut Vec<u8>),
         options: RequestOptions<K::Watcher>,
-        limits: QueueLimits,
+        limits: QueueLimitPolicy,
         done: K::Done,
     ) -> Result<Ticket, (Error, K::Done)> {
         let now_ms = now_ms();

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use zk_secure::certificate::der::{self, SEQUENCE, write};
-use zk_secure::trust::PeerRole;
+use zk_secure::trust::TlsPeerRole;
 use zk_tests::rng::Rng;
 
 use super::keys::Keys;
@@ -37,7 +37,7 @@ const NAMES: [(u8, Bodies, Bodies); 4] = [
 /// What one side trusts, and what the other sends.
 pub struct Case {
     pub seed: u64,
-    pub role: PeerRole,
+    pub role: TlsPeerRole,
     pub trusted: Vec<Vec<u8>>,
     pub chain: Vec<Vec<u8>>,
     /// The private key of the chain's first certificate.
@@ -173,7 +173,7 @@ impl Case {
         let ders = |all: Vec<&Made>| all.iter().map(|it| it.der.clone()).collect();
         Case {
             seed,
-            role: *rng.pick(&[PeerRole::Client, PeerRole::Server]),
+            role: *rng.pick(&[TlsPeerRole::Client, TlsPeerRole::Server]),
             trusted: ders(trusted),
             chain: ders(chain),
             key: keys.0[path[issuers].key].private.clone(),

@@ -12,7 +12,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use zk_secure::store;
 use zk_secure::tls::TlsConfig;
-use zk_secure::trust::{PeerRole, RevocationList, TrustStore};
+use zk_secure::trust::{RevocationList, TlsPeerRole, TrustStore};
 use zk_tests::credentials::TestCredentials;
 use zk_tests::scratch::ScratchDir;
 use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
@@ -96,8 +96,10 @@ fn openssls(folder: &Path, case: &Case) -> Vec<String> {
     std::fs::write(folder.join("lists"), &lists).unwrap();
     let mut openssl = Command::new(tool("openssl"));
     openssl.args(["verify", "-partial_chain", "-trusted", "trusted", "-untrusted", "chain"]);
-    openssl
-        .args(["-purpose", if case.role == PeerRole::Client { "sslclient" } else { "sslserver" }]);
+    openssl.args([
+        "-purpose",
+        if case.role == TlsPeerRole::Client { "sslclient" } else { "sslserver" },
+    ]);
     openssl.args(if lists.is_empty() { &[][..] } else { &["-crl_check_all", "-CRLfile", "lists"] });
     let ran = openssl.arg("chain").current_dir(folder).output().unwrap();
     let text = String::from_utf8_lossy(&ran.stderr);
@@ -182,7 +184,7 @@ fn servers_admit_whom_their_checks_admit() {
     let trusted = store::load_trusted(&std::fs::read(&files.ca).unwrap(), "").unwrap().value;
     let all: Vec<_> =
         seeds("ZK_SERVED", 300).map(|it| Case::new(it, &keys, files.home())).collect();
-    let clients = all.iter().filter(|case| case.role == PeerRole::Client);
+    let clients = all.iter().filter(|case| case.role == TlsPeerRole::Client);
     let (plain, listed): (Vec<_>, Vec<_>) = clients.partition(|case| case.lists.is_empty());
     for cases in plain.chunks(SERVED_MAX).chain(listed.chunks(SERVED_MAX)) {
         let theirs = apaches(files.home(), cases, Lists::Whole);

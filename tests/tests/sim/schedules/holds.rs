@@ -1,6 +1,6 @@
 //! Clients that are held through an election or a restart. Invariants 26 and 37 to 40 check what they get.
 
-use zk_core::LocalSessions;
+use zk_core::LocalSessionMode;
 use zk_tests::history::RecordedRequest;
 use zk_tests::sim::SimWorld;
 use zk_tests::sim::disk::CrashKind;
@@ -183,7 +183,7 @@ fn k10_no_hold_outlasts_a_standalone_period() {
 #[test]
 fn k11_a_client_moves_during_the_upgrade_of_its_session() {
     let mut world = SimWorld::scripted_with(|plan| {
-        plan.local_sessions = LocalSessions::Upgraded;
+        plan.local_sessions = LocalSessionMode::Upgraded;
         plan.waits_for_disk = true;
     });
     let (leader, followers) = (world.leader(), world.followers());

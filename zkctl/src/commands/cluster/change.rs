@@ -16,7 +16,7 @@ use zk_wire::properties::PropertiesDocument;
 use zk_wire::tool_output::{aside_directory, certificate_refusal};
 
 use super::args::{START_COMMAND, STOP_COMMAND};
-use super::local_server::{HostServer, is_loopback, is_wildcard};
+use super::local_server::{LocalServerConfig, is_loopback, is_wildcard};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, file_failure};
 use crate::base::zoo_cfg;
@@ -30,7 +30,7 @@ pub const LOOPBACK: &str = "127.0.0.1";
 
 /// The action that a change applies to the server's data.
 #[derive(PartialEq, Eq)]
-pub enum DataAction {
+pub enum DataDirAction {
     Keep,
     SetAside,
     /// Runs `zk-agent recover` with these options.
@@ -42,7 +42,7 @@ pub struct ServerChange {
     pub settings: PropertiesDocument,
     /// The server ID, or `None` for a standalone server.
     pub id: Option<i64>,
-    pub data: DataAction,
+    pub data: DataDirAction,
 }
 
 /// Prints a progress message, unless the output format is JSON.
@@ -68,7 +68,7 @@ pub fn run_shell(command: &str) -> Result<()> {
     host::run_checked(Command::new("/bin/sh").args(["-c", command])).map(|_| ())
 }
 
-fn without_membership(local: &HostServer<'_>) -> PropertiesDocument {
+fn without_membership(local: &LocalServerConfig<'_>) -> PropertiesDocument {
     let mut settings = local.settings.clone();
     settings.remove(|key| {
         is_membership_key(key) || [zoo_cfg::DYNAMIC_CONFIG_FILE, "peerType"].contains(&key)
@@ -98,7 +98,10 @@ fn add_membership(settings: &mut PropertiesDocument, membership: &Ensemble) {
 ///
 /// A server that has lost its data can learn the membership only from this file. Members that are
 /// already in the file, including the local server, keep their configured addresses.
-pub fn with_active_membership(local: &HostServer<'_>, active: &Ensemble) -> PropertiesDocument {
+pub fn with_active_membership(
+    local: &LocalServerConfig<'_>,
+    active: &Ensemble,
+) -> PropertiesDocument {
     let mut membership = active.clone();
     let old = local.membership.clone().unwrap_or_default();
     for (id, server) in &mut membership.servers {
@@ -123,10 +126,10 @@ pub fn with_active_membership(local: &HostServer<'_>, active: &Ensemble) -> Prop
 impl ServerChange {
     /// Plans to run the server with the given membership and ID, keeping its unrelated settings.
     pub fn member(
-        local: &HostServer<'_>,
+        local: &LocalServerConfig<'_>,
         membership: &Ensemble,
         id: i64,
-        data: DataAction,
+        data: DataDirAction,
     ) -> ServerChange {
         let mut settings = without_membership(local);
         settings.remove(|key| [names::CLIENT_PORT, names::CLIENT_PORT_ADDRESS].contains(&key));
@@ -148,9 +151,9 @@ impl ServerChange {
     /// Plans to run the server standalone. A former member keeps its client port, which is bound to
     /// `host` if one is given.
     pub fn standalone(
-        local: &HostServer<'_>,
+        local: &LocalServerConfig<'_>,
         host: Option<&str>,
-        data: DataAction,
+        data: DataDirAction,
     ) -> ServerChange {
         let mut settings = without_membership(local);
         settings.remove(|key| [RECONFIG_ENABLED, names::STANDALONE_ENABLED].contains(&key));
@@ -176,8 +179,8 @@ impl ServerChange {
     }
 
     /// Checks that the change can be completed, without modifying the server.
-    pub fn check(&self, local: &HostServer<'_>) -> Result<()> {
-        if let (DataAction::Keep, Some(id), Some(other)) =
+    pub fn check(&self, local: &LocalServerConfig<'_>) -> Result<()> {
+        if let (DataDirAction::Keep, Some(id), Some(other)) =
             (&self.data, self.id, zoo_cfg::stored_id(&local.data_dir))
             && id != other
         {
@@ -191,7 +194,7 @@ impl ServerChange {
         if local.args.dry_run {
             return Ok(());
         }
-        if self.data != DataAction::Keep
+        if self.data != DataDirAction::Keep
             && stop_command(local).is_none()
             && local.running().is_some()
         {
@@ -241,10 +244,10 @@ impl ServerChange {
     pub fn apply<'a>(
         &self,
         ctx: &mut CommandContext<'_>,
-        local: &HostServer<'a>,
-    ) -> Result<Option<HostServer<'a>>> {
+        local: &LocalServerConfig<'a>,
+    ) -> Result<Option<LocalServerConfig<'a>>> {
         if local.args.dry_run {
-            if self.data != DataAction::Keep {
+            if self.data != DataDirAction::Keep {
                 print_progress(
                     ctx,
                     &format!("the data in {} would be set aside", local.data_dir.display()),
@@ -276,7 +279,7 @@ impl ServerChange {
         }
 
         start(ctx, &local.args.start)?;
-        let next = HostServer::read(ctx, local.args)?;
+        let next = LocalServerConfig::read(ctx, local.args)?;
         if next.membership.is_some()
             && let Some(endpoint) = next.plain_port()
             && local.plain_port().as_ref() != Some(&endpoint)
@@ -292,11 +295,11 @@ impl ServerChange {
         Ok(Some(next))
     }
 
-    fn change_data(&self, ctx: &CommandContext<'_>, local: &HostServer<'_>) -> Result<()> {
+    fn change_data(&self, ctx: &CommandContext<'_>, local: &LocalServerConfig<'_>) -> Result<()> {
         let (tool, options, summary) = match &self.data {
-            DataAction::Keep => return Ok(()),
-            DataAction::SetAside => ("set-aside", &[][..], "the old data was set aside"),
-            DataAction::Recover(options) => {
+            DataDirAction::Keep => return Ok(()),
+            DataDirAction::SetAside => ("set-aside", &[][..], "the old data was set aside"),
+            DataDirAction::Recover(options) => {
                 ("recover", &options[..], "the data was recovered; the previous files are kept")
             }
         };
@@ -359,7 +362,7 @@ fn start(ctx: &CommandContext<'_>, command: &str) -> Result<()> {
 
 /// Returns the command that stops the server. There is no default with a custom `--start`, because
 /// the packaged service could then be an unrelated server.
-fn stop_command<'a>(local: &HostServer<'a>) -> Option<&'a str> {
+fn stop_command<'a>(local: &LocalServerConfig<'a>) -> Option<&'a str> {
     local.args.stop.as_deref().or((local.args.start == START_COMMAND).then_some(STOP_COMMAND))
 }
 

@@ -5,9 +5,9 @@ use zk_wire::ensemble::Ensemble;
 
 use super::args::{ClusterResetArgs, JoinArgs};
 use super::change::{
-    DataAction, LOOPBACK, ServerChange, confirm, print_progress, with_active_membership,
+    DataDirAction, LOOPBACK, ServerChange, confirm, print_progress, with_active_membership,
 };
-use super::local_server::HostServer;
+use super::local_server::LocalServerConfig;
 use super::peers::share_a_member;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::member_probe::serving;
@@ -24,7 +24,7 @@ pub fn replace(ctx: &mut CommandContext<'_>, args: &JoinArgs) -> Result<()> {
             "--id, --host and --observer require the ID of a failed member",
         ));
     }
-    let local = HostServer::read(ctx, &args.local)?;
+    let local = LocalServerConfig::read(ctx, &args.local)?;
     let membership = match local.active_membership() {
         // A stopped server's configuration file may lack members that joined later, so ask the
         // servers given by `-s`.
@@ -75,7 +75,7 @@ pub fn replace(ctx: &mut CommandContext<'_>, args: &JoinArgs) -> Result<()> {
     let change = ServerChange {
         settings: with_active_membership(&local, &membership),
         id: Some(id),
-        data: DataAction::SetAside,
+        data: DataDirAction::SetAside,
     };
     change.check(&local)?;
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
@@ -86,9 +86,9 @@ pub fn replace(ctx: &mut CommandContext<'_>, args: &JoinArgs) -> Result<()> {
 
 /// Sets the local server's data aside, and restarts it as an empty standalone server.
 pub fn reset(ctx: &mut CommandContext<'_>, args: &ClusterResetArgs) -> Result<()> {
-    let local = HostServer::read(ctx, &args.local)?;
+    let local = LocalServerConfig::read(ctx, &args.local)?;
     // Clients of the ensemble must not find an empty server at a member's address.
-    let change = ServerChange::standalone(&local, Some(LOOPBACK), DataAction::SetAside);
+    let change = ServerChange::standalone(&local, Some(LOOPBACK), DataDirAction::SetAside);
     change.check(&local)?;
 
     print_notice(&format!(

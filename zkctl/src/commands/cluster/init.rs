@@ -9,8 +9,8 @@ use zk_wire::ensemble::{Ensemble, hosts_checksum};
 use zk_wire::status::MemberStatus;
 
 use super::args::ClusterInitArgs;
-use super::change::{DataAction, RECONFIG_ENABLED, ServerChange, print_progress};
-use super::local_server::{HostServer, StoredDataSummary};
+use super::change::{DataDirAction, RECONFIG_ENABLED, ServerChange, print_progress};
+use super::local_server::{LocalServerConfig, StoredDataSummary};
 use super::peers::{self, RECOVERY_EPOCH_INCREASE, RunningPeer, is_just_recovered};
 use super::security_check::check_against_peers;
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -24,7 +24,7 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Configures and starts the local server as one of the given hosts.
 pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> {
-    let local = HostServer::read(ctx, &args.local)?;
+    let local = LocalServerConfig::read(ctx, &args.local)?;
     let (membership, id) = args.ports.membership(&args.hosts, args.id, local.allows_plaintext())?;
     // Query the peers before reading the local data. In the other order, a server that synchronizes
     // in between would appear to be out of date.
@@ -39,13 +39,13 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
     let stored = local.own_data(args.set_aside)?;
     let data = match &local.membership {
         Some(old) => member_data_action(args, &local, (old, &membership, id), &stored, &peers)?,
-        None => DataAction::Keep,
+        None => DataDirAction::Keep,
     };
     // Data in epoch 0 has never been part of an ensemble, regardless of the configuration.
     let has_standalone_data =
         local.membership.is_none() || (stored.zxid.epoch() == 0 && !local.serves_as_member());
     let data = match data {
-        DataAction::Keep if has_standalone_data => {
+        DataDirAction::Keep if has_standalone_data => {
             standalone_data_action(args, id, &stored, &peers)?
         }
         data => data,
@@ -53,7 +53,7 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
 
     let is_listed = local.membership.as_ref().is_some_and(|old| old.same_members(&membership));
     let mut change = ServerChange::member(&local, &membership, id, data);
-    if is_listed && change.data == DataAction::Keep {
+    if is_listed && change.data == DataDirAction::Keep {
         change.settings = local.settings.clone();
     }
     if args.reconfig && !change.settings.is_on(RECONFIG_ENABLED) {
@@ -61,7 +61,7 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
     }
     change.check(&local)?;
 
-    if change.data == DataAction::Keep
+    if change.data == DataDirAction::Keep
         && !args.local.dry_run
         && local.running().is_some_and(|state| state.is_member)
     {
@@ -82,7 +82,7 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
 
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
     let contribution =
-        if has_standalone_data && change.data == DataAction::Keep && stored.znodes > 0 {
+        if has_standalone_data && change.data == DataDirAction::Keep && stored.znodes > 0 {
             format!(" with its {} znodes", stored.znodes)
         } else {
             String::new()
@@ -146,7 +146,7 @@ fn compare_memberships(
 
 fn check_restart(
     ctx: &CommandContext<'_>,
-    local: &HostServer<'_>,
+    local: &LocalServerConfig<'_>,
     membership: &Ensemble,
 ) -> Result<()> {
     let Some(report) = local.report().filter(|report| report.is_serving) else { return Ok(()) };
@@ -168,12 +168,12 @@ fn standalone_data_action(
     id: i64,
     stored: &StoredDataSummary,
     peers: &[RunningPeer],
-) -> Result<DataAction> {
+) -> Result<DataDirAction> {
     if args.set_aside {
-        return Ok(DataAction::SetAside);
+        return Ok(DataDirAction::SetAside);
     }
     if stored.znodes <= 0 {
-        return Ok(DataAction::Keep);
+        return Ok(DataDirAction::Keep);
     }
 
     let conflict = |peer: &RunningPeer| match &peer.status {
@@ -184,7 +184,7 @@ fn standalone_data_action(
         _ => None,
     };
     let Some((peer, reason)) = peers.iter().find_map(|peer| Some((peer, conflict(peer)?))) else {
-        return Ok(DataAction::Keep);
+        return Ok(DataDirAction::Keep);
     };
     // Never suggest resetting an ensemble member or a recovered server.
     let is_new =
@@ -202,11 +202,11 @@ fn standalone_data_action(
 /// Decides what to do with the data of a host that is already configured as a member.
 fn member_data_action(
     args: &ClusterInitArgs,
-    local: &HostServer<'_>,
+    local: &LocalServerConfig<'_>,
     (old, new, id): (&Ensemble, &Ensemble, i64),
     stored: &StoredDataSummary,
     peers: &[RunningPeer],
-) -> Result<DataAction> {
+) -> Result<DataDirAction> {
     let info = peers.iter().filter_map(|peer| peer.status.as_ref());
     let epochs_ahead = info.map(|info| info.zxid.epoch() - stored.zxid.epoch()).max().unwrap_or(0);
     // Require only half of the epoch increase, because this host may have seen elections that the
@@ -242,7 +242,7 @@ fn member_data_action(
     }
 
     if is_copy || (is_compatible && has_own_znodes) {
-        return Ok(DataAction::Keep);
+        return Ok(DataDirAction::Keep);
     }
     let can_set_aside = if args.set_aside {
         is_recovered || successor.is_some() || (!serves && (!is_compatible || is_refused()))
@@ -250,7 +250,7 @@ fn member_data_action(
         is_recovered && !serves && !has_own_znodes && peers::share_a_member(old, local.id, new)
     };
     if can_set_aside {
-        return Ok(DataAction::SetAside);
+        return Ok(DataDirAction::SetAside);
     }
 
     let conf = local.args.conf.display();
@@ -262,14 +262,14 @@ fn member_data_action(
         return Err(CommandFailure::new(exit::EXISTS, message));
     }
     if is_compatible {
-        return Ok(DataAction::Keep);
+        return Ok(DataDirAction::Keep);
     }
     // A mistyped membership can be corrected until the server's first election.
     if stored.epoch == 0
         && local.running().is_some_and(|state| state.is_member && !state.is_serving)
     {
         let keeps_data = has_own_znodes || local.id == Some(id);
-        return Ok(if keeps_data { DataAction::Keep } else { DataAction::SetAside });
+        return Ok(if keeps_data { DataDirAction::Keep } else { DataDirAction::SetAside });
     }
 
     let remedy = if serves {

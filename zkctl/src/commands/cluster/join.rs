@@ -13,9 +13,9 @@ use zk_wire::ensemble::{Ensemble, MemberSpec};
 use zk_wire::status::PlaintextPortExposure;
 
 use super::args::JoinArgs;
-use super::change::{DataAction, RECONFIG_ENABLED, ServerChange, print_progress};
+use super::change::{DataDirAction, RECONFIG_ENABLED, ServerChange, print_progress};
 use super::leader_requests::{free_id, no_such_member, reconfig};
-use super::local_server::{HostServer, is_loopback, is_wildcard, wait_timeout};
+use super::local_server::{LocalServerConfig, is_loopback, is_wildcard, wait_timeout};
 use super::peers::{find_member_id, share_a_member};
 use super::security_check::{check_client_security, check_quorum_settings};
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -56,7 +56,7 @@ impl JoiningMember {
 
 /// Joins the ensemble, replacing the member `dead` if one is given.
 pub fn join(ctx: &mut CommandContext<'_>, args: &JoinArgs, dead: Option<i64>) -> Result<()> {
-    let local = HostServer::read(ctx, &args.local)?;
+    let local = LocalServerConfig::read(ctx, &args.local)?;
     let membership = active_membership(ctx)?;
     let observed = MemberProber::new(ctx)?.members(&membership);
     let is_tls_only = ctx.target.tls.is_some() && !has_plain_port(&membership, &observed);
@@ -94,7 +94,7 @@ pub fn join(ctx: &mut CommandContext<'_>, args: &JoinArgs, dead: Option<i64>) ->
 
     let is_listed_in = |own: &Ensemble| find_member_id(own, &joining.server) == Some(id);
     let follows =
-        change.data == DataAction::Keep && local.membership.as_ref().is_some_and(is_listed_in);
+        change.data == DataDirAction::Keep && local.membership.as_ref().is_some_and(is_listed_in);
     let local = if follows && !args.local.dry_run && local.serves_as_member() {
         Some(local)
     } else {
@@ -178,7 +178,7 @@ fn has_plain_port(membership: &Ensemble, observed: &[ObservedMember]) -> bool {
 
 /// Returns whether the new member should have a plaintext port. In a TLS-only ensemble, the
 /// package's default loopback port is closed rather than exposed to the network.
-fn gets_plain_port(local: &HostServer<'_>, is_tls_only: bool) -> bool {
+fn gets_plain_port(local: &LocalServerConfig<'_>, is_tls_only: bool) -> bool {
     if is_tls_only && local.secure_port().is_some() {
         local.plain_port().is_some_and(|endpoint| !is_loopback(&endpoint.host))
     } else {
@@ -189,7 +189,7 @@ fn gets_plain_port(local: &HostServer<'_>, is_tls_only: bool) -> bool {
 /// Chooses this host's ID, addresses and role, reusing its existing membership entry if possible.
 fn plan_member(
     args: &JoinArgs,
-    local: &HostServer<'_>,
+    local: &LocalServerConfig<'_>,
     membership: &Ensemble,
     observed: &[ObservedMember],
     dead: Option<i64>,
@@ -283,7 +283,7 @@ fn replaces_observer(
 }
 
 /// Fails if the server would be unable to listen on `host`.
-fn check_address(local: &HostServer<'_>, host: &str) -> Result<()> {
+fn check_address(local: &LocalServerConfig<'_>, host: &str) -> Result<()> {
     let is_bound = !local.args.dry_run && !local.settings.is_on("quorumListenOnAllIPs");
     let is_elsewhere = |error: std::io::Error| error.kind() == ErrorKind::AddrNotAvailable;
     if is_bound && UdpSocket::bind((host, 0)).is_err_and(is_elsewhere) {
@@ -298,7 +298,7 @@ fn check_address(local: &HostServer<'_>, host: &str) -> Result<()> {
 /// Checks that the admin socket can be used in place of a rejected reconfig. Otherwise, returns
 /// `refusal` with a suggested fix.
 fn check_socket(
-    local: &HostServer<'_>,
+    local: &LocalServerConfig<'_>,
     observed: &[ObservedMember],
     refusal: CommandFailure,
 ) -> Result<()> {
@@ -319,10 +319,10 @@ fn check_socket(
 /// validates. Discarding any other znodes requires `--set-aside`.
 fn data_action(
     args: &JoinArgs,
-    local: &HostServer<'_>,
+    local: &LocalServerConfig<'_>,
     membership: &Ensemble,
     id: i64,
-) -> Result<DataAction> {
+) -> Result<DataDirAction> {
     let stored = local.own_data(args.set_aside)?;
     let is_related =
         local.membership.as_ref().is_some_and(|own| share_a_member(own, local.id, membership));
@@ -334,7 +334,7 @@ fn data_action(
     let has_ensemble_data = was_member && !is_standalone;
 
     if serves && is_same {
-        return Ok(DataAction::Keep);
+        return Ok(DataDirAction::Keep);
     }
     if serves && !is_related {
         let message = "this host is serving in another ensemble; remove it from that ensemble, \
@@ -342,14 +342,14 @@ fn data_action(
         return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     }
     if args.set_aside {
-        return Ok(DataAction::SetAside);
+        return Ok(DataDirAction::SetAside);
     }
     if is_same && has_ensemble_data {
-        return Ok(DataAction::Keep);
+        return Ok(DataDirAction::Keep);
     }
     if stored.znodes <= 0 {
         let is_stale = was_member || local.id.is_some_and(|own| own != id);
-        return Ok(if is_stale { DataAction::SetAside } else { DataAction::Keep });
+        return Ok(if is_stale { DataDirAction::SetAside } else { DataDirAction::Keep });
     }
 
     let znodes = stored.znodes;
@@ -369,10 +369,10 @@ fn data_action(
 }
 
 fn plan_change(
-    local: &HostServer<'_>,
+    local: &LocalServerConfig<'_>,
     new_membership: &Ensemble,
     joining: &JoiningMember,
-    data: DataAction,
+    data: DataDirAction,
 ) -> ServerChange {
     let mut own = new_membership.clone();
     own.servers.insert(joining.id, joining.server.clone());
@@ -437,7 +437,7 @@ fn join_by_reconfig(ctx: &mut CommandContext<'_>, joining: &JoiningMember) -> Re
 
 fn join_by_socket(
     ctx: &mut CommandContext<'_>,
-    local: &HostServer<'_>,
+    local: &LocalServerConfig<'_>,
     joining: &JoiningMember,
 ) -> Result<()> {
     // Close the session now, because the change may trigger an election that would prevent it.
@@ -459,8 +459,8 @@ fn join_by_socket(
                 server: MemberSpec { observer, ..joining.server.clone() },
                 ..*joining
             };
-            let local = HostServer::read(ctx, local.args)?;
-            plan_change(&local, membership, &step, DataAction::Keep).apply(ctx, &local)?;
+            let local = LocalServerConfig::read(ctx, local.args)?;
+            plan_change(&local, membership, &step, DataDirAction::Keep).apply(ctx, &local)?;
             local.wait_until_serving(ctx)?;
         }
     }
@@ -473,7 +473,7 @@ mod tests {
 
     use super::*;
     use crate::ensemble::member_probe::ServingState;
-    use crate::session::four_letter::WordResponse;
+    use crate::session::four_letter::FourLetterResponse;
 
     #[test]
     fn a_member_knows_better_than_the_list_whether_it_has_a_plain_port() {
@@ -487,7 +487,7 @@ mod tests {
                 zoo_cfg::parse_members(&format!("server.1=h:1:2{listed}\n")).unwrap().unwrap();
             let report = "Id: 1\nMode: leader\nZxid: 0x1\nEpoch: 1\nZnodes: 0\nHighest id: 1\n";
             let answer = format!("{report}Plain port: {port}\n");
-            let status = ServingState::from_response(&WordResponse::Text(answer.clone()));
+            let status = ServingState::from_response(&FourLetterResponse::Text(answer.clone()));
             let observed = [ObservedMember {
                 id: 1,
                 address: None,

@@ -32,7 +32,7 @@ use crate::session::four_letter::ask_plain;
 const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The configuration and identity of the server on this host.
-pub struct HostServer<'a> {
+pub struct LocalServerConfig<'a> {
     pub args: &'a LocalServerArgs,
     /// The configuration file in editable form.
     pub settings: PropertiesDocument,
@@ -103,9 +103,12 @@ pub fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
 }
 
-impl<'a> HostServer<'a> {
+impl<'a> LocalServerConfig<'a> {
     /// Reads the configuration file and `myid`. Either file may be missing.
-    pub fn read(ctx: &CommandContext<'_>, args: &'a LocalServerArgs) -> Result<HostServer<'a>> {
+    pub fn read(
+        ctx: &CommandContext<'_>,
+        args: &'a LocalServerArgs,
+    ) -> Result<LocalServerConfig<'a>> {
         let conf = &args.conf;
         let exists = conf.try_exists().map_err(|error| host::file_failure(conf, &error))?;
         let settings = if exists { zoo_cfg::read(conf)? } else { PropertiesDocument::default() };
@@ -129,7 +132,16 @@ impl<'a> HostServer<'a> {
         };
         let endpoints = config.client_endpoints(&lines, id)?;
         let socket = socket(ctx, &settings, conf);
-        Ok(HostServer { args, settings, config, endpoints, data_dir, membership, id, socket })
+        Ok(LocalServerConfig {
+            args,
+            settings,
+            config,
+            endpoints,
+            data_dir,
+            membership,
+            id,
+            socket,
+        })
     }
 
     /// Returns the address of the plaintext client port.

@@ -20,7 +20,7 @@ mod clear_data;
 pub use args::ClusterCommand;
 
 use crate::base::failure::{Result, exit};
-use crate::ensemble::member_tls::{TlsRoute, with_route};
+use crate::ensemble::member_tls::{TlsConnectTarget, with_route};
 use crate::session::context::CommandContext;
 
 const TLS_HINT: &str =
@@ -32,7 +32,7 @@ pub fn run(ctx: &mut CommandContext<'_>, command: &ClusterCommand) -> Result<()>
         ClusterCommand::Replace(args) => Some(&args.join.local),
         _ => None,
     };
-    let route = joining.and_then(|local| TlsRoute::to_members(ctx, &local.conf));
+    let route = joining.and_then(|local| TlsConnectTarget::to_members(ctx, &local.conf));
     let may_need_tls = joining.is_some() && route.is_none() && ctx.target.tls.is_none();
     with_route(ctx, route, |ctx| dispatch(ctx, command)).map_err(|mut failure| {
         if may_need_tls && failure.exit_code == exit::UNREACHABLE {

@@ -5,7 +5,7 @@ use zk_wire::ensemble::{Ensemble, MemberSpec};
 use zk_wire::status::MemberStatus;
 
 use super::change::print_progress;
-use super::local_server::HostServer;
+use super::local_server::LocalServerConfig;
 use crate::base::failure::Result;
 use crate::ensemble::client_addresses::join_host_port;
 use crate::ensemble::member_probe::{ServingState, in_parallel};
@@ -50,7 +50,7 @@ pub fn is_just_recovered(last_txn: Zxid) -> bool {
 /// Returns the servers in `membership` that are running, excluding `local_id`.
 pub fn find_running(
     ctx: &CommandContext<'_>,
-    local: &HostServer<'_>,
+    local: &LocalServerConfig<'_>,
     membership: &Ensemble,
     local_id: Option<i64>,
     is_from_command_line: bool,

@@ -11,8 +11,8 @@ use zk_wire::Zxid;
 use zk_wire::ensemble::Ensemble;
 
 use super::args::RecoverArgs;
-use super::change::{DataAction, RECONFIG_ENABLED, ServerChange, confirm, print_progress};
-use super::local_server::{HostServer, StoredDataSummary};
+use super::change::{DataDirAction, RECONFIG_ENABLED, ServerChange, confirm, print_progress};
+use super::local_server::{LocalServerConfig, StoredDataSummary};
 use super::peers::{self, RECOVERY_EPOCH_INCREASE, RunningPeer};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::file_failure;
@@ -21,7 +21,7 @@ use crate::session::context::CommandContext;
 
 /// Recovers the data in a higher epoch, and starts the local server on it.
 pub fn recover(ctx: &mut CommandContext<'_>, args: &RecoverArgs) -> Result<()> {
-    let local = HostServer::read(ctx, &args.local)?;
+    let local = LocalServerConfig::read(ctx, &args.local)?;
     let new = if args.hosts.is_empty() {
         None
     } else {
@@ -50,9 +50,9 @@ pub fn recover(ctx: &mut CommandContext<'_>, args: &RecoverArgs) -> Result<()> {
     let options = with_epoch(epoch);
     let mut change = match &new {
         Some((membership, id)) => {
-            ServerChange::member(&local, membership, *id, DataAction::Recover(options))
+            ServerChange::member(&local, membership, *id, DataDirAction::Recover(options))
         }
-        None => ServerChange::standalone(&local, None, DataAction::Recover(options)),
+        None => ServerChange::standalone(&local, None, DataDirAction::Recover(options)),
     };
     if args.hosts.len() == 1 {
         change.settings.set("standaloneEnabled", "false");
@@ -101,7 +101,7 @@ pub fn recover(ctx: &mut CommandContext<'_>, args: &RecoverArgs) -> Result<()> {
 }
 
 /// Saves standard input in a private file, because the backup is read twice.
-fn spool_stdin(local: &HostServer<'_>) -> Result<NamedTempFile> {
+fn spool_stdin(local: &LocalServerConfig<'_>) -> Result<NamedTempFile> {
     let directory =
         if local.data_dir.is_dir() { local.data_dir.clone() } else { std::env::temp_dir() };
     let saved = NamedTempFile::new_in(&directory)
@@ -114,7 +114,7 @@ fn spool_stdin(local: &HostServer<'_>) -> Result<NamedTempFile> {
 fn check_peers(
     ctx: &CommandContext<'_>,
     args: &RecoverArgs,
-    local: &HostServer<'_>,
+    local: &LocalServerConfig<'_>,
     new: Option<&(Ensemble, i64)>,
     stored: &StoredDataSummary,
 ) -> Result<i64> {

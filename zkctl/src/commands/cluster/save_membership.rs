@@ -1,8 +1,10 @@
 //! Implements `cluster save-list`, which updates the membership in the local configuration file.
 
 use super::args::{DEFAULT_DATA_DIR, LocalServerArgs, SaveListArgs};
-use super::change::{DataAction, ServerChange, print_progress, run_shell, with_active_membership};
-use super::local_server::HostServer;
+use super::change::{
+    DataDirAction, ServerChange, print_progress, run_shell, with_active_membership,
+};
+use super::local_server::LocalServerConfig;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 use crate::ensemble::admin::EnsembleReport;
@@ -23,7 +25,7 @@ pub fn save_membership(
         stop: None,
         dry_run: false,
     };
-    let local = HostServer::read(ctx, &server)?;
+    let local = LocalServerConfig::read(ctx, &server)?;
     let membership = match local.report() {
         Some(EnsembleReport {
             id,
@@ -55,7 +57,7 @@ pub fn save_membership(
     let change = ServerChange {
         settings: with_active_membership(&local, &membership),
         id: local.id,
-        data: DataAction::Keep,
+        data: DataDirAction::Keep,
     };
     if change.settings != local.settings {
         change.check(&local)?;

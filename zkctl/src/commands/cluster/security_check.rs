@@ -6,7 +6,7 @@ use std::time::Duration;
 use zk_wire::Code;
 use zk_wire::status::MemberStatus;
 
-use super::local_server::HostServer;
+use super::local_server::LocalServerConfig;
 use super::peers::{RunningPeer, is_just_recovered};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::member_probe::ObservedMember;
@@ -34,7 +34,7 @@ impl PeerRequirements {
     }
 }
 
-fn missing_protection(local: &HostServer<'_>, protection: &str) -> CommandFailure {
+fn missing_protection(local: &LocalServerConfig<'_>, protection: &str) -> CommandFailure {
     let conf = local.args.conf.display();
     let message =
         format!("the members require {protection}, but {conf} does not; copy their settings first");
@@ -44,7 +44,7 @@ fn missing_protection(local: &HostServer<'_>, protection: &str) -> CommandFailur
 /// Fails if this host would serve clients that the existing members reject.
 pub fn check_client_security(
     ctx: &CommandContext<'_>,
-    local: &HostServer<'_>,
+    local: &LocalServerConfig<'_>,
     is_tls_only: bool,
 ) -> Result<()> {
     let target = &ctx.target;
@@ -62,7 +62,10 @@ pub fn check_client_security(
 }
 
 /// Fails if no serving member would accept this host's quorum TLS and SASL settings.
-pub fn check_quorum_settings(local: &HostServer<'_>, observed: &[ObservedMember]) -> Result<()> {
+pub fn check_quorum_settings(
+    local: &LocalServerConfig<'_>,
+    observed: &[ObservedMember],
+) -> Result<()> {
     let requirements: Vec<_> = observed
         .iter()
         .filter(|member| member.status.mode().is_some())
@@ -73,7 +76,10 @@ pub fn check_quorum_settings(local: &HostServer<'_>, observed: &[ObservedMember]
 
 /// Compares a new member's security settings with peers that may not have a quorum yet. Returns a
 /// warning for each difference that is not fatal.
-pub fn check_against_peers(local: &HostServer<'_>, peers: &[RunningPeer]) -> Result<Vec<String>> {
+pub fn check_against_peers(
+    local: &LocalServerConfig<'_>,
+    peers: &[RunningPeer],
+) -> Result<Vec<String>> {
     let has_tls = local.settings.is_on("sslQuorum");
     let needed = peers.iter().map(|peer| match &peer.status {
         None if !has_tls && !peer.is_serving && speaks_tls(&peer.election_address) => {
@@ -119,7 +125,10 @@ fn speaks_tls(address: &str) -> bool {
 ///
 /// Members can differ while TLS or SASL is being enabled, so the check passes if one member is
 /// compatible or has unknown requirements.
-fn check_requirements(local: &HostServer<'_>, members: &[Option<PeerRequirements>]) -> Result<()> {
+fn check_requirements(
+    local: &LocalServerConfig<'_>,
+    members: &[Option<PeerRequirements>],
+) -> Result<()> {
     let all = |predicate: fn(PeerRequirements) -> bool| {
         !members.is_empty() && members.iter().all(|member| member.is_some_and(predicate))
     };

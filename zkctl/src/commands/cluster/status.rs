@@ -14,7 +14,7 @@ use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::{host, zoo_cfg};
 use crate::commands::health::certificate_remark;
 use crate::ensemble::admin::local_report;
-use crate::ensemble::client_addresses::ClientAddresses;
+use crate::ensemble::client_addresses::ClientAddressResolver;
 use crate::ensemble::member_probe::{ObservedMember, ServingState, in_parallel, serving};
 use crate::ensemble::member_states::{member_prober, role, standalone_failure, states};
 use crate::ensemble::reachability::PeerReachability;
@@ -38,7 +38,7 @@ fn configured_membership(conf: &Path, named: &[String]) -> Result<Option<Ensembl
         return Ok(None);
     }
     Ok(zoo_cfg::members(conf)?.filter(|ensemble| {
-        let client_addresses = ClientAddresses::new(named);
+        let client_addresses = ClientAddressResolver::new(named);
         ensemble.servers.values().any(|server| {
             named.iter().any(|named| is_same_server(named, &client_addresses.resolve(server)))
         })

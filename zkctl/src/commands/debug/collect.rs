@@ -15,13 +15,13 @@ use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::zoo_cfg;
 use crate::commands::health::checks;
 use crate::ensemble::admin::client::AdminClient;
-use crate::ensemble::client_addresses::ClientAddresses;
+use crate::ensemble::client_addresses::ClientAddressResolver;
 use crate::ensemble::member_probe::in_parallel;
 use crate::ensemble::servers::{CONFIG_ZNODE, parse_config, request_timeout};
 use crate::output::printer::{printable, printable_multiline};
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{WordResponse, ask, forbidden_message};
+use crate::session::four_letter::{FourLetterResponse, ask, forbidden_message};
 
 /// The maximum number of members to query in addition to the servers given by `-s`. The bundle's
 /// index records how many were skipped.
@@ -49,7 +49,7 @@ const ZOOKEEPER_FILES: [(&str, &str); 3] = [
 
 /// The origin of a set of diagnostics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum DiagnosticsKind {
+pub enum DiagnosticsSource {
     AdminPort,
     #[default]
     ClientPort,
@@ -57,7 +57,7 @@ pub enum DiagnosticsKind {
     Membership,
 }
 
-impl DiagnosticsKind {
+impl DiagnosticsSource {
     /// Returns the word used in the bundle's directory names.
     pub fn name(self) -> &'static str {
         match self {
@@ -97,7 +97,7 @@ impl ReportedMode {
 /// newlines and tabs.
 #[derive(Clone, Debug, Default)]
 pub struct PortDiagnostics {
-    pub kind: DiagnosticsKind,
+    pub kind: DiagnosticsSource,
     pub address: String,
     pub version: Option<String>,
     /// The server's role, such as `leader`.
@@ -109,7 +109,7 @@ pub struct PortDiagnostics {
 }
 
 impl PortDiagnostics {
-    fn new(kind: DiagnosticsKind, address: &str) -> PortDiagnostics {
+    fn new(kind: DiagnosticsSource, address: &str) -> PortDiagnostics {
         PortDiagnostics { kind, address: printable(address), ..PortDiagnostics::default() }
     }
 
@@ -139,11 +139,11 @@ pub fn collect(ctx: &CommandContext<'_>, clients: &[AdminClient]) -> Result<Vec<
     let mut sources = in_parallel(clients, collect_admin_port);
     sources.extend(in_parallel(&named, |server| collect_client_port(server, limit)));
 
-    let mut ensemble = PortDiagnostics::new(DiagnosticsKind::Membership, &named.join(","));
+    let mut ensemble = PortDiagnostics::new(DiagnosticsSource::Membership, &named.join(","));
     match members(ctx, &named, &sources) {
         Ok(None) => return Ok(sources),
         Ok(Some(members)) => {
-            let client_addresses = ClientAddresses::new(&named);
+            let client_addresses = ClientAddressResolver::new(&named);
             let mut others: Vec<String> =
                 members.servers.values().map(|member| client_addresses.resolve(member)).collect();
             others.sort();
@@ -174,7 +174,7 @@ fn members(
     named: &[String],
     sources: &[PortDiagnostics],
 ) -> Result<Option<Ensemble>> {
-    let mut servers = sources.iter().filter(|source| source.kind == DiagnosticsKind::ClientPort);
+    let mut servers = sources.iter().filter(|source| source.kind == DiagnosticsSource::ClientPort);
     if servers.clone().all(|source| source.mode == Some(ReportedMode::Role(ServerMode::Standalone)))
     {
         return Ok(None);
@@ -215,24 +215,24 @@ fn read_membership(ctx: &CommandContext<'_>, named: &[String]) -> Result<Option<
 }
 
 fn collect_client_port(server: &str, limit: Duration) -> PortDiagnostics {
-    let mut source = PortDiagnostics::new(DiagnosticsKind::ClientPort, server);
+    let mut source = PortDiagnostics::new(DiagnosticsSource::ClientPort, server);
     for (name, word) in [("srvr.txt", "srvr"), ("mntr.txt", "mntr"), ("conf.txt", "conf")] {
         match ask(server, word, limit) {
-            WordResponse::Text(text) if word == "srvr" => {
+            FourLetterResponse::Text(text) if word == "srvr" => {
                 let status = ServerStatus::parse(&text);
                 source.describe(status.version.as_deref(), status.mode.map(ReportedMode::Role));
                 source.add(name, &text);
             }
-            WordResponse::Text(text) => source.add(name, &without_secrets(&text)),
-            WordResponse::Forbidden => {
+            FourLetterResponse::Text(text) => source.add(name, &without_secrets(&text)),
+            FourLetterResponse::Forbidden => {
                 source.mode.get_or_insert(ReportedMode::Unknown);
                 source.add_missing(name, &forbidden_message(word));
             }
-            WordResponse::NotServing => {
+            FourLetterResponse::NotServing => {
                 source.mode = Some(ReportedMode::NoQuorum);
                 source.add_missing(name, "the server is running but has no quorum");
             }
-            WordResponse::Unreachable(reason) => {
+            FourLetterResponse::Unreachable(reason) => {
                 let item = if word == "srvr" { "everything" } else { "the rest" };
                 source.add_missing(item, &format!("not reached: {reason}"));
                 break;
@@ -243,7 +243,8 @@ fn collect_client_port(server: &str, limit: Duration) -> PortDiagnostics {
 }
 
 fn collect_admin_port(client: &AdminClient) -> PortDiagnostics {
-    let mut source = PortDiagnostics::new(DiagnosticsKind::AdminPort, &client.address.to_string());
+    let mut source =
+        PortDiagnostics::new(DiagnosticsSource::AdminPort, &client.address.to_string());
     let client = client.clone().without_address_in_errors();
     let files: &[_] = match client.probe(checks::READINESS_PATH) {
         Ok(response) if checks::parse(&response).is_some() => {
@@ -318,7 +319,7 @@ mod tests {
 
     #[test]
     fn files_have_no_secrets_and_no_control_characters() {
-        let mut source = PortDiagnostics::new(DiagnosticsKind::AdminPort, "a:1");
+        let mut source = PortDiagnostics::new(DiagnosticsSource::AdminPort, "a:1");
         source.add(SETTINGS, &without_secrets("a=1\t\x1b[2J\r\nssl.keyStore.password=x=y"));
         assert_eq!(source.file(SETTINGS), Some("a=1\t\\u001b[2J\nssl.keyStore.password=***\n"));
     }

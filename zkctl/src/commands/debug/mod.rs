@@ -15,11 +15,11 @@ use flate2::write::GzEncoder;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::debug::collect::{DiagnosticsKind, PortDiagnostics, ReportedMode, collect};
+use super::debug::collect::{DiagnosticsSource, PortDiagnostics, ReportedMode, collect};
 use crate::base::durable_file::{FileAccess, IfExists, write_file};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::admin::client::AdminClient;
-use crate::ensemble::member_tls::{TlsRoute, with_route};
+use crate::ensemble::member_tls::{TlsConnectTarget, with_route};
 use crate::output::printer::table;
 use crate::session::context::CommandContext;
 
@@ -59,7 +59,7 @@ pub fn debug(
     }
 
     let clients = AdminClient::for_command(ctx, false)?;
-    let route = TlsRoute::to_own_server(ctx);
+    let route = TlsConnectTarget::to_own_server(ctx);
     let archive =
         DebugBundle { time, sources: with_route(ctx, route, |ctx| collect(ctx, &clients))? };
     let is_uncompressed = path.extension().is_some_and(|extension| extension == "tar");
@@ -147,7 +147,7 @@ impl DebugBundle {
             .sources
             .iter()
             .enumerate()
-            .filter(|(_, source)| source.kind != DiagnosticsKind::Membership);
+            .filter(|(_, source)| source.kind != DiagnosticsSource::Membership);
         let rows = ports.map(|(index, source)| {
             let dir_name = (!source.files.is_empty()).then(|| self.dir_name(index));
             let mode = source.mode.as_ref().map(ReportedMode::name);
@@ -201,7 +201,7 @@ mod tests {
     fn any_address_gives_a_plain_name_that_fits() {
         let files = vec![("configuration.json", String::new())];
         let source = PortDiagnostics {
-            kind: DiagnosticsKind::ClientPort,
+            kind: DiagnosticsSource::ClientPort,
             address: "/../ä".repeat(99),
             files,
             ..PortDiagnostics::default()

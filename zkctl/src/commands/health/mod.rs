@@ -18,7 +18,7 @@ use crate::output::printer::{self, OutputFormat};
 use crate::output::table_labels::StatusLabel;
 use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{DISK_IS_FULL, WordResponse, ask, forbidden_message};
+use crate::session::four_letter::{DISK_IS_FULL, FourLetterResponse, ask, forbidden_message};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -116,18 +116,18 @@ fn examine(ctx: &CommandContext<'_>, server: &str, synced: bool) -> HealthFindin
 fn probe(ctx: &CommandContext<'_>, server: &str) -> HealthFinding {
     let mut finding = HealthFinding::unreachable(server, "");
     match ask(server, "srvr", request_timeout(ctx)) {
-        WordResponse::Text(text) => finding.status = ServerStatus::parse(&text),
-        WordResponse::NotServing => {
+        FourLetterResponse::Text(text) => finding.status = ServerStatus::parse(&text),
+        FourLetterResponse::NotServing => {
             finding.state = HealthState::NoQuorum;
             finding.remark = StatusLabel::NoQuorum.script_text().to_owned();
             return finding;
         }
-        WordResponse::Unreachable(reason) => {
+        FourLetterResponse::Unreachable(reason) => {
             finding.remark = format!("not reached: {reason}");
             return finding;
         }
         // Since `srvr` is disabled, open a session to find out whether the server is serving.
-        WordResponse::Forbidden => {
+        FourLetterResponse::Forbidden => {
             match with_session(ctx, server, |conn| conn.stat("/").map(|_| ())) {
                 Ok(()) => {
                     finding.state = HealthState::Healthy;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use zk_config::keys::CriticalArea::{Access, Data};
+use zk_config::keys::SettingRiskArea::{Access, Data};
 use zk_config::keys::{self, SettingKey};
 use zk_wire::properties::is_secret;
 

@@ -27,7 +27,7 @@ use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE};
 use crate::commands::tls;
 use crate::session::client_session::ConnectOptions;
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{WordResponse, ask, ask_plain, connect};
+use crate::session::four_letter::{FourLetterResponse, ask, ask_plain, connect};
 
 /// A file outside the configuration directory that Debian's init script also reads.
 const DEBIAN_DEFAULTS: &str = "/etc/default/zookeeper";
@@ -157,8 +157,8 @@ pub struct ServingStatus {
 
 impl ServingStatus {
     /// Parses the reply to `srvr`. Returns `None` if the server is not serving.
-    pub fn parse(answer: WordResponse) -> Option<ServingStatus> {
-        let WordResponse::Text(text) = answer else { return None };
+    pub fn parse(answer: FourLetterResponse) -> Option<ServingStatus> {
+        let FourLetterResponse::Text(text) = answer else { return None };
         let status = ServerStatus::parse(&text);
         let version = status.version.as_deref().unwrap_or_default();
         let program =

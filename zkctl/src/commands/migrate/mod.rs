@@ -27,7 +27,7 @@ mod in_place;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use zk_config::keys::{self, CriticalArea};
+use zk_config::keys::{self, SettingRiskArea};
 use zk_wire::properties::{PropertiesDocument, is_secret};
 
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -230,7 +230,7 @@ fn required_for_rollback(
     // Each program has its own directories, and ZooKeeper's admin port follows different rules.
     let is_program_specific = |key: &&String| {
         key.starts_with("admin.")
-            || keys::find(key).is_some_and(|row| row.decides == Some(CriticalArea::Data))
+            || keys::find(key).is_some_and(|row| row.decides == Some(SettingRiskArea::Data))
     };
     let required = RequiredSettings {
         ignored_keys: settings.keys().filter(is_program_specific).cloned().collect(),

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use zk_secure::store::NO_TRUST_ATTRIBUTE_WARNING;
 use zk_wire::properties::{PropertiesDocument, is_secret};
-use zk_wire::tool_output::{WarningKind, config_refusal, config_warnings};
+use zk_wire::tool_output::{ConfigWarningKind, config_refusal, config_warnings};
 
 use super::access_check::{RequiredSettings, controls_access};
 use super::behavior_changes;
@@ -311,7 +311,7 @@ impl MigrationPlan {
     }
 
     fn add_warning(&mut self, key: &str, text: &str) {
-        let kind = WarningKind::of(text);
+        let kind = ConfigWarningKind::of(text);
         if text.ends_with(NO_TRUST_ATTRIBUTE_WARNING) {
             // Warnings about the trust store are reported under the key store's key.
             self.mark(
@@ -319,11 +319,11 @@ impl MigrationPlan {
                 SettingDisposition::Unsupported,
                 text,
             );
-        } else if let WarningKind::FailsOnHost(message) = &kind {
+        } else if let ConfigWarningKind::FailsOnHost(message) = &kind {
             self.mark(key, SettingDisposition::Unsupported, message);
-        } else if kind == WarningKind::NotImplemented && controls_access(key) {
+        } else if kind == ConfigWarningKind::NotImplemented && controls_access(key) {
             self.mark(key, SettingDisposition::Unsupported, text);
-        } else if kind != WarningKind::Advice {
+        } else if kind != ConfigWarningKind::Advice {
             self.mark(key, SettingDisposition::Ignored, text);
             // Java's security keys are always compared, because their files determine client
             // identities.

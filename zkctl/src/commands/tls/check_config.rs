@@ -7,7 +7,7 @@ use zk_config::zookeeper::names_a_file;
 use zk_config::{ServerConfig, keys, paths};
 use zk_secure::certificate::{self, CertificateInfo, printable};
 use zk_secure::store;
-use zk_secure::tls::{ClientCertificates, HostnameVerification, TlsConfig, TlsServer, trial};
+use zk_secure::tls::{ClientCertificatePolicy, HostnameVerification, TlsConfig, TlsServer, trial};
 use zk_wire::properties::PropertiesDocument;
 
 use super::probe::{self, CertificateCheck, with_expiry_check};
@@ -115,7 +115,7 @@ impl CheckedConfig {
             settings.revoked = probe::read(&path, store::load_crls)?;
         }
         if self.has_value(family, "clientAuth", "none") {
-            settings.client_certificates = ClientCertificates::None;
+            settings.client_certificates = ClientCertificatePolicy::None;
         }
         Ok(TlsConfig { hostname_verification: HostnameVerification::Unchecked, ..settings })
     }
@@ -154,7 +154,7 @@ impl CheckedConfig {
     fn check_for_clients(&self) -> CertificateCheck {
         let settings = self.open(CLIENT_PREFIX)?;
         let fault = TlsServer::new(&settings).err().map(|refusal| refusal.to_string());
-        let settings = TlsConfig { client_certificates: ClientCertificates::None, ..settings };
+        let settings = TlsConfig { client_certificates: ClientCertificatePolicy::None, ..settings };
         let (info, fault) = with_expiry_check(probe::leaf(&settings.chain)?, fault)?;
         let is_trusted =
             !settings.trusted.is_empty() && rejections::chain_problem(&settings, false).is_none();

@@ -11,13 +11,13 @@ use super::args::TlsEnableArgs;
 use super::authority::{self, now_s};
 use super::remote::RemoteHost;
 use super::remote_config::RemoteConfig;
-use super::steps::{TlsConfigState, TlsTarget};
+use super::steps::{DesiredTlsSettings, TlsConfigState};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::member_probe::{MemberProber, ObservedMember};
 use crate::ensemble::servers::{CONFIG_ZNODE, parse_config, request_timeout};
 use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{WordResponse, ask, forbidden_message, host};
+use crate::session::four_letter::{FourLetterResponse, ask, forbidden_message, host};
 
 /// A server on which TLS is being enabled.
 #[derive(Clone, Debug)]
@@ -28,7 +28,7 @@ pub struct RolloutMember {
     pub address: String,
     pub conf: RemoteConfig,
     /// The TLS settings to apply.
-    pub target: TlsTarget,
+    pub target: DesiredTlsSettings,
     /// The local certificate and key file, if it still has to be copied to the host.
     pub certificate_to_copy: Option<PathBuf>,
 }
@@ -84,7 +84,7 @@ fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[String]) -> Result<
 /// Fails if the server is ZooKeeper, which uses different files and a different systemd unit.
 fn check_is_zk_agent(ctx: &CommandContext<'_>, address: &str) -> Result<()> {
     let message = match ask(address, "srvr", request_timeout(ctx)) {
-        WordResponse::Text(text) => match ServerStatus::parse(&text) {
+        FourLetterResponse::Text(text) => match ServerStatus::parse(&text) {
             status if status.version.is_some() && !status.is_zk_agent() => {
                 "this server is not zk-agent; enable TLS manually (see docs/SECURITY.md, Between \
                  servers)"
@@ -92,9 +92,9 @@ fn check_is_zk_agent(ctx: &CommandContext<'_>, address: &str) -> Result<()> {
             }
             _ => return Ok(()),
         },
-        WordResponse::Forbidden => forbidden_message("srvr"),
+        FourLetterResponse::Forbidden => forbidden_message("srvr"),
         // The quorum is checked before each restart.
-        WordResponse::NotServing | WordResponse::Unreachable(_) => return Ok(()),
+        FourLetterResponse::NotServing | FourLetterResponse::Unreachable(_) => return Ok(()),
     };
     Err(CommandFailure::new(exit::FAILED, format!("tls enable {address}: {message}")))
 }
@@ -126,7 +126,7 @@ impl RolloutMember {
             id,
             address,
             conf,
-            target: TlsTarget { port: args.port, key_store, ca },
+            target: DesiredTlsSettings { port: args.port, key_store, ca },
             certificate_to_copy,
         })
     }

@@ -3,7 +3,7 @@
 use zk_secure::certificate::{self, CertificateInfo, printable};
 use zk_secure::store::LoadedStore;
 use zk_secure::tls::TlsConfig;
-use zk_secure::trust::{ChainErrorKind, PeerRole, TrustStore};
+use zk_secure::trust::{ChainErrorKind, TlsPeerRole, TrustStore};
 
 use super::authority::now_s;
 
@@ -11,7 +11,7 @@ use super::authority::now_s;
 pub fn trust_store_problems(store: &LoadedStore<Vec<impl AsRef<[u8]>>>) -> Vec<String> {
     let trust = trust(&store.value);
     let refused = store.value.iter().filter_map(|der| {
-        let fault = trust.check(der.as_ref(), &[], PeerRole::Client, now_s()).err()?;
+        let fault = trust.check(der.as_ref(), &[], TlsPeerRole::Client, now_s()).err()?;
         // The validity period of a trusted issuer is ignored, but a self-signed certificate may
         // also be presented by a client.
         let is_intermediate =
@@ -49,14 +49,14 @@ pub fn chain_problem(settings: &TlsConfig, trust_chain_top: bool) -> Option<Stri
     if trust_chain_top && intermediates.is_empty() && !issuers.iter().any(|der| is_issuer(der)) {
         return None;
     }
-    let fault = trust(&issuers).check(leaf, intermediates, PeerRole::Server, now_s()).err()?;
+    let fault = trust(&issuers).check(leaf, intermediates, TlsPeerRole::Server, now_s()).err()?;
     (fault.kind == ChainErrorKind::Untrusted).then(|| fault.to_string())
 }
 
 /// Returns whether key usage is the only reason why the chain cannot authenticate a client.
 pub fn is_not_for_clients(settings: &TlsConfig) -> bool {
     let Some((leaf, intermediates)) = settings.chain.split_first() else { return false };
-    let checked = trust(&settings.trusted).check(leaf, intermediates, PeerRole::Client, now_s());
+    let checked = trust(&settings.trusted).check(leaf, intermediates, TlsPeerRole::Client, now_s());
     checked.is_err_and(|fault| fault.kind == ChainErrorKind::Usage)
 }
 

@@ -34,7 +34,7 @@ impl QuorumTlsStep {
 
 /// The TLS settings for a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TlsTarget {
+pub struct DesiredTlsSettings {
     /// The TLS client port.
     pub port: u16,
     /// The path of the certificate and key on the server's host.
@@ -83,7 +83,7 @@ impl TlsConfigState {
 }
 
 /// Sets the key store and trust store for a key prefix, unless either is already configured.
-fn configure_stores(config: &mut PropertiesDocument, family: &str, target: &TlsTarget) {
+fn configure_stores(config: &mut PropertiesDocument, family: &str, target: &DesiredTlsSettings) {
     let names = ["keyStore", "trustStore"].map(|store| format!("{family}{store}.location"));
     if names.iter().all(|name| config.value(name).is_none()) {
         config.set(&names[0], &target.key_store);
@@ -96,7 +96,7 @@ fn configure_stores(config: &mut PropertiesDocument, family: &str, target: &TlsT
 pub fn advance_config(
     config: &PropertiesDocument,
     step: Option<QuorumTlsStep>,
-    target: &TlsTarget,
+    target: &DesiredTlsSettings,
 ) -> PropertiesDocument {
     let before = TlsConfigState::from_config(config);
     let step = step.unwrap_or(QuorumTlsStep::Plain);
@@ -152,8 +152,12 @@ mod tests {
         PropertiesDocument::parse(config.as_bytes()).unwrap()
     }
 
-    fn target() -> TlsTarget {
-        TlsTarget { port: 2281, key_store: "/e/a.pem".to_owned(), ca: "/e/ca.pem".to_owned() }
+    fn target() -> DesiredTlsSettings {
+        DesiredTlsSettings {
+            port: 2281,
+            key_store: "/e/a.pem".to_owned(),
+            ca: "/e/ca.pem".to_owned(),
+        }
     }
 
     /// Goal: each step is applied exactly once, and unrelated lines are preserved.

@@ -21,7 +21,7 @@ use crate::output::screen::{
 use crate::output::style::{TextStyle, supports_escapes};
 use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{WordResponse, ask, fields};
+use crate::session::four_letter::{FourLetterResponse, ask, fields};
 
 /// The column names in plain and JSON output.
 const COLUMNS: [&str; 11] = [
@@ -100,10 +100,12 @@ impl ServerSample {
             connect_error: None,
         };
         match answer {
-            WordResponse::Text(text) => sample.status = ServerStatus::parse(&text),
-            WordResponse::Forbidden => sample.remark = Some("srvr is forbidden"),
-            WordResponse::NotServing => sample.remark = Some(StatusLabel::NotServing.script_text()),
-            WordResponse::Unreachable(reason) => {
+            FourLetterResponse::Text(text) => sample.status = ServerStatus::parse(&text),
+            FourLetterResponse::Forbidden => sample.remark = Some("srvr is forbidden"),
+            FourLetterResponse::NotServing => {
+                sample.remark = Some(StatusLabel::NotServing.script_text())
+            }
+            FourLetterResponse::Unreachable(reason) => {
                 sample.remark = Some("not reached");
                 sample.connect_error = Some(reason.to_string());
             }
@@ -111,7 +113,7 @@ impl ServerSample {
 
         // Only `mntr` reports the number of watches, and it is often disabled.
         if sample.remark.is_none()
-            && let WordResponse::Text(text) = ask(server, "mntr", limit)
+            && let FourLetterResponse::Text(text) = ask(server, "mntr", limit)
         {
             sample.watches = fields(&text).get("zk_watch_count").and_then(|text| text.parse().ok());
         }

@@ -15,7 +15,7 @@ use crate::output::screen::{ColumnSpec, PollResult, ServerTable, SortableTable};
 use crate::output::table_labels::operation_name;
 use crate::session::client_session::ClientSession;
 use crate::session::four_letter::{
-    ListedConnection, WordResponse, ask, connections, forbidden_message,
+    FourLetterResponse, ListedConnection, ask, connections, forbidden_message,
 };
 
 /// The sessions page refreshes less often, because the output of `cons` is large on a busy server.
@@ -100,17 +100,17 @@ pub fn sessions(members: &[MonitoredMember], timeout: Duration) -> Result<Server
 
 fn sessions_of(server: &str, timeout: Duration) -> PollResult {
     let (reason, is_unreachable) = match ask(server, "cons", timeout) {
-        WordResponse::Text(text) if is_refusal(&text) => (printable(text.trim_end()), false),
-        WordResponse::Text(text) => {
+        FourLetterResponse::Text(text) if is_refusal(&text) => (printable(text.trim_end()), false),
+        FourLetterResponse::Text(text) => {
             let rows = connections(&text)
                 .iter()
                 .filter_map(|connection| row(server, connection))
                 .collect();
             return PollResult { rows, ..PollResult::default() };
         }
-        WordResponse::Forbidden => (forbidden_message("cons"), false),
-        WordResponse::NotServing => ("running, but has no quorum".to_owned(), false),
-        WordResponse::Unreachable(reason) => (format!("not reached: {reason}"), true),
+        FourLetterResponse::Forbidden => (forbidden_message("cons"), false),
+        FourLetterResponse::NotServing => ("running, but has no quorum".to_owned(), false),
+        FourLetterResponse::Unreachable(reason) => (format!("not reached: {reason}"), true),
     };
     PollResult { rows: Vec::new(), remark: Some(format!("{server}: {reason}")), is_unreachable }
 }

@@ -4,7 +4,7 @@ use zk_wire::header::{ReplyHeader, RequestHeader};
 use zk_wire::{Code, Op, Writer, Zxid};
 
 use super::ClientManager;
-use super::upstream::ServerContext;
+use super::upstream::ClientEventContext;
 use crate::bugs::{self, PlantedBug};
 use crate::conn::{ClientConn, ConnPhase, QueuedRequest, op_abbreviation};
 use crate::ids::ClientHandle;
@@ -17,7 +17,7 @@ use crate::txn::{Txn, TxnBody};
 
 impl ClientManager {
     /// Applies the committed transactions. Returns false if no transaction was pending.
-    pub fn apply_committed(&mut self, server: &mut ServerContext) -> bool {
+    pub fn apply_committed(&mut self, server: &mut ClientEventContext) -> bool {
         let Some(mut batch) = server.pipeline.begin_batch(server.cx, server.upstream.txn_role())
         else {
             return false;
@@ -98,7 +98,7 @@ impl ClientManager {
     #[inline]
     fn find_request(
         &mut self,
-        server: &mut ServerContext,
+        server: &mut ClientEventContext,
         txn: &Txn<'_>,
         bytes: &[u8],
         proposed: UnappliedWrite,
@@ -214,7 +214,7 @@ impl ClientManager {
         }
     }
 
-    fn on_session_ended(&mut self, server: &mut ServerContext, session: i64) {
+    fn on_session_ended(&mut self, server: &mut ClientEventContext, session: i64) {
         if self.uses_local_sessions(server.cx.config)
             && server.upstream.txn_role() != TxnRole::CatchingUp
         {
@@ -234,7 +234,7 @@ impl ClientManager {
     }
 
     /// Answers the writes that a ZooKeeper leader refused without assigning them a new zxid.
-    pub fn answer_refused(&mut self, server: &mut ServerContext) {
+    pub fn answer_refused(&mut self, server: &mut ClientEventContext) {
         while let Some((request, zxid, code)) =
             server.upstream.next_refused(server.pipeline.applied())
         {
@@ -248,7 +248,7 @@ impl ClientManager {
     ///
     /// Handshakes are left to [`ClientManager::release_syncs`], because their parked requests may
     /// include further syncs.
-    pub fn answer_synced(&mut self, server: &mut ServerContext) {
+    pub fn answer_synced(&mut self, server: &mut ClientEventContext) {
         while let Some(client) = server.upstream.next_synced(server.cx, server.pipeline) {
             match self.conns.find_client(client).map(|conn| conn.phase) {
                 Some(ConnPhase::Opening) => self.confirmed_syncs.push_back((Zxid::ZERO, client)),
@@ -259,13 +259,13 @@ impl ClientManager {
 
     /// Handles the leader's confirmation of a sync. The client is answered once everything
     /// committed so far has been applied.
-    pub fn on_sync_confirmed(&mut self, server: &mut ServerContext, client: ClientHandle) {
+    pub fn on_sync_confirmed(&mut self, server: &mut ClientEventContext, client: ClientHandle) {
         self.confirmed_syncs.push_back((server.pipeline.committed(), client));
         self.release_syncs(server);
     }
 
     /// Answers the confirmed syncs and handshakes whose transactions have been applied.
-    pub fn release_syncs(&mut self, server: &mut ServerContext) {
+    pub fn release_syncs(&mut self, server: &mut ClientEventContext) {
         while let Some(&(zxid, client)) = self.confirmed_syncs.front()
             && zxid <= server.pipeline.applied()
         {

@@ -13,7 +13,7 @@ use zk_wire::jute::Reader;
 use zk_wire::{Op, Writer, Zxid, frame};
 
 use super::ClientManager;
-use super::upstream::ServerContext;
+use super::upstream::ClientEventContext;
 use crate::bugs::{self, PlantedBug};
 use crate::conn::{ClientConn, ConnPhase, HandshakeState};
 use crate::effect::Effect;
@@ -26,7 +26,7 @@ use crate::session::auth::constant_time_eq;
 use crate::session::table::ENDING_TIMEOUT_MS;
 
 impl ClientManager {
-    pub(super) fn on_connect(&mut self, server: &mut ServerContext, id: ConnId, bytes: &[u8]) {
+    pub(super) fn on_connect(&mut self, server: &mut ClientEventContext, id: ConnId, bytes: &[u8]) {
         server.cx.metrics.counts.connects += 1;
         if self.is_off() {
             server.cx.metrics.counts.connects_unserved += 1;
@@ -100,7 +100,12 @@ impl ClientManager {
     }
 
     /// Handles a request to resume an existing session.
-    fn resume(&mut self, server: &mut ServerContext, id: ConnId, request: &ConnectRequest<'_>) {
+    fn resume(
+        &mut self,
+        server: &mut ClientEventContext,
+        id: ConnId,
+        request: &ConnectRequest<'_>,
+    ) {
         let session = request.session_id;
         let is_local = self.locals.table.find(session).is_some();
         if self.are_read_only() && !is_local {
@@ -159,7 +164,7 @@ impl ClientManager {
     /// Handles the leader's answer about whether a reconnecting client's session is alive.
     pub fn on_revalidated(
         &mut self,
-        server: &mut ServerContext,
+        server: &mut ClientEventContext,
         client: ClientHandle,
         session: i64,
         alive: bool,
@@ -237,7 +242,7 @@ impl ClientManager {
     }
 
     /// Attaches a global session to a connection and closes the session's previous connection.
-    fn take_over(&mut self, server: &mut ServerContext, id: ConnId, session: i64) {
+    fn take_over(&mut self, server: &mut ClientEventContext, id: ConnId, session: i64) {
         self.close_owner(server.cx, server.pipeline, session);
         let conn = &mut self.conns[id];
         let sessions = server.pipeline.sessions_mut();
@@ -254,7 +259,7 @@ impl ClientManager {
     ///
     /// In an ensemble this requires a sync, even on the leader, which may already have been
     /// replaced.
-    fn await_earlier_writes(&mut self, server: &mut ServerContext, id: ConnId) {
+    fn await_earlier_writes(&mut self, server: &mut ClientEventContext, id: ConnId) {
         let ClientConn { client, session, .. } = self.conns[id];
         self.conns[id].handshake = HandshakeState::Accepted;
         // Count the reply here. For a new session, it is counted when the transaction is applied.
@@ -285,7 +290,7 @@ impl ClientManager {
     }
 
     /// Completes the handshake and handles any requests that arrived during it.
-    pub(super) fn on_session_ready(&mut self, server: &mut ServerContext, id: ConnId) {
+    pub(super) fn on_session_ready(&mut self, server: &mut ClientEventContext, id: ConnId) {
         if !self.touch(server.pipeline, id) {
             // The session ended during the handshake.
             self.close(server.cx, id);
@@ -304,7 +309,7 @@ impl ClientManager {
     /// Completes the handshake of a new client after its createSession has been applied.
     pub(super) fn on_session_created(
         &mut self,
-        server: &mut ServerContext,
+        server: &mut ClientEventContext,
         client: ClientHandle,
         slot: u32,
     ) {

@@ -10,7 +10,7 @@ use zk_wire::header::xid;
 
 use super::ClientManager;
 use super::lease::trust_ms;
-use super::upstream::ServerContext;
+use super::upstream::ClientEventContext;
 use crate::bugs::{self, PlantedBug};
 use crate::conn::{ClientConn, ConnPhase, SessionScope};
 use crate::effect::Effect;
@@ -105,7 +105,7 @@ impl ClientManager {
     /// Delays the step's output where necessary, and sends delayed output whose lease has been
     /// renewed. `first_effect` is the index of the step's first effect.
     #[cold]
-    pub fn enforce_leases(&mut self, server: &mut ServerContext, first_effect: usize) {
+    pub fn enforce_leases(&mut self, server: &mut ClientEventContext, first_effect: usize) {
         let now_ms = server.cx.now.mono_ms;
         if let Some(confirmed_ms) = server.upstream.quorum_confirmed_ms(now_ms) {
             self.lease.advance(confirmed_ms, now_ms);

@@ -16,7 +16,7 @@ use zk_wire::{Op, Zxid};
 
 use super::forwarded::{ForwardedWrite, ForwardedWrites};
 use super::request::{RequestFrame, estimate_reply_bytes};
-use super::upstream::ServerContext;
+use super::upstream::ClientEventContext;
 use super::write::check_for_leader;
 use super::{ClientManager, OFF};
 use crate::bugs::{self, PlantedBug};
@@ -387,7 +387,7 @@ impl ClientManager {
     /// Buffers a step's output, closes connections that have timed out, and releases the clients if
     /// possible. `first_effect` is the index of the step's first effect.
     #[cold]
-    pub fn continue_hold(&mut self, server: &mut ServerContext, first_effect: usize) {
+    pub fn continue_hold(&mut self, server: &mut ClientEventContext, first_effect: usize) {
         let Some(hold) = &mut self.hold else { return };
         if !bugs::on(PlantedBug::HeldAnswered) {
             for id in hold.buffer_output(server.cx, first_effect) {
@@ -416,7 +416,7 @@ impl ClientManager {
         }
     }
 
-    fn release(&mut self, server: &mut ServerContext, mut hold: ClientHold) {
+    fn release(&mut self, server: &mut ClientEventContext, mut hold: ClientHold) {
         if hold.stage != HoldStage::Waiting {
             self.begin_serving(server.cx);
         }
@@ -477,7 +477,7 @@ impl ClientManager {
     /// write would be refused without a transaction.
     fn resend_write(
         &mut self,
-        server: &mut ServerContext,
+        server: &mut ClientEventContext,
         ForwardedWrite { session, mut request, identity_count, .. }: ForwardedWrite,
         body: &[u8],
     ) {

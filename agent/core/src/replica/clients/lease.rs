@@ -36,7 +36,7 @@ const REPORTS_MAX: usize = 4096;
 
 /// The clients whose sessions a learner has reported as active.
 #[derive(Clone, Debug)]
-struct ActivityReport {
+struct SessionActivityReport {
     sent_ms: i64,
     clients: Vec<ClientHandle>,
 }
@@ -44,8 +44,8 @@ struct ActivityReport {
 /// An activity report followed by a sync, which proves that the sessions had not already expired
 /// when the report arrived.
 #[derive(Debug)]
-struct SyncedReport {
-    report: ActivityReport,
+struct SyncedActivityReport {
+    report: SessionActivityReport,
     /// The commit point when the sync was answered. The report is confirmed once this zxid has been
     /// applied.
     committed: Option<Zxid>,
@@ -53,7 +53,7 @@ struct SyncedReport {
 
 /// A member's evidence that its leader still has a quorum. All times are monotonic.
 #[derive(Debug)]
-pub(super) struct ServerLease {
+pub(super) struct QuorumLease {
     /// Whether responses need a lease. They do not on a standalone server, or if the leader sends
     /// no confirmations.
     pub is_required: bool,
@@ -64,8 +64,8 @@ pub(super) struct ServerLease {
     /// Whether a confirmation has arrived since the delayed responses were last checked.
     pub has_advanced: bool,
     /// The reports that the leader has not confirmed yet, oldest first.
-    unconfirmed: VecDeque<ActivityReport>,
-    synced: Option<SyncedReport>,
+    unconfirmed: VecDeque<SessionActivityReport>,
+    synced: Option<SyncedActivityReport>,
 }
 
 /// Returns how long a client trusts its session after receiving a response.
@@ -77,9 +77,9 @@ fn margin_ms(cx: &StepContext) -> i32 {
     cx.config.tick_ms / MARGINS_PER_TICK
 }
 
-impl ServerLease {
-    pub fn new(is_required: bool, now_ms: i64) -> ServerLease {
-        ServerLease {
+impl QuorumLease {
+    pub fn new(is_required: bool, now_ms: i64) -> QuorumLease {
+        QuorumLease {
             is_required: is_required && !bugs::on(PlantedBug::AnswersWithoutLease),
             confirmed_ms: i64::MIN,
             advanced_ms: now_ms,
@@ -113,7 +113,7 @@ impl ServerLease {
     }
 }
 
-impl ActivityReport {
+impl SessionActivityReport {
     /// Extends the leases that had not run out by `valid_at_ms`.
     fn renew_leases(&self, cx: &StepContext, conns: &mut ConnTable, valid_at_ms: i64) {
         for client in &self.clients {
@@ -130,7 +130,7 @@ impl ClientManager {
     /// Resets the lease when this server starts to lead or follow. Confirmations from its previous
     /// role no longer apply.
     pub fn begin_lease(&mut self, cx: &StepContext, is_required: bool) {
-        self.lease = ServerLease::new(is_required, cx.now.mono_ms);
+        self.lease = QuorumLease::new(is_required, cx.now.mono_ms);
     }
 
     /// Returns the sessions that were active since this learner's last report, with their timeouts.
@@ -154,7 +154,9 @@ impl ClientManager {
         if self.lease.unconfirmed.len() == REPORTS_MAX {
             self.lease.unconfirmed.pop_front();
         }
-        self.lease.unconfirmed.push_back(ActivityReport { sent_ms: cx.now.mono_ms, clients });
+        self.lease
+            .unconfirmed
+            .push_back(SessionActivityReport { sent_ms: cx.now.mono_ms, clients });
         active
     }
 
@@ -168,9 +170,9 @@ impl ClientManager {
         let active = self.take_active_sessions(cx, pipeline);
         let report = match self.lease.unconfirmed.back() {
             Some(report) if !active.is_empty() => report.clone(),
-            _ => ActivityReport { sent_ms: cx.now.mono_ms, clients: Vec::new() },
+            _ => SessionActivityReport { sent_ms: cx.now.mono_ms, clients: Vec::new() },
         };
-        self.lease.synced = Some(SyncedReport { report, committed: None });
+        self.lease.synced = Some(SyncedActivityReport { report, committed: None });
         active
     }
 
@@ -184,10 +186,10 @@ impl ClientManager {
     /// Confirms the synced report once its commit point has been applied. By then, any session that
     /// expired before the report has lost its connection.
     pub(super) fn finish_synced_report(&mut self, cx: &StepContext, pipeline: &CommitPipeline) {
-        let is_applied = |synced: &mut SyncedReport| {
+        let is_applied = |synced: &mut SyncedActivityReport| {
             synced.committed.is_some_and(|committed| committed <= pipeline.applied())
         };
-        if let Some(SyncedReport { report, .. }) = self.lease.synced.take_if(is_applied) {
+        if let Some(SyncedActivityReport { report, .. }) = self.lease.synced.take_if(is_applied) {
             report.renew_leases(cx, &mut self.conns, i64::MIN);
             self.lease.has_advanced = true;
             self.on_leader_confirmed(cx, report.sent_ms);

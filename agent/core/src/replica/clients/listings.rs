@@ -5,7 +5,7 @@
 
 use super::ClientManager;
 use super::request::RequestFrame;
-use super::upstream::ServerContext;
+use super::upstream::ClientEventContext;
 use crate::conn::{ConnPhase, QueuedRequest};
 use crate::ids::ConnId;
 use crate::replica::context::StepContext;
@@ -67,7 +67,7 @@ impl ClientManager {
     }
 
     /// Encodes the next slice, and answers the read if the list is complete.
-    pub fn continue_listing(&mut self, server: &mut ServerContext) {
+    pub fn continue_listing(&mut self, server: &mut ClientEventContext) {
         let Some((client, listing)) = self.listings.front_mut() else { return };
         let Some(conn) =
             self.conns.find_client(*client).filter(|conn| conn.phase == ConnPhase::Listing)

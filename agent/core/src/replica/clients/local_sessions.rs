@@ -5,8 +5,8 @@ use zk_wire::{Code, Op};
 
 use super::ClientManager;
 use super::request::RequestFrame;
-use super::upstream::ServerContext;
-use crate::config::{Config, LocalSessions};
+use super::upstream::ClientEventContext;
+use crate::config::{Config, LocalSessionMode};
 use crate::conn::{ConnPhase, SessionScope};
 use crate::effect::LogLevel;
 use crate::ids::{ConnId, PeerId};
@@ -19,7 +19,7 @@ use crate::session::SessionTable;
 impl ClientManager {
     /// Returns whether new sessions are local.
     pub fn uses_local_sessions(&self, config: &Config) -> bool {
-        config.local_sessions != LocalSessions::Off || self.are_read_only()
+        config.local_sessions != LocalSessionMode::Off || self.are_read_only()
     }
 
     pub fn local_sessions(&self) -> &SessionTable {
@@ -114,7 +114,7 @@ impl ClientManager {
     /// Returns the error to report for an ephemeral create if the session remains local.
     pub(super) fn check_ephemerals(
         &mut self,
-        server: &mut ServerContext,
+        server: &mut ClientEventContext,
         id: ConnId,
         frame: RequestFrame<'_>,
     ) -> Option<Code> {
@@ -127,7 +127,7 @@ impl ClientManager {
             // prepares the write.
             return (!server.upstream.txn_role().forwards()).then_some(Code::SESSION_EXPIRED);
         }
-        if server.cx.config.local_sessions != LocalSessions::Upgraded {
+        if server.cx.config.local_sessions != LocalSessionMode::Upgraded {
             return Some(Code::EPHEMERAL_ON_LOCAL_SESSION);
         }
 
@@ -180,7 +180,7 @@ impl ClientManager {
             // this server's ID. As in ZooKeeper, the comparison never matches a server ID above
             // 127.
             let member = config.ensemble.as_ref();
-            let may_be_local_elsewhere = config.local_sessions != LocalSessions::Off
+            let may_be_local_elsewhere = config.local_sessions != LocalSessionMode::Off
                 && member.is_some_and(|member| session >> 56 != member.me)
                 && !self.locals.has_ended(session);
             may_be_local_elsewhere || self.locals.table.find(session).is_some()

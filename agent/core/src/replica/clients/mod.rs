@@ -48,7 +48,7 @@ pub use hold::LeaderContact;
 pub use request::is_write;
 use table::ConnTable;
 pub use table::{ConnStatus, ServerStats};
-pub use upstream::{ServerContext, UpstreamRole};
+pub use upstream::{ClientEventContext, UpstreamRole};
 
 /// The server's mode of service, which determines the clients that it accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,7 +72,7 @@ pub struct ClientManager {
     service: ServiceMode,
     /// The current hold. It exists only while the service is off.
     hold: Option<Box<hold::ClientHold>>,
-    lease: lease::ServerLease,
+    lease: lease::QuorumLease,
     delayed: delayed_output::DelayedConnections,
     stall: server_stall::ServerStallDetector,
     conns: ConnTable,
@@ -99,7 +99,7 @@ impl ClientManager {
         ClientManager {
             service: if config.ensemble.is_none() { ServiceMode::Full } else { OFF },
             hold: None,
-            lease: lease::ServerLease::new(false, now.mono_ms),
+            lease: lease::QuorumLease::new(false, now.mono_ms),
             delayed: delayed_output::DelayedConnections::default(),
             stall: server_stall::ServerStallDetector::default(),
             conns: ConnTable::default(),
@@ -235,7 +235,7 @@ impl ClientManager {
         }
     }
 
-    pub fn on_closed(&mut self, server: &mut ServerContext, id: ConnId) {
+    pub fn on_closed(&mut self, server: &mut ClientEventContext, id: ConnId) {
         let Some(conn) = self.conns.remove(id) else { return };
         self.watches.drop_conn(id);
         self.delayed.take_frames(id);

@@ -8,7 +8,7 @@ use zk_wire::request::SetWatchesRequest;
 use zk_wire::{Code, Op, Zxid, frame};
 
 use super::ClientManager;
-use super::upstream::{ServerContext, UpstreamRole};
+use super::upstream::{ClientEventContext, UpstreamRole};
 use crate::bugs::{self, PlantedBug};
 use crate::conn::{
     ClientConn, ConnPhase, HandshakeState, QueuedRequest, SessionScope, op_abbreviation,
@@ -18,7 +18,7 @@ use crate::ids::ConnId;
 use crate::refusal::RefusalCause;
 use crate::replica::context::StepContext;
 use crate::replica::pipeline::{CommitPipeline, TxnRole};
-use crate::request::estimate::ReplyEstimator;
+use crate::request::estimate::ReplySizeEstimator;
 use crate::request::read::{ReadHandler, ReadRefusal};
 
 /// Once a step has produced this much output, an unexpectedly large reply closes its connection.
@@ -88,11 +88,11 @@ pub(super) fn estimate_reply_bytes(
     if is_write(frame.header.op) {
         conn.note_write(frame.bytes.len());
     }
-    if !ReplyEstimator::has_variable_size(frame.header.op) {
+    if !ReplySizeEstimator::has_variable_size(frame.header.op) {
         return 0;
     }
     let write_bytes = conn.write_bytes.max(pipeline.pending().largest_bytes());
-    let estimate = ReplyEstimator { tree: pipeline.tree(), session: conn.session, write_bytes };
+    let estimate = ReplySizeEstimator { tree: pipeline.tree(), session: conn.session, write_bytes };
     estimate.reply_bytes(frame.header.op, frame.body.clone())
 }
 
@@ -113,7 +113,7 @@ impl RequestFrame<'_> {
 }
 
 impl ClientManager {
-    pub fn on_frame(&mut self, server: &mut ServerContext, id: ConnId, bytes: &[u8]) {
+    pub fn on_frame(&mut self, server: &mut ClientEventContext, id: ConnId, bytes: &[u8]) {
         let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase != ConnPhase::Closing)
         else {
             return;
@@ -147,14 +147,14 @@ impl ClientManager {
     }
 
     #[cold]
-    fn on_frame_in_hold(&mut self, server: &mut ServerContext, id: ConnId, bytes: &[u8]) {
+    fn on_frame_in_hold(&mut self, server: &mut ClientEventContext, id: ConnId, bytes: &[u8]) {
         if !self.park_held(server.cx, server.pipeline, id, bytes) {
             self.stats.received += 1;
             self.on_connect(server, id, bytes);
         }
     }
 
-    pub(super) fn on_request(&mut self, server: &mut ServerContext, id: ConnId, bytes: &[u8]) {
+    pub(super) fn on_request(&mut self, server: &mut ClientEventContext, id: ConnId, bytes: &[u8]) {
         let Some(frame) = RequestFrame::decode(bytes) else {
             self.reject(server.cx, id, RefusalCause::Malformed, "the request has no header");
             return;
@@ -196,7 +196,7 @@ impl ClientManager {
     /// Handles the requests that were parked while a connection was not open.
     pub(super) fn handle_parked(
         &mut self,
-        server: &mut ServerContext,
+        server: &mut ClientEventContext,
         id: ConnId,
         parked: VecDeque<QueuedRequest>,
     ) {
@@ -220,7 +220,7 @@ impl ClientManager {
     #[inline]
     pub(super) fn execute(
         &mut self,
-        server: &mut ServerContext,
+        server: &mut ClientEventContext,
         id: ConnId,
         frame: RequestFrame<'_>,
     ) {

@@ -9,7 +9,7 @@ use zk_wire::{Code, Op};
 
 use super::ClientManager;
 use super::request::{RequestFrame, estimate_reply_bytes};
-use super::upstream::ServerContext;
+use super::upstream::ClientEventContext;
 use crate::conn::SessionScope;
 use crate::ids::ConnId;
 use crate::refusal::RefusalCause;
@@ -109,7 +109,7 @@ impl ClientManager {
     }
 
     /// Executes waiting requests until the limit is reached again.
-    pub fn release_throttled(&mut self, server: &mut ServerContext) {
+    pub fn release_throttled(&mut self, server: &mut ClientEventContext) {
         while server.pipeline.pending().len() < server.cx.config.throttle_requests_max {
             let Some(next) = self.throttled.pop_front() else { return };
             let id = next.conn;

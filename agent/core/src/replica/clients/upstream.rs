@@ -83,7 +83,7 @@ pub trait UpstreamRole: TxnSequencer {
 impl UpstreamRole for TxnRole {}
 
 /// The rest of the server, which the clients borrow while they handle an event.
-pub struct ServerContext<'a, 'cx> {
+pub struct ClientEventContext<'a, 'cx> {
     pub cx: &'a mut StepContext<'cx>,
     pub pipeline: &'a mut CommitPipeline,
     pub upstream: &'a mut dyn UpstreamRole,

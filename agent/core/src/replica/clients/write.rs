@@ -8,7 +8,7 @@ use zk_wire::{Code, Op};
 
 use super::ClientManager;
 use super::request::RequestFrame;
-use super::upstream::{ServerContext, UpstreamRole};
+use super::upstream::{ClientEventContext, UpstreamRole};
 use crate::audit::AuditedRequest;
 use crate::conn::{ClientConn, QueuedRequest};
 use crate::ids::ConnId;
@@ -22,7 +22,7 @@ impl ClientManager {
     /// in request order.
     pub(super) fn write(
         &mut self,
-        server: &mut ServerContext,
+        server: &mut ClientEventContext,
         id: ConnId,
         frame: RequestFrame<'_>,
     ) {
@@ -73,7 +73,7 @@ impl ClientManager {
     }
 
     /// Submits a createSession transaction for the connection's session.
-    pub(super) fn create_session(&self, server: &mut ServerContext, id: ConnId) {
+    pub(super) fn create_session(&self, server: &mut ClientEventContext, id: ConnId) {
         let ClientConn { client, session, timeout_ms, ref ids, .. } = self.conns[id];
         let header = RequestHeader { xid: 0, op: Op::CREATE_SESSION };
         let request = UnappliedWrite::new(Some(client), header, server.cx.now);
@@ -86,7 +86,7 @@ impl ClientManager {
     }
 
     /// Closes a session without sending a reply to any client.
-    pub fn end_session(&mut self, server: &mut ServerContext, session: i64) {
+    pub fn end_session(&mut self, server: &mut ClientEventContext, session: i64) {
         if let Some(owner) = self.locals.table.remove(session).and_then(|local| local.owner) {
             self.close(server.cx, owner);
         }
@@ -108,7 +108,7 @@ impl ClientManager {
     /// Starts a sync in an ensemble. The reply waits until a quorum has confirmed the leader.
     pub(super) fn sync(
         &mut self,
-        server: &mut ServerContext,
+        server: &mut ClientEventContext,
         id: ConnId,
         frame: &RequestFrame<'_>,
     ) {

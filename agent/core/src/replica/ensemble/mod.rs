@@ -36,7 +36,7 @@ use leader::LeaderHandle;
 pub use leader::LeadingStatus;
 use learner::LearnerHandle;
 use peers::PeerState;
-pub use report::{DataProblem, EnsembleOverview, LearnerStatus, PeerPorts, ZabPhase};
+pub use report::{DataProblem, EnsembleOverview, LearnerStatus, VoterAddresses, ZabPhase};
 use role::MemberRole;
 
 /// A server's role as it is shown to operators.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::certificates::PeerCertificates;
 use super::membership::MembershipState;
 use super::provenance::ProvenanceState;
-use super::report::PeerPorts;
+use super::report::VoterAddresses;
 use super::voting::ElectionDriver;
 use super::zookeeper_peers::{PeerImplementations, ZooKeeperMember};
 use crate::bugs::{self, PlantedBug};
@@ -39,7 +39,7 @@ pub struct QuorumTimeouts {
 
 /// The stored epochs. Neither epoch ever decreases, and `current` never exceeds `accepted`.
 #[derive(Debug)]
-pub struct EpochFile {
+pub struct EpochSaveState {
     pub saved: StoredEpochs,
     /// Whether a write of the epochs is in progress.
     pub saving: bool,
@@ -47,7 +47,7 @@ pub struct EpochFile {
     pub newest_reported: i64,
 }
 
-impl EpochFile {
+impl EpochSaveState {
     pub fn save(&mut self, cx: &mut StepContext, accepted: i64, current: i64) {
         assert!(accepted >= self.saved.accepted && current >= self.saved.current);
         assert!(current <= accepted, "an epoch must be accepted before it is entered");
@@ -96,7 +96,7 @@ pub struct PeerState {
     pub members: MembershipState,
     pub provenance: ProvenanceState,
     pub voting: ElectionDriver,
-    pub epochs: EpochFile,
+    pub epochs: EpochSaveState,
     pub attempts: JoinAttempts,
     pub implementations: PeerImplementations,
     pub certificates: PeerCertificates,
@@ -137,7 +137,7 @@ impl PeerState {
             members,
             provenance: ProvenanceState::new(ensemble.provenance.clone()),
             voting,
-            epochs: EpochFile { saved: epochs, saving: false, newest_reported: 0 },
+            epochs: EpochSaveState { saved: epochs, saving: false, newest_reported: 0 },
             attempts: JoinAttempts::default(),
             implementations: PeerImplementations::default(),
             certificates: PeerCertificates::default(),
@@ -164,13 +164,13 @@ impl PeerState {
         self.implementations.find_zookeeper_member(self.me, self.known(), self.id.agreed)
     }
 
-    pub fn peer_ports(&self) -> Vec<PeerPorts> {
+    pub fn peer_ports(&self) -> Vec<VoterAddresses> {
         let known = self.known();
         if !known.committed.is_voter(self.me) {
             return Vec::new();
         }
         let ports_of = |sid| {
-            Some(PeerPorts {
+            Some(VoterAddresses {
                 sid,
                 process_id: self.voting.probes.admitted_process(sid)?,
                 election: known.addresses(sid, PeerPort::Election),

@@ -26,7 +26,7 @@ pub const TAKEOVER_MS: i64 = 20_000;
 
 /// A process that has used a member's ID.
 #[derive(Debug, Default)]
-struct ClaimingProcess {
+struct ServerIdClaimant {
     process_id: u64,
     first_seen_ms: i64,
     /// Whether a different process has answered as that member at the member's address.
@@ -49,7 +49,7 @@ pub struct AddressProbes {
     begun_ms: BTreeMap<Sid, i64>,
     answers: BTreeMap<Sid, ProbeAnswer>,
     /// The processes that have used each member's ID, oldest first.
-    claimants: BTreeMap<Sid, Vec<ClaimingProcess>>,
+    claimants: BTreeMap<Sid, Vec<ServerIdClaimant>>,
     /// The sender of each member's latest accepted notification. It is never a known duplicate, but
     /// a probe may not have reached it.
     admitted: BTreeMap<Sid, u64>,
@@ -69,10 +69,10 @@ impl AddressProbes {
         if claimants.len() == CLAIMANTS_MAX {
             claimants.remove(0);
         }
-        claimants.push(ClaimingProcess {
+        claimants.push(ServerIdClaimant {
             process_id,
             first_seen_ms: now_ms,
-            ..ClaimingProcess::default()
+            ..ServerIdClaimant::default()
         });
         // An earlier probe must be replaced, because the previous process may have answered it.
         self.begun_ms.remove(&sid);
@@ -89,7 +89,7 @@ impl AddressProbes {
         self.admitted.get(&sid).copied().filter(|id| *id != 0)
     }
 
-    fn claimant(&self, sid: Sid, process_id: u64) -> Option<&ClaimingProcess> {
+    fn claimant(&self, sid: Sid, process_id: u64) -> Option<&ServerIdClaimant> {
         self.claimants.get(&sid)?.iter().find(|claimant| claimant.process_id == process_id)
     }
 

@@ -6,7 +6,7 @@ use crate::bugs::{self, PlantedBug};
 use crate::effect::{Effect, LogLevel};
 use crate::log_events::{HISTORY_DIVERGED, REPAIR_BEGUN};
 use crate::members::Sid;
-use crate::provenance::{LearnerClaim, Lineage, Provenance, REPAIR_PAUSE_MS, RepairPhase};
+use crate::provenance::{LearnerDataClaim, Lineage, Provenance, REPAIR_PAUSE_MS, RepairPhase};
 use crate::replica::context::StepContext;
 use crate::replica::pipeline::CommitPipeline;
 use crate::time::Now;
@@ -55,18 +55,18 @@ impl ProvenanceState {
 
     /// Builds the description of this server's history that is sent to a leader. `epoch` is the
     /// server's current epoch.
-    pub fn claim(&self, pipeline: &CommitPipeline, epoch: i64) -> LearnerClaim {
+    pub fn claim(&self, pipeline: &CommitPipeline, epoch: i64) -> LearnerDataClaim {
         let lineage = self.lineage();
         let end = pipeline.logged();
         let written_standalone =
             lineage.branch_of(end).is_some_and(|branch| branch.first.counter() != 0);
-        LearnerClaim {
+        LearnerDataClaim {
             floor: lineage.position(self.floor()),
             last: lineage.position(lineage.txn_through(end)),
             end: lineage.position(end),
             tree: (pipeline.applied(), pipeline.tree().digest()),
             was_standalone: written_standalone && end == self.floor() && epoch <= end.epoch(),
-            ..LearnerClaim::default()
+            ..LearnerDataClaim::default()
         }
     }
 

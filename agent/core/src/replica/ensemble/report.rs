@@ -57,7 +57,7 @@ pub struct LearnerStatus {
 /// This record only exists for voters that send a process ID. Such voters listen on both ports in
 /// every role, and ignore connections that send no data.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PeerPorts {
+pub struct VoterAddresses {
     pub sid: Sid,
     /// A random ID that changes whenever the voter restarts.
     pub process_id: u64,
@@ -91,7 +91,7 @@ pub struct EnsembleOverview {
     /// The members that are connected on the election port.
     pub linked: Vec<Sid>,
     /// The ports of the other voters, if this server is a voter.
-    pub peer_ports: Vec<PeerPorts>,
+    pub peer_ports: Vec<VoterAddresses>,
     /// The connected learners, if this server is the leader.
     pub learners: Vec<LearnerStatus>,
 }

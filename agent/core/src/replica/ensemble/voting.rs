@@ -13,7 +13,7 @@ use crate::provenance::ProcessIdentity;
 use crate::replica::context::StepContext;
 use crate::time::Now;
 use crate::zab::election::{ElectionAction, ElectionState, LeaderElection, Vote};
-use crate::zab::links::{ElectionLinks, LinkAction};
+use crate::zab::links::{ElectionLinkAction, ElectionLinks};
 use crate::zab::notification::{self, NotificationTrailer};
 
 /// How far apart the members of a new ensemble can start before a warning is logged.
@@ -166,7 +166,7 @@ impl ElectionDriver {
         &mut self,
         cx: &mut StepContext,
         known: &KnownMemberships,
-        update: impl FnOnce(&mut ElectionLinks, &mut Vec<LinkAction>),
+        update: impl FnOnce(&mut ElectionLinks, &mut Vec<ElectionLinkAction>),
     ) -> Vec<(Sid, Vec<u8>)> {
         let mut actions = Vec::new();
         let mut received = Vec::new();
@@ -174,7 +174,7 @@ impl ElectionDriver {
 
         for action in actions {
             match action {
-                LinkAction::Dial(peer, sid, advertised) => {
+                ElectionLinkAction::Dial(peer, sid, advertised) => {
                     let addresses = if advertised.is_empty() {
                         known.addresses(sid, PeerPort::Election)
                     } else {
@@ -182,18 +182,18 @@ impl ElectionDriver {
                     };
                     cx.push(Effect::Dial { peer, addresses, port: PeerPort::Election });
                 }
-                LinkAction::Send(peer, bytes) => {
+                ElectionLinkAction::Send(peer, bytes) => {
                     let bytes = cx.encode(|out| out.extend_from_slice(&bytes));
                     cx.push(Effect::SendPeer { peer, bytes });
                 }
-                LinkAction::Close(peer) => cx.push(Effect::ClosePeer { peer }),
-                LinkAction::Fault(peer, reason) => {
+                ElectionLinkAction::Close(peer) => cx.push(Effect::ClosePeer { peer }),
+                ElectionLinkAction::Fault(peer, reason) => {
                     cx.log(LogLevel::Warn, format!("election: closed peer={peer} {reason}"));
                 }
-                LinkAction::Probed(sid, payload) => {
+                ElectionLinkAction::Probed(sid, payload) => {
                     self.probes.on_answer(sid, &payload, self.trailer.ensemble_id, cx.now.mono_ms)
                 }
-                LinkAction::Received(sid, payload) => received.push((sid, payload)),
+                ElectionLinkAction::Received(sid, payload) => received.push((sid, payload)),
             }
         }
         received

@@ -6,7 +6,7 @@ use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Zxid};
 
 use super::testbed::TestEnsemble;
-use crate::config::LocalSessions;
+use crate::config::LocalSessionMode;
 use crate::event::Event;
 use crate::hash::SeededRng;
 use crate::ids::ConnId;
@@ -17,7 +17,7 @@ const BEN: ConnId = ConnId(2);
 const TIMEOUT_MS: i32 = 6_000;
 
 /// Three servers under server 3.
-fn three(sessions: LocalSessions) -> TestEnsemble {
+fn three(sessions: LocalSessionMode) -> TestEnsemble {
     let mut bed = TestEnsemble::with(&[1, 2, 3], move |config| config.local_sessions = sessions);
     assert_eq!(bed.leader(), Some(3), "{}", bed.logs());
     let xid = bed.create(2, "/first");
@@ -93,7 +93,7 @@ fn assert_owned(bed: &TestEnsemble) {
 #[test]
 fn a_local_session_is_in_no_txn_and_writes_all_the_same() {
     for sid in [1, 3] {
-        let mut bed = three(LocalSessions::On);
+        let mut bed = three(LocalSessionMode::On);
         let before = zxid(&bed, sid);
         let ann = open(&mut bed, sid, ANN);
         assert_eq!(ann.session_id >> 56, sid);
@@ -120,7 +120,7 @@ fn a_local_session_is_in_no_txn_and_writes_all_the_same() {
 
 #[test]
 fn a_local_session_lives_and_ends_with_its_server() {
-    let mut bed = three(LocalSessions::On);
+    let mut bed = three(LocalSessionMode::On);
     let (ann, ben) = (open(&mut bed, 1, ANN), open(&mut bed, 1, BEN));
     // Ann is heard of, from two connections one after the other; Ben is not.
     for _ in 0..8 {
@@ -153,7 +153,7 @@ fn a_local_session_lives_and_ends_with_its_server() {
 #[test]
 fn an_ephemeral_is_refused_without_upgrading() {
     for sid in [1, 3] {
-        let mut bed = three(LocalSessions::On);
+        let mut bed = three(LocalSessionMode::On);
         open(&mut bed, sid, ANN);
         let before = zxid(&bed, sid);
         bed.send(sid, ANN, 1, Op::CREATE, &create("/a", 0));
@@ -175,7 +175,7 @@ fn an_ephemeral_is_refused_without_upgrading() {
 #[test]
 fn an_ephemeral_makes_a_session_the_ensembles() {
     for sid in [1, 3] {
-        let mut bed = three(LocalSessions::Upgraded);
+        let mut bed = three(LocalSessionMode::Upgraded);
         let ann = open(&mut bed, sid, ANN);
         let before = zxid(&bed, sid);
         bed.send(sid, ANN, 1, Op::CREATE, &create("/a", 0));
@@ -209,7 +209,7 @@ fn an_ephemeral_makes_a_session_the_ensembles() {
 #[test]
 fn a_session_that_is_upgraded_and_closed_at_once_leaves_nothing() {
     for sid in [1, 3] {
-        let mut bed = three(LocalSessions::Upgraded);
+        let mut bed = three(LocalSessionMode::Upgraded);
         let ann = open(&mut bed, sid, ANN);
         bed.delayed.extend([2]);
         for (xid, path) in [(1, "/e"), (2, "/f")] {
@@ -233,7 +233,7 @@ fn a_session_that_is_upgraded_and_closed_at_once_leaves_nothing() {
 #[test]
 fn a_client_that_comes_back_while_it_is_upgraded_keeps_its_session() {
     for sid in [1, 3] {
-        let mut bed = three(LocalSessions::Upgraded);
+        let mut bed = three(LocalSessionMode::Upgraded);
         let ann = open(&mut bed, sid, ANN);
         // Nobody acknowledges for now.
         bed.delayed.extend((1..=3).filter(|other| *other != sid));
@@ -263,7 +263,7 @@ fn a_client_that_comes_back_while_it_is_upgraded_keeps_its_session() {
 #[test]
 fn a_leader_that_goes_in_the_middle_of_an_upgrade_leaves_all_or_nothing() {
     for (at, held) in [(1, &[3][..]), (1, &[1, 2]), (1, &[1]), (3, &[1, 2]), (3, &[1])] {
-        let mut bed = three(LocalSessions::Upgraded);
+        let mut bed = three(LocalSessionMode::Upgraded);
         let ann = open(&mut bed, at, ANN);
         bed.delayed.extend(held);
         bed.send(at, ANN, 1, Op::CREATE, &create("/e", 1));
@@ -293,7 +293,7 @@ fn a_leader_that_goes_in_the_middle_of_an_upgrade_leaves_all_or_nothing() {
 /// global sessions, and only the leader makes its txn.
 #[test]
 fn an_end_that_waits_in_the_throttle_is_carried_out() {
-    for sessions in [LocalSessions::Off, LocalSessions::On] {
+    for sessions in [LocalSessionMode::Off, LocalSessionMode::On] {
         let mut bed = TestEnsemble::with(&[1, 2, 3], move |config| {
             config.local_sessions = sessions;
             config.throttle_requests_max = 1;
@@ -319,7 +319,7 @@ fn an_end_that_waits_in_the_throttle_is_carried_out() {
         bed.advance_time(200);
         assert!(bed.has(1, "/b") && !knows(&bed, 1, &ann), "{}", bed.logs());
         assert!((1..=3).all(|sid| zxid(&bed, sid) == zxid(&bed, 1)), "{}", bed.logs());
-        assert_eq!(locals(&bed, 1), usize::from(sessions == LocalSessions::On));
+        assert_eq!(locals(&bed, 1), usize::from(sessions == LocalSessionMode::On));
     }
 }
 
@@ -334,10 +334,12 @@ fn a_leader_knows_its_own() {
             .session_error(&leader.config, &mut leader.pipeline, Op::CREATE, session, None)
             .is_none()
     };
-    assert!(accepts(LocalSessions::On, 1 << 56) && !accepts(LocalSessions::On, (3 << 56) + 7));
+    assert!(
+        accepts(LocalSessionMode::On, 1 << 56) && !accepts(LocalSessionMode::On, (3 << 56) + 7)
+    );
     // As in Apache's leader, a server id above 127 never matches.
-    assert!(accepts(LocalSessions::On, i64::MIN) && !accepts(LocalSessions::On, 3 << 56));
-    assert!(!accepts(LocalSessions::Off, 1 << 56));
+    assert!(accepts(LocalSessionMode::On, i64::MIN) && !accepts(LocalSessionMode::On, 3 << 56));
+    assert!(!accepts(LocalSessionMode::Off, 1 << 56));
 }
 
 /// Random actions of clients, and what the clients must find.
@@ -441,7 +443,7 @@ impl Workload {
 fn upgrades_by_chance_leave_no_ephemeral_without_a_session() {
     let mut upgraded = 0;
     for seed in 1..=100 {
-        let bed = three(LocalSessions::Upgraded);
+        let bed = three(LocalSessionMode::Upgraded);
         let mut many = Workload {
             bed,
             rng: SeededRng::new(seed),

@@ -4,7 +4,7 @@ use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
 use zk_wire::{Code, Op};
 
 use super::testbed::TestEnsemble;
-use crate::config::LocalSessions;
+use crate::config::LocalSessionMode;
 use crate::event::Event;
 use crate::ids::ConnId;
 use crate::replica::ServerRole;
@@ -13,7 +13,7 @@ const ANN: ConnId = ConnId(1);
 const BEN: ConnId = ConnId(2);
 
 /// Three servers under server 3, of which 2 and 3 have gone, and a znode.
-fn alone(sessions: LocalSessions) -> TestEnsemble {
+fn alone(sessions: LocalSessionMode) -> TestEnsemble {
     let mut bed = TestEnsemble::with(&[1, 2, 3], move |config| {
         config.local_sessions = sessions;
         config.read_only_after_ms = Some(2_000);
@@ -54,7 +54,7 @@ fn closed(bed: &TestEnsemble, conn: ConnId) -> bool {
 
 #[test]
 fn it_begins_after_a_while_and_ends_with_the_election() {
-    for sessions in [LocalSessions::Off, LocalSessions::On] {
+    for sessions in [LocalSessionMode::Off, LocalSessionMode::On] {
         let mut bed = alone(sessions);
         assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.logs());
         bed.advance_time(1_900);
@@ -87,7 +87,7 @@ fn it_begins_after_a_while_and_ends_with_the_election() {
 /// Without a leader this server cannot know whether a global session is alive.
 #[test]
 fn it_neither_renews_nor_ends_a_session_of_the_ensemble() {
-    let mut bed = alone(LocalSessions::On);
+    let mut bed = alone(LocalSessionMode::On);
     bed.advance_time(2_100);
     assert_eq!(role(&bed), ServerRole::ReadOnly, "{}", bed.logs());
     let id = 0x0200_0000_0000_0007;
@@ -97,7 +97,7 @@ fn it_neither_renews_nor_ends_a_session_of_the_ensemble() {
 
 #[test]
 fn a_database_that_came_in_part_is_shown_to_nobody() {
-    let mut bed = alone(LocalSessions::On);
+    let mut bed = alone(LocalSessionMode::On);
     bed.replica(1).pipeline.assume_fuzzy();
     bed.advance_time(5_000);
     assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.logs());
@@ -112,7 +112,7 @@ fn a_database_that_came_in_part_is_shown_to_nobody() {
 #[test]
 fn a_server_that_stops_serves_nobody_read_only() {
     for after_ms in [500, 2_500] {
-        let mut bed = alone(LocalSessions::On);
+        let mut bed = alone(LocalSessionMode::On);
         bed.advance_time(after_ms);
         bed.step(1, Event::Stopping);
         bed.step(1, Event::Stopped);
@@ -124,7 +124,7 @@ fn a_server_that_stops_serves_nobody_read_only() {
 
 #[test]
 fn what_changes_something_is_refused() {
-    let mut bed = alone(LocalSessions::On);
+    let mut bed = alone(LocalSessionMode::On);
     bed.advance_time(2_500);
     let zxid = bed.nodes[&1].replica.as_ref().unwrap().tree().last_zxid();
     greet(&mut bed, ANN, (0, &[]), Some(true));
@@ -158,7 +158,7 @@ fn what_changes_something_is_refused() {
 
 #[test]
 fn sessions_here_are_its_own_and_those_of_the_ensemble_are_not_touched() {
-    let mut bed = alone(LocalSessions::Off);
+    let mut bed = alone(LocalSessionMode::Off);
     let replica = bed.nodes[&1].replica.as_ref().unwrap();
     let (session, _) = replica.sessions().next().expect("the first client's");
     bed.advance_time(2_500);

@@ -44,7 +44,7 @@ fn users() -> DigestUsers {
 
 fn challenge(server: &mut DigestServer) -> Vec<u8> {
     match server.step(&users(), b"") {
-        ServerStep::Continue(token) => token,
+        SaslServerStep::Continue(token) => token,
         other => panic!("no challenge but {other:?}"),
     }
 }
@@ -61,7 +61,7 @@ fn response([user, _, cnonce, response]: [&str; 4]) -> String {
 }
 
 /// Passes a response to a new server and returns the result.
-fn verify(response: &str) -> ServerStep {
+fn verify(response: &str) -> SaslServerStep {
     let mut server = DigestServer::new(*NONCE);
     challenge(&mut server);
     server.step(&users(), response.as_bytes())
@@ -69,7 +69,7 @@ fn verify(response: &str) -> ServerStep {
 
 fn refusal(response: &str) -> String {
     match verify(response) {
-        ServerStep::Refused(reason) => reason,
+        SaslServerStep::Refused(reason) => reason,
         other => panic!("{response} gave {other:?}"),
     }
 }
@@ -112,7 +112,7 @@ fn the_server_takes_what_java_clients_send() {
     for user in JAVA_EXCHANGES {
         let step = verify(&response(user));
         assert!(
-            matches!(&step, ServerStep::Done { token: Some(_), id } if id == user[0]),
+            matches!(&step, SaslServerStep::Done { token: Some(_), id } if id == user[0]),
             "{step:?}"
         );
     }
@@ -126,7 +126,7 @@ fn the_client_sends_what_java_clients_send() {
         assert_eq!(client.step(b""), ClientStep::Continue(Vec::new()));
         let sent = client.step(&challenge(&mut server));
         assert_eq!(sent, ClientStep::Continue(response(user).into_bytes()));
-        let ServerStep::Done { token: Some(answer), .. } =
+        let SaslServerStep::Done { token: Some(answer), .. } =
             server.step(&users(), response(user).as_bytes())
         else {
             panic!("the server refused {user:?}");
@@ -150,7 +150,10 @@ fn order_unknown_fields_blanks_and_missing_options_do_not_matter() {
         signed("carol", "ring the bell", Some("dave"), ",qop=\"auth\""),
     ] {
         let step = verify(&text);
-        assert!(matches!(&step, ServerStep::Done { id, .. } if id == "carol"), "{text}: {step:?}");
+        assert!(
+            matches!(&step, SaslServerStep::Done { id, .. } if id == "carol"),
+            "{text}: {step:?}"
+        );
     }
 }
 
@@ -158,14 +161,14 @@ fn order_unknown_fields_blanks_and_missing_options_do_not_matter() {
 #[test]
 fn hashes_of_utf_8_are_taken_too() {
     let step = verify(&signed("müller", "straße", None, ",charset=utf-8"));
-    assert!(matches!(&step, ServerStep::Done { id, .. } if id == "müller"), "{step:?}");
+    assert!(matches!(&step, SaslServerStep::Done { id, .. } if id == "müller"), "{step:?}");
     assert!(refusal(&signed("müller", "straße", None, "")).starts_with("no such user"));
 }
 
 #[test]
 fn a_first_token_with_text_is_answered_with_the_challenge() {
     let mut server = DigestServer::new(*NONCE);
-    assert!(matches!(server.step(&users(), b"hello"), ServerStep::Continue(_)));
+    assert!(matches!(server.step(&users(), b"hello"), SaslServerStep::Continue(_)));
 }
 
 #[test]
@@ -211,7 +214,7 @@ fn any_bytes_are_refused_and_none_panic() {
     {
         let mut server = DigestServer::new(*NONCE);
         challenge(&mut server);
-        assert!(matches!(server.step(&users(), bytes), ServerStep::Refused(_)), "{bytes:?}");
+        assert!(matches!(server.step(&users(), bytes), SaslServerStep::Refused(_)), "{bytes:?}");
     }
 }
 
@@ -222,7 +225,7 @@ fn a_connection_authenticates_once() {
         challenge(&mut server);
         server.step(&users(), first.as_bytes());
         let again = server.step(&users(), response(CAROL).as_bytes());
-        assert!(matches!(again, ServerStep::Refused(_)), "{again:?}");
+        assert!(matches!(again, SaslServerStep::Refused(_)), "{again:?}");
     }
 }
 
@@ -239,14 +242,14 @@ fn a_server_may_not_act_as_another_user() {
         let mut server = DigestServer::quorum([7; 30]);
         let mut client = DigestClient::new("zk", "peers", [8; 30], QUORUM);
         client.step(b"");
-        let ServerStep::Continue(challenge) = server.step(&users, b"") else {
+        let SaslServerStep::Continue(challenge) = server.step(&users, b"") else {
             panic!("no challenge")
         };
         let ClientStep::Continue(response) = client.step(&challenge) else { panic!("no response") };
         server.step(&users, change(String::from_utf8(response).unwrap()).as_bytes())
     };
     let done = exchange(|response| response);
-    assert!(matches!(&done, ServerStep::Done { id, .. } if id == "zk"), "{done:?}");
+    assert!(matches!(&done, SaslServerStep::Done { id, .. } if id == "zk"), "{done:?}");
     let other = exchange(|_| {
         let nonce = base64::engine::general_purpose::STANDARD.encode([7; 30]);
         let uri = QUORUM.uri();
@@ -259,7 +262,7 @@ fn a_server_may_not_act_as_another_user() {
             QUORUM.host
         )
     });
-    assert_eq!(other, ServerStep::Refused("zk tried to act as another user".to_string()));
+    assert_eq!(other, SaslServerStep::Refused("zk tried to act as another user".to_string()));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::bugs::{self, PlantedBug};
 use crate::effect::Effect;
 use crate::ids::PeerId;
 use crate::members::{Electorate, KnownMemberships, Sid};
-use crate::replica::clients::ServerContext;
+use crate::replica::clients::ClientEventContext;
 use crate::replica::context::StepContext;
 use crate::replica::ensemble::context::{PacketResult, RoleContext, RoleResult, refuse};
 use crate::zab::packet::{self, kind};
@@ -207,7 +207,7 @@ impl Leader {
     pub(super) fn apply(&mut self, replica: &mut RoleContext) {
         let upstream = &mut LeaderHandle { leader: self, peers: replica.peers };
         let server =
-            &mut ServerContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
+            &mut ClientEventContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
         if replica.clients.apply_committed(server) {
             self.on_applied(replica);
         }

@@ -11,7 +11,7 @@ use crate::ids::PeerId;
 use crate::log_events::QUORUM_WAS_EMPTY;
 use crate::members::Sid;
 use crate::provenance::{
-    LearnerClaim, Lineage, LineageBranch, LineageMatch, LineagePosition, SyncVerdict,
+    LearnerDataClaim, Lineage, LineageBranch, LineageMatch, LineagePosition, SyncVerdict,
 };
 use crate::replica::ensemble::context::{PacketResult, RoleContext, refuse};
 use crate::txn::Txn;
@@ -79,7 +79,7 @@ fn txn_at<'a>(replica: &'a RoleContext, zxid: Zxid) -> Option<Txn<'a>> {
 
 /// Compares tree digests to verify a learner whose last transaction is not covered by both
 /// lineages.
-fn verify_by_digest(replica: &RoleContext, claim: &LearnerClaim) -> SyncVerdict {
+fn verify_by_digest(replica: &RoleContext, claim: &LearnerDataClaim) -> SyncVerdict {
     let (zxid, digest) = claim.tree;
     let own = if zxid == replica.peers.txn_cache.last() {
         Some(replica.pipeline.tree().digest())
@@ -140,7 +140,7 @@ impl Leader {
         replica: &mut RoleContext,
         peer: PeerId,
         sid: Sid,
-        claim: &LearnerClaim,
+        claim: &LearnerDataClaim,
     ) -> PacketResult {
         if replica.suspects_copy(sid, claim.process) {
             return refuse(format!(

@@ -76,7 +76,7 @@ pub struct Leader {
     rollover: Option<rollover::EpochRollover>,
     empty_disks: lineage::EmptyDiskTracker,
     repairs: digests::RepairPacing,
-    resumes: session_resumption::ResumeTracker,
+    resumes: session_resumption::SessionResumeTracker,
 }
 
 /// The leader's state for one connected follower or observer.
@@ -110,7 +110,7 @@ pub struct LearnerHandler {
     ensemble_id: admission::EnsembleIdState,
     file: commands::ReportedMembership,
     digest: digests::DigestCheck,
-    resumes: session_resumption::ResumeState,
+    resumes: session_resumption::SessionResumeState,
 }
 
 impl LearnerHandler {
@@ -134,7 +134,7 @@ impl LearnerHandler {
             ensemble_id: admission::EnsembleIdState::new(None),
             file: commands::ReportedMembership::default(),
             digest: digests::DigestCheck::default(),
-            resumes: session_resumption::ResumeState::default(),
+            resumes: session_resumption::SessionResumeState::default(),
         }
     }
 }
@@ -179,7 +179,10 @@ impl Leader {
             rollover: None,
             empty_disks: lineage::EmptyDiskTracker::default(),
             repairs: digests::RepairPacing::new(now_ms),
-            resumes: session_resumption::ResumeTracker::new(replica.cx.config.hold_ms > 0, now_ms),
+            resumes: session_resumption::SessionResumeTracker::new(
+                replica.cx.config.hold_ms > 0,
+                now_ms,
+            ),
         }
     }
 

@@ -11,10 +11,10 @@ use zk_wire::{Code, Op, Writer, Zxid};
 
 use super::{Leader, LeaderHandle};
 use crate::bugs::{self, PlantedBug};
-use crate::config::LocalSessions;
+use crate::config::LocalSessionMode;
 use crate::ids::{ClientHandle, PeerId};
 use crate::pending::UnappliedWrite;
-use crate::replica::clients::{ServerContext, is_write};
+use crate::replica::clients::{ClientEventContext, is_write};
 use crate::replica::context::StepContext;
 use crate::replica::ensemble::context::{PacketResult, RoleContext};
 use crate::replica::ensemble::peers::PeerState;
@@ -24,14 +24,14 @@ use crate::zab::message::ExtensionMessage;
 use crate::zab::packet::{QuorumPacket, kind};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SyncOrigin {
+pub enum SyncRequestOrigin {
     Learner(PeerId),
     Client(ClientHandle),
 }
 
 #[derive(Clone, Copy, Debug)]
 struct PendingSync {
-    from: SyncOrigin,
+    from: SyncRequestOrigin,
     /// The newest proposal at the time when the sync arrived.
     after: Zxid,
     /// The round of pings that confirms the sync, or 0 if no round is needed.
@@ -54,7 +54,7 @@ impl PendingSyncs {
     }
 
     pub fn remove_learner(&mut self, peer: PeerId) {
-        self.queue.retain(|sync| sync.from != SyncOrigin::Learner(peer));
+        self.queue.retain(|sync| sync.from != SyncRequestOrigin::Learner(peer));
     }
 }
 
@@ -92,7 +92,7 @@ impl Leader {
             Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL | Op::MULTI
         );
         let is_local = may_create
-            && cx.config.local_sessions != LocalSessions::Off
+            && cx.config.local_sessions != LocalSessionMode::Off
             && pipeline.sessions().find(session).is_none()
             && !pipeline.pending().opens_session(session);
         let ephemeral_error = is_local.then_some(Code::SESSION_EXPIRED);
@@ -122,7 +122,7 @@ impl Leader {
     /// leadership just as a ping reply would. So if the two servers form a quorum, no round of
     /// pings is needed.
     fn on_sync(&mut self, replica: &mut RoleContext, peer: PeerId) {
-        let from = SyncOrigin::Learner(peer);
+        let from = SyncRequestOrigin::Learner(peer);
         let learner = &self.learners[&peer];
         // A follower that is repairing itself needs a ping to finish the repair.
         let can_confirm = learner.acknowledges() && learner.is_settled();
@@ -199,7 +199,7 @@ impl Leader {
         &mut self,
         cx: &mut StepContext,
         pipeline: &CommitPipeline,
-        from: SyncOrigin,
+        from: SyncRequestOrigin,
     ) {
         let round = self.clock.round() + 1;
         self.syncs.queue.push_back(PendingSync { from, after: pipeline.logged(), round });
@@ -214,7 +214,7 @@ impl Leader {
     pub(super) fn answer_syncs(&mut self, replica: &mut RoleContext) {
         let upstream = &mut LeaderHandle { leader: self, peers: replica.peers };
         let server =
-            &mut ServerContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
+            &mut ClientEventContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
         replica.clients.answer_synced(server);
         replica.clients.release_syncs(server);
     }
@@ -238,8 +238,10 @@ impl Leader {
             }
             self.syncs.queue.pop_front();
             match first.from {
-                SyncOrigin::Learner(peer) => cx.send_packet(peer, kind::SYNC, Zxid::ZERO, None),
-                SyncOrigin::Client(client) => return Some(client),
+                SyncRequestOrigin::Learner(peer) => {
+                    cx.send_packet(peer, kind::SYNC, Zxid::ZERO, None)
+                }
+                SyncRequestOrigin::Client(client) => return Some(client),
             }
         }
     }
@@ -268,7 +270,7 @@ impl Leader {
     ) -> Zxid {
         let mut syncs = std::mem::take(&mut self.syncs.queue);
         syncs.retain(|sync| match sync.from {
-            SyncOrigin::Learner(peer) if sync.after < last => {
+            SyncRequestOrigin::Learner(peer) if sync.after < last => {
                 if sync.after > sent {
                     self.send_commits(replica, sent, sync.after, -1);
                     sent = sync.after;

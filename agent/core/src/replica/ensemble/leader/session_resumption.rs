@@ -19,7 +19,7 @@ use crate::zab::message::ExtensionMessage;
 
 /// The leader's state for resuming sessions and confirming its quorum to the learners.
 #[derive(Debug)]
-pub(super) struct ResumeTracker {
+pub(super) struct SessionResumeTracker {
     /// Whether resumes are logged. Learners rely on this, so a reload does not change it.
     is_logging: bool,
     /// The unanswered revalidations, oldest first.
@@ -30,9 +30,9 @@ pub(super) struct ResumeTracker {
     confirmed_ms: i64,
 }
 
-impl ResumeTracker {
-    pub fn new(is_logging: bool, now_ms: i64) -> ResumeTracker {
-        ResumeTracker {
+impl SessionResumeTracker {
+    pub fn new(is_logging: bool, now_ms: i64) -> SessionResumeTracker {
+        SessionResumeTracker {
             is_logging,
             revalidations: VecDeque::new(),
             first_peers: BTreeMap::new(),
@@ -47,7 +47,7 @@ impl ResumeTracker {
 
 /// The leader's state for the sessions of one learner.
 #[derive(Debug, Default)]
-pub(super) struct ResumeState {
+pub(super) struct SessionResumeState {
     /// The send time (on the learner's clock) and the arrival time (on the leader's clock) of the
     /// latest report of active sessions.
     last_report: Option<(i64, i64)>,

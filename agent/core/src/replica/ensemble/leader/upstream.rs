@@ -7,7 +7,7 @@ use zk_wire::request::ReconfigRequest;
 use zk_wire::{Code, Zxid};
 
 use super::learner_handler::LearnerStage;
-use super::requests::SyncOrigin;
+use super::requests::SyncRequestOrigin;
 use super::{LeaderHandle, LearnerHandler};
 use crate::config::Config;
 use crate::ids::{ClientHandle, PeerId};
@@ -102,7 +102,7 @@ impl UpstreamRole for LeaderHandle<'_> {
         pipeline: &CommitPipeline,
         client: ClientHandle,
     ) {
-        self.leader.begin_sync(cx, pipeline, SyncOrigin::Client(client));
+        self.leader.begin_sync(cx, pipeline, SyncRequestOrigin::Client(client));
     }
 
     fn quorum_confirmed_ms(&self, now_ms: i64) -> Option<i64> {

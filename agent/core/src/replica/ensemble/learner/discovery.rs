@@ -6,7 +6,7 @@ use super::{Learner, LearnerPhase};
 use crate::effect::Effect;
 use crate::ids::PeerPort;
 use crate::members::Sid;
-use crate::provenance::{LearnerClaim, SyncVerdict};
+use crate::provenance::{LearnerDataClaim, SyncVerdict};
 use crate::replica::ensemble::context::{
     PacketResult, RoleContext, RoleResult, duplicate_id_message, leave, leave_routinely, refuse,
 };
@@ -53,10 +53,10 @@ impl LeaderDialState {
     }
 }
 
-fn claim(replica: &RoleContext) -> LearnerClaim {
+fn claim(replica: &RoleContext) -> LearnerDataClaim {
     let history =
         replica.peers.provenance.claim(replica.pipeline, replica.peers.epochs.saved.current);
-    LearnerClaim { process: replica.peers.voting.trailer.process, ..history }
+    LearnerDataClaim { process: replica.peers.voting.trailer.process, ..history }
 }
 
 /// Decodes the leader's terms from a LEADERINFO packet, if the packet contains any.

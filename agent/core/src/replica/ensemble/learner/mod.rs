@@ -24,7 +24,7 @@ use super::report::ZabPhase;
 use crate::event::Event;
 use crate::ids::PeerId;
 use crate::members::Sid;
-use crate::replica::clients::ServerContext;
+use crate::replica::clients::ClientEventContext;
 use crate::zab::extension;
 use crate::zab::message::JoinTerms;
 use crate::zab::packet::{QuorumPacket, kind};
@@ -207,7 +207,7 @@ impl Learner {
     fn apply(&mut self, replica: &mut RoleContext) {
         let upstream = &mut LearnerHandle { learner: self, peers: replica.peers };
         let server =
-            &mut ServerContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
+            &mut ClientEventContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
         replica.clients.apply_committed(server);
     }
 

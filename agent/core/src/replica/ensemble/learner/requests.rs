@@ -12,7 +12,7 @@ use crate::bugs::{self, PlantedBug};
 use crate::ids::ClientHandle;
 use crate::pending::{ENTRIES_KEPT, UnappliedWrite};
 use crate::replica::clients::forwarded::{ForwardedWrites, put_request};
-use crate::replica::clients::{LeaderContact, ServerContext, UpstreamRole};
+use crate::replica::clients::{ClientEventContext, LeaderContact, UpstreamRole};
 use crate::replica::context::StepContext;
 use crate::replica::ensemble::context::{PacketResult, RoleContext};
 use crate::replica::pipeline::{TxnRole, TxnSequencer};
@@ -165,7 +165,7 @@ impl Learner {
         }
         let upstream = &mut LearnerHandle { learner: self, peers: replica.peers };
         let server =
-            &mut ServerContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
+            &mut ClientEventContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
         replica.clients.answer_refused(server);
     }
 
@@ -207,7 +207,7 @@ impl Learner {
         match self.requests.syncs.pop_front() {
             Some(Some(client)) => {
                 let upstream = &mut LearnerHandle { learner: self, peers: replica.peers };
-                let server = &mut ServerContext {
+                let server = &mut ClientEventContext {
                     cx: &mut replica.cx,
                     pipeline: replica.pipeline,
                     upstream,
@@ -235,8 +235,11 @@ impl Learner {
         let index = waiting.iter().position(|(pending, _)| *pending == session);
         if let Some((_, client)) = index.and_then(|index| waiting.remove(index)) {
             let upstream = &mut LearnerHandle { learner: self, peers: replica.peers };
-            let server =
-                &mut ServerContext { cx: &mut replica.cx, pipeline: replica.pipeline, upstream };
+            let server = &mut ClientEventContext {
+                cx: &mut replica.cx,
+                pipeline: replica.pipeline,
+                upstream,
+            };
             replica.clients.on_revalidated(server, client, session, alive);
         }
         Ok(())

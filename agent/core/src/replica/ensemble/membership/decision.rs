@@ -25,7 +25,7 @@ pub enum StoredMembershipTrust {
 
 /// The version of the file, compared with that of the stored membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum VersionComparison {
+pub enum ConfigVersionComparison {
     /// A later reconfig wrote the file.
     Newer,
     Current,
@@ -35,7 +35,7 @@ pub enum VersionComparison {
 
 /// The voters and observers in the file, compared with the stored ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RoleComparison {
+pub enum MemberRolesComparison {
     Same,
     /// The roles differ because the operator has edited the file since the last reconfig.
     Edited,
@@ -47,7 +47,7 @@ pub enum RoleComparison {
 
 /// The hosts in the file, compared with the stored ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HostComparison {
+pub enum MemberHostsComparison {
     /// The file names another member at its known address, or there is no other member.
     Shared,
     /// Only this server's own line is unchanged. The ensemble may be shrinking, or this may be a
@@ -61,14 +61,14 @@ pub enum HostComparison {
 pub struct MembershipComparison {
     pub read_at: ConfigReadTrigger,
     pub stored: StoredMembershipTrust,
-    pub age: VersionComparison,
-    pub roles: RoleComparison,
-    pub hosts: HostComparison,
+    pub age: ConfigVersionComparison,
+    pub roles: MemberRolesComparison,
+    pub hosts: MemberHostsComparison,
 }
 
 /// The source from which the voters and observers are taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RoleSource {
+pub enum MemberRolesSource {
     File,
     Stored,
     /// The stored roles apply until the leader has carried out a reconfig to the roles in the file.
@@ -77,7 +77,7 @@ pub enum RoleSource {
 
 /// The source from which the members' addresses are taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AddressSource {
+pub enum MemberAddressSource {
     /// All stored addresses are discarded, even for members that the file does not list.
     FileOnly,
     /// A line that has changed in the file replaces the stored address.
@@ -87,8 +87,8 @@ pub enum AddressSource {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MembershipDecision {
-    pub roles: RoleSource,
-    pub addresses: AddressSource,
+    pub roles: MemberRolesSource,
+    pub addresses: MemberAddressSource,
     /// Whether the other members must reach this process at its stored address before they trust
     /// it.
     pub may_be_copy: bool,
@@ -97,34 +97,37 @@ pub struct MembershipDecision {
 /// Decides which parts of a configuration file take effect. The first matching row of each table
 /// applies.
 pub fn decide(facts: MembershipComparison) -> MembershipDecision {
-    use {ConfigReadTrigger::*, RoleComparison::*, StoredMembershipTrust::*, VersionComparison::*};
+    use {
+        ConfigReadTrigger::*, ConfigVersionComparison::*, MemberRolesComparison::*,
+        StoredMembershipTrust::*,
+    };
 
     let roles = match (facts.read_at, facts.stored, facts.age, facts.roles) {
-        (_, _, Superseded, _) => RoleSource::Stored,
-        (_, Absent, _, _) => RoleSource::File,
-        (Startup, _, Newer, _) => RoleSource::File,
-        (Startup, Outdated, _, _) => RoleSource::File,
-        (Startup, Mixed, _, Edited | Wider) => RoleSource::File,
-        (_, _, _, Edited) => RoleSource::StoredUntilReconfig,
-        (_, _, _, Same | Wider | Narrower) => RoleSource::Stored,
+        (_, _, Superseded, _) => MemberRolesSource::Stored,
+        (_, Absent, _, _) => MemberRolesSource::File,
+        (Startup, _, Newer, _) => MemberRolesSource::File,
+        (Startup, Outdated, _, _) => MemberRolesSource::File,
+        (Startup, Mixed, _, Edited | Wider) => MemberRolesSource::File,
+        (_, _, _, Edited) => MemberRolesSource::StoredUntilReconfig,
+        (_, _, _, Same | Wider | Narrower) => MemberRolesSource::Stored,
     };
     let addresses = match (roles, facts.read_at, facts.hosts, facts.age) {
-        (RoleSource::File, _, _, _) => AddressSource::FileOnly,
-        (_, Startup, HostComparison::Other, _) => AddressSource::FileOnly,
-        (_, _, _, Superseded) => AddressSource::Stored,
-        (_, _, _, Newer | Current) => AddressSource::ChangedLines,
+        (MemberRolesSource::File, _, _, _) => MemberAddressSource::FileOnly,
+        (_, Startup, MemberHostsComparison::Other, _) => MemberAddressSource::FileOnly,
+        (_, _, _, Superseded) => MemberAddressSource::Stored,
+        (_, _, _, Newer | Current) => MemberAddressSource::ChangedLines,
     };
     let may_be_copy = facts.read_at == Startup
-        && facts.hosts == HostComparison::OwnOnly
-        && addresses != AddressSource::FileOnly;
+        && facts.hosts == MemberHostsComparison::OwnOnly
+        && addresses != MemberAddressSource::FileOnly;
     MembershipDecision { roles, addresses, may_be_copy }
 }
 
 #[cfg(test)]
 mod tests {
     use super::{
-        ConfigReadTrigger::*, HostComparison::*, RoleComparison::*, StoredMembershipTrust::*,
-        VersionComparison::*, *,
+        ConfigReadTrigger::*, ConfigVersionComparison::*, MemberHostsComparison::*,
+        MemberRolesComparison::*, StoredMembershipTrust::*, *,
     };
 
     /// Checks a guarantee for every input to which it applies.
@@ -151,7 +154,7 @@ mod tests {
         check(
             |facts| facts.read_at == Startup && facts.hosts != Shared,
             |facts, decision| {
-                decision.addresses == AddressSource::FileOnly
+                decision.addresses == MemberAddressSource::FileOnly
                     || (decision.may_be_copy && facts.hosts != Other)
             },
         );
@@ -163,10 +166,13 @@ mod tests {
 
     #[test]
     fn a_superseded_file_undoes_no_reconfig() {
-        check(|facts| facts.age == Superseded, |_, decision| decision.roles == RoleSource::Stored);
+        check(
+            |facts| facts.age == Superseded,
+            |_, decision| decision.roles == MemberRolesSource::Stored,
+        );
         check(
             |facts| facts.age == Superseded && facts.hosts != Other,
-            |_, decision| decision.addresses == AddressSource::Stored,
+            |_, decision| decision.addresses == MemberAddressSource::Stored,
         );
     }
 
@@ -178,8 +184,8 @@ mod tests {
                 Reload => facts.stored != Absent && facts.age != Superseded,
             },
             |facts, decision| match facts.roles {
-                Edited => decision.roles == RoleSource::StoredUntilReconfig,
-                _ => decision.roles == RoleSource::Stored,
+                Edited => decision.roles == MemberRolesSource::StoredUntilReconfig,
+                _ => decision.roles == MemberRolesSource::Stored,
             },
         );
     }
@@ -188,13 +194,13 @@ mod tests {
     fn the_addresses_of_a_current_file_apply() {
         check(
             |facts| facts.age != Superseded,
-            |_, decision| decision.addresses != AddressSource::Stored,
+            |_, decision| decision.addresses != MemberAddressSource::Stored,
         );
         check(
             |facts| facts.hosts != Other || facts.read_at == Reload,
             |_, decision| {
-                (decision.addresses == AddressSource::FileOnly)
-                    == (decision.roles == RoleSource::File)
+                (decision.addresses == MemberAddressSource::FileOnly)
+                    == (decision.roles == MemberRolesSource::File)
             },
         );
     }
@@ -207,7 +213,7 @@ mod tests {
                 facts.age != Superseded
                     && (facts.stored == Absent || (facts.read_at == Startup && is_outrun))
             },
-            |_, decision| decision.roles == RoleSource::File,
+            |_, decision| decision.roles == MemberRolesSource::File,
         );
     }
 
@@ -216,8 +222,8 @@ mod tests {
         check(
             |facts| (facts.read_at, facts.stored, facts.age) == (Startup, Mixed, Current),
             |facts, decision| match facts.roles {
-                Edited | Wider => decision.roles == RoleSource::File,
-                Same | Narrower => decision.roles == RoleSource::Stored,
+                Edited | Wider => decision.roles == MemberRolesSource::File,
+                Same | Narrower => decision.roles == MemberRolesSource::Stored,
             },
         );
     }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use zk_wire::Zxid;
 
 use super::decision::{
-    AddressSource, ConfigReadTrigger, HostComparison, MembershipComparison, RoleComparison,
-    RoleSource, StoredMembershipTrust, VersionComparison, decide,
+    ConfigReadTrigger, ConfigVersionComparison, MemberAddressSource, MemberHostsComparison,
+    MemberRolesComparison, MemberRolesSource, MembershipComparison, StoredMembershipTrust, decide,
 };
 use super::{MembershipSource, MembershipState};
 use crate::bugs::{self, PlantedBug};
@@ -28,33 +28,39 @@ impl MembershipState {
         let file = &self.file;
         let known = &mut self.known;
         let readdress = |members: &EnsembleMembership| match decision.addresses {
-            AddressSource::FileOnly => members.with_addresses_only_of(file),
-            AddressSource::ChangedLines => {
+            MemberAddressSource::FileOnly => members.with_addresses_only_of(file),
+            MemberAddressSource::ChangedLines => {
                 members.with_addresses(file, |sid| file.line(sid) != previous.line(sid))
             }
-            AddressSource::Stored => members.clone(),
+            MemberAddressSource::Stored => members.clone(),
         };
 
         self.may_be_copy |= decision.may_be_copy && file.is_voter(self.me);
-        self.is_file_ignored = facts.age == VersionComparison::Superseded
+        self.is_file_ignored = facts.age == ConfigVersionComparison::Superseded
             && file.version == 0
             && !file.same_servers(&known.committed);
-        known.edited = (decision.roles == RoleSource::StoredUntilReconfig).then(|| file.clone());
+        known.edited =
+            (decision.roles == MemberRolesSource::StoredUntilReconfig).then(|| file.clone());
         // A superseded file may name a host that is still running although a reconfig has replaced
         // it.
         known.configured = match facts.age {
-            VersionComparison::Superseded => BTreeMap::new(),
-            VersionComparison::Current | VersionComparison::Newer => file.servers.clone(),
+            ConfigVersionComparison::Superseded => BTreeMap::new(),
+            ConfigVersionComparison::Current | ConfigVersionComparison::Newer => {
+                file.servers.clone()
+            }
         };
-        if decision.roles != RoleSource::File || facts.hosts == HostComparison::Other {
+        if decision.roles != MemberRolesSource::File || facts.hosts == MemberHostsComparison::Other
+        {
             known.proposed = known.proposed.as_ref().map(readdress);
         }
 
         match decision.roles {
             // The version must not decrease, or a stale member's membership would appear to be
             // newer.
-            RoleSource::File => file.with_version(file.version.max(known.committed.version)),
-            RoleSource::Stored | RoleSource::StoredUntilReconfig => readdress(&known.committed),
+            MemberRolesSource::File => file.with_version(file.version.max(known.committed.version)),
+            MemberRolesSource::Stored | MemberRolesSource::StoredUntilReconfig => {
+                readdress(&known.committed)
+            }
         }
     }
 
@@ -88,11 +94,11 @@ impl MembershipState {
             StoredMembershipTrust::Binding
         };
         let age = if file.version > self.known.committed.version {
-            VersionComparison::Newer
+            ConfigVersionComparison::Newer
         } else if self.supersedes(file) {
-            VersionComparison::Superseded
+            ConfigVersionComparison::Superseded
         } else {
-            VersionComparison::Current
+            ConfigVersionComparison::Current
         };
         MembershipComparison {
             read_at,
@@ -103,20 +109,20 @@ impl MembershipState {
         }
     }
 
-    fn roles_of(&self, file: &EnsembleMembership) -> RoleComparison {
+    fn roles_of(&self, file: &EnsembleMembership) -> MemberRolesComparison {
         let active = &self.known.committed;
         if file.same_roles(active) {
-            RoleComparison::Same
+            MemberRolesComparison::Same
         } else if self.known.edited.is_some() || !file.same_roles(&self.file) {
-            RoleComparison::Edited
+            MemberRolesComparison::Edited
         } else if active.voters().all(|sid| file.is_voter(sid)) {
-            RoleComparison::Wider
+            MemberRolesComparison::Wider
         } else {
-            RoleComparison::Narrower
+            MemberRolesComparison::Narrower
         }
     }
 
-    fn hosts_of(&self, file: &EnsembleMembership) -> HostComparison {
+    fn hosts_of(&self, file: &EnsembleMembership) -> MemberHostsComparison {
         let is_stored = |sid: Sid| {
             self.known.active_and_proposed().any(|members| members.shares_address(file, sid))
         };
@@ -128,7 +134,7 @@ impl MembershipState {
         let is_current = !self.supersedes(file);
         let is_shared = |sid: &Sid| if is_current { is_known(*sid) } else { is_stored(*sid) };
         if others.iter().any(is_shared) || bugs::on(PlantedBug::CopyTrusted) {
-            return HostComparison::Shared;
+            return MemberHostsComparison::Shared;
         }
 
         let predates_reconfig = |sid: Sid| {
@@ -142,11 +148,11 @@ impl MembershipState {
         let names_this_host = !file.servers.get(&self.me).is_some_and(MemberEntry::has_wildcard);
         if has_moved(&self.me) || (others.iter().any(has_moved) && (is_current || !names_this_host))
         {
-            HostComparison::Other
+            MemberHostsComparison::Other
         } else if others.is_empty() {
-            HostComparison::Shared
+            MemberHostsComparison::Shared
         } else {
-            HostComparison::OwnOnly
+            MemberHostsComparison::OwnOnly
         }
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use zk_wire::Zxid;
 
-use super::decision::{ConfigReadTrigger, RoleSource, decide};
+use super::decision::{ConfigReadTrigger, MemberRolesSource, decide};
 use super::{MembershipSource, MembershipState};
 use crate::bugs::{self, PlantedBug};
 use crate::config::EnsembleConfig;
@@ -199,7 +199,8 @@ impl MembershipState {
         // A new server may have just learned that the ensemble is mixed. It can then follow its
         // file without waiting for a restart.
         let follows_file = !self.known.committed.is_voter(self.me)
-            && decide(self.facts(&self.file, ConfigReadTrigger::Startup)).roles == RoleSource::File;
+            && decide(self.facts(&self.file, ConfigReadTrigger::Startup)).roles
+                == MemberRolesSource::File;
         if follows_file {
             let members = self.reconcile(self.file.clone(), ConfigReadTrigger::Startup);
             self.replace(cx, voting, members);
