@@ -7,13 +7,13 @@
 //! Each submodule implements one feature and owns that feature's state.
 
 mod learner_handler;
+mod broadcast;
 mod pings;
 mod admission;
 mod lineage;
 mod discovery;
 mod synchronize;
 mod sync_from_log;
-mod broadcast;
 mod reconfig;
 mod commands;
 mod digests;
