@@ -28,7 +28,7 @@ def minutes(stages):
 
 class RealTable(unittest.TestCase):
     def test_the_budgets_fit(self):
-        self.assertLessEqual(minutes(TABLE.gate(None)), 20)
+        self.assertLessEqual(minutes(TABLE.gate(None)), 15)
         for part in TABLE.parts:
             self.assertLessEqual(minutes(TABLE.full([part])), 45, part)
 
