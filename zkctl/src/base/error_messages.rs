@@ -33,7 +33,7 @@ pub fn describe_code(operation: &str, path: &str, code: Code) -> String {
     let message = match code {
         Code::NO_NODE if operation == "create" => {
             return format!(
-                "its parent {parent_path} does not exist; create -p creates parents too"
+                "its parent {parent_path} does not exist; use create -p to create missing parents"
             );
         }
         Code::NO_NODE => {
@@ -50,9 +50,9 @@ pub fn describe_code(operation: &str, path: &str, code: Code) -> String {
         Code::NODE_EXISTS => "the znode already exists; use set, or delete it first with rm",
         Code::NO_AUTH => "not permitted; use --auth to add an identity that has permission",
         Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => {
-            "the server requires a login: --user NAME --password-file FILE (--user NAME:PASSWORD \
-             is only for digest ACLs), or an identity whose scheme is listed in \
-             enforce.auth.schemes"
+            "the server requires a login: use --user NAME --password-file FILE, or authenticate \
+             with a scheme listed in enforce.auth.schemes (--user NAME:PASSWORD is only for digest \
+             ACLs)"
         }
         Code::NOT_EMPTY => "the znode has children; rm -R deletes them too",
         Code::NO_CHILDREN_FOR_EPHEMERALS => "its parent is ephemeral and cannot have children",
@@ -193,7 +193,8 @@ pub fn explain_invalid_acl(acl: &[Acl]) -> Option<String> {
 
     let has_scheme = |scheme: &str| acl.iter().any(|entry| entry.id.scheme() == scheme);
     let message = if has_scheme("auth") {
-        "auth:: means the identities of this session, and it has none; add --auth"
+        "an auth:: entry refers to this session's identities, but the session is not \
+         authenticated; add --auth"
     } else if has_scheme("sasl") {
         "the server rejected this ACL, because the sasl scheme requires SASL users; run zkctl \
          user add and restart the server"

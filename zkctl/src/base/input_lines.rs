@@ -114,15 +114,16 @@ pub fn string_field<'a>(object: &'a Map<String, Value>, name: &str) -> Result<Op
         None => Ok(None),
         Some(Value::String(text)) => Ok(Some(text)),
         Some(_) => Err(CommandFailure::usage(format!(
-            "the field {name} is not a string; put it in quotes"
+            "the field `{name}` is not a string; put it in quotes"
         ))),
     }
 }
 
 /// Returns the value of an integer field, or `None` if the field is missing.
 pub fn int_field(object: &Map<String, Value>, name: &str) -> Result<Option<i64>> {
-    let not_an_integer =
-        || CommandFailure::usage(format!("the field {name} is not an integer; write only digits"));
+    let not_an_integer = || {
+        CommandFailure::usage(format!("the field `{name}` is not an integer; write only digits"))
+    };
     object.get(name).map(|value| value.as_i64().ok_or_else(not_an_integer)).transpose()
 }
 

@@ -178,7 +178,7 @@ impl ShellState {
             {
                 self.record_failure(&CommandFailure::usage(
                     "the shell has no pipes or redirections; run zkctl from bash, or quote the \
-                     word",
+                     symbol to use it literally",
                 ));
                 return Ok(true);
             }
@@ -299,9 +299,9 @@ impl ShellState {
                     command: CliCommand::Source(_) | CliCommand::Redo(_),
                     ..
                 })
-                | ParseOutcome::Text(_) => {
-                    Err(CommandFailure::usage("source, redo and help do not work in a file"))
-                }
+                | ParseOutcome::Text(_) => Err(CommandFailure::usage(
+                    "the commands `source`, `redo` and `help` cannot be used in a script file",
+                )),
                 ParseOutcome::Run(line) => {
                     lines.push((limit(line.timeout)?, line));
                     Ok(())
@@ -330,7 +330,8 @@ impl ShellState {
         // The last history entry is the `redo` command itself.
         let last = self.history.len() - 1;
         let Some(line) = self.history[..last].get(number).cloned() else {
-            let message = format!("redo {number}: no such line; see history");
+            let message =
+                format!("redo {number}: no such line; run `history` to list the line numbers");
             return Err(CommandFailure::usage(message));
         };
         match split(&line).and_then(parse_shell_line)? {
@@ -338,7 +339,7 @@ impl ShellState {
                 if matches!(line.command, CliCommand::Redo(_) | CliCommand::Quit) =>
             {
                 Err(CommandFailure::usage(format!(
-                    "redo {number}: neither redo nor quit can be redone"
+                    "redo {number}: the commands `redo` and `quit` cannot be repeated"
                 )))
             }
             ParseOutcome::Run(parsed) => {

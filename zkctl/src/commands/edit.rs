@@ -103,9 +103,9 @@ fn editor() -> Result<String> {
     match ["VISUAL", "EDITOR"].iter().find_map(from_env) {
         Some(editor) => Ok(editor),
         None if std::io::stdin().is_terminal() => Ok("vi".to_owned()),
-        None => {
-            Err(CommandFailure::usage("edit: there is no terminal for vi; set VISUAL or EDITOR"))
-        }
+        None => Err(CommandFailure::usage(
+            "edit: the default editor, vi, needs a terminal; set VISUAL or EDITOR",
+        )),
     }
 }
 

@@ -72,12 +72,12 @@ fn from_json(line: &str) -> Result<MultiOperation> {
     let fields = ["op", "path", "data", "data64", "version", "mode", "ttl", "acl"];
     let object = &input_lines::parse_object(line, &fields)?;
     let path = string_field(object, "path")?
-        .ok_or_else(|| CommandFailure::usage("the field path is missing"))?;
+        .ok_or_else(|| CommandFailure::usage("the field `path` is missing"))?;
     let path = path.to_owned();
     let version = match int_field(object, "version")? {
         None => -1,
         Some(number) => i32::try_from(number).map_err(|_| {
-            CommandFailure::usage(format!("field version: {number} is out of range"))
+            CommandFailure::usage(format!("field `version`: {number} is out of range"))
         })?,
     };
 
@@ -92,9 +92,9 @@ fn from_json(line: &str) -> Result<MultiOperation> {
         Some("delete") => Ok(MultiOperation::Delete { path, version }),
         Some("check") => Ok(MultiOperation::Check { path, version }),
         Some(other) => Err(unknown_operation(other)),
-        None => {
-            Err(CommandFailure::usage("the field op is missing; use create, set, delete or check"))
-        }
+        None => Err(CommandFailure::usage(
+            "the field `op` is missing; use create, set, delete or check",
+        )),
     }
 }
 
@@ -160,7 +160,7 @@ fn from_words(words: Vec<String>) -> Result<MultiOperation> {
     let data = positional.next().map(String::into_bytes);
     if let Some(extra) = positional.next() {
         return Err(CommandFailure::usage(format!(
-            "{verb} {path}: unexpected {extra:?}; quote the data"
+            "{verb} {path}: unexpected argument {extra:?}; quote the data if it contains spaces"
         )));
     }
 

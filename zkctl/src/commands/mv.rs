@@ -75,8 +75,8 @@ pub fn mv(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
     let to = open_destination(ctx, args.to_servers.as_ref())?;
     if overlaps((&from, &source), (&to, &target))? {
         return Err(CommandFailure::usage(format!(
-            "mv {source}: the copy at {target} would overwrite the source; choose another path, \
-             or if the target ensemble is a clone of the source, use cp and rm -R"
+            "mv {source}: the copy at {target} would overwrite the source; choose another path. If \
+             the target ensemble is a clone of the source, use cp and rm -R"
         )));
     }
 

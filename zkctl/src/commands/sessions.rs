@@ -176,7 +176,7 @@ pub fn sessions(ctx: &mut CommandContext<'_>, args: &SessionsArgs) -> Result<()>
     if servers.len() == 1 && !args.all && ctx.printer.output == OutputFormat::Table {
         print_notice(
             "showing only one server's clients; run this on each member, or use --all if the \
-             members allow the four-letter word cons",
+             members allow the four-letter word `cons`",
         );
     }
 

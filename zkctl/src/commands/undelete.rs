@@ -284,8 +284,8 @@ impl PastSubtree {
                 )
             }
             (_, Some(count)) => {
-                let remedy = "try again when that znode is gone";
-                (exit::EXISTS, format!("an ephemeral znode is in the way of {count}; {remedy}"))
+                let remedy = "try again when the ephemeral znode is gone";
+                (exit::EXISTS, format!("an ephemeral znode prevents restoring {count}; {remedy}"))
             }
             _ => return Ok(()),
         };
@@ -325,8 +325,8 @@ impl PastSubtree {
             && let Some(zxid) = deletions["earlier_zxid"].as_str()
         {
             warnings.push(format!(
-                "there were earlier deletions, from {time}; to undo those too, run this a second \
-                 time, with --before {zxid}"
+                "there were earlier deletions, from {time}; to undo those too, run this command a \
+                 second time with --before {zxid}"
             ));
         }
         if let Some(count @ 1..) = deletions["writes_between"].as_u64() {

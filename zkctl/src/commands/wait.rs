@@ -55,10 +55,10 @@ impl WaitArgs {
 
     fn unmet_condition(&self) -> String {
         match (&self.data, self.children) {
-            (Some(text), _) => format!("its data is not {text:?}"),
+            (Some(text), _) => format!("the znode's data is not {text:?}"),
             (None, Some(minimum)) => format!("the znode has fewer than {minimum} children"),
             (None, None) if self.gone => "the znode is still there".to_owned(),
-            (None, None) => "it does not exist".to_owned(),
+            (None, None) => "the znode does not exist".to_owned(),
         }
     }
 }

@@ -62,8 +62,8 @@ pub fn parse(text: &str) -> Result<Vec<Acl>> {
     match digests.find(|(_, digest)| *digest != MASKED_DIGEST && !is_digest(digest)) {
         None => Ok(list),
         Some((user, _)) => Err(CommandFailure::usage(format!(
-            "acl digest:{user}: this needs the password's hash, not the password; to let the \
-             server compute it, use --auth digest:{user}:PASSWORD with the ACL auth::cdrwa"
+            "acl digest:{user}: a digest entry needs the password's hash, not the password; to let \
+             the server compute it, use --auth digest:{user}:PASSWORD with the ACL auth::cdrwa"
         ))),
     }
 }
@@ -80,7 +80,9 @@ fn entries(text: &str) -> Result<Vec<Acl>> {
             continue;
         }
         let Some((scheme, id, perms)) = split(entry) else {
-            let message = format!("acl {entry:?} is not scheme:id:perms, such as world:anyone:r");
+            let message = format!(
+                "acl {entry:?} does not have the form scheme:id:perms, such as world:anyone:r"
+            );
             return Err(CommandFailure::usage(message));
         };
         list.push(Acl::new(parse_permissions(perms)?, scheme, id));

@@ -171,7 +171,10 @@ impl ClientSession {
             Ok(()) => {}
             Err(Error::Timeout { .. }) => {
                 let reason = connect_diagnosis::reasons(&hosts, limit);
-                let message = format!("no session: {reason}; see zkctl health, or change {option}");
+                let message = format!(
+                    "no session: {reason}; see zkctl health, or select another server with \
+                     {option}"
+                );
                 return Err(CommandFailure::new(exit::TIMEOUT, message));
             }
             Err(error @ Error::NoSession { code, .. }) => {

@@ -23,7 +23,7 @@ pub fn parse_mode(name: &str, ttl_ms: Option<i64>) -> Result<Mode> {
         }
         ("ephemeral" | "ephemeral-sequential" | "container", Some(_)) => {
             return Err(CommandFailure::usage(format!(
-                "mode {name} cannot have a ttl; leave it out"
+                "mode `{name}` does not support a TTL; remove the `ttl` field"
             )));
         }
         _ => {

@@ -124,7 +124,7 @@ fn run(
         if is_lost || confirmed_at.elapsed() >= timeout * 2 / 3 {
             job.terminate(if is_lost { GRACE_PERIOD } else { GRACE_PERIOD.min(timeout / 4) })?;
             let reason = if is_lost {
-                "its session has ended, or its znode was deleted"
+                "the session has ended, or the lock's znode was deleted"
             } else {
                 "no server is responding (see zkctl health)"
             };

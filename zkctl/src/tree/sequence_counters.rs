@@ -151,12 +151,12 @@ impl SequenceCounters {
             "; to preserve them, copy to a new path on an ensemble whose servers all run this \
              version of zk-agent",
         );
-        let message = "the input has numbered children but no counter, so a sequential create \
-                       may fail under these znodes";
+        let message = "the input has numbered children but no sequence counter, so a sequential \
+                       create may fail under these znodes";
         warn_about_paths(
             unknown,
             message,
-            "; export again with this version, or add a counter field",
+            "; export again with this version of zkctl, or add a `counter` field",
         );
         Ok(may_fail)
     }

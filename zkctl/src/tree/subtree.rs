@@ -137,7 +137,7 @@ fn read_batch(
 pub fn check_acl(path: &str, acl: &[Acl]) -> Result<()> {
     if acl_text::has_masked_digest(acl) {
         return Err(CommandFailure::usage(format!(
-            "the ACL of {path} has x in place of a digest, because it was read without admin \
+            "the ACL of {path} has `x` in place of a digest, because it was read without admin \
              permission; read it with an identity that has that permission, or use --no-acl"
         )));
     }
@@ -185,7 +185,7 @@ pub fn from_json(line: &str) -> Result<(String, ZnodeRecord)> {
     let fields = ["path", "data", "data64", "acl", "mode", "ttl", "version", "counter", "stat"];
     let object = input_lines::parse_object(line, &fields)?;
     let path = input_lines::string_field(&object, "path")?;
-    let path = path.ok_or_else(|| CommandFailure::usage("the field path is missing"))?;
+    let path = path.ok_or_else(|| CommandFailure::usage("the field `path` is missing"))?;
     zk_wire::path::check(path).map_err(|error| CommandFailure::invalid_path(path, error))?;
     let mode = mode_from_json(&object)?;
     let acl = match object.get("acl") {
@@ -197,7 +197,7 @@ pub fn from_json(line: &str) -> Result<(String, ZnodeRecord)> {
         let number = input_lines::int_field(&object, name)?.unwrap_or(0);
         i32::try_from(number).ok().filter(|number| *number >= min).ok_or_else(|| {
             CommandFailure::usage(format!(
-                "the field {name} is {number}; it must be between {min} and {}",
+                "the field `{name}` is {number}; it must be between {min} and {}",
                 i32::MAX
             ))
         })

@@ -121,7 +121,7 @@ impl JavaProperties {
             None if named.is_none() => return Ok(None),
             None => {
                 return Err(invalid(format!(
-                    "has no section {name}; correct zookeeper.sasl.clientconfig"
+                    "has no section {name}; correct the property zookeeper.sasl.clientconfig"
                 )));
             }
         };
@@ -150,7 +150,8 @@ impl JavaProperties {
         match option("username").filter(|user| !user.is_empty()).zip(option("password")) {
             Some((user, password)) => Ok(Some(Sasl::Digest { user, password })),
             None => Err(invalid(format!(
-                "section {name} has no login; add username and password to it"
+                "section {name} has no login; add the `username` and `password` options to the \
+                 section"
             ))),
         }
     }

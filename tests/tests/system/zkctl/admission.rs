@@ -249,8 +249,8 @@ fn a_repeated_migration_misses_the_options_that_the_stopped_server_had() {
         &["the server is stopped;"],
     );
     drop(java);
-    says(&host.dry_run(), 10, &["audit.enable\t", "had it as a Java option"]);
-    says(&host.copied(&["--dry-run", "--options-taken"]), 0, &["start it first"]);
+    says(&host.dry_run(), 10, &["audit.enable\t", "was set by a Java option"]);
+    says(&host.copied(&["--dry-run", "--options-taken"]), 0, &["start the server before"]);
     host.add("audit.enable=true\n");
     says(&host.dry_run(), 0, &[]);
 }
@@ -364,7 +364,7 @@ fn a_certificate_for_the_other_side_is_found() {
     let issuer =
         rcgen::CertifiedIssuer::self_signed(params, rcgen::KeyPair::generate().unwrap()).unwrap();
     for (usage, exit, note) in
-        [(ClientAuth, 10, ""), (ServerAuth, 0, "do not allow it as a client")]
+        [(ClientAuth, 10, ""), (ServerAuth, 0, "do not allow its use as a client")]
     {
         let (host, key) = (Host::new(""), rcgen::KeyPair::generate().unwrap());
         let mut params = rcgen::CertificateParams::new(["zk1".to_owned()]).unwrap();

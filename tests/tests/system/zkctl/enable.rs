@@ -314,7 +314,10 @@ fn few_servers_are_not_stopped_unasked() {
     two.ensemble.wait_serving(2);
     let (ran, restarted) = two.enable(&["--yes"], |_| Fault::Done);
     assert!(ran.exit == 10 && restarted.is_empty(), "{ran:?}");
-    assert!(ran.error.contains("has 2 voters, and stops when one of them is restarted"), "{ran:?}");
+    assert!(
+        ran.error.contains("has 2 voters, so restarting one would break the quorum"),
+        "{ran:?}"
+    );
 }
 
 fn mode(path: &Path) -> u32 {

@@ -261,7 +261,10 @@ fn apaches_server_takes_txns_with_authors_from_its_log_and_from_a_leader() {
 fn results_that_could_mislead_come_with_a_remark() {
     let (server, _) = with_long_log();
     let ran = on_files(&server, "history /n --since 2999-01-01T00:00:00Z");
-    assert!(ran.error.contains("in the future") && ran.error.contains("no changes"), "{ran:?}");
+    assert!(
+        ran.error.contains("in the future") && ran.error.contains("no matching changes"),
+        "{ran:?}"
+    );
     let data = server.home().join("data");
     let export = Command::new(agent_binary()).args(["snapshot", "--export"]).arg(data).output();
     assert!(String::from_utf8_lossy(&export.unwrap().stderr).contains("this snapshot ends at"));

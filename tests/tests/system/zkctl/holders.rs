@@ -29,7 +29,7 @@ fn a_holder_is_found_and_its_session_is_ended() {
     let end = ["sessions", "--end", rows[0][1], "--admin", &socket];
     good(here, &end);
     assert_eq!(ended(waiter).out, "mine\n");
-    assert!(ended(holder).error.contains("the command was terminated; its session has ended"));
+    assert!(ended(holder).error.contains("the command was terminated; the session has ended"));
     here.wait_line(&format!("admin: session_ended session={}", rows[0][1]));
     assert!(bad(here, 1, &end).contains("there is no session"));
     assert!(bad(here, 1, &["sessions", "--end", "0", "--admin", &socket]).contains("id=0x0"));

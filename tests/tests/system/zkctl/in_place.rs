@@ -81,7 +81,7 @@ fn a_failed_step_is_named_in_the_last_line() {
     for (direction, variable, step) in [
         ("to-zk-agent", ("STOP", "exit 2"), "the stop command failed"),
         ("to-zk-agent", ("START", "exit 2"), "the start command failed"),
-        ("to-zk-agent", ("WAIT_S", "0"), "did not serve within 0 s"),
+        ("to-zk-agent", ("WAIT_S", "0"), "did not start serving within 0 s"),
         ("to-apache", ("ZK_AGENT", "false"), "zk-agent can be started again"),
     ] {
         let ran = member.migrate(direction, &[("FORCE", "1"), variable]);

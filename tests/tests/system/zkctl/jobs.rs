@@ -286,7 +286,7 @@ fn a_host_joins_only_with_the_login_that_members_need_of_each_other() {
     hosts.init();
     let join = "join --servers @1:$PORT --host @4";
     hosts.ends(4, "sed -i 's/^quorum.auth/#&/' zoo.cfg", 0);
-    has(hosts.job(4, join, 10), "the members need quorum.auth.learnerRequireSasl=true");
+    has(hosts.job(4, join, 10), "this host needs quorum.auth.learnerRequireSasl=true");
     hosts.ends(4, "sed -i s/^#// zoo.cfg", 0);
     has(hosts.job(4, join, 0), "one of 4 voters");
 }
@@ -321,7 +321,7 @@ fn root_needs_no_certificate_and_no_login() {
     hosts.ends(4, "sed -i s/^sessionR/#sessionR/ zoo.cfg", 0);
     has(hosts.job(4, &format!("{join} false"), 10), "the members require a login");
     hosts.ends(4, "sed -i 's/^#//; s/^sslQuorum/#&/' zoo.cfg", 0);
-    has(hosts.job(4, &format!("{join} false"), 10), "the members need sslQuorum=true");
+    has(hosts.job(4, &format!("{join} false"), 10), "this host needs sslQuorum=true");
     // The package's plain port is still in the file.
     hosts.ends(
         4,
@@ -358,7 +358,7 @@ fn recover_with_tls_and_logins(hosts: &Hosts, alice: &str) {
     hosts.job(1, "recover @1 @2 @3 --id 1 --yes", 0);
     // As a new host: first with the package's settings, then with TLS only.
     hosts.ends(2, "cp zoo.cfg whole; sed -i '/^ssl/d; /^se[cs]/d; /^sasl/d' zoo.cfg", 0);
-    has(hosts.job(2, "init @1 @2 @3 --id 2", 10), "the members need sslQuorum=true");
+    has(hosts.job(2, "init @1 @2 @3 --id 2", 10), "this host needs sslQuorum=true");
     hosts.ends(2, "grep -v ^sessionR whole > zoo.cfg", 0);
     has(hosts.job(2, "init @1 @2 @3 --id 2", 10), "the members require a login");
     hosts.ends(2, "cp whole zoo.cfg", 0);

@@ -96,7 +96,7 @@ fn ui_shows_tree_sessions_and_ensemble() {
     good(&server, &["set", "/app/日本語", "fresh"]);
     ui.shows(&["fresh", "version 1"]);
     ui.press("k");
-    ui.shows(&["/app/long", "more lines: Space"]);
+    ui.shows(&["/app/long", "more lines: press Space"]);
     ui.press("   ");
     ui.shows(&["line 50"]);
     ui.press("k");

@@ -233,7 +233,10 @@ fn members_come_and_go() {
     let kept = zkctl(one, &["cluster", "status"]);
     assert_eq!(kept.exit, 10, "{kept:?}");
     let refused = zkctl(one, &["cluster", "remove", "7"]);
-    assert!(refused.exit == 2 && refused.error.contains("the ids are: 1, 2, 3"), "{refused:?}");
+    assert!(
+        refused.exit == 2 && refused.error.contains("the member IDs are: 1, 2, 3"),
+        "{refused:?}"
+    );
 }
 
 /// Goal: the same `cluster init` does not restart a member, which could cost the quorum.

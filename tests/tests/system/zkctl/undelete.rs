@@ -198,7 +198,7 @@ fn an_ephemeral_in_the_way_is_left_alone() {
     app.create("/app", 0);
     app.ok(Op::CREATE, &record::create("/app/leader", b"me", 1));
     let ran = on_files(&server, "undelete --yes --overwrite /app");
-    assert!(ran.exit == 4 && ran.error.contains("in the way of 2 znodes"), "{ran:?}");
+    assert!(ran.exit == 4 && ran.error.contains("prevents restoring 2 znodes"), "{ran:?}");
     assert_eq!(app.data("/app/leader").0.unwrap(), b"me");
     assert_eq!(app.children("/app"), ["leader", "other"]);
 }

@@ -398,8 +398,8 @@ fn report(ctx: &mut CommandContext<'_>, args: &BenchArgs, results: &RunResults) 
 
     if results.unsent > 0 {
         eprintln!(
-            "zkctl: bench: {} scheduled requests were not sent: the servers cannot keep up \
-             with this rate at this depth",
+            "zkctl: bench: {} scheduled requests were not sent: the servers cannot keep up with \
+             this rate at the current --depth",
             results.unsent
         );
     }

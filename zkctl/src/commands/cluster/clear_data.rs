@@ -64,9 +64,9 @@ pub fn replace(ctx: &mut CommandContext<'_>, args: &JoinArgs) -> Result<()> {
             .iter()
             .filter_map(|member| Some(format!("; {} {}", member.id, member.status.fault()?)));
         let message = format!(
-            "the other members have no quorum, so this host's data may be needed{}. Start them, \
-             check the network, or specify one with -s. If they are permanently lost, see zkctl \
-             cluster recover",
+            "the other members have no quorum, so this host's data may be needed{}. Make sure that \
+             they are running and reachable, or specify a running member with -s. If they are \
+             permanently lost, see zkctl cluster recover",
             faults.collect::<String>()
         );
         return Err(CommandFailure::new(exit::CHECK_FAILED, message));

@@ -72,7 +72,7 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
             }
             let text = format!(
                 "server {id} is already running with this membership; nothing was changed. To \
-                 apply other configuration changes, reload or restart it"
+                 apply other configuration changes, reload or restart the server"
             );
             print_progress(ctx, &text);
             return Ok(());
@@ -130,8 +130,9 @@ fn compare_memberships(
         };
         if is_just_recovered(last_txn) && !is_serving && Some(last_txn) == newest {
             return refuse(format!(
-                "{host} was recovered with other hosts; specify the same hosts here, or run zkctl \
-                 cluster recover there again with these hosts"
+                "{host} was recovered with other hosts in its membership; specify the same hosts \
+                 here, or run zkctl cluster recover there again with the host list from this \
+                 command"
             ));
         }
         let remedy = if *is_serving {
@@ -234,8 +235,8 @@ fn member_data_action(
     {
         let message = format!(
             "{host} has data from another ensemble, and this host's data may be newer ({newest}); \
-             to discard it, add --set-aside and restart the clients. If you ran a recovery on \
-             that host, you can instead repeat it with --epoch {}",
+             to discard it, add --set-aside and restart the clients. If you ran a recovery on that \
+             host, you can instead repeat the recovery with --epoch {}",
             stored.epoch + RECOVERY_EPOCH_INCREASE
         );
         return Err(CommandFailure::new(exit::EXISTS, message));
@@ -256,8 +257,8 @@ fn member_data_action(
     let conf = local.args.conf.display();
     if is_recovered {
         let message = format!(
-            "{conf} lists the members of an ensemble other than the recovered one, and this \
-             host's data may be newer ({newest}); to discard it, add --set-aside"
+            "{conf} lists the members of an ensemble other than the recovered one, and this host's \
+             data may be newer ({newest}); to discard this data, add --set-aside"
         );
         return Err(CommandFailure::new(exit::EXISTS, message));
     }

@@ -153,7 +153,8 @@ fn active_membership(ctx: &mut CommandContext<'_>) -> Result<Ensemble> {
     for address in peer_addresses.filter(|address| is_wildcard(&address.host)) {
         let [only] = &named[..] else {
             return Err(CommandFailure::usage(
-                "a member lists itself as 0.0.0.0; specify only one server with -s",
+                "a member lists itself as 0.0.0.0, so its address must be taken from -s; specify \
+                 only one server with -s",
             ));
         };
         four_letter::host(only).clone_into(&mut address.host);

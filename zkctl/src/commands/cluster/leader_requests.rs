@@ -34,7 +34,9 @@ fn socket_report(ctx: &mut CommandContext<'_>) -> Result<Option<(AdminClient, En
 fn local_member(ctx: &mut CommandContext<'_>) -> Result<(AdminClient, EnsembleReport, Ensemble)> {
     let Some((client, report)) = socket_report(ctx)? else {
         let message = demo_server::socket_problem(ctx).unwrap_or_else(|| {
-            format!("no server of this version answers on the local admin socket; {AS_ROOT}")
+            format!(
+                "no server answers on the local admin socket, or the server is too old; {AS_ROOT}"
+            )
         });
         return Err(CommandFailure::new(exit::NO_AUTH, message));
     };
@@ -45,7 +47,7 @@ fn local_member(ctx: &mut CommandContext<'_>) -> Result<(AdminClient, EnsembleRe
 /// Builds the error for a server ID that is not in the membership.
 pub fn no_such_member(membership: &Ensemble, id: i64) -> CommandFailure {
     let ids: Vec<String> = membership.servers.keys().map(ToString::to_string).collect();
-    CommandFailure::usage(format!("{id}: no such member; the ids are: {}", ids.join(", ")))
+    CommandFailure::usage(format!("{id}: no such member; the member IDs are: {}", ids.join(", ")))
 }
 
 /// Chooses the ID of a new member. Unless an ID is `given`, this is higher than any ID that the
@@ -86,7 +88,10 @@ pub fn admit(ctx: &mut CommandContext<'_>, args: &AdmitArgs) -> Result<()> {
     if (host.as_str(), 0).to_socket_addrs().is_err() {
         print_progress(
             ctx,
-            &format!("cannot resolve {host}; to remove it again, run: zkctl cluster remove {id}"),
+            &format!(
+                "cannot resolve {host}; to remove this host from the membership, run: zkctl \
+                 cluster remove {id}"
+            ),
         );
     }
     print_progress(

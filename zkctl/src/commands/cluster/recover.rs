@@ -84,7 +84,8 @@ pub fn recover(ctx: &mut CommandContext<'_>, args: &RecoverArgs) -> Result<()> {
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
     if args.hosts.len() < 2 {
         local.wait_until_serving(ctx)?;
-        let next = "for an ensemble, run zkctl cluster init here first, and then on the others";
+        let next = "to form an ensemble, run zkctl cluster init here first, and then on the other \
+                    hosts";
         print_progress(
             ctx,
             &format!("the server is serving on its own in epoch {epoch} or later; {next}"),
@@ -95,7 +96,7 @@ pub fn recover(ctx: &mut CommandContext<'_>, args: &RecoverArgs) -> Result<()> {
     if local.settings.is_on(RECONFIG_ENABLED) {
         words.push("--reconfig".to_owned());
     }
-    let next = format!("on each other host run: zkctl cluster init {}", words.join(" "));
+    let next = format!("on each of the other hosts, run: zkctl cluster init {}", words.join(" "));
     print_progress(ctx, &format!("the server has started in epoch {epoch}; {next}"));
     Ok(())
 }

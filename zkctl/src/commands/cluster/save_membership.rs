@@ -11,7 +11,7 @@ use crate::ensemble::admin::EnsembleReport;
 use crate::session::context::CommandContext;
 
 /// The hint that is printed after a membership change.
-pub const SAVE_LIST_HINT: &str = "on each other member run: zkctl cluster save-list";
+pub const SAVE_LIST_HINT: &str = "on each of the other members, run: zkctl cluster save-list";
 
 /// Writes the active membership to the configuration file, and reloads the server.
 pub fn save_membership(

@@ -143,7 +143,9 @@ fn check_requirements(
     };
 
     let conf = local.args.conf.display();
-    let message =
-        format!("the members need {key}={required_value} in {conf}; copy their settings first");
+    let message = format!(
+        "this host needs {key}={required_value} in {conf} to connect to the members; copy \
+         their settings first"
+    );
     Err(CommandFailure::new(exit::CHECK_FAILED, message))
 }

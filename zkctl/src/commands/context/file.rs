@@ -205,7 +205,7 @@ impl ContextsFile {
             None => Ok(file),
             Some(ContextSection { name, line_index, .. }) => Err(usage_error(
                 *line_index,
-                format!("context {name} has no servers; add servers = host:port"),
+                format!("context {name} has no servers; add the line `servers = host:port`"),
             )),
         }
     }
@@ -218,7 +218,9 @@ impl ContextsFile {
         }
 
         if let Some(rest) = line.strip_prefix('[') {
-            let name = rest.strip_suffix(']').ok_or("[name] must be on a line of its own")?;
+            let name = rest
+                .strip_suffix(']')
+                .ok_or("a [name] section header must be on a line of its own")?;
             let name = unquoted(name.trim())?;
             check_name(name)?;
             if let Some(first) = self.sections.iter().find(|section| section.name == name) {
@@ -241,8 +243,14 @@ impl ContextsFile {
                 Some(first) => Err(duplicate(key, first.line_index)),
                 None => Ok(()),
             },
-            (None, _) => Err("only the key current may come before the first [name]".to_owned()),
-            (Some(_), "current") => Err("current must come before the first [name]".to_owned()),
+            (None, _) => Err(
+                "only `current = NAME` may come before the first [name] section; move this line \
+                 into a section"
+                    .to_owned(),
+            ),
+            (Some(_), "current") => {
+                Err("`current = NAME` must come before the first [name] section".to_owned())
+            }
             (Some(section), _) => {
                 check_value(key, value)?;
                 if key != "auth"
@@ -333,7 +341,7 @@ fn unquoted(value: &str) -> std::result::Result<&str, &'static str> {
             value[1..].strip_suffix(quote).ok_or("the line must end with the closing quote")
         }
         Some('“' | '”' | '„' | '‘' | '’') => {
-            Err("replace the typographic quotes with \"")
+            Err("replace the typographic quotes with straight double quotes (\")")
         }
         _ if has_comment => Err(
             "a comment needs a line of its own; if # or ; is part of the value, quote the value",
@@ -380,8 +388,8 @@ mod tests {
             (b"[a]\nservers = h\n[a]", "f:3: context a is already on line 1"),
             (b"[a]\nservers = h # mine", "a comment needs a line of its own"),
             (b"[a]\nservers = \"h", "closing quote"),
-            (b"[a]\nservers = h\ncurrent = a", "current must come before"),
-            (b"servers = h", "only the key current"),
+            (b"[a]\nservers = h\ncurrent = a", "`current = NAME` must come before"),
+            (b"servers = h", "only `current = NAME`"),
             (b"[a]\ntls = yes", "true or false"),
             (b"[a]\nauth: digest:u:secret", "f:2: expected [name] or key = value"),
             (b"[a]\nauth: digest:u:secret=", "f:2: unknown key;"),

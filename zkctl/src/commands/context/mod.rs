@@ -202,8 +202,8 @@ fn remove(file: &ContextsFile, name: &str) -> Result<()> {
     if is_current(file, name) {
         // Without this check, later commands would silently connect to the default server.
         return Err(CommandFailure::usage(format!(
-            "context remove {name}: it is the current context; first run zkctl context use with \
-             another name, or with --none"
+            "context remove {name}: this is the current context; first run `zkctl context use` \
+             with another name or with --none"
         )));
     }
 

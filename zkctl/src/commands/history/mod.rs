@@ -49,7 +49,8 @@ pub struct HistoryArgs {
 }
 
 pub fn history(ctx: &mut CommandContext<'_>, args: &HistoryArgs) -> Result<()> {
-    let needs_path = "history needs the path of a znode; without one it works only in zkctl shell";
+    let needs_path = "history needs the path of a znode; the command history is available only in \
+                      zkctl shell";
     let path = ctx.path(args.path.as_deref().ok_or_else(|| CommandFailure::usage(needs_path))?)?;
     if let Some(id) = &args.session {
         parse_session_id(id)?;
@@ -130,7 +131,7 @@ fn print_list(ctx: &mut CommandContext<'_>, args: &HistoryArgs, stdout: &[u8]) -
         None if is_empty => {
             let hint = if args.recursive { "" } else { "; use -R to include descendants" };
             print_notice(&format!(
-                "no changes match in the history since {}{hint}",
+                "no matching changes were found in the history since {}{hint}",
                 cell(&list["begins"])
             ))
         }

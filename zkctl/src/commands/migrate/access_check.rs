@@ -196,7 +196,8 @@ impl AnonymousAccess {
             _ => return Ok(()),
         };
         let message = format!(
-            "the running server {cause}; correct zoo.cfg, or restart the server with it first"
+            "the running server {cause}; correct zoo.cfg, or restart the server with the current \
+             zoo.cfg first"
         );
         Err(CommandFailure::new(exit::FAILED, message))
     }
@@ -238,8 +239,10 @@ impl AccessBaseline {
             Ok(Some(running)) => {
                 self.difference(required, running).unwrap_or_else(|failure| Some(failure.message))
             }
-            Ok(None) => Some("its process was not found, so its settings are unknown".to_owned()),
-            Err(failure) => Some(format!("its settings are unknown: {failure}")),
+            Ok(None) => {
+                Some("the server's process was not found, so its settings are unknown".to_owned())
+            }
+            Err(failure) => Some(format!("the server's settings are unknown: {failure}")),
         });
         let probe_difference = || AnonymousAccess::probe(&self.target).difference(&self.anonymous);
         let Some(cause) = settings_difference.or_else(probe_difference) else { return Ok(()) };
@@ -273,7 +276,7 @@ impl AccessBaseline {
             all.keys().any(|key| key == DYNAMIC_CONFIG_FILE || key.starts_with("server."))
         };
         if is_member(&required.settings) && !is_member(&actual) {
-            return Ok(Some(format!("with {} it has no members", conf.display())));
+            return Ok(Some(format!("the server uses {}, which lists no members", conf.display())));
         }
         if other.is_none() && actual.contains_key(DYNAMIC_CONFIG_FILE) {
             // A server with reconfigEnabled may have moved the client port to its dynamic file.
@@ -283,7 +286,7 @@ impl AccessBaseline {
             }
         }
         let pairs = required.describe_access_differences(running.program, &actual);
-        Ok(pairs.map(|pairs| format!("with {} it has {pairs}", conf.display())))
+        Ok(pairs.map(|pairs| format!("the server uses {} and has {pairs}", conf.display())))
     }
 }
 

@@ -249,7 +249,7 @@ fn check_for_zk_agent(
             .map(|source| format!("{source}: "))
             .unwrap_or_default();
         let remedy = match required.settings.get(&key) {
-            None => "remove it from zk-agent's options".to_owned(),
+            None => "remove this setting from zk-agent's options".to_owned(),
             value => format!("write {} into {config}", format_setting(&key, value)),
         };
         causes.push(format!(
@@ -277,11 +277,14 @@ fn check_for_zookeeper(args: &InPlaceArgs, old: &ServerInstallation) -> Result<R
     }
     let mut settings = old.settings.effective_settings(ServerProgram::ZkAgent);
     if settings.remove("sasl.users").is_some() && !args.options_taken {
-        let remedy = "add its users to ZooKeeper's JAAS file, then add --options-taken";
-        return Err(failed(format!("sasl.users: ZooKeeper does not read it; {remedy}")));
+        let remedy = "add the users to ZooKeeper's JAAS file, then add --options-taken";
+        return Err(failed(format!("sasl.users: ZooKeeper does not read this file; {remedy}")));
     }
     for (key, value) in settings.iter().filter(|(key, _)| is_ignored_in_file(key)) {
-        eprintln!("zkctl: ZooKeeper needs the option -D{key}={value}; it does not read this key");
+        eprintln!(
+            "zkctl: ZooKeeper needs the option -D{key}={value}, because it does not read this key \
+             from zoo.cfg"
+        );
     }
 
     // ZooKeeper will read the same file, but will not inherit the options of zk-agent.
@@ -361,7 +364,7 @@ fn check_ids(
         // If closing fails, the session expires on its own.
         let _ = conn.close();
         if let Some(other) = seen.insert(id, address) {
-            return Err(failed(format!("{other} and {address} are the same server, {id}")));
+            return Err(failed(format!("{other} and {address} are the same server (ID {id})")));
         }
         if let Some(myid) = myid.filter(|myid| index == 0 && myid & 0xff != id) {
             return Err(failed(format!(
@@ -372,7 +375,9 @@ fn check_ids(
 
     let named = members.iter().filter(|(_, status)| status.mode != ServerMode::Observer).count();
     if named < voters {
-        return Err(failed(format!("--members has {named} of {voters} voters; list all members")));
+        return Err(failed(format!(
+            "--members includes only {named} of {voters} voters; list all members"
+        )));
     }
     Ok(())
 }
@@ -406,7 +411,7 @@ fn stop(
 fn start(ctx: &CommandContext<'_>, args: &InPlaceArgs, member: &CheckedMember) -> Result<()> {
     let local_address = &member.addresses[0];
     run_attached(Command::new("bash").args(["-c", &args.start]), "the start command")?;
-    wait(args, local_address, "did not serve", || srvr(local_address).is_some())?;
+    wait(args, local_address, "did not start serving", || srvr(local_address).is_some())?;
     if let Some(status) = srvr(local_address) {
         steps::check_program(member.target, local_address, status)?;
     }

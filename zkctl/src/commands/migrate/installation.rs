@@ -404,9 +404,9 @@ impl ServerInstallation {
         remarks.push(match self.pid {
             Some(pid) => format!("the Java options are taken from the running process {pid}"),
             None if self.settings.properties.is_empty() && self.settings.options.is_empty() => {
-                "the server is stopped, and no Java options were found in a systemd unit or in \
-                 the scripts next to zoo.cfg; if it gets options in another way, for example to \
-                 require a login, start it first"
+                "the server is stopped, and no Java options were found in a systemd unit or in the \
+                 scripts next to zoo.cfg. If the server gets options from another source, for \
+                 example to require a login, start the server before you migrate"
                     .to_owned()
             }
             None => "the Java options are taken from the systemd unit and the scripts next to \

@@ -74,8 +74,9 @@ fn build_plan(source: &ServerInstallation, args: &FromZookeeperArgs) -> Result<M
     let mut plan = source.plan(&find_agent()?, Some(&destination), waived)?;
     if !source.settings.is_running && !args.options_taken {
         let actual = plan.required_settings().settings;
-        let reason = "ZooKeeper had it as a Java option, but is now stopped; start ZooKeeper as \
-                      before, add the key to zoo.cfg, or add --options-taken";
+        let reason = "this key was set by a Java option, which cannot be read while ZooKeeper is \
+                      stopped; start ZooKeeper as before, or add the key to zoo.cfg. To skip this \
+                      check, add --options-taken";
         let lost =
             steps::former_options(&common.to).into_iter().filter(|key| !actual.contains_key(key));
         plan.rows
@@ -256,7 +257,7 @@ fn required_for_rollback(
     if let Some(pairs) = changed.describe_access_differences(ServerProgram::ZooKeeper, &actual) {
         let message = format!(
             "ZooKeeper would not admit the same clients as zk-agent: ZooKeeper's files have \
-             {pairs}; correct them, or add --options-taken"
+             {pairs}; correct these settings, or add --options-taken"
         );
         match common.start {
             None => return Err(unchanged(CommandFailure::new(exit::CHECK_FAILED, message))),

@@ -186,9 +186,9 @@ impl MigrationPlan {
                     && discovered.is_running
                     && !value.is_empty() =>
                 {
-                    let reason = "ZooKeeper ignores this key, but zk-agent would use it to admit \
-                                  different clients; remove it, and add it again after the \
-                                  migration";
+                    let reason = "ZooKeeper ignores this key, but zk-agent would apply it, which \
+                                  changes which clients have access; remove the key, and add it \
+                                  again after the migration";
                     (SettingDisposition::Unsupported, None, reason.to_owned())
                 }
                 _ if is_ignored_in_file(key) => {

@@ -55,8 +55,8 @@ impl CertificateAuthority {
             return Err(CommandFailure::new(
                 exit::EXISTS,
                 format!(
-                    "{} already contains a CA; use zkctl tls host to add hosts, zkctl tls renew \
-                     to renew certificates, or another --dir",
+                    "{} already contains a CA; use zkctl tls host to add hosts, or zkctl tls renew \
+                     to renew certificates. To create a new CA, choose another --dir",
                     dir.display()
                 ),
             ));
@@ -207,7 +207,8 @@ fn lock(dir: &Path) -> Option<Flock<File>> {
 
 fn already_issued(path: &Path, subject: &CertificateSubject) -> CommandFailure {
     let remedy = if subject.is_server {
-        "add --replace to issue it for new addresses, or use zkctl tls renew to keep the old ones"
+        "add --replace to reissue the certificate for new addresses, or use zkctl tls renew to \
+         keep its current addresses"
     } else {
         "use zkctl tls renew to replace it"
     };

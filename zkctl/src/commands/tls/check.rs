@@ -106,7 +106,7 @@ fn check_file(args: &TlsCheckArgs, path: &Path) -> CertificateCheck {
     })?;
     if rejections::is_not_for_clients(&settings) {
         eprintln!(
-            "zkctl: {}: the key usage extensions do not allow it as a client certificate",
+            "zkctl: {}: the key usage extensions do not allow its use as a client certificate",
             path.display()
         );
     }

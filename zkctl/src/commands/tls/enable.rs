@@ -54,12 +54,14 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<()> {
         }
     } else {
         let address = &rollout.members[0].address;
-        let question =
-            format!("{address} is standalone: its clients wait while it restarts. Continue?");
+        let question = format!(
+            "{address} is standalone, so its clients will have to wait while it restarts. \
+             Continue?"
+        );
         if !args.dry_run && !args.yes && !ask_confirmation(&question)? {
             let message = format!(
-                "tls enable: {address} is standalone, and its clients wait while it restarts; add \
-                 --yes"
+                "tls enable: {address} is standalone, so its clients will have to wait while it \
+                 restarts; add --yes to confirm"
             );
             return Err(CommandFailure::new(exit::UNCONFIRMED, message));
         }

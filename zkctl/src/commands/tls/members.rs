@@ -71,7 +71,7 @@ fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[String]) -> Result<
         }
         None => {
             let message = format!(
-                "{}: no certificate names {}, which the membership uses; create certificates in a \
+                "{}: no certificate names {} as listed in the membership; create certificates in a \
                  new directory: {init_command}-2",
                 dir.display(),
                 hosts.join(" and ")
@@ -169,8 +169,8 @@ pub fn members(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<Rol
     let voters = ensemble.voters().count();
     if voters < 3 {
         let message = format!(
-            "tls enable: the ensemble has {voters} voters, and stops when one of them is \
-             restarted; add a voter with zkctl cluster join, or enable TLS manually (see \
+            "tls enable: the ensemble has {voters} voters, so restarting one would break the \
+             quorum; add a voter with zkctl cluster join, or enable TLS manually (see \
              docs/SECURITY.md, Between servers)"
         );
         return Err(CommandFailure::new(exit::CHECK_FAILED, message));

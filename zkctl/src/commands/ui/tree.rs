@@ -256,7 +256,7 @@ impl TreePage {
         }
         line.with_span(
             TextStyle::Plain,
-            &format!("{} of {count} with ", format_thousands(self.matching.len() as u64)),
+            &format!("{} of {count} matching ", format_thousands(self.matching.len() as u64)),
         )
         .with_span(TextStyle::Notice, &self.filter)
         .with_span(TextStyle::Selected, if self.is_typing { " " } else { "" })
@@ -316,7 +316,7 @@ impl TreePage {
             && let Some(last) = lines.last_mut()
         {
             let more = format_thousands((rest.len() - size.rows + 1) as u64);
-            *last = StyledLine::new(TextStyle::Notice, &format!("{more} more lines: Space"));
+            *last = StyledLine::new(TextStyle::Notice, &format!("{more} more lines: press Space"));
         }
         lines.resize(size.rows, StyledLine::default());
         lines

@@ -213,7 +213,8 @@ impl AdminClient {
         let (code, remedy) = match status {
             401 | 403 => (
                 exit::NO_AUTH,
-                "; use --user with --admin, or --auth, --cert, or the server's unix socket",
+                "; authenticate with --auth, --cert or --user (which requires --admin), or use the \
+                 server's unix socket",
             ),
             404 if is_no_session(&reason) => (exit::FAILED, ""),
             404 => (exit::FAILED, "; this endpoint exists only on zk-agent's admin port"),

@@ -213,7 +213,10 @@ impl AdminClient {
                 503 if started.elapsed() < limit => {
                     if started.elapsed() > NOTICE_DELAY && !has_notified {
                         has_notified = true;
-                        print_notice(&format!("trying for {} s: {failure}", limit.as_secs()));
+                        print_notice(&format!(
+                            "retrying for up to {} s: {failure}",
+                            limit.as_secs()
+                        ));
                     }
                     std::thread::sleep(RETRY_DELAY);
                 }
