@@ -166,7 +166,11 @@ impl Error {
 impl std::fmt::Display for Error {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let outcome = |maybe_executed: &bool| {
-            if *maybe_executed { "it may have been executed" } else { "it was not sent" }
+            if *maybe_executed {
+                "the request may have been executed"
+            } else {
+                "the request was not sent"
+            }
         };
         match self {
             // zk-agent sends this code only for an oversized request. ZooKeeper disconnects
@@ -174,8 +178,8 @@ impl std::fmt::Display for Error {
             Error::Server(code @ Code::CONNECTION_LOSS) => write!(
                 f,
                 "the server answered {code}: the request is larger than it accepts \
-                 (jute.maxbuffer, by default 1048575 bytes); send less, or raise that setting on \
-                 all servers"
+                 (jute.maxbuffer, by default 1048575 bytes); send less data, or raise that setting \
+                 on all servers"
             ),
             Error::Server(code) => {
                 let meaning = match *code {
@@ -223,7 +227,8 @@ impl std::fmt::Display for Error {
             Error::Busy { limit, max } => {
                 write!(
                     f,
-                    "the limit {limit}={max} was reached; wait for replies or raise the limit"
+                    "the limit {limit}={max} was reached; wait for outstanding requests to \
+                     complete, or raise the limit"
                 )
             }
             Error::BadArgument { name, why } => write!(f, "{name}: {why}"),
@@ -234,7 +239,10 @@ impl std::fmt::Display for Error {
                 )
             }
             Error::Forked => {
-                write!(f, "the handle was opened before the fork; open one in this process")
+                write!(
+                    f,
+                    "the handle was opened before the fork; open a new handle in this process"
+                )
             }
             Error::Protocol(what) => write!(f, "unexpected reply: {what}"),
             Error::Decode(error) => write!(f, "undecodable reply: {error}"),

@@ -136,10 +136,10 @@ impl StoredMetadata {
         match lists.flat_map(|members| members.voters()).find(|sid| *sid != owner) {
             Some(other) if !bugs::on(PlantedBug::MemberRunsAlone) => {
                 StartupDecision::Refused(format!(
-                    "the settings make this server standalone, but its data belongs to an \
-                     ensemble in which server {other} votes; restore the server lines and remove \
-                     the other members with `zkctl cluster remove`, or, if they are permanently \
-                     down, run `zkctl cluster recover` (`zk-agent recover` without systemd)"
+                    "the settings make this server standalone, but its data belongs to an ensemble \
+                     in which server {other} votes; restore the server lines and remove the other \
+                     members with `zkctl cluster remove`. If they are permanently down, run `zkctl \
+                     cluster recover` (`zk-agent recover` without systemd)"
                 ))
             }
             _ => StartupDecision::Loaded,

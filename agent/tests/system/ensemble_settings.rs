@@ -220,7 +220,7 @@ fn without_myid_the_address_says_who_this_is() {
     assert_eq!(settings.core.ensemble.unwrap().me, 2);
     let said: Vec<String> = settings.warnings.iter().map(ToString::to_string).collect();
     assert!(
-        said.iter().any(|line| line.contains("server 2, based on its address 10.9.0.2")),
+        said.iter().any(|line| line.contains("server 2, based on the local address 10.9.0.2")),
         "{said:?}"
     );
     let elsewhere = list.replace("10.9.0.2", "10.9.0.4");

@@ -138,7 +138,7 @@ fn a_path_in_utf8_is_found() {
     );
     fs::create_dir_all(utf8.join("version-2")).unwrap();
     let refusal = place.load(text).unwrap_err();
-    assert!(refusal.contains("hold data; move away the directory"), "{refusal}");
+    assert!(refusal.contains("hold data; rename or move the directory"), "{refusal}");
     fs::remove_dir_all(&java).unwrap();
     assert_eq!(place.load(text).unwrap().data_dir, utf8);
     let latin1 = place.file(b"dataDir=@/donn\xe9es\nclientPort=1\n");

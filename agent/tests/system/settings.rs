@@ -169,7 +169,7 @@ fn keys_without_effect_are_named_with_the_reason() {
         "authProvider.1: has no effect: this class is not known here; no client can authenticate \
          with its scheme, and ACLs that name it match no client",
         "enableEagerACLCheck: has no effect yet: permissions are checked by the leader",
-        "enforceQuota: is off: only the value true turns it on",
+        "enforceQuota: is off: only the value `true` turns it on",
         "foo.bar: has no effect: unknown key",
         "forceSync: acknowledged writes can be lost in a power failure",
         "metricsProvider.className: has no effect: zk-agent cannot load a Java class; use /metrics \

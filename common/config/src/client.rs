@@ -157,7 +157,11 @@ pub fn ports(
 fn missing_port_error(values: &SettingValues, list: &ConfiguredMembership) -> SettingError {
     list.empty_file_error().unwrap_or_else(|| {
         let remedy = "add clientPort=2181, or secureClientPort=2281 for TLS".to_owned();
-        values.refuse(PLAIN.port, "missing, and no other client port is configured", remedy)
+        values.refuse(
+            PLAIN.port,
+            "this setting is missing, and no other client port is configured",
+            remedy,
+        )
     })
 }
 

@@ -125,7 +125,7 @@ fn dynamic_list(
             return Err(refuse("a dynamic file must not contain a version", remedy));
         }
         if !known {
-            let remedy = "only server, group and weight are allowed here";
+            let remedy = "only `server.N`, `group.N` and `weight.N` keys are allowed here";
             return Err(refuse("unexpected key in a dynamic file", remedy));
         }
 
@@ -266,7 +266,7 @@ pub fn my_id(
             match own_id::find(list, &local_addresses()) {
                 Ok((id, ip)) => {
                     let text =
-                        format!("is missing: this is server {id}, based on its address {ip}");
+                        format!("is missing: this is server {id}, based on the local address {ip}");
                     values.warn_at(SettingOrigin::WholeFile(path.clone()), "myid", text);
                     id
                 }

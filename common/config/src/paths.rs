@@ -26,7 +26,7 @@ pub fn directory(values: &SettingValues, key: &str) -> Result<Option<PathBuf>, S
                 let reason =
                     format!("both {utf8:?} and {text:?} (the path as Java decodes it) hold data");
                 let remedy =
-                    "move away the directory that does not belong to this server".to_owned();
+                    "rename or move the directory that does not belong to this server".to_owned();
                 return Err(values.refuse(key, &reason, remedy));
             }
             (false, true) => {
@@ -48,7 +48,9 @@ pub fn directory(values: &SettingValues, key: &str) -> Result<Option<PathBuf>, S
         }
         values.warn(
             key,
-            format!("is used literally as {text:?} because it holds data, but {mistake}"),
+            format!(
+                "is used literally as {text:?} because that directory holds data, but {mistake}"
+            ),
         );
     }
     if Path::new(&text).is_relative() {

@@ -40,7 +40,7 @@ pub fn skip_unusable<T>(
     match skip_unusable(&reduced, load) {
         Ok((loaded, mut warnings)) => {
             let text = format!(
-                "{NO_EFFECT}: this Java option from the environment is unusable: {}",
+                "{NO_EFFECT}: the environment sets this Java option to an unusable value ({})",
                 refusal.reason
             );
             warnings.push(SettingWarning { origin: refusal.origin, key, text });

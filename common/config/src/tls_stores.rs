@@ -83,7 +83,7 @@ pub fn member_name_check(values: &SettingValues) -> Result<MemberNameCheck, Sett
             if is_off(values, key) {
                 let text = format!(
                     "{NO_EFFECT}: certificates are checked against the server.N lines; set \
-                     ssl.quorum.members=warn if they do not name those hosts"
+                     ssl.quorum.members=warn if the certificates do not name those hosts"
                 );
                 values.warn(key, text);
             }
@@ -95,7 +95,7 @@ pub fn member_name_check(values: &SettingValues) -> Result<MemberNameCheck, Sett
             Ok(MemberNameCheck::Ignored)
         }
         Some(_) => {
-            let remedy = "use true, warn or false".to_owned();
+            let remedy = "use `true`, `warn` or `false`".to_owned();
             Err(values.refuse(QUORUM_MEMBERS, "invalid value", remedy))
         }
     }

@@ -22,7 +22,7 @@ pub fn rejection_reason(name: &str, value: &str) -> Option<(String, String)> {
         && keys::find(rest).is_some_and(|key| key.is_strict)
     {
         return Some((
-            "has no effect with the zookeeper. prefix".to_owned(),
+            "has no effect with the `zookeeper.` prefix".to_owned(),
             format!("write {rest}"),
         ));
     }

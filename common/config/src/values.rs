@@ -406,7 +406,7 @@ impl SettingValues {
                 return Err(self.refuse(name, "neither true nor false", remedy));
             }
             ValueType::Switch | ValueType::Guard if !is_true && !is_false => {
-                self.warn(name, "is off: only the value true turns it on");
+                self.warn(name, "is off: only the value `true` turns it on");
             }
             _ => {}
         }

@@ -53,7 +53,9 @@ impl AltNameRule {
     ) -> Result<AltNameRule, String> {
         let groups = extract.groups();
         if group > groups {
-            return Err(format!("the pattern has {groups} groups"));
+            return Err(format!(
+                "the pattern has {groups} groups, so this group number is out of range"
+            ));
         }
         extract.check_group(group)?;
         Ok(AltNameRule { kind, selector, extract, group })

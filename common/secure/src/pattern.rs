@@ -61,14 +61,15 @@ impl fmt::Display for SyntaxError {
             ),
             Self::DuplicateGroupName => f.write_str("two groups have the same name"),
             Self::InvalidCount => {
-                f.write_str("invalid repetition count after {; write \\{ to match it literally")
+                f.write_str("invalid repetition count after `{`; write \\{ to match it literally")
             }
             Self::NothingToRepeat(symbol) => {
                 write!(f, "{symbol} has nothing to repeat; write \\{symbol} to match it literally")
             }
-            Self::NestedClass => {
-                f.write_str("[ and && in […] are not supported; list the characters instead")
-            }
+            Self::NestedClass => f.write_str(
+                "`[` and `&&` inside a character class are not supported; list the characters \
+                 instead",
+            ),
             Self::ClassInRange => {
                 f.write_str("a range ends with a character class; write \\- to match a hyphen")
             }
@@ -561,8 +562,8 @@ mod tests {
             ("(a", "a closing ) is missing"),
             ("a)b", "unmatched closing parenthesis"),
             ("[]", "a closing ] is missing"),
-            ("[a[b]]", "[ and && in […]"),
-            ("[a&&b]", "[ and && in […]"),
+            ("[a[b]]", "`[` and `&&` inside a character class"),
+            ("[a&&b]", "`[` and `&&` inside a character class"),
             ("[b-a]", "range"),
             ("\\bx", "\\b is not supported"),
             ("\\p{L}", "POSIX"),

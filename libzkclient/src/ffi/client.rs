@@ -143,7 +143,7 @@ unsafe fn read_settings(options: &zkc_options_t) -> Result<Settings> {
         | ZKC_OPEN_LOOP
         | ZKC_OPEN_ANY_NAME;
     if options.flags & !KNOWN_FLAGS != 0 {
-        let reason = format!("{:#x} has unknown bits", options.flags);
+        let reason = format!("{:#x} contains unknown flags", options.flags);
         return Err(Error::argument("options.flags", reason));
     }
 

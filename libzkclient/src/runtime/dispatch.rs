@@ -234,7 +234,7 @@ impl CallbackLane {
         CURRENT_LANE.set(self.number);
         for job in batch {
             if catch_unwind(AssertUnwindSafe(job)).is_err() {
-                log::error!("callbacks: a callback has panicked; the others continue");
+                log::error!("callbacks: a callback has panicked; other callbacks are not affected");
             }
         }
         CURRENT_LANE.set(0);

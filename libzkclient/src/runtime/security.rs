@@ -100,7 +100,7 @@ impl Tls {
         }
 
         if self.key.is_some() && self.certificate.is_none() {
-            let reason = "a private key requires a certificate; give the certificate too";
+            let reason = "a private key requires a certificate; specify the certificate as well";
             return Err(Error::argument("tls.key", reason).into());
         }
         if let Some(certificate) = &self.certificate {
@@ -328,14 +328,15 @@ impl LoadedSaslMechanism {
     fn open(sasl: &Sasl) -> Result<LoadedSaslMechanism> {
         match sasl {
             Sasl::Digest { user, .. } if user.is_empty() => {
-                Err(Error::argument("sasl.user", "empty; specify a user name"))
+                Err(Error::argument("sasl.user", "must not be empty; specify a user name"))
             }
             Sasl::Digest { user, password } => {
                 Ok(LoadedSaslMechanism::Digest { user: user.clone(), password: password.clone() })
             }
-            Sasl::Kerberos { service, .. } if service.is_empty() => {
-                Err(Error::argument("sasl.service", "empty; the usual service name is zookeeper"))
-            }
+            Sasl::Kerberos { service, .. } if service.is_empty() => Err(Error::argument(
+                "sasl.service",
+                "must not be empty; the usual service name is `zookeeper`",
+            )),
             Sasl::Kerberos { service, keytab, principal } => {
                 let keytab = keytab.as_ref().map(|path| path.to_str().map(str::to_owned));
                 if keytab == Some(None) {

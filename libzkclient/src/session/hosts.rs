@@ -77,7 +77,9 @@ impl ConnectString {
             hosts.push(parse_host_port(part).map_err(invalid)?);
         }
         match hosts.len() {
-            0 => Err(invalid(format!("{text:?} names no server; give host:port"))),
+            0 => {
+                Err(invalid(format!("{text:?} does not contain a server; use the form host:port")))
+            }
             count if count > HOSTS_MAX => {
                 Err(invalid(format!("{count} servers exceed the limit of {HOSTS_MAX}")))
             }
@@ -95,8 +97,9 @@ pub fn repeated_chroot_warning(chroot: &str) -> Option<String> {
     let is_repeat = |part: &str| part.find('/').is_some_and(|slash| part[slash..] == *first);
     rest.split(',').all(is_repeat).then(|| {
         format!(
-            "everything from the first slash of the connection string is the chroot, {chroot}; \
-             unless your data is there, write {first} once, after the last server"
+            "the chroot is {chroot}, because it starts at the first slash of the connection \
+             string; unless your data is under that path, write {first} once, after the last \
+             server"
         )
     })
 }
@@ -125,7 +128,7 @@ fn parse_host_port(part: &str) -> std::result::Result<HostPort, String> {
     };
 
     if host.is_empty() || host.contains(char::is_whitespace) {
-        return Err(format!("{part:?} names no host"));
+        return Err(format!("{part:?} has no host name"));
     }
     let port = match port {
         None => PORT,
@@ -346,15 +349,15 @@ mod tests {
     #[test]
     fn what_is_wrong_is_named() {
         for (text, expected) in [
-            ("", "names no server"),
-            (",,", "names no server"),
-            ("/x", "names no server"),
+            ("", "does not contain a server"),
+            (",,", "does not contain a server"),
+            ("/x", "does not contain a server"),
             ("a:0", "port"),
             ("a:65536", "port"),
             ("a:+1", "port"),
             ("a:", "port"),
-            (":1", "names no host"),
-            ("a b:1", "names no host"),
+            (":1", "has no host name"),
+            ("a b:1", "has no host name"),
             ("[::1", "closing bracket"),
             ("[a]:1", "IPv6"),
             ("[::1]x", "after ]"),

@@ -85,7 +85,10 @@ impl Replica {
     /// # Errors
     /// Returns the reason if no connections can be handed over.
     pub fn hand_over(&self, stopped_ms: i64) -> Result<Vec<u8>, &'static str> {
-        let contact = self.clients.contact().ok_or("no client can be held")?;
+        let contact = self
+            .clients
+            .contact()
+            .ok_or("this server cannot hold its clients during the restart")?;
         if !self.pipeline.pending().is_empty() && !bugs::on(PlantedBug::AdoptedAbove) {
             return Err("the last transactions were not committed in time");
         }

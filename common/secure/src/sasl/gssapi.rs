@@ -133,7 +133,9 @@ impl GssapiServer {
     ) -> Result<(GssapiServerState, SaslServerStep), String> {
         let (mut context, credential) = match state {
             GssapiServerState::Start if token.is_empty() => {
-                return Err("the client sent no ticket: it is not set up for Kerberos".to_string());
+                return Err(
+                    "the client sent no ticket because it is not set up for Kerberos".to_string()
+                );
             }
             GssapiServerState::Start => {
                 (SecurityContext::new(self.acceptor.library.gss), self.acceptor.credential()?)

@@ -243,12 +243,14 @@ impl JaasParser<'_> {
             modules.push(self.module()?);
         }
         self.next(ExpectedToken::Any)?;
-        self.semicolon("after the } of a section", |token| matches!(token, JaasToken::Word(_)))?;
+        self.semicolon("after the closing brace of a section", |token| {
+            matches!(token, JaasToken::Word(_))
+        })?;
         Ok(JaasSection { name, modules })
     }
 
     fn module(&mut self) -> Result<LoginModule, JaasError> {
-        let class = self.word("the class of a module, or }")?;
+        let class = self.word("a login module class or a closing brace")?;
         let position = self.token_position;
         if class.is_empty() {
             self.warn(position, "Java requires a login module class here; add one");
@@ -299,7 +301,7 @@ impl JaasParser<'_> {
         if self.token != JaasToken::Symbol('=') {
             // Do not show the key: it may be the rest of a password that contains a space.
             let message = "expected = after the option name; a value with spaces needs double \
-                 quotes, and a module ends with ;";
+                           quotes, and a module must end with a semicolon";
             return Err(self.token_position.error(message));
         }
 
@@ -344,7 +346,8 @@ impl JaasParser<'_> {
             } else {
                 let name = super::sanitize(name);
                 return Err(format!(
-                    "${{{name}}} is not set; set this property or write its value"
+                    "${{{name}}} is not set; set this property or replace the reference with its \
+                     value"
                 ));
             }
             rest = remainder;
@@ -513,9 +516,13 @@ impl JaasParser<'_> {
                  quotes",
             );
         } else if !word.chars().all(is_java) {
-            self.warn(start, "Java accepts this only in double quotes; add them");
+            self.warn(start, "Java accepts this word only in double quotes; add them");
         } else if word.starts_with(|char: char| char.is_ascii_digit() || "-.".contains(char)) {
-            self.warn(start, "Java reads a leading digit, - or . as a number; quote it");
+            self.warn(
+                start,
+                "Java reads a word that starts with a digit, `-` or `.` as a number; put the word \
+                 in double quotes",
+            );
         }
         Ok(word)
     }

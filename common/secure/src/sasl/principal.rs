@@ -277,11 +277,16 @@ fn parse_template(
         {
             let name: String = std::iter::from_fn(|| chars.next_if(|next| *next != '}')).collect();
             let number = chars.next().and(pattern.group_named(&name));
-            pieces.push(TemplatePart::Reference(number.ok_or("${…} names no group")?));
+            pieces.push(TemplatePart::Reference(
+                number.ok_or("${…} does not refer to a named group")?,
+            ));
             continue;
         }
 
-        let digit = chars.next().and_then(|char| char.to_digit(10)).ok_or("$ without a number")?;
+        let digit = chars
+            .next()
+            .and_then(|char| char.to_digit(10))
+            .ok_or("`$` is not followed by a number")?;
         let mut number = digit as usize;
         while let Some(digit) = chars.peek().and_then(|char| char.to_digit(10)) {
             let longer = number.saturating_mul(10).saturating_add(digit as usize);
@@ -415,7 +420,7 @@ mod tests {
             ("RULE:[1:$1", usage),
             ("RULE:[x:$1]", "expected the number of components after ["),
             ("RULE:[1:$2]", &format!("$2 does not exist; {names}")),
-            ("RULE:[1:$]", &format!("$ without a number; {names}")),
+            ("RULE:[1:$]", &format!("`$` is not followed by a number; {names}")),
             ("RULE:[1:$1](a", "the match pattern has no closing parenthesis"),
             (r"RULE:[1:$1](a\b)", r"in (…): \b is not supported"),
             ("RULE:[1:$1]s/a/b", "s/from/to/ needs three slashes"),

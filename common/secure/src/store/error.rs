@@ -125,11 +125,11 @@ impl fmt::Display for StoreError {
                 "no trusted certificate found; add the CA certificate (keytool -importcert)",
             ),
             StoreError::NoRevocationList => out.write_str(
-                "no PEM-encoded revocation list found; convert it: openssl crl -inform der -in \
-                 OLD -out NEW.pem",
+                "no PEM-encoded revocation list found; if the file is in DER format, convert it: \
+                 openssl crl -inform der -in OLD -out NEW.pem",
             ),
             StoreError::Certificate { subject, problem } => {
-                write!(out, "{problem}; its subject is {}", printable(subject))
+                write!(out, "{problem}; the certificate's subject is {}", printable(subject))
             }
             StoreError::Key(error) => error.fmt(out),
         }
@@ -148,8 +148,8 @@ impl fmt::Display for KeyError {
             ),
             KeyError::Encryption(name) => write!(
                 out,
-                "the encryption scheme {} is not supported; to convert a PEM key: openssl pkcs8 \
-                 -topk8 -in OLD -out NEW.pem; to convert a store: {CONVERT}",
+                "the encryption scheme {} is not supported; to convert a PEM key, run `openssl \
+                 pkcs8 -topk8 -in OLD -out NEW.pem`. To convert a store, run `{CONVERT}`",
                 printable(name)
             ),
             KeyError::TooManyRounds(rounds) => write!(

@@ -69,8 +69,8 @@ impl Error {
             RustlsError::AlertReceived(alert) => alert_text(*alert),
             RustlsError::NoCertificatesPresented => {
                 "the client presented no certificate, but this server requires one; give the \
-                 client a key store, or check with zkctl tls check that its key is supported \
-                 and its issuer is trusted"
+                 client a key store. If it already has one, run `zkctl tls check` to verify that \
+                 its key is supported and its issuer is trusted"
                     .to_owned()
             }
             RustlsError::PeerIncompatible(reason) => incompatible_text(reason),
@@ -121,7 +121,7 @@ fn names_text(info: &CertificateInfo) -> String {
     }
     let others = if names.len() > NAMES_MAX { " and others" } else { "" };
     let names = printable(&names[..names.len().min(NAMES_MAX)].join(", "));
-    format!("is for {names}{others}; connect using one of these names, or reissue it")
+    format!("is for {names}{others}; connect using one of these names, or reissue the certificate")
 }
 
 fn incompatible_text(reason: &PeerIncompatible) -> String {
@@ -133,7 +133,7 @@ fn incompatible_text(reason: &PeerIncompatible) -> String {
         | Reason::ServerTlsVersionIsDisabledByOurConfig
         | Reason::SignatureAlgorithmsExtensionRequired
         | Reason::SupportedVersionsExtensionRequired => {
-            "protocol in common; enable TLSv1.3 or TLSv1.2 on both"
+            "protocol in common; enable TLSv1.3 or TLSv1.2 on both sides"
         }
         Reason::NoCipherSuitesInCommon => "cipher suite in common; compare ssl.ciphersuites",
         Reason::NoKxGroupsInCommon | Reason::NamedGroupsExtensionRequired => {
@@ -157,25 +157,30 @@ fn alert_text(alert: AlertDescription) -> String {
              server's key store"
         }
         Alert::BadCertificate => {
-            "it requires a certificate that it can accept; check the local key store"
+            "it requires a certificate and did not receive an acceptable one; check the local key \
+             store"
         }
         Alert::CertificateExpired => "the local certificate has expired; replace it",
         Alert::CertificateRevoked => "the local certificate was revoked; replace it",
         Alert::UnknownCA => {
-            "its trust store does not contain the issuer of the local certificate; add it there"
+            "its trust store does not contain the issuer of the local certificate; add the issuer \
+             to that trust store"
         }
         Alert::CertificateUnknown | Alert::UnsupportedCertificate => {
             "it refuses the local certificate (issuer, dates or usage); its log has the reason"
         }
         // zk-agent also sends this alert when a TLS client connects to its plaintext port.
         Alert::ProtocolVersion => {
-            "no protocol in common; connect to its TLS port, or enable TLSv1.3 or TLSv1.2 there"
+            "no protocol in common; connect to its TLS port, or enable TLSv1.3 or TLSv1.2 on the \
+             peer"
         }
         Alert::HandshakeFailure | Alert::InsufficientSecurity => {
-            "no cipher suite in common, or it requires a certificate; compare ssl.ciphersuites, \
-             and check the local key store"
+            "no cipher suite in common, or the peer requires a certificate; compare \
+             ssl.ciphersuites, and check the local key store"
         }
-        Alert::AccessDenied => "it denies access to the local certificate; check its access rules",
+        Alert::AccessDenied => {
+            "it denies access to the local certificate; check the peer's access rules"
+        }
         Alert::UnrecognisedName => "it has no certificate for the requested host name",
         _ => "its log has the reason",
     };

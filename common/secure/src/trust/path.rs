@@ -139,8 +139,8 @@ impl<'a> CertificatePathSearch<'a> {
                 && !self.is_trusted(cert)
         };
         if top.is_self_issued() && self.intermediates.iter().any(is_rival) {
-            let text = "has several possible issuers with the same name as itself; send the \
-                 chain in order";
+            let text =
+                "has several possible issuers that share its subject name; send the chain in order";
             return Err(fault(path, ChainErrorKind::Untrusted, text));
         }
         Ok(())
@@ -266,15 +266,15 @@ impl<'a> CertificatePathSearch<'a> {
         }
 
         let Some(left) = self.signatures_left.checked_sub(1) else {
-            return refuse(&path[..1], &"has too many possible issuers; send them in order");
+            return refuse(&path[..1], &"has too many possible issuers; send the chain in order");
         };
         self.signatures_left = left;
         if !top.signed.is_signed_by(&issuer.info.key) {
             return refuse(path, &"was not signed by the key of its stated issuer; reissue it");
         }
         if !issuer.is_authority(is_trusted) {
-            let text = "may not sign certificates because it lacks CA:true or keyCertSign; have a \
-                CA issue it";
+            let text = "may not sign certificates because it lacks CA:true or keyCertSign; use a \
+                        certificate that a CA has issued";
             return refuse(&extended, &text);
         }
         self.check_revocation(path)
@@ -346,8 +346,9 @@ fn check_names(
         )?;
         if names.len() > NAMES_MAX || !names.iter().all(|name| constraints.allow(name)) {
             let issuer = printable(&issuer.info.subject);
-            let text =
-                format!("has a name that \"{issuer}\" may not issue; see its name constraints");
+            let text = format!(
+                "has a name that \"{issuer}\" may not issue; see the issuer's name constraints"
+            );
             return Err(fault(&path[..=index], ChainErrorKind::Untrusted, text));
         }
     }

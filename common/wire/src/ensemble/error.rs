@@ -77,13 +77,13 @@ impl fmt::Display for MembershipErrorKind {
                 "does not have the form host:port:port[:role][;[host:]port]"
             }
             MembershipErrorKind::Port => "has a port that is not a number",
-            MembershipErrorKind::PortRange => "has a port outside 0 to 65535",
+            MembershipErrorKind::PortRange => "has a port outside the range 0 to 65535",
             MembershipErrorKind::SamePorts => "has the same port for quorum and election",
             MembershipErrorKind::SameHost => "uses the same host and port twice",
             MembershipErrorKind::SeveralAddresses => {
                 "has several addresses, but multiAddress.enabled is off"
             }
-            MembershipErrorKind::Role => "has a role that is neither participant nor observer",
+            MembershipErrorKind::Role => "has a role that is neither `participant` nor `observer`",
             MembershipErrorKind::RolesDiffer => "has addresses with different roles",
             MembershipErrorKind::Group => "is not a list of server IDs such as 1:2:3",
             MembershipErrorKind::TwoGroups => "names a server that is in another group",

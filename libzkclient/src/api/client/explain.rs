@@ -70,8 +70,8 @@ impl Client {
                 self.shared.handle.with(|session| session.oversized_bytes()).map(|bytes| {
                     format!(
                         "a request of {bytes} bytes is probably more than the server accepts \
-                         (jute.maxbuffer, by default {REQUEST_BYTES_DEFAULT}): send less, or raise \
-                         that setting on all servers"
+                         (jute.maxbuffer, by default {REQUEST_BYTES_DEFAULT}): send less data, or \
+                         raise that setting on all servers"
                     )
                 })
             }

@@ -12,13 +12,13 @@ const LISTED: [&str; 11] = [
     "possessive",
     "inside a repeated group",
     "is not supported; use only (?:",
-    "[ and && in",
+    "`[` and `&&` inside",
     "only with a POSIX class",
     "\\b is not supported",
     "\\1 is not supported",
     "{ has nothing to repeat",
     "does not exist",
-    "names no group",
+    "does not refer to a named group",
 ];
 const USUAL: &str = r"a a a b b A - 1 @ é . . \. \- \d \w \W \S \D ^ $ \A \z \Z \x61 \u0062 \x{2d}
     \Qa.\E \Q-\E \Q\E \p{Lower} \p{Alnum} \p{Punct} \p{Upper} \< \é } ] # ~ &";

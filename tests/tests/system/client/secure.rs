@@ -170,7 +170,7 @@ fn files_that_cannot_be_used_are_an_error_at_once() {
         (Tls::new(missing), "tls.ca: /no/such/file.pem cannot be read"),
         (Tls::new(files.write("empty", "")), "use one of these formats"),
         (no_key, "no private key found"),
-        (alone, "give the certificate too"),
+        (alone, "specify the certificate as well"),
     ] {
         let error = Client::open(Settings { tls: Some(tls), ..Settings::default() }).unwrap_err();
         assert!(error.to_string().contains(expected), "{error}");

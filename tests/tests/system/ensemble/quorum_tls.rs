@@ -164,7 +164,7 @@ fn a_server_needs_the_certificate_of_its_own_host() {
     std::fs::copy(&own, &kept).unwrap();
     std::fs::copy(file("zk2.pem"), &own).unwrap();
     secured.servers.ensemble.respawn(0);
-    let refused = "names 127.0.0.2, and server 1 is 127.0.0.1 in the server list";
+    let refused = "names 127.0.0.2, but server 1 is 127.0.0.1 in the server list";
     secured.servers.wait_line(2, refused);
     secured.servers.wait_line(0, "other servers refuse this certificate: it names 127.0.0.2");
     std::thread::sleep(Duration::from_secs(3));

@@ -83,7 +83,7 @@ fn cve_2026_24281_no_name_is_looked_up_for_an_address() {
     let lines = lines.each_ref().map(String::as_str);
     let members = [(ServerKind::Ours, "participant"); 2];
     let ensemble = TestEnsemble::start(&members, &lines);
-    let refused = "names localhost, and server 1 is 127.0.0.1 in the server list";
+    let refused = "names localhost, but server 1 is 127.0.0.1 in the server list";
     ensemble.servers[1].wait_line(refused);
     assert_eq!((ensemble.mode(0), ensemble.mode(1)), (None, None), "{}", ensemble.output());
     drop(ensemble);

@@ -53,8 +53,8 @@ impl ClientManager {
         if seen > applied {
             // The client must find a server that has everything it has seen.
             let reason = format!(
-                "the client has seen zxid {seen}, and this server has {applied}; if the data was \
-                 restored or replaced, restart the client"
+                "the client has seen zxid {seen}, but this server is only at {applied}; if the \
+                 data was restored or replaced, restart the client"
             );
             self.reject(server.cx, id, RefusalCause::Ahead, reason);
             return;

@@ -30,7 +30,8 @@ const CHECK_MS: i64 = 50;
 const WAIT_MS_MIN: i64 = 300;
 const NO_CONTACT: &str =
     "this server has lost contact with a quorum; check the network between the servers";
-const TOO_MANY_BYTES: &str = "too many responses are waiting for contact with a quorum";
+const TOO_MANY_BYTES: &str =
+    "too many responses are queued while this server is out of contact with a quorum";
 
 #[derive(Debug)]
 struct DelayedOutput {

@@ -39,8 +39,8 @@ const REQUEST_BYTES_MAX: usize = 32 << 20;
 /// sleeps for up to a second before it reconnects.
 const RECONNECT_MS: i64 = 1_200;
 const TOO_MANY_REQUESTS: &str = "too many requests are waiting";
-const TIMED_OUT: &str = "no leader was reached within agent.holdMs, or within the time that the \
-                            session timeout allows";
+const TIMED_OUT: &str =
+    "no leader was reached within agent.holdMs, or the client is about to time out";
 
 /// A member's last confirmed contact with the leader under which it served clients.
 #[derive(Clone, Copy, Debug)]

@@ -98,11 +98,14 @@ impl PeerCertificates {
             let (event, remedy) = if required {
                 ("peer_refused", ", or set ssl.quorum.members=warn")
             } else {
-                ("peer_not_named", ", because ssl.quorum.members=true would refuse it")
+                (
+                    "peer_not_named",
+                    ", because ssl.quorum.members=true would refuse the current certificate",
+                )
             };
             let line = format!(
                 "ensemble: {event} peer={peer} reason=\"{mismatch}; stop that server if it is no \
-                 longer a member; otherwise, issue it a certificate for the host in its server \
+                 longer a member. Otherwise, issue it a certificate for the host in its server \
                  line{remedy}\""
             );
             cx.log(LogLevel::Warn, line);
@@ -134,7 +137,7 @@ impl UncheckedCertificate {
             Some(sid) if is_member => format!("server {sid} is {hosts} in the server list"),
             _ => format!("the server list has {hosts}"),
         };
-        Some(format!("the certificate of {subject} names {names}, and {expected}"))
+        Some(format!("the certificate of {subject} names {names}, but {expected}"))
     }
 }
 

@@ -55,10 +55,10 @@ impl RoleContext<'_> {
         let is_duplicate = probes.is_duplicate(sid, process.id, now_ms);
         if is_duplicate && probes.begin_report(sid, process.id) {
             let line = format!(
-                "election: duplicate_ignored server={sid} reason=\"another process has answered \
-                 at this member's address, so the duplicate is ignored until that process has been \
-                 gone for {} s; stop the duplicate, or, if the member has moved, update its server \
-                 line here and reload\"",
+                "election: duplicate_ignored server={sid} reason=\"another process has answered at \
+                 this member's address, so the duplicate is ignored until that process has been \
+                 gone for {} s; stop the duplicate. If the member has moved instead, update its \
+                 server line here and reload\"",
                 TAKEOVER_MS / 1000
             );
             self.cx.log(LogLevel::Warn, line);

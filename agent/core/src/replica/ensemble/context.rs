@@ -136,7 +136,7 @@ impl From<DecodeError> for PacketError {
 /// Returns the message that both the leader and the learner log when two servers share an ID.
 pub fn duplicate_id_message(sid: Sid) -> String {
     format!(
-        "two servers have the id {sid}: give the new server a unique ID in its myid file and add \
-         a server.N line for it on every member, or stop it"
+        "two servers have the id {sid}: give the new server a unique ID in its myid file and add a \
+         server.N line for it on every member. If that server was started by mistake, stop it"
     )
 }

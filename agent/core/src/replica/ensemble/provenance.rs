@@ -184,9 +184,9 @@ impl ProvenanceState {
     /// Reports that this server was elected but lacks the reconfig that created its membership.
     pub fn on_reconfig_missing(&mut self, cx: &mut StepContext, reconfig: Zxid) {
         let reason = format!(
-            "the membership was changed by transaction {reconfig}, which this server lacks, so it \
-             does not lead; start a voter that has it, or run `zkctl cluster recover` on the \
-             server with the newest data"
+            "the membership was changed by transaction {reconfig}, which this server lacks, so \
+             this server cannot lead; start a voter that has the transaction, or run `zkctl \
+             cluster recover` on the server with the newest data"
         );
         self.set_diverged(cx, reason);
     }
@@ -228,8 +228,8 @@ impl ProvenanceState {
         if self.repair().is_none() && self.provenance.was_repaired_recently(now.wall_ms) {
             warnings.push(String::from(
                 "this server has repaired itself within the last 24 hours and has kept its old \
-                 files in a damaged-* subdirectory of the data directory; check its disk and \
-                 memory",
+                 files in a damaged-* subdirectory of the data directory; check the host's disk \
+                 and memory",
             ));
         }
         warnings.into_iter()

@@ -127,7 +127,7 @@ impl MemberRole {
             learner.send_file(replica);
         }
         if !before.same_roles(&replica.peers.known().committed) {
-            return leave("the membership of a new ensemble was edited");
+            return leave("the membership was edited while the ensemble was still forming");
         }
         Ok(())
     }

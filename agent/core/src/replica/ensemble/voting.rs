@@ -116,10 +116,10 @@ impl ElectionDriver {
     fn log_missing(&mut self, cx: &mut StepContext, known: &KnownMemberships) {
         let missing: Vec<Sid> = self.election.missing_voters(&known.electorate()).collect();
         let line = format!(
-            "{WAITING_FOR_VOTERS} missing={missing:?} reason=\"this server's disk is empty and \
-             may have been replaced, so the server does not vote until every voter has answered; \
-             start the missing voters, delete removed voters from the configuration file, or \
-             create the initialize file if this is a new ensemble\""
+            "{WAITING_FOR_VOTERS} missing={missing:?} reason=\"this server's disk is empty and may \
+             have been replaced, so the server does not vote until every voter has answered; start \
+             the missing voters. If they were removed from the ensemble, delete them from the \
+             configuration file. If this is a new ensemble, create the `initialize` file\""
         );
         let waited_ms = cx.now.mono_ms - *self.waits_since_ms.get_or_insert(cx.now.mono_ms);
         cx.log(if waited_ms < STARTUP_GRACE_MS { LogLevel::Info } else { LogLevel::Warn }, line);

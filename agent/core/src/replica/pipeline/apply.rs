@@ -166,8 +166,9 @@ impl CommitPipeline {
     fn on_digest_mismatch(&mut self, cx: &mut StepContext, role: TxnRole, zxid: Zxid) {
         cx.metrics.counts.mismatches += u64::from(!role.is_catching_up());
         if !role.is_catching_up() && !std::mem::replace(&mut self.mismatch_logged, true) {
-            let line =
-                format!("{DIGEST_MISMATCH} zxid={zxid}: this tree differs from the leader's");
+            let line = format!(
+                "{DIGEST_MISMATCH} zxid={zxid}: this server's tree differs from the leader's"
+            );
             cx.log(LogLevel::Error, line);
         }
     }

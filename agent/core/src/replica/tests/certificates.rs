@@ -70,7 +70,7 @@ fn the_certificate_of_another_member_is_refused() {
         bed.restart(sid);
         bed.advance_time(20_000);
         assert!(!bed.nodes[&sid].serves && bed.nodes[&2].serves, "{}", bed.logs());
-        let text = format!("names other, h2, and server {sid} is h{sid} in the server list; stop");
+        let text = format!("names other, h2, but server {sid} is h{sid} in the server list; stop");
         let lines = bed.lines_with(2, &text);
         assert!((1..=2).contains(&lines), "{lines} lines: {}", bed.logs());
         bed.certify(sid, &format!("h{sid}"));
@@ -101,7 +101,7 @@ fn the_certificate_of_a_client_is_refused_at_once() {
         assert!(!bed.is_linked(3, peer), "{}", bed.logs());
     }
     let text =
-        r"the certificate of CN=alice\n names alice, and the server list has h1, h2, h3; stop";
+        r"the certificate of CN=alice\n names alice, but the server list has h1, h2, h3; stop";
     assert_eq!(bed.lines_with(3, text), 1, "{}", bed.logs());
 }
 

@@ -153,7 +153,12 @@ fn nobody_holds_it_up_for_long() {
     let last = bed.create(3, "/b");
     assert_eq!(bed.answer(3, last), Some(Code::OK));
     bed.advance_time(2_000);
-    assert_eq!(lines(&bed, "the follower is delaying the next epoch"), 1, "{}", bed.logs());
+    assert_eq!(
+        lines(&bed, "the follower is delaying the rollover to the next epoch"),
+        1,
+        "{}",
+        bed.logs()
+    );
     assert_eq!(bed.nodes[&3].epochs.current, 3);
     let xid = bed.create(3, "/c");
     assert_eq!(bed.answer(3, xid), Some(Code::OK));
@@ -191,7 +196,7 @@ fn a_voter_that_has_promised_more_disturbs_nobody() {
     bed.advance_time(1_000);
     assert_eq!(epochs(&bed), [8; 3], "{}", bed.logs());
     assert!(bed.nodes[&1].serves && bed.has(1, "/before"));
-    assert_eq!(lines(&bed, "promised a newer epoch"), 0, "{}", bed.logs());
+    assert_eq!(lines(&bed, "accepted a newer epoch"), 0, "{}", bed.logs());
     let xid = bed.create(1, "/after");
     assert_eq!(bed.answer(1, xid), Some(Code::OK));
 }

@@ -89,8 +89,9 @@ fn values_are_what_java_makes_of_them() {
 
 #[test]
 fn what_is_clear_is_taken_with_a_warning() {
-    let digits = "Java reads a leading digit, - or . as a number; quote it";
-    let quotes = "Java accepts this only in double quotes; add them";
+    let digits = "Java reads a word that starts with a digit, `-` or `.` as a number; put the \
+                  word in double quotes";
+    let quotes = "Java accepts this word only in double quotes; add them";
     for (text, expected, warning) in [
         ("k=12ab;", "k=12ab", digits),
         ("k=-a;", "k=-a", digits),
@@ -116,7 +117,7 @@ fn what_is_clear_is_taken_with_a_warning() {
         assert!(warnings[0].ends_with(&format!(": {warning}")), "{}", warnings[0]);
     }
     let file = parse("\u{feff}A { a.B required; }\nB { a.B required; }", &property).unwrap();
-    let expected = "Java requires a semicolon after the } of a section; add it";
+    let expected = "Java requires a semicolon after the closing brace of a section; add it";
     assert_eq!(
         file.warnings,
         [format!("line 2, column 1: {expected}"), format!("line 2, column 20: {expected}")]
@@ -141,7 +142,8 @@ fn faults_name_line_column_and_remedy() {
         ("S { a.B; };", &format!("line 1, column 8: found ; instead of {flags}")),
         (
             "S { a.B required k=a",
-            "line 1, column 21: found the end of the file instead of the class of a module, or }",
+            "line 1, column 21: found the end of the file instead of a login module class or a \
+             closing brace",
         ),
     ] {
         assert_eq!(parse(text, &property).unwrap_err().to_string(), fault, "{text}");
@@ -152,7 +154,7 @@ fn faults_name_line_column_and_remedy() {
 fn faults_of_options_show_no_value() {
     let missing = "instead of the value of an option, in double quotes";
     for (text, column, what) in [
-        ("k=\"a\";;", 24, "found ; instead of the class of a module, or }"),
+        ("k=\"a\";;", 24, "found ; instead of a login module class or a closing brace"),
         ("k==a;", 20, &format!("found = {missing}")),
         ("k=;", 20, &format!("found ; {missing}")),
         ("k=ab==;", 22, "found = instead of ; after the last option of a module"),
@@ -163,7 +165,11 @@ fn faults_of_options_show_no_value() {
         ("k=\"ab;\n", 20, UNCLOSED),
         ("k=\"ab\\", 20, UNCLOSED),
         ("/* k=a;", 18, "unterminated comment; add */"),
-        ("k=\"${nix}\";", 20, "${nix} is not set; set this property or write its value"),
+        (
+            "k=\"${nix}\";",
+            20,
+            "${nix} is not set; set this property or replace the reference with its value",
+        ),
         (
             "user_a=\"x${nix}\";",
             25,

@@ -120,8 +120,8 @@ impl Leader {
             let healthy = Vec::from_iter(healthy);
             return Err(format!(
                 "only servers {healthy:?} are available, which is not a quorum of the new \
-                 membership; start the others, and promote observers one at a time or by editing \
-                 the configuration files"
+                 membership; start the others. To turn several observers into voters, promote them \
+                 one at a time or edit the configuration files"
             ));
         }
 

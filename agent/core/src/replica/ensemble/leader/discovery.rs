@@ -234,8 +234,8 @@ impl Leader {
         let missing = Vec::from_iter(&replica.peers.known().voters() - &self.quorums.reported);
         leave(format!(
             "this server was elected again, but servers {missing:?} did not connect to its quorum \
-             port; check its address, DNS name and firewall. Until then, it votes only for another \
-             server that has all of its transactions"
+             port; check its address, DNS name and firewall. While this server is unreachable, it \
+             votes only for another server that has all of its transactions"
         ))
     }
 
@@ -249,8 +249,8 @@ impl Leader {
         }
         format!(
             "{reason}: the membership is changing and servers {:?} have no data, so servers \
-             {awaited:?} may have newer writes; start them, or run `zkctl cluster recover` if they \
-             are permanently lost",
+             {awaited:?} may have newer writes; start the latter, or run `zkctl cluster recover` \
+             if they are permanently lost",
             Vec::from_iter(empty)
         )
     }
@@ -414,7 +414,7 @@ impl Leader {
         if has_newer_epoch && !self.begin_rollover(replica, accepted + 1) && is_voter {
             replica.peers.epochs.newest_reported =
                 replica.peers.epochs.newest_reported.max(accepted);
-            return leave("a voter has promised a newer epoch");
+            return leave("a voter has already accepted a newer epoch");
         }
         Ok(())
     }
@@ -503,7 +503,10 @@ impl Leader {
             replica.pipeline.pending().is_empty(),
             "the history must be applied before the epoch begins"
         );
-        assert!(first_zxid(epoch) > history_end, "epoch {epoch} begins below {history_end}");
+        assert!(
+            first_zxid(epoch) > history_end,
+            "epoch {epoch} begins before the last transaction, {history_end}"
+        );
 
         replica.pipeline.begin_epoch(first_zxid(epoch));
         replica.pipeline.on_caught_up();

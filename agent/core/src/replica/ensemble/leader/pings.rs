@@ -274,7 +274,7 @@ impl Leader {
         let limit_ms = replica.peers.limits.sync_ms.min(short_limit_ms);
         match self.clock.lagging {
             Some((_, since_ms)) if now_ms - since_ms > limit_ms => {
-                leave("a quorum is waiting for this server's disk")
+                leave("a quorum is waiting for this server's disk to finish a write")
             }
             _ => Ok(()),
         }

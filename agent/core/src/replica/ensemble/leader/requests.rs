@@ -146,7 +146,8 @@ impl Leader {
         peer: PeerId,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
-        let mut body = Reader::new(packet.data.ok_or("received a revalidation without a session")?);
+        let mut body =
+            Reader::new(packet.data.ok_or("received a revalidation request without a session ID")?);
         let session = body.long("REVALIDATE.session")?;
         let timeout_ms = body.int("REVALIDATE.timeout")?;
         let is_alive = match replica.pipeline.sessions().find(session) {

@@ -266,7 +266,11 @@ impl Leader {
         rollover.due_ms = now_ms + DRAIN_MS;
         for peer in self.peers_where(|learner| learner.acknowledges() && !learner.has_on_disk(last))
         {
-            self.drop_learner(replica, peer, "the follower is delaying the next epoch");
+            self.drop_learner(
+                replica,
+                peer,
+                "the follower is delaying the rollover to the next epoch",
+            );
         }
 
         // New learners wait for the next epoch, so they cannot restore a lost quorum.

@@ -347,7 +347,10 @@ impl Learner {
             let changes_role = replica.activate(members, None);
             replica.update_config_znode();
             if changes_role {
-                return refuse("the leader's membership changes this server's role or its leader");
+                return refuse(
+                    "the membership received from the leader gives this server a different role or \
+                     leader",
+                );
             }
         }
 

@@ -428,7 +428,10 @@ impl MembershipState {
         cx.push(Effect::MembershipProposed { members: Box::new(self.known.committed.clone()) });
         self.save(cx);
         let line = format!("ensemble: configuration_forgotten version={:x}", lost.version);
-        cx.log(LogLevel::Warn, format!("{line} reason=\"its transaction is not in the log\""));
+        cx.log(
+            LogLevel::Warn,
+            format!("{line} reason=\"the reconfig transaction is not in the log\""),
+        );
     }
 }
 

@@ -107,13 +107,13 @@ impl MembershipState {
         let remedy = match edited {
             _ if committed.servers.values().any(MemberEntry::lacks_address) => {
                 "the data comes from an ensemble on other hosts, which this server does not \
-                 contact; list every member in the configuration file, or, to use a copy of the \
-                 data on its own, run `zk-agent recover`"
+                 contact; list every member in the configuration file. To use a copy of the data \
+                 on its own, run `zk-agent recover`"
             }
             _ if self.may_be_copy && !(self.is_file_ignored && self.file.servers.len() > 1) => {
                 "the configuration file names no other member, so the other members admit this \
-                 server only after they have reached it at its stored address; if they are \
-                 permanently lost, run `zkctl cluster recover`; to use a copy of the data on its \
+                 server only after they have reached it at its stored address. If they are \
+                 permanently lost, run `zkctl cluster recover`. To use a copy of the data on its \
                  own, run `zk-agent recover`"
             }
             _ if self.is_file_ignored => {
@@ -126,15 +126,15 @@ impl MembershipState {
             }
             Some(_) => {
                 "the change waits until the added voters are running, all running voters of the \
-                 new membership have it in their configuration files, and quorums of both \
-                 memberships follow the same leader; to remove voters, the leader must also reach \
+                 new membership have the change in their configuration files, and quorums of both \
+                 memberships follow the same leader. To remove voters, the leader must also reach \
                  this server's election port. If the old quorum is permanently lost, run `zkctl \
                  cluster recover`"
             }
             None if self.is_dynamic || self.file.same_quorums(committed) => return None,
             None if !committed.servers.contains_key(&self.me) => {
-                "this server is not a member: if it was removed or replaced, stop and disable it; \
-                 if it is new, add it to the members' configuration files or run `zkctl cluster \
+                "this server is not a member: if it was removed or replaced, stop and disable it. \
+                 If it is new, add it to the members' configuration files or run `zkctl cluster \
                  join` here"
             }
             None => {
