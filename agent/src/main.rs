@@ -19,7 +19,7 @@ use zk_agent::settings::offline::OfflineToolSettings;
 use zk_agent::start;
 
 // The simulator's planted bugs must never be compiled into a server.
-const _: () = assert!(!zk_core::bugs::COMPILED, "build zk-agent without zk-core's feature bugs");
+const _: () = assert!(!zk_core::bugs::COMPILED, "build zk-agent without zk-core's `bugs` feature");
 
 fn main() -> ExitCode {
     let command = match args::parse(std::env::args_os().skip(1)) {

@@ -344,7 +344,8 @@ fn parse_override(parser: &mut Parser) -> Result<(String, String), Error> {
     // The errors omit the argument, because it may contain a password.
     let text =
         parser.value()?.into_string().map_err(|_| "the argument of -D must be valid UTF-8")?;
-    let (name, value) = text.split_once('=').ok_or("-D needs name=value")?;
+    let (name, value) =
+        text.split_once('=').ok_or("-D needs an argument of the form name=value")?;
     Ok((name.trim().to_owned(), value.to_owned()))
 }
 
@@ -514,7 +515,7 @@ fn parse_znode_path(text: &str) -> Result<String, String> {
 
 fn parse_session_id(text: &str) -> Result<i64, &'static str> {
     let id = u64::from_str_radix(text.strip_prefix("0x").unwrap_or(text), 16);
-    id.map(|id| id as i64).map_err(|_| "a session id looks like 0x100000000000001")
+    id.map(|id| id as i64).map_err(|_| "expected a session ID such as 0x100000000000001")
 }
 
 /// Parses a command that modifies the data directories. These commands require an explicit
@@ -579,7 +580,7 @@ fn tool_command(tool: FileTool, parser: &mut Parser) -> Result<AgentCommand, Err
         }
     }
     if options.filter.path.is_some() && tool != FileTool::Log && !options.export {
-        return Err("--path applies only to log and snapshot --export".into());
+        return Err("--path applies only to `log` and `snapshot --export`".into());
     }
     Ok(AgentCommand::Tool(tool, options))
 }
@@ -587,7 +588,7 @@ fn tool_command(tool: FileTool, parser: &mut Parser) -> Result<AgentCommand, Err
 /// Parses a hexadecimal zxid, with or without the `0x` prefix.
 fn parse_zxid(text: &str) -> Result<Zxid, &'static str> {
     let number = i64::from_str_radix(text.strip_prefix("0x").unwrap_or(text), 16);
-    number.map(Zxid).map_err(|_| "a zxid looks like 0x700000003")
+    number.map(Zxid).map_err(|_| "expected a zxid such as 0x700000003")
 }
 
 /// Returns the output of `--version`.

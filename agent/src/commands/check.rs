@@ -75,7 +75,7 @@ fn check_distinct(ports: &[(&str, SocketAddr)]) -> Result<(), String> {
         };
         if let Some((other, _)) = ports[..index].iter().find(|(_, other)| overlaps(other)) {
             return Err(format!(
-                "{key}={}: this port is also {other}; choose a different port",
+                "{key}={}: this port is also used for {other}; choose a different port",
                 address.port()
             ));
         }
@@ -104,7 +104,7 @@ fn check_directory(key: &str, dir: &Path, settings: &ServerSettings) -> Result<(
     let problem = match dir.ancestors().find(|path| path.exists()) {
         Some(path) if !path.is_dir() => format!("{} is a file, not a directory", path.display()),
         _ if !settings.disk.create_directories && dir.try_exists().is_ok_and(|exists| !exists) => {
-            "it does not exist, and datadir.autocreate is false".to_owned()
+            "the directory does not exist, and datadir.autocreate is false".to_owned()
         }
         _ => return Ok(()),
     };

@@ -88,7 +88,7 @@ fn print_changes(
 
     warn(&list.warnings);
     if let Some(error) = list.error {
-        print_message("the list is not complete");
+        print_message("the list of changes is incomplete");
         return Err(error.into());
     }
     Ok(())

@@ -164,7 +164,7 @@ fn check_epoch(paths: &DataPaths, epoch: i64, new_epoch: i64) -> Result<()> {
     }
     Err(DiskError::Refused {
         detail: format!(
-            "epoch {new_epoch} cannot follow {epoch}, the highest epoch known to this server"
+            "epoch {new_epoch} cannot follow epoch {epoch}, the highest epoch known to this server"
         ),
         remedy: format!("choose an --epoch from {minimum} to {}", EPOCH_MAX - 1),
     })

@@ -143,7 +143,7 @@ impl std::fmt::Display for DiskError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.cause())?;
         match self {
-            DiskError::Locked { .. } => f.write_str("; stop it or set another dataDir"),
+            DiskError::Locked { .. } => f.write_str("; stop that process or set another dataDir"),
             // Only zk-agent's segments can be truncated. ZooKeeper's files are never modified.
             DiskError::Corrupt { path, offset, .. } if is_segment(path) => write!(
                 f,

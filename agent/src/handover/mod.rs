@@ -197,7 +197,7 @@ impl InheritedConnections {
         if conns.len() < self.count {
             log_not_adopted(
                 self.count - conns.len(),
-                "startup took longer than the connections may be held",
+                "startup took longer than the time limit for holding connections",
             );
         }
         if conns.is_empty() { None } else { Some((self.state.head, conns)) }

@@ -59,7 +59,7 @@ impl std::fmt::Display for HistoryError {
         match self {
             HistoryError::TooEarly { moment, base, begins_ms } => write!(
                 f,
-                "{moment} is earlier than the history, which begins {}, after zxid {base}; \
+                "{moment} is earlier than the history, which begins at {}, after zxid {base}; \
                  agent.historyHours and agent.historyMaxMb control how much is kept",
                 HistoryMoment::Time(*begins_ms)
             ),

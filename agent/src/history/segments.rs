@@ -47,8 +47,8 @@ impl std::fmt::Display for HistoryGap {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
-            "this server's history has a gap after {} through {}, because it received a snapshot \
-             from the leader; ask another member for the changes in between",
+            "this server's history has a gap after {} up to and including {}, because the server \
+             received a snapshot from the leader; ask another member for the changes in between",
             self.after, self.through
         )
     }

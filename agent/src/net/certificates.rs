@@ -302,8 +302,8 @@ impl CertificateWatcher {
         if let Some((day, ..0)) = self.revoked.as_mut().and_then(ExpiryWarning::take_due) {
             let family = self.in_use.stores.family;
             log::warn!(
-                "certificates: crl_expired on={day} key={family}crlFile (it is still used; get a \
-                 new list from the CA)"
+                "certificates: crl_expired on={day} key={family}crlFile (the expired revocation \
+                 list is still in use; get a new one from the CA)"
             );
         }
         for (name, expiry) in &mut self.peers {

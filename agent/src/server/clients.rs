@@ -152,7 +152,7 @@ impl ClientFrontend {
 
     pub(super) fn refuse_oversized(&mut self, slot: u32, length: i32, limit: usize) {
         let reason = format_args!(
-            "the client's request has {length} bytes, and jute.maxbuffer is {limit}; send smaller \
+            "the client's request has {length} bytes, but jute.maxbuffer is {limit}; send smaller \
              requests, or raise that limit on all servers and clients"
         );
         self.table.note_refusal(slot, RefusalCause::TooLarge, reason);

@@ -91,8 +91,8 @@ impl MembershipUpdater {
                 if !waited {
                     log::error!(
                         "disk: waits_for_room for=proposed_configuration version={:x} \
-                         error=\"{error}\" (this server acknowledges nothing until it is written; \
-                         free some space)",
+                         error=\"{error}\" (this server acknowledges nothing until the proposed \
+                         configuration is written; free some space)",
                         members.version
                     );
                 }

@@ -143,7 +143,7 @@ fn log_handed_over(connections: usize, closed: &BTreeMap<&str, usize>) {
         line += &format!(" reason={:?}", reasons.join("; "));
     }
     if connections > 0 {
-        line += " (they stay open only if the server restarts immediately)";
+        line += " (the saved connections stay open only if the server restarts immediately)";
     }
     if connections + count > 0 {
         log::info!("{line}");

@@ -111,13 +111,19 @@ pub fn read(
     let trusts_open_root = match values.text_or_default("admin.openRootAcl") {
         "local" => false,
         "allow" => true,
-        _ => return Err(invalid_value(values, "admin.openRootAcl", "local or allow")),
+        _ => return Err(invalid_value(values, "admin.openRootAcl", "`local` or `allow`")),
     };
     let console = match &*values.text_or_default("admin.console.enabled").to_ascii_lowercase() {
         "local" => ConsoleAccess::Local,
         "true" => ConsoleAccess::On,
         "false" => ConsoleAccess::Off,
-        _ => return Err(invalid_value(values, "admin.console.enabled", "true, false or local")),
+        _ => {
+            return Err(invalid_value(
+                values,
+                "admin.console.enabled",
+                "`true`, `false` or `local`",
+            ));
+        }
     };
 
     Ok(AdminSettings {

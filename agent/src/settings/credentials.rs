@@ -31,7 +31,7 @@ pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, Sett
         SettingError { is_transient, ..refuse(error.to_string()) }
     };
     match PasswordFile::read(&path).and_then(|file| file.text(PasswordFilePart::AllLines)) {
-        Ok(text) if text.is_empty() => Err(refuse("it is empty".to_owned())),
+        Ok(text) if text.is_empty() => Err(refuse("the credential is empty".to_owned())),
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(read_error(error)),
@@ -62,7 +62,7 @@ mod tests {
         assert_eq!(read(None, "superdigest"), Ok(None));
         assert_eq!(file(Some(dir), "binary"), Some(dir.join("binary")));
         assert_eq!((file(Some(dir), "other"), file(None, "binary")), (None, None));
-        assert!(get("empty").unwrap_err().contains("it is empty"));
+        assert!(get("empty").unwrap_err().contains("the credential is empty"));
         assert!(get("binary").unwrap_err().contains("LoadCredential="));
     }
 }

@@ -39,7 +39,7 @@ fn read_options(values: &SettingValues) -> Result<EnsembleOptions, SettingError>
     }
     let peer_type = values.text_or_default("peerType").to_ascii_lowercase();
     if peer_type != "participant" && peer_type != "observer" {
-        let remedy = "use participant or observer".into();
+        let remedy = "use `participant` or `observer`".into();
         return Err(values.refuse("peerType", "no such role", remedy));
     }
 
@@ -251,8 +251,8 @@ fn add_warnings(values: &SettingValues, list: &ConfiguredMembership, me: Option<
     {
         let fewer = voters - 1;
         let text = format!(
-            "{voters} voters survive no more failures than {fewer}; add a voter, or make one of \
-             them an observer"
+            "{voters} voters tolerate no more failures than {fewer} would; add a voter, or make \
+             one of them an observer"
         );
         let key = last.text.split('=').next().unwrap_or("server");
         values.warn_at(last.origin.clone(), key, text);

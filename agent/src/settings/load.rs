@@ -275,7 +275,10 @@ fn drops_stale_requests(values: &SettingValues) -> bool {
         ("request_stale_connection_check", values.flag("request_stale_connection_check")),
     ] {
         if !on {
-            values.warn(key, "queued requests from a closed connection are dropped anyway");
+            values.warn(
+                key,
+                "queued requests from a closed connection are dropped regardless of this setting",
+            );
         }
     }
     drops_stale && values.flag("request_stale_latency_check")
@@ -438,7 +441,7 @@ fn access(values: &SettingValues, credentials: Option<&Path>) -> Result<Config, 
         values.warn_at(
             SettingOrigin::WholeFile(path),
             &key,
-            "matches no login; remove the extra line",
+            "matches no login because the file has more than one line; remove the extra line",
         );
     }
     if credential.is_some() && super_digest.is_some() {
@@ -474,7 +477,7 @@ fn provider_warning(class: &str) -> Option<String> {
         | "X509AuthenticationProvider" => None,
         _ => Some(format!(
             "{NO_EFFECT}: {UNKNOWN_CLASS}; no client can authenticate with its scheme, and ACLs \
-             that name it match no client"
+             that use that scheme match no client"
         )),
     }
 }

@@ -261,7 +261,7 @@ fn logins(
         return Err(values.refuse(FIPS, reason, remedy));
     }
     let (Some(user), Some(password)) = (own.option("username"), own.option("password")) else {
-        let reason = format!("the section {} lacks username or password", own.name);
+        let reason = format!("the section {} lacks the `username` or `password` option", own.name);
         return jaas_error(reason, format!("write {DIGEST} username=\"zk\" password=\"...\";"));
     };
     let users = DigestUsers::from_section(others);
@@ -294,7 +294,8 @@ fn kerberos(
         ));
     }
     let (Some(keytab), Some(principal)) = (others.keytab(), others.option("principal")) else {
-        let reason = format!("the section {} lacks keyTab or principal", others.name);
+        let reason =
+            format!("the section {} lacks the `keyTab` or `principal` option", others.name);
         let remedy = "add keyTab=\"/path\" and principal=\"zkquorum/host@REALM\"".to_owned();
         return Err(values.refuse(JAAS, &reason, remedy));
     };
@@ -406,11 +407,16 @@ mod tests {
             (&SWITCHES, "Server { };", "", "no section QuorumLearner; its sections are: Server"),
             (&SWITCHES, &good, "quorum.auth.server.saslLoginContext=Other", "no section Other"),
             (&SWITCHES, &good, "fips-mode=true", "servers authenticate with DIGEST-MD5, which"),
-            (&SWITCHES, &good.replace("username", "name"), "", "lacks username or password"),
+            (
+                &SWITCHES,
+                &good.replace("username", "name"),
+                "",
+                "lacks the `username` or `password`",
+            ),
             (&SWITCHES, &good.replace("user_zk", "zk"), "", "QuorumServer has no users"),
             (&SWITCHES, &mixed, "", "QuorumLearner and QuorumServer use different mechanisms"),
-            (&SWITCHES, &kerberos, "", "QuorumServer lacks keyTab or principal"),
-            (&SWITCHES, &keytab, "", "correct keyTab and principal in the JAAS section"),
+            (&SWITCHES, &kerberos, "", "QuorumServer lacks the `keyTab` or `principal`"),
+            (&SWITCHES, &keytab, "", "correct `keyTab` and `principal` in the JAAS section"),
             (
                 &SWITCHES,
                 &kerberos,

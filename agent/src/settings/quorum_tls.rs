@@ -164,8 +164,9 @@ fn check_stores(
     if relies_on_certificates && stores.clients != ClientCertificatePolicy::Need {
         let reason = "client certificates must be required, because members are identified by \
                       their certificates";
-        let remedy = "remove this setting, require SASL with quorum.auth.serverRequireSasl=true, \
-                      or set ssl.quorum.members=false to admit any host that can reach the port";
+        let remedy = "remove this setting, or require SASL with \
+                      quorum.auth.serverRequireSasl=true. To admit any host that can reach the \
+                      port, set ssl.quorum.members=false";
         return Err(values.refuse("ssl.quorum.clientAuth", reason, remedy.to_owned()));
     }
     Ok(())
@@ -208,7 +209,7 @@ fn check_own_certificate(
     } else if own.dns_names.is_empty() && own.addresses.is_empty() {
         let text = format!(
             "the certificate has no alternative names, so its common name {listed} is used; issue \
-             one with subject alternative names, which ZooKeeper may require"
+             a certificate with subject alternative names, which ZooKeeper may require"
         );
         values.warn(KEY, text);
     }

@@ -353,7 +353,8 @@ fn find_section(
 /// client connects.
 fn kerberos(values: &SettingValues, section: &JaasSection) -> Result<SaslVerifier, SettingError> {
     let (Some(keytab), Some(principal)) = (section.keytab(), section.option("principal")) else {
-        let reason = format!("the section {} lacks keyTab or principal", section.name);
+        let reason =
+            format!("the section {} lacks the `keyTab` or `principal` option", section.name);
         let remedy = "add keyTab=\"/path\" and principal=\"zookeeper/host@REALM\"".to_owned();
         return Err(values.refuse(JAAS, &reason, remedy));
     };
@@ -377,8 +378,9 @@ pub fn with_kerberos<T>(
         KerberosLibrary::load().and_then(attempt).map_err(|reason| {
             let scope_if_unreadable =
                 |path: &&str| Some(error_scope(Path::new(path), &File::open(path).err()?));
-            let remedy = "correct keyTab and principal in the JAAS section, or fix the keytab file"
-                .to_owned();
+            let remedy =
+                "correct `keyTab` and `principal` in the JAAS section, or fix the keytab file"
+                    .to_owned();
             let scope = keytabs.iter().find_map(scope_if_unreadable).unwrap_or(ErrorScope::Host);
             (scope, values.refuse(JAAS, &reason, remedy))
         })
@@ -436,7 +438,8 @@ fn check_digest(
     }
     if clients != PortTlsMode::Secure {
         let key = if values.has(USERS) { USERS } else { JAAS };
-        let text = "passwords are not sent, but without TLS an eavesdropper can guess them offline";
+        let text =
+            "without TLS, an eavesdropper can use a captured login to guess the password offline";
         let remedy = if values.has("secureClientPort") {
             "close clientPort once all clients use TLS"
         } else {
@@ -616,11 +619,15 @@ mod tests {
                 "jaas\nsasl.users=HERE/login.conf",
                 "HERE/login.conf: sasl.users: line 1: no",
             ),
-            (&format!("{kerberos}; }};"), "jaas", "lacks keyTab or principal; add keyTab="),
+            (
+                &format!("{kerberos}; }};"),
+                "jaas",
+                "lacks the `keyTab` or `principal` option; add keyTab=",
+            ),
             (
                 &format!("{kerberos} keyTab=\"/none\" principal=\"zookeeper/h@R\"; }};"),
                 "jaas",
-                "correct keyTab and principal",
+                "correct `keyTab` and `principal`",
             ),
             (
                 &server,

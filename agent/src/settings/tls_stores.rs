@@ -109,7 +109,7 @@ impl TlsStores {
             "want" => ClientCertificatePolicy::Want,
             "none" => ClientCertificatePolicy::None,
             _ => {
-                let remedy = "use need, want or none".to_owned();
+                let remedy = "use `need`, `want` or `none`".to_owned();
                 return Err(values.refuse(&key("clientAuth"), "invalid value", remedy));
             }
         };

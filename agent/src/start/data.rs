@@ -65,7 +65,7 @@ pub fn recover(
         let directory =
             set_aside::set_aside(&settings.data_dir, log_dir, wall_ms)?.unwrap_or_default();
         log::info!(
-            "start: standalone_without_znodes folder={} (it joins as an empty member)",
+            "start: standalone_without_znodes folder={} (this server joins as an empty member)",
             directory.display()
         );
         return recover(settings, wake);
@@ -144,9 +144,9 @@ fn verify(
         Err(error) if error.is_damage() && config.ensemble.is_some() => error.cause(),
         Err(error) if error.is_damage() => {
             let message = format!(
-                "{error}; `zk-agent recover --config FILE --from {}` continues from the last \
-                 complete state, if there is one, even if the files were copied from a running \
-                 server",
+                "{error}. To continue from the last complete state, if there is one, run \
+                 `zk-agent recover --config FILE --from {}`. This works even if the files were \
+                 copied from a running server",
                 settings.data_dir.display()
             );
             return Err(ServerError::Data(EXIT_REFUSED, message));
@@ -174,10 +174,10 @@ fn verify(
     let state = without_data(dir, config)?;
     stored.on_damage(config, state.epochs, clock::now().wall_ms).map_err(|reason| {
         let message = format!(
-            "{cause}; the server does not repair itself, because {reason}; `zkctl cluster \
-             replace` fetches the data from the other members, and `zkctl cluster recover --from \
-             BACKUP` from a backup; `zk-agent recover --config FILE --from {}` continues from the \
-             last complete state here",
+            "{cause}; the server does not repair itself, because {reason}. To fetch the data from \
+             the other members, run `zkctl cluster replace`. To restore a backup, run `zkctl \
+             cluster recover --from BACKUP`. To continue from this server's last complete state, \
+             run `zk-agent recover --config FILE --from {}`",
             settings.data_dir.display()
         );
         ServerError::Data(EXIT_REFUSED, message)
@@ -185,8 +185,8 @@ fn verify(
     log::error!("{REPAIR_BEGUN} cause={cause:?}");
     log::info!(
         "repair: needs_leader (if all members were restored from copies of running servers, none \
-         can lead; then run `zkctl cluster recover HOST... --from {}` on the one with the newest \
-         data)",
+         can lead; in that case, run `zkctl cluster recover HOST... --from {}` on the member with \
+         the newest data)",
         settings.data_dir.display()
     );
     Ok(Some((state, None, LoadSummary::default())))

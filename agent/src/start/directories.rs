@@ -49,8 +49,8 @@ pub(super) fn warn_of_data_left_behind(settings: &ServerSettings, default: Optio
         && zxid.0 > 0
     {
         log::warn!(
-            "start: data_left_behind zxid={zxid} old={old:?} reason=\"dataDir is empty, and the \
-             default directory has data; to use that, stop this server, then run `zk-agent \
+            "start: data_left_behind zxid={zxid} old={old:?} reason=\"dataDir is empty, but the \
+             default directory has data; to use that data, stop this server, then run `zk-agent \
              set-aside` and `zk-agent move-data --from OLD`\""
         );
     }
@@ -77,14 +77,18 @@ fn explain(key: &str, dir: &Path, error: &io::Error) -> String {
             let owner_name = user_name(owner);
             let own_name = user_name(current_user);
             format!(
-                "{path} belongs to {owner_name}, and zk-agent runs as {own_name}; run chown -R on \
+                "{path} belongs to {owner_name}, but zk-agent runs as {own_name}; run chown -R on \
                  the data directory to make {own_name} its owner, or correct {key}"
             )
         }
         (ErrorKind::ReadOnlyFilesystem, _) => {
-            "it is read-only; mount it writable, or add it to systemd's ReadWritePaths=".into()
+            "the directory is read-only; mount it read-write, or add it to systemd's \
+             ReadWritePaths="
+                .into()
         }
-        (ErrorKind::NotFound, _) => format!("it does not exist; create it, or correct {key}"),
+        (ErrorKind::NotFound, _) => {
+            format!("the directory does not exist; create it, or correct {key}")
+        }
         _ => format!("{error}; check its disk, or correct {key}"),
     }
 }

@@ -27,7 +27,8 @@ pub(super) fn apply_restrictions(
     if !restrictions.have_changed() {
         return;
     }
-    let reason = "the unit's network restrictions have changed or cannot apply to kept sockets";
+    let reason =
+        "the unit's network restrictions have changed or cannot be applied to inherited sockets";
     if let Some(connections) = inherited.take() {
         connections.discard(reason);
     }

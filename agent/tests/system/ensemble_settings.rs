@@ -108,7 +108,7 @@ fn what_an_operator_should_know_is_said() {
         ]
     );
     let even = settings.warnings.iter().find(|w| w.key == "server.4").unwrap().to_string();
-    assert!(even.contains("4 voters survive no more failures than 3"), "{even}");
+    assert!(even.contains("4 voters tolerate no more failures than 3 would"), "{even}");
 }
 
 /// Lines after dataDir, and server 1's refusal of them.
@@ -193,7 +193,7 @@ const REFUSED: &[(&str, &str)] = &[
         "zoo.cfg:3: electionAlg=1: only algorithm 3 is supported; remove it",
     ),
     ("clientPort=9\npeerType=king", {
-        "zoo.cfg:3: peerType=king: no such role; use participant or observer"
+        "zoo.cfg:3: peerType=king: no such role; use `participant` or `observer`"
     }),
 ];
 

@@ -167,7 +167,10 @@ fn no_plain_port_stands_in_for_tls() {
             "secureClientPort=2281\nssl.keyStore.location=/none\nssl.clientAuth=none\n",
             "/none: No such file",
         ),
-        ("secureClientPort=2281\nssl.clientAuth=maybe\n", "invalid value; use need, want or none"),
+        (
+            "secureClientPort=2281\nssl.clientAuth=maybe\n",
+            "invalid value; use `need`, `want` or `none`",
+        ),
         ("secureClientPort=2281\nssl.crl=true\n", "in a local file with ssl.crlFile="),
         ("secureClientPort=2281\nssl.enabledProtocols=TLSv1\n", "no supported protocol"),
     ] {
@@ -260,7 +263,7 @@ fn a_file_is_checked_away_from_its_hosts() {
         "\nclientPortAddress=zk1..invalid\n",
         "\n# not known here which server, of 4 voters and 0 observers\n",
         "\nserver.3=240.0.0.3:1:2:participant\n",
-        "# warning: zoo.cfg:8: server.4: 4 voters survive no more failures than 3",
+        "# warning: zoo.cfg:8: server.4: 4 voters tolerate no more failures than 3 would",
         "# warning: myid: myid: the file is missing, and no server.N line matches an address",
         "# warning: zoo.cfg:9: clientPortAddress: the name zk1..invalid does not resolve",
     ] {

@@ -84,7 +84,7 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "ioThreads=0",
-        "zoo.cfg:3: ioThreads=0: invalid number of threads; use auto or a number from 1 to 64",
+        "zoo.cfg:3: ioThreads=0: invalid number of threads; use `auto` or a number from 1 to 64",
     ),
     (
         "agent.logLevel=loud",
@@ -167,7 +167,7 @@ fn keys_without_effect_are_named_with_the_reason() {
         "4lw.commands.whitelist: unknown four-letter words: nope",
         "audit.enable: successful operations are not logged, because agent.logLevel is below info",
         "authProvider.1: has no effect: this class is not known here; no client can authenticate \
-         with its scheme, and ACLs that name it match no client",
+         with its scheme, and ACLs that use that scheme match no client",
         "enableEagerACLCheck: has no effect yet: permissions are checked by the leader",
         "enforceQuota: is off: only the value `true` turns it on",
         "foo.bar: has no effect: unknown key",

@@ -30,7 +30,7 @@ fn each_refusal_is_logged_once_and_counted() {
         sockets.extend([&b"GET / HTTP/1.0\r\n\r\n"[..], b"\x16\x03\x01\x02\x00", b""].map(send));
     }
     for (cause, words) in [
-        ("too_large", "bytes, and jute.maxbuffer is 1048575"),
+        ("too_large", "bytes, but jute.maxbuffer is 1048575"),
         ("auth", "unknown scheme"),
         ("ahead", "the client has seen zxid 0x700"),
         ("malformed", "another protocol"),

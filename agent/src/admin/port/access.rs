@@ -331,7 +331,7 @@ impl AdminCaller {
         let remedy = if self.is_trusted() || admits_sasl_user(shared, self.rights.ids()) {
             "alternatively, log in as the superuser"
         } else {
-            "a SASL user's password alone is accepted only from trusted local users"
+            "only trusted local users can log in with just a SASL password"
         };
         let refusal = format!("{reason}, which also applies to the admin port; {remedy}");
         Err(HttpResponse::error(403, refusal))

@@ -236,8 +236,8 @@ fn export(shared: &AdminState) -> Result<CompletedSnapshot, HttpRefusal> {
             .queries
             .ask_unpaced(|view| (view.core.export_slice(SLICE_BYTES, &mut bytes), bytes));
         let (end, slice) = result.map_err(service_unavailable)?;
-        let reason = "the export was interrupted by a learner synchronization or a role change; \
-            try again";
+        let reason = "the export was interrupted because this server changed its role or began to \
+                      synchronize another member; try again";
         is_last = end.ok_or((503, reason.to_owned()))?;
         bytes = slice;
     }

@@ -71,8 +71,9 @@ fn query(request: &HttpRequest) -> HandlerResult<HistoryQuery> {
     let is_recursive = request.query_param("recursive").map_or(Ok(false), str::parse);
     Ok(HistoryQuery {
         path: path_param(request)?,
-        is_recursive: is_recursive
-            .map_err(|_| HttpResponse::error(400, "recursive must be true or false"))?,
+        is_recursive: is_recursive.map_err(|_| {
+            HttpResponse::error(400, "the `recursive` parameter must be true or false")
+        })?,
         before: before.transpose()?,
         limit: limit_param(request)?,
         ..HistoryQuery::default()

@@ -152,7 +152,7 @@ fn check_caller(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<()> 
     if !caller.origin.is_socket {
         return Err(HttpResponse::error(
             403,
-            "only root on this host may do this; use the unix socket",
+            "only root on this host may change the membership; use the unix socket",
         ));
     }
     if shared.config.ensemble.is_none() {

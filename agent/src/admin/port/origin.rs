@@ -68,7 +68,7 @@ impl TrustedUsers {
                 format!("the connection belongs to user {user}, who is not in admin.trustedUsers")
             }
             Ok(Some(_)) => {
-                "the connection belongs neither to root nor to the server's user (to trust other \
+                "the connection does not belong to root or to the server's user (to trust other \
                  users, list them in admin.trustedUsers and set PrivateUsers=no in the unit)"
                     .to_owned()
             }

@@ -34,7 +34,10 @@ const UNRESERVED_NAME_BYTES_MAX: usize = 256;
 pub fn limit_param(request: &HttpRequest) -> HandlerResult<usize> {
     match request.numeric_param("limit", 200) {
         Ok(limit @ 1..=LIMIT_MAX) => Ok(limit),
-        _ => Err(HttpResponse::error(400, format!("limit must be a number from 1 to {LIMIT_MAX}"))),
+        _ => Err(HttpResponse::error(
+            400,
+            format!("the `limit` parameter must be a number from 1 to {LIMIT_MAX}"),
+        )),
     }
 }
 
@@ -222,7 +225,7 @@ pub fn search(
     if text.is_empty() {
         return Err(HttpResponse::error(
             400,
-            "the text parameter is missing; specify part of a znode name",
+            "the `text` parameter is missing; specify part of a znode name",
         ));
     }
 

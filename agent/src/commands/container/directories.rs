@@ -51,8 +51,13 @@ pub fn choose_one(
                 if stored(&own) == StoredDataFormat::None
                     && stored(&other) != StoredDataFormat::None
                 {
-                    let reason = format!("it holds data, but {reason}");
-                    return Err(variable_error(&confluent, &other, &reason, "remove one of them"));
+                    let reason = format!("this directory holds data, but {reason}");
+                    return Err(variable_error(
+                        &confluent,
+                        &other,
+                        &reason,
+                        "remove one of the two variables",
+                    ));
                 }
                 requested.warn_ignored(&confluent, &reason);
                 (format!("{official}_FILE"), own)

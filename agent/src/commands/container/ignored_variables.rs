@@ -28,7 +28,8 @@ pub fn check_generated(text: &str, requested: &mut EnvironmentSettings) -> Resul
         && !secure::is_on(&requested.variables, secure::SASL)?
         && !applied.requires_login()
     {
-        let remedy = format!("set ${}=yes and configure users, or unset it", secure::SASL);
+        let remedy =
+            format!("set ${}=yes and configure users, or unset this variable", secure::SASL);
         return Err(variable_error(
             variable,
             "",
@@ -53,7 +54,10 @@ pub fn check_generated(text: &str, requested: &mut EnvironmentSettings) -> Resul
     if let Some(ignored) =
         requested.unused.iter().find(|setting| applied.lacks(&setting.key, &setting.value))
     {
-        let reason = format!("it sets {}, and has no effect without $ZOOKEEPER_*", ignored.key);
+        let reason = format!(
+            "this variable sets {}, but has no effect without a $ZOOKEEPER_* variable",
+            ignored.key
+        );
         let remedy = "move that option to $JVMFLAGS, or remove it";
         return Err(variable_error(&ignored.variable, "", &reason, remedy));
     }
@@ -147,7 +151,9 @@ pub fn check_unused_file(
             .find(|key| unused.value(key).is_some_and(|value| applied.lacks(key, value)))
     });
     match ignored {
-        Some(key) => Err(format!("{name} sets {key}, but the server does not read it; {remedy}")),
+        Some(key) => {
+            Err(format!("{name} sets {key}, but the server does not read this file; {remedy}"))
+        }
         None => Ok(Some(format!("{name} has no effect; {remedy}"))),
     }
 }

@@ -248,7 +248,12 @@ impl EnvironmentSettings {
                 check_client_auth(other, &setting)?;
                 let reason = format!("${} sets {key} to a different value", other.variable);
                 if is_indispensable(key, value) {
-                    return Err(variable_error(variable, "", &reason, "remove one of them"));
+                    return Err(variable_error(
+                        variable,
+                        "",
+                        &reason,
+                        "remove one of the two variables",
+                    ));
                 }
                 self.warn_ignored(variable, &reason);
                 return Ok(());
@@ -286,7 +291,7 @@ impl EnvironmentSettings {
             }
             None => match value(&self.variables, ALIAS)? {
                 Some(other) if !is_member_list(&other) => {
-                    self.discard(ALIAS, "it does not list members as host:2888:3888");
+                    self.discard(ALIAS, "the value does not list members as host:2888:3888");
                     self.unknown.push((ALIAS.to_owned(), other));
                     None
                 }
@@ -368,7 +373,12 @@ fn check_client_auth(applied: &EnvVarSetting, ignored: &EnvVarSetting) -> Result
         && strictness(&ignored.value) > strictness(&applied.value)
     {
         let reason = format!("${} gives {} a stricter value", ignored.variable, ignored.key);
-        return Err(variable_error(&applied.variable, "", &reason, "remove one of them"));
+        return Err(variable_error(
+            &applied.variable,
+            "",
+            &reason,
+            "remove one of the two variables",
+        ));
     }
     Ok(())
 }

@@ -52,7 +52,7 @@ pub fn check(
             let files =
                 matching_files(&directory.join(if is_known { path.as_str() } else { file_name }));
             if !is_known {
-                let problem = format!("{name}: cannot tell where an included file is");
+                let problem = format!("{name}: cannot determine the location of an included file");
                 if usage == FileUse::ServerFlags && !files.iter().any(|file| file.is_file()) {
                     return Err(format!(
                         "{problem}; use its absolute path, or remove the line and {REMEDY}"

@@ -77,7 +77,8 @@ pub(super) fn initial_servers(
     let id = id.or_else(|| stored_id(config));
     lists.into_iter().find(|list| includes_server(list, id, host)).ok_or_else(|| {
         let reason = format!("no server in {} matches host {}", file.display(), host.name);
-        let remedy = "add it there; with the Helm chart, change replicas using helm upgrade";
+        let remedy =
+            "add this host to the file; with the Helm chart, change replicas using helm upgrade";
         variable_error("ZOO_SERVERS", "", &reason, remedy)
     })
 }

@@ -351,7 +351,7 @@ fn generate(
         {
             return match generate(given, host, &[rejected, &[setting]].concat()) {
                 Ok(prepared) => Ok(prepared.with_warning(format!("ignoring {refusal}"))),
-                Err(next) => Err(format!("{refusal}; without that setting: {next}")),
+                Err(next) => Err(format!("{refusal}; ignoring that setting also fails: {next}")),
             };
         }
         return Err(refusal.to_string());
@@ -392,7 +392,7 @@ fn unusable_confluent_id(
     if is_ensemble && !given.contains_key("ZOO_SERVERS") {
         return None;
     }
-    let Ok(id) = id else { return Some("it is not a number".to_owned()) };
+    let Ok(id) = id else { return Some("the value is not a number".to_owned()) };
     let stored = stored_id(data)?;
     (id != stored).then(|| format!("the volume belongs to server {stored}"))
 }
@@ -455,7 +455,7 @@ fn determine_id(
     let path = data.join("myid");
     if path.exists() {
         let stored = stored_id(data).ok_or_else(|| {
-            let remedy = "write this server's ID to the file, or remove it";
+            let remedy = "write this server's ID to the file, or remove the file";
             variable_error(
                 "ZOO_DATA_DIR",
                 "",

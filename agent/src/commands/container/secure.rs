@@ -115,7 +115,8 @@ pub fn from_variables(variables: &EnvVariables, conf: &Path) -> Result<SecurityS
             QUORUM if is_on => secure.add_quorum(variables, conf)?,
             _ => {
                 let given = details.iter().find(|name| file_or_text(variables, name).is_some());
-                let warning = |name| format!("${name} has no effect: ${switch} is not yes");
+                let warning =
+                    |name| format!("${name} has no effect: ${switch} is not set to `yes`");
                 secure.warnings.extend(given.map(warning));
             }
         }
@@ -461,7 +462,10 @@ mod tests {
         }
         let off = from_variables(&variables(&[users, (SASL, "no")]), Path::new("/d")).unwrap();
         assert!(off.settings.is_empty());
-        assert_eq!(off.warnings, ["$ZOO_SERVER_USERS has no effect: $ZOO_ENABLE_AUTH is not yes"]);
+        assert_eq!(
+            off.warnings,
+            ["$ZOO_SERVER_USERS has no effect: $ZOO_ENABLE_AUTH is not set to `yes`"]
+        );
     }
 
     #[test]

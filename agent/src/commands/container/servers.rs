@@ -44,7 +44,10 @@ pub fn lines(list: &str) -> Result<Vec<String>, InvalidServerEntry> {
     let mut entries: Vec<ServerEntry> = Vec::new();
     for text in split(list) {
         let Some(entry) = parse_entry(&text) else {
-            return Err(InvalidServerEntry { entry: text, reason: "it is not a server address" });
+            return Err(InvalidServerEntry {
+                entry: text,
+                reason: "this entry is not a server address",
+            });
         };
         entries.push(entry);
     }

@@ -88,7 +88,7 @@ fn no_variable_for_members_or_protection_is_lost() {
     const OPTION: &str = "-Xmx1g -Dzookeeper.sessionRequireClientSASLAuth=true";
     let volume = TestVolume::new();
     let refusal = volume.prepare(&[("KAFKA_OPTS", OPTION)], "box").unwrap_err();
-    assert!(refusal.starts_with("$KAFKA_OPTS: it sets sessionRequire"), "{refusal}");
+    assert!(refusal.starts_with("$KAFKA_OPTS: this variable sets sessionRequire"), "{refusal}");
     volume.prepare(&[("KAFKA_OPTS", "-Dzookeeper.snapCount=9 -Da=b")], "box").unwrap();
 
     let file = volume.0.path().join("c/zoo.cfg");
@@ -167,7 +167,10 @@ fn other_images_variables_are_understood_or_refused() {
     let error = volume.prepare(&login, "box").unwrap_err();
     assert!(error.starts_with("$ZOO_TLS_QUORUM_KEYSTORE_FILE: not set"), "{error}");
     let error = volume.prepare(&[("ZOO_SERVERS", "zk1:2181")], "box").unwrap_err();
-    assert!(error.starts_with("$ZOO_SERVERS: zk1:2181: it is not a server address; "), "{error}");
+    assert!(
+        error.starts_with("$ZOO_SERVERS: zk1:2181: this entry is not a server address; "),
+        "{error}"
+    );
     assert_eq!(volume.id(), None);
     volume.prepare(&login[..2], "box").unwrap();
     assert_eq!(volume.id().as_deref(), Some("3\n"));
@@ -340,7 +343,7 @@ fn a_list_in_a_file_need_not_name_a_server_that_leaves() {
     let text = stays.settings();
     assert!(!text.contains("server.2") && text.contains("standaloneEnabled=false"), "{text}");
     assert!(leaves.settings().contains("server.3"));
-    assert!(new.prepare(&given, "zk-2").unwrap_err().contains("host zk-2; add it there"));
+    assert!(new.prepare(&given, "zk-2").unwrap_err().contains("host zk-2; add this host"));
     assert_eq!(new.id(), None);
 }
 
@@ -538,7 +541,7 @@ fn files_that_java_env_includes_are_examined() {
     }
     prepare(". $ZOOCFGDIR/missing.sh\necho source $OTHER # ; . $OTHER").unwrap();
     prepare("[ -f $HOME/.profile ] && . ~/.profile; . $OTHER").unwrap();
-    assert!(prepare("A=$(cat $OTHER); JVMFLAGS=$A").unwrap_err().contains("cannot tell"));
+    assert!(prepare("A=$(cat $OTHER); JVMFLAGS=$A").unwrap_err().contains("cannot determine"));
     std::os::unix::fs::symlink("secret", volume.0.path().join("c/secret")).unwrap();
     prepare("JMXPASS=$(cat $ZOOCFGDIR/secret)").unwrap();
     assert!(prepare("JVMFLAGS=$(cat $ZOOCFGDIR/secret)").unwrap_err().contains("cannot read"));

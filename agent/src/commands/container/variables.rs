@@ -35,7 +35,7 @@ pub fn id(official: Option<&str>, other: Option<&str>) -> Result<Option<i64>, St
                 "ZOO_SERVER_ID",
                 &server_id.to_string(),
                 &reason,
-                "remove one of them",
+                "remove one of the two variables",
             ))
         }
         _ => Ok(official.or(other)),

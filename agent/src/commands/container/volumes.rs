@@ -56,8 +56,8 @@ impl MountedVolumes {
             let [_, confluent_data, confluent_log] = LAYOUTS[0];
             data = self.data.clone().ok_or_else(|| {
                 format!(
-                    "{confluent_log} is on a volume, but {confluent_data} is not; mount it \
-                         too, or set $ZOO_DATA_DIR"
+                    "{confluent_log} is on a volume, but {confluent_data} is not; mount both \
+                     directories, or set $ZOO_DATA_DIR"
                 )
             })?;
             let is_log_found = is_log_named || self.log.is_some() || has_log(&data);
@@ -87,8 +87,8 @@ impl MountedVolumes {
                 && volume != used
             {
                 requested.warnings.push(format!(
-                    "the {contents} is in {}, not on the volume at {}; make sure that it is kept \
-                     when the container is removed",
+                    "the {contents} is in {}, not on the volume at {}; make sure that the \
+                     directory in use is kept when the container is removed",
                     used.display(),
                     volume.display()
                 ));
@@ -122,7 +122,8 @@ pub fn parent_mount_warning(data: &Path) -> Option<String> {
         let [parent, data, log] = LAYOUTS[0];
         format!(
             "starting without data; if you switched from Confluent's image, your data is in its \
-             anonymous volumes, not on the volume at {parent}; mount them at {data} and {log}"
+             anonymous volumes, not on the volume at {parent}; mount those volumes at {data} and \
+             {log}"
         )
     })
 }

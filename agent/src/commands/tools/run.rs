@@ -189,7 +189,8 @@ pub fn run(
             let input = stored_state::newest_backup(&input?);
             let tree = load_snapshot(&input, &config)?.tree;
             if DataPaths::for_reading(&input, None).identity_path().exists() {
-                let remedy = "zk-agent history PATH --before 0s --export prints the newest state";
+                let remedy =
+                    "to export the newest state, run `zk-agent history PATH --before 0s --export`";
                 print_notice(&format!(
                     "warning: this snapshot ends at {}; {remedy}",
                     tree.last_zxid()
@@ -267,8 +268,8 @@ fn run_export(
 fn uncommitted_warning(member: i64, zxid: Zxid) -> String {
     format!(
         "warning: server {member} was a member of an ensemble, so its latest transactions up to \
-         {zxid} may not be committed; start from this export while the other servers are running \
-         or, if all are stopped, start the server with the newest zxid first"
+         {zxid} may not be committed. Start ZooKeeper from this export while the other servers \
+         are running. If all servers are stopped, start the server with the newest zxid first"
     )
 }
 

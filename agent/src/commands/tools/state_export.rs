@@ -251,7 +251,7 @@ pub fn export(source: ExportSource<'_>, config: &Config, out: &Path) -> Result<E
     if !limits.is_empty() {
         return Err(DiskError::Refused {
             detail: format!(
-                "nothing was exported: ZooKeeper would crash because of these limits: {}",
+                "nothing was exported: ZooKeeper would crash because of these quota limits: {}",
                 limits.join(", ")
             ),
             remedy: "delete them first, or rewrite them as count=N,bytes=N (-1 for no limit); \

@@ -127,7 +127,10 @@ fn verify_finds_damage_in_every_kind_of_file() {
     let aside = test.path().join("aside");
     fs::rename(segment(&test, 1), &aside).unwrap();
     let (_, lines) = findings(&test);
-    assert!(lines[0].contains("snapshot-") && lines[1].contains("holds no snapshot"), "{lines:?}");
+    assert!(
+        lines[0].contains("snapshot-") && lines[1].contains("holds no readable snapshot"),
+        "{lines:?}"
+    );
     fs::rename(&aside, segment(&test, 1)).unwrap();
     fs::write(&snapshot, good).unwrap();
     fs::write(agent_dir.join("identity"), b"x").unwrap();
@@ -335,7 +338,7 @@ fn quotas_that_end_apaches_server_are_not_exported() {
     let dir = test.path().display();
     let refused = run("export", &format!("--data-dir {dir} {dir}/out")).unwrap_err();
     let named =
-        "these limits: /zookeeper/quota/zookeeper_limits, /zookeeper/quota/bad/zookeeper_limits;";
+        "quota limits: /zookeeper/quota/zookeeper_limits, /zookeeper/quota/bad/zookeeper_limits;";
     assert!(refused.contains(named), "{refused}");
     assert!(!test.path().join("out").exists(), "nothing is written");
 }

@@ -332,8 +332,8 @@ impl LogImporter<'_> {
                     self.last
                 ),
                 remedy:
-                    "restore the missing log from a backup, or start a ZooKeeper release older \
-                         than 3.9.4 on this data once so that it writes a snapshot"
+                    "restore the missing log from a backup, or create a snapshot by starting a \
+                     ZooKeeper release older than 3.9.4 on this data"
                         .into(),
             });
         }
@@ -431,7 +431,7 @@ pub(crate) fn read_epoch(path: &Path) -> Result<Option<i64>> {
     epoch.map(Some).map_err(|detail| DiskError::InvalidMetadata {
         path: path.to_owned(),
         detail: format!(
-            "{detail}; write the epoch of the last transaction into the file, or remove the file"
+            "{detail}; write the epoch of the last transaction to the file, or remove the file"
         ),
     })
 }

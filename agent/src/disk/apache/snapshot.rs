@@ -231,7 +231,7 @@ impl<R: Read> SnapshotDecoder<'_, R> {
             BOTH => (true, true),
             _ => {
                 return Err(invalid_data(format!(
-                    "{remaining} bytes after the znodes are not a known section"
+                    "the znodes are followed by {remaining} bytes of unrecognized data"
                 )));
             }
         };

@@ -155,14 +155,14 @@ fn check_not_inner_dir(paths: &DataPaths) -> Result<()> {
 fn refuse_missing_data(paths: &DataPaths) -> Result<()> {
     refuse(
         format!(
-            "the identity or extent file is missing from {}, but {} contains files from an \
+            "the `identity` or `extent` file is missing from {}, but {} contains files from an \
              earlier run",
             paths.data.display(),
             paths.logs.display()
         ),
         format!(
-            "mount or correct dataDir; if you changed that setting, run {MOVE} --from \
-             OLD_DATADIR`; to start without any data, run `zk-agent set-aside --config FILE`; {}",
+            "mount or correct dataDir. If you changed that setting, run {MOVE} --from \
+             OLD_DATADIR`. To start without any data, run `zk-agent set-aside --config FILE`; {}",
             lost_files_remedy(paths)
         ),
     )
@@ -176,7 +176,7 @@ fn refuse_missing_log(paths: &DataPaths, previous_dir: Option<&Path>) -> Result<
     refuse(
         format!("{} holds no log, but this server had one{place}", paths.logs.display()),
         format!(
-            "mount or correct dataLogDir; if you changed that setting, run {MOVE}{option}`; {}",
+            "mount or correct dataLogDir. If you changed that setting, run {MOVE}{option}`; {}",
             lost_files_remedy(paths)
         ),
     )
@@ -219,8 +219,8 @@ pub fn check_end(paths: &DataPaths, last: Zxid, stored: Zxid, saw_damage: bool) 
         paths.logs.display()
     );
     let remedy = format!(
-        "restore the correct files, or correct dataLogDir; if an earlier release has run here \
-         after a downgrade, remove only the files extent and generation; {}",
+        "restore the correct files, or fix dataLogDir. If an earlier release has run here after a \
+         downgrade, remove only the `extent` and `generation` files; {}",
         lost_files_remedy(paths)
     );
     if saw_damage { Err(DiskError::Damaged { detail, remedy }) } else { refuse(detail, remedy) }

@@ -158,7 +158,7 @@ pub fn save_epochs(path: &Path, StoredEpochs { accepted, current }: StoredEpochs
 pub fn check_epoch(epoch: i64) -> std::result::Result<i64, String> {
     match epoch {
         0..=EPOCH_MAX => Ok(epoch),
-        _ => Err(format!("{epoch} is not an epoch: the range is from 0 to {EPOCH_MAX}")),
+        _ => Err(format!("{epoch} is not a valid epoch: the range is from 0 to {EPOCH_MAX}")),
     }
 }
 
@@ -180,7 +180,7 @@ impl<'a> MetadataFields<'a> {
     ) -> Result<MetadataFields<'a>> {
         let mut fields = MetadataFields { path, lines: Vec::new(), remedy };
         let Some((body, crc)) = text.rsplit_once("crc=") else {
-            return Err(fields.damaged("the file has no crc line"));
+            return Err(fields.damaged("the file has no `crc` line"));
         };
         if crc.trim_end() != format!("{:08x}", crc32c::crc32c(body.as_bytes())) {
             return Err(fields.damaged("the crc does not match the contents"));

@@ -116,9 +116,9 @@ impl DataDir {
         if identity.server_id != server_id && server_id != 0 {
             let detail = format!(
                 "this directory belongs to server {}, but myid is {server_id}; set the right \
-                 dataDir or myid; to keep the data under new IDs, stop all members, run `zk-agent \
-                 recover` on the member with the newest data and `zk-agent set-aside` on the \
-                 others, and then start them",
+                 dataDir or myid. To keep the data under new IDs, first stop all members. Run \
+                 `zk-agent recover` on the member with the newest data and `zk-agent set-aside` \
+                 on the others, then start all members",
                 identity.server_id
             );
             return Err(DiskError::InvalidMetadata { path, detail });

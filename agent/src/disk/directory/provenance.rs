@@ -35,7 +35,7 @@ pub const MEMBERS: &str = "members";
 
 const FORMAT: u32 = 1;
 const REMEDY: &str =
-    "on a member run `zkctl cluster replace`; on a standalone server remove the file";
+    "on an ensemble member, run `zkctl cluster replace`; on a standalone server, remove the file";
 const REPAIRS: [(RepairPhase, &str); 3] = [
     (RepairPhase::Waiting, "waiting"),
     (RepairPhase::Fetching, "fetching"),

@@ -146,10 +146,12 @@ fn read_marker(new: &DataPaths, named: &DataPaths) -> Result<Option<(PathBuf, Ve
     }
     refuse(
         format!(
-            "a move from {} was interrupted, and its disk was too full to record the destination",
+            "a move from {} was interrupted, and the source disk was too full to record the \
+             destination",
             new.data_dir.display()
         ),
-        "finish the move with the new settings, or pass its destination with --from to revert it",
+        "finish the move with the new settings, or revert the move by passing its destination to \
+         --from",
     )
 }
 

@@ -88,7 +88,10 @@ impl RecordHead {
     /// Explains why this record does not follow `last`.
     pub fn describe_gap(&self, last: Zxid) -> String {
         let RecordHead { zxid, watermark, .. } = self;
-        format!("transaction {zxid}, written when {watermark} was durable, does not follow {last}")
+        format!(
+            "transaction {zxid} does not follow {last} (the log had been synced up to \
+                 {watermark} when this transaction was written)"
+        )
     }
 }
 
@@ -164,8 +167,8 @@ impl TrailingRecords {
     /// Explains why these records prove that the log is damaged.
     pub fn describe_gap(&self) -> String {
         format!(
-            "this record is unreadable, but {} intact records follow, up to zxid {}, which were \
-             written when {} was durable",
+            "this record is unreadable, but {} intact records follow, up to zxid {}; they were \
+             written after the log had been synced up to {}",
             self.count, self.zxid_max, self.watermark_max
         )
     }

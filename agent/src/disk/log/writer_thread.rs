@@ -299,7 +299,7 @@ impl LogThread {
         while is_lost(&self.segment.file, &self.segment.path) {
             match self.segment.file.restore(&self.segment.path) {
                 Ok(()) => log::error!(
-                    "{FILES_REMOVED} file={} (the segment has been written again; exclude this \
+                    "{FILES_REMOVED} file={} (the segment has been restored; exclude this \
                      directory from cleanup jobs)",
                     self.segment.path.display()
                 ),

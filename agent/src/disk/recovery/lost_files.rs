@@ -100,9 +100,9 @@ fn abstain(paths: &DataPaths, config: &Config) -> Result<bool> {
     let Some(abstaining) = stored.on_records_lost(config) else { return Ok(false) };
     provenance::save(&paths.data, abstaining)?;
     log::warn!(
-        "disk: abstaining dir={} (the epochs or extent file is missing, so this member does not \
-         vote until it has caught up with a leader; if it is missing on all members, see `zkctl \
-         cluster recover`)",
+        "disk: abstaining dir={} (the `epochs` or `extent` file is missing, so this member does \
+         not vote until it has caught up with a leader; if the file is missing on all members, \
+         see `zkctl cluster recover`)",
         paths.data.display()
     );
     Ok(true)

@@ -93,7 +93,10 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn ReplayTarget) -> Result<Recov
     if let Some(cut) = cut {
         if last > cut {
             return Err(DiskError::Inconsistent {
-                detail: format!("the log cannot be truncated to {cut}: the oldest state is {last}"),
+                detail: format!(
+                    "the log cannot be truncated to {cut}: the oldest recoverable \
+                                 state is at zxid {last}"
+                ),
                 remedy: "move the data directory away so that the server fetches its data from \
                          the leader"
                     .into(),
@@ -259,7 +262,7 @@ fn load_newest(
     }
     if let Some(path) = damaged {
         notes.push(format!(
-            "none of {} snapshots can be read; the newest is {}",
+            "none of the {} snapshots can be read; the newest is {}",
             snapshots.len(),
             path.display()
         ));
@@ -333,8 +336,8 @@ fn load_initial_state(
                         state.base
                     ),
                     remedy: format!(
-                        "restore the original version-2 directory, or move {} away to import it \
-                         again, which loses all writes since the first import",
+                        "restore the original version-2 directory, or move {} away to repeat the \
+                         import, which loses all writes since the first import",
                         dir.data.display()
                     ),
                 });
@@ -344,8 +347,7 @@ fn load_initial_state(
 
     if has_own_data && log_base != Some(state.base) {
         let detail = format!(
-            "{} holds no snapshot that can be read, and the log does not begin at the first \
-             transaction",
+            "{} holds no readable snapshot, and the log does not begin at the first transaction",
             dir.data.display()
         );
         let remedy =
@@ -469,7 +471,7 @@ fn prepare_log(
                 current = segment.header.ok().map(|header| (path.clone(), header, end.offset));
             } else {
                 notes.push(format!(
-                    "{} ends below the snapshot at {base}; the log continues in a new segment",
+                    "{} ends before the snapshot at {base}; the log continues in a new segment",
                     path.display()
                 ));
             }

@@ -75,7 +75,7 @@ impl RewriteIntent {
             Some("cut") => Ok(Some(RewriteIntent::Truncate(zxid))),
             Some("replace") => Ok(Some(RewriteIntent::Replace(zxid))),
             Some("repair") => Ok(Some(RewriteIntent::Repair(zxid, fields.number("time_ms", 10)?))),
-            other => Err(fields.damaged(&format!("kind={other:?} is not known"))),
+            other => Err(fields.damaged(&format!("kind={other:?} is not a known kind of rewrite"))),
         }
     }
 

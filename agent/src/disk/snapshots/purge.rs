@@ -311,17 +311,17 @@ impl RetentionPolicy {
             let mib =
                 (dir_bytes(&path) + path.metadata().map_or(0, |metadata| metadata.len())) >> 20;
             if mib > 0 {
-                obstacles.push(format!("{path:?} takes {mib} MiB until you remove it"));
+                obstacles.push(format!("{path:?} takes up {mib} MiB until you remove it"));
             }
         }
         obstacles.extend(match self.snapshots {
             SnapshotRetention::Default => None,
-            SnapshotRetention::Configured(count) => {
-                Some(format!("autopurge.snapRetainCount keeps {count} snapshots with their log"))
-            }
+            SnapshotRetention::Configured(count) => Some(format!(
+                "autopurge.snapRetainCount keeps {count} snapshots and their transaction logs"
+            )),
             SnapshotRetention::All => Some("autopurge.purgeInterval=0 keeps all files".to_owned()),
         });
-        (!obstacles.is_empty()).then(|| format!("disk space is short: {}", obstacles.join("; ")))
+        (!obstacles.is_empty()).then(|| format!("disk space is low: {}", obstacles.join("; ")))
     }
 }
 

@@ -183,7 +183,7 @@ fn snapshots_without_any_good_one_and_without_the_whole_log_are_refused() {
     let path = list_snapshots(&test.path().join("zk-agent")).unwrap()[0].1.clone();
     fs::write(&path, b"").unwrap();
     let error = recover_all(test.path()).unwrap_err();
-    assert!(error.to_string().contains("no snapshot that can be read"), "{error}");
+    assert!(error.to_string().contains("no readable snapshot"), "{error}");
     assert_eq!(error.exit_code(), crate::disk::EXIT_REFUSED);
     // Provoke a read error with a directory, which can be opened but not read.
     fs::remove_file(&path).unwrap();

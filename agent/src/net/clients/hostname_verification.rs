@@ -83,8 +83,8 @@ fn verify_names(info: &certificate::CertificateInfo, client_ip: IpAddr) -> Resul
         return Ok(());
     }
     Err(format!(
-        "the certificate of {} names [{}], and none of these has the address {client_ip}; issue a \
-         certificate for that address, or remove ssl.clientHostnameVerification",
+        "the certificate of {} names [{}], and none of these names resolves to {client_ip}; issue \
+         a certificate for that address, or remove ssl.clientHostnameVerification",
         printable(&info.subject),
         printable(&names.join(", "))
     ))

@@ -399,7 +399,7 @@ impl PeerConnections {
         {
             log::info!(
                 "peers: without_sasl address={address} (quorum.auth.serverRequireSasl=true would \
-                 refuse it)"
+                 refuse this peer)"
             );
         }
         self.end_authentication(peer);

@@ -39,8 +39,8 @@ pub fn bind(
             if bind_attempts.is_some_and(|attempts_max| attempt >= attempts_max) {
                 return Err(format!(
                     "cannot listen on the {port} port {address} after {attempt} attempts: \
-                     {reason}; check that myid matches this host's server.N line and that the port \
-                     is free; set quorumListenOnAllIPs=true only if the host is behind NAT"
+                     {reason}; check that myid matches this host's server.N line and that the \
+                     port is free. Set quorumListenOnAllIPs=true only if the host is behind NAT"
                 ));
             }
             log::warn!("{BIND_FAILED} port={port} address={address} error=\"{reason}\"");

@@ -251,8 +251,9 @@ fn client_step(packet: &SaslPacket, step: impl FnOnce(&[u8]) -> ClientStep) -> S
     let refuse = |reason: &str| SaslExchangeAction::Refuse(Vec::new(), reason.to_owned());
     if packet.status != IN_PROGRESS && packet.status != DONE {
         return refuse(
-            "the peer rejected this server's password or ticket; its log has the reason; correct \
-             the JAAS learner section on this server, or the server section on the peer",
+            "the peer rejected this server's password or ticket (see the peer's log for the \
+             reason); correct the JAAS learner section on this server, or the server section on \
+             the peer",
         );
     }
     match (step(&packet.token), packet.status) {
@@ -359,7 +360,7 @@ mod tests {
         let SaslExchangeAction::Refuse(last, reason) = take(&mut own, &refusal) else {
             panic!("the exchange should have been refused")
         };
-        assert!(last.is_empty() && reason.contains("its log has the reason"), "{reason}");
+        assert!(last.is_empty() && reason.contains("peer's log for the reason"), "{reason}");
         let mut long = PeerSaslExchange { packets: PACKETS_MAX, ..verify("zk") };
         assert!(matches!(take(&mut long, &learner[0]), SaslExchangeAction::Refuse(..)));
     }

@@ -143,8 +143,9 @@ impl PeerConnections {
                 }
                 Ok(Some(false)) => {
                     peer_tls.certificates.in_use().server.stats().count_plain_text();
-                    let reason = "it connects without TLS; set sslQuorum=true there, or \
-                                  portUnification=true here until it has TLS";
+                    let reason = "the peer was refused because it connects without TLS; set \
+                                  sslQuorum=true there, or set portUnification=true here until \
+                                  the peer uses TLS";
                     self.fail_connection(peer, reason);
                     return;
                 }

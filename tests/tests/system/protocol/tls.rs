@@ -330,5 +330,5 @@ fn a_client_connects_from_the_host_of_its_certificate() {
         let connected = secured.connects(&secured.settings(Some(&secured.ca.issue(wish))));
         assert_eq!(connected.is_ok(), admitted, "{host}: {}", server.output());
     }
-    server.wait_line("names [127.0.0.9], and none of these has the address 127.0.0.1");
+    server.wait_line("names [127.0.0.9], and none of these names resolves to 127.0.0.1");
 }

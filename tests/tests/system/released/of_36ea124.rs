@@ -207,7 +207,7 @@ fn a_refusal_after_a_downgrade_names_a_remedy_that_works() {
         format!("dataDir=@DIR@/data\nclientPortAddress=127.0.0.1\nclientPort={CLIENT_PORT}\n");
     files.write("downgraded/zoo.cfg", &config);
     files.relocate("downgraded/zoo.cfg", "downgraded");
-    assert_contains(&refusal(&files, "--config downgraded/zoo.cfg"), "extent and generation");
+    assert_contains(&refusal(&files, "--config downgraded/zoo.cfg"), "`extent` and `generation`");
     files.run("rm", "downgraded/data/zk-agent/extent downgraded/data/zk-agent/generation");
     let server = files.start("downgraded", CLIENT_PORT);
     RawSession::open(server.address).stat("/after-the-restore");
