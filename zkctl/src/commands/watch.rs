@@ -141,7 +141,7 @@ impl ConnectionMonitor {
         if !self.is_disconnected && (has_reconnected || !is_connected) {
             self.is_disconnected = true;
             print_notice(&format!(
-                "watch: the connection to {} was lost; reconnecting",
+                "watch: the connection to {} is lost; reconnecting",
                 conn.servers()
             ));
         }
