@@ -39,18 +39,18 @@ struct WatchedPath {
 
 /// The numbers of data watches and child watches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct WatchCounts {
+pub struct DataAndChildWatchCounts {
     pub data: usize,
     pub child: usize,
 }
 
 #[derive(Debug, Default)]
-struct WatchTotals {
-    counts: WatchCounts,
+struct WatchCountsByType {
+    counts: DataAndChildWatchCounts,
     recursive: usize,
 }
 
-impl WatchTotals {
+impl WatchCountsByType {
     /// Updates the totals after a connection's marks on one path have changed.
     fn count(&mut self, before: u32, after: u32) {
         self.counts.data = self.counts.data + data_marks(after) - data_marks(before);
@@ -70,7 +70,7 @@ pub struct WatchTable {
     /// The peak number of paths since the index was built. The index never shrinks by itself.
     paths_peak: usize,
     by_conn: Vec<CompactSet>,
-    totals: WatchTotals,
+    totals: WatchCountsByType,
     /// For each connection, the last round in which it was notified.
     notified_round: Vec<u32>,
     round: u32,
@@ -92,11 +92,11 @@ impl WatchTable {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.totals.counts == WatchCounts::default()
+        self.totals.counts == DataAndChildWatchCounts::default()
     }
 
     /// Returns the watch counts. A persistent watch counts as both a data and a child watch.
-    pub fn counts(&self) -> WatchCounts {
+    pub fn counts(&self) -> DataAndChildWatchCounts {
         self.totals.counts
     }
 
@@ -292,7 +292,7 @@ mod tests {
         table.add(a, "/x", mark::DATA | mark::PERSISTENT);
         table.add(a, "/", mark::RECURSIVE);
         table.add(b, "/x", mark::CHILD);
-        assert_eq!(table.counts(), WatchCounts { data: 3, child: 2 });
+        assert_eq!(table.counts(), DataAndChildWatchCounts { data: 3, child: 2 });
         table.begin_round();
         let exact = mark::DATA | mark::PERSISTENT | mark::RECURSIVE;
         assert_eq!(table.fire("/x", exact, true), [a]);
@@ -300,7 +300,7 @@ mod tests {
         assert_eq!(table.get(a, "/x"), mark::PERSISTENT);
         assert_eq!(table.get(b, "/x"), 0);
         table.drop_conn(a);
-        assert_eq!(table.counts(), WatchCounts::default());
+        assert_eq!(table.counts(), DataAndChildWatchCounts::default());
         table.begin_round();
         assert!(table.fire("/x/y", exact, true).is_empty());
         assert_eq!(table.iter().count(), 0);

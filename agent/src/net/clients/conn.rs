@@ -53,12 +53,12 @@ pub struct HandedOffSocket {
     pub uncredited: usize,
     /// The number of bytes passed to the thread that it has not yet reported as sent.
     pub unsent: usize,
-    tls: Option<Box<HandedOffTls>>,
+    tls: Option<Box<TlsConnectionInfo>>,
 }
 
 /// A copy of a handed-off socket's TLS details, for status reports.
 #[derive(Debug)]
-struct HandedOffTls {
+struct TlsConnectionInfo {
     protocol: &'static str,
     certificate: Option<Vec<u8>>,
 }
@@ -69,7 +69,7 @@ impl HandedOffSocket {
         let certificate = stream.certificate().map(<[u8]>::to_vec);
         let tls = stream
             .tls()
-            .map(|tls| Box::new(HandedOffTls { protocol: tls.protocol(), certificate }));
+            .map(|tls| Box::new(TlsConnectionInfo { protocol: tls.protocol(), certificate }));
         HandedOffSocket { uncredited: 0, unsent: 0, tls }
     }
 }
