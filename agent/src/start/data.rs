@@ -100,8 +100,8 @@ pub fn recover(
         && !is_assumed(provenance)
     {
         // A former member must record that it is standalone before it resumes a session that other
-        // servers may hold. However, a standalone server must also start on a full disk. In that
-        // case, the disk thread reports the error and retries.
+        // servers may hold. A failed save must not prevent startup on a full disk, so the
+        // disk thread reports the error and retries.
         let is_standalone = config.ensemble.is_none();
         let is_saved = is_standalone
             && stored.membership.is_some()

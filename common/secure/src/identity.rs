@@ -78,7 +78,7 @@ impl AltNameRule {
         let (Some(name), None) = (matching.next(), matching.next()) else {
             let kind = self.kind;
             return Err(format!(
-                "the certificate of {subject} does not have exactly one alternative name of \
+                "the certificate of {subject} must have exactly one alternative name of \
                  type {} ({kind:?}) that matches the pattern",
                 kind as i64
             ));

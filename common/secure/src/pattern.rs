@@ -358,7 +358,11 @@ impl<'a> PatternTranslator<'a> {
         if self.rest.starts_with('?') {
             let after = self.rest.strip_prefix("?<").unwrap_or_default();
             if !after.starts_with(|char: char| char.is_ascii_alphabetic()) {
-                return Err(SyntaxError::UnsupportedGroup(self.rest.chars().take(2).collect()));
+                // Show the third character of a lookbehind, which starts like a named group.
+                let length = if after.is_empty() { 2 } else { 3 };
+                return Err(SyntaxError::UnsupportedGroup(
+                    self.rest.chars().take(length).collect(),
+                ));
             }
             name = &self.until('>')?[2..];
             if self.groups.names.iter().any(|known| known == name) {
@@ -558,6 +562,7 @@ mod tests {
             ("*a", "* has nothing to repeat"),
             ("a{2}{3}", "{ has nothing to repeat"),
             ("(?=a)", "(?= is not supported"),
+            ("(?<=a)b", "(?<= is not supported"),
             ("(|a)*", "can be empty"),
             ("(a", "a closing ) is missing"),
             ("a)b", "unmatched closing parenthesis"),

@@ -30,8 +30,8 @@ pub struct TlsConnectTarget {
 }
 
 impl TlsConnectTarget {
-    /// Returns a route to the members in `-s`, assuming that they use the TLS port configured in
-    /// `conf`. Returns `None` if the command-line options should be used unchanged.
+    /// Returns the TLS addresses and certificates for the servers given with `-s`, assuming that
+    /// they use the TLS port in `conf`. Returns `None` if the command-line options apply unchanged.
     pub fn to_members(ctx: &CommandContext<'_>, conf: &Path) -> Option<TlsConnectTarget> {
         let config = zoo_cfg::load(conf).ok()?;
         let port = zoo_cfg::own_endpoints(&config).ok()?.0.secure?.port;

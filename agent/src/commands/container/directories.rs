@@ -89,9 +89,10 @@ pub fn choose_one(
         .iter()
         .position(|setting| setting.key == key && stored(&chosen) > stored(&setting.value));
     if let Some(option) = hides_data.map(|index| requested.settings.remove(index)) {
-        requested
-            .warnings
-            .push(format!("${}: {key} has no effect: the data is in {chosen}", option.variable));
+        requested.warnings.push(format!(
+            "${}: {key} has no effect because the data is in {chosen}; remove it",
+            option.variable
+        ));
     }
 
     match paths::find_mistake(&chosen) {

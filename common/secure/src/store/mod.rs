@@ -228,7 +228,8 @@ impl KeyRank {
     }
 }
 
-/// Returns the first key of the best rank. If no key is usable, returns the first key's error.
+/// Returns the highest-ranked key, preferring the first in a tie. If no key is usable, returns the
+/// first key's error.
 fn choose_key<Key>(
     keys: &[Key],
     open: impl FnMut(&Key) -> Result<LoadedStore<TlsIdentity>, StoreError>,

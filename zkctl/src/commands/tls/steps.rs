@@ -91,8 +91,9 @@ fn configure_stores(config: &mut PropertiesDocument, family: &str, target: &Desi
     }
 }
 
-/// Returns `config` advanced to `step` and with a TLS client port. The restart marker is added if
-/// anything changed. `step` is `None` for a standalone server.
+/// Returns a copy of `config` with the settings for `step` and a TLS client port.
+///
+/// The restart marker is added if anything changed. `step` is `None` for a standalone server.
 pub fn advance_config(
     config: &PropertiesDocument,
     step: Option<QuorumTlsStep>,
