@@ -341,9 +341,9 @@ denied_calls() {
     "${@:2}"
     kill $tracer
     wait $tracer || true
-    # systemd's helpers have names in parentheses.
+    # systemd's helpers have names in parentheses. systemctl tries to raise its own limits, and works without that.
     grep -E ' = -1 (EPERM|EACCES|EROFS|EAFNOSUPPORT|ENOSYS) ' "$work/calls" |
-        grep -vE '^[0-9]+<(systemd|\()' > "$work/denied" || true
+        grep -vE '^[0-9]+<(systemd|\(|systemctl> .*(BUFFORCE|RLIMIT_NOFILE))' > "$work/denied" || true
 }
 
 a_day_with_credentials() {
