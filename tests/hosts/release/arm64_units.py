@@ -20,6 +20,13 @@ SKIPPED = (
     "sigbus_in_a_map_is_a_disk_error",
     # These four exhaustive searches are too slow under emulation.
     "disk::tests::crash::",
+    # qemu-user does not pass on SO_MEMINFO, the memory fields of /proc/self/stat, or NETLINK_SOCK_DIAG.
+    "only_as_many_slow_readers_as_necessary_are_disconnected",
+    "readers_that_catch_up_stay_connected",
+    "scarce_memory_is_noticed_without_new_output",
+    "sys::socket_memory::",
+    "the_fields_are_the_right_ones",
+    "only_an_open_socket_has_an_owner",
 )
 
 
