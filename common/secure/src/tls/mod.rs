@@ -9,6 +9,7 @@
 //! handshake and to one record afterward. Renegotiation and early data (0-RTT) are not supported.
 
 mod queue;
+mod nonblocking;
 mod outcome;
 mod stats;
 mod error;

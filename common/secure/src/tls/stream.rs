@@ -16,6 +16,7 @@ use super::engine::{
     OutgoingData, PlaintextSink, TlsEngineStopReason, TlsRecordEngine, frame_bytes,
 };
 use super::error::Error;
+use super::nonblocking::{ignore_would_block, write_some};
 use super::outcome::Outcome;
 use super::queue::ByteQueue;
 use super::settings::suite_name;
@@ -579,23 +580,4 @@ fn borrow_shared(length: usize) -> Vec<u8> {
         shared = vec![0; length];
     }
     shared
-}
-
-/// Writes until all bytes are sent or the socket is full. Returns the number written.
-fn write_some(socket: &mut impl Write, bytes: &[u8]) -> io::Result<usize> {
-    let mut written = 0;
-    while written < bytes.len() {
-        match socket.write(&bytes[written..]) {
-            Ok(0) => return Err(ErrorKind::WriteZero.into()),
-            Ok(count) => written += count,
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) if error.kind() == ErrorKind::WouldBlock => break,
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(written)
-}
-
-fn ignore_would_block(error: io::Error) -> io::Result<()> {
-    if error.kind() == ErrorKind::WouldBlock { Ok(()) } else { Err(error) }
 }
