@@ -143,7 +143,7 @@ fn strangers_are_kept_out() {
     secured.servers.wait_line(leader, "it connects without TLS; set sslQuorum=true there");
     secured
         .servers
-        .wait_line(leader, "the certificate of CN=alice,O=Example from 127.0.0.1 names alice, and");
+        .wait_line(leader, "the certificate of CN=alice,O=Example from 127.0.0.1 names alice, but");
     assert!(answers(secured.tunnel(quorum, &member).address(), &info), "a member");
     assert_eq!(secured.servers.wait_serving(), leader, "nobody is disturbed");
     for mut stream in silent {
