@@ -31,7 +31,7 @@ pub const AUTHOR_MARK: [u8; 4] = *b"zkby";
 pub struct TxnHeader {
     /// The session ID, or 0 if the server initiated the transaction.
     pub session: i64,
-    /// The client's xid, or 0 for session transactions and those that the server initiated.
+    /// The client's xid, or 0 for session transactions and server-initiated transactions.
     pub cxid: i32,
     pub zxid: Zxid,
     /// The Unix time on the server that prepared the transaction.

@@ -81,7 +81,7 @@ pub struct VoteNotification {
     pub version: i32,
 }
 
-/// The state with which a voter stands for election.
+/// The state that a voter advertises as a candidate in an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ElectionCandidate {
     /// The newest zxid in the voter's log.

@@ -15,7 +15,7 @@ use crate::replica::ensemble::context::{RoleContext, RoleResult};
 use crate::zab::extension;
 use crate::zab::message::{DigestComparison, ExtensionMessage};
 
-/// How long a learner has to reconnect after it is told to repair itself.
+/// How long a learner has to reconnect after the leader requests a repair.
 const RECONNECT_MS: i64 = 2_000;
 
 /// The results of one learner's digest comparisons.
