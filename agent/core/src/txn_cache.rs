@@ -92,6 +92,14 @@ impl TxnCache {
         self.bytes > bytes_max
     }
 
+    /// Evicts transactions down to the normal size limit, even if only a few remain. Does nothing
+    /// while a learner is synchronizing.
+    pub fn shrink(&mut self) {
+        while self.pinned.is_none() && self.entries.len() > 1 && self.bytes > self.bytes_max {
+            self.drop_oldest();
+        }
+    }
+
     /// Clears the cache and prepares it for the transactions that follow `before`.
     pub fn reset(&mut self, before: Zxid) {
         *self = self.emptied(before);
@@ -259,6 +267,21 @@ mod tests {
         cache.pin(None);
         cache.push(Zxid::new(1, 1000), &txn);
         assert_eq!(cache.entries.len(), Config::default().cache_few_bytes_max / 400_000);
+    }
+
+    #[test]
+    fn shrinking_evicts_large_transactions_unless_a_learner_needs_them() {
+        let mut cache = TxnCache::new(&Config::default(), Zxid::new(1, 0));
+        for counter in 1..=20 {
+            cache.push(Zxid::new(1, counter), &vec![7; 1 << 20]);
+        }
+        cache.pin(Some(Zxid::new(1, 0)));
+        cache.shrink();
+        assert_eq!(cache.before(), Zxid::new(1, 0));
+        cache.pin(None);
+        cache.shrink();
+        assert_eq!(cache.before(), Zxid::new(1, 12));
+        assert_eq!(cache.memory_bytes(), 8 << 20);
     }
 
     /// Goal: the size limit applies even to a few large transactions, and their memory is freed.

@@ -140,7 +140,9 @@ impl RunningServer {
         }
         self.memory.check_tree_size(&self.core.replica, now_ms);
         self.memory.check_usage(now_ms);
-        if self.memory.peak.should_release_memory(self.clients.table.count(), now_ms) {
+        if self.memory.peak.should_release_memory(self.clients.table.count(), now_ms)
+            || self.memory.burst.should_release_memory(self.core.replica.tree().weight(), now_ms)
+        {
             self.clients.table.shrink();
             self.core.shrink();
             heap::trim();

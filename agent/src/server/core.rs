@@ -118,7 +118,7 @@ impl CoreDriver {
         }
     }
 
-    /// Releases unused capacity after many clients have disconnected.
+    /// Releases unused capacity after a peak in connections or writes.
     pub(super) fn shrink(&mut self) {
         self.replica.shrink();
         self.effects.list.shrink_to_fit();

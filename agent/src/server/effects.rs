@@ -28,6 +28,7 @@ impl RunningServer {
                     if let Some(ensemble) = &mut info.ensemble {
                         ensemble.proposals.add(txn.len());
                     }
+                    self.memory.burst.on_logged(txn.len());
                     disk.append(zxid, &bytes[txn]);
                     meters.commits.on_logged(zxid, meters.turn_started_us);
                     self.appended = true;

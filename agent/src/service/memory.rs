@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use zk_core::{Config, Replica};
 
+use super::write_burst::WriteBurst;
 use crate::log_events::{MEMORY_LIMITED, MEMORY_SCARCE};
 use crate::net::clients::{INPUT_TOTAL_BYTES, OUTPUT_TOTAL_BYTES, SocketMemoryLimits};
 use crate::sys::heap;
@@ -189,6 +190,7 @@ pub struct MemoryMonitor {
     /// The monotonic time of the next check.
     next_check_ms: i64,
     pub peak: ConnectionPeak,
+    pub burst: WriteBurst,
 }
 
 const CHECK_INTERVAL_MS: i64 = 10_000;

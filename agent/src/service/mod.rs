@@ -4,6 +4,7 @@ pub mod journal;
 pub mod logging;
 pub mod audit;
 pub mod systemd;
+pub mod write_burst;
 pub mod memory;
 pub mod network_restrictions;
 pub mod reload_result;

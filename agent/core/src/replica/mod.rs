@@ -223,9 +223,12 @@ impl Replica {
         self.clients.are_served() && !(self.pipeline.pending().is_empty() && self.is_idle())
     }
 
-    /// Releases unused memory after many clients have disconnected. This does not change behavior.
+    /// Releases unused memory after a peak in connections or writes. Clients notice no difference.
     pub fn shrink(&mut self) {
         self.pipeline.shrink();
+        if let Some(ensemble) = &mut self.ensemble {
+            ensemble.shrink();
+        }
     }
 
     /// Returns true if no client of this server or its learners is waiting for a write or a sync.

@@ -12,8 +12,8 @@ pub const UNUSED: &[(SupportLevel, &[SettingKey])] = &[
         long("preAllocSize")]),
     (NoEffect("transaction log files are limited to 64 MiB and are reused"), &[
         long("txnLogSizeLimitInKb")]),
-    (NoEffect("the leader automatically chooses how a member catches up: from memory (at least \
-               the last 500 transactions), from the log or from a snapshot"), &[
+    (NoEffect("the leader automatically chooses how a member catches up: from memory, \
+               from the log or from a snapshot"), &[
         long("commitLogCount"), long("leader.maxConcurrentDiffSyncs")]),
     (NoEffect("the log is synced as soon as the disk is idle, without a timer"), &[
         long("flushDelay"), long("maxWriteQueuePollTime"), long("maxBatchSize")]),

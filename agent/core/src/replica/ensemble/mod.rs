@@ -256,6 +256,11 @@ impl EnsembleMember {
         &self.peers.txn_cache
     }
 
+    /// Releases the additional cache space that large transactions have taken.
+    pub fn shrink(&mut self) {
+        self.peers.txn_cache.shrink();
+    }
+
     /// Returns whether the clients would be held if the role ended now.
     pub fn would_hold(&self, now: Now) -> bool {
         self.role.contact(&self.peers, now.mono_ms).is_some()
