@@ -124,12 +124,12 @@ fn server_words(script: &str) -> String {
     for line in script.lines() {
         for word in line.split_whitespace().take_while(|word| !word.starts_with('#')) {
             let unquoted = word.replace(['"', '\'', '\\', ';'], "");
-            let value = match unquoted.split_once('=') {
-                Some((variable, value)) if !variable.starts_with('-') => {
-                    is_for_client = variable.trim_end_matches('+') == "CLIENT_JVMFLAGS";
+            let value = match script_includes::assignment(&unquoted) {
+                Some((variable, value)) => {
+                    is_for_client = variable == "CLIENT_JVMFLAGS";
                     value
                 }
-                _ => unquoted.as_str(),
+                None => unquoted.as_str(),
             };
             if !is_for_client {
                 words.push(value.to_owned());

@@ -14,17 +14,11 @@ use nix::unistd::geteuid;
 /// # Errors
 /// Fails if the file is unreadable and not empty, or if its directory is inaccessible.
 pub fn exists(path: &Path) -> Result<bool, String> {
-    let metadata = match fs::metadata(path) {
-        Ok(metadata) => metadata,
-        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
-            return Ok(false);
-        }
-        Err(error) => return Err(read_error(path, &error)),
-    };
-    if metadata.is_file() && metadata.len() > 0 {
+    let Some(size_bytes) = regular_file_size(path)? else { return Ok(false) };
+    if size_bytes > 0 {
         File::open(path).map_err(|error| read_error(path, &error))?;
     }
-    Ok(metadata.is_file())
+    Ok(true)
 }
 
 /// Returns the text of a file, or `None` if it is missing or empty.
@@ -32,11 +26,22 @@ pub fn exists(path: &Path) -> Result<bool, String> {
 /// # Errors
 /// Fails if the file or its directory is unreadable.
 pub fn read(path: &Path) -> Result<Option<String>, String> {
-    if !exists(path)? || fs::metadata(path).is_ok_and(|metadata| metadata.len() == 0) {
+    if matches!(regular_file_size(path)?, None | Some(0)) {
         return Ok(None);
     }
     let bytes = fs::read(path).map_err(|error| read_error(path, &error))?;
     Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
+}
+
+/// Returns the file size in bytes, or `None` if `path` is missing or is not a regular file.
+fn regular_file_size(path: &Path) -> Result<Option<u64>, String> {
+    match fs::metadata(path) {
+        Ok(metadata) => Ok(metadata.is_file().then_some(metadata.len())),
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            Ok(None)
+        }
+        Err(error) => Err(read_error(path, &error)),
+    }
 }
 
 fn read_error(path: &Path, error: &io::Error) -> String {

@@ -84,7 +84,8 @@ fn commands(code: &str) -> Vec<(String, String)> {
     commands
 }
 
-fn assignment(word: &str) -> Option<(&str, &str)> {
+/// Splits `NAME=value` or `NAME+=value`. An option such as `-Dkey=value` is not an assignment.
+pub fn assignment(word: &str) -> Option<(&str, &str)> {
     let (name, value) = word.split_once('=')?;
     (!name.starts_with('-')).then_some((name.trim_end_matches('+'), value))
 }
