@@ -55,6 +55,21 @@ impl SocketMemoryLimits {
         self.unread_bytes / STEPS_PER_SHARE
     }
 
+    /// Returns the total memory usage above which unread replies are limited to their share.
+    fn pause_threshold_bytes(self) -> usize {
+        self.limit_bytes / 4 * 3
+    }
+
+    /// Returns the total memory usage above which waiting for slow readers is too risky.
+    fn critical_threshold_bytes(self) -> usize {
+        self.limit_bytes / 8 * 7
+    }
+
+    /// Returns the total memory usage at which no more slow readers need to be disconnected.
+    fn recovery_target_bytes(self) -> usize {
+        self.limit_bytes / 8 * 5
+    }
+
     /// Returns whether the share could be exceeded before the next measurement.
     fn is_share_used(self, unread_bytes: usize) -> bool {
         unread_bytes + self.step_bytes() > self.unread_bytes
@@ -62,18 +77,19 @@ impl SocketMemoryLimits {
 
     /// Returns whether requests must wait.
     fn is_exhausted(self, usage: MemoryUsage) -> bool {
-        self.is_share_used(usage.unread_bytes) && usage.total_bytes > self.limit_bytes / 4 * 3
+        self.is_share_used(usage.unread_bytes) && usage.total_bytes > self.pause_threshold_bytes()
     }
 
     /// Returns whether clients must be disconnected without time to catch up.
     fn is_critical(self, usage: MemoryUsage) -> bool {
-        usage.unread_bytes > 2 * self.unread_bytes && usage.total_bytes > self.limit_bytes / 8 * 7
+        usage.unread_bytes > 2 * self.unread_bytes
+            && usage.total_bytes > self.critical_threshold_bytes()
     }
 
     /// Returns how much to free so that the budget is not exhausted again immediately.
     fn excess_bytes(self, usage: MemoryUsage) -> usize {
         let unread_excess = usage.unread_bytes.saturating_sub(self.unread_bytes / 2);
-        unread_excess.min(usage.total_bytes.saturating_sub(self.limit_bytes / 8 * 5))
+        unread_excess.min(usage.total_bytes.saturating_sub(self.recovery_target_bytes()))
     }
 }
 
