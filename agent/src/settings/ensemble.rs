@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use zk_config::membership::{check_standalone_line, check_unique_addresses, is_ensemble, my_id};
+use zk_core::config::ZOOKEEPER_REQUEST_BYTES_MAX;
 use zk_core::{EmptyDiskPolicy, EnsembleConfig, EnsembleMembership};
 use zk_wire::tool_output::NO_EFFECT;
 
@@ -231,13 +232,10 @@ fn warn_of_loopback(values: &SettingValues, list: &ConfiguredMembership, line: &
     }
 }
 
-/// The largest request that ZooKeeper accepts unless `-Djute.maxbuffer` raises the limit.
-const ZOOKEEPER_REQUEST_BYTES_MAX: i64 = 0xf_ffff;
-
 fn add_warnings(values: &SettingValues, list: &ConfiguredMembership, me: Option<i64>) {
     const REQUEST: &str = "jute.maxbuffer";
     if matches!(values.origin(REQUEST), SettingOrigin::File(..))
-        && values.number(REQUEST).is_some_and(|bytes| bytes > ZOOKEEPER_REQUEST_BYTES_MAX)
+        && values.number(REQUEST).is_some_and(|bytes| bytes > ZOOKEEPER_REQUEST_BYTES_MAX as i64)
     {
         let text = "members that run ZooKeeper ignore this setting in zoo.cfg, so a write larger \
                     than 1 MiB stops them; restart them with -Djute.maxbuffer=BYTES first";
