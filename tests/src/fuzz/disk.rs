@@ -212,8 +212,11 @@ fn znodes() -> Vec<(String, Option<Vec<u8>>)> {
     list.into_iter().map(|(path, data)| (path.to_owned(), data)).collect()
 }
 
-/// Checks that a corrupted ZooKeeper snapshot causes no panic and that an intact one yields the
-/// original znodes.
+/// Checks that a ZooKeeper snapshot with one or two corrupted bytes is rejected, and that an intact
+/// one yields the original znodes.
+///
+/// Three changes can cancel out in an Adler-32 checksum, so heavier damage may go undetected. It
+/// must still not cause a panic.
 pub fn apache_snapshot(input: &[u8]) {
     let sessions = [(5i64, 4000i32), (6, 9000)];
     let mut writer = ZooKeeperSnapshotWriter::new(Vec::new(), sessions.into_iter())
@@ -227,11 +230,15 @@ pub fn apache_snapshot(input: &[u8]) {
     }
     let mut bytes = writer.finish(Zxid(9), Some(1234)).expect("writing to memory cannot fail");
 
-    let damaged = damage(&mut bytes, input);
+    let original = bytes.clone();
+    damage(&mut bytes, input);
+    let changed_bytes = original.iter().zip(&bytes).filter(|(old, new)| old != new).count();
     let mut recorder = ZnodeRecorder::default();
     let read = read_stream(bytes.as_slice(), &mut recorder);
-    if !damaged {
+    if changed_bytes == 0 {
         assert!(read.is_ok(), "{read:?}");
         assert_eq!(recorder.znodes, znodes());
+    } else if changed_bytes <= 2 {
+        assert!(read.is_err(), "a snapshot with {changed_bytes} corrupted bytes was accepted");
     }
 }
