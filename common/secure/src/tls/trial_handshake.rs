@@ -49,6 +49,7 @@ mod tests {
     use rustls::pki_types::PrivateKeyDer;
 
     use super::*;
+    use crate::tls::verify::RESUMPTION_CLOCK_OFFSET_S;
     use crate::tls::{HostnameVerification, Outcome, TlsStats, TlsVersions};
 
     fn settings(usages: &[ExtendedKeyUsagePurpose]) -> TlsConfig {
@@ -194,7 +195,8 @@ mod tests {
     /// certificate that is sent but is not part of the path has no effect.
     #[test]
     fn an_expired_issuer_ends_resumption() {
-        use std::time::{Duration, Instant, UNIX_EPOCH};
+        use std::time::{Duration, UNIX_EPOCH};
+        const LIFETIME_S: u32 = 24 * 60 * 60;
         let issue =
             |name: &str, expiry: Duration, ca: Option<&rcgen::Issuer<'_, rcgen::KeyPair>>| {
                 let mut params = rcgen::CertificateParams::default();
@@ -212,16 +214,17 @@ mod tests {
         let now = UNIX_EPOCH.elapsed().unwrap();
         let root = issue("root", now * 2, None);
         let old = issue("old", now / 2, None);
-        let [brief, lasting] = [now + Duration::from_secs(4), now * 2].map(|expiry| {
-            let middle = issue("middle", expiry, Some(&root.1));
-            let leaf = issue("leaf", now * 2, Some(&middle.1));
-            TlsConfig {
-                chain: vec![leaf.0, middle.0, old.0.clone()],
-                key: Some(leaf.1.key().serialize_der().try_into().unwrap()),
-                trusted: vec![root.0.clone()],
-                ..TlsConfig::default()
-            }
-        });
+        let [brief, lasting] =
+            [now + Duration::from_secs(LIFETIME_S.into()), now * 2].map(|expiry| {
+                let middle = issue("middle", expiry, Some(&root.1));
+                let leaf = issue("leaf", now * 2, Some(&middle.1));
+                TlsConfig {
+                    chain: vec![leaf.0, middle.0, old.0.clone()],
+                    key: Some(leaf.1.key().serialize_der().try_into().unwrap()),
+                    trusted: vec![root.0.clone()],
+                    ..TlsConfig::default()
+                }
+            });
 
         let ends =
             |client, server| (TlsClient::new(client).unwrap(), TlsServer::new(server).unwrap());
@@ -238,20 +241,17 @@ mod tests {
         };
 
         let pairs = [ends(&brief, &lasting), ends(&lasting, &brief)];
-        for is_resumed in [false, true] {
+        for is_resumed in [false, true, true] {
             for pair in &pairs {
                 assert_eq!(handshake(pair), (is_resumed, Ok(())));
             }
         }
 
-        let started = Instant::now();
-        for pair in &pairs {
-            let (is_resumed, refusal) = loop {
-                match handshake(pair) {
-                    (is_resumed, Err(refusal)) => break (is_resumed, refusal),
-                    _ => assert!(started.elapsed() < Duration::from_secs(60), "still resumed"),
-                }
-            };
+        RESUMPTION_CLOCK_OFFSET_S.set(i64::from(LIFETIME_S) + 1);
+        let outcomes = pairs.each_ref().map(handshake);
+        RESUMPTION_CLOCK_OFFSET_S.set(0);
+        for (is_resumed, result) in outcomes {
+            let refusal = result.unwrap_err();
             assert!(
                 is_resumed && refusal.contains("\"CN=middle\", whose certificate expired on"),
                 "{refusal}"

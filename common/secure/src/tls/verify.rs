@@ -48,6 +48,8 @@ impl PeerVerifier {
         role: TlsPeerRole,
     ) -> Result<(), Error> {
         let now_s = seconds(UnixTime::now());
+        #[cfg(test)]
+        let now_s = now_s + RESUMPTION_CLOCK_OFFSET_S.get();
         let has_expired = |der: &CertificateDer<'_>| {
             certificate::read(der).is_ok_and(|info| info.not_after < now_s)
         };
@@ -195,4 +197,11 @@ impl ServerCertVerifier for PeerVerifier {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
     }
+}
+
+#[cfg(test)]
+thread_local! {
+    /// Lets a test resume a session at a later time without waiting.
+    pub(super) static RESUMPTION_CLOCK_OFFSET_S: std::cell::Cell<i64> =
+        const { std::cell::Cell::new(0) };
 }
