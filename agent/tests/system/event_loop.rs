@@ -201,7 +201,8 @@ fn requests_are_answered_in_order_however_they_are_cut() {
 #[test]
 fn a_write_is_answered_when_durable_and_its_paused_client_delays_no_other() {
     for running in both(&[]) {
-        let (mut paused, mut other) = (running.client(), running.client());
+        let mut paused = running.client();
+        let mut other = running.client();
         running.visit(|server| server.registry_and_disk().1.defer_writes(true));
         let reads = (2..=6000).flat_map(|xid| get(xid, "/", false));
         let bytes: Vec<u8> = create("/a", b"").into_iter().chain(reads).collect();
@@ -251,7 +252,8 @@ fn an_oversized_request_is_answered_and_the_session_goes_on() {
 #[test]
 fn a_slow_reader_is_not_read_until_it_reads() {
     for running in both(&[]) {
-        let (mut slow, mut other) = (running.client(), running.client());
+        let mut slow = running.client();
+        let mut other = running.client();
         let data: Vec<u8> = (0..1_000_000u32).map(|at| (at % 251) as u8).collect();
         assert_eq!(call(&mut slow, &create("/a", &data)), 0);
         slow.write_all(&get(2, "/a", false).repeat(80)).unwrap();
@@ -270,7 +272,8 @@ fn a_slow_reader_is_not_read_until_it_reads() {
 #[test]
 fn a_flood_of_events_closes_the_client_that_does_not_read() {
     for running in both(&[]) {
-        let (mut victim, mut other) = (running.client(), running.client());
+        let mut victim = running.client();
+        let mut other = running.client();
         let path = format!("/{}", "a".repeat(500_000));
         assert_eq!(call(&mut other, &create(&path, b"")), 0);
         let watch = request(1, Op::ADD_WATCH, |out| encode_path_int(out, &path, 0));
@@ -343,7 +346,8 @@ fn a_client_without_a_handshake_in_time_is_closed() {
     }
     // The test moves the clock here, so that the handshake is never late.
     for running in both(&[]) {
-        let (mut greeted, mut silent) = (running.client(), running.connect());
+        let mut greeted = running.client();
+        let mut silent = running.connect();
         running.wait_until("both clients", |server| server.view().clients.count() == 2);
         running.visit(|server| server.view().clients.expire(i64::MAX / 2));
         assert!(is_closed(&mut silent));
@@ -358,7 +362,8 @@ fn the_deadline_of_the_handshake_does_not_cut_off_the_last_reply() {
     for running in both(&[]) {
         let mut client = running.client();
         running.visit(|server| {
-            let (view, later_ms) = (server.view(), i64::MAX / 2);
+            let view = server.view();
+            let later_ms = i64::MAX / 2;
             view.clients.send(0, &vec![0; BYTES]);
             view.clients.close(0, later_ms);
             view.clients.expire(later_ms);
@@ -382,7 +387,8 @@ fn the_throttle_drops_handshakes() {
 #[test]
 fn sockets_are_handed_off_after_the_first_frame_and_only_to_several_threads() {
     for (running, has_threads) in both(&[]).zip([false, true]) {
-        let (_greeted, _silent) = (running.client(), running.connect());
+        let _greeted = running.client();
+        let _silent = running.connect();
         running.wait_until("both clients", |server| server.view().clients.count() == 2);
         let handed_off = running.visit(|server| {
             [0, 1].map(|slot| {
@@ -400,7 +406,8 @@ fn sockets_are_handed_off_after_the_first_frame_and_only_to_several_threads() {
 #[test]
 fn little_is_read_ahead_of_a_paused_client() {
     for running in both(&[]) {
-        let (mut paused, mut other) = (running.client(), running.client());
+        let mut paused = running.client();
+        let mut other = running.client();
         running.visit(|server| server.registry_and_disk().1.defer_writes(true));
         paused.write_all(&create("/a", b"")).unwrap();
         paused.set_write_timeout(Some(Duration::from_millis(300))).unwrap();

@@ -127,7 +127,8 @@ fn a_path_with_something_after_it_makes_no_directory() {
 fn a_path_in_utf8_is_found() {
     let place = ConfigDir::new();
     let text = "dataDir=@/donn\u{e9}es\nclientPort=1\n";
-    let (utf8, java) = (place.path().join("donn\u{e9}es"), place.path().join("donn\u{c3}\u{a9}es"));
+    let utf8 = place.path().join("donn\u{e9}es");
+    let java = place.path().join("donn\u{c3}\u{a9}es");
     assert_eq!(place.load(text).unwrap().data_dir, utf8);
     fs::create_dir_all(java.join("zk-agent")).unwrap();
     let settings = place.load(text).unwrap();

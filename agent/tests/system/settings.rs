@@ -243,7 +243,8 @@ fn a_credential_wins_over_the_file() {
     let secrets = file.with_extension("credentials");
     std::fs::create_dir_all(&secrets).unwrap();
     let load = || {
-        let (path, credentials) = (Some(file.clone()), Some(secrets.clone()));
+        let path = Some(file.clone());
+        let credentials = Some(secrets.clone());
         load(&SettingsSource { file: path, credentials, ..SettingsSource::default() }).unwrap()
     };
     assert_eq!(load().core.super_digest.as_deref(), Some("super:file"));

@@ -238,8 +238,8 @@ fn data_passes_both_ways_over_any_line() {
         let mut settings = server_settings(&ca, ClientCertificatePolicy::Need, protocol);
         let above_a_record = named("a", &["a.long.name.example"; 999]).self_signed(&key_pair());
         settings.chain.push(above_a_record.unwrap().into());
-        let (client, server) =
-            (TlsClient::new(&settings).unwrap(), TlsServer::new(&settings).unwrap());
+        let client = TlsClient::new(&settings).unwrap();
+        let server = TlsServer::new(&settings).unwrap();
         for (cut, seeds, length) in
             [(Cut::Whole, 1, 1_000_000), (Cut::Single, 1, 40_000), (Cut::Random, 20, 200_000)]
         {
@@ -284,7 +284,8 @@ fn meet(
 #[test]
 fn client_certificates_are_verified() {
     use ClientCertificatePolicy::{Need, None as Ignored, Want};
-    let (ca, foreign) = (Issuing::new("Test CA"), Issuing::new("Foreign CA"));
+    let ca = Issuing::new("Test CA");
+    let foreign = Issuing::new("Foreign CA");
     let client_auth = ExtendedKeyUsagePurpose::ClientAuth;
     let mut late = named("late", &[]);
     late.not_after = date_time_ymd(2001, 2, 3);
@@ -310,8 +311,9 @@ fn client_certificates_are_verified() {
             let (mut talk, from_server, from_client) = meet(&client, &server);
             let is_verified = clients == Need || (clients == Want && is_shown);
             if is_verified && !fault.is_empty() {
-                let (cause, alert) = (cause(from_client), cause(from_server));
-                assert!(cause.contains(fault), "{cause}");
+                let reason = cause(from_client);
+                let alert = cause(from_server);
+                assert!(reason.contains(fault), "{reason}");
                 assert!(alert.contains("alert 46") || !is_shown, "{alert}");
             } else {
                 from_client.unwrap();
@@ -332,8 +334,8 @@ fn sessions_are_resumed_until_the_settings_change() {
     let alice = settings(Some(alice), &[&ca.certificate]);
     for protocol in ["TLSv1.3", "TLSv1.2"] {
         let settings = server_settings(&ca, ClientCertificatePolicy::Need, protocol);
-        let (client, server) =
-            (TlsClient::new(&alice).unwrap(), TlsServer::new(&settings).unwrap());
+        let client = TlsClient::new(&alice).unwrap();
+        let server = TlsServer::new(&settings).unwrap();
         let renewed = TlsServer::new(&settings).unwrap();
         for (server, is_resumed) in [(&server, false), (&server, true), (&renewed, false)] {
             let mut talk = Talk::new(&client, server, Cut::Whole, 1);
@@ -388,7 +390,8 @@ fn revoke(ca: &Issuing, serial: u64, next_update: i32) -> CertificateRevocationL
 /// and so are those of an issuer without a list.
 #[test]
 fn revoked_certificates_are_refused() {
-    let (ca, other) = (Issuing::new("Test CA"), Issuing::new("Other CA"));
+    let ca = Issuing::new("Test CA");
+    let other = Issuing::new("Other CA");
     for next_update in [2021, 2999] {
         for (issuer, serial, is_revoked) in [(&ca, 7, true), (&ca, 8, false), (&other, 7, false)] {
             let mut params = named("alice", &[]);
@@ -566,7 +569,8 @@ fn a_connection_ends_in_order() {
             assert_eq!(talk.client.write(&mut talk.up, &[7; 1000]).unwrap(), 1000);
         }
         // Records of 1000 bytes are read in small pieces: the other records wait meanwhile.
-        let (mut buffer, mut count) = ([0; 300], 0);
+        let mut buffer = [0; 300];
+        let mut count = 0;
         while count < 3000 {
             count += talk.server.read(&mut talk.up, &mut buffer).unwrap();
             assert_eq!(talk.server.has_more(), count < 3000);
@@ -591,7 +595,8 @@ fn a_connection_ends_in_order() {
 /// Goal: when a byte changes on its way, no end panics or reads anything but what was sent.
 #[test]
 fn a_damaged_byte_is_an_error_at_most() {
-    let (ca, mut failed) = (Issuing::new("Test CA"), 0);
+    let ca = Issuing::new("Test CA");
+    let mut failed = 0;
     let client = TlsClient::new(&settings(None, &[&ca.certificate])).unwrap();
     let servers = ["TLSv1.3", "TLSv1.2"].map(|name| {
         TlsServer::new(&server_settings(&ca, ClientCertificatePolicy::Want, name)).unwrap()

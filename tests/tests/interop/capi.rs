@@ -115,13 +115,15 @@ fn the_header_is_what_the_code_says() {
 #[test]
 fn the_header_is_fit_for_every_compiler() {
     let scratch = ScratchDir::new("header");
-    let (one, two) = (scratch.path().join("one"), scratch.path().join("two"));
+    let one = scratch.path().join("one");
+    let two = scratch.path().join("two");
     let text = "#include <zkclient.h>\nint other(void);\n";
     for (compiler, standard, end) in
         [("cc", "-std=c99", "c"), ("c++", "-std=c++11", "cpp"), ("cc", "-std=c17", "c")]
     {
         let compiler = tool(compiler);
-        let (one, two) = (one.with_extension(end), two.with_extension(end));
+        let one = one.with_extension(end);
+        let two = two.with_extension(end);
         let main = "int main(void) { return other() + (zkc_version() == 0); }\n";
         std::fs::write(&one, format!("{text}{main}")).unwrap();
         std::fs::write(&two, format!("{text}int other(void) {{ return ZKC_OK; }}\n")).unwrap();

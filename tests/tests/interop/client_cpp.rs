@@ -90,7 +90,8 @@ fn build(scratch: &ScratchDir, name: &str) -> PathBuf {
 
 #[test]
 fn what_fails_is_an_exception_and_frees_once() {
-    let (server, scratch) = (fixture::server(), ScratchDir::new("client-cpp"));
+    let server = fixture::server();
+    let scratch = ScratchDir::new("client-cpp");
     let text = run(Command::new(build(&scratch, "client_cpp"))
         .env("ASAN_OPTIONS", "detect_leaks=1")
         .arg(server.address().to_string())

@@ -427,7 +427,8 @@ fn symbols_are_apaches_and_those_of_its_full_build() {
 /// neither, so that there is nothing to compare with.
 #[test]
 fn tls_and_sasl_are_there() {
-    let (files, scratch) = (TestCredentials::new(), ScratchDir::new("dropin"));
+    let files = TestCredentials::new();
+    let scratch = ScratchDir::new("dropin");
     let options =
         files.enable_sasl(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39)));
     let (options, sealed) = files.enable_tls(options);
@@ -452,7 +453,8 @@ fn tls_and_sasl_are_there() {
 
     let plain = address(&server);
     let file = |name, text| files.write(name, text).display().to_string();
-    let (right, wrong) = (file("right", "bobsecret\nmore\n"), file("wrong", "guess"));
+    let right = file("right", "bobsecret\nmore\n");
+    let wrong = file("wrong", "guess");
     let backwards = file("backwards", "tercesbob");
     assert_eq!(printed(&["digest", &plain, "bob", &right]), connected);
     assert_eq!(printed(&["decrypted", &plain, "bob", &backwards]), connected);

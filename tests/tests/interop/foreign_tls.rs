@@ -54,7 +54,8 @@ fn name(rng: &mut Rng) -> Vec<u8> {
 #[test]
 fn random_subjects_are_printed_as_by_the_jdk() {
     let java = tool("java");
-    let (files, mut rng) = (TestCredentials::new(), Rng::new(1));
+    let files = TestCredentials::new();
+    let mut rng = Rng::new(1);
     let names: Vec<Vec<u8>> = (0..5_000).map(|_| name(&mut rng)).collect();
     let lines: String = names.iter().map(|name| hex(name) + "\n").collect();
     let arguments = [files.write("Names.java", NAMES_JAVA), files.write("names", &lines)];
@@ -112,7 +113,8 @@ fn the_end_of_the_keys_of_tls_1_2_is_logged() {
     let (mut sealed, mut socket) =
         session(&TlsConfig { trusted, ..TlsConfig::default() }, address).unwrap();
     let pings = [8, -2, 11].map(i32::to_be_bytes).concat().repeat(PINGS);
-    let (mut replies, mut count) = (vec![0; PINGS * RECORD_BYTES], 0);
+    let mut replies = vec![0; PINGS * RECORD_BYTES];
+    let mut count = 0;
     let mut round = || {
         let taken = sealed.write(&mut socket, &pings)?;
         sealed.write(&mut socket, &pings[taken..])?;

@@ -260,7 +260,8 @@ fn resumes_are_answered_behind_an_apache_observer_master() {
         }
         conn.session
     };
-    let (sessions, address) = (Vec::from_iter((0..20).map(session)), ensemble.address(3));
+    let sessions = Vec::from_iter((0..20).map(session));
+    let address = ensemble.address(3);
     std::thread::scope(|scope| {
         for (at, old) in sessions.iter().enumerate() {
             scope.spawn(move || {

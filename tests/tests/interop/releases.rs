@@ -165,7 +165,8 @@ fn a_migration_refuses_3_4_and_members_that_are_not_those_named() {
         let mut ensemble =
             TestEnsemble::start_with(&members, |_, options| options.lines(&LINES[..2]));
         let leader = ensemble.wait_serving(3);
-        let (own, other) = ((leader + 1) % 3, (leader + 2) % 3);
+        let own = (leader + 1) % 3;
+        let other = (leader + 2) % 3;
         let in_place = |all: &[usize]| {
             let all: Vec<_> = all.iter().map(|at| ensemble.address(*at).to_string()).collect();
             format!("in-place to-zk-agent zoo.cfg --members {}", all.join(","))

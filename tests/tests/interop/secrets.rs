@@ -204,7 +204,8 @@ fn a_container_shows_no_password() {
     let stores = Stores::new();
     let binary = agent_binary();
     let address = free_address();
-    let (home, output) = (stores.0.home(), stores.0.home().join("output"));
+    let home = stores.0.home();
+    let output = stores.0.home().join("output");
     let folder = |name: &str| home.join(name).display().to_string();
     let digest = format!("DigestAuthenticationProvider.superDigest=super:{}", password("digest"));
     let extra =

@@ -43,7 +43,8 @@ fn rows(page: &str) -> Vec<(String, String)> {
 
 #[test]
 fn every_row_is_shown_or_comes_later() {
-    let (page, tests) = (page(), tests());
+    let page = page();
+    let tests = tests();
     let rows = rows(&page);
     // The number of rows in groups A to O of the checklist.
     assert_eq!(rows.len(), 251);
@@ -75,7 +76,8 @@ fn the_differences_are_those_that_are_tested() {
 
 #[test]
 fn tests_named_anywhere_on_the_page_exist() {
-    let (page, tests) = (page(), tests());
+    let page = page();
+    let tests = tests();
     for name in page.split('`').skip(1).step_by(2).filter(|text| text.contains("::")) {
         assert!(tests.contains(name), "there is no test {name}");
     }

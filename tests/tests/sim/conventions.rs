@@ -146,13 +146,14 @@ fn code_without_tests() -> Vec<(String, String)> {
 
 #[test]
 fn modules_use_only_what_is_declared_above_them() {
-    let (files, mut faults) = (code_without_tests(), Vec::new());
+    let files = code_without_tests();
+    let mut faults = Vec::new();
     for (list_path, list) in &files {
         let ends = ["/lib.rs", "/main.rs", "/mod.rs", ".rs"];
         let folder = ends.iter().find_map(|end| list_path.strip_suffix(end)).expect("Rust");
         let Some((_, below_src)) = folder.split_once("/src") else { continue };
-        let (absolute, order) =
-            (format!("crate{below_src}/").replace('/', "::"), declared_modules(list));
+        let absolute = format!("crate{below_src}/").replace('/', "::");
+        let order = declared_modules(list);
         for (path, text) in &files {
             let Some(inner) = path.strip_prefix(&format!("{folder}/")) else { continue };
             let inner = inner.trim_end_matches("/mod.rs").trim_end_matches(".rs");

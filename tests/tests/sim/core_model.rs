@@ -312,7 +312,8 @@ fn the_tree_is_what_a_simple_map_says() {
                 test.write(conn)
             }
             if test.rng.one_in(5) {
-                let (from, to) = (test.driver.durable.0, test.driver.logged().0);
+                let from = test.driver.durable.0;
+                let to = test.driver.logged().0;
                 let part = test.rng.below((to - from) as usize + 1) as i64;
                 test.driver.step(&DriverEvent::Durable(Zxid(from + part)));
                 test.compare();

@@ -148,10 +148,12 @@ fn plant_an_old_read(history: &mut ClientHistory, rng: &mut Rng) -> bool {
 /// finds an order.
 #[test]
 fn old_reads_have_no_order() {
-    let (mut planted, mut found) = (0, 0);
+    let mut planted = 0;
+    let mut found = 0;
     let seeds = search_size(45, 300);
     for seed in 0..seeds {
-        let (servers, clients) = (1 + seed as usize % 5, 2 + seed as usize % 3);
+        let servers = 1 + seed as usize % 5;
+        let clients = 2 + seed as usize % 3;
         let mut bad = generate(seed, HistorySize { servers, clients, steps: 8000 });
         if !plant_an_old_read(&mut bad, &mut Rng::new(seed)) {
             continue;

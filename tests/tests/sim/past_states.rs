@@ -156,7 +156,9 @@ fn compare(world: &SimWorld, search: HistorySearch<'_>, gap: HistoryGap, seed: u
 fn the_state_before_each_zxid_is_the_one_that_was_served() {
     let seeds =
         std::env::var("HISTORY_SEEDS").map_or(search_size(1, 100), |count| count.parse().unwrap());
-    let (mut states, mut cut, mut received) = (0, 0, 0);
+    let mut states = 0;
+    let mut cut = 0;
+    let mut received = 0;
     // A short search ends as soon as it has seen every kind of disk.
     for seed in 1..=seeds.max(100) {
         let mut world =
@@ -169,7 +171,8 @@ fn the_state_before_each_zxid_is_the_one_that_was_served() {
         if cuts(disk) == 0 && !adds_database && seed % 20 != 0 {
             continue;
         }
-        let (home, base) = (ScratchDir::new("past"), disk.snapshots().0.map(|saved| saved.zxid));
+        let home = ScratchDir::new("past");
+        let base = disk.snapshots().0.map(|saved| saved.zxid);
         let mut dir = DataDir::open(home.path(), None, 1, 0).unwrap();
         let after = base.map_or(Zxid::ZERO, |base| write_replaced_log(&mut dir, &world, base));
         write_files(&mut dir, disk, after, &mut Rng::new(seed));

@@ -19,7 +19,10 @@ fn passes(seed: u64) {
 /// of the clients is compared with the committed txns at the end.
 #[test]
 fn random_ensembles_keep_their_promises() {
-    let (mut counts, mut reads, mut watches, mut unknown) = (EventCounts::default(), 0, 0, 0);
+    let mut counts = EventCounts::default();
+    let mut reads = 0;
+    let mut watches = 0;
+    let mut unknown = 0;
     let scale = search_size(1, 4);
     let occurrences_min = search_size(1, 11);
     let plain = (1..=50 * scale as u64).map(|seed| {

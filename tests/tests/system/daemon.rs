@@ -112,7 +112,8 @@ fn without_a_file_it_serves_loopback_from_the_state_directory() {
 #[test]
 fn data_that_a_new_data_dir_leaves_behind_is_named_and_can_follow() {
     let scratch = ScratchDir::new("left");
-    let (old, config) = (scratch.path().join("state"), write_config(&scratch, ""));
+    let old = scratch.path().join("state");
+    let config = write_config(&scratch, "");
     let run = |arguments: &[&str]| {
         let output = ScratchDir::new("left-output");
         let (mut daemon, address) =

@@ -59,7 +59,8 @@ fn sources(dir: &Path, all: &mut String) {
 /// that no longer exists.
 #[test]
 fn events_and_catalogs_are_the_same() {
-    let (english, chinese) = (catalog("zk-agent.catalog"), catalog("zk-agent.zh_CN.catalog"));
+    let english = catalog("zk-agent.catalog");
+    let chinese = catalog("zk-agent.zh_CN.catalog");
     let mut code = String::new();
     sources(&root().join("agent/src"), &mut code);
     sources(&root().join("agent/core/src"), &mut code);
@@ -175,7 +176,8 @@ fn own_sockets_are_kept_and_passed_ones_are_not() {
         socket.set_read_timeout(Some(DEADLINE)).expect("a timeout");
         let local = "clientPort=0\nclientPortAddress=127.0.0.1";
         let _daemon = start(&home, local, passed, Some(&path));
-        let (mut all, mut bytes) = (Vec::new(), [0; 4096]);
+        let mut all = Vec::new();
+        let mut bytes = [0; 4096];
         loop {
             let count = socket.recv(&mut bytes).expect("a message");
             let text = String::from_utf8_lossy(&bytes[..count]).into_owned();
@@ -209,7 +211,8 @@ fn a_reload_is_waited_for() {
     let home = ScratchDir::new("reloaded");
     let daemon = start(&home, local, None, None);
     daemon.wait_line("start: serving");
-    let (home, pid) = (home.path(), daemon.pid().to_string());
+    let home = home.path();
+    let pid = daemon.pid().to_string();
     let reload = |lines: &str| {
         let config = write_config(home, lines).display().to_string();
         let output = run(&["reload", "--config", &config, &pid], home);
@@ -254,7 +257,8 @@ fn a_server_that_runs_is_backed_up() {
     let server = TestServer::start(options);
     let mut conn = RawSession::open(server.address());
     conn.create("/before", 0);
-    let (address, stop) = (server.address(), AtomicBool::new(false));
+    let address = server.address();
+    let stop = AtomicBool::new(false);
     let to = ScratchDir::new("backups");
     let config = server.home().join("zoo.cfg").display().to_string();
     let target = to.path().display().to_string();

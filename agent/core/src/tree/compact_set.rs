@@ -210,7 +210,8 @@ mod tests {
     #[test]
     fn agrees_with_a_map() {
         for bound in [3u64, 40, 5000] {
-            let (mut set, mut model) = (CompactSet::default(), BTreeMap::<u32, u32>::new());
+            let mut set = CompactSet::default();
+            let mut model = BTreeMap::<u32, u32>::new();
             let mut rng = SeededRng::new(bound);
             for _ in 0..60_000 {
                 let key = rng.below(bound) as u32;

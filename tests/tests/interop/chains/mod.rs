@@ -131,14 +131,16 @@ fn class(case: &Case, ours: &Result<(), String>, theirs: &(String, bool)) -> Opt
 /// them lists of revoked certificates.
 #[test]
 fn verdicts_are_apaches_or_listed_as_stricter() {
-    let (seeds, keys) = (Vec::from_iter(seeds("ZK_CHAINS", 600)), Keys::new());
+    let seeds = Vec::from_iter(seeds("ZK_CHAINS", 600));
+    let keys = Keys::new();
     let mut counts = Counts::default();
     for batch in seeds.chunks(BATCH_MAX) {
         let scratch = ScratchDir::new("chains");
         let folder = scratch.path();
         let cases: Vec<Case> = batch.iter().map(|seed| Case::new(*seed, &keys, folder)).collect();
         for (case, theirs) in cases.iter().zip(apaches_best(folder, &Vec::from_iter(&cases))) {
-            let (ours, faults) = (ours(case), openssls(folder, case));
+            let ours = ours(case);
+            let faults = openssls(folder, case);
             let story =
                 || format!("seed {}: {ours:?}, {theirs:?}, {faults:?}\n{}", case.seed, case.story);
             counts.add(class(case, &ours, &theirs), story);
@@ -180,7 +182,9 @@ fn serve(kind: ServerKind, files: &TestCredentials, cases: &[&Case]) -> (TestSer
 /// of each kind has the trusted certificates of many cases, either with lists or without.
 #[test]
 fn servers_admit_whom_their_checks_admit() {
-    let (files, keys, mut counts) = (TestCredentials::new(), Keys::new(), Counts::default());
+    let files = TestCredentials::new();
+    let keys = Keys::new();
+    let mut counts = Counts::default();
     let trusted = store::load_trusted(&std::fs::read(&files.ca).unwrap(), "").unwrap().value;
     let all: Vec<_> =
         seeds("ZK_SERVED", 300).map(|it| Case::new(it, &keys, files.home())).collect();
@@ -195,7 +199,8 @@ fn servers_admit_whom_their_checks_admit() {
                 let key = Some(case.key.clone().try_into().unwrap());
                 let settings =
                     TlsConfig { chain, key, trusted: trusted.clone(), ..TlsConfig::default() };
-                let (got, ours) = (session(&settings, address).map(drop), ours(case));
+                let got = session(&settings, address).map(drop);
+                let ours = ours(case);
                 let expected = if kind.is_apache() { theirs == "yes" } else { ours.is_ok() };
                 let class = if expected { "admitted" } else { "refused" };
                 counts.add((got.is_ok() == expected).then_some(class), || {

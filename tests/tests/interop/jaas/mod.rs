@@ -90,11 +90,12 @@ fn describe(file: &JaasFile) -> String {
 /// Method: `ZK_JAAS` seeds (2,000) from `ZK_JAAS_FIRST` on each make a file with a few slips.
 #[test]
 fn files_are_read_as_by_java() {
-    let (seeds, folder) = (seeds("ZK_JAAS", 2000), ScratchDir::new("jaas"));
+    let seeds = seeds("ZK_JAAS", 2000);
+    let folder = ScratchDir::new("jaas");
     let cases: Vec<_> = seeds.clone().map(case).collect();
     let lines: Vec<_> = cases.iter().map(|case| hex(case)).collect();
-    let (theirs, mut counts) =
-        (java(folder.path(), include_str!("Sections.java"), &lines), Counts::default());
+    let theirs = java(folder.path(), include_str!("Sections.java"), &lines);
+    let mut counts = Counts::default();
     let property = |name: &str| match name {
         "home" => Some("/data".to_owned()),
         "empty" => Some(String::new()),

@@ -109,11 +109,12 @@ fn case(seed: u64) -> Vec<String> {
 /// Method: `ZK_RULES` seeds (2,000) from `ZK_RULES_FIRST` on each make rules and twelve principals.
 #[test]
 fn names_are_apaches_or_the_rule_is_refused() {
-    let (seeds, folder) = (seeds("ZK_RULES", 2000), ScratchDir::new("rules"));
+    let seeds = seeds("ZK_RULES", 2000);
+    let folder = ScratchDir::new("rules");
     let cases: Vec<_> = seeds.clone().map(case).collect();
     let lines: Vec<_> = cases.iter().map(|case| case.join("\t")).collect();
-    let (theirs, mut counts) =
-        (java(folder.path(), include_str!("Names.java"), &lines), Counts::default());
+    let theirs = java(folder.path(), include_str!("Names.java"), &lines);
+    let mut counts = Counts::default();
     for ((seed, case), theirs) in seeds.zip(&cases).zip(theirs) {
         let names = |rules: AuthToLocalRules| {
             case[1..].iter().map(|it| rules.short_name(it)).collect::<Vec<_>>()

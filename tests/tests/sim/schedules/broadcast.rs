@@ -32,7 +32,8 @@ fn d23_a_leader_in_the_minority() {
 #[test]
 fn d24_a_slow_follower() {
     let mut world = SimWorld::scripted(3, 0, 1);
-    let (leader, slow) = (world.leader(), world.followers()[0]);
+    let leader = world.leader();
+    let slow = world.followers()[0];
     world.attach(0, leader);
     world.stall_disk(slow, 8_000);
     for round in 0..8 {
@@ -49,7 +50,9 @@ fn d24_a_slow_follower() {
 #[test]
 fn d24_a_leader_whose_disk_lags() {
     let mut world = SimWorld::scripted(3, 0, 1);
-    let (leader, first, second) = (world.leader(), world.followers()[0], world.followers()[1]);
+    let leader = world.leader();
+    let first = world.followers()[0];
+    let second = world.followers()[1];
     world.attach(0, first);
     world.stall_disk(leader, 3_000);
     world.fill(0, "n", 3);
@@ -65,7 +68,8 @@ fn d24_a_leader_whose_disk_lags() {
 #[test]
 fn d25_a_commit_before_the_own_disk() {
     let mut world = SimWorld::scripted(3, 0, 1);
-    let (leader, slow) = (world.leader(), world.followers()[0]);
+    let leader = world.leader();
+    let slow = world.followers()[0];
     world.attach(0, leader);
     world.stall_disk(slow, 60_000);
     world.fill(0, "n", 3);
@@ -83,7 +87,8 @@ fn d25_a_commit_before_the_own_disk() {
 fn d26_requests_in_flight() {
     for ms in 0..30 {
         let mut world = SimWorld::scripted(3, 0, 1);
-        let (leader, learner) = (world.leader(), world.followers()[0]);
+        let leader = world.leader();
+        let learner = world.followers()[0];
         world.attach(0, learner);
         world.create(0, "/s", 0);
         (0..6).for_each(|_| world.create(0, "/s/n-", 2));
@@ -116,7 +121,8 @@ fn d27_a_late_write_confirms_no_sync() {
 #[test]
 fn d27_a_sync_before_the_close_is_answered() {
     let mut world = SimWorld::scripted(3, 0, 2);
-    let (leader, follower) = (world.leader(), world.followers()[0]);
+    let leader = world.leader();
+    let follower = world.followers()[0];
     world.attach(0, follower);
     world.attach(1, leader);
     world.stall_disk(follower, 500);

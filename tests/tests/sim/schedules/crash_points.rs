@@ -56,7 +56,8 @@ fn a_leader_ends_between_every_two_effects() {
 fn a_follower_ends_between_every_two_effects_of_broadcast() {
     for effects in 0..32 {
         let mut world = SimWorld::scripted(3, 0, 1);
-        let (leader, follower) = (world.leader(), world.followers()[0]);
+        let leader = world.leader();
+        let follower = world.followers()[0];
         world.attach(0, leader);
         world.crash_after_effects(follower, effects);
         world.fill(0, "n", 4);

@@ -54,7 +54,8 @@ fn j30_a_disk_stops_between_two_writes() {
     let mut stopped_between = 0;
     for (gap_ms, stall_ms) in (0..6).flat_map(|gap| (0..8).map(move |stall| (gap, stall))) {
         let mut world = SimWorld::scripted_with(|plan| plan.waits_for_disk = true);
-        let (leader, follower) = (world.leader(), world.followers()[0]);
+        let leader = world.leader();
+        let follower = world.followers()[0];
         world.attach(0, leader);
         world.run_for(100);
         world.create(0, "/first", 0);
@@ -75,7 +76,8 @@ fn j30_a_disk_stops_between_two_writes() {
 #[test]
 fn j30_a_slow_leader_keeps_its_followers_clients() {
     let mut world = SimWorld::scripted_with(|plan| plan.waits_for_disk = true);
-    let (leader, follower) = (world.leader(), world.followers()[0]);
+    let leader = world.leader();
+    let follower = world.followers()[0];
     world.attach(0, follower);
     let epoch = world.logged(leader).epoch();
     for round in 0..3 {
@@ -160,7 +162,8 @@ fn j32_a_disk_that_is_slow_to_refuse() {
 /// cut.
 #[test]
 fn j33_a_cut_over_a_damaged_log() {
-    let (mut refused, mut made) = (0, 0);
+    let mut refused = 0;
+    let mut made = 0;
     for count in 1..25 {
         let mut world = SimWorld::scripted(3, 0, 1);
         let leader = world.leader();

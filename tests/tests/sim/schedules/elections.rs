@@ -49,7 +49,9 @@ fn c20_a_leader_that_is_not_heard() {
 fn c21_a_newer_epoch_was_accepted() {
     for ms in 0..60 {
         let mut world = SimWorld::scripted(3, 0, 1);
-        let (leader, first, second) = (world.leader(), world.followers()[0], world.followers()[1]);
+        let leader = world.leader();
+        let first = world.followers()[0];
+        let second = world.followers()[1];
         world.stop(leader, CrashKind::Process);
         // The two others are on their way to a new epoch.
         world.run_for(ms);
@@ -134,7 +136,8 @@ fn c22_a_ttl_that_is_renewed_while_it_ends() {
 #[test]
 fn c22_a_leader_stands_still() {
     let mut world = SimWorld::scripted(3, 0, 2);
-    let (leader, other) = (world.leader(), world.followers()[0]);
+    let leader = world.leader();
+    let other = world.followers()[0];
     world.attach(0, leader);
     world.pause(leader, 7_000);
     world.send(0, RecordedRequest::Sync);
@@ -214,7 +217,9 @@ fn c24_a_leader_is_deserted_again() {
 fn c24_the_follower_of_the_next_leader_dies() {
     for ms in 0..60 {
         let mut world = SimWorld::scripted(3, 0, 1);
-        let (leader, first, second) = (world.leader(), world.followers()[0], world.followers()[1]);
+        let leader = world.leader();
+        let first = world.followers()[0];
+        let second = world.followers()[1];
         world.run_for(1_000);
         world.stop(leader, CrashKind::Process);
         world.run_for(ms);

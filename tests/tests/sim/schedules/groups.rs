@@ -11,7 +11,8 @@ fn o8_groups_and_not_servers_are_counted() {
     let mut world = SimWorld::scripted_with(|plan| (plan.voters, plan.groups) = (6, true));
     let leader = world.leader();
     let others: Vec<usize> = (0..3).filter(|group| *group != leader / 2).collect();
-    let (first, second) = (others[0] * 2, others[1] * 2);
+    let first = others[0] * 2;
+    let second = others[1] * 2;
     world.stop(first, CrashKind::Process);
     world.run_for(3_000);
     assert!(world.serves(leader), "two groups of three are whole");

@@ -134,7 +134,8 @@ fn k7_a_rolling_restart_disconnects_nobody() {
 fn k8_a_reconfig_that_removes_the_leader_disconnects_nobody() {
     let mut world = SimWorld::scripted_with(|plan| (plan.clients, plan.reconfigs) = (3, true));
     (0..3).for_each(|server| world.attach(server, server));
-    let (leader, connections) = (world.leader(), [0, 1, 2].map(|client| world.connection(client)));
+    let leader = world.leader();
+    let connections = [0, 1, 2].map(|client| world.connection(client));
     world.run_for(500);
     world.reconfigure(0, &[], &(leader + 1).to_string());
     (0..3).for_each(|client| world.create(client, &format!("/{client}"), 0));
@@ -186,7 +187,8 @@ fn k11_a_client_moves_during_the_upgrade_of_its_session() {
         plan.local_sessions = LocalSessionMode::Upgraded;
         plan.waits_for_disk = true;
     });
-    let (leader, followers) = (world.leader(), world.followers());
+    let leader = world.leader();
+    let followers = world.followers();
     world.attach(0, followers[0]);
     world.stall_disk(followers[0], 500);
     world.create(0, "/ephemeral", 1);

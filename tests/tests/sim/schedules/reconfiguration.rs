@@ -62,7 +62,8 @@ fn e28_the_leader_ends_while_it_leaves() {
 fn e28_the_leaders_port_changes() {
     for effects in 0..30 {
         let mut world = three(0);
-        let (leader, follower) = (world.leader(), world.followers()[0]);
+        let leader = world.leader();
+        let follower = world.followers()[0];
         world.attach(1, follower);
         world.crash_after_effects(follower, effects);
         let moved = participant(leader).replace("2888", "2889");
@@ -79,7 +80,8 @@ fn e28_roles_are_swapped() {
     let mut world = SimWorld::scripted_with(|plan| {
         (plan.observers, plan.reconfigs) = (1, true);
     });
-    let (leader, voter) = (world.leader(), world.followers()[0]);
+    let leader = world.leader();
+    let voter = world.followers()[0];
     world.attach(0, leader);
     world.reconfigure(0, &[server_line(voter, true), participant(3)], "");
     assert!(world.await_replies(0));
@@ -119,7 +121,8 @@ fn e28_the_named_leader_is_dead() {
 fn e28_a_pending_one_is_completed() {
     for ms in 0..25 {
         let mut world = three(2);
-        let (leader, follower) = (world.leader(), world.followers()[0]);
+        let leader = world.leader();
+        let follower = world.followers()[0];
         world.reconfigure(0, &[participant(3), participant(4)], "");
         world.run_for(ms);
         world.stop(leader, CrashKind::Power);
@@ -199,7 +202,8 @@ fn e29_a_server_ends_between_its_files() {
     for effects in 0..24 {
         for leads in [false, true] {
             let mut world = three(1);
-            let (leader, follower) = (world.leader(), world.followers()[0]);
+            let leader = world.leader();
+            let follower = world.followers()[0];
             world.crash_after_effects(if leads { leader } else { follower }, effects);
             world.reconfigure(0, &[participant(3)], "1");
             world.run_for(2_000);

@@ -34,7 +34,8 @@ fn b01_zookeeper_3911() {
 fn b02_zookeeper_4643() {
     for ms in 0..60 {
         let mut world = SimWorld::scripted(3, 0, 1);
-        let (leader, behind) = (world.leader(), world.followers()[0]);
+        let leader = world.leader();
+        let behind = world.followers()[0];
         world.stop(behind, CrashKind::Power);
         world.attach(0, leader);
         world.fill(0, "n", 6);
@@ -50,7 +51,9 @@ fn b02_zookeeper_4643() {
 #[test]
 fn b05_zookeeper_4925() {
     let mut world = SimWorld::scripted(3, 0, 1);
-    let (leader, stale, late) = (world.leader(), world.followers()[0], world.followers()[1]);
+    let leader = world.leader();
+    let stale = world.followers()[0];
+    let late = world.followers()[1];
     world.attach(0, leader);
     world.stop(stale, CrashKind::Process);
     world.fill(0, "n", 3);
@@ -74,7 +77,9 @@ fn b05_zookeeper_4925() {
 #[test]
 fn b06_zookeeper_2845() {
     let mut world = SimWorld::scripted(3, 0, 1);
-    let (leader, keeps, behind) = (world.leader(), world.followers()[0], world.followers()[1]);
+    let leader = world.leader();
+    let keeps = world.followers()[0];
+    let behind = world.followers()[1];
     world.attach(0, leader);
     world.fill(0, "n", 1);
     world.block_link(leader, behind);
@@ -95,8 +100,10 @@ fn b06_zookeeper_2845() {
 fn b07_zookeeper_4882() {
     for leads in [false, true] {
         let mut world = SimWorld::scripted(3, 0, 1);
-        let (leader, follower) = (world.leader(), world.followers()[0]);
-        let (slow, other) = (if leads { leader } else { follower }, world.followers()[1]);
+        let leader = world.leader();
+        let follower = world.followers()[0];
+        let slow = if leads { leader } else { follower };
+        let other = world.followers()[1];
         world.attach(0, other);
         world.stall_disk(slow, 1_500);
         world.fill(0, "n", 5);
@@ -261,7 +268,8 @@ fn b14_zookeeper_3829() {
 fn b16_the_counter_is_spent() {
     for effects in 0..48 {
         let mut world = SimWorld::scripted_with(|plan| plan.epoch_txns_max = 6);
-        let (leader, follower) = (world.leader(), world.followers()[0]);
+        let leader = world.leader();
+        let follower = world.followers()[0];
         world.attach(0, follower);
         world.fill(0, "n", 3);
         world.crash_after_effects([leader, follower][effects % 2], effects);

@@ -23,8 +23,11 @@ fn log(count: u32) -> Vec<(Zxid, Vec<u8>)> {
 fn b03_zookeeper_4394() {
     let mut stage = PeerHarness::new(1, 3);
     let leader = stage.become_follower(1);
-    let (first, second, base) = (Zxid::new(1, 1), Zxid::new(1, 2), Zxid::new(1, 0));
-    let (one, two) = (create_txn(first, "/one", None), create_txn(second, "/two", None));
+    let first = Zxid::new(1, 1);
+    let second = Zxid::new(1, 2);
+    let base = Zxid::new(1, 0);
+    let one = create_txn(first, "/one", None);
+    let two = create_txn(second, "/two", None);
     stage.send_packet(leader, kind::DIFF, second, None);
     stage.send_packet(leader, kind::PROPOSAL, first, Some(&one));
     stage.send_packet(leader, kind::COMMIT, first, None);
@@ -52,7 +55,8 @@ fn b04_zookeeper_4685() {
     stage.become_leader();
     let peer = stage.follower(Zxid::new(1, 1), ONE, &learner_info(1, 20));
     let brought = stage.kinds(peer);
-    let (last, base) = (Zxid::new(1, 3), Zxid::new(2, 0));
+    let last = Zxid::new(1, 3);
+    let base = Zxid::new(2, 0);
     let proposals = brought.iter().filter(|(kind, _)| *kind == kind::PROPOSAL).count();
     assert_eq!((brought[0].0, proposals), (kind::DIFF, 2), "{brought:?}");
     assert_eq!(brought.last(), Some(&(kind::NEWLEADER, base)));
@@ -170,7 +174,8 @@ fn b15_requests_that_are_no_requests() {
 fn b15_a_lethal_close() {
     let mut stage = PeerHarness::new(1, 3);
     let leader = stage.become_follower(1);
-    let (zxid, base) = (Zxid::new(1, 1), Zxid::new(1, 0));
+    let zxid = Zxid::new(1, 1);
+    let base = Zxid::new(1, 0);
     let mut txn = Vec::new();
     let header = TxnHeader { session: 7, cxid: 1, zxid, time_ms: 1, op: Op::CLOSE_SESSION };
     header.encode(&mut txn);

@@ -169,7 +169,8 @@ fn long_names_of_children_count_towards_that_bound() {
 
 #[test]
 fn a_reload_gives_the_admin_port_the_new_stores() {
-    let (files, others) = (TestCredentials::new(), TestCredentials::new());
+    let files = TestCredentials::new();
+    let others = TestCredentials::new();
     let lines = ["admin.forceHttps=true", "admin.needClientAuth=true"];
     let server = TestServer::start(files.enable_tls(options(&lines)).0);
     let port = Admin::of(&server).0;
@@ -280,7 +281,8 @@ fn https_takes_certificates_as_identities() {
     let files = TestCredentials::new();
     let lines = ["admin.portUnification=true", "admin.needClientAuth=true", NO_LIMIT];
     let server = TestServer::start(files.enable_tls(options(&lines)).0);
-    let (plain, mut conn) = (Admin::of(&server), RawSession::open(server.address()));
+    let plain = Admin::of(&server);
+    let mut conn = RawSession::open(server.address());
     let tunnel = TlsTunnel::new(plain.0, &tunnel::settings(&files.ca, Some(&files.client)));
     let secure = Admin(tunnel.address());
     let subject = secure.json("/api/whoami")["ids"][1]["name"].as_str().unwrap().to_owned();
@@ -317,8 +319,8 @@ fn https_takes_certificates_as_identities() {
 #[test]
 fn the_unix_socket_is_private_and_its_callers_may_do_everything() {
     let home = ScratchDir::new("socket");
-    let (path, mut options) =
-        (home.path().join("admin.sock"), options(&["admin.enableServer=false"]));
+    let path = home.path().join("admin.sock");
+    let mut options = options(&["admin.enableServer=false"]);
     options.environment.push(("RUNTIME_DIRECTORY".to_owned(), home.path().display().to_string()));
     let mut server = TestServer::start(options);
     give_to_alice(&mut RawSession::open(server.address()), "/", perms::ALL);
@@ -372,13 +374,15 @@ fn no_answer_holds_a_secret() {
     let options = files.enable_sasl(files.enable_tls(options(&lines)).0);
     let options = options.property("zookeeper.ssl.trustStore.password", "hunter8");
     let server = TestServer::start(options);
-    let (admin, mut conn) = (Admin::of(&server), RawSession::open(server.address()));
+    let admin = Admin::of(&server);
+    let mut conn = RawSession::open(server.address());
     conn.ok(Op::AUTH, &record::auth("digest", b"alice:secret"));
     conn.create("/a", 0);
     give_to_alice(&mut conn, "/a", perms::ALL);
     let pem = std::fs::read_to_string(&files.server).unwrap();
     let key = pem.lines().skip_while(|line| !line.contains("BEGIN PRIVATE")).nth(1).unwrap();
-    let (pages, mut all) = (pages(admin, conn.session.session_id), String::new());
+    let pages = pages(admin, conn.session.session_id);
+    let mut all = String::new();
     assert_eq!(pages.len(), 46);
     for page in pages {
         let answer = admin.call(&format!("GET {page}"), &[AS_ALICE], b"");

@@ -20,7 +20,8 @@ fn many_children_are_paged_in_order() {
     let (_server, admin, mut conn) = standalone(&["forceSync=no"]);
     conn.create("/p", 0);
     create_many(&mut conn, (0..4500).rev().map(|number| format!("/p/c{number:04}")), b"");
-    let (mut names, mut after) = (Vec::new(), String::new());
+    let mut names = Vec::new();
+    let mut after = String::new();
     loop {
         let page = admin.json(&format!("/api/children?path=/p&limit=1000&after={after}"));
         names.extend(column(&page["children"], "name"));
@@ -183,7 +184,8 @@ fn the_log_level_changes_while_the_server_runs() {
 #[test]
 fn each_member_shows_who_is_missing() {
     let (mut ensemble, admins, leader) = ensemble(&["participant"; 3]);
-    let (lost, follower) = ((leader + 1) % 3, (leader + 2) % 3);
+    let lost = (leader + 1) % 3;
+    let follower = (leader + 2) % 3;
     let state = |from: usize, of: usize| admins[from].json("/api/members")["members"][of].clone();
     assert_eq!(
         (&state(leader, lost)["state"], &state(leader, lost)["lag_txns"]),

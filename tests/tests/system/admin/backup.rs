@@ -45,7 +45,8 @@ fn a_snapshot_under_writes_is_restored_whole_and_stays() {
             &["/n0", "/n7999"].map(|path| (Op::SET_DATA, record::set_data(path, None, -1))),
         );
         conn.ok(Op::MULTI, &both);
-        let (conn, is_taken) = (&mut conn, &is_taken);
+        let conn = &mut conn;
+        let is_taken = &is_taken;
         scope.spawn(move || {
             while !is_taken.load(Ordering::Relaxed) {
                 conn.ok(Op::MULTI, &both);

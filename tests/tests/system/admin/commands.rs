@@ -100,8 +100,8 @@ fn failures_have_apaches_codes_and_texts() {
 #[test]
 fn connections_watches_and_ephemerals_are_listed_whole() {
     let (server, admin, mut conn) = standalone(&[]);
-    let (id, others) =
-        (conn.session.session_id, (0..300).map(|_| RawSession::open(server.address())));
+    let id = conn.session.session_id;
+    let others = (0..300).map(|_| RawSession::open(server.address()));
     let _others: Vec<RawSession> = others.collect();
     create_many(&mut conn, (0..3000).map(|number| format!("/n{number}")), b"");
     for number in 0..600 {
@@ -182,11 +182,13 @@ fn stat_reset_zeroes_the_counters_of_monitor() {
 fn members_report_their_roles() {
     let (ensemble, admins, leader) =
         ensemble(&["participant", "participant", "participant", "observer"]);
-    let (follower, leader_id) = ((leader + 1) % 3, leader + 1);
+    let follower = (leader + 1) % 3;
+    let leader_id = leader + 1;
     let mut conn = RawSession::open(ensemble.address(3));
     conn.create("/a", 0);
     for (at, admin) in admins.iter().enumerate() {
-        let (lead, state) = (admin.command("leader"), admin.command("zabstate"));
+        let lead = admin.command("leader");
+        let state = admin.command("zabstate");
         assert_eq!(
             (&lead["is_leader"], &lead["leader_id"]),
             (&(at == leader).into(), &leader_id.into())

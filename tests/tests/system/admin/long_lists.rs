@@ -10,7 +10,8 @@ fn a_growing_list_is_named_once_before_clients_fail() {
     let server = TestServer::start(
         TestServerOptions::new(ServerKind::Ours).lines(&["jute.maxbuffer=10000000"]),
     );
-    let (client, acl) = (Client::connect_to(&server.address().to_string()).unwrap(), Acl::open());
+    let client = Client::connect_to(&server.address().to_string()).unwrap();
+    let acl = Acl::open();
     let fill = |parent: &str, thousands: usize| {
         let path = &format!("{parent}/{}", "x".repeat(86));
         let create =

@@ -120,8 +120,8 @@ fn mntr_has_the_names_of_monitor_with_either_provider() {
     for lines in [&[][..], &[PROVIDER[0], PROVIDER[1], "metricsProvider.httpPort=0"]] {
         let (server, admin, mut conn) = standalone(lines);
         conn.create("/app", 0);
-        let (text, monitor) =
-            (four_letter::try_ask(server.address(), "mntr").unwrap(), admin.command("monitor"));
+        let text = four_letter::try_ask(server.address(), "mntr").unwrap();
+        let monitor = admin.command("monitor");
         let names = monitor
             .as_object()
             .unwrap()

@@ -48,7 +48,8 @@ fn bad_input_costs_bounded_memory() {
         let rights = "Authorization: ip\r\nX-Requested-With: test";
         format!("POST {target} HTTP/1.1\r\nHost: localhost\r\n{rights}\r\n{framing}\r\n\r\n")
     };
-    let (huge, chunked) = ("Content-Length: 1000000000000", "Transfer-Encoding: chunked");
+    let huge = "Content-Length: 1000000000000";
+    let chunked = "Transfer-Encoding: chunked";
     let before_kib = peak_kib(&server);
     for (head, filling) in [
         ("GET /".to_owned(), "a"),
@@ -103,7 +104,8 @@ fn admin_ambiguous_length_is_refused() {
 #[test]
 fn pipelined_requests_are_answered_in_order_also_after_a_half_close() {
     let (_server, admin, _) = standalone(&[]);
-    let (names, mut link) = (["ruok", "dirs", "hash", "dump"], admin.connect());
+    let names = ["ruok", "dirs", "hash", "dump"];
+    let mut link = admin.connect();
     link.get_mut().write_all(&request("HEAD /commands/monitor", &[], b"")).unwrap();
     for name in names {
         link.get_mut().write_all(&request(&format!("GET /commands/{name}"), &[], b"")).unwrap();
@@ -119,7 +121,8 @@ fn pipelined_requests_are_answered_in_order_also_after_a_half_close() {
 #[test]
 fn silent_connections_are_closed() {
     let (_server, admin, _) = standalone(&["admin.idleTimeout=1000"]);
-    let (mut silent, mut unfinished) = (admin.connect(), admin.connect());
+    let mut silent = admin.connect();
+    let mut unfinished = admin.connect();
     unfinished.get_mut().write_all(b"GET / HT").unwrap();
     assert!(is_closed(&mut silent));
     assert_eq!(Answer::read(&mut unfinished, true).status, 408);

@@ -121,7 +121,8 @@ fn several_in_one() {
 #[test]
 fn watches_are_told() {
     let server = fixture::server();
-    let (client, writer) = (connect(&server), connect(&server));
+    let client = connect(&server);
+    let writer = connect(&server);
     let (once, told_once) = watcher();
     let (subtree, told_all) = watcher();
     assert_eq!(code(client.exists_w("/w", once.clone())), Code::NO_NODE);

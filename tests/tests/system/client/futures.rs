@@ -145,7 +145,8 @@ fn a_stream_ends_when_an_identity_is_refused() {
 #[test]
 fn what_is_dropped_harms_nothing_else() {
     let server = fixture::server();
-    let (client, mode) = (connect(&server), AddWatchMode::Persistent);
+    let client = connect(&server);
+    let mode = AddWatchMode::Persistent;
     let old = wait(client.watch("/a", mode)).unwrap();
     server.signal("STOP");
     let stat = format!("/proc/{}/task", server.pid());
@@ -207,7 +208,8 @@ fn a_connection_that_ends_on_a_large_request_names_the_limit() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let servers = listener.local_addr().unwrap().to_string();
     std::thread::spawn(move || {
-        let (timeout, session) = (30_000i32.to_be_bytes(), 7i64.to_be_bytes());
+        let timeout = 30_000i32.to_be_bytes();
+        let session = 7i64.to_be_bytes();
         let granted = [&[0; 4][..], &timeout, &session, &16i32.to_be_bytes(), &[0; 17]].concat();
         for mut stream in listener.incoming().flatten() {
             // The client may have gone already.

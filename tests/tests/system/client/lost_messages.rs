@@ -69,7 +69,8 @@ fn a_lock_is_won_and_its_holder_learns_of_a_deletion() {
 fn a_candidate_follows_the_leader_before_it_also_from_a_future() {
     with_each_loss(|client, other, path| {
         let first = Election::new(other, path).campaign(b"first", WAIT).unwrap().unwrap();
-        let (dir, client) = (path.to_owned(), AsyncClient::from(client.clone()));
+        let dir = path.to_owned();
+        let client = AsyncClient::from(client.clone());
         let second = client.unblock(move |it| Election::new(it, &dir).campaign(b"second", WAIT));
         wait::until(path, || children(other, path).len() == 2);
         let term = first.term();
@@ -167,7 +168,8 @@ fn a_session_that_ends_at_any_step_leaves_nothing_and_ends_every_wait() {
             let mishap =
                 if is_closed { ProxyFault::Call(Arc::new(close)) } else { ProxyFault::Expiry };
             let proxy = LossyProxy::start(&servers, chosen, mishap);
-            let (client, path) = (shared.get_or_init(|| connect(proxy.address)), &proxy.path);
+            let client = shared.get_or_init(|| connect(proxy.address));
+            let path = &proxy.path;
             let queue = Queue::new(&other, &format!("{path}/queue"));
             queue.put(b"job").unwrap();
             let used = use_all(client, path);
@@ -186,7 +188,8 @@ fn a_session_that_ends_at_any_step_leaves_nothing_and_ends_every_wait() {
 #[test]
 fn a_close_ends_every_wait() {
     let server = fixture::server();
-    let (client, other) = (connect(server.address()), connect(server.address()));
+    let client = connect(server.address());
+    let other = connect(server.address());
     let _held = Lock::new(&other, "/lock").acquire(WAIT).unwrap();
     Barrier::new(&other, "/gate").set().unwrap();
     let cache = Cache::new(&client, "/gate").unwrap();

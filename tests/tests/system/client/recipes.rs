@@ -56,7 +56,9 @@ fn expire(server: &TestServer, client: &Client) {
 #[test]
 fn one_holds_the_lock() {
     let server = fixture::server();
-    let (inside, newest, rounds) = (AtomicUsize::new(0), AtomicI64::new(0), AtomicUsize::new(0));
+    let inside = AtomicUsize::new(0);
+    let newest = AtomicI64::new(0);
+    let rounds = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| {
@@ -81,7 +83,8 @@ fn one_holds_the_lock() {
 #[test]
 fn a_lock_is_lost_with_its_znode_and_passed_on_with_its_session() {
     let server = fixture::server();
-    let (one, other) = (connect(&server), connect(&server));
+    let one = connect(&server);
+    let other = connect(&server);
     let held = Lock::new(&one, "/l").acquire(WAIT).unwrap().unwrap();
     let lock = Lock::new(&other, "/l");
     assert!(lock.acquire(NOW).unwrap().is_none(), "it is taken");
@@ -250,7 +253,8 @@ fn a_semaphore_has_so_many_permits() {
 #[test]
 fn a_leader_is_followed_by_the_next_candidate() {
     let server = fixture::server();
-    let (one, other) = (connect(&server), connect(&server));
+    let one = connect(&server);
+    let other = connect(&server);
     let election = Election::new(&one, "/e");
     assert_eq!(election.leader().unwrap(), None);
     let first = election.campaign(b"one", WAIT).unwrap().unwrap();
@@ -283,7 +287,8 @@ fn items_leave_a_queue_in_order_and_once() {
     let (send, taken) = channel();
     std::thread::scope(|scope| {
         for _ in 0..3 {
-            let (server, send) = (&server, send.clone());
+            let server = &server;
+            let send = send.clone();
             scope.spawn(move || {
                 let client = connect(server);
                 let queue = Queue::new(&client, "/jobs/queue");
@@ -308,8 +313,10 @@ fn items_leave_a_queue_in_order_and_once() {
 #[test]
 fn a_claim_ends_with_its_session_and_the_item_stays() {
     let server = fixture::server();
-    let (one, other) = (connect(&server), connect(&server));
-    let (first, second) = (Queue::new(&one, "/q"), Queue::new(&other, "/q"));
+    let one = connect(&server);
+    let other = connect(&server);
+    let first = Queue::new(&one, "/q");
+    let second = Queue::new(&other, "/q");
     first.put(b"x").unwrap();
     let claimed = first.claim(NOW).unwrap().unwrap();
     assert!(second.claim(NOW).unwrap().is_none(), "it is claimed");
@@ -332,8 +339,10 @@ fn a_claim_ends_with_its_session_and_the_item_stays() {
 #[test]
 fn a_lost_claim_leaves_the_next_claim_alone() {
     let server = fixture::server();
-    let (one, other) = (recreating(&server), connect(&server));
-    let (first, second) = (Queue::new(&one, "/q"), Queue::new(&other, "/q"));
+    let one = recreating(&server);
+    let other = connect(&server);
+    let first = Queue::new(&one, "/q");
+    let second = Queue::new(&other, "/q");
     for by_expiry in [true, false] {
         first.put(b"x").unwrap();
         first.put(b"y").unwrap();
@@ -415,7 +424,8 @@ fn a_counter_loses_nothing() {
 #[test]
 fn a_cache_follows_its_subtree() {
     let mut server = fixture::server();
-    let (client, writer) = (connect(&server), connect(&server));
+    let client = connect(&server);
+    let writer = connect(&server);
     writer.create("/c", b"root", Mode::Persistent).unwrap();
     writer.create("/c/a", b"1", Mode::Persistent).unwrap();
     writer.create("/d", b"", Mode::Persistent).unwrap();

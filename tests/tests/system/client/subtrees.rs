@@ -15,9 +15,11 @@ fn a_subtree_goes_and_its_neighbour_stays() {
     let server = TestServer::start(TestServerOptions::new(ServerKind::Ours));
     let top = connect(&server, "");
     top.create_all("/top/tree2").unwrap();
-    let (clients, acl) = ([(); 2].map(|()| connect(&server, "/top")), Acl::open());
+    let clients = [(); 2].map(|()| connect(&server, "/top"));
+    let acl = Acl::open();
     for seed in 1..=6 {
-        let (mut rng, mut paths) = (Rng::new(seed), vec!["/tree".to_owned()]);
+        let mut rng = Rng::new(seed);
+        let mut paths = vec!["/tree".to_owned()];
         for number in 0..250 {
             let parent = rng.below(1 + number * (seed as usize - 1) / 5);
             paths.push(format!("{}/{number}", paths[parent]));

@@ -30,7 +30,8 @@ fn start(home: &Path, id: usize) -> TestProcess {
 #[test]
 fn the_size_follows_the_file() {
     let scratch = ScratchDir::new("container-list");
-    let (home, clients) = (scratch.path(), [(); 3].map(|()| free_address()));
+    let home = scratch.path();
+    let clients = [(); 3].map(|()| free_address());
     let lines = [1, 2, 3].map(|id| {
         format!("server.{id}={}:{};{}\n", free_address(), free_address().port(), clients[id - 1])
     });

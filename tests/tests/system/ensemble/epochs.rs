@@ -53,7 +53,8 @@ fn epochs_change_under_clients_that_write() {
     let places: Vec<SocketAddr> = (0..4).map(|at| ensemble.address(at)).collect();
     let seen: Vec<(i64, Duration)> = std::thread::scope(|scope| {
         let begin = |(at, place): (usize, &SocketAddr)| {
-            let (place, ends) = (*place, &ends);
+            let place = *place;
+            let ends = &ends;
             scope.spawn(move || write_on(place, &format!("/w{at}"), ends))
         };
         let all: Vec<_> = places.iter().enumerate().map(begin).collect();

@@ -92,7 +92,8 @@ fn too_many_held_requests_close_only_their_connections() {
     let members = TestMember::all(&[(ServerKind::Ours, "participant"); 3]);
     let mut ensemble = TestEnsemble::start_with(&members, |_, it| it.line(PATIENT));
     let leader = ensemble.wait_serving(3);
-    let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let follower = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     let open = |_| {
         RawSession::with_handshake(ensemble.address(follower), &new_session(40_000))
             .expect("a session")
@@ -156,7 +157,8 @@ fn unsent_replies_are_not_lost() {
     for threads in ["ioThreads=1", "ioThreads=2"] {
         let (mut server, mut conn) = alone(&[threads]);
         conn.ok(Op::CREATE, &record::create("/large", &[7; 100_000], 0));
-        let (mut count, mut is_unsent) = (0, false);
+        let mut count = 0;
+        let mut is_unsent = false;
         // Until the kernel's buffers are full.
         while !is_unsent {
             for _ in 0..3 {
@@ -307,7 +309,8 @@ const STEPS: [&str; 12] = [
 fn a_crash_at_any_step_keeps_or_closes_a_connection() {
     let (mut server, mut conn) = alone(&[]);
     conn.create("/ephemeral", 1);
-    let (mut kept, mut closed) = (0, 0);
+    let mut kept = 0;
+    let mut closed = 0;
     for call in STEPS {
         for nth in 1.. {
             let version = conn.stat("/ephemeral").version;

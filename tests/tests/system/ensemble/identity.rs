@@ -36,10 +36,12 @@ fn copy(from: &Path, to: &Path) {
 #[test]
 fn data_of_another_ensemble_is_refused() {
     let start = || TestEnsemble::start(&[VOTER; 3], &[]);
-    let (mut ours, mut theirs) = (start(), start());
+    let mut ours = start();
+    let mut theirs = start();
     ours.wait_serving(3);
     theirs.wait_serving(3);
-    let (our_id, their_id) = (agreed(&mut ours), agreed(&mut theirs));
+    let our_id = agreed(&mut ours);
+    let their_id = agreed(&mut theirs);
     assert_ne!(our_id, their_id);
     let mut conn = RawSession::open(theirs.address(0));
     for number in 0..20 {
@@ -103,7 +105,8 @@ fn with_places(lines: &[&str], place: impl Fn(&[SocketAddr]) -> String) -> TestE
 fn any_address_of_a_line_will_do() {
     let all = ["multiAddress.enabled=true", "quorumListenOnAllIPs=true"];
     let named = with_places(&all, |ports| {
-        let (quorum, election) = (ports[0].port(), ports[1].port());
+        let quorum = ports[0].port();
+        let election = ports[1].port();
         format!("no.such.host.invalid:{quorum}:{election}|127.0.0.1:{quorum}:{election}")
     });
     let several = with_places(&all[..1], |ports| {

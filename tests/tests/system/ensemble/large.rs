@@ -17,7 +17,8 @@ fn a_close_returns_when_all_its_ephemerals_are_gone() {
     let ensemble = three(&["agent.ephemeralsPerTxnMax=50", "audit.enable=true"]);
     let places = [0, 1, 2].map(|at| ensemble.address(at));
     for place in places {
-        let (mut owner, mut other) = (RawSession::open(place), RawSession::open(place));
+        let mut owner = RawSession::open(place);
+        let mut other = RawSession::open(place);
         let creates = vec![(Op::CREATE, record::create("/e-", b"", 3)); 200];
         let before = owner.call(Op::MULTI, &record::multi(&creates)).header.zxid;
         let closed = owner.call(Op::CLOSE_SESSION, &[]).header;
@@ -36,7 +37,8 @@ fn a_restored_znode_has_its_version_and_its_next_number() {
     let ensemble = three(&[]);
     let places = [0, 1, 2].map(|at| ensemble.address(at));
     for (at, place) in places.into_iter().enumerate() {
-        let (mut conn, path) = (RawSession::open(place), format!("/{at}"));
+        let mut conn = RawSession::open(place);
+        let path = format!("/{at}");
         let restore =
             |flags, version, counter| record::restore(&path, b"x", flags, version, counter);
         for wrong in [restore(1, 0, 0), restore(2, 0, 0), restore(0, -1, 0), restore(0, 0, -1)] {

@@ -33,7 +33,8 @@ fn nobody_serves(ensemble: &TestEnsemble) {
 fn a_replaced_disk_elects_nobody() {
     let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
-    let (lagging, replaced) = ((leader + 1) % 3, (leader + 2) % 3);
+    let lagging = (leader + 1) % 3;
+    let replaced = (leader + 2) % 3;
     RawSession::open(ensemble.address(leader)).create("/before", 0);
     ensemble.servers[lagging].kill();
     RawSession::open(ensemble.address(leader)).create("/acknowledged", 0);

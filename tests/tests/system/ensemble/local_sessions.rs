@@ -224,7 +224,8 @@ fn upgrade(ensemble: &TestEnsemble, at: usize, elsewhere: usize) {
 #[test]
 fn an_ephemeral_upgrades_a_session() {
     let (ensemble, leader) = three(&[LOCAL, UPGRADING]);
-    let (first, second) = ((leader + 1) % 3, (leader + 2) % 3);
+    let first = (leader + 1) % 3;
+    let second = (leader + 2) % 3;
     upgrade(&ensemble, leader, first);
     upgrade(&ensemble, first, second);
     upgrade(&ensemble, second, leader);
@@ -286,7 +287,8 @@ fn a_local_session_is_lost_on_another_server() {
         assert_eq!(zxid(&mut open(&ensemble, at)), before, "nobody else is told");
     }
     // It does not survive its server, nor another leader.
-    let (at_leader, at_learner) = (open(&ensemble, leader), open(&ensemble, learner));
+    let at_leader = open(&ensemble, leader);
+    let at_learner = open(&ensemble, learner);
     ensemble.servers[leader].kill();
     ensemble.wait_serving(2);
     assert!(reattach(&ensemble, learner, &at_learner.session).is_none());
@@ -458,7 +460,8 @@ fn apaches_read_only_mode_needs_local_sessions() {
 #[test]
 fn another_leader_gives_every_session_its_full_time() {
     let (mut ensemble, leader) = three(&[]);
-    let (at, elsewhere) = ((leader + 1) % 3, (leader + 2) % 3);
+    let at = (leader + 1) % 3;
+    let elsewhere = (leader + 2) % 3;
     let mut silent =
         RawSession::with_handshake(ensemble.address(at), &new_session(10_000)).expect("a session");
     silent.create("/e", 1);
@@ -478,7 +481,8 @@ fn another_leader_gives_every_session_its_full_time() {
 #[test]
 fn a_session_that_moved_writes_no_more_where_it_was() {
     let (ensemble, leader) = three(&[]);
-    let (at, elsewhere) = ((leader + 1) % 3, (leader + 2) % 3);
+    let at = (leader + 1) % 3;
+    let elsewhere = (leader + 2) % 3;
     let subs = [(Op::CREATE, record::create("/b", b"", 0)), (Op::CHECK, record::path_int("/", -1))];
     for (number, (op, body)) in (0..).zip([
         (Op::CREATE, record::create("/b", b"", 0)),

@@ -42,7 +42,8 @@ fn leader_of(members: &[TestMember], count: usize) -> usize {
 /// and started, the leader first. On a busy machine one may be away long enough for a true one.
 #[test]
 fn starts_and_planned_stops_warn_of_nothing() {
-    let (scratch, members) = (ScratchDir::new("logs"), TestMember::all(&VOTERS));
+    let scratch = ScratchDir::new("logs");
+    let members = TestMember::all(&VOTERS);
     let mut servers = [0, 1, 2].map(|at| start(&scratch, &members, at));
     let first = leader_of(&members, 3);
     for at in (first..first + 3).map(|at| at % 3) {

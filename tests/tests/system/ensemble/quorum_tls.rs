@@ -126,7 +126,8 @@ fn answers(port: SocketAddr, bytes: &[u8]) -> bool {
 fn strangers_are_kept_out() {
     let mut secured = Secured::start("tls-strangers", &[OURS; 3], ROWS[3]);
     let leader = secured.servers.wait_serving();
-    let (alice, member) = (secured.ca.issue_client("alice"), secured.folder.path().join("zk1.pem"));
+    let alice = secured.ca.issue_client("alice");
+    let member = secured.folder.path().join("zk1.pem");
     let TestMember { quorum, election, .. } = secured.servers.ensemble.members[leader];
     let info = learner_info(9);
     let silent = [&b""[..], b"\x16", b"\x16\x03\x01\x02\x00\x01"].map(|first| {
@@ -160,7 +161,8 @@ fn a_server_needs_the_certificate_of_its_own_host() {
     let mut secured = Secured::start("tls-hosts", &[OURS; 3], ROWS[3]);
     secured.servers.wait_serving();
     let file = |name: &str| secured.folder.path().join(name);
-    let (own, kept) = (file("zk1.pem"), file("kept.pem"));
+    let own = file("zk1.pem");
+    let kept = file("kept.pem");
     std::fs::copy(&own, &kept).unwrap();
     std::fs::copy(file("zk2.pem"), &own).unwrap();
     secured.servers.ensemble.respawn(0);

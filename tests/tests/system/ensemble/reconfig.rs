@@ -197,7 +197,8 @@ fn a_whole_list_is_seen_by_watchers_and_in_the_files() {
     });
     conn.send(Op::RECONFIG, &record::reconfigure(None, None, Some(&list.join(",")), -1));
     conn.send(Op::RECONFIG, &record::reconfigure(None, None, None, -1));
-    let (first, second) = (conn.receive(), conn.receive());
+    let first = conn.receive();
+    let second = conn.receive();
     assert_eq!(first.header.code, Code::OK);
     assert_eq!(second.header.code, Code::RECONFIG_IN_PROGRESS);
     let event = watcher.wait_event();

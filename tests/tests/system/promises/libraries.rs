@@ -102,7 +102,10 @@ fn declared(line: &str) -> Vec<&str> {
 #[test]
 fn public_names_of_the_cpp_header_stay() {
     let code = read("include/zkclient.hpp") + &sources("include/zkclient");
-    let (mut today, mut class, mut is_public, mut is_detail) = (Names::new(), None, true, false);
+    let mut today = Names::new();
+    let mut class = None;
+    let mut is_public = true;
+    let mut is_detail = false;
     for line in code.lines() {
         let text = line.strip_prefix("  ").filter(|_| class.is_some()).unwrap_or(line);
         match line.split(' ').collect::<Vec<_>>()[..] {
@@ -128,7 +131,8 @@ fn public_names_of_the_cpp_header_stay() {
 /// Goal: the methods, fields and variants of zkclient's types stay. Method: by indentation.
 #[test]
 fn public_members_of_rust_types_stay() {
-    let (mut today, mut owner) = (Names::new(), None);
+    let mut today = Names::new();
+    let mut owner = None;
     for line in (sources("libzkclient/src") + &sources("common/wire/src")).lines() {
         let words: Vec<&str> = identifiers(line).collect();
         if let (Some((kind, owner)), Some(member)) = (owner, line.strip_prefix("    ")) {
@@ -163,8 +167,8 @@ fn a_program_of_6a5aeec_resolves_and_deregisters() {
     let host = |host: &str| HostPort { host: host.to_owned(), port: address.port() };
     assert_eq!(resolver::without_look_up(&[host("127.0.0.1")]), Some(vec![address]));
     assert_eq!(resolver::without_look_up(&[host("127.0.0.1"), host("localhost")]), None);
-    let (poll, mut transport) =
-        (mio::Poll::new().unwrap(), Transport::connect(address, None).unwrap());
+    let poll = mio::Poll::new().unwrap();
+    let mut transport = Transport::connect(address, None).unwrap();
     transport.register(poll.registry(), mio::Token(0)).unwrap();
     transport.deregister(poll.registry());
     transport.register(poll.registry(), mio::Token(1)).expect("it is open, and not registered");

@@ -68,7 +68,8 @@ fn environment_variables_stay() {
 
 #[test]
 fn values_of_the_chart_stay() {
-    let (mut today, mut path) = (Names::new(), Vec::new());
+    let mut today = Names::new();
+    let mut path = Vec::new();
     for line in read("packaging/helm/zk-agent/values.yaml").lines() {
         let text = line.trim_start();
         if let Some((key, _)) = text.split_once(':').filter(|_| !text.starts_with(['#', '-'])) {

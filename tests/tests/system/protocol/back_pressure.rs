@@ -56,8 +56,8 @@ fn a_client_that_neither_reads_nor_pings_expires() {
 #[test]
 fn a_large_list_and_then_an_event_both_arrive() {
     let server = fixture::server();
-    let (mut writer, mut reader) =
-        (RawSession::open(server.address()), RawSession::open(server.address()));
+    let mut writer = RawSession::open(server.address());
+    let mut reader = RawSession::open(server.address());
     writer.create("/q", 0);
     for _ in 0..300 {
         writer.create(&format!("/q/{}", "n".repeat(100_000)), 2);
@@ -102,7 +102,8 @@ fn a_client_that_repeats_too_large_a_request_is_slowed_down() {
     if server.kind().is_apache() {
         return;
     }
-    let (mut conn, began) = (RawSession::open(server.address()), Instant::now());
+    let mut conn = RawSession::open(server.address());
+    let began = Instant::now();
     for _ in 0..4 {
         let code = conn.code(Op::CREATE, &record::create("/a", &vec![0; 1_200_000], 0));
         assert_eq!(code, Code::CONNECTION_LOSS);

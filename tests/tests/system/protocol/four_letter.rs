@@ -238,7 +238,8 @@ fn watches_are_shown() {
     other.ok(Op::EXISTS, &record::path_watch("/a", true));
     let address = server.address();
     assert_eq!(ask(address, "wchs"), "2 connections watching 2 paths\nTotal watches:3\n");
-    let (first, second) = (conn.session.session_id, other.session.session_id);
+    let first = conn.session.session_id;
+    let second = other.session.session_id;
     let by_session = ask(address, "wchc");
     assert!(by_session.contains(&format!("{second:#x}\n\t/a\n")), "{by_session}");
     let by_path = ask(address, "wchp");

@@ -36,7 +36,8 @@ fn write_and_read(conn: &mut RawSession, path: &str) {
 
 #[test]
 fn clients_with_and_without_tls_keep_their_order_on_all_threads() {
-    let (files, mut secure) = (TestCredentials::new(), None);
+    let files = TestCredentials::new();
+    let mut secure = None;
     let server = threaded(|options| {
         let (options, address) = files.enable_tls(options);
         secure = Some(address);
@@ -64,7 +65,8 @@ fn clients_with_and_without_tls_keep_their_order_on_all_threads() {
 #[test]
 fn a_stopping_server_waits_for_the_output_of_its_threads() {
     let mut server = threaded(|options| options.line("jute.maxbuffer=20000000"));
-    let (mut conn, value) = (RawSession::open(server.address()), vec![7; 12_000_000]);
+    let mut conn = RawSession::open(server.address());
+    let value = vec![7; 12_000_000];
     conn.ok(Op::CREATE, &record::create("/a", &value, 0));
     conn.send(Op::GET_DATA, &record::path_watch("/a", false));
     // `[4]` means that output waits and the client is not read.

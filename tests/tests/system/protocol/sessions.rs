@@ -87,7 +87,8 @@ fn a_session_survives_the_server() {
     let mut conn = RawSession::open(server.address());
     conn.create("/keep", 0);
     conn.create("/e", 1);
-    let (id, zxid) = (conn.session.session_id, conn.stat("/e").czxid);
+    let id = conn.session.session_id;
+    let zxid = conn.stat("/e").czxid;
     server.restart();
     let mut again =
         RawSession::reattach(server.address(), &conn.session, 30_000).expect("an answer");

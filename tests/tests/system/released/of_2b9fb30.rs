@@ -82,7 +82,8 @@ fn an_ensemble_forms_and_every_member_has_all_znodes() {
 #[test]
 fn a_backup_is_restored() {
     let files = unpack(&["standalone"]);
-    let (recorded, mut server) = (recorded(&files, "backup"), start_empty(&files));
+    let recorded = recorded(&files, "backup");
+    let mut server = start_empty(&files);
     files.run("gzip", "-d backup.snapshot.gz");
     let flags = format!("--admin {} --auth digest:{SUPER}", files.address(ADMIN_PORT));
     files.run("zkctl", &format!("{flags} restore --yes backup.snapshot"));
@@ -100,7 +101,8 @@ fn an_export_is_imported() {
     files.run("gzip", "-d export.jsonl.gz");
     zkctl_as_super(&files, &server, "import export.jsonl");
     let is_reserved = |path: &str| path.split('/').nth(1) == Some("zookeeper");
-    let (mut wanted, mut found) = (recorded(&files, "backup").znodes, served_by(&server));
+    let mut wanted = recorded(&files, "backup").znodes;
+    let mut found = served_by(&server);
     wanted.retain(|path, znode| !is_reserved(path) && znode["ephemeral_owner"].is_null());
     for znode in wanted.values_mut() {
         *znode = json!({"data": znode["data"], "acl": znode["acl"]});

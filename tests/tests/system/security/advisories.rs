@@ -73,7 +73,8 @@ fn cve_2017_5637_costly_words_are_off_by_default() {
 #[test]
 fn cve_2026_24281_no_name_is_looked_up_for_an_address() {
     let files = TestCredentials::new();
-    let (name, hosts) = ("server".to_owned(), vec!["localhost".to_owned()]);
+    let name = "server".to_owned();
+    let hosts = vec!["localhost".to_owned()];
     files.authority.issue(CertificateSpec { name, hosts, ..CertificateSpec::default() });
     let lines = [
         "sslQuorum=true".to_owned(),
@@ -96,7 +97,8 @@ fn cve_2026_24281_no_name_is_looked_up_for_an_address() {
         command.arg("--cert").arg(&files.client).args(["stat", "/"]);
         command.stdin(Stdio::null()).output().expect("zkctl runs")
     };
-    let (by_name, by_address) = (ask("localhost"), ask("127.0.0.1"));
+    let by_name = ask("localhost");
+    let by_address = ask("127.0.0.1");
     assert!(by_name.status.success(), "{by_name:?}");
     assert!(!by_address.status.success(), "{by_address:?}");
 }
@@ -115,7 +117,8 @@ fn ghsa_3wh4_j44w_pg92_revocation_counts_on_every_port() {
             ..CertificateSpec::default()
         })
     };
-    let (good, bad) = (issue("good"), issue("bad"));
+    let good = issue("good");
+    let bad = issue("bad");
     let list = files.authority.revoke(&bad).display().to_string();
     let secure = free_address();
     let mut lines = vec![

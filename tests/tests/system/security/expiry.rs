@@ -195,8 +195,10 @@ fn refused_files_and_revoked_certificates_are_shown() {
 /// Goal: a new certificate is taken without a signal when a link on the way to it changes, as in Kubernetes.
 #[test]
 fn a_link_that_changes_brings_a_new_certificate() {
-    let (old, new) = (files(Some(50)), files(Some(60)));
-    let (link, next) = (old.home().join("current"), old.home().join("next"));
+    let old = files(Some(50));
+    let new = files(Some(60));
+    let link = old.home().join("current");
+    let next = old.home().join("next");
     std::os::unix::fs::symlink(old.home(), &link).unwrap();
     std::os::unix::fs::symlink(new.home(), &next).unwrap();
     let store = format!("ssl.keyStore.location={}/server.pem", link.display());

@@ -65,7 +65,8 @@ fn wish(name: &str, host: &str) -> CertificateSpec {
 /// Goal: each client is counted once, under the reason for which it was refused.
 #[test]
 fn handshakes_are_counted_by_their_result() {
-    let (files, (options, admin)) = (TestCredentials::new(), with_admin());
+    let files = TestCredentials::new();
+    let (options, admin) = with_admin();
     let options = options.line("ssl.clientHostnameVerification=true");
     let (options, secure) = files.enable_tls(options.line("nio.sessionlessCnxnTimeout=5000"));
     let _server = TestServer::start(options);
@@ -106,9 +107,11 @@ fn handshakes_are_counted_by_their_result() {
 /// Goal: the dates are those of the certificates in use, also after a reload that is refused.
 #[test]
 fn dates_follow_the_reloads_that_are_taken() {
-    let (files, (options, admin)) = (TestCredentials::new(), with_admin());
+    let files = TestCredentials::new();
+    let (options, admin) = with_admin();
     let server = TestServer::start(files.enable_tls(options).0);
-    let (leaf, trust) = (r#"use="client",role="leaf""#, r#"use="client",role="trust""#);
+    let leaf = r#"use="client",role="leaf""#;
+    let trust = r#"use="client",role="trust""#;
     let dates = [(leaf, expiry_s(&files.server)), (trust, expiry_s(&files.ca))];
     expect(admin, "tls_certificate_expiry_seconds", &dates);
     expect(admin, "tls_last_reload_success", &[(r#"use="client""#, 1)]);
@@ -135,7 +138,8 @@ fn dates_follow_the_reloads_that_are_taken() {
 
 #[test]
 fn sasl_exchanges_are_counted_by_their_result() {
-    let (files, (options, admin)) = (TestCredentials::new(), with_admin());
+    let files = TestCredentials::new();
+    let (options, admin) = with_admin();
     let server = TestServer::start(files.enable_sasl(options));
     for password in ["bobsecret", "wrong", "bobsecret"] {
         let sasl = Some(Sasl::Digest { user: "bob".to_owned(), password: password.to_owned() });
@@ -150,7 +154,9 @@ fn sasl_exchanges_are_counted_by_their_result() {
 /// Goal: each member shows the date of the other one's certificate, whichever of them has dialed.
 #[test]
 fn the_certificate_of_another_member_is_shown() {
-    let (files, mut admins, mut dates) = (TestCredentials::new(), Vec::new(), Vec::new());
+    let files = TestCredentials::new();
+    let mut admins = Vec::new();
+    let mut dates = Vec::new();
     let members = [1, 2].map(|id| TestMember::new(id, ServerKind::Ours).on_own_host());
     let mut ensemble = TestEnsemble::start_with(&members, |at, mut options| {
         let host = members[at].quorum.ip().to_string();

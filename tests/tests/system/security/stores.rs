@@ -12,7 +12,9 @@ fn stores_between_servers_are_tried() {
     let agent = agent_binary();
     let files = TestCredentials::new();
     let check = |line: &str| {
-        let (home, own, ca) = (files.home().display(), files.server.display(), files.ca.display());
+        let home = files.home().display();
+        let own = files.server.display();
+        let ca = files.ca.display();
         let text = format!(
             "dataDir={home}\nclientPort=2181\ninitLimit=5\nsyncLimit=2\nsslQuorum=true\n\
              server.1=127.0.0.1:1:2\nserver.2=127.0.0.1:3:4\nserver.3=127.0.0.1:5:6\n\
@@ -32,7 +34,8 @@ fn stores_between_servers_are_tried() {
         assert_eq!(printed.contains("every user can read"), warns, "{printed}");
     }
 
-    let (name, hosts) = ("server".to_owned(), vec!["127.0.0.1".to_owned()]);
+    let name = "server".to_owned();
+    let hosts = vec!["127.0.0.1".to_owned()];
     files.authority.issue(CertificateSpec {
         name,
         hosts,

@@ -80,10 +80,12 @@ fn a_backup_of_a_member_is_restored_into_a_standalone_server() {
 
 #[test]
 fn a_backup_that_is_cut_off_leaves_no_file() {
-    let (scratch, listener) =
-        (ScratchDir::new("backup"), TcpListener::bind("127.0.0.1:0").unwrap());
-    let (address, file) = (listener.local_addr().unwrap(), scratch.path().join("backup"));
-    let (address, file) = (address.to_string(), file.display().to_string());
+    let scratch = ScratchDir::new("backup");
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let file = scratch.path().join("backup");
+    let address = address.to_string();
+    let file = file.display().to_string();
     let child = spawn(&address, &["backup", &file, "--admin", &address]);
     let mut link = BufReader::new(listener.accept().unwrap().0);
     (&mut link).lines().find(|line| line.as_ref().unwrap().is_empty());
@@ -182,7 +184,8 @@ fn top_names_busy_paths_and_clients() {
 fn top_shows_slow_requests_with_their_stages() {
     let watched =
         Watched::start(TestServerOptions::new(ServerKind::Ours).line("agent.slowRequestMs=1"));
-    let (server, data) = (&watched.server, "x".repeat(1_000_000));
+    let server = &watched.server;
+    let data = "x".repeat(1_000_000);
     let slow = |output| good(server, &["top", "slow", "--admin", &watched.socket, "-o", output]);
     good(server, &["create", "/big"]);
     wait::until("a slow write", || {
@@ -200,7 +203,8 @@ fn the_admin_port_is_reached_by_tls() {
     let watched =
         Watched::start(options.line("admin.forceHttps=true").line("admin.needClientAuth=true"));
     let port = watched.port.replace("127.0.0.1", "localhost");
-    let (ca, client) = (files.ca.display().to_string(), files.client.display().to_string());
+    let ca = files.ca.display().to_string();
+    let client = files.client.display().to_string();
     for address in [&port, &format!("https://{port}")] {
         let words = ["--ca", &ca, "--cert", &client, "log-level", "info", "--admin", address];
         assert_eq!(good(&watched.server, &words), format!("{port}\tinfo\tinfo\n"));

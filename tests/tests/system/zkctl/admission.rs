@@ -216,7 +216,8 @@ fn options_of_our_unit_are_found_before_the_stop() {
 #[test]
 fn the_way_back_keeps_what_has_changed_since_the_migration() {
     let host = Host::new("");
-    let (to, data) = (host.path("new.cfg"), host.path("new"));
+    let to = host.path("new.cfg");
+    let data = host.path("new");
     let port = host.address.rsplit(':').next().unwrap();
     host.write("new.cfg.migrated-from", host.conf.to_str().unwrap());
     fs::create_dir(&data).unwrap();
@@ -306,7 +307,8 @@ fn users_that_apaches_server_does_not_have_are_not_added() {
 #[test]
 fn the_dry_run_fails_when_the_start_would() {
     let files = TestCredentials::new();
-    let (ca, own) = (files.ca.display(), files.server.display());
+    let ca = files.ca.display();
+    let own = files.server.display();
     let tls = format!("secureClientPort={}\nssl.trustStore.location={ca}\n", free_address().port());
     for (lines, cause) in [
         (format!("{tls}ssl.keyStore.location={own}\n"), None),
@@ -366,7 +368,8 @@ fn a_certificate_for_the_other_side_is_found() {
     for (usage, exit, note) in
         [(ClientAuth, 10, ""), (ServerAuth, 0, "do not allow its use as a client")]
     {
-        let (host, key) = (Host::new(""), rcgen::KeyPair::generate().unwrap());
+        let host = Host::new("");
+        let key = rcgen::KeyPair::generate().unwrap();
         let mut params = rcgen::CertificateParams::new(["zk1".to_owned()]).unwrap();
         params.extended_key_usages = vec![usage];
         host.write(
@@ -374,7 +377,8 @@ fn a_certificate_for_the_other_side_is_found() {
             &(params.signed_by(&key, &issuer).unwrap().pem() + &key.serialize_pem()),
         );
         host.write("ca.pem", &issuer.pem());
-        let (own, ca) = (host.path("own.pem"), host.path("ca.pem"));
+        let own = host.path("own.pem");
+        let ca = host.path("ca.pem");
         host.add(&format!(
             "secureClientPort=1\nssl.keyStore.location={own}\nssl.trustStore.location={ca}\n"
         ));
@@ -399,7 +403,8 @@ fn an_expired_certificate_in_the_trust_store_is_found() {
 #[test]
 #[ignore = "needs openssl"]
 fn weak_and_unsupported_certificates_are_found() {
-    let (files, host) = (TestCredentials::new(), Host::new(""));
+    let files = TestCredentials::new();
+    let host = Host::new("");
     let openssl = |line: &str| {
         run(Command::new(tool("openssl")).args(line.split(' ')).current_dir(host.scratch.path()))
     };
@@ -409,7 +414,8 @@ fn weak_and_unsupported_certificates_are_found() {
             "req -x509 -nodes -days 99 -newkey {key} -subj /CN=ca -keyout ca.key -out ca.pem"
         ))
     };
-    let (ca, own) = (host.path("ca.pem"), host.path("own.pem"));
+    let ca = host.path("ca.pem");
+    let own = host.path("own.pem");
     for (key, cause) in [
         ("rsa:1024", "1024 bits"),
         ("ec -pkeyopt ec_paramgen_curve:secp256k1", "a curve other than"),
@@ -503,7 +509,8 @@ fn the_way_back_does_not_open_the_server() {
         let server = TestServer::start(TestServerOptions::new(ServerKind::Ours));
         let host = Host::of(&server);
         assert_eq!(zkctl(server.address(), &["setAcl", "/", "world:anyone:r"]).exit, 0);
-        let (stop, asked) = (stopper(&server), host.path("asked"));
+        let stop = stopper(&server);
+        let asked = host.path("asked");
         let theirs = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39))
             .property("zookeeper.skipACL", skips);
         std::thread::scope(|scope| {

@@ -72,7 +72,8 @@ fn assert_no_secret(bundle: &Bundle) {
 fn a_bundle_has_everything_but_secrets() {
     let files = TestCredentials::new();
     let watched = Watched::start(with_secrets(&files, ServerKind::Ours));
-    let (server, home) = (&watched.server, watched.scratch.path());
+    let server = &watched.server;
+    let home = watched.scratch.path();
     let ann = ["--auth", "digest:ann:annsecret"];
     good(server, &["log-level", "trace", "--admin", &watched.socket]);
     good(server, &[&ann[..], &["create", "/a", "datasecret"]].concat());
@@ -114,7 +115,8 @@ fn a_bundle_has_everything_but_secrets() {
 fn a_bundle_is_made_with_a_member_down_and_without_a_quorum() {
     let scratch = ScratchDir::new("bundle");
     let (mut ensemble, socket) = ensemble(&scratch, &[]);
-    let (first, file) = (ensemble.address(0), |name: &str| scratch.path().join(name));
+    let first = ensemble.address(0);
+    let file = |name: &str| scratch.path().join(name);
     let all: Vec<String> = (0..3).map(|at| ensemble.address(at).to_string()).collect();
     ensemble.servers[2].kill();
     ensemble.wait_serving(2);
@@ -168,7 +170,8 @@ fn a_bundle_of_apaches_server_has_its_words() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_bundle_of_apaches_admin_server_has_its_commands() {
-    let (files, admin) = (TestCredentials::new(), free_address());
+    let files = TestCredentials::new();
+    let admin = free_address();
     let mut options = with_secrets(&files, ServerKind::Apache(ZooKeeperRelease::Debian38))
         .property("zookeeper.admin.enableServer", "true")
         .line("admin.enableServer=true")
@@ -186,7 +189,8 @@ fn a_bundle_of_apaches_admin_server_has_its_commands() {
 
 #[test]
 fn without_any_server_only_the_index_is_written() {
-    let (scratch, nobody) = (ScratchDir::new("bundle"), free_address());
+    let scratch = ScratchDir::new("bundle");
+    let nobody = free_address();
     let name = scratch.path().join("b").display().to_string();
     let ran = zkctl(nobody, &["debug", "bundle", &name, "--admin", &nobody.to_string()]);
     assert!(ran.exit == 7 && ran.error.contains("no server answered"), "{ran:?}");

@@ -41,7 +41,8 @@ fn a_shared_name_is_in_each_hosts_certificate_and_outlives_a_renewal() {
 fn one_command_makes_certificates_that_work() {
     let scratch = ScratchDir::new("tls-init");
     let dir = scratch.path().join("tls");
-    let (text, file) = (dir.display().to_string(), |name: &str| dir.join(name));
+    let text = dir.display().to_string();
+    let file = |name: &str| dir.join(name);
     let made = alone(&["tls", "init", "localhost", "zk2.example", "--dir", &text]);
     assert_eq!(made.exit, 0, "{made:?}");
     assert!(made.out.contains("ssl.keyStore.location=/etc/zk-agent/localhost.pem"), "{made:?}");
@@ -60,8 +61,8 @@ fn one_command_makes_certificates_that_work() {
     assert_eq!(four_letter::ask(tunnel.address(), "ruok"), "imok");
 
     let at = |host: &str| format!("{host}:{}", address.port());
-    let (ca, own) =
-        (file("ca.pem").display().to_string(), file("client.pem").display().to_string());
+    let ca = file("ca.pem").display().to_string();
+    let own = file("client.pem").display().to_string();
     let check = |what: &str| alone(&["tls", "check", what, "--ca", &ca, "--cert", &own]);
     let well = check(&at("localhost"));
     assert!(well.exit == 0 && well.out.contains("\twell"), "{well:?}");
@@ -81,7 +82,8 @@ fn certificates_are_renewed_and_never_overwritten() {
     let call = |words: &[&str]| alone(&[&["tls"], words, &["--dir", &text]].concat());
     let read = |name: &str| std::fs::read(dir.join(name)).unwrap();
     assert_eq!(call(&["init", "zk1.example"]).exit, 0);
-    let (ca, before) = (read("ca.pem"), read("zk1.example.pem"));
+    let ca = read("ca.pem");
+    let before = read("zk1.example.pem");
     assert_eq!(call(&["init", "zk1.example"]).exit, 4, "there is a CA");
     assert_eq!(call(&["client", "alice"]).exit, 0);
     assert_eq!(call(&["client", "alice"]).exit, 4, "she has a certificate");
@@ -103,7 +105,8 @@ fn certificates_are_renewed_and_never_overwritten() {
 #[test]
 fn faults_of_files_are_found() {
     let scratch = ScratchDir::new("tls-check");
-    let (ours, theirs) = (scratch.path().join("ours"), scratch.path().join("theirs"));
+    let ours = scratch.path().join("ours");
+    let theirs = scratch.path().join("theirs");
     for dir in [&ours, &theirs] {
         let made = alone(&["tls", "init", "zk1.example", "--dir", &dir.display().to_string()]);
         assert_eq!(made.exit, 0, "{made:?}");
@@ -141,7 +144,8 @@ fn settings_are_checked_up_to_the_other_members() {
     let well = check("zk1.pem");
     assert_eq!((well.exit, well.out.matches("\twell").count()), (0, 3), "{well:?}");
     assert!(well.out.contains("server.3=127.0.0.3:") && well.out.contains("CN=zk3"), "{well:?}");
-    let (name, hosts) = ("web".to_owned(), vec!["127.0.0.1".to_owned()]);
+    let name = "web".to_owned();
+    let hosts = vec!["127.0.0.1".to_owned()];
     ca.issue(CertificateSpec { name, hosts, usage: (true, false), ..CertificateSpec::default() });
     for (own, cause) in [
         ("zk2.pem", "it names 127.0.0.2, and the server list has 127.0.0.1"),

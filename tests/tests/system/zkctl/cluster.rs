@@ -108,7 +108,8 @@ fn a_word_that_is_forbidden_is_remarked() {
 fn an_ensemble_is_seen_from_any_of_its_servers() {
     let mut ensemble = three(ServerKind::Ours, &["reconfigEnabled=true", "skipACL=yes"]);
     ensemble.wait_serving(3);
-    let (one, two) = (&ensemble.servers[0], &ensemble.servers[1]);
+    let one = &ensemble.servers[0];
+    let two = &ensemble.servers[1];
     let members = good(one, &["members"]);
     assert_eq!(members.lines().count(), 3, "{members}");
     assert_eq!(members.matches("\tfollower\n").count(), 2, "{members}");

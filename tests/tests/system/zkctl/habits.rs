@@ -40,7 +40,8 @@ fn mode(path: &Path) -> u32 {
 #[test]
 fn synonyms_and_options_after_the_command() {
     let server = server(ServerKind::Ours);
-    let (home, address) = (ScratchDir::new("habits"), server.address());
+    let home = ScratchDir::new("habits");
+    let address = server.address();
     let run = |line: &str| at(home.path(), &[], &format!("{line} --servers {address}"));
     for line in ["mkdir /a", "touch /a/b", "put /a/b x", "exists /a/b", "ping", "status"] {
         done(run(line));
@@ -73,8 +74,10 @@ fn named(name: &str) -> TestServer {
 
 #[test]
 fn contexts_choose_servers_and_credentials() {
-    let (prod, test) = (named("prod"), named("test"));
-    let (prod, test) = (prod.address().to_string(), test.address().to_string());
+    let prod = named("prod");
+    let test = named("test");
+    let prod = prod.address().to_string();
+    let test = test.address().to_string();
     let home = ScratchDir::new("contexts");
     let with = |variables: &[(&str, &str)], line: &str| at(home.path(), variables, line);
     let run = |line: &str| with(&[], line);

@@ -196,7 +196,9 @@ fn a_search_goes_on_where_it_was_stopped_and_notices_a_purge() {
         server.restart();
         let old_data = format!("history /n --data --before {}", zxids[1]);
         assert_eq!(on_files(&server, &old_data).out, "first");
-        let (paths, first, reads) = (&paths(&server), segment(&server, 0), Cell::new(0));
+        let paths = &paths(&server);
+        let first = segment(&server, 0);
+        let reads = Cell::new(0);
         let query =
             HistoryQuery { path: "/n".into(), limit: 500, since, ..HistoryQuery::default() };
         let list = |query: &HistoryQuery, should_continue: &dyn Fn(u64) -> bool| {

@@ -13,7 +13,8 @@ use super::{bad, ended, good, spawn, zkctl};
 fn a_holder_is_found_and_its_session_is_ended() {
     let scratch = ScratchDir::new("holders");
     let (ensemble, socket) = ensemble(&scratch, &["4lw.commands.whitelist=*"]);
-    let (here, there) = (&ensemble.servers[0], ensemble.address(1).to_string());
+    let here = &ensemble.servers[0];
+    let there = ensemble.address(1).to_string();
     let who = || zkctl(ensemble.address(1), &["lock", "/l", "--who"]).out;
     assert!(bad(here, 10, &["lock", "/l", "--who"]).contains("the lock is not held"));
     let holder = spawn(&there, &["lock", "/l", "--", "sleep", "600"]);

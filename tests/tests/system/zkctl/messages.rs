@@ -69,7 +69,8 @@ fn mistakes_with_znodes() {
 #[test]
 fn mistakes_with_servers() {
     let server = server(ServerKind::Ours);
-    let (up, down) = (server.address(), free_address());
+    let up = server.address();
+    let down = free_address();
     for (servers, exit, words) in [
         (format!("{down}"), 7, &["nothing is listening on", "systemctl status zk-agent", "-s"][..]),
         // The empty label fails without a name server.
@@ -123,14 +124,16 @@ fn mistakes_in_files() {
 
 #[test]
 fn mistakes_with_the_server() {
-    let (agent, running) = (agent_binary(), server(ServerKind::Ours));
+    let agent = agent_binary();
+    let running = server(ServerKind::Ours);
     let home = ScratchDir::new("zkctl-messages");
     let run = |words: &[&str]| {
         let mut command = Command::new(&agent);
         command.args(words).current_dir(home.path()).env("XDG_STATE_HOME", home.path());
         finish(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap())
     };
-    let (taken, free) = (running.address().port(), free_address().port());
+    let taken = running.address().port();
+    let free = free_address().port();
     let base = format!(
         "admin.enableServer=false\ndataDir={}\nclientPortAddress=127.0.0.1\n",
         home.path().join("data").display()

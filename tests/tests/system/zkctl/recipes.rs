@@ -74,8 +74,10 @@ fn only_one_holds_a_lock_at_a_time() {
 
 #[test]
 fn all_processes_of_a_command_end_with_its_lock() {
-    let (server, home) = (server(ServerKind::Ours), zk_tests::scratch::ScratchDir::new("lock"));
-    let (address, file) = (server.address().to_string(), home.path().join("pids"));
+    let server = server(ServerKind::Ours);
+    let home = zk_tests::scratch::ScratchDir::new("lock");
+    let address = server.address().to_string();
+    let file = home.path().join("pids");
     // A child, and an orphan in a session of its own that ignores SIGTERM.
     let script = format!(
         "(trap '' TERM; setsid sleep 60 & echo $! >> {0}); sleep 60 & echo $! >> {0}; wait",
@@ -127,8 +129,10 @@ fn other_signals_end_the_command_too() {
 /// its requests may take.
 #[test]
 fn a_silent_server_ends_the_command_but_not_the_wait() {
-    let (server, home) = (server(ServerKind::Ours), zk_tests::scratch::ScratchDir::new("lock"));
-    let (address, file) = (server.address().to_string(), home.path().join("pid"));
+    let server = server(ServerKind::Ours);
+    let home = zk_tests::scratch::ScratchDir::new("lock");
+    let address = server.address().to_string();
+    let file = home.path().join("pid");
     let script = format!("trap '' TERM; echo $$ > {}; exec sleep 60", file.display());
     let holder =
         spawn(&address, &["--session-timeout", "6s", "lock", "/l", "--", "sh", "-c", &script]);

@@ -49,7 +49,8 @@ fn a_terminal_gets_colours_and_no_other_control_sequences() {
 
 #[test]
 fn top_fits_sorts_and_shows_a_server_that_hangs() {
-    let (one, other) = (server(ServerKind::Ours), server(ServerKind::Ours));
+    let one = server(ServerKind::Ours);
+    let other = server(ServerKind::Ours);
     let mut servers = [one, other];
     servers.sort_by_key(|server| server.address().to_string());
     let [first, second] = servers.each_ref().map(|server| server.address().to_string());

@@ -196,7 +196,8 @@ impl Host {
 fn members_come_and_go() {
     let mut ensemble = three(ServerKind::Ours, &["reconfigEnabled=true", "skipACL=yes"]);
     ensemble.wait_serving(3);
-    let (one, two) = (ensemble.address(0), ensemble.address(1));
+    let one = ensemble.address(0);
+    let two = ensemble.address(1);
     let scratch = ScratchDir::new("zkctl-cluster");
     let host = Host::new(scratch.path(), 4);
     std::fs::write(host.conf(), "# mine\nskipACL=yes\nsnapCount=5000\nclientPort=1\n").unwrap();
@@ -297,7 +298,8 @@ fn an_ensemble_is_set_up_by_the_same_line_on_each_host() {
 fn settings_are_read_as_the_server_reads_them() {
     let scratch = ScratchDir::new("zkctl-saved");
     let host = Host::new(scratch.path(), 1);
-    let (data, real) = (host.folder.join("d\u{e4}ta"), host.folder.join("real.cfg"));
+    let data = host.folder.join("d\u{e4}ta");
+    let real = host.folder.join("real.cfg");
     let first = format!("dataDir : {}\r\n", data.display());
     let kept = [first.as_bytes(), b"# gr\xfc\xdfe\r\n  syncLimit=7\r\n"].concat();
     std::fs::write(&real, [b"\xef\xbb\xbf", &kept[..], b"clientPort=\\\r\n  1"].concat()).unwrap();
@@ -325,12 +327,14 @@ fn apaches_server_is_taken_over_and_given_back() {
     let mut theirs = TestServer::start(apache);
     assert_eq!(good(&theirs, &["create", "/before", "x"]), "/before\n");
     let scratch = ScratchDir::new("zkctl-migrate");
-    let (top, address) = (scratch.path(), theirs.address());
+    let top = scratch.path();
+    let address = theirs.address();
     let conf = theirs.home().join("zoo.cfg").display().to_string();
     let to = top.join("etc/zoo.cfg").display().to_string();
     let data = top.join("data").display().to_string();
     let agent = agent_binary().display().to_string();
-    let (pid, given) = (theirs.pid(), top.join("given"));
+    let pid = theirs.pid();
+    let given = top.join("given");
     let pid_file = top.join("pid").display().to_string();
     // A zombie has closed its files.
     let ended = "while [ -e /proc/$pid/fd/1 ]; do sleep 0.05; done";

@@ -84,7 +84,8 @@ fn zkcli_takes_the_settings_of_javas_client() {
             command.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::piped());
         finish(child.spawn().unwrap())
     };
-    let (ca, own) = (files.ca.display(), files.client.display());
+    let ca = files.ca.display();
+    let own = files.client.display();
     let stores = format!(
         "zookeeper.client.secure=true\nzookeeper.ssl.keyStore.location={own}\n\
          zookeeper.ssl.trustStore.location={ca}\n"

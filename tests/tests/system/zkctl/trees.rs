@@ -133,8 +133,8 @@ fn copies(server: &TestServer) {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn subtrees_go_from_one_ensemble_to_another() {
-    let (ours, apache) =
-        (server(ServerKind::Ours), server(ServerKind::Apache(ZooKeeperRelease::Apache39)));
+    let ours = server(ServerKind::Ours);
+    let apache = server(ServerKind::Apache(ZooKeeperRelease::Apache39));
     let there = apache.address().to_string();
     good(&ours, &["create", "/a", "x"]);
     for at in 0..10 {
@@ -271,7 +271,8 @@ fn a_copied_queue_goes_on_with_its_next_number() {
 fn a_move_never_writes_into_its_own_source() {
     let server = server(ServerKind::Ours);
     good_fed(&server, &["shell"], "create /o\ncreate /o/a A\ncreate /o/a/a B\n");
-    let (same, chroot) = (server.address().to_string(), format!("{}/o", server.address()));
+    let same = server.address().to_string();
+    let chroot = format!("{}/o", server.address());
     let deeper = format!("{chroot}/a/a");
     for (target, servers) in [("/o/a", &same), ("/o", &same), ("/a", &chroot), ("/x", &deeper)] {
         let words = ["mv", "/o/a", target, "--overwrite", "--to-servers", servers];
@@ -290,7 +291,8 @@ fn a_move_keeps_what_is_written_meanwhile() {
     let address = server.address();
     for_each_message(false, |chosen| {
         let top = format!("/{}", chosen.first().map_or(0, |it| it + 1));
-        let (from, to) = (format!("{top}/from"), format!("{top}/to"));
+        let from = format!("{top}/from");
+        let to = format!("{top}/to");
         let item = format!("{from}/item");
         good(&server, &["create", "-p", &item, "old"]);
         let was_set = Arc::new(AtomicBool::new(false));
@@ -309,8 +311,8 @@ fn a_move_keeps_what_is_written_meanwhile() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_copy_to_apaches_server_names_the_parents_at_risk() {
-    let (ours, apache) =
-        (server(ServerKind::Ours), server(ServerKind::Apache(ZooKeeperRelease::Apache39)));
+    let ours = server(ServerKind::Ours);
+    let apache = server(ServerKind::Apache(ZooKeeperRelease::Apache39));
     used_queue(&ours);
     let there = apache.address().to_string();
     let ran = zkctl(ours.address(), &["cp", "/q", "/q", "--to-servers", &there]);

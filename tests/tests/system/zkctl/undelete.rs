@@ -161,7 +161,8 @@ fn the_files_of_another_ensemble_are_used_only_on_request() {
             TestServerOptions::new(ServerKind::Ours).line("localSessionsEnabled=true"),
         )
     };
-    let (one, other) = (start(), start());
+    let one = start();
+    let other = start();
     good(&one, &["create", "/app"]);
     good(&one, &["rm", "/app"]);
     let refusal = bad(&other, 1, &["undelete", "--yes", "/app", &conf(&one)]);

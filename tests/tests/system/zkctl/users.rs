@@ -13,7 +13,8 @@ use super::{bad, fed, finish, good, good_fed, server, spawn, zkctl};
 
 #[test]
 fn users_log_in_and_an_administrator_passes_every_acl() {
-    let (mut server, scratch) = (server(ServerKind::Ours), ScratchDir::new("users"));
+    let mut server = server(ServerKind::Ours);
+    let scratch = ScratchDir::new("users");
     let conf = server.home().join("zoo.cfg").display().to_string();
     let address = server.address();
     let user = |words: &[&str], input| {
@@ -60,7 +61,8 @@ fn users_log_in_and_an_administrator_passes_every_acl() {
 
 #[test]
 fn a_server_without_users_is_named_as_the_cause() {
-    let (server, scratch) = (server(ServerKind::Ours), ScratchDir::new("no-users"));
+    let server = server(ServerKind::Ours);
+    let scratch = ScratchDir::new("no-users");
     let file = scratch.path().join("password");
     std::fs::write(&file, "a").unwrap();
     let words = ["--user", "ann", "--password-file", file.to_str().unwrap(), "whoami"];
@@ -70,7 +72,8 @@ fn a_server_without_users_is_named_as_the_cause() {
 
 #[test]
 fn instances_in_one_folder_get_a_file_each() {
-    let (server, scratch) = (server(ServerKind::Ours), ScratchDir::new("instances"));
+    let server = server(ServerKind::Ours);
+    let scratch = ScratchDir::new("instances");
     let [a, b] = ["a", "b"].map(|name| {
         let conf = scratch.path().join(format!("{name}.cfg"));
         let data = scratch.path().join(name);
