@@ -134,6 +134,9 @@ fn a_second_process_with_one_id_is_refused() {
     ensemble.wait_serving(3);
     let text = format!("two servers have the id {}", member + 1);
     assert!(!ensemble.output().contains(&text), "{}", ensemble.output());
+    // The first election may take several attempts.
+    let lost_leader = "looking for a leader reason=\"the leader";
+    let losses_before = ensemble.output_since(member, 0).matches(lost_leader).count();
     let mut conn = RawSession::open(ensemble.address(member));
     let mut list = ensemble.members.clone();
     list[member] = TestMember::new(member + 1, ServerKind::Ours);
@@ -147,7 +150,7 @@ fn a_second_process_with_one_id_is_refused() {
         conn.create(&format!("/n{number}"), 0);
     }
     assert_eq!(ensemble.leader(), Some(leader));
-    assert!(!ensemble.output_since(member, 0).contains("looking for a leader reason=\"the leader"));
+    assert_eq!(ensemble.output_since(member, 0).matches(lost_leader).count(), losses_before);
     assert!(!ensemble.output_since(member, 0).contains("history has diverged"));
     assert!(!ensemble.output_since(member, 0).contains("the elected leader is not in"));
     ensemble.servers[member].kill();
