@@ -40,7 +40,6 @@ def main() -> int:
         f"target.{TARGET}.linker='{tools}-gcc'",
         f"target.{TARGET}.runner={runner}",
         "profile.dev.incremental=false",
-        "profile.dev.package.zk-core.opt-level=0",
     ]
     command = [f"{TOOLCHAIN}/bin/cargo", "test", "--locked", "--no-fail-fast", "--target", TARGET]
     command += ["--lib", "--bin=zkctl", *(f"--package={crate}" for crate in CRATES)]
