@@ -7,7 +7,7 @@ pins() { cat "$here"/{requirements.txt,package-lock.json}; }
 
 if ! cmp -s <(pins) "$tools/installed"; then
     python3 -m venv --clear "$tools"
-    "$tools/bin/pip" install --quiet --no-deps --requirement "$here/requirements.txt"
+    "$tools/bin/pip" install --quiet --no-compile --no-deps --requirement "$here/requirements.txt"
     cp "$here"/package{,-lock}.json "$tools"
     npm ci --prefix "$tools" --ignore-scripts --no-audit --no-fund --fetch-retries 5
     pins > "$tools/installed"

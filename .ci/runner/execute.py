@@ -44,7 +44,7 @@ class Run:
         (self.logs / "failed").mkdir(parents=True, exist_ok=True)
 
     def all(self, stages: list[Stage]) -> list[Result]:
-        """Runs the stages. Downloads run beside builds, and idle stages beside the tests of the gate."""
+        """Runs the stages. Downloads run beside builds, and idle stages also beside the tests of the gate."""
         with ThreadPoolExecutor(1) as background:
             queued: list[tuple[Stage, Future[None]]] = []
             for stage in stages:
@@ -95,8 +95,9 @@ class Run:
         is_full = stage.tier == "full"
         programs = self.target / ("dist" if is_full else "debug")
         defaults = {"CI_SEED": str(self.fresh_seed if is_full else FIXED_SEED), "ZKPEER": "/opt/zkpeer"}
-        # Incremental compilation makes the first build of a clone slower.
+        # Incremental compilation and more codegen units than cores make the first build of a clone slower.
         defaults["CARGO_INCREMENTAL"] = "0"
+        defaults["CARGO_PROFILE_DEV_CODEGEN_UNITS"] = str(os.cpu_count())
         if is_full:
             # Unlike the tests of the gate, many of these start several JVMs.
             defaults["RUST_TEST_THREADS"] = str(os.cpu_count())
@@ -148,7 +149,7 @@ class Run:
 
 def may_overlap(background: Stage, stage: Stage) -> bool:
     """Returns whether a stage may begin while a background stage is still running."""
-    tiers = ("gate", "both") if background.idle else ("build",)
+    tiers = ("build", "gate", "both") if background.idle else ("build",)
     return stage.tier in tiers and background.name not in stage.needs
 
 
