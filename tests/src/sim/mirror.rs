@@ -73,7 +73,7 @@ impl WatchMirror {
     /// Compares the received events with the changes of each path.
     ///
     /// # Errors
-    /// Fails if an event is missing, unexpected or out of order.
+    /// Fails if an event is missing, duplicated, unexpected or out of order.
     pub fn check(
         &self,
         touches: &BTreeMap<String, Vec<(i64, ZnodeChange)>>,
@@ -89,7 +89,7 @@ impl WatchMirror {
                 expected.extend(fresh.map(|(zxid, touch)| (*zxid, *touch, path.as_str())));
             }
 
-            let mut received: Vec<(i64, ZnodeChange, &str)> = period
+            let received: Vec<(i64, ZnodeChange, &str)> = period
                 .events
                 .iter()
                 .map(|(zxid, touch, path)| (*zxid, *touch, path.as_str()))
@@ -98,21 +98,42 @@ impl WatchMirror {
                 return Err(format!("{:?} came before {:?}", pair[0], pair[1]));
             }
             count += received.len();
+            // Each event consumes one change. A multi can make the same change more than once.
+            expected.sort_unstable();
+            for event in received.iter().rev() {
+                let Ok(index) = expected.binary_search(event) else {
+                    return Err(format!("event {event:?} is a duplicate or matches no change"));
+                };
+                expected.remove(index);
+            }
             // Some events of the last transaction may have been in flight when the connection
             // closed.
-            expected.sort_unstable();
-            received.sort_unstable();
-            let extra = received.iter().find(|event| expected.binary_search(event).is_err());
-            if let Some(extra) = extra {
-                return Err(format!("event {extra:?} does not match any change"));
-            }
-            let missing = expected
-                .iter()
-                .find(|event| event.0 < *last && received.binary_search(event).is_err());
-            if let Some(missing) = missing {
+            if let Some(missing) = expected.iter().find(|event| event.0 < *last) {
                 return Err(format!("event {missing:?} was never delivered"));
             }
         }
         Ok(count)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_change_needs_exactly_one_event() {
+        let changes = [1, 1, 2].map(|zxid| (zxid, ZnodeChange::Data));
+        let touches = BTreeMap::from([("/a".to_owned(), changes.to_vec())]);
+        let accepts = |zxids: &[i64]| {
+            let mut mirror = WatchMirror::default();
+            mirror.arm(0);
+            for zxid in zxids {
+                mirror.on_event(*zxid, ZnodeChange::Data, "/a".to_owned()).unwrap();
+            }
+            mirror.check(&touches).is_ok()
+        };
+        assert!(accepts(&[1, 1, 2]));
+        assert!(!accepts(&[1, 1, 2, 2]));
+        assert!(!accepts(&[1, 2]));
     }
 }
