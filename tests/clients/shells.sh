@@ -2,6 +2,7 @@
 # shells.sh [--write] - Debian's Java shell (zkCli.sh), C shell (cli_mt) and load_gen against the
 # empty server at ZK_ADDRESS. What the shells print must be what they print on a genuine server:
 # zkcli.expected and cli_mt.expected, which --write makes anew.
+# The output contains zxids, so zk-agent must run with ZK_TEST_LOG_FAILED_CREATES=1.
 set -euo pipefail
 export LC_ALL=C
 here=$(cd "$(dirname "$0")" && pwd)

@@ -75,6 +75,12 @@ impl TestServerOptions {
         }
     }
 
+    /// Makes zk-agent use a zxid for every failed create, so that its zxids match ZooKeeper's.
+    pub fn log_failed_creates(mut self) -> TestServerOptions {
+        self.environment.push(("ZK_TEST_LOG_FAILED_CREATES".to_owned(), "1".to_owned()));
+        self
+    }
+
     /// Runs the server under a fake service manager.
     pub fn managed(self) -> TestServerOptions {
         TestServerOptions { is_managed: true, ..self }

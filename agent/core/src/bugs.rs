@@ -88,6 +88,9 @@ pub enum PlantedBug {
     EmptyJoinerCounts,
     NewListTruncated,
     NewListUnstored,
+    CreateFailsUnsynced,
+    CreateFailsOnPending,
+    CreateOvertaken,
     /// A request can expand into a transaction of any size. This bug is not in [`ALL`], because the
     /// simulator only sends small requests.
     TxnUnbounded,
@@ -330,6 +333,21 @@ pub const ALL: &[(PlantedBug, &str, &str)] = &[
         PlantedBug::NewListTruncated,
         "new-list-truncated",
         "transactions from a newer membership are treated as uncommitted",
+    ),
+    (
+        PlantedBug::CreateFailsUnsynced,
+        "create-fails-unsynced",
+        "a member answers NODEEXISTS without a sync",
+    ),
+    (
+        PlantedBug::CreateFailsOnPending,
+        "create-fails-on-pending",
+        "NODEEXISTS is answered for a znode that is not committed",
+    ),
+    (
+        PlantedBug::CreateOvertaken,
+        "create-overtaken",
+        "a write overtakes a create that waits for a sync",
     ),
 ];
 

@@ -117,6 +117,9 @@ pub struct Config {
     pub hold_ms: i64,
     /// Whether every ZooKeeper member supports create2 inside a multi (`agent.create2InMulti`).
     pub create2_in_multi: bool,
+    /// Whether every create of an existing znode becomes an error transaction, as in ZooKeeper.
+    /// Only tests that compare zxids with ZooKeeper's set this (`ZK_TEST_LOG_FAILED_CREATES`).
+    pub logs_failed_creates: bool,
     /// The ensemble settings, or `None` for a standalone server.
     pub ensemble: Option<EnsembleConfig>,
     /// How to treat a peer whose certificate does not match its host (`ssl.quorum.members`).
@@ -189,6 +192,7 @@ impl Default for Config {
             repair: true,
             hold_ms: 3000,
             create2_in_multi: false,
+            logs_failed_creates: false,
             ensemble: None,
             peer_names: PeerNamePolicy::Required,
             local_sessions: LocalSessionMode::Off,

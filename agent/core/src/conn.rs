@@ -7,6 +7,7 @@ use zk_wire::header::RequestHeader;
 use zk_wire::{Code, Id, Op, Zxid};
 
 use crate::ids::ClientHandle;
+use crate::pending::UnappliedWrite;
 use crate::time::Now;
 
 /// The server stops reading from a connection that has more than this many waiting requests.
@@ -107,6 +108,16 @@ impl QueuedRequest {
     }
 }
 
+/// A create that has not been submitted, because its znode seems to exist already.
+#[derive(Debug)]
+pub struct DeferredCreate {
+    pub request: UnappliedWrite,
+    /// The number of identities that the connection had when it sent the create. Identities added
+    /// later must not authorize it.
+    pub identity_count: usize,
+    pub body: Box<[u8]>,
+}
+
 /// The per-connection statistics that the `cons` command reports.
 #[derive(Clone, Debug, Default)]
 pub struct ConnStats {
@@ -195,7 +206,12 @@ pub struct ClientConn {
     pub has_read_only_flag: bool,
     /// The unanswered requests, in reply order. If it is empty, reads are answered immediately.
     pub waiting: VecDeque<QueuedRequest>,
-    /// The number of confirmations still expected for syncs that a later write already confirmed.
+    /// The create that is waiting for a sync. It is the first entry and the only write in
+    /// `waiting`, so its sync is the next to be confirmed after those in `syncs_passed`.
+    pub deferred_create: Option<Box<DeferredCreate>>,
+    /// Whether the latest write arrived while an earlier request was unanswered.
+    pub is_pipelining: bool,
+    /// The number of confirmations still expected for syncs that a later write made unnecessary.
     pub syncs_passed: u32,
     /// The total size of the queued and throttled requests and their expected replies.
     pub waiting_bytes: usize,
@@ -234,6 +250,8 @@ impl ClientConn {
             timeout_ms: 0,
             has_read_only_flag: false,
             waiting: VecDeque::new(),
+            deferred_create: None,
+            is_pipelining: false,
             syncs_passed: 0,
             waiting_bytes: 0,
             write_bytes: 0,

@@ -93,7 +93,8 @@ impl SizeStats {
 pub struct SlowWrite {
     pub conn: ConnId,
     pub op: Op,
-    pub zxid: Zxid,
+    /// The zxid of the write, or `None` if it failed without a transaction.
+    pub zxid: Option<Zxid>,
     /// The monotonic time at which the request arrived.
     pub arrived_ms: i64,
 }

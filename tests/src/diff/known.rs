@@ -41,6 +41,19 @@ pub const TABLE: &[KnownDifference] = &[
         },
     },
     KnownDifference {
+        name: "create of an existing znode",
+        reason: "a failure changes nothing, so it should not have to wait for a disk",
+        zookeeper: Some("NODEEXISTS(-110), zxids used: 1"),
+        ours: "NODEEXISTS(-110), zxids used: 0",
+        probe: |server| {
+            let mut conn = RawSession::open(server.address());
+            let create = record::create("/twice", b"", 0);
+            let first = conn.call(Op::CREATE, &create).header;
+            let second = conn.call(Op::CREATE, &create).header;
+            format!("{}, zxids used: {}", second.code, second.zxid.0 - first.zxid.0)
+        },
+    },
+    KnownDifference {
         name: "oversized frame",
         reason: "an oversized request should fail by itself, without aborting the session's \
                  connection and everything in flight on it",

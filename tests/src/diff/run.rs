@@ -108,8 +108,8 @@ type ResponsePair = (usize, StepResponses, StepResponses);
 
 impl ServerPair {
     fn start(setup: &DiffSetup, seed: u64, mode: EpisodeMode) -> ServerPair {
-        let reference = TestServer::start(options(setup.reference, mode));
-        let subject = TestServer::start(options(setup.subject, mode));
+        let reference = TestServer::start(options(setup.reference, mode).log_failed_creates());
+        let subject = TestServer::start(options(setup.subject, mode).log_failed_creates());
         ServerPair {
             seed,
             rng: Rng::new(seed),

@@ -32,6 +32,8 @@ pub struct CheckSummary {
     pub unknown: usize,
     /// The number of reads that were compared with the tree.
     pub reads: usize,
+    /// The number of creates that failed without a transaction, and were checked as reads.
+    pub unlogged_creates: usize,
     /// The number of replayed transactions.
     pub txns: usize,
     /// The number of checked watch events.
@@ -47,6 +49,7 @@ impl std::ops::AddAssign for CheckSummary {
         self.calls += other.calls;
         self.unknown += other.unknown;
         self.reads += other.reads;
+        self.unlogged_creates += other.unlogged_creates;
         self.txns += other.txns;
         self.watches += other.watches;
         self.searched += other.searched;
@@ -67,6 +70,7 @@ pub fn check(
         calls: calls.list.len(),
         unknown: calls.list.iter().filter(|call| call.returned.is_none()).count(),
         reads: replayed.reads,
+        unlogged_creates: replayed.unlogged_creates.len(),
         txns: history.txns.len(),
         watches,
         ..CheckSummary::default()

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zk_wire::request::flags;
 use zk_wire::{Code, Stat};
 
 use crate::drive::model::{ChangeResult, TreeChange};
@@ -214,7 +215,8 @@ pub enum ConsistencyRule {
     Read,
     /// All stats show the same time for the same zxid.
     Time,
-    /// A write has a higher zxid than any that a client had seen before it was sent.
+    /// A write has a higher zxid than any that a client had seen before it was sent. A create that
+    /// fails without a transaction may also have an equal zxid.
     RealTime,
     /// A session's replies arrive in order, and their zxids never decrease.
     SessionOrder,
@@ -270,6 +272,23 @@ pub struct RecordedCall<'a> {
     pub request: &'a RecordedRequest,
     /// The zxid and contents of the reply, if one arrived.
     pub returned: Option<(i64, &'a RecordedReply)>,
+}
+
+impl RecordedCall<'_> {
+    /// Returns the path if the call is a single, non-sequential create that found its znode. Such a
+    /// call may have no transaction.
+    pub fn existing_path(&self) -> Option<&str> {
+        let RecordedRequest::Change(TreeChange::Create(_, path, _, mode, _)) = self.request else {
+            return None;
+        };
+        let has_fixed_name = matches!(
+            *mode,
+            flags::PERSISTENT | flags::EPHEMERAL | flags::CONTAINER | flags::PERSISTENT_TTL
+        );
+        let (_, reply) = self.returned?;
+        (has_fixed_name && *reply == RecordedReply::Failed(Code::NODE_EXISTS))
+            .then_some(path.as_str())
+    }
 }
 
 /// All calls of a history.

@@ -37,6 +37,9 @@ pub struct ReplayResult {
     pub zxids: BTreeMap<(i64, i32), i64>,
     /// The zxids of the successful writes.
     pub succeeded: BTreeSet<i64>,
+    /// The indexes of the calls that failed with `NODEEXISTS` without a transaction. They are
+    /// checked as linearizable reads.
+    pub unlogged_creates: BTreeSet<usize>,
     /// The number of reads that were compared with the tree.
     pub reads: usize,
 }
@@ -102,9 +105,18 @@ pub fn replay(
     let replayed = ReplayResult::default();
     let mut replay = HistoryReplayer { model, times, calls, replayed, anomalies };
 
+    let writes = history
+        .txns
+        .iter()
+        .filter(|txn| matches!(txn.kind, CommittedKind::Write | CommittedKind::Refused(_)));
+    let logged: BTreeSet<(i64, i32)> = writes.map(|txn| (txn.session, txn.cxid)).collect();
     let mut reads: Vec<(i64, usize)> = Vec::new();
     for (index, call) in calls.list.iter().enumerate() {
-        if let (Some(_), Some((zxid, _))) = (call.request.read_path(), call.returned) {
+        let Some((zxid, _)) = call.returned else { continue };
+        if call.existing_path().is_some() && !logged.contains(&(call.session, call.cxid)) {
+            replay.replayed.unlogged_creates.insert(index);
+            reads.push((zxid, index));
+        } else if call.request.read_path().is_some() {
             reads.push((zxid, index));
         }
     }
@@ -341,10 +353,15 @@ impl HistoryReplayer<'_, '_> {
     }
 
     fn check_read(&mut self, call: &RecordedCall<'_>) {
-        let (Some((path, _)), Some((zxid, reply))) = (call.request.read_path(), call.returned)
-        else {
-            return;
-        };
+        let Some((zxid, reply)) = call.returned else { return };
+        if let Some(path) = call.existing_path()
+            && path != "/"
+            && !self.model.nodes.contains_key(path)
+        {
+            let text = format!("a create found {path}, which does not exist at {zxid:#x}");
+            self.anomalies.add(ConsistencyRule::Result, text);
+        }
+        let Some((path, _)) = call.request.read_path() else { return };
         if matches!(reply, RecordedReply::Failed(code) if *code != Code::NO_NODE) {
             return;
         }
@@ -368,8 +385,8 @@ impl HistoryReplayer<'_, '_> {
 
     /// Checks that every acknowledged write is in the log.
     fn check_acknowledged_writes(&mut self) {
-        for call in &self.calls.list {
-            if !call.request.is_write() {
+        for (index, call) in self.calls.list.iter().enumerate() {
+            if !call.request.is_write() || self.replayed.unlogged_creates.contains(&index) {
                 continue;
             }
             let Some((zxid, reply)) = call.returned else { continue };

@@ -196,6 +196,15 @@ impl SessionChecker<'_, '_> {
     fn returned(&mut self, index: usize, zxid: i64, reply: &RecordedReply) {
         let call = &self.calls.list[index];
         let failed = matches!(reply, RecordedReply::Failed(code) if *code != Code::NO_NODE);
+        let is_unlogged_create = self.replayed.unlogged_creates.contains(&index);
+        let seen_before = self.call_starts[index].seen_zxid;
+        if is_unlogged_create && zxid < seen_before {
+            let text = format!(
+                "{:?} failed at {zxid:#x}, but {seen_before:#x} had already been seen",
+                call.request
+            );
+            self.anomalies.add(ConsistencyRule::RealTime, text);
+        }
         // The first zxid of an epoch has no transaction, so its state is that of the previous one.
         if zxid & 0xffff_ffff != 0 {
             self.seen_zxid = self.seen_zxid.max(zxid);
@@ -235,7 +244,8 @@ impl SessionChecker<'_, '_> {
         let session = self.sessions.entry(call.session).or_default();
         let closes = matches!(call.request, RecordedRequest::Close);
         let after = session.has_ended || ended.is_some_and(|end| zxid >= end);
-        if after && !closes && !matches!(reply, RecordedReply::Failed(_)) {
+        let was_served = is_unlogged_create || !matches!(reply, RecordedReply::Failed(_));
+        if after && !closes && was_served {
             let text =
                 format!("session {:#x} was served at {zxid:#x}, after it ended", call.session);
             self.anomalies.add(ConsistencyRule::SessionEnd, text);
@@ -481,6 +491,30 @@ mod tests {
                 check(&history(events), &CheckedGuarantees { session_order: true, ..PROMISES });
             let rule = result.err().map(|anomalies| anomalies[0].rule);
             assert_eq!(rule, is_answered.then_some(ConsistencyRule::SessionOrder));
+        }
+    }
+
+    /// Session 8 creates `/c` at zxid 3. Session 7 then gets `NODEEXISTS`, and ends at zxid 4.
+    #[test]
+    fn a_failed_create_without_a_transaction_is_a_linearizable_read() {
+        for (path, flags, zxid, violated) in [
+            ("/c", 0, 3, None),
+            ("/missing", 0, 3, Some(ConsistencyRule::Result)),
+            ("/zookeeper", 0, 2, Some(ConsistencyRule::RealTime)),
+            ("/c", 0, 4, Some(ConsistencyRule::SessionEnd)),
+            ("/c", 2, 3, Some(ConsistencyRule::Durable)),
+        ] {
+            let create = TreeChange::Create(Op::CREATE, path.to_owned(), None, flags, -1);
+            let request = RecordedRequest::Change(create);
+            let reply = RecordedReply::Failed(Code::NODE_EXISTS);
+            let mut events = early_watch(2, 3);
+            events.push(RecordedEvent::Invoke { call: 3, session: 7, cxid: 2, request });
+            events.push(RecordedEvent::Return { call: 3, zxid, reply });
+            let mut recorded = history(events);
+            let kind = CommittedKind::End;
+            recorded.txns.push(CommittedTxn { zxid: 4, session: 7, cxid: 0, time_ms: 1, kind });
+            let rule = check(&recorded, &PROMISES).err().map(|anomalies| anomalies[0].rule);
+            assert_eq!(rule, violated, "{path} with flags {flags} at {zxid}");
         }
     }
 

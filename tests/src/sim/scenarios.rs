@@ -2,12 +2,14 @@
 //!
 //! Each scenario must pass normally, and fail with the planted bug that disables its rule.
 
-use zk_core::PeerPort;
 use zk_core::bugs::PlantedBug;
+use zk_core::{Config, PeerPort};
 
 use super::disk::CrashKind;
 use super::net::SimPacket;
-use super::{SimWorld, repairs};
+use super::{SimWorld, repairs, requests};
+use crate::drive::model::TreeChange;
+use crate::drive::{DriverEvent, ReplicaDriver, chaos};
 use crate::history::RecordedRequest;
 
 /// All scenarios, each with the bug that it must detect and part of the expected failure message.
@@ -18,6 +20,10 @@ pub const SCENARIOS: &[(fn(), PlantedBug, &str)] = &[
     (late_request_waits_for_a_renewal, PlantedBug::AnswersUnreported, "without a renewal"),
     (deposed_leader_answers_no_sync, PlantedBug::SyncUnconfirmed, "stale sync"),
     (deposed_leader_admits_no_client, PlantedBug::DeposedAdmits, "admitted"),
+    (deposed_leader_fails_no_create, PlantedBug::CreateFailsUnsynced, "stale NODEEXISTS"),
+    (lagging_learner_fails_no_create, PlantedBug::CreateFailsUnsynced, "RealTime"),
+    (pending_znode_fails_no_create, PlantedBug::CreateFailsOnPending, "not durable"),
+    (delete_stays_behind_a_deferred_create, PlantedBug::CreateOvertaken, "i26_"),
     (flapping_link_renews_no_session, PlantedBug::HeldRenewed, "i41_"),
     (disk_stall_expires_no_waiting_client, PlantedBug::WaitCounted, "no handshake"),
     (expiring_session_creates_nothing, PlantedBug::Zk1208, "i25_"),
@@ -37,6 +43,10 @@ const EPHEMERAL: i32 = 1;
 
 fn read() -> RecordedRequest {
     RecordedRequest::Exists("/lock".to_owned(), false)
+}
+
+fn unlock() -> RecordedRequest {
+    RecordedRequest::Change(TreeChange::Delete("/lock".to_owned(), -1))
 }
 
 impl SimWorld {
@@ -163,6 +173,82 @@ fn deposed_leader_admits_no_client() {
     world.connect_client(0, leader);
     world.run_for(200);
     assert!(world.waits(0), "admitted by a deposed leader");
+    world.conclude();
+}
+
+/// The new leader has deleted a lock that is still in the old leader's tree.
+fn deposed_leader_fails_no_create() {
+    let mut world = SimWorld::scripted(3, 0, 2);
+    let leader = world.leader();
+    let follower = world.followers()[0];
+    world.lock_at(leader);
+    world.depose_unnoticed(leader);
+    world.attach(1, follower);
+    world.send(1, unlock());
+    assert!(world.await_replies(1));
+    world.create(0, "/lock", EPHEMERAL);
+    world.run_for(200);
+    assert!(world.waits(0), "stale NODEEXISTS");
+    world.conclude();
+}
+
+/// A follower or an observer fails a create without a transaction. It then misses the deletion of
+/// the znode, so the same create must succeed.
+fn lagging_learner_fails_no_create() {
+    for is_observer in [false, true] {
+        let mut world = SimWorld::scripted(3, 1, 2);
+        let leader = world.leader();
+        let learner = if is_observer { 3 } else { world.followers()[0] };
+        world.attach(1, learner);
+        world.lock_at(leader);
+        let logged = world.logged(leader);
+        world.create(1, "/lock", EPHEMERAL);
+        assert!(world.await_replies(1));
+        assert_eq!(world.logged(leader), logged);
+
+        world.block_link(leader, learner);
+        world.send(0, unlock());
+        assert!(world.await_replies(0));
+        world.create(1, "/lock", EPHEMERAL);
+        world.run_for(100);
+        world.heal_partitions();
+        assert!(world.await_replies(1));
+        world.conclude();
+    }
+}
+
+/// Two clients create the same znode, which a power loss could still undo. The server is
+/// standalone, because in an ensemble the sync also waits for the first create.
+fn pending_znode_fails_no_create() {
+    let mut driver = ReplicaDriver::new(Config::default(), chaos::start_time());
+    driver.connect(0, 0);
+    driver.connect(1, 0);
+    driver.settle();
+    driver.sent.clear();
+    for conn in 0..2 {
+        let mut frame = Vec::new();
+        requests::encode(1, &requests::numbered_create(1), &mut frame);
+        driver.step(&DriverEvent::Frame(conn, frame));
+    }
+    assert!(driver.sent.is_empty(), "a reply reveals a znode that is not durable");
+    driver.settle();
+    assert_eq!(driver.sent.len(), 2);
+}
+
+/// A delete is pipelined behind a create and commits, but the follower loses its leader before the
+/// sync is answered. The create must not be executed after the hold.
+fn delete_stays_behind_a_deferred_create() {
+    let mut world = SimWorld::scripted(3, 0, 1);
+    let leader = world.leader();
+    let follower = world.followers()[0];
+    world.lock_at(follower);
+    world.block_link(leader, follower);
+    world.create(0, "/lock", EPHEMERAL);
+    world.send(0, unlock());
+    assert!(world.run_until(500, |world| !world.has_znode(leader, "/lock")));
+    world.heal_partitions();
+    assert!(world.await_replies(0));
+    assert!(!world.has_znode(leader, "/lock"));
     world.conclude();
 }
 

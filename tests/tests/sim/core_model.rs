@@ -169,6 +169,8 @@ impl Test {
             }
             Err(code) => code,
         };
+        let is_unlogged = code == Code::NODE_EXISTS && self.driver.logged() < zxid;
+        let zxid = if is_unlogged { self.driver.durable } else { zxid };
         self.count(op, code);
         self.expected[conn].push_back((xid, zxid, code, body));
         self.changes += 1;

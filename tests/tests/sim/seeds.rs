@@ -23,6 +23,7 @@ fn random_ensembles_keep_their_promises() {
     let mut reads = 0;
     let mut watches = 0;
     let mut unknown = 0;
+    let mut unlogged_creates = 0;
     let scale = search_size(1, 4);
     let occurrences_min = search_size(1, 11);
     let plain = (1..=50 * scale as u64).map(|seed| {
@@ -38,6 +39,7 @@ fn random_ensembles_keep_their_promises() {
                 reads += summary.reads;
                 watches += summary.watches;
                 unknown += summary.unknown;
+                unlogged_creates += summary.unlogged_creates;
             }
             Err(failure) => panic!("{}\n{}", failure.text, failure.trace.join("\n")),
         }
@@ -52,6 +54,7 @@ fn random_ensembles_keep_their_promises() {
     }
     assert!(HOLD_EVENTS.iter().all(|event| counts.0[event] >= occurrences_min), "{:?}", counts.0);
     assert!(reads > 2_500 * scale && watches > 250 * scale && unknown > 25 * scale);
+    assert!(unlogged_creates > 25 * scale, "{unlogged_creates} creates failed without a zxid");
 }
 
 /// Goal: a leader is elected although a joiner stood for election once, and a server with an empty

@@ -559,7 +559,8 @@ impl TxnPreparer<'_> {
     }
 }
 
-fn is_sequential(create_flags: i32) -> bool {
+/// Returns whether a create with these flags appends a sequence number to its path.
+pub fn is_sequential(create_flags: i32) -> bool {
     use flags::{EPHEMERAL_SEQUENTIAL, PERSISTENT_SEQUENTIAL, PERSISTENT_SEQUENTIAL_TTL};
     matches!(create_flags, PERSISTENT_SEQUENTIAL | EPHEMERAL_SEQUENTIAL | PERSISTENT_SEQUENTIAL_TTL)
 }

@@ -133,7 +133,8 @@ impl LoopMeters {
     ) {
         let arrived_us = write.arrived_ms * 1000;
         let now_us = self.turn_started_us;
-        let (logged_us, durable_us) = self.commits.times_of(write.zxid).unwrap_or((now_us, now_us));
+        let times_us = write.zxid.and_then(|zxid| self.commits.times_of(zxid));
+        let (logged_us, durable_us) = times_us.unwrap_or((now_us, now_us));
         let stages_us = [
             ("leader", logged_us - arrived_us),
             ("log", durable_us - logged_us),

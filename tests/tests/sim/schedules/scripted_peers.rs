@@ -2,9 +2,9 @@
 
 use zk_core::txn::TxnHeader;
 use zk_core::zab::packet::{self, PROTOCOL, kind};
-use zk_core::{PeerPort, StoredEpochs};
-use zk_tests::record;
+use zk_core::{ConnId, Event, PeerPort, StoredEpochs};
 use zk_tests::sim::peer_harness::{PeerHarness, create_txn, learner_info};
+use zk_tests::{raw, record};
 use zk_wire::jute::Reader;
 use zk_wire::{Code, Op, Writer, Zxid};
 
@@ -106,6 +106,37 @@ fn b11_zookeeper_2418() {
             _ => panic!("{position}: {brought:?}"),
         }
     }
+}
+
+/// Goal: a follower forwards the create of an existing znode to a ZooKeeper leader, whose answer to
+/// a sync would not prove that it still leads.
+#[test]
+fn a_zookeeper_leader_decides_every_create() {
+    let mut stage = PeerHarness::new(1, 3);
+    let leader = stage.become_follower(1);
+    stage.send_packet(leader, kind::DIFF, Zxid::ZERO, None);
+    stage.send_packet(leader, kind::NEWLEADER, Zxid::new(1, 0), Some(&[]));
+    stage.send_packet(leader, kind::UPTODATE, Zxid::NONE, None);
+    assert!(stage.serves, "{:?}", stage.lines);
+
+    let conn = ConnId(0);
+    let mut handshake = Vec::new();
+    raw::new_session(10_000).encode(&mut handshake);
+    stage.step(Event::ClientOpened { conn, peer: [127, 0, 0, 1].into(), certificate: None });
+    stage.step(Event::ClientRequest { conn, frame: &handshake });
+    let session = stage.replica.as_ref().unwrap().conn_status(conn).unwrap().session;
+    let zxid = Zxid::new(1, 1);
+    let mut txn = Vec::new();
+    TxnHeader { session, cxid: 0, zxid, time_ms: 0, op: Op::CREATE_SESSION }.encode(&mut txn);
+    txn.put_int(10_000);
+    stage.send_packet(leader, kind::PROPOSAL, zxid, Some(&txn));
+    stage.send_packet(leader, kind::COMMIT, zxid, None);
+    stage.take_packets(leader);
+
+    let create = record::create("/zookeeper", b"", 0);
+    stage.step(Event::ClientRequest { conn, frame: &raw::request(1, Op::CREATE, &create) });
+    let forwarded = request(session, 1, Op::CREATE, &create);
+    assert_eq!(stage.take_packets(leader), [(kind::REQUEST, Zxid::NONE, Some(forwarded))]);
 }
 
 /// The body of a REQUEST.

@@ -1,6 +1,7 @@
 //! Group C: the envelope of requests and replies.
 
 use zk_tests::fixture::RawSession;
+use zk_tests::server::TestServerOptions;
 use zk_tests::{fixture, record};
 use zk_wire::{Code, Op, Writer, Zxid};
 
@@ -21,7 +22,7 @@ fn pings_are_answered_as_pings() {
 /// one up.
 #[test]
 fn xids_are_echoed_in_order_and_zxids_count() {
-    let server = fixture::server();
+    let server = fixture::server_with(TestServerOptions::log_failed_creates);
     let mut conn = RawSession::open(server.address());
     let start = conn.call(Op::PING, &[]).header.zxid.0;
     conn.raw.send_request(9, Op::CREATE, &record::create("/a", b"", 0));

@@ -7,7 +7,7 @@ use super::ClientManager;
 use super::upstream::ClientEventContext;
 use crate::bugs::{self, PlantedBug};
 use crate::conn::{ClientConn, ConnPhase, QueuedRequest, op_abbreviation};
-use crate::ids::ClientHandle;
+use crate::ids::{ClientHandle, ConnId};
 use crate::metrics::{MULTI_PATHS_MAX, SlowWrite, WriteSampler};
 use crate::pending::UnappliedWrite;
 use crate::replica::context::StepContext;
@@ -154,6 +154,22 @@ impl ClientManager {
         }
     }
 
+    /// Answers a connection's oldest write with an error that has no transaction.
+    pub(super) fn fail_unlogged(
+        &mut self,
+        server: &mut ClientEventContext,
+        id: ConnId,
+        request: &UnappliedWrite,
+        code: Code,
+    ) {
+        if let Some(audited) = &request.audited {
+            server.cx.effects.audit(audited.entries(self.conns[id].session, None));
+        }
+        record_write_metrics(server.cx, None, &TxnBody::Error(code), request);
+        let zxid = server.pipeline.applied();
+        self.reply(server.cx, server.pipeline, request, zxid, code, &[]);
+    }
+
     /// Answers a write, and then the reads that waited for it.
     fn reply(
         &mut self,
@@ -252,7 +268,7 @@ impl ClientManager {
         while let Some(client) = server.upstream.next_synced(server.cx, server.pipeline) {
             match self.conns.find_client(client).map(|conn| conn.phase) {
                 Some(ConnPhase::Opening) => self.confirmed_syncs.push_back((Zxid::ZERO, client)),
-                _ => self.finish_sync(server.cx, server.pipeline, client),
+                _ => self.finish_sync(server, client),
             }
         }
     }
@@ -272,20 +288,19 @@ impl ClientManager {
             self.confirmed_syncs.pop_front();
             match self.conns.find_client(client).map(|conn| conn.phase) {
                 Some(ConnPhase::Opening) => self.on_session_ready(server, client.conn),
-                _ => self.finish_sync(server.cx, server.pipeline, client),
+                _ => self.finish_sync(server, client),
             }
         }
     }
 
-    fn finish_sync(
-        &mut self,
-        cx: &mut StepContext,
-        pipeline: &CommitPipeline,
-        client: ClientHandle,
-    ) {
+    fn finish_sync(&mut self, server: &mut ClientEventContext, client: ClientHandle) {
         let Some(conn) = self.conns.find_client(client) else { return };
         if conn.syncs_passed > 0 {
             conn.syncs_passed -= 1;
+            return;
+        }
+        if let Some(create) = conn.deferred_create.take() {
+            self.decide_create(server, client.conn, *create);
             return;
         }
         // Only the oldest unconfirmed sync is affected.
@@ -294,7 +309,7 @@ impl ClientManager {
                 break;
             }
         }
-        self.drain(cx, pipeline, client.conn);
+        self.drain(server.cx, server.pipeline, client.conn);
     }
 
     /// Answers the syncs that precede a write which is about to be applied.
@@ -334,16 +349,26 @@ fn record_metrics(cx: &mut StepContext, role: TxnRole, txn: &Txn<'_>, request: &
     if !role.is_catching_up() {
         cx.metrics.propagation_ms.add(cx.now.wall_ms.saturating_sub(txn.header.time_ms));
     }
+    record_write_metrics(cx, Some(txn.header.zxid), &txn.body, request);
+}
 
+/// Records the latency and size of a write, if its client is connected to this server.
+#[inline(always)]
+fn record_write_metrics(
+    cx: &mut StepContext,
+    zxid: Option<Zxid>,
+    body: &TxnBody<'_>,
+    request: &UnappliedWrite,
+) {
     let Some(client) = request.client else { return };
     let &UnappliedWrite { op, arrived_ms, .. } = request;
     cx.metrics.write_ms.add(cx.now.mono_ms - arrived_ms);
     if cx.metrics.written.is_due() {
-        record_written_bytes(&mut cx.metrics.written, &txn.body);
+        record_written_bytes(&mut cx.metrics.written, body);
     }
     if cx.config.slow_request_ms.is_some_and(|ms| cx.now.mono_ms - arrived_ms >= ms) {
-        let write = SlowWrite { conn: client.conn, op, zxid: txn.header.zxid, arrived_ms };
-        cx.metrics.add_slow(write, first_path(&txn.body).unwrap_or(""));
+        let write = SlowWrite { conn: client.conn, op, zxid, arrived_ms };
+        cx.metrics.add_slow(write, first_path(body).unwrap_or(""));
     }
 }
 

@@ -8,17 +8,15 @@
 use std::borrow::Cow;
 
 use zk_wire::connect::{ConnectRequest, ConnectResponse, PASSWORD_BYTES, session_password};
-use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
-use zk_wire::{Op, Writer, Zxid, frame};
+use zk_wire::{Zxid, frame};
 
 use super::ClientManager;
 use super::upstream::ClientEventContext;
 use crate::bugs::{self, PlantedBug};
-use crate::conn::{ClientConn, ConnPhase, HandshakeState};
+use crate::conn::{ConnPhase, HandshakeState};
 use crate::effect::Effect;
 use crate::ids::{ClientHandle, ConnId};
-use crate::pending::UnappliedWrite;
 use crate::refusal::RefusalCause;
 use crate::replica::context::StepContext;
 use crate::replica::pipeline::{CommitPipeline, TxnRole};
@@ -260,7 +258,7 @@ impl ClientManager {
     /// In an ensemble this requires a sync, even on the leader, which may already have been
     /// replaced.
     fn await_earlier_writes(&mut self, server: &mut ClientEventContext, id: ConnId) {
-        let ClientConn { client, session, .. } = self.conns[id];
+        let client = self.conns[id].client;
         self.conns[id].handshake = HandshakeState::Accepted;
         // Count the reply here. For a new session, it is counted when the transaction is applied.
         self.stats.sent += 1;
@@ -268,14 +266,7 @@ impl ClientManager {
         if self.are_read_only() || skips_wait_by_planted_bug(server.upstream.txn_role()) {
             self.on_session_ready(server, id);
         } else if server.upstream.txn_role().forwards() {
-            let request = UnappliedWrite::new(
-                Some(client),
-                RequestHeader { xid: 0, op: Op::SYNC },
-                server.cx.now,
-            );
-            let mut path = Vec::new();
-            path.put_string("/");
-            server.upstream.forward(server.cx, request, session, &[], &path);
+            self.forward_own_sync(server, id);
         } else if server.upstream.txn_role() == TxnRole::Leading
             && !bugs::on(PlantedBug::DeposedAdmits)
         {

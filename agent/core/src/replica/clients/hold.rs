@@ -175,7 +175,7 @@ impl ClientManager {
         cx: &mut StepContext,
         pipeline: &mut CommitPipeline,
         contact: Option<LeaderContact>,
-        unanswered: ForwardedWrites,
+        mut unanswered: ForwardedWrites,
     ) {
         let may_hold = self.are_served() && cx.config.hold_ms > 0;
         match (&mut self.hold, contact) {
@@ -188,6 +188,9 @@ impl ClientManager {
                 let conns = self.close_all_but_settled(cx);
                 if !conns.is_empty() {
                     cx.log(LogLevel::Info, format!("{CLIENTS_HELD} count={}", conns.len()));
+                }
+                for id in conns.keys() {
+                    self.hold_deferred_create(*id, &mut unanswered);
                 }
                 self.begin_hold(cx, contact, conns, unanswered);
             }

@@ -17,6 +17,7 @@ mod listings;
 mod watches;
 mod write;
 mod commit;
+mod deferred_create;
 mod local_sessions;
 mod throttle;
 mod lease;
@@ -271,6 +272,7 @@ impl ClientManager {
         conn.phase = phase;
         conn.waiting_bytes = 0;
         conn.waiting.clear();
+        conn.deferred_create = None;
         if std::mem::take(&mut conn.throttled) > 0 {
             self.throttled.drop_conn(id);
         }

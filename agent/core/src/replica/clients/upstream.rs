@@ -30,6 +30,12 @@ pub trait UpstreamRole: TxnSequencer {
         false
     }
 
+    /// Returns whether this learner's leader announces moved sessions. Every such leader also has a
+    /// quorum confirm each sync.
+    fn leader_announces_moves(&self) -> bool {
+        false
+    }
+
     /// Asks the leader whether the session of a reconnecting client is still alive.
     fn revalidate(
         &mut self,

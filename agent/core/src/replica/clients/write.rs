@@ -4,7 +4,7 @@ use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
 use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::request::{CreateRequest, PathVersionRequest, SetAclRequest, SetDataRequest};
-use zk_wire::{Code, Op};
+use zk_wire::{Code, Op, Writer};
 
 use super::ClientManager;
 use super::request::RequestFrame;
@@ -13,6 +13,7 @@ use crate::audit::AuditedRequest;
 use crate::conn::{ClientConn, QueuedRequest};
 use crate::ids::ConnId;
 use crate::pending::UnappliedWrite;
+use crate::replica::context::StepContext;
 use crate::replica::pipeline::WriteRequest;
 use crate::tree::quota;
 use crate::zab::packet;
@@ -37,13 +38,14 @@ impl ClientManager {
             return;
         }
 
-        let ephemeral_error = self.check_ephemerals(server, id, frame);
-        let ClientConn { client, session, ref ids, peer, .. } = self.conns[id];
-        let mut request = UnappliedWrite::new(Some(client), header, server.cx.now);
-        if server.cx.config.audit {
-            // As in ZooKeeper, the server that the client is connected to writes the audit log.
-            request.audited = AuditedRequest::from_request(op, body.clone(), ids, peer);
+        if self.try_defer_create(server, id, &frame) {
+            return;
         }
+
+        let ephemeral_error = self.check_ephemerals(server, id, frame.clone());
+        let conn = &self.conns[id];
+        let ClientConn { session, ref ids, .. } = *conn;
+        let mut request = unapplied_write(server.cx, conn, &frame);
 
         let rejected = if !server.upstream.txn_role().forwards() {
             let refused = self.session_error(server.cx.config, server.pipeline, op, session, None);
@@ -105,6 +107,16 @@ impl ClientManager {
         }
     }
 
+    /// Forwards a sync that this learner needs in order to serve a client.
+    pub(super) fn forward_own_sync(&self, server: &mut ClientEventContext, id: ConnId) {
+        let ClientConn { client, session, .. } = self.conns[id];
+        let header = RequestHeader { xid: 0, op: Op::SYNC };
+        let request = UnappliedWrite::new(Some(client), header, server.cx.now);
+        let mut path = Vec::new();
+        path.put_string("/");
+        server.upstream.forward(server.cx, request, session, &[], &path);
+    }
+
     /// Starts a sync in an ensemble. The reply waits until a quorum has confirmed the leader.
     pub(super) fn sync(
         &mut self,
@@ -123,6 +135,22 @@ impl ClientManager {
             self.answer_synced(server);
         }
     }
+}
+
+/// Collects the details that are needed to answer and audit a client's write.
+#[inline(always)]
+pub(super) fn unapplied_write(
+    cx: &StepContext,
+    conn: &ClientConn,
+    frame: &RequestFrame<'_>,
+) -> UnappliedWrite {
+    let mut request = UnappliedWrite::new(Some(conn.client), frame.header, cx.now);
+    if cx.config.audit {
+        // As in ZooKeeper, the server that the client is connected to writes the audit log.
+        request.audited =
+            AuditedRequest::from_request(request.op, frame.body.clone(), &conn.ids, conn.peer);
+    }
+    request
 }
 
 /// Checks that a write can safely be forwarded to the leader.

@@ -7,6 +7,7 @@
 mod sequencer;
 mod authors;
 mod write;
+mod create_check;
 mod session_close;
 mod apply_ahead;
 mod apply;

@@ -393,7 +393,7 @@ impl CommitPipeline {
 /// Returns the maximum transaction size. A transaction can be larger than its request because
 /// sequence numbers are appended and `auth` ACL entries are expanded.
 #[inline]
-fn txn_bytes_max(config: &Config, is_mixed: bool) -> usize {
+pub(super) fn txn_bytes_max(config: &Config, is_mixed: bool) -> usize {
     if bugs::on(PlantedBug::TxnUnbounded) {
         return usize::MAX / 2;
     }

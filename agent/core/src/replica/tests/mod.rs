@@ -8,6 +8,7 @@ mod bad_peers;
 mod catch_up;
 mod certificates;
 mod ensemble_id;
+mod failed_creates;
 mod failover;
 mod local;
 mod lost_members;

@@ -104,6 +104,10 @@ impl UpstreamRole for LearnerHandle<'_> {
         self.learner.extensions & extension::OPERATIONS != 0
     }
 
+    fn leader_announces_moves(&self) -> bool {
+        self.learner.extensions & extension::MOVES != 0
+    }
+
     fn revalidate(
         &mut self,
         cx: &mut StepContext,
