@@ -14,6 +14,7 @@ use crate::config::{Config, LocalSessionMode};
 use crate::event::Event;
 use crate::ids::ConnId;
 use crate::members::Sid;
+use crate::time::Now;
 
 const FOLLOWER: Sid = 1;
 const OTHER: Sid = 2;
@@ -216,6 +217,51 @@ fn a_stopping_server_waits_for_the_answer() {
         assert_eq!(bed.answer(sid, xid), EXISTS);
         assert!(bed.replica(sid).is_idle());
     }
+}
+
+/// The first create is deferred when the server begins to stop. The second arrives during the
+/// handover, so the next process answers it.
+#[test]
+fn creates_are_answered_across_a_handover() {
+    let mut bed = ensemble();
+    let conn = ConnId(1);
+    let request = ConnectRequest {
+        protocol_version: 0,
+        last_zxid_seen: 0,
+        timeout_ms: 20_000,
+        session_id: 0,
+        password: None,
+        read_only: Some(false),
+    };
+    bed.connect_client(FOLLOWER, conn, &request);
+    bed.deliver();
+    let txns = txn_count(&bed);
+    let mut create = Vec::new();
+    encode_create(&mut create, "/a", None, &Acl::open(), flags::PERSISTENT, None);
+
+    bed.send(FOLLOWER, conn, 1, Op::CREATE, &create);
+    bed.step(FOLLOWER, Event::Stopping);
+    bed.deliver();
+    bed.step(FOLLOWER, Event::HandingOver);
+    bed.send(FOLLOWER, conn, 2, Op::CREATE, &create);
+    let head = bed.replica(FOLLOWER).hand_over(0).unwrap();
+    let mut state = Vec::new();
+    let now = Now { mono_ms: 0, wall_ms: 0 };
+    bed.replica(FOLLOWER).hand_over_conn(now, conn, &mut state).unwrap();
+
+    let client = bed.nodes.get_mut(&FOLLOWER).unwrap().extra_clients.remove(&conn).unwrap();
+    assert_eq!(client.replies.len(), 1);
+    bed.crash(FOLLOWER);
+    bed.start(FOLLOWER);
+    bed.nodes.get_mut(&FOLLOWER).unwrap().extra_clients.insert(conn, client);
+    let conns = [(conn, state.as_slice())];
+    bed.step(FOLLOWER, Event::ConnectionsAdopted { head: &head, conns: &conns });
+    bed.advance_time(1_500);
+
+    let replies = &bed.nodes[&FOLLOWER].extra_clients[&conn].replies;
+    let results: Vec<_> = replies.iter().map(|reply| (reply.xid, reply.code)).collect();
+    assert_eq!(results, [(1, Code::NODE_EXISTS), (2, Code::NODE_EXISTS)], "{}", bed.logs());
+    assert_eq!(txn_count(&bed), txns);
 }
 
 #[test]

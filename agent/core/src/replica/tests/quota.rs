@@ -45,6 +45,20 @@ fn a_hard_limit_holds_through_a_follower() {
     assert_eq!(create(&mut bed, 1, "/w/c"), Some(Code::QUOTA_EXCEEDED));
 }
 
+/// Goal: `NODEEXISTS` takes precedence over a full quota, and still needs no transaction.
+#[test]
+fn an_existing_znode_is_reported_although_the_quota_is_full() {
+    let mut bed = walled();
+    assert_eq!(create(&mut bed, 1, "/w/a"), Some(Code::OK));
+    assert_eq!(create(&mut bed, 3, "/w/b"), Some(Code::OK));
+    for sid in [1, 3] {
+        assert_eq!(create(&mut bed, sid, "/w/c"), Some(Code::QUOTA_EXCEEDED));
+        let txns = bed.nodes[&3].log.len();
+        assert_eq!(create(&mut bed, sid, "/w/a"), Some(Code::NODE_EXISTS));
+        assert_eq!(bed.nodes[&3].log.len(), txns);
+    }
+}
+
 /// Goal: usage is what the leader has applied, as with Apache's. That includes what a quorum has
 /// committed while the leader's own disk lags.
 #[test]

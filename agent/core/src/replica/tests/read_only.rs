@@ -1,7 +1,8 @@
 //! Read-only mode: when it begins, which clients it serves, and when it ends.
 
 use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
-use zk_wire::{Code, Op};
+use zk_wire::request::encode_create;
+use zk_wire::{Acl, Code, Op};
 
 use super::testbed::TestEnsemble;
 use crate::config::LocalSessionMode;
@@ -154,6 +155,18 @@ fn what_changes_something_is_refused() {
     assert_eq!(xids, [20, -2, 21]);
     assert!(done.iter().all(|reply| reply.code == Code::OK) && closed(&bed, ANN));
     assert_eq!(bed.nodes[&1].replica.as_ref().unwrap().pipeline.logged(), zxid);
+}
+
+/// The tree may be stale, so it does not prove that the znode still exists.
+#[test]
+fn a_create_of_an_existing_znode_is_refused() {
+    let mut bed = alone(LocalSessionMode::Off);
+    bed.advance_time(2_500);
+    greet(&mut bed, ANN, (0, &[]), Some(true));
+    let mut create = Vec::new();
+    encode_create(&mut create, "/a", None, &Acl::open(), 0, None);
+    bed.send(1, ANN, 1, Op::CREATE, &create);
+    assert_eq!(bed.nodes[&1].extra_clients[&ANN].replies[0].code, Code::NOT_READ_ONLY);
 }
 
 #[test]
