@@ -79,6 +79,11 @@ impl TxnCache {
         self.pinned = zxid;
     }
 
+    /// Returns whether a synchronizing learner prevents the cache from shrinking.
+    pub fn is_pinned(&self) -> bool {
+        self.pinned.is_some()
+    }
+
     fn is_too_long(&self) -> bool {
         let oldest = self.entries.front().map(|entry| entry.zxid);
         let is_pinned = self.pinned.is_some_and(|pin| oldest.is_some_and(|oldest| oldest > pin));
@@ -95,7 +100,7 @@ impl TxnCache {
     /// Evicts transactions down to the normal size limit, even if only a few remain. Does nothing
     /// while a learner is synchronizing.
     pub fn shrink(&mut self) {
-        while self.pinned.is_none() && self.entries.len() > 1 && self.bytes > self.bytes_max {
+        while !self.is_pinned() && self.entries.len() > 1 && self.bytes > self.bytes_max {
             self.drop_oldest();
         }
     }

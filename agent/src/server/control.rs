@@ -140,8 +140,10 @@ impl RunningServer {
         }
         self.memory.check_tree_size(&self.core.replica, now_ms);
         self.memory.check_usage(now_ms);
+        let tree_bytes = self.core.replica.tree().weight();
+        let is_cache_pinned = self.core.replica.is_txn_cache_pinned();
         if self.memory.peak.should_release_memory(self.clients.table.count(), now_ms)
-            || self.memory.burst.should_release_memory(self.core.replica.tree().weight(), now_ms)
+            || self.memory.burst.should_release_memory(tree_bytes, is_cache_pinned, now_ms)
         {
             self.clients.table.shrink();
             self.core.shrink();

@@ -30,8 +30,16 @@ impl WriteBurst {
 
     /// Returns `true` once after each burst. The tree's size is needed because small transactions
     /// can delete a lot of data.
+    ///
+    /// The release waits while a synchronizing learner pins the transaction cache, because the
+    /// cache cannot shrink until the learner has caught up.
     #[inline]
-    pub fn should_release_memory(&mut self, tree_bytes: u64, now_ms: i64) -> bool {
+    pub fn should_release_memory(
+        &mut self,
+        tree_bytes: u64,
+        is_cache_pinned: bool,
+        now_ms: i64,
+    ) -> bool {
         if now_ms < self.interval_ends_ms {
             return false;
         }
@@ -42,7 +50,8 @@ impl WriteBurst {
         self.total_bytes += interval_bytes;
         self.peak_interval_bytes = self.peak_interval_bytes.max(interval_bytes);
 
-        let has_ended = self.total_bytes >= BURST_BYTES_MIN
+        let has_ended = !is_cache_pinned
+            && self.total_bytes >= BURST_BYTES_MIN
             && interval_bytes <= self.peak_interval_bytes / QUIET_FACTOR;
         if has_ended {
             self.total_bytes = 0;
@@ -63,7 +72,7 @@ mod tests {
         for interval in 0..5 {
             burst.on_logged(logged_mib[interval] << 20);
             let now_ms = interval as i64 * INTERVAL_MS;
-            if burst.should_release_memory(tree_mib[interval] << 20, now_ms) {
+            if burst.should_release_memory(tree_mib[interval] << 20, false, now_ms) {
                 released.push(interval);
             }
         }
@@ -74,6 +83,15 @@ mod tests {
     fn memory_is_released_once_after_a_burst_of_writes_or_deletes() {
         assert_eq!(releases([1, 100, 50, 1, 1], [1; 5]), [3]);
         assert_eq!(releases([0; 5], [100, 1, 1, 1, 1]), [2]);
+    }
+
+    #[test]
+    fn the_release_waits_for_a_synchronizing_learner() {
+        let mut burst = WriteBurst::default();
+        burst.on_logged(100 << 20);
+        assert!(!burst.should_release_memory(0, true, 0));
+        assert!(!burst.should_release_memory(0, true, INTERVAL_MS));
+        assert!(burst.should_release_memory(0, false, 2 * INTERVAL_MS));
     }
 
     #[test]

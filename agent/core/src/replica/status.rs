@@ -118,6 +118,11 @@ impl Replica {
         self.ensemble.as_ref().map_or(0, |ensemble| ensemble.txn_cache().memory_bytes())
     }
 
+    /// Returns whether a synchronizing learner prevents the transaction cache from shrinking.
+    pub fn is_txn_cache_pinned(&self) -> bool {
+        self.ensemble.as_ref().is_some_and(|ensemble| ensemble.txn_cache().is_pinned())
+    }
+
     pub fn status(&self) -> ReplicaStatus {
         let Replica { pipeline, clients, .. } = self;
         let tree = pipeline.tree();
