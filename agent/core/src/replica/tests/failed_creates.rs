@@ -265,6 +265,24 @@ fn creates_are_answered_across_a_handover() {
 }
 
 #[test]
+fn the_audit_entries_match_those_of_a_logged_failure() {
+    for sid in [FOLLOWER, LEADER] {
+        let mut unlogged = ensemble_with(|config| config.audit = true);
+        let mut logged = ensemble_with(|config| {
+            config.audit = true;
+            config.logs_failed_creates = true;
+        });
+        unlogged.create(sid, "/a");
+        logged.create(sid, "/a");
+        assert_eq!(txn_count(&unlogged) + 1, txn_count(&logged));
+        assert!(!unlogged.nodes[&sid].audit_log.last().unwrap().success);
+        for (member, server) in &unlogged.nodes {
+            assert_eq!(server.audit_log, logged.nodes[member].audit_log);
+        }
+    }
+}
+
+#[test]
 fn a_full_disk_refuses_the_create() {
     let mut bed = ensemble();
     bed.delayed.insert(FOLLOWER);

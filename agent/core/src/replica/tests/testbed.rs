@@ -11,6 +11,7 @@ use zk_wire::request::{ReconfigRequest, encode_create};
 use zk_wire::{Acl, Code, Op, Zxid, frame};
 
 use super::extra_client::ExtraClient;
+use crate::audit::AuditEntry;
 use crate::config::{Config, EmptyDiskPolicy, EnsembleConfig};
 use crate::effect::{Effect, Effects};
 use crate::event::Event;
@@ -54,6 +55,7 @@ pub(super) struct TestServer {
     /// The clients other than the default client.
     pub extra_clients: BTreeMap<ConnId, ExtraClient>,
     pub lines: Vec<String>,
+    pub audit_log: Vec<AuditEntry>,
 }
 
 impl TestServer {
@@ -231,6 +233,7 @@ impl TestEnsemble {
             answers: BTreeMap::new(),
             extra_clients: BTreeMap::new(),
             lines: Vec::new(),
+            audit_log: Vec::new(),
         };
         self.nodes.insert(sid, node);
         self.start(sid);
@@ -353,6 +356,7 @@ impl TestEnsemble {
             }
             Effect::SetServing { on } => node.serves = on,
             Effect::Log { line, .. } => node.lines.push(line),
+            Effect::Audit(entry) => node.audit_log.push(*entry),
             Effect::SaveEpochs { epochs } => {
                 node.epochs = epochs;
                 done.push_back(EffectCompletion::Epochs(epochs));
