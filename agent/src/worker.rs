@@ -1,10 +1,10 @@
 //! Background threads for work that would block the event loop, such as file I/O, DNS lookups and
 //! cryptography.
 //!
-//! A [`WorkerThread`] is a single thread with its own state that handles requests, called orders,
-//! in sequence. A [`ThreadPool`] runs independent closures on several threads. Both wake the event
-//! loop after each order. Their queues are unbounded, so the caller must limit the number of
-//! pending orders. The log writer manages its own thread.
+//! A [`WorkerThread`] is a single thread with its own state that handles requests in sequence. A
+//! [`ThreadPool`] runs independent closures on several threads. Both wake the event loop after each
+//! request. Their queues are unbounded, so the caller must limit the number of pending requests.
+//! The log writer manages its own thread.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,26 +23,26 @@ pub type WakeFn = Arc<dyn Fn() + Send + Sync>;
 /// The state and behavior of a worker thread.
 pub trait WorkerTask: Send + 'static {
     /// A request that is sent to the thread.
-    type Order: Send;
+    type Request: Send;
     /// A result that the thread sends back.
     type Report: Send;
 
-    /// Handles one order, and optionally returns a report for the event loop.
-    fn on_order(&mut self, order: Self::Order) -> Option<Self::Report>;
+    /// Handles one request, and optionally returns a report for the event loop.
+    fn on_request(&mut self, request: Self::Request) -> Option<Self::Report>;
 
-    /// Returns the time at which to call [`Self::on_deadline`]. Queued orders are handled first.
+    /// Returns the time at which to call [`Self::on_deadline`]. Queued requests are handled first.
     fn deadline(&self) -> Option<Instant> {
         None
     }
 
-    /// Runs when the deadline has passed and no order is queued.
+    /// Runs when the deadline has passed and no request is queued.
     fn on_deadline(&mut self) -> Option<Self::Report> {
         None
     }
 }
 
-/// A handle to a worker thread. Dropping the handle discards the queued orders and waits for the
-/// current order to finish.
+/// A handle to a worker thread. Dropping the handle discards the queued requests and waits for the
+/// current request to finish.
 pub struct WorkerThread<T: WorkerTask> {
     shared: Arc<WorkerChannel<T>>,
     threads: Vec<JoinHandle<()>>,
@@ -50,14 +50,14 @@ pub struct WorkerThread<T: WorkerTask> {
 
 struct WorkerChannel<T: WorkerTask> {
     queues: Mutex<WorkerQueues<T>>,
-    order_queued: Condvar,
+    request_queued: Condvar,
     report_queued: Condvar,
     /// Whether any reports are queued. The event loop checks this flag without taking the lock.
     has_reports: AtomicBool,
 }
 
 struct WorkerQueues<T: WorkerTask> {
-    orders: VecDeque<T::Order>,
+    requests: VecDeque<T::Request>,
     reports: VecDeque<T::Report>,
     stop: bool,
 }
@@ -66,10 +66,10 @@ impl<T: WorkerTask> WorkerThread<T> {
     /// Spawns a thread that runs `task`.
     pub fn start(name: &str, task: T, wake: &WakeFn) -> io::Result<WorkerThread<T>> {
         let queues =
-            WorkerQueues { orders: VecDeque::new(), reports: VecDeque::new(), stop: false };
+            WorkerQueues { requests: VecDeque::new(), reports: VecDeque::new(), stop: false };
         let shared = WorkerChannel {
             queues: Mutex::new(queues),
-            order_queued: Condvar::new(),
+            request_queued: Condvar::new(),
             report_queued: Condvar::new(),
             has_reports: AtomicBool::new(false),
         };
@@ -86,10 +86,10 @@ impl<T: WorkerTask> WorkerThread<T> {
         Ok(())
     }
 
-    /// Queues an order and wakes the thread.
-    pub fn submit(&self, order: T::Order) {
-        self.shared.lock().orders.push_back(order);
-        self.shared.order_queued.notify_one();
+    /// Queues a request and wakes the thread.
+    pub fn submit(&self, request: T::Request) {
+        self.shared.lock().requests.push_back(request);
+        self.shared.request_queued.notify_one();
     }
 
     /// Takes the next report, if there is one.
@@ -118,7 +118,7 @@ impl<T: WorkerTask> WorkerThread<T> {
 impl<T: WorkerTask> Drop for WorkerThread<T> {
     fn drop(&mut self) {
         self.shared.lock().stop = true;
-        self.shared.order_queued.notify_all();
+        self.shared.request_queued.notify_all();
         for thread in self.threads.drain(..) {
             if let Err(panic) = thread.join()
                 && !thread::panicking()
@@ -139,15 +139,15 @@ impl<T: WorkerTask> WorkerChannel<T> {
         while !queues.stop {
             let timeout =
                 task.deadline().map(|deadline| deadline.saturating_duration_since(Instant::now()));
-            match (queues.orders.pop_front(), timeout) {
-                (None, None) => queues = self.order_queued.wait(queues).expect(NO_PANIC),
+            match (queues.requests.pop_front(), timeout) {
+                (None, None) => queues = self.request_queued.wait(queues).expect(NO_PANIC),
                 (None, Some(timeout)) if !timeout.is_zero() => {
-                    queues = self.order_queued.wait_timeout(queues, timeout).expect(NO_PANIC).0;
+                    queues = self.request_queued.wait_timeout(queues, timeout).expect(NO_PANIC).0;
                 }
-                (order, _) => {
+                (request, _) => {
                     drop(queues);
-                    self.report(match order {
-                        Some(order) => task.on_order(order),
+                    self.report(match request {
+                        Some(request) => task.on_request(request),
                         None => task.on_deadline(),
                     });
                     wake();
@@ -182,10 +182,10 @@ pub struct ThreadPool<R: Send + 'static> {
 struct ClosureTask<R>(std::marker::PhantomData<R>);
 
 impl<R: Send + 'static> WorkerTask for ClosureTask<R> {
-    type Order = Box<dyn FnOnce() -> R + Send>;
+    type Request = Box<dyn FnOnce() -> R + Send>;
     type Report = R;
 
-    fn on_order(&mut self, work: Self::Order) -> Option<R> {
+    fn on_request(&mut self, work: Self::Request) -> Option<R> {
         Some(work())
     }
 }

@@ -18,7 +18,7 @@ pub const STUCK_MS: i64 = 180_000;
 
 /// The result of a health check.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HealthCheck {
+pub struct HealthCheckResult {
     pub name: &'static str,
     /// Whether a failure affects liveness as well as readiness.
     pub affects_liveness: bool,
@@ -27,8 +27,9 @@ pub struct HealthCheck {
 }
 
 /// Runs all health checks from within the event loop.
-pub fn run_checks(view: &ServerView<'_>) -> Vec<HealthCheck> {
-    let check = |name, affects_liveness, failure| HealthCheck { name, affects_liveness, failure };
+pub fn run_checks(view: &ServerView<'_>) -> Vec<HealthCheckResult> {
+    let check =
+        |name, affects_liveness, failure| HealthCheckResult { name, affects_liveness, failure };
     let busy_ms = view.disk.busy_ms();
     let log = (busy_ms > STUCK_MS).then(|| format!("a write has not returned for {busy_ms} ms"));
     let remedy = view.disk.snapshots.last_purge().obstacles.as_deref().unwrap_or("free some space");
@@ -67,7 +68,7 @@ fn quorum_failure(view: &ServerView<'_>) -> Option<String> {
 }
 
 /// Runs all health checks. If the event loop does not respond, returns a single failed check.
-pub fn checks(queries: &QueryHandle) -> Vec<HealthCheck> {
+pub fn checks(queries: &QueryHandle) -> Vec<HealthCheckResult> {
     queries.ask_unpaced(|view| run_checks(view)).unwrap_or_else(|error| {
         let (name, affects_liveness) = match error {
             QueryError::Starting => ("started", false),
@@ -76,6 +77,6 @@ pub fn checks(queries: &QueryHandle) -> Vec<HealthCheck> {
             QueryError::Stalled(stalled_ms) => ("loop", stalled_ms > STUCK_MS),
             QueryError::Stopped => ("running", false),
         };
-        vec![HealthCheck { name, affects_liveness, failure: Some(error.to_string()) }]
+        vec![HealthCheckResult { name, affects_liveness, failure: Some(error.to_string()) }]
     })
 }

@@ -20,7 +20,7 @@ use crate::disk::apache::import::read_epoch;
 use crate::disk::apache::log::{NextRecord, ZooKeeperLogReader};
 use crate::disk::directory::identity::{DirectoryIdentity, EPOCH_MAX, load_epochs, save_epochs};
 use crate::disk::directory::layout::{list_snapshots, snapshot_path};
-use crate::disk::directory::log_extent::LogExtent;
+use crate::disk::directory::log_extent::LogExtentRecord;
 use crate::disk::directory::paths::{DataPaths, EPOCHS, IDENTITY};
 use crate::disk::directory::{completeness, provenance, set_aside};
 use crate::disk::error::{DiskError, IoErrorContext, Result};
@@ -246,7 +246,7 @@ fn highest_epoch(paths: &DataPaths) -> i64 {
         .filter(|path| path.is_dir() && !path.ends_with(set_aside::PREPARED));
     let stored_epoch = |dir: PathBuf| {
         let accepted = load_epochs(&dir.join(EPOCHS)).ok().flatten().map(|epochs| epochs.accepted);
-        accepted.max(LogExtent::load(&dir).ok().flatten().map(|extent| extent.zxid.epoch()))
+        accepted.max(LogExtentRecord::load(&dir).ok().flatten().map(|extent| extent.zxid.epoch()))
     };
     let zookeeper_epoch = read_epoch(&paths.zookeeper_data.join("acceptedEpoch")).ok().flatten();
     dirs.chain([paths.data.clone()])
@@ -261,7 +261,10 @@ fn highest_epoch(paths: &DataPaths) -> i64 {
 fn is_unused(paths: &DataPaths, epoch: i64) -> bool {
     let identity = DirectoryIdentity::load(&paths.identity_path()).ok().flatten();
     identity.is_some_and(|identity| identity.recovered_epoch == Some(epoch))
-        && matches!(LogExtent::load(&paths.data), Ok(Some(LogExtent { has_log: false, .. })))
+        && matches!(
+            LogExtentRecord::load(&paths.data),
+            Ok(Some(LogExtentRecord { has_log: false, .. }))
+        )
 }
 
 /// Returns the time of the last transaction. If only a snapshot is available, falls back to the
@@ -312,6 +315,6 @@ fn write_data_dir(
     restore::write_snapshot(state, path.clone(), identity.directory_id).context("write", &path)?;
     files::copy_owner(&path, dir)?;
     save_epochs(&dir.join(EPOCHS), StoredEpochs { accepted: epoch, current: epoch })?;
-    LogExtent { zxid, ..LogExtent::default() }.save(dir)?;
+    LogExtentRecord { zxid, ..LogExtentRecord::default() }.save(dir)?;
     identity.save(&dir.join(IDENTITY))
 }

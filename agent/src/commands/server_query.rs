@@ -90,7 +90,7 @@ fn query_over_tls(
     // only be in the key store.
     tls.trusted.extend(tls.chain.iter().cloned());
     let mut connection = TlsClient::new(&tls).ok()?.open("localhost").ok()?;
-    let is_complete = connection.shake_hands(&mut socket).ok()?;
+    let is_complete = connection.drive_handshake(&mut socket).ok()?;
     if !is_complete {
         return None;
     }

@@ -24,8 +24,8 @@ mod tests;
 
 pub use directory::layout::DataDir;
 pub use error::{DiskError, EXIT_DISK, EXIT_REFUSED};
-pub use log::report::LogWriterEvent;
 pub use log::writer::{LogWriter, RecoveredLogState};
+pub use log::writer_event::LogWriterEvent;
 pub use recovery::recover::{RecoveryOutcome, recover};
 pub use replay::{ReplayTarget, SnapshotBatch};
 pub use running::{DiskService, DiskServiceEvent};

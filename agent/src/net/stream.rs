@@ -114,7 +114,7 @@ impl SocketStream {
     pub fn take_handshake_step(&mut self) -> Option<impl FnOnce() -> HandshakeStepResult + use<>> {
         let mut tls = self.tls.take()?;
         Some(move || {
-            let result = tls.shake();
+            let result = tls.process_handshake();
             (tls, result)
         })
     }
@@ -193,7 +193,7 @@ impl SocketStream {
     /// Returns whether the TLS layer has buffered output that needs to be flushed.
     #[inline]
     pub fn has_tls_output(&self) -> bool {
-        self.tls.as_ref().is_some_and(|tls| tls.owed() > 0)
+        self.tls.as_ref().is_some_and(|tls| tls.unsent_bytes() > 0)
     }
 
     /// Prepares a client's socket to be closed. Set `is_orderly` if the last reply must be

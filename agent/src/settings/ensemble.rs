@@ -117,7 +117,7 @@ pub fn pending_file(file: &Path) -> PathBuf {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct ConfigLocations<'a> {
+pub struct ConfigAndDataPaths<'a> {
     /// The configuration file, if there is one.
     pub file: Option<&'a Path>,
     pub data_dir: &'a Path,
@@ -128,7 +128,7 @@ pub struct ConfigLocations<'a> {
 /// `own_addresses` lists this host's addresses. It is `None` if host names must not be resolved.
 pub fn ensemble(
     values: &SettingValues,
-    locations: ConfigLocations<'_>,
+    locations: ConfigAndDataPaths<'_>,
     list: &mut ConfiguredMembership,
     own_addresses: Option<fn() -> Vec<IpAddr>>,
 ) -> Result<Option<EnsembleSettings>, SettingError> {

@@ -10,7 +10,7 @@ use zk_secure::identity::ClientIdSource;
 use zk_wire::tool_output::{FAILS_ON_HOST, NO_EFFECT, UNKNOWN_CLASS};
 
 use crate::settings::effective::EffectiveSettings;
-use crate::settings::ensemble::{ConfigLocations, check_client_address, ensemble};
+use crate::settings::ensemble::{ConfigAndDataPaths, check_client_address, ensemble};
 use crate::settings::io_threads::IoThreadCount;
 use crate::settings::source::SettingsSource;
 use crate::settings::values::{SettingError, SettingOrigin, SettingValues};
@@ -55,7 +55,7 @@ fn assemble(config: &ServerConfig) -> Result<ServerSettings, SettingError> {
     let values = config.values();
     let mut list = config.members(DynamicFileLookup::Server)?;
     let (data_dir, log_dir) = config.directories()?;
-    let locations = ConfigLocations { file: source.file.as_deref(), data_dir: &data_dir };
+    let locations = ConfigAndDataPaths { file: source.file.as_deref(), data_dir: &data_dir };
     let mut ensemble = ensemble(values, locations, &mut list, source.own_addresses)?;
 
     let peer_sasl = quorum_sasl::read(values, source, ensemble.as_ref())?;

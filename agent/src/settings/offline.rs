@@ -10,7 +10,7 @@ use zk_config::membership::DynamicFileLookup;
 use zk_config::shared_options::skip_unusable;
 use zk_core::Config;
 
-use crate::settings::ensemble::{ConfigLocations, ensemble};
+use crate::settings::ensemble::{ConfigAndDataPaths, ensemble};
 use crate::settings::load::read;
 use crate::settings::{
     ClientTlsSettings, PortTlsMode, SettingError, SettingsSource, client, client_tls,
@@ -45,7 +45,7 @@ fn assemble(
     let (data_dir, log_dir) = config.directories()?;
     let port = if needs_port {
         let mut list = config.members(DynamicFileLookup::Server)?;
-        let locations = ConfigLocations { file: source.file.as_deref(), data_dir: &data_dir };
+        let locations = ConfigAndDataPaths { file: source.file.as_deref(), data_dir: &data_dir };
         let member = ensemble(values, locations, &mut list, source.own_addresses)?;
         let client =
             client::ports(values, source, &list, member.as_ref().map(|member| &member.line))?;

@@ -7,7 +7,7 @@ use std::path::Path;
 use nix::unistd::{AccessFlags, Uid, User, eaccess, geteuid};
 
 use super::ServerError;
-use crate::disk::directory::log_extent::LogExtent;
+use crate::disk::directory::log_extent::LogExtentRecord;
 use crate::disk::directory::paths::{AGENT_DIR, ZOOKEEPER_DIR};
 use crate::settings::ServerSettings;
 
@@ -45,7 +45,7 @@ pub(super) fn warn_of_data_left_behind(settings: &ServerSettings, default: Optio
         [AGENT_DIR, ZOOKEEPER_DIR].iter().all(|name| !settings.data_dir.join(name).exists());
     if is_new
         && let Some(old) = default
-        && let Ok(Some(LogExtent { zxid, .. })) = LogExtent::load(&old.join(AGENT_DIR))
+        && let Ok(Some(LogExtentRecord { zxid, .. })) = LogExtentRecord::load(&old.join(AGENT_DIR))
         && zxid.0 > 0
     {
         log::warn!(

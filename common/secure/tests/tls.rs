@@ -102,12 +102,12 @@ impl Talk {
         let mut quiet = 0;
         while quiet < 50 {
             let before = (self.up.bytes.len(), self.down.bytes.len());
-            let owed = self.client.owed() + self.server.owed();
+            let unsent_bytes = self.client.unsent_bytes() + self.server.unsent_bytes();
             take(&mut self.server, &mut self.up, &mut from_client);
             flush(&mut self.server, &mut self.down);
             take(&mut self.client, &mut self.down, &mut from_server);
             flush(&mut self.client, &mut self.up);
-            quiet = if before == (0, 0) && owed == 0 { quiet + 1 } else { 0 };
+            quiet = if before == (0, 0) && unsent_bytes == 0 { quiet + 1 } else { 0 };
         }
         (from_server, from_client)
     }
@@ -137,7 +137,7 @@ impl Talk {
 fn flush(sealed: &mut TlsStream, line: &mut Line) {
     if let Err(error) = sealed.flush(line) {
         assert_eq!(error.kind(), ErrorKind::WouldBlock, "{error}");
-        assert!(sealed.owed() > 0);
+        assert!(sealed.unsent_bytes() > 0);
     }
 }
 
@@ -544,9 +544,9 @@ fn a_handshake_runs_on_another_thread() {
         assert_eq!(early.kind(), ErrorKind::WouldBlock);
         assert!(talk.server.fetch(&mut talk.up).unwrap() > 0 && talk.server.is_drained());
         let mut server = talk.server;
-        let shake = std::thread::spawn(move || (server.shake().unwrap(), server));
+        let handshake = std::thread::spawn(move || (server.process_handshake().unwrap(), server));
         let is_open;
-        (is_open, talk.server) = shake.join().unwrap();
+        (is_open, talk.server) = handshake.join().unwrap();
         assert_eq!((is_open, talk.server.has_more()), (is_last, is_last));
         talk.server.flush(&mut talk.down).unwrap();
         let nothing = talk.client.read(&mut talk.down, &mut [0; 9]).unwrap_err();

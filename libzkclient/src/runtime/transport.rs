@@ -100,7 +100,7 @@ impl Transport {
     pub fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if let Some(tls) = &mut self.sealed {
             let read = tls.read(&mut self.stream, buffer);
-            if tls.owed() > 0 {
+            if tls.unsent_bytes() > 0 {
                 // The next write sends the rest.
                 let _ = tls.flush(&mut self.stream);
             }
@@ -149,7 +149,7 @@ impl Transport {
     pub fn flush(&mut self) {
         if let Some(tls) = &mut self.sealed
             && self.is_open
-            && tls.owed() > 0
+            && tls.unsent_bytes() > 0
         {
             let _ = tls.flush(&mut self.stream);
         }
@@ -163,7 +163,7 @@ const NO_HANDSHAKE: &str = "the server closed the connection during the TLS hand
 
 /// Advances the TLS handshake, and explains the failure if the server does not use TLS.
 fn advance_handshake(tls: &mut TlsStream, socket: &mut (impl Read + Write)) -> io::Result<bool> {
-    tls.shake_hands(socket).map_err(|error| match error.kind() {
+    tls.drive_handshake(socket).map_err(|error| match error.kind() {
         io::ErrorKind::UnexpectedEof => io::Error::new(error.kind(), NO_HANDSHAKE),
         _ => error,
     })

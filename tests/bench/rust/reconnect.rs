@@ -59,7 +59,7 @@ struct TlsClientConnection {
 
 impl TlsClientConnection {
     fn advance(&mut self) -> io::Result<()> {
-        if !self.stream.shake_hands(&mut self.socket)? {
+        if !self.stream.drive_handshake(&mut self.socket)? {
             return Ok(());
         }
         self.stream.write(&mut self.socket, &self.request)?;

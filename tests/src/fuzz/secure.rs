@@ -96,7 +96,7 @@ static ENDPOINTS: LazyLock<(tls::TlsServer, tls::TlsClient)> = LazyLock::new(|| 
 /// result must not depend on how the input is split.
 pub fn tls_stream(bytes: &[u8]) {
     let outcome = |mut stream: tls::TlsStream, chunk_size: usize| {
-        let result = stream.shake_hands(&mut ChunkedSocket { bytes, chunk_size });
+        let result = stream.drive_handshake(&mut ChunkedSocket { bytes, chunk_size });
         result.map_err(|error| error.to_string())
     };
     let (server, client) = &*ENDPOINTS;

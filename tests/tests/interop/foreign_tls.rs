@@ -134,7 +134,7 @@ pub fn session(settings: &TlsConfig, address: SocketAddr) -> io::Result<(TlsStre
     let mut socket = TcpStream::connect(address).unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
     socket.set_nodelay(true).unwrap();
-    assert!(sealed.shake_hands(&mut socket)?, "the server does not answer");
+    assert!(sealed.drive_handshake(&mut socket)?, "the server does not answer");
     // The length, the version, the last zxid, the timeout, no session, and a password of zeros.
     let request = [44, 0, 0, 0, 60_000, 0, 0, 16, 0, 0, 0, 0].map(i32::to_be_bytes).concat();
     sealed.write(&mut socket, &request)?;

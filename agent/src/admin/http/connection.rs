@@ -64,7 +64,7 @@ impl HttpConnection {
         self.deadline = Some(Instant::now() + HEAD_TIMEOUT);
         self.stream.set_tls(Box::new(tls.open()));
         while let (socket, Some(tls_stream)) = self.stream.parts()
-            && !tls_stream.shake_hands(socket)?
+            && !tls_stream.drive_handshake(socket)?
         {
             self.wait(if self.stream.has_tls_output() {
                 PollFlags::POLLOUT

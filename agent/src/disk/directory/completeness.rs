@@ -9,7 +9,7 @@ use std::path::Path;
 use zk_wire::Zxid;
 
 use super::identity::DirectoryIdentity;
-use super::log_extent::{EXTENT, GENERATION, LogExtent, WAS_CUT, generation_of, mount_depth};
+use super::log_extent::{EXTENT, GENERATION, LogExtentRecord, WAS_CUT, generation_of, mount_depth};
 use super::paths::{DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, REWRITE, SNAPSHOT_PREFIX};
 use crate::disk::error::{DiskError, Result};
 use crate::disk::files::{exists, file_names};
@@ -46,7 +46,7 @@ pub fn check_directories(paths: &DataPaths) -> Result<()> {
     check_no_move(paths)?;
     let data = file_names(&paths.data)?;
     let logs = file_names(&paths.logs)?;
-    let extent = LogExtent::load(&paths.data)?;
+    let extent = LogExtentRecord::load(&paths.data)?;
     let is_split = paths.has_separate_log();
     let Some(identity) = DirectoryIdentity::load(&paths.identity_path())? else {
         let was_used = [SNAPSHOT_PREFIX, LOG_PREFIX].iter().any(|prefix| has_prefix(&data, prefix))
@@ -120,7 +120,7 @@ pub fn check_directories(paths: &DataPaths) -> Result<()> {
 /// Returns whether the only problem is an empty `dataLogDir` at its usual path, which happens when
 /// the log disk is replaced.
 pub fn has_new_log_disk(paths: &DataPaths) -> Result<bool> {
-    let extent = LogExtent::load(&paths.data)?.unwrap_or_default();
+    let extent = LogExtentRecord::load(&paths.data)?.unwrap_or_default();
     if !extent.has_log {
         return Ok(false);
     }
@@ -197,7 +197,7 @@ pub fn stored_zxid(paths: &DataPaths) -> Result<Zxid> {
     if exists(&paths.logs.join(WAS_CUT))? || exists(&paths.data.join(REWRITE))? {
         return Ok(Zxid::ZERO);
     }
-    Ok(LogExtent::load(&paths.data)?.unwrap_or_default().zxid)
+    Ok(LogExtentRecord::load(&paths.data)?.unwrap_or_default().zxid)
 }
 
 /// Checks that the loaded data, which ends at `last`, reaches the [`stored_zxid`].
@@ -238,11 +238,11 @@ mod tests {
             std::fs::create_dir_all(dir).unwrap();
         }
         DirectoryIdentity::generate(1, 0).unwrap().save(&paths.identity_path()).unwrap();
-        LogExtent::start_generation(&paths, Zxid(1), true).unwrap();
+        LogExtentRecord::start_generation(&paths, Zxid(1), true).unwrap();
         std::fs::remove_dir_all(&paths.logs).unwrap();
         assert!(has_new_log_disk(&paths).unwrap());
 
-        let mut extent = LogExtent::load(&paths.data).unwrap().unwrap();
+        let mut extent = LogExtentRecord::load(&paths.data).unwrap().unwrap();
         extent.mount_depth += 1;
         extent.save(&paths.data).unwrap();
         assert!(!has_new_log_disk(&paths).unwrap());

@@ -25,7 +25,7 @@ use zk_wire::Zxid;
 
 use super::completeness::{check_directories, has_new_log_disk};
 use super::identity::DirectoryIdentity;
-use super::log_extent::{LogExtent, WAS_CUT};
+use super::log_extent::{LogExtentRecord, WAS_CUT};
 use super::paths::{
     DataPaths, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, lock, parse_file_number,
 };
@@ -102,7 +102,7 @@ impl DataDir {
                     .context("generate an ID for", &path)?;
                 // Save the extent first. An identity without an extent would look like the
                 // directory of an older release, which must contain a log.
-                LogExtent::default().save(data)?;
+                LogExtentRecord::default().save(data)?;
                 identity.save(&path)?;
                 identity
             }

@@ -50,7 +50,7 @@ const PATH_BYTES_MAX: usize = 384;
 
 /// The contents of the `extent` file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LogExtent {
+pub struct LogExtentRecord {
     /// A random ID that distinguishes the log from copies made before it was last rewritten.
     pub generation: u64,
     /// A lower bound for the last durable transaction.
@@ -64,11 +64,11 @@ pub struct LogExtent {
     pub mount_depth: usize,
 }
 
-impl LogExtent {
+impl LogExtentRecord {
     /// Reads the extent file in `data`. Returns `None` if the file is missing or damaged.
-    pub fn load(data: &Path) -> Result<Option<LogExtent>> {
+    pub fn load(data: &Path) -> Result<Option<LogExtentRecord>> {
         let path = data.join(EXTENT);
-        Ok(read_metadata_file(&path)?.and_then(|text| LogExtent::decode(&path, &text)))
+        Ok(read_metadata_file(&path)?.and_then(|text| LogExtentRecord::decode(&path, &text)))
     }
 
     /// Durably writes the extent file in `data`.
@@ -91,12 +91,12 @@ impl LogExtent {
     /// Starts a new generation whose last transaction is `zxid`.
     pub(crate) fn start_generation(paths: &DataPaths, zxid: Zxid, has_log: bool) -> Result<()> {
         let generation = random_u64().context("generate an ID for", &paths.logs)?;
-        LogExtent { generation, zxid, has_log, ..LogExtent::default() }.save_in(paths)
+        LogExtentRecord { generation, zxid, has_log, ..LogExtentRecord::default() }.save_in(paths)
     }
 
-    fn decode(path: &Path, text: &str) -> Option<LogExtent> {
+    fn decode(path: &Path, text: &str) -> Option<LogExtentRecord> {
         let fields = MetadataFields::parse(path, text, TITLE, "").ok()?;
-        Some(LogExtent {
+        Some(LogExtentRecord {
             generation: fields.number("generation", 16).ok()?,
             zxid: Zxid(fields.number("zxid", 16).ok()?),
             has_log: fields.get("has_log")? == "1",
@@ -131,7 +131,8 @@ pub(super) fn mount_depth(path: &Path) -> usize {
 /// the missing transactions are reported when the log is read.
 pub fn wait_until_logged(paths: &DataPaths, applied: Zxid) {
     let began = Instant::now();
-    let lags = || matches!(LogExtent::load(&paths.data), Ok(Some(extent)) if extent.zxid < applied);
+    let lags =
+        || matches!(LogExtentRecord::load(&paths.data), Ok(Some(extent)) if extent.zxid < applied);
     // No transaction has a counter of 0, so there is nothing to wait for in that case.
     while applied.counter() != 0 && lags() && began.elapsed() < LOG_WAIT_MAX {
         std::thread::sleep(RECORD_EVERY / 2);
@@ -187,7 +188,7 @@ enum LogExtentCommand {
 
 struct LogExtentTask {
     paths: DataPaths,
-    extent: LogExtent,
+    extent: LogExtentRecord,
     file: File,
     progress: Arc<DurableProgress>,
     next_write_at: Option<Instant>,
@@ -198,8 +199,11 @@ impl LogExtentRecorder {
     /// Records that the log has a segment and ends at `zxid`, and starts the thread. Returns `None`
     /// if the disk is full, which must not prevent the server from starting.
     pub(crate) fn start(paths: &DataPaths, zxid: Zxid) -> Result<Option<LogExtentRecorder>> {
-        let mut extent =
-            LogExtent { zxid, has_log: true, ..LogExtent::load(&paths.data)?.unwrap_or_default() };
+        let mut extent = LogExtentRecord {
+            zxid,
+            has_log: true,
+            ..LogExtentRecord::load(&paths.data)?.unwrap_or_default()
+        };
         match extent.save_in(paths) {
             Err(error) if error.is_full() => {
                 log::warn!("disk: extent_not_saved error=\"{error}\"");
@@ -243,11 +247,11 @@ impl LogExtentRecorder {
 }
 
 impl WorkerTask for LogExtentTask {
-    type Order = LogExtentCommand;
+    type Request = LogExtentCommand;
     type Report = ();
 
-    fn on_order(&mut self, order: LogExtentCommand) -> Option<()> {
-        if let LogExtentCommand::Restore = order
+    fn on_request(&mut self, command: LogExtentCommand) -> Option<()> {
+        if let LogExtentCommand::Restore = command
             && let Err(error) = self.restore()
         {
             log::warn!("disk: extent_not_saved error=\"{error}\"");

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use super::completeness::{MOVING, check_directories};
 use super::identity::{DirectoryIdentity, replace_file};
 use super::layout::{SPARE_PREFIX, list_segments, list_snapshots, remove_temporaries};
-use super::log_extent::{EXTENT, GENERATION, LogExtent, WAS_CUT};
+use super::log_extent::{EXTENT, GENERATION, LogExtentRecord, WAS_CUT};
 use super::paths::{
     DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, is_same_dir, lock,
 };
@@ -101,9 +101,12 @@ pub fn move_data(
 
 /// Records where the log is, so that a server with the old settings notices that it is gone.
 fn record_extent(old: &DataPaths) -> Result<()> {
-    let stored = LogExtent::load(&old.data)?;
+    let stored = LogExtentRecord::load(&old.data)?;
     let was_recorded = stored.is_some();
-    match stored.unwrap_or(LogExtent { has_log: true, ..LogExtent::default() }).save_in(old) {
+    match stored
+        .unwrap_or(LogExtentRecord { has_log: true, ..LogExtentRecord::default() })
+        .save_in(old)
+    {
         // A copy-on-write file system needs space even to overwrite a sector.
         Err(error) if error.is_full() && was_recorded => Ok(()),
         saved => saved,
@@ -219,7 +222,7 @@ fn find_source(
         return refuse(format!("{} contains no zk-agent data", data_dir.display()), REMEDY);
     }
 
-    let recorded = LogExtent::load(&data)?.and_then(|extent| extent.log_dir);
+    let recorded = LogExtentRecord::load(&data)?.and_then(|extent| extent.log_dir);
     // Older releases do not record the log's location. If the log is not in dataDir, assume that
     // dataLogDir has not changed.
     let log_is_in_place = list_segments(&data)?.is_empty() && !exists(&data.join(EXTENT))?;
@@ -346,7 +349,7 @@ fn move_files(old: &DataPaths, new: &DataPaths) -> Result<()> {
         let stays = |name: &str| has_any_prefix(name, &[LOCK, MOVING, IDENTITY, TEMPORARY_PREFIX]);
         move_all(&old.data, &new.data, |name| !is_log_file(name) && !stays(name))?;
     }
-    if let Some(mut extent) = LogExtent::load(&new.data)? {
+    if let Some(mut extent) = LogExtentRecord::load(&new.data)? {
         extent.save_in(new)?;
     }
     Ok(())

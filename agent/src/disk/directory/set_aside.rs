@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::identity::{MetadataFields, append_checksum, read_metadata_file, replace_file};
-use super::log_extent::{LogExtent, generation_of};
+use super::log_extent::{LogExtentRecord, generation_of};
 use super::paths::{AGENT_DIR, DataPaths, LOCK, LOG_PREFIX, ZOOKEEPER_DIR, timestamped_name};
 use crate::disk::error::{IoErrorContext, Result};
 use crate::disk::files::{exists, file_names, make_dir, move_all, remove};
@@ -109,7 +109,7 @@ pub fn log_dir_of(dir: &Path) -> Option<PathBuf> {
     if file_names(&data).ok()?.iter().any(|name| name.starts_with(LOG_PREFIX)) {
         return None;
     }
-    let extent = LogExtent::load(&data).ok()??;
+    let extent = LogExtentRecord::load(&data).ok()??;
     let logs = extent.log_dir?.join(AGENT_DIR);
     let has_same_generation =
         |dir: &PathBuf| generation_of(dir).ok() == Some(Some(extent.generation));

@@ -317,12 +317,12 @@ struct SegmentAllocatorTask {
 }
 
 impl WorkerTask for SegmentAllocatorTask {
-    type Order = SegmentAllocatorCommand;
+    type Request = SegmentAllocatorCommand;
     /// The requested segment, or `None` if the log is closing and the disk is full.
     type Report = Option<EmptySegment>;
 
-    fn on_order(&mut self, order: SegmentAllocatorCommand) -> Option<Self::Report> {
-        match order {
+    fn on_request(&mut self, command: SegmentAllocatorCommand) -> Option<Self::Report> {
+        match command {
             SegmentAllocatorCommand::Create(request) => return self.attempt(request),
             SegmentAllocatorCommand::ExpectSnapshot(is_expected) => {
                 self.expects_snapshot = is_expected;

@@ -1,6 +1,6 @@
 //! Writes and reads the transaction log, which consists of records in fixed-size segment files.
 
-pub mod report;
+pub mod writer_event;
 pub mod record;
 pub mod log_file;
 pub mod segment;

@@ -80,10 +80,10 @@ impl CatchUpReader {
 }
 
 impl WorkerTask for CatchUpReader {
-    type Order = LogReadRequest;
+    type Request = LogReadRequest;
     type Report = LogReadResult;
 
-    fn on_order(&mut self, request: LogReadRequest) -> Option<LogReadResult> {
+    fn on_request(&mut self, request: LogReadRequest) -> Option<LogReadResult> {
         let read = self.read(&request).inspect_err(|error| {
             log::warn!("disk: log_not_read after={} error=\"{error}\"", request.after);
         });

@@ -8,7 +8,7 @@ use zk_wire::Zxid;
 
 use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::layout::list_snapshots;
-use crate::disk::directory::log_extent::{EXTENT, LogExtent, generation_of};
+use crate::disk::directory::log_extent::{EXTENT, LogExtentRecord, generation_of};
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::directory::{completeness, provenance};
 use crate::disk::error::Result;
@@ -80,7 +80,8 @@ pub fn recreate(paths: &DataPaths, config: &Config) -> Result<()> {
             return Ok(());
         }
         let generation = generation.unwrap_or_default();
-        LogExtent { generation, has_log: true, ..LogExtent::default() }.save_in(paths)?;
+        LogExtentRecord { generation, has_log: true, ..LogExtentRecord::default() }
+            .save_in(paths)?;
     }
     if lacks_identity && let Some(identity) = implied_identity(paths)? {
         identity.save(&identity_path)?;

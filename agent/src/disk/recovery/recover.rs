@@ -20,7 +20,7 @@ use crate::disk::directory::identity::{DirectoryIdentity, check_epoch, load_epoc
 use crate::disk::directory::layout::{
     DataDir, list_snapshots, list_spares, snapshot_path, spare_path,
 };
-use crate::disk::directory::log_extent::LogExtent;
+use crate::disk::directory::log_extent::LogExtentRecord;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files::{exists, remove};
@@ -118,7 +118,7 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn ReplayTarget) -> Result<Recov
     }
     if cut.is_some() {
         discarded_tail::save(dir, last);
-        LogExtent::start_generation(dir.paths(), last, !segments.is_empty())?;
+        LogExtentRecord::start_generation(dir.paths(), last, !segments.is_empty())?;
     }
     let mut log = prepare_log(dir, segments, &outcome, base, cut, &mut notes)?;
     log.segments.splice(..0, older.iter().map(ListedSegment::info));

@@ -16,7 +16,7 @@ use crate::disk::directory::identity::{
 use crate::disk::directory::layout::{
     DataDir, list_segments, list_snapshots, list_spares, snapshot_path, spare_path,
 };
-use crate::disk::directory::log_extent::LogExtent;
+use crate::disk::directory::log_extent::LogExtentRecord;
 use crate::disk::directory::past_files::{keep_as_past, list_past, remove_past};
 use crate::disk::directory::paths::{
     EPOCHS, IDENTITY, LOG_PREFIX, RECEIVED, REWRITE, SNAPSHOT_PREFIX, timestamped_name,
@@ -144,7 +144,7 @@ impl RewriteIntent {
             });
         }
 
-        LogExtent::start_generation(dir.paths(), zxid, false)?;
+        LogExtentRecord::start_generation(dir.paths(), zxid, false)?;
         if *replacement == received {
             if let Some(committed) = committed {
                 self.keep_history(dir, committed.min(zxid))?;
@@ -558,7 +558,7 @@ mod tests {
             match step {
                 0 => {}
                 1 => {
-                    LogExtent::start_generation(dir.paths(), zxid, false).unwrap();
+                    LogExtentRecord::start_generation(dir.paths(), zxid, false).unwrap();
                     keep_damaged(&dir, &name).unwrap();
                 }
                 2 => RewriteIntent::Repair(zxid, 0).perform(&mut dir).unwrap(),

@@ -26,8 +26,8 @@ use super::directory::provenance::{EncodedFile, encode_membership, encode_proven
 use super::error::{DiskError, IoErrorContext};
 use super::log::reader::{CatchUpReader, LogReadRequest, LogReadResult};
 use super::log::record::bytes_for;
-use super::log::report::LogWriterEvent;
 use super::log::writer::{LogCloseError, LogStats, LogWriter, RecoveredLogState};
+use super::log::writer_event::LogWriterEvent;
 use super::recovery::preload::preload;
 use super::running::epoch_writer::EpochWriter;
 use super::running::housekeeping::DirectoryHousekeeper;

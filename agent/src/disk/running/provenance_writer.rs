@@ -30,10 +30,10 @@ impl ProvenanceTask {
 }
 
 impl WorkerTask for ProvenanceTask {
-    type Order = PendingFiles;
+    type Request = PendingFiles;
     type Report = Result<()>;
 
-    fn on_order(&mut self, files: PendingFiles) -> Option<Result<()>> {
+    fn on_request(&mut self, files: PendingFiles) -> Option<Result<()>> {
         Some(self.write(&files))
     }
 }

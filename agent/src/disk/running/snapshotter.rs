@@ -280,12 +280,12 @@ struct SnapshotTask {
 }
 
 impl WorkerTask for SnapshotTask {
-    type Order = SnapshotCommand;
+    type Request = SnapshotCommand;
     type Report = SnapshotReport;
 
-    fn on_order(&mut self, order: SnapshotCommand) -> Option<SnapshotReport> {
-        let written = self.write(&order);
-        let free_space = match (&order, &written) {
+    fn on_request(&mut self, command: SnapshotCommand) -> Option<SnapshotReport> {
+        let written = self.write(&command);
+        let free_space = match (&command, &written) {
             (SnapshotCommand::FreeSpace, _) => Some(FreeSpaceAssumption::Exhausted),
             (_, Err(error)) if is_full(error) => Some(FreeSpaceAssumption::Exhausted),
             (SnapshotCommand::Purge(_) | SnapshotCommand::Check, _)
@@ -301,9 +301,9 @@ impl WorkerTask for SnapshotTask {
         let housekeeping = &mut self.options.housekeeping;
         Some(SnapshotReport {
             purged: free_space.map(|free_space| housekeeping.purge(free_space)),
-            lacks_metadata_files: matches!(order, SnapshotCommand::Check)
+            lacks_metadata_files: matches!(command, SnapshotCommand::Check)
                 .then(|| housekeeping.lacks_metadata_files()),
-            buffer: if let SnapshotCommand::Piece { buffer, .. } = order {
+            buffer: if let SnapshotCommand::Piece { buffer, .. } = command {
                 Some(buffer)
             } else {
                 None
@@ -314,8 +314,8 @@ impl WorkerTask for SnapshotTask {
 }
 
 impl SnapshotTask {
-    fn write(&mut self, order: &SnapshotCommand) -> io::Result<Option<SnapshotOutcome>> {
-        match *order {
+    fn write(&mut self, command: &SnapshotCommand) -> io::Result<Option<SnapshotOutcome>> {
+        match *command {
             SnapshotCommand::Begin { zxid, received, number } => {
                 // Priority changes are cumulative, so lower the priority only once.
                 if self.number == 0 {

@@ -34,11 +34,11 @@ pub fn replay_pieces(
 
 impl WorkerTask for SnapshotReader<'static> {
     /// A batch to fill.
-    type Order = SnapshotBatch;
+    type Request = SnapshotBatch;
     /// The filled batch, or `None` at the end of the snapshot.
     type Report = Result<Option<SnapshotBatch>, SnapshotError>;
 
-    fn on_order(&mut self, batch: SnapshotBatch) -> Option<Self::Report> {
+    fn on_request(&mut self, batch: SnapshotBatch) -> Option<Self::Report> {
         Some(fill(self, batch))
     }
 }

@@ -125,7 +125,7 @@ fn a_torn_tail_is_wiped_and_the_log_goes_on() {
     let mark = crate::disk::log::segment::RECORDS_START + 20 * record;
     file.write_all_at(&[0; 40], mark).unwrap();
     // With the mark erased and the extent reset, the files look like a crash before the sync.
-    crate::disk::directory::log_extent::LogExtent::default()
+    crate::disk::directory::log_extent::LogExtentRecord::default()
         .save(&test.path().join("zk-agent"))
         .unwrap();
 

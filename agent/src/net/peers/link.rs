@@ -226,7 +226,7 @@ impl PeerLink {
         let tls = tls?;
         // Send any pending alert.
         let _ = tls.flush(socket);
-        tls.shake().err().map(|error| error.to_string())
+        tls.process_handshake().err().map(|error| error.to_string())
     }
 
     /// Shuts down the sending side of the connection.

@@ -72,7 +72,7 @@ enum ReadState {
 /// The TLS state of one connection. It can be moved between threads.
 ///
 /// Any call that reads may generate handshake messages or alerts for the peer. After such a call,
-/// check [`TlsStream::owed`] to see whether you need to call [`TlsStream::flush`].
+/// check [`TlsStream::unsent_bytes`] to see whether you need to call [`TlsStream::flush`].
 pub struct TlsStream {
     engine: TlsRecordEngine,
     /// The peer verifier, or `None` on a server that does not request client certificates.
@@ -245,13 +245,13 @@ impl TlsStream {
     }
 
     /// Returns the number of ciphertext bytes that are waiting to be written to the socket.
-    pub fn owed(&self) -> usize {
+    pub fn unsent_bytes(&self) -> usize {
         self.unsent.len()
     }
 
-    /// Reads handshake data from the socket and buffers it for [`TlsStream::shake`], without doing
-    /// any cryptography. Returns the number of bytes read, or 0 if the peer has closed the
-    /// connection.
+    /// Reads handshake data from the socket and buffers it for [`TlsStream::process_handshake`],
+    /// without doing any cryptography. Returns the number of bytes read, or 0 if the peer has
+    /// closed the connection.
     ///
     /// # Errors
     ///
@@ -281,7 +281,7 @@ impl TlsStream {
     ///
     /// In TLS 1.3, a client does not learn that its certificate was rejected until its first read
     /// after the handshake.
-    pub fn shake(&mut self) -> Result<bool, Error> {
+    pub fn process_handshake(&mut self) -> Result<bool, Error> {
         if !self.is_open() && !self.needs_input && !matches!(self.read_state, ReadState::Failed(_))
         {
             self.process_received(&mut []);
@@ -294,11 +294,11 @@ impl TlsStream {
     }
 
     /// Advances the handshake on the current thread by calling [`TlsStream::fetch`],
-    /// [`TlsStream::shake`] and [`TlsStream::flush`] in a loop.
+    /// [`TlsStream::process_handshake`] and [`TlsStream::flush`] in a loop.
     ///
     /// Returns `true` once the handshake is complete, or `false` if more data is needed. Fails with
     /// `UnexpectedEof` if the peer closes the connection.
-    pub fn shake_hands(&mut self, socket: &mut (impl Read + Write)) -> io::Result<bool> {
+    pub fn drive_handshake(&mut self, socket: &mut (impl Read + Write)) -> io::Result<bool> {
         loop {
             self.flush(socket).or_else(ignore_would_block)?;
             if self.is_open() {
@@ -310,7 +310,7 @@ impl TlsStream {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
                 Err(error) => return Err(error),
             }
-            if let Err(error) = self.shake() {
+            if let Err(error) = self.process_handshake() {
                 // Try to send the alert to the peer, but report the TLS error even if that fails.
                 let _ = self.flush(socket);
                 return Err(error.into());
@@ -567,7 +567,7 @@ impl fmt::Debug for TlsStream {
             .field("protocol", &self.protocol())
             .field("cipher", &self.cipher())
             .field("is_open", &self.is_open())
-            .field("owed", &self.owed())
+            .field("unsent_bytes", &self.unsent_bytes())
             .finish_non_exhaustive()
     }
 }

@@ -36,7 +36,7 @@ fn transfer(from: &mut TlsStream, to: &mut TlsStream) -> Result<(), String> {
     from.flush(&mut records).expect("writing to a Vec cannot fail");
     let mut rest = &records[..];
     while !rest.is_empty() && to.fetch(&mut rest).is_ok() {
-        to.shake().map_err(|error| error.to_string())?;
+        to.process_handshake().map_err(|error| error.to_string())?;
     }
     Ok(())
 }
@@ -184,7 +184,7 @@ mod tests {
             let reads = if is_closed { 2 } else { 1 };
             for _ in 0..reads {
                 let _ = stream.fetch(&mut bytes);
-                let _ = stream.shake();
+                let _ = stream.process_handshake();
             }
             drop(stream);
             assert_eq!(counted(server.stats()), expected);

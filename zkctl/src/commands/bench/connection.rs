@@ -228,7 +228,7 @@ impl BenchConnection {
         self.written = 0;
 
         if let Some(sealed) = &mut self.sealed
-            && sealed.owed() > 0
+            && sealed.unsent_bytes() > 0
         {
             // The error can be ignored, because the next read detects a broken socket.
             let _ = sealed.flush(&mut self.stream);

@@ -85,7 +85,7 @@ pub fn fetch_certificate(
         let mut session = session.map_err(io::Error::other)?;
         let mut stream = connect(&join_host_port(host, &port.to_string()), REPLY_TIMEOUT)?;
         stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
-        if !session.shake_hands(&mut stream)? {
+        if !session.drive_handshake(&mut stream)? {
             return Err(ErrorKind::TimedOut.into());
         }
         // With TLS 1.3, the server rejects a client certificate only after the handshake. Its alert
