@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::zxid::Zxid;
 
-/// Starts the error message that zk-agent prints before it exits.
+/// The prefix of the error message that zk-agent prints before it exits.
 pub const ERROR_PREFIX: &str = "zk-agent: ";
 /// Starts the line for a passed check in the piped output of `verify`.
 pub const VERIFIED_GOOD: &str = "good";

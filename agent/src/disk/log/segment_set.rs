@@ -63,7 +63,7 @@ impl From<LogGap> for DiskError {
 
 /// An item that [`SegmentSet::read`] passes to its visitor.
 pub enum LogItem<'a> {
-    /// The following items are in this segment.
+    /// Marks the start of a segment.
     Segment(&'a ListedSegment),
     Txn(&'a RecordHead, &'a [u8]),
     Gap(LogGap),

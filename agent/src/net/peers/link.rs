@@ -171,7 +171,8 @@ impl PeerLink {
             Some(0) => None,
             Some(count) => Some(count),
             None => {
-                // Any reported hangup came from another connection attempt with the same token.
+                // The read would block, so the socket is open. Any hangup event was for an earlier
+                // connection attempt with the same poll token.
                 self.io.hung_up = false;
                 if self.broken { None } else { Some(0) }
             }

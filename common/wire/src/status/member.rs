@@ -64,7 +64,7 @@ pub enum PlaintextPortExposure {
 }
 
 impl MemberStatus {
-    /// Parses a response from any release. Returns `None` if the text is not a response to `self`.
+    /// Parses any release's response to the four-letter word `self`. Returns `None` for other text.
     pub fn parse(answer: &str) -> Option<MemberStatus> {
         let lines = LabeledLines(answer);
         let unreachable = lines.entries().filter_map(|(label, cause)| {

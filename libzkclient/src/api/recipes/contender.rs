@@ -1,8 +1,8 @@
 //! Creates, orders and removes the ephemeral sequential znodes that contend for a lock.
 //!
-//! Names follow Curator's format, `_c_<id>-<label>-<number>`, so that both libraries can share a
-//! lock. The ID is chosen before the znode is created. If the reply is lost, the client uses the ID
-//! to find out whether the znode exists.
+//! Names follow Curator's format, `_c_<id>-<label>-<number>`, so that both libraries can share an
+//! exclusive lock. The ID is chosen before the znode is created. If the reply is lost, the client
+//! uses the ID to find out whether the znode exists.
 
 use zk_wire::Code;
 

@@ -24,8 +24,8 @@ pub enum Holding {
     /// The lock is held, as far as the client knows. The server's view may differ for up to the
     /// session timeout, so only a fencing token guarantees exclusive access.
     Held,
-    /// The connection is lost. The lock is held until the session expires, which the client will
-    /// not notice. Stop any work that must be exclusive.
+    /// The connection is lost. The lock is held until the session expires, but a disconnected
+    /// client cannot detect the expiry. Stop any work that must be exclusive.
     Suspect,
     /// The lock is lost, because the session expired or another client deleted the znode.
     Lost,
