@@ -4,9 +4,8 @@ use serde_json::json;
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::session::context::CommandContext;
-use crate::tree::copy::{
-    DifferenceKind, close_destination, differences, load_subtree, open_destination,
-};
+use crate::tree::compare::{DifferenceKind, differences, load_subtree};
+use crate::tree::copy::{close_destination, open_destination};
 
 /// Compares two subtrees.
 #[derive(Clone, Debug, clap::Args)]

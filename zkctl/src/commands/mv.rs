@@ -9,9 +9,9 @@ use crate::base::failure::{CommandFailure, Result, exit};
 use crate::output::progress::ProgressIndicator;
 use crate::session::client_session::ClientSession;
 use crate::session::context::{CommandContext, join};
+use crate::tree::compare::{DifferenceKind, differences, load_subtree};
 use crate::tree::copy::{
-    CopyArgs, DifferenceKind, close_destination, copy_subtree, differences, load_subtree,
-    open_destination, print_summary, scan_source,
+    CopyArgs, close_destination, copy_subtree, open_destination, print_summary, scan_source,
 };
 use crate::tree::subtree::{absolute_path, relative};
 use crate::tree::walk;

@@ -8,5 +8,6 @@ pub mod sequence_counters;
 pub mod subtree;
 pub mod interim_acl;
 pub mod writer;
+pub mod compare;
 pub mod copy;
 pub mod locked_command;
