@@ -432,7 +432,11 @@ fn access(values: &SettingValues, credentials: Option<&Path>) -> Result<Config, 
     let hash_bytes =
         super_digest.as_ref().map(|id| id.split_once(':').map_or(0, |(_, hash)| hash.len()));
     if hash_bytes.is_some_and(|bytes| bytes != digest(b"").len()) {
-        values.warn(&key, "matches no login; use the form name:HASH, as printed by zkctl digest");
+        values.warn(
+            &key,
+            "is not a valid digest, so no login can match it; use the form name:HASH, as printed \
+             by zkctl digest",
+        );
     }
 
     let credential = credentials::read(credentials, "superdigest")?;

@@ -259,7 +259,7 @@ fn a_credential_wins_over_the_file() {
 fn protection_that_cannot_work_is_named() {
     for (line, warned) in [
         ("enforce.auth.schemes=digest", "without enforce.auth.enabled=true"),
-        ("DigestAuthenticationProvider.superDigest=super:plain", "matches no login"),
+        ("DigestAuthenticationProvider.superDigest=super:plain", "not a valid digest"),
         ("X509AuthenticationProvider.superUser=CN=a, O=b", "matches no certificate subject"),
         ("requireClientAuthScheme=sasl", "sessionRequireClientSASLAuth=true to require"),
         ("com.sun.net.ssl.checkRevocation=true", "set ssl.crlFile"),

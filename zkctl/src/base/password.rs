@@ -57,7 +57,7 @@ fn prompt_twice() -> Result<String> {
 
     match entries? {
         (first, second) if first == second => Ok(first),
-        _ => Err(CommandFailure::usage("the two passwords differ; nothing was changed")),
+        _ => Err(CommandFailure::usage("the passwords do not match; nothing was changed")),
     }
 }
 

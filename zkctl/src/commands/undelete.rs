@@ -122,8 +122,8 @@ pub fn undelete(ctx: &mut CommandContext<'_>, args: &UndeleteArgs) -> Result<()>
             exit::NO_NODE,
             format!(
                 "undelete {root}: nothing to restore, because all persistent znodes from before \
-                 {before} still exist; find another moment with zkctl history -R, and pass it to \
-                 --before"
+                 {before} still exist; find another point in time with zkctl history -R, and pass \
+                 it to --before"
             ),
         ));
     }

@@ -57,7 +57,7 @@ impl WaitArgs {
         match (&self.data, self.children) {
             (Some(text), _) => format!("the znode's data is not {text:?}"),
             (None, Some(minimum)) => format!("the znode has fewer than {minimum} children"),
-            (None, None) if self.gone => "the znode is still there".to_owned(),
+            (None, None) if self.gone => "the znode still exists".to_owned(),
             (None, None) => "the znode does not exist".to_owned(),
         }
     }

@@ -141,13 +141,15 @@ impl ConnectionMonitor {
         if !self.is_disconnected && (has_reconnected || !is_connected) {
             self.is_disconnected = true;
             print_notice(&format!(
-                "watch: the connection to {} is lost; reconnecting",
+                "watch: the connection to {} was lost; reconnecting",
                 conn.servers()
             ));
         }
         if has_reconnected && is_connected {
             *self = ConnectionMonitor { connects, is_disconnected: false };
-            print_notice("watch: connected again; changes in the meantime may be missing");
+            print_notice(
+                "watch: reconnected; changes made while disconnected may have been missed",
+            );
         }
     }
 }

@@ -151,7 +151,7 @@ impl ClientSession {
                     ""
                 };
                 let remedy = error_messages::unreachable_hint(option);
-                let message = format!("no server reached: {reason}; {remedy}{hint}");
+                let message = format!("cannot reach any server: {reason}; {remedy}{hint}");
                 return Err(CommandFailure::new(exit::UNREACHABLE, message));
             }
             // Keep waiting, because an election may finish soon. On a terminal, explain the delay.
@@ -159,7 +159,7 @@ impl ClientSession {
                 let reason = connect_diagnosis::reasons(&hosts, limit);
                 if !client.state().is_connected() {
                     crate::output::printer::print_notice(&format!(
-                        "{reason}; trying for {} s",
+                        "{reason}; retrying for up to {} s",
                         limit.as_secs()
                     ));
                 }
@@ -172,8 +172,8 @@ impl ClientSession {
             Err(Error::Timeout { .. }) => {
                 let reason = connect_diagnosis::reasons(&hosts, limit);
                 let message = format!(
-                    "no session: {reason}; see zkctl health, or select another server with \
-                     {option}"
+                    "cannot open a session: {reason}; see zkctl health, or select another server \
+                     with {option}"
                 );
                 return Err(CommandFailure::new(exit::TIMEOUT, message));
             }

@@ -82,7 +82,7 @@ fn reason(response: &FourLetterResponse) -> String {
             format!("is running, but {DISK_IS_FULL}")
         }
         FourLetterResponse::Unreachable(FourLetterError::Reset(_)) => RESETS_CONNECTIONS.to_owned(),
-        FourLetterResponse::Unreachable(cause) => format!("was not reached ({cause})"),
+        FourLetterResponse::Unreachable(cause) => format!("is unreachable ({cause})"),
         _ => "is running but does not accept sessions; its log has the reason, such as a full disk"
             .to_owned(),
     }
@@ -113,7 +113,7 @@ mod tests {
             (FourLetterResponse::Forbidden, "its log has the reason"),
             (
                 FourLetterResponse::Unreachable(FourLetterError::Other("refused".to_owned())),
-                "was not reached (refused)",
+                "is unreachable (refused)",
             ),
         ] {
             assert!(reason(&response).contains(words), "{response:?}: {}", reason(&response));

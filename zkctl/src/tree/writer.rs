@@ -210,7 +210,7 @@ impl<'a> SubtreeWriter<'a> {
     fn settle_counters(&mut self) -> Result<()> {
         if self.with_versions && self.can_restore == Some(false) {
             print_notice(
-                "versions are not kept, because the server or its leader does not run a \
+                "versions are not preserved, because the server or its leader does not run a \
                  recent enough zk-agent",
             );
         }

@@ -210,7 +210,7 @@ fn options_of_our_unit_are_found_before_the_stop() {
     );
     says(&checked(), 0, &["superUser=a b"]);
     host.write("units/ours.service.d/a.conf", "Environment=JVMFLAGS=-Dzookeeper.skipACL=yes\n");
-    says(&checked(), 2, &["zk-agent would have skipACL=yes"]);
+    says(&checked(), 2, &["zk-agent would run with skipACL=yes"]);
 }
 
 #[test]

@@ -269,7 +269,10 @@ fn a_server_that_stays_away_stops_it() {
     assert!(ran.exit == 1 && ran.error.contains(make), "{ran:?}");
     hosts.certify(&[host(0), host(1)]);
     let (ran, _) = hosts.enable(&[], |_| Fault::Done);
-    assert!(ran.exit == 1 && ran.error.contains("no certificate names 127.0.0.3"), "{ran:?}");
+    assert!(
+        ran.exit == 1 && ran.error.contains("no certificate is valid for 127.0.0.3"),
+        "{ran:?}"
+    );
     assert_eq!(unchanged(&hosts), 3);
     std::fs::remove_dir_all(hosts.file("tls")).expect("it is there");
     hosts.certify(&[host(0), host(1), host(2)]);

@@ -105,9 +105,9 @@ fn watch_reports_its_start_and_a_server_that_is_away() {
     let mut watch = Terminal::run(&line);
     watch.expect("watching /w");
     server.kill();
-    watch.expect("is lost; reconnecting");
+    watch.expect("was lost; reconnecting");
     server.restart();
-    watch.expect("connected again");
+    watch.expect("reconnected");
     good(&server, &["create", "/w"]);
     watch.expect("created\t/w");
 }

@@ -118,7 +118,7 @@ fn data_is_replaced_only_beside_a_quorum_and_recovered_only_without_one() {
     hosts.until(2, "zkctl sync /", 0);
     hosts.ends(2, "zkctl create /b", 0);
     has(hosts.job(2, "replace", 10), "the other members have no quorum");
-    has(hosts.job(1, "recover --yes", 10), "is serving, so there is a quorum");
+    has(hosts.job(1, "recover --yes", 10), "still has a quorum");
     hosts.stop(2);
     hosts.until(3, "zkctl health", 12);
     let probe = hosts.ends(3, "zkctl health --admin ./admin.sock 2>&1 | head -n 1", 0);
@@ -185,7 +185,7 @@ fn a_host_that_was_recovered_alone_gets_no_rival() {
     (2..=3).for_each(|n| hosts.stop(n));
     let recover = "recover --from ../backup --yes";
     hosts.job(1, recover, 0);
-    has(hosts.job(2, recover, 10), "127.0.0.1 is running standalone");
+    has(hosts.job(2, recover, 10), "127.0.0.1 is already running standalone");
     has(hosts.job(2, "init @1 @2 @3 --id 2", 10), "run this command there first");
     hosts.init();
     (1..=3).for_each(|n| assert_eq!(hosts.znodes(n), "saved"));
@@ -223,7 +223,7 @@ fn a_recovery_asks_the_members_that_the_file_lacks() {
     hosts.has_voters(1, &[1, 4, 5]);
     hosts.stop(1);
     hosts.until(4, "zkctl sync /", 0);
-    has(hosts.job(1, "recover --yes", 10), "127.0.0.4 is serving, so there is a quorum");
+    has(hosts.job(1, "recover --yes", 10), "127.0.0.4 still has a quorum");
 }
 
 #[test]
@@ -339,7 +339,7 @@ fn root_needs_no_certificate_and_no_login() {
     hosts.stop(2);
     hosts.until(1, "zkctl safe-to-stop | grep '2 is not in sync'", 0);
     hosts.ends(1, "zkctl safe-to-stop", 10);
-    has(hosts.job(2, "recover --yes", 10), "is serving, so there is a quorum");
+    has(hosts.job(2, "recover --yes", 10), "still has a quorum");
     hosts.job(2, "replace", 0);
     hosts.ends(2, &format!("zkctl {alice} stat /kept && zkctl cluster remove 4"), 0);
     hosts.has_voters(4, &[1, 2, 3]);

@@ -280,7 +280,7 @@ fn an_ensemble_is_set_up_by_the_same_line_on_each_host() {
     let text = std::fs::read_to_string(host.conf()).unwrap();
     assert_eq!(text.matches("\nserver.").count(), 3, "{text}");
     assert_eq!(std::fs::read_to_string(host.folder.join("data/myid")).unwrap(), "2\n");
-    assert!(ran.error.contains("is open to every network"), "{ran:?}");
+    assert!(ran.error.contains("is open to all of this host's networks"), "{ran:?}");
     let shown = call(&hosts, &["--listen", "host", "--dry-run"]);
     assert_eq!(shown.exit, 4, "other lines are other members: {shown:?}");
     // Once more is no change; another list, or another id, is refused.

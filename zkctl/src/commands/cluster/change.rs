@@ -368,7 +368,7 @@ fn stop_command<'a>(local: &LocalServerConfig<'a>) -> Option<&'a str> {
 
 fn warn_about_open_port(ctx: &CommandContext<'_>, HostPort { host, port }: &HostPort) {
     let (networks, listen_hint) = if is_wildcard(host) {
-        ("every network of this host", "--listen host, ")
+        ("all of this host's networks", "--listen host, ")
     } else {
         ("the members' network", "")
     };

@@ -96,7 +96,10 @@ pub fn admit(ctx: &mut CommandContext<'_>, args: &AdmitArgs) -> Result<()> {
     }
     print_progress(
         ctx,
-        &format!("{host} is listed as server {id}; run zkctl cluster join or replace there"),
+        &format!(
+            "{host} is listed as server {id}; on {host}, run zkctl cluster join or zkctl cluster \
+             replace"
+        ),
     );
     Ok(())
 }

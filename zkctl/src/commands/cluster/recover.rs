@@ -149,13 +149,15 @@ fn check_peers(
             match status {
                 _ if is_alone => {
                     return refuse(format!(
-                        "{host} is running standalone, and only one host can be recovered; to use \
-                         its data, run zkctl cluster init there and then here. Otherwise, {stop}"
+                        "{host} is already running standalone, and only one host can be recovered. \
+                         To keep its data, run zkctl cluster init on {host}, then on this host. \
+                         Otherwise, {stop}"
                     ));
                 }
                 _ if is_serving => {
                     return refuse(format!(
-                        "{host} is serving, so there is a quorum; to discard its data, {stop}"
+                        "{host} still has a quorum, so recovery is not needed. To recover from \
+                         this host anyway and discard the other members' data, {stop}"
                     ));
                 }
                 None => {

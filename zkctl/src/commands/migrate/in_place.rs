@@ -253,7 +253,7 @@ fn check_for_zk_agent(
             value => format!("write {} into {config}", format_setting(&key, value)),
         };
         causes.push(format!(
-            "{location}{name}: zk-agent would have {}; {remedy}",
+            "{location}{name}: zk-agent would run with {}; {remedy}",
             format_setting(&key, actual.get(&key))
         ));
     }

@@ -71,8 +71,8 @@ fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[String]) -> Result<
         }
         None => {
             let message = format!(
-                "{}: no certificate names {} as listed in the membership; create certificates in a \
-                 new directory: {init_command}-2",
+                "{}: no certificate is valid for {} as listed in the membership; create \
+                 certificates in a new directory: {init_command}-2",
                 dir.display(),
                 hosts.join(" and ")
             );

@@ -24,8 +24,8 @@ pub struct RemoteConfig {
 /// Returns a script that copies standard input to `$n`, and fails unless its size is `bytes`.
 fn receive_script(bytes: usize) -> String {
     format!(
-        "cat > \"$n\" && {{ [ \"$(wc -c < \"$n\")\" -eq {bytes} ] || {{ echo the connection broke \
-         >&2; false; }}; }}"
+        "cat > \"$n\" && {{ [ \"$(wc -c < \"$n\")\" -eq {bytes} ] || {{ echo the connection was \
+         lost >&2; false; }}; }}"
     )
 }
 

@@ -170,7 +170,7 @@ pub fn add_server_row(
         let sample = ServerSample::take(&address, limit);
         let row = [sample.row(&address, previous.as_ref()), extra_cells(Some(&sample))].concat();
         let remark =
-            sample.connect_error.as_ref().map(|reason| format!("{address}: not reached: {reason}"));
+            sample.connect_error.as_ref().map(|reason| format!("{address}: unreachable: {reason}"));
         previous = Some(sample);
         PollResult { rows: vec![row], is_unreachable: remark.is_some(), remark }
     })

@@ -110,7 +110,7 @@ fn sessions_of(server: &str, timeout: Duration) -> PollResult {
         }
         FourLetterResponse::Forbidden => (forbidden_message("cons"), false),
         FourLetterResponse::NotServing => ("running, but has no quorum".to_owned(), false),
-        FourLetterResponse::Unreachable(reason) => (format!("not reached: {reason}"), true),
+        FourLetterResponse::Unreachable(reason) => (format!("unreachable: {reason}"), true),
     };
     PollResult { rows: Vec::new(), remark: Some(format!("{server}: {reason}")), is_unreachable }
 }
