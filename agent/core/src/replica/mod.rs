@@ -107,7 +107,7 @@ impl Replica {
                 let contact = LeaderContact { epoch: 0, confirmed_ms: now.mono_ms };
                 clients.on_role_ended(cx, pipeline, Some(contact), ForwardedWrites::default());
             }
-            Event::SnapshotSlice { bytes_max } => pipeline.on_snapshot_slice(cx, bytes_max),
+            Event::SnapshotSlice { bytes_max } => self.on_snapshot_slice(now, bytes_max, effects),
             Event::SnapshotRequested if may_snapshot(pipeline, clients, ensemble) => {
                 pipeline.begin_snapshot_if_idle(cx)
             }
@@ -180,6 +180,16 @@ impl Replica {
         with_server(cx, pipeline, ensemble, |server| clients.release_throttled(server));
         if pipeline.is_snapshot_due() && may_snapshot(pipeline, clients, ensemble) {
             pipeline.begin_snapshot_if_idle(cx);
+        }
+    }
+
+    fn on_snapshot_slice(&mut self, now: Now, bytes_max: usize, effects: &mut Effects) {
+        let Replica { config, pipeline, clients, ensemble, metrics } = self;
+        let cx = &mut StepContext { now, config, effects, metrics };
+        let makes_progress = pipeline.has_snapshot_pieces();
+        pipeline.on_snapshot_slice(cx, bytes_max);
+        if makes_progress && let Some(ensemble) = ensemble {
+            ensemble.step(cx, pipeline, clients, Event::SnapshotSlice { bytes_max });
         }
     }
 

@@ -152,7 +152,10 @@ impl MemberRole {
         match (&mut *self, event) {
             (MemberRole::Leading(leader), event) => leader.on_progress(replica, &event),
             (MemberRole::Learning(learner), event) => learner.on_progress(replica, &event),
-            (MemberRole::Flushing, Event::PeerDrained { .. } | Event::LogRead { .. }) => Ok(()),
+            (
+                MemberRole::Flushing,
+                Event::PeerDrained { .. } | Event::LogRead { .. } | Event::SnapshotSlice { .. },
+            ) => Ok(()),
             (MemberRole::Flushing, _) => self.elect_if_flushed(replica),
             (MemberRole::Looking, Event::Tick) => {
                 let now_ms = replica.now_ms();

@@ -1,9 +1,11 @@
 //! Bringing learners up: no txn that they have acknowledged is lost.
 
-use zk_wire::{Code, Zxid};
+use zk_wire::request::encode_create;
+use zk_wire::{Acl, Code, Op, Zxid};
 
 use super::testbed::TestEnsemble;
 use crate::event::Event;
+use crate::log_events::LOOKING;
 use crate::members::Sid;
 
 /// The newest txn that a server's disk holds, in its log or in a received database.
@@ -198,4 +200,103 @@ fn a_learner_takes_a_snapshot_while_it_catches_up() {
     bed.resume_disk(1);
     bed.advance_time(700);
     assert!(bed.nodes[&1].serves && bed.has(1, "/b"), "{}", bed.logs());
+}
+
+/// A duration that is well above the sum of the test ensemble's `initLimit` and `syncLimit`.
+const SLOW_SECONDS: i64 = 15;
+
+/// Writes one znode of a server's snapshot per second for `SLOW_SECONDS`, and then the rest.
+fn write_snapshot_slowly(bed: &mut TestEnsemble, sid: Sid) {
+    for _ in 0..SLOW_SECONDS {
+        bed.step(sid, Event::SnapshotSlice { bytes_max: 2 });
+        bed.advance_time(1_000);
+    }
+    assert!(bed.replica(sid).tree().is_snapshot_running(), "the snapshot ended too early");
+    bed.step(sid, Event::SnapshotSlice { bytes_max: usize::MAX });
+    bed.deliver();
+}
+
+/// Returns how often a server has left its role.
+fn role_exits(bed: &TestEnsemble, sid: Sid) -> usize {
+    bed.nodes[&sid].lines.iter().filter(|line| line.starts_with(LOOKING)).count()
+}
+
+/// Goal: a learner stays connected while it writes a snapshot for longer than the timeouts.
+#[test]
+fn a_learner_may_write_a_snapshot_slowly() {
+    let mut bed = one_is_away(None);
+    bed.slow_snapshots.insert(1);
+    bed.start(1);
+    bed.advance_time(500);
+    let exits = role_exits(&bed, 1);
+    write_snapshot_slowly(&mut bed, 1);
+    assert_eq!(role_exits(&bed, 1), exits, "{}", bed.logs());
+    is_whole(&mut bed);
+}
+
+/// Goal: a learner times out once its snapshot stops making progress.
+#[test]
+fn a_learner_whose_snapshot_stalls_times_out() {
+    let mut bed = one_is_away(None);
+    bed.slow_snapshots.insert(1);
+    bed.start(1);
+    bed.advance_time(1_000);
+    let exits = role_exits(&bed, 1);
+    bed.step(1, Event::SnapshotSlice { bytes_max: 2 });
+    bed.advance_time(SLOW_SECONDS * 1_000);
+    assert_eq!(role_exits(&bed, 1), exits + 1, "{}", bed.logs());
+}
+
+/// Goal: a learner stays connected while the leader writes a long snapshot of its own, and is
+/// synchronized as soon as that snapshot ends.
+#[test]
+fn a_learner_waits_for_a_slow_snapshot_of_the_leader() {
+    let mut bed = one_is_away(None);
+    bed.slow_snapshots.insert(3);
+    bed.step(3, Event::SnapshotRequested);
+    bed.start(1);
+    bed.advance_time(500);
+    assert!(!bed.nodes[&1].serves, "{}", bed.logs());
+    let exits = role_exits(&bed, 1);
+    write_snapshot_slowly(&mut bed, 3);
+    assert_eq!(role_exits(&bed, 1), exits, "{}", bed.logs());
+    is_whole(&mut bed);
+}
+
+/// Goal: a quorum forms even if one of its members needs a transfer that outlasts `initLimit`.
+///
+/// Method: of five servers, 4 leads, 3 is up to date, and 1 receives one slice per second.
+#[test]
+fn a_new_leader_waits_for_a_slow_transfer() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3, 4, 5], |config| {
+        config.cache_txns_min = 2;
+        config.cache_bytes_max = 0;
+        config.log_sync_permille = None;
+    });
+    bed.create(4, "/a");
+    bed.crash(1);
+    let value = vec![0; 64 << 10];
+    for number in 0..2 * SLOW_SECONDS {
+        bed.request(4, Op::CREATE, |out| {
+            encode_create(out, &format!("/b{number}"), Some(&value[..]), &Acl::open(), 0, None)
+        });
+    }
+    bed.crash(2);
+    bed.crash(5);
+    bed.stuck.insert(4);
+    bed.deliver();
+    bed.start(1);
+    bed.advance_time(2_000);
+
+    let peer = bed.replica(4).pipeline.snapshot_receiver().expect("the transfer has begun");
+    let exits = [1, 3, 4].map(|sid| role_exits(&bed, sid));
+    for _ in 0..SLOW_SECONDS {
+        bed.step(4, Event::PeerDrained { peer });
+        bed.advance_time(1_000);
+    }
+    assert_eq!(bed.leader(), None, "the transfer ended too early");
+    bed.release(4);
+    bed.advance_time(2_000);
+    assert_eq!([1, 3, 4].map(|sid| role_exits(&bed, sid)), exits, "{}", bed.logs());
+    assert!(bed.nodes[&1].serves && bed.has(1, "/b0"), "{}", bed.logs());
 }

@@ -141,6 +141,8 @@ pub(super) struct TestEnsemble {
     next_accepted: u64,
     /// Servers whose log syncs are stalled.
     pub slow: BTreeSet<Sid>,
+    /// Servers whose snapshots only advance when the test requests a slice.
+    pub slow_snapshots: BTreeSet<Sid>,
     /// Servers that have no disk space for a snapshot.
     pub full: BTreeSet<Sid>,
     /// Servers whose incoming network events are delayed.
@@ -179,6 +181,7 @@ impl TestEnsemble {
             certificates: BTreeMap::new(),
             next_accepted: PeerId::ACCEPTED,
             slow: BTreeSet::new(),
+            slow_snapshots: BTreeSet::new(),
             full: BTreeSet::new(),
             delayed: BTreeSet::new(),
             stuck: BTreeSet::new(),
@@ -303,6 +306,7 @@ impl TestEnsemble {
         for done in done {
             match done {
                 EffectCompletion::Epochs(epochs) => self.step(sid, Event::EpochsSaved { epochs }),
+                EffectCompletion::Slice if self.slow_snapshots.contains(&sid) => {}
                 EffectCompletion::Slice => {
                     self.step(sid, Event::SnapshotSlice { bytes_max: usize::MAX })
                 }

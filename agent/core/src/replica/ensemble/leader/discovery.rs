@@ -52,6 +52,11 @@ impl PhaseDeadlines {
         self.phase_ms.min(self.deserted_ms.unwrap_or(i64::MAX))
     }
 
+    /// Gives the current phase another `initLimit` ticks.
+    pub fn restart_phase(&mut self, replica: &RoleContext) {
+        self.phase_ms = replica.now_ms() + replica.peers.limits.init_ms;
+    }
+
     pub fn on_quorum_lost(&mut self, replica: &RoleContext) {
         let wait_ms = DESERTED_MS << replica.peers.attempts.desertions.min(16);
         self.deserted_ms = Some(replica.now_ms() + wait_ms);

@@ -35,6 +35,13 @@ pub enum LearnerStage {
     Serving,
 }
 
+impl LearnerStage {
+    /// Returns whether the learner is waiting for the leader to start its synchronization.
+    pub fn awaits_sync(self) -> bool {
+        matches!(self, LearnerStage::Promised | LearnerStage::LogUseless)
+    }
+}
+
 /// Counters of the traffic from one learner, which are shown to operators.
 #[derive(Debug, Default)]
 pub(super) struct LearnerTraffic {

@@ -14,6 +14,7 @@ mod lineage;
 mod discovery;
 mod synchronize;
 mod sync_from_log;
+mod sync_progress;
 mod reconfig;
 mod commands;
 mod digests;
@@ -98,6 +99,8 @@ pub struct LearnerHandler {
     membership_version: i64,
     /// The last zxid that the learner has reported or has been sent during synchronization.
     position: Zxid,
+    /// Whether the learner's synchronization has made progress in the current half tick.
+    has_sync_progress: bool,
     /// The newest epoch that the learner has entered under this leader, or -1.
     entered_epoch: i64,
     /// The zxid through which the learner has all transactions on disk.
@@ -125,6 +128,7 @@ impl LearnerHandler {
             process: ProcessIdentity::default(),
             membership_version: 0,
             position: Zxid::NONE,
+            has_sync_progress: false,
             entered_epoch: -1,
             acked: Zxid::NONE,
             awaited_ack: None,
@@ -302,6 +306,7 @@ impl Leader {
             Event::Tick => return self.on_tick(replica),
             Event::EpochsSaved { .. } if self.serves() => self.on_rollover_saved(replica),
             Event::EpochsSaved { .. } => return self.on_epochs_saved(replica),
+            Event::SnapshotSlice { .. } => self.on_snapshot_slice(replica),
             Event::PeerDrained { peer } => self.on_drained(replica, peer),
             Event::LogRead { peer, after, piece } => self.on_log_read(replica, peer, after, piece),
             _ => {}
@@ -368,7 +373,12 @@ impl Leader {
             }
             (LearnerStage::EpochSent, kind::ACKEPOCH) => self.on_promise(replica, peer, packet),
             (LearnerStage::Offered, kind::ACK) => Ok(self.on_synced(replica, peer, packet.zxid)?),
-            (LearnerStage::Offered | LearnerStage::Synced, kind::PING) => Ok(()),
+            (LearnerStage::Offered, kind::PING) => {
+                // The learner has written another part of its snapshot.
+                learner.has_sync_progress = true;
+                Ok(())
+            }
+            (LearnerStage::Synced, kind::PING) => Ok(()),
             (LearnerStage::Serving, kind::ACKEPOCH) => self.on_rollover_ack(replica, peer, packet),
             (LearnerStage::Serving, kind::ACK) if self.is_epoch_ack(packet.zxid) => {
                 self.on_rollover_ack(replica, peer, packet)

@@ -118,9 +118,7 @@ impl Leader {
 
     pub(super) fn synchronize_waiting(&mut self, replica: &mut RoleContext) {
         if self.phase >= LeaderPhase::Synchronizing {
-            for peer in self.peers_where(|learner| {
-                matches!(learner.stage, LearnerStage::Promised | LearnerStage::LogUseless)
-            }) {
+            for peer in self.peers_where(|learner| learner.stage.awaits_sync()) {
                 self.synchronize(replica, peer);
             }
         }
@@ -228,7 +226,11 @@ impl Leader {
         let queued = std::mem::take(&mut learner.queued);
         replica.cx.metrics.add_drained(learner.sid, queued, replica.cx.now.mono_ms);
         if (LearnerStage::ReadingFirst..LearnerStage::Offered).contains(&stage) {
+            learner.has_sync_progress = true;
             self.extend_timeout(replica.peers.limits, peer);
+        }
+        if stage == LearnerStage::SendingDatabase {
+            self.on_cursor_advanced();
         }
 
         if stage == LearnerStage::SendingPiece {

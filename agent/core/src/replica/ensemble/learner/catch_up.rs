@@ -16,6 +16,7 @@ use crate::replica::ensemble::context::{
 use crate::replica::ensemble::membership;
 use crate::replica::ensemble::peers::PeerState;
 use crate::zab::epoch::first_zxid;
+use crate::zab::extension;
 use crate::zab::packet::{QuorumPacket, kind};
 use crate::zab::snapshot_stream::{SnapshotReceiver, TransferProgress};
 
@@ -27,6 +28,8 @@ const BUFFERED_BYTES_MAX: usize = 256 << 20;
 pub(super) struct CatchUpState {
     /// The zxid of the received snapshot, or `Zxid::NONE` if there is none.
     snapshot: Zxid,
+    /// The earliest time at which progress in writing that snapshot is reported to the leader.
+    next_report_ms: i64,
     /// The newest proposal that has arrived.
     newest: Option<Zxid>,
     /// The zxid through which the history is known to be committed.
@@ -46,6 +49,7 @@ impl CatchUpState {
     pub fn new() -> CatchUpState {
         CatchUpState {
             snapshot: Zxid::NONE,
+            next_report_ms: i64::MAX,
             newest: None,
             committed: Zxid::NONE,
             buffered: VecDeque::new(),
@@ -183,6 +187,7 @@ impl Learner {
         };
 
         self.catch_up.snapshot = zxid;
+        self.catch_up.next_report_ms = replica.now_ms() + extension::PING_MS;
         self.catch_up.committed = zxid;
         let mut recovered = receiver.finish();
         recovered.tree.mark_applied(zxid);
@@ -201,6 +206,21 @@ impl Learner {
         attempts.sets_aside = self.sets_aside;
         replica.pipeline.write_received_snapshot(&mut replica.cx);
         Ok(used)
+    }
+
+    /// Pings the leader while the received snapshot is being written, so that it keeps waiting.
+    ///
+    /// Only a zk-agent leader accepts this ping, and only after it has sent NEWLEADER.
+    pub(super) fn report_snapshot_progress(&mut self, replica: &mut RoleContext) {
+        let now_ms = replica.now_ms();
+        if matches!(self.phase, LearnerPhase::Flushing)
+            && self.extensions & extension::PINGS != 0
+            && replica.pipeline.is_writing_received_snapshot()
+            && now_ms >= self.catch_up.next_report_ms
+        {
+            self.catch_up.next_report_ms = now_ms + extension::PING_MS;
+            replica.cx.send_packet(self.peer, kind::PING, self.catch_up.snapshot, None);
+        }
     }
 
     pub(super) fn on_snapshot_written(&mut self, replica: &mut RoleContext) {

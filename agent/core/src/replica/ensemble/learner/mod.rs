@@ -218,6 +218,7 @@ impl Learner {
             Event::Tick => return self.on_tick(replica),
             Event::EpochsSaved { .. } => return self.on_epochs_saved(replica),
             Event::StateReloaded { .. } => return self.on_truncated(replica),
+            Event::SnapshotSlice { .. } => self.report_snapshot_progress(replica),
             Event::SnapshotTaken { .. } => self.on_snapshot_written(replica),
             _ => {}
         }
