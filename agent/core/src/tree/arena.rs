@@ -9,6 +9,9 @@ const UNIT: usize = 8;
 const CHUNK_UNITS: u32 = (CHUNK_BYTES / UNIT) as u32;
 const SMALL_MAX: usize = 16 << 10;
 const LARGE_BIT: u32 = 1 << 31;
+/// The number of chunks that a handle can address, which hold 16 GiB. When all of them are in use,
+/// small blocks are also allocated individually.
+const CHUNKS_MAX: usize = (LARGE_BIT / CHUNK_UNITS) as usize;
 /// The maximum number of empty chunks that keep their memory for reuse.
 const SPARE_CHUNKS_MAX: usize = 16;
 const NO_BLOCK: u32 = u32::MAX;
@@ -84,6 +87,8 @@ impl BlockArena {
         }
         let number = match self.available[class].last() {
             Some(number) => *number,
+            // Allocate the full size, because the block may be reused for any length in its class.
+            None if self.chunks_in_use() == CHUNKS_MAX => return self.alloc_large(size),
             None => self.open_chunk(class),
         };
 
@@ -110,7 +115,7 @@ impl BlockArena {
 
     fn open_chunk(&mut self, class: usize) -> u32 {
         let number = self.spare.pop().unwrap_or_else(|| self.add_chunk(Box::default()));
-        assert!(number < LARGE_BIT / CHUNK_UNITS, "small blocks exceed the arena's 16 GiB limit");
+        assert!((number as usize) < CHUNKS_MAX, "a handle cannot address chunk {number}");
         let chunk = &mut self.chunks[number as usize];
         if chunk.bytes.is_empty() {
             chunk.bytes = vec![0; CHUNK_BYTES].into_boxed_slice();
@@ -141,8 +146,10 @@ impl BlockArena {
 
     pub(super) fn add_preallocated(&mut self, bytes: Vec<u8>) {
         assert_eq!(bytes.len(), CHUNK_BYTES, "a preallocated chunk must be filled before use");
-        let number = self.add_chunk(bytes.into());
-        self.spare.push(number);
+        if self.chunks.len() < CHUNKS_MAX {
+            let number = self.add_chunk(bytes.into());
+            self.spare.push(number);
+        }
     }
 
     pub(super) fn free_preallocated(&mut self) {
@@ -299,5 +306,24 @@ mod tests {
             arena.free(block, length);
         }
         assert!(arena.chunks.iter().all(|chunk| chunk.live == 0));
+    }
+
+    #[test]
+    fn small_blocks_are_allocated_individually_when_all_chunks_are_in_use() {
+        let mut arena = BlockArena::default();
+        for _ in 1..CHUNKS_MAX {
+            arena.add_chunk(Box::default());
+        }
+        let in_last_chunk = arena.alloc(8);
+        arena.get_mut(in_last_chunk, 8).fill(1);
+        arena.add_preallocated(vec![0; CHUNK_BYTES]);
+
+        let individual = arena.alloc(9);
+        assert!(arena.same_size(9, 16));
+        arena.get_mut(individual, 16).fill(2);
+        assert_eq!(arena.get(in_last_chunk, 8), [1; 8]);
+        assert_eq!(arena.get(individual, 16), [2; 16]);
+        arena.free(individual, 16);
+        assert_eq!(arena.bytes(), CHUNK_BYTES);
     }
 }
