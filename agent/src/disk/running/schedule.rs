@@ -12,8 +12,10 @@ use crate::disk::snapshots::purge::PurgeOutcome;
 /// this size and half the last snapshot's size. A busy server would otherwise write mostly
 /// snapshots.
 const LOG_BYTES_MIN: u64 = 64 << 20;
-/// The maximum time for which a snapshot is delayed while the log grows.
-const WAIT_MS_MAX: i64 = 60_000;
+/// A snapshot is delayed for at most `WAIT_MS` for every `SNAPSHOT_BYTES_PER_WAIT` of its size,
+/// rounded up. With a fixed delay, a large tree would be written continuously under moderate load.
+const WAIT_MS: i64 = 60_000;
+const SNAPSHOT_BYTES_PER_WAIT: u64 = 256 << 20;
 /// The time within which the core retries a failed snapshot, after a purge has freed space.
 const RETRY_MS: i64 = 3_000;
 /// The minimum time between snapshots that replace removed files, in case another program keeps
@@ -106,9 +108,13 @@ impl SnapshotSchedule {
         });
         let is_long = self.txns_max.is_some_and(|max| self.txns > max * self.percent / 100)
             && (self.bytes >= LOG_BYTES_MIN.max(last_purge.snapshot_bytes / 2)
-                || now_ms >= *self.waits_since_ms.get_or_insert(now_ms) + WAIT_MS_MAX);
+                || now_ms >= *self.waits_since_ms.get_or_insert(now_ms) + wait_ms_max(last_purge));
         (needs_space || is_long).then_some(SnapshotReason::LogLength)
     }
+}
+
+fn wait_ms_max(last_purge: &PurgeOutcome) -> i64 {
+    WAIT_MS * last_purge.snapshot_bytes.div_ceil(SNAPSHOT_BYTES_PER_WAIT).max(1) as i64
 }
 
 fn draw_percent(rng: &mut SeededRng) -> u64 {
@@ -145,5 +151,15 @@ mod tests {
             schedule.on_begun(later_ms, 0);
             assert_eq!(schedule.due(&last_purge, later_ms), None);
         }
+    }
+
+    #[test]
+    fn a_larger_snapshot_waits_longer() {
+        let last_purge = PurgeOutcome { snapshot_bytes: 4 << 30, ..PurgeOutcome::default() };
+        let mut schedule = SnapshotSchedule::new(Some(100_000), 1);
+        schedule.on_logged(100_000, 100 << 20);
+        assert_eq!(schedule.due(&last_purge, 0), None);
+        assert_eq!(schedule.due(&last_purge, 15 * 60_000), None);
+        assert_eq!(schedule.due(&last_purge, 16 * 60_000), Some(SnapshotReason::LogLength));
     }
 }

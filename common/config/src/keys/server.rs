@@ -21,7 +21,7 @@ pub const DATA: &[SettingKey] = &[
     int("snapCount", INTS).at_least(2).default("100000").always_printed().help(
         "The number of transactions between snapshots. The actual interval is chosen at random \
          between 50% and 100% of this number, and is shorter if disk space is low. Unless you \
-         set this key, the server may postpone a snapshot by up to a minute while the log is \
+         set this key, the server may postpone a snapshot for a limited time while the log is \
          small. Values below 2 are treated as 2"),
     int("snapSizeLimitInKb", i64::MIN..=i64::MAX >> 10).at_least(0).default("4194304").always_printed().help(
         "How much the transaction log may grow before the server takes a snapshot, in KiB. The \
