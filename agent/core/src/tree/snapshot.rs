@@ -24,6 +24,9 @@ use super::znode::Znode;
 pub(super) const FORMAT: i32 = 1;
 /// The size of the fixed part of a znode record, which precedes the name.
 pub(super) const FIXED_BYTES: usize = 24 + StatPersisted::BYTES;
+/// The size at which ACLs and saved znodes continue in another piece, because a snapshot file
+/// limits the size of each piece.
+const FULL_PIECE_BYTES: usize = 1 << 20;
 
 impl DataTree {
     /// Starts a snapshot of the current state, passing the header, sessions and ACLs to `emit`.
@@ -53,6 +56,11 @@ impl DataTree {
         piece.clear();
         piece.push(b'A');
         for (number, bytes) in self.acls.iter() {
+            if piece.len() >= FULL_PIECE_BYTES {
+                emit(&piece);
+                piece.clear();
+                piece.push(b'A');
+            }
             piece.put_int(number as i32);
             piece.put_buffer(Some(bytes));
         }
@@ -69,6 +77,7 @@ impl DataTree {
     pub fn snapshot_abort(&mut self) {
         self.cursor.active = false;
         self.cursor.saved_znodes = Vec::new();
+        self.cursor.saved_pieces.clear();
         // Znodes that the cursor did not reach keep their older generations. After 255 consecutive
         // aborts, the counter would wrap around to one of those generations, so only then do we
         // have to update every slot.
@@ -81,10 +90,16 @@ impl DataTree {
     }
 
     /// Writes up to roughly `bytes_max` more bytes to `out`. Returns `true` for the last slice.
+    ///
+    /// Saved znodes come first, and can enlarge the slice to about `FULL_PIECE_BYTES`.
     pub fn snapshot_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> bool {
         assert!(self.cursor.active && !self.cursor.is_transfer, "no snapshot is running");
         let start = out.len();
         out.push(b'N');
+        if let Some(piece) = self.cursor.saved_pieces.pop_front() {
+            out.extend_from_slice(&piece);
+            return false;
+        }
         out.append(&mut self.cursor.saved_znodes);
 
         let generation = self.cursor.generation;
@@ -123,6 +138,9 @@ impl DataTree {
                 self.cursor.saved_znodes = images;
                 return;
             }
+            if images.len() >= FULL_PIECE_BYTES {
+                self.cursor.saved_pieces.push_back(std::mem::take(&mut images).into_boxed_slice());
+            }
             encode(number, &self.nodes.get(number), self.content(number), &mut images);
             self.cursor.saved_znodes = images;
             self.cursor.znodes_written += 1;
@@ -154,10 +172,19 @@ mod tests {
 
     /// Takes a snapshot, verifies it by loading it, and returns the number of slices.
     fn round_trip(tree: &mut DataTree) -> usize {
+        round_trip_during(tree, |_| {})
+    }
+
+    /// Like `round_trip`, but applies `change` to the tree before the first slice.
+    fn round_trip_during(tree: &mut DataTree, change: impl FnOnce(&mut DataTree)) -> usize {
         let mut copy = DataTree::empty(2, false);
         let mut assembly = SnapshotAssembler::default();
-        let mut take = |piece: &[u8]| assembly.add_piece(&mut copy, piece).unwrap();
+        let mut take = |piece: &[u8]| {
+            assert!(piece.len() < 2 * FULL_PIECE_BYTES, "a piece has {} bytes", piece.len());
+            assembly.add_piece(&mut copy, piece).unwrap();
+        };
         tree.snapshot_begin(std::iter::empty(), &mut take);
+        change(tree);
         let mut slices = 0;
         let mut last = false;
         let mut piece = Vec::new();
@@ -186,6 +213,45 @@ mod tests {
             assert!(aborted >= 255 || tree.node(23).generation == mark, "after {aborted}");
             round_trip(&mut tree);
         }
+    }
+
+    /// Goal: deleting a lot of data between two slices does not produce an oversized piece, and an
+    /// aborted snapshot leaves no saved znodes behind for the next one.
+    #[test]
+    fn saved_znodes_are_split_into_pieces() {
+        let mut tree = tree_of(0);
+        let data = vec![7; FULL_PIECE_BYTES / 4];
+        for number in 0..30 {
+            tree.load(&format!("/{number}"), Some(&data), OPEN, &StatPersisted::default()).unwrap();
+        }
+        tree.snapshot_begin(std::iter::empty(), |_| {});
+        for number in 0..10 {
+            tree.delete(&format!("/{number}"), Zxid(1)).unwrap();
+        }
+        tree.snapshot_abort();
+
+        round_trip_during(&mut tree, |tree| {
+            for number in 10..25 {
+                tree.delete(&format!("/{number}"), Zxid(2)).unwrap();
+            }
+        });
+    }
+
+    #[test]
+    fn acls_are_split_into_pieces() {
+        let mut tree = tree_of(0);
+        let hash = "x".repeat(FULL_PIECE_BYTES / 100);
+        for number in 0..300 {
+            // The list has one entry, which grants all permissions.
+            let mut list: Vec<u8> = Vec::new();
+            list.put_int(1);
+            list.put_int(31);
+            list.put_string("digest");
+            list.put_string(&format!("user{number}:{hash}"));
+            let acl = tree.acls.intern(&list);
+            tree.load(&format!("/{number}"), None, acl, &StatPersisted::default()).unwrap();
+        }
+        round_trip(&mut tree);
     }
 
     /// Goal: a single slice does not scan the whole slab, even if most slots are free.

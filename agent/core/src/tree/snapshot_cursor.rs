@@ -1,5 +1,7 @@
 //! Tracks the progress of a snapshot or of a database transfer to a learner.
 
+use std::collections::VecDeque;
+
 /// The maximum number of slots to scan for one slice. A byte limit alone is not enough, because
 /// free slots produce no output.
 pub(super) const SLICE_SLOTS_MAX: u32 = 1 << 16;
@@ -18,6 +20,9 @@ pub struct SnapshotCursor {
     pub(super) znodes_written: u32,
     /// The encoded previous states of znodes that changed before the cursor reached them.
     pub(super) saved_znodes: Vec<u8>,
+    /// Earlier contents of `saved_znodes` that each fill a snapshot piece, oldest first. A database
+    /// transfer has no pieces and leaves this empty.
+    pub(super) saved_pieces: VecDeque<Box<[u8]>>,
 }
 
 impl SnapshotCursor {
