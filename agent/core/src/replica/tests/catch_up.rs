@@ -3,10 +3,11 @@
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Zxid};
 
-use super::testbed::TestEnsemble;
+use super::testbed::{TestEnsemble, line};
 use crate::event::Event;
 use crate::log_events::LOOKING;
-use crate::members::Sid;
+use crate::members::{EnsembleMembership, Sid};
+use crate::replica::ZabPhase;
 
 /// The newest txn that a server's disk holds, in its log or in a received database.
 fn on_disk(bed: &TestEnsemble, sid: Sid) -> Zxid {
@@ -299,4 +300,39 @@ fn a_new_leader_waits_for_a_slow_transfer() {
     bed.advance_time(2_000);
     assert_eq!([1, 3, 4].map(|sid| role_exits(&bed, sid)), exits, "{}", bed.logs());
     assert!(bed.nodes[&1].serves && bed.has(1, "/b0"), "{}", bed.logs());
+}
+
+/// Goal: an observer cannot occupy the snapshot cursor while the leader lacks a quorum.
+///
+/// Method: observer 4 connects while leader 3 is waiting for voter 1 to write its snapshot.
+#[test]
+fn an_observer_receives_its_snapshot_after_the_quorum_has_formed() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3, 4], |config| {
+        let voters = [1, 2, 3].map(|sid| line(sid, "participant")).join("\n");
+        let members = format!("{voters}\n{}", line(4, "observer"));
+        config.ensemble.as_mut().unwrap().members = EnsembleMembership::parse(&members).unwrap();
+        config.cache_txns_min = 2;
+        config.cache_bytes_max = 0;
+        config.log_sync_permille = None;
+    });
+    bed.create(3, "/a");
+    bed.crash(1);
+    bed.crash(4);
+    for number in 0..40 {
+        bed.create(3, &format!("/b{number}"));
+    }
+    bed.crash(2);
+    bed.advance_time(2_000);
+    bed.slow_snapshots.insert(1);
+    bed.start(1);
+    bed.advance_time(1_000);
+    bed.start(4);
+    bed.advance_time(2_000);
+    assert_eq!(bed.leader(), None, "{}", bed.logs());
+    assert_eq!(bed.replica(4).phase(), ZabPhase::Synchronization);
+    assert!(!bed.has(4, "/b0"), "{}", bed.logs());
+
+    bed.step(1, Event::SnapshotSlice { bytes_max: usize::MAX });
+    bed.advance_time(1_000);
+    assert!(bed.nodes[&4].serves && bed.has(4, "/b0"), "{}", bed.logs());
 }

@@ -190,11 +190,16 @@ impl Leader {
     }
 
     /// Starts sending a snapshot, unless the snapshot cursor is in use or some committed
-    /// transactions have not been applied yet.
+    /// transactions have not been applied yet. A non-voter also waits until the leader is serving.
     ///
     /// The snapshot replaces the learner's log, and the transactions after it may never arrive. It
     /// must therefore contain everything that the learner has acknowledged.
     fn send_snapshot(&mut self, replica: &mut RoleContext, peer: PeerId) {
+        let sid = self.learners[&peer].sid;
+        // Only one transfer can run at a time, so a slow non-voter could delay the quorum.
+        if !self.serves() && !replica.peers.electorate().counts(sid) {
+            return;
+        }
         replica.pipeline.end_export();
         if replica.pipeline.tree().is_snapshot_running() {
             return;
@@ -207,7 +212,6 @@ impl Leader {
         }
 
         let zxid = replica.pipeline.applied();
-        let sid = self.learners[&peer].sid;
         if zxid >= self.sync_target(replica.pipeline) {
             replica
                 .cx
