@@ -336,3 +336,19 @@ fn an_observer_receives_its_snapshot_after_the_quorum_has_formed() {
     bed.advance_time(1_000);
     assert!(bed.nodes[&4].serves && bed.has(4, "/b0"), "{}", bed.logs());
 }
+
+/// Goal: the progress of the leader's own snapshot does not hide the loss of its quorum.
+#[test]
+fn a_silent_waiting_learner_does_not_keep_the_leader_serving() {
+    let mut bed = one_is_away(None);
+    bed.slow_snapshots.insert(3);
+    bed.step(3, Event::SnapshotRequested);
+    bed.start(1);
+    bed.advance_time(500);
+    assert_eq!(bed.replica(1).phase(), ZabPhase::Synchronization);
+    // Server 1 loses power, so its connection is not closed.
+    bed.nodes.get_mut(&1).unwrap().replica = None;
+    bed.crash(2);
+    write_snapshot_slowly(&mut bed, 3);
+    assert_eq!(bed.leader(), None, "{}", bed.logs());
+}

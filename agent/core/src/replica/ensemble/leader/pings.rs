@@ -210,8 +210,13 @@ impl Leader {
     fn on_half_tick(&mut self, replica: &mut RoleContext) -> RoleResult {
         let tick = self.clock.tick();
         let oldest_ms = replica.now_ms() - replica.peers.limits.sync_ms;
-        let is_responsive =
-            |learner: &LearnerHandler| learner.pings.deadline_tick >= tick && learner.follows();
+        let oldest_promise_ms = oldest_ms - replica.peers.limits.init_ms;
+        let is_responsive = |learner: &LearnerHandler| {
+            // The leader extends the timeout of a waiting learner without hearing from it.
+            let is_silent =
+                learner.stage.awaits_sync() && learner.pings.last_packet_ms < oldest_promise_ms;
+            learner.pings.deadline_tick >= tick && learner.follows() && !is_silent
+        };
         if self.clock.half_ticks % 2 == 0
             && !replica.peers.electorate().is_quorum(&self.ids_with_leader(is_responsive))
         {
