@@ -8,7 +8,7 @@ use crate::ids::{ConnId, PeerId, PeerPort, StoredEpochs};
 use crate::leader_command::LeaderCommand;
 use crate::load::LoadedState;
 use crate::members::EnsembleMembership;
-use crate::txn_cache::LogPiece;
+use crate::txn_cache::LogChunk;
 
 /// The result of one step of a client's SASL authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,7 +143,7 @@ pub enum Event<'a> {
         /// The zxid after which reading started.
         after: Zxid,
         /// The transactions, or `None` if the log is unreadable or has been purged.
-        piece: Option<&'a LogPiece>,
+        chunk: Option<&'a LogChunk>,
     },
     /// The accepted and current epochs have been written to disk.
     EpochsSaved { epochs: StoredEpochs },

@@ -46,4 +46,4 @@ pub use load::{LoadError, LoadedState, StateLoader};
 pub use members::{EnsembleMembership, MemberEntry, host_matches_name};
 pub use replica::Replica;
 pub use time::Now;
-pub use txn_cache::LogPiece;
+pub use txn_cache::LogChunk;

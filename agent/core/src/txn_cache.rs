@@ -1,6 +1,6 @@
 //! Buffers transactions for synchronizing learners.
 //!
-//! Recent transactions come from an in-memory cache. Older ones are read from the log in pieces.
+//! Recent transactions come from an in-memory cache. Older ones are read from the log in chunks.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -196,18 +196,18 @@ impl TxnCache {
 
 /// Consecutive transactions that were read from the log on disk, oldest first.
 #[derive(Debug)]
-pub struct LogPiece {
-    /// The last transaction before this piece, or `None` if the log does not go back that far.
+pub struct LogChunk {
+    /// The last transaction before this chunk, or `None` if the log does not go back that far.
     pub before: Option<Zxid>,
-    /// An upper estimate of the log size from this piece onward. Only the first piece needs it.
+    /// An upper estimate of the log size from this chunk onward. Only the first chunk needs it.
     pub bytes_above: u64,
     entries: Vec<(Zxid, Range<usize>)>,
     bytes: Vec<u8>,
 }
 
-impl LogPiece {
-    pub fn new(before: Option<Zxid>, bytes_above: u64) -> LogPiece {
-        LogPiece { before, bytes_above, entries: Vec::new(), bytes: Vec::new() }
+impl LogChunk {
+    pub fn new(before: Option<Zxid>, bytes_above: u64) -> LogChunk {
+        LogChunk { before, bytes_above, entries: Vec::new(), bytes: Vec::new() }
     }
 
     pub fn push(&mut self, zxid: Zxid, txn: &[u8]) {

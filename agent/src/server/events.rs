@@ -44,8 +44,8 @@ impl RunningServer {
                 DiskServiceEvent::Reloaded(recovered) => {
                     self.step(Event::StateReloaded { recovered: &mut Some(recovered) });
                 }
-                DiskServiceEvent::LogRead(LogReadResult { peer, after, piece }) => {
-                    self.step(Event::LogRead { peer, after, piece: piece.as_deref() });
+                DiskServiceEvent::LogRead(LogReadResult { peer, after, chunk }) => {
+                    self.step(Event::LogRead { peer, after, chunk: chunk.as_deref() });
                 }
                 DiskServiceEvent::Log(LogWriterEvent::Space(available)) => {
                     self.step(Event::DiskSpace { available })

@@ -15,7 +15,7 @@ use zk_core::bugs::{self, PlantedBug};
 use zk_core::start::StoredMetadata;
 use zk_core::tree::DataTree;
 use zk_core::{
-    Config, Effect, Event, LoadError, LoadedState, LogPiece, PeerId, StateLoader, StoredEpochs,
+    Config, Effect, Event, LoadError, LoadedState, LogChunk, PeerId, StateLoader, StoredEpochs,
 };
 use zk_wire::Zxid;
 
@@ -82,7 +82,7 @@ pub enum DiskCompletion {
     /// The state was reloaded, after an optional truncation.
     Reloaded(Box<LoadedState>, Option<Zxid>),
     /// The transactions that were read; `None` if reading failed.
-    Read(PeerId, Zxid, Option<LogPiece>),
+    Read(PeerId, Zxid, Option<LogChunk>),
 }
 
 impl DiskCompletion {
@@ -96,8 +96,8 @@ impl DiskCompletion {
             DiskCompletion::Reloaded(loaded, _) => {
                 step(Event::StateReloaded { recovered: &mut Some(loaded) })
             }
-            DiskCompletion::Read(peer, after, piece) => {
-                step(Event::LogRead { peer, after, piece: piece.as_ref() });
+            DiskCompletion::Read(peer, after, chunk) => {
+                step(Event::LogRead { peer, after, chunk: chunk.as_ref() });
             }
         }
     }
@@ -305,17 +305,17 @@ impl SimDisk {
     }
 
     /// Reads a few transactions from the log. Fails for some zxids to simulate read errors.
-    fn read(&self, after: Zxid, through: Zxid) -> Option<LogPiece> {
+    fn read(&self, after: Zxid, through: Zxid) -> Option<LogChunk> {
         const TXNS: usize = 3;
         let above = self.log.partition_point(|logged| logged.zxid <= after);
         let before = above.checked_sub(1).map(|index| self.log[index].zxid);
-        let mut piece = LogPiece::new(before, 0);
+        let mut chunk = LogChunk::new(before, 0);
         for logged in
             self.log[above..].iter().take_while(|logged| logged.zxid <= through).take(TXNS)
         {
-            piece.push(logged.zxid, &logged.txn);
+            chunk.push(logged.zxid, &logged.txn);
         }
-        (after.0 % 23 != 7).then_some(piece)
+        (after.0 % 23 != 7).then_some(chunk)
     }
 
     fn take_effect(&mut self, work: DiskJob) {

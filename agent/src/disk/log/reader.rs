@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use zk_core::{LogPiece, PeerId};
+use zk_core::{LogChunk, PeerId};
 use zk_wire::Zxid;
 
 use super::cursor::{LogCursor, ReadStopReason, SegmentFile};
@@ -22,7 +22,7 @@ const CURSORS_MAX: usize = 8;
 /// The idle time after which all read positions are dropped and their files are closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A request for a piece of the log.
+/// A request for a chunk of the log.
 #[derive(Clone, Copy, Debug)]
 pub struct LogReadRequest {
     /// The learner that needs the transactions.
@@ -43,7 +43,7 @@ pub struct LogReadResult {
     /// The `after` value from the request.
     pub after: Zxid,
     /// The transactions, or `None` if that part of the log cannot be read.
-    pub piece: Option<Box<LogPiece>>,
+    pub chunk: Option<Box<LogChunk>>,
 }
 
 /// The worker task that serves log read requests.
@@ -59,12 +59,12 @@ impl CatchUpReader {
         CatchUpReader { dir, cursors: Vec::new(), idle_at: None }
     }
 
-    fn read(&mut self, request: &LogReadRequest) -> Result<LogPiece> {
+    fn read(&mut self, request: &LogReadRequest) -> Result<LogChunk> {
         let CatchUpReader { dir, cursors, .. } = self;
         let continues = |(peer, cursor): &(_, ReadPosition)| {
             *peer == request.peer && cursor.position.last == Some(request.after)
         };
-        let (piece, cursor) = match cursors.iter().position(continues) {
+        let (chunk, cursor) = match cursors.iter().position(continues) {
             Some(index) => cursors.remove(index).1.read(dir, request, 0)?,
             None => {
                 let (cursor, bytes_above) = ReadPosition::find(dir, request.after)?;
@@ -75,7 +75,7 @@ impl CatchUpReader {
             cursors.remove(0);
         }
         cursors.push((request.peer, cursor));
-        Ok(piece)
+        Ok(chunk)
     }
 }
 
@@ -91,7 +91,7 @@ impl WorkerTask for CatchUpReader {
         Some(LogReadResult {
             peer: request.peer,
             after: request.after,
-            piece: read.ok().map(Box::new),
+            chunk: read.ok().map(Box::new),
         })
     }
 
@@ -140,24 +140,24 @@ impl ReadPosition {
         Ok((ReadPosition { segment, position }, bytes_above))
     }
 
-    /// Reads the next piece of the log, and returns it with the new position.
+    /// Reads the next chunk of the log, and returns it with the new position.
     fn read(
         mut self,
         dir: &Path,
         request: &LogReadRequest,
         bytes_above: u64,
-    ) -> Result<(LogPiece, ReadPosition)> {
-        let mut piece = LogPiece::new(self.position.last, bytes_above);
-        while self.read_segment(request, &mut piece)? {
+    ) -> Result<(LogChunk, ReadPosition)> {
+        let mut chunk = LogChunk::new(self.position.last, bytes_above);
+        while self.read_segment(request, &mut chunk)? {
             let Some(segment) = self.next_segment(dir)? else { break };
             // Read the old segment again. It may have grown before the writer switched to the new
             // one.
-            if !self.read_segment(request, &mut piece)? {
+            if !self.read_segment(request, &mut chunk)? {
                 break;
             }
             self = ReadPosition { segment, position: LogCursor::after(self.position.last) };
         }
-        Ok((piece, self))
+        Ok((chunk, self))
     }
 
     /// Opens the next segment, or returns `None` if it has no records yet.
@@ -169,14 +169,14 @@ impl ReadPosition {
         next.map(ListedSegment::open).transpose()
     }
 
-    /// Appends transactions from the current segment to `piece`. Returns whether the segment is
+    /// Appends transactions from the current segment to `chunk`. Returns whether the segment is
     /// exhausted.
-    fn read_segment(&mut self, request: &LogReadRequest, piece: &mut LogPiece) -> Result<bool> {
+    fn read_segment(&mut self, request: &LogReadRequest, chunk: &mut LogChunk) -> Result<bool> {
         let run_end = self.position.read_run(&self.segment.view(), &mut |head, txn| {
-            if piece.bytes() >= request.bytes_max || head.zxid > request.through {
+            if chunk.bytes() >= request.bytes_max || head.zxid > request.through {
                 return Ok(ControlFlow::Break(()));
             }
-            piece.push(head.zxid, txn);
+            chunk.push(head.zxid, txn);
             Ok(ControlFlow::Continue(()))
         })?;
         if let ReadStopReason::Discontinuity(next) = run_end {
@@ -213,7 +213,7 @@ mod tests {
             TestReader(WorkerThread::start("reader", reader, &no_wake()).unwrap())
         }
 
-        fn ask(&self, after: i64, through: i64) -> Option<Box<LogPiece>> {
+        fn ask(&self, after: i64, through: i64) -> Option<Box<LogChunk>> {
             let after = Zxid(after);
             let through = Zxid(through);
             let ask = LogReadRequest {
@@ -224,17 +224,17 @@ mod tests {
                 free_bytes: 0,
             };
             self.0.submit(ask);
-            self.0.wait_for_report().piece
+            self.0.wait_for_report().chunk
         }
     }
 
-    fn zxids(piece: &LogPiece) -> Vec<i64> {
-        piece.txns().map(|(zxid, _)| zxid.0).collect()
+    fn zxids(chunk: &LogChunk) -> Vec<i64> {
+        chunk.txns().map(|(zxid, _)| zxid.0).collect()
     }
 
-    /// Goal: a growing log can be read in pieces across several segments.
+    /// Goal: a growing log can be read in chunks across several segments.
     #[test]
-    fn pieces_follow_each_other_while_the_log_is_written() {
+    fn chunks_follow_each_other_while_the_log_is_written() {
         let temp = tempfile::tempdir().unwrap();
         let (_dir, recovery, _) = recover_all(temp.path()).unwrap();
         let mut log = TestLog::start(recovery);
@@ -243,23 +243,23 @@ mod tests {
         let reader = TestReader::start(&temp);
         let mut last = 17;
         let mut end = 4000;
-        let mut pieces = 0;
+        let mut chunks = 0;
         while last < 4500 {
-            let piece = reader.ask(last, end).expect("the log is readable");
-            assert_eq!(piece.before, Some(Zxid(last)));
-            assert!(piece.bytes() <= 51_000);
-            for (zxid, bytes) in piece.txns() {
+            let chunk = reader.ask(last, end).expect("the log is readable");
+            assert_eq!(chunk.before, Some(Zxid(last)));
+            assert!(chunk.bytes() <= 51_000);
+            for (zxid, bytes) in chunk.txns() {
                 last += 1;
                 assert_eq!((zxid.0, bytes), (last, &txn(last, TXN_BYTES)[..]));
             }
-            pieces += 1;
+            chunks += 1;
             if last == 4000 {
                 assert_eq!(zxids(&reader.ask(last, end).unwrap()), [0i64; 0]);
                 log.write(4001..=4500, TXN_BYTES);
                 end = 4500;
             }
         }
-        assert!(pieces >= 80, "{pieces}");
+        assert!(chunks >= 80, "{chunks}");
         // `bytes_above` is only computed by a search, and treats the last segment as full.
         let above = |after| reader.ask(after, 4500).unwrap().bytes_above;
         let all = above(1);
@@ -274,7 +274,7 @@ mod tests {
     /// Goal: the result shows whether the log lacks the learner's last transaction or starts after
     /// it.
     #[test]
-    fn what_stands_before_a_piece_is_told() {
+    fn what_stands_before_a_chunk_is_told() {
         let temp = tempfile::tempdir().unwrap();
         let (_dir, recovery, _) = recover_all(temp.path()).unwrap();
         let mut log = TestLog::start(recovery);
@@ -283,8 +283,8 @@ mod tests {
         log.write(second..=second + 1, TXN_BYTES);
         let reader = TestReader::start(&temp);
         let read_after = |after| {
-            let piece = reader.ask(after, second + 1).unwrap();
-            (piece.before.map(|zxid| zxid.0), piece.txns().next().map(|(zxid, _)| zxid.0))
+            let chunk = reader.ask(after, second + 1).unwrap();
+            (chunk.before.map(|zxid| zxid.0), chunk.txns().next().map(|(zxid, _)| zxid.0))
         };
         assert_eq!(read_after(3), (None, Some(5)));
         assert_eq!(read_after(4), (Some(4), Some(5)));
@@ -313,8 +313,8 @@ mod tests {
         // A segment that is already open may still be read to its end.
         let ended = loop {
             match reader.ask(last, 9000) {
-                Some(piece) if piece.before == Some(Zxid(last)) && piece.bytes() > 0 => {
-                    for (zxid, bytes) in piece.txns() {
+                Some(chunk) if chunk.before == Some(Zxid(last)) && chunk.bytes() > 0 => {
+                    for (zxid, bytes) in chunk.txns() {
                         last += 1;
                         assert_eq!((zxid.0, bytes), (last, &txn(last, TXN_BYTES)[..]));
                     }
@@ -323,11 +323,11 @@ mod tests {
             }
         };
         assert!(ended < 9000, "the purge did not end the read");
-        let piece = reader.ask(2, 9000).unwrap();
-        assert_eq!(piece.before, None, "the log begins later now");
+        let chunk = reader.ask(2, 9000).unwrap();
+        assert_eq!(chunk.before, None, "the log begins later now");
     }
 
-    /// Goal: a damaged record never produces a piece with a gap, even if the next segment starts a
+    /// Goal: a damaged record never produces a chunk with a gap, even if the next segment starts a
     /// new epoch.
     #[test]
     fn txns_after_a_damaged_record_are_never_left_out() {

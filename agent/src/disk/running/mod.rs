@@ -318,7 +318,7 @@ impl DiskService {
                 self.local_reports.push_back(DiskServiceEvent::LogRead(LogReadResult {
                     peer,
                     after,
-                    piece: None,
+                    chunk: None,
                 }));
                 (self.wake)();
             }

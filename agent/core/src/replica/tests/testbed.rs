@@ -19,7 +19,7 @@ use crate::ids::{ConnId, PeerId, PeerPort, StoredEpochs};
 use crate::load::{LoadedState, StateLoader};
 use crate::members::{EnsembleMembership, Sid};
 use crate::replica::ensemble::peers::PeerState;
-use crate::txn_cache::LogPiece;
+use crate::txn_cache::LogChunk;
 use crate::{Now, Replica};
 
 const CONN: ConnId = ConnId(0);
@@ -80,15 +80,15 @@ impl TestServer {
     }
 
     /// Returns the next few transactions from the log, or `None` if that part is damaged.
-    fn read_log(&self, after: Zxid, through: Zxid) -> Option<LogPiece> {
+    fn read_log(&self, after: Zxid, through: Zxid) -> Option<LogChunk> {
         let below = self.log.iter().rfind(|(zxid, _)| *zxid <= after);
         let above = self.log.iter().filter(|(zxid, _)| *zxid > after && *zxid <= through);
         let bytes_above = above.clone().map(|(_, txn)| txn.len() as u64).sum();
-        let mut piece = LogPiece::new(below.map(|(zxid, _)| *zxid), bytes_above);
+        let mut chunk = LogChunk::new(below.map(|(zxid, _)| *zxid), bytes_above);
         for (zxid, txn) in above.take(3) {
-            piece.push(*zxid, txn);
+            chunk.push(*zxid, txn);
         }
-        (after < self.log_damaged_after).then_some(piece)
+        (after < self.log_damaged_after).then_some(chunk)
     }
 
     fn receive(&mut self, conn: ConnId, mut frames: &[u8]) {
@@ -126,7 +126,7 @@ enum EffectCompletion {
     Taken(Zxid),
     Failed,
     Closed(ConnId),
-    Read(PeerId, Zxid, Option<LogPiece>),
+    Read(PeerId, Zxid, Option<LogChunk>),
     Reloaded,
 }
 
@@ -312,9 +312,9 @@ impl TestEnsemble {
                 }
                 EffectCompletion::Taken(zxid) => self.step(sid, Event::SnapshotTaken { zxid }),
                 EffectCompletion::Failed => self.step(sid, Event::SnapshotFailed),
-                EffectCompletion::Read(peer, after, piece) => {
-                    let piece = piece.as_ref();
-                    self.step(sid, Event::LogRead { peer, after, piece });
+                EffectCompletion::Read(peer, after, chunk) => {
+                    let chunk = chunk.as_ref();
+                    self.step(sid, Event::LogRead { peer, after, chunk });
                 }
                 EffectCompletion::Closed(conn) => self.step(sid, Event::ClientClosed { conn }),
                 EffectCompletion::Reloaded => {

@@ -24,7 +24,7 @@ pub enum LearnerStage {
     ReadingFirst,
     ReadingNext,
     /// The leader is waiting for the latest chunk of the log to be written to the socket.
-    SendingPiece,
+    SendingChunk,
     SendingDatabase,
     /// The leader has sent its complete history and NEWLEADER.
     Offered,

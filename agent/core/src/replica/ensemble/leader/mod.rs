@@ -308,7 +308,7 @@ impl Leader {
             Event::EpochsSaved { .. } => return self.on_epochs_saved(replica),
             Event::SnapshotSlice { .. } => self.on_snapshot_slice(replica),
             Event::PeerDrained { peer } => self.on_drained(replica, peer),
-            Event::LogRead { peer, after, piece } => self.on_log_read(replica, peer, after, piece),
+            Event::LogRead { peer, after, chunk } => self.on_log_read(replica, peer, after, chunk),
             _ => {}
         }
         Ok(())

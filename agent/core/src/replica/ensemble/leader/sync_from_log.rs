@@ -11,7 +11,7 @@ use super::learner_handler::LearnerStage;
 use crate::effect::{Effect, LogLevel};
 use crate::ids::PeerId;
 use crate::replica::ensemble::context::RoleContext;
-use crate::txn_cache::LogPiece;
+use crate::txn_cache::LogChunk;
 use crate::zab::packet::{self, kind};
 
 /// The number of transaction bytes to read in one chunk.
@@ -61,7 +61,7 @@ impl Leader {
         replica: &mut RoleContext,
         peer: PeerId,
         after: Zxid,
-        chunk: Option<&LogPiece>,
+        chunk: Option<&LogChunk>,
     ) {
         let Some(learner) = self.learners.get(&peer).filter(|learner| learner.position == after)
         else {
@@ -90,7 +90,7 @@ impl Leader {
         replica: &mut RoleContext,
         peer: PeerId,
         after: Zxid,
-        chunk: Option<(&LogPiece, Zxid)>,
+        chunk: Option<(&LogChunk, Zxid)>,
     ) {
         let target = self.sync_target(replica.pipeline);
         let sid = self.learners[&peer].sid;
@@ -118,20 +118,20 @@ impl Leader {
         self.send_chunk(replica, peer, chunk);
     }
 
-    fn send_chunk(&mut self, replica: &mut RoleContext, peer: PeerId, chunk: &LogPiece) {
+    fn send_chunk(&mut self, replica: &mut RoleContext, peer: PeerId, chunk: &LogChunk) {
         let (last, _) = chunk.txns().last().expect("empty chunks are never sent");
         replica.cx.send_peer(peer, |out| {
             for (zxid, txn) in chunk.txns() {
                 packet::put_committed(zxid, txn, out);
             }
         });
-        self.move_to(replica.peers, peer, LearnerStage::SendingPiece, last);
+        self.move_to(replica.peers, peer, LearnerStage::SendingChunk, last);
     }
 }
 
 /// Returns whether the rest of the log is small enough to send, either in absolute terms or
 /// relative to a snapshot (`snapshotSizeFactor`).
-fn is_worth_sending(replica: &RoleContext, chunk: &LogPiece) -> bool {
+fn is_worth_sending(replica: &RoleContext, chunk: &LogChunk) -> bool {
     let tree = replica.pipeline.tree();
     let database_bytes = tree.content_bytes() + tree.len() as u64 * ZNODE_BYTES;
     let permille = replica.cx.config.log_sync_permille.map(u64::from);
@@ -142,6 +142,6 @@ fn is_worth_sending(replica: &RoleContext, chunk: &LogPiece) -> bool {
 }
 
 /// Returns whether a chunk that begins with the transaction `first` directly follows `after`.
-fn follows_directly(chunk: &LogPiece, first: Zxid, after: Zxid) -> bool {
+fn follows_directly(chunk: &LogChunk, first: Zxid, after: Zxid) -> bool {
     chunk.before == Some(after) || (after.counter() == 0 && first.0 == after.0 + 1)
 }

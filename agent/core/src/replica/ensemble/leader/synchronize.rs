@@ -9,7 +9,7 @@
 //!      |                        ReadingFirst ------> LogUseless ------> SendingDatabase
 //!      |                              | DIFF or TRUNC                         |
 //!      |                              v                                       |
-//!      |       ReadingNext <---> SendingPiece <-------------------------------+
+//!      |       ReadingNext <---> SendingChunk <-------------------------------+
 //!      |                              | memory has the rest
 //!      v                              v
 //!      +---- the rest, NEWLEADER ---> Offered --ACK--> Synced --UPTODATE--> Serving
@@ -237,7 +237,7 @@ impl Leader {
             self.on_cursor_advanced();
         }
 
-        if stage == LearnerStage::SendingPiece {
+        if stage == LearnerStage::SendingChunk {
             self.send_rest(replica, peer);
         } else if stage == LearnerStage::SendingDatabase
             && replica.pipeline.send_slice(&mut replica.cx, peer)
