@@ -1,4 +1,5 @@
-//! Handles signals, reloads, status updates, memory limits and admin requests in the event loop.
+//! Handles signals, reloads and admin requests in the event loop, and runs periodic tasks such as
+//! updating the status and the memory limits.
 
 use zk_core::{ConnId, Event, LoadedState};
 
