@@ -6,35 +6,46 @@ import signal
 import subprocess
 import sys
 import tempfile
+from dataclasses import replace
 from pathlib import Path
 from typing import TextIO
 
-from . import host, jobs, report
+from . import chart, delays, host, jobs, report
+from .burst import burst
+from .cloud import cloud
+from .disk import disk
 from .history import history
+from .samples import Sample, read_samples
 from .servers import Servers
 from .settings import Config, Settings, parse
-from .suites import library, matrix, memory, sessions, snapshots
+from .snapshots import snapshots
+from .suites import library, matrix, memory, sessions
 from .turn import Results, Turn
 
 NICENESS = -15
 ENDINGS = signal.SIGINT, signal.SIGTERM, signal.SIGHUP
-SUITE_BY_NAME = {suite.__name__: suite for suite in (matrix, memory, snapshots, sessions, library, history)}
-JOBS_BY_NAME = {suite.__name__: suite for suite in (jobs.jobs, jobs.tls, jobs.kafka)}
+SUITE_BY_NAME = {
+    suite.__name__: suite for suite in (matrix, disk, memory, burst, snapshots, sessions, library, history)
+}
+JOBS_BY_NAME = {suite.__name__: suite for suite in (cloud, jobs.jobs, jobs.tls, jobs.kafka)}
 Plan = list[tuple[str, Config]]
 
 
-def configs_of(suite: str, configs: list[Config]) -> list[Config]:
-    if suite in JOBS_BY_NAME:
-        return jobs.ZOOKEEPERS
+def configs_of(suite: str, settings: Settings) -> list[Config]:
+    if suite in jobs.SYSTEMS_BY_SUITE:
+        return jobs.systems(suite, settings)
+    configs = settings.with_previous(settings.configs)
     if suite == "matrix":
         return configs
-    if suite in ("library", "history"):
+    if suite == "history":
+        return settings.with_previous([Config("ours", 1, is_pinned=False)])
+    if suite == "library":
         return [Config("ours", 1, is_pinned=False)]
     standalone = [config for config in configs if config.size == 1 and not config.is_null]
     if not standalone:
         raise host.BenchError(f"--suites {suite}: add a standalone server to --configs, such as ours-1-pin")
     if suite == "memory":
-        return [Config(config.server, 1, is_pinned=False) for config in standalone]
+        return [replace(config, is_pinned=False) for config in standalone]
     return standalone
 
 
@@ -47,6 +58,11 @@ def install(settings: Settings, plan: Plan) -> None:
     servers, programs = {config.server for _, config in plan}, ["all"]
     if "ours" in servers:
         require(host.AGENT, "run cargo xtask release, or set ZK_AGENT_BIN")
+    if settings.previous:
+        require(settings.previous, "give --previous the path of a zk-agent binary")
+    if "cloud" in settings.suites:
+        delays.check_requirements()
+        programs.append("delays")
     if "zk38" in servers:
         require(host.ZK38_JAR, "install Debian's libzookeeper-java, or take zk38 out of --configs")
     if "library" in settings.suites:
@@ -55,7 +71,7 @@ def install(settings: Settings, plan: Plan) -> None:
         programs.append("zkload")
     if JOBS_BY_NAME.keys() & settings.suites:
         jobs.build()
-    if "zk39" in servers:
+    if "zk39" in servers or "kafka" in settings.suites:
         environment, part = (
             os.environ | {"ZKPEER": str(host.ZKPEER)},
             "kafka" if "kafka" in settings.suites else "apache",
@@ -95,12 +111,23 @@ def measure(settings: Settings, plan: Plan, results: Results) -> None:
                     turn.fail(error)
 
 
+def publish(settings: Settings, samples: list[Sample]) -> None:
+    print(report.markdown(samples), end="", flush=True)
+    if image := chart.svg(samples):
+        settings.chart.parent.mkdir(parents=True, exist_ok=True)
+        settings.chart.write_text(image, encoding="utf-8")
+        print(f"The chart is in {settings.chart}.", file=sys.stderr)
+
+
 def main() -> None:
     settings = parse()
-    plan = [(suite, config) for suite in settings.suites for config in configs_of(suite, settings.configs)]
+    plan = [(suite, config) for suite in settings.suites for config in configs_of(suite, settings)]
     if settings.out.is_dir():
         raise host.BenchError(f"--out {settings.out}: it is a directory; give a file")
     if settings.check:
+        return
+    if settings.report:
+        publish(settings, [sample for path in settings.report for sample in read_samples(path)])
         return
     install(settings, plan)
     if not settings.smoke:
@@ -116,7 +143,7 @@ def main() -> None:
             print("The run was interrupted, so the tables are incomplete.")
             raise
         finally:
-            print(report.markdown(results.samples), end="", flush=True)
+            publish(settings, results.samples)
     if results.failures:
         raise host.BenchError("\n".join(["these measurements failed:", *results.failures]))
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import zk
 
 from . import host
-from .servers import Servers
+from .servers import PortSource, Servers
 from .settings import Config
 
 # The default of 2 GiB is too small for the large writes, because etcd keeps every version.
@@ -15,11 +15,12 @@ QUOTA_BYTES = 8 << 30
 
 
 class Etcd(Servers):
-    def __init__(self, config: Config, home: Path, certificates: Path | None = None) -> None:
-        super().__init__(config, home, certificates)
+    def __init__(
+        self, config: Config, home: Path, certificates: Path | None = None, take_peer_ports: PortSource = zk.free_ports
+    ) -> None:
+        super().__init__(config, home, certificates, take_peer_ports)
         # `ports` are those of the metrics, which never have TLS.
         self.client_ports = zk.free_ports(config.size)
-        self.peer_ports = zk.free_ports(config.size)
 
     def _answers(self, port: int) -> bool:
         return '"health":"true"' in page(port, "/health")
@@ -34,7 +35,7 @@ class Etcd(Servers):
         client, peer = self._url(self.client_ports[number - 1]), self._url(self.peer_ports[number - 1])
         options = {
             "name": number,
-            "data-dir": self.home / str(number),
+            "data-dir": self.data_directory(number),
             "listen-client-urls": client,
             "advertise-client-urls": client,
             "listen-peer-urls": peer,

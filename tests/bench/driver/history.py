@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from . import host
 from .settings import Row
-from .suites import MANY_ZNODES, fill, lasting
+from .suites import MANY_ZNODES, counting, fill, lasting
 from .turn import Turn
 
 TABLE = "history"
@@ -16,11 +16,12 @@ SUBTREE_ZNODES = 10_000
 WRITES = 4_400_000
 # A virtual machine may stall for seconds while it returns freed pages to its host.
 SETTLE_S = 8
+LATENCY_PAIRS = 3
 
 
 def zkctl(turn: Turn, *words: object) -> tuple[float, float]:
     """Returns the seconds of a command, and the MiB of its largest process."""
-    command = [host.AGENT.with_name("zkctl"), "-s", f"127.0.0.1:{turn.servers.ports[0]}", *words]
+    command = [turn.servers.config.agent.with_name("zkctl"), "-s", f"127.0.0.1:{turn.servers.ports[0]}", *words]
     began_s = time.monotonic()
     with (turn.servers.home / "zkctl-output").open("w+") as output:
         process = subprocess.Popen(host.on_cores(host.ALL_CORES, *command), stdout=output, stderr=output)
@@ -44,7 +45,7 @@ def history(turn: Turn) -> None:
     turn.servers.start("agent.historyMaxMb=4096")
     conf = f"--conf={turn.servers.home}/1.cfg"
     znodes = fill(turn, MANY_ZNODES)
-    turn.run(Row("set", 100, 10), f"{znodes} -w 0 -d 600 -n {turn.settings.count(WRITES)}")
+    turn.run(Row("set", 100, 10), f"{znodes} {counting(turn, WRITES)}")
     turn.run(Row("load", 4, 10, "-b 50"), f"-r /app -k {turn.settings.count(SUBTREE_ZNODES)}")
     zkctl(turn, "rm", "-R", "--yes", "/app")
     turn.pause()
@@ -56,11 +57,16 @@ def history(turn: Turn) -> None:
         for unit, value in zip(("s", "MiB"), zkctl(turn, *words), strict=True):
             turn.record(TABLE, f"zkctl {words[0]}, {unit}", value)
     for mode in "get", "set":
-        for when in ["alone", "beside a search"] * 3:
-            drop_cached_log(turn)
-            with ThreadPoolExecutor() as pool:
-                load = pool.submit(turn.run, Row(mode, 10, 1, "-R 1000"), f"{znodes} {lasting(turn, 1)}")
-                if when != "alone":
-                    zkctl(turn, *search)
-            for share in "p50", "p99":
-                turn.record(TABLE, f"{mode} {when}, {share}, µs", load.result()[f"{share}_us"])
+        for _ in range(LATENCY_PAIRS):
+            p99_us = []
+            for when in "quiet", "during a search":
+                drop_cached_log(turn)
+                with ThreadPoolExecutor() as pool:
+                    load = pool.submit(turn.run, Row(mode, 10, 1, "-R 1000"), f"{znodes} {lasting(turn, 1)}")
+                    if when != "quiet":
+                        zkctl(turn, *search)
+                for share in "p50", "p99":
+                    turn.record(TABLE, f"{mode} {when}, {share}, µs", load.result()[f"{share}_us"])
+                p99_us.append(load.result()["p99_us"])
+            quiet_us, searching_us = p99_us
+            turn.record(TABLE, f"{mode} p99, during a search ÷ quiet", searching_us / quiet_us)

@@ -14,13 +14,15 @@ TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 WORK = TARGET / "bench"
 BIN = WORK / "bin"
 AGENT = Path(os.environ.get("ZK_AGENT_BIN") or TARGET / "dist/zk-agent").absolute()
-DROPIN = Path(os.environ.get("DROPIN") or TARGET / "dropin")
+DROPIN = Path(os.environ.get("DROPIN") or TARGET / "dropin").absolute()
 ZKPEER = Path(os.environ.get("ZKPEER") or ("/opt/zkpeer" if os.access("/opt/zkpeer", os.W_OK) else WORK))
 ZK38_JAR = Path("/usr/share/java/zookeeper.jar")
 
 ALL_CORES = sorted(os.sched_getaffinity(0))
 SERVER_CORE, GENERATOR_CORE = ALL_CORES[:1], ALL_CORES[1:2] or ALL_CORES
+QUIET_S = 0.5
 QUIET_CORES_MAX = 0.25
+QUIET_BYTES_MAX = 512 << 10
 BLOCK_BYTES, PROBE_BLOCKS = 4096, 200
 
 
@@ -67,23 +69,35 @@ class OtherLoad:
         return round((self.used_s() - self.before_s) / (time.monotonic() - self.began_s), 2)
 
 
+def written_bytes() -> int:
+    """Returns the bytes that this machine has written to block devices, including file system metadata."""
+    return proc_field("vmstat", "pgpgout") * 1024
+
+
+def proc_field(file: str, name: str) -> int:
+    """Returns the number after a name in a file below /proc."""
+    words = Path("/proc", file).read_text().split()
+    return int(words[words.index(name) + 1])
+
+
 def pause(seconds_max: int) -> None:
-    """Waits for a quiet second, so that one row's snapshot or garbage collection does not slow the next."""
-    for _ in range(seconds_max):
+    """Waits until the CPUs and disks are quiet, so that one sample's background work does not slow the next."""
+    for _ in range(round(seconds_max / QUIET_S)):
         before_s = busy_s()
-        time.sleep(1)
-        if busy_s() - before_s < QUIET_CORES_MAX:
+        before_bytes = written_bytes()
+        time.sleep(QUIET_S)
+        if busy_s() - before_s < QUIET_CORES_MAX * QUIET_S and written_bytes() - before_bytes < QUIET_BYTES_MAX:
             return
 
 
-def forced_write_us() -> float:
+def forced_write_us(directory: Path = WORK, blocks: int = PROBE_BLOCKS) -> float:
     """Returns the median time to overwrite and sync one block."""
     times_s = []
-    with tempfile.TemporaryFile(dir=WORK) as file:
+    with tempfile.TemporaryFile(dir=directory) as file:
         # The first pass allocates the blocks.
-        for block in 2 * list(range(PROBE_BLOCKS)):
+        for block in 2 * list(range(blocks)):
             began_s = time.monotonic()
             os.pwrite(file.fileno(), bytes(BLOCK_BYTES), block * BLOCK_BYTES)
             os.fdatasync(file)
             times_s.append(time.monotonic() - began_s)
-    return statistics.median(times_s[PROBE_BLOCKS:]) * 1e6
+    return statistics.median(times_s[blocks:]) * 1e6

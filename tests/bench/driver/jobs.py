@@ -6,30 +6,113 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 import zk
 
 from . import host
+from .comparison import P99, RATE
+from .delays import DelayedDevices
 from .etcd import Etcd
-from .report import JOBS_TABLE
 from .servers import Servers
-from .settings import Config, Settings
+from .settings import SYSTEMS, Config, Settings
 from .turn import Results, Turn
+from .workloads import ALL_WORKLOADS, KAFKA_WARMUP_WORKLOADS, STATEFUL_WORKLOADS, TLS_WORKLOADS
 
 SOURCES = host.ROOT / "tests/bench/jobs"
-ZOOKEEPERS = [Config(server, 3, is_pinned=True) for server in ("ours", "zk39")]
-ALL = [*ZOOKEEPERS, Config("etcd", 3, is_pinned=True)]
-# The least that the client, the sockets and the disk need, for the jobs that need no state.
-NULL, NULL_JOBS = Config("nullsync", 3, is_pinned=True), "lone|sync|write|Kafka"
-OTHER_TABLE = "further jobs, a second"
-SERVICES_JOB, TLS_JOBS = "services watch each other", "lone|30 writers|read of"
+SYSTEMS_BY_SUITE = {
+    "cloud": SYSTEMS,
+    "jobs": SYSTEMS,
+    "tls": "ours zk39 etcd",
+    "kafka": "ours zk39",
+    "burst": "ours zk39",
+}
+# The clients print these figures for each workload.
+CLIENT_FIGURES = (RATE, "p50, µs", P99, "load of the clients' core")
 SERVICES, PARTITIONS = 1000, 2000
 WARMUP_ROUNDS = 2
-# Seconds of a job in those rounds. A JVM compiles meanwhile.
-WARMUP_S = {"ours": 1, "etcd": 1, "zk39": 6, "nullsync": 0}
-RUN_S_MAX = 3600
+# The duration of a workload in a warm-up round. A JVM needs longer, and a minimum for the round, to compile its code.
+WARMUP_S = 0.3
+JVM_WARMUP_S = 5
+JVM_WARMUP_ROUND_S_MIN = 15
+
+
+@dataclass
+class WorkloadRunner:
+    """Runs the Go clients, and records their figures in the tables of a suite."""
+
+    suite: str
+    workloads: Sequence[str]
+    delay_processes: Sequence[subprocess.Popen[bytes]] = ()
+
+    def run(self, turn: Turn) -> None:
+        if turn.round > 0:
+            self._run_clients(turn, turn.settings.cloud_seconds if self.suite == "cloud" else turn.settings.seconds)
+        elif turn.servers.config.server == "zk39":
+            # The JVM's compiler threads would not keep up on one core.
+            turn.servers.pin(host.ALL_CORES)
+            self._run_clients(turn, max(JVM_WARMUP_S, JVM_WARMUP_ROUND_S_MIN / len(self.workloads)))
+            turn.servers.pin(host.SERVER_CORE)
+        else:
+            self._run_clients(turn, WARMUP_S)
+
+    def _run_clients(self, turn: Turn, seconds: float) -> None:
+        servers = turn.servers
+        names = [name for name in self.workloads if not (servers.config.is_null and name in STATEFUL_WORKLOADS)]
+        options = {
+            "servers": ",".join(servers.addresses()),
+            "etcd": isinstance(servers, Etcd),
+            "null": servers.config.is_null,
+            "time": f"{turn.settings.time_s(seconds):f}s",
+            "services": turn.settings.count(SERVICES),
+            "tls": servers.certificates or "",
+            "only": f"^({'|'.join(names)})$",
+        }
+        arguments = [f"-{name}={value}" for name, value in options.items()]
+        others = host.OtherLoad([*servers.processes, *self.delay_processes])
+        command = host.on_cores(host.GENERATOR_CORE, host.BIN / "jobs", *arguments)
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as clients:
+            try:
+                measured = dict(self._read_figures(clients.stdout or ()))
+                clients.wait()
+            finally:
+                clients.kill()
+        other_cores = others.cores()
+        if clients.returncode or list(measured) != names:
+            progress = f"{len(measured)} of {len(names)} workloads"
+            turn.fail(host.BenchError(f"the clients exited with code {clients.returncode} after {progress}"))
+        if turn.round > 0:
+            for name, figures in measured.items():
+                for figure, value in figures.items():
+                    turn.record(f"{self.suite}: {figure}", name, value, other_cores)
+
+    def _read_figures(self, lines: Iterable[str]) -> Iterator[tuple[str, dict[str, float]]]:
+        """The clients print a line at the end of each workload, so the counters are read between workloads."""
+        before = self._counters()
+        for line in lines:
+            after = self._counters()
+            name, *values = line.split("\t")
+            figures = dict(zip(CLIENT_FIGURES, map(float, values), strict=True))
+            yield name, figures | {counter: after[counter] - before[counter] for counter in after}
+            before = after
+
+    def _counters(self) -> dict[str, float]:
+        if not self.delay_processes:
+            return {}
+        return {
+            "CPU time of the delayed devices, s": sum(host.process_s(process.pid) for process in self.delay_processes),
+            "written to all disks, MB": host.written_bytes() / 1e6,
+        }
+
+
+def systems(suite: str, settings: Settings) -> list[Config]:
+    supported = SYSTEMS_BY_SUITE[suite]
+    configs = [Config(server, 3, is_pinned=True) for server in supported.split() if server in settings.systems]
+    if not configs:
+        raise host.BenchError(f"--suites {suite}: add some of '{supported}' to --systems")
+    return settings.with_previous(configs)
 
 
 def build() -> None:
@@ -41,51 +124,53 @@ def build() -> None:
     subprocess.check_call([go, "build", "-buildvcs=false", "-o", f"{host.BIN}/", "./..."], cwd=SOURCES)
 
 
-def start(stack: contextlib.ExitStack, config: Config, certificates: Path | None = None) -> Servers:
-    home = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="data-", dir=host.WORK)))
-    servers = (Etcd if config.server == "etcd" else Servers)(config, home, certificates)
+def new_home(stack: contextlib.ExitStack) -> Path:
+    return Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="data-", dir=host.WORK)))
+
+
+def start(
+    stack: contextlib.ExitStack, config: Config, certificates: Path | None = None, devices: DelayedDevices | None = None
+) -> Servers:
+    kind = Etcd if config.server == "etcd" else Servers
+    servers = kind(config, new_home(stack), certificates, devices.take_ports if devices else zk.free_ports)
+    if devices:
+        for number in range(1, config.size + 1):
+            devices.mount_disk(servers.data_directory(number))
     stack.callback(servers.close)
     servers.start()
     return servers
 
 
-def turns(suite: str, settings: Settings, results: Results, ensembles: list[Servers]) -> Iterator[Turn]:
+def warmup_rounds(settings: Settings) -> range:
     """Rounds below 1 only warm up."""
-    for number in range(1 - settings.count(WARMUP_ROUNDS), settings.job_rounds + 1):
-        for servers in ensembles:
+    return range(1 - settings.count(WARMUP_ROUNDS), 1)
+
+
+def measured_rounds(settings: Settings) -> range:
+    return range(1, settings.job_rounds + 1)
+
+
+def turns(
+    suite: str, settings: Settings, results: Results, ensembles: list[Servers], rounds: range | None = None
+) -> Iterator[Turn]:
+    """Gives each ensemble a turn in each of the rounds, which default to all rounds."""
+    for number in [*warmup_rounds(settings), *measured_rounds(settings)] if rounds is None else rounds:
+        # The order alternates, so that a system does not always follow the same other system.
+        for servers in ensembles if number % 2 else [ensembles[0], *reversed(ensembles[1:])]:
             stage = f"round {number} of {settings.job_rounds}" if number > 0 else "warming up"
             print(f"{stage}: {suite}, {servers.config}", file=sys.stderr)
-            os.sync()
             turn = Turn(settings, number, servers, results)
-            turn.pause()
+            if number > 0:
+                os.sync()
+                turn.pause()
             yield turn
 
 
-def run_jobs(turn: Turn, only: str = "") -> None:
-    """`only` is a regular expression for the names of the jobs."""
-    servers, settings = turn.servers, turn.settings
-    seconds = settings.time_s(settings.seconds if turn.round > 0 else WARMUP_S[servers.config.server])
-    options = [f"-servers={','.join(servers.addresses())}", f"-etcd={isinstance(servers, Etcd)}"]
-    options += [f"-time={seconds:f}s", f"-services={settings.count(SERVICES)}"]
-    options += [f"-tls={servers.certificates or ''}", f"-only={only}"]
-    command = host.on_cores(host.GENERATOR_CORE, host.BIN / "jobs", *options)
-    others = host.OtherLoad(servers.processes)
-    done = subprocess.run(command, capture_output=True, text=True, timeout=RUN_S_MAX, check=False)
-    other_cores = others.cores()
-    if done.returncode:
-        turn.fail(host.BenchError(done.stderr.strip()))
-    for job, *figures in (line.split("\t") for line in done.stdout.splitlines() if turn.round > 0):
-        rates = OTHER_TABLE if servers.certificates or job == SERVICES_JOB else JOBS_TABLE
-        for table, figure in zip(
-            (rates, "jobs, p50, µs", "jobs, p99, µs", "jobs, load of the clients' core"), figures, strict=True
-        ):
-            turn.record(table, f"TLS: {job}" if servers.certificates else job, float(figure), other_cores)
-
-
 def jobs(settings: Settings, results: Results) -> None:
+    runner = WorkloadRunner("jobs", settings.selected(ALL_WORKLOADS))
     with contextlib.ExitStack() as stack:
-        for turn in turns("jobs", settings, results, [start(stack, config) for config in (*ALL, NULL)]):
-            run_jobs(turn, NULL_JOBS if turn.servers.config == NULL else "")
+        for turn in turns("jobs", settings, results, [start(stack, config) for config in systems("jobs", settings)]):
+            runner.run(turn)
 
 
 def issue_certificates(folder: Path) -> None:
@@ -97,11 +182,13 @@ def issue_certificates(folder: Path) -> None:
 
 
 def tls(settings: Settings, results: Results) -> None:
+    runner = WorkloadRunner("tls", settings.selected(TLS_WORKLOADS))
     with contextlib.ExitStack() as stack:
         certificates = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=host.WORK)))
         issue_certificates(certificates)
-        for turn in turns("tls", settings, results, [start(stack, config, certificates) for config in ALL]):
-            run_jobs(turn, TLS_JOBS)
+        ensembles = [start(stack, config, certificates) for config in systems("tls", settings)]
+        for turn in turns("tls", settings, results, ensembles):
+            runner.run(turn)
 
 
 class Kafka:
@@ -129,13 +216,13 @@ class Kafka:
 def kafka(settings: Settings, results: Results) -> None:
     partitions = settings.count(PARTITIONS)
     with contextlib.ExitStack() as stack:
-        ensembles = [start(stack, config) for config in ZOOKEEPERS]
+        ensembles = [start(stack, config) for config in systems("kafka", settings)]
         # Two takeovers are too few requests to warm a JVM up.
         for servers in ensembles:
-            run_jobs(Turn(settings, 0, servers, results), "Kafka|lone")
+            WorkloadRunner("kafka", KAFKA_WARMUP_WORKLOADS).run(Turn(settings, 0, servers, results))
         brokers = {servers: Kafka(stack, servers, partitions) for servers in ensembles}
         for turn in turns("kafka", settings, results, ensembles):
             others = host.OtherLoad([*turn.servers.processes, brokers[turn.servers].process])
             rate = partitions * 1e3 / brokers[turn.servers].take_over_ms()
             if turn.round > 0:
-                turn.record(OTHER_TABLE, "partitions that Kafka's controller takes over", rate, others.cores())
+                turn.record(f"kafka: {RATE}", "partitions that Kafka's controller takes over", rate, others.cores())

@@ -1,58 +1,14 @@
 """Medians and ratios as Markdown."""
 
-from collections import defaultdict
-from collections.abc import Iterator
-from statistics import geometric_mean, median
-from typing import NamedTuple
+from collections.abc import Iterable, Iterator
 
-# A sample is disturbed if other processes used more cores than this.
-OTHER_CORES_MAX = 0.35
-# This table is followed by the mean of its ratios.
-JOBS_TABLE = "jobs, a second"
-
-
-class Sample(NamedTuple):
-    table: str
-    row: str
-    column: str
-    value: float
-    other_cores: float = 0
-
-
-def number(value: float) -> str:
-    return f"{value:,.0f}" if abs(value) >= 100 else f"{value:.3g}"
-
-
-def summarize(samples: list[Sample]) -> tuple[float, str]:
-    """Returns the median and its cell. Disturbed samples are left out if two others remain."""
-    quiet = [sample.value for sample in samples if sample.other_cores <= OTHER_CORES_MAX]
-    values = quiet if len(quiet) >= 2 else [sample.value for sample in samples]
-    mark = "" if values == quiet else "†"
-    spread = f" ({number(min(values))} to {number(max(values))})" if len(values) > 1 else ""
-    return median(values), number(median(values)) + mark + spread
+from .comparison import SUITE_TITLES, SYSTEM_NAMES, WorkloadResult, mean_ratio, workload_results
+from .samples import OTHER_CORES_MAX, Sample, by_row_and_column, number, summarize
 
 
 def are_compared(ours: str, other: str) -> bool:
     """Columns are named SERVER-SETUP, and a ratio needs the same setup."""
     return ours != other and ours == "ours-" + other.partition("-")[2]
-
-
-def by_row_and_column(samples: list[Sample]) -> dict[str, dict[str, list[Sample]]]:
-    rows: dict[str, dict[str, list[Sample]]] = defaultdict(lambda: defaultdict(list))
-    for sample in samples:
-        rows[sample.row][sample.column].append(sample)
-    return rows
-
-
-def mean_ratio(samples: list[Sample]) -> str:
-    """Returns the sentence with the geometric mean of our rates to those of the better peer."""
-    ratios = []
-    for found in by_row_and_column(samples).values():
-        rates = {column.partition("-")[0]: summarize(cell)[0] for column, cell in found.items()}
-        rates.pop("nullsync", None)
-        if (ours := rates.pop("ours", None)) and rates:
-            ratios.append(ours / max(rates.values()))
-    return f"\nGeometric mean of the ratios to the better peer: {number(geometric_mean(ratios))}\n" if ratios else ""
 
 
 def table(title: str, samples: list[Sample]) -> Iterator[list[str]]:
@@ -72,13 +28,51 @@ def table(title: str, samples: list[Sample]) -> Iterator[list[str]]:
         yield [row, *cells.values(), *ratios]
 
 
+def summary_table(title: str, results: list[WorkloadResult]) -> Iterator[list[str]]:
+    columns = {
+        f"{name}, ops/s": [result.rates.get(system) for result in results] for system, name in SYSTEM_NAMES.items()
+    }
+    columns["zk-agent ÷ better peer"] = [result.ratio("ours") for result in results]
+    columns["previous ÷ better peer"] = [result.ratio("previous") for result in results]
+    columns["zk-agent ÷ null servers"] = [result.ratio("ours", ("nullsync",)) for result in results]
+    for system, name in SYSTEM_NAMES.items():
+        columns[f"{name}, p99, µs"] = [result.p99_us.get(system) for result in results]
+    measured = {heading: values for heading, values in columns.items() if any(values)}
+    yield [title, *measured]
+    yield ["---"] + ["--:"] * len(measured)
+    for result, values in zip(results, zip(*measured.values(), strict=True), strict=True):
+        yield [result.name, *("" if value is None else number(value) for value in values)]
+
+
+def conclusions(results: list[WorkloadResult]) -> str:
+    compared = [result for result in results if result.ratio("ours")]
+    if not compared:
+        return ""
+    text = ""
+    for system in "ours", "previous":
+        if mean := mean_ratio(system, compared):
+            text += f"\nGeometric mean of {SYSTEM_NAMES[system]} ÷ better peer: {number(mean)}\n"
+    behind = [result for result in compared if result.peers_with_better_p99()]
+    text += f"\nWorkloads in which a peer has the better p99: {len(behind)} of {len(compared)}\n"
+    for result in behind:
+        systems = ["ours", *result.peers_with_better_p99()]
+        latencies = ", ".join(f"{SYSTEM_NAMES[system]} {number(result.p99_us[system])} µs" for system in systems)
+        text += f"- {result.name}: {latencies}\n"
+    return text
+
+
+def format_table(rows: Iterable[list[str]]) -> str:
+    return "\n" + "".join(f"| {' | '.join(cells)} |\n" for cells in rows)
+
+
 def markdown(samples: list[Sample]) -> str:
     text = ""
     for title in dict.fromkeys(sample.table for sample in samples):
         own = [sample for sample in samples if sample.table == title]
-        text += "\n" + "".join(f"| {' | '.join(cells)} |\n" for cells in table(title, own))
-        if title == JOBS_TABLE:
-            text += mean_ratio(own)
+        text += format_table(table(title, own))
     if "†" in text:
         text += f"\n† Other processes used more than {OTHER_CORES_MAX} cores meanwhile.\n"
+    for suite, title in SUITE_TITLES.items():
+        if results := workload_results(suite, samples):
+            text += format_table(summary_table(title, results)) + conclusions(results)
     return text

@@ -1,8 +1,10 @@
 """Starts and stops the servers of one configuration."""
 
 import contextlib
+import re
 import subprocess
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 import zk
@@ -35,6 +37,7 @@ JAVA_FLAGS = (
     "-XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:+ParallelRefProcEnabled -XX:+ExitOnOutOfMemoryError -Dlog4j2.level=INFO"
 )
 JAVA_MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
+PortSource = Callable[[int], list[int]]
 
 
 def answers(port: int) -> bool:
@@ -51,7 +54,9 @@ class Servers:
     With `certificates`, a folder with ca.pem and host.pem, the servers use TLS among themselves and on `client_ports`.
     """
 
-    def __init__(self, config: Config, home: Path, certificates: Path | None = None) -> None:
+    def __init__(
+        self, config: Config, home: Path, certificates: Path | None = None, take_peer_ports: PortSource = zk.free_ports
+    ) -> None:
         self.config = config
         self.home = home
         self.certificates = certificates
@@ -60,9 +65,10 @@ class Servers:
         self.client_ports = zk.free_ports(config.size) if certificates else self.ports
         self.processes: list[subprocess.Popen[bytes]] = []
         self.zoo_cfg = ZOO_CFG
+        self.peer_ports = take_peer_ports(config.size)
         if config.size > 1:
-            for number in range(1, config.size + 1):
-                quorum, election = zk.free_ports(2)
+            for number, quorum in enumerate(self.peer_ports, 1):
+                [election] = take_peer_ports(1)
                 self.zoo_cfg += f"server.{number}=127.0.0.1:{quorum}:{election}\n"
 
     def start(self, setting: str = "") -> float:
@@ -100,8 +106,16 @@ class Servers:
             for process in self.processes:
                 host.move_to_cores(cores, process.pid)
 
+    def data_directory(self, number: int) -> Path:
+        return self.home / str(number)
+
     def resident_mib(self) -> float:
         return sum(host.resident_bytes(process.pid) for process in self.processes) / 2**20
+
+    def znode_count(self) -> int:
+        if found := re.search(r"Node count: (\d+)", zk.ask(self.ports[0], "srvr")):
+            return int(found[1])
+        raise host.BenchError("the server did not report its znode count")
 
     def snapshots(self) -> set[Path]:
         return {*self.home.rglob("snapshot-" + "[0-9a-f]" * 16), *self.home.rglob("version-2/snapshot.*")}
@@ -119,18 +133,19 @@ class Servers:
 
     def _prepare(self, number: int, port: int, setting: str) -> list[object]:
         """Writes the files of one server, and returns its command."""
-        data, zoo_cfg = self.home / str(number), self.home / f"{number}.cfg"
+        data = self.data_directory(number)
+        zoo_cfg = self.home / f"{number}.cfg"
         data.mkdir(parents=True, exist_ok=True)
         if self.config.is_null:
-            log = ["-f", data / "log"] if self.config.server == "nullsync" else []
-            peers = ["-m", "ensemble"] if self.config.size > 1 else []
+            log = ["-f", self.home] if self.config.server == "nullsync" else []
+            peers = ["-m", "ensemble", "-q", self.peer_ports[0]] if self.config.size > 1 else []
             return [host.BIN / "nullserver", "-s", f"127.0.0.1:{port}", *log, *peers]
         (data / "myid").write_text(f"{number}\n")
         if self.certificates:
             setting = TLS_CFG.format(port=self.client_ports[number - 1], folder=self.certificates) + setting
         zoo_cfg.write_text(f"{self.zoo_cfg}dataDir={data}\nclientPort={port}\n{setting}\n")
-        if self.config.server == "ours":
-            return [host.AGENT, "--config", zoo_cfg]
+        if self.config.is_agent:
+            return [self.config.agent, "--config", zoo_cfg]
         heap = "4g" if self.config.size == 1 else "2g"
         jars = host.ZKPEER / "zk39/*" if self.config.server == "zk39" else host.ZK38_JAR
         return ["java", f"-Xms{heap}", f"-Xmx{heap}", *JAVA_FLAGS.split(), "-cp", jars, JAVA_MAIN, zoo_cfg]

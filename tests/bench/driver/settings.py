@@ -4,12 +4,14 @@ import argparse
 import contextlib
 import re
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from . import host
+from .workloads import ALL_WORKLOADS
 
-SUITES = "jobs tls kafka matrix memory snapshots sessions library history"
+SUITES = "cloud jobs tls kafka matrix disk memory burst snapshots sessions library history"
+SYSTEMS = "ours zk39 etcd nullsync"
 MODES = "get exists children wide set mixed multi create createseq eph churn fanout watchmany sessions"
 CONFIGS = "ours-1-pin zk39-1-pin null-1-pin"
 ALL_CONFIGS = f"{CONFIGS} nullsync-1-pin zk38-1-pin ours-3-pin zk39-3-pin zk39-1-free zk39-3-free"
@@ -27,6 +29,11 @@ class Config:
     server: str
     size: int
     is_pinned: bool
+    agent: Path = host.AGENT
+
+    @property
+    def is_agent(self) -> bool:
+        return self.server in ("ours", "previous")
 
     @property
     def is_null(self) -> bool:
@@ -52,12 +59,32 @@ class Settings:
     rounds: int
     job_rounds: int
     seconds: float
+    cloud_seconds: float
+    systems: list[str]
+    workloads: list[str]
+    previous: Path | None
     configs: list[Config]
     rows: list[Row]
     suites: list[str]
     out: Path
+    chart: Path
+    report: list[Path] | None
     smoke: bool
     check: bool
+
+    def with_previous(self, configs: list[Config]) -> list[Config]:
+        """Adds the --previous binary after each configuration of zk-agent."""
+        extended = []
+        for config in configs:
+            extended.append(config)
+            if self.previous and config.server == "ours":
+                extended.append(replace(config, server="previous", agent=self.previous.absolute()))
+        return extended
+
+    def selected(self, workloads: tuple[str, ...]) -> list[str]:
+        if selected := [name for name in workloads if name in self.workloads]:
+            return selected
+        raise host.BenchError(f"--workloads: give some of '{'|'.join(workloads)}'")
 
     def count(self, full: int) -> int:
         return full // SMOKE_DIVISOR if self.smoke else full
@@ -111,6 +138,22 @@ def parse_suites(text: str) -> list[str]:
     return text.split() or SUITES.split()
 
 
+def parse_systems(text: str) -> list[str]:
+    for word in text.split():
+        match(SYSTEMS.replace(" ", "|"), word, f"some of '{SYSTEMS}'")
+    return text.split() or SYSTEMS.split()
+
+
+def parse_workloads(text: str) -> list[str]:
+    workloads = []
+    for part in text.split("|"):
+        matching = [name for name in ALL_WORKLOADS if part.strip() in name]
+        if not matching:
+            raise argparse.ArgumentTypeError(f"{part!r}: give a part of a name in '{'|'.join(ALL_WORKLOADS)}'")
+        workloads += matching
+    return workloads
+
+
 def parse() -> Settings:
     parser = argparse.ArgumentParser(
         prog="cargo xtask bench",
@@ -119,17 +162,27 @@ def parse() -> Settings:
     )
     add = parser.add_argument
     add("--rounds", type=parse_rounds, default=1, help="rounds of all configurations, interleaved")
-    add("--job-rounds", type=parse_rounds, default=5, help="the same for jobs, tls and kafka")
+    add("--job-rounds", type=parse_rounds, default=5, help="the same for cloud, jobs, tls and kafka")
     add("--seconds", type=parse_seconds, default=2, help="seconds of each row of jobs, tls, matrix and library")
-    add("--configs", type=parse_configs, default=CONFIGS, help="servers to measure; '' means all")
+    add("--cloud-seconds", type=parse_seconds, default=1, help="the same for cloud")
+    add("--systems", type=parse_systems, default=SYSTEMS, help="servers of cloud, jobs, tls, kafka and burst")
+    add("--workloads", type=parse_workloads, default="", help="workloads of cloud, jobs and tls, as in 'single|500 KB'")
+    add("--previous", type=Path, metavar="BINARY", help="a second zk-agent to measure in the same run")
+    add("--configs", type=parse_configs, default=CONFIGS, help="servers of the other suites; '' means all")
     add("--rows", type=parse_rows, default=ROWS, help="workloads of the matrix; '' means all")
     add("--suites", type=parse_suites, default="matrix", help=f"some of '{SUITES}'")
     add("--out", type=Path, default=host.WORK / "raw-results.txt", help="file for the raw results, overwritten")
+    add("--chart", type=Path, default=host.WORK / "workloads.svg", help="file for the chart of cloud and jobs")
+    add("--report", type=Path, nargs="+", metavar="FILE", help="only make the tables and the chart, from raw results")
     add("--smoke", action="store_true", help=f"divide sizes and times by {SMOKE_DIVISOR}, to test the benchmark")
     add("--check", action="store_true", help="only check the options")
     settings = Settings(**vars(parser.parse_args()))
-    unused = {"--rounds", "--configs", "--rows"} & {word.partition("=")[0] for word in sys.argv}
-    if unused and set(settings.suites) <= {"jobs", "tls", "kafka"}:
-        reason = "these suites have fixed servers and rows, and --job-rounds sets their rounds"
+    given = {word.partition("=")[0] for word in sys.argv}
+    for option, suites in ("--systems", "cloud jobs tls kafka burst"), ("--workloads", "cloud jobs tls"):
+        if option in given and set(settings.suites).isdisjoint(suites.split()):
+            parser.error(f"{option} has no effect; add some of '{suites}' to --suites")
+    unused = {"--rounds", "--configs", "--rows"} & given
+    if unused and set(settings.suites) <= {"cloud", "jobs", "tls", "kafka"}:
+        reason = "these suites use --systems, --workloads and --job-rounds"
         print(f"bench: ignoring {', '.join(sorted(unused))}: {reason}", file=sys.stderr)
     return settings

@@ -13,7 +13,18 @@ from .turn import Turn
 
 ZNODES, MANY_ZNODES, SESSIONS, STARTS = 100_000, 1_000_000, 10_000, 5
 WIDE_ZNODE = "-r /wide -k 1000 -v 0 -D 0"
-WARMUP_S = {Row("mixed", 100, 10, "-x 0.7"): 8, Row("get", 1, 100): 4, Row("get", 100, 1): 4, Row("create", 100, 10): 2}
+WARMUP_S = {
+    Row("mixed", 100, 10, "-x 0.7"): 8,
+    Row("get", 1, 100): 4,
+    Row("get", 100, 1): 4,
+    Row("multi", 10, 10): 2,
+    Row("create", 100, 10): 0.3,
+}
+# These modes create a fixed number of znodes for each nominal second, so that every server has the same tree.
+GROWING_MODES = {"create", "createseq"}
+CREATES_PER_REQUEST_IN_FLIGHT = 2000
+CREATES_PER_S_MAX = 150_000
+COUNTED_S_MAX = 3600
 # The null server has neither children nor watches.
 MODES_WITH_STATE = {"children", "fanout", "watchmany"}
 MATRIX_TABLES = {
@@ -39,6 +50,18 @@ def lasting(turn: Turn, seconds: float, warmup_s: float = 0) -> str:
     return f"-d {turn.settings.time_s(seconds)} -w {turn.settings.time_s(warmup_s)}"
 
 
+def counting(turn: Turn, operations: int) -> str:
+    return f"-n {max(1, turn.settings.count(operations))} -w 0 -d {COUNTED_S_MAX}"
+
+
+def extent(turn: Turn, row: Row, seconds: float, warmup_s: float = 0) -> str:
+    """Returns the options that end a row. At a fixed rate, a duration also gives every server the same tree."""
+    if row.mode in GROWING_MODES and "-R" not in row.options:
+        rate = min(row.connections * row.depth * CREATES_PER_REQUEST_IN_FLIGHT, CREATES_PER_S_MAX)
+        return counting(turn, round(rate * seconds))
+    return lasting(turn, seconds, warmup_s)
+
+
 def matrix(turn: Turn) -> None:
     servers = turn.servers
     servers.start()
@@ -48,7 +71,7 @@ def matrix(turn: Turn) -> None:
         # The JVM's compiler threads would not keep up on one core.
         servers.pin(host.ALL_CORES)
         for row, seconds in WARMUP_S.items():
-            turn.run(row, f"{znodes} {lasting(turn, seconds)}")
+            turn.run(row, f"{znodes} {extent(turn, row, seconds)}")
         servers.pin(host.SERVER_CORE)
     for row in turn.settings.rows:
         if servers.config.is_null and row.mode in MODES_WITH_STATE:
@@ -57,7 +80,7 @@ def matrix(turn: Turn) -> None:
         turn.pause()
         data = WIDE_ZNODE if row.mode == "children" else znodes
         try:
-            figures = turn.run(row, f"{data} {lasting(turn, turn.settings.seconds, 0.5)}")
+            figures = turn.run(row, f"{data} {extent(turn, row, turn.settings.seconds, 0.5)}")
         except host.BenchError as error:
             if not servers.are_running():
                 raise
@@ -67,6 +90,8 @@ def matrix(turn: Turn) -> None:
             if name in figures:
                 turn.record(table, row, figures[name], figures["other_cores"])
     turn.pause()
+    if not servers.config.is_null:
+        turn.record("the tree after the rows", "znodes", servers.znode_count())
     turn.record("the disk after the rows", "forced write of 4 KiB, µs", host.forced_write_us())
 
 
@@ -90,28 +115,13 @@ def memory(turn: Turn) -> None:
     turn.record("resident", "per znode created online, B", (servers.resident_mib() - idle_mib) * 2**20 / count)
     earlier = servers.snapshots()
     restart(turn, f"{count:,} znodes from the log")
-    if servers.config.server == "ours":
+    if servers.config.is_agent:
         # Only Apache's server takes a snapshot before it serves. Each new session is a txn.
         servers.stop()
         servers.start("snapCount=2")
         zk.wait("a snapshot", lambda: answers(servers.ports[0]) and servers.snapshots() - earlier)
     for _ in range(starts):
         restart(turn, f"{count:,} znodes from a snapshot")
-
-
-def snapshots(turn: Turn) -> None:
-    servers = turn.servers
-    servers.start()
-    znodes = fill(turn, MANY_ZNODES)
-    for table, txns in ("reads without snapshots", 100_000_000), ("reads during snapshots", 20_000):
-        servers.stop()
-        servers.start(f"snapCount={turn.settings.count(txns)}")
-        turn.pause()
-        turn.run(Row("mixed", 20, 5, "-x 0.5"), f"{znodes} {lasting(turn, 12)}")
-        earlier = servers.snapshots()
-        figures = turn.run(Row("mixed", 20, 1, "-x 0.5 -R 2000"), f"{znodes} {lasting(turn, 25, 1)}")
-        turn.record_figures(table, figures, p50_us="p50, µs", p999_us="p99.9, µs", max_us="worst, µs")
-        turn.record(table, "new snapshots on disk", len(servers.snapshots() - earlier))
 
 
 def sessions(turn: Turn) -> None:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TextIO
 
 from . import host
-from .report import Sample
+from .samples import Sample
 from .servers import Servers
 from .settings import Row, Settings
 
@@ -21,6 +21,10 @@ class Results:
     samples: list[Sample] = field(default_factory=list)
     failures: list[str] = field(default_factory=list)
 
+    def add(self, round_number: int, sample: Sample) -> None:
+        self.samples.append(sample)
+        print(round_number, *sample, sep="\t", file=self.raw, flush=True)
+
 
 @dataclass
 class Turn:
@@ -33,22 +37,22 @@ class Turn:
         host.pause(self.settings.count(PAUSE_S_MAX))
 
     def run(self, row: Row, options: str = "", program: str = "rawload", **environment: str) -> Figures:
-        """Runs a generator. The row's own options override `options`."""
+        """Runs a generator in the servers' home. The row's own options override `options`."""
         hosts = ",".join(f"127.0.0.1:{port}" for port in self.servers.ports)
         pids = ",".join(str(process.pid) for process in self.servers.processes)
         load = f"-m {row.mode} -c {row.connections} -p {row.depth} -S {self.round} {options} {row.options}"
         cores = host.GENERATOR_CORE if self.servers.config.is_pinned else host.ALL_CORES
         command = host.on_cores(cores, host.BIN / program, "-s", hosts, "-P", pids, *load.split())
-        done = subprocess.run(command, env=os.environ | environment, capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            command, cwd=self.servers.home, env=os.environ | environment, capture_output=True, text=True, check=False
+        )
         if done.returncode:
             raise host.BenchError(f"{row}: {done.stderr.strip()} (status {done.returncode})")
         print("#", self.servers.config, program, *load.split(), *done.stdout.split(), file=self.results.raw)
         return {name: float(value) for name, value in (pair.split("=") for pair in done.stdout.split())}
 
     def record(self, table: str, row: object, value: float, other_cores: float = 0, column: str = "") -> None:
-        sample = Sample(table, str(row), column or str(self.servers.config), value, other_cores)
-        self.results.samples.append(sample)
-        print(self.round, *sample, sep="\t", file=self.results.raw, flush=True)
+        self.results.add(self.round, Sample(table, str(row), column or str(self.servers.config), value, other_cores))
 
     def record_figures(self, table: str, figures: Figures, **rows: str) -> None:
         """Each keyword names a figure of the generator, and gives its row."""

@@ -37,21 +37,25 @@ func read(c client, path string, isCurrent bool, expected []byte) {
 }
 
 func oneSession(c client) {
-	measure("lone read", 1, unlimited, func(int) { read(c, "/a", false, small) })
+	measure("single read", 1, unlimited, func(int) { read(c, "/a", false, small) })
 	measure("sync and read", 1, unlimited, func(int) { read(c, "/a", true, small) })
-	measure("lone write", 1, unlimited, func(int) { c.set("/a", small) })
-	measure("create of what exists", 1, unlimited, func(int) { check(!c.create("/a", small), "it was created twice") })
-	measure("pattern of Kafka's controller", 10, unlimited, func(worker int) {
+	measure("single write", 1, unlimited, func(int) { c.set("/a", small) })
+	measure("create of an existing znode", 1, unlimited, func(int) { check(!c.create("/a", small), "it was created twice") })
+	measure("Kafka controller pattern", 10, unlimited, func(worker int) {
 		c.guardedSet("/epoch", child(worker), c.get(child(worker), false))
 	})
 	measure("list of 10,000", 1, unlimited, func(int) { check(c.list("/wide") == children, "a list is incomplete") })
 }
 
 func manySessions() {
+	const writers, lock = "30 writers", "lock among 30"
+	if !isWanted(writers) && !isWanted(lock) {
+		return
+	}
 	clients, holders := connect(30), atomic.Int32{}
 	defer closeAll(clients)
-	measure("30 writers", len(clients), unlimited, func(worker int) { clients[worker].set(child(worker), small) })
-	measure("lock among 30", len(clients), unlimited, func(worker int) {
+	measure(writers, len(clients), unlimited, func(worker int) { clients[worker].set(child(worker), small) })
+	measure(lock, len(clients), unlimited, func(worker int) {
 		clients[worker].locked("/lock", func() {
 			check(holders.Add(1) == 1, "the lock has two holders")
 			holders.Add(-1)
@@ -63,8 +67,11 @@ func manySessions() {
 func largeValues(c client) {
 	measure("write of 10 KB", 1, 3000, func(int) { c.set("/large", large[:10_000]) })
 	measure("write of 500 KB", 1, 200, func(int) { c.set("/large", large) })
-	c.set("/large", large)
-	measure("read of 500 KB", 1, unlimited, func(int) { read(c, "/large", false, large) })
+	const largeRead = "read of 500 KB"
+	if isWanted(largeRead) {
+		c.set("/large", large)
+		measure(largeRead, 1, unlimited, func(int) { read(c, "/large", false, large) })
+	}
 }
 
 // All services register at once. An operation ends when its service has seen all others.

@@ -12,6 +12,7 @@ import (
 	"log"
 	"os"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -19,8 +20,12 @@ import (
 	"time"
 )
 
+// A server that stops answering must not block the benchmark forever.
+const runTimeMax = time.Hour
+
 var (
 	isEtcd       = flag.Bool("etcd", false, "the servers are etcd's")
+	isNull       = flag.Bool("null", false, "the servers keep no state, so no znodes are created")
 	addresses    = flag.String("servers", "", "HOST:PORT,...; a lone client uses the first")
 	length       = flag.Duration("time", 2*time.Second, "time for each job")
 	only         = flag.String("only", "", "a regular expression for the names of the jobs")
@@ -105,6 +110,8 @@ func measure(name string, workers, countMax int, work func(worker int)) {
 	if !isWanted(name) {
 		return
 	}
+	// Otherwise the heap that earlier workloads left would decide how many new pages this one touches.
+	runtime.GC()
 	times, began, usedBefore := make([][]time.Duration, workers), time.Now(), processorSeconds()
 	together(workers, func(worker int) {
 		for count := 0; count == 0 || count < countMax && time.Since(began) < *length; count++ {
@@ -121,9 +128,12 @@ func measure(name string, workers, countMax int, work func(worker int)) {
 
 func main() {
 	flag.Parse()
+	time.AfterFunc(runTimeMax, func() { log.Fatal("the workloads did not finish within ", runTimeMax) })
 	lone := connect(1)[0]
 	defer lone.close()
-	fill(lone)
+	if !*isNull {
+		fill(lone)
+	}
 	oneSession(lone)
 	manySessions()
 	largeValues(lone)

@@ -1,12 +1,14 @@
 #include "nulllog.h"
 
 #include <err.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "options.h"
@@ -26,14 +28,17 @@ static void write_batch(void) {
   static off_t offset;
   ssize_t bytes = roundup(packet_bytes(), BLOCK_BYTES);
   if (offset + bytes > LOG_BYTES) offset = 0;
-  if (pwrite(file, &batch, bytes, offset) != bytes) err(1, "%s", options.log_file);
+  if (pwrite(file, &batch, bytes, offset) != bytes) err(1, "%s", options.log_directory);
   offset += bytes;
 }
 
-/* Writes the whole file once, so that later syncs change no metadata. */
+/* Writes the whole file once, so that later syncs change no metadata. Each server has its own
+ * directory, which can be on its own disk. */
 static void open_file(int server) {
   char path[PATH_MAX];
-  snprintf(path, sizeof path, "%s-%d", options.log_file, server);
+  snprintf(path, sizeof path, "%s/%d", options.log_directory, server);
+  if (mkdir(path, 0755) && errno != EEXIST) err(1, "%s", path);
+  snprintf(path, sizeof path, "%s/%d/log", options.log_directory, server);
   file = open(path, O_WRONLY | O_CREAT | O_DIRECT | O_DSYNC, 0644);
   if (file < 0) err(1, "%s", path);
   batch.bytes = sizeof batch.requests;
@@ -79,9 +84,11 @@ static void lead_once(int followers[2]) {
 /* Forks, and returns true in the child. Each process gets its end of a connection on loopback. */
 static bool fork_peer(int *peer) {
   struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
+  address.sin_port = htons(options.peer_port);
   socklen_t bytes = sizeof address;
   int listener = socket(AF_INET, SOCK_STREAM, 0), ends[2] = {socket(AF_INET, SOCK_STREAM, 0)};
-  if (bind(listener, &address, bytes) || listen(listener, 1) ||
+  if (setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) ||
+      bind(listener, &address, bytes) || listen(listener, 1) ||
       getsockname(listener, &address, &bytes) || connect(ends[0], &address, bytes) ||
       (ends[1] = accept(listener, NULL, NULL)) < 0 || close(listener))
     err(1, "cannot connect the servers");

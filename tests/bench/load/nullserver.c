@@ -13,6 +13,10 @@
 
 enum { EVENTS_MAX = 1024 };
 
+/* The large znode of jobs/jobs.go. */
+static const char LARGE_PATH[] = "/large";
+enum { LARGE_BYTES = 500000 };
+
 typedef struct {
   stream_t stream; /* It is first, because the events of epoll point to it. */
   bool has_session, is_lost;
@@ -20,6 +24,11 @@ typedef struct {
 
 static void answer_get(slice_t *in, buffer_t *out) {
   slice_t path = take_field(in);
+  if (path.bytes == strlen(LARGE_PATH) && memcmp(path.data, LARGE_PATH, path.bytes) == 0) {
+    put_int(out, LARGE_BYTES);
+    put_zeros(out, LARGE_BYTES + STAT_BYTES);
+    return;
+  }
   if (path.bytes > KEY_DIGITS) take(&path, path.bytes - KEY_DIGITS);
   uint32_t key = 0;
   for (size_t i = 0; i < path.bytes; i++) key = key * 10 + (path.data[i] - '0');
@@ -64,7 +73,7 @@ static void answer_request(slice_t *in, buffer_t *out) {
   put_zeros(out, ZXID_BYTES + sizeof(int32_t)); /* zxid, error */
   int op = take_int(in);
   bool is_write = op == OP_CREATE || op == OP_DELETE || op == OP_SET || op == OP_MULTI;
-  if (is_write && options.log_file) log_append(*in);
+  if (is_write && options.log_directory) log_append(*in);
   switch (op) {
   case OP_GET: answer_get(in, out); break;
   case OP_SET: answer_set(in, out); break;
@@ -115,7 +124,7 @@ static void accept_all(int listener, int epoll) {
 
 int main(int argc, char **argv) {
   options_parse(argc, argv);
-  if (options.log_file) log_open();
+  if (options.log_directory) log_open();
   int epoll = epoll_create1(0), listener = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
   if (setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) ||
       bind(listener, &options.servers[0], sizeof *options.servers) || listen(listener, SOMAXCONN) ||

@@ -17,7 +17,8 @@ static const char USAGE[] =
     "  -b N            operations a multi (10)   -x SHARE    reads in mixed (0.9)\n"
     "  -R N            requests a second         -n N        end after N operations or fan-outs\n"
     "  -t MS           session timeout (30000)   -W 1        reads set a watch\n"
-    "  -f FILE         the null server's log";
+    "  -f DIRECTORY    the null servers' logs    -q PORT     the port between null servers\n"
+    "  -l FILE         rawload writes each request's start time and latency there, in seconds";
 
 options_t options = {
     .mode = "get", .root = "/b", .connections = 1, .depth = 1, .keys = 10000, .parents = 100,
@@ -55,13 +56,16 @@ static void parse_pids(char *list) {
 }
 
 void options_parse(int argc, char **argv) {
-  for (int flag; (flag = getopt(argc, argv, "s:P:m:r:f:S:c:p:d:w:k:v:D:b:x:R:n:t:W:")) != -1;) {
+  const char *flags = "s:P:m:r:f:l:q:S:c:p:d:w:k:v:D:b:x:R:n:t:W:";
+  for (int flag; (flag = getopt(argc, argv, flags)) != -1;) {
     switch (flag) {
     case 's': parse_servers(optarg); break;
     case 'P': parse_pids(optarg); break;
     case 'm': options.mode = optarg; break;
     case 'r': options.root = optarg; break;
-    case 'f': options.log_file = optarg; break;
+    case 'f': options.log_directory = optarg; break;
+    case 'l': options.latency_file = optarg; break;
+    case 'q': options.peer_port = number(flag, optarg, 1, 65535); break;
     case 'S': options.seed = number(flag, optarg, 0, 1e9); break;
     case 'c': options.connections = number(flag, optarg, 1, 1e6); break;
     case 'p': options.depth = number(flag, optarg, 1, 1e6); break;

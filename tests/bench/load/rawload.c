@@ -16,6 +16,7 @@ enum { FANOUTS = 50, WATCHES_IN_FLIGHT = 500 };
 static void (*issue)(session_t *session);
 static uint64_t random_state;
 static int keys_used;
+static FILE *latency_file;
 /* The znode below which this run creates its own. */
 static char scratch[ROOT_BYTES_MAX + 32];
 static char path[PATH_BYTES_MAX];
@@ -53,12 +54,19 @@ static void issue_multi(session_t *session) {
   request_multi(session, OP_SET, options.batch, random_key);
 }
 
+/* Without a warm-up, -n is the exact number of znodes to create, whatever the server's speed. */
+static bool has_created_all(void) {
+  return options.count && !options.warmup_s && keys_used == options.count;
+}
+
 static void issue_create(session_t *session) {
+  if (has_created_all()) return;
   uint32_t key = unused_key();
   request_create(session, key_path(path, scratch, key), key, PERSISTENT);
 }
 
 static void issue_sequential(session_t *session) {
+  if (has_created_all()) return;
   uint32_t key = unused_key();
   strcpy(strrchr(key_path(path, scratch, key), '/'), "/q-");
   request_create(session, path, key, SEQUENTIAL);
@@ -103,8 +111,10 @@ static void create_parents(const char *root, int count) {
 static void record(session_t *session, const request_t *request) {
   (void)session;
   measure_operations(request->op == OP_MULTI ? request->expected : 1);
-  if (issue != issue_mixed || request->op == OP_GET)
-    measure_latency(client.time_s - request->began_s);
+  if (issue == issue_mixed && request->op != OP_GET) return;
+  double latency_s = client.time_s - request->began_s;
+  measure_latency(latency_s);
+  if (latency_file) fprintf(latency_file, "%.6f %.6f\n", request->began_s, latency_s);
 }
 
 static void record_and_issue(session_t *session, const request_t *request) {
@@ -146,7 +156,8 @@ static void step_open_loop(void) {
 
 /* Warms up, then measures for the duration, and at least until one operation has ended. */
 static void measure_steps(void (*step)(void)) {
-  for (double end_s = now_s() + options.warmup_s; client.time_s < end_s;) step();
+  if (options.warmup_s)
+    for (double end_s = now_s() + options.warmup_s; client.time_s < end_s;) step();
   measure_begin();
   for (double end_s = now_s() + options.duration_s; client.time_s < end_s;) {
     step();
@@ -267,6 +278,8 @@ static const struct {
 int main(int argc, char **argv) {
   options_parse(argc, argv);
   random_state = options.seed;
+  if (options.latency_file && !(latency_file = fopen(options.latency_file, "w")))
+    err(1, "%s", options.latency_file);
   snprintf(scratch, sizeof scratch, "%s/x%lld", options.root, (long long)(now_s() * 1e6));
   for (size_t i = 0; i < sizeof MODES / sizeof *MODES; i++) {
     if (strcmp(options.mode, MODES[i].name) != 0) continue;
@@ -274,6 +287,7 @@ int main(int argc, char **argv) {
     client_start();
     MODES[i].run();
     client_stop();
+    if (latency_file && fclose(latency_file)) err(1, "%s", options.latency_file);
     puts("errs=0"); /* Any error would have ended the process. */
     return 0;
   }
