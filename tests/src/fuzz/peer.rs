@@ -380,7 +380,7 @@ impl RecordingNetwork {
 fn frames() -> Vec<Vec<u8>> {
     let requests = [
         (Op::CREATE, record::create("/a", b"data", 0)),
-        (Op::CREATE2, record::create("/e", b"", 1)),
+        (Op::CREATE2, record::create("/e", b"", 3)),
         (Op::SET_DATA, record::set_data("/a", Some(b"more"), 0)),
         (Op::SYNC, record::path("/")),
     ];
