@@ -12,6 +12,7 @@ use zk_wire::connect::ConnectResponse;
 use zk_wire::{Op, Reader};
 
 use crate::fixture::RawSession;
+use crate::search_size::search_size;
 
 /// The number of test cases that run concurrently.
 const CONCURRENT_CASES: usize = 16;
@@ -149,7 +150,8 @@ impl Drop for LossyProxy {
 /// Runs a scenario once for each message at which a fault could occur.
 ///
 /// `run` is first called without fault points and must return the number of messages. It is then
-/// called with each message number and, if `pairs` is true, with each pair of numbers.
+/// called with each message number and, if `pairs` is true, with each pair of numbers. A short
+/// search tries every fifth pair.
 pub fn for_each_message(pairs: bool, run: impl Fn(&[usize]) -> usize + Sync) {
     let count = run(&[]);
     assert!(count >= 2, "expected at least one request and reply, but counted {count} messages");
@@ -157,7 +159,8 @@ pub fn for_each_message(pairs: bool, run: impl Fn(&[usize]) -> usize + Sync) {
     if pairs {
         for first in 0..count {
             // The retry after the first fault adds up to four messages.
-            cases.extend((first + 1..count + 4).map(|second| vec![first, second]));
+            let seconds = (first + 1..count + 4).step_by(search_size(5, 1));
+            cases.extend(seconds.map(|second| vec![first, second]));
         }
     }
 
