@@ -141,15 +141,13 @@ impl ConnectionMonitor {
         if !self.is_disconnected && (has_reconnected || !is_connected) {
             self.is_disconnected = true;
             print_notice(&format!(
-                "watch: the connection to {} was lost; reconnecting",
+                "watch: the connection to {} is lost; reconnecting",
                 conn.servers()
             ));
         }
         if has_reconnected && is_connected {
             *self = ConnectionMonitor { connects, is_disconnected: false };
-            print_notice(
-                "watch: reconnected; changes made while disconnected may have been missed",
-            );
+            print_notice("watch: connected again; changes in the meantime may be missing");
         }
     }
 }

@@ -105,9 +105,9 @@ fn watch_reports_its_start_and_a_server_that_is_away() {
     let mut watch = Terminal::run(&line);
     watch.expect("watching /w");
     server.kill();
-    watch.expect("was lost; reconnecting");
+    watch.expect("is lost; reconnecting");
     server.restart();
-    watch.expect("reconnected");
+    watch.expect("connected again");
     good(&server, &["create", "/w"]);
     watch.expect("created\t/w");
 }
