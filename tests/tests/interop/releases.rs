@@ -211,8 +211,10 @@ fn a_failed_migration_names_the_server_with_the_newest_data() {
         zkctl_binary().display(),
         server.address()
     );
-    for exit in [1, 10] {
+    for (exit, text) in
+        [(1, "zk-agent has the newest data"), (10, "zk-agent already has the newest data")]
+    {
         let (code, said) = migrate(&server, FROM, "true", &start);
-        assert!(code == exit && said.contains("zk-agent has the newest data"), "{code} {said}");
+        assert!(code == exit && said.contains(text), "{code} {said}");
     }
 }
