@@ -98,7 +98,12 @@ impl SettingsReloader {
         sasl: &mut SaslAuthenticator,
         now_ms: i64,
     ) -> Option<SettingsLoadResult> {
-        self.users.poll(sasl, &self.active.keys, now_ms);
+        // A reload also reads the users file, and an older read must never replace a newer one.
+        if self.pool.pending() > 0 {
+            self.users.discard_pending_check();
+        } else {
+            self.users.poll(sasl, &self.active.keys, now_ms);
+        }
         self.pool.next_result()
     }
 

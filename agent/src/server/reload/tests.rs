@@ -155,3 +155,31 @@ fn beside_a_dynamic_file_only_ports_of_the_list_change_without_a_word() {
     let added = reported_changes(load(";7", ""), load(";7", tls));
     assert!(added.contains(&"secureClientPort=9 (needs a restart)".to_owned()), "{added:?}");
 }
+
+/// Goal: a check of the users file that overlaps with a reload does not apply its older contents.
+#[test]
+fn a_check_from_before_a_reload_does_not_restore_a_removed_user() {
+    let dir = tempfile::tempdir().unwrap();
+    let users = dir.path().join("users");
+    let file = dir.path().join("zoo.cfg");
+    let text = format!("{STANDALONE}sasl.users=HERE/users\n");
+    fs::write(&file, text.replace("HERE", dir.path().to_str().unwrap())).unwrap();
+    fs::write(&users, "bob:secret\n").unwrap();
+    let source = SettingsSource { file: Some(file), ..SettingsSource::default() };
+    let initial = settings::load(&source).unwrap();
+    let (sender, finished) = std::sync::mpsc::channel();
+    let wake: WakeFn = std::sync::Arc::new(move || sender.send(()).unwrap_or_default());
+    let mut reloader = SettingsReloader::new(source.clone(), &initial, &wake);
+    let mut sasl = SaslAuthenticator::new(initial.sasl, &wake);
+
+    assert!(reloader.next(&mut sasl, 0).is_none());
+    finished.recv().unwrap();
+    fs::write(&users, "ann:secret\n").unwrap();
+    assert!(sasl.replace(settings::load(&source).unwrap().sasl).is_some());
+    reloader.pool.run(move || settings::load(&source).map(Box::new)).unwrap();
+    finished.recv().unwrap();
+
+    let reloaded = reloader.next(&mut sasl, 0).unwrap().unwrap();
+    assert!(reloader.next(&mut sasl, 0).is_none());
+    assert_eq!(sasl.replace(reloaded.sasl), None, "the old users were restored");
+}
