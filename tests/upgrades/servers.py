@@ -62,6 +62,7 @@ class ServerRoot:
         subprocess.run(["cp", "--archive", "/dev/urandom", path / "dev"], check=True)
         subprocess.run(["mount", "-t", "proc", "proc", path / "proc"], check=True)
         (path / "etc/hosts").write_text("127.0.0.1 localhost\n")
+        (path / "etc/passwd").write_text("root:x:0:0::/:/sbin/nologin\n")
         self.image = set(path.iterdir())
 
     def reset(self, case: Case) -> None:
