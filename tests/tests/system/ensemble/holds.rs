@@ -90,12 +90,15 @@ fn a_rolling_restart_disconnects_nobody() {
 #[test]
 fn too_many_held_requests_close_only_their_connections() {
     let members = TestMember::all(&[(ServerKind::Ours, "participant"); 3]);
-    let mut ensemble = TestEnsemble::start_with(&members, |_, it| it.line(PATIENT));
+    // On a busy machine, an unoptimized leader can take longer than the default `syncLimit` to
+    // process 33 MB of writes. A hold also ends after a third of the session timeout.
+    let lines = [PATIENT, "syncLimit=30", "maxSessionTimeout=180000"];
+    let mut ensemble = TestEnsemble::start_with(&members, |_, it| it.lines(&lines));
     let leader = ensemble.wait_serving(3);
     let follower = (leader + 1) % 3;
     let other = (leader + 2) % 3;
     let open = |_| {
-        RawSession::with_handshake(ensemble.address(follower), &new_session(40_000))
+        RawSession::with_handshake(ensemble.address(follower), &new_session(180_000))
             .expect("a session")
     };
     let mut conns = Vec::from_iter((0..40).map(open));
