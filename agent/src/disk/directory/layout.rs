@@ -6,7 +6,7 @@
 //!   zk-agent/
 //!     lock                locked while a process uses the directory
 //!     identity, epochs    see `identity`
-//!     extent              see `extent`, which also describes the log's `generation` file
+//!     extent              see `log_extent`, which also describes the log's `generation` file
 //!     snapshot-<zxid>     16 hex digits
 //! <dataLogDir>/           defaults to dataDir
 //!   zk-agent/

@@ -98,7 +98,7 @@ enum SnapshotCommand {
     Finish,
     Abandon,
     ProtectFromPurge(Zxid),
-    /// Applies new history limits and purges.
+    /// Applies new history limits, and then purges old files.
     Purge(HistoryLimits),
     /// Purges, and checks for removed files.
     Check,

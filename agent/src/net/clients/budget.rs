@@ -21,7 +21,8 @@ use crate::sys::socket_memory::{self, SOCKET_UNSENT_BYTES_MAX};
 
 /// A socket is measured only if it may hold this many bytes, so small replies need no system call.
 const TRACKED_BYTES_MIN: u16 = 16 << 10;
-/// A measurement is due after this many more clients are tracked, which keeps each one short.
+/// The number of newly tracked clients that triggers a measurement. The limit keeps measurements
+/// short.
 const NEWLY_TRACKED_MAX: usize = 256;
 /// The share is divided into this many steps, and a measurement is also due after each step.
 const STEPS_PER_SHARE: usize = 16;

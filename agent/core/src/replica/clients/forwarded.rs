@@ -74,9 +74,10 @@ impl ForwardedWrites {
 
     /// Removes and returns the oldest write if `txn` was produced by it.
     ///
-    /// The operation is compared too, because a closeSession may come from an earlier connection.
-    /// Any other late write from such a connection fails with SESSIONMOVED, so a false match only
-    /// closes the current connection.
+    /// Writes are matched by session and xid, but a late write from an earlier connection of the
+    /// session can have the same xid. A late closeSession is told apart by its operation. Any other
+    /// late write fails with SESSIONMOVED, so mistaking it for this write only closes the current
+    /// connection.
     pub fn take_write(&mut self, txn: &TxnHeader) -> Option<UnappliedWrite> {
         let ForwardedWrite { session, request, .. } = self.writes.front()?;
         let is_own = (*session, request.xid) == (txn.session, txn.cxid)

@@ -27,7 +27,7 @@ use crate::zab::packet::{PROTOCOL, QuorumPacket, kind};
 /// The wait is short because the others may have elected a different server. It doubles after each
 /// consecutive failure, up to `initLimit`, so that slow connections eventually succeed.
 const CONNECT_MS: i64 = 2_000;
-/// How long a leader that is not serving yet waits for another voter after losing its quorum.
+/// How long a leader waits for another voter if it loses its quorum before it starts serving.
 ///
 /// The wait is short because looking servers do not join a leader without a quorum, so this leader
 /// may be blocking the election. It doubles each time. Otherwise, a voter that keeps disconnecting

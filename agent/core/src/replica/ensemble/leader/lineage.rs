@@ -161,8 +161,8 @@ impl Leader {
             return Ok(());
         }
 
-        // A learner that is ahead of a leader that is not serving yet has not diverged. The
-        // election merely ended too early.
+        // Before this leader starts serving, a learner can be ahead of it without having diverged.
+        // In that case, the election merely ended too early.
         if self.serves() || claim.last.zxid <= end.1 {
             let data = self.leader_info(replica, &self.learners[&peer], Lineage::default());
             replica.cx.send_packet(peer, kind::LEADERINFO, Zxid::ZERO, Some(&data));

@@ -40,8 +40,8 @@ pub(super) struct ForwardedRequests {
     /// The error transactions from a ZooKeeper leader that reuse the previous zxid. They may belong
     /// to clients of any server.
     refusals: VecDeque<(TxnHeader, Code)>,
-    /// The clients that are waiting for a sync. `None` is this server's own sync, which confirms a
-    /// report of active sessions and ends a hold.
+    /// The clients that are waiting for a sync. `None` marks a sync that this server sent after
+    /// reporting its active sessions. The reply confirms that report and releases any held clients.
     syncs: VecDeque<Option<ClientHandle>>,
     revalidations: VecDeque<(i64, ClientHandle)>,
 }
