@@ -135,7 +135,7 @@ impl Client {
             log::warn!("servers: {warning}");
         }
         if settings.session_timeout_ms < 1 {
-            let reason = format!("{} ms; must be at least 1", settings.session_timeout_ms);
+            let reason = format!("must be at least 1, not {}", settings.session_timeout_ms);
             return Err(Error::argument("session_timeout_ms", reason));
         }
         if settings.identity.password.len() != zk_wire::connect::PASSWORD_BYTES {

@@ -140,7 +140,7 @@ impl DoubleBarrier {
     /// Fails with [`Error::BadArgument`] if `count` is zero.
     pub fn new(client: &Client, path: &str, count: usize) -> Result<DoubleBarrier> {
         if count == 0 {
-            return Err(Error::argument("count", "0; must be at least 1"));
+            return Err(Error::argument("count", "must be at least 1, not 0"));
         }
         let own = format!("{path}/{}", super::contender::random_id());
         Ok(DoubleBarrier {

@@ -331,7 +331,7 @@ impl Semaphore {
     /// Fails with [`Error::BadArgument`] if `permits` is zero.
     pub fn new(client: &Client, path: &str, permits: usize) -> Result<Semaphore> {
         if permits == 0 {
-            return Err(Error::argument("permits", "0; must be at least 1"));
+            return Err(Error::argument("permits", "must be at least 1, not 0"));
         }
         Ok(Semaphore { client: client.clone(), dir: path.to_owned(), permits })
     }

@@ -83,7 +83,7 @@ impl Queue {
     /// [`Queue::put`] also apply.
     pub fn put_with(&self, data: &[u8], priority: u16) -> Result<()> {
         if priority > PRIORITY_MAX {
-            let reason = format!("{priority}; must be between 0 and {PRIORITY_MAX}");
+            let reason = format!("must be between 0 and {PRIORITY_MAX}, not {priority}");
             return Err(Error::argument("priority", reason));
         }
         let path = format!("{}/entry-{priority:03}-", self.dir);
