@@ -177,6 +177,8 @@ pub struct ThreadPool<R: Send + 'static> {
     wake: WakeFn,
     worker: Option<WorkerThread<ClosureTask<R>>>,
     pending: usize,
+    /// The number of upcoming results to discard. These are included in `pending`.
+    outdated: usize,
 }
 
 struct ClosureTask<R>(std::marker::PhantomData<R>);
@@ -193,7 +195,7 @@ impl<R: Send + 'static> WorkerTask for ClosureTask<R> {
 impl<R: Send + 'static> ThreadPool<R> {
     /// Creates a pool. Its threads are spawned when the first closure is submitted.
     pub fn new(name: &'static str, threads: usize, wake: &WakeFn) -> ThreadPool<R> {
-        ThreadPool { name, threads, wake: Arc::clone(wake), worker: None, pending: 0 }
+        ThreadPool { name, threads, wake: Arc::clone(wake), worker: None, pending: 0, outdated: 0 }
     }
 
     /// Runs `work` on one of the threads.
@@ -224,12 +226,26 @@ impl<R: Send + 'static> ThreadPool<R> {
         self.pending
     }
 
+    /// Discards the results of all closures submitted so far, whether or not they have finished.
+    ///
+    /// A pool that polls a file needs this when a reload reads the same file. Otherwise, an older
+    /// read could finish last and undo the reload.
+    pub fn discard_pending(&mut self) {
+        assert_eq!(self.threads, 1, "only a single thread returns its results in order");
+        self.outdated = self.pending;
+    }
+
     /// Takes the next result, if there is one.
     #[inline]
     pub fn next_result(&mut self) -> Option<R> {
-        let result = self.worker.as_ref()?.next_report()?;
-        self.pending -= 1;
-        Some(result)
+        loop {
+            let result = self.worker.as_ref()?.next_report()?;
+            self.pending -= 1;
+            if self.outdated == 0 {
+                return Some(result);
+            }
+            self.outdated -= 1;
+        }
     }
 }
 

@@ -95,6 +95,7 @@ enum CertificateReload {
 #[derive(Debug)]
 pub struct CertificateWatcher {
     in_use: LoadedCertificates,
+    /// The stamps from before the files were last read.
     stamps: Vec<FileStamp>,
     worker: ThreadPool<CertificateReload>,
     due_ms: i64,
@@ -174,7 +175,7 @@ impl CertificateWatcher {
     pub fn new(mut in_use: LoadedCertificates, wake: &WakeFn) -> CertificateWatcher {
         let stats = Arc::clone(in_use.server.stats());
         in_use.attach_stats(&stats);
-        let stamps = in_use.stores.stamps();
+        let stamps = in_use.stores.initial_stamps.clone();
         let worker = ThreadPool::new("certificates", 1, wake);
         let mut watcher = CertificateWatcher {
             in_use,
@@ -199,12 +200,25 @@ impl CertificateWatcher {
         self.due_ms
     }
 
-    /// Switches to new certificates.
+    /// Switches to the certificates that were loaded by a reload of the settings.
     ///
     /// # Errors
     /// Fails if the certificate has changed and the new one has already expired. The current
     /// certificates then stay in use.
-    pub fn replace(&mut self, mut in_use: LoadedCertificates) -> Result<(), ExpiredCertificate> {
+    pub fn replace(&mut self, reloaded: LoadedCertificates) -> Result<(), ExpiredCertificate> {
+        let stamps = reloaded.stores.initial_stamps.clone();
+        self.switch_to(reloaded, stamps)?;
+        self.worker.discard_pending();
+        // The files may have changed since the reload read them, so check them immediately.
+        self.due_ms = 0;
+        Ok(())
+    }
+
+    fn switch_to(
+        &mut self,
+        mut in_use: LoadedCertificates,
+        stamps: Vec<FileStamp>,
+    ) -> Result<(), ExpiredCertificate> {
         let has_changed = in_use.expires_s != self.in_use.expires_s;
         if let Some(at_s) = in_use.expires_s
             && has_changed
@@ -218,7 +232,6 @@ impl CertificateWatcher {
 
         in_use.attach_stats(self.in_use.server.stats());
         in_use.server.stats().count_reload(true);
-        let stamps = in_use.stores.stamps();
         if let Some((file, _)) = stamps.iter().find(|stamp| !self.stamps.contains(stamp)) {
             log::info!("certificates: renewed file={}", file.display());
         }
@@ -273,7 +286,7 @@ impl CertificateWatcher {
         match self.worker.next_result()? {
             CertificateReload::Unchanged => None,
             CertificateReload::New(stamps, in_use) => {
-                let is_replaced = self.replace(*in_use).is_ok();
+                let is_replaced = self.switch_to(*in_use, stamps.clone()).is_ok();
                 self.stamps = stamps;
                 is_replaced.then_some(&self.in_use)
             }
@@ -330,4 +343,76 @@ fn reload_if_changed(stores: &TlsStores, previous_stamps: &[FileStamp]) -> Certi
 
 fn now_s() -> i64 {
     clock::now().wall_ms / 1000
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::Path;
+    use std::sync::mpsc::{self, Receiver};
+
+    use super::*;
+    use crate::settings::values::{SettingOrigin, SettingValues};
+    use crate::testing::TEST_TIMEOUT;
+
+    const KEY_STORE: &str = include_str!("../../../tests/fuzz/corpus/key_store/openssl.pem");
+
+    /// Writes a key store and loads it.
+    fn load(path: &Path) -> LoadedCertificates {
+        fs::write(path, KEY_STORE).unwrap();
+        let mut values = SettingValues::default();
+        values.set("ssl.keyStore.location", path.to_str().unwrap(), SettingOrigin::CommandLine);
+        values.set("ssl.clientAuth", "none", SettingOrigin::CommandLine);
+        LoadedCertificates::open(&TlsStores::read(&values, "ssl.").unwrap()).unwrap()
+    }
+
+    /// Changes the size of a key store, so that its stamp differs even within one clock tick.
+    fn renew(path: &Path) {
+        fs::write(path, format!("{KEY_STORE}\n")).unwrap();
+    }
+
+    /// Returns a watcher, and a channel that receives a message for each finished check.
+    fn watch(certificates: LoadedCertificates) -> (CertificateWatcher, Receiver<()>) {
+        let (sender, finished) = mpsc::channel();
+        let wake: WakeFn = Arc::new(move || sender.send(()).unwrap_or_default());
+        (CertificateWatcher::new(certificates, &wake), finished)
+    }
+
+    /// Runs the check that is due, and returns whether the certificates were replaced.
+    fn run_check(watcher: &mut CertificateWatcher, finished: &Receiver<()>) -> bool {
+        assert_eq!(watcher.deadline_ms(), 0, "no check is due");
+        // The check may finish before the call that starts it returns.
+        let is_replaced = watcher.check_files(0).is_some();
+        finished.recv_timeout(TEST_TIMEOUT).unwrap();
+        is_replaced || watcher.check_files(0).is_some()
+    }
+
+    #[test]
+    fn a_check_from_before_a_reload_does_not_restore_the_old_key_store() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut watcher, finished) = watch(load(&dir.path().join("old.pem")));
+        let old_stores = watcher.in_use().stores.clone();
+        watcher.worker.run(move || reload_if_changed(&old_stores, &[])).unwrap();
+        finished.recv_timeout(TEST_TIMEOUT).unwrap();
+
+        let new_path = dir.path().join("new.pem");
+        watcher.replace(load(&new_path)).unwrap();
+        assert!(!run_check(&mut watcher, &finished));
+        assert_eq!(watcher.in_use().stores.key_store_path(), new_path.to_str().unwrap());
+    }
+
+    #[test]
+    fn a_change_between_loading_and_using_a_key_store_is_detected() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("server.pem");
+        let initial = load(&path);
+        renew(&path);
+        let (mut watcher, finished) = watch(initial);
+        assert!(run_check(&mut watcher, &finished), "the change during startup was missed");
+
+        let reloaded = load(&path);
+        renew(&path);
+        watcher.replace(reloaded).unwrap();
+        assert!(run_check(&mut watcher, &finished), "the change during the reload was missed");
+    }
 }

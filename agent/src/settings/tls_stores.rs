@@ -41,6 +41,9 @@ pub struct TlsStores {
     pub clients: ClientCertificatePolicy,
     /// Whether a client's certificate must name the host that the client connects from.
     pub checks_hosts: bool,
+    /// The stamps of the files when these settings were read. They predate every load, so a change
+    /// during or after a load is always detected.
+    pub initial_stamps: Vec<FileStamp>,
 }
 
 /// An error from loading a key store, trust store or revocation list.
@@ -114,7 +117,7 @@ impl TlsStores {
             }
         };
 
-        Ok(TlsStores {
+        let mut stores = TlsStores {
             family,
             key: store(values, family, "keyStore"),
             trust: store(values, family, "trustStore"),
@@ -125,7 +128,10 @@ impl TlsStores {
             // As in ZooKeeper, `hostnameVerification=false` also disables the check for clients.
             checks_hosts: values.flag(&key("clientHostnameVerification"))
                 & !is_off(values, &key("hostnameVerification")),
-        })
+            initial_stamps: Vec::new(),
+        };
+        stores.initial_stamps = stores.stamps();
+        Ok(stores)
     }
 
     /// Falls back to the service manager's credentials `tls-keystore`, `tls-keystore-password` and
@@ -143,6 +149,7 @@ impl TlsStores {
         {
             key.password = StorePassword::File(path);
         }
+        self.initial_stamps = self.stamps();
     }
 
     /// Records the effective values, including store paths that came from credentials.

@@ -20,8 +20,6 @@ pub struct UsersFileWatcher {
     /// The file's stamp when it was last read. `None` forces the next check to read the file.
     stamp: Option<FileStamp>,
     due_ms: i64,
-    /// Whether the pending check began before a reload, so that it may have read older users.
-    is_check_outdated: bool,
 }
 
 impl UsersFileWatcher {
@@ -31,13 +29,12 @@ impl UsersFileWatcher {
             worker: ThreadPool::new("users", 1, wake),
             stamp: None,
             due_ms: 0,
-            is_check_outdated: false,
         }
     }
 
     /// Ignores the result of the pending check, if there is one. The next check repeats its work.
     pub fn discard_pending_check(&mut self) {
-        self.is_check_outdated = self.worker.pending() > 0;
+        self.worker.discard_pending();
     }
 
     pub fn poll(&mut self, sasl: &mut SaslAuthenticator, active: &EffectiveSettings, now_ms: i64) {
@@ -45,9 +42,6 @@ impl UsersFileWatcher {
             return;
         };
         if let Some((stamp, new)) = self.worker.next_result() {
-            if std::mem::take(&mut self.is_check_outdated) {
-                return;
-            }
             self.stamp = stamp;
             let Some(new) = new else { return };
             if !active
