@@ -138,12 +138,8 @@ impl ClientManager {
             return;
         }
 
-        let refused =
-            self.session_error(server.cx.config, server.pipeline, request.op, session, None);
         let write = WriteRequest { request, session, ids, ephemeral_error: None };
-        server
-            .pipeline
-            .write(server.cx, server.upstream, write, Reader::new(&body), refused)
+        self.prepare_write(server, write, Reader::new(&body))
             .expect("the create was decoded before it was deferred");
     }
 

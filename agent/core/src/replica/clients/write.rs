@@ -48,10 +48,8 @@ impl ClientManager {
         let mut request = unapplied_write(server.cx, conn, &frame);
 
         let rejected = if !server.upstream.txn_role().forwards() {
-            let refused = self.session_error(server.cx.config, server.pipeline, op, session, None);
             let write = WriteRequest { request, session, ids, ephemeral_error };
-            let malformed =
-                server.pipeline.write(server.cx, server.upstream, write, body, refused).err();
+            let malformed = self.prepare_write(server, write, body).err();
             malformed.map(|request| (request, Code::MARSHALLING_ERROR))
         } else if let Err(code) = check_for_leader(op, body.clone(), server.upstream) {
             Some((request, code))
@@ -72,6 +70,21 @@ impl ClientManager {
             server.cx.effects.audit(audited.entries(session, None));
         }
         self.refuse(server.cx, server.pipeline, id, header, code);
+    }
+
+    /// Submits the write of a local client to this server's pipeline. Returns the request as an
+    /// error if its body is malformed.
+    #[inline(always)]
+    pub(super) fn prepare_write(
+        &self,
+        server: &mut ClientEventContext,
+        write: WriteRequest<'_>,
+        body: Reader<'_>,
+    ) -> Result<(), UnappliedWrite> {
+        let op = write.request.op;
+        let refused =
+            self.session_error(server.cx.config, server.pipeline, op, write.session, None);
+        server.pipeline.write(server.cx, server.upstream, write, body, refused)
     }
 
     /// Submits a createSession transaction for the connection's session.
