@@ -5,7 +5,7 @@ use zk_wire::multi;
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Writer, Zxid};
 
-use super::testbed::TestEnsemble;
+use super::testbed::{NEW_SESSION, TestEnsemble};
 use crate::event::Event;
 use crate::ids::{ConnId, EnsembleId, PeerId, PeerPort};
 use crate::members::Sid;
@@ -114,14 +114,7 @@ fn a_session_may_end_before_its_connection_is_open() {
     });
     assert_eq!(bed.leader(), Some(3));
     bed.slow.insert(1);
-    let request = ConnectRequest {
-        protocol_version: 0,
-        last_zxid_seen: 0,
-        timeout_ms: 500,
-        session_id: 0,
-        password: None,
-        read_only: Some(false),
-    };
+    let request = ConnectRequest { timeout_ms: 500, ..NEW_SESSION };
     bed.connect_client(1, GUEST, &request);
     bed.advance_time(4_000);
     assert_eq!(lines_with(&bed, 3, "session: expired"), 1, "{}", bed.logs());

@@ -9,7 +9,7 @@ use zk_wire::request::{encode_create, encode_path_int, encode_path_watch, encode
 use zk_wire::{Acl, Code, Op, Writer, Zxid, perms};
 
 use super::standalone::StandaloneDriver;
-use super::testbed::TestEnsemble;
+use super::testbed::{NEW_SESSION, TestEnsemble};
 use crate::config::{Config, LocalSessionMode};
 use crate::event::Event;
 use crate::ids::ConnId;
@@ -127,14 +127,8 @@ fn a_session_that_has_moved_or_ended_gets_no_answer() {
         bed.delayed.insert(FOLLOWER);
         if has_moved {
             let password = session_password(session);
-            let request = ConnectRequest {
-                protocol_version: 0,
-                last_zxid_seen: 0,
-                timeout_ms: 20_000,
-                session_id: session,
-                password: Some(&password),
-                read_only: Some(false),
-            };
+            let request =
+                ConnectRequest { session_id: session, password: Some(&password), ..NEW_SESSION };
             bed.connect_client(OTHER, ConnId(1), &request);
         } else {
             bed.step(LEADER, Event::EndSession { session });
@@ -225,15 +219,7 @@ fn a_stopping_server_waits_for_the_answer() {
 fn creates_are_answered_across_a_handover() {
     let mut bed = ensemble();
     let conn = ConnId(1);
-    let request = ConnectRequest {
-        protocol_version: 0,
-        last_zxid_seen: 0,
-        timeout_ms: 20_000,
-        session_id: 0,
-        password: None,
-        read_only: Some(false),
-    };
-    bed.connect_client(FOLLOWER, conn, &request);
+    bed.connect_client(FOLLOWER, conn, &NEW_SESSION);
     bed.deliver();
     let txns = txn_count(&bed);
     let mut create = Vec::new();

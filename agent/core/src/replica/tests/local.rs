@@ -5,7 +5,7 @@ use zk_wire::header::ReplyHeader;
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Zxid};
 
-use super::testbed::TestEnsemble;
+use super::testbed::{NEW_SESSION, TestEnsemble};
 use crate::config::LocalSessionMode;
 use crate::event::Event;
 use crate::hash::SeededRng;
@@ -27,12 +27,10 @@ fn three(sessions: LocalSessionMode) -> TestEnsemble {
 
 fn hello(session: Option<&ConnectResponse>) -> ConnectRequest<'_> {
     ConnectRequest {
-        protocol_version: 0,
-        last_zxid_seen: 0,
         timeout_ms: TIMEOUT_MS,
         session_id: session.map_or(0, |session| session.session_id),
         password: session.map(|session| &session.password[..]),
-        read_only: Some(false),
+        ..NEW_SESSION
     }
 }
 

@@ -4,7 +4,7 @@ use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op};
 
-use super::testbed::TestEnsemble;
+use super::testbed::{NEW_SESSION, TestEnsemble};
 use crate::config::LocalSessionMode;
 use crate::event::Event;
 use crate::ids::ConnId;
@@ -34,12 +34,11 @@ fn role(bed: &TestEnsemble) -> ServerRole {
 
 fn greet(bed: &mut TestEnsemble, conn: ConnId, session: (i64, &[u8]), read_only: Option<bool>) {
     let request = ConnectRequest {
-        protocol_version: 0,
-        last_zxid_seen: 0,
         timeout_ms: 6_000,
         session_id: session.0,
         password: Some(session.1),
         read_only,
+        ..NEW_SESSION
     };
     bed.connect_client(1, conn, &request);
     bed.deliver();

@@ -8,7 +8,7 @@ use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Writer};
 
 use super::extra_client::ExtraClient;
-use super::testbed::TestEnsemble;
+use super::testbed::{NEW_SESSION, TestEnsemble};
 use crate::ids::ConnId;
 use crate::members::Sid;
 
@@ -17,14 +17,7 @@ const NEW: ConnId = ConnId(2);
 
 fn connect(bed: &mut TestEnsemble, sid: Sid, conn: ConnId, session_id: i64) {
     let password = session_password(session_id);
-    let request = ConnectRequest {
-        protocol_version: 0,
-        last_zxid_seen: 0,
-        timeout_ms: 20_000,
-        session_id,
-        password: Some(&password),
-        read_only: Some(false),
-    };
+    let request = ConnectRequest { session_id, password: Some(&password), ..NEW_SESSION };
     bed.connect_client(sid, conn, &request);
     bed.deliver();
 }

@@ -23,6 +23,15 @@ use crate::txn_cache::LogChunk;
 use crate::{Now, Replica};
 
 const CONN: ConnId = ConnId(0);
+/// The handshake of a client that requests a new session.
+pub(super) const NEW_SESSION: ConnectRequest<'static> = ConnectRequest {
+    protocol_version: 0,
+    last_zxid_seen: 0,
+    timeout_ms: 20_000,
+    session_id: 0,
+    password: None,
+    read_only: Some(false),
+};
 
 /// A network event that is waiting to be delivered to a server.
 #[derive(Clone, Debug)]
@@ -532,16 +541,8 @@ impl TestEnsemble {
         if !std::mem::replace(&mut self.nodes.get_mut(&sid).unwrap().opened, true) {
             let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);
             self.step(sid, Event::ClientOpened { conn: CONN, peer, certificate: None });
-            let request = ConnectRequest {
-                protocol_version: 0,
-                last_zxid_seen: 0,
-                timeout_ms: 20_000,
-                session_id: 0,
-                password: None,
-                read_only: Some(false),
-            };
             let mut bytes = Vec::new();
-            request.encode(&mut bytes);
+            NEW_SESSION.encode(&mut bytes);
             self.step(sid, Event::ClientRequest { conn: CONN, frame: &bytes });
             self.deliver();
         }
