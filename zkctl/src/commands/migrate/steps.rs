@@ -162,8 +162,8 @@ fn check_no_data_lost(
             Err(CommandFailure::new(
                 exit::FAILED,
                 format!(
-                    "migrate: {new} has transactions only up to {new_zxid}, but {old} had \
-                     {old_zxid} and has the newest data; stop {new} now, and check which dataDir \
+                    "migrate: {old} has the newest data, up to zxid {old_zxid}, but {new} has \
+                     transactions only up to {new_zxid}; stop {new} now, and check which dataDir \
                      it was started with"
                 ),
             ))
@@ -620,6 +620,7 @@ mod tests {
             assert!(check_no_data_lost(None, old_zxid, &after).is_ok(), "{old_zxid:?}");
         }
         let failure = check_no_data_lost(None, Some(Zxid(8)), &after).unwrap_err();
-        assert!(failure.message.contains("ZooKeeper had 0x8"), "{failure}");
+        let expected = "ZooKeeper has the newest data, up to zxid 0x8";
+        assert!(failure.message.contains(expected), "{failure}");
     }
 }
