@@ -1,6 +1,7 @@
 """Runs stages one after the other, goes on after a failure, and keeps logs and times."""
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -17,7 +18,21 @@ FIXED_SEED = 20260723
 HANG_FACTOR = 4
 HANG_EXTRA_S = 600
 CLEAN_UP_S = 30
-TAIL_LINES = 60
+# A CI service may keep only the end of a run's output, where an excerpt must fit along with the later stages.
+EXCERPT_LINES_MAX = 60
+EXCERPT_TESTS_MAX = 3
+SUMMARY_LINES_MAX = 8
+PANIC_LINES = 4
+LINE_CHARACTERS_MAX = 500
+
+TEST_HEADING = re.compile(r"---- .+ stdout ----$")
+PASSED_OR_IGNORED = re.compile(r"test .+ \.\.\. (ok$|ignored)|test result: ok\.")
+FAILURE_SUMMARY = re.compile(r"test .+ FAILED|error: ")
+WARNING_OR_ERROR = re.compile(r"\dZ (warn|error) |\d (WARN|ERROR) ")
+SERVER_LOG_HEADING = "==== the end of "
+
+# Lines of a log, indexed by line number.
+NumberedLines = dict[int, str]
 
 
 @dataclass(frozen=True)
@@ -171,8 +186,48 @@ def end_group(process: subprocess.Popen[bytes]) -> None:
 
 
 def excerpt(log: str) -> str:
-    """The messages of Rust's failed tests, which the servers' logs follow, and the end of the log."""
-    lines = log.splitlines()
-    panics = [at for at, line in enumerate(lines[:-TAIL_LINES]) if " panicked at " in line]
-    shown = [line for at in panics for line in [*lines[at : at + 4], "..."]]
-    return "\n".join(line[:500] for line in shown + lines[-TAIL_LINES:])
+    """Returns the lines of a stage's log that best explain its failure, with their line numbers."""
+    lines = {
+        number: line
+        for number, line in enumerate(log.split("\n"), 1)
+        if line.strip() and not PASSED_OR_IGNORED.match(line)
+    }
+    summary = [number for number, line in lines.items() if FAILURE_SUMMARY.match(line)]
+    shown = set(summary[-SUMMARY_LINES_MAX:] + list(lines)[-1:])
+    outputs = failed_test_outputs(lines)[:EXCERPT_TESTS_MAX] or [lines]
+    lines_per_output = (EXCERPT_LINES_MAX - len(shown)) // len(outputs)
+    for output in outputs:
+        shown.update(select_lines(output, lines_per_output))
+    return "\n".join(f"{number}: {lines[number][:LINE_CHARACTERS_MAX]}" for number in sorted(shown))
+
+
+def failed_test_outputs(lines: NumberedLines) -> list[NumberedLines]:
+    """Returns the captured output of each failed Rust test, including its heading."""
+    outputs: list[NumberedLines] = []
+    is_captured = False
+    for number, line in lines.items():
+        if TEST_HEADING.match(line):
+            outputs.append({})
+            is_captured = True
+        elif line == "failures:":
+            is_captured = False
+        if is_captured:
+            outputs[-1][number] = line
+    return outputs
+
+
+def select_lines(output: NumberedLines, count: int) -> list[int]:
+    """Returns up to `count` line numbers: the first panics, the last warnings and errors, and the end of the output."""
+    numbers = list(output)
+    panics: list[int] = []
+    # An assertion's message often repeats the servers' logs, so only the last copy of a warning is kept.
+    warnings: dict[str, int] = {}
+    for index, (number, line) in enumerate(output.items()):
+        if TEST_HEADING.match(line):
+            panics.append(number)
+        elif " panicked at " in line:
+            panics.extend(numbers[index : index + PANIC_LINES])
+        elif WARNING_OR_ERROR.search(line) or line.startswith(SERVER_LOG_HEADING):
+            warnings[line] = number
+    by_priority = panics[: count // 3] + sorted(warnings.values(), reverse=True)[: count // 2] + numbers[::-1]
+    return list(dict.fromkeys(by_priority))[:count]

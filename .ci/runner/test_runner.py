@@ -55,6 +55,41 @@ class RealTable(unittest.TestCase):
         self.assertRaisesRegex(UsageError, "no part tset", TABLE.full, ["tset"])
 
 
+def failed_test_output(name, warning_count=1):
+    warnings = [f"2026-01-01T00:00:00Z warn disk: {name} sync {number}" for number in range(warning_count)]
+    server_log = [*warnings, f"2026-01-01T00:00:01Z error disk: {name} is full", *["routine"] * 200]
+    panic = [f"thread '{name}' panicked at a.rs:1:1:", "assertion failed", "left: 1", f"right: {name}"]
+    return [f"---- {name} stdout ----", "", *panic, *server_log, *server_log, f"end of {name}"]
+
+
+class Excerpts(unittest.TestCase):
+    def excerpt(self, lines):
+        text = execute.excerpt("\n".join(lines))
+        self.assertLessEqual(len(text.splitlines()), execute.EXCERPT_LINES_MAX)
+        return text
+
+    def test_passing_tests_do_not_displace_a_failure(self):
+        later = ["running 1 test", "test lib.rs - (line 3) ... ok"] * 200
+        text = self.excerpt([*failed_test_output("a"), "failures:", *later, "error: 1 target failed:"])
+        for expected in ["3: thread 'a'", "right: a", "a sync 0", "a is full", "end of a", "1 target failed"]:
+            self.assertEqual(text.count(expected), 1, expected)
+        self.assertNotIn("... ok", text)
+
+    def test_failures_with_many_warnings_share_the_excerpt(self):
+        results = [f"test {name} ... FAILED" for name in "abcd"]
+        text = self.excerpt(results + [line for name in "abcd" for line in failed_test_output(name, 100)])
+        for name in "abc":
+            for expected in [f"right: {name}", f"{name} sync 99", f"end of {name}"]:
+                self.assertIn(expected, text)
+        self.assertIn("test d ... FAILED", text)
+
+    def test_other_programs_show_their_panic_and_their_last_lines(self):
+        text = self.excerpt(["thread 'main' panicked at a.rs:1:1:", "cause", *["routine"] * 200, "almost", "done"])
+        self.assertIn("2: cause", text)
+        self.assertTrue(text.endswith("203: almost\n204: done"), text)
+        self.assertEqual(self.excerpt([]), "")
+
+
 class Runs(unittest.TestCase):
     def setUp(self):
         self.top = Path(self.enterContext(tempfile.TemporaryDirectory()))
