@@ -14,6 +14,10 @@ use crate::service_manager::{FakeServiceManager, StoredHandover};
 use crate::tools::{self, ZooKeeperRelease};
 use crate::{four_letter, wait};
 
+/// A zoo.cfg line for tests that must finish their writes before a short timeout expires. On a busy
+/// machine, a single sync of the transaction log can take seconds.
+pub const NO_SYNC: &str = "forceSync=no";
+
 /// The server implementation to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServerKind {

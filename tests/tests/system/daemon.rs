@@ -17,6 +17,7 @@ use zk_tests::process::{self, TestProcess};
 use zk_tests::program::agent_binary;
 use zk_tests::raw::{RawConnection, framed, new_session, request};
 use zk_tests::scratch::ScratchDir;
+use zk_tests::server::NO_SYNC;
 use zk_tests::wait::DEADLINE;
 use zk_tests::{four_letter, record, wait};
 use zk_wire::tool_output::{ConfigWarningKind, config_warnings};
@@ -320,7 +321,7 @@ fn nobody_has_to_read_the_log() {
 #[test]
 fn a_stopped_process_expires_nobody() {
     let scratch = ScratchDir::new("stall");
-    let (daemon, address) = configured(&scratch, "tickTime=500");
+    let (daemon, address) = configured(&scratch, &format!("tickTime=500\n{NO_SYNC}"));
     let [mut speaks, mut silent] =
         [(); 2].map(|()| RawSession::with_handshake(address, &new_session(4000)).unwrap());
     assert_eq!(speaks.session.timeout_ms, 4000);
@@ -339,7 +340,7 @@ fn a_stopped_process_expires_nobody() {
 #[test]
 fn a_file_that_is_shortened_under_a_map_is_a_disk_error() {
     let scratch = ScratchDir::new("shortened");
-    let (daemon, address) = configured(&scratch, "forceSync=no");
+    let (daemon, address) = configured(&scratch, NO_SYNC);
     let mut conn = RawSession::open(address);
     for number in 1..=600 {
         conn.ok(Op::CREATE, &record::create(&format!("/{number}"), &[7; 1000], 0));

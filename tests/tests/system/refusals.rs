@@ -4,6 +4,7 @@ use std::io::Write;
 use std::net::TcpStream;
 
 use zk_tests::fixture::RawSession;
+use zk_tests::server::NO_SYNC;
 use zk_tests::{record, wait};
 use zk_wire::{Code, Op};
 
@@ -46,7 +47,8 @@ fn each_refusal_is_logged_once_and_counted() {
 
 #[test]
 fn a_lost_session_is_logged_with_its_address_and_a_closed_one_is_not() {
-    let (mut server, _, lost) = standalone(&["minSessionTimeout=3000", "maxSessionTimeout=3700"]);
+    let (mut server, _, lost) =
+        standalone(&["minSessionTimeout=3000", "maxSessionTimeout=3700", NO_SYNC]);
     let session = format!("session={:#x} timeout_ms=3700", lost.session.session_id);
     RawSession::open(server.address()).call(Op::CLOSE_SESSION, &[]);
     drop(lost);

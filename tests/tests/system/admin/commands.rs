@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use zk_tests::fixture::RawSession;
+use zk_tests::server::NO_SYNC;
 use zk_tests::{record, wait};
 use zk_wire::Op;
 
@@ -99,7 +100,8 @@ fn failures_have_apaches_codes_and_texts() {
 /// The lists are longer than one piece.
 #[test]
 fn connections_watches_and_ephemerals_are_listed_whole() {
-    let (server, admin, mut conn) = standalone(&[]);
+    // The sessions send no pings, so the first must not expire while the others are opened.
+    let (server, admin, mut conn) = standalone(&[NO_SYNC]);
     let id = conn.session.session_id;
     let others = (0..300).map(|_| RawSession::open(server.address()));
     let _others: Vec<RawSession> = others.collect();

@@ -4,7 +4,7 @@ use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use zk_tests::fixture::{self, RawSession};
-use zk_tests::server::TestServer;
+use zk_tests::server::{NO_SYNC, TestServer};
 use zk_tests::wait::DEADLINE;
 use zk_wire::connect::ConnectResponse;
 use zk_wire::{Acl, Code, Op};
@@ -216,7 +216,7 @@ fn a_session_and_its_watches_go_on_after_the_server() {
 
 #[test]
 fn an_idle_session_lives() {
-    let server = fixture::server_with(|o| o.line("tickTime=200"));
+    let server = fixture::server_with(|options| options.line("tickTime=200").line(NO_SYNC));
     let client =
         Client::connect(Settings { session_timeout_ms: 4000, ..settings(&server) }).unwrap();
     client.create("/e", b"", Mode::Ephemeral).unwrap();
@@ -227,7 +227,7 @@ fn an_idle_session_lives() {
 
 #[test]
 fn an_expired_session_is_made_anew_with_its_watches() {
-    let server = fixture::server_with(|o| o.line("tickTime=200"));
+    let server = fixture::server_with(|options| options.line("tickTime=200").line(NO_SYNC));
     let (own, states) = watcher();
     let client = Client::connect(Settings {
         session_timeout_ms: 4000,
@@ -264,7 +264,7 @@ fn an_expired_session_is_made_anew_with_its_watches() {
 
 #[test]
 fn a_server_that_says_nothing_costs_the_call_its_time() {
-    let server = fixture::server();
+    let server = fixture::server_with(|options| options.line(NO_SYNC));
     let client = Client::connect(Settings { call_timeout_ms: 3000, ..settings(&server) }).unwrap();
     let (send, answers) = std::sync::mpsc::channel();
     server.signal("STOP");

@@ -37,7 +37,9 @@ fn write_much(conn: &mut RawSession, data_bytes: usize) {
 /// Members of these kinds; the last is away for long. Returns the leader's log of its return.
 fn away_and_back(kinds: [ServerKind; 3], lines: &[&str], data_bytes: usize) -> String {
     let voters = kinds.map(|kind| (kind, "participant"));
-    let mut ensemble = TestEnsemble::start(&voters, lines);
+    // The leader must keep its only follower even if the large writes stall the disk.
+    let lines = [lines, &["initLimit=30", "syncLimit=30"]].concat();
+    let mut ensemble = TestEnsemble::start(&voters, &lines);
     ensemble.wait_serving(3);
     // It knows a txn of the others, so that its log is a part of theirs.
     RawSession::open(ensemble.address(2)).create("/before", 0);

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use zk_tests::ensemble::{TestEnsemble, compare};
 use zk_tests::fixture::RawSession;
 use zk_tests::record;
-use zk_tests::server::{ServerKind, TestServer};
+use zk_tests::server::{NO_SYNC, ServerKind, TestServer};
 use zk_tests::wait::DEADLINE;
 use zk_wire::{Code, Op};
 
@@ -45,7 +45,9 @@ fn write_on(address: SocketAddr, path: &str, ends: &AtomicBool) -> (i64, Duratio
 fn epochs_change_under_clients_that_write() {
     let voter = (ServerKind::Ours, "participant");
     let all = [voter, voter, voter, (ServerKind::Ours, "observer")];
-    let lines = ["agent.epochTxnsMax=300"];
+    // The leader drops a follower that needs more than a second to log the end of an epoch. The
+    // epochs themselves are always synced, which must finish within `syncLimit`.
+    let lines = ["agent.epochTxnsMax=300", NO_SYNC, "syncLimit=30"];
     let mut ensemble = TestEnsemble::start(&all, &lines);
     ensemble.wait_serving(4);
     let from: Vec<usize> = ensemble.servers.iter().map(|server| server.output().len()).collect();

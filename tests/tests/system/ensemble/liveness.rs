@@ -44,8 +44,7 @@ fn a_replaced_disk_elects_nobody() {
     ensemble.servers[lagging].respawn();
     ensemble.servers[replaced].respawn();
     nobody_serves(&ensemble);
-    let said = ensemble.servers[replaced].output();
-    assert!(said.contains(&format!("waiting missing=[{}]", leader + 1)), "{said}");
+    ensemble.servers[replaced].wait_line(&format!("waiting missing=[{}]", leader + 1));
 
     ensemble.servers[leader].respawn();
     assert_eq!(ensemble.wait_serving(3), leader);

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::Write;
 use std::net::TcpStream;
+use std::time::{Duration, Instant};
 
 use zk_tests::ensemble::{TestEnsemble, TestMember};
 use zk_tests::process::TestProcess;
@@ -11,6 +12,8 @@ use zk_tests::server::{ServerKind, TestServerOptions};
 use zk_tests::{four_letter, wait};
 
 const VOTERS: [(ServerKind, &str); 3] = [(ServerKind::Ours, "participant"); 3];
+/// How long a member can be without a leader before it logs a warning.
+const ROLE_CHANGE_MAX: Duration = Duration::from_secs(5);
 
 /// Starts a member with nothing but the list in its settings.
 fn start(scratch: &ScratchDir, members: &[TestMember], at: usize) -> TestProcess {
@@ -39,26 +42,32 @@ fn leader_of(members: &[TestMember], count: usize) -> usize {
 }
 
 /// Goal: a healthy start and a planned stop cause no false warning. Method: each member is stopped
-/// and started, the leader first. On a busy machine one may be away long enough for a true one.
+/// and started, the leader first. Warnings about the real delays of a busy machine are allowed.
 #[test]
 fn starts_and_planned_stops_warn_of_nothing() {
     let scratch = ScratchDir::new("logs");
     let members = TestMember::all(&VOTERS);
     let mut servers = [0, 1, 2].map(|at| start(&scratch, &members, at));
     let first = leader_of(&members, 3);
+    let mut longest_restart = Duration::ZERO;
     for at in (first..first + 3).map(|at| at % 3) {
+        let began = Instant::now();
         servers[at].signal("TERM");
         assert!(servers[at].wait_exit().success());
         leader_of(&members, 2);
         servers[at] = start(&scratch, &members, at);
         leader_of(&members, 3);
+        longest_restart = longest_restart.max(began.elapsed());
     }
     let output: String = servers.iter().map(TestProcess::output).collect();
     assert!(output.contains("Z info core: ensemble: looking for a leader reason=\"the leader has"));
     assert!(!output.contains("peers: closing"), "{output}");
     let is_false = |line: &&str| {
         let is_long_absent = line.contains("peers: not_reached") && !line.ends_with("for_s=0");
-        !line.contains("Z info ") && !is_long_absent
+        let is_stall = line.contains("disk: slow_sync") || line.contains("server: stalled");
+        let is_slow_election =
+            line.contains("ensemble: not_serving") && longest_restart >= ROLE_CHANGE_MAX;
+        !(line.contains("Z info ") || is_long_absent || is_stall || is_slow_election)
     };
     assert_eq!(output.lines().filter(is_false).collect::<Vec<_>>(), [""; 0]);
 }

@@ -4,14 +4,15 @@ use std::time::{Duration, Instant};
 
 use zk_tests::fixture::{self, RawSession};
 use zk_tests::raw::{framed, new_session, request};
-use zk_tests::server::TestServer;
+use zk_tests::server::{NO_SYNC, TestServer};
 use zk_tests::{record, wait};
 use zk_wire::{Code, Op};
 
 const TIMEOUT_MS: i32 = 4000;
 
 fn with_short_session() -> (TestServer, RawSession) {
-    let server = fixture::server_with(|it| it.line("tickTime=200").line("maxSessionTimeout=60000"));
+    let server =
+        fixture::server_with(|it| it.lines(&["tickTime=200", "maxSessionTimeout=60000", NO_SYNC]));
     let mut conn =
         RawSession::with_handshake(server.address(), &new_session(TIMEOUT_MS)).expect("an answer");
     conn.create("/mine", 1);
@@ -57,11 +58,11 @@ fn a_client_that_neither_reads_nor_pings_expires() {
 fn a_large_list_and_then_an_event_both_arrive() {
     let server = fixture::server();
     let mut writer = RawSession::open(server.address());
-    let mut reader = RawSession::open(server.address());
     writer.create("/q", 0);
     for _ in 0..300 {
         writer.create(&format!("/q/{}", "n".repeat(100_000)), 2);
     }
+    let mut reader = RawSession::open(server.address());
     reader.send(Op::GET_CHILDREN, &record::path_watch("/q", true));
     let watch =
         || zk_tests::four_letter::ask(server.address(), "mntr").contains("zk_watch_count\t1");

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use zk_tests::fixture::{RawSession, decode_created, multi_results};
-use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::server::{NO_SYNC, ServerKind, TestServer, TestServerOptions};
 use zk_tests::wait;
 use zk_tests::{fixture, record};
 use zk_wire::acl::perms;
@@ -251,7 +251,7 @@ fn a_ttl_create_without_any_ttl_is_refused() {
 /// it.
 #[test]
 fn ttl_znodes_go_in_time() {
-    let server = fixture::server_with(|options| quick(options, 0));
+    let server = fixture::server_with(|options| quick(options, 0).line(NO_SYNC));
     let mut conn = RawSession::open(server.address());
     for path in ["/gone", "/set", "/parent"] {
         conn.ok(Op::CREATE_TTL, &record::create_ttl(path, 5, 4000));

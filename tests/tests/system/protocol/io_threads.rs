@@ -5,7 +5,7 @@ use std::time::Duration;
 use zk_tests::credentials::TestCredentials;
 use zk_tests::fixture::RawSession;
 use zk_tests::raw::new_session;
-use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::server::{NO_SYNC, ServerKind, TestServer, TestServerOptions};
 use zk_tests::tunnel::{TlsTunnel, settings};
 use zk_tests::{four_letter, record, wait};
 use zk_wire::{Code, Op};
@@ -84,7 +84,7 @@ fn a_stopping_server_waits_for_the_output_of_its_threads() {
 /// Goal: a stall of the process expires no session whose client has sent something meanwhile.
 #[test]
 fn the_threads_read_their_sockets_after_a_stall() {
-    let server = threaded(|options| options.line("tickTime=500"));
+    let server = threaded(|options| options.line("tickTime=500").line(NO_SYNC));
     let open = |_| RawSession::with_handshake(server.address(), &new_session(4000)).unwrap();
     let mut conns: Vec<RawSession> = (0..6).map(open).collect();
     server.signal("STOP");

@@ -4,13 +4,15 @@ use std::time::{Duration, Instant};
 
 use zk_tests::fixture::RawSession;
 use zk_tests::raw::{RawConnection, framed, new_session, request};
-use zk_tests::server::TestServer;
+use zk_tests::server::{NO_SYNC, TestServer};
 use zk_tests::{fixture, record, wait};
 use zk_wire::{Code, Op};
 
 /// Ticks of 200 ms, so that sessions end while the test waits.
 fn quick() -> TestServer {
-    fixture::server_with(|options| options.line("tickTime=200").line("maxSessionTimeout=60000"))
+    fixture::server_with(|options| {
+        options.lines(&["tickTime=200", "maxSessionTimeout=60000", NO_SYNC])
+    })
 }
 
 fn short(address: std::net::SocketAddr) -> RawSession {

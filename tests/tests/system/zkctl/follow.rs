@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader};
 
 use zk_tests::server::{ServerKind, TestServer};
 use zk_tests::wait::DEADLINE;
+use zk_tests::{four_letter, wait};
 
 use super::terminal::{Terminal, zkctl_at};
 use super::{RUNS_OUT, bad, ended, good, server, signal, spawn};
@@ -11,7 +12,6 @@ use super::{RUNS_OUT, bad, ended, good, server, signal, spawn};
 pub fn check(server: &TestServer) {
     let address = server.address().to_string();
     good(server, &["create", "/w"]);
-    // Create znodes until the watch prints its first line.
     let mut child = spawn(&address, &["watch", "/w", "--data", "--count", "4", "-o", "json"]);
     let mut lines = BufReader::new(child.stdout.take().expect("it was piped"));
     let (told, first) = std::sync::mpsc::channel();
@@ -24,12 +24,11 @@ pub fn check(server: &TestServer) {
         }
         all
     });
-    let mut at = 0;
-    while first.recv_timeout(std::time::Duration::from_millis(100)).is_err() {
-        at += 1;
-        good(server, &["create", &format!("/w/n{at}"), "x"]);
-        assert!(at < 200, "nothing is told");
-    }
+    wait::until("the watch is set", || {
+        !four_letter::ask(server.address(), "wchs").contains("Total watches:0")
+    });
+    good(server, &["create", "/w/n1", "x"]);
+    first.recv_timeout(DEADLINE).expect("the first event should be printed before the next occurs");
     good(server, &["create", "/w/a", "one"]);
     good(server, &["set", "/w/a", "two"]);
     good(server, &["delete", "/w/a"]);
@@ -94,7 +93,7 @@ fn an_interrupt_ends_in_order() {
     assert!(creating.0.starts_with("created\t/w/"), "{:?}", (&creating.0, &creating.1));
     assert!(creating.1.starts_with("created /w/"), "{:?}", (&creating.0, &creating.1));
     signal(&child, "INT");
-    let status = zk_tests::wait::exit(&mut child, DEADLINE).expect("it ends");
+    let status = wait::exit(&mut child, DEADLINE).expect("it ends");
     assert_eq!(status.code(), Some(130));
 }
 

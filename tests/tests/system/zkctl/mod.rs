@@ -41,7 +41,7 @@ use std::process::{Child, Command, Stdio};
 
 use zk_tests::process::signal;
 use zk_tests::program::zkctl_binary as binary;
-use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::server::{NO_SYNC, ServerKind, TestServer, TestServerOptions};
 use zk_tests::tools::ZooKeeperRelease;
 use zk_tests::wait;
 use zk_tests::wait::DEADLINE;
@@ -139,7 +139,8 @@ fn patient_server() -> TestServer {
 }
 
 fn everything(kind: ServerKind) {
-    let server = server(kind);
+    // Several commands must open a session or write within a short time limit.
+    let server = TestServer::start(TestServerOptions::new(kind).line(NO_SYNC));
     data::check(&server);
     trees::check(&server);
     follow::check(&server);

@@ -1,7 +1,7 @@
 //! lock and elect.
 
 use zk_tests::lossy::{LossyProxy, ProxyFault, for_each_message};
-use zk_tests::server::{ServerKind, TestServer};
+use zk_tests::server::{NO_SYNC, ServerKind, TestServer, TestServerOptions};
 use zk_tests::wait;
 
 use super::{bad, ended, good, server, signal, spawn, zkctl};
@@ -129,7 +129,7 @@ fn other_signals_end_the_command_too() {
 /// its requests may take.
 #[test]
 fn a_silent_server_ends_the_command_but_not_the_wait() {
-    let server = server(ServerKind::Ours);
+    let server = TestServer::start(TestServerOptions::new(ServerKind::Ours).line(NO_SYNC));
     let home = zk_tests::scratch::ScratchDir::new("lock");
     let address = server.address().to_string();
     let file = home.path().join("pid");
