@@ -68,6 +68,10 @@ pub struct JoinAttempts {
     pub desertions: u32,
     /// The number of consecutive elections that this server won without a quorum connecting to it.
     pub wins_without_quorum: u32,
+    /// The number of snapshot transfers that this server has interrupted since it was last part of
+    /// a quorum. The count outlives the role, because the next receiver may stall and cause an
+    /// election.
+    pub interrupted_transfers: u32,
     /// The time at which this server left its role for a routine reason. It is cleared when the
     /// server serves again or logs a warning.
     pub left_ms: Option<i64>,

@@ -264,11 +264,9 @@ fn a_learner_waits_for_a_slow_snapshot_of_the_leader() {
     is_whole(&mut bed);
 }
 
-/// Goal: a quorum forms even if one of its members needs a transfer that outlasts `initLimit`.
-///
-/// Method: of five servers, 4 leads, 3 is up to date, and 1 receives one slice per second.
-#[test]
-fn a_new_leader_waits_for_a_slow_transfer() {
+/// Returns five servers, of which 1 and 2 are down and need a snapshot. The snapshot has about
+/// `2 * SLOW_SECONDS` slices.
+fn two_need_snapshots() -> TestEnsemble {
     let mut bed = TestEnsemble::with(&[1, 2, 3, 4, 5], |config| {
         config.cache_txns_min = 2;
         config.cache_bytes_max = 0;
@@ -276,13 +274,22 @@ fn a_new_leader_waits_for_a_slow_transfer() {
     });
     bed.create(4, "/a");
     bed.crash(1);
+    bed.crash(2);
     let value = vec![0; 64 << 10];
     for number in 0..2 * SLOW_SECONDS {
         bed.request(4, Op::CREATE, |out| {
             encode_create(out, &format!("/b{number}"), Some(&value[..]), &Acl::open(), 0, None)
         });
     }
-    bed.crash(2);
+    bed
+}
+
+/// Goal: a quorum forms even if one of its members needs a transfer that outlasts `initLimit`.
+///
+/// Method: of five servers, 4 leads, 3 is up to date, and 1 receives one slice per second.
+#[test]
+fn a_new_leader_waits_for_a_slow_transfer() {
+    let mut bed = two_need_snapshots();
     bed.crash(5);
     bed.stuck.insert(4);
     bed.deliver();
@@ -300,6 +307,92 @@ fn a_new_leader_waits_for_a_slow_transfer() {
     bed.advance_time(2_000);
     assert_eq!([1, 3, 4].map(|sid| role_exits(&bed, sid)), exits, "{}", bed.logs());
     assert!(bed.nodes[&1].serves && bed.has(1, "/b0"), "{}", bed.logs());
+}
+
+/// Starts server 1 and then server 2. Their transfers only advance in `send_slices`.
+fn start_both_receivers(bed: &mut TestEnsemble, leader: Sid) {
+    bed.stuck.insert(leader);
+    bed.deliver();
+    bed.start(1);
+    bed.advance_time(2_000);
+    bed.start(2);
+    bed.advance_time(1_000);
+    assert!(bed.replica(leader).pipeline.snapshot_receiver().is_some(), "{}", bed.logs());
+}
+
+/// Sends one slice per second to the current receiver, or all slices at once if it is `fast`.
+fn send_slices(bed: &mut TestEnsemble, leader: Sid, fast: Option<Sid>, seconds: i64) {
+    for _ in 0..seconds {
+        while let Some(peer) = bed.replica(leader).pipeline.snapshot_receiver() {
+            let (receiver, _) = bed.links[&(leader, peer)];
+            bed.step(leader, Event::PeerDrained { peer });
+            if fast != Some(receiver) {
+                break;
+            }
+        }
+        bed.advance_time(1_000);
+    }
+}
+
+fn interrupted_transfers(bed: &TestEnsemble, leader: Sid) -> usize {
+    bed.nodes[&leader].lines.iter().filter(|line| line.contains("delaying the quorum")).count()
+}
+
+/// Goal: a new leader does not wait for a slow voter if a fast voter can complete the quorum. The
+/// slow voter joins afterward.
+#[test]
+fn a_fast_voter_overtakes_a_slow_transfer() {
+    let mut bed = two_need_snapshots();
+    bed.crash(5);
+    start_both_receivers(&mut bed, 4);
+    let exits = [2, 3, 4].map(|sid| role_exits(&bed, sid));
+    send_slices(&mut bed, 4, Some(2), 10);
+    assert!(bed.nodes[&2].serves && !bed.nodes[&1].serves, "{}", bed.logs());
+
+    send_slices(&mut bed, 4, None, 3 * SLOW_SECONDS);
+    assert!(bed.nodes[&1].serves && bed.has(1, "/b0"), "{}", bed.logs());
+    assert_eq!(interrupted_transfers(&bed, 4), 1, "{}", bed.logs());
+    assert_eq!([2, 3, 4].map(|sid| role_exits(&bed, sid)), exits, "{}", bed.logs());
+}
+
+/// Goal: two slow voters do not interrupt each other forever.
+///
+/// Method: a transfer takes 30 seconds, so it exceeds the limits of 5, 10 and 20 seconds.
+#[test]
+fn one_of_two_slow_transfers_completes() {
+    let mut bed = two_need_snapshots();
+    bed.crash(5);
+    start_both_receivers(&mut bed, 4);
+    send_slices(&mut bed, 4, None, 6 * SLOW_SECONDS);
+    assert_eq!(bed.leader(), Some(4), "{}", bed.logs());
+    assert_eq!(interrupted_transfers(&bed, 4), 3, "{}", bed.logs());
+    assert_eq!(bed.peers(4).attempts.interrupted_transfers, 0);
+}
+
+/// Goal: a transfer is not interrupted if every possible quorum includes its receiver.
+#[test]
+fn a_transfer_that_the_quorum_needs_is_not_interrupted() {
+    let mut bed = two_need_snapshots();
+    bed.crash(5);
+    start_both_receivers(&mut bed, 4);
+    bed.crash(3);
+    send_slices(&mut bed, 4, Some(2), 3 * SLOW_SECONDS);
+    assert_eq!(bed.leader(), Some(4), "{}", bed.logs());
+    assert_eq!(interrupted_transfers(&bed, 4), 0, "{}", bed.logs());
+}
+
+/// Goal: a serving leader interrupts a slow transfer only when it can no longer commit.
+#[test]
+fn a_serving_leader_interrupts_a_transfer_to_regain_its_quorum() {
+    let mut bed = two_need_snapshots();
+    start_both_receivers(&mut bed, 5);
+    send_slices(&mut bed, 5, Some(2), 10);
+    assert_eq!(interrupted_transfers(&bed, 5), 0, "{}", bed.logs());
+
+    bed.crash(3);
+    send_slices(&mut bed, 5, Some(2), 10);
+    assert_eq!(interrupted_transfers(&bed, 5), 1, "{}", bed.logs());
+    assert!(bed.nodes[&2].serves && !bed.nodes[&1].serves, "{}", bed.logs());
 }
 
 /// Goal: an observer cannot occupy the snapshot cursor while the leader lacks a quorum.

@@ -15,6 +15,7 @@ mod discovery;
 mod synchronize;
 mod sync_from_log;
 mod sync_progress;
+mod snapshot_rotation;
 mod reconfig;
 mod commands;
 mod digests;
@@ -101,6 +102,8 @@ pub struct LearnerHandler {
     position: Zxid,
     /// Whether the learner's synchronization has made progress in the current half tick.
     has_sync_progress: bool,
+    /// How long the learner's snapshot transfer has kept other voters from forming a quorum.
+    quorum_delay_half_ticks: i64,
     /// The newest epoch that the learner has entered under this leader, or -1.
     entered_epoch: i64,
     /// The zxid through which the learner has all transactions on disk.
@@ -129,6 +132,7 @@ impl LearnerHandler {
             membership_version: 0,
             position: Zxid::NONE,
             has_sync_progress: false,
+            quorum_delay_half_ticks: 0,
             entered_epoch: -1,
             acked: Zxid::NONE,
             awaited_ack: None,

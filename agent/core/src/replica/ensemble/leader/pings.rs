@@ -204,6 +204,7 @@ impl Leader {
         self.clock.next_half_tick_ms = now_ms + (replica.peers.limits.tick_ms / 2).max(1);
         self.clock.half_ticks += 1;
         self.extend_sync_timeouts(replica);
+        self.rotate_snapshot_receiver(replica);
         if self.serves() { self.on_half_tick(replica) } else { Ok(()) }
     }
 

@@ -380,6 +380,7 @@ impl Learner {
         replica.peers.attempts.pause_ms = 0;
         replica.peers.attempts.desertions = 0;
         replica.peers.attempts.wins_without_quorum = 0;
+        replica.peers.attempts.interrupted_transfers = 0;
         replica.peers.voting.election.on_established(self.epoch);
         replica.pipeline.compare_from(first_zxid(self.epoch));
         self.send_file(replica);
