@@ -8,6 +8,7 @@ use super::{AdminFrontend, ClientFrontend, LoopExit, RunningServer};
 use crate::admin::ServerInfo;
 use crate::disk::DiskService;
 use crate::log_events::REPAIR_DONE;
+use crate::sys::heap;
 
 impl RunningServer {
     /// Carries out the core's effects in order. After a disk failure, all further effects are
@@ -42,6 +43,9 @@ impl RunningServer {
                     meters.snapshots.began_ms = self.now.mono_ms;
                     disk.schedule.on_begun(self.now.mono_ms, disk.queued_bytes());
                     disk.snapshots.begin(zxid, replaces);
+                    if replaces {
+                        release_replaced_tree();
+                    }
                 }
                 Effect::SnapshotBytes { piece, last } => disk.snapshots.piece(&bytes[piece], last),
                 Effect::SnapshotAbandon => disk.snapshots.abandon(),
@@ -96,6 +100,14 @@ impl RunningServer {
             list.clear();
         }
     }
+}
+
+/// Returns the memory of a tree that the core has just replaced to the kernel.
+///
+/// The server has no clients at this point. Otherwise, the next trim would do this work, possibly
+/// while the server is the leader and a long pause would cause an election.
+pub(super) fn release_replaced_tree() {
+    heap::trim();
 }
 
 fn on_serving(is_serving: bool, info: &mut ServerInfo, now_ms: i64) {

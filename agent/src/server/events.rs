@@ -8,6 +8,7 @@ use zk_secure::sasl::SaslServerStep;
 
 use super::clients::{CLIENTS_PER_TURN_MAX, HANDED_OFF_PER_CLIENT};
 use super::core::TimerWork;
+use super::effects::release_replaced_tree;
 use super::{LoopExit, RunningServer};
 use crate::disk::log::reader::LogReadResult;
 use crate::disk::{DiskServiceEvent, LogWriterEvent};
@@ -43,6 +44,7 @@ impl RunningServer {
                 }
                 DiskServiceEvent::Reloaded(recovered) => {
                     self.step(Event::StateReloaded { recovered: &mut Some(recovered) });
+                    release_replaced_tree();
                 }
                 DiskServiceEvent::LogRead(LogReadResult { peer, after, chunk }) => {
                     self.step(Event::LogRead { peer, after, chunk: chunk.as_deref() });
