@@ -22,6 +22,7 @@ use zk_wire::{Acl, Code, Op};
 
 /// A busy machine may need longer for a start than the default allows.
 const PATIENT: &str = "agent.holdMs=60000";
+const LARGE_BYTES: usize = 1_000_000;
 
 fn three(lines: &[&str]) -> (TestEnsemble, ClientCrowd) {
     let members = TestMember::all(&[(ServerKind::Ours, "participant"); 3]);
@@ -86,13 +87,28 @@ fn a_rolling_restart_disconnects_nobody() {
     }
 }
 
-/// Goal: what waits for the release is bounded, and the clients within the bound are served.
 #[test]
-fn too_many_held_requests_close_only_their_connections() {
+fn too_many_held_reads_close_only_their_connections() {
+    exceed_the_held_request_limit(Op::GET_DATA, |_| record::path_watch("/large", false));
+}
+
+/// Followers elect a new leader if theirs is silent for 1.5 s. An unoptimized leader that shares its
+/// cores with many other tests can need longer than that for 33 MB of simultaneous writes.
+#[test]
+#[ignore = "needs an optimized server"]
+fn too_many_held_writes_close_only_their_connections() {
+    let data = vec![7; LARGE_BYTES];
+    exceed_the_held_request_limit(Op::CREATE, |index| {
+        record::create(&format!("/{index}"), &data, 0)
+    });
+}
+
+/// Sends one large request on each of 40 held connections, and checks that the 33 within the limit
+/// are served after the hold.
+fn exceed_the_held_request_limit(op: Op, make_request: impl Fn(usize) -> Vec<u8>) {
     let members = TestMember::all(&[(ServerKind::Ours, "participant"); 3]);
-    // On a busy machine, an unoptimized leader can take longer than the default `syncLimit` to
-    // process 33 MB of writes. A hold also ends after a third of the session timeout.
-    let lines = [PATIENT, "syncLimit=30", "maxSessionTimeout=180000"];
+    // A hold also ends after a third of the session timeout.
+    let lines = [PATIENT, "maxSessionTimeout=180000"];
     let mut ensemble = TestEnsemble::start_with(&members, |_, it| it.lines(&lines));
     let leader = ensemble.wait_serving(3);
     let follower = (leader + 1) % 3;
@@ -102,11 +118,11 @@ fn too_many_held_requests_close_only_their_connections() {
             .expect("a session")
     };
     let mut conns = Vec::from_iter((0..40).map(open));
+    conns[0].ok(Op::CREATE, &record::create("/large", &vec![7; LARGE_BYTES], 0));
     [other, leader].into_iter().for_each(|at| ensemble.servers[at].kill());
     ensemble.servers[follower].wait_line("clients: held count=40");
-    let data = vec![7; 1_000_000];
-    for (at, conn) in conns.iter_mut().enumerate() {
-        conn.send(Op::CREATE, &record::create(&format!("/{at}"), &data, 0));
+    for (index, conn) in conns.iter_mut().enumerate() {
+        conn.send(op, &make_request(index));
     }
     // The server reads them in any order, so any of them may be the first that is too much.
     let is_closed =
