@@ -18,15 +18,12 @@
 use zk_wire::{StatPersisted, Writer, Zxid};
 
 use super::data_tree::DataTree;
-use super::snapshot_cursor::SLICE_SLOTS_MAX;
+use super::snapshot_cursor::{FULL_PIECE_BYTES, SLICE_SLOTS_MAX};
 use super::znode::Znode;
 
 pub(super) const FORMAT: i32 = 1;
 /// The size of the fixed part of a znode record, which precedes the name.
 pub(super) const FIXED_BYTES: usize = 24 + StatPersisted::BYTES;
-/// The size at which ACLs and saved znodes continue in another piece, because a snapshot file
-/// limits the size of each piece.
-const FULL_PIECE_BYTES: usize = 1 << 20;
 
 impl DataTree {
     /// Starts a snapshot of the current state, passing the header, sessions and ACLs to `emit`.
@@ -133,13 +130,13 @@ impl DataTree {
     pub(super) fn save_for_snapshot(&mut self, number: u32) {
         if self.cursor.active && self.nodes.slot(number).generation != self.cursor.generation {
             let mut images = std::mem::take(&mut self.cursor.saved_znodes);
+            if images.len() >= FULL_PIECE_BYTES {
+                self.cursor.saved_pieces.push_back(std::mem::take(&mut images).into_boxed_slice());
+            }
             if self.cursor.is_transfer {
                 self.put_with_parents(number, &mut images);
                 self.cursor.saved_znodes = images;
                 return;
-            }
-            if images.len() >= FULL_PIECE_BYTES {
-                self.cursor.saved_pieces.push_back(std::mem::take(&mut images).into_boxed_slice());
             }
             encode(number, &self.nodes.get(number), self.content(number), &mut images);
             self.cursor.saved_znodes = images;

@@ -5,6 +5,9 @@ use std::collections::VecDeque;
 /// The maximum number of slots to scan for one slice. A byte limit alone is not enough, because
 /// free slots produce no output.
 pub(super) const SLICE_SLOTS_MAX: u32 = 1 << 16;
+/// The size at which ACLs and saved znodes continue in another piece. A snapshot file limits the
+/// size of each piece, and a leader must send each piece before the learner's timeout expires.
+pub(super) const FULL_PIECE_BYTES: usize = 1 << 20;
 
 /// The progress of the running snapshot or database transfer.
 #[derive(Debug, Default)]
@@ -20,8 +23,7 @@ pub struct SnapshotCursor {
     pub(super) znodes_written: u32,
     /// The encoded previous states of znodes that changed before the cursor reached them.
     pub(super) saved_znodes: Vec<u8>,
-    /// Earlier contents of `saved_znodes` that each fill a snapshot piece, oldest first. A database
-    /// transfer has no pieces and leaves this empty.
+    /// Earlier contents of `saved_znodes` that each fill a slice, oldest first.
     pub(super) saved_pieces: VecDeque<Box<[u8]>>,
 }
 

@@ -67,8 +67,15 @@ impl DataTree {
 
     /// Writes roughly `bytes_max` more bytes, including at least one znode if any remain. Returns
     /// `true` once the end marker has been written.
+    ///
+    /// Saved znodes come first, and can enlarge the slice to about `FULL_PIECE_BYTES`.
     pub fn transfer_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> bool {
         assert!(self.cursor.active && self.cursor.is_transfer, "no database transfer is running");
+        if let Some(piece) = self.cursor.saved_pieces.pop_front() {
+            out.extend_from_slice(&piece);
+            return false;
+        }
+
         let start = out.len();
         out.append(&mut self.cursor.saved_znodes);
         let scan_limit = self.cursor.position.saturating_add(SLICE_SLOTS_MAX);
@@ -155,6 +162,7 @@ mod tests {
     use super::*;
     use crate::hash::SeededRng;
     use crate::tree::acl_table::OPEN;
+    use crate::tree::snapshot_cursor::FULL_PIECE_BYTES;
     use zk_wire::StatPersisted;
     use zk_wire::jute::Reader;
 
@@ -178,6 +186,34 @@ mod tests {
             StatPersisted::decode(&mut reader).unwrap();
             paths.push(path);
         }
+    }
+
+    /// Goal: deleting a lot of data during a transfer does not produce an oversized slice.
+    #[test]
+    fn saved_znodes_are_split_into_slices() {
+        let mut tree = DataTree::fresh(1, false);
+        let data = vec![7; FULL_PIECE_BYTES / 4];
+        let paths: Vec<String> = (0..18).map(|number| format!("/{number}")).collect();
+        for path in &paths {
+            tree.load(path, Some(&data), OPEN, &StatPersisted::default()).unwrap();
+        }
+        let mut out = Vec::new();
+        tree.transfer_begin(&[], &mut out);
+        for path in &paths {
+            tree.delete(path, zk_wire::Zxid(1)).unwrap();
+        }
+
+        let mut is_last = false;
+        while !is_last {
+            let start = out.len();
+            is_last = tree.transfer_slice(200, &mut out);
+            let slice_bytes = out.len() - start;
+            assert!(slice_bytes < 2 * FULL_PIECE_BYTES, "a slice has {slice_bytes} bytes");
+        }
+        let mut sent = read(&out);
+        assert_eq!(sent.remove(0), "", "the root comes first");
+        sent.retain(|path| !path.starts_with("/zookeeper"));
+        assert_eq!(sent, paths);
     }
 
     /// Goal: despite concurrent changes, every znode that existed when the transfer began is sent
