@@ -8,7 +8,7 @@ impl InvariantMonitor {
     /// Invariant 28: a zk-agent server never receives an unexpected packet from another zk-agent
     /// server.
     pub(super) fn i28_nothing_is_out_of_phase(&self, server: usize, line: &str) -> InvariantResult {
-        const CONTRADICTIONS: [&str; 12] = [
+        const CONTRADICTIONS: [&str; 11] = [
             "packet ",
             "COMMIT of",
             "is proposed again",
@@ -19,7 +19,6 @@ impl InvariantMonitor {
             "NEWLEADER of",
             "a promise without",
             "a proposal without",
-            "without a list",
             "a malformed notification",
         ];
         let closed = line.contains("closed peer") || line.starts_with("election:");

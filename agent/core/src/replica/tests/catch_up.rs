@@ -355,6 +355,23 @@ fn a_fast_voter_overtakes_a_slow_transfer() {
     assert_eq!([2, 3, 4].map(|sid| role_exits(&bed, sid)), exits, "{}", bed.logs());
 }
 
+/// Goal: a slow transfer does not keep a new leader in its role after it has lost its quorum.
+#[test]
+fn a_new_leader_notices_a_silent_voter_during_a_slow_transfer() {
+    let mut bed = two_need_snapshots();
+    bed.crash(5);
+    bed.stuck.insert(4);
+    bed.deliver();
+    bed.start(1);
+    bed.advance_time(2_000);
+    assert!(bed.replica(4).pipeline.snapshot_receiver().is_some(), "{}", bed.logs());
+    let exits = role_exits(&bed, 4);
+    // Server 3 loses power, so its connection is not closed.
+    bed.nodes.get_mut(&3).unwrap().replica = None;
+    send_slices(&mut bed, 4, None, SLOW_SECONDS);
+    assert!(role_exits(&bed, 4) > exits, "{}", bed.logs());
+}
+
 /// Goal: two slow voters do not interrupt each other forever.
 ///
 /// Method: a transfer takes 30 seconds, so it exceeds the limits of 5, 10 and 20 seconds.

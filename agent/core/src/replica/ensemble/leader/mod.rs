@@ -390,6 +390,9 @@ impl Leader {
             (LearnerStage::Serving | LearnerStage::Synced, kind::ACK) => {
                 self.on_ack(replica, peer, packet.zxid)
             }
+            // A reply without a session list answers a ping that was sent before UPTODATE, so it
+            // must not confirm a round.
+            (LearnerStage::Serving, kind::PING) if packet.data.is_none() => Ok(()),
             (LearnerStage::Serving, kind::PING) => self.on_ping_reply(replica, peer, packet),
             (LearnerStage::Serving, kind::REQUEST) => self.on_request(replica, peer, packet),
             (LearnerStage::Serving, kind::REVALIDATE) => self.on_revalidate(replica, peer, packet),

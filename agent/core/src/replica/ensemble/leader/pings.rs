@@ -155,8 +155,7 @@ impl Leader {
         peer: PeerId,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
-        let mut reader =
-            Reader::new(packet.data.ok_or("received a ping without a list of sessions")?);
+        let mut reader = Reader::new(packet.data.unwrap_or_default());
         let mut active_sessions = Vec::new();
         while !reader.is_empty() {
             active_sessions.push((reader.long("PING.session")?, reader.int("PING.timeout")?));

@@ -39,9 +39,16 @@ impl Leader {
 
         if has_voter_progress && self.phase == LeaderPhase::Synchronizing {
             self.deadlines.restart_phase(replica);
+            let limits = replica.peers.limits;
+            let oldest_ms = replica.now_ms() - limits.init_ms - limits.sync_ms;
             // These learners only receive UPTODATE once a quorum has synchronized.
             for peer in self.peers_where(|learner| learner.stage == LearnerStage::Synced) {
-                self.keep_alive(replica, peer);
+                if self.learners[&peer].pings.last_packet_ms() < oldest_ms {
+                    // Other servers do not join a leader that has silently lost its quorum.
+                    self.drop_learner(replica, peer, "the learner is lagging or not responding");
+                } else {
+                    self.keep_alive(replica, peer);
+                }
             }
         }
     }

@@ -328,6 +328,11 @@ impl Learner {
             }
             (LearnerPhase::Syncing, kind::NEWLEADER) => self.on_new_leader(replica, packet),
             (LearnerPhase::Offered, kind::UPTODATE) => self.on_up_to_date(replica),
+            (LearnerPhase::Offered, kind::PING) if self.extensions & extension::PINGS != 0 => {
+                // The leader is waiting for a slower voter, and checks that this one is running.
+                replica.cx.send_packet(self.peer, kind::PING, packet.zxid, None);
+                Ok(())
+            }
             (_, kind::PING) => Ok(()),
             (phase, kind) => refuse(format!(
                 "unexpected packet {kind} from the leader while this server was {}",
