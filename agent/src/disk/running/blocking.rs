@@ -59,6 +59,8 @@ impl DiskService {
             self.fail(error.to_string());
             return false;
         }
+        // The restored data is a complete snapshot, so no earlier failure needs a retry.
+        self.schedule.on_ended(true, crate::sys::clock::now().mono_ms);
         true
     }
 

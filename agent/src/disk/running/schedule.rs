@@ -80,11 +80,17 @@ impl SnapshotSchedule {
     }
 
     pub fn on_ended(&mut self, is_taken: bool, now_ms: i64) {
-        self.fails_since_ms = if is_taken { None } else { self.fails_since_ms.or(Some(now_ms)) };
+        if is_taken {
+            self.fails_since_ms = None;
+        } else {
+            self.fails_since_ms.get_or_insert(now_ms);
+            // Bytes that stay queued for a full disk must not trigger one attempt after another.
+            self.bytes = 0;
+        }
     }
 
-    /// Returns whether the last snapshot failed. In that case, the core decides when to retry.
-    pub fn is_failing(&self) -> bool {
+    /// Returns whether the last snapshot failed.
+    fn is_failing(&self) -> bool {
         self.fails_since_ms.is_some()
     }
 
@@ -95,16 +101,20 @@ impl SnapshotSchedule {
 
     /// Returns the reason for taking a snapshot now, if any. Do not call this while a snapshot is
     /// in progress.
+    ///
+    /// After a failure, the core retries with a backoff, and only further growth of the log makes
+    /// a snapshot due here. The log could otherwise use up newly freed space before the retry.
     #[inline]
     pub fn due(&mut self, last_purge: &PurgeOutcome, now_ms: i64) -> Option<SnapshotReason> {
-        if self.is_failing() {
-            return None;
-        }
-        if last_purge.is_incomplete && now_ms >= self.began_ms + REPLACEMENT_PAUSE_MS {
+        if last_purge.is_incomplete
+            && !self.is_failing()
+            && now_ms >= self.began_ms + REPLACEMENT_PAUSE_MS
+        {
             return Some(SnapshotReason::FilesRemoved);
         }
         let needs_space = last_purge.snapshot_interval_bytes.is_some_and(|interval| {
-            self.bytes >= interval / 100 * self.percent || last_purge.releasable_bytes > interval
+            self.bytes >= interval / 100 * self.percent
+                || (last_purge.releasable_bytes > interval && !self.is_failing())
         });
         let is_long = self.txns_max.is_some_and(|max| self.txns > max * self.percent / 100)
             && (self.bytes >= LOG_BYTES_MIN.max(last_purge.snapshot_bytes / 2)
@@ -151,6 +161,23 @@ mod tests {
             schedule.on_begun(later_ms, 0);
             assert_eq!(schedule.due(&last_purge, later_ms), None);
         }
+    }
+
+    #[test]
+    fn after_a_failure_only_further_log_growth_makes_a_snapshot_due() {
+        let last_purge = PurgeOutcome {
+            snapshot_interval_bytes: Some(10 << 20),
+            releasable_bytes: 50 << 20,
+            is_incomplete: true,
+            ..PurgeOutcome::default()
+        };
+        let mut schedule = SnapshotSchedule::new(Some(100_000), 1);
+        schedule.on_begun(0, 20 << 20);
+        schedule.on_ended(false, 0);
+        assert_eq!(schedule.due(&last_purge, 10_000), None);
+
+        schedule.on_logged(20, 10 << 20);
+        assert_eq!(schedule.due(&last_purge, 10_000), Some(SnapshotReason::LogLength));
     }
 
     #[test]
