@@ -30,6 +30,14 @@ const PAUSE: Duration = Duration::from_millis(5);
 const COMPLETE_AT_PERCENT: u64 = 80;
 /// The time for which zero-filling pauses after a large log write.
 const AFTER_LARGE_WRITE: Duration = Duration::from_millis(50);
+/// The longest pause after a background write. Without a limit, a disk stall would be followed by
+/// an equally long pause, during which the log may need the next segment.
+const YIELDING_PAUSE_MAX: Duration = Duration::from_millis(100);
+
+/// Returns how long to leave the disk to the log after a background write that took `write_time`.
+pub fn yielding_pause(write_time: Duration) -> Duration {
+    write_time.min(YIELDING_PAUSE_MAX)
+}
 
 /// Shared information about the log's activity, used to throttle zero-filling.
 #[derive(Debug, Default)]
@@ -124,7 +132,7 @@ impl ZeroFillPacer<'_> {
     /// the log cannot wait for the rest to be filled.
     fn next_piece(&mut self, offset: u64) -> Option<usize> {
         if self.is_log_active() {
-            std::thread::sleep(self.piece_began.elapsed());
+            std::thread::sleep(yielding_pause(self.piece_began.elapsed()));
         }
         if offset > 0 && self.is_allocated && self.pace.is_direct.load(Relaxed) {
             while self.should_wait(offset) {
@@ -227,6 +235,12 @@ mod tests {
             let first_other = fs::read(&path).unwrap().iter().position(|byte| *byte != 0);
             assert_eq!((first_other, end.unwrap()), (Some(SIZE), SIZE as u64), "direct: {direct}");
         }
+    }
+
+    #[test]
+    fn a_disk_stall_does_not_cause_an_equally_long_pause() {
+        assert_eq!(yielding_pause(Duration::from_millis(2)), Duration::from_millis(2));
+        assert_eq!(yielding_pause(Duration::from_secs(10)), YIELDING_PAUSE_MAX);
     }
 
     #[test]

@@ -22,7 +22,7 @@ use zk_wire::Zxid;
 
 use crate::disk::directory::layout::{snapshot_path, temporary_path};
 use crate::disk::log::record::{u32_at, u64_at};
-use crate::disk::log::zero_fill::YIELDING_BYTES;
+use crate::disk::log::zero_fill::{YIELDING_BYTES, yielding_pause};
 use crate::disk::source::{ByteSource, MappedFile, ReadWindow};
 use crate::sys::file::{finish_writeback, random_u64, start_writeback, sync_dir};
 
@@ -157,7 +157,7 @@ impl SnapshotFile {
             self.flushed_offset -= self.flushed_offset % YIELDING_BYTES as u64;
             finish_writeback(self.out.get_ref(), self.flushed_offset, YIELDING_BYTES as u64)?;
             self.flushed_offset += YIELDING_BYTES as u64;
-            std::thread::sleep(began.elapsed());
+            std::thread::sleep(yielding_pause(began.elapsed()));
         }
 
         if self.offset - self.flushed_offset < PACE_BYTES {
