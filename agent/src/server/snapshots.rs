@@ -6,9 +6,6 @@ use zk_core::replica::ServerRole;
 use super::RunningServer;
 use crate::disk::running::schedule::SnapshotReason;
 
-/// The maximum amount of snapshot data to serialize in one turn.
-const SNAPSHOT_SLICE_BYTES: usize = 32 << 10;
-
 impl RunningServer {
     #[inline]
     pub(super) fn begin_snapshot_if_due(&mut self) {
@@ -38,8 +35,9 @@ impl RunningServer {
     }
 
     pub(super) fn slice_snapshot(&mut self) {
-        let bytes_max = self.disk.snapshots.wanted_bytes().min(SNAPSHOT_SLICE_BYTES);
-        if bytes_max > 0 {
+        let wanted_bytes = self.disk.snapshots.wanted_bytes();
+        if wanted_bytes > 0 {
+            let bytes_max = wanted_bytes.min(self.disk.schedule.next_slice_bytes());
             let is_awaited = self.has_lagging_learner() || self.lifecycle.is_stop_requested();
             self.disk.snapshots.yields = self.disk.is_log_active(self.now.mono_ms) && !is_awaited;
             self.step(Event::SnapshotSlice { bytes_max });

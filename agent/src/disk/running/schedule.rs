@@ -21,6 +21,8 @@ const RETRY_MS: i64 = 3_000;
 /// The minimum time between snapshots that replace removed files, in case another program keeps
 /// removing them.
 const REPLACEMENT_PAUSE_MS: i64 = 1_000;
+/// The amount of snapshot data to serialize in one turn of a lightly loaded event loop.
+const SLICE_BYTES_MIN: usize = 32 << 10;
 
 /// The reason why a snapshot is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +39,8 @@ pub struct SnapshotSchedule {
     /// The number of transactions logged since the last snapshot started.
     txns: u64,
     bytes: u64,
+    /// The number of bytes logged since the running snapshot's previous slice.
+    bytes_since_slice: usize,
     /// A random percentage that scales the limits, so that members do not all take snapshots at the
     /// same time.
     percent: u64,
@@ -55,6 +59,7 @@ impl SnapshotSchedule {
             txns_max,
             txns: 0,
             bytes: 0,
+            bytes_since_slice: 0,
             percent: draw_percent(&mut rng),
             waits_since_ms: None,
             began_ms: i64::MIN,
@@ -67,6 +72,15 @@ impl SnapshotSchedule {
     pub fn on_logged(&mut self, txns: u64, bytes: usize) {
         self.txns += txns;
         self.bytes += bytes as u64;
+        self.bytes_since_slice += bytes;
+    }
+
+    /// Returns the size for the running snapshot's next slice.
+    ///
+    /// A saturated event loop has few, long turns. With slices of a fixed size, the log would then
+    /// grow many times faster than the snapshot that allows it to be purged.
+    pub fn next_slice_bytes(&mut self) -> usize {
+        std::mem::take(&mut self.bytes_since_slice).max(SLICE_BYTES_MIN)
     }
 
     /// Records the start of a snapshot. `queued_bytes` have not reached the log yet, so they count
@@ -74,6 +88,7 @@ impl SnapshotSchedule {
     pub fn on_begun(&mut self, now_ms: i64, queued_bytes: usize) {
         self.txns = 0;
         self.bytes = queued_bytes as u64;
+        self.bytes_since_slice = 0;
         self.percent = draw_percent(&mut self.rng);
         self.waits_since_ms = None;
         self.began_ms = now_ms;
@@ -178,6 +193,18 @@ mod tests {
 
         schedule.on_logged(20, 10 << 20);
         assert_eq!(schedule.due(&last_purge, 10_000), Some(SnapshotReason::LogLength));
+    }
+
+    #[test]
+    fn slices_keep_up_with_the_log() {
+        let mut schedule = SnapshotSchedule::new(None, 1);
+        schedule.on_logged(1_000, 300_000);
+        schedule.on_begun(0, 0);
+        assert_eq!(schedule.next_slice_bytes(), SLICE_BYTES_MIN);
+        schedule.on_logged(1_000, 200_000);
+        assert_eq!(schedule.next_slice_bytes(), 200_000);
+        schedule.on_logged(1, 200);
+        assert_eq!(schedule.next_slice_bytes(), SLICE_BYTES_MIN);
     }
 
     #[test]
