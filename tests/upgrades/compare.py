@@ -6,6 +6,7 @@ disagree, the location and contents of the data must not change, and the later r
 exceptions.py lists what may differ.
 """
 
+import functools
 import random
 import subprocess
 import sys
@@ -15,9 +16,18 @@ from pathlib import Path
 
 import exceptions
 from charts import ChartValues
-from model import CURRENT, RELEASES, Case, Subject
+from model import CURRENT, RELEASES, Case, Outcome, Subject
 from servers import DATA_KEYS, ConfigurationFiles, Environments, ServerRoot
 from zk import SEED
+
+
+@functools.cache
+def fresh_outcome(subject: Subject, release: str, case: Case) -> Outcome:
+    """Returns the outcome of an installation, for callers that do not need its data.
+
+    The result is cached because every changed key needs the same installations, and each one starts a server.
+    """
+    return subject.install(release, case)
 
 
 def is_decided_later(subject: Subject, case: Case, release: str, key: str, value: str | None) -> bool:
@@ -27,13 +37,13 @@ def is_decided_later(subject: Subject, case: Case, release: str, key: str, value
     """
     for later in reversed(RELEASES[RELEASES.index(release) + 1 :]):
         accepted = case
-        if subject.install(later, case).refusal:
+        if fresh_outcome(subject, later, case).refusal:
             accepted = Case(case.base, ())
             for addition in case.additions:
                 extended = Case(case.base, (*accepted.additions, addition))
-                if not subject.install(later, extended).refusal:
+                if not fresh_outcome(subject, later, extended).refusal:
                     accepted = extended
-        outcome = subject.install(later, accepted)
+        outcome = fresh_outcome(subject, later, accepted)
         if outcome.meaning.get(key) == value or accepted == case:
             return outcome.meaning.get(key) == value
     return False

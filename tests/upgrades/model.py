@@ -1,6 +1,7 @@
 """The types that the comparison shares with its subjects."""
 
 import random
+from collections.abc import Hashable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Protocol
@@ -27,7 +28,7 @@ class Outcome:
     refusal: str | None = None
 
 
-class Subject(Protocol):
+class Subject(Hashable, Protocol):
     def generate(self, rng: random.Random) -> Case: ...
 
     def install(self, release: str, case: Case) -> Outcome:
