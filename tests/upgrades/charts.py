@@ -70,6 +70,20 @@ def flatten(path: str, value: object) -> Iterator[tuple[str, str]]:
         yield path, str(value)
 
 
+def split_settings(fields: dict[str, str]) -> Outcome:
+    """Gives each setting in ZOO_CFG_EXTRA its own key, because different releases may decide different settings."""
+    outcome = Outcome()
+    for path, value in fields.items():
+        if path.endswith(".ZOO_CFG_EXTRA.value"):
+            for line in value.split():
+                name, _, setting = line.partition("=")
+                outcome.meaning[f"{path}.{name}"] = setting
+                outcome.overrides.add(f"{path}.{name}")
+        else:
+            outcome.meaning[path] = value
+    return outcome
+
+
 class ChartValues:
     def __init__(self, directory: Path) -> None:
         self.charts = {CURRENT: TOP / CHART}
@@ -106,7 +120,7 @@ class ChartValues:
         result = subprocess.run(command, input=json.dumps(values), capture_output=True, text=True)
         if result.returncode:
             return Outcome(refusal=result.stderr.strip())
-        outcome = Outcome()
+        fields: dict[str, str] = {}
         for document in filter(None, yaml.load_all(result.stdout, yaml.CSafeLoader)):
-            outcome.meaning.update(flatten(f"{document['kind']}/{document['metadata']['name']}", document))
-        return outcome
+            fields.update(flatten(f"{document['kind']}/{document['metadata']['name']}", document))
+        return split_settings(fields)

@@ -69,9 +69,10 @@ def differences(subject: Subject, case: Case, release: str, counts: Counter[str]
         yield from differences(subject, Case(case.base, rest), release, counts)
         return
     counts["upgrades compared"] += 1
-    for key, old in before.meaning.items():
+    for key in sorted(before.meaning.keys() | after.overrides):
+        old = before.meaning.get(key)
         new = after.meaning.get(key)
-        if old == new or exceptions.holds_version(key, old):
+        if old == new or (old is not None and exceptions.holds_version(key, old)):
             continue
         if key in DATA_KEYS or not is_decided_later(subject, case, release, key, new):
             yield f"{key} was {old!r} and is now {new!r}"

@@ -26,6 +26,8 @@ class Outcome:
 
     meaning: dict[str, str] = field(default_factory=dict)
     refusal: str | None = None
+    # The keys that override a default. Adding one is a change, whereas other new keys are new features.
+    overrides: set[str] = field(default_factory=set)
 
 
 class Subject(Hashable, Protocol):
