@@ -2,7 +2,7 @@
 //! local tools.
 
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use nix::unistd::User;
 use zk_core::ip;
@@ -15,6 +15,7 @@ use crate::settings::values::{ErrorScope, SettingError, SettingValues};
 use crate::settings::{PortTlsMode, client_tls, hosts, keys, quorum_tls};
 
 const INT_MAX: i64 = i32::MAX as i64;
+const USER_DATABASE: &str = "/etc/passwd";
 /// The prefix of the TLS settings for the metrics port.
 pub const METRICS_TLS: &str = "metricsProvider.ssl.";
 
@@ -140,7 +141,7 @@ pub fn read(
         restore: values.flag("admin.restore.enabled"),
         rate_interval: values.int("admin.rateLimiterIntervalInMS")? as u64,
         trusts_open_root,
-        trusted_users: trusted_users(values),
+        trusted_users: trusted_users(values, look_up_user),
         needs_read: values.flag("admin.authRequired"),
         proxies: proxies(values)?,
         console,
@@ -169,23 +170,60 @@ fn command_path(values: &SettingValues) -> Result<String, SettingError> {
     Ok(path.trim_end_matches('/').to_owned())
 }
 
-fn trusted_users(values: &SettingValues) -> Vec<(String, u32)> {
+/// The reason why a user name has no user ID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum UserLookupError {
+    UnknownUser,
+    /// The lookup may succeed later, for example when a directory service has started.
+    Unavailable,
+    /// The root directory has no user database, as in a minimal container. Waiting would not help.
+    NoDatabase,
+}
+
+impl UserLookupError {
+    /// Classifies a failed lookup. The error number is not enough, because an unavailable
+    /// directory service may report `ENOENT` too.
+    fn of_failure(database: &Path) -> UserLookupError {
+        if matches!(database.try_exists(), Ok(false)) {
+            UserLookupError::NoDatabase
+        } else {
+            UserLookupError::Unavailable
+        }
+    }
+}
+
+fn look_up_user(name: &str) -> Result<u32, UserLookupError> {
+    match User::from_name(name) {
+        Ok(Some(user)) => Ok(user.uid.as_raw()),
+        Ok(None) => Err(UserLookupError::UnknownUser),
+        Err(_) => Err(UserLookupError::of_failure(Path::new(USER_DATABASE))),
+    }
+}
+
+fn trusted_users(
+    values: &SettingValues,
+    look_up: impl Fn(&str) -> Result<u32, UserLookupError>,
+) -> Vec<(String, u32)> {
     const KEY: &str = "admin.trustedUsers";
     let mut users = Vec::new();
     for name in
         values.text_or_default(KEY).split(',').map(str::trim).filter(|name| !name.is_empty())
     {
-        let lookup = match name.parse::<u32>() {
-            Ok(uid) => Ok(Some(uid)),
-            Err(_) => User::from_name(name).map(|user| user.map(|user| user.uid.as_raw())),
-        };
-        if let Ok(Some(uid)) = lookup {
-            users.push((name.to_owned(), uid));
-        } else {
-            let remedy = "use a comma-separated list of local user names or UIDs";
-            let refusal = values.refuse(KEY, &format!("there is no user {name:?}"), remedy.into());
-            values
-                .defer(ErrorScope::Host, SettingError { is_transient: lookup.is_err(), ..refusal });
+        match name.parse::<u32>().or_else(|_| look_up(name)) {
+            Ok(uid) => users.push((name.to_owned(), uid)),
+            // Skipping a name is safe, because the list only grants access.
+            Err(UserLookupError::NoDatabase) => {
+                let text =
+                    format!("{name:?} is ignored because {USER_DATABASE} is missing; use a UID");
+                values.warn(KEY, text);
+            }
+            Err(error) => {
+                let remedy = "use a comma-separated list of local user names or UIDs";
+                let refusal =
+                    values.refuse(KEY, &format!("there is no user {name:?}"), remedy.into());
+                let is_transient = error == UserLookupError::Unavailable;
+                values.defer(ErrorScope::Host, SettingError { is_transient, ..refusal });
+            }
         }
     }
     users
@@ -374,4 +412,38 @@ fn with_tls(
         }
     };
     Ok(HttpListenerSettings { stores: Some(stores), opened, ..port })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings::values::SettingOrigin;
+
+    fn values_after_failed_lookup(error: UserLookupError) -> SettingValues {
+        let mut values = SettingValues::default();
+        values.set("admin.trustedUsers", "backup, 4711", SettingOrigin::CommandLine);
+        assert_eq!(trusted_users(&values, |_| Err(error)), [("4711".to_owned(), 4711)]);
+        values
+    }
+
+    #[test]
+    fn a_name_is_skipped_with_a_warning_without_a_user_database() {
+        let error = UserLookupError::of_failure(Path::new("/no-such-root/etc/passwd"));
+        let values = values_after_failed_lookup(error);
+        assert!(values.take_deferred().is_empty());
+        let warnings = values.take_warnings();
+        assert_eq!(warnings.len(), 1);
+        assert!(warnings[0].text.contains("\"backup\" is ignored"));
+    }
+
+    #[test]
+    fn a_failed_lookup_is_retried_but_an_unknown_user_is_not() {
+        let existing_file = std::env::current_exe().unwrap();
+        let failure = UserLookupError::of_failure(&existing_file);
+        for (error, is_transient) in [(failure, true), (UserLookupError::UnknownUser, false)] {
+            let deferred = values_after_failed_lookup(error).take_deferred();
+            assert_eq!(deferred.len(), 1);
+            assert_eq!(deferred[0].0.is_transient, is_transient);
+        }
+    }
 }
