@@ -46,6 +46,15 @@ def offered_keys(release: str) -> list[str]:
     return (TOP / "tests/fixtures/offers" / release / "keys.txt").read_text().split()
 
 
+def has_reported_ready(manager: socket.socket) -> bool:
+    """Reads the pending notifications. A server sends several others before it reports that it is ready."""
+    with contextlib.suppress(BlockingIOError):
+        while True:
+            if b"READY=1" in manager.recv(4096):
+                return True
+    return False
+
+
 class ServerRoot:
     """A root directory with the server of each release, like the container image."""
 
@@ -89,8 +98,7 @@ class ServerRoot:
             try:
                 zk.wait(
                     f"{release} to start with {case}",
-                    lambda: server.poll() is not None or b"READY=1" in manager.recv(4096),
-                    ignore=BlockingIOError,
+                    lambda: server.poll() is not None or has_reported_ready(manager),
                 )
                 if server.poll() is not None:
                     return Outcome(refusal=(self.path / "output").read_text().splitlines()[-1])
