@@ -70,6 +70,15 @@ def flatten(path: str, value: object) -> Iterator[tuple[str, str]]:
         yield path, str(value)
 
 
+def group_by_port(rules: list[dict[str, Any]]) -> dict[str, list[object]]:
+    """Groups the rules of a NetworkPolicy by their first port, so that a new rule does not renumber unrelated ones."""
+    groups: dict[str, list[object]] = {}
+    for rule in rules:
+        port = rule["ports"][0]["port"] if rule.get("ports") else "any"
+        groups.setdefault(str(port), []).append(rule)
+    return groups
+
+
 def split_settings(fields: dict[str, str]) -> Outcome:
     """Gives each setting in ZOO_CFG_EXTRA its own key, because different releases may decide different settings."""
     outcome = Outcome()
@@ -122,5 +131,7 @@ class ChartValues:
             return Outcome(refusal=result.stderr.strip())
         fields: dict[str, str] = {}
         for document in filter(None, yaml.load_all(result.stdout, yaml.CSafeLoader)):
+            if document["kind"] == "NetworkPolicy":
+                document["spec"]["ingress"] = group_by_port(document["spec"]["ingress"])
             fields.update(flatten(f"{document['kind']}/{document['metadata']['name']}", document))
         return split_settings(fields)

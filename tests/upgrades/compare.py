@@ -33,7 +33,8 @@ def fresh_outcome(subject: Subject, release: str, case: Case) -> Outcome:
 def is_decided_later(subject: Subject, case: Case, release: str, key: str, value: str | None) -> bool:
     """Returns whether a later release gives this value to the key.
 
-    If the later release refuses the case as a whole, it is asked about the additions that it accepts.
+    If the later release refuses the case as a whole, it is asked about the additions that it accepts. Its answer
+    does not apply to a key whose original value depended on the other additions.
     """
     for later in reversed(RELEASES[RELEASES.index(release) + 1 :]):
         accepted = case
@@ -43,6 +44,9 @@ def is_decided_later(subject: Subject, case: Case, release: str, key: str, value
                 extended = Case(case.base, (*accepted.additions, addition))
                 if not fresh_outcome(subject, later, extended).refusal:
                     accepted = extended
+            original = fresh_outcome(subject, release, case).meaning.get(key)
+            if fresh_outcome(subject, release, accepted).meaning.get(key) != original:
+                continue
         outcome = fresh_outcome(subject, later, accepted)
         if outcome.meaning.get(key) == value or accepted == case:
             return outcome.meaning.get(key) == value
