@@ -148,8 +148,8 @@ pub fn run(
         return Ok(report.into_json_line());
     }
     Ok(format!(
-        "{} zxid={zxid} time={} znodes={all_znodes} epoch={epoch} new_epoch={new_epoch} \
-         client_znodes={znodes}\n\
+        "{} zxid={zxid} time={} znodes={znodes} epoch={epoch} new_epoch={new_epoch} \
+         all_znodes={all_znodes}\n\
          later writes, all sessions and their ephemerals are not in the new history\n{}",
         if options.dry_run { "would recover" } else { "recovered" },
         format_utc(time_ms),

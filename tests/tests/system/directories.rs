@@ -146,6 +146,9 @@ fn an_ensemble_is_saved_without_writes_and_without_a_quorum() {
     sh(server, 12, "zkctl backup - > piped");
     sh(server, 0, "test ! -e file; test ! -s piped; agent backup --to all");
     server.kill();
+    let plan = sh(server, 0, "agent recover --dry-run --from all");
+    assert!(plan.contains(" znodes=1 "), "{plan}");
+    assert!(plan.contains(" all_znodes=5\n"), "{plan}");
     for (at, server) in ensemble.servers.iter_mut().enumerate() {
         sh(server, 0, if at == leader { "agent recover --from all" } else { "agent set-aside" });
         server.respawn();
