@@ -411,3 +411,19 @@ impl fmt::Debug for SaslExchange {
         out.write_str(if self.is_slow() { "Kerberos" } else { "Digest" })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+    use std::net::TcpStream;
+
+    use super::Sealed;
+
+    /// This test stops compiling if zk-secure removes one of these released method names.
+    #[test]
+    fn the_tls_stream_keeps_its_released_method_names() {
+        let _: fn(&Sealed) -> usize = Sealed::owed;
+        let _: fn(&mut Sealed) -> Result<bool, _> = Sealed::shake;
+        let _: fn(&mut Sealed, &mut TcpStream) -> io::Result<bool> = Sealed::shake_hands;
+    }
+}
