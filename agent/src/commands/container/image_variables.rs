@@ -18,7 +18,7 @@ const BITNAMI_PREFIX: &str = "ZOO_CFG_";
 const RECONFIG: &str = "reconfigEnabled";
 const JAAS_FILE: &str = "java.security.auth.login.config";
 /// The variables that contain Java options in Confluent's image.
-const JAVA_OPTIONS: [&str; 2] = ["KAFKA_OPTS", "EXTRA_ARGS"];
+pub const JAVA_OPTIONS: [&str; 2] = ["KAFKA_OPTS", "EXTRA_ARGS"];
 
 /// The official image's variables for individual keys. They override other images' variables.
 const OFFICIAL_KEYS: [(&str, &str); 10] = [

@@ -1,12 +1,13 @@
 //! Checks the shell scripts that `zkServer.sh` would run from the configuration directory.
 //!
 //! The container does not run these scripts, so it refuses to start if it would lack a security
-//! feature that they enable.
+//! feature that they enable. The same applies to Java's option files, such as `@/conf/jvm.options`.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 
 use super::applied_settings::ConfigWithJavaOptions;
+use super::image_variables::JAVA_OPTIONS;
 use super::script_includes::{self, FileUse};
 use super::{EnvVariables, mounted_file};
 use crate::settings::keys::{self, key_from_option};
@@ -30,6 +31,12 @@ pub fn check(
         variables.insert(name.to_owned(), directory.display().to_string());
     }
     let mut pending = VecDeque::from(SCRIPTS.map(|name| (directory.join(name), FileUse::Script)));
+    for name in keys::OPTION_VARIABLES.map(|(name, _)| name).into_iter().chain(JAVA_OPTIONS) {
+        let flags = variables.get(name).map_or("", String::as_str);
+        for path in option_files(flags) {
+            pending.push_back((PathBuf::from(path), FileUse::ServerFlags));
+        }
+    }
     let mut visited = BTreeSet::new();
     while let Some((script, usage)) = pending.pop_front() {
         if !visited.insert((script.clone(), usage)) {
@@ -41,11 +48,16 @@ pub fn check(
             Ok(None) | Err(_) => continue,
         };
         let name = script.display();
-        let includes = if usage == FileUse::Script {
+        let words = server_words(&text);
+        let mut includes = if usage == FileUse::Script {
             script_includes::find(&text, &mut variables)
         } else {
             Vec::new()
         };
+        // A word that starts with `@` may belong to another command, so its file is optional.
+        for path in option_files(&words) {
+            includes.push((script_includes::expand(path, &variables), FileUse::OtherData));
+        }
         for (path, usage) in includes {
             let is_known = path.starts_with('/') && !path.contains('$');
             let file_name = path.rsplit('/').next().unwrap_or_default();
@@ -63,13 +75,14 @@ pub fn check(
             pending.extend(files.into_iter().map(|file| (file, usage)));
         }
 
-        let words = server_words(&text);
         let mut ignored = Vec::new();
         for (option, value) in keys::defined_properties(&words) {
             let key = key_from_option(option);
+            // The option may be the last word of a parameter expansion or an array.
+            let value = value.trim_end_matches(['}', ')']);
             if applied.lacks(key, value) {
                 return Err(format!(
-                    "{name} sets {key}, but the container does not run this script; {REMEDY}"
+                    "{name} sets {key}, but the container does not apply this file; {REMEDY}"
                 ));
             }
             if keys::find(key).is_some() && applied.value(key) != Some(value) {
@@ -77,12 +90,19 @@ pub fn check(
             }
         }
         warnings.push(if ignored.is_empty() {
-            format!("{name} has no effect: the container does not run this script")
+            format!("{name} has no effect: the container does not apply this file")
         } else {
             format!("{name} has no effect; to set {}, {REMEDY}", ignored.join(", "))
         });
     }
     Ok(warnings)
+}
+
+/// Returns the paths of the files from which Java would read more options.
+fn option_files(flags: &str) -> impl Iterator<Item = &str> {
+    flags
+        .split_whitespace()
+        .filter_map(|flag| flag.strip_prefix('@').or(flag.strip_prefix("-XX:VMOptionsFile=")))
 }
 
 /// Expands the wildcards `*` and `?` in a path.
@@ -119,22 +139,79 @@ fn matches_glob(pattern: &[u8], name: &[u8]) -> bool {
 
 /// Returns the words of a script, without comments, quotes or client-only options.
 fn server_words(script: &str) -> String {
+    let uncommented: Vec<&str> = script
+        .lines()
+        .flat_map(|line| line.split_whitespace().take_while(|word| !word.starts_with('#')))
+        .collect();
+    let mut code = uncommented.join(" ").replace(['"', '\'', '\\', ';'], "");
+    // An option can directly follow shell syntax, as in `${NAME:--Dkey=value}`.
+    for syntax in ['-', '+', '}', '('] {
+        code = code.replace(&format!("{syntax}-D"), &format!("{syntax} -D"));
+    }
+    let uses_client_flags = script_includes::feeds_server("CLIENT_JVMFLAGS", &code);
+
     let mut words = Vec::new();
     let mut is_for_client = false;
-    for line in script.lines() {
-        for word in line.split_whitespace().take_while(|word| !word.starts_with('#')) {
-            let unquoted = word.replace(['"', '\'', '\\', ';'], "");
-            let value = match script_includes::assignment(&unquoted) {
-                Some((variable, value)) => {
-                    is_for_client = variable == "CLIENT_JVMFLAGS";
-                    value
-                }
-                None => unquoted.as_str(),
-            };
-            if !is_for_client {
-                words.push(value.to_owned());
+    for word in code.split_whitespace() {
+        let value = match script_includes::assignment(word) {
+            Some((variable, value)) => {
+                is_for_client = variable == "CLIENT_JVMFLAGS" && !uses_client_flags;
+                value
             }
+            None => word,
+        };
+        if !is_for_client {
+            words.push(value);
         }
     }
     words.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    const LOGIN: &str = "-Dzookeeper.sessionRequireClientSASLAuth";
+
+    /// Checks a `java.env` and `$JVMFLAGS`, in which `OPTION` stands for `option` and `FILE` for a
+    /// file that contains it.
+    fn check_with(script: &str, flags: &str, option: &str) -> Result<Vec<String>, String> {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("jvm.options");
+        let fill =
+            |text: &str| text.replace("OPTION", option).replace("FILE", file.to_str().unwrap());
+        fs::write(&file, option).unwrap();
+        fs::write(directory.path().join("java.env"), fill(script)).unwrap();
+        let variables = EnvVariables::from([("JVMFLAGS".to_owned(), fill(flags))]);
+        let applied = ConfigWithJavaOptions::of(b"dataDir=/data\n", &variables).unwrap();
+        check(directory.path(), &applied, &variables)
+    }
+
+    #[test]
+    fn a_protection_is_found_in_shell_syntax_and_option_files() {
+        for (script, flags) in [
+            ("JVMFLAGS=\"${JVMFLAGS:-OPTION}\"", ""),
+            ("JVMFLAGS=${JVMFLAGS:-\"-Xmx1g OPTION\"}", ""),
+            ("JVMFLAGS=\"${JVMFLAGS:+$JVMFLAGS }OPTION\"", ""),
+            ("JVMFLAGS=\"-Xmx1g ${SECURE:+OPTION}\"", ""),
+            ("all=(OPTION)\nJVMFLAGS=\"${all[*]}\"", ""),
+            ("CLIENT_JVMFLAGS=OPTION\nSERVER_JVMFLAGS=$CLIENT_JVMFLAGS", ""),
+            ("JVMFLAGS=@$ZOOCFGDIR/jvm.options", ""),
+            ("", "-Xmx1g @FILE"),
+            ("", "-XX:VMOptionsFile=FILE"),
+        ] {
+            let error = check_with(script, flags, &format!("{LOGIN}=true")).unwrap_err();
+            assert!(error.contains("sets sessionRequire"), "{script}{flags}: {error}");
+            check_with(script, flags, &format!("{LOGIN}=false")).unwrap();
+        }
+    }
+
+    #[test]
+    fn client_options_and_applied_options_are_accepted() {
+        let option = format!("{LOGIN}=true");
+        check_with("CLIENT_JVMFLAGS=\"${CLIENT_JVMFLAGS:-OPTION}\"", "", &option).unwrap();
+        check_with("", "@FILE OPTION", &option).unwrap();
+    }
 }

@@ -91,7 +91,7 @@ pub fn assignment(word: &str) -> Option<(&str, &str)> {
 }
 
 /// Returns whether a variable holds the server's options, or is a whole word among them.
-fn feeds_server(variable: &str, code: &str) -> bool {
+pub fn feeds_server(variable: &str, code: &str) -> bool {
     let is_flags = |name: &str| name.ends_with("JVMFLAGS") && name != "CLIENT_JVMFLAGS";
     let reference = format!("${variable}");
     let mut target = "";
@@ -104,7 +104,7 @@ fn feeds_server(variable: &str, code: &str) -> bool {
 }
 
 /// Expands `~`, `$NAME`, `${NAME}` and `${NAME:-default}`.
-fn expand(word: &str, variables: &EnvVariables) -> String {
+pub fn expand(word: &str, variables: &EnvVariables) -> String {
     let word =
         word.strip_prefix("~/").map_or_else(|| word.to_owned(), |rest| format!("$HOME/{rest}"));
     let mut parts = word.split('$');
