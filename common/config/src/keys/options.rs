@@ -40,7 +40,7 @@ pub fn defined_properties(flags: &str) -> impl DoubleEndedIterator<Item = (&str,
 pub fn options(variable: impl Fn(&str) -> String) -> Vec<(String, String)> {
     let mut all = Vec::new();
     for (name, is_shared) in OPTION_VARIABLES {
-        let flags = variable(name);
+        let flags = if is_shared { unquote_options(&variable(name)) } else { variable(name) };
         let is_for_server = |name: &str| {
             !is_shared || SERVER_PROPERTY_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
         };
@@ -49,6 +49,17 @@ pub fn options(variable: impl Fn(&str) -> String) -> Vec<(String, String)> {
         all.extend(server_options.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }
     all
+}
+
+/// Removes the quotes around complete options, as the JVM does in the variables that it reads.
+fn unquote_options(flags: &str) -> String {
+    let mut options = Vec::new();
+    for flag in flags.split_whitespace() {
+        let unquoted =
+            ['"', '\''].into_iter().find_map(|quote| flag.strip_prefix(quote)?.strip_suffix(quote));
+        options.push(unquoted.unwrap_or(flag));
+    }
+    options.join(" ")
 }
 
 /// Returns the subset of [`options`] that may be meant for other programs: a client's connection
@@ -78,6 +89,16 @@ mod tests {
             let shared = shared_options(|_| format!("-Dzookeeper.servers={servers}"));
             assert_eq!(!shared.is_empty(), is_shared, "{servers}");
         }
+    }
+
+    #[test]
+    fn an_option_in_javas_own_variables_may_be_quoted() {
+        let all = options(|name| match name {
+            "JAVA_TOOL_OPTIONS" => "\"-Djute.a=1\" '-Djute.b=2' -Djute.c=it's".to_owned(),
+            _ => String::new(),
+        });
+        let values: Vec<_> = all.iter().map(|(_, value)| value.as_str()).collect();
+        assert_eq!(values, ["1", "2", "it's"]);
     }
 
     #[test]
