@@ -128,6 +128,12 @@ class Upgrade(HostTest):
         self.assertEqual(Path("/run/zk-agent-restart-required").read_text(), "zk-agent.service\n")
         self.assertEqual(shell("systemctl list-units --all --no-legend 'zk-agent-check-*'"), "")
 
+    def test_checks_pass_no_pipes_through_dbus(self) -> None:
+        """With SELinux, D-Bus would reject them and every upgrade would leave the old server running."""
+        streams = shell("true | /usr/lib/zk-agent/run-in-unit /bin/readlink /dev/fd/0 /dev/fd/1 /dev/fd/2")
+        self.assertEqual(len(streams.splitlines()), 3, streams)
+        self.assertNotIn("pipe:", streams)
+
     def test_needrestart_does_not_break_the_quorum(self) -> None:
         shell("dpkg --install /srv/needrestart/*.deb")
         start_two_of_three()
