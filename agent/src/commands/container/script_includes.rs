@@ -5,6 +5,9 @@ use super::EnvVariables;
 /// The words that can precede a command or an assignment.
 const KEYWORDS: [&str; 9] = ["if", "then", "elif", "else", "do", "{", "!", "export", "readonly"];
 
+/// The kernel's files from which scripts calculate a heap size. They cannot contain Java options.
+const MEMORY_FILES: [&str; 4] = ["memory.max", "memory.high", "memory.limit_in_bytes", "meminfo"];
+
 /// What a script does with a file.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FileUse {
@@ -53,9 +56,11 @@ pub fn find(script: &str, variables: &mut EnvVariables) -> Vec<(String, FileUse)
             .take_while(|word| !word.contains('>'))
             .filter(|word| !word.starts_with(['-', '<']))
         {
-            files.extend(
-                expand(word, variables).split_whitespace().map(|path| (path.to_owned(), usage)),
-            );
+            for path in expand(word, variables).split_whitespace() {
+                let file_name = path.rsplit('/').next().unwrap_or_default();
+                let is_size = usage == FileUse::ServerFlags && MEMORY_FILES.contains(&file_name);
+                files.push((path.to_owned(), if is_size { FileUse::OtherData } else { usage }));
+            }
         }
     }
     files

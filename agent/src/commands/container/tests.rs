@@ -548,6 +548,30 @@ fn files_that_java_env_includes_are_examined() {
 }
 
 #[test]
+fn java_env_may_read_the_memory_limit_from_an_unknown_directory() {
+    let volume = TestVolume::new();
+    volume.store("c/java.env");
+    let prepare = |flags: &str| {
+        fs::write(volume.0.path().join("c/java.env"), format!("JVMFLAGS=\"{flags}\"")).unwrap();
+        volume.prepare(&[], "box")
+    };
+    for heap in [
+        "-Xmx$(cat $CGROUP/memory.max)",
+        "-Xmx$(( $(< ${CGROUP}/memory.high) / 2 ))",
+        "-XX:MaxRAM=`cat $CGROUP/memory.limit_in_bytes`",
+    ] {
+        prepare(heap).unwrap();
+        for (option, reason) in [
+            ("$(cat $OTHER/flags)", "cannot determine"),
+            ("-Dzookeeper.sessionRequireClientSASLAuth=true", "sets sessionRequire"),
+        ] {
+            let refusal = prepare(&format!("{heap} {option}")).unwrap_err();
+            assert!(refusal.contains(reason), "{heap} {option}: {refusal}");
+        }
+    }
+}
+
+#[test]
 fn an_inaccessible_file_is_not_treated_as_missing() {
     for name in ["zoo.cfg", "java.env"] {
         let volume = TestVolume::new();
