@@ -82,7 +82,7 @@ pub const UNUSED: &[(SupportLevel, &[SettingKey])] = &[
     (NotImplemented("messages between servers are not tracked"), &[
         switch("messageTracker.Enabled"), long("messageTracker.BufferSize")]),
     (NoEffect("used only by clients"), &[switch("sasl.client"), switch("client.secure")]),
-    (NoEffect("host names are used exactly as configured"), &[
+    (NoEffect("host name canonicalization is configured in krb5.conf"), &[
         switch("kerberos.canonicalizeHostNames")]),
     (NoEffect("the server only verifies the Kerberos tickets of clients, so it has no ticket \
                to renew"), &[
