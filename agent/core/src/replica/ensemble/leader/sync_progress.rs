@@ -43,7 +43,11 @@ impl Leader {
             let oldest_ms = replica.now_ms() - limits.init_ms - limits.sync_ms;
             // These learners only receive UPTODATE once a quorum has synchronized.
             for peer in self.peers_where(|learner| learner.stage == LearnerStage::Synced) {
-                if self.learners[&peer].pings.last_packet_ms() < oldest_ms {
+                let learner = &self.learners[&peer];
+                // Earlier releases keep waiting while they are pinged, but do not answer.
+                let waits_silently =
+                    learner.supports(extension::PINGS) && !learner.supports(extension::CONFIRMS);
+                if !waits_silently && learner.pings.last_packet_ms() < oldest_ms {
                     // Other servers do not join a leader that has silently lost its quorum.
                     self.drop_learner(replica, peer, "the learner is lagging or not responding");
                 } else {
