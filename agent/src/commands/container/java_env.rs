@@ -54,12 +54,15 @@ pub fn check(
         } else {
             Vec::new()
         };
-        // A word that starts with `@` may belong to another command, so its file is optional.
         for path in option_files(&words) {
-            includes.push((script_includes::expand(path, &variables), FileUse::OtherData));
+            let expanded = script_includes::expand(path, &variables);
+            let path = expanded.trim_end_matches(['}', ')']);
+            // A word that starts with `@` may belong to another command and need not be a path.
+            let usage = if is_resolved(path) { FileUse::ServerFlags } else { FileUse::OtherData };
+            includes.push((path.to_owned(), usage));
         }
         for (path, usage) in includes {
-            let is_known = path.starts_with('/') && !path.contains('$');
+            let is_known = is_resolved(&path);
             let file_name = path.rsplit('/').next().unwrap_or_default();
             let files =
                 matching_files(&directory.join(if is_known { path.as_str() } else { file_name }));
@@ -98,10 +101,16 @@ pub fn check(
     Ok(warnings)
 }
 
+/// Returns whether a path is absolute and contains no unknown variable.
+fn is_resolved(path: &str) -> bool {
+    path.starts_with('/') && !path.contains('$')
+}
+
 /// Returns the paths of the files from which Java would read more options.
 fn option_files(flags: &str) -> impl Iterator<Item = &str> {
     flags
         .split_whitespace()
+        .map(|flag| flag.trim_matches(['"', '\'']))
         .filter_map(|flag| flag.strip_prefix('@').or(flag.strip_prefix("-XX:VMOptionsFile=")))
 }
 
@@ -145,8 +154,10 @@ fn server_words(script: &str) -> String {
         .collect();
     let mut code = uncommented.join(" ").replace(['"', '\'', '\\', ';'], "");
     // An option can directly follow shell syntax, as in `${NAME:--Dkey=value}`.
-    for syntax in ['-', '+', '}', '('] {
-        code = code.replace(&format!("{syntax}-D"), &format!("{syntax} -D"));
+    for syntax in ["-", "+", ":=", "}", "("] {
+        for start in ["-D", "-XX:", "@/", "@$"] {
+            code = code.replace(&format!("{syntax}{start}"), &format!("{syntax} {start}"));
+        }
     }
     let uses_client_flags = script_includes::feeds_server("CLIENT_JVMFLAGS", &code);
 
@@ -199,6 +210,9 @@ mod tests {
             ("all=(OPTION)\nJVMFLAGS=\"${all[*]}\"", ""),
             ("CLIENT_JVMFLAGS=OPTION\nSERVER_JVMFLAGS=$CLIENT_JVMFLAGS", ""),
             ("JVMFLAGS=@$ZOOCFGDIR/jvm.options", ""),
+            ("JVMFLAGS=${JVMFLAGS:=OPTION}", ""),
+            ("JVMFLAGS=${JVMFLAGS:-@FILE}", ""),
+            ("", "'@FILE'"),
             ("", "-Xmx1g @FILE"),
             ("", "-XX:VMOptionsFile=FILE"),
         ] {
