@@ -8,6 +8,7 @@ use crate::event::Event;
 use crate::log_events::LOOKING;
 use crate::members::{EnsembleMembership, Sid};
 use crate::replica::ZabPhase;
+use crate::zab::extension;
 
 /// The newest txn that a server's disk holds, in its log or in a received database.
 fn on_disk(bed: &TestEnsemble, sid: Sid) -> Zxid {
@@ -355,21 +356,39 @@ fn a_fast_voter_overtakes_a_slow_transfer() {
     assert_eq!([2, 3, 4].map(|sid| role_exits(&bed, sid)), exits, "{}", bed.logs());
 }
 
-/// Goal: a slow transfer does not keep a new leader in its role after it has lost its quorum.
-#[test]
-fn a_new_leader_notices_a_silent_voter_during_a_slow_transfer() {
-    let mut bed = two_need_snapshots();
+/// Returns whether a new leader steps down if its up-to-date voter, server 3, stays silent during a
+/// slow transfer.
+fn steps_down_with_a_silent_voter(bed: &mut TestEnsemble) -> bool {
     bed.crash(5);
     bed.stuck.insert(4);
     bed.deliver();
     bed.start(1);
     bed.advance_time(2_000);
     assert!(bed.replica(4).pipeline.snapshot_receiver().is_some(), "{}", bed.logs());
-    let exits = role_exits(&bed, 4);
-    // Server 3 loses power, so its connection is not closed.
+    let exits = role_exits(bed, 4);
+    // The connection of server 3 stays open.
     bed.nodes.get_mut(&3).unwrap().replica = None;
-    send_slices(&mut bed, 4, None, SLOW_SECONDS);
-    assert!(role_exits(&bed, 4) > exits, "{}", bed.logs());
+    send_slices(bed, 4, None, SLOW_SECONDS);
+    role_exits(bed, 4) > exits
+}
+
+#[test]
+fn a_new_leader_notices_a_silent_voter_during_a_slow_transfer() {
+    let mut bed = two_need_snapshots();
+    assert!(steps_down_with_a_silent_voter(&mut bed), "{}", bed.logs());
+}
+
+#[test]
+fn a_voter_of_an_earlier_release_may_wait_silently() {
+    let mut bed = two_need_snapshots();
+    bed.edit_sent = |sid, bytes| {
+        let marker = bytes.windows(4).position(|window| window == b"zkag");
+        if let (3, Some(start)) = (sid, marker) {
+            let flags = extension::supported(&bytes[start..]) & !extension::CONFIRMS;
+            bytes[start + 4..start + 8].copy_from_slice(&flags.to_be_bytes());
+        }
+    };
+    assert!(!steps_down_with_a_silent_voter(&mut bed), "{}", bed.logs());
 }
 
 /// Goal: two slow voters do not interrupt each other forever.

@@ -158,6 +158,8 @@ pub(super) struct TestEnsemble {
     pub delayed: BTreeSet<Sid>,
     /// Servers that get no `PeerDrained`.
     pub stuck: BTreeSet<Sid>,
+    /// A function that edits the bytes that a server sends to its peers.
+    pub edit_sent: fn(Sid, &mut Vec<u8>),
     waiting: Vec<(Sid, NetworkEvent)>,
     /// A function that adjusts the settings of each new server.
     change: Box<dyn Fn(&mut Config)>,
@@ -194,6 +196,7 @@ impl TestEnsemble {
             full: BTreeSet::new(),
             delayed: BTreeSet::new(),
             stuck: BTreeSet::new(),
+            edit_sent: |_, _| (),
             waiting: Vec::new(),
             change: Box::new(change),
         };
@@ -407,8 +410,9 @@ impl TestEnsemble {
             Effect::Dial { peer, addresses, port } => self.dial((sid, peer), &addresses, port),
             Effect::SendPeer { peer, bytes: range } => {
                 if let Some((to, remote)) = self.links.get(&(sid, peer)).copied() {
-                    self.in_flight
-                        .push_back((to, NetworkEvent::Bytes(remote, bytes[range].to_vec())));
+                    let mut sent = bytes[range].to_vec();
+                    (self.edit_sent)(sid, &mut sent);
+                    self.in_flight.push_back((to, NetworkEvent::Bytes(remote, sent)));
                     self.in_flight.push_back((sid, NetworkEvent::Drained(peer)));
                 }
             }
