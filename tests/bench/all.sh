@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# all.sh - the run of docs/PERFORMANCE.md. After its builds it needs two idle cores for about 80 minutes.
+# all.sh - the run of docs/PERFORMANCE.md. After its builds it needs two idle cores for about an hour.
 # It installs what the tests need, for which it needs root; `cargo xtask bench` measures most parts without.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -12,6 +12,8 @@ export ZK_AGENT_BIN=$target/dist/zk-agent
     tests/setup.sh
     cargo xtask release
     cargo xtask dropin
+    cargo xtask deb --out "$target/packages/deb"
+    cargo xtask deb --version "$(cargo pkgid -p zk-agent | sed 's/.*[#@]//')-2" --out "$target/packages/deb-next"
     cargo build --release -p zk-tests
 } >&2
 
@@ -24,11 +26,14 @@ part() {
 suites() { part "$1" tests/bench/run.sh --out "$target/bench/$1.txt" "${@:2}"; }
 
 echo "$(git describe --always --dirty), $(nproc) cores of $(lscpu | sed -n 's/^Model name: *//p'), $(uname -sr)"
-suites jobs --suites 'cloud jobs tls kafka'
-suites full-load --rounds 3 --seconds 3 --configs 'ours zk39 nullsync' \
-    --rows 'get 100 1|get 1 100|get 100 10|set 100 10|multi 10 10|create 100 10|fanout 1000 1 -n 15'
-suites full-load-3 --rounds 3 --configs 'ours-3-pin zk39-3-pin' --rows 'set 100 10'
-suites others --suites 'disk memory burst snapshots sessions library history'
+suites cloud --suites cloud
+suites jobs --suites 'jobs tls kafka' --job-rounds 3
+suites full-load --rounds 3 --configs 'ours zk39 nullsync' \
+    --rows 'get 100 1|get 1 100|get 100 10|set 100 10|multi 10 10|create 100 10'
+suites resources --suites 'disk memory sessions library'
+suites background --suites 'snapshots history burst' --configs ours --systems ours
+part large-tree tests/bench/large_tree/run.sh --program "$ZK_AGENT_BIN"
+part upgrade env ZK_TEST="$target/release/zk-test" tests/bench/large_tree/upgrade.sh
 part threads tests/bench/threads/bench.sh 2 3 2
 part large-requests tests/bench/stalls.py
 part many-sessions "$target/release/zk-test" many-sessions --nice --rest-ms 50000

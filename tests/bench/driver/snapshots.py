@@ -14,6 +14,7 @@ from .turn import Turn
 WRITES_TABLE = "writes and snapshots"
 WRITE_LOAD = Row("set", 20, 1, "-R 2000")
 LOAD_S = 25
+SNAP_COUNT = 20_000
 POLL_S = 0.1
 # zk-agent writes a snapshot under a temporary name with this prefix.
 UNFINISHED_PREFIX = "tmp-"
@@ -28,9 +29,15 @@ def snapshots(turn: Turn) -> None:
     restart_and_read(turn, znodes, "reads without snapshots", snap_count=100_000_000)
     quiet_us = record_writes(turn, "quiet", write_latencies_us(turn, znodes, during_snapshots=False))
 
-    restart_and_read(turn, znodes, "reads during snapshots", snap_count=20_000)
+    restart_and_read(turn, znodes, "reads during snapshots", snap_count=SNAP_COUNT)
     during_us = record_writes(turn, "during snapshots", write_latencies_us(turn, znodes, during_snapshots=True))
     turn.record(WRITES_TABLE, "p99, during snapshots ÷ quiet", during_us / quiet_us)
+
+    # Deleting a large file can stall the disk, so this run shows the cost of writing a snapshot alone.
+    turn.servers.stop()
+    turn.servers.start(f"snapCount={turn.settings.count(SNAP_COUNT)}\nautopurge.snapRetainCount=1000")
+    turn.pause()
+    record_writes(turn, "during snapshots, none deleted", write_latencies_us(turn, znodes, during_snapshots=True))
 
 
 def restart_and_read(turn: Turn, znodes: str, table: str, snap_count: int) -> None:
