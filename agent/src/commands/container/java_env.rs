@@ -186,8 +186,8 @@ mod tests {
 
     const LOGIN: &str = "-Dzookeeper.sessionRequireClientSASLAuth";
 
-    /// Checks a `java.env` and `$JVMFLAGS`, in which `OPTION` stands for `option` and `FILE` for a
-    /// file that contains it.
+    /// Checks a `java.env` and `$JVMFLAGS`, after replacing `OPTION` with `option` and `FILE` with
+    /// the path of a file that contains the option.
     fn check_with(script: &str, flags: &str, option: &str) -> Result<Vec<String>, String> {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("jvm.options");

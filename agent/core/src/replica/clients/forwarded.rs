@@ -75,7 +75,7 @@ impl ForwardedWrites {
     /// Removes and returns the oldest write if `txn` was produced by it.
     ///
     /// Writes are matched by session and xid, but a late write from an earlier connection of the
-    /// session can have the same xid. A late closeSession is told apart by its operation. Any other
+    /// session can have the same xid. A late closeSession is recognized by its operation. Any other
     /// late write fails with SESSIONMOVED, so mistaking it for this write only closes the current
     /// connection.
     pub fn take_write(&mut self, txn: &TxnHeader) -> Option<UnappliedWrite> {
