@@ -508,9 +508,8 @@ impl ClientManager {
             }
             is_valid
         } else {
-            let refused = self.session_error(server.cx.config, server.pipeline, op, session, None);
             let write = WriteRequest { request, session, ids, ephemeral_error: None };
-            server.pipeline.write(server.cx, server.upstream, write, reader, refused).is_ok()
+            self.prepare_write(server, write, reader).is_ok()
         };
         if !is_submitted {
             self.close(server.cx, id);
