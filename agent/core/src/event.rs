@@ -95,6 +95,9 @@ pub enum Event<'a> {
     SnapshotRequested,
     /// The newest snapshot has been deleted, so a new one is needed even if nothing has changed.
     SnapshotLost,
+    /// The log has run out of disk space, and is waiting for a requested snapshot that has not
+    /// started. A leader may interrupt a transfer to a learner to start it.
+    SnapshotOverdue,
     /// An operator has sent a command for the leader. The result is available from
     /// [`Replica::command_result`](crate::Replica::command_result).
     LeaderCommand {

@@ -29,6 +29,11 @@ impl RunningServer {
             self.step(Event::SnapshotLost);
         }
         self.step(Event::SnapshotRequested);
+        if self.disk.snapshots.running().is_none()
+            && self.disk.is_snapshot_overdue(self.now.mono_ms)
+        {
+            self.step(Event::SnapshotOverdue);
+        }
         // While a leader sends its database to a learner, it cannot write a snapshot.
         let is_postponed = self.has_lagging_learner() && !self.core.replica.is_writing_snapshot();
         self.disk.snapshots.running().is_some() || is_postponed

@@ -113,6 +113,7 @@ impl Replica {
             }
             Event::SnapshotRequested => {}
             Event::SnapshotLost => pipeline.on_snapshot_lost(),
+            Event::SnapshotOverdue if pipeline.snapshot_receiver().is_none() => {}
             Event::SnapshotTaken { zxid } => {
                 let was_received = pipeline.on_snapshot_taken(cx, zxid);
                 if was_received && let Some(ensemble) = ensemble {

@@ -171,6 +171,7 @@ pub struct SegmentAllocator {
 struct SegmentAllocatorFlags {
     full: AtomicBool,
     needs_space: AtomicBool,
+    waits_for_snapshot: AtomicBool,
     pace: LogActivity,
 }
 
@@ -218,6 +219,11 @@ impl SegmentAllocator {
     /// Returns whether the last attempt to create the next segment failed.
     pub fn is_full(&self) -> bool {
         self.flags.full.load(Ordering::Acquire)
+    }
+
+    /// Returns whether the next segment has to wait until a snapshot has freed disk space.
+    pub fn waits_for_snapshot(&self) -> bool {
+        self.flags.waits_for_snapshot.load(Ordering::Relaxed)
     }
 
     /// Returns whether the log needs a purge to free disk space, and clears the request.
@@ -405,6 +411,8 @@ impl SegmentAllocatorTask {
             None if self.expects_snapshot && self.would_take_reserve(size) => None,
             None => self.make(serial, size, min_bytes),
         };
+        let waits_for_snapshot = created.is_none() && self.expects_snapshot;
+        self.flags.waits_for_snapshot.store(waits_for_snapshot, Ordering::Relaxed);
         if created.is_some() && self.flags.full.swap(false, Ordering::AcqRel) {
             log::info!("{DISK_HAS_SPACE} for the next log segment again");
         }

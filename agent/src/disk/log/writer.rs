@@ -257,6 +257,11 @@ impl LogWriter {
         self.allocator.expect_snapshot(is_expected);
     }
 
+    /// See [`SegmentAllocator::waits_for_snapshot`].
+    pub fn waits_for_snapshot(&self) -> bool {
+        self.allocator.waits_for_snapshot()
+    }
+
     /// Speeds up the preparation of the next segment, so that a queued purge can run.
     pub fn hurry(&self) {
         self.allocator.log_activity().hurry();

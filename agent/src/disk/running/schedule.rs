@@ -21,6 +21,9 @@ const RETRY_MS: i64 = 3_000;
 /// The minimum time between snapshots that replace removed files, in case another program keeps
 /// removing them.
 const REPLACEMENT_PAUSE_MS: i64 = 1_000;
+/// The time for which the log waits for a postponed snapshot before that snapshot is overdue. This
+/// allows a purge to run, and a fast transfer to a learner to finish.
+const OVERDUE_MS: i64 = 2_000;
 /// The amount of snapshot data to serialize in one turn of a lightly loaded event loop.
 const SLICE_BYTES_MIN: usize = 32 << 10;
 
@@ -49,6 +52,8 @@ pub struct SnapshotSchedule {
     began_ms: i64,
     /// The time of the first failure since the last successful snapshot.
     fails_since_ms: Option<i64>,
+    /// The time at which the log began to wait for a postponed snapshot.
+    log_waits_since_ms: Option<i64>,
     rng: SeededRng,
 }
 
@@ -64,6 +69,7 @@ impl SnapshotSchedule {
             waits_since_ms: None,
             began_ms: i64::MIN,
             fails_since_ms: None,
+            log_waits_since_ms: None,
             rng,
         }
     }
@@ -91,6 +97,7 @@ impl SnapshotSchedule {
         self.bytes_since_slice = 0;
         self.percent = draw_percent(&mut self.rng);
         self.waits_since_ms = None;
+        self.log_waits_since_ms = None;
         self.began_ms = now_ms;
     }
 
@@ -112,6 +119,16 @@ impl SnapshotSchedule {
     /// Returns whether the first retry after a failure is still pending.
     pub fn awaits_retry(&self, now_ms: i64) -> bool {
         self.fails_since_ms.is_some_and(|since_ms| now_ms < since_ms + RETRY_MS)
+    }
+
+    /// Records whether the log is waiting for a postponed snapshot, and returns whether it has
+    /// waited too long.
+    pub fn is_overdue(&mut self, is_log_waiting: bool, now_ms: i64) -> bool {
+        if !is_log_waiting {
+            self.log_waits_since_ms = None;
+            return false;
+        }
+        now_ms >= *self.log_waits_since_ms.get_or_insert(now_ms) + OVERDUE_MS
     }
 
     /// Returns the reason for taking a snapshot now, if any. Do not call this while a snapshot is
@@ -193,6 +210,17 @@ mod tests {
 
         schedule.on_logged(20, 10 << 20);
         assert_eq!(schedule.due(&last_purge, 10_000), Some(SnapshotReason::LogLength));
+    }
+
+    #[test]
+    fn a_snapshot_is_overdue_only_after_an_uninterrupted_wait() {
+        let mut schedule = SnapshotSchedule::new(None, 1);
+        assert!(!schedule.is_overdue(true, 0));
+        assert!(!schedule.is_overdue(false, OVERDUE_MS));
+        assert!(!schedule.is_overdue(true, 2 * OVERDUE_MS));
+        assert!(schedule.is_overdue(true, 3 * OVERDUE_MS));
+        schedule.on_begun(3 * OVERDUE_MS, 0);
+        assert!(!schedule.is_overdue(true, 4 * OVERDUE_MS));
     }
 
     #[test]

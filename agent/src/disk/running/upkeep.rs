@@ -1,6 +1,7 @@
 //! Periodic maintenance that keeps the data directory complete and within its space budget.
 
 use super::{DiskService, LogState};
+use crate::disk::log::writer::LogWriter;
 use crate::disk::log::zero_fill::ACTIVE_AFTER_WRITE;
 use crate::settings::HistoryLimits;
 
@@ -42,6 +43,12 @@ impl DiskService {
             self.expects_snapshot = is_expected;
             log.expect_snapshot(is_expected);
         }
+    }
+
+    /// Returns whether the log has waited too long for a postponed snapshot to free disk space.
+    pub fn is_snapshot_overdue(&mut self, now_ms: i64) -> bool {
+        let is_log_waiting = self.log.writer().is_some_and(LogWriter::waits_for_snapshot);
+        self.schedule.is_overdue(is_log_waiting, now_ms)
     }
 
     /// Returns whether the log was synced recently, in which case background writes should be

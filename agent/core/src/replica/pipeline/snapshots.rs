@@ -52,6 +52,10 @@ pub(super) struct SnapshotScheduler {
     running: ActiveSnapshot,
     /// Whether a snapshot is waiting for the log to catch up with the tree.
     pub waits_for_log: bool,
+    /// Whether a transfer was interrupted for a snapshot that has not started yet.
+    is_overdue: bool,
+    /// The bytes logged minus the bytes sent since the last transfer to a learner began.
+    transfer_deficit_bytes: i64,
     /// The zxid of the last snapshot that was written.
     last: Zxid,
     /// The amount logged since the last snapshot began.
@@ -71,6 +75,8 @@ impl SnapshotScheduler {
         SnapshotScheduler {
             running: ActiveSnapshot::None,
             waits_for_log: false,
+            is_overdue: false,
+            transfer_deficit_bytes: 0,
             last: Zxid::NONE,
             logged: LogAmount { txns: replayed, bytes: 0 },
             limits: draw_limits(config, &mut rng),
@@ -83,6 +89,7 @@ impl SnapshotScheduler {
     pub fn record_txn(&mut self, txn_bytes: usize) {
         self.logged.txns += 1;
         self.logged.bytes += txn_bytes as u64;
+        self.transfer_deficit_bytes += txn_bytes as i64;
     }
 
     pub fn deadline_ms(&self) -> i64 {
@@ -165,6 +172,7 @@ impl CommitPipeline {
     fn begin_snapshot(&mut self, cx: &mut StepContext, running: ActiveSnapshot) {
         let snapshots = &mut self.snapshots;
         snapshots.running = running;
+        snapshots.is_overdue = false;
         snapshots.logged = LogAmount::default();
         snapshots.limits = draw_limits(cx.config, &mut snapshots.rng);
 
@@ -242,7 +250,25 @@ impl CommitPipeline {
 
     /// Starts sending a snapshot to a learner. The tree's snapshot cursor must be free.
     pub fn begin_sending(&mut self, cx: &mut StepContext, peer: PeerId) {
+        self.snapshots.transfer_deficit_bytes = 0;
         cx.send_peer(peer, |out| self.begin_transfer(Some(peer), out));
+    }
+
+    /// Returns whether the log has grown faster than the running transfer has advanced.
+    pub fn is_transfer_outpaced(&self) -> bool {
+        self.snapshots.transfer_deficit_bytes > 0
+    }
+
+    /// Ends the running transfer, and starts a disk snapshot as soon as the log allows it.
+    pub fn replace_transfer_with_snapshot(&mut self, cx: &mut StepContext) {
+        self.end_sending();
+        self.snapshots.is_overdue = true;
+        self.begin_snapshot_if_idle(cx);
+    }
+
+    /// Returns whether the snapshot that replaced a transfer is about to need the tree's cursor.
+    pub fn is_cursor_reserved(&self) -> bool {
+        self.snapshots.is_overdue && self.snapshot_waits_for_log() && self.has_disk_space
     }
 
     /// Starts exporting a snapshot for an operator. The tree's snapshot cursor must be free.
@@ -283,7 +309,11 @@ impl CommitPipeline {
     /// Sends the next snapshot slice to a learner. Returns whether it was the last one.
     pub fn send_slice(&mut self, cx: &mut StepContext, peer: PeerId) -> bool {
         let mut last = false;
-        cx.send_peer(peer, |out| last = self.tree.transfer_slice(SLICE_BYTES, out));
+        cx.send_peer(peer, |out| {
+            let start = out.len();
+            last = self.tree.transfer_slice(SLICE_BYTES, out);
+            self.snapshots.transfer_deficit_bytes -= (out.len() - start) as i64;
+        });
         if last {
             self.end_sending();
         }

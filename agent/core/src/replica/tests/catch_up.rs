@@ -5,7 +5,7 @@ use zk_wire::{Acl, Code, Op, Zxid};
 
 use super::testbed::{TestEnsemble, line};
 use crate::event::Event;
-use crate::log_events::LOOKING;
+use crate::log_events::{LOOKING, SNAPSHOT_TAKEN};
 use crate::members::{EnsembleMembership, Sid};
 use crate::replica::ZabPhase;
 use crate::zab::extension;
@@ -268,7 +268,11 @@ fn a_learner_waits_for_a_slow_snapshot_of_the_leader() {
 /// Returns five servers, of which 1 and 2 are down and need a snapshot. The snapshot has about
 /// `2 * SLOW_SECONDS` slices.
 fn two_need_snapshots() -> TestEnsemble {
-    let mut bed = TestEnsemble::with(&[1, 2, 3, 4, 5], |config| {
+    two_need_snapshots_among(&[1, 2, 3, 4, 5])
+}
+
+fn two_need_snapshots_among(sids: &[Sid]) -> TestEnsemble {
+    let mut bed = TestEnsemble::with(sids, |config| {
         config.cache_txns_min = 2;
         config.cache_bytes_max = 0;
         config.log_sync_permille = None;
@@ -354,6 +358,45 @@ fn a_fast_voter_overtakes_a_slow_transfer() {
     assert!(bed.nodes[&1].serves && bed.has(1, "/b0"), "{}", bed.logs());
     assert_eq!(interrupted_transfers(&bed, 4), 1, "{}", bed.logs());
     assert_eq!([2, 3, 4].map(|sid| role_exits(&bed, sid)), exits, "{}", bed.logs());
+}
+
+/// Goal: a leader that needs a snapshot to free disk space interrupts a transfer only if writes
+/// outpace it. The snapshot precedes the next transfer, and both learners join afterward.
+///
+/// Method: with seven servers, the followers can commit while the leader's log is stalled.
+#[test]
+fn an_overdue_snapshot_interrupts_only_an_outpaced_transfer() {
+    let snapshots = |bed: &TestEnsemble, leader: Sid| {
+        bed.nodes[&leader].lines.iter().filter(|line| line.contains(SNAPSHOT_TAKEN)).count()
+    };
+    for is_log_stalled in [false, true] {
+        let mut bed = two_need_snapshots_among(&[1, 2, 3, 4, 5, 6, 7]);
+        let leader = bed.leader().unwrap();
+        start_both_receivers(&mut bed, leader);
+        send_slices(&mut bed, leader, None, 1);
+        bed.create(4, "/small");
+        let before = snapshots(&bed, leader);
+        bed.step(leader, Event::SnapshotOverdue);
+        assert_eq!(snapshots(&bed, leader), before, "{}", bed.logs());
+
+        let value = vec![7; 256 << 10];
+        bed.request(4, Op::CREATE, |out| {
+            encode_create(out, "/large", Some(&value[..]), &Acl::open(), 0, None)
+        });
+        if is_log_stalled {
+            // The cache size also limits how far the tree can be ahead of the log.
+            bed.replica(leader).config.cache_bytes_max = 1 << 20;
+            bed.slow.insert(leader);
+        }
+        bed.create(4, "/last");
+        bed.step(leader, Event::SnapshotOverdue);
+        bed.resume_disk(leader);
+        assert_eq!(snapshots(&bed, leader), before + 1, "{}", bed.logs());
+
+        bed.release(leader);
+        bed.advance_time(10_000);
+        assert!(bed.has(1, "/last") && bed.has(2, "/last"), "{}", bed.logs());
+    }
 }
 
 /// Returns whether a new leader steps down if its up-to-date voter, server 3, stays silent during a

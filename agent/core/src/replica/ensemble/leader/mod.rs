@@ -311,6 +311,7 @@ impl Leader {
             Event::EpochsSaved { .. } if self.serves() => self.on_rollover_saved(replica),
             Event::EpochsSaved { .. } => return self.on_epochs_saved(replica),
             Event::SnapshotSlice { .. } => self.on_snapshot_slice(replica),
+            Event::SnapshotOverdue => self.on_snapshot_overdue(replica),
             Event::PeerDrained { peer } => self.on_drained(replica, peer),
             Event::LogRead { peer, after, chunk } => self.on_log_read(replica, peer, after, chunk),
             _ => {}

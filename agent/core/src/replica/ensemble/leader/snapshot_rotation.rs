@@ -1,4 +1,5 @@
-//! Interrupts a slow snapshot transfer if other voters could complete the quorum instead.
+//! Interrupts a slow snapshot transfer if other voters could complete the quorum instead, or if
+//! the transfer keeps the leader from freeing disk space for its log.
 //!
 //! The leader sends one snapshot at a time and cannot know in advance which learner is fastest.
 //! The time limit doubles after each interruption, so that a transfer of any length eventually
@@ -16,9 +17,7 @@ impl Leader {
     /// Disconnects the snapshot's receiver if it has delayed the quorum for too long. This must be
     /// called once per half tick.
     pub(super) fn rotate_snapshot_receiver(&mut self, replica: &mut RoleContext) {
-        let synced = self
-            .ids_with_leader(|learner| learner.follows() && learner.stage >= LearnerStage::Synced);
-        if replica.peers.electorate().is_quorum(&synced) {
+        if self.has_quorum_without_transfer(replica) {
             replica.peers.attempts.interrupted_transfers = 0;
             return;
         }
@@ -40,6 +39,32 @@ impl Leader {
             replica.peers.attempts.interrupted_transfers += 1;
             self.drop_learner(replica, peer, &reason);
         }
+    }
+
+    /// Disconnects the snapshot's receiver so that the leader can take its own snapshot.
+    ///
+    /// This only applies to a learner that receives data more slowly than clients write it, and
+    /// so could not keep up anyway. A faster learner might never join if it had to start over.
+    pub(super) fn on_snapshot_overdue(&mut self, replica: &mut RoleContext) {
+        let Some(peer) = replica.pipeline.snapshot_receiver() else { return };
+        let can_commit = self.serves() && self.has_quorum_without_transfer(replica);
+        if !can_commit || !replica.pipeline.is_transfer_outpaced() {
+            return;
+        }
+        let reason = format!(
+            "the log has filled the disk during the slow transfer to server {}; add disk space or \
+             reduce the write load",
+            self.learners[&peer].sid
+        );
+        // This comes first, because dropping the learner would start the next learner's transfer.
+        replica.pipeline.replace_transfer_with_snapshot(&mut replica.cx);
+        self.drop_learner(replica, peer, &reason);
+    }
+
+    fn has_quorum_without_transfer(&self, replica: &RoleContext) -> bool {
+        let synced = self
+            .ids_with_leader(|learner| learner.follows() && learner.stage >= LearnerStage::Synced);
+        replica.peers.electorate().is_quorum(&synced)
     }
 
     /// Returns whether a voter is waiting and a quorum could form without `receiver`.

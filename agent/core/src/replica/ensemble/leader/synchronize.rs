@@ -200,6 +200,9 @@ impl Leader {
         if !self.serves() && !replica.peers.electorate().counts(sid) {
             return;
         }
+        if self.serves() && replica.pipeline.is_cursor_reserved() {
+            return;
+        }
         replica.pipeline.end_export();
         if replica.pipeline.tree().is_snapshot_running() {
             return;
