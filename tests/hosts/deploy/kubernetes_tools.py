@@ -14,6 +14,26 @@ import yaml  # type: ignore[import-untyped]
 
 CHART = Path(__file__).resolve().parents[3] / "packaging/helm/zk-agent"
 LOOKUP = re.compile(r'\(lookup "\S+" ("\w+") \S+ (\([^()]*(?:\([^()]*\)[^()]*)?\)|[^()]+)\)')
+RELEASED_TEMPLATES = [
+    "labels",
+    "meta",
+    "jobLabels",
+    "host",
+    "running",
+    "servers",
+    "extra",
+    "tls",
+    "secure",
+    "plain",
+    "pod",
+    "container",
+    "replaced",
+    "smallResources",
+    "folders",
+    "dataMounts",
+    "firstVolumes",
+    "claim",
+]
 Objects = dict[str, dict[str, Any]]
 
 
@@ -56,6 +76,14 @@ class ChartTests(unittest.TestCase):
         metadata = {"apiVersion": "v2", "name": "app", "version": "1.0.0", "dependencies": dependencies}
         (self.parent / "Chart.yaml").write_text(json.dumps(metadata))
         self.root = self.parent
+
+    def include_in_parent(self, calls: dict[str, str]) -> dict[str, str]:
+        """Returns the result of each `include` call in the parent chart, given its arguments."""
+        lines = ["apiVersion: v1", "kind: ConfigMap", "metadata: {name: app}", "data:"]
+        lines += [f"  {key}: {{{{ include {arguments} | toJson }}}}" for key, arguments in calls.items()]
+        (self.parent / "templates").mkdir(exist_ok=True)
+        (self.parent / "templates/app.yaml").write_text("\n".join(lines))
+        return dict(self.render()["ConfigMap"]["app"]["data"])
 
     def test_flux_version_gives_valid_labels_and_the_same_pods(self) -> None:
         before = self.render()["StatefulSet"]["zk"]
@@ -108,10 +136,37 @@ class ChartTests(unittest.TestCase):
         self.use_parent("a")
         before = self.render()
         (self.parent / "templates").mkdir()
-        (self.parent / "templates/_helpers.tpl").write_text('{{ define "zk.name" }}other{{ end }}')
+        definitions = ['{{ define "zk.' + name + '" }}other{{ end }}' for name in ("name", *RELEASED_TEMPLATES)]
+        (self.parent / "templates/_helpers.tpl").write_text("".join(definitions))
         self.assertEqual(self.render(), before)
         for path in (CHART / "templates").rglob("*.*"):
-            self.assertNotRegex(path.read_text(), r'define "(?!zk-agent\.)')
+            self.assertNotRegex(path.read_text(), r'include "zk\.')
+            if path.name != "_aliases.tpl":
+                self.assertNotRegex(path.read_text(), r'define "(?!zk-agent\.)')
+        self.assertEqual(self.include_in_parent({"host": '"zk.host" .'}), {"host": "other"})
+
+    def test_our_aliases_do_not_replace_the_templates_of_other_dependencies(self) -> None:
+        self.use_parent("a")
+        for directory, name in (("charts/zz", "host"), ("charts/zz/charts/nested", "labels")):
+            other = self.parent / directory
+            (other / "templates").mkdir(parents=True)
+            (other / "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": other.name, "version": "1.0.0"}))
+            (other / "templates/_helpers.tpl").write_text('{{ define "zk.' + name + '" }}other{{ end }}')
+            self.assertEqual(self.include_in_parent({name: f'"zk.{name}" .'}), {name: "other"})
+
+    def test_the_parent_can_include_the_released_templates(self) -> None:
+        self.use_parent("a")
+        special = {"host": "(list $context 0)", "replaced": "(list dict dict)", "claim": ".Values.a.data"}
+        for context in (".Subcharts.a", '(dict "Release" .Release "Chart" .Chart "Values" .Values.a)'):
+            arguments = {
+                name: special.get(name, "$context").replace("$context", context) for name in RELEASED_TEMPLATES
+            }
+            released, current = (
+                self.include_in_parent({name: f'"{prefix}.{name}" {value}' for name, value in arguments.items()})
+                for prefix in ("zk", "zk-agent")
+            )
+            self.assertEqual(released, current)
+            self.assertRegex(released["host"], r"^zk-0\.zk-headless\.")
 
     def test_changed_volumes_are_refused(self) -> None:
         self.pretend_installed(self.render("replicas=5,data.size=1536Mi"))

@@ -8,7 +8,8 @@ ensemble, so it would rename every ensemble whose values happen to contain one.
 {{- define "zk-agent.name" -}}
 {{- if not (hasKey . "cachedName") -}}
 {{- $name := .Release.Name -}}
-{{- if contains "/charts/" .Template.BasePath -}}
+{{- /* A parent chart may pass a context that it has built itself, without .Template. */ -}}
+{{- if contains "/charts/" ((.Template).BasePath | default "") -}}
 {{- $name = include "zk-agent.dependencyName" . -}}
 {{- end -}}
 {{- $_ := set . "cachedName" $name -}}
