@@ -3,17 +3,16 @@
 # It installs what the tests need, for which it needs root; `cargo xtask bench` measures most parts without.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-# shellcheck source=tests/lib/common.sh
-. tests/lib/common.sh
+# shellcheck source=tests/hosts/packages/checks.sh
+. tests/hosts/packages/checks.sh
 [ $# = 0 ] || fail "usage: tests/bench/all.sh; for a part of it see cargo xtask bench --help"
-target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+target=$packages_target
 export ZK_AGENT_BIN=$target/dist/zk-agent
 {
     tests/setup.sh
     cargo xtask release
     cargo xtask dropin
-    cargo xtask deb --out "$target/packages/deb"
-    cargo xtask deb --version "$(cargo pkgid -p zk-agent | sed 's/.*[#@]//')-2" --out "$target/packages/deb-next"
+    build_two deb
     cargo build --release -p zk-tests
 } >&2
 
@@ -28,6 +27,8 @@ suites() { part "$1" tests/bench/run.sh --out "$target/bench/$1.txt" "${@:2}"; }
 echo "$(git describe --always --dirty), $(nproc) cores of $(lscpu | sed -n 's/^Model name: *//p'), $(uname -sr)"
 suites cloud --suites cloud
 suites jobs --suites 'jobs tls kafka' --job-rounds 3
+# Each of the two runs draws only its own panel, so draw the chart again from both results.
+tests/bench/run.sh --report "$target"/bench/{cloud,jobs}.txt > /dev/null || failed+=(chart)
 suites full-load --rounds 3 --configs 'ours zk39 nullsync' \
     --rows 'get 100 1|get 1 100|get 100 10|set 100 10|multi 10 10|create 100 10'
 suites resources --suites 'disk memory sessions library'
