@@ -37,6 +37,13 @@ pub struct QuorumTimeouts {
     pub sync_ms: i64,
 }
 
+impl QuorumTimeouts {
+    /// Returns how long a serving leader waits to hear from a learner that is joining it.
+    pub fn join_ms(self) -> i64 {
+        self.init_ms + self.sync_ms
+    }
+}
+
 /// The stored epochs. Neither epoch ever decreases, and `current` never exceeds `accepted`.
 #[derive(Debug)]
 pub struct EpochSaveState {

@@ -276,7 +276,7 @@ impl Leader {
     }
 
     pub fn add_learner(&mut self, limits: QuorumTimeouts, peer: PeerId, now_ms: i64) {
-        let ticks = (limits.init_ms + limits.sync_ms) / limits.tick_ms;
+        let ticks = limits.join_ms() / limits.tick_ms;
         self.learners.insert(peer, LearnerHandler::new(self.clock.tick() + ticks, now_ms));
     }
 

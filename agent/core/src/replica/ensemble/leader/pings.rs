@@ -210,7 +210,7 @@ impl Leader {
     fn on_half_tick(&mut self, replica: &mut RoleContext) -> RoleResult {
         let tick = self.clock.tick();
         let oldest_ms = replica.now_ms() - replica.peers.limits.sync_ms;
-        let oldest_promise_ms = oldest_ms - replica.peers.limits.init_ms;
+        let oldest_promise_ms = replica.now_ms() - replica.peers.limits.join_ms();
         let is_responsive = |learner: &LearnerHandler| {
             // The leader extends the timeout of a waiting learner without hearing from it.
             let is_silent =

@@ -40,7 +40,7 @@ impl Leader {
         if has_voter_progress && self.phase == LeaderPhase::Synchronizing {
             self.deadlines.restart_phase(replica);
             let limits = replica.peers.limits;
-            let oldest_ms = replica.now_ms() - limits.init_ms - limits.sync_ms;
+            let oldest_ms = replica.now_ms() - limits.join_ms();
             // These learners only receive UPTODATE once a quorum has synchronized.
             for peer in self.peers_where(|learner| learner.stage == LearnerStage::Synced) {
                 let learner = &self.learners[&peer];
