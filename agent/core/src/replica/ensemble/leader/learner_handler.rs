@@ -40,6 +40,11 @@ impl LearnerStage {
     pub fn awaits_sync(self) -> bool {
         matches!(self, LearnerStage::Promised | LearnerStage::LogUseless)
     }
+
+    /// Returns whether the learner is waiting for its synchronization to start or for UPTODATE.
+    pub fn awaits_leader(self) -> bool {
+        self.awaits_sync() || self == LearnerStage::Synced
+    }
 }
 
 /// Counters of the traffic from one learner, which are shown to operators.

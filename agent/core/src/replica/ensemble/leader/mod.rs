@@ -378,12 +378,11 @@ impl Leader {
             }
             (LearnerStage::EpochSent, kind::ACKEPOCH) => self.on_promise(replica, peer, packet),
             (LearnerStage::Offered, kind::ACK) => Ok(self.on_synced(replica, peer, packet.zxid)?),
-            (LearnerStage::Offered, kind::PING) => {
-                // The learner has written another part of its snapshot.
-                learner.has_sync_progress = true;
+            (stage, kind::PING) if stage >= LearnerStage::Promised && !learner.serves() => {
+                // A waiting learner answers the leader's pings. Any other learner reports progress.
+                learner.has_sync_progress |= !stage.awaits_leader();
                 Ok(())
             }
-            (LearnerStage::Synced, kind::PING) => Ok(()),
             (LearnerStage::Serving, kind::ACKEPOCH) => self.on_rollover_ack(replica, peer, packet),
             (LearnerStage::Serving, kind::ACK) if self.is_epoch_ack(packet.zxid) => {
                 self.on_rollover_ack(replica, peer, packet)

@@ -63,6 +63,9 @@ pub(super) struct PingState {
     /// The tick by which the learner must send its next packet.
     deadline_tick: i64,
     last_packet_ms: i64,
+    /// How long a new leader has seen neither a packet from this voter nor progress in sending to
+    /// it. Counting half ticks keeps a stall of the leader from being blamed on the voter.
+    silent_half_ticks: i64,
     /// The round and the send time of each unanswered ping, oldest first.
     unanswered: VecDeque<(u64, i64)>,
     answered_round: u64,
@@ -74,6 +77,7 @@ impl PingState {
         PingState {
             deadline_tick,
             last_packet_ms: 0,
+            silent_half_ticks: 0,
             unanswered: VecDeque::new(),
             answered_round: 0,
             answered_ms: now_ms,
@@ -82,6 +86,18 @@ impl PingState {
 
     pub fn on_packet(&mut self, now_ms: i64) {
         self.last_packet_ms = now_ms;
+        self.reset_silence();
+    }
+
+    pub fn reset_silence(&mut self) {
+        self.silent_half_ticks = 0;
+    }
+
+    /// Records the end of a half tick, and returns the number of complete half ticks of silence.
+    pub fn count_silence(&mut self) -> i64 {
+        let complete = self.silent_half_ticks;
+        self.silent_half_ticks += 1;
+        complete
     }
 
     pub fn on_sent(&mut self, round: u64, now_ms: i64) {
@@ -203,6 +219,7 @@ impl Leader {
         self.clock.next_half_tick_ms = now_ms + (replica.peers.limits.tick_ms / 2).max(1);
         self.clock.half_ticks += 1;
         self.extend_sync_timeouts(replica);
+        self.drop_silent_voters(replica);
         self.rotate_snapshot_receiver(replica);
         if self.serves() { self.on_half_tick(replica) } else { Ok(()) }
     }

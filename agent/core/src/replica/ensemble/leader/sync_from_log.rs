@@ -104,7 +104,10 @@ impl Leader {
             _ => None,
         });
         let Some((chunk, method_name, kind, zxid)) = method else {
-            self.learner_mut(peer).stage = LearnerStage::LogUseless;
+            let learner = self.learner_mut(peer);
+            learner.stage = LearnerStage::LogUseless;
+            // The learner had no pings to answer while the log was being read.
+            learner.pings.reset_silence();
             self.synchronize(replica, peer);
             return;
         };

@@ -4,9 +4,10 @@
 //! just as long. Only completed work counts as progress, so a stalled disk or link still times out.
 
 use super::learner_handler::LearnerStage;
-use super::{Leader, LeaderPhase};
+use super::{Leader, LeaderPhase, LearnerHandler};
 use crate::ids::PeerId;
 use crate::replica::ensemble::context::RoleContext;
+use crate::replica::ensemble::peers::QuorumTimeouts;
 use crate::zab::extension;
 use crate::zab::packet::kind;
 
@@ -27,32 +28,41 @@ impl Leader {
         }
     }
 
-    /// Extends the timeouts that depend on the progress made since the previous call.
+    /// Extends the timeouts that depend on the progress made in the past half tick.
     pub(super) fn extend_sync_timeouts(&mut self, replica: &mut RoleContext) {
-        let mut has_voter_progress = false;
-        for peer in self.peers_where(|learner| learner.has_sync_progress) {
+        let awaits_quorum = self.phase == LeaderPhase::Synchronizing;
+        for peer in self.peers_where(|learner| !learner.serves()) {
             let learner = self.learner_mut(peer);
-            learner.has_sync_progress = false;
-            has_voter_progress |= replica.peers.electorate().counts(learner.sid);
-            self.keep_alive(replica, peer);
+            let has_progress = std::mem::take(&mut learner.has_sync_progress);
+            if has_progress && !learner.stage.awaits_leader() {
+                learner.pings.reset_silence();
+            }
+            let is_voter = replica.peers.electorate().counts(learner.sid);
+            // Until a quorum has formed, the leader's own deadline limits the wait.
+            if has_progress || (awaits_quorum && learner.stage.awaits_leader()) {
+                self.keep_alive(replica, peer);
+            }
+            if has_progress && awaits_quorum && is_voter {
+                self.deadlines.restart_phase(replica);
+            }
         }
+    }
 
-        if has_voter_progress && self.phase == LeaderPhase::Synchronizing {
-            self.deadlines.restart_phase(replica);
-            let limits = replica.peers.limits;
-            let oldest_ms = replica.now_ms() - limits.join_ms();
-            // These learners only receive UPTODATE once a quorum has synchronized.
-            for peer in self.peers_where(|learner| learner.stage == LearnerStage::Synced) {
-                let learner = &self.learners[&peer];
-                // Earlier releases keep waiting while they are pinged, but do not answer.
-                let waits_silently =
-                    learner.supports(extension::PINGS) && !learner.supports(extension::CONFIRMS);
-                if !waits_silently && learner.pings.last_packet_ms() < oldest_ms {
-                    // Other servers do not join a leader that has silently lost its quorum.
-                    self.drop_learner(replica, peer, "the learner is lagging or not responding");
-                } else {
-                    self.keep_alive(replica, peer);
-                }
+    /// Disconnects the voters that have gone silent while a new leader is waiting for its quorum.
+    /// This must be called once per half tick.
+    ///
+    /// Other servers do not join a leader without a quorum, so one voter's progress must not hide
+    /// the failure of another.
+    pub(super) fn drop_silent_voters(&mut self, replica: &mut RoleContext) {
+        if self.phase != LeaderPhase::Synchronizing {
+            return;
+        }
+        let limits = replica.peers.limits;
+        for peer in self.peers_where(|learner| replica.peers.electorate().counts(learner.sid)) {
+            let learner = self.learner_mut(peer);
+            let Some(limit_ms) = silence_ms_max(learner, limits) else { continue };
+            if learner.pings.count_silence() > 2 * (limit_ms / limits.tick_ms) {
+                self.drop_learner(replica, peer, "the learner is lagging or not responding");
             }
         }
     }
@@ -61,12 +71,21 @@ impl Leader {
     /// In the other stages, the transferred data extends them.
     fn keep_alive(&mut self, replica: &mut RoleContext, peer: PeerId) {
         let learner = &self.learners[&peer];
-        let is_idle = learner.stage.awaits_sync()
-            || matches!(learner.stage, LearnerStage::Offered | LearnerStage::Synced);
+        let is_idle = learner.stage.awaits_leader() || learner.stage == LearnerStage::Offered;
         // ZooKeeper does not expect a ping before UPTODATE.
         if is_idle && learner.supports(extension::PINGS) {
             replica.cx.send_packet(peer, kind::PING, replica.pipeline.logged(), None);
             self.extend_timeout(replica.peers.limits, peer);
         }
     }
+}
+
+/// Returns how long a new leader lets a voter stay silent, or `None` if there is no limit.
+fn silence_ms_max(learner: &LearnerHandler, limits: QuorumTimeouts) -> Option<i64> {
+    let is_pinged = learner.stage.awaits_leader() && learner.supports(extension::PINGS);
+    if !is_pinged {
+        return Some(limits.init_ms);
+    }
+    // Earlier releases keep waiting while they are pinged, but do not answer.
+    learner.supports(extension::CONFIRMS).then_some(limits.sync_ms.min(limits.init_ms))
 }

@@ -195,6 +195,12 @@ impl Learner {
         self.timeout.deadline_ms().min(self.dialing.deadline_ms())
     }
 
+    /// Returns whether the leader accepts pings at any time after ACKEPOCH. ZooKeeper and earlier
+    /// releases do not.
+    fn may_ping_early(&self) -> bool {
+        self.extensions & extension::CONFIRMS != 0
+    }
+
     /// Restarts the timeout for hearing from the leader.
     fn restart_timeout(&mut self, replica: &RoleContext) {
         let QuorumTimeouts { init_ms, sync_ms, .. } = replica.peers.limits;
@@ -328,8 +334,10 @@ impl Learner {
             }
             (LearnerPhase::Syncing, kind::NEWLEADER) => self.on_new_leader(replica, packet),
             (LearnerPhase::Offered, kind::UPTODATE) => self.on_up_to_date(replica),
-            (LearnerPhase::Offered, kind::PING) if self.extensions & extension::PINGS != 0 => {
-                // The leader is waiting for a slower voter, and checks that this one is running.
+            (LearnerPhase::Promised | LearnerPhase::Offered, kind::PING)
+                if self.may_ping_early() =>
+            {
+                // The leader is keeping this server waiting, and checks that it is still running.
                 replica.cx.send_packet(self.peer, kind::PING, packet.zxid, None);
                 Ok(())
             }
