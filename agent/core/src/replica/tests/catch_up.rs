@@ -9,6 +9,7 @@ use crate::log_events::{LOOKING, SNAPSHOT_TAKEN};
 use crate::members::{EnsembleMembership, Sid};
 use crate::replica::ZabPhase;
 use crate::zab::extension;
+use crate::zab::packet::{self, kind};
 
 /// The newest txn that a server's disk holds, in its log or in a received database.
 fn on_disk(bed: &TestEnsemble, sid: Sid) -> Zxid {
@@ -206,6 +207,8 @@ fn a_learner_takes_a_snapshot_while_it_catches_up() {
 
 /// A duration that is well above the sum of the test ensemble's `initLimit` and `syncLimit`.
 const SLOW_SECONDS: i64 = 15;
+/// The test ensemble's `initLimit`.
+const INIT_SECONDS: i64 = 5;
 
 /// Writes one znode of a server's snapshot per second for `SLOW_SECONDS`, and then the rest.
 fn write_snapshot_slowly(bed: &mut TestEnsemble, sid: Sid) {
@@ -234,6 +237,37 @@ fn a_learner_may_write_a_snapshot_slowly() {
     write_snapshot_slowly(&mut bed, 1);
     assert_eq!(role_exits(&bed, 1), exits, "{}", bed.logs());
     is_whole(&mut bed);
+}
+
+/// Goal: a learner stays connected for as long as the end of the history keeps arriving.
+///
+/// Method: NEWLEADER is replaced with a ping, and the test then delivers a proposal in pieces.
+#[test]
+fn the_last_transactions_may_arrive_slowly() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.create(2, "/a");
+    bed.crash(1);
+    bed.edit_sent = |_, bytes| {
+        if bytes.starts_with(&kind::NEWLEADER.to_be_bytes()) {
+            bytes.clear();
+            packet::put(kind::PING, Zxid::ZERO, None, bytes);
+        }
+    };
+    bed.start(1);
+    bed.advance_time(1_000);
+    assert_eq!(bed.replica(1).phase(), ZabPhase::Synchronization);
+    let peer = *bed.peers(1).inbox.keys().next().expect("the learner is connected");
+
+    bed.delayed.insert(1);
+    let mut proposal = Vec::new();
+    packet::put(kind::PROPOSAL, Zxid::ZERO, Some(&[0; 100]), &mut proposal);
+    for bytes in proposal.chunks(5).take(SLOW_SECONDS as usize) {
+        bed.step(1, Event::PeerBytes { peer, bytes });
+        bed.advance_time(1_000);
+    }
+    assert!(bed.links.contains_key(&(1, peer)), "{}", bed.logs());
+    bed.advance_time(SLOW_SECONDS * 1_000);
+    assert!(!bed.links.contains_key(&(1, peer)), "{}", bed.logs());
 }
 
 /// Goal: a learner times out once its snapshot stops making progress.
@@ -399,9 +433,9 @@ fn an_overdue_snapshot_interrupts_only_an_outpaced_transfer() {
     }
 }
 
-/// Returns whether a new leader steps down if its up-to-date voter, server 3, stays silent during a
-/// slow transfer.
-fn steps_down_with_a_silent_voter(bed: &mut TestEnsemble) -> bool {
+/// Returns whether a new leader steps down if its up-to-date voter, server 3, stays silent for
+/// `seconds` during a slow transfer.
+fn steps_down_with_a_silent_voter(bed: &mut TestEnsemble, seconds: i64) -> bool {
     bed.crash(5);
     bed.stuck.insert(4);
     bed.deliver();
@@ -411,14 +445,45 @@ fn steps_down_with_a_silent_voter(bed: &mut TestEnsemble) -> bool {
     let exits = role_exits(bed, 4);
     // The connection of server 3 stays open.
     bed.nodes.get_mut(&3).unwrap().replica = None;
-    send_slices(bed, 4, None, SLOW_SECONDS);
+    send_slices(bed, 4, None, seconds);
     role_exits(bed, 4) > exits
 }
 
 #[test]
 fn a_new_leader_notices_a_silent_voter_during_a_slow_transfer() {
     let mut bed = two_need_snapshots();
-    assert!(steps_down_with_a_silent_voter(&mut bed), "{}", bed.logs());
+    assert!(steps_down_with_a_silent_voter(&mut bed, INIT_SECONDS), "{}", bed.logs());
+}
+
+#[test]
+fn a_new_leader_notices_a_silent_voter_that_waits_for_a_snapshot() {
+    let mut bed = two_need_snapshots();
+    bed.crash(5);
+    start_both_receivers(&mut bed, 4);
+    bed.crash(3);
+    let exits = role_exits(&bed, 4);
+    send_slices(&mut bed, 4, None, 2 * INIT_SECONDS);
+    assert_eq!(role_exits(&bed, 4), exits, "{}", bed.logs());
+
+    bed.nodes.get_mut(&2).unwrap().replica = None;
+    send_slices(&mut bed, 4, None, INIT_SECONDS);
+    assert!(role_exits(&bed, 4) > exits, "{}", bed.logs());
+}
+
+#[test]
+fn a_new_leader_notices_a_silent_voter_that_was_writing_its_snapshot() {
+    let mut bed = two_need_snapshots();
+    bed.slow_snapshots.insert(1);
+    bed.crash(5);
+    start_both_receivers(&mut bed, 4);
+    bed.crash(3);
+    let exits = role_exits(&bed, 4);
+    send_slices(&mut bed, 4, Some(1), 1);
+    assert_eq!(role_exits(&bed, 4), exits, "{}", bed.logs());
+
+    bed.nodes.get_mut(&1).unwrap().replica = None;
+    send_slices(&mut bed, 4, None, INIT_SECONDS + 2);
+    assert!(role_exits(&bed, 4) > exits, "{}", bed.logs());
 }
 
 #[test]
@@ -431,7 +496,7 @@ fn a_voter_of_an_earlier_release_may_wait_silently() {
             bytes[start + 4..start + 8].copy_from_slice(&flags.to_be_bytes());
         }
     };
-    assert!(!steps_down_with_a_silent_voter(&mut bed), "{}", bed.logs());
+    assert!(!steps_down_with_a_silent_voter(&mut bed, SLOW_SECONDS), "{}", bed.logs());
 }
 
 /// Goal: two slow voters do not interrupt each other forever.

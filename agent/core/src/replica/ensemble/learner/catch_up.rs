@@ -28,7 +28,7 @@ const BUFFERED_BYTES_MAX: usize = 256 << 20;
 pub(super) struct CatchUpState {
     /// The zxid of the received snapshot, or `Zxid::NONE` if there is none.
     snapshot: Zxid,
-    /// The earliest time at which progress in writing that snapshot is reported to the leader.
+    /// The earliest time at which further progress is reported to the leader.
     next_report_ms: i64,
     /// The newest proposal that has arrived.
     newest: Option<Zxid>,
@@ -66,6 +66,7 @@ impl Learner {
         replica: &mut RoleContext,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
+        self.catch_up.next_report_ms = replica.now_ms() + extension::PING_MS;
         let kind = packet.kind;
         let zxid = packet.zxid;
         let logged = replica.pipeline.logged();
@@ -212,12 +213,27 @@ impl Learner {
     ///
     /// Only a zk-agent leader accepts this ping, and only after it has sent NEWLEADER.
     pub(super) fn report_snapshot_progress(&mut self, replica: &mut RoleContext) {
-        let now_ms = replica.now_ms();
         if matches!(self.phase, LearnerPhase::Flushing)
             && self.extensions & extension::PINGS != 0
             && replica.pipeline.is_writing_received_snapshot()
-            && now_ms >= self.catch_up.next_report_ms
         {
+            self.report_progress(replica);
+        }
+    }
+
+    /// Pings the leader while its history is arriving. The leader queues the last part all at once,
+    /// so it cannot see that part's progress.
+    pub(super) fn report_transfer_progress(&mut self, replica: &mut RoleContext) {
+        if matches!(self.phase, LearnerPhase::Receiving(..) | LearnerPhase::Syncing)
+            && self.may_ping_early()
+        {
+            self.report_progress(replica);
+        }
+    }
+
+    fn report_progress(&mut self, replica: &mut RoleContext) {
+        let now_ms = replica.now_ms();
+        if now_ms >= self.catch_up.next_report_ms {
             self.catch_up.next_report_ms = now_ms + extension::PING_MS;
             replica.cx.send_packet(self.peer, kind::PING, self.catch_up.snapshot, None);
         }

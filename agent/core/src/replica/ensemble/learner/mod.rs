@@ -264,6 +264,7 @@ impl Learner {
         if !self.phase.waits_for_disk() {
             self.restart_timeout(replica);
         }
+        self.report_transfer_progress(replica);
         self.process_packets(replica)
     }
 
