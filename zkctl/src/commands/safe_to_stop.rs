@@ -222,10 +222,14 @@ pub fn verdict_from_report(prober: &MemberProber, report: &EnsembleReport, id: i
     let verdict = verdict_for_member(membership, id, mode, || match &report.synced {
         Some(synced) => {
             let missing = membership.voters().filter(|voter| !synced.contains(voter));
-            (
-                synced.clone(),
-                missing.map(|voter| format!("{voter} {}", ServerFault::NotSynced)).collect(),
-            )
+            let describe = |voter: i64| {
+                if report.leader == Some(voter) {
+                    format!("{voter} is waiting for its disk")
+                } else {
+                    format!("{voter} {}", ServerFault::NotSynced)
+                }
+            };
+            (synced.clone(), missing.map(describe).collect())
         }
         None => up_to_date_members(prober, membership),
     });

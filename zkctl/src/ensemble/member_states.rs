@@ -39,7 +39,9 @@ pub fn states(
     let Some(report) = report else { return members };
     for ObservedMember { id, status, address, .. } in &mut members {
         let is_own = *id == report.id;
-        let is_synced = report.synced.as_ref().map(|ids| ids.contains(id));
+        // A leader with a stalled disk omits itself from `synced`, but is still the leader.
+        let is_leader = report.leader == Some(*id);
+        let is_synced = report.synced.as_ref().map(|ids| is_leader || ids.contains(id));
         *status = match (
             &*status,
             is_synced.or(is_own.then_some(report.is_serving)),

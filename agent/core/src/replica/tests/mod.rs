@@ -19,5 +19,6 @@ mod read_only;
 mod reconfig;
 mod returning;
 mod rollover;
+mod stalled_disks;
 mod syncs;
 mod throttle;

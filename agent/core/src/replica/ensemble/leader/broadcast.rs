@@ -44,6 +44,14 @@ pub(super) struct AwaitedAck {
     pub(super) zxid: Zxid,
     /// The time at which the leader began to wait.
     pub(super) since_ms: i64,
+    /// The later of `since_ms` and the time of the follower's last acknowledgment.
+    pub(super) progress_ms: i64,
+}
+
+impl AwaitedAck {
+    pub(super) fn new(zxid: Zxid, now_ms: i64) -> AwaitedAck {
+        AwaitedAck { zxid, since_ms: now_ms, progress_ms: now_ms }
+    }
 }
 
 impl Leader {
@@ -53,7 +61,7 @@ impl Leader {
         for (peer, learner) in
             self.learners.iter_mut().filter(|(_, learner)| learner.acknowledges())
         {
-            learner.awaited_ack.get_or_insert(AwaitedAck { zxid, since_ms: cx.now.mono_ms });
+            learner.awaited_ack.get_or_insert(AwaitedAck::new(zxid, cx.now.mono_ms));
             learner.queued.add(1, cx.now.mono_ms);
             cx.push(Effect::SendPeer { peer: *peer, bytes: bytes.clone() });
         }
@@ -78,6 +86,9 @@ impl Leader {
         }
 
         learner.acked = zxid;
+        if let Some(awaited) = &mut learner.awaited_ack {
+            awaited.progress_ms = replica.now_ms();
+        }
         if let Some(awaited) = learner.awaited_ack.take_if(|awaited| awaited.zxid <= zxid) {
             replica.cx.metrics.add_ack(learner.sid, replica.cx.now.mono_ms - awaited.since_ms);
         }

@@ -16,6 +16,10 @@ use crate::replica::ensemble::context::{RoleContext, RoleResult, leave_routinely
 use crate::zab::extension;
 use crate::zab::message::ExtensionMessage;
 
+/// How long a server may store none of its pending proposals and still count as healthy. A server
+/// that is merely behind keeps storing proposals, so a backlog alone never exceeds this limit.
+const DISK_STALL_MS_MAX: i64 = 2_000;
+
 /// The membership in a learner's configuration file, as reported by that learner.
 #[derive(Debug, Default)]
 pub(super) struct ReportedMembership {
@@ -40,9 +44,18 @@ impl ReportedMembership {
     }
 }
 
-/// Returns whether a learner is up to date, responsive and free of digest mismatches.
+/// Returns whether a learner is up to date, responsive, storing proposals and free of digest
+/// mismatches.
 fn is_healthy(replica: &RoleContext, learner: &LearnerHandler) -> bool {
-    learner.is_settled() && !learner.digest.has_mismatch() && is_active(replica, learner)
+    let waiting_since_ms = learner.awaited_ack.map(|awaited| awaited.progress_ms);
+    learner.is_settled()
+        && !learner.digest.has_mismatch()
+        && is_active(replica, learner)
+        && !is_disk_stalled(replica, waiting_since_ms)
+}
+
+fn is_disk_stalled(replica: &RoleContext, waiting_since_ms: Option<i64>) -> bool {
+    waiting_since_ms.is_some_and(|since_ms| replica.now_ms() - since_ms > DISK_STALL_MS_MAX)
 }
 
 impl Leader {
@@ -62,7 +75,10 @@ impl Leader {
             LeaderCommand::TransferLeadership(sid) => self.check_successor(replica, *sid),
         };
         let is_accepted = outcome.is_ok();
-        let healthy = self.ids_with_leader(|learner| is_healthy(replica, learner));
+        let mut healthy = self.ids_with_leader(|learner| is_healthy(replica, learner));
+        if is_disk_stalled(replica, self.clock.lagging_since_ms()) {
+            healthy.remove(&self.me);
+        }
         reply(replica, outcome.map(|()| Vec::from_iter(healthy)));
         match command {
             LeaderCommand::TransferLeadership(sid) if is_accepted && *sid != self.me => {

@@ -52,6 +52,11 @@ impl LeaderTimers {
         self.half_ticks / 2
     }
 
+    /// Returns the time since which the leader's disk has been stuck behind a quorum of followers.
+    pub fn lagging_since_ms(&self) -> Option<i64> {
+        self.lagging.map(|(_, since_ms)| since_ms)
+    }
+
     pub fn deadline_ms(&self) -> i64 {
         self.next_half_tick_ms.min(self.next_check_ms)
     }
@@ -270,9 +275,7 @@ impl Leader {
             learner.acknowledges() && last.counter() > 0 && learner.acked < last
         };
         for learner in self.learners.values_mut().filter(|learner| owes_ack(learner)) {
-            learner
-                .awaited_ack
-                .get_or_insert(AwaitedAck { zxid: last, since_ms: replica.now_ms() });
+            learner.awaited_ack.get_or_insert(AwaitedAck::new(last, replica.now_ms()));
         }
     }
 

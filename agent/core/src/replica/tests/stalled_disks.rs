@@ -1,0 +1,58 @@
+//! The leader reports a server as up to date only while its disk keeps storing proposals.
+
+use super::testbed::TestEnsemble;
+use crate::event::Event;
+use crate::leader_command::LeaderCommand;
+use crate::members::Sid;
+
+const LEADER: Sid = 3;
+
+/// Returns three servers whose `syncLimit` is longer than any stall in these tests.
+fn three_servers() -> TestEnsemble {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
+        config.ensemble.as_mut().unwrap().sync_ticks = 10;
+    });
+    assert_eq!(bed.leader(), Some(LEADER));
+    bed.create(2, "/opens-the-session");
+    bed
+}
+
+fn up_to_date(bed: &mut TestEnsemble, number: i64) -> Vec<Sid> {
+    bed.step(LEADER, Event::LeaderCommand { number, order: &LeaderCommand::Status });
+    bed.replica(LEADER).command_result(number).cloned().unwrap().unwrap()
+}
+
+#[test]
+fn a_server_that_stores_no_proposals_is_not_up_to_date() {
+    for (stalled, others) in [(1, [2, LEADER]), (LEADER, [1, 2])] {
+        let mut bed = three_servers();
+        bed.advance_time(3_000);
+        bed.slow.insert(stalled);
+        bed.create(2, "/a");
+        bed.advance_time(1_500);
+        assert_eq!(up_to_date(&mut bed, 1), [1, 2, 3], "idle time is not part of a stall");
+        bed.advance_time(1_000);
+        assert_eq!(up_to_date(&mut bed, 2), others);
+        bed.resume_disk(stalled);
+        bed.advance_time(300);
+        assert_eq!(up_to_date(&mut bed, 3), [1, 2, 3]);
+    }
+}
+
+#[test]
+fn a_server_that_works_through_a_backlog_stays_up_to_date() {
+    for slow in [1, LEADER] {
+        let mut bed = three_servers();
+        bed.slow.insert(slow);
+        let mut backlog = Vec::new();
+        for number in 1..=6 {
+            bed.create(2, &format!("/a{number}"));
+            backlog.push((number, bed.replica(slow).pipeline.logged()));
+        }
+        for (number, zxid) in backlog {
+            bed.advance_time(1_000);
+            assert_eq!(up_to_date(&mut bed, number), [1, 2, 3]);
+            bed.step(slow, Event::Durable { zxid });
+        }
+    }
+}
