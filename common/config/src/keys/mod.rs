@@ -9,13 +9,15 @@ mod unused;
 mod server;
 mod access;
 mod http;
-mod options;
 mod essential;
+mod java_arguments;
+mod options;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 pub use essential::{is_essential, tunes_disabled_feature};
+pub use java_arguments::split_arguments;
 pub use key::{
     DefaultValue, ServerComponent, SettingKey, SettingRiskArea, SupportLevel, ValueType,
     ZooKeeperSettingSource,

@@ -10,6 +10,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
+use zk_config::keys::split_arguments;
 use zk_wire::status::ServerMode;
 
 use super::access_check::{AccessBaseline, RequiredSettings, format_setting};
@@ -20,7 +21,7 @@ use super::installation::{
 };
 use super::newest_data::{MigrationDataDirs, ServerProgram};
 use super::plan::SettingDisposition;
-use super::process::{agent_options, split_arguments};
+use super::process::agent_options;
 use super::steps::{self, UndoStack, print_progress};
 use super::systemd_units::SystemdUnit;
 use crate::base::failure::{CommandFailure, Result, exit};

@@ -8,7 +8,7 @@ use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use zk_config::keys;
+use zk_config::keys::{self, split_arguments};
 
 use super::newest_data::ServerProgram;
 use crate::base::failure::Result;
@@ -260,41 +260,6 @@ pub fn parse_agent_args(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
     (options, conf)
 }
 
-/// Splits `text` at unquoted whitespace. With `is_file`, this follows the syntax of Java argument
-/// files, which also allows comments, and escapes inside quotes.
-pub fn split_arguments(text: &str, is_file: bool) -> Vec<String> {
-    let mut words = Vec::new();
-    let mut word: Option<String> = None;
-    let mut quote = None;
-    let mut chars = text.chars().peekable();
-    while let Some(c) = chars.next() {
-        match (c, quote) {
-            ('\n' | '\r', Some(_)) if is_file => {
-                quote = None;
-                words.extend(word.take());
-            }
-            ('\\', Some(_)) if is_file => match chars.next() {
-                Some('\n' | '\r') | None => while chars.next_if(|c| c.is_whitespace()).is_some() {},
-                Some(c) => {
-                    let control = "nrtf".find(c).map(|index| ['\n', '\r', '\t', '\x0c'][index]);
-                    word.get_or_insert_default().push(control.unwrap_or(c));
-                }
-            },
-            (c, Some(open)) if c == open => quote = None,
-            ('"' | '\'', None) => quote = Some(c),
-            // Java discards a word that is directly followed by a comment.
-            ('#', None) if is_file => {
-                word = None;
-                chars.find(|c| *c == '\n');
-            }
-            (c, None) if c.is_whitespace() => words.extend(word.take()),
-            (c, _) => word.get_or_insert_default().push(c),
-        }
-    }
-    words.extend(word);
-    words
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -318,12 +283,6 @@ mod tests {
         assert_eq!(parse("-Da=1 org.example.Own -Dno=1"), (vec!["-Da=1".to_owned()], None));
         let ours = parse_agent_args(&split_arguments("-D a=1 --config=z.cfg -Db=2", false));
         assert_eq!(ours, (vec!["-Da=1".to_owned(), "-Db=2".to_owned()], Some("z.cfg".into())));
-    }
-
-    #[test]
-    fn an_argument_file_has_comments_and_escapes() {
-        let text = "# -Dno=1\r\n-Da=\"x # y\" -Db=c:\\d # -Dno=2\n\"-Dc=1\\\n   2\\\\\"\n";
-        assert_eq!(split_arguments(text, true), ["-Da=x # y", "-Db=c:\\d", "-Dc=12\\"]);
     }
 
     #[test]

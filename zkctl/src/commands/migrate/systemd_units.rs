@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::process::{agent_options, parse_agent_args, split_arguments};
+use zk_config::keys::split_arguments;
+
+use super::process::{agent_options, parse_agent_args};
 use super::start_scripts::ScriptEnvironment;
 use crate::base::failure::Result;
 use crate::base::host::file_failure;
