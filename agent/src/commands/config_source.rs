@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::settings::offline::{self, OfflineToolSettings};
-use crate::settings::{SettingError, SettingsSource, keys, own_id};
+use crate::settings::{SettingError, SettingsSource, own_id};
 
 /// The configuration file of the packaged service.
 const PACKAGED_CONFIG: &str = "/etc/zk-agent/zoo.cfg";
@@ -14,20 +14,17 @@ pub fn settings_source(
     config: Option<PathBuf>,
     command_line: Vec<(String, String)>,
 ) -> SettingsSource {
-    let variable = |name: &str| std::env::var(name).unwrap_or_default();
-    let mut shared_options = keys::shared_options(variable);
-    shared_options.retain(|option| !command_line.contains(option));
-    let mut overrides = keys::options(variable);
-    overrides.extend(command_line);
+    let mut source =
+        SettingsSource::of_java_options(|name| std::env::var(name).unwrap_or_default());
+    source.shared_options.retain(|option| !command_line.contains(option));
+    source.overrides.extend(command_line);
 
     SettingsSource {
         file: config,
-        overrides,
-        shared_options,
         state_dir: state_dir(),
         credentials: std::env::var_os("CREDENTIALS_DIRECTORY").map(PathBuf::from),
         own_addresses: Some(own_id::own_addresses as fn() -> _),
-        check_scope: None,
+        ..source
     }
 }
 

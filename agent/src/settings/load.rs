@@ -13,7 +13,7 @@ use crate::settings::effective::EffectiveSettings;
 use crate::settings::ensemble::{ConfigAndDataPaths, check_client_address, ensemble};
 use crate::settings::io_threads::IoThreadCount;
 use crate::settings::source::SettingsSource;
-use crate::settings::values::{SettingError, SettingOrigin, SettingValues};
+use crate::settings::values::{ErrorScope, SettingError, SettingOrigin, SettingValues};
 use crate::settings::{
     ClientLimits, CommandWhitelist, DiskSettings, EnsembleSettings, PortTlsMode, ServerSettings,
     ThrottleSettings, Word, admin, client, client_tls, credentials, digest, quorum_sasl,
@@ -53,6 +53,7 @@ fn with_checked_names(config: ServerConfig) -> Result<ServerConfig, SettingError
 fn assemble(config: &ServerConfig) -> Result<ServerSettings, SettingError> {
     let source = config.source();
     let values = config.values();
+    report_ignored_options(source, values);
     let mut list = config.members(DynamicFileLookup::Server)?;
     let (data_dir, log_dir) = config.directories()?;
     let locations = ConfigAndDataPaths { file: source.file.as_deref(), data_dir: &data_dir };
@@ -116,6 +117,26 @@ fn assemble(config: &ServerConfig) -> Result<ServerSettings, SettingError> {
     report_deferred(source, values)?;
     let effective = EffectiveSettings::of(values, settings.components());
     Ok(ServerSettings { effective, warnings: values.take_warnings(), ..settings })
+}
+
+/// Warns about each ignored Java option, or defers an error if it may be a protection.
+fn report_ignored_options(source: &SettingsSource, values: &SettingValues) {
+    for option in &source.ignored_options {
+        let origin = SettingOrigin::Environment(option.variable.clone());
+        if option.may_drop_protection(|key| values.configured(key)) {
+            let refusal = SettingError {
+                origin,
+                setting: option.subject.clone(),
+                reason: option.reason.clone(),
+                remedy: option.remedy.to_owned(),
+                is_transient: false,
+            };
+            values.defer(ErrorScope::Host, refusal);
+        } else {
+            let text = format!("{NO_EFFECT}: {}; {}", option.reason, option.remedy);
+            values.warn_at(origin, &option.subject, text);
+        }
+    }
 }
 
 /// Returns the first deferred error that is fatal.
@@ -565,7 +586,7 @@ mod tests {
         let pairs = text.split_whitespace().filter_map(|pair| pair.split_once('='));
         let overrides = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
         let state_dir = Some("/x".into());
-        let check_scope = Some(crate::settings::values::ErrorScope::Anywhere);
+        let check_scope = Some(ErrorScope::Anywhere);
         let source =
             SettingsSource { overrides, state_dir, check_scope, ..SettingsSource::default() };
         let config = read(&source).unwrap();

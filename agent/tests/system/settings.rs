@@ -330,7 +330,7 @@ fn an_ignored_line_is_refused_only_if_it_is_essential() {
 
 #[test]
 fn shared_java_options_neither_stop_the_server_nor_hide_its_data() {
-    use zk_agent::settings::{keys, offline};
+    use zk_agent::settings::offline;
 
     let state = tempfile::tempdir().unwrap();
     std::fs::create_dir(state.path().join("zk-agent")).unwrap();
@@ -339,10 +339,8 @@ fn shared_java_options_neither_stop_the_server_nor_hide_its_data() {
         let environment =
             |name: &str| if name == variable { option.to_owned() } else { String::new() };
         SettingsSource {
-            overrides: keys::options(environment),
-            shared_options: keys::shared_options(environment),
             state_dir: Some(state.path().to_owned()),
-            ..SettingsSource::default()
+            ..SettingsSource::of_java_options(environment)
         }
     };
     for option in [
@@ -369,6 +367,97 @@ fn shared_java_options_neither_stop_the_server_nor_hide_its_data() {
         "-Dzookeeper.sessionRequireClientSASLAuth=true -Djava.security.auth.login.config=/missing",
     ] {
         assert!(load(&source("JAVA_TOOL_OPTIONS", option)).is_err(), "{option}");
+    }
+}
+
+fn source_with_flags(variable: &str, flags: &str) -> SettingsSource {
+    let environment = |name: &str| if name == variable { flags.to_owned() } else { String::new() };
+    SettingsSource {
+        state_dir: Some("/data".into()),
+        ..SettingsSource::of_java_options(environment)
+    }
+}
+
+/// Goal: an option keeps its value and its position in every form of quoting that Java accepts.
+///
+/// Method: quote random parts of an option, and pass it directly or through option files.
+#[test]
+fn java_options_survive_every_form_of_quoting() {
+    const CHARACTERS: [char; 10] = ['a', 'n', 'é', ' ', '\t', '"', '\'', '\\', '#', '@'];
+    let directory = tempfile::tempdir().unwrap();
+    let store = |name: &str, text: &str| {
+        let path = directory.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        path.display().to_string()
+    };
+    for seed in 0..300 {
+        let mut rng = zk_core::hash::SeededRng::new(seed);
+        let (variable, is_shared) = zk_config::keys::OPTION_VARIABLES[rng.below(5) as usize];
+        let is_argument_file = rng.below(2) == 0;
+        let value: String = (0..6).map(|_| CHARACTERS[rng.below(10) as usize]).collect();
+        let mut text = String::new();
+        for character in format!("-Djute.a={value}").chars() {
+            if !" \t\"'#".contains(character) && rng.below(3) > 0 {
+                text.push(character);
+                continue;
+            }
+            let is_single = character == '"' || (character != '\'' && rng.below(2) == 0);
+            let quote = if is_single { '\'' } else { '"' };
+            text.extend([quote, character]);
+            if is_argument_file && character == '\\' {
+                text.push('\\');
+            }
+            if is_argument_file && rng.below(4) == 0 {
+                text.push_str("\\\r\n  ");
+            }
+            text.push(quote);
+        }
+        let flag = if is_argument_file {
+            format!("@{}", store("arguments", &format!("# it's -Djute.a=no\r{text}\n")))
+        } else if is_shared && rng.below(2) == 0 {
+            text.clone()
+        } else {
+            let flag = format!("-XX:VMOptionsFile={}", store("options", &text));
+            if rng.below(2) == 0 { flag } else { format!("@{}", store("arguments", &flag)) }
+        };
+
+        let source = source_with_flags(variable, &format!("-Djute.a=1 {flag} -Djute.a=2"));
+        let values: Vec<_> = source.overrides.iter().map(|(_, value)| value.as_str()).collect();
+        assert_eq!(values, ["1", value.as_str(), "2"], "seed {seed}: {variable}: {text}");
+    }
+}
+
+#[test]
+fn an_unusable_java_option_stops_the_server_only_if_it_may_protect() {
+    const LOGIN: &str = "-Dzookeeper.sessionRequireClientSASLAuth=true";
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name);
+    let file = |name: &str| format!("@{}", path(name).display());
+    std::fs::write(path("login"), LOGIN).unwrap();
+    std::fs::write(path("invalid"), "-Djute.maxbuffer=4M").unwrap();
+    std::fs::write(path("cycle"), file("cycle")).unwrap();
+    // Unlike a file mode, a symbolic link to itself also stops root.
+    std::os::unix::fs::symlink("unreadable", path("unreadable")).unwrap();
+
+    for (variable, flags) in [
+        ("JVMFLAGS", file("missing")),
+        ("JVMFLAGS", file("invalid")),
+        ("JVMFLAGS", "'-Djute.maxbuffer=4096'".to_owned()),
+        ("JDK_JAVA_OPTIONS", file("unreadable")),
+    ] {
+        let settings = load(&source_with_flags(variable, &flags)).unwrap();
+        assert_eq!(settings.warnings.len(), 1, "{flags}: {:?}", settings.warnings);
+    }
+    for (variable, flags, reason) in [
+        ("SERVER_JVMFLAGS", file("login"), "no client can authenticate"),
+        ("JVMFLAGS", format!("'{}'", file("login")), "no client can authenticate"),
+        ("JVMFLAGS", file("unreadable"), "cannot read"),
+        ("JVMFLAGS", file("cycle"), "too many"),
+        ("JVMFLAGS", format!("\"{LOGIN} -Xmx1g\""), "quotes"),
+        ("JAVA_TOOL_OPTIONS", format!("'-Xmx1g {LOGIN}'"), "quotes"),
+    ] {
+        let Err(refusal) = load(&source_with_flags(variable, &flags)) else { panic!("{flags}") };
+        assert!(refusal.reason.contains(reason), "{flags}: {refusal}");
     }
 }
 

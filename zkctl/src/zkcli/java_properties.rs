@@ -28,10 +28,16 @@ struct JavaProperties(PropertiesDocument);
 
 /// Returns the TLS and SASL settings that zkCli.sh would use. The file overrides the `-D` options.
 pub fn security(file: Option<&Path>) -> Result<(Option<Tls>, Option<Sasl>)> {
-    let flags = JVM_FLAG_VARIABLES.map(|name| std::env::var(name).unwrap_or_default()).join(" ");
     let mut properties = PropertiesDocument::default();
-    for (key, value) in keys::defined_properties(&flags) {
-        properties.set(key, value);
+    for name in JVM_FLAG_VARIABLES {
+        let options =
+            keys::JavaOptions::of_variable(name, &std::env::var(name).unwrap_or_default());
+        for (key, value) in &options.properties {
+            properties.set(key, value);
+        }
+        for option in &options.ignored {
+            print_notice(&format!("${name}: {}: {}", option.subject, option.reason));
+        }
     }
     if let Some(file) = file {
         let file = zoo_cfg::read(file)

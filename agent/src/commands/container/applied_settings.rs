@@ -84,10 +84,5 @@ impl ConfigWithJavaOptions {
 }
 
 fn java_options(variables: &EnvVariables) -> SettingsSource {
-    let variable = |name: &str| variables.get(name).cloned().unwrap_or_default();
-    SettingsSource {
-        overrides: keys::options(variable),
-        shared_options: keys::shared_options(variable),
-        ..SettingsSource::default()
-    }
+    SettingsSource::of_java_options(|name| variables.get(name).cloned().unwrap_or_default())
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 use zk_config::names;
 
 use super::applied_settings::ConfigWithJavaOptions;
-use super::image_variables::EnvironmentSettings;
+use super::image_variables::{EnvironmentSettings, JAVA_OPTIONS};
 use super::{
     EnvVarSetting, EnvVariables, membership_file, mounted_file, secure, servers, unknown_variables,
     variable_error,
@@ -113,6 +113,30 @@ pub fn check_mounted(
         return refusal(&format!("{name}_SERVERS"), "server.N");
     }
     Ok(())
+}
+
+/// Returns a warning for each ignored Java option in Confluent's variables. The server itself
+/// checks the other variables.
+///
+/// # Errors
+/// Fails if the server could lack a protection without the option.
+pub fn check_java_options(
+    applied: &ConfigWithJavaOptions,
+    variables: &EnvVariables,
+) -> Result<Vec<String>, String> {
+    let mut warnings = Vec::new();
+    for name in JAVA_OPTIONS {
+        let Some(flags) = variables.get(name) else { continue };
+        for option in keys::JavaOptions::of_variable(name, flags).ignored {
+            let reason = format!("{}: {}", option.subject, option.reason);
+            let message = variable_error(name, "", &reason, option.remedy);
+            if option.may_drop_protection(|key| applied.value(key)) {
+                return Err(message);
+            }
+            warnings.push(message);
+        }
+    }
+    Ok(warnings)
 }
 
 /// Returns the remedy for a file without `dataDir`, which the server will reject.

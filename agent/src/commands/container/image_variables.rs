@@ -170,7 +170,7 @@ impl EnvironmentSettings {
                 requested
                     .warnings
                     .push(format!("${name} has no effect without ${CONFLUENT_PREFIX}*"));
-                for (option, value) in keys::defined_properties(options) {
+                for (option, value) in &keys::JavaOptions::of_variable(name, options).properties {
                     requested.unused.push(EnvVarSetting::new(key_from_option(option), value, name));
                 }
             }
@@ -351,7 +351,9 @@ impl EnvironmentSettings {
 
     /// Reads `-Dname=value` options. As in ZooKeeper, ordinary settings take precedence over them.
     fn take_options(&mut self, variable: &str, options: &str) {
-        for (name, value) in keys::defined_properties(options).rev() {
+        for (name, value) in
+            keys::JavaOptions::of_variable(variable, options).properties.iter().rev()
+        {
             let key = key_from_option(name);
             let setting = EnvVarSetting::new(key, value, variable);
             if keys::find(key).is_none() {

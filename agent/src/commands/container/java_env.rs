@@ -1,13 +1,12 @@
 //! Checks the shell scripts that `zkServer.sh` would run from the configuration directory.
 //!
 //! The container does not run these scripts, so it refuses to start if it would lack a security
-//! feature that they enable. The same applies to Java's option files, such as `@/conf/jvm.options`.
+//! feature that they enable. The same applies to the Java option files that they name.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 
 use super::applied_settings::ConfigWithJavaOptions;
-use super::image_variables::JAVA_OPTIONS;
 use super::script_includes::{self, FileUse};
 use super::{EnvVariables, mounted_file};
 use crate::settings::keys::{self, key_from_option};
@@ -31,12 +30,6 @@ pub fn check(
         variables.insert(name.to_owned(), directory.display().to_string());
     }
     let mut pending = VecDeque::from(SCRIPTS.map(|name| (directory.join(name), FileUse::Script)));
-    for name in keys::OPTION_VARIABLES.map(|(name, _)| name).into_iter().chain(JAVA_OPTIONS) {
-        let flags = variables.get(name).map_or("", String::as_str);
-        for path in option_files(flags) {
-            pending.push_back((PathBuf::from(path), FileUse::ServerFlags));
-        }
-    }
     let mut visited = BTreeSet::new();
     while let Some((script, usage)) = pending.pop_front() {
         if !visited.insert((script.clone(), usage)) {
@@ -54,7 +47,7 @@ pub fn check(
         } else {
             Vec::new()
         };
-        for path in option_files(&words) {
+        for path in words.split_whitespace().filter_map(keys::option_file) {
             let expanded = script_includes::expand(path, &variables);
             let path = expanded.trim_end_matches(['}', ')']);
             // A word that starts with `@` may belong to another command and need not be a path.
@@ -79,7 +72,7 @@ pub fn check(
         }
 
         let mut ignored = Vec::new();
-        for (option, value) in keys::defined_properties(&words) {
+        for (option, value) in words.split_whitespace().filter_map(keys::defined_property) {
             let key = key_from_option(option);
             // The option may be the last word of a parameter expansion or an array.
             let value = value.trim_end_matches(['}', ')']);
@@ -104,14 +97,6 @@ pub fn check(
 /// Returns whether a path is absolute and contains no unknown variable.
 fn is_resolved(path: &str) -> bool {
     path.starts_with('/') && !path.contains('$')
-}
-
-/// Returns the paths of the files from which Java would read more options.
-fn option_files(flags: &str) -> impl Iterator<Item = &str> {
-    flags
-        .split_whitespace()
-        .map(|flag| flag.trim_matches(['"', '\'']))
-        .filter_map(|flag| flag.strip_prefix('@').or(flag.strip_prefix("-XX:VMOptionsFile=")))
 }
 
 /// Expands the wildcards `*` and `?` in a path.
@@ -212,9 +197,6 @@ mod tests {
             ("JVMFLAGS=@$ZOOCFGDIR/jvm.options", ""),
             ("JVMFLAGS=${JVMFLAGS:=OPTION}", ""),
             ("JVMFLAGS=${JVMFLAGS:-@FILE}", ""),
-            ("", "'@FILE'"),
-            ("", "-Xmx1g @FILE"),
-            ("", "-XX:VMOptionsFile=FILE"),
         ] {
             let error = check_with(script, flags, &format!("{LOGIN}=true")).unwrap_err();
             assert!(error.contains("sets sessionRequire"), "{script}{flags}: {error}");
@@ -226,6 +208,7 @@ mod tests {
     fn client_options_and_applied_options_are_accepted() {
         let option = format!("{LOGIN}=true");
         check_with("CLIENT_JVMFLAGS=\"${CLIENT_JVMFLAGS:-OPTION}\"", "", &option).unwrap();
-        check_with("", "@FILE OPTION", &option).unwrap();
+        check_with("JVMFLAGS=OPTION", "@FILE", &option).unwrap();
+        assert!(check_with("", "@FILE", &option).unwrap().is_empty());
     }
 }

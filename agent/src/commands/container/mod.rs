@@ -251,6 +251,7 @@ pub fn prepare(variables: &EnvVariables, host: &ContainerHost) -> Result<Prepare
             .warnings
             .extend(ignored_variables::check_unused_file(Path::new(BITNAMI_CONF_DIR), &applied)?);
     }
+    prepared.warnings.extend(ignored_variables::check_java_options(&applied, variables)?);
     for scripts in BTreeSet::from([directory, Path::new(BITNAMI_CONF_DIR)]) {
         prepared.warnings.extend(java_env::check(scripts, &applied, variables)?);
     }

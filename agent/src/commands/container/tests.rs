@@ -517,6 +517,18 @@ fn java_env_stops_the_start_only_for_a_missing_protection() {
 }
 
 #[test]
+fn option_files_in_kafka_opts_are_applied_or_reported_once() {
+    let volume = TestVolume::new();
+    let file = volume.0.path().join("jvm.options");
+    let given = format!("ZOOKEEPER_CLIENT_PORT=2181|KAFKA_OPTS=@{}", file.display());
+    let warnings = volume.prepare_from(&given).unwrap().warnings.concat();
+    assert_eq!(warnings.matches("jvm.options").count(), 1, "{warnings}");
+    fs::write(&file, "-Dzookeeper.maxCnxns=7").unwrap();
+    volume.prepare_from(&given).unwrap();
+    assert!(volume.settings().contains("\nmaxCnxns=7\n"));
+}
+
+#[test]
 fn files_that_java_env_includes_are_examined() {
     let volume = TestVolume::new();
     volume.store("c/java.env");

@@ -17,12 +17,14 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 pub use essential::{is_essential, tunes_disabled_feature};
-pub use java_arguments::split_arguments;
+pub use java_arguments::{expand_option_files, option_file, split_arguments};
 pub use key::{
     DefaultValue, ServerComponent, SettingKey, SettingRiskArea, SupportLevel, ValueType,
     ZooKeeperSettingSource,
 };
-pub use options::{OPTION_VARIABLES, defined_properties, key_from_option, options, shared_options};
+pub use options::{
+    IgnoredJavaOption, JavaOptions, OPTION_VARIABLES, defined_property, key_from_option,
+};
 
 /// The supported settings, grouped by their heading in the manual.
 pub const SECTIONS: &[(&str, ServerComponent, &[SettingKey])] = &[

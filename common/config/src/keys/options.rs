@@ -1,4 +1,16 @@
 //! Extracts settings from the Java options in environment variables.
+//!
+//! Java interprets the quotes in the variables that it reads itself. The start scripts only split
+//! the other variables at whitespace, so a quote in them is an ordinary character.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use super::essential::{is_essential, tunes_disabled_feature};
+use super::java_arguments::{expand_option_files, option_file, split_jvm_options};
+use super::key::SettingRiskArea;
+
+const QUOTES: [char; 2] = ['"', '\''];
 
 /// The variables that hold Java options, in the order in which they reach Java under `zkServer.sh`.
 ///
@@ -30,47 +42,126 @@ pub fn key_from_option(option: &str) -> &str {
     option.strip_prefix("zookeeper.").unwrap_or(option)
 }
 
-/// Returns the name and value of each `-Dname=value` option in `flags`, in order.
-pub fn defined_properties(flags: &str) -> impl DoubleEndedIterator<Item = (&str, &str)> {
-    flags.split_whitespace().filter_map(|flag| flag.strip_prefix("-D")?.split_once('='))
+/// Returns the name and value of a `-Dname=value` option.
+pub fn defined_property(option: &str) -> Option<(&str, &str)> {
+    option.strip_prefix("-D")?.split_once('=')
 }
 
-/// Collects the server's options from all [`OPTION_VARIABLES`], in order. The `variable` callback
-/// looks up an environment variable.
-pub fn options(variable: impl Fn(&str) -> String) -> Vec<(String, String)> {
-    let mut all = Vec::new();
-    for (name, is_shared) in OPTION_VARIABLES {
-        let flags = if is_shared { unquote_options(&variable(name)) } else { variable(name) };
-        let is_for_server = |name: &str| {
-            !is_shared || SERVER_PROPERTY_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+/// The `-Dname=value` options in environment variables and in the option files that they name.
+#[derive(Debug, Default)]
+pub struct JavaOptions {
+    /// The names and values, in the order in which Java receives them.
+    pub properties: Vec<(String, String)>,
+    /// The `properties` that may be meant for other programs: a client's connection string, and the
+    /// options that appear only in shared variables or option files.
+    pub shared: Vec<(String, String)>,
+    pub ignored: Vec<IgnoredJavaOption>,
+    /// The `properties` that appear directly in a variable that is not shared.
+    dedicated: Vec<(String, String)>,
+}
+
+impl JavaOptions {
+    /// Collects the server's options from all [`OPTION_VARIABLES`]. `variable` looks up an
+    /// environment variable, and `resolve` maps the path of an option file to the path to open.
+    pub fn of_server(
+        variable: impl Fn(&str) -> String,
+        resolve: impl Fn(&Path) -> PathBuf,
+    ) -> JavaOptions {
+        let mut options = JavaOptions::default();
+        for (name, _) in OPTION_VARIABLES {
+            options.add(name, &variable(name), &resolve);
+        }
+        options.properties.retain(|(name, _)| !CLIENT_PROPERTIES.contains(&name.as_str()));
+        for option in &options.properties {
+            if !options.dedicated.contains(option) || is_connection_string(option) {
+                options.shared.push(option.clone());
+            }
+        }
+        options
+    }
+
+    /// Reads the options in a single variable, without marking any of them as shared.
+    pub fn of_variable(variable: &str, flags: &str) -> JavaOptions {
+        let mut options = JavaOptions::default();
+        options.add(variable, flags, &Path::to_path_buf);
+        options
+    }
+
+    fn add(&mut self, variable: &str, flags: &str, resolve: &impl Fn(&Path) -> PathBuf) {
+        let is_shared = OPTION_VARIABLES.contains(&(variable, true));
+        let property = |argument: &str| {
+            let (name, value) = defined_property(argument)?;
+            let has_prefix = SERVER_PROPERTY_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+            (!is_shared || has_prefix).then(|| (name.to_owned(), value.to_owned()))
         };
-        let server_options = defined_properties(&flags)
-            .filter(|(name, _)| is_for_server(name) && !CLIENT_PROPERTIES.contains(name));
-        all.extend(server_options.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let arguments =
+            if is_shared { split_jvm_options(flags) } else { split_script_flags(flags) };
+        if !is_shared {
+            self.dedicated.extend(arguments.iter().map(String::as_str).filter_map(property));
+        }
+
+        let (expanded, unreadable) = expand_option_files(&arguments, resolve);
+        self.properties.extend(expanded.iter().map(String::as_str).filter_map(property));
+        for (path, error) in unreadable {
+            let is_missing = matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory);
+            self.ignored.push(IgnoredJavaOption {
+                variable: variable.to_owned(),
+                subject: path.display().to_string(),
+                reason: format!(
+                    "cannot read this option file, which may contain security settings: {error}"
+                ),
+                remedy: "make the file readable, or remove it from the variable",
+                may_protect: !is_shared && !is_missing,
+            });
+        }
+
+        let intended =
+            flags.split_whitespace().filter_map(|word| property(word.trim_matches(QUOTES)));
+        for (name, value) in intended {
+            let key = key_from_option(&name);
+            let Some(row) = super::find(key) else { continue };
+            if self.properties.iter().all(|(applied, _)| *applied != name) {
+                self.ignored.push(IgnoredJavaOption {
+                    variable: variable.to_owned(),
+                    subject: key.to_owned(),
+                    reason: "the quotes in this variable hide the option".to_owned(),
+                    remedy: "remove the quotes, or move the setting to the configuration file",
+                    may_protect: row.decides == Some(SettingRiskArea::Access)
+                        && is_essential(key, &value),
+                });
+            }
+        }
     }
-    all
 }
 
-/// Removes the quotes around complete options, as the JVM does in the variables that it reads.
-fn unquote_options(flags: &str) -> String {
-    let mut options = Vec::new();
-    for flag in flags.split_whitespace() {
-        let unquoted =
-            ['"', '\''].into_iter().find_map(|quote| flag.strip_prefix(quote)?.strip_suffix(quote));
-        options.push(unquoted.unwrap_or(flag));
-    }
-    options.join(" ")
+/// An option file that cannot be read, or a setting that misplaced quotes hide.
+#[derive(Clone, Debug)]
+pub struct IgnoredJavaOption {
+    pub variable: String,
+    /// The path of the file, or the key of the setting.
+    pub subject: String,
+    pub reason: String,
+    pub remedy: &'static str,
+    may_protect: bool,
 }
 
-/// Returns the subset of [`options`] that may be meant for other programs: a client's connection
-/// string, and the options that only appear in shared variables.
-pub fn shared_options(variable: impl Fn(&str) -> String) -> Vec<(String, String)> {
-    let is_shared = |name: &str| OPTION_VARIABLES.contains(&(name, true));
-    let dedicated = options(|name| if is_shared(name) { String::new() } else { variable(name) });
-    options(&variable)
-        .into_iter()
-        .filter(|option| !dedicated.contains(option) || is_connection_string(option))
-        .collect()
+impl IgnoredJavaOption {
+    /// Returns whether the server could lack a protection without this option. `value_of` returns
+    /// the configured value of a key.
+    pub fn may_drop_protection<'a>(&self, value_of: impl Fn(&str) -> Option<&'a str>) -> bool {
+        self.may_protect
+            && value_of(&self.subject).is_none()
+            && !tunes_disabled_feature(&self.subject, value_of)
+    }
+}
+
+/// Splits a variable as a start script does, but tolerates quotes around an option file.
+fn split_script_flags(flags: &str) -> Vec<String> {
+    let argument = |word: &str| {
+        let unquoted = word.replace(QUOTES, "");
+        if option_file(&unquoted).is_some() { unquoted } else { word.to_owned() }
+    };
+    flags.split_whitespace().map(argument).collect()
 }
 
 /// Returns whether an option is an application's list of `host:port` pairs. A list of ensemble
@@ -83,10 +174,18 @@ fn is_connection_string((name, value): &(String, String)) -> bool {
 mod tests {
     use super::*;
 
+    fn options(variable: impl Fn(&str) -> String) -> Vec<(String, String)> {
+        JavaOptions::of_server(variable, Path::to_path_buf).properties
+    }
+
     #[test]
     fn a_connection_string_is_shared_in_any_variable() {
         for (servers, is_shared) in [("a:2181,b:2181", true), ("a:2888:3888,b:2888:3888", false)] {
-            let shared = shared_options(|_| format!("-Dzookeeper.servers={servers}"));
+            let shared = JavaOptions::of_server(
+                |_| format!("-Dzookeeper.servers={servers}"),
+                Path::to_path_buf,
+            )
+            .shared;
             assert_eq!(!shared.is_empty(), is_shared, "{servers}");
         }
     }
@@ -94,11 +193,12 @@ mod tests {
     #[test]
     fn an_option_in_javas_own_variables_may_be_quoted() {
         let all = options(|name| match name {
-            "JAVA_TOOL_OPTIONS" => "\"-Djute.a=1\" '-Djute.b=2' -Djute.c=it's".to_owned(),
+            "JAVA_TOOL_OPTIONS" => "\"-Djute.a=1\" '-Djute.b=2'".to_owned(),
+            "_JAVA_OPTIONS" => "-Djute.c=it's -Djute.d=4".to_owned(),
             _ => String::new(),
         });
         let values: Vec<_> = all.iter().map(|(_, value)| value.as_str()).collect();
-        assert_eq!(values, ["1", "2", "it's"]);
+        assert_eq!(values, ["1", "2", "it's", "4"]);
     }
 
     #[test]

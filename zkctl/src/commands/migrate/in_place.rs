@@ -303,7 +303,7 @@ fn start_options(start: &str) -> Result<Vec<String>> {
     let inherited = match SystemdUnit::named(start, &["start", "restart", "enable"]) {
         Some(unit) => unit.agent_options()?,
         None if start.contains("systemctl") => Vec::new(),
-        None => agent_options(|name| std::env::var(name).unwrap_or_default()),
+        None => agent_options(|name| std::env::var(name).unwrap_or_default(), Path::to_path_buf),
     };
     let given = split_arguments(start, false).into_iter().flat_map(|word| {
         match word.split_once("JVMFLAGS=") {

@@ -160,22 +160,12 @@ impl CandidateProcess {
 
     /// Replaces each reference to a Java options file with the options in that file.
     fn expand_option_files(&self, words: &[String]) -> Result<Vec<String>> {
-        let mut all = words.to_vec();
-        // Expand `@` files first, because they may contain `-XX:VMOptionsFile`.
-        for prefix in ["@", "-XX:VMOptionsFile="] {
-            let mut expanded = Vec::new();
-            for word in all {
-                let Some(path) = word.strip_prefix(prefix).map(Path::new) else {
-                    expanded.push(word);
-                    continue;
-                };
-                let text = std::fs::read(resolve_for_process(self.pid, path))
-                    .map_err(|error| file_failure(path, &error))?;
-                expanded.extend(split_arguments(&String::from_utf8_lossy(&text), prefix == "@"));
-            }
-            all = expanded;
+        let (expanded, unreadable) =
+            keys::expand_option_files(words, |path| resolve_for_process(self.pid, path));
+        match unreadable.first() {
+            Some((path, error)) => Err(file_failure(path, error)),
+            None => Ok(expanded),
         }
-        Ok(all)
     }
 
     fn read(&self) -> Result<ServerProcess> {
@@ -190,7 +180,11 @@ impl CandidateProcess {
         let (options, conf) = match self.program {
             ServerProgram::ZkAgent => {
                 let (options, conf) = parse_agent_args(&self.arguments);
-                ([agent_options(|name| variable(name).to_owned()), options].concat(), conf)
+                let inherited = agent_options(
+                    |name| variable(name).to_owned(),
+                    |path| resolve_for_process(pid, path),
+                );
+                ([inherited, options].concat(), conf)
             }
             ServerProgram::ZooKeeper => {
                 let options_in =
@@ -239,9 +233,14 @@ fn parse_java_args(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
     (options, class.and_then(|index| words.get(index + 1)).map(PathBuf::from))
 }
 
-/// Returns the options that zk-agent reads from its environment variables.
-pub fn agent_options(variable: impl Fn(&str) -> String) -> Vec<String> {
-    keys::options(variable).iter().map(|(name, value)| format!("-D{name}={value}")).collect()
+/// Returns the options that zk-agent reads from its environment variables. `resolve` maps the path
+/// of an option file to the path to open.
+pub fn agent_options(
+    variable: impl Fn(&str) -> String,
+    resolve: impl Fn(&Path) -> PathBuf,
+) -> Vec<String> {
+    let options = keys::JavaOptions::of_server(variable, resolve);
+    options.properties.iter().map(|(name, value)| format!("-D{name}={value}")).collect()
 }
 
 /// Returns the `-D` options and the configuration file from zk-agent's command line.

@@ -153,7 +153,9 @@ impl SystemdUnit {
             None => vec![word],
         });
         let (options, _) = parse_agent_args(&words.collect::<Vec<_>>());
-        Ok([agent_options(value), options].concat())
+        // By default, systemd starts a service in the root directory.
+        let working_dir = self.working_dir().unwrap_or_else(|| PathBuf::from("/"));
+        Ok([agent_options(value, |path| working_dir.join(path)), options].concat())
     }
 }
 
