@@ -39,6 +39,7 @@ pub const TARGETS: &[FuzzTarget] = &[
     ("peer_sasl", shell::peer_sasl),
     ("http_request", shell::http_request),
     ("zoo_cfg", shell::zoo_cfg),
+    ("java_options", shell::java_options),
     ("moment", shell::moment),
     ("handover_state", handover::handover_state),
     ("log_scan", disk::log_scan),

@@ -165,6 +165,9 @@ pub(super) fn corpus(target: &str) -> Vec<Vec<u8>> {
              3;x\r\nabc\r\n0\r\nA: b\r\n\r\n",
             "POST /api/set HTTP/1.0\r\nContent-Length: 2\r\n\r\nab",
         ]),
+        "java_options" => {
+            texts(&["JVMFLAGS=\"${V:--Da=1} $(cat <<E\nit's\nE\n) `b`\" '-Dc=d \\\n e' # f\n"])
+        }
         "moment" => texts(&["0x70000a1b2", "1h30m", "2026-03-02T10:14:07.250+01:00"]),
         "zoo_cfg" => texts(&[ZOO_CFG, "clientPort=2181\n", "a\\u0041=\\\n"]),
         // The disk targets interpret their input as patches to apply to a valid file.

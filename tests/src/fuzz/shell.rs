@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use zk_agent::admin::http::HttpRequest;
 use zk_agent::admin::http::body::RequestBody;
+use zk_agent::commands::container::shell_syntax;
 use zk_agent::history::HistoryMoment;
 use zk_agent::net::clients::framing::{ClientInput, FrameDecoder};
 use zk_agent::net::peers::hosts::MemberHosts;
@@ -12,6 +13,7 @@ use zk_agent::net::peers::sasl_exchange::{self, PeerSaslExchange, SaslExchangeAc
 use zk_agent::settings::properties::parse_properties;
 use zk_agent::settings::quorum_sasl::{OutgoingCredentials, QuorumCredentials, QuorumSaslVerifier};
 use zk_agent::settings::{SettingsSource, load};
+use zk_config::keys::split_arguments;
 use zk_core::PeerPort;
 use zk_secure::sasl::digest::DigestUsers;
 
@@ -121,6 +123,23 @@ pub fn zoo_cfg(bytes: &[u8]) {
     let source = SettingsSource { file: Some(file), ..SettingsSource::default() };
     if let Err(refusal) = load(&source) {
         assert!(!refusal.to_string().contains('\n'), "the error message must be a single line");
+    }
+}
+
+/// Checks that any text can be split as Java options or as a `java.env` script, and that a Java
+/// argument survives being quoted again.
+pub fn java_options(bytes: &[u8]) {
+    let text = String::from_utf8_lossy(bytes);
+    for is_file in [false, true] {
+        for argument in split_arguments(&text, is_file) {
+            let quoted = format!("'{}'", argument.replace('\'', "'\"'\"'"));
+            assert_eq!(split_arguments(&quoted, false), [argument]);
+        }
+    }
+    for command in shell_syntax::commands(&text) {
+        for (_, word) in command.assigned_words() {
+            assert!(shell_syntax::expansion_suffixes(word).all(|suffix| word.ends_with(suffix)));
+        }
     }
 }
 

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use super::applied_settings::ConfigWithJavaOptions;
 use super::script_includes::{self, FileUse};
+use super::shell_syntax::{self, ShellCommand};
 use super::{EnvVariables, mounted_file};
 use crate::settings::keys::{self, key_from_option};
 
@@ -41,15 +42,18 @@ pub fn check(
             Ok(None) | Err(_) => continue,
         };
         let name = script.display();
-        let words = server_words(&text);
+        let commands = shell_syntax::commands(&text);
+        let mut words = server_words(&commands);
         let mut includes = if usage == FileUse::Script {
-            script_includes::find(&text, &mut variables)
+            script_includes::find(&commands, &mut variables)
         } else {
+            // The file may be in the syntax of Java's argument files instead.
+            words.extend(keys::split_arguments(&text, true));
             Vec::new()
         };
-        for path in words.split_whitespace().filter_map(keys::option_file) {
+        for path in words.iter().map(String::as_str).filter_map(keys::option_file) {
             let expanded = script_includes::expand(path, &variables);
-            let path = expanded.trim_end_matches(['}', ')']);
+            let path = expanded.trim_end_matches('}');
             // A word that starts with `@` may belong to another command and need not be a path.
             let usage = if is_resolved(path) { FileUse::ServerFlags } else { FileUse::OtherData };
             includes.push((path.to_owned(), usage));
@@ -72,16 +76,19 @@ pub fn check(
         }
 
         let mut ignored = Vec::new();
-        for (option, value) in words.split_whitespace().filter_map(keys::defined_property) {
+        for (option, value) in words.iter().map(String::as_str).filter_map(keys::defined_property) {
             let key = key_from_option(option);
-            // The option may be the last word of a parameter expansion or an array.
-            let value = value.trim_end_matches(['}', ')']);
+            // The option may be the last word of a parameter expansion.
+            let value = value.trim_end_matches('}');
             if applied.lacks(key, value) {
                 return Err(format!(
                     "{name} sets {key}, but the container does not apply this file; {REMEDY}"
                 ));
             }
-            if keys::find(key).is_some() && applied.value(key) != Some(value) {
+            if keys::find(key).is_some()
+                && applied.value(key) != Some(value)
+                && !ignored.contains(&key)
+            {
                 ignored.push(key);
             }
         }
@@ -131,36 +138,26 @@ fn matches_glob(pattern: &[u8], name: &[u8]) -> bool {
     }
 }
 
-/// Returns the words of a script, without comments, quotes or client-only options.
-fn server_words(script: &str) -> String {
-    let uncommented: Vec<&str> = script
-        .lines()
-        .flat_map(|line| line.split_whitespace().take_while(|word| !word.starts_with('#')))
-        .collect();
-    let mut code = uncommented.join(" ").replace(['"', '\'', '\\', ';'], "");
-    // An option can directly follow shell syntax, as in `${NAME:--Dkey=value}`.
-    for syntax in ["-", "+", ":=", "}", "("] {
-        for start in ["-D", "-XX:", "@/", "@$"] {
-            code = code.replace(&format!("{syntax}{start}"), &format!("{syntax} {start}"));
-        }
-    }
-    let uses_client_flags = script_includes::feeds_server("CLIENT_JVMFLAGS", &code);
-
+/// Returns the words of a script that could become arguments of the server's JVM.
+fn server_words(script: &[ShellCommand]) -> Vec<String> {
+    let uses_client_flags = script_includes::feeds_server("CLIENT_JVMFLAGS", script);
+    // Elsewhere in a word, `@` usually belongs to a name such as `$HOST@REALM`.
+    let is_option =
+        |suffix: &&str| ["-D", "-XX:", "@/", "@$"].iter().any(|start| suffix.starts_with(start));
     let mut words = Vec::new();
-    let mut is_for_client = false;
-    for word in code.split_whitespace() {
-        let value = match script_includes::assignment(word) {
-            Some((variable, value)) => {
-                is_for_client = variable == "CLIENT_JVMFLAGS" && !uses_client_flags;
-                value
-            }
-            None => word,
-        };
-        if !is_for_client {
-            words.push(value);
+    for (variable, value) in script.iter().flat_map(ShellCommand::assigned_words) {
+        if variable == "CLIENT_JVMFLAGS" && !uses_client_flags {
+            continue;
+        }
+        // Any remaining quotes are meant for Java or `eval`.
+        for word in value.replace(['"', '\''], "").split_whitespace() {
+            words.push(word.to_owned());
+            words.extend(
+                shell_syntax::expansion_suffixes(word).filter(is_option).map(str::to_owned),
+            );
         }
     }
-    words.join(" ")
+    words
 }
 
 #[cfg(test)]
@@ -197,6 +194,16 @@ mod tests {
             ("JVMFLAGS=@$ZOOCFGDIR/jvm.options", ""),
             ("JVMFLAGS=${JVMFLAGS:=OPTION}", ""),
             ("JVMFLAGS=${JVMFLAGS:-@FILE}", ""),
+            ("JVMFLAGS=${V=OPTION}", ""),
+            ("JVMFLAGS=${V-${W+OPTION}}", ""),
+            ("JVMFLAGS=$EMPTY'OPTION'", ""),
+            (": \"${JVMFLAGS:=$(cat FILE)}\"", ""),
+            ("CLIENT_JVMFLAGS=-Xmx1g;JVMFLAGS=OPTION;true", ""),
+            ("echo 'a # b'; JVMFLAGS=OPTION", ""),
+            ("echo \"a # b\"; . FILE", ""),
+            ("JVMFLAGS=\"-Xmx1g `# heap` \\\nOPTION\"", ""),
+            ("cat <<'END'\nit's\nEND\n. FILE", ""),
+            ("JVMFLAGS=$(cat <<END\nOPTION\nEND\n)", ""),
         ] {
             let error = check_with(script, flags, &format!("{LOGIN}=true")).unwrap_err();
             assert!(error.contains("sets sessionRequire"), "{script}{flags}: {error}");

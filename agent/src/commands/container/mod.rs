@@ -13,6 +13,7 @@ mod variables;
 mod preserved_variables;
 mod mounted_file;
 mod servers;
+pub mod shell_syntax;
 mod script_includes;
 mod secure;
 mod membership_file;

@@ -1,6 +1,7 @@
 //! Finds the files that a shell script sources or reads, without running it.
 
 use super::EnvVariables;
+use super::shell_syntax::{ShellCommand, assignment};
 
 /// The words that can precede a command or an assignment.
 const KEYWORDS: [&str; 9] = ["if", "then", "elif", "else", "do", "{", "!", "export", "readonly"];
@@ -18,24 +19,18 @@ pub enum FileUse {
 
 /// Returns the included paths, with a `$` for each unknown part. Adds the script's assignments to
 /// `variables`.
-pub fn find(script: &str, variables: &mut EnvVariables) -> Vec<(String, FileUse)> {
-    let lines: Vec<_> = script
-        .lines()
-        .filter_map(|line| line.trim().split(" #").next())
-        .filter(|line| !line.starts_with('#'))
-        .collect();
-    let code = lines.join("\n").replace("\\\n", " ").replace(['"', '\''], "").replace('<', " < ");
+pub fn find(script: &[ShellCommand], variables: &mut EnvVariables) -> Vec<(String, FileUse)> {
     let mut files = Vec::new();
-    let mut target = String::new();
-    for (outer, command) in commands(&code) {
-        if let Some((name, _)) = outer.split_whitespace().rev().find_map(assignment) {
-            name.clone_into(&mut target);
-        }
-        let words: Vec<_> =
-            command.split_whitespace().skip_while(|word| KEYWORDS.contains(word)).collect();
+    for command in script {
+        let words: Vec<_> = command
+            .words
+            .iter()
+            .map(String::as_str)
+            .skip_while(|word| KEYWORDS.contains(word))
+            .collect();
         let (paths, usage) = match words.as_slice() {
             ["." | "source", path, ..] => (std::slice::from_ref(path), FileUse::Script),
-            ["cat" | "<", paths @ ..] if !outer.is_empty() && feeds_server(&target, &code) => {
+            ["cat" | "<", paths @ ..] if feeds_server(&command.target, script) => {
                 (paths, FileUse::ServerFlags)
             }
             ["cat" | "<", paths @ ..] => (paths, FileUse::OtherData),
@@ -45,7 +40,6 @@ pub fn find(script: &str, variables: &mut EnvVariables) -> Vec<(String, FileUse)
             }
             _ => {
                 for (name, value) in words.iter().copied().map_while(assignment) {
-                    name.clone_into(&mut target);
                     variables.insert(name.to_owned(), expand(value, variables));
                 }
                 continue;
@@ -53,7 +47,7 @@ pub fn find(script: &str, variables: &mut EnvVariables) -> Vec<(String, FileUse)
         };
         for word in paths
             .iter()
-            .take_while(|word| !word.contains('>'))
+            .take_while(|word| !word.contains('>') && **word != "<<")
             .filter(|word| !word.starts_with(['-', '<']))
         {
             for path in expand(word, variables).split_whitespace() {
@@ -66,45 +60,14 @@ pub fn find(script: &str, variables: &mut EnvVariables) -> Vec<(String, FileUse)
     files
 }
 
-/// Returns the commands in execution order, each after the start of the commands that enclose it.
-fn commands(code: &str) -> Vec<(String, String)> {
-    let mut commands = Vec::new();
-    let mut outer: Vec<String> = Vec::new();
-    let mut current = String::new();
-    let mut is_in_backticks = false;
-    for character in code.chars().chain(['\n']) {
-        is_in_backticks ^= character == '`';
-        if character == '(' || (character == '`' && is_in_backticks) {
-            outer.push(format!("{}$?", current.trim_end_matches('$')));
-            current.clear();
-        } else if ";&|\n)`".contains(character) {
-            commands.push((outer.join(" "), std::mem::take(&mut current)));
-            if matches!(character, ')' | '`') {
-                current = outer.pop().unwrap_or_default();
-            }
-        } else {
-            current.push(character);
-        }
-    }
-    commands
-}
-
-/// Splits `NAME=value` or `NAME+=value`. An option such as `-Dkey=value` is not an assignment.
-pub fn assignment(word: &str) -> Option<(&str, &str)> {
-    let (name, value) = word.split_once('=')?;
-    (!name.starts_with('-')).then_some((name.trim_end_matches('+'), value))
-}
-
 /// Returns whether a variable holds the server's options, or is a whole word among them.
-pub fn feeds_server(variable: &str, code: &str) -> bool {
+pub fn feeds_server(variable: &str, script: &[ShellCommand]) -> bool {
     let is_flags = |name: &str| name.ends_with("JVMFLAGS") && name != "CLIENT_JVMFLAGS";
     let reference = format!("${variable}");
-    let mut target = "";
     is_flags(variable)
-        || code.split([' ', '\t', '\n', ';']).any(|word| {
-            let (name, value) = assignment(word).unwrap_or((target, word));
-            target = name;
-            is_flags(name) && value.replace(['{', '}'], "") == reference
+        || script.iter().flat_map(ShellCommand::assigned_words).any(|(name, value)| {
+            is_flags(name)
+                && value.split_whitespace().any(|word| word.replace(['{', '}'], "") == reference)
         })
 }
 
