@@ -6,14 +6,23 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 
+use zk_config::names;
+
 use super::applied_settings::ConfigWithJavaOptions;
 use super::script_includes::{self, FileUse};
 use super::shell_syntax::{self, ShellCommand};
 use super::{EnvVariables, mounted_file};
 use crate::settings::keys::{self, key_from_option};
+use crate::settings::sasl::BETWEEN_SERVERS;
+use crate::settings::values::SettingError;
 
 const SCRIPTS: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 const REMEDY: &str = "copy its -D options to the environment variable SERVER_JVMFLAGS";
+const JAAS_REMEDY: &str =
+    "add java.security.auth.login.config=/path to $ZOO_CFG_EXTRA, or to zoo.cfg if it is mounted";
+
+/// The keys that the server can refuse because it has no JAAS file.
+const KEYS_NEEDING_JAAS: [&str; 3] = [names::REQUIRE_SASL, "enforce.auth.schemes", BETWEEN_SERVERS];
 
 /// Compares the scripts in `directory`, and the files that they include, with the settings. Returns
 /// a warning for each.
@@ -92,13 +101,34 @@ pub fn check(
                 ignored.push(key);
             }
         }
-        warnings.push(if ignored.is_empty() {
-            format!("{name} has no effect: the container does not apply this file")
-        } else {
-            format!("{name} has no effect; to set {}, {REMEDY}", ignored.join(", "))
-        });
+        if ignored.contains(&names::JAAS_FILE) && applied.value(names::JAAS_FILE).is_none() {
+            ignored.retain(|key| *key != names::JAAS_FILE);
+            warnings.push(format!(
+                "{name} names a JAAS file that the server does not load, so the logins defined \
+                 there will not work; {JAAS_REMEDY}"
+            ));
+        } else if ignored.is_empty() && usage == FileUse::Script {
+            warnings.push(format!("{name} has no effect: the container does not apply this file"));
+        }
+        if !ignored.is_empty() {
+            warnings.push(format!("{name} has no effect; to set {}, {REMEDY}", ignored.join(", ")));
+        }
     }
     Ok(warnings)
+}
+
+/// Describes why the generated configuration `text` was refused. It is validated on its own, so the
+/// cause may be a JAAS file that only a script or a Java option names.
+pub fn describe_refusal(refusal: &SettingError, text: &str) -> String {
+    let lacks_jaas = ConfigWithJavaOptions::of(text.as_bytes(), &EnvVariables::new())
+        .is_some_and(|generated| generated.value(names::JAAS_FILE).is_none());
+    if lacks_jaas && KEYS_NEEDING_JAAS.contains(&refusal.key()) {
+        return format!(
+            "{refusal} (if you use a JAAS file, name it in $ZOO_CFG_EXTRA; naming it only in \
+             java.env or $SERVER_JVMFLAGS is not enough for this setting)"
+        );
+    }
+    refusal.to_string()
 }
 
 /// Returns whether a path is absolute and contains no unknown variable.

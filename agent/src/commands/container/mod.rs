@@ -356,7 +356,7 @@ fn generate(
                 Err(next) => Err(format!("{refusal}; ignoring that setting also fails: {next}")),
             };
         }
-        return Err(refusal.to_string());
+        return Err(java_env::describe_refusal(&refusal, &text));
     }
 
     if previous.as_deref() != Some(&text) {

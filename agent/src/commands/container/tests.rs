@@ -529,6 +529,25 @@ fn option_files_in_kafka_opts_are_applied_or_reported_once() {
 }
 
 #[test]
+fn a_jaas_file_that_only_java_env_names_gets_a_remedy_that_works() {
+    const LOGIN: &str = "ZOO_CFG_EXTRA=sessionRequireClientSASLAuth=true";
+    let volume = TestVolume::new();
+    volume.store("c/java.env");
+    let jaas = volume.0.path().join("c/jaas.conf");
+    let module = "org.apache.zookeeper.server.auth.DigestLoginModule";
+    fs::write(&jaas, format!("Server {{ {module} required user_a=\"b\"; }};")).unwrap();
+    let setting = format!("java.security.auth.login.config={}", jaas.display());
+    fs::write(volume.0.path().join("c/java.env"), format!("JVMFLAGS=-D{setting}")).unwrap();
+
+    let warnings = volume.prepare_from("").unwrap().warnings.concat();
+    assert!(warnings.contains("java.env names a JAAS file"), "{warnings}");
+    let refusal = volume.prepare_from(LOGIN).unwrap_err();
+    assert!(refusal.contains("name it in $ZOO_CFG_EXTRA"), "{refusal}");
+    let warnings = volume.prepare_from(&format!("{LOGIN} {setting}")).unwrap().warnings.concat();
+    assert!(!warnings.contains("JAAS"), "{warnings}");
+}
+
+#[test]
 fn files_that_java_env_includes_are_examined() {
     let volume = TestVolume::new();
     volume.store("c/java.env");
