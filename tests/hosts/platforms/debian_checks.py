@@ -128,6 +128,22 @@ class Upgrade(HostTest):
         self.assertEqual(Path("/run/zk-agent-restart-required").read_text(), "zk-agent.service\n")
         self.assertEqual(shell("systemctl list-units --all --no-legend 'zk-agent-check-*'"), "")
 
+    def test_the_configuration_check_follows_drop_ins(self) -> None:
+        self.addCleanup(set_drop_in, "")
+        start = "ExecStart=\nExecStart=/usr/bin/zk-agent --config"
+        for lines in (
+            r'Environment=A=pa$word "B=a`b \\$c"',
+            "WorkingDirectory=-/missing",
+            f"BindReadOnlyPaths=-/missing /etc/zk-agent:/mnt\n{start} /mnt/zoo.cfg",
+            start + " ${CONFIGURATION_DIRECTORY}/zoo.cfg",
+        ):
+            with self.subTest(lines):
+                set_drop_in(lines)
+                shell("/usr/lib/zk-agent/check-unit-config zk-agent.service")
+
+        set_drop_in("WorkingDirectory=/missing")
+        self.assertIn("status 200", shell("! /usr/lib/zk-agent/check-unit-config zk-agent.service"))
+
     def test_checks_pass_no_pipes_through_dbus(self) -> None:
         """With SELinux, D-Bus would reject them and every upgrade would leave the old server running."""
         streams = shell("true | /usr/lib/zk-agent/run-in-unit /bin/readlink /dev/fd/0 /dev/fd/1 /dev/fd/2")
