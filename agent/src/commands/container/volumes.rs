@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use zk_config::stored_data::{DirectoryRole, StoredDataFormat};
+use zk_config::stored_data::{DirectoryRole, StoredDataFormat, ZOOKEEPER_SUBDIRECTORY};
 
 use super::image_variables::EnvironmentSettings;
 use crate::disk::directory::set_aside::log_dir_of;
@@ -76,6 +76,8 @@ impl MountedVolumes {
         if self.data.as_ref() == Some(&data) && !keeps_log {
             log = match &self.log {
                 Some(volume) if has_log(volume) || !has_log(&data) => volume.clone(),
+                // With both in one directory, the import could not tell that the log is missing.
+                None if lacks_zookeeper_log(&data) => log,
                 _ => data.clone(),
             };
         }
@@ -150,6 +152,14 @@ fn has_log(directory: &Path) -> bool {
     StoredDataFormat::of(DirectoryRole::Log, directory) != StoredDataFormat::None
 }
 
+/// Returns whether ZooKeeper has used `data`, but kept its log elsewhere. A refused import leaves
+/// zk-agent's metadata behind, so the directory may be in either format.
+fn lacks_zookeeper_log(data: &Path) -> bool {
+    stored(data) != StoredDataFormat::None
+        && data.join(ZOOKEEPER_SUBDIRECTORY).exists()
+        && !has_log(data)
+}
+
 /// Returns the name of the directory's variable, without the prefix that depends on the image.
 pub fn variable_suffix(role: DirectoryRole) -> &'static str {
     match role {
@@ -201,6 +211,26 @@ mod tests {
         assert_eq!(choose(&["data/zk-agent/identity"], true).unwrap(), "data datalog");
         assert_eq!(choose(&["datalog/version-2/log.1"], true).unwrap(), "data datalog");
         assert!(choose(&["d/version-2/snapshot.0"], false).is_err());
+    }
+
+    #[test]
+    fn a_named_data_volume_does_not_stand_in_for_a_missing_log() {
+        let root = tempfile::tempdir().unwrap();
+        let [data, log] = ["d", "datalog"].map(|name| root.path().join(name));
+        let volumes = MountedVolumes { data: Some(data.clone()), log: None };
+        let variables = [("ZOOKEEPER_DATA_DIR".to_owned(), data.display().to_string())];
+        let mut requested = EnvironmentSettings::from_variables(&variables.into(), &[]).unwrap();
+        for (file, expected) in [
+            ("myid", &data),
+            ("version-2/snapshot.0", &log),
+            ("zk-agent/identity", &log),
+            ("version-2/log.1", &data),
+        ] {
+            fs::create_dir_all(data.join(file).parent().unwrap()).unwrap();
+            fs::write(data.join(file), "").unwrap();
+            let [_, chosen] = volumes.apply(&mut requested, [data.clone(), log.clone()]).unwrap();
+            assert_eq!(&chosen, expected, "after adding {file}");
+        }
     }
 
     #[test]
