@@ -10,7 +10,7 @@ use zk_config::stored_data::{DirectoryRole, StoredDataFormat};
 use super::image_variables::EnvironmentSettings;
 use super::secure::value;
 use super::variable_error;
-use super::volumes::{LAYOUTS, MountedVolumes, has_variable, variable_suffix};
+use super::volumes::{LAYOUTS, MountedVolumes, variable_suffix};
 use crate::settings::paths;
 
 /// Returns the data directory and the log directory.
@@ -24,10 +24,17 @@ pub fn choose(requested: &mut EnvironmentSettings) -> Result<[PathBuf; 2], Strin
         Some(volumes) => volumes.apply(requested, [data, log])?,
         None => [data, log],
     };
-    if !has_variable(requested, DirectoryRole::Data) {
+    if !overrides_other_volumes(requested)? {
         check_other_volumes(&data, &LAYOUTS.map(|[_, other, _]| Path::new(other)))?;
     }
     Ok([data, log])
+}
+
+/// Returns whether the operator has chosen the data directory over other images' volumes.
+///
+/// Confluent's image ignores `ZOOKEEPER_DATA_DIR`, so that variable may never have had an effect.
+fn overrides_other_volumes(requested: &EnvironmentSettings) -> Result<bool, String> {
+    Ok(value(&requested.variables, "ZOO_DATA_DIR")?.is_some())
 }
 
 /// Chooses one directory from the variables that can set it.
@@ -115,4 +122,18 @@ pub fn check_other_volumes(data: &Path, others: &[&Path]) -> Result<(), String> 
     let reason = format!("not set, but {} holds data", other.display());
     let remedy = "set it to that directory, and set $ZOO_DATA_LOG_DIR to the log directory";
     Err(variable_error("ZOO_DATA_DIR", "", &reason, remedy))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_official_variable_overrides_other_volumes() {
+        for (name, expected) in [("ZOO_DATA_DIR", true), ("ZOOKEEPER_DATA_DIR", false)] {
+            let variables = [(name.to_owned(), "/elsewhere".to_owned())];
+            let requested = EnvironmentSettings::from_variables(&variables.into(), &[]).unwrap();
+            assert_eq!(overrides_other_volumes(&requested), Ok(expected), "{name}");
+        }
+    }
 }

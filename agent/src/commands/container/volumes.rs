@@ -169,7 +169,7 @@ pub fn variable_suffix(role: DirectoryRole) -> &'static str {
 }
 
 /// Returns whether a variable sets the directory.
-pub fn has_variable(requested: &EnvironmentSettings, role: DirectoryRole) -> bool {
+fn has_variable(requested: &EnvironmentSettings, role: DirectoryRole) -> bool {
     requested.variables.keys().any(|name| {
         let rest = name.strip_prefix("ZOO_").or(name.strip_prefix("ZOOKEEPER_"));
         rest.is_some_and(|rest| rest.strip_suffix("_FILE").unwrap_or(rest) == variable_suffix(role))
