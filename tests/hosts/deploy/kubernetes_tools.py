@@ -168,6 +168,15 @@ class ChartTests(unittest.TestCase):
             self.assertEqual(released, current)
             self.assertRegex(released["host"], r"^zk-0\.zk-headless\.")
 
+    def test_a_context_built_by_the_parent_gives_the_actual_name(self) -> None:
+        self.use_parent("a")
+        installed = self.render()
+        (self.parent / "values.yaml").write_text("a: {ensembleName: locks}")
+        calls = {"name": '"zk-agent.name" (dict "Release" .Release "Values" .Values.a)'}
+        self.assertEqual(self.include_in_parent(calls), {"name": "locks"})
+        self.pretend_installed(installed)
+        self.assertEqual(self.include_in_parent(calls), {"name": "zk"})
+
     def test_changed_volumes_are_refused(self) -> None:
         self.pretend_installed(self.render("replicas=5,data.size=1536Mi"))
         for size in ("1.5Gi", "1610612736"):

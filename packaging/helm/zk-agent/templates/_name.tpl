@@ -11,6 +11,9 @@ ensemble, so it would rename every ensemble whose values happen to contain one.
 {{- /* A parent chart may pass a context that it has built itself, without .Template. */ -}}
 {{- if contains "/charts/" ((.Template).BasePath | default "") -}}
 {{- $name = include "zk-agent.dependencyName" . -}}
+{{- else if hasKey .Release (print "zk-agent/" (.Values).ensembleName) -}}
+{{- /* The dependency has registered this name in first/register.yaml, which Helm renders before the parent. */ -}}
+{{- $name = toString .Values.ensembleName -}}
 {{- end -}}
 {{- $_ := set . "cachedName" $name -}}
 {{- end -}}
