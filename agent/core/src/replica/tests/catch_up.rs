@@ -9,7 +9,7 @@ use crate::log_events::{LOOKING, SNAPSHOT_TAKEN};
 use crate::members::{EnsembleMembership, Sid};
 use crate::replica::ZabPhase;
 use crate::zab::extension;
-use crate::zab::packet::{self, kind};
+use crate::zab::packet::{self, QuorumPacket, kind};
 
 /// The newest txn that a server's disk holds, in its log or in a received database.
 fn on_disk(bed: &TestEnsemble, sid: Sid) -> Zxid {
@@ -241,16 +241,20 @@ fn a_learner_may_write_a_snapshot_slowly() {
 
 /// Goal: a learner stays connected for as long as the end of the history keeps arriving.
 ///
-/// Method: NEWLEADER is replaced with a ping, and the test then delivers a proposal in pieces.
+/// Method: NEWLEADER is withheld, and the test then delivers a proposal in pieces.
 #[test]
 fn the_last_transactions_may_arrive_slowly() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.create(2, "/a");
     bed.crash(1);
     bed.edit_sent = |_, bytes| {
-        if bytes.starts_with(&kind::NEWLEADER.to_be_bytes()) {
-            bytes.clear();
-            packet::put(kind::PING, Zxid::ZERO, None, bytes);
+        let mut offset = 0;
+        while let Ok(Some((packet, length))) = QuorumPacket::decode_prefix(&bytes[offset..]) {
+            if packet.kind == kind::NEWLEADER {
+                bytes.truncate(offset);
+                break;
+            }
+            offset += length;
         }
     };
     bed.start(1);
