@@ -62,6 +62,18 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
     change.check(&local)?;
 
     if change.data == DataDirAction::Keep
+        && let Some(RunningPeer { host, .. }) = possibly_recovered_peer(&stored, &peers)
+    {
+        let text = format!(
+            "warning: {host} is running but does not report its zxid, so this host keeps its \
+             data. If you ran cluster recover on {host}, stop this server, or it may serve the \
+             old data. Then make sure that the client port of {host} is reachable, and run this \
+             command again, with --ca and --cert if that port requires TLS"
+        );
+        print_progress(ctx, &text);
+    }
+
+    if change.data == DataDirAction::Keep
         && !args.local.dry_run
         && local.running().is_some_and(|state| state.is_member)
     {
@@ -291,6 +303,18 @@ fn has_recovered_data(stored: &StoredDataSummary, peers: &[RunningPeer]) -> bool
     is_just_recovered(stored.zxid) && epochs.max().is_some_and(is_older)
 }
 
+/// Finds a peer whose status is unknown, so that a recovery there may have superseded this host's
+/// data without being noticed.
+fn possibly_recovered_peer<'a>(
+    stored: &StoredDataSummary,
+    peers: &'a [RunningPeer],
+) -> Option<&'a RunningPeer> {
+    if stored.zxid.epoch() == 0 {
+        return None;
+    }
+    peers.iter().find(|peer| !peer.is_serving && peer.any_status().is_none())
+}
+
 /// Finds a peer whose ensemble supersedes the ensemble that this host's data belongs to.
 ///
 /// Such a peer has a different ensemble ID, and either was just recovered or is serving while this
@@ -310,4 +334,30 @@ fn successor<'a>(
             is_foreign && (is_just_recovered(info.last_txn) || (peer.is_serving && !serves))
         })
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_wire::Zxid;
+
+    use super::*;
+
+    #[test]
+    fn a_silent_peer_may_have_superseded_the_data_of_a_former_member() {
+        let is_suspected = |epoch: i32, is_silent: bool| {
+            let stored = StoredDataSummary { zxid: Zxid::new(epoch, 3), ..Default::default() };
+            let peers = [RunningPeer {
+                host: "zk1".to_owned(),
+                election_address: "zk1:3888".to_owned(),
+                is_serving: !is_silent,
+                is_silent,
+                status: None,
+                foreign_status: None,
+            }];
+            possibly_recovered_peer(&stored, &peers).is_some()
+        };
+        assert!(is_suspected(1, true));
+        assert!(!is_suspected(1, false));
+        assert!(!is_suspected(0, true));
+    }
 }
