@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from fnmatch import fnmatch
 from pathlib import Path
 
-TIERS = ("gate", "full", "both", "nightly", "build", "download")
+TIERS = ("gate", "full", "both", "nightly", "named", "build", "download")
 
 
 class UsageError(Exception):

@@ -11,12 +11,16 @@ import org.apache.solr.common.SolrInputDocument;
 import org.apache.solr.embedded.JettyConfig;
 import org.apache.solr.embedded.JettySolrRunner;
 
-/** SolrJob SETTINGS PORT: two nodes, and a collection of two replicas with documents in each round. */
+/**
+ * SolrJob SETTINGS PORT [--serve]: two nodes, and a collection of two replicas with documents in each round. With
+ * --serve, it runs no rounds, and the nodes serve other clients until standard input ends.
+ */
 record SolrJob(CloudSolrClient client) implements Job {
     private static final int DOCUMENTS = 20;
     private static final String NODE = """
             <solr><solrcloud>
               <str name="host">127.0.0.1</str><int name="hostPort">${hostPort}</int><str name="hostContext">solr</str>
+              <str name="zkACLProvider">${zkACLProvider:org.apache.solr.common.cloud.DefaultZkACLProvider}</str>
             </solrcloud></solr>""";
     private static final String CONFIG = """
             <config>
@@ -48,6 +52,11 @@ record SolrJob(CloudSolrClient client) implements Job {
         Files.writeString(files.resolve("solrconfig.xml"), CONFIG);
         Files.writeString(files.resolve("managed-schema.xml"), SCHEMA);
         node.getCoreContainer().getZkController().getZkClient().upConfig(files, "ids");
+        if (List.of(arguments).contains("--serve")) {
+            System.out.println("ready for clients");
+            System.in.readAllBytes();
+            Runtime.getRuntime().halt(0);
+        }
         String[] parts = zkHost.split("/");
         new SolrJob(new CloudHttp2SolrClient.Builder(List.of(parts[0]), Optional.of("/" + parts[1])).build()).run();
     }

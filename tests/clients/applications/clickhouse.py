@@ -1,7 +1,8 @@
 """clickhouse.py SETTINGS - ClickHouse's job for run.py: two replicas that work in rounds, as described in Job.java.
 
 SETTINGS is the XML file from the manual. Before the first round, the job checks the features that the manual lists.
-It needs a network namespace of its own, because the servers use fixed ports.
+It needs a network namespace of its own, because the servers use fixed ports. With `--serve` after SETTINGS, it
+runs no rounds, and the replicas serve other clients until standard input ends.
 """
 
 import contextlib
@@ -106,6 +107,10 @@ def main() -> None:
     for replica in REPLICAS:
         expect(replica, "SELECT count() > 0 FROM system.zookeeper WHERE path = '/'", "1")
     check_features()
+    if "--serve" in sys.argv:
+        print("ready for clients", flush=True)
+        sys.stdin.read()
+        return
     rounds = 0
     while not select.select([sys.stdin], [], [], 0)[0]:
         write_round(rounds)
