@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zk_core::replica::SessionStatus;
+use zk_core::replica::{ServerRole, SessionStatus};
 use zk_core::session::table::ENDING_TIMEOUT_MS;
 use zk_core::txn::{Txn, TxnBody};
 use zk_core::{ConnId, Effect, Replica};
@@ -26,7 +26,8 @@ pub(super) struct SessionObserver {
     heard_ms: BTreeMap<(i64, usize, ConnId), i64>,
     /// The last time that each session's client was active or waiting for a response.
     active_ms: BTreeMap<i64, i64>,
-    /// The last time that the leader changed, or that a fault could delay a report to it.
+    /// The last time that the leader changed or lacked a quorum, or that a fault could delay a
+    /// report to it.
     disturbed_ms: i64,
     epoch: Option<i64>,
     next_check_ms: i64,
@@ -117,12 +118,15 @@ impl SimWorld {
         Ok(())
     }
 
-    /// Invariant 41: while the leader stays the same, nothing renews the session of a silent
-    /// client.
+    /// Invariant 41: while the leader stays the same and has a quorum, nothing renews the session
+    /// of a silent client.
     pub(super) fn i41_silent_sessions_expire(&mut self) -> InvariantResult {
         let now_ms = self.now_ms;
         for client in self.clients.iter().filter(|client| client.pending_count() > 0) {
             self.sessions.active_ms.insert(client.session, now_ms);
+        }
+        if self.leader_lacks_quorum() {
+            self.sessions.disturbed_ms = now_ms;
         }
         if now_ms < self.sessions.next_check_ms || self.plan.is_witnessed() {
             return Ok(());
@@ -150,6 +154,12 @@ impl SimWorld {
             }
         }
         Ok(())
+    }
+
+    fn leader_lacks_quorum(&self) -> bool {
+        let leader = self.newest_leader().and_then(|server| self.servers[server].replica.as_ref());
+        let role = leader.map(Replica::role);
+        matches!(role, Some(ServerRole::Leading(status)) if status.lacks_quorum)
     }
 
     /// Returns whether a current fault could delay requests or session reports.

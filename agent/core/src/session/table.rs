@@ -315,6 +315,18 @@ impl SessionTable {
         }
     }
 
+    /// Gives every session at least its full timeout. A later deadline is kept, because a learner's
+    /// lease may depend on it.
+    pub fn extend_timeouts(&mut self) {
+        for slot in 0..self.slots.end() as u32 {
+            if let Some(session) = self.slots.get(slot) {
+                let renewed_ms = self.expiry_bucket_ms(session.timeout_ms);
+                let deadline_ms = session.deadline_ms.max(renewed_ms);
+                self.slots[slot].deadline_ms = deadline_ms;
+            }
+        }
+    }
+
     /// Replaces all sessions.
     pub fn replace(&mut self, sessions: BTreeMap<i64, i32>) {
         let existing: Vec<i64> = self.by_id.keys().copied().collect();

@@ -1,4 +1,4 @@
-//! How soon another server leads when the leader's process ends.
+//! How the ensemble recovers when a server's process ends.
 
 use zk_wire::Zxid;
 
@@ -46,4 +46,29 @@ fn a_leader_whose_packet_is_still_arriving_is_not_silent() {
         bed.advance_time(200);
     }
     assert!(bed.nodes[&1].serves, "{}", bed.logs());
+}
+
+#[test]
+fn sessions_survive_while_the_quorum_depends_on_a_synchronizing_follower() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
+        config.session_timeout_max_ms = 6_000;
+        config.ensemble.as_mut().unwrap().init_ticks = 20;
+    });
+    bed.create(3, "/opens-the-session");
+    bed.crash(1);
+    bed.create(3, "/missed");
+    bed.slow.insert(1);
+    bed.start(1);
+    bed.advance_time(1_000);
+
+    bed.crash(2);
+    bed.advance_time(10_000);
+    assert_eq!(bed.leader(), Some(3), "{}", bed.logs());
+    assert!(!bed.nodes[&1].serves);
+
+    bed.resume_disk(1);
+    bed.advance_time(5_000);
+    assert_eq!(bed.replica(3).sessions().count(), 1, "{}", bed.logs());
+    bed.advance_time(3_000);
+    assert_eq!(bed.replica(3).sessions().count(), 0, "the silent session must still expire");
 }

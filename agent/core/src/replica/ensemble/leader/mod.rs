@@ -168,6 +168,8 @@ pub struct LeadingStatus {
     pub synced_non_voting: usize,
     /// The number of sync requests that are waiting for a quorum.
     pub pending_syncs: usize,
+    /// Whether too few followers are up to date to form a quorum with the leader.
+    pub lacks_quorum: bool,
 }
 
 impl Leader {
@@ -227,7 +229,12 @@ impl Leader {
             synced_observers: serving.filter(|learner| learner.observer).count(),
             synced_non_voting: followers.count() - voters,
             pending_syncs: self.syncs.len(),
+            lacks_quorum: self.lacks_quorum(peers),
         }
+    }
+
+    fn lacks_quorum(&self, peers: &PeerState) -> bool {
+        !peers.electorate().is_quorum(&self.ids_with_leader(LearnerHandler::acknowledges))
     }
 
     pub fn zab_phase(&self) -> ZabPhase {

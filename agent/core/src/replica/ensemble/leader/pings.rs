@@ -251,6 +251,7 @@ impl Leader {
             ));
         }
 
+        self.extend_sessions_without_quorum(replica);
         self.start_ack_timers(replica);
         let lags = |learner: &LearnerHandler| {
             learner.awaited_ack.is_some_and(|awaited| awaited.since_ms < oldest_ms)
@@ -263,6 +264,19 @@ impl Leader {
         self.begin_round(&mut replica.cx, replica.pipeline);
         self.answer_syncs(replica);
         Ok(())
+    }
+
+    /// Keeps all sessions alive while the quorum depends on a follower that is still synchronizing.
+    ///
+    /// No server has a lease to answer clients then, so their silence does not show that they have
+    /// failed. A brief reconnection extends nothing, so a flapping link keeps no session alive.
+    fn extend_sessions_without_quorum(&self, replica: &mut RoleContext) {
+        let now_ms = replica.now_ms();
+        if self.lacks_quorum(replica.peers)
+            && now_ms - self.confirmed_ms(replica.peers, now_ms) >= extension::HUNG_MS
+        {
+            replica.pipeline.sessions_mut().extend_timeouts();
+        }
     }
 
     /// Starts the acknowledgment timer of each follower that is behind and has no timer running.
