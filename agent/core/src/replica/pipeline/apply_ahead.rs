@@ -56,7 +56,7 @@ impl CommitPipeline {
         let oldest = self.ahead.batches.front();
         let is_stalled =
             oldest.is_some_and(|batch| now_ms - batch.applied_ms >= ahead_ms_max(cx.config));
-        if is_stalled || !self.has_disk_space || self.snapshot_waits_for_log() {
+        if is_stalled || !self.has_disk_space || self.is_snapshot_waiting() {
             return last;
         }
 

@@ -52,6 +52,8 @@ pub(super) struct SnapshotScheduler {
     running: ActiveSnapshot,
     /// Whether a snapshot is waiting for the log to catch up with the tree.
     pub waits_for_log: bool,
+    /// Whether a transfer or export has postponed a snapshot that has not started yet.
+    is_postponed: bool,
     /// Whether a transfer was interrupted for a snapshot that has not started yet.
     is_overdue: bool,
     /// The bytes logged minus the bytes sent since the last transfer to a learner began.
@@ -75,6 +77,7 @@ impl SnapshotScheduler {
         SnapshotScheduler {
             running: ActiveSnapshot::None,
             waits_for_log: false,
+            is_postponed: false,
             is_overdue: false,
             transfer_deficit_bytes: 0,
             last: Zxid::NONE,
@@ -122,10 +125,18 @@ impl CommitPipeline {
     pub fn is_snapshot_due(&self) -> bool {
         let SnapshotScheduler { logged, limits, retry_at_ms, .. } = self.snapshots;
         let exceeds_limit = logged.txns > limits.txns || logged.bytes > limits.bytes;
-        (exceeds_limit && retry_at_ms.is_none()) || self.snapshot_waits_for_log()
+        (exceeds_limit && retry_at_ms.is_none()) || self.is_snapshot_waiting()
     }
 
-    pub(super) fn snapshot_waits_for_log(&self) -> bool {
+    /// Returns whether a snapshot is waiting for the log or for the tree's cursor.
+    ///
+    /// The tree must not advance past the disk in the meantime. To catch up with it, the log might
+    /// need the disk space that is reserved for the snapshot.
+    pub(super) fn is_snapshot_waiting(&self) -> bool {
+        self.snapshots.is_postponed || self.snapshot_waits_for_log()
+    }
+
+    fn snapshot_waits_for_log(&self) -> bool {
         self.snapshots.waits_for_log
     }
 
@@ -153,6 +164,8 @@ impl CommitPipeline {
             self.snapshots.running == ActiveSnapshot::None && self.snapshots.last != self.applied();
         let is_ahead = self.applied() > self.durable && !bugs::on(PlantedBug::Zk4882);
         self.snapshots.waits_for_log = is_useful && is_ahead;
+        self.snapshots.is_postponed =
+            matches!(self.snapshots.running, ActiveSnapshot::Sending { disk_busy: false, .. });
         if is_useful && !is_ahead {
             self.begin_snapshot(cx, ActiveSnapshot::ToDisk);
         }
@@ -172,6 +185,7 @@ impl CommitPipeline {
     fn begin_snapshot(&mut self, cx: &mut StepContext, running: ActiveSnapshot) {
         let snapshots = &mut self.snapshots;
         snapshots.running = running;
+        snapshots.is_postponed = false;
         snapshots.is_overdue = false;
         snapshots.logged = LogAmount::default();
         snapshots.limits = draw_limits(cx.config, &mut snapshots.rng);

@@ -404,18 +404,15 @@ fn a_fast_voter_overtakes_a_slow_transfer() {
 /// Method: with seven servers, the followers can commit while the leader's log is stalled.
 #[test]
 fn an_overdue_snapshot_interrupts_only_an_outpaced_transfer() {
-    let snapshots = |bed: &TestEnsemble, leader: Sid| {
-        bed.nodes[&leader].lines.iter().filter(|line| line.contains(SNAPSHOT_TAKEN)).count()
-    };
     for is_log_stalled in [false, true] {
         let mut bed = two_need_snapshots_among(&[1, 2, 3, 4, 5, 6, 7]);
         let leader = bed.leader().unwrap();
         start_both_receivers(&mut bed, leader);
         send_slices(&mut bed, leader, None, 1);
         bed.create(4, "/small");
-        let before = snapshots(&bed, leader);
+        let before = snapshots_taken(&bed, leader);
         bed.step(leader, Event::SnapshotOverdue);
-        assert_eq!(snapshots(&bed, leader), before, "{}", bed.logs());
+        assert_eq!(snapshots_taken(&bed, leader), before, "{}", bed.logs());
 
         let value = vec![7; 256 << 10];
         bed.request(4, Op::CREATE, |out| {
@@ -429,12 +426,41 @@ fn an_overdue_snapshot_interrupts_only_an_outpaced_transfer() {
         bed.create(4, "/last");
         bed.step(leader, Event::SnapshotOverdue);
         bed.resume_disk(leader);
-        assert_eq!(snapshots(&bed, leader), before + 1, "{}", bed.logs());
+        assert_eq!(snapshots_taken(&bed, leader), before + 1, "{}", bed.logs());
 
         bed.release(leader);
         bed.advance_time(10_000);
         assert!(bed.has(1, "/last") && bed.has(2, "/last"), "{}", bed.logs());
     }
+}
+
+/// Goal: a snapshot that a transfer has postponed needs no further log writes, which would use up
+/// the disk space that is reserved for it.
+#[test]
+fn a_postponed_snapshot_starts_while_the_log_is_stalled() {
+    let mut bed = two_need_snapshots_among(&[1, 2, 3, 4, 5, 6, 7]);
+    let leader = bed.leader().unwrap();
+    start_both_receivers(&mut bed, leader);
+    bed.step(leader, Event::SnapshotRequested);
+
+    bed.replica(leader).config.cache_bytes_max = 1 << 20;
+    bed.slow.insert(leader);
+    let value = vec![7; 256 << 10];
+    bed.request(4, Op::CREATE, |out| {
+        encode_create(out, "/large", Some(&value[..]), &Acl::open(), 0, None)
+    });
+    assert!(bed.has(4, "/large"), "{}", bed.logs());
+
+    let before = snapshots_taken(&bed, leader);
+    bed.step(leader, Event::SnapshotOverdue);
+    bed.deliver();
+    assert_eq!(snapshots_taken(&bed, leader), before + 1, "{}", bed.logs());
+    bed.resume_disk(leader);
+    assert!(bed.has(leader, "/large"), "{}", bed.logs());
+}
+
+fn snapshots_taken(bed: &TestEnsemble, sid: Sid) -> usize {
+    bed.nodes[&sid].lines.iter().filter(|line| line.contains(SNAPSHOT_TAKEN)).count()
 }
 
 /// Returns whether a new leader steps down if its up-to-date voter, server 3, stays silent for
