@@ -34,8 +34,9 @@ impl RunningServer {
         {
             self.step(Event::SnapshotOverdue);
         }
-        // While a leader sends its database to a learner, it cannot write a snapshot.
-        let is_postponed = self.has_lagging_learner() && !self.core.replica.is_writing_snapshot();
+        // A server cannot write a snapshot while it sends its database to a learner or exports it.
+        let is_sending = self.has_lagging_learner() || self.core.replica.is_exporting();
+        let is_postponed = is_sending && !self.core.replica.is_writing_snapshot();
         self.disk.snapshots.running().is_some() || is_postponed
     }
 

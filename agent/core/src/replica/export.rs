@@ -21,10 +21,17 @@ impl Replica {
         Some((self.pipeline.applied(), self.tree().digest()))
     }
 
-    /// Writes the next slice of about `bytes_max` bytes. Returns whether the export is complete, or
-    /// `None` if it was canceled.
-    pub fn export_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> Option<bool> {
-        self.pipeline.export_slice(bytes_max, out)
+    /// Writes the next slice. Returns whether the export is complete, or `None` if it was canceled.
+    ///
+    /// The slice has about `slice_bytes` bytes, or more if the log is growing faster than that. The
+    /// log cannot be shortened until the export ends.
+    pub fn export_slice(&mut self, slice_bytes: usize, out: &mut Vec<u8>) -> Option<bool> {
+        self.pipeline.export_slice(slice_bytes, out)
+    }
+
+    /// Returns whether an export is in progress, which postpones snapshots.
+    pub fn is_exporting(&self) -> bool {
+        self.pipeline.is_exporting()
     }
 
     /// Cancels the export, if one is in progress.

@@ -27,7 +27,7 @@ use crate::disk::recovery::restore;
 use crate::metrics::table::Metric;
 use crate::sys::file::{random_u64, space};
 
-/// The number of bytes that the event loop encodes per turn, the same as for a regular snapshot.
+/// The number of bytes that a lightly loaded event loop encodes per turn, as for any snapshot.
 const SLICE_BYTES: usize = 32 << 10;
 /// How often to check whether a snapshot has finished.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

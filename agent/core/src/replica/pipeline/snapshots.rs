@@ -18,6 +18,8 @@ const RETRY_MS_MIN: i64 = 1000;
 const RETRY_MS_MAX: i64 = 60_000;
 /// The size of the slices in which a snapshot is sent to a learner.
 const SLICE_BYTES: usize = 64 << 10;
+/// The size up to which an export's slices grow. Beyond that, the export falls behind the log.
+const EXPORT_SLICE_BYTES_MAX: i64 = 1 << 20;
 /// A log slows startup noticeably once it exceeds `LONG_LOG_BYTES` plus `LONG_LOG_BYTES_PER_ZNODE`
 /// for each znode. Each transaction counts as its size plus `TXN_BYTES`.
 const LONG_LOG_BYTES: u64 = 4 << 20;
@@ -56,7 +58,7 @@ pub(super) struct SnapshotScheduler {
     is_postponed: bool,
     /// Whether a transfer was interrupted for a snapshot that has not started yet.
     is_overdue: bool,
-    /// The bytes logged minus the bytes sent since the last transfer to a learner began.
+    /// The bytes logged minus the bytes sent since the last transfer or export began.
     transfer_deficit_bytes: i64,
     /// The zxid of the last snapshot that was written.
     last: Zxid,
@@ -264,7 +266,6 @@ impl CommitPipeline {
 
     /// Starts sending a snapshot to a learner. The tree's snapshot cursor must be free.
     pub fn begin_sending(&mut self, cx: &mut StepContext, peer: PeerId) {
-        self.snapshots.transfer_deficit_bytes = 0;
         cx.send_peer(peer, |out| self.begin_transfer(Some(peer), out));
     }
 
@@ -293,21 +294,23 @@ impl CommitPipeline {
     fn begin_transfer(&mut self, peer: Option<PeerId>, out: &mut Vec<u8>) {
         let disk_busy = self.snapshots.running != ActiveSnapshot::None;
         self.snapshots.running = ActiveSnapshot::Sending { peer, disk_busy };
+        self.snapshots.transfer_deficit_bytes = 0;
         let sessions: Vec<(i64, i32)> = self.sessions.iter().collect();
         self.tree.transfer_begin(&sessions, out);
     }
 
-    fn is_exporting(&self) -> bool {
+    pub fn is_exporting(&self) -> bool {
         matches!(self.snapshots.running, ActiveSnapshot::Sending { peer: None, .. })
     }
 
     /// Writes the next slice of the export. Returns whether it was the last one, or `None` if no
     /// export is in progress.
-    pub fn export_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> Option<bool> {
+    pub fn export_slice(&mut self, slice_bytes: usize, out: &mut Vec<u8>) -> Option<bool> {
         if !self.is_exporting() {
             return None;
         }
-        let last = self.tree.transfer_slice(bytes_max, out);
+        let deficit_bytes = self.snapshots.transfer_deficit_bytes.clamp(0, EXPORT_SLICE_BYTES_MAX);
+        let last = self.encode_transfer_slice(slice_bytes.max(deficit_bytes as usize), out);
         if last {
             self.end_sending();
         }
@@ -323,14 +326,17 @@ impl CommitPipeline {
     /// Sends the next snapshot slice to a learner. Returns whether it was the last one.
     pub fn send_slice(&mut self, cx: &mut StepContext, peer: PeerId) -> bool {
         let mut last = false;
-        cx.send_peer(peer, |out| {
-            let start = out.len();
-            last = self.tree.transfer_slice(SLICE_BYTES, out);
-            self.snapshots.transfer_deficit_bytes -= (out.len() - start) as i64;
-        });
+        cx.send_peer(peer, |out| last = self.encode_transfer_slice(SLICE_BYTES, out));
         if last {
             self.end_sending();
         }
+        last
+    }
+
+    fn encode_transfer_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> bool {
+        let start = out.len();
+        let last = self.tree.transfer_slice(bytes_max, out);
+        self.snapshots.transfer_deficit_bytes -= (out.len() - start) as i64;
         last
     }
 

@@ -280,6 +280,28 @@ fn a_session_takes_nothing_with_it_that_is_not_its_own() {
     assert_eq!(found, [true, true, false]);
 }
 
+#[test]
+fn an_export_keeps_up_with_the_log() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    driver.connect(0);
+    let value = vec![7; 10_000];
+    let mut out = Vec::new();
+    for number in 0..30 {
+        if number == 20 {
+            driver.replica.begin_export(&mut out).unwrap();
+        }
+        driver.request(0, number + 1, Op::CREATE, |out| {
+            encode_create(out, &format!("/n{number}"), Some(&value[..]), &Acl::open(), 0, None);
+        });
+    }
+
+    for expected_bytes in [100_000..120_000, 1..20_000] {
+        out.clear();
+        assert_eq!(driver.replica.export_slice(1_000, &mut out), Some(false));
+        assert!(expected_bytes.contains(&out.len()), "the slice has {} bytes", out.len());
+    }
+}
+
 /// Goal: a snapshot holds the state at its zxid, whatever changes while it is written, and with the
 /// log above it gives the state of now.
 #[test]
