@@ -454,7 +454,8 @@ fn an_unusable_java_option_stops_the_server_only_if_it_may_protect() {
         ("JVMFLAGS", file("unreadable"), "cannot read"),
         ("JVMFLAGS", file("cycle"), "too many"),
         ("JVMFLAGS", format!("\"{LOGIN} -Xmx1g\""), "quotes"),
-        ("JAVA_TOOL_OPTIONS", format!("'-Xmx1g {LOGIN}'"), "quotes"),
+        ("JAVA_TOOL_OPTIONS", format!("'{LOGIN} -Xmx1g'"), "quotes"),
+        ("JAVA_TOOL_OPTIONS", format!("'-Xmx1g {LOGIN}'"), "neither true nor false"),
     ] {
         let Err(refusal) = load(&source_with_flags(variable, &flags)) else { panic!("{flags}") };
         assert!(refusal.reason.contains(reason), "{flags}: {refusal}");

@@ -91,11 +91,10 @@ impl JavaOptions {
         let is_shared = OPTION_VARIABLES.contains(&(variable, true));
         let property = |argument: &str| {
             let (name, value) = defined_property(argument)?;
-            let has_prefix = SERVER_PROPERTY_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
-            (!is_shared || has_prefix).then(|| (name.to_owned(), value.to_owned()))
+            (!is_shared || has_server_prefix(name)).then(|| (name.to_owned(), value.to_owned()))
         };
         let arguments =
-            if is_shared { split_jvm_options(flags) } else { split_script_flags(flags) };
+            if is_shared { split_shared_flags(flags) } else { split_script_flags(flags) };
         if !is_shared {
             self.dedicated.extend(arguments.iter().map(String::as_str).filter_map(property));
         }
@@ -155,6 +154,26 @@ impl IgnoredJavaOption {
     }
 }
 
+/// Splits a variable as Java does, unless quotes would merge a setting with another option.
+///
+/// Release 36ea124 applied the settings between such quotes, which Docker's environment files and
+/// Compose's lists pass on literally.
+fn split_shared_flags(flags: &str) -> Vec<String> {
+    let is_setting =
+        |word: &str| defined_property(word).is_some_and(|(name, _)| has_server_prefix(name));
+    let is_option = |word: &str| word.starts_with("-D") || word.starts_with("-X");
+    let arguments = split_jvm_options(flags);
+    let merges_options = arguments.iter().any(|argument| {
+        argument.split_whitespace().any(is_setting)
+            && argument.split_whitespace().skip(1).any(is_option)
+    });
+    if merges_options { split_script_flags(flags) } else { arguments }
+}
+
+fn has_server_prefix(name: &str) -> bool {
+    SERVER_PROPERTY_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+}
+
 /// Splits a variable as a start script does, but tolerates quotes around an option file.
 fn split_script_flags(flags: &str) -> Vec<String> {
     let argument = |word: &str| {
@@ -199,6 +218,19 @@ mod tests {
         });
         let values: Vec<_> = all.iter().map(|(_, value)| value.as_str()).collect();
         assert_eq!(values, ["1", "2", "it's", "4"]);
+    }
+
+    #[test]
+    fn quotes_around_several_options_are_ordinary_characters() {
+        for (flags, expected) in [
+            ("'-Xms1g -Dzookeeper.dataDir=/a -Xmx1g'", vec!["/a"]),
+            ("'-Dzookeeper.sslQuorum=false -Xmx1g'", vec![]),
+            ("-XX:OnError='report -Dx=1' -Dzookeeper.superUser='a - b'", vec!["a - b"]),
+        ] {
+            let all = JavaOptions::of_variable("JAVA_TOOL_OPTIONS", flags).properties;
+            let values: Vec<_> = all.iter().map(|(_, value)| value.as_str()).collect();
+            assert_eq!(values, expected, "{flags}");
+        }
     }
 
     #[test]
