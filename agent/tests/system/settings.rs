@@ -368,6 +368,12 @@ fn shared_java_options_neither_stop_the_server_nor_hide_its_data() {
     ] {
         assert!(load(&source("JAVA_TOOL_OPTIONS", option)).is_err(), "{option}");
     }
+
+    let file = state.path().join("jvm.options");
+    std::fs::write(&file, "-Dzookeeper.dataDir=/other").unwrap();
+    let flags = format!("-Dzookeeper.dataDir={} @{}", state.path().display(), file.display());
+    let config = zk_config::ServerConfig::read(&source_with_flags("JVMFLAGS", &flags)).unwrap();
+    assert_eq!(config.data_dir().unwrap().unwrap(), state.path());
 }
 
 fn source_with_flags(variable: &str, flags: &str) -> SettingsSource {
@@ -435,6 +441,7 @@ fn an_unusable_java_option_stops_the_server_only_if_it_may_protect() {
     let file = |name: &str| format!("@{}", path(name).display());
     std::fs::write(path("login"), LOGIN).unwrap();
     std::fs::write(path("invalid"), "-Djute.maxbuffer=4M").unwrap();
+    std::fs::write(path("foreign"), "-Ddata.dir=/other").unwrap();
     std::fs::write(path("cycle"), file("cycle")).unwrap();
     // Unlike a file mode, a symbolic link to itself also stops root.
     std::os::unix::fs::symlink("unreadable", path("unreadable")).unwrap();
@@ -442,6 +449,7 @@ fn an_unusable_java_option_stops_the_server_only_if_it_may_protect() {
     for (variable, flags) in [
         ("JVMFLAGS", file("missing")),
         ("JVMFLAGS", file("invalid")),
+        ("JVMFLAGS", file("foreign")),
         ("JVMFLAGS", "'-Djute.maxbuffer=4096'".to_owned()),
         ("JDK_JAVA_OPTIONS", file("unreadable")),
     ] {

@@ -94,20 +94,12 @@ impl ServerConfig {
         role: DirectoryRole,
         default: Option<PathBuf>,
     ) -> Result<Option<PathBuf>, SettingError> {
-        Ok(match (paths::directory(&self.values, role.key())?, default) {
-            (Some(named), Some(default))
-                if shared_options::hides_data(
-                    &self.values,
-                    &self.source,
-                    role,
-                    &named,
-                    &default,
-                ) =>
-            {
-                Some(default)
-            }
-            (named, default) => named.or(default),
-        })
+        let Some(named) = paths::directory(&self.values, role.key())? else { return Ok(default) };
+        let overridden = shared_options::dedicated_directory(&self.source, role).or(default);
+        let hidden = overridden.filter(|directory| {
+            shared_options::hides_data(&self.values, &self.source, role, &named, directory)
+        });
+        Ok(Some(hidden.unwrap_or(named)))
     }
 
     /// Returns the data directory and the directory of the transaction log.

@@ -4,7 +4,7 @@
 //! any valid options in them. It skips an invalid option with a warning, unless ignoring it would
 //! be unsafe.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use zk_wire::tool_output::NO_EFFECT;
 
@@ -30,8 +30,10 @@ pub fn skip_unusable<T>(
     let meant = if keys::find(&key).is_some() { None } else { keys::nearest(&key) };
     let applied = source.overrides.iter().rfind(|(name, _)| keys::key_from_option(name) == key);
     let Some(option) = applied.filter(|option| {
+        // A name such as `data.dir` belongs to another program, and is not a typo.
+        let intended = meant.as_ref().filter(|_| option.0.starts_with("zookeeper."));
         source.shared_options.contains(option)
-            && !keys::is_essential(meant.as_ref().unwrap_or(&key), &option.1)
+            && !keys::is_essential(intended.unwrap_or(&key), &option.1)
     }) else {
         return Err(refusal);
     };
@@ -54,6 +56,14 @@ pub fn skip_unusable<T>(
             Err(SettingError { reason, ..next })
         }
     }
+}
+
+/// Returns the directory that the options would select for `role` without the shared options.
+pub fn dedicated_directory(source: &SettingsSource, role: DirectoryRole) -> Option<PathBuf> {
+    let (_, path) = source.overrides.iter().rfind(|option| {
+        keys::key_from_option(&option.0) == role.key() && !source.shared_options.contains(option)
+    })?;
+    std::path::absolute(path).ok()
 }
 
 /// Returns whether a shared option for `role` points to `named`, although the data is in `default`.
