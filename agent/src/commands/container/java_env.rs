@@ -32,15 +32,17 @@ const KEYS_NEEDING_JAAS: [&str; 3] = [names::REQUIRE_SASL, "enforce.auth.schemes
 pub fn check(
     directory: &Path,
     applied: &ConfigWithJavaOptions,
-    variables: &EnvVariables,
+    environment: &EnvVariables,
 ) -> Result<Vec<String>, String> {
     let mut warnings = Vec::new();
-    let mut variables = variables.clone();
+    let mut variables = environment.clone();
     for name in ["ZOOCFGDIR", "ZOO_CONF_DIR"] {
         variables.insert(name.to_owned(), directory.display().to_string());
     }
     let mut pending = VecDeque::from(SCRIPTS.map(|name| (directory.join(name), FileUse::Script)));
     let mut visited = BTreeSet::new();
+    let mut all_text = String::new();
+    let mut protections = Vec::new();
     while let Some((script, usage)) = pending.pop_front() {
         if !visited.insert((script.clone(), usage)) {
             continue;
@@ -50,6 +52,7 @@ pub fn check(
             Err(error) if usage != FileUse::OtherData => return Err(error),
             Ok(None) | Err(_) => continue,
         };
+        all_text.push_str(&text);
         let name = script.display();
         let commands = shell_syntax::commands(&text);
         let mut words = server_words(&commands);
@@ -90,9 +93,7 @@ pub fn check(
             // The option may be the last word of a parameter expansion.
             let value = value.trim_end_matches('}');
             if applied.lacks(key, value) {
-                return Err(format!(
-                    "{name} sets {key}, but the container does not apply this file; {REMEDY}"
-                ));
+                protections.push((name.to_string(), key.to_owned(), value.to_owned()));
             }
             if keys::find(key).is_some()
                 && applied.value(key) != Some(value)
@@ -114,7 +115,34 @@ pub fn check(
             warnings.push(format!("{name} has no effect; to set {}, {REMEDY}", ignored.join(", ")));
         }
     }
+
+    // This comes last, because any of the scripts could assign a variable that a value refers to.
+    for (name, key, value) in &protections {
+        if environment_value(value, &all_text, environment)
+            .is_none_or(|known| applied.lacks(key, known))
+        {
+            return Err(format!(
+                "{name} sets {key}, but the container does not apply this file; {REMEDY}"
+            ));
+        }
+    }
     Ok(warnings)
+}
+
+/// Resolves `$NAME`, `${NAME}` or `${NAME:-default}`, given without the closing brace. Returns
+/// `None` for any other value, and for a variable that `scripts` might assign.
+fn environment_value<'a>(
+    value: &'a str,
+    scripts: &str,
+    environment: &'a EnvVariables,
+) -> Option<&'a str> {
+    let reference = value.strip_prefix('$')?.trim_start_matches('{');
+    let (name, default) = reference.split_once(":-").unwrap_or((reference, ""));
+    let reads = [format!("${name}"), format!("${{{name}}}"), format!("${{{name}:-")];
+    let read_count: usize = reads.iter().map(|read| scripts.matches(read.as_str()).count()).sum();
+    let given = environment.get(name).filter(|given| !given.is_empty());
+    let resolved = given.map_or(default, String::as_str);
+    (!resolved.is_empty() && read_count == scripts.matches(name).count()).then_some(resolved)
 }
 
 /// Describes why the generated configuration `text` was refused. It is validated on its own, so the
@@ -239,6 +267,24 @@ mod tests {
             assert!(error.contains("sets sessionRequire"), "{script}{flags}: {error}");
             check_with(script, flags, &format!("{LOGIN}=false")).unwrap();
         }
+    }
+
+    #[test]
+    fn a_protection_that_the_environment_leaves_off_is_accepted() {
+        let option = format!("{LOGIN}=${{REQUIRED:-false}}");
+        check_with("JVMFLAGS=OPTION", "", &option).unwrap();
+        check_with("REQUIRED=true; JVMFLAGS=OPTION", "", &option).unwrap_err();
+        check_with(": ${REQUIRED:=true}; JVMFLAGS=OPTION", "", &option).unwrap_err();
+        check_with("A=OPTION", "true", &format!("{LOGIN}=${{JVMFLAGS:-false}}")).unwrap_err();
+        for value in ["${REQUIRED:-true}", "$REQUIRED", "$(cat $OTHER/required)"] {
+            check_with("JVMFLAGS=OPTION", "", &format!("{LOGIN}={value}")).unwrap_err();
+        }
+    }
+
+    #[test]
+    fn the_value_of_an_option_may_come_from_an_unknown_file() {
+        check_with("JVMFLAGS=\"-Dmyid=$(cat $A/myid) -Xmx`cat $A/heap`m\"", "", "").unwrap();
+        check_with("JVMFLAGS=\"-Dmyid= $(cat $A/flags)\"", "", "").unwrap_err();
     }
 
     #[test]

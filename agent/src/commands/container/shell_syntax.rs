@@ -10,7 +10,8 @@ use std::ops::Range;
 #[derive(Debug, Default)]
 pub struct ShellCommand {
     pub words: Vec<String>,
-    /// The variable whose assignment encloses this command. It is empty if there is none.
+    /// The variable whose assignment encloses this command. It is empty if there is none, or if the
+    /// command only supplies the value of a Java option.
     pub target: String,
 }
 
@@ -53,12 +54,22 @@ impl NestingLevel {
         }
     }
 
+    /// Returns whether the word so far ends where the value of a Java option begins.
+    fn awaits_option_value(&self) -> bool {
+        let text = assignment(&self.word).map_or(self.word.as_str(), |(_, value)| value);
+        let option =
+            text.rsplit(char::is_whitespace).next().unwrap_or_default().trim_end_matches('$');
+        ["-Xms", "-Xmx"].contains(&option) || (option.starts_with("-D") && option.ends_with('='))
+    }
+
     /// Starts a nested level, and returns the enclosing level.
     fn enter(&mut self, closer: char) -> NestingLevel {
+        let is_option_value = self.awaits_option_value();
         self.word.push_str(if self.word.ends_with('$') { "?" } else { "$?" });
         let words = self.command.words.iter().chain([&self.word]);
         let assigned = words.rev().map(String::as_str).find_map(assignment);
-        let target = assigned.map_or(self.command.target.as_str(), |(name, _)| name).to_owned();
+        let target = assigned.map_or(self.command.target.as_str(), |(name, _)| name);
+        let target = if is_option_value { String::new() } else { target.to_owned() };
         let command = ShellCommand { words: Vec::new(), target };
         mem::replace(
             self,
